@@ -1,0 +1,139 @@
+package callers
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/csv"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unique"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
+	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"go.yaml.in/yaml/v4"
+)
+
+// This file reads tables, in which an operator lists callers, such as each customer's plan. A table is a file beside the policy, with a header row.
+//
+//	tables: { customers: customers.csv }
+//	attributes: { plan: { table: customers, by: api_key, column: plan } }
+
+const MaxRows = 100_000
+
+// A Table has rows of texts. The first one has the names of the columns.
+type Table [][]string
+
+func (d *Reader) ReadTables(val *yaml.Node, files []yamlfile.File) {
+	d.tables = map[string]Table{}
+	if val.Kind != yaml.MappingNode {
+		d.Errorf(val, "tables: { customers: customers.csv }", "tables is a map of names and files")
+		return
+	}
+	d.Entries(val, "tables", "table ", func(name, val *yaml.Node) {
+		d.tables[name.Value] = nil
+		file, ok := d.Text(val, "tables")
+		path := filepath.Join(filepath.Dir(d.File), file)
+		at := slices.IndexFunc(files, func(f yamlfile.File) bool { return f.Name == path })
+		if ok && (at < 0 || file != filepath.Base(file)) {
+			d.Errorf(val, "", "table %s: no file %s can be read beside the policy", name.Value, yamlfile.Quote(file))
+		} else if ok {
+			table, err := readTable(file, files[at].Src)
+			if d.tables[name.Value] = table; err != nil {
+				d.Errorf(val, "", "table %s: %s: %v", name.Value, file, err)
+			}
+		}
+	})
+}
+
+func readTable(name string, src []byte) (rows Table, err error) {
+	if src = yamlfile.UTF8(src); strings.EqualFold(filepath.Ext(name), ".csv") {
+		lines := csv.NewReader(bytes.NewReader(src))
+		lines.Comment = '#'
+		if head, _, _ := bytes.Cut(src, []byte("\n")); !bytes.ContainsRune(head, ',') {
+			if i := bytes.IndexAny(head, ";\t"); i >= 0 { // as spreadsheets save it in many countries
+				lines.Comma = rune(head[i])
+			}
+		}
+		lines.TrimLeadingSpace = lines.Comma != '\t' // it would take the tabs of empty cells away
+		rows, err = lines.ReadAll()
+	} else {
+		err = yaml.Unmarshal(src, &rows)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case len(rows) == 0:
+		return nil, fmt.Errorf("it is empty: the first row has the names of the columns")
+	case len(rows)-1 > MaxRows:
+		return nil, fmt.Errorf("it has %d rows; the most is %d", len(rows)-1, MaxRows)
+	}
+	return rows, nil
+}
+
+func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string]*yaml.Node) bool {
+	what := "table " + yamlfile.Quote(s.Name) + ": "
+	table, known := d.tables[s.Name]
+	if !known {
+		d.Errorf(at, yamlfile.DidYouMean(s.Name, slices.Sorted(maps.Keys(d.tables))), "%sthe policy has no such table", what)
+	}
+	var columns [2]int
+	for i, field := range []string{"by", "column"} {
+		n := fields[field]
+		if n == nil {
+			return d.Errorf(at, "{ table: "+s.Name+", by: api_key, column: plan }", "%s%s is missing", what, field)
+		}
+		name, ok := d.Text(n, field)
+		if field == "by" && ok {
+			if s.Attribute, ok = d.attribute(name); !ok {
+				return d.Errorf(n, d.instead(field, name), "by: no attribute above is called %s", yamlfile.Quote(name))
+			}
+			d.Callers.Attributes[s.Attribute].Inner = true
+		}
+		if !ok || table == nil {
+			return false
+		}
+		if columns[i] = slices.Index(table[0], name); columns[i] < 0 {
+			return d.Errorf(n, cmp.Or(yamlfile.DidYouMean(name, table[0]), "its columns: "+strings.Join(table[0], ", ")), "%sit has no column %s", what, yamlfile.Quote(name))
+		}
+	}
+	s.Rows = make(map[string]string, len(table)-1)
+	first := make(map[string]int, len(table)-1)
+	for i, row := range table[1:] {
+		if len(row) <= max(columns[0], columns[1]) {
+			return d.Errorf(at, "", "%srow %d is too short", what, i+2)
+		}
+		key, value := d.inCase(s.Attribute, strings.TrimSpace(row[columns[0]])), strings.TrimSpace(row[columns[1]])
+		if before, twice := first[key]; twice {
+			return d.Errorf(at, "", "%srows %d and %d have the same %s", what, before, i+2, table[0][columns[0]])
+		}
+		first[key], s.Rows[key] = i+2, unique.Make(value).Value() // many rows share a text
+	}
+	delete(s.Rows, "") // no caller has an empty name
+	return true
+}
+
+func (l *Lookup) listed(s *request.Source, m *pattern.Pattern) (value []byte, unclear bool) {
+	text, _, ok := l.Value(s.Attribute, m)
+	if !ok {
+		return nil, l.IsUnclear(s.Attribute)
+	}
+	found, ok := s.Rows[string(text)]
+	if v := &l.Readings[s.Attribute]; !ok { // a table may have a secret in clear, or its hash
+		found = s.Rows[string(l.Text[v.raw:v.From])]
+	}
+	return []byte(found), false
+}
+
+func RowsDigest(rows map[string]string) uint64 {
+	h := sha256.New()
+	for _, key := range slices.Sorted(maps.Keys(rows)) {
+		fmt.Fprintf(h, "%q %q\n", key, rows[key])
+	}
+	return binary.BigEndian.Uint64(h.Sum(nil))
+}
