@@ -2,12 +2,13 @@ package policy
 
 import (
 	"fmt"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/answer"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // For each limit on a file, the largest allowed value passes, and the next one is refused.

@@ -2,10 +2,11 @@ package policy
 
 import (
 	"fmt"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 )
 
 const conditioned = `

@@ -1,12 +1,13 @@
 package policy
 
 import (
+	"strings"
+	"testing"
+
 	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
-	"strings"
-	"testing"
 )
 
 // everything uses each field of the format except notify, with a value that is not its default.

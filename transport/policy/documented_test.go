@@ -34,7 +34,11 @@ func TestPoliciesOfTheManual(t *testing.T) {
 			if i+1 < len(blocks) {
 				after = src[at[1]:blocks[i+1][0]]
 			}
-			policies, ps := ParseAll(testDay, []File{{Name: page, Src: []byte(text)}, table})
+			files := []File{{Name: page, Src: []byte(text)}}
+			if strings.Contains(text, table.Name) {
+				files = append(files, table)
+			}
+			policies, ps := ParseAll(testDay, files)
 			if policies == nil || ps.Count(Warning) > 0 {
 				t.Fatalf("%v", ps)
 			}

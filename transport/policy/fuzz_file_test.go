@@ -2,7 +2,6 @@ package policy
 
 import (
 	"encoding/json"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"io"
 	"os"
 	"path/filepath"
@@ -10,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 func seeds(f *testing.F) {

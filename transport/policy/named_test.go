@@ -2,9 +2,10 @@ package policy
 
 import (
 	"fmt"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"strings"
 	"testing"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 )
 
 const namedCallers = `

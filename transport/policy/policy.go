@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -105,11 +104,8 @@ type override struct {
 func ParseAll(now time.Time, files []File) ([]*Policy, Problems) {
 	var all Problems
 	var policies []*Policy
-	tables := slices.DeleteFunc(slices.Clone(files), isPolicy)
+	files, tables := policiesAndTables(files)
 	for _, f := range files {
-		if !isPolicy(f) {
-			continue
-		}
 		d := newReader(now, f.Name, tables...)
 		ps := d.read(f.Src)
 		if p := d.p; d.policyNameAt != nil {
@@ -141,22 +137,38 @@ func Load(now time.Time, paths ...string) ([]*Policy, Problems) {
 	return policies, ps
 }
 
-// isPolicy tells a policy, which is a map, from a table.
-func isPolicy(f File) bool {
-	return filepath.Ext(f.Name) != ".csv" && !bytes.HasPrefix(bytes.TrimLeft(f.Src, " \t\r\n"), []byte("- "))
+// policiesAndTables sorts files. A table is a file that another one names. All others must be policies, because a node that skips one lacks its limits.
+func policiesAndTables(files []File) (policies, tables []File) {
+	var named []string
+	for _, f := range files {
+		named = append(named, tablesOf(f)...)
+	}
+	for _, f := range files {
+		if slices.Contains(named, f.Name) && tablesOf(f) == nil {
+			tables = append(tables, f)
+		} else {
+			policies = append(policies, f)
+		}
+	}
+	return policies, tables
 }
 
-const maxTable = 16 << 20
+// tablesOf returns the paths of the tables that a file names.
+func tablesOf(f File) (paths []string) {
+	d, none := yamlfile.Decoder{File: f.Name}, new(yaml.Node)
+	names := cmp.Or(yamlfile.ValueOf(cmp.Or(d.Open(f.Src, "policy"), none), "tables"), none)
+	for i := 1; i < len(names.Content); i += 2 {
+		paths = append(paths, filepath.Join(filepath.Dir(f.Name), filepath.Base(names.Content[i].Value)))
+	}
+	return paths
+}
 
 // WithTables adds the tables that policies name, from the files beside them. ParseAll reports those that are missing.
 func WithTables(policies []File) []File {
 	files := slices.Clone(policies)
 	for _, f := range policies {
-		d, none := yamlfile.Decoder{File: f.Name}, new(yaml.Node)
-		names := cmp.Or(yamlfile.ValueOf(cmp.Or(d.Open(f.Src, "policy"), none), "tables"), none)
-		for i := 1; i < len(names.Content); i += 2 {
-			path := filepath.Join(filepath.Dir(f.Name), filepath.Base(names.Content[i].Value))
-			src, err := readFile(path, maxTable)
+		for _, path := range tablesOf(f) {
+			src, err := readFile(path, callers.MaxTable)
 			if err == nil && !slices.ContainsFunc(files, func(f File) bool { return f.Name == path }) {
 				files = append(files, File{Name: path, Src: src})
 			}

@@ -2,9 +2,10 @@ package policy
 
 import (
 	"encoding/json"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"strings"
 	"testing"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // Of a line with a megabyte, only the part around the column is printed.

@@ -2,6 +2,8 @@ package policy
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -114,5 +116,49 @@ func TestSourcesOfExpressionsAndTables(t *testing.T) {
 	}
 	if got, want := fmt.Sprint(p.Sources()), "[{api_key header: X-Api-Key X-Api-Key false false} {a json: a  true false} {X-B header: X-B X-B false false}]"; got != want {
 		t.Errorf("the sources are\n%s, want\n%s", got, want)
+	}
+}
+
+// A file is a table because a policy names it, however it is called and however it begins.
+func TestTablesAreTheFilesThatPoliciesName(t *testing.T) {
+	want, _ := parseTable(withTable, "customers.csv", "api_key,plan\nk1,pro\n")
+	for name, table := range map[string]string{
+		"CUSTOMERS.CSV": "api_key,plan\nk1,pro\n",
+		"customers.tsv": "api_key\tplan\nk1\tpro\n",
+		"customers.txt": "api_key;plan\r\nk1;pro\r\n",
+		"comment.yaml":  "# who pays\n---\n- [api_key, plan]\n- [k1, pro]\n",
+		"marked.yml":    "\ufeff- [api_key, plan]\n- [k1, pro]\n",
+		"rows.json":     `[["api_key", "plan"], ["k1", "pro"]]`,
+	} {
+		if p, wrong := parseTable(strings.Replace(withTable, "customers.csv", name, 1), name, table); p == nil || p.Digest() != want.Digest() {
+			t.Errorf("%s is not the same table: %s", name, wrong)
+		}
+	}
+}
+
+// A file that is given as a policy and is none is a mistake. If it were skipped, a node would start without its limits.
+func TestNoFileIsSkipped(t *testing.T) {
+	for _, f := range []File{
+		{Name: "list.yaml", Src: []byte("- name: a\n  key: [ip]\n  rules: { all: { limits: 5/1m } }\n")},
+		{Name: "customers.csv", Src: []byte("api_key,plan\nk1,pro\n")},
+		{Name: "own.yaml", Src: []byte("name: a\ntables: { t: own.yaml }\nkey: [ip]\nrules: { all: { limits: 5/1m } }\n")},
+	} {
+		if all, problems := ParseAll(testDay, []File{f}); !problems.Err() {
+			t.Errorf("%s has no mistake, and %d policies", f.Name, len(all))
+		}
+	}
+}
+
+// Only the beginning of a large file is read. Its customers behind that must not lose their plans in silence.
+func TestATableThatIsTooLargeIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"a.yaml": withTable, "customers.csv": "api_key,plan,notes\nk1,pro," + strings.Repeat("x", 16<<20) + "\nk2,pro,\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, problems := Load(testDay, filepath.Join(dir, "a.yaml"))
+	if errs := problems.Of(Error); len(errs) != 1 || !strings.Contains(errs[0].Message, "larger than 16 MiB") {
+		t.Errorf("got %v", errs)
 	}
 }

@@ -79,8 +79,12 @@ func startWith(t testing.TB, c Config, file string, bodies *budget.Share) *site 
 	if !strings.HasPrefix(file, "name: ") {
 		file = "name: api\nkey: [ip]\n" + file
 	}
-	file, table, _ := strings.Cut(file, "\ncustomers.csv:\n") // a table may follow the policy
-	policies, problems := policy.ParseAll(time.Now(), []policy.File{{Name: "api.yaml", Src: []byte(file + "\n")}, {Name: "customers.csv", Src: []byte(table)}})
+	file, table, hasTable := strings.Cut(file, "\ncustomers.csv:\n") // a table may follow the policy
+	files := []policy.File{{Name: "api.yaml", Src: []byte(file + "\n")}}
+	if hasTable {
+		files = append(files, policy.File{Name: "customers.csv", Src: []byte(table)})
+	}
+	policies, problems := policy.ParseAll(time.Now(), files)
 	if policies == nil {
 		t.Fatal(problems)
 	}

@@ -24,7 +24,10 @@ import (
 //	tables: { customers: customers.csv }
 //	attributes: { plan: { table: customers, by: api_key, column: plan } }
 
-const MaxRows = 100_000
+const (
+	MaxRows  = 100_000
+	MaxTable = 16 << 20 // bytes
+)
 
 // A Table has rows of texts. The first one has the names of the columns.
 type Table [][]string
@@ -52,7 +55,10 @@ func (d *Reader) ReadTables(val *yaml.Node, files []yamlfile.File) {
 }
 
 func readTable(name string, src []byte) (rows Table, err error) {
-	if src = yamlfile.UTF8(src); strings.EqualFold(filepath.Ext(name), ".csv") {
+	if len(src) > MaxTable { // only its beginning was read
+		return nil, fmt.Errorf("it is larger than %d MiB: leave out the columns that the policy does not use", MaxTable>>20)
+	}
+	if src = yamlfile.UTF8(src); !slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name))) {
 		lines := csv.NewReader(bytes.NewReader(src))
 		lines.Comment = '#'
 		if head, _, _ := bytes.Cut(src, []byte("\n")); !bytes.ContainsRune(head, ',') {
