@@ -48,6 +48,8 @@ func TestValues(t *testing.T) {
 		{Hits, `size(request.json.to) * 2 + request.json.n - request.json.no.?b.orValue(0)`, "11"},
 		{Hits, `math.greatest(request.json.n, 3)`, "7"},
 		{Hits, `request.json.no`, ""},
+		{Hits, `{"pro": 5, "free": 1}[plan]`, "5"},
+		{Condition, `"pro" in {plan: true}`, "true"},
 		{Condition, `request.json.exists(c, c.method == "b")`, "true"},
 		{Condition, `request.json.exists(c, c.method == "z")`, "false"},
 		{Condition, `!request.json.no.exists(c, c.method == "z")`, "true"},

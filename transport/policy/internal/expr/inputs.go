@@ -114,6 +114,7 @@ func (w *walker) use(e ast.Expr, need *Shape) {
 		}
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
+			w.use(entry.AsMapEntry().Key(), all)
 			w.use(entry.AsMapEntry().Value(), all)
 		}
 	case ast.ComprehensionKind:
