@@ -137,3 +137,57 @@ func limitsOf(t *testing.T, p *Policy, r *Request) (list []string) {
 	}
 	return list
 }
+
+// A request that Envoy limits is limited by the imported policy, too. Where the import cannot follow Envoy it limits more, and says so.
+func TestImportedRoutesFreeNothingThatEnvoyLimits(t *testing.T) {
+	const (
+		service = "domain: edge\ndescriptors: [{ key: remote_address, rate_limit: { unit: minute, requests_per_unit: 5 } }]\n"
+		limited = "route: { rate_limits: [{ actions: [{ remote_address: {} }] }] }"
+		rest    = "{ match: { prefix: / }, " + limited + " }"
+	)
+	all := func(routes string) string { return `{ domains: ["*"], routes: [` + routes + "] }" }
+	for _, c := range []struct {
+		hosts, warns  string
+		limited, free []string
+	}{
+		{all("{ match: { prefix: /api }, " + limited + " }"), "", []string{"/api", "/api/7", "/api-docs", "/apiv2/7"}, []string{"/", "/ap"}},
+		{all("{ match: { path_separated_prefix: /api }, " + limited + " }"), "", []string{"/api", "/api/7"}, []string{"/apiv2"}},
+		{all("{ match: { prefix: /free/ } }, " + rest), "", []string{"/free", "/"}, []string{"/free/", "/free/7"}},
+		{all("{ match: { prefix: /a/b/ }, " + limited + " }, { match: { prefix: /a/ } }, { match: { prefix: /c/ } }, " + rest), "", []string{"/a/b/7", "/"}, []string{"/c/7"}},
+		{all("{ match: { prefix: /a/, headers: [{ name: x-inside, exact_match: y }] } }, " + rest), "x-inside", []string{"/a/7"}, nil},
+		{all("{ match: { prefix: /a/, query_parameters: [{ name: debug }] } }, " + rest), "query_parameters", []string{"/a/7"}, nil},
+		{all("{ match: { prefix: /a/, grpc: {} } }, " + rest), "grpc", []string{"/a/7"}, nil},
+		{all("{ match: { safe_regex: { regex: '/a.*' } } }, { match: { prefix: /b/ }, " + limited + " }"), "regular expression", []string{"/b/7"}, nil},
+		{all("{ match: { path: /a, case_sensitive: false }, " + limited + " }"), "case_sensitive", []string{"/a"}, nil},
+		{all("{ match: { prefix: / }, route: { rate_limits: [{ stage: 1, actions: [{ remote_address: {} }] }] } }"), "stage", []string{"/"}, nil},
+	} {
+		out, ps := ImportEnvoy([]File{{Name: "envoy.yaml", Src: []byte("virtual_hosts: [" + c.hosts + "]\n")}, {Name: "ratelimit.yaml", Src: []byte(service)}})
+		if warnings := ps.Of(Warning); ps.Err() || (c.warns == "") != (len(warnings) == 0) || c.warns != "" && !strings.Contains(warnings[0].Message, c.warns) {
+			t.Errorf("%s\nwant a warning of %q, got: %s", c.hosts, c.warns, text(ps))
+			continue
+		}
+		p := parse1(t, string(out))
+		for _, path := range slices.Concat(c.limited, c.free) {
+			if got, want := len(limitsOf(t, p, ask(t, "GET "+path))) > 0, slices.Contains(c.limited, path); got != want {
+				t.Errorf("%s\n%s is limited: %v, want %v", c.hosts, path, got, want)
+			}
+		}
+	}
+}
+
+// What Envoy does with a header that is missing, or with a kind of comparison that the import does not know, must not be lost in silence.
+func TestImportNamesWhatItLeavesOutOfActions(t *testing.T) {
+	for field, action := range map[string]string{
+		"skip_if_absent": "request_headers: { header_name: x-a, descriptor_key: a, skip_if_absent: true }",
+		"present_match":  "header_value_match: { descriptor_key: a, descriptor_value: b, headers: [{ name: x-a, present_match: false }] }",
+		"ignore_case":    "header_value_match: { descriptor_key: a, descriptor_value: b, headers: [{ name: x-a, string_match: { exact: B, ignore_case: true } }] }",
+	} {
+		_, ps := ImportEnvoy([]File{
+			{Name: "envoy.yaml", Src: []byte(`virtual_hosts: [{ domains: ["*"], routes: [{ match: { prefix: / } }], rate_limits: [{ actions: [{ ` + action + " }] }] }]\n")},
+			{Name: "ratelimit.yaml", Src: []byte("domain: edge\ndescriptors: [{ key: a, rate_limit: { unit: minute, requests_per_unit: 5 } }]\n")},
+		})
+		if warnings := ps.Of(Warning); len(warnings) != 1 || !strings.Contains(warnings[0].Message, field) {
+			t.Errorf("%s: %s", field, text(ps))
+		}
+	}
+}

@@ -58,6 +58,7 @@ func (im *envoyImport) describe(n *yaml.Node, patterns, above []string) {
 		return
 	}
 	d := description{patterns: patterns, above: above, line: n.Line, file: im.File}
+	im.understands(n, "actions", "limit", "hits_addend")
 	for _, actions := range find(n, "actions").Content {
 		for action := range slices.Chunk(yamlfile.Deref(actions).Content, 2) {
 			kind := action[0].Value
@@ -66,6 +67,8 @@ func (im *envoyImport) describe(n *yaml.Node, patterns, above []string) {
 				im.At(yamlfile.Warning, n, "let your gateway set a header with it, and count by that", "the action %s is not carried over, and so these rate_limits are not", kind)
 				return
 			}
+			im.understands(yamlfile.Deref(action[1]), "query_parameters")
+			im.understands(find(action[1], "query_parameters"))
 			d.entries = append(d.entries, e)
 		}
 	}
@@ -219,13 +222,25 @@ func (im *envoyImport) requests() (rules []*requestRule, ps yamlfile.Problems) {
 func merge(rules []*requestRule, r *requestRule) []*requestRule {
 	for _, o := range rules {
 		if o.of == r.of && slices.Equal(o.when, r.when) && slices.Equal(o.key, r.key) && o.cost == r.cost && o.limits == r.limits {
-			o.match, o.exempt = yamlfile.With(slices.Clone(o.match), r.match...), yamlfile.With(o.exempt, r.exempt...)
+			behind := func(exempt string) bool { // a route that comes after those of o frees none of their requests
+				return slices.ContainsFunc(o.match, func(match string) bool { return mayOverlap(match, exempt) })
+			}
+			o.exempt = yamlfile.With(o.exempt, slices.DeleteFunc(slices.Clone(r.exempt), behind)...)
+			o.match = yamlfile.With(slices.Clone(o.match), r.match...)
 			o.withoutStrangers()
 			return rules
 		}
 	}
 	r.withoutStrangers()
 	return append(rules, r)
+}
+
+// mayOverlap reports whether two patterns may match one path. It compares what stands before their wildcards.
+func mayOverlap(a, b string) bool {
+	a, _, _ = strings.Cut(a[strings.IndexByte(a, '/')+1:], "{")
+	b, _, _ = strings.Cut(b[strings.IndexByte(b, '/')+1:], "{")
+	a, b = strings.TrimSuffix(a, "/"), strings.TrimSuffix(b, "/")
+	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }
 
 // request returns the rule by which the limit r counts requests with this description, or nil.
@@ -248,7 +263,7 @@ func (im *envoyImport) request(r *importedRule, d *description) *requestRule {
 			rule.key = append(rule.key, e.attribute)
 		}
 		switch {
-		case exact && strings.HasPrefix(part.Value, "/") && slices.Contains(im.attributes, [2]string{e.attribute, "{ expr: request.path }"}) && yamlfile.Every(d.patterns, func(p *string) bool { return strings.HasSuffix(*p, "/") }):
+		case exact && strings.HasPrefix(part.Value, "/") && slices.Contains(im.attributes, [2]string{e.attribute, "{ expr: request.path }"}) && yamlfile.Every(d.patterns, func(p *string) bool { return strings.IndexByte(*p, '/') == len(*p)-1 }):
 			rule.match = yamlfile.TextsOf(d.patterns, func(p *string) string { return strings.TrimSuffix(*p, "/") + part.Value })
 		case part.Value != "":
 			rule.when = append(rule.when, e.attribute+": "+yamlfile.PlainOrQuoted(part.Value))

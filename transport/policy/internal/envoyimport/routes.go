@@ -51,7 +51,7 @@ func (im *envoyImport) routes(n *yaml.Node) (is bool) {
 func (im *envoyImport) host(at, host *yaml.Node) {
 	var above []string // Envoy takes the first route that matches, so these requests do not get to the others
 	for _, r := range find(host, "routes").Content {
-		patterns := im.patterns(at, find(host, "domains").Content, r)
+		patterns, exact := im.patterns(at, find(host, "domains").Content, r)
 		list := append(rateLimits(find(r, "route")), rateLimits(r)...)
 		if len(list) == 0 || text(r, "route.include_vh_rate_limits") == "true" {
 			list = append(list, rateLimits(host)...)
@@ -59,7 +59,9 @@ func (im *envoyImport) host(at, host *yaml.Node) {
 		for _, limits := range list {
 			im.describe(yamlfile.Deref(limits), patterns, above)
 		}
-		above = append(slices.Clone(above), patterns...)
+		if exact { // else its patterns would free requests that get to the routes below
+			above = append(slices.Clone(above), patterns...)
+		}
 	}
 }
 
@@ -72,36 +74,67 @@ func rateLimits(n *yaml.Node) []*yaml.Node {
 	return list
 }
 
-// patterns returns those of a route, one for each domain.
-func (im *envoyImport) patterns(at *yaml.Node, domains []*yaml.Node, r *yaml.Node) (list []string) {
-	method, path, template := "", text(r, "match.path"), text(r, "match.path_match_policy.typed_config.path_template")
-	switch below := strings.TrimSuffix(text(r, "match.prefix")+text(r, "match.path_separated_prefix"), "/"); {
-	case template != "":
-		path = ofTemplate(template)
-	case path == "" && below == "":
-		path = "/"
-	case path == "":
-		path = below + "/{rest...}"
-	}
+// patterns returns those of a route, for each domain. exact is false if they may match other requests than the route does.
+func (im *envoyImport) patterns(at *yaml.Node, domains []*yaml.Node, r *yaml.Node) (list []string, exact bool) {
+	method, paths, exact := "", pathsOf(find(r, "match")), im.understands(find(r, "match"))
 	for _, h := range find(r, "match.headers").Content {
 		of := text(h, "exact_match") + text(h, "string_match.exact")
 		if name := text(h, "name"); name == ":method" && of != "" && text(h, "invert_match") != "true" {
 			method = of + " "
 		} else {
-			im.At(yamlfile.Warning, at, "add a condition with `when`", "the route %s also looks at the header %s, and its rules do not", yamlfile.Quote(path), name)
+			im.At(yamlfile.Warning, at, "add a condition with `when`", "the route %s also looks at the header %s, and its rules do not", yamlfile.Quote(paths[0]), name)
+			exact = false
 		}
 	}
 	if regex := text(r, "match.safe_regex.regex"); regex != "" {
 		im.At(yamlfile.Warning, at, "write a pattern into match", "the route %s is a regular expression: its rules are for all paths", yamlfile.Quote(regex))
+		exact = false
 	}
 	for _, domain := range domains {
 		host, _, _ := strings.Cut(domain.Value, ":")
 		if host == "*" {
 			host = ""
 		}
-		list = append(list, method+host+path)
+		list = append(list, yamlfile.TextsOf(paths, func(path *string) string { return method + host + *path })...)
 	}
-	return list
+	return list, exact
+}
+
+// pathsOf returns the patterns for the path of a route. Envoy compares a prefix as text, so /api is also for /apiv2.
+func pathsOf(match *yaml.Node) []string {
+	template := text(match, "path_match_policy.typed_config.path_template")
+	switch prefix, below := text(match, "prefix"), text(match, "path_separated_prefix"); {
+	case template != "":
+		return []string{ofTemplate(template)}
+	case below != "":
+		return []string{below + "/{rest...}"}
+	case prefix != "" && !strings.HasSuffix(prefix, "/"):
+		return []string{prefix + "/{rest...}", prefix + "{more}/{rest...}"}
+	}
+	return []string{cmp.Or(text(match, "prefix"), text(match, "path"), "/")}
+}
+
+// understood are the fields that the import reads in the match of a route, in one of its rate_limits, and in an action.
+var understood = strings.Fields(`prefix path path_separated_prefix path_match_policy typed_config @type path_template safe_regex google_re2 regex
+	headers name exact_match string_match exact suffix contains invert_match
+	apply_on_stream_done descriptor_key descriptor_value header_name query_parameter_name expect_match text v4_prefix_mask_len v6_prefix_mask_len address_matcher ranges address_prefix prefix_len`)
+
+// understands warns of each other field, because any of them may change which requests Envoy counts. What is in the fields `apart` is read elsewhere.
+func (im *envoyImport) understands(n *yaml.Node, apart ...string) bool {
+	all := true
+	for i := 0; i < len(n.Content); i++ {
+		if field := n.Content[i]; n.Kind == yaml.MappingNode {
+			if i++; slices.Contains(apart, field.Value) {
+				continue
+			} else if !slices.Contains(understood, field.Value) {
+				im.At(yamlfile.Warning, field, "compare the rules with what it does in Envoy", "%s is not carried over", field.Value)
+				all = false
+				continue
+			}
+		}
+		all = im.understands(yamlfile.Deref(n.Content[i])) && all
+	}
+	return all
 }
 
 var (
