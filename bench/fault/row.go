@@ -24,6 +24,8 @@ type Row struct {
 	Nodes    int    `json:"nodes"`
 	Account
 	Bounds Bounds `json:"bounds"`
+	// Stalls is how often nodes have noticed that they stood still. If the story has stopped none of them, the machine was too busy.
+	Stalls int `json:"stalls,omitempty"`
 	// Also has the other things that the scenario has checked, and found good.
 	Also []string `json:"also,omitempty"`
 	// Why says what is wrong. A row without it has passed, or was skipped.
@@ -107,6 +109,9 @@ func Print(w io.Writer, rows []*Row) error {
 			fmt.Fprintf(&why, "\n%s, run %d: %s\n", r.Scenario, r.Run, strings.Join(r.Why, "; "))
 			for _, e := range r.Examples {
 				fmt.Fprintf(&why, "  %s\n", e)
+			}
+			if r.Stalls > 0 {
+				fmt.Fprintf(&why, "  nodes stood still %d times; if the story stops none, the machine was too busy\n", r.Stalls)
 			}
 			if r.Logs != "" {
 				fmt.Fprintf(&why, "  logs in %s\n", r.Logs)

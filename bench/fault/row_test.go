@@ -46,7 +46,7 @@ func TestRowIsJudgedByItsBounds(t *testing.T) {
 func TestPrint(t *testing.T) {
 	good := &Row{Scenario: "calm", Run: 1, Account: Account{Asked: 9, Admitted: 10, Due: 10, Slowest: 5 * time.Millisecond}}
 	good.note(true, "ready after 1.0 s")
-	bad := &Row{Scenario: "kill-load", Run: 2, Account: Account{Asked: 9, Admitted: 14, Due: 10, Over: 4, Examples: []string{"k0: 14"}}, Bounds: Bounds{Over: 3}}
+	bad := &Row{Scenario: "kill-load", Run: 2, Account: Account{Asked: 9, Admitted: 14, Due: 10, Over: 4, Examples: []string{"k0: 14"}}, Bounds: Bounds{Over: 3}, Stalls: 7}
 	bad.judge()
 	bad.note(false, "not ready")
 	skipped := &Row{Scenario: "link", Run: 1, Skipped: "no root"}
@@ -64,7 +64,7 @@ func TestPrint(t *testing.T) {
 		"kill-load 2 14 10 4 ≤ 3 0 0 0 0 ms FAILED",
 		"link 1 – – – – – – – skipped: no root",
 		"split 1 0 0 7, 0.5 × limit ≤ 1 0 0 0 0 ms ok",
-		"kill-load, run 2: 4 over; not ready", "k0: 14",
+		"kill-load, run 2: 4 over; not ready", "k0: 14", "nodes stood still 7 times; if the story stops none, the machine was too busy",
 	} {
 		if !slices.Contains(lines, want) {
 			t.Errorf("there is no %q in\n%s", want, b.String())

@@ -56,7 +56,7 @@ func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 	if o.Step == nil {
 		o.Step = func(string) {}
 	}
-	s := &Stage{Options: o, ctx: ctx, row: &Row{Scenario: c.Name, Run: o.Run + 1, Nodes: c.Nodes, Bounds: c.bounds()}}
+	s := &Stage{Options: o, ctx: ctx, row: &Row{Scenario: c.Name, Run: o.Run + 1, Nodes: c.Nodes, Bounds: c.bounds()}, stalls: map[int]int{}}
 	err := try.Catch(func() { s.play(c) })
 	switch {
 	case ctx.Err() != nil:
@@ -93,6 +93,8 @@ type Stage struct {
 	// undecided says that no node can decide at the end, so play does not ask for the last hits.
 	undecided bool
 	mid       uint32 // the COUNT that keys reach during the scenario
+	// stalls has how often each process had stood still when it was last asked.
+	stalls map[int]int
 	// after has functions that run at the end, when the row has the account of the load.
 	after []func()
 }
@@ -162,6 +164,7 @@ func (s *Stage) play(c Scenario) {
 		err = cmp.Or(err, try.Catch(s.finish))
 	}
 	s.row.Account = s.Load.Account(s.Keys)
+	s.countStalls()
 	for _, f := range s.after {
 		f()
 	}

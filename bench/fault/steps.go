@@ -36,10 +36,29 @@ func (s *Stage) begin() {
 	s.settle()
 }
 
-// idle pauses the load for half a second. In this time the replicas receive the copies of all that was admitted. The load stays paused.
+// idle pauses the load until the replicas have all that was admitted. That takes half a second, unless a node has stood still: such a node drops the
+// copies that waited for it, and they come again up to a second later. The load stays paused.
 func (s *Stage) idle() {
 	s.Load.Pause()
 	s.sleep(500 * time.Millisecond)
+	for range 5 {
+		if before := s.row.Stalls; s.countStalls() == before {
+			return
+		}
+		s.sleep(1500 * time.Millisecond)
+	}
+}
+
+// countStalls brings Row.Stalls up to date, and returns it.
+func (s *Stage) countStalls() int {
+	for _, n := range s.cluster.Running() {
+		if metrics, err := n.Metrics(s.ctx); err == nil {
+			stalls := int(metrics["stint_wakes_total"])
+			s.row.Stalls += stalls - s.stalls[n.PID()]
+			s.stalls[n.PID()] = stalls
+		}
+	}
+	return s.row.Stalls
 }
 
 // kill ends nodes as a crash does, all at once. They died between the two returned times.
