@@ -81,11 +81,10 @@ func (c *call) add(d *Door, it *item) error {
 		return fmt.Errorf("created_at is %d; it is in milliseconds since 1970", it.createdAt)
 	}
 	from := len(c.keys)
-	c.keys = append(append(append(c.keys, it.name...), '_'), it.key...)
-	if !utf8.Valid(c.keys[from:]) { // a caller of the program has sent it; all such keys that look alike count together
-		c.keys = append(c.keys[:from], bytes.ToValidUTF8(c.keys[from:], []byte("\uFFFD"))...)
-	}
-	check := transport.Check{Key: c.keys[from:len(c.keys):len(c.keys)], Caller: uint16(len(it.name) + 1), Hits: it.hits}
+	c.keys = append(appendUTF8(c.keys, it.name), '_')
+	caller := len(c.keys) - from
+	c.keys = appendUTF8(c.keys, it.key)
+	check := transport.Check{Key: c.keys[from:len(c.keys):len(c.keys)], Caller: uint16(caller), Hits: it.hits}
 	if err := transport.ValidKey(check.Key); err != nil {
 		return fmt.Errorf("name and unique_key: %w", err)
 	}
@@ -114,6 +113,14 @@ func (c *call) add(d *Door, it *item) error {
 		c.drains = append(c.drains, it.check)
 	}
 	return nil
+}
+
+// appendUTF8 appends a text that a caller of the program may have sent. All texts that look alike without their wrong bytes count together.
+func appendUTF8(b, text []byte) []byte {
+	if !utf8.Valid(text) {
+		text = bytes.ToValidUTF8(text, []byte("\uFFFD"))
+	}
+	return append(b, text...)
 }
 
 // drainTries is how often a denied item tries to take what is left. It fails if others take hits at the same moment.

@@ -149,3 +149,19 @@ func TestItems(t *testing.T) {
 		}
 	}
 }
+
+// Nodes cut the caller's name out of the key. Bytes that are not UTF-8 change the length of what stands in front of it.
+func TestCallerBehindANameThatIsNoText(t *testing.T) {
+	for _, name := range []string{"login", "log\xffin", strings.Repeat("\xff", 40)} {
+		counter := doortest.New()
+		one := appendText(appendText(nil, fieldName, name), fieldKey, "ann")
+		one = appendNumber(appendNumber(one, fieldLimit, 5), fieldDuration, 60000)
+		c := &call{message: message{Bytes: appendText(nil, 1, string(one))}}
+		if err := c.decide(New(Config{Checker: counter}), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		if k := counter.Batches[0][0]; int(k.Caller) != len(k.Key)-len("ann") {
+			t.Errorf("the caller of %q begins at %d", k.Key, k.Caller)
+		}
+	}
+}
