@@ -49,7 +49,7 @@ func (s *settler) add(checks []transport.Check) (dropped int) {
 	defer s.mu.Unlock()
 	until := time.Now().Add(settleFor)
 	for i := range checks {
-		if len(s.waiting) == maxLate {
+		if len(s.waiting) >= maxLate { // a batch that comes back may exceed it
 			return len(checks) - i
 		}
 		s.waiting = append(s.waiting, late{checks[i], until})
