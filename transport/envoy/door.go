@@ -61,7 +61,7 @@ func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckRes
 	if err != nil {
 		return nil, d.refuse(err)
 	}
-	c.Timeout, c.Request.BodyLimit = timeToDecide(ctx), d.gate.MaxBody
+	c.Timeout = timeToDecide(ctx)
 	if err := d.gate.Answer(c, name, d.Missing); err != nil {
 		return nil, d.refuse(err)
 	}

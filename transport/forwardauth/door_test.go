@@ -479,3 +479,24 @@ func TestBodiesThatAreTooLong(t *testing.T) {
 		expect(t, askBody(t, d, "", "", "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: "+from, "Content-Type: application/json", "Content-Length: 30000000"), want, "-", "-", "-")
 	}
 }
+
+// Config.MaxBody says how far a policy looks into a body, as at the other doors.
+func TestMaxBody(t *testing.T) {
+	for _, c := range []struct {
+		most, before int64 // before: the bytes in front of the field
+		second       int   // the status for a second caller; callers that cannot be told count together
+	}{
+		{1000, 500, 200},
+		{1000, 2000, 429},
+		{policy.DefaultMaxBody + 1000, policy.DefaultMaxBody + 500, 200},
+	} {
+		d := New(Config{Checker: doortest.New(), Policies: set(t, shop), MaxBody: c.most})
+		for i, want := range []int{200, c.second} {
+			body := fmt.Sprintf(`{"text":"%s","email":"x%d"}`, strings.Repeat("a", int(c.before)), i)
+			r := askBody(t, d, "", body, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "Content-Type: application/json")
+			if r.StatusCode() != want {
+				t.Errorf("%+v: caller %d gets %d", c, i+1, r.StatusCode())
+			}
+		}
+	}
+}

@@ -76,7 +76,6 @@ func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body) (work 
 	c := gate.NewCall()
 	defer c.Release()
 	c.Request = requestOf(r)
-	c.Request.Edge = l.Edge
 	if body != nil {
 		c.Request.Stream, c.Request.BodyLimit, c.Unread = body, body.limit, body
 	}

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"net/http"
 	"time"
@@ -85,6 +86,7 @@ func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) er
 // nothing under any of them, and the first one that denies it has the answer.
 func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	c.Answer = Answer{Allowed: true, Status: http.StatusOK}
+	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)
 	requests := int64(1)
 	if c.Again {
 		requests = 0
