@@ -44,3 +44,14 @@ func TestLongBodiesOfClients(t *testing.T) {
 		t.Errorf("%d bytes are still taken", used)
 	}
 }
+
+// A body in chunks claims memory before anybody knows that it is empty.
+func TestEmptyChunksGiveTheirMemoryBack(t *testing.T) {
+	s, l := started(t, Config{})
+	r, body := say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")
+	problem(t, r, body, 400, "the body is empty")
+	until(t, func() bool { return s.Stats().Connections == 0 })
+	if used := claimed(s); used != 0 {
+		t.Errorf("%d bytes are still taken", used)
+	}
+}

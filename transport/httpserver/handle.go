@@ -20,7 +20,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if c == nil {
 		c = &conn{server: s}
 	}
-	if h := &ctx.Request.Header; s.large(h) > 0 {
+	// fasthttp gives the length 0 to a body in chunks that has turned out to be empty.
+	if h := &ctx.Request.Header; s.large(h) > 0 || h.ContentLength() == 0 && readConnection(h.RawHeaders()).codings > 0 {
 		s.bodies.arrived(h)
 		c.big = h
 	}
