@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net"
 	"runtime"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,11 @@ type conn struct {
 
 // serve answers commands until the client ends the connection, breaks the protocol, or is idle for too long.
 func (c *conn) serve() {
+	defer func() { // a panic must not end the process, with its other connections and its partitions
+		if p := recover(); p != nil {
+			c.server.door.gate.Log.Error("a command ran into a bug; please report it", "panic", p, "stack", string(debug.Stack()))
+		}
+	}()
 	if t, ok := c.Conn.(*tls.Conn); ok {
 		if t.SetDeadline(time.Now().Add(commandTime)) != nil || t.Handshake() != nil || t.SetDeadline(time.Time{}) != nil {
 			return

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"runtime"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
+	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
 // served starts a server, and stops it when the test ends.
@@ -274,3 +276,19 @@ type sink struct {
 
 func (s *sink) Write(b []byte) (int, error)      { s.writes++; return len(b), nil }
 func (s *sink) SetWriteDeadline(time.Time) error { return nil }
+
+// A panic ends only the connection that has met it.
+func TestPanic(t *testing.T) {
+	buggy := doortest.New()
+	buggy.Answer = func(*transport.Check, *transport.Decision) { panic("a bug") }
+	var log strings.Builder
+	s, addr := served(t, Config{Checker: buggy, Log: slog.New(slog.NewTextHandler(&log, nil))})
+	c, r := dial(t, addr)
+	expect(t, c, r, "CL.THROTTLE k 1 1 1\r\n", "")
+	expectEnd(t, r)
+	c, r = dial(t, addr)
+	expect(t, c, r, "PING\r\n", "+PONG\r\n")
+	if err := s.Shutdown(t.Context()); err != nil || !strings.Contains(log.String(), `panic="a bug"`) {
+		t.Errorf("%v; the log has %q", err, log.String())
+	}
+}
