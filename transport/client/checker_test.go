@@ -3,6 +3,8 @@ package client
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"reflect"
 	"strings"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/native"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -210,6 +213,38 @@ func TestCheckerModes(t *testing.T) {
 		}
 		var none transport.Request
 		c.Check(&none)
+		c.Close()
+		nw.close()
+	})
+}
+
+// A request that waits for its place asks several times. Under each rule it must count the time that it passes.
+func TestRequestThatHasWaitedCounts(t *testing.T) {
+	p, problems := policy.Parse("p.yaml", []byte(`
+name: shop
+key: [ip]
+rules:
+  smooth: { limits: 1/1s token_bucket, delay: 2s }
+  logins: { limits: 5/15m, outcomes: 401 }
+`))
+	if p == nil {
+		t.Fatal(problems)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		nw := newNetwork("n0:1")
+		nw.withBuckets()
+		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		tried := 0
+		login := middleware.New(c, p)(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			tried++
+			w.WriteHeader(http.StatusUnauthorized)
+		}))
+		for range 20 {
+			login.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), "POST", "/login", nil))
+		}
+		if tried != 5 {
+			t.Errorf("%d wrong passwords were tried, want 5", tried)
+		}
 		c.Close()
 		nw.close()
 	})

@@ -95,7 +95,7 @@ func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 		part := c.next()
 		part.policy, part.plan.Job = p, 0
 		if g.Settles {
-			part.plan.Job = bucket.JobID(max(rand.Uint64(), 1)) // never from the client: a client that sends an old id would pay nothing
+			part.plan.Job = newJob()
 		}
 		err := p.Plan(&c.Request, g.Clock.Now(), &part.plan)
 		part.from, part.to = c.round.Add(&part.plan, requests)
@@ -131,3 +131,6 @@ func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	}
 	c.render(g.Clock.Now())
 }
+
+// newJob returns the id for a reservation. It is never from the client: a client that sends an old id would pay nothing.
+func newJob() bucket.JobID { return bucket.JobID(max(rand.Uint64(), 1)) }

@@ -201,7 +201,23 @@ func (l *Lines) deny(g *Gate, c *Call, behind bool, gone <-chan struct{}) (allow
 func (c *Call) ask(checker transport.Checker) (allowed bool) {
 	c.round.Deadline = time.Now().Add(c.Timeout)
 	c.round.Decide(checker)
-	return transport.AllAllowed(c.round.Decisions)
+	if allowed = transport.AllAllowed(c.round.Decisions); !allowed {
+		c.newJobs()
+	}
+	return allowed
+}
+
+// newJobs gives the reservations of a denied request new ids. A client of nodes undoes a reservation by settling it. Under the same id, the next one would be a
+// repeat, and would spend nothing.
+func (c *Call) newJobs() {
+	for _, part := range c.parts {
+		for i := range part.plan.Checks {
+			if k := &part.plan.Checks[i]; k.Job != 0 {
+				k.Job = newJob()
+				c.round.Checks[part.from+i].Job = k.Job
+			}
+		}
+	}
 }
 
 // withoutCounting returns checks whose denials `count_denied` does not count: a request that waits is one attempt, however often it asks.
