@@ -5,7 +5,6 @@ import (
 	"context"
 	"math/bits"
 	"slices"
-	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
@@ -69,7 +68,7 @@ func (c *Client) Check(r *transport.Request) {
 		if is {
 			k.cut(first)
 			fillDecision(&r.Decisions[i], check, 0, &known)
-		} else if len(k.items) > first+1 && check.Hits > 0 {
+		} else if len(k.items) > first+1 && (check.Hits > 0 || check.Op == bucket.Reserve) {
 			held = append(held, i)
 		}
 	}
@@ -171,7 +170,7 @@ func (c *Client) askCall(r *transport.Request, k *call, deadline int64) *call {
 	}
 	k.deadline = deadline
 	mine, err := c.ask(context.Background(), k, c.now())
-	var back *call
+	var back []transport.Check
 	for i := 0; i < len(k.items); {
 		of := k.items[i].index
 		n := 1
@@ -182,8 +181,8 @@ func (c *Client) askCall(r *transport.Request, k *call, deadline int64) *call {
 		if err != nil {
 			u := c.failureDecision()
 			fillDecision(d, check, 0, &u)
-		} else if c.combine(k, i, n, check, d); !d.Allowed && n > 1 && check.Hits > 0 && check.Op.Asks() { // a settlement or a charge stays
-			back = c.giveBack(back, k, i, n, check)
+		} else if c.combine(k, i, n, check, d); !d.Allowed && n > 1 {
+			back = k.appendGiveBack(back, i, n, check)
 		}
 		i += n
 	}
@@ -193,11 +192,7 @@ func (c *Client) askCall(r *transport.Request, k *call, deadline int64) *call {
 		k = c.getCall()
 	}
 	if back != nil {
-		now := c.now()
-		back.deadline = now + int64(time.Until(transport.GiveBackBy(r.Deadline)))
-		if mine, _ := c.ask(context.Background(), back, now); mine {
-			c.putCall(back)
-		}
+		c.Check(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Undo: true})
 	}
 	return k
 }
@@ -265,23 +260,15 @@ func decides(a, b *Decision) bool {
 	return a.Retry > b.Retry
 }
 
-// giveBack adds to the call back what the allowed parts of a denied check have spent. It makes the call if back is nil.
-func (c *Client) giveBack(back, k *call, first, n int, check *transport.Check) *call {
+// appendGiveBack appends the checks that undo the allowed parts of a denied check. Its parts are k.items[first:first+n].
+func (k *call) appendGiveBack(back []transport.Check, first, n int, check *transport.Check) []transport.Check {
 	for i := first; i < first+n; i++ {
-		item, x := &k.items[i], &k.decisions[i]
-		if item.part.peek || !x.Allowed || x.Via == transport.ViaUnavailable || x.Via == transport.ViaFull {
-			continue
+		if item := &k.items[i]; !item.part.peek {
+			part, decision := *check, transport.Decision{}
+			part.Limits = item.limits
+			fillDecision(&decision, &part, 0, &k.decisions[i])
+			back = transport.AppendGiveBack(back, []transport.Check{part}, []transport.Decision{decision})
 		}
-		if back == nil {
-			back = c.getCall()
-		}
-		key := appendRuleKey(nil, &check.Limits[bits.TrailingZeros64(item.part.limits)], check.Key)
-		if item.job && check.Job != 0 {
-			back.addCheck(c, key, item.limits, 0, 0, false, jobOf{op: Settle, auto: uint64(check.Job), value: valueOf(check, item.limits)})
-			c.addRequestsBack(back, key, item.limits, check.Job)
-			continue
-		}
-		back.addCheck(c, key, item.limits, -check.Hits, x.Receipt, false, jobOf{value: valueOf(check, item.limits)})
 	}
 	return back
 }

@@ -249,3 +249,32 @@ rules:
 		nw.close()
 	})
 }
+
+// decided has the client decide one check. The request may have the memory of an earlier one, as those of doors have.
+func decided(c *Client, r *transport.Request, check transport.Check) transport.Decision {
+	r.Checks, r.Deadline = []transport.Check{check}, time.Now().Add(time.Second)
+	c.Check(r)
+	return r.Decisions[0]
+}
+
+// A reservation takes a place even with 0 hits. If another rule denies it, the place is free again.
+func TestDeniedReservationOfNoHits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nw := newNetwork("n0:1")
+		nw.withBuckets()
+		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		wide, narrow := limit("p", "wide", "5 concurrent max=5m"), limit("p", "narrow", "1 concurrent max=5m")
+		var r transport.Request
+		for i := range 3 {
+			job := transport.Check{Key: []byte("k"), Limits: []transport.Limit{wide, narrow}, Op: bucket.Reserve, Job: bucket.JobID(i + 1)}
+			if d := decided(c, &r, job); d.Allowed != (i == 0) {
+				t.Errorf("job %d: %+v", i+1, d)
+			}
+		}
+		if d := decided(c, &r, transport.Check{Key: []byte("k"), Limits: []transport.Limit{wide}}); d.Remaining != 4 {
+			t.Errorf("%d of 5 places are free while one job runs", d.Remaining)
+		}
+		c.Close()
+		nw.close()
+	})
+}
