@@ -202,10 +202,13 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 	var best Decision
 	var by uint64
 	found := false
-	each := d.Each[:0]
+	var each []bucket.State
 	var shadowed, taken uint64
 	for i := first; i < first+n; i++ {
 		item := &k.items[i]
+		if k.retried { // then it may be this very check that has spent
+			k.decisions[i].Repeat = false
+		}
 		x, _ := c.finish(k, item, &k.decisions[i])
 		if x.Allowed && !item.part.peek {
 			taken |= item.part.limits
@@ -225,7 +228,8 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 		}
 	}
 	if n > 1 {
-		best.Receipt = 0 // the parts have different receipts, and a decision has only one
+		best.Receipt = 0    // the parts have different receipts, and a decision has only one
+		best.Repeat = false // another part may have spent something
 	}
 	if !best.Allowed && check.Hits > 0 {
 		for i := range each { // the peeks still counted the hits that the client is about to give back
@@ -236,11 +240,9 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 			}
 		}
 	}
-	d.Each = each
 	fillDecision(d, check, by, &best)
-	d.Shadowed = shadowed
-	if check.Each && len(d.Each) == 0 && len(check.Limits) == 1 {
-		d.Each = append(d.Each, d.State)
+	if d.Shadowed = shadowed; len(each) > 0 {
+		d.Each = each
 	}
 }
 
@@ -275,13 +277,17 @@ func (k *call) appendGiveBack(back []transport.Check, first, n int, check *trans
 
 // fillDecision converts a decision. by has a bit for each limit that may have decided; 0: all.
 func fillDecision(d *transport.Decision, check *transport.Check, by uint64, from *Decision) {
-	each := d.Each
+	each := d.Each[:0]
 	*d = transport.Decision{Via: from.Via}
 	d.Each = each
 	d.Allowed, d.Never, d.Receipt = from.Allowed, from.Never, from.Receipt
+	d.Repeat, d.Settled = from.Repeat, from.Settled
 	d.Full = from.Via == transport.ViaFull
 	if d.By = indexOf(check, by, from.By); d.By >= 0 {
 		d.State = state(from)
+	}
+	if check.Each && len(check.Limits) == 1 {
+		d.Each = append(d.Each, d.State)
 	}
 	if from.Via == transport.ViaUnavailable && check.Unavailable != transport.ByDefault {
 		d.Allowed = check.Unavailable.Allows()

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -273,6 +274,63 @@ func TestDeniedReservationOfNoHits(t *testing.T) {
 		}
 		if d := decided(c, &r, transport.Check{Key: []byte("k"), Limits: []transport.Limit{wide}}); d.Remaining != 4 {
 			t.Errorf("%d of 5 places are free while one job runs", d.Remaining)
+		}
+		c.Close()
+		nw.close()
+	})
+}
+
+// A door gives nothing back for a job that was counted before. So it must hear of that, and of a settlement.
+func TestCheckerSaysRepeatAndSettled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nw := newNetwork("n0:1")
+		nw.withBuckets()
+		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		job := transport.Check{Key: []byte("k"), Limits: []transport.Limit{limit("p", "a", "9/1m")}, Hits: 2, Op: bucket.Reserve, Job: 7}
+		var r transport.Request
+		if first, second := decided(c, &r, job), decided(c, &r, job); first.Repeat || !second.Repeat {
+			t.Errorf("the first time: %+v; the second: %+v", first, second)
+		}
+		if job.Op = bucket.Settle; !decided(c, &r, job).Settled {
+			t.Errorf("the settlement: %+v", r.Decisions[0])
+		}
+		c.Close()
+		nw.close()
+	})
+}
+
+// A reservation that the client has sent again is no repeat to its caller: it has spent, and a door must be able to undo it.
+func TestReservationThatWasSentAgainIsNoRepeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nw := newNetwork("n0:1", "n1:1")
+		nw.withBuckets()
+		var lost atomic.Bool
+		for _, f := range nw.nodes {
+			f.after = func(int) bool { return !lost.Swap(true) }
+		}
+		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
+		job := transport.Check{Key: []byte("k"), Limits: []transport.Limit{limit("p", "a", "9/1m")}, Hits: 2, Op: bucket.Reserve, Job: 7}
+		if d := decided(c, new(transport.Request), job); !d.Allowed || d.Repeat || d.Remaining != 7 || c.Stats().Again != 1 {
+			t.Errorf("%+v after %+v", d, c.Stats())
+		}
+		c.Close()
+		nw.close()
+	})
+}
+
+// A remembered denial has the state of its own limit, and not that of the caller who was decided in the same memory before.
+func TestRememberedDenialHasItsOwnState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nw := newNetwork("n0:1")
+		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		ann := transport.Check{Key: []byte("ann"), Limits: []transport.Limit{limit("", transport.Inline, "1/1m")}, Hits: 1, Each: true}
+		bob := transport.Check{Key: []byte("bob"), Limits: []transport.Limit{limit("", transport.Inline, "50/1m")}, Hits: 1, Each: true}
+		var r transport.Request
+		for _, check := range []transport.Check{ann, ann, bob} {
+			decided(c, &r, check)
+		}
+		if d := decided(c, &r, ann); d.Via != transport.ViaDeniedCache || len(d.Each) != 1 || d.Each[0] != d.State {
+			t.Errorf("%+v", d)
 		}
 		c.Close()
 		nw.close()

@@ -158,6 +158,7 @@ func (k *call) undecidedRest(n *node, late bool, retry Retry) *call {
 // answerRest copies the decisions for the rest r into the call, and answers the call. After an error the decisions of the first
 // node stay: the answer of its failure mode is better than none.
 func (k *call) answerRest(r *call, n *node, err error) bool {
+	k.retried = true
 	if errors.Is(err, ErrClosed) {
 		return k.answer(nil, err)
 	}
