@@ -3,6 +3,7 @@ package client
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -117,6 +118,9 @@ func valueOf(check *transport.Check, limits []transport.Limit) string {
 
 // validJob returns an error if the check's work is described wrongly.
 func validJob(check *Check, limits []transport.Limit) error {
+	if _, has := opFields[check.Op]; !has && check.Op != Spend {
+		return errors.New("an Op that the API does not have; use Spend, Charge, Reserve, Settle or Renew")
+	}
 	if check.ID != "" {
 		if err := transport.ValidID(check.ID); err != nil {
 			return err

@@ -102,6 +102,7 @@ func TestInvalidJobs(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		for _, check := range []Check{
 			{Op: Reserve}, {Op: Settle}, {Op: Renew, ID: "j"}, {Op: Reserve, ID: "j", Hits: -1}, {Op: 99, ID: "j"}, {ID: string(make([]byte, 129))},
+			{Op: bucket.Once, ID: "j"}, {Op: bucket.Undo, ID: "j"},
 			{Limits: []string{exports}}, {Limits: []string{exports}, ID: "j"}, {Limits: []string{exports}, ID: "j", Op: Charge},
 		} {
 			if check.Key = "k"; check.Limits == nil {
