@@ -336,3 +336,22 @@ func TestRememberedDenialHasItsOwnState(t *testing.T) {
 		nw.close()
 	})
 }
+
+// The values of attributes are what callers have sent, and nodes take any bytes there. An error would let such a caller through a program that ignores errors.
+func TestAttributeThatIsNoText(t *testing.T) {
+	p, problems := policy.Parse("p.yaml", []byte("name: shop\nkey: [ip]\nrules: { all: { limits: 1/1m } }"))
+	if p == nil {
+		t.Fatal(problems)
+	}
+	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
+		for _, f := range nw.nodes {
+			f.door = native.New(native.Config{Checker: nw.counter, Policies: func() []*policy.Policy { return []*policy.Policy{p} }})
+		}
+		for _, want := range []bool{true, false} {
+			d, err := c.Do(t.Context(), Check{Attributes: map[string]string{"method": "GET", "path": "/caf\xe9", "ip": "192.0.2.1"}})
+			if err != nil || d.Allowed != want || d.Rule != "all" {
+				t.Errorf("%+v, %v", d, err)
+			}
+		}
+	})
+}

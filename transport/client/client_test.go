@@ -111,7 +111,7 @@ func TestInvalid(t *testing.T) {
 			{Key: "k", Limits: limits, Hits: 1, Receipt: 1},
 			{Key: "k", Limits: limits, Render: true},
 			{Attributes: map[string]string{"path": "/"}, Key: "k"},
-			{Attributes: map[string]string{"path": "\xff"}},
+			{Attributes: map[string]string{"\xff": "/"}},
 			{Attributes: map[string]string{"path": "/" + strings.Repeat("x", 64<<10)}},
 			{Policy: "p"},
 		} {

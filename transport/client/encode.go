@@ -103,8 +103,8 @@ func validAttributes(check *Check) error {
 	}
 	size := len(check.Policy)
 	for name, value := range check.Attributes {
-		if !utf8.ValidString(name) || !utf8.ValidString(value) {
-			return fmt.Errorf("attributes: %q or its value is not UTF-8", name)
+		if !utf8.ValidString(name) { // the value may have any bytes: it is what a caller has sent
+			return fmt.Errorf("attributes: the name %q is not UTF-8", name)
 		}
 		size += len(name) + len(value) + 10
 	}
