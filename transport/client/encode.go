@@ -9,6 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // This file writes requests in MessagePack:
@@ -22,8 +23,6 @@ const (
 	bodyTail  = "\xaatimeout_ms\xcd\x00\x00" // the last two bytes are the timeout
 	maxCheck  = 48 << 10                     // bytes of one check; 16 limits and the longest key take less than 3 KiB, attributes may take more
 	maxChecks = transport.MaxRequest - 256   // bytes of all checks in one request
-
-	maxAttributes = 64 // the API's limit
 )
 
 // appendCheck appends a check with a key and limits. It returns the offsets in out at which the key and the limits end.
@@ -96,8 +95,8 @@ func validAttributes(check *Check) error {
 		return fmt.Errorf("ID and Op go with Key and Limits, not with Attributes")
 	case check.Receipt != 0 || check.WantReceipt:
 		return fmt.Errorf("receipts go with Key and Limits, not with Attributes")
-	case len(check.Attributes) == 0 || len(check.Attributes) > maxAttributes:
-		return fmt.Errorf("attributes: %d of them; a check has 1 to %d", len(check.Attributes), maxAttributes)
+	case len(check.Attributes) == 0 || len(check.Attributes) > wire.MaxAttributes:
+		return fmt.Errorf("attributes: %d of them; a check has 1 to %d", len(check.Attributes), wire.MaxAttributes)
 	case !utf8.ValidString(check.Policy):
 		return fmt.Errorf("policy is not UTF-8")
 	}

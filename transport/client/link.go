@@ -2,6 +2,7 @@ package client
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/transport/internal/socket"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // A link is one HTTP connection to a node. It sends each request only once. If the connection breaks, the lane decides what to do,
@@ -45,7 +47,7 @@ func newHead(addr, token string) []byte {
 	if token != "" {
 		token = "Stint-Token: " + token + "\r\n"
 	}
-	return []byte("POST /v1/check HTTP/1.1\r\nHost: " + addr + "\r\n" + token + "Content-Type: application/msgpack\r\nContent-Length: ")
+	return fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\n%sContent-Type: %s\r\nContent-Length: ", wire.Path, addr, token, wire.TypeMsgpack)
 }
 
 // dial opens a connection to a node.
@@ -94,7 +96,7 @@ func (ln *link) exchange(request []byte, most int, until time.Time, now int64) (
 	}
 	r.status = ln.resp.StatusCode()
 	r.keep = !ln.resp.ConnectionClose()
-	r.msgpack = isMsgpack(ln.resp.Header.ContentType())
+	r.msgpack = bytes.HasPrefix(ln.resp.Header.ContentType(), []byte(wire.TypeMsgpack))
 	r.body = ln.resp.Body()
 	if !ln.used {
 		if node := keepAlive(string(ln.resp.Header.Peek("Keep-Alive"))); node > 0 {

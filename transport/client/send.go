@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -287,7 +286,3 @@ func (l *lane) badRequest(n *node, r *reply) {
 		l.failAll(says(problem.Detail))
 	}
 }
-
-var msgpackType = []byte("application/msgpack")
-
-func isMsgpack(contentType []byte) bool { return bytes.HasPrefix(contentType, msgpackType) }

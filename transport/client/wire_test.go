@@ -5,6 +5,7 @@ import (
 	"math"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 func callOf(t testing.TB, n int) *call {
@@ -102,17 +104,9 @@ func TestAnswersThatClaimTooMuch(t *testing.T) {
 	}
 }
 
-// A reflective decoder reads what the encoder writes.
+// The encoder writes the words of package wire, and each of them.
 func TestEncode(t *testing.T) {
-	type check struct {
-		Key        string            `msgpack:"key"`
-		Limits     []string          `msgpack:"limits"`
-		Hits       *int64            `msgpack:"hits"`
-		Receipt    any               `msgpack:"receipt"`
-		Attributes map[string]string `msgpack:"attributes"`
-		Policy     string            `msgpack:"policy"`
-		Render     bool              `msgpack:"render"`
-	}
+	type check = wire.Check
 	n := func(n int64) *int64 { return &n }
 	c := &Client{limitCache: transport.NewLimitCache()}
 	k := newCall()
@@ -132,6 +126,11 @@ func TestEncode(t *testing.T) {
 		{Check{Key: "k", Limits: []string{"1/1s"}, Hits: -4294967295, Receipt: 0xbeef}, check{Key: "k", Limits: []string{"1/1s"}, Hits: n(-4294967295), Receipt: "beef"}},
 		{Check{Attributes: long, Policy: "p", Render: true, Hits: 200}, check{Attributes: long, Policy: "p", Render: true, Hits: n(200)}},
 		{Check{Attributes: map[string]string{"a": "b"}}, check{Attributes: map[string]string{"a": "b"}}},
+		{Check{Key: "k", Limits: []string{"5/1h distinct"}, Value: "ann"}, check{Key: "k", Limits: []string{"5/1h distinct"}, Value: "ann"}},
+		{Check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Op: Charge}, check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Charge: true}},
+		{Check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Op: Reserve}, check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Reserve: true}},
+		{Check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Op: Settle}, check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Settle: true, Hits: n(0)}},
+		{Check{Key: "k", Limits: []string{exports}, ID: "j", Op: Renew}, check{Key: "k", Limits: []string{exports}, ID: "j", Renew: true}},
 	} {
 		if err := c.add(k, &x.ask); err != nil {
 			t.Errorf("%+v: %v", x.ask, err)
@@ -145,15 +144,45 @@ func TestEncode(t *testing.T) {
 	if lines := strings.Split(string(head), "\r\n"); lines[0] != "POST /v1/check HTTP/1.1" || lines[1] != "Host: host:7070" {
 		t.Errorf("%q", lines)
 	}
-	var got struct {
-		Checks  []check `msgpack:"checks"`
-		Timeout int     `msgpack:"timeout_ms"`
-	}
-	if err := msgpack.Unmarshal(body, &got); err != nil || got.Timeout != 175 {
+	var got wire.Request
+	words := msgpack.NewDecoder(bytes.NewReader(body))
+	words.SetCustomStructTag("json")
+	words.DisallowUnknownFields(true)
+	if err := words.Decode(&got); err != nil || got.Timeout != 175 {
 		t.Errorf("%v, timeout %d", err, got.Timeout)
 	}
 	if !reflect.DeepEqual(got.Checks, want) {
 		t.Errorf("%+v\nnot %+v", got.Checks, want)
+	}
+	hasEachField(t, got.Checks...)
+}
+
+// The decoder knows each word of package wire.
+func TestDecodeEachWord(t *testing.T) {
+	all := wire.Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, ResetMS: 1, RetryMS: 2, Via: "lease", Never: true, Repeat: true, Settled: new(true),
+		Receipt: "beef", Rule: "r", Current: 93, Shadow: []string{"a"}, Status: 429, Headers: map[string]string{"A": "b"}, Body: "no"}
+	hasEachField(t, all)
+	var body bytes.Buffer
+	words := msgpack.NewEncoder(&body)
+	words.SetCustomStructTag("json")
+	if err := words.Encode(wire.Answer{Decisions: []wire.Decision{all}}); err != nil {
+		t.Fatal(err)
+	}
+	want := Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, Reset: time.Millisecond, Retry: 2 * time.Millisecond, Via: transport.ViaLease, Never: true,
+		Repeat: true, Settled: true, Receipt: 0xbeef, Rule: "r", Current: 93, Shadow: []string{"a"}, Answer: &Answer{429, []Header{{"A", "b"}}, []byte("no")}}
+	k := callOf(t, 1)
+	if err := readAnswer(body.Bytes(), []*call{k}); err != nil || !reflect.DeepEqual(k.decisions[0], want) {
+		t.Errorf("%+v, %v", k.decisions[0], err)
+	}
+}
+
+// hasEachField fails for a field that none of the examples has. So a new word of package wire fails until the client knows it.
+func hasEachField[T any](t *testing.T, examples ...T) {
+	t.Helper()
+	for field := range reflect.TypeFor[T]().Fields() {
+		if !slices.ContainsFunc(examples, func(e T) bool { return !reflect.ValueOf(e).FieldByIndex(field.Index).IsZero() }) {
+			t.Errorf("no example has %s", field.Name)
+		}
 	}
 }
 

@@ -6,12 +6,10 @@ import (
 
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // A check with attributes describes a request. A policy makes one check per key of it.
-
-// maxAttributes limits the attributes of one check. Policies use only a few.
-const maxAttributes = 64
 
 // readAttributes reads {"method":"POST","path":"/assets","ip":"192.0.2.1","token":"…"} into call.attrs. The policy ignores
 // attributes that it does not know. So an application can send all that it has, whatever the present policy needs. Null becomes
@@ -29,8 +27,8 @@ func (c *call) readAttributes(s source) error {
 		if !more {
 			return nil
 		}
-		if len(c.attrs) == maxAttributes {
-			return fmt.Errorf("more than %d of them", maxAttributes)
+		if len(c.attrs) == wire.MaxAttributes {
+			return fmt.Errorf("more than %d of them", wire.MaxAttributes)
 		}
 		if _, twice := c.attrs[string(name)]; twice {
 			return fmt.Errorf("%s is there twice", door.Quote(name))

@@ -48,12 +48,6 @@ func (d *Door) Stats() Stats { return d.gate.Count.Stats() }
 // Programs returns the limits of each rule that programs have applied themselves and asked this door for.
 func (d *Door) Programs() [][]transport.Limit { return d.limits.Rules() }
 
-// The content types of the answers.
-var (
-	typeJSON    = []byte("application/json")
-	typeMsgpack = []byte("application/msgpack")
-)
-
 // Handle answers one request. It changes the request's body: it decodes the escapes of JSON in place.
 func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	if !ctx.IsPost() {
@@ -92,9 +86,9 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		r.Header.Set(fasthttp.HeaderRetryAfter, "1")
 	}
 	if json {
-		r.Header.SetContentTypeBytes(typeJSON)
+		r.Header.SetContentType(wire.TypeJSON)
 	} else {
-		r.Header.SetContentTypeBytes(typeMsgpack)
+		r.Header.SetContentType(wire.TypeMsgpack)
 		if k, ok := ctx.Conn().(door.Keeper); ok {
 			k.Keep(&ctx.Request.Header, d)
 		}
@@ -123,7 +117,7 @@ func (d *Door) Answer(out, body []byte, came time.Time) (answer []byte, status i
 }
 
 // MediaType implements door.Direct.
-func (d *Door) MediaType() string { return "application/msgpack" }
+func (d *Door) MediaType() string { return wire.TypeMsgpack }
 
 // byteOrderMark is what Windows programs write in front of UTF-8. No MessagePack map begins with it.
 var byteOrderMark = []byte("\uFEFF")

@@ -6,6 +6,15 @@ package wire
 // Path is where nodes take checks.
 const Path = "/v1/check"
 
+// The media types of requests and answers.
+const (
+	TypeJSON    = "application/json"
+	TypeMsgpack = "application/msgpack"
+)
+
+// MaxAttributes limits the attributes of one check. Policies use only a few.
+const MaxAttributes = 64
+
 // A Request asks a node to decide checks.
 type Request struct {
 	Checks  []Check `json:"checks"`
