@@ -103,9 +103,6 @@ func Address(key []byte) (netip.Prefix, bool) {
 	if n := len(value); n > 2 && value[0] == '"' && value[n-1] == '"' {
 		value = value[1 : n-1]
 	}
-	if ip, ok := parseIPv4(value); ok {
-		return netip.PrefixFrom(ip, 32), true
-	}
 	points, colons := 0, 0
 	for _, c := range value {
 		switch {
@@ -127,26 +124,6 @@ func Address(key []byte) (netip.Prefix, bool) {
 	}
 	ip := ParseAddr(text)
 	return netip.PrefixFrom(ip, ip.BitLen()), ip.IsValid()
-}
-
-// parseIPv4 reads what most keys have, several times as quickly as netip does.
-func parseIPv4(s []byte) (netip.Addr, bool) {
-	var ip [4]byte
-	field, n, digits := 0, 0, 0
-	for _, c := range s {
-		switch {
-		case c-'0' < 10 && (digits == 0 || n > 0): // 010 may be octal
-			if n, digits = 10*n+int(c-'0'), digits+1; n > 255 {
-				return netip.Addr{}, false
-			}
-			ip[field] = byte(n)
-		case c == '.' && digits > 0 && field < 3:
-			field, n, digits = field+1, 0, 0
-		default:
-			return netip.Addr{}, false
-		}
-	}
-	return netip.AddrFrom4(ip), field == 3 && digits > 0
 }
 
 // NearNetwork reports whether a text is nearly an address or a network, such as 203.0.113.1-9, 203.0.113.0/255.255.255.0, 203.0.113, 203.0.113.300 or

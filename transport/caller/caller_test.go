@@ -1,9 +1,6 @@
 package caller
 
-import (
-	"net/netip"
-	"testing"
-)
+import "testing"
 
 func TestAddress(t *testing.T) {
 	for key, want := range map[string]string{
@@ -15,19 +12,6 @@ func TestAddress(t *testing.T) {
 			t.Errorf("%s: %v, %v", key, p, ok)
 		}
 	}
-}
-
-// The quick way to read an address takes what netip takes, and nothing else.
-func FuzzIPv4(f *testing.F) {
-	for _, s := range []string{"192.0.2.1", "0.0.0.0", "255.255.255.255", "1.2.3", "01.2.3.4", "1..2.3", "1.2.3.4.5", "::1"} {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, s string) {
-		got, ok := parseIPv4([]byte(s))
-		if want, err := netip.ParseAddr(s); ok != (err == nil && want.Is4()) || ok && got != want {
-			t.Errorf("%q: %v, %v; netip: %v, %v", s, got, ok, want, err)
-		}
-	})
 }
 
 // A program's rule in front of a key is found again.
