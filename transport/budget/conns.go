@@ -40,6 +40,7 @@ type Conns[C Conn] struct {
 	found     int            // how many they were at the last look
 	looked    time.Time      // when that was
 	listeners []net.Listener // that may still return connections
+	closed    bool           // CloseListeners was called
 	shut      bool           // Shutdown was called
 	gone      chan struct{}  // closed when shut is true, and neither listeners nor connections are left
 }
@@ -227,14 +228,14 @@ func (s *Conns[C]) Len() int {
 	return len(s.open)
 }
 
-// Serves notes that a listener may return connections, until Served. Shutdown closes it. Serves returns false if that was called before.
+// Serves notes that a listener may return connections, until Served. CloseListeners closes it. Serves returns false if that was called before.
 func (s *Conns[C]) Serves(l net.Listener) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.shut {
+	if !s.closed {
 		s.listeners = append(s.listeners, l)
 	}
-	return !s.shut
+	return !s.closed
 }
 
 // Served notes that a listener returns no more connections. Some return a few after they were closed.
@@ -245,14 +246,24 @@ func (s *Conns[C]) Served(l net.Listener) {
 	s.lookIfGone()
 }
 
-// Shutdown closes the listeners, and tells all connections to end. It returns nil when they have closed, or the error of ctx.
-func (s *Conns[C]) Shutdown(ctx context.Context) error {
+// CloseListeners accepts no more connections. Those that are open stay.
+func (s *Conns[C]) CloseListeners() {
 	s.mu.Lock()
-	if !s.shut {
-		s.shut = true
+	defer s.mu.Unlock()
+	if !s.closed {
+		s.closed = true
 		for _, l := range s.listeners {
 			_ = l.Close()
 		}
+	}
+}
+
+// Shutdown closes the listeners, and tells all connections to end. It returns nil when they have closed, or the error of ctx.
+func (s *Conns[C]) Shutdown(ctx context.Context) error {
+	s.CloseListeners()
+	s.mu.Lock()
+	if !s.shut {
+		s.shut = true
 		for c, stays := range s.open {
 			if stays {
 				s.open[c] = false

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,10 +17,6 @@ import (
 type conns struct {
 	*budget.Conns[*conn]
 	refusals budget.Refusals
-
-	mu        sync.Mutex // protects the following fields
-	listeners []net.Listener
-	closed    bool
 }
 
 // A conn is a connection of a client.
@@ -174,29 +169,4 @@ func (s *conns) wait(ctx context.Context, like func(*conn) bool) error {
 		}
 	}
 	return nil
-}
-
-// listen keeps a listener for close. It returns false if that was called before.
-func (s *conns) listen(l net.Listener) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.listeners = append(s.listeners, l)
-	return !s.closed
-}
-
-// close closes the listeners.
-func (s *conns) close() {
-	s.mu.Lock()
-	listeners := s.listeners
-	s.closed = true
-	s.mu.Unlock()
-	for _, l := range listeners {
-		_ = l.Close()
-	}
-}
-
-func (s *conns) closing() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.closed
 }

@@ -57,13 +57,14 @@ func (p *Proxy) Serve(l net.Listener, settings *tls.Config) error {
 		in.refuse = nil
 	}
 	from := net.Listener(in)
-	if !p.conns.listen(from) {
+	if !p.conns.Serves(in) {
 		return l.Close()
 	}
+	defer p.conns.Served(in)
 	if settings != nil {
 		from = tls.NewListener(from, settings)
 	}
-	if err := p.server.Serve(from); !p.conns.closing() {
+	if err := p.server.Serve(from); !p.draining.Load() {
 		return fmt.Errorf("serve the API on %s: %w", l.Addr(), err)
 	}
 	return nil
@@ -80,7 +81,7 @@ func (p *Proxy) Drain(ctx context.Context) {
 // done, it ends all that still runs, and returns an error.
 func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.draining.Store(true)
-	p.conns.close()
+	p.conns.CloseListeners()
 	err := p.conns.wait(ctx, (*conn).busy)
 	left := p.conns.count((*conn).busy)
 	p.end(errStopping)

@@ -115,7 +115,11 @@ func TestStopping(t *testing.T) {
 	end()
 	down := make(chan error)
 	go func() { down <- s.Shutdown(t.Context()) }()
-	for s.conns.count((*conn).busy) != 1 || !s.conns.closing() {
+	accepts := func() bool {
+		c, err := net.Dial("tcp", s.addr)
+		return err == nil && c.Close() == nil
+	}
+	for accepts() || s.conns.count((*conn).busy) != 1 {
 		time.Sleep(time.Millisecond)
 	}
 	finish <- true
