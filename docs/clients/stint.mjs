@@ -203,9 +203,10 @@ class Job {
     const lost = new AbortController()
     /** Is aborted if the job's place has ended, and another job may have it. Then stop the work. */
     this.signal = lost.signal
-    const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
-    const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\d+)(ms|[smhd])/g)]
-    const lasts = Math.min(...places.map(([, number, unit]) => number * units[unit]))
+    const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 }
+    const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\S+)/g)]
+    const times = places.map(([, time]) => [...time.matchAll(/([\d.]+)(ms|[smhdw])/g)]) // such as 1h30m, or 1.5h
+    const lasts = Math.min(...times.map((parts) => parts.reduce((sum, [, n, unit]) => sum + n * units[unit], 0)))
     if (places.length === 0 || ["unavailable", "full"].includes(decision.via)) return
     let ends = performance.now() + lasts
     this.#timer = setInterval(async () => {

@@ -174,9 +174,10 @@ class Job(contextlib.AbstractContextManager):
         self.cost: int | None = None  # what the work has cost, in hits; None: as reserved
         self.lost = False  # the place has ended, and another job may have it: stop the work
         self._client, self._check, self._ended = client, check, threading.Event()
-        units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
-        places = re.findall(r"concurrent\s+max=(\d+)(ms|[smhd])", "\n".join(check["limits"]))
-        lasts = min((int(number) * units[unit] for number, unit in places), default=0)
+        units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+        places = re.findall(r"concurrent\s+max=(\S+)", "\n".join(check["limits"]))
+        times = [re.findall(r"([\d.]+)(ms|[smhdw])", place) for place in places]  # such as 1h30m, or 1.5h
+        lasts = min((sum(float(number) * units[unit] for number, unit in parts) for parts in times), default=0)
         if lasts and decision["via"] not in ("unavailable", "full"):
             threading.Thread(target=self._renew, args=(lasts / 3,), daemon=True).start()
 

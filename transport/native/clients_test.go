@@ -1,0 +1,55 @@
+package native
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/door/doortest"
+)
+
+// The clients for Python and JavaScript read from a limit's text how long a place lasts. They must renew it however the time is written.
+func TestClientsRenewPlaces(t *testing.T) {
+	for _, program := range [][]string{
+		{"python3", "-B", "-c", `import stint, time; job = stint.Client([%q]).acquire("k", %q); time.sleep(60)`},
+		{"node", "--input-type=module", "-e", `import { Client } from "./stint.mjs"; await new Client([%q]).acquire("k", %q); setTimeout(() => {}, 60000)`},
+	} {
+		for _, lasts := range []string{"0.1m", "0m5s"} {
+			t.Run(program[0]+"/"+lasts, func(t *testing.T) {
+				t.Parallel()
+				if _, err := exec.LookPath(program[0]); err != nil {
+					t.Skip(err)
+				}
+				ctx, renewed := context.WithTimeout(t.Context(), 20*time.Second)
+				defer renewed()
+				counter := doortest.New()
+				counter.Answer = func(k *transport.Check, _ *transport.Decision) {
+					if k.Op == bucket.Renew {
+						renewed()
+					}
+				}
+				l, err := net.Listen("tcp", "127.0.0.1:0")
+				if err != nil {
+					t.Fatal(err)
+				}
+				server := fasthttp.Server{Handler: New(Config{Checker: counter}).Handle}
+				go server.Serve(l)
+				defer server.Shutdown()
+				script := fmt.Sprintf(program[3], l.Addr().String(), "2 concurrent max="+lasts)
+				run := exec.CommandContext(ctx, program[0], program[1], program[2], script)
+				run.Dir = "../../docs/clients"
+				if out, _ := run.CombinedOutput(); ctx.Err() != context.Canceled {
+					t.Errorf("the place was not renewed: %s", strings.TrimSpace(string(out)))
+				}
+			})
+		}
+	}
+}
