@@ -34,7 +34,7 @@ func post(d *native.Door, body string) string {
 // A door over a client gives the same answers as a door over a node, byte for byte. The requests are random, with limits and with
 // a policy.
 func TestDoorOverAClient(t *testing.T) {
-	p, problems := policy.Parse("p.yaml", []byte(`
+	p := doortest.Policy(t, `
 name: shop
 attributes:
   token: { header: X-Token }
@@ -50,17 +50,11 @@ headers:
 denied:
   headers: { Retry-After: "${retry_after}" }
   body: "no ${rule}"
-`))
-	var policies []*policy.Policy
-	if p != nil {
-		policies = []*policy.Policy{p}
-	} else {
-		t.Fatalf("policy: %v", problems)
-	}
+`)
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		c := made(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: -1})
-		loaded := func() []*policy.Policy { return policies }
+		loaded := func() []*policy.Policy { return []*policy.Policy{p} }
 		over := native.New(native.Config{Checker: c, Policies: loaded})
 		direct := native.New(native.Config{Checker: doortest.New(), Policies: loaded})
 		rnd := rand.New(rand.NewPCG(1, 2))
@@ -221,16 +215,13 @@ func TestCheckerModes(t *testing.T) {
 
 // A request that waits for its place asks several times. Under each rule it must count the time that it passes.
 func TestRequestThatHasWaitedCounts(t *testing.T) {
-	p, problems := policy.Parse("p.yaml", []byte(`
+	p := doortest.Policy(t, `
 name: shop
 key: [ip]
 rules:
   smooth: { limits: 1/1s token_bucket, delay: 2s }
   logins: { limits: 5/15m, outcomes: 401 }
-`))
-	if p == nil {
-		t.Fatal(problems)
-	}
+`)
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		nw.withBuckets()
@@ -339,13 +330,10 @@ func TestRememberedDenialHasItsOwnState(t *testing.T) {
 
 // The values of attributes are what callers have sent, and nodes take any bytes there. An error would let such a caller through a program that ignores errors.
 func TestAttributeThatIsNoText(t *testing.T) {
-	p, problems := policy.Parse("p.yaml", []byte("name: shop\nkey: [ip]\nrules: { all: { limits: 1/1m } }"))
-	if p == nil {
-		t.Fatal(problems)
-	}
+	policies := doortest.Policies(t, "name: shop\nkey: [ip]\nrules: { all: { limits: 1/1m } }")
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		for _, f := range nw.nodes {
-			f.door = native.New(native.Config{Checker: nw.counter, Policies: func() []*policy.Policy { return []*policy.Policy{p} }})
+			f.door = native.New(native.Config{Checker: nw.counter, Policies: policies})
 		}
 		for _, want := range []bool{true, false} {
 			d, err := c.Do(t.Context(), Check{Attributes: map[string]string{"method": "GET", "path": "/caf\xe9", "ip": "192.0.2.1"}})

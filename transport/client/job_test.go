@@ -7,48 +7,17 @@ import (
 	"testing/synctest"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/testnode"
 	"github.com/stint-limiter/stint/transport/native"
 )
 
-// A holder is a Checker with real buckets, which all nodes of a network ask.
-type holder struct {
-	table  *bucket.Table
-	hasher bucket.Hasher
-	clock  *transport.Clock
-}
-
 // withBuckets makes the network's nodes count in real buckets.
-func (nw *network) withBuckets() *holder {
-	h := &holder{bucket.NewTable(bucket.Config{Partitions: 1}), bucket.NewHasher(nil), transport.NewClock()}
-	h.table.Partition(0).SetState(bucket.Open, 1)
+func (nw *network) withBuckets() *testnode.Node {
+	holder := testnode.New()
 	for _, f := range nw.nodes {
-		f.door = native.New(native.Config{Checker: h})
+		f.door = native.New(native.Config{Checker: holder})
 	}
-	return h
-}
-
-func (h *holder) Check(r *transport.Request) {
-	r.Decisions = make([]transport.Decision, len(r.Checks))
-	for i := range r.Checks {
-		c, d, key := &r.Checks[i], &r.Decisions[i], h.hasher.Key(r.Checks[i].Key)
-		var wants []bucket.Want
-		for k := range c.Limits {
-			wants = append(wants, bucket.Want{ID: key.ID(c.Limits[k].Window, c.Limits[k].Scope), Limit: c.Limits[k].Limit})
-		}
-		var err error
-		if c.Op == bucket.Ask {
-			err = h.table.Partition(0).Take(h.clock.Now(), wants, uint32(c.Hits), &d.Outcome)
-		} else {
-			err = h.table.Partition(0).Do(h.clock.Now(), wants, bucket.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, &d.Outcome)
-		}
-		if err != nil {
-			panic(err)
-		}
-		if d.Full { // as a node with on_full allow
-			d.Outcome, d.Via = bucket.Outcome{Allowed: true, Full: true, By: -1}, transport.ViaFull
-		}
-	}
+	return holder
 }
 
 // used returns how many hits or places of a key are used.

@@ -22,7 +22,6 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/grpcserver"
-	"github.com/stint-limiter/stint/transport/policy"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -47,15 +46,7 @@ denied: { status: 429, headers: { Retry-After: "${retry_after}" }, body: "slow d
 // start serves a door on a real connection, and returns a client of Envoy's own making.
 func start(t *testing.T, checker transport.Checker, files ...string) (*Door, auth.AuthorizationClient) {
 	t.Helper()
-	var policies []*policy.Policy
-	for _, text := range files {
-		p, problems := policy.Parse("api.yaml", []byte(text))
-		if p == nil {
-			t.Fatal(problems)
-		}
-		policies = append(policies, p)
-	}
-	d := New(Config{Checker: checker, Policies: func() []*policy.Policy { return policies }})
+	d := New(Config{Checker: checker, Policies: doortest.Policies(t, files...)})
 	s := grpcserver.New(grpcserver.Config{Services: []grpcserver.Service{d}})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -40,16 +40,7 @@ func newWorld(t testing.TB, policies ...string) *world {
 
 func newWorldOver(t testing.TB, checker transport.Checker, policies ...string) *world {
 	t.Helper()
-	var all []*policy.Policy
-	for _, src := range policies {
-		p, ps := policy.Parse("p.yaml", []byte(src))
-		if ps.Err() {
-			t.Fatal(ps)
-		}
-		all = append(all, p)
-	}
-	w := &world{t: t}
-	w.door = New(Config{Checker: checker, Policies: func() []*policy.Policy { return all }})
+	w := &world{t: t, door: New(Config{Checker: checker, Policies: doortest.Policies(t, policies...)})}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ func below(t testing.TB, d *Door, line, body string, headers ...string) *fasthtt
 }
 
 func TestEnvoy(t *testing.T) {
-	d := New(Config{Checker: doortest.New(), Policies: set(t, shop)})
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	from := "X-Forwarded-For: 192.0.2.1"
 	expect(t, below(t, d, "GET /v1/auth/assets?policy=x&denial=1", "", from), 200, "1", "", "") // the client's own query
 	expect(t, below(t, d, "DELETE /v1/auth/hosted", "", from), 200, "0", "", "")
@@ -57,7 +57,7 @@ func TestEnvoy(t *testing.T) {
 func TestEnvoyNeverGets5xx(t *testing.T) {
 	c := doortest.New()
 	c.Answer = func(k *transport.Check, d *transport.Decision) { doortest.Nobody(false)(k, d) }
-	d := New(Config{Checker: c, Policies: set(t, strings.Replace(shop, "denied:", "denied:\n  status: 503", 1))})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, strings.Replace(shop, "denied:", "denied:\n  status: 503", 1))})
 	expect(t, below(t, d, "GET /v1/auth/assets", ""), 429, "", "1", slow)
 	c.Answer = nil
 	for i, want := range []int{200, 429} {
@@ -69,7 +69,7 @@ func TestEnvoyNeverGets5xx(t *testing.T) {
 
 func TestBadRequestsBelow(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	refused(t, below(t, d, "GET /v1/auth;polcy=shop/assets", ""), `unknown parameter "polcy"`)
 	refused(t, below(t, d, "GET /v1/auth;policy=shopp/assets", ""), `no policy is called "shopp"`)
 	refused(t, below(t, d, "GET /v1/auth;denial=1/assets", ""), "denial is for nginx")

@@ -21,7 +21,7 @@ denied: { body: "${rule}" }
 // A request takes what it costs under each rule, or nothing. Asking for the text of the denial takes nothing, too.
 func TestCosts(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, chat)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, chat)})
 	a := append(nginx("/chat", "192.0.2.1"), "X-Cost: 40")
 	expect(t, ask(t, d, "", a...), 200, "4", "", "")
 	expect(t, ask(t, d, "", a...), 200, "3", "", "")
@@ -39,7 +39,7 @@ func TestCosts(t *testing.T) {
 
 func TestExemptRequestsHaveNoHeaders(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, chat)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, chat)})
 	for range 9 {
 		for _, r := range [][]string{nginx("/healthz", "192.0.2.1"), nginx("/chat", "203.0.113.9"), {"X-Forwarded-Method: OPTIONS", "X-Forwarded-Uri: /chat"}} {
 			expect(t, ask(t, d, "", r...), 200, "", "", "")

@@ -47,19 +47,6 @@ denied:
   body: '{"error":"slow down","rule":"${rule}"}'
 `
 
-func set(t testing.TB, texts ...string) func() []*policy.Policy {
-	t.Helper()
-	var set []*policy.Policy
-	for _, text := range texts {
-		p, problems := policy.Parse("test.yaml", []byte(text))
-		if p == nil {
-			t.Fatal(problems)
-		}
-		set = append(set, p)
-	}
-	return func() []*policy.Policy { return set }
-}
-
 // ask sends a request as a proxy at 10.0.0.1 would. headers has one header per line.
 func ask(t testing.TB, d *Door, query string, headers ...string) *fasthttp.Response {
 	t.Helper()
@@ -109,7 +96,7 @@ func refused(t testing.TB, r *fasthttp.Response, says string) {
 
 // With two types, the application may take the body for another one than the door. So the login is not read as either of them.
 func TestTwoContentTypes(t *testing.T) {
-	d := New(Config{Checker: doortest.New(), Policies: set(t, shop)})
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for i, want := range []int{200, 429, 429} {
 		body := fmt.Sprintf(`{"email":"x%d"}`, i)
 		var ctx fasthttp.RequestCtx
@@ -129,7 +116,7 @@ const slow = `{"error":"slow down","rule":"all"}`
 
 func TestCaddyAndTraefik(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	a := get("/assets?x=1", "192.0.2.1")
 	expect(t, ask(t, d, "", a...), 200, "1", "", "")
 	expect(t, ask(t, d, "", a...), 200, "0", "", "")
@@ -155,7 +142,7 @@ func TestCaddyAndTraefik(t *testing.T) {
 
 func TestNginx(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	a := nginx("/user/7", "192.0.2.1")
 	expect(t, ask(t, d, "?deny_status=403", a...), 200, "1", "", "")
 
@@ -196,7 +183,7 @@ func TestNginx(t *testing.T) {
 
 func TestSeveralKeys(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	ask := func(from, email string) *fasthttp.Response {
 		return askBody(t, d, "", fmt.Sprintf(`{"email":%q}`, email),
 			"X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: "+from, "Content-Type: application/json")
@@ -218,7 +205,7 @@ func TestSeveralKeys(t *testing.T) {
 
 func TestRefused(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	a := get("/assets", "192.0.2.1")
 	for query, says := range map[string]string{
 		"?policy=bar":                      `no policy is called "bar"; loaded: shop`,
@@ -260,7 +247,7 @@ func TestRefused(t *testing.T) {
 	expect(t, ask(t, d, "", "X-Forwarded-Method: GET", "X-Forwarded-Uri: /assets", "X-Forwarded-Uri: /assets", "X-Original-URI: /assets", "X-Forwarded-For: 192.0.2.1"), 200, "1", "", "")
 
 	refused(t, ask(t, New(Config{Checker: c}), "", a...), "no policy is loaded")
-	two := New(Config{Checker: c, Policies: set(t, shop, strings.Replace(shop, "name: shop", "name: bar", 1))})
+	two := New(Config{Checker: c, Policies: doortest.Policies(t, shop, strings.Replace(shop, "name: shop", "name: bar", 1))})
 	refused(t, ask(t, two, "", a...), "several policies are loaded, so policy must name one of: shop, bar")
 	expect(t, ask(t, two, "?policy=bar", a...), 200, "1", "", "")
 }
@@ -272,7 +259,7 @@ func TestMissingPolicy(t *testing.T) {
 	for _, x := range []struct {
 		policies func() []*policy.Policy
 		query    string
-	}{{nil, "?"}, {nil, "?policy=bar"}, {set(t, shop), "?policy=bar"}} {
+	}{{nil, "?"}, {nil, "?policy=bar"}, {doortest.Policies(t, shop), "?policy=bar"}} {
 		d := New(Config{Checker: doortest.New(), Policies: x.policies})
 		d.Missing = missing
 		r := ask(t, d, x.query, a...)
@@ -291,14 +278,14 @@ func TestMissingPolicy(t *testing.T) {
 		expect(t, ask(t, d, x.query+"&deny_status=403", a...), 403, "", "1", "-")
 	}
 
-	d := New(Config{Checker: doortest.New(), Policies: set(t, shop, strings.Replace(shop, "name: shop", "name: two", 1))})
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop, strings.Replace(shop, "name: shop", "name: two", 1))})
 	d.Missing = missing
 	refused(t, ask(t, d, "?policy=typo", a...), `no policy is called "typo"`)
 	refused(t, ask(t, d, "", a...), "several policies are loaded")
 }
 
 func TestHost(t *testing.T) {
-	d := New(Config{Checker: doortest.New(), Policies: set(t, shop)})
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for _, h := range []string{"X-Forwarded-Host: shop.example", "X-Original-Host: shop.example", "Host: shop.example"} {
 		if r := ask(t, d, "", append(get("/hosted", "192.0.2.1"), h)...); r.Header.Peek("X-Limit") == nil {
 			t.Errorf("%s: no rule matched", h)
@@ -311,7 +298,7 @@ func TestHost(t *testing.T) {
 
 // //user/7 is a path and not a host. The door sees the same path as the router behind the proxy.
 func TestPaths(t *testing.T) {
-	d := New(Config{Checker: doortest.New(), Policies: set(t, shop)})
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for _, uri := range []string{"//user/7", "/user//7", "/x/../user/7", "/us%65r/7", "/user/7/", "/user/7?a=b"} {
 		if r := ask(t, d, "", get(uri, "192.0.2.1")...); r.Header.Peek("X-Limit") == nil && r.StatusCode() == 200 {
 			t.Errorf("%s: no rule matched", uri)
@@ -322,13 +309,13 @@ func TestPaths(t *testing.T) {
 func TestUndecided(t *testing.T) {
 	c := doortest.New()
 	c.Answer = func(k *transport.Check, d *transport.Decision) { doortest.Nobody(k.Unavailable.Allows())(k, d) }
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	r := ask(t, d, "", get("/assets", "192.0.2.1")...)
 	expect(t, r, 200, "", "", "")
 	if via := string(r.Header.Peek(HeaderVia)); via != "unavailable" {
 		t.Errorf("%s is %q", HeaderVia, via)
 	}
-	d = New(Config{Checker: c, Policies: set(t, strings.Replace(shop, "headers:", "failure_mode: deny\nheaders:", 1))})
+	d = New(Config{Checker: c, Policies: doortest.Policies(t, strings.Replace(shop, "headers:", "failure_mode: deny\nheaders:", 1))})
 	expect(t, ask(t, d, "", get("/assets", "192.0.2.1")...), 503, "", "1", slow)
 	expect(t, ask(t, d, "?deny_status=403", get("/assets", "192.0.2.1")...), 403, "", "1", slow)
 	if s := d.Stats(); s != (Stats{Denied: 2, Unavailable: 2}) {
@@ -338,7 +325,7 @@ func TestUndecided(t *testing.T) {
 
 // Headers keep the policy's spelling, and there is only one Content-Type.
 func TestHeadersAsWritten(t *testing.T) {
-	d := New(Config{Checker: doortest.New(), Policies: set(t, `
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, `
 name: spelled
 rules:
   all: { key: [ip], limits: 1/1m }
@@ -368,13 +355,13 @@ func TestUnplanned(t *testing.T) {
 	}
 	a = append(a, get("/x", "192.0.2.1")...)
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, text.String()), FailureMode: transport.Deny})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, text.String()), FailureMode: transport.Deny})
 	expect(t, ask(t, d, "", a...), 503, "-", "1", "-")
 	expect(t, ask(t, d, "?deny_status=403", a...), 403, "-", "1", "-")
 	if len(c.Batches) > 0 {
 		t.Error("asked")
 	}
-	d = New(Config{Checker: c, Policies: set(t, text.String())})
+	d = New(Config{Checker: c, Policies: doortest.Policies(t, text.String())})
 	expect(t, ask(t, d, "", a...), 200, "-", "-", "")
 	expect(t, ask(t, d, "", a...), 429, "-", "59", "-")
 }
@@ -392,7 +379,7 @@ func (d *deadlines) Check(r *transport.Request) {
 
 func TestDeadline(t *testing.T) {
 	c := &deadlines{Counter: doortest.New()}
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	for query, want := range map[string]time.Duration{"": time.Second, "?timeout_ms=20": 20 * time.Millisecond, "?timeout_ms=10000&denial=1": 10 * time.Second} {
 		from := time.Now()
 		ask(t, d, query, get("/assets", "192.0.2.1")...)
@@ -406,7 +393,7 @@ func TestDeadline(t *testing.T) {
 func TestConcurrent(t *testing.T) {
 	c := doortest.New()
 	c.Forget = true
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	var wg sync.WaitGroup
 	for g := range 8 {
 		wg.Go(func() {
@@ -429,7 +416,7 @@ func FuzzDoor(f *testing.F) {
 	f.Add("?deny_status=403&policy=shop&timeout_ms=5", "", "//user/7", "x", "[::", []byte{0xff})
 	c := doortest.New()
 	c.Forget = true
-	d := New(Config{Checker: c, Policies: set(f, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(f, shop)})
 	f.Fuzz(func(t *testing.T, query, method, uri, from, host string, body []byte) {
 		clear(c.Spent)
 		var ctx fasthttp.RequestCtx
@@ -450,7 +437,7 @@ func FuzzDoor(f *testing.F) {
 
 // A proxy takes any 2xx for a yes. So a denial for gRPC callers has its status 200 only where the proxy shows it to the caller.
 func TestDenialForGRPC(t *testing.T) {
-	d := New(Config{Checker: doortest.New(), Policies: set(t, `
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, `
 name: rpc
 client_ip: { trusted_proxies: [10.0.0.0/8] }
 key: [ip]
@@ -473,7 +460,7 @@ denied: { status: 200, headers: { grpc-status: 8 }, cors: [https://app.example.c
 
 // A body that the server did not read, because it is too long, counts as one that cannot be read: all of them together.
 func TestBodiesThatAreTooLong(t *testing.T) {
-	d := New(Config{Checker: doortest.New(), Policies: set(t, shop)})
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for i, want := range []int{200, 429} {
 		from := fmt.Sprint("192.0.2.", i+1)
 		expect(t, askBody(t, d, "", "", "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: "+from, "Content-Type: application/json", "Content-Length: 30000000"), want, "-", "-", "-")
@@ -490,7 +477,7 @@ func TestMaxBody(t *testing.T) {
 		{1000, 2000, 429},
 		{policy.DefaultMaxBody + 1000, policy.DefaultMaxBody + 500, 200},
 	} {
-		d := New(Config{Checker: doortest.New(), Policies: set(t, shop), MaxBody: c.most})
+		d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop), MaxBody: c.most})
 		for i, want := range []int{200, c.second} {
 			body := fmt.Sprintf(`{"text":"%s","email":"x%d"}`, strings.Repeat("a", int(c.before)), i)
 			r := askBody(t, d, "", body, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "Content-Type: application/json")

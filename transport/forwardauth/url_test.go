@@ -35,7 +35,7 @@ func TestIngressNginx(t *testing.T) {
 		{ingress("GET", "https://shop.example"), false},
 		{ingress("GET", "https://shop.example/?/assets"), false},
 	} {
-		d := New(Config{Checker: doortest.New(), Policies: set(t, shop)})
+		d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 		r := ask(t, d, "?deny_status=403", x.headers...)
 		if r.StatusCode() != 200 || (r.Header.Peek("X-Limit") != nil) != x.counted {
 			t.Errorf("%q: %d %s, counted %q, want %v", x.headers[1:], r.StatusCode(), r.Body(), r.Header.Peek("X-Limit"), x.counted)
@@ -47,7 +47,7 @@ func TestIngressNginx(t *testing.T) {
 // another rule that way.
 func TestIngressNginxIsNotMisread(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(t, shop)})
+	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	for says, headers := range map[string][]string{
 		`"x?" is no host`:     ingress("GET", "http://x?/assets"),
 		`"x#" is no host`:     ingress("GET", "http://x#/assets"),

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/internal/testnode"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -19,11 +20,7 @@ func newNode() *testnode.Node { return testnode.New() }
 
 func parsed(t testing.TB, rules string) *policy.Policy {
 	t.Helper()
-	p, problems := policy.Parse("api.yaml", []byte("name: api\nkey: [ip]\nattributes: { email: { json: email } }\nrules: "+rules+"\n"))
-	if p == nil {
-		t.Fatal(problems)
-	}
-	return p
+	return doortest.Policy(t, "name: api\nkey: [ip]\nattributes: { email: { json: email } }\nrules: "+rules+"\n")
 }
 
 // serve starts a server that is limited by the rules.

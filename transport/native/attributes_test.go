@@ -43,22 +43,13 @@ denied:
   body: '{"error":"slow down","rule":"${rule}"}'
 `
 
-func parse(t testing.TB, text string) *policy.Policy {
-	t.Helper()
-	p, problems := policy.Parse("test.yaml", []byte(text))
-	if p == nil {
-		t.Fatal(problems)
-	}
-	return p
-}
-
 func set(policies ...*policy.Policy) func() []*policy.Policy {
 	return func() []*policy.Policy { return policies }
 }
 
 func TestAttributesGolden(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(parse(t, shop))})
+	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
 	answered(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets?x=1","ip":"192.0.2.1","token":"t"}}]}`, 200,
 		`{"decisions":[{"allowed":true,"limit":5,"remaining":4,"reset_ms":59000,"retry_ms":0,"by":"5/1m","via":"holder","rule":"all","current":1}]}`)
 
@@ -89,7 +80,7 @@ func TestAttributesGolden(t *testing.T) {
 
 func TestAttributesSecretAndLower(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(parse(t, shop))})
+	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
 	post(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"192.0.2.1","email":" Bob@Example.com "}}]}`)
 	post(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"192.0.2.1","email":"bob@example.com"}}]}`)
 	a, b := asked(t, c, 0), asked(t, c, 1)
@@ -99,7 +90,7 @@ func TestAttributesSecretAndLower(t *testing.T) {
 }
 
 func TestPick(t *testing.T) {
-	one, two := parse(t, shop), parse(t, strings.Replace(shop, "name: shop", "name: bar", 1))
+	one, two := doortest.Policy(t, shop), doortest.Policy(t, strings.Replace(shop, "name: shop", "name: bar", 1))
 	asset := func(name string) string {
 		return `{"checks":[{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.1"}` + name + `}]}`
 	}
@@ -127,7 +118,7 @@ func TestMissingPolicy(t *testing.T) {
 	for _, x := range []struct {
 		loaded []*policy.Policy
 		check  string
-	}{{nil, needs("")}, {nil, needs(`,"policy":"bar"`)}, {[]*policy.Policy{parse(t, shop)}, needs(`,"policy":"bar"`)}} {
+	}{{nil, needs("")}, {nil, needs(`,"policy":"bar"`)}, {[]*policy.Policy{doortest.Policy(t, shop)}, needs(`,"policy":"bar"`)}} {
 		d := New(Config{Checker: doortest.New(), Policies: set(x.loaded...)})
 		d.Missing = missing
 		answered(t, d, request(x.check), 200, `{"decisions":[`+unavailable+`]}`)
@@ -146,7 +137,7 @@ func TestMissingPolicy(t *testing.T) {
 			`{"decisions":[{"allowed":false,"via":"unavailable","status":503,"headers":{"Retry-After":"1"}}]}`)
 	}
 
-	d := New(Config{Checker: doortest.New(), Policies: set(parse(t, shop), parse(t, strings.Replace(shop, "name: shop", "name: two", 1)))})
+	d := New(Config{Checker: doortest.New(), Policies: set(doortest.Policy(t, shop), doortest.Policy(t, strings.Replace(shop, "name: shop", "name: two", 1)))})
 	d.Missing = missing
 	refused(t, d, request(needs(`,"policy":"typo"`)), 400, 0, `no policy is called "typo"`)
 	refused(t, d, request(needs("")), 400, 0, "several policies are loaded")
@@ -155,7 +146,7 @@ func TestMissingPolicy(t *testing.T) {
 // If the last check is bad, the checks before it are not decided, though they are planned already.
 func TestAttributesAllOrNothing(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(parse(t, shop))})
+	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
 	refused(t, d, `{"checks":[{"attributes":{"method":"POST","path":"login","ip":"192.0.2.1"}}]}`, 400, 0, `path is "login"; it starts with a /`)
 	refused(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"192.0.2.1","email":"e"}},`+good+`,{"key":""}]}`, 400, 2, "limits is missing")
 	for _, ip := range []string{"198.51.100.11, 10.0.0.1", "1.2.3.4,unknown", "unknown, [2001:db8::1]:80", "x, 1.2.3.4, y"} {
@@ -179,7 +170,7 @@ func request(items ...string) string { return `{"checks":[` + strings.Join(items
 // If one key denies, the hits of the other key go back to the slot that they came from. The whole request needs one batch for that.
 func TestGivenBack(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(parse(t, shop))})
+	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
 	post(t, d, request(login("t0", "e"), login("t1", "e"), login("t2", "f")))
 	c.Batches = nil
 	// Only e has no room left. The three items share no keys.
@@ -204,7 +195,7 @@ func TestGivenBack(t *testing.T) {
 // A check that shares a key with an earlier item of several keys waits until that item is settled.
 func TestRounds(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(parse(t, shop))})
+	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
 	post(t, d, request(login("x", "e"), login("y", "e"))) // now e is full
 	if len(c.Batches) != 2 {
 		t.Fatalf("two items on one e-mail took %d batches", len(c.Batches))
@@ -220,7 +211,7 @@ func TestRounds(t *testing.T) {
 
 // The items of a batch are decided as if they had arrived one after the other.
 func TestBatchIsOneByOne(t *testing.T) {
-	p := parse(t, shop)
+	p := doortest.Policy(t, shop)
 	rnd := rand.New(rand.NewPCG(3, 4))
 	rounds := 0
 	for range 300 {
@@ -267,7 +258,7 @@ func TestBatchIsOneByOne(t *testing.T) {
 // No node can decide one of several keys.
 func TestAttributesUndecided(t *testing.T) {
 	c := doortest.New()
-	p := parse(t, strings.Replace(shop, "headers:", "failure_mode: deny\nheaders:", 1))
+	p := doortest.Policy(t, strings.Replace(shop, "headers:", "failure_mode: deny\nheaders:", 1))
 	d := New(Config{Checker: c, Policies: set(p)})
 	c.Answer = func(k *transport.Check, d *transport.Decision) {
 		if k.Unavailable != transport.Deny {
@@ -292,7 +283,7 @@ func TestUnplanned(t *testing.T) {
 	for i := range 9 {
 		fmt.Fprintf(&text, "  r%d: { match: /x, key: [a%d], limits: %d/1m }\n", i, i, i+1)
 	}
-	p := parse(t, text.String())
+	p := doortest.Policy(t, text.String())
 	body := `{"checks":[{"attributes":{"path":"/x","a0":"0","a1":"1","a2":"2","a3":"3","a4":"4","a5":"5","a6":"6","a7":"7","a8":"8"},"render":true}]}`
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: set(p), FailureMode: transport.Deny})
@@ -313,7 +304,7 @@ func TestUnplanned(t *testing.T) {
 
 // Policies change while requests are under way, and each request uses only one set of them.
 func TestPoliciesSwapped(t *testing.T) {
-	one, two := parse(t, shop), parse(t, strings.Replace(shop, "5/1m", "500/1m", 1))
+	one, two := doortest.Policy(t, shop), doortest.Policy(t, strings.Replace(shop, "5/1m", "500/1m", 1))
 	var now atomic.Pointer[policy.Policy]
 	now.Store(one)
 	c := doortest.New()
@@ -338,7 +329,7 @@ func TestPoliciesSwapped(t *testing.T) {
 
 // What a caller has sent need not be text. It does not spoil the request, and counts as it does at the doors for proxies.
 func TestAttributesThatAreNotText(t *testing.T) {
-	p := parse(t, "name: p\nattributes: { user: { header: X-User } }\nrules: { each: { key: [user], limits: 9/1m }, all: { match: OPTIONS /, key: [user], limits: 5/1m } }\n")
+	p := doortest.Policy(t, "name: p\nattributes: { user: { header: X-User } }\nrules: { each: { key: [user], limits: 9/1m }, all: { match: OPTIONS /, key: [user], limits: 5/1m } }\n")
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: set(p)})
 	for _, user := range []string{"ann\xff", `ann\udcff`} {
@@ -356,7 +347,7 @@ func TestAttributesThatAreNotText(t *testing.T) {
 
 // A look says whether the whole request would pass, and spends nothing.
 func TestLookAtACost(t *testing.T) {
-	p := parse(t, "name: p\nkey: [ip]\nrules: { old: { match: /old, limits: blocked }, big: { match: /big, limits: 5/1m, cost: 3 } }\n")
+	p := doortest.Policy(t, "name: p\nkey: [ip]\nrules: { old: { match: /old, limits: blocked }, big: { match: /big, limits: 5/1m, cost: 3 } }\n")
 	d := New(Config{Checker: testnode.New(), Policies: set(p)})
 	for i, c := range []struct {
 		path string
@@ -378,7 +369,7 @@ func TestAnUncountedCheckShowsInTheLog(t *testing.T) {
 		`"method":"GET","path":"/x","ip":"192.0.2.1"`: false, `"method":"GET","path":"/x","IP":"192.0.2.1"`: true, `"method":"GET","url":"/x","ip":"192.0.2.1"`: true,
 	} {
 		var log strings.Builder
-		d := New(Config{Checker: testnode.New(), Policies: set(parse(t, "name: p\nkey: [ip]\nrules: { all: { match: /x, limits: 5/1m } }\n")), Log: slog.New(slog.NewTextHandler(&log, nil))})
+		d := New(Config{Checker: testnode.New(), Policies: set(doortest.Policy(t, "name: p\nkey: [ip]\nrules: { all: { match: /x, limits: 5/1m } }\n")), Log: slog.New(slog.NewTextHandler(&log, nil))})
 		for range 3 {
 			post(t, d, `{"checks":[{"attributes":{`+attributes+`}}]}`)
 		}

@@ -9,7 +9,7 @@ import (
 // A check with attributes gives the cost under the name that the policy reads it by, and hits says how many such requests there are.
 func TestCostsOfAttributes(t *testing.T) {
 	c := doortest.New()
-	d := New(Config{Checker: c, Policies: set(parse(t, `
+	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, `
 name: chat
 key: [ip]
 exempt: GET /healthz

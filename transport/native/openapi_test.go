@@ -71,7 +71,7 @@ func TestOpenAPIHasEachFieldOfAnAnswer(t *testing.T) {
 // The node accepts each request that the document allows, and refuses all others. Each answer is as the document says.
 func TestOpenAPIAgreesWithTheDoor(t *testing.T) {
 	schemas := openapitest.Load(t, openapi.Checks).Components.Schemas
-	d := New(Config{Checker: doortest.New(), Policies: set(parse(t, shop))})
+	d := New(Config{Checker: doortest.New(), Policies: set(doortest.Policy(t, shop))})
 	accepted, refused := 0, 0
 	rapid.Check(t, func(draw *rapid.T) {
 		body, err := json.Marshal(anyRequest(draw))

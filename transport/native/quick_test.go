@@ -59,7 +59,7 @@ func FuzzQuick(f *testing.F) {
 		f.Add([]byte("\x81\xa6checks\x93" + s.body + s.body + s.body))
 		f.Add([]byte("\x82\xaatimeout_ms\x05\xa6checks\x92" + s.body + plainQuick))
 	}
-	doors := []*Door{New(Config{Checker: doortest.New()}), New(Config{Checker: doortest.New(), Policies: set(parse(f, shop))})}
+	doors := []*Door{New(Config{Checker: doortest.New()}), New(Config{Checker: doortest.New(), Policies: set(doortest.Policy(f, shop))})}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if len(body) > transport.MaxRequest {
 			return

@@ -318,7 +318,7 @@ func FuzzBudget(f *testing.F) {
 	f.Add([]byte("\x81\xa6checks\x9f" + strings.Repeat("\x81\xaaattributes\x81\xa4path\xa7/assets", 15)))
 	f.Add([]byte(`{"checks":[{"attributes":{"method":"POST","path":"/login?a=b","ip":"192.0.2.1","token":"t","email":"e"},"render":true}]}`))
 	// A check that a policy counts needs more memory: a plan, up to four keys, headers and a body.
-	planned := New(Config{Checker: c, Policies: set(parse(f, shop))})
+	planned := New(Config{Checker: c, Policies: set(doortest.Policy(f, shop))})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		for _, x := range []struct {
 			d    *Door

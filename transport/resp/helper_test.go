@@ -7,45 +7,23 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/local"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // counts is a Checker that counts as a node does, by a clock that the test puts.
 type counts struct {
-	now     bucket.Instant
-	hasher  bucket.Hasher
-	table   *bucket.Table
+	*local.Node
 	batches []int // how many checks each request had
-	nobody  transport.Mode
 }
 
-func newCounts() *counts {
-	c := &counts{now: 1 << 50, hasher: bucket.NewHasher(nil), table: bucket.NewTable(bucket.Config{Partitions: 1})}
-	c.table.Partition(0).SetState(bucket.Open, 1)
-	return c
-}
+func newCounts() *counts { return &counts{Node: local.New(1<<50, 1, 1<<12)} }
 
 func (c *counts) Check(r *transport.Request) {
 	c.batches = append(c.batches, len(r.Checks))
-	r.Decisions = make([]transport.Decision, len(r.Checks))
-	for i := range r.Checks {
-		k, d := &r.Checks[i], &r.Decisions[i]
-		if c.nobody != transport.ByDefault {
-			d.Allowed, d.By, d.Via = c.nobody.Allows(), -1, transport.ViaUnavailable
-			continue
-		}
-		key := c.hasher.Key(k.Key)
-		var wants []bucket.Want
-		for _, l := range k.Limits {
-			wants = append(wants, bucket.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit})
-		}
-		if err := c.table.Partition(0).Take(c.now, wants, uint32(k.Hits), &d.Outcome); err != nil {
-			panic(err)
-		}
-	}
+	c.Node.Check(r)
 }
 
 // newSession returns a session at a door without connections.

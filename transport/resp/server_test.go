@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/internal/testnode"
 )
 
 // served starts a server, and stops it when the test ends.
@@ -26,7 +27,7 @@ func served(t *testing.T, c Config) (s *Server, addr string) {
 		t.Fatal(err)
 	}
 	if c.Checker == nil {
-		c.Checker = &locked{counts: newCounts()}
+		c.Checker = testnode.New()
 	}
 	s = New(c)
 	ended := make(chan error, 1)
@@ -42,18 +43,6 @@ func served(t *testing.T, c Config) (s *Server, addr string) {
 		}
 	})
 	return s, l.Addr().String()
-}
-
-// locked lets several connections ask.
-type locked struct {
-	mu sync.Mutex
-	*counts
-}
-
-func (l *locked) Check(r *transport.Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.counts.Check(r)
 }
 
 // dial connects. Reads fail after a while.

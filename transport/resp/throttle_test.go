@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
 // The cases of redis-cell's own documentation and issues: five numbers each, by the second.
@@ -36,7 +37,7 @@ func TestThrottleAnswersAsRedisCell(t *testing.T) {
 		{0, "CL.THROTTLE untouched 9 1 1 0", "[0 10 10 -1 0]"},
 		{0, "CL.THROTTLE largest 4294967294 1 31622400 4294967295", "[0 4294967295 0 -1 135817173789408000]"},
 	} {
-		c.now = c.now.Add(x.after)
+		c.Now = c.Now.Add(x.after)
 		if got := ask(t, s, x.command); got != x.want {
 			t.Errorf("%s: %s, want %s", x.command, got, x.want)
 		}
@@ -83,13 +84,13 @@ func TestThrottleIsGCRA(t *testing.T) {
 		var model gcra
 		for range 40 {
 			if r.IntN(3) > 0 {
-				c.now += bucket.Instant(r.Int64N(int64(3 * 1e6 * x.period / x.count * (1 + x.maxBurst/4))))
+				c.Now += bucket.Instant(r.Int64N(int64(3 * 1e6 * x.period / x.count * (1 + x.maxBurst/4))))
 			}
 			if x.quantity = 1; r.IntN(3) == 0 {
 				x.quantity = r.Uint64N(x.maxBurst + 3)
 			}
 			command := fmt.Sprintf("CL.THROTTLE key:%d %d %d %d %d", key, x.maxBurst, x.count, x.period, x.quantity)
-			want, nearly := model.ask(int64(c.now), &x)
+			want, nearly := model.ask(int64(c.Now), &x)
 			got := ask(t, s, command)
 			if got == fmt.Sprint(want) {
 				denied += int(want[0])
@@ -97,7 +98,7 @@ func TestThrottleIsGCRA(t *testing.T) {
 			}
 			if want[4]--; !nearly || got != fmt.Sprint(want) {
 				want[4]++
-				t.Fatalf("%s at %d: %s, want %v", command, c.now, got, want)
+				t.Fatalf("%s at %d: %s, want %v", command, c.Now, got, want)
 			}
 		}
 	}
@@ -123,8 +124,8 @@ func TestThrottleSharesTheLineOfItsText(t *testing.T) {
 
 func TestThrottleWithoutADecision(t *testing.T) {
 	for mode, want := range map[transport.Mode]string{transport.Allow: "[0 16 0 -1 0]", transport.Deny: "[1 16 0 1 0]"} {
-		c := newCounts()
-		c.nobody = mode
+		c := doortest.New()
+		c.Answer = doortest.Nobody(mode.Allows())
 		s := newSession(c, nil)
 		if got := ask(t, s, "CL.THROTTLE user:42 15 30 60"); got != want {
 			t.Errorf("%v: %s, want %s", mode, got, want)

@@ -27,6 +27,9 @@ func (n *Node) SetDown(down bool) {
 	n.down = down
 }
 
+// SetMaxLines says how many buckets the node has room for. Beyond them it answers as a node with on_full allow.
+func (n *Node) SetMaxLines(most int) { n.node.Table.SetMaxLines(most) }
+
 // Check decides a request. It panics if a door sends a check that is not valid.
 func (n *Node) Check(r *transport.Request) {
 	n.mu.Lock()
@@ -43,5 +46,10 @@ func (n *Node) Check(r *transport.Request) {
 	}
 	if !n.down {
 		n.node.Check(r)
+	}
+	for i := range r.Decisions {
+		if d := &r.Decisions[i]; d.Full {
+			d.Allowed, d.Via = true, transport.ViaFull
+		}
 	}
 }

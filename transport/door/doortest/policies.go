@@ -1,0 +1,27 @@
+package doortest
+
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// Policy reads a policy, and ends the test if it has a mistake.
+func Policy(t testing.TB, text string) *policy.Policy {
+	t.Helper()
+	p, problems := policy.Parse("test.yaml", []byte(text))
+	if problems.Err() {
+		t.Fatal(problems)
+	}
+	return p
+}
+
+// Policies reads policies, and returns them as door.Config wants them.
+func Policies(t testing.TB, texts ...string) func() []*policy.Policy {
+	t.Helper()
+	var all []*policy.Policy
+	for _, text := range texts {
+		all = append(all, Policy(t, text))
+	}
+	return func() []*policy.Policy { return all }
+}
