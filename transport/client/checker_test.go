@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/internal/testnode"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/native"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -339,6 +340,30 @@ func TestAttributeThatIsNoText(t *testing.T) {
 			d, err := c.Do(t.Context(), Check{Attributes: map[string]string{"method": "GET", "path": "/caf\xe9", "ip": "192.0.2.1"}})
 			if err != nil || d.Allowed != want || d.Rule != "all" {
 				t.Errorf("%+v, %v", d, err)
+			}
+		}
+	})
+}
+
+// Nodes know no limit that is called blocked. A rule with it must deny all the same, and leave the other rules of the request whole.
+func TestBlockedRule(t *testing.T) {
+	p := doortest.Policy(t, `
+name: shop
+key: [ip]
+rules:
+  all:   { limits: 5/1m }
+  admin: { match: /admin, limits: blocked }
+headers: { X-Left: "${remaining}", X-Rule: "${rule}" }
+`)
+	inNetwork(t, Config{}, func(t *testing.T, _ *network, c *Client) {
+		nothing := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+		over, direct := middleware.New(c, p)(nothing), middleware.New(testnode.New(), p)(nothing)
+		for _, path := range []string{"/admin", "/admin", "/"} {
+			got, want := httptest.NewRecorder(), httptest.NewRecorder()
+			over.ServeHTTP(got, httptest.NewRequest("GET", path, nil))
+			direct.ServeHTTP(want, httptest.NewRequest("GET", path, nil))
+			if got.Code != want.Code || !reflect.DeepEqual(got.Header(), want.Header()) || (got.Code == http.StatusOK) != (path == "/") {
+				t.Errorf("%s: %d %v, want %d %v", path, got.Code, got.Header(), want.Code, want.Header())
 			}
 		}
 	})

@@ -34,7 +34,12 @@ func appendCheck(b, key []byte, limits []transport.Limit, hits int64, receipt bu
 	b = append(b, "\xa6limits"...)
 	b = msgpack.AppendArray(b, len(limits))
 	for i := range limits {
-		b = msgpack.AppendString(b, limits[i].Text)
+		text := limits[i].Text
+		if text == transport.Blocked {
+			// The API has no such word. The limit behind it denies, because each request costs more than it ever allows.
+			text = limits[i].Limit.String()
+		}
+		b = msgpack.AppendString(b, text)
 	}
 	limitsEnd = len(b)
 	implied := int64(1) // what a check without hits means
