@@ -1,0 +1,78 @@
+package client
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/internal/testnode"
+	"github.com/stint-limiter/stint/transport/middleware"
+)
+
+// A policy can say more than the API of nodes. Under any two kinds of rules, a middleware over a client answers as one over a node.
+func TestMiddlewareOverAClient(t *testing.T) {
+	rules := []string{
+		"limits: 4/1m",
+		"limits: [3/10s, 6/1m], key: [user]",
+		"limits: 3/10s token_bucket burst=4",
+		"limits: 9/day fixed_window",
+		"limits: 4/1m, shared: true",
+		"limits: 2/1m, shadow: true",
+		"limits: 2/10s, lockout: [1m, 1h]",
+		"limits: blocked, match: /b",
+		"limits: blocked, match: /b, shadow: true",
+		"limits: { from: quota, at_most: 9/1m, else: 5/1m }",
+		"limits: 2/1m distinct user",
+		"limits: 2/1m distinct user, outcomes: 401",
+		"limits: 3/1m, outcomes: 401",
+		"limits: 3/1m, outcomes: { count: 401, clear: 200 }",
+		"limits: [20/1m, 4/1m requests], cost: 3",
+		// Over a client, the request of a job that is undone leaves the oldest slot, and not its own. So this window is longer than the test.
+		"limits: [20/1m, 9/1h requests], cost: { default: 4, answer: { header: X-Cost } }, outcomes: { not: 5xx }",
+		"limits: 1 concurrent max=1m",
+	}
+	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Cost", "2")
+		status, _ := strconv.Atoi(r.Header.Get("X-Status"))
+		w.WriteHeader(status)
+	})
+	for i, first := range rules {
+		for j, second := range rules[:i] {
+			p := doortest.Policy(t, fmt.Sprintf(`
+name: shop
+time_zone: Asia/Tokyo
+attributes: { user: { header: X-User }, quota: { header: X-Quota } }
+key: [ip]
+rules: { a: { %s }, b: { %s } }
+headers: { X-Left: "${remaining}" }
+`, first, second))
+			inNetwork(t, Config{DeniedCache: -1}, func(t *testing.T, _ *network, c *Client) {
+				over, direct := middleware.New(c, p)(api), middleware.New(testnode.New(), p)(api)
+				random := rand.New(rand.NewPCG(uint64(i), uint64(j)))
+				pick := func(of ...string) string { return of[random.IntN(len(of))] }
+				var story []string
+				for range 30 {
+					time.Sleep(time.Duration(random.IntN(3)) * 3 * time.Second)
+					r := httptest.NewRequest("GET", pick("/a", "/a", "/b"), nil)
+					r.Header = http.Header{"X-User": {pick("ann", "bob", "cid")}, "X-Quota": {pick("0", "7", "7")}, "X-Status": {pick("200", "401", "401", "500")}}
+					ask := func(h http.Handler) string {
+						w := httptest.NewRecorder()
+						h.ServeHTTP(w, r)
+						return fmt.Sprint(w.Code, " with ", w.Header().Get("X-Left"), " left")
+					}
+					got, want := ask(over), ask(direct)
+					if story = append(story, fmt.Sprint(r.URL, r.Header, " ", got)); got != want {
+						t.Errorf("{ %s } and { %s }:\n%s\nwant %s", first, second, strings.Join(story, "\n"), want)
+						return
+					}
+				}
+			})
+		}
+	}
+}
