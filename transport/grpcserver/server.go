@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -74,6 +75,7 @@ type Server struct {
 	listener atomic.Pointer[budget.Listener] // nil until Serve is called
 	served   chan struct{}                   // closed when Serve accepts no more
 	ending   chan struct{}                   // closed by Shutdown
+	end      sync.Once                       // closes ending
 }
 
 // New returns a server that serves nothing yet.

@@ -59,12 +59,8 @@ func serve(t *testing.T, c Config, e echo) (*Server, *grpc.ClientConn) {
 	client := dial(t, l.Addr().String())
 	t.Cleanup(func() {
 		client.Close()
-		select {
-		case <-s.ending:
-		default:
-			if err := s.Shutdown(context.Background()); err != nil {
-				t.Error(err)
-			}
+		if err := s.Shutdown(context.Background()); err != nil { // in some tests for the second time
+			t.Error(err)
 		}
 		if err := <-served; err != nil {
 			t.Error(err)

@@ -13,7 +13,7 @@ const quiet = 500 * time.Millisecond
 // what came too late again elsewhere, because gRPC tells them that it was not looked at. So no call is lost, and the server needs no time before
 // in which it says goodbye. Shutdown returns nil when all calls are answered, or the error of ctx if that is done before.
 func (s *Server) Shutdown(ctx context.Context) error {
-	close(s.ending)
+	s.end.Do(func() { close(s.ending) })
 	if l := s.listener.Load(); l != nil {
 		l.Close()
 		<-s.served // the last connections are accepted
