@@ -27,7 +27,8 @@ func newHealth() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Say whether a node is ready: for containers and deploy scripts",
-		Long: `Asks a node whether load balancers may send callers to it, and prints the reasons if they may not.
+		Long: `Asks a node whether load balancers may send callers to it, and prints the reasons if they may not. It warns if a node is ready, but
+has met no member that it is to join, or has a certificate that has ended.
 
 With --settled it asks whether any node may be taken away by force. It may if each count is on two nodes: then a crash costs
 no more than the last moments. A node that stops in order hands its counts over, and needs no --settled.
@@ -42,11 +43,15 @@ Exit status: 0 ready, 1 not ready or not there, 2 wrong use.`,
 			if wait < 0 {
 				return fmt.Errorf("--wait %v: want 0 or more", wait)
 			}
-			word, page, poll := "ready", "/readyz", healthPoll
+			word, page, poll := "ready", "/readyz?verbose", healthPoll
 			if live {
 				word, page = "live", "/livez"
 			}
-			ask := func(timeout time.Duration) error { return askHealth(page, timeout) }
+			var warnings []string
+			ask := func(timeout time.Duration) (err error) {
+				warnings, err = askHealth(page, timeout)
+				return err
+			}
 			if settled {
 				word, poll, ask = "settled", settledPoll, askSettled
 			}
@@ -54,6 +59,9 @@ Exit status: 0 ready, 1 not ready or not there, 2 wrong use.`,
 				return &exit{exitFailed, fmt.Errorf("not %s: %w", word, err)}
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), word)
+			for _, text := range warnings {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
+			}
 			return nil
 		},
 	}
@@ -83,16 +91,19 @@ func waitForHealth(ask func(timeout time.Duration) error, wait, poll time.Durati
 }
 
 // askHealth asks a health page once. Its error is the page's text where the node has answered.
-func askHealth(page string, timeout time.Duration) error {
+func askHealth(page string, timeout time.Duration) (warnings []string, err error) {
 	status, text, err := askPage(min(timeout, shortWait), http.MethodGet, page, nil)
-	if err != nil || status == http.StatusOK {
-		return err
+	if err != nil {
+		return nil, err
 	}
-	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	lines := strings.Split(visible(strings.TrimSpace(string(text))), "\n")
+	if status == http.StatusOK {
+		return lines[1:], nil // the first line is "ok"
+	}
 	if len(lines) > 1 {
 		lines = lines[1:] // the first line is the node's phase, which the reasons below it explain
 	}
-	return errors.New(cmp.Or(visible(strings.Join(lines, "; ")), http.StatusText(status)))
+	return nil, errors.New(cmp.Or(strings.Join(lines, "; "), http.StatusText(status)))
 }
 
 // askSettled asks a node once whether each count is on two nodes. Its error has the reasons if not.

@@ -7,6 +7,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/node/server"
 )
 
 // `stint health` of a real node, ready and gone.
@@ -28,6 +32,40 @@ func TestHealth(t *testing.T) {
 	if out, code := stint(t, "health", "--wait", "-1s"); code != exitUse || !strings.Contains(out, "--wait -1s") {
 		t.Errorf("a negative wait: %d: %s", code, out)
 	}
+}
+
+// A node that began alone is ready, and says that it is alone until its seed is there. Load balancers get the same answer all the time.
+func TestHealthOfANodeThatBeganAlone(t *testing.T) {
+	t.Parallel()
+	g, p := group(t), ports(t, 2)
+	seed := loopback(p[1] + server.GossipOffset)
+	n := lone(t, g, "n0", "127.0.0.1", p[0], "--join", seed, "--join-wait", "100ms")
+	out, code := stint(t, "health", "--wait", "25s", "--admin", n.Admin())
+	if _, warning, _ := strings.Cut(out, "ready\nwarning: alone: "); code != exitOK || !strings.Contains(warning, seed) {
+		t.Errorf("%d: %s", code, out)
+	}
+	if page, err := proc.Get(t.Context(), n.AdminURL()+"/readyz"); string(page) != "ok\n" {
+		t.Errorf("/readyz: %q, %v", page, err)
+	}
+	steer(t, exitOK, "n0, now: This node has met no member", "members", "--admin", n.Admin())
+	lone(t, g, "n1", "127.0.0.1", p[1], "--join", n.Gossip())
+	waitFor(t, "ready without a warning", func() bool {
+		out, _ := stint(t, "health", "--admin", n.Admin())
+		return out == "ready\n"
+	})
+}
+
+func TestHealthOfANodeWhoseCertificateHasEnded(t *testing.T) {
+	t.Parallel()
+	cert, key, err := newAuthority(t, "ca").Sign("node", time.Now().Add(2*time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := lone(t, group(t), "n0", "127.0.0.1", ports(t, 1)[0], "--tls-cert", cert, "--tls-key", key)
+	waitFor(t, "a warning of the certificate", func() bool {
+		out, code := stint(t, "health", "--admin", n.Admin())
+		return code == exitOK && strings.HasPrefix(out, "ready\nwarning: certificate: The certificate of this node ended on ")
+	})
 }
 
 // The reasons of a node that is not ready are on one line, and --wait waits until there are none.

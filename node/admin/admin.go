@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -154,33 +153,6 @@ func refuse(w http.ResponseWriter, no *transport.Problem) {
 type pages struct {
 	Config
 	historyTurn chan struct{} // has an entry while a question about the history is answered: one at a time
-}
-
-// maxStall is how long the node's loop may stand still before /livez fails, which restarts the process. Even a badly
-// starved machine stands still for less.
-const maxStall = 20 * time.Second
-
-func (a *pages) livez(w http.ResponseWriter, _ *http.Request) {
-	if d := a.Node.Stall(); d >= maxStall {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprintf(w, "this node's loop has stood still for %v: it decides nothing; restart it, and report this\n", d.Round(time.Second))
-		return
-	}
-	fmt.Fprintln(w, "ok")
-}
-
-// readyz lists the causes, one a line. The first line is the node's phase.
-func (a *pages) readyz(w http.ResponseWriter, _ *http.Request) {
-	obstacles := a.Node.Obstacles()
-	if len(obstacles) == 0 {
-		fmt.Fprintln(w, "ok")
-		return
-	}
-	w.WriteHeader(http.StatusServiceUnavailable)
-	fmt.Fprintln(w, a.Node.Phase())
-	for _, o := range obstacles {
-		fmt.Fprintf(w, "%s: %s\n", o.Cause, o.Text)
-	}
 }
 
 // describeAPI answers with the OpenAPI document of these pages.

@@ -9,6 +9,9 @@ func (a *pages) usage(r *http.Request) (any, error) {
 	if u.Entries == nil {
 		u.Entries = []Entry{}
 	}
+	if own, text := u.Conditions[a.Node.Name()], a.beganAlone(); own != nil && text != "" {
+		own.Faults = append(own.Faults, Fault{Cause: "alone", Now: true, Count: 1, Text: text})
+	}
 	u.Networks = networksOf(u.Entries)
 	for i := range u.Networks {
 		_, block := a.Steering.Find("ip=" + u.Networks[i].Network)

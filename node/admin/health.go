@@ -1,0 +1,67 @@
+package admin
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/members"
+)
+
+// maxStall is how long the node's loop may stand still before /livez fails, which restarts the process. Even a badly
+// starved machine stands still for less.
+const maxStall = 20 * time.Second
+
+func (a *pages) livez(w http.ResponseWriter, _ *http.Request) {
+	if d := a.Node.Stall(); d >= maxStall {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprintf(w, "this node's loop has stood still for %v: it decides nothing; restart it, and report this\n", d.Round(time.Second))
+		return
+	}
+	fmt.Fprintln(w, "ok")
+}
+
+// readyz lists the causes, one a line. The first line is the node's phase.
+//
+// With ?verbose, a node that is ready lists below its "ok" what is wrong all the same. Without it there is no list, because a load balancer may compare the whole text.
+func (a *pages) readyz(w http.ResponseWriter, r *http.Request) {
+	obstacles := a.Node.Obstacles()
+	if len(obstacles) == 0 {
+		fmt.Fprintln(w, "ok")
+		if r.URL.Query().Has("verbose") {
+			a.writeWarnings(w)
+		}
+		return
+	}
+	w.WriteHeader(http.StatusServiceUnavailable)
+	fmt.Fprintln(w, a.Node.Phase())
+	for _, o := range obstacles {
+		fmt.Fprintf(w, "%s: %s\n", o.Cause, o.Text)
+	}
+}
+
+func (a *pages) writeWarnings(w io.Writer) {
+	if text := a.beganAlone(); text != "" {
+		fmt.Fprintf(w, "alone: %s\n", text)
+	}
+	if end, _, _ := a.Certificate(); !end.IsZero() && end.Before(time.Now()) {
+		fmt.Fprintf(w, "certificate: The certificate of this node ended on %s: callers refuse the node. Renew the file of --tls-cert.\n", end.UTC().Format(time.DateOnly))
+	}
+}
+
+// beganAlone returns a sentence if this node serves although it has met none of the members that it is to join. Else it returns "".
+func (a *pages) beganAlone() string {
+	v := a.Node.Gossip().View()
+	if len(v.Members) > 1 || a.Node.Gossip().Alone() || !a.Node.Ready() {
+		return ""
+	}
+	reasons := few(v.Seeds, func(s members.Seed) string {
+		if s.State == members.SeedSelf {
+			return ""
+		}
+		return s.Why
+	})
+	return strings.TrimSpace("This node has met no member that --join names, and does not share counts with them. " + strings.Join(reasons, "; "))
+}
