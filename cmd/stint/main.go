@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/hangup"
 )
 
-// version is set by the linker (Makefile).
+// version is set by the linker (Makefile). Only ownVersion reads it.
 var version = "dev"
 
 // Exit codes. A denied check is not an error, but scripts want to know.
@@ -123,14 +123,15 @@ func newVersion() *cobra.Command {
 	}
 }
 
-// versionText returns the version of this program. `make build` sets it with a linker flag. `go install …@v1` does not, so then it is the version of the
-// module.
-func versionText() string {
-	v := version
-	if v == "dev" {
-		if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-			v = info.Main.Version
-		}
+// ownVersion returns the version of this program. `make build` sets it with a linker flag. `go build` and `go install` do not, so then it is the version of the
+// module. In a clone, Go makes that of the commit.
+func ownVersion() string {
+	if info, ok := debug.ReadBuildInfo(); version == "dev" && ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
+		return info.Main.Version
 	}
-	return fmt.Sprintf("%s (%s, %s/%s)", v, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return version
+}
+
+func versionText() string {
+	return fmt.Sprintf("%s (%s, %s/%s)", ownVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

@@ -47,7 +47,7 @@ func manualPage(c *cobra.Command, name, date string) string {
 	var help strings.Builder
 	c.SetOut(&help)
 	_ = c.Help() // a strings.Builder takes everything
-	return fmt.Sprintf(".TH %s 1 %s \"Stint %s\" Stint\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n.in 0\n.nf\n%s\n.fi\n", strings.ToUpper(name), date, version, name, roff(c.Short), roff(help.String()))
+	return fmt.Sprintf(".TH %s 1 %s \"Stint %s\" Stint\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n.in 0\n.nf\n%s\n.fi\n", strings.ToUpper(name), date, ownVersion(), name, roff(c.Short), roff(help.String()))
 }
 
 // roff writes a text so that man shows it as it is.

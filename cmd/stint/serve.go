@@ -133,7 +133,7 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 		return err
 	}
 	defer lines.Close(lastLines)
-	f.Log, f.LogDropped, f.Version, f.OwnsProcess = log, lines.Dropped, version, true
+	f.Log, f.LogDropped, f.Version, f.OwnsProcess = log, lines.Dropped, ownVersion(), true
 	for _, v := range strayVariables {
 		log.Warn("this variable is no setting, and has no effect (stint serve --help lists them)"+v.hint, "variable", v.name)
 	}
@@ -263,7 +263,7 @@ func (f *serveFlags) logStart(s *server.Server) {
 	if f.GRPC {
 		ports = append(ports, "grpc", addr(host, f.Port+server.GRPCOffset))
 	}
-	f.Log.With("version", version, "name", s.Name()).With(ports...).Info("stint", "policies", policies, "join", f.Join)
+	f.Log.With("version", f.Version, "name", s.Name()).With(ports...).Info("stint", "policies", policies, "join", f.Join)
 	if f.alone {
 		f.Log.Info("only callers reach this node: give it --secret-file or --join if other nodes are to join it")
 	}
