@@ -29,7 +29,7 @@ func newTop() *cobra.Command {
 		Use:   "top",
 		Short: "Show who asks most, and who is denied most",
 		Long: `Shows the busiest keys of the last minute, over all nodes. On a terminal the table is drawn anew until you press Ctrl-C.
-A key that several rules count has a line for each of them.`,
+A key that several rules count has a line for each of them. The first line adds up the rules, so a request that two rules allow counts twice.`,
 		Example: `  stint top
   stint top --by denied --once
   stint top --by near --rule search`,
@@ -119,7 +119,8 @@ func writeTop(u *admin.Usage, w io.Writer, rows int) error {
 		}
 		return fmt.Sprintf("%.0f", r)
 	}
-	fmt.Fprintf(w, "last %.0f s, %s: %s allowed and %s denied a second\n\n", seconds, several(uint64(u.Nodes), "node"), rate(u.Allowed), rate(u.Denied))
+	fmt.Fprintf(w, "last %.0f s, %s, all rules added up: %s allowed and %s denied a second\n\n",
+		seconds, several(uint64(u.Nodes), "node"), rate(u.Allowed), rate(u.Denied))
 	t := newTable("KEY", "RULE", "ASKED/S", "DENIED/S", "LEFT", "SINCE")
 	for _, e := range u.Entries[:min(len(u.Entries), rows)] {
 		left := "?"

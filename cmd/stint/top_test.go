@@ -53,6 +53,16 @@ func TestTop(t *testing.T) {
 	}
 }
 
+// Two rules allow each request, so the first line has twice as many as were sent. It says why.
+func TestTopSaysThatItAddsUpRules(t *testing.T) {
+	t.Parallel()
+	const policy = "name: shop\nattributes: { user: { header: X-User } }\nkey: [user]\nrules: { all: { limits: 9/1h }, search: { match: /search, limits: 5/1h } }\n"
+	n := cluster(t, 1, "--policy", file(t, "shop.yaml", policy)).Nodes[0]
+	as(t, n, "ann", "/search")
+	steer(t, exitOK, `"allowed":2,"denied":0,"entries"`, "top", "--json", "--admin", n.Admin())
+	steer(t, exitOK, "1 node, all rules added up: ", "top", "--admin", n.Admin())
+}
+
 // The table names the keys that a shadow rule would deny, and the blocked keys.
 func TestTopSaysWhatIsNotALimit(t *testing.T) {
 	t.Parallel()
