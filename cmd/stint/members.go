@@ -160,7 +160,8 @@ func newForget() *cobra.Command {
 		Use:   "forget NAME…",
 		Short: "Give up members that died and will not come back",
 		Long: `Tells the cluster, through any node, that a member which died without a goodbye will not come back:
-nobody calls it any more or waits for it, and under on_split: share its part of each limit goes to the others at once.
+nobody calls it any more or waits for it. Under on_split: share its part of each limit goes to the others after 3 seconds (times --patience),
+as at the end of a split.
 A member that is there, or has been until seconds ago, is refused. If a forgotten one comes back all the same, it is a member again.`,
 		Example: `  stint forget n3 n4
   stint forget n3 --admin 10.0.0.1:7073`,
