@@ -7,14 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -41,8 +41,8 @@ func ask(wait time.Duration, method, path string, question, answer any) ([]byte,
 	return text, nil
 }
 
-// show asks for a page and prints it: as it came, or as write does it.
-func show[T any](wait time.Duration, path string, w io.Writer, write func(*T, io.Writer) error) error {
+// showPage asks for a page and prints it: as it came, or as write does it.
+func showPage[T any](wait time.Duration, path string, w io.Writer, write func(*T, io.Writer) error) error {
 	var answer T
 	text, err := ask(wait, http.MethodGet, path, nil, &answer)
 	switch {
@@ -89,7 +89,7 @@ func askPage(wait time.Duration, method, path string, question any) (status int,
 			return 0, nil, noAnswer(req.URL, wait, err)
 		case resp.Request.URL.Scheme != "http" || !wantsTLS(resp.StatusCode, answer):
 			return resp.StatusCode, answer, nil
-		case !isLoopback(req.URL.Hostname()):
+		case !cli.IsLoopback(req.URL.Hostname()):
 			return 0, nil, noAnswer(req.URL, wait, errors.New("the node speaks TLS: write https:// before its address"))
 		}
 	}
@@ -103,7 +103,7 @@ func wantsTLS(status int, answer []byte) bool {
 
 // nodeURL returns the beginning of a node's URLs. The address is HOST, HOST:PORT or a URL. Without a port it is that of admin.
 func nodeURL(addr string) string {
-	addr = withPort(strings.TrimSuffix(addr, "/"), server.DefaultPort+server.AdminOffset)
+	addr = cli.WithPort(strings.TrimSuffix(addr, "/"), server.DefaultPort+server.AdminOffset)
 	switch {
 	case strings.Contains(addr, "://"):
 		return addr
@@ -113,20 +113,8 @@ func nodeURL(addr string) string {
 	return "http://" + addr
 }
 
-// withPort returns an address with a port. HOST alone gets the usual one, and a URL stays as it is.
-func withPort(addr string, usual int) string {
-	if _, _, err := net.SplitHostPort(addr); err == nil || strings.Contains(addr, "://") {
-		return addr
-	}
-	return net.JoinHostPort(strings.Trim(addr, "[]"), strconv.Itoa(usual))
-}
-
-func isLoopback(host string) bool {
-	return host == "localhost" || net.ParseIP(host).IsLoopback()
-}
-
 func unavailable(format string, args ...any) error {
-	return &exit{exitUnavailable, fmt.Errorf(format, args...)}
+	return exit.Unavailable.With(fmt.Errorf(format, args...))
 }
 
 // refusal says what an answer means that is no 200.
@@ -143,13 +131,13 @@ func refusal(path string, status int, answer []byte) error {
 	}
 	switch err := errors.New(problem.Detail); status {
 	case http.StatusBadRequest: // the node was asked, and said what is wrong with the question
-		return &exit{exitUse, err}
+		return exit.Use.With(err)
 	case http.StatusConflict:
-		return &exit{exitFailed, err}
+		return exit.Failed.With(err)
 	case http.StatusUnauthorized:
 		return unavailable("%w (this command sends the token of --token-from or of the variable STINT_TOKEN)", err)
 	default:
-		return &exit{exitUnavailable, err}
+		return exit.Unavailable.With(err)
 	}
 }
 
@@ -164,7 +152,7 @@ func noAnswer(page *url.URL, wait time.Duration, err error) error {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		err, hint = errors.New("connection refused"), " (is a node running there? start one with: stint serve)"
-		if !isLoopback(page.Hostname()) {
+		if !cli.IsLoopback(page.Hostname()) {
 			hint = " (is a node running there, and does it listen on this address? Without --bind and --admin-bind a node listens only on its own machine's loopback)"
 		}
 	case outer != nil && outer.Timeout():

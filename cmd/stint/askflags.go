@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
@@ -52,7 +53,7 @@ func readToken() (string, error) {
 	if asked.tokenFrom == "" {
 		return strings.TrimSpace(os.Getenv("STINT_TOKEN")), nil
 	}
-	text, err := readFile("--token-from", asked.tokenFrom)
+	text, err := cli.ReadFile("--token-from", asked.tokenFrom)
 	if err != nil {
 		return "", err
 	}
@@ -70,7 +71,7 @@ var toNodes http.RoundTripper
 type nodeTransport struct{ far, near *http.Transport }
 
 func (t *nodeTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if isLoopback(req.URL.Hostname()) {
+	if cli.IsLoopback(req.URL.Hostname()) {
 		return t.near.RoundTrip(req)
 	}
 	return t.far.RoundTrip(req)
@@ -82,11 +83,11 @@ func settleTLS() error {
 	far.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	if asked.cert != "" {
 		key := cmp.Or(asked.key, asked.cert)
-		cert, err := readFile("--tls-cert", asked.cert)
+		cert, err := cli.ReadFile("--tls-cert", asked.cert)
 		if err != nil {
 			return err
 		}
-		ofKey, err := readFile("--tls-key", key)
+		ofKey, err := cli.ReadFile("--tls-key", key)
 		if err != nil {
 			return err
 		}
@@ -97,7 +98,7 @@ func settleTLS() error {
 		far.TLSClientConfig.Certificates = []tls.Certificate{pair}
 	}
 	if asked.ca != "" {
-		text, err := readFile("--tls-ca", asked.ca)
+		text, err := cli.ReadFile("--tls-ca", asked.ca)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -34,7 +36,7 @@ Exit status: 0 allowed, 1 denied, 2 wrong use, 3 the node could not be asked.`,
 				check.Hits = &hits
 			}
 			question := wire.Request{Checks: []wire.Check{check}, Timeout: timeout.Milliseconds()}
-			asked.address = withPort(addr, server.DefaultPort)
+			asked.address = cli.WithPort(addr, server.DefaultPort)
 			var answer wire.Answer
 			text, err := ask(timeout+time.Second, http.MethodPost, wire.Path, question, &answer)
 			switch {
@@ -48,7 +50,7 @@ Exit status: 0 allowed, 1 denied, 2 wrong use, 3 the node could not be asked.`,
 				printDecision(cmd.OutOrStdout(), &answer.Decisions[0])
 			}
 			if err == nil && !answer.Decisions[0].Allowed {
-				err = &exit{code: exitDenied}
+				err = exit.Denied.With(nil)
 			}
 			return err
 		},

@@ -6,11 +6,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
 func newCustomer() *cobra.Command {
-	return commandGroup("customer", "Give a customer a page with their own limits and use",
+	return cli.Group("customer", "Give a customer a page with their own limits and use",
 		`Makes a link to a page that shows one customer their limits, what they have used, and nothing else. The nodes need --customer-pages.
 `+keyHelp, newCustomerLink(), newCustomerRevoke())
 }
@@ -31,7 +33,7 @@ func newCustomerLink() *cobra.Command {
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), made.URL)
-		fmt.Fprintf(cmd.ErrOrStderr(), "it shows %s until %s. To end it earlier: stint customer revoke KEY\n", plain(made.Key), moment(made.Until))
+		fmt.Fprintf(cmd.ErrOrStderr(), "it shows %s until %s. To end it earlier: stint customer revoke KEY\n", show.Plain(made.Key), show.Moment(made.Until))
 		return nil
 	}
 	cmd.Flags().StringVar(&o.lasting, "for", "30d", "how long the link works, such as 24h or 90d, at most 400d")

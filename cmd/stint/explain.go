@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -25,7 +26,7 @@ Name the customer as you know it: ip=203.0.113.9, or user=42,ip=203.0.113.9 if r
   stint explain account:42 --limit 100/1m      # with a limit of the requests`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return show(shortWait, "/v1/explain?"+url.Values{"key": args, "limit": limits}.Encode(), cmd.OutOrStdout(), writeExplanation)
+			return showPage(shortWait, "/v1/explain?"+url.Values{"key": args, "limit": limits}.Encode(), cmd.OutOrStdout(), writeExplanation)
 		},
 	}
 	adminFlags(cmd)
@@ -33,9 +34,6 @@ Name the customer as you know it: ip=203.0.113.9, or user=42,ip=203.0.113.9 if r
 	cmd.Flags().StringArrayVar(&limits, "limit", nil, "a `LIMIT` that comes with the requests, such as 100/1m; repeatable")
 	return cmd
 }
-
-// ruleName returns the name of a rule, with that of its policy before it if it has one.
-func ruleName(policy, rule string) string { return strings.TrimPrefix(policy+"/"+rule, "/") }
 
 // next says how a request under a limit would be answered now.
 func next(l *node.LimitState) string {
@@ -50,8 +48,8 @@ func next(l *node.LimitState) string {
 	case !l.Allowed:
 		text = "denied"
 	}
-	return text + textIf(l.Shadow, " (shadow: it never denies)") +
-		textIf(l.CountsOnly, " (its node runs an older release, and only counts requests, in days of UTC)")
+	return text + show.If(l.Shadow, " (shadow: it never denies)") +
+		show.If(l.CountsOnly, " (its node runs an older release, and only counts requests, in days of UTC)")
 }
 
 func writeExplanation(e *admin.Explanation, w io.Writer) error {
@@ -62,31 +60,34 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 			what, blocked = "is blocked", true
 		}
 		rules := strings.Trim(o.Policy+"/"+o.Rule, "/")
-		what += textIf(rules != "", " for "+rules)
-		what += textIf(o.Expires > 0, " until "+moment(o.Expires))
-		what += textIf(o.Author != "", ", by "+o.Author)
-		what += textIf(o.Reason != "", ": "+o.Reason)
-		fmt.Fprintln(w, plain(o.Key+" "+what))
+		what += show.If(rules != "", " for "+rules)
+		what += show.If(o.Expires > 0, " until "+show.Moment(o.Expires))
+		what += show.If(o.Author != "", ", by "+o.Author)
+		what += show.If(o.Reason != "", ": "+o.Reason)
+		fmt.Fprintln(w, show.Plain(o.Key+" "+what))
 	}
 	if len(e.Limits) == 0 {
 		if !blocked {
-			fmt.Fprintf(w, "%s has spent nothing that a policy counts. For limits that come with the requests, add --limit\n", plain(e.Key))
+			fmt.Fprintf(w, "%s has spent nothing that a policy counts. For limits that come with the requests, add --limit\n", show.Plain(e.Key))
 		}
 		return nil
 	}
-	t := newTable("KEY", "RULE", "LIMIT", "SPENT", "LEFT", "NEXT REQUEST")
+	t := show.NewTable("KEY", "RULE", "LIMIT", "SPENT", "LEFT", "NEXT REQUEST")
 	for _, l := range e.Limits {
 		spent, left := fmt.Sprint(l.Spent), fmt.Sprint(l.Remaining)
 		if l.Limit == "unlimited" {
 			spent, left = "-", "-"
 		}
-		t.row(cmp.Or(l.Key, e.Key), ruleName(l.Policy, l.Rule), l.Limit, spent, left, next(&l))
+		t.Row(cmp.Or(l.Key, e.Key), ruleName(l.Policy, l.Rule), l.Limit, spent, left, next(&l))
 	}
-	if err := t.write(w); err != nil {
+	if err := t.Write(w); err != nil {
 		return err
 	}
 	if e.Holder != "" {
-		fmt.Fprintf(w, "%s decides for %s\n", plain(e.Holder), plain(e.Key))
+		fmt.Fprintf(w, "%s decides for %s\n", show.Plain(e.Holder), show.Plain(e.Key))
 	}
 	return nil
 }
+
+// ruleName returns the name of a rule, with that of its policy before it if it has one.
+func ruleName(policy, rule string) string { return strings.TrimPrefix(policy+"/"+rule, "/") }

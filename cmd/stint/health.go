@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
@@ -56,7 +58,7 @@ Exit status: 0 ready, 1 not ready or not there, 2 wrong use.`,
 				word, poll, ask = "settled", settledPoll, askSettled
 			}
 			if err := waitForHealth(ask, wait, poll, os.Stderr); err != nil {
-				return &exit{exitFailed, fmt.Errorf("not %s: %w", word, err)}
+				return exit.Failed.With(fmt.Errorf("not %s: %w", word, err))
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), word)
 			for _, text := range warnings {
@@ -96,7 +98,7 @@ func askHealth(page string, timeout time.Duration) (warnings []string, err error
 	if err != nil {
 		return nil, err
 	}
-	lines := strings.Split(visible(strings.TrimSpace(string(text))), "\n")
+	lines := strings.Split(show.Visible(strings.TrimSpace(string(text))), "\n")
 	if status == http.StatusOK {
 		return lines[1:], nil // the first line is "ok"
 	}
@@ -116,7 +118,7 @@ func askSettled(time.Duration) error {
 	case top.Unsettled == nil:
 		return errors.New("the node's release does not say it")
 	case len(top.Unsettled) > 0:
-		return errors.New(visible(strings.Join(top.Unsettled, "; ")))
+		return errors.New(show.Visible(strings.Join(top.Unsettled, "; ")))
 	}
 	return nil
 }

@@ -8,6 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
 // This file makes what cobra says of commands readable: help in 80 columns, values to complete, and an example where arguments are missing.
@@ -23,7 +26,7 @@ func makeReadable(cmd *cobra.Command) {
 		usage = strings.ReplaceAll(usage, "."+of+".FlagUsages | trimTrailingWhitespaces", "flags ."+of)
 	}
 	cmd.SetUsageTemplate(usage)
-	each(cmd, func(c *cobra.Command) {
+	cli.Each(cmd, func(c *cobra.Command) {
 		c.Long, c.Example = reflow(c.Long), spaces.ReplaceAllString(c.Example, "$1  #")
 		for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 			flags.VisitAll(func(f *pflag.Flag) { completeFlag(c, f) })
@@ -35,13 +38,6 @@ func makeReadable(cmd *cobra.Command) {
 	})
 }
 
-func each(cmd *cobra.Command, do func(*cobra.Command)) {
-	do(cmd)
-	for _, c := range cmd.Commands() {
-		each(c, do)
-	}
-}
-
 // flagHelp lists flags, each with its text below it.
 func flagHelp(flags *pflag.FlagSet) string {
 	var b strings.Builder
@@ -50,7 +46,7 @@ func flagHelp(flags *pflag.FlagSet) string {
 			return
 		}
 		value, text := pflag.UnquoteUsage(f)
-		name := textIf(f.Shorthand != "", "-"+f.Shorthand+", ") + strings.TrimRight("--"+f.Name+" "+value, " ")
+		name := show.If(f.Shorthand != "", "-"+f.Shorthand+", ") + strings.TrimRight("--"+f.Name+" "+value, " ")
 		if !slices.Contains([]string{"", "[]", "false", "0", "0s"}, f.DefValue) && !strings.Contains(text, "(default") {
 			text += " (default " + f.DefValue + ")"
 		}

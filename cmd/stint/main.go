@@ -2,45 +2,22 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
 	"runtime/debug"
-	"strings"
 
 	"github.com/spf13/cobra"
 	_ "golang.org/x/crypto/x509roots/fallback" // authorities for webhooks and backends, where the system has none: in the image
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/hangup"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
 // version is set by the linker (Makefile). Only ownVersion reads it.
 var version = "dev"
-
-// Exit codes. A denied check is not an error, but scripts want to know.
-const (
-	exitOK          = 0
-	exitDenied      = 1 // denied; or, for `policy check`, errors
-	exitFailed      = 1 // the node did not start, or is not ready
-	exitUse         = 2 // wrong use
-	exitUnavailable = 3 // the node could not be asked
-)
-
-// An exit is an error with an exit code of its own. A silent one has said already what there is to say.
-type exit struct {
-	code int
-	err  error
-}
-
-func (e *exit) Error() string {
-	if e.err == nil {
-		return ""
-	}
-	return e.err.Error()
-}
-
-func (e *exit) Unwrap() error { return e.err }
 
 func main() { os.Exit(run(os.Args[1:])) }
 
@@ -48,18 +25,11 @@ func main() { os.Exit(run(os.Args[1:])) }
 func run(args []string) int {
 	root := newRoot()
 	root.SetArgs(args)
-	err := root.Execute()
-	if err == nil {
-		return exitOK
+	end := exit.Of(root.Execute())
+	if end.Err != nil {
+		fmt.Fprintln(os.Stderr, "stint:", show.Visible(end.Error()))
 	}
-	var e *exit
-	if !errors.As(err, &e) {
-		e = &exit{exitUse, err}
-	}
-	if e.err != nil {
-		fmt.Fprintln(os.Stderr, "stint:", visible(e.Error()))
-	}
-	return e.code
+	return int(end.Code)
 }
 
 func newRoot() *cobra.Command {
@@ -77,13 +47,13 @@ or as a key of the file that --config names (leave-timeout: 10s). A flag wins ov
 environment, and the environment over the file.`,
 	}
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n") // as `stint version` has it
-	root.SetFlagErrorFunc(flagError)
+	root.SetFlagErrorFunc(cli.FlagError)
 	root.PersistentFlags().String("config", "", "a YAML `FILE` with settings, named as the flags are")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if cmd.Flags().Lookup("leave-timeout") == nil { // the command runs no node
 			hangup.Stop()
 		}
-		if err = settle(cmd); err != nil || cmd.Flags().Lookup("token-from") == nil {
+		if err = cli.Settle(cmd); err != nil || cmd.Flags().Lookup("token-from") == nil {
 			return err // the command asks no node
 		}
 		if asked.token, err = readToken(); err != nil {
@@ -94,22 +64,6 @@ environment, and the environment over the file.`,
 	root.AddCommand(newServe(), newProxy(), newCheck(), newMembers(), newHealth(), newForget(), newExplain(), newOverride(), newBlock(), newUnblock(), newReset(), newTop(), newUsage(), newCustomer(), newNotify(), newPolicy(), newToken(), newVersion())
 	makeReadable(root)
 	return root
-}
-
-// commandGroup returns a command that only has others in it. Cobra alone takes `policy chek FILE` for a wish for help, and a pipeline that misspells it passes.
-func commandGroup(use, short, long string, commands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Long: long, RunE: func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return cmd.Help()
-		}
-		var names []string
-		for _, c := range cmd.Commands() {
-			names = append(names, c.Name())
-		}
-		return fmt.Errorf("unknown command %q for %q; there are: %s", args[0], cmd.CommandPath(), strings.Join(names, ", "))
-	}}
-	cmd.AddCommand(commands...)
-	return cmd
 }
 
 func newVersion() *cobra.Command {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
@@ -20,7 +21,7 @@ func newMembers() *cobra.Command {
 		Short: "List the members as one node sees them",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := show(shortWait, "/v1/members", cmd.OutOrStdout(), writeMembers); err != nil || asked.asJSON {
+			if err := showPage(shortWait, "/v1/members", cmd.OutOrStdout(), writeMembers); err != nil || asked.asJSON {
 				return err
 			}
 			var top admin.Usage
@@ -38,30 +39,30 @@ func newMembers() *cobra.Command {
 // writeMembers writes a table of the members, and a line for each thing that is not as it should be.
 func writeMembers(v *admin.Members, w io.Writer) error {
 	zones := slices.ContainsFunc(v.Members, func(m admin.Member) bool { return m.Zone != "" })
-	t := newTable("NAME", "STATE", "PARTITIONS", "CHECKS", "VERSION", "POLICIES", "FROM", textIf(zones, "ZONE"))
+	t := show.NewTable("NAME", "STATE", "PARTITIONS", "CHECKS", "VERSION", "POLICIES", "FROM", show.If(zones, "ZONE"))
 	for _, m := range v.Members {
-		t.row(m.Name, m.State, m.Partitions, m.Checks, m.Version, whichPolicies(m.Policies), whereFrom(m.Policies), m.Zone)
+		t.Row(m.Name, m.State, m.Partitions, m.Checks, m.Version, whichPolicies(m.Policies), whereFrom(m.Policies), m.Zone)
 	}
-	if err := t.write(w); err != nil {
+	if err := t.Write(w); err != nil {
 		return err
 	}
 	fmt.Fprintf(w, "ring %s\n", v.Ring)
 	for _, o := range v.NotReady {
-		fmt.Fprintf(w, "this node is not ready: %s: %s\n", o.Cause, plain(o.Text))
+		fmt.Fprintf(w, "this node is not ready: %s: %s\n", o.Cause, show.Plain(o.Text))
 	}
 	for _, d := range v.PolicyDifferences {
-		fmt.Fprintln(w, plain(d.String()))
+		fmt.Fprintln(w, show.Plain(d.String()))
 	}
 	for _, m := range v.Members {
 		if p := m.Policies; p != nil && p.Running != nil && p.Refused != "" {
-			fmt.Fprintf(w, "%s cannot use the policies that were pushed last, and goes on with others: %s\n", m.Name, plain(p.Refused))
+			fmt.Fprintf(w, "%s cannot use the policies that were pushed last, and goes on with others: %s\n", m.Name, show.Plain(p.Refused))
 		}
 	}
 	for _, m := range v.Members {
 		if m.State == "dead" {
-			began := textIf(m.SilentSince != 0, " since "+since(m.SilentSince)+" UTC")
-			why := textIf(m.Why != "", plain(m.Why)+" ")
-			fmt.Fprintf(w, "%s does not answer, and others decide for it%s. %sIf it will not come back: stint forget %[1]s\n", plain(m.Name), began, why)
+			began := show.If(m.SilentSince != 0, " since "+show.Since(m.SilentSince)+" UTC")
+			why := show.If(m.Why != "", show.Plain(m.Why)+" ")
+			fmt.Fprintf(w, "%s does not answer, and others decide for it%s. %sIf it will not come back: stint forget %[1]s\n", show.Plain(m.Name), began, why)
 		}
 		if m.Misread {
 			fmt.Fprintf(w, "%s and this node do not understand each other's messages, and a crash of either forgets counts: run one release on all nodes\n", m.Name)
@@ -69,15 +70,15 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 	}
 	for _, m := range v.Members {
 		if m.CountsOnly {
-			fmt.Fprintf(w, "%s runs an older release: it locks nobody out, counts each request where a limit is on different values, and its days are those of UTC\n", plain(m.Name))
+			fmt.Fprintf(w, "%s runs an older release: it locks nobody out, counts each request where a limit is on different values, and its days are those of UTC\n", show.Plain(m.Name))
 		}
 	}
 	writeDisagreements(v, w)
 	for _, o := range v.Open {
-		fmt.Fprintf(w, "open: %s\n", plain(o))
+		fmt.Fprintf(w, "open: %s\n", show.Plain(o))
 	}
 	for _, r := range v.Refused {
-		fmt.Fprintf(w, "kept out: %s at %s: %s\n", plain(r.Name), plain(r.Addr), plain(r.Why))
+		fmt.Fprintf(w, "kept out: %s at %s: %s\n", show.Plain(r.Name), show.Plain(r.Addr), show.Plain(r.Why))
 	}
 	return nil
 }
@@ -96,10 +97,10 @@ func writeDisagreements(v *admin.Members, w io.Writer) {
 			continue
 		}
 		if m.Patience != patience && m.Patience > 0 && patience > 0 {
-			fmt.Fprintf(w, "%s has --patience %v and this node %v, so two nodes may decide for one key: give all nodes the same\n", plain(m.Name), m.Patience, patience)
+			fmt.Fprintf(w, "%s has --patience %v and this node %v, so two nodes may decide for one key: give all nodes the same\n", show.Plain(m.Name), m.Patience, patience)
 		}
 		if m.Ring != v.Ring && m.Ring != "" {
-			fmt.Fprintf(w, "%s sees other members than this node: if that lasts for more than some seconds, look at the network between them\n", plain(m.Name))
+			fmt.Fprintf(w, "%s sees other members than this node: if that lasts for more than some seconds, look at the network between them\n", show.Plain(m.Name))
 		}
 	}
 }
@@ -111,12 +112,12 @@ func writeConditions(c *admin.Usage, w io.Writer) {
 		fmt.Fprintln(w, "settled: each count is on two nodes")
 	}
 	for _, why := range c.Unsettled {
-		fmt.Fprintf(w, "not settled, so take no node away by force: %s\n", plain(why))
+		fmt.Fprintf(w, "not settled, so take no node away by force: %s\n", show.Plain(why))
 	}
 	names := slices.Sorted(maps.Keys(c.Conditions))
 	for _, name := range names {
 		if x := c.Conditions[name]; x.Coming > 0 {
-			fmt.Fprintln(w, plain(x.Move))
+			fmt.Fprintln(w, show.Plain(x.Move))
 		}
 	}
 	for _, name := range names {
@@ -125,7 +126,7 @@ func writeConditions(c *admin.Usage, w io.Writer) {
 			if f.Now {
 				when = "now"
 			}
-			fmt.Fprintf(w, "%s, %s: %s\n", plain(name), when, plain(f.Text))
+			fmt.Fprintf(w, "%s, %s: %s\n", show.Plain(name), when, show.Plain(f.Text))
 		}
 	}
 }
@@ -152,7 +153,7 @@ func whichPolicies(p *admin.MemberPolicies) string {
 			text = fmt.Sprint(*p.Count, " ", text)
 		}
 	}
-	return text + textIf(p.Other, " *")
+	return text + show.If(p.Other, " *")
 }
 
 func newForget() *cobra.Command {
@@ -169,8 +170,8 @@ A member that is there, or has been until seconds ago, is refused. If a forgotte
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, name := range args {
 				_, err := ask(shortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, nil)
-				if refused := (*exit)(nil); errors.As(err, &refused) && refused.code == exitFailed {
-					refused.code = exitUse // a member that is there is the wrong one to name
+				if exit.Of(err).Code == exit.Failed {
+					return exit.Use.With(err) // a member that is there is the wrong one to name
 				}
 				if err != nil {
 					return err

@@ -11,11 +11,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
 func newNotify() *cobra.Command {
-	return commandGroup("notify", "Try the webhooks of policies", "", newNotifyTest())
+	return cli.Group("notify", "Try the webhooks of policies", "", newNotifyTest())
 }
 
 func newNotifyTest() *cobra.Command {
@@ -43,9 +46,9 @@ Exit status: 0 all have taken it, 1 one has not or there is none, 2 wrong use, 3
 			case err != nil:
 				return err
 			case len(all.Tests) == 0:
-				return &exit{exitFailed, errors.New("no policy of this node has webhooks (notify: in the policy file)")}
+				return exit.Failed.With(errors.New("no policy of this node has webhooks (notify: in the policy file)"))
 			case slices.ContainsFunc(all.Tests, func(t admin.NoticeTest) bool { return t.Error != "" }):
-				return &exit{exitFailed, nil}
+				return exit.Failed.With(nil)
 			}
 			return nil
 		},
@@ -56,7 +59,7 @@ Exit status: 0 all have taken it, 1 one has not or there is none, 2 wrong use, 3
 }
 
 func writeNotifyTests(w io.Writer, tests []admin.NoticeTest) error {
-	t := newTable("POLICY", "WEBHOOK", "SIGNED", "RESULT")
+	t := show.NewTable("POLICY", "WEBHOOK", "SIGNED", "RESULT")
 	for _, test := range tests {
 		signed, result := "yes", fmt.Sprintf("taken after %d ms", test.MS)
 		if !test.Signed {
@@ -65,7 +68,7 @@ func writeNotifyTests(w io.Writer, tests []admin.NoticeTest) error {
 		if test.Error != "" {
 			result = "failed: " + test.Error
 		}
-		t.row(test.Policy, test.Webhook, signed, result)
+		t.Row(test.Policy, test.Webhook, signed, result)
 	}
-	return t.write(w)
+	return t.Write(w)
 }

@@ -17,6 +17,15 @@ import (
 // The tests of outside_*, exact_*, seeds_* and hostile_* start the real binary as real processes on loopback and look at it
 // from outside, as a caller does.
 
+// The exit codes, as scripts know them.
+const (
+	exitOK          = 0
+	exitDenied      = 1
+	exitFailed      = 1
+	exitUse         = 2
+	exitUnavailable = 3
+)
+
 // binary is built once for all tests.
 var binary string
 

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
 
 // The packages have the program, the unit, the licences, a manual page for each command, and completions that shells can read. An upgrade keeps the settings.
@@ -38,7 +40,7 @@ func TestPackages(t *testing.T) { // not beside others, because it compiles
 			}
 		}
 		files := []string{"/usr/bin/stint", "/usr/lib/systemd/system/stint.service", "/usr/share/bash-completion/completions/stint", "/usr/share/fish/vendor_completions.d/stint.fish"}
-		each(newRoot(), func(c *cobra.Command) {
+		cli.Each(newRoot(), func(c *cobra.Command) {
 			files = append(files, "/usr/share/man/man1/"+strings.ReplaceAll(c.CommandPath(), " ", "-")+".1.gz")
 		})
 		const settings = "/etc/stint/policy.yaml\n/etc/stint/stint.yaml\n"

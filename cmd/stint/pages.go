@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
 
 // With the tag pages this is another program. It writes what packages of Stint have besides the binary: the manual pages, and the completions for each shell.
@@ -32,7 +34,7 @@ func writePages(dir string) error {
 	}
 	date := time.Unix(epoch, 0).UTC().Format(time.DateOnly)
 	root := newRoot()
-	each(root, func(c *cobra.Command) {
+	cli.Each(root, func(c *cobra.Command) {
 		name := strings.ReplaceAll(c.CommandPath(), " ", "-")
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name+".1"), []byte(manualPage(c, name, date)), 0o644))
 	})

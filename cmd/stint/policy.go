@@ -10,12 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 func newPolicy() *cobra.Command {
-	return commandGroup("policy", "Check, try, start and push policy files", "",
-		newPolicyCheck(), newPolicyExample(), commandGroup("import", "Turn the configuration of another rate limiter into a policy", "", newPolicyImportEnvoy()),
+	return cli.Group("policy", "Check, try, start and push policy files", "",
+		newPolicyCheck(), newPolicyExample(), cli.Group("import", "Turn the configuration of another rate limiter into a policy", "", newPolicyImportEnvoy()),
 		newPolicyInit(), newPolicyTry(), newPolicyExplain(), newPolicyKey(), newPolicyPage(), newPolicyPush(), newPolicyPushed(), newPolicyReplay())
 }
 
@@ -69,7 +71,7 @@ Exit status: 0 usable, 1 errors (with --strict also warnings), 2 wrong use.`,
 // verdict fails if there are errors, and where the operator is strict also if there are warnings.
 func verdict(problems policy.Problems, strict bool) error {
 	if problems.Err() || strict && problems.Count(policy.Warning) > 0 {
-		return &exit{code: 1}
+		return exit.Failed.With(nil)
 	}
 	return nil
 }
@@ -93,7 +95,7 @@ func readPolicyFiles(paths []string) (files []policy.File, unread policy.Problem
 	if len(paths) > 1 {
 		return nil, nil, errors.New("- is standard input, and goes alone")
 	}
-	src, err := readAll("read standard input", os.Stdin)
+	src, err := cli.ReadAll("read standard input", os.Stdin)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -102,7 +104,7 @@ func readPolicyFiles(paths []string) (files []policy.File, unread policy.Problem
 
 // onePolicy reads the policy that a command is about; its mistakes go to standard error. inClear: secrets may still stand in clear in the file.
 func onePolicy(path, hashKeyFile string, inClear bool) (*policy.Policy, error) {
-	hashKey, err := readKey("hash-key-file", hashKeyFile)
+	hashKey, err := cli.ReadKey("hash-key-file", hashKeyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +123,7 @@ func onePolicy(path, hashKeyFile string, inClear bool) (*policy.Policy, error) {
 		}
 	}
 	if problems.Err() {
-		return nil, &exit{code: 1, err: problems.Of(policy.Error).WriteText(os.Stderr)}
+		return nil, exit.Failed.With(problems.Of(policy.Error).WriteText(os.Stderr))
 	}
 	return p, nil
 }

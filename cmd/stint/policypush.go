@@ -13,6 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -61,7 +64,7 @@ func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err e
 		return nil, err
 	}
 	if problems.Err() {
-		return nil, &exit{code: 1, err: problems.WriteText(w)}
+		return nil, exit.Failed.With(problems.WriteText(w))
 	}
 	if err := problems.Of(policy.Warning).WriteText(w); err != nil {
 		return nil, err
@@ -93,7 +96,7 @@ func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 		return err
 	}
 	if said.Newer != "" {
-		return &exit{exitFailed, fmt.Errorf("not in force: another operator has changed the policies at the same time. In force is %s", plain(said.Newer))}
+		return exit.Failed.With(fmt.Errorf("not in force: another operator has changed the policies at the same time. In force is %s", show.Plain(said.Newer)))
 	}
 	fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(said.Push), 1))
 	writeNotes(w, said.Note, said.Missed, said.Older)
@@ -109,7 +112,7 @@ func newPolicyPushed() *cobra.Command {
   stint policy pushed --out restored            # then change the files, and push them`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(longWait, "/v1/policies", cmd.OutOrStdout(), func(last *admin.LastPush, w io.Writer) error {
+			return showPage(longWait, "/v1/policies", cmd.OutOrStdout(), func(last *admin.LastPush, w io.Writer) error {
 				if writePush(last, w); out == "" {
 					return nil
 				}
@@ -128,7 +131,7 @@ func writePush(l *admin.LastPush, w io.Writer) {
 	if l.Push > 0 {
 		var names []string
 		for _, f := range l.Files {
-			names = append(names, plain(f.Name))
+			names = append(names, show.Plain(f.Name))
 		}
 		what = fmt.Sprintf("push %d is in force: %s", l.Push, strings.Join(names, ", "))
 	}
@@ -136,24 +139,24 @@ func writePush(l *admin.LastPush, w io.Writer) {
 	if l.Since == 0 {
 		return // nobody has pushed any
 	}
-	fmt.Fprintf(w, "since %s, by %s%s\n", moment(l.Since), plain(cmp.Or(l.Author, "?")), textIf(l.Reason != "", ": "+plain(l.Reason)))
+	fmt.Fprintf(w, "since %s, by %s%s\n", show.Moment(l.Since), show.Plain(cmp.Or(l.Author, "?")), show.If(l.Reason != "", ": "+show.Plain(l.Reason)))
 }
 
 // savePush writes the files into a directory. It replaces none.
 func savePush(l *admin.LastPush, w io.Writer, dir string) error {
 	if l.Push == 0 {
-		return &exit{exitFailed, errors.New("no files are written: there are no pushed policies")}
+		return exit.Failed.With(errors.New("no files are written: there are no pushed policies"))
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return &exit{exitFailed, err}
+		return exit.Failed.With(err)
 	}
 	for _, f := range l.Files {
 		if f.Name != filepath.Base(f.Name) || !filepath.IsLocal(f.Name) {
-			return &exit{exitFailed, fmt.Errorf("%q is no name for a file", f.Name)}
+			return exit.Failed.With(fmt.Errorf("%q is no name for a file", f.Name))
 		}
 		path := filepath.Join(dir, f.Name)
-		if err := writeNew(path, f.Text, 0o644); err != nil {
-			return &exit{exitFailed, err}
+		if err := cli.WriteNew(path, f.Text, 0o644); err != nil {
+			return exit.Failed.With(err)
 		}
 		fmt.Fprintln(w, "written:", path)
 	}

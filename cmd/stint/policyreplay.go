@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/transport/policy/accesslog"
 	"github.com/stint-limiter/stint/transport/policy/replay"
 )
@@ -94,7 +95,7 @@ func (f *replayFlags) run(cmd *cobra.Command, file string, paths []string) error
 		if len(out.unread) == 0 {
 			why = "there are no lines"
 		}
-		return &exit{exitFailed, fmt.Errorf("no request in %s: %s", strings.Join(paths, ", "), why)}
+		return exit.Failed.With(fmt.Errorf("no request in %s: %s", strings.Join(paths, ", "), why))
 	}
 	w := cmd.OutOrStdout()
 	switch {

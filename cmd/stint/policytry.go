@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -98,7 +99,7 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 	if o.Header, err = headersOf("-H", f.headers); err != nil {
 		return o, err
 	}
-	if o.Body, err = textOrFile("-d", f.data); err != nil {
+	if o.Body, err = cli.TextOrFile("-d", f.data); err != nil {
 		return o, err
 	}
 	if o.Answer, err = f.apiAnswer(); err != nil {
@@ -128,7 +129,7 @@ func (f *tryFlags) apiAnswer() (*policy.TryAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	body, err := textOrFile("--answer-data", f.answerData)
+	body, err := cli.TextOrFile("--answer-data", f.answerData)
 	return &policy.TryAnswer{Status: f.answer, Header: header, Body: body}, err
 }
 
@@ -136,7 +137,7 @@ func (f *tryFlags) apiAnswer() (*policy.TryAnswer, error) {
 func headersOf(flag string, values []string) (http.Header, error) {
 	headers := http.Header{}
 	for _, value := range values {
-		text, err := textOrFile(flag, value)
+		text, err := cli.TextOrFile(flag, value)
 		if err != nil {
 			return nil, err
 		}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
 // A progress shows on standard error how far a long command has come: in one line on a terminal, else in a new line now and then.
@@ -37,7 +39,7 @@ func (p *progress) count() {
 	}
 	p.next, p.shown = time.Now().Add(p.every), true
 	done := fmt.Sprintf(", %d%%", min(100*p.read/max(p.size, 1), 99))
-	p.say(fmt.Sprintf("%d requests", p.requests) + textIf(p.size > 0, done))
+	p.say(fmt.Sprintf("%d requests", p.requests) + show.If(p.size > 0, done))
 }
 
 // say shows a text, on a terminal in the place of the last one. It does nothing in a command that is done before there is any progress to show.

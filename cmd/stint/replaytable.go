@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/transport/policy/accesslog"
 	"github.com/stint-limiter/stint/transport/policy/replay"
 )
@@ -24,25 +25,25 @@ type replayed struct {
 const secondLayout = "2006-01-02 15:04:05"
 
 func (r *replayed) write(w io.Writer) error {
-	fmt.Fprintf(w, "%s from %s to %s UTC, %d denied (%s)\n\n", several(r.Requests, "request"), r.From.Format(secondLayout), r.To.Format(secondLayout), r.Denied, share(r.Denied, r.Requests))
-	t := newTable("RULE", "LIMIT", "REQUESTS", "DENIED", "SHARE", "CALLERS", "CALLERS DENIED", fmt.Sprintf("%v%% KEEP TO", r.Percentile))
+	fmt.Fprintf(w, "%s from %s to %s UTC, %d denied (%s)\n\n", show.Several(r.Requests, "request"), r.From.Format(secondLayout), r.To.Format(secondLayout), r.Denied, share(r.Denied, r.Requests))
+	t := show.NewTable("RULE", "LIMIT", "REQUESTS", "DENIED", "SHARE", "CALLERS", "CALLERS DENIED", fmt.Sprintf("%v%% KEEP TO", r.Percentile))
 	for _, of := range r.Rules {
-		name, requests, callers := of.Rule+textIf(of.Shadow, " (shadow)"), fmt.Sprint(of.Requests), fmt.Sprint(of.Callers)
+		name, requests, callers := of.Rule+show.If(of.Shadow, " (shadow)"), fmt.Sprint(of.Requests), fmt.Sprint(of.Callers)
 		for _, l := range of.Limits {
-			t.row(name, l.Limit, requests, l.Denied, share(l.Denied, of.Requests), callers, l.DeniedCallers, cmp.Or(l.Proposed, "-"))
+			t.Row(name, l.Limit, requests, l.Denied, share(l.Denied, of.Requests), callers, l.DeniedCallers, cmp.Or(l.Proposed, "-"))
 			name, requests, callers = "", "", "" // of the rule's other limits
 		}
 	}
-	if err := t.write(w); err != nil {
+	if err := t.Write(w); err != nil {
 		return err
 	}
 	if len(r.Top) > 0 {
 		fmt.Fprintln(w)
-		t := newTable("MOST DENIED", "RULE", "REQUESTS", "DENIED")
+		t := show.NewTable("MOST DENIED", "RULE", "REQUESTS", "DENIED")
 		for _, c := range r.Top {
-			t.row(c.Key, c.Rule, c.Requests, c.Denied)
+			t.Row(c.Key, c.Rule, c.Requests, c.Denied)
 		}
-		if err := t.write(w); err != nil {
+		if err := t.Write(w); err != nil {
 			return err
 		}
 	}
@@ -63,13 +64,13 @@ func (r *replayed) writeNotes(w io.Writer) {
 // notes says what the figures do not hold.
 func (r *replayed) notes() []string {
 	out := r.fields.missing()
-	out.addIf(r.Uncounted > 0, "%s counted under no rule: exempt, or none matches", several(r.Uncounted, "request"))
-	out.addIf(r.fields.limited > 0, "%s got a 429, so there was a limit already. Callers may have asked again because of it", several(uint64(r.fields.limited), "request"))
+	out.addIf(r.Uncounted > 0, "%s counted under no rule: exempt, or none matches", show.Several(r.Uncounted, "request"))
+	out.addIf(r.fields.limited > 0, "%s got a 429, so there was a limit already. Callers may have asked again because of it", show.Several(uint64(r.fields.limited), "request"))
 	for _, of := range r.Rules {
 		out.addIf(len(of.NotTried) > 0, "rule %s: %s was left out, because a log does not say how long a request ran", of.Rule, strings.Join(of.NotTried, ", "))
 	}
 	out.addIf(r.fields.delays && r.Denied > 0, "a rule has a delay: requests that would have waited for their place count as denied here")
-	out.addIf(r.TooMuch > 0, "%s met more keys or limits than one request may have, so not all rules counted", several(r.TooMuch, "request"))
+	out.addIf(r.TooMuch > 0, "%s met more keys or limits than one request may have, so not all rules counted", show.Several(r.TooMuch, "request"))
 	out.addIf(r.setBack > 0, "the logs' time goes back %d times, by %v altogether. The replay went on from the later time", r.setBack, r.setBackBy.Round(time.Second))
 	out.addIf(r.Sample > 1, "there are too many callers to remember all. The numbers of callers and the limits are estimates from 1 caller in %d", r.Sample)
 	out.addIf(r.Forgotten > 0, "%d counts were dropped to make room, because more than %d were live. Some denials may be missing", r.Forgotten, replay.MaxLines)
@@ -95,13 +96,13 @@ func (r *replayed) object() any {
 }
 
 func (r *replayed) writeCSV(w io.Writer) error {
-	t := newTable("rule", "limit", "requests", "denied", "callers", "denied_callers", "percentile", "proposed")
+	t := show.NewTable("rule", "limit", "requests", "denied", "callers", "denied_callers", "percentile", "proposed")
 	for _, of := range r.Rules {
 		for _, l := range of.Limits {
-			t.row(of.Rule, l.Limit, of.Requests, l.Denied, of.Callers, l.DeniedCallers, r.Percentile, l.Proposed)
+			t.Row(of.Rule, l.Limit, of.Requests, l.Denied, of.Callers, l.DeniedCallers, r.Percentile, l.Proposed)
 		}
 	}
-	return t.writeCSV(w)
+	return t.WriteCSV(w)
 }
 
 func share(part, of uint64) string {
@@ -113,11 +114,6 @@ func share(part, of uint64) string {
 		return "<0.001%"
 	}
 	return fmt.Sprintf("%.2g%%", percent)
-}
-
-// several returns a number with its noun, such as `2 lines`.
-func several(n uint64, noun string) string {
-	return fmt.Sprint(n, " ", noun, textIf(n != 1, "s"))
 }
 
 // unread has the lines that could not be read, by reason.
@@ -145,9 +141,9 @@ func (all *unread) add(u *accesslog.Unread) {
 
 func (all unread) write(w io.Writer) {
 	for _, l := range all {
-		fmt.Fprintf(w, "\nnot read: %s: %s\n", several(uint64(l.Lines), "line"), l.Reason)
+		fmt.Fprintf(w, "\nnot read: %s: %s\n", show.Several(uint64(l.Lines), "line"), l.Reason)
 		for _, e := range l.Examples {
-			fmt.Fprintf(w, "  %s\n", plain(e))
+			fmt.Fprintf(w, "  %s\n", show.Plain(e))
 		}
 	}
 }

@@ -1,26 +1,19 @@
 package main
 
 import (
-	"bytes"
-	"fmt"
 	"os"
 	"runtime"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/node/server"
-	"github.com/stint-limiter/stint/transport/policy"
 )
-
-// leastSecret is the least length of a secret, in bytes.
-const leastSecret = 16
 
 // readSecrets reads the files with the cluster's secrets.
 func (f *serveFlags) readSecrets() (secret, accept []byte, err error) {
 	if secret, err = f.readSecret("secret-file", f.secretFile); err != nil {
 		return nil, nil, err
 	}
-	accept, err = f.readSecret(acceptSecretFlag, f.acceptSecretFile)
+	accept, err = f.readSecret(cli.AcceptSecretFlag, f.acceptSecretFile)
 	return secret, accept, err
 }
 
@@ -37,12 +30,9 @@ func (f *serveFlags) reloadSecrets(s *server.Server) {
 	f.Secret, f.AcceptSecret = secret, accept // the node may have to start again
 }
 
-// acceptSecretFlag names a file that may be empty. So it can wait for the day on which the secret is changed.
-const acceptSecretFlag = "accept-secret-file"
-
 // readSecret reads the secret in the file that a flag names. It warns if every user of the machine may read the file.
 func (f *serveFlags) readSecret(flag, path string) ([]byte, error) {
-	b, err := readKey(flag, path)
+	b, err := cli.ReadKey(flag, path)
 	if b != nil {
 		f.warnOfReaders(flag, path)
 	}
@@ -54,32 +44,4 @@ func (f *serveFlags) warnOfReaders(flag, path string) {
 	if err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0 && runtime.GOOS != "windows" { // Windows does not say
 		f.Log.Warn("every user of this machine may read a secret: chmod o-r "+path, "setting", "--"+flag, "file", path)
 	}
-}
-
-// readKey reads a secret from a file, without the white space around it. It returns nil if there is no path.
-func readKey(flag, path string) ([]byte, error) {
-	if path == "" {
-		return nil, nil
-	}
-	b, err := readFile("--"+flag, path)
-	if err != nil {
-		return nil, err
-	}
-	b = bytes.TrimSpace(asText(b))
-	if len(b) == 0 && flag == acceptSecretFlag {
-		return nil, nil
-	}
-	if len(b) < leastSecret {
-		return nil, fmt.Errorf("--%s %s: %d bytes; want at least %d (head -c 32 /dev/urandom | base64 makes one)", flag, path, len(b), leastSecret)
-	}
-	return b, nil
-}
-
-// asText returns a text without the byte order mark and the UTF-16 of Windows, so that it is the same key however an editor has saved it. A key of random bytes stays as it is.
-func asText(b []byte) []byte {
-	text := policy.UTF8(b)
-	if bytes.ContainsFunc(bytes.TrimSpace(text), func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }) {
-		return b
-	}
-	return text
 }

@@ -30,18 +30,3 @@ func TestASecretForEverybodyIsWarnedOf(t *testing.T) {
 		}
 	}
 }
-
-// A key is the same however an editor has saved it. Random bytes are no text, and stay as they are.
-func TestKeysSavedByWindows(t *testing.T) {
-	const key = "yy/nYhzsUMCdeTFKQD3X4N9j"
-	wide := "\xff\xfe"
-	for _, c := range key {
-		wide += string([]byte{byte(c), 0})
-	}
-	random := "\xff\xfe\x01\x02\x03\x04\x05\x06\x07\x08\x09\x10\x11\x12\x13\x14\x15\x16"
-	for saved, want := range map[string]string{key + "\r\n": key, "\ufeff" + key: key, wide: key, random: random} {
-		if got, err := readKey("hash-key-file", file(t, "key", saved)); err != nil || string(got) != want {
-			t.Errorf("%q: %q, %v", saved, got, err)
-		}
-	}
-}

@@ -16,6 +16,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -80,7 +83,7 @@ func (f *serveFlags) register(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.Policies, "policy", nil, "policy `FILE`; repeatable")
 	fl.BoolVar(&f.NotifyPrivate, "notify-private", false, "let policies send notices to private, loopback and other special addresses too")
 	fl.StringVar(&f.secretFile, "secret-file", "", "`FILE` with the cluster's secret: all that nodes say to each other is encrypted and authenticated with it")
-	fl.StringVar(&f.acceptSecretFile, acceptSecretFlag, "", "`FILE` with a second secret that this node accepts but does not send with, while the cluster's secret is changed; it may be empty")
+	fl.StringVar(&f.acceptSecretFile, cli.AcceptSecretFlag, "", "`FILE` with a second secret that this node accepts but does not send with, while the cluster's secret is changed; it may be empty")
 	fl.StringVar(&f.hashKeyFile, "hash-key-file", "", "`FILE` with the cluster's hash key, the same on every node and never changed (default: made from the secret)")
 	fl.StringVar(&f.TLSCert, "tls-cert", "", "`FILE` with this node's certificate: checks and admin then speak TLS; read again when it changes")
 	fl.StringVar(&f.TLSKey, "tls-key", "", "`FILE` with the certificate's key (default: that of --tls-cert)")
@@ -134,8 +137,8 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	}
 	defer lines.Close(lastLines)
 	f.Log, f.LogDropped, f.Version, f.OwnsProcess = log, lines.Dropped, ownVersion(), true
-	for _, v := range strayVariables {
-		log.Warn("this variable is no setting, and has no effect (stint serve --help lists them)"+v.hint, "variable", v.name)
+	for _, v := range cli.StrayVariables {
+		log.Warn("this variable is no setting, and has no effect (stint serve --help lists them)"+v.Hint, "variable", v.Name)
 	}
 	if err := f.settle(); err != nil {
 		return err
@@ -195,9 +198,9 @@ func startError(err error) error {
 		return fmt.Errorf("--%w", err)
 	case errors.As(err, &p):
 		_ = p.Problems.WriteText(os.Stderr) // if that fails, so does the line below it
-		return &exit{exitFailed, errors.New("not started: the policy has mistakes (stint policy check shows all of them)")}
+		return exit.Failed.With(errors.New("not started: the policy has mistakes (stint policy check shows all of them)"))
 	}
-	return &exit{exitFailed, err}
+	return exit.Failed.With(err)
 }
 
 // settleBind opens the ports for nodes if --checks-bind opens that for callers, --bind says nothing (given is false), and other nodes are to come: this one has
@@ -208,7 +211,7 @@ func (f *serveFlags) settleBind(given bool) {
 		if err != nil {
 			host = join
 		}
-		return host != "" && !isLoopback(host)
+		return host != "" && !cli.IsLoopback(host)
 	}
 	others := slices.ContainsFunc(f.Join, elsewhere) || len(f.Join) == 0 && f.secretFile != ""
 	if given || !net.ParseIP(f.ChecksBind).IsUnspecified() {
@@ -270,7 +273,7 @@ func (f *serveFlags) logStart(s *server.Server) {
 	if ip := net.ParseIP(host); ip.IsUnspecified() {
 		host = "127.0.0.1"
 	}
-	token, tls := textIf(f.TokenFile != "", "-H 'Stint-Token: …' "), textIf(f.TLSCert != "", "--cacert CA.pem https://")
+	token, tls := show.If(f.TokenFile != "", "-H 'Stint-Token: …' "), show.If(f.TLSCert != "", "--cacert CA.pem https://")
 	if f.Proxy != nil {
 		return // the node says so once the API is open
 	}

@@ -12,6 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
@@ -58,7 +61,7 @@ const keyHelp = `KEY is a caller as you know it, or as "stint top" shows it: use
 203.0.113.0/24 and user=corp-* are many callers.`
 
 func newOverride() *cobra.Command {
-	return commandGroup("override", "Give one customer other limits, on all nodes",
+	return cli.Group("override", "Give one customer other limits, on all nodes",
 		`Gives one key other limits than its rules have, on all nodes within a second. What the key has spent stays.
 `+keyHelp, newOverrideSet(), newOverrideList(), newOverrideRemove())
 }
@@ -89,7 +92,7 @@ func newOverrideList() *cobra.Command {
 		Short: "List all overrides and blocks that are in force",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(longWait, "/v1/steering", cmd.OutOrStdout(), writeRecords)
+			return showPage(longWait, "/v1/steering", cmd.OutOrStdout(), writeRecords)
 		},
 	}
 	adminFlags(cmd)
@@ -102,7 +105,7 @@ func writeRecords(list *admin.Records, w io.Writer) error {
 		fmt.Fprintln(w, "no overrides and no blocks")
 		return nil
 	}
-	t := newTable("KEY", "LIMITS", "RULE", "UNTIL", "BY", "REASON")
+	t := show.NewTable("KEY", "LIMITS", "RULE", "UNTIL", "BY", "REASON")
 	for _, r := range list.Records {
 		limits, until := strings.Join(r.Limits, ", "), "for good"
 		rules := ruleName(r.Policy, r.Rule)
@@ -116,11 +119,11 @@ func writeRecords(list *admin.Records, w io.Writer) error {
 			limits = "blocked"
 		}
 		if r.Expires > 0 {
-			until = moment(r.Expires)
+			until = show.Moment(r.Expires)
 		}
-		t.row(r.Key, limits, rules, until, r.Author, r.Reason)
+		t.Row(r.Key, limits, rules, until, r.Author, r.Reason)
 	}
-	return t.write(w)
+	return t.Write(w)
 }
 
 func newBlock() *cobra.Command {
@@ -169,7 +172,7 @@ func (o *order) ask(method, path string, answer any) error {
 	o.Author, o.Groups = authorOr(o.Author), strings.ContainsAny(o.Key, "*/")
 	_, err := ask(longWait, method, path, &o.Order, answer)
 	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
-		return &exit{exitUse, fmt.Errorf("%s: the release of this node knows no networks and no stars: ask a newer node with --admin, or upgrade it", o.Key)}
+		return exit.Use.With(fmt.Errorf("%s: the release of this node knows no networks and no stars: ask a newer node with --admin, or upgrade it", o.Key))
 	}
 	return err
 }
@@ -189,8 +192,8 @@ func (o *order) send(w io.Writer, method, path, done string) error {
 	if len(said.Records) > 1 {
 		done = strings.Replace(strings.Replace(done, "%s is", "%s are", 1), "%s has", "%s have", 1)
 	}
-	fmt.Fprintf(w, done, plain(cmp.Or(said.Record.Key, said.Key, o.Key)))
-	fmt.Fprint(w, textIf(o.lasting != "", " for "+o.lasting))
+	fmt.Fprintf(w, done, show.Plain(cmp.Or(said.Record.Key, said.Key, o.Key)))
+	fmt.Fprint(w, show.If(o.lasting != "", " for "+o.lasting))
 	if said.Reached != nil && (method != http.MethodDelete || *said.Reached > 0) {
 		fmt.Fprint(w, reach(*said.Reached))
 	}
@@ -234,7 +237,7 @@ func authorOr(given string) string {
 // writeNotes says what the operator may not expect of an order or a push, and names the nodes that do not follow yet.
 func writeNotes(w io.Writer, note string, missed, older []string) {
 	if note != "" {
-		fmt.Fprintf(w, "note: %s\n", plain(note))
+		fmt.Fprintf(w, "note: %s\n", show.Plain(note))
 	}
 	if len(missed) > 0 {
 		fmt.Fprintf(w, "not in force yet on %s: no answer. A node that is back hears of it before it is ready\n", strings.Join(missed, ", "))

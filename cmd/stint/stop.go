@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/hangup"
 	"github.com/stint-limiter/stint/node/server"
 )
@@ -59,7 +60,7 @@ func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error
 		f.Log.Info("stopped")
 	}
 	if cause != nil || s.Unsaved() != nil {
-		return &exit{code: exitFailed} // the log has the cause
+		return exit.Failed.With(nil) // the log has the cause
 	}
 	return nil
 }

@@ -1,13 +1,12 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/node/access"
 )
 
@@ -39,8 +38,8 @@ ROLE is one of these, or several with commas between them:
 			}
 			if out == "" {
 				fmt.Fprintf(cmd.ErrOrStderr(), "the token of %s, which is shown only now: %s\n", args[0], token)
-			} else if err := writeNew(out, token+"\n", 0o600); err != nil {
-				return &exit{exitFailed, fmt.Errorf("--out: %w", err)}
+			} else if err := cli.WriteNew(out, token+"\n", 0o600); err != nil {
+				return exit.Failed.With(fmt.Errorf("--out: %w", err))
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), line)
 			return nil
@@ -48,17 +47,4 @@ ROLE is one of these, or several with commas between them:
 	}
 	cmd.Flags().StringVar(&out, "out", "", "write the token into this new `FILE`, and do not show it")
 	return cmd
-}
-
-// writeNew writes a file. It never replaces one.
-func writeNew(path, text string, mode fs.FileMode) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s is there already, and stays as it is: choose another name", path)
-	}
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	return errors.Join(err, f.Close())
 }

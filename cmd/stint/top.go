@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
@@ -45,7 +46,7 @@ A key that several rules count has a line for each of them. The first line adds 
 			w := cmd.OutOrStdout()
 			draw := func() error {
 				var page bytes.Buffer // written at once, so that the live table does not flicker
-				err := show(shortWait, "/v1/top", &page, func(u *admin.Usage, w io.Writer) error {
+				err := showPage(shortWait, "/v1/top", &page, func(u *admin.Usage, w io.Writer) error {
 					u.Entries = slices.DeleteFunc(u.Entries, func(e admin.Entry) bool {
 						return policy != "" && policy != e.Policy || rule != "" && rule != e.Rule.Rule
 					})
@@ -74,8 +75,8 @@ A key that several rules count has a line for each of them. The first line adds 
 	return cmd
 }
 
-// live shows again and again, from the screen's first line on, until a signal comes.
-func live(w io.Writer, show func() error) error {
+// live draws again and again, from the screen's first line on, until a signal comes.
+func live(w io.Writer, draw func() error) error {
 	end := make(chan os.Signal, 1)
 	signal.Notify(end, syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Stop(end)
@@ -83,7 +84,7 @@ func live(w io.Writer, show func() error) error {
 	defer tick.Stop()
 	for {
 		fmt.Fprint(w, "\x1b[H\x1b[2J")
-		if err := show(); err != nil {
+		if err := draw(); err != nil {
 			return err
 		}
 		select {
@@ -120,8 +121,8 @@ func writeTop(u *admin.Usage, w io.Writer, rows int) error {
 		return fmt.Sprintf("%.0f", r)
 	}
 	fmt.Fprintf(w, "last %.0f s, %s, all rules added up: %s allowed and %s denied a second\n\n",
-		seconds, several(uint64(u.Nodes), "node"), rate(u.Allowed), rate(u.Denied))
-	t := newTable("KEY", "RULE", "ASKED/S", "DENIED/S", "LEFT", "SINCE")
+		seconds, show.Several(uint64(u.Nodes), "node"), rate(u.Allowed), rate(u.Denied))
+	t := show.NewTable("KEY", "RULE", "ASKED/S", "DENIED/S", "LEFT", "SINCE")
 	for _, e := range u.Entries[:min(len(u.Entries), rows)] {
 		left := "?"
 		switch {
@@ -132,9 +133,9 @@ func writeTop(u *admin.Usage, w io.Writer, rows int) error {
 		case e.Limit > 0:
 			left = fmt.Sprintf("%d of %d", e.Remaining, e.Limit)
 		}
-		t.row(e.Key, ruleName(e.Policy, e.Rule.Rule), rate(e.Requests()), rate(e.Denied), left, since(e.Since))
+		t.Row(e.Key, ruleName(e.Policy, e.Rule.Rule), rate(e.Requests()), rate(e.Denied), left, show.Since(e.Since))
 	}
-	if err := t.write(w); err != nil {
+	if err := t.Write(w); err != nil {
 		return err
 	}
 	if len(u.Missing) > 0 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
@@ -47,13 +48,13 @@ A key that several rules count has a line for each of them. All times are UTC.`,
 			if rows > 0 {
 				q.Set("rows", fmt.Sprint(rows))
 			}
-			return show(usageTimeout, "/v1/usage?"+q.Encode(), cmd.OutOrStdout(), func(answer *admin.History, w io.Writer) error {
+			return showPage(usageTimeout, "/v1/usage?"+q.Encode(), cmd.OutOrStdout(), func(answer *admin.History, w io.Writer) error {
 				u := usageTable{answer, by == "rule", denied}
 				if !asCSV {
 					return u.write(w)
 				}
 				u.writeNotes(cmd.ErrOrStderr())
-				return u.forSpreadsheet().writeCSV(w)
+				return u.forSpreadsheet().WriteCSV(w)
 			})
 		},
 	}
@@ -80,12 +81,10 @@ type usageTable struct {
 	byRule, denied bool
 }
 
-const minuteLayout = "2006-01-02 15:04"
-
 func (u *usageTable) write(w io.Writer) error {
-	fmt.Fprintf(w, "%s to %s UTC, %s\n\n", u.From.Format(minuteLayout), u.To.Format(minuteLayout), several(uint64(u.Nodes), "node"))
-	t := newTable(strings.ToUpper(u.Per), textIf(!u.byRule, "KEY"), "RULE", "ALLOWED", "DENIED", "HITS", textIf(!u.byRule, "ERROR"),
-		textIf(u.denied, "WOULD DENY"), textIf(u.denied, "SINCE"))
+	fmt.Fprintf(w, "%s to %s UTC, %s\n\n", u.From.Format(show.MinuteLayout), u.To.Format(show.MinuteLayout), show.Several(uint64(u.Nodes), "node"))
+	t := show.NewTable(strings.ToUpper(u.Per), show.If(!u.byRule, "KEY"), "RULE", "ALLOWED", "DENIED", "HITS", show.If(!u.byRule, "ERROR"),
+		show.If(u.denied, "WOULD DENY"), show.If(u.denied, "SINCE"))
 	var unseen, unseenHits, unlisted int64
 	for i := range u.Periods {
 		p := &u.Periods[i]
@@ -93,20 +92,20 @@ func (u *usageTable) write(w io.Writer) error {
 		for _, e := range p.Entries {
 			missed := "0"
 			if e.Error > 0 || e.HitsError > 0 {
-				missed = fmt.Sprintf("+%d", e.Error) + textIf(e.HitsError != e.Error, fmt.Sprintf(", +%d hits", e.HitsError))
+				missed = fmt.Sprintf("+%d", e.Error) + show.If(e.HitsError != e.Error, fmt.Sprintf(", +%d hits", e.HitsError))
 			}
-			t.row(p.From.Format(minuteLayout), e.Key, ruleName(e.Policy, e.Rule.Rule), e.Allowed, e.Denied, e.Hits, missed, e.WouldDeny, since(e.Since))
+			t.Row(p.From.Format(show.MinuteLayout), e.Key, ruleName(e.Policy, e.Rule.Rule), e.Allowed, e.Denied, e.Hits, missed, e.WouldDeny, show.Since(e.Since))
 		}
 		for _, r := range p.Unlisted {
 			unlisted += r.Hits
 		}
 	}
-	if err := t.write(w); err != nil {
+	if err := t.Write(w); err != nil {
 		return err
 	}
 	fmt.Fprintln(w)
 	if !u.byRule {
-		fmt.Fprintf(w, "a key that is not listed had at most %d requests and %d hits%s\n", unseen, unseenHits, textIf(u.Per != "", " in any "+u.Per))
+		fmt.Fprintf(w, "a key that is not listed had at most %d requests and %d hits%s\n", unseen, unseenHits, show.If(u.Per != "", " in any "+u.Per))
 		if unlisted > 0 {
 			fmt.Fprintf(w, "all keys that are not listed had %d hits together\n", unlisted)
 		}
@@ -117,38 +116,23 @@ func (u *usageTable) write(w io.Writer) error {
 
 // forSpreadsheet returns a table with a row for each key and rule. A row without a key has all keys together that have none, so the hits of all rows are those that the
 // nodes have counted. The column missing names nodes whose counts are missing.
-func (u *usageTable) forSpreadsheet() *table {
-	ofKeys := func(heading string) string { return textIf(!u.byRule, heading) }
-	t := newTable("from", ofKeys("key"), "policy", "rule", "allowed", "denied", "hits",
+func (u *usageTable) forSpreadsheet() *show.Table {
+	ofKeys := func(heading string) string { return show.If(!u.byRule, heading) }
+	t := show.NewTable("from", ofKeys("key"), "policy", "rule", "allowed", "denied", "hits",
 		ofKeys("error"), ofKeys("hits_error"), ofKeys("unseen"), ofKeys("unseen_hits"), ofKeys("would_deny"), ofKeys("since"), "missing")
 	missing := strings.Join(append(slices.Sorted(maps.Keys(u.Failed)), u.Absent...), ", ")
 	for _, p := range u.Periods {
 		from := p.From.Format(time.RFC3339)
 		for _, e := range p.Entries {
-			since := textIf(e.Since > 0, time.UnixMilli(e.Since).UTC().Format(time.RFC3339))
-			t.row(from, e.Key, e.Policy, e.Rule.Rule, e.Allowed, e.Denied, e.Hits, e.Error, e.HitsError, p.Unseen, p.UnseenHits, e.WouldDeny, since, missing)
+			since := show.If(e.Since > 0, time.UnixMilli(e.Since).UTC().Format(time.RFC3339))
+			t.Row(from, e.Key, e.Policy, e.Rule.Rule, e.Allowed, e.Denied, e.Hits, e.Error, e.HitsError, p.Unseen, p.UnseenHits, e.WouldDeny, since, missing)
 		}
 		for _, r := range p.Unlisted {
-			t.row(from, "", r.Policy, r.Rule.Rule, r.Allowed, r.Denied, r.Hits, 0, 0, 0, 0, 0, "", missing)
+			t.Row(from, "", r.Policy, r.Rule.Rule, r.Allowed, r.Denied, r.Hits, 0, 0, 0, 0, 0, "", missing)
 		}
 	}
 	return t
 }
-
-// since returns the time of a day, or the day if that is another one. It is UTC.
-func since(ms int64) string {
-	switch t := time.UnixMilli(ms).UTC(); {
-	case ms == 0:
-		return ""
-	case time.Since(t) < 12*time.Hour:
-		return t.Format("15:04")
-	default:
-		return t.Format(time.DateOnly)
-	}
-}
-
-// moment returns a time of a node's answer.
-func moment(ms int64) string { return time.UnixMilli(ms).UTC().Format(minuteLayout + " UTC") }
 
 // writeNotes says what is missing in the counts.
 func (u *usageTable) writeNotes(w io.Writer) {
@@ -156,13 +140,13 @@ func (u *usageTable) writeNotes(w io.Writer) {
 		fmt.Fprintf(w, "not counted: %s\n", some(u.Absent))
 	}
 	for _, name := range slices.Sorted(maps.Keys(u.Failed)) {
-		fmt.Fprintf(w, "without what is on the disk of %s: %s\n", name, plain(u.Failed[name]))
+		fmt.Fprintf(w, "without what is on the disk of %s: %s\n", name, show.Plain(u.Failed[name]))
 	}
 	switch {
 	case u.Begins == nil:
 		fmt.Fprintln(w, "nothing was counted yet")
 	case u.Begins.After(u.From):
-		fmt.Fprintf(w, "the history begins at %s UTC\n", u.Begins.Format(minuteLayout))
+		fmt.Fprintf(w, "the history begins at %s UTC\n", u.Begins.Format(show.MinuteLayout))
 	}
 	if len(u.InMemory) > 0 {
 		fmt.Fprintf(w, "in memory alone, until the node stops: %s. With --data a node keeps its history\n", some(u.InMemory))

@@ -1,4 +1,4 @@
-package main
+package show
 
 import (
 	"strings"
@@ -14,10 +14,10 @@ func TestTable(t *testing.T) {
 		12: "KEY\nRULE\n  LEFT\n" + key + "\napi/all\n  1\napi/login\n\nuser=1\napi/all\n  2\n",
 	} {
 		var out strings.Builder
-		table := newTable("KEY", "", "RULE", "LEFT") // the column without a heading is left out
-		table.row(key, "x", "api/all", 1)
-		table.row(key, "y", "api/login", "")
-		table.row("user=1", "z", "api/all", 2)
+		table := NewTable("KEY", "", "RULE", "LEFT") // the column without a heading is left out
+		table.Row(key, "x", "api/all", 1)
+		table.Row(key, "y", "api/login", "")
+		table.Row("user=1", "z", "api/all", 2)
 		if err := table.writeIn(width, &out); err != nil || out.String() != want {
 			t.Errorf("%d wide, %v:\n%s\nwant\n%s", width, err, out.String(), want)
 		}

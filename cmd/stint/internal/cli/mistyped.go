@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 // Settings with a wrong name or a wrong value. A flag or a key of the settings file that nobody knows ends the command. A variable does not, because other
 // programs may have variables that begin with STINT_ too. A node logs it.
 
-// flagError says what is wrong with a flag, in the words that settle has for variables and for the settings file.
-func flagError(cmd *cobra.Command, err error) error {
+// FlagError says what is wrong with a flag, in the words that Settle has for variables and for the settings file.
+func FlagError(cmd *cobra.Command, err error) error {
 	var value *pflag.InvalidValueError
 	var unknown *pflag.NotExistError
 	switch {
@@ -27,14 +27,14 @@ func flagError(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// A strayVariable looks like a setting of the command that runs, and is none.
-type strayVariable struct{ name, hint string }
+// A StrayVariable looks like a setting of the command that runs, and is none.
+type StrayVariable struct{ Name, Hint string }
 
-// strayVariables has those of this process. settle sets it, before a node has its log.
-var strayVariables []strayVariable
+// StrayVariables has those of this process. Settle sets it, before a node has its log.
+var StrayVariables []StrayVariable
 
 // findStray returns the variables among name=value pairs that look like settings and are none.
-func findStray(cmd *cobra.Command, environ []string) (stray []strayVariable) {
+func findStray(cmd *cobra.Command, environ []string) (stray []StrayVariable) {
 	known := allFlagNames(cmd.Root())
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
@@ -42,7 +42,7 @@ func findStray(cmd *cobra.Command, environ []string) (stray []strayVariable) {
 		if !ours || value == "" || flag == "token" || known[flag] || serviceLink.MatchString(name) {
 			continue
 		}
-		stray = append(stray, strayVariable{name, didYouMean(envName, flag, cmd)})
+		stray = append(stray, StrayVariable{name, didYouMean(envName, flag, cmd)})
 	}
 	return stray
 }
@@ -59,7 +59,7 @@ func flagOf(variable string) (flag string, ours bool) {
 // allFlagNames returns the flags of a command and of those below it. Several commands may have the same environment.
 func allFlagNames(cmd *cobra.Command) map[string]bool {
 	all := map[string]bool{}
-	each(cmd, func(c *cobra.Command) {
+	Each(cmd, func(c *cobra.Command) {
 		c.Flags().VisitAll(func(f *pflag.Flag) { all[f.Name] = true })
 	})
 	return all

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -14,10 +14,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// settle gives a value to the flags that were not on the command line: from the environment, or else from the settings file. It
+// Settle gives a value to the flags that were not on the command line: from the environment, or else from the settings file. It
 // ignores empty variables, because a compose file passes them on for settings that it leaves open. The defaults of a node are in
 // node/server/config.go.
-func settle(cmd *cobra.Command) error {
+func Settle(cmd *cobra.Command) error {
 	fromFile := map[string]setting{}
 	path := cmd.Flag("config").Value.String()
 	if !cmd.Flag("config").Changed {
@@ -56,7 +56,7 @@ func settle(cmd *cobra.Command) error {
 			failed = cmp.Or(failed, fmt.Errorf("%s:%d: unknown setting %q (stint serve --help lists them)%s", path, s.line, name, near))
 		}
 	}
-	strayVariables = findStray(cmd, os.Environ())
+	StrayVariables = findStray(cmd, os.Environ())
 	return failed
 }
 
@@ -83,7 +83,7 @@ type setting struct {
 }
 
 func readSettings(path string) (map[string]setting, error) {
-	src, err := readFile("read settings", path)
+	src, err := ReadFile("read settings", path)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package main
+package show
 
 import (
 	"fmt"
@@ -10,16 +10,16 @@ import (
 
 // Texts come from strangers: keys, names of nodes, messages. This file makes them harmless for a terminal and for a spreadsheet.
 
-// plain returns a text as it is, or quoted if it has characters that move the cursor or end a line or a column of a table.
-func plain(s string) string {
+// Plain returns a text as it is, or quoted if it has characters that move the cursor or end a line or a column of a table.
+func Plain(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return strconv.Quote(s)
 	}
 	return s
 }
 
-// visible returns a text of some lines without characters that move the cursor or change the terminal otherwise.
-func visible(s string) string {
+// Visible returns a text of some lines without characters that move the cursor or change the terminal otherwise.
+func Visible(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\n' || r == '\t' || unicode.IsPrint(r) {
 			return r

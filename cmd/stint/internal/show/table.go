@@ -1,4 +1,4 @@
-package main
+package show
 
 import (
 	"encoding/csv"
@@ -12,27 +12,20 @@ import (
 	"golang.org/x/term"
 )
 
-// A table is written for a person or for a spreadsheet.
-type table struct {
+// A Table is written for a person or for a spreadsheet.
+type Table struct {
 	headings []string
 	rows     [][]string
 }
 
-// newTable returns a table with these headings. A column whose heading is "" is left out.
-func newTable(headings ...string) *table {
+// NewTable returns a table with these headings. A column whose heading is "" is left out.
+func NewTable(headings ...string) *Table {
 	shown := slices.DeleteFunc(slices.Clone(headings), func(heading string) bool { return heading == "" })
-	return &table{headings, [][]string{shown}}
+	return &Table{headings, [][]string{shown}}
 }
 
-// textIf returns a text, or "" where it does not hold.
-func textIf(holds bool, text string) string {
-	if holds {
-		return text
-	}
-	return ""
-}
-
-func (t *table) row(cells ...any) {
+// Row adds a row, with a cell for each heading.
+func (t *Table) Row(cells ...any) {
 	var row []string
 	for i, c := range cells {
 		if t.headings[i] != "" {
@@ -42,8 +35,8 @@ func (t *table) row(cells ...any) {
 	t.rows = append(t.rows, row)
 }
 
-// writeCSV writes the table as a file for a spreadsheet.
-func (t *table) writeCSV(w io.Writer) error {
+// WriteCSV writes the table as a file for a spreadsheet.
+func (t *Table) WriteCSV(w io.Writer) error {
 	for _, row := range t.rows {
 		for i := range row {
 			row[i] = cell(row[i])
@@ -55,8 +48,8 @@ func (t *table) writeCSV(w io.Writer) error {
 // columnGap is the space between columns, and before those that stand below others.
 const columnGap = 2
 
-// write writes the table for a person.
-func (t *table) write(w io.Writer) error {
+// Write writes the table for a person.
+func (t *Table) Write(w io.Writer) error {
 	width := 0
 	if stdout := int(os.Stdout.Fd()); term.IsTerminal(stdout) {
 		width, _, _ = term.GetSize(stdout)
@@ -66,11 +59,11 @@ func (t *table) write(w io.Writer) error {
 
 // writeIn writes the table for a terminal of this width; 0: there is none. If the table is wider, its widest columns stand on lines of their own above the others. So a
 // long key is not broken, and can be copied.
-func (t *table) writeIn(terminal int, w io.Writer) error {
+func (t *Table) writeIn(terminal int, w io.Writer) error {
 	widths := make([]int, len(t.rows[0]))
 	for _, row := range t.rows {
 		for i := range row {
-			row[i] = plain(row[i])
+			row[i] = Plain(row[i])
 			widths[i] = max(widths[i], utf8.RuneCountInString(row[i])+columnGap)
 		}
 	}
@@ -78,7 +71,7 @@ func (t *table) writeIn(terminal int, w io.Writer) error {
 	var out strings.Builder
 	above := make([]string, len(widths)) // what stands above the last row
 	for _, row := range t.rows {
-		line, changed := textIf(len(alone) > 0, strings.Repeat(" ", columnGap)), false
+		line, changed := If(len(alone) > 0, strings.Repeat(" ", columnGap)), false
 		for i, cell := range row {
 			if !slices.Contains(alone, i) {
 				line += fmt.Sprintf("%-*s", widths[i], cell)

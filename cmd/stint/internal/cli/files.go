@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+)
+
+// maxFile is more bytes than any file has that a flag names: settings, tokens, certificates, secrets, headers.
+const maxFile = 16 << 20
+
+// ReadFile reads a file that a flag names. what begins its errors.
+func ReadFile(what, path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", what, err)
+	}
+	defer f.Close()
+	return ReadAll(what, f)
+}
+
+// ReadAll is ReadFile for a file that is open, such as standard input.
+func ReadAll(what string, from io.Reader) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(from, maxFile+1))
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", what, err)
+	case len(text) > maxFile:
+		return nil, fmt.Errorf("%s: there are more than %d bytes", what, maxFile)
+	}
+	return text, nil
+}
+
+// TextOrFile returns the text that a flag has, or for @FILE that of the file. @- is standard input. It returns nil for nothing.
+func TextOrFile(flag, value string) ([]byte, error) {
+	path, inFile := strings.CutPrefix(value, "@")
+	switch {
+	case value == "":
+		return nil, nil
+	case !inFile:
+		return []byte(value), nil
+	case path == "-":
+		return ReadAll(flag, os.Stdin)
+	}
+	return ReadFile(flag, path)
+}
+
+// WriteNew writes a file. It never replaces one.
+func WriteNew(path, text string, mode fs.FileMode) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s is there already, and stays as it is: choose another name", path)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Close())
+}

@@ -1,0 +1,23 @@
+package show
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+)
+
+func TestCellsAreNoFormulas(t *testing.T) {
+	for text, want := range map[string]string{
+		"user=42": "user=42", "ip=2001:db8::/64": "ip=2001:db8::/64", "": "",
+		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@x": "'@x", "'x": "''x", " =1": "' =1", "＝1": "'＝1",
+		"\t=1": "%09=1", "\r=1": "%0D=1", "a;=1": "a%3B=1", "a\n=1": "a%0A=1", "100%": "100%25", "\x1b[2J": "%1B[2J", "é\xff": "é%FF",
+	} {
+		got := cell(text)
+		if got != want {
+			t.Errorf("%q is %q, want %q", text, got, want)
+		}
+		if back, err := url.PathUnescape(strings.TrimPrefix(got, "'")); err != nil || back != text {
+			t.Errorf("%q comes back as %q, %v", text, back, err)
+		}
+	}
+}
