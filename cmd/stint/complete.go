@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -93,5 +94,5 @@ func askToComplete(cmd *cobra.Command, page string, answer any) {
 	if cmd.Flag("admin") == nil || cmd.Root().PersistentPreRunE(cmd, nil) != nil { // which reads settings, the token and the files for TLS
 		return
 	}
-	_, _ = ask(completeWithin, http.MethodGet, page, nil, answer)
+	_, _ = ask.JSON(completeWithin, http.MethodGet, page, nil, answer)
 }

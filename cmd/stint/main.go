@@ -10,9 +10,12 @@ import (
 	"github.com/spf13/cobra"
 	_ "golang.org/x/crypto/x509roots/fallback" // authorities for webhooks and backends, where the system has none: in the image
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/hangup"
+	"github.com/stint-limiter/stint/cmd/stint/internal/operate"
+	"github.com/stint-limiter/stint/cmd/stint/internal/policycmd"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
@@ -49,19 +52,17 @@ environment, and the environment over the file.`,
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n") // as `stint version` has it
 	root.SetFlagErrorFunc(cli.FlagError)
 	root.PersistentFlags().String("config", "", "a YAML `FILE` with settings, named as the flags are")
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) (err error) {
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Lookup("leave-timeout") == nil { // the command runs no node
 			hangup.Stop()
 		}
-		if err = cli.Settle(cmd); err != nil || cmd.Flags().Lookup("token-from") == nil {
+		if err := cli.Settle(cmd); err != nil || cmd.Flags().Lookup("token-from") == nil {
 			return err // the command asks no node
 		}
-		if asked.token, err = readToken(); err != nil {
-			return err
-		}
-		return settleTLS()
+		return ask.ReadCredentials()
 	}
-	root.AddCommand(newServe(), newProxy(), newCheck(), newMembers(), newHealth(), newForget(), newExplain(), newOverride(), newBlock(), newUnblock(), newReset(), newTop(), newUsage(), newCustomer(), newNotify(), newPolicy(), newToken(), newVersion())
+	root.AddCommand(newServe(), newProxy(), policycmd.Command(), newVersion())
+	root.AddCommand(operate.Commands()...)
 	makeReadable(root)
 	return root
 }

@@ -21,7 +21,11 @@ func TestReplayInOtherForms(t *testing.T) {
 		Rules  []struct{ Limits []struct{ Proposed string } }
 		Top    []struct{ Key string }
 		Notes  []string
-		Unread []unreadLines
+		Unread []struct {
+			Reason   string
+			Lines    int
+			Examples []string
+		}
 	}
 	if err := json.Unmarshal([]byte(out), &r); err != nil || code != exitOK {
 		t.Fatalf("%v, status %d: %s", err, code, out)
@@ -136,15 +140,4 @@ func TestReplayRefuses(t *testing.T) {
 func TestReplayInTheWrongOrder(t *testing.T) {
 	t.Parallel()
 	steer(t, exitUse, "the order is wrong: the policy comes first, then the logs; write stint policy replay api.yaml access.log", "policy", "replay", "access.log", "api.yaml")
-}
-
-func TestShare(t *testing.T) {
-	for part, want := range map[uint64]string{0: "0%", 1: "0.1%", 78: "7.8%", 335: "34%", 999: "100%", 1000: "100%"} {
-		if got := share(part, 1000); got != want {
-			t.Errorf("%d of 1000 is %s, want %s", part, got, want)
-		}
-	}
-	if got := share(1, 20_000_000); got != "<0.001%" {
-		t.Errorf("1 of 20 million is %s", got)
-	}
 }

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
@@ -35,7 +36,7 @@ Exit status: 0 in force, 1 the files cannot be used or another operator was fast
 		Example: `  stint policy push shop.yaml web.yaml --reason "new prices"
   stint policy push --own-files                 # the nodes use their own files again`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p.Author = authorOr(p.Author)
+			p.Author = ask.AuthorOr(p.Author)
 			w := cmd.OutOrStdout()
 			switch {
 			case ownFiles && len(args) > 0:
@@ -52,7 +53,7 @@ Exit status: 0 in force, 1 the files cannot be used or another operator was fast
 			return sendPush(w, &p, http.MethodPut, "push %d is in force: "+strings.Join(names, ", "))
 		},
 	}
-	changeFlags(cmd, &p.Reason, &p.Author)
+	ask.ChangeFlags(cmd, &p.Reason, &p.Author)
 	cmd.Flags().BoolVar(&ownFiles, "own-files", false, "take back what was pushed: each node uses the files again that it was started with")
 	return cmd
 }
@@ -92,14 +93,14 @@ func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for a node that does not answer yet") })
 	defer slow.Stop()
 	var said admin.Pushed
-	if _, err := ask(longWait, method, "/v1/policies", p, &said); err != nil {
+	if _, err := ask.JSON(ask.LongWait, method, "/v1/policies", p, &said); err != nil {
 		return err
 	}
 	if said.Newer != "" {
 		return exit.Failed.With(fmt.Errorf("not in force: another operator has changed the policies at the same time. In force is %s", show.Plain(said.Newer)))
 	}
 	fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(said.Push), 1))
-	writeNotes(w, said.Note, said.Missed, said.Older)
+	ask.WriteNotes(w, said.Note, said.Missed, said.Older)
 	return nil
 }
 
@@ -112,7 +113,7 @@ func newPolicyPushed() *cobra.Command {
   stint policy pushed --out restored            # then change the files, and push them`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return showPage(longWait, "/v1/policies", cmd.OutOrStdout(), func(last *admin.LastPush, w io.Writer) error {
+			return ask.Print(ask.LongWait, "/v1/policies", cmd.OutOrStdout(), func(last *admin.LastPush, w io.Writer) error {
 				if writePush(last, w); out == "" {
 					return nil
 				}
@@ -120,8 +121,8 @@ func newPolicyPushed() *cobra.Command {
 			})
 		},
 	}
-	adminFlags(cmd)
-	jsonFlag(cmd, ", with the files")
+	ask.AdminFlags(cmd)
+	ask.JSONFlag(cmd, ", with the files")
 	cmd.Flags().StringVar(&out, "out", "", "write the files into this `DIR`; files that are there stay as they are")
 	return cmd
 }

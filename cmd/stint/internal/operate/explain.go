@@ -1,4 +1,4 @@
-package main
+package operate
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
@@ -26,11 +27,11 @@ Name the customer as you know it: ip=203.0.113.9, or user=42,ip=203.0.113.9 if r
   stint explain account:42 --limit 100/1m      # with a limit of the requests`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showPage(shortWait, "/v1/explain?"+url.Values{"key": args, "limit": limits}.Encode(), cmd.OutOrStdout(), writeExplanation)
+			return ask.Print(ask.ShortWait, "/v1/explain?"+url.Values{"key": args, "limit": limits}.Encode(), cmd.OutOrStdout(), writeExplanation)
 		},
 	}
-	adminFlags(cmd)
-	jsonFlag(cmd, "")
+	ask.AdminFlags(cmd)
+	ask.JSONFlag(cmd, "")
 	cmd.Flags().StringArrayVar(&limits, "limit", nil, "a `LIMIT` that comes with the requests, such as 100/1m; repeatable")
 	return cmd
 }

@@ -1,4 +1,5 @@
-package main
+// Package policycmd has the commands below `stint policy`. They read flags and files and print; package policy does the work.
+package policycmd
 
 import (
 	"errors"
@@ -15,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-func newPolicy() *cobra.Command {
+// Command returns `stint policy`, with all commands below it.
+func Command() *cobra.Command {
 	return cli.Group("policy", "Check, try, start and push policy files", "",
 		newPolicyCheck(), newPolicyExample(), cli.Group("import", "Turn the configuration of another rate limiter into a policy", "", newPolicyImportEnvoy()),
 		newPolicyInit(), newPolicyTry(), newPolicyExplain(), newPolicyKey(), newPolicyPage(), newPolicyPush(), newPolicyPushed(), newPolicyReplay())

@@ -1,4 +1,4 @@
-package main
+package operate
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
@@ -21,18 +22,18 @@ func newMembers() *cobra.Command {
 		Short: "List the members as one node sees them",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := showPage(shortWait, "/v1/members", cmd.OutOrStdout(), writeMembers); err != nil || asked.asJSON {
+			if err := ask.Print(ask.ShortWait, "/v1/members", cmd.OutOrStdout(), writeMembers); err != nil || ask.AsJSON() {
 				return err
 			}
 			var top admin.Usage
-			if _, err := ask(shortWait, http.MethodGet, "/v1/top", nil, &top); err == nil { // an older release is without this page
+			if _, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top); err == nil { // an older release is without this page
 				writeConditions(&top, cmd.OutOrStdout())
 			}
 			return nil
 		},
 	}
-	adminFlags(cmd)
-	jsonFlag(cmd, "")
+	ask.AdminFlags(cmd)
+	ask.JSONFlag(cmd, "")
 	return cmd
 }
 
@@ -169,7 +170,7 @@ A member that is there, or has been until seconds ago, is refused. If a forgotte
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, name := range args {
-				_, err := ask(shortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, nil)
+				_, err := ask.JSON(ask.ShortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, nil)
 				if exit.Of(err).Code == exit.Failed {
 					return exit.Use.With(err) // a member that is there is the wrong one to name
 				}
@@ -181,6 +182,6 @@ A member that is there, or has been until seconds ago, is refused. If a forgotte
 			return nil
 		},
 	}
-	adminFlags(cmd)
+	ask.AdminFlags(cmd)
 	return cmd
 }

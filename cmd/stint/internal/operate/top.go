@@ -1,4 +1,4 @@
-package main
+package operate
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -46,7 +47,7 @@ A key that several rules count has a line for each of them. The first line adds 
 			w := cmd.OutOrStdout()
 			draw := func() error {
 				var page bytes.Buffer // written at once, so that the live table does not flicker
-				err := showPage(shortWait, "/v1/top", &page, func(u *admin.Usage, w io.Writer) error {
+				err := ask.Print(ask.ShortWait, "/v1/top", &page, func(u *admin.Usage, w io.Writer) error {
 					u.Entries = slices.DeleteFunc(u.Entries, func(e admin.Entry) bool {
 						return policy != "" && policy != e.Policy || rule != "" && rule != e.Rule.Rule
 					})
@@ -58,15 +59,15 @@ A key that several rules count has a line for each of them. The first line adds 
 				}
 				return err
 			}
-			if asked.asJSON || once || !term.IsTerminal(int(os.Stdout.Fd())) {
+			if ask.AsJSON() || once || !term.IsTerminal(int(os.Stdout.Fd())) {
 				return draw()
 			}
 			return live(w, draw)
 		},
 	}
 	f := cmd.Flags()
-	adminFlags(cmd)
-	jsonFlag(cmd, ", once")
+	ask.AdminFlags(cmd)
+	ask.JSONFlag(cmd, ", once")
 	f.StringVar(&by, "by", "asked", "`asked|denied|near`: the most requests first, the most denied, or the least that is left of the limit")
 	f.StringVar(&policy, "policy", "", "only keys of this policy's rules, by its `NAME`")
 	f.StringVar(&rule, "rule", "", "only keys of this rule, by its `NAME`")

@@ -1,4 +1,4 @@
-package main
+package ask
 
 import (
 	"cmp"
@@ -25,24 +25,38 @@ var asked struct {
 	ca, cert, key string
 }
 
-// adminFlags adds the flags of a command that asks a node's admin port.
-func adminFlags(cmd *cobra.Command) {
+// AdminFlags adds the flags of a command that asks a node's admin port.
+func AdminFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&asked.address, "admin", "127.0.0.1:7073", "`HOST:PORT` of any node's admin")
-	askFlags(cmd)
+	Flags(cmd)
 }
 
-// jsonFlag adds --json. more is what is special about it.
-func jsonFlag(cmd *cobra.Command, more string) {
+// JSONFlag adds --json. more is what is special about it.
+func JSONFlag(cmd *cobra.Command, more string) {
 	cmd.Flags().BoolVar(&asked.asJSON, "json", false, "print the node's answer as it came"+more)
 }
 
-// askFlags adds the flags for TLS and the token, which a command needs to ask a node.
-func askFlags(cmd *cobra.Command) {
+// Flags adds the flags for TLS and the token, which a command needs to ask a node.
+func Flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&asked.ca, "tls-ca", "", "`FILE` with the authorities that sign the nodes' certificates (default: this system's; over loopback any certificate will do)")
 	f.StringVar(&asked.cert, "tls-cert", "", "`FILE` with your certificate, if the node wants one")
 	f.StringVar(&asked.key, "tls-key", "", "`FILE` with the key of your certificate (default: that of --tls-cert)")
 	f.StringVar(&asked.tokenFrom, "token-from", "", "`FILE` with your token, if the node wants one (default: the variable STINT_TOKEN)")
+}
+
+// AsJSON reports whether the command is to print the node's answer as it came.
+func AsJSON() bool { return asked.asJSON }
+
+// At names the node to ask, for a command without --admin.
+func At(address string) { asked.address = address }
+
+// ReadCredentials reads the token, and the files for TLS. It comes before the first question.
+func ReadCredentials() (err error) {
+	if asked.token, err = readToken(); err != nil {
+		return err
+	}
+	return settleTLS()
 }
 
 // maxToken is more than any token has, in bytes.

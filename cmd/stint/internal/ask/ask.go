@@ -1,4 +1,5 @@
-package main
+// Package ask is the one way in which a command asks a node: the flags that name the node, the token and TLS, and errors that say what to do. A process asks one node.
+package ask
 
 import (
 	"bytes"
@@ -19,16 +20,16 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Limits of ask. A push waits for members that do not answer.
+// How long a node may take, and how much it may answer. A push waits for members that do not answer.
 const (
-	shortWait = 5 * time.Second
-	longWait  = 20 * time.Second
+	ShortWait = 5 * time.Second
+	LongWait  = 20 * time.Second
 	maxAnswer = 256 << 20 // 100,000 records of some hundred bytes fit
 )
 
-// ask sends a question to a page of the node, and reads the answer. Either may be nil. It also returns the answer as it came.
-func ask(wait time.Duration, method, path string, question, answer any) ([]byte, error) {
-	status, text, err := askPage(wait, method, path, question)
+// JSON sends a question to a page of the node, and reads the answer. Either may be nil. It also returns the answer as it came.
+func JSON(wait time.Duration, method, path string, question, answer any) ([]byte, error) {
+	status, text, err := Page(wait, method, path, question)
 	if err == nil && status != http.StatusOK {
 		err = refusal(path, status, text)
 	}
@@ -36,32 +37,33 @@ func ask(wait time.Duration, method, path string, question, answer any) ([]byte,
 		return text, err
 	}
 	if err := json.Unmarshal(text, answer); err != nil {
-		return nil, unavailable("the node's answer cannot be read: %w", err)
+		return nil, Unavailable("the node's answer cannot be read: %w", err)
 	}
 	return text, nil
 }
 
-// showPage asks for a page and prints it: as it came, or as write does it.
-func showPage[T any](wait time.Duration, path string, w io.Writer, write func(*T, io.Writer) error) error {
+// Print asks for a page and prints it: as it came, or as write does it.
+func Print[T any](wait time.Duration, path string, w io.Writer, write func(*T, io.Writer) error) error {
 	var answer T
-	text, err := ask(wait, http.MethodGet, path, nil, &answer)
+	text, err := JSON(wait, http.MethodGet, path, nil, &answer)
 	switch {
 	case err != nil:
 		return err
 	case asked.asJSON:
-		return printJSON(w, text)
+		return PrintJSON(w, text)
 	}
 	return write(&answer, w)
 }
 
-func printJSON(w io.Writer, text []byte) error {
+// PrintJSON prints an answer as it came.
+func PrintJSON(w io.Writer, text []byte) error {
 	_, err := fmt.Fprintf(w, "%s\n", bytes.TrimSpace(text))
 	return err
 }
 
-// askPage asks a node once, and returns whatever it answers. If a node on this machine wants TLS, askPage uses it. So `stint health` needs no other flags when a node
+// Page asks a node once, and returns whatever it answers. If a node on this machine wants TLS, Page uses it. So `stint health` needs no other flags when a node
 // gets a certificate.
-func askPage(wait time.Duration, method, path string, question any) (status int, answer []byte, err error) {
+func Page(wait time.Duration, method, path string, question any) (status int, answer []byte, err error) {
 	var body []byte
 	if question != nil {
 		if body, err = json.Marshal(question); err != nil {
@@ -113,7 +115,8 @@ func nodeURL(addr string) string {
 	return "http://" + addr
 }
 
-func unavailable(format string, args ...any) error {
+// Unavailable returns the error of a node that could not be asked.
+func Unavailable(format string, args ...any) error {
 	return exit.Unavailable.With(fmt.Errorf(format, args...))
 }
 
@@ -123,11 +126,11 @@ func refusal(path string, status int, answer []byte) error {
 	var problem struct{ Detail string }
 	switch {
 	case status == http.StatusNotFound && path == wire.Path:
-		return unavailable("ask %s: there is no such page (is this a node's port for checks, %d unless --port says otherwise?)", page, server.DefaultPort)
+		return Unavailable("ask %s: there is no such page (is this a node's port for checks, %d unless --port says otherwise?)", page, server.DefaultPort)
 	case status == http.StatusNotFound:
-		return unavailable("ask %s: there is no such page (is this a node's admin port, 3 above that for checks? A node of an older release may not have the page: name a newer one with --admin)", page)
+		return Unavailable("ask %s: there is no such page (is this a node's admin port, 3 above that for checks? A node of an older release may not have the page: name a newer one with --admin)", page)
 	case json.Unmarshal(answer, &problem) != nil || problem.Detail == "":
-		return unavailable("ask %s: %d %s", page, status, http.StatusText(status))
+		return Unavailable("ask %s: %d %s", page, status, http.StatusText(status))
 	}
 	switch err := errors.New(problem.Detail); status {
 	case http.StatusBadRequest: // the node was asked, and said what is wrong with the question
@@ -135,7 +138,7 @@ func refusal(path string, status int, answer []byte) error {
 	case http.StatusConflict:
 		return exit.Failed.With(err)
 	case http.StatusUnauthorized:
-		return unavailable("%w (this command sends the token of --token-from or of the variable STINT_TOKEN)", err)
+		return Unavailable("%w (this command sends the token of --token-from or of the variable STINT_TOKEN)", err)
 	default:
 		return exit.Unavailable.With(err)
 	}
@@ -160,5 +163,5 @@ func noAnswer(page *url.URL, wait time.Duration, err error) error {
 	case errors.As(err, &unknown):
 		hint = " (--tls-ca names a file with the authority)"
 	}
-	return unavailable("ask %s://%s%s: %w%s", page.Scheme, page.Host, page.Path, err, hint)
+	return Unavailable("ask %s://%s%s: %w%s", page.Scheme, page.Host, page.Path, err, hint)
 }

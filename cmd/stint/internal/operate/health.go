@@ -1,4 +1,4 @@
-package main
+package operate
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
@@ -50,14 +51,14 @@ Exit status: 0 ready, 1 not ready or not there, 2 wrong use.`,
 				word, page = "live", "/livez"
 			}
 			var warnings []string
-			ask := func(timeout time.Duration) (err error) {
+			once := func(timeout time.Duration) (err error) {
 				warnings, err = askHealth(page, timeout)
 				return err
 			}
 			if settled {
-				word, poll, ask = "settled", settledPoll, askSettled
+				word, poll, once = "settled", settledPoll, askSettled
 			}
-			if err := waitForHealth(ask, wait, poll, os.Stderr); err != nil {
+			if err := waitForHealth(once, wait, poll, os.Stderr); err != nil {
 				return exit.Failed.With(fmt.Errorf("not %s: %w", word, err))
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), word)
@@ -67,7 +68,7 @@ Exit status: 0 ready, 1 not ready or not there, 2 wrong use.`,
 			return nil
 		},
 	}
-	adminFlags(cmd)
+	ask.AdminFlags(cmd)
 	cmd.Flags().BoolVar(&live, "live", false, "ask only whether the process answers, ready or not")
 	cmd.Flags().BoolVar(&settled, "settled", false, "ask whether any node may be taken away by force")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "keep asking for so long until the node is ready")
@@ -76,11 +77,11 @@ Exit status: 0 ready, 1 not ready or not there, 2 wrong use.`,
 }
 
 // waitForHealth asks until there is no error or the time is over, at least once. It returns the last reason, and writes each new one while it waits.
-func waitForHealth(ask func(timeout time.Duration) error, wait, poll time.Duration, progress io.Writer) error {
+func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Duration, progress io.Writer) error {
 	deadline := time.Now().Add(wait)
 	shown := ""
 	for {
-		err := ask(max(time.Until(deadline), time.Second))
+		err := once(max(time.Until(deadline), time.Second))
 		if err == nil || time.Until(deadline) < poll {
 			return err
 		}
@@ -94,7 +95,7 @@ func waitForHealth(ask func(timeout time.Duration) error, wait, poll time.Durati
 
 // askHealth asks a health page once. Its error is the page's text where the node has answered.
 func askHealth(page string, timeout time.Duration) (warnings []string, err error) {
-	status, text, err := askPage(min(timeout, shortWait), http.MethodGet, page, nil)
+	status, text, err := ask.Page(min(timeout, ask.ShortWait), http.MethodGet, page, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +112,7 @@ func askHealth(page string, timeout time.Duration) (warnings []string, err error
 // askSettled asks a node once whether each count is on two nodes. Its error has the reasons if not.
 func askSettled(time.Duration) error {
 	var top admin.Usage
-	_, err := ask(shortWait, http.MethodGet, "/v1/top", nil, &top)
+	_, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top)
 	switch {
 	case err != nil:
 		return err

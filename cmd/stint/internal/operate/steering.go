@@ -1,17 +1,16 @@
-package main
+package operate
 
 import (
 	"cmp"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/user"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
@@ -40,7 +39,7 @@ func (o *order) command(cmd *cobra.Command, method, path, done string) *cobra.Co
 		}
 		return o.send(cmd.OutOrStdout(), method, path, done)
 	}
-	changeFlags(cmd, &o.Reason, &o.Author)
+	ask.ChangeFlags(cmd, &o.Reason, &o.Author)
 	return cmd
 }
 
@@ -92,11 +91,11 @@ func newOverrideList() *cobra.Command {
 		Short: "List all overrides and blocks that are in force",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return showPage(longWait, "/v1/steering", cmd.OutOrStdout(), writeRecords)
+			return ask.Print(ask.LongWait, "/v1/steering", cmd.OutOrStdout(), writeRecords)
 		},
 	}
-	adminFlags(cmd)
-	jsonFlag(cmd, "")
+	ask.AdminFlags(cmd)
+	ask.JSONFlag(cmd, "")
 	return cmd
 }
 
@@ -169,8 +168,8 @@ func (o *order) ask(method, path string, answer any) error {
 		}
 		o.ForMS = d.Milliseconds()
 	}
-	o.Author, o.Groups = authorOr(o.Author), strings.ContainsAny(o.Key, "*/")
-	_, err := ask(longWait, method, path, &o.Order, answer)
+	o.Author, o.Groups = ask.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
+	_, err := ask.JSON(ask.LongWait, method, path, &o.Order, answer)
 	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
 		return exit.Use.With(fmt.Errorf("%s: the release of this node knows no networks and no stars: ask a newer node with --admin, or upgrade it", o.Key))
 	}
@@ -198,7 +197,7 @@ func (o *order) send(w io.Writer, method, path, done string) error {
 		fmt.Fprint(w, reach(*said.Reached))
 	}
 	fmt.Fprintln(w)
-	writeNotes(w, said.Note, said.Missed, said.Older)
+	ask.WriteNotes(w, said.Note, said.Missed, said.Older)
 	return nil
 }
 
@@ -211,38 +210,4 @@ func reach(callers int) string {
 		return ": 1 caller of the last minute"
 	}
 	return fmt.Sprintf(": %d callers of the last minute", callers)
-}
-
-// changeFlags adds the flags of a command that changes something on all nodes.
-func changeFlags(cmd *cobra.Command, reason, author *string) {
-	adminFlags(cmd)
-	cmd.Flags().StringVar(reason, "reason", "", "why, for the log and for colleagues")
-	cmd.Flags().StringVar(author, "author", "", "your `NAME` (default: the token's name, or else that of this system's user)")
-}
-
-// authorOr returns the name of the operator for the log: that of --author, or of this system's user. With a token it may be "". The node then takes the token's name.
-func authorOr(given string) string {
-	if given != "" || asked.token != "" {
-		return given
-	}
-	if name := os.Getenv("SUDO_USER"); name != "" { // colleagues want to know the person behind root
-		return name
-	}
-	if u, err := user.Current(); err == nil {
-		return u.Username
-	}
-	return ""
-}
-
-// writeNotes says what the operator may not expect of an order or a push, and names the nodes that do not follow yet.
-func writeNotes(w io.Writer, note string, missed, older []string) {
-	if note != "" {
-		fmt.Fprintf(w, "note: %s\n", show.Plain(note))
-	}
-	if len(missed) > 0 {
-		fmt.Fprintf(w, "not in force yet on %s: no answer. A node that is back hears of it before it is ready\n", strings.Join(missed, ", "))
-	}
-	if len(older) > 0 {
-		fmt.Fprintf(w, "not in force on %s: the release there is too old\n", strings.Join(older, ", "))
-	}
 }

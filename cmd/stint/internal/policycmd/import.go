@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"github.com/spf13/cobra"

@@ -1,4 +1,4 @@
-package main
+package operate
 
 import (
 	"errors"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
@@ -33,12 +34,12 @@ Exit status: 0 all have taken it, 1 one has not or there is none, 2 wrong use, 3
 			slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for the webhooks, 8 seconds at most") })
 			defer slow.Stop()
 			var all admin.NoticeTests
-			answer, err := ask(longWait, http.MethodPost, "/v1/notify/test", nil, &all)
+			answer, err := ask.JSON(ask.LongWait, http.MethodPost, "/v1/notify/test", nil, &all)
 			switch {
 			case err != nil:
 				return err
-			case asked.asJSON:
-				err = printJSON(cmd.OutOrStdout(), answer)
+			case ask.AsJSON():
+				err = ask.PrintJSON(cmd.OutOrStdout(), answer)
 			case len(all.Tests) > 0:
 				err = writeNotifyTests(cmd.OutOrStdout(), all.Tests)
 			}
@@ -53,8 +54,8 @@ Exit status: 0 all have taken it, 1 one has not or there is none, 2 wrong use, 3
 			return nil
 		},
 	}
-	adminFlags(cmd)
-	jsonFlag(cmd, "")
+	ask.AdminFlags(cmd)
+	ask.JSONFlag(cmd, "")
 	return cmd
 }
 

@@ -1,4 +1,4 @@
-package main
+package operate
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/node/server"
@@ -36,16 +37,16 @@ Exit status: 0 allowed, 1 denied, 2 wrong use, 3 the node could not be asked.`,
 				check.Hits = &hits
 			}
 			question := wire.Request{Checks: []wire.Check{check}, Timeout: timeout.Milliseconds()}
-			asked.address = cli.WithPort(addr, server.DefaultPort)
+			ask.At(cli.WithPort(addr, server.DefaultPort))
 			var answer wire.Answer
-			text, err := ask(timeout+time.Second, http.MethodPost, wire.Path, question, &answer)
+			text, err := ask.JSON(timeout+time.Second, http.MethodPost, wire.Path, question, &answer)
 			switch {
 			case err != nil:
 				return err
 			case len(answer.Decisions) != 1:
-				return unavailable("the node's answer cannot be read: %.200q", text)
-			case asked.asJSON:
-				err = printJSON(cmd.OutOrStdout(), text)
+				return ask.Unavailable("the node's answer cannot be read: %.200q", text)
+			case ask.AsJSON():
+				err = ask.PrintJSON(cmd.OutOrStdout(), text)
 			default:
 				printDecision(cmd.OutOrStdout(), &answer.Decisions[0])
 			}
@@ -56,11 +57,11 @@ Exit status: 0 allowed, 1 denied, 2 wrong use, 3 the node could not be asked.`,
 		},
 	}
 	cmd.Flags().StringVar(&addr, "addr", "127.0.0.1:7070", "`HOST:PORT` of any node's checks")
-	askFlags(cmd)
+	ask.Flags(cmd)
 	cmd.Flags().Int64Var(&hits, "hits", 1, "how many hits; 0 only looks, negative gives back")
 	jobFlags(cmd, &check)
 	cmd.Flags().DurationVar(&timeout, "timeout", time.Second, "how long to wait for the answer, 1ms to 10s")
-	jsonFlag(cmd, "")
+	ask.JSONFlag(cmd, "")
 	return cmd
 }
 

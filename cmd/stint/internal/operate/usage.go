@@ -1,4 +1,4 @@
-package main
+package operate
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -38,7 +39,7 @@ A key that several rules count has a line for each of them. All times are UTC.`,
   stint usage --since 2027-02-01 --until 2027-03-01 --per month --csv > february.csv`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if rows == 0 && !asCSV && !asked.asJSON {
+			if rows == 0 && !asCSV && !ask.AsJSON() {
 				rows = tableRows
 			}
 			q := url.Values{}
@@ -48,7 +49,7 @@ A key that several rules count has a line for each of them. All times are UTC.`,
 			if rows > 0 {
 				q.Set("rows", fmt.Sprint(rows))
 			}
-			return showPage(usageTimeout, "/v1/usage?"+q.Encode(), cmd.OutOrStdout(), func(answer *admin.History, w io.Writer) error {
+			return ask.Print(usageTimeout, "/v1/usage?"+q.Encode(), cmd.OutOrStdout(), func(answer *admin.History, w io.Writer) error {
 				u := usageTable{answer, by == "rule", denied}
 				if !asCSV {
 					return u.write(w)
@@ -59,8 +60,8 @@ A key that several rules count has a line for each of them. All times are UTC.`,
 		},
 	}
 	f := cmd.Flags()
-	adminFlags(cmd)
-	jsonFlag(cmd, "")
+	ask.AdminFlags(cmd)
+	ask.JSONFlag(cmd, "")
 	f.String("since", "24h", "from when: how long ago, such as 90m, 24h or 7d, or a `TIME` such as 2027-03-01 or 2027-03-01T12:00")
 	f.String("until", "", "until when, written as --since (default: now)")
 	f.StringVar(&by, "by", "key", "`key|rule`: each key, or all keys of a rule together")
