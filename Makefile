@@ -23,6 +23,7 @@ run: build ## start three nodes on loopback, show that they agree, and leave the
 # Packages with gRPC, and those that start real processes. Their tests run without the race detector: it does not see other processes, and to build gRPC
 # for it takes minutes. `make race` has them.
 WITHOUT_RACE = ./cmd/stint ./node/server ./bench ./bench/embed ./bench/load ./transport/envoy ./transport/envoyrls ./transport/grpcserver ./transport/gubernator
+WITHOUT_RACE += $(addprefix ./cmd/stint/internal/,ask operate policycmd serve)
 
 test: lint ## linters, then every test, most of them with the race detector
 	@# The linters have vetted all code, so the tests do not (-vet=off).
@@ -45,7 +46,6 @@ reference: ## the tables of the manual that are made from the code: settings, me
 
 race: ## the tests that `make test` runs without the race detector, with it (some minutes)
 	$(GO) test -vet=off -race -p 1 -timeout 20m $(filter-out ./cmd/stint,$(WITHOUT_RACE))
-	$(GO) test -vet=off -race -run LogBuffer ./cmd/stint
 
 lint: ## gofmt, vet, staticcheck, govulncheck (where its data can be had)
 	@.ci/lint

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/cmd/stint/internal/serve"
 )
 
 // Each command of docs/doors/proxy.md limits an API as its page says.
@@ -103,7 +104,7 @@ func TestProxyRecipe(t *testing.T) {
 // 0 does not stand for the default, nor for no limit.
 func TestProxyRefusesZero(t *testing.T) {
 	for _, flag := range []string{"--connect-timeout", "--answer-timeout", "--client-timeout"} {
-		cmd := newProxy()
+		cmd := serve.ProxyCommand("")
 		cmd.SilenceUsage, cmd.SilenceErrors = true, true
 		cmd.SetArgs([]string{"http://127.0.0.1:3000", "--policy", "api.yaml", flag, "0s"})
 		if err := cmd.Execute(); err == nil || err.Error() != flag+" 0s: want more than 0" {

@@ -1,4 +1,5 @@
-// Command stint is the one binary: it runs a node and asks one. `stint --help` lists what it does. It wires the rooms together and does nothing else.
+// Command stint is the one binary: it runs a node and asks one. `stint --help` lists what it does. The commands are in the packages below internal.
+// This one puts them together, and gives them their help and their completion.
 package main
 
 import (
@@ -16,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/hangup"
 	"github.com/stint-limiter/stint/cmd/stint/internal/operate"
 	"github.com/stint-limiter/stint/cmd/stint/internal/policycmd"
+	"github.com/stint-limiter/stint/cmd/stint/internal/serve"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
@@ -61,7 +63,7 @@ environment, and the environment over the file.`,
 		}
 		return ask.ReadCredentials()
 	}
-	root.AddCommand(newServe(), newProxy(), policycmd.Command(), newVersion())
+	root.AddCommand(serve.Command(ownVersion()), serve.ProxyCommand(ownVersion()), policycmd.Command(), newVersion())
 	root.AddCommand(operate.Commands()...)
 	makeReadable(root)
 	return root

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/serve"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/transport/openapi"
 )
@@ -61,9 +62,9 @@ func TestReference(t *testing.T) {
 }
 
 func referenceTables(t *testing.T) map[string]string {
-	serve := newServe()
+	node := serve.Command("")
 	tables := map[string]string{
-		"settings": settingsTable(serve, nil), "proxy": settingsTable(newProxy(), serve.Flags()),
+		"settings": settingsTable(node, nil), "proxy": settingsTable(serve.ProxyCommand(""), node.Flags()),
 		"metrics": metricsTable(t), "routes": routesTable(t), "alerts": alertsTable(t),
 	}
 	for _, schema := range []struct {

@@ -33,6 +33,8 @@ func stint(t *testing.T, args ...string) (string, int) {
 	return string(out), code
 }
 
+func addr(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+
 func port(addr string) string { _, p, _ := net.SplitHostPort(addr); return p }
 
 // The first minutes of a newcomer: a cluster of one, a check from the shell, a second node, the same count on both.

@@ -1,4 +1,5 @@
-package main
+// Package nodelog makes the log of a node. It never holds the node up (buffer.go), and trouble that lasts does not flood it (quota.go).
+package nodelog
 
 import (
 	"bytes"
@@ -11,11 +12,11 @@ import (
 	"golang.org/x/term"
 )
 
-// lastLines is how long a node that ends waits for its last log lines to be written.
-const lastLines = 300 * time.Millisecond
+// LastLines is how long a node that ends waits for its last log lines to be written.
+const LastLines = 300 * time.Millisecond
 
-// newNodeLog returns the log of a node that goes on when nobody reads the log.
-func newNodeLog(w *os.File, format, level string) (*slog.Logger, *logBuffer, error) {
+// New returns the log of a node that goes on when nobody reads the log.
+func New(w *os.File, format, level string) (*slog.Logger, *Buffer, error) {
 	if format == "auto" {
 		format = "json"
 		if term.IsTerminal(int(w.Fd())) {

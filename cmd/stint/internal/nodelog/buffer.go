@@ -1,4 +1,4 @@
-package main
+package nodelog
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 )
 
 // A log that nobody reads must not hold up a node: a terminal after Ctrl-S, a log shipper that stands still, a full disk. So log lines go through a
-// logBuffer. A goroutine of its own writes them. Where it cannot keep up, lines are dropped and counted; once it goes on, the log says how many.
+// Buffer. A goroutine of its own writes them. Where it cannot keep up, lines are dropped and counted; once it goes on, the log says how many.
 
 const (
 	// maxLogLines and maxLogBytes bound what waits to be written.
@@ -20,8 +20,8 @@ const (
 	maxLogBytes = 1 << 20
 )
 
-// A logBuffer is an io.Writer that never blocks and never fails. Each Write is one line.
-type logBuffer struct {
+// A Buffer is an io.Writer that never blocks and never fails. Each Write is one line.
+type Buffer struct {
 	to      io.Writer
 	notice  func(dropped uint64) []byte // makes the line that tells of dropped ones
 	lines   chan []byte
@@ -34,15 +34,15 @@ type logBuffer struct {
 }
 
 // newLogBuffer starts to write to a writer. From now on a closed pipe is an error of a write and does not end the process.
-func newLogBuffer(to io.Writer, notice func(dropped uint64) []byte) *logBuffer {
+func newLogBuffer(to io.Writer, notice func(dropped uint64) []byte) *Buffer {
 	signal.Ignore(syscall.SIGPIPE)
-	b := &logBuffer{to: to, notice: notice, lines: make(chan []byte, maxLogLines), end: make(chan struct{}), done: make(chan struct{})}
+	b := &Buffer{to: to, notice: notice, lines: make(chan []byte, maxLogLines), end: make(chan struct{}), done: make(chan struct{})}
 	go b.run()
 	return b
 }
 
 // Write takes a line, or drops it.
-func (b *logBuffer) Write(line []byte) (int, error) {
+func (b *Buffer) Write(line []byte) (int, error) {
 	size := int64(len(line))
 	if b.waiting.Add(size) <= maxLogBytes {
 		select {
@@ -57,9 +57,9 @@ func (b *logBuffer) Write(line []byte) (int, error) {
 }
 
 // Dropped returns how many lines nobody will read.
-func (b *logBuffer) Dropped() uint64 { return b.dropped.Load() }
+func (b *Buffer) Dropped() uint64 { return b.dropped.Load() }
 
-func (b *logBuffer) run() {
+func (b *Buffer) run() {
 	defer close(b.done)
 	told := uint64(0)
 	tell := func() {
@@ -91,7 +91,7 @@ func (b *logBuffer) run() {
 }
 
 // Close writes what waits, for a bounded time.
-func (b *logBuffer) Close(within time.Duration) error {
+func (b *Buffer) Close(within time.Duration) error {
 	b.once.Do(func() { close(b.end) })
 	select {
 	case <-b.done:

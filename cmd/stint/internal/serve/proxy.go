@@ -1,15 +1,17 @@
-package main
+package serve
 
 import (
 	"errors"
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-func newProxy() *cobra.Command {
-	var f serveFlags
+// ProxyCommand returns `stint proxy`. version is that of the program.
+func ProxyCommand(version string) *cobra.Command {
+	f := serveFlags{Config: server.Config{Version: version}}
 	var p proxy.Config
 	cmd := &cobra.Command{
 		Use:   "proxy URL…",

@@ -1,4 +1,5 @@
-package main
+// Package serve has the commands that run a node, `stint serve` and `stint proxy`: their flags, the start, signals and the stop. Package server has the node.
+package serve
 
 import (
 	"cmp"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodelog"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport"
@@ -35,8 +37,9 @@ type serveFlags struct {
 	logFormat, logLevel          string
 }
 
-func newServe() *cobra.Command {
-	var f serveFlags
+// Command returns `stint serve`. version is that of the program.
+func Command(version string) *cobra.Command {
+	f := serveFlags{Config: server.Config{Version: version}}
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a node",
@@ -131,12 +134,12 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	if err := errors.Join(wantTimes(fl, "join-wait", "idle-timeout", "leave-timeout"), f.settleDrain(fl.Changed("drain"))); err != nil {
 		return err
 	}
-	log, lines, err := newNodeLog(os.Stderr, f.logFormat, f.logLevel)
+	log, lines, err := nodelog.New(os.Stderr, f.logFormat, f.logLevel)
 	if err != nil {
 		return err
 	}
-	defer lines.Close(lastLines)
-	f.Log, f.LogDropped, f.Version, f.OwnsProcess = log, lines.Dropped, ownVersion(), true
+	defer lines.Close(nodelog.LastLines)
+	f.Log, f.LogDropped, f.OwnsProcess = log, lines.Dropped, true
 	for _, v := range cli.StrayVariables {
 		log.Warn("this variable is no setting, and has no effect (stint serve --help lists them)"+v.Hint, "variable", v.Name)
 	}
