@@ -150,3 +150,16 @@ func runPage(t *testing.T, page string, n *proc.Node, files map[string]string, a
 		t.Error("the page has no commands")
 	}
 }
+
+// --out writes the files also where --json prints the answer.
+func TestPushedFilesAreWrittenBesideJSON(t *testing.T) {
+	t.Parallel()
+	at, dir := "--admin="+cluster(t, 1).Nodes[0].Admin(), t.TempDir()
+	steer(t, exitOK, "push 1 is in force", "policy", "push", file(t, "shop.yaml", steeredPolicy), at)
+	if out, err := exec.Command(binary, "policy", "pushed", "--json", "--out", dir, at).Output(); err != nil || !json.Valid(out) {
+		t.Errorf("%v: %s", err, out)
+	}
+	if text, err := os.ReadFile(filepath.Join(dir, "shop.yaml")); string(text) != steeredPolicy {
+		t.Errorf("%q, %v", text, err)
+	}
+}

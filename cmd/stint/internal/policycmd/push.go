@@ -113,12 +113,21 @@ func newPolicyPushed() *cobra.Command {
   stint policy pushed --out restored            # then change the files, and push them`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return ask.Print(ask.LongWait, "/v1/policies", cmd.OutOrStdout(), func(last *admin.LastPush, w io.Writer) error {
-				if writePush(last, w); out == "" {
-					return nil
-				}
-				return savePush(last, w, out)
-			})
+			var last admin.LastPush
+			answer, err := ask.JSON(ask.LongWait, http.MethodGet, "/v1/policies", nil, &last)
+			w := cmd.OutOrStdout()
+			switch {
+			case err != nil:
+			case ask.AsJSON():
+				err = ask.PrintJSON(w, answer)
+				w = cmd.ErrOrStderr() // standard output has only JSON
+			default:
+				writePush(&last, w)
+			}
+			if err != nil || out == "" {
+				return err
+			}
+			return savePush(&last, w, out)
 		},
 	}
 	ask.AdminFlags(cmd)
