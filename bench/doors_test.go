@@ -1,6 +1,7 @@
 package main
 
 import (
+	"flag"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/bench/report"
+	"github.com/stint-limiter/stint/bench/try"
 )
 
 // Each door and each proxy starts and admits exactly what is due, and the table of proxies has all of them.
@@ -51,5 +53,15 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 	_, table, ok := strings.Cut(out, "\nProxies")
 	if !ok || !strings.Contains(table, "stint-proxy") || !strings.Contains(table, "reverseproxy") {
 		t.Errorf("no table of proxies:\n%s", out)
+	}
+}
+
+// The help of doors has the default that doors uses, which is not that of run.
+func TestDoorsNameTheirOwnDuration(t *testing.T) {
+	f := flag.NewFlagSet("doors", flag.ContinueOnError)
+	f.Usage = func() {}
+	_ = try.Catch(func() { doorsCommand(t.Context(), f, []string{"-h"}) }) // it ends with flag.ErrHelp
+	if d := f.Lookup("duration"); d.DefValue != d.Value.String() {
+		t.Errorf("the help says %s, and it is %s", d.DefValue, d.Value)
 	}
 }

@@ -183,8 +183,9 @@ const (
 // doorsCommand measures single checks through all doors, and then requests through proxies, with one node each. It is `run` with other servers.
 func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &options{}
-	o.flagsOf(f, "duration", "rounds", "callers", "port", "seed", "json", "keep-logs", "quick", "stint", "stint-flags", "nodes")
-	o.duration, o.servers = time.Second, doorServers
+	o.flagsOf(f, "rounds", "callers", "port", "seed", "json", "keep-logs", "quick", "stint", "stint-flags", "nodes")
+	o.servers = doorServers
+	f.DurationVar(&o.duration, "duration", time.Second, "length of one measured stretch")
 	f.StringVar(&o.workloads, "workloads", "uniform", "what to measure through the doors; see help")
 	parse(f, args, 0)
 	o.check(f)
