@@ -69,6 +69,11 @@ type RefusedPeer struct {
 	Why  string `json:"why"`
 }
 
+// Forgotten names the member that is given up.
+type Forgotten struct {
+	Name string `json:"forgotten"`
+}
+
 // Usage is what callers have asked the whole cluster in the last minute.
 type Usage struct {
 	usage.Report
@@ -151,6 +156,19 @@ type Told struct {
 	Missed  []string `json:"missed"`          // nodes that did not answer
 	Older   []string `json:"older,omitempty"` // nodes of a release that is too old
 	Note    string   `json:"note,omitempty"`  // what the operator may not expect
+}
+
+// Reset says whose hits are forgotten.
+type Reset struct {
+	Key     string `json:"key"`
+	Limits  int    `json:"limits"`            // how many were reset
+	Reached *int   `json:"reached,omitempty"` // how many callers of the last minute the key names
+}
+
+// Revoked says whose links have ended.
+type Revoked struct {
+	Key    string   `json:"key"`
+	Missed []string `json:"missed"` // nodes that did not answer
 }
 
 // A Link leads to the page of a customer.

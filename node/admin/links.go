@@ -49,5 +49,5 @@ func (a *pages) revoke(o *Order, s *subject, _ error) (any, error) { // the poli
 		}
 		missed = told.Missed
 	}
-	return map[string]any{"key": keys[0], "missed": append([]string{}, missed...)}, nil
+	return Revoked{keys[0], append([]string{}, missed...)}, nil
 }

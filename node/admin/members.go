@@ -81,7 +81,7 @@ func (a *pages) forget(r *http.Request) (any, error) {
 	if err := a.Node.Forget(name); err != nil {
 		return nil, problem(http.StatusConflict, err.Error())
 	}
-	return map[string]string{"forgotten": name}, nil
+	return Forgotten{name}, nil
 }
 
 const (

@@ -11,7 +11,8 @@ import (
 
 // The OpenAPI document has each field that these pages read or write, and no other.
 func TestOpenAPIHasEachField(t *testing.T) {
-	schemas := openapitest.Load(t, openapi.Admin).Components.Schemas
+	doc := openapitest.Load(t, openapi.Admin)
+	schemas := doc.Components.Schemas
 	for name, of := range map[string]reflect.Type{
 		"Order": reflect.TypeFor[Order](), "Told": reflect.TypeFor[Told](), "Record": reflect.TypeFor[Record](),
 		"Push": reflect.TypeFor[Push](), "Pushed": reflect.TypeFor[Pushed](), "Policies": reflect.TypeFor[LastPush](),
@@ -23,4 +24,11 @@ func TestOpenAPIHasEachField(t *testing.T) {
 		openapitest.Compare(t, name, schemas[name].Value, of)
 	}
 	openapitest.Compare(t, "NoticeTests.tests", schemas["NoticeTests"].Value.Properties["tests"].Value.Items.Value, reflect.TypeFor[NoticeTest]())
+	for route, of := range map[[2]string]reflect.Type{ // their schemas have no name
+		{"PUT", "/v1/reset"}: reflect.TypeFor[Reset](), {"POST", "/v1/forget"}: reflect.TypeFor[Forgotten](),
+		{"PUT", "/v1/links"}: reflect.TypeFor[Link](), {"DELETE", "/v1/links"}: reflect.TypeFor[Revoked](),
+	} {
+		answer := doc.Paths.Find(route[1]).GetOperation(route[0]).Responses.Status(200).Value
+		openapitest.Compare(t, of.Name(), answer.Content.Get("application/json").Schema.Value, of)
+	}
 }

@@ -335,7 +335,7 @@ func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
 		return nil, problem(http.StatusServiceUnavailable, fmt.Sprintf("the holder of %q does not answer: it may not be reset", missed[0].Key))
 	}
 	a.Log.Info("operator: reset", "key", s.Keys[0], "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
-	return map[string]any{"key": s.Keys[0], "limits": len(lines), "reached": len(s.callers())}, nil
+	return Reset{Key: s.Keys[0], Limits: len(lines), Reached: new(len(s.callers()))}, nil
 }
 
 // noRule says that no limit is for the subject, and why.
