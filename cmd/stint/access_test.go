@@ -22,7 +22,7 @@ func TestAccessPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, checks, admin := t.TempDir(), addr("127.0.0.1", port), addr("127.0.0.1", port+server.AdminOffset)
+	dir, checks, admin := t.TempDir(), loopback(port), loopback(port+server.AdminOffset)
 	if err := os.Symlink(binary, filepath.Join(dir, "stint")); err != nil {
 		t.Fatal(err)
 	}
@@ -44,9 +44,7 @@ func TestAccessPage(t *testing.T) {
 				if node, err = group(t).Start(proc.Spec{Name: "access", Path: binary, Args: args}); err != nil {
 					t.Fatal(err)
 				}
-				if out, code := stint(t, "health", "--wait", "25s", "--admin", admin); code != exitOK {
-					t.Fatalf("%s\n%s", out, node.Tail(20))
-				}
+				becomesHealthy(t, admin, node)
 				continue
 			}
 			if got := shell(command); changing.ReplaceAllString(strings.TrimSpace(got), "…") != changing.ReplaceAllString(strings.TrimSpace(want), "…") {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -82,16 +81,6 @@ func auth(t *testing.T, n *proc.Node, query string) (status int, via string) {
 	return resp.StatusCode, resp.Header.Get("Stint-Via")
 }
 
-// page gets a page of a node's admin port.
-func page(t *testing.T, n *proc.Node, path string) (status int, body string) {
-	t.Helper()
-	status, b, err := proc.Page(t.Context(), "http://"+n.Admin()+path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return status, string(b)
-}
-
 // A node starts without a policy that the others have. It is not ready, says which policy is missing, and answers its callers by failure_mode. The other
 // nodes stay ready and go on deciding.
 func TestANodeWithoutThePolicy(t *testing.T) {
@@ -161,16 +150,9 @@ func TestPoliciesAreRolledOut(t *testing.T) {
 		t.Errorf("the old node is no longer ready: %v", err)
 	}
 	const differs = "members have different policies"
-	quiet, cancel := context.WithTimeout(t.Context(), 30*time.Second) // the log names a difference only after some time, because a rollout takes as long
-	defer cancel()
-	if err := proc.Until(quiet, func() error {
-		if !strings.Contains(old.Tail(50), differs) {
-			return errors.New("the log of n0 does not name web")
-		}
-		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	within(t, 30*time.Second, func() error { // the log names a difference only after some time, because a rollout takes as long
+		return unless(strings.Contains(old.Tail(50), differs), "the log of n0 does not name web")
+	})
 	if log := old.Tail(200); strings.Count(log, differs) != 1 || !strings.Contains(log, `policy=web`) && !strings.Contains(log, `"policy":"web"`) {
 		t.Errorf("want one line, about web:\n%s", log)
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 const explained = `
@@ -29,45 +29,21 @@ rules:
   tokens: { key: [token], limits: 4/1m }
 `
 
-// decided is what the API says of one check.
-type decided struct {
-	Allowed   bool
-	Remaining uint32
-	By, Rule  string
-	Shadow    []string
-}
-
 // asks sends a check of a policy to a node, with attributes as `name=value`, and returns the answer.
-func asks(t *testing.T, n *proc.Node, hits int, attributes ...string) decided {
+func asks(t *testing.T, n *proc.Node, hits int64, attributes ...string) wire.Decision {
 	t.Helper()
 	given := map[string]string{}
 	for _, a := range attributes {
 		name, value, _ := strings.Cut(a, "=")
 		given[name] = value
 	}
-	body, _ := json.Marshal(map[string]any{"checks": []any{map[string]any{"attributes": given, "hits": hits}}})
-	resp, err := http.Post("http://"+n.Checks()+"/v1/check", "application/json", strings.NewReader(string(body)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	var a struct{ Decisions []decided }
-	if err := json.NewDecoder(resp.Body).Decode(&a); err != nil || len(a.Decisions) != 1 {
-		t.Fatalf("%s: %v", resp.Status, err)
-	}
-	return a.Decisions[0]
+	return decide(t, n, wire.Check{Attributes: given, Hits: &hits})
 }
 
-func explain(t *testing.T, n *proc.Node, query string) node.Explanation {
+func explain(t *testing.T, n *proc.Node, query string) (e node.Explanation) {
 	t.Helper()
-	resp, err := http.Get("http://" + n.Admin() + "/v1/explain?" + query)
-	if err != nil {
+	if err := proc.Call(t.Context(), http.MethodGet, n.AdminURL()+"/v1/explain?"+query, nil, &e); err != nil {
 		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	var e node.Explanation
-	if err := json.NewDecoder(resp.Body).Decode(&e); err != nil || resp.StatusCode != 200 {
-		t.Fatalf("%s: %v", resp.Status, err)
 	}
 	return e
 }

@@ -1,38 +1,18 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // spends sends a check of 1000/1h for an address, by the policy, and returns the answer.
-func spends(t *testing.T, n *proc.Node, ip string, hits int) (a struct {
-	Allowed bool
-	Via     string
-	RetryMS int64 `json:"retry_ms"`
-	Headers map[string]string
-}) {
+func spends(t *testing.T, n *proc.Node, ip string, hits int64) wire.Decision {
 	t.Helper()
-	resp, err := http.Post("http://"+n.Checks()+"/v1/check", "application/json",
-		strings.NewReader(fmt.Sprintf(`{"checks":[{"attributes":{"ip":%q},"hits":%d,"render":true}]}`, ip, hits)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	var answer struct{ Decisions []json.RawMessage }
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || len(answer.Decisions) != 1 {
-		t.Fatalf("%s: %v", resp.Status, err)
-	}
-	if err := json.Unmarshal(answer.Decisions[0], &a); err != nil {
-		t.Fatal(err)
-	}
-	return a
+	return decide(t, n, wire.Check{Attributes: map[string]string{"ip": ip}, Hits: &hits, Render: true})
 }
 
 // 300 single hits at a node that does not hold the key, then the other 700 at the one that does. Some of the 700 are on loan: the caller is told to come back in a

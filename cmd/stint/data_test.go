@@ -3,11 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -77,16 +74,10 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	// Every node sees to its snapshot every ten seconds. Then the power goes.
 	spent := time.Now()
 	for _, n := range c.Nodes {
-		ctx, cancel := context.WithTimeout(context.Background(), proc.StartTimeout)
-		defer cancel()
-		if err := proc.Until(ctx, func() error {
-			if age := metric(t, n, "stint_snapshot_age_seconds"); age >= time.Since(spent).Seconds() {
-				return fmt.Errorf("the snapshot of %s is %.1f s old", n.Name, age)
-			}
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
+		within(t, proc.StartTimeout, func() error {
+			age := metric(t, n, "stint_snapshot_age_seconds")
+			return unless(age < time.Since(spent).Seconds(), "the snapshot of %s is %.1f s old", n.Name, age)
+		})
 	}
 	c.Kill()
 	for _, n := range c.Nodes {
@@ -99,25 +90,6 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	if err != nil || len(list) != 2*len(c.Nodes) { // for each node a snapshot and what it was asked
 		t.Errorf("in the directory: %v, %v", list, err)
 	}
-}
-
-// metric returns a metric without labels; one that is not there is infinite.
-func metric(t *testing.T, n *proc.Node, name string) float64 {
-	t.Helper()
-	b, err := proc.Get(context.Background(), "http://"+n.Admin()+"/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(b)) {
-		if text, ok := strings.CutPrefix(line, name+" "); ok {
-			v, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return v
-		}
-	}
-	return math.Inf(1)
 }
 
 // A node that comes back to a cluster which went on without it brings nothing of before: neither once more, nor instead.

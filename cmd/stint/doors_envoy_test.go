@@ -23,7 +23,7 @@ func TestEnvoyCountsWithOthers(t *testing.T) {
 	c := cluster(t, 3, "--grpc", "--policy", file)
 	overGRPC := func(i int) (status int, left string) {
 		t.Helper()
-		conn, err := grpc.NewClient(addr("127.0.0.1", c.Nodes[i].Port+server.GRPCOffset), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		conn, err := grpc.NewClient(loopback(c.Nodes[i].Port+server.GRPCOffset), grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -162,17 +162,6 @@ func byGubernator(node string) func(context.Context, string) (bool, error) {
 	}
 }
 
-func answerTo(r *http.Request) (status int, body []byte, err error) {
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return 0, nil, err
-	}
-	defer answer.Body.Close()
-	var b bytes.Buffer
-	_, err = b.ReadFrom(answer.Body)
-	return answer.StatusCode, b.Bytes(), err
-}
-
 // joinProxy starts `stint proxy` before a small API, as one more node of the cluster, and returns its address.
 func joinProxy(t *testing.T, g *proc.Group, seed *proc.Node, file string) string {
 	api := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

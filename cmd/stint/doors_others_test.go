@@ -47,7 +47,7 @@ func TestOtherProxies(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			api, port := addr("127.0.0.1", ports[1]), strconv.Itoa(ports[2])
+			api, port := loopback(ports[1]), strconv.Itoa(ports[2])
 			policy := file(t, "api.yaml", "name: p\nclient_ip: { trusted_proxies: [127.0.0.1] }\nkey: [ip]\nrules:\n  all: { limits: 2/1m }\n")
 			g := group(t)
 			node, err := g.Start(proc.Spec{Name: "proxy", Path: binary, Args: []string{"proxy", app.URL, "--policy", policy, "--listen", api, "--port", strconv.Itoa(ports[0])}})

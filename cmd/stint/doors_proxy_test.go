@@ -41,7 +41,7 @@ func TestProxyRecipe(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			address := addr("127.0.0.1", ports[1])
+			address := loopback(ports[1])
 			args := regexp.MustCompile(`--listen \S+`).ReplaceAllString(command, "--listen "+address)
 			args = regexp.MustCompile(`(https?:/|unix:)/\S+`).ReplaceAllStringFunc(args, func(url string) string {
 				api := httptest.NewUnstartedServer(new(requestsSeen))

@@ -82,11 +82,9 @@ func TestTokensArePasswordsOfRedisClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, code := stint(t, "health", "--wait", "25s", "--admin", addr("127.0.0.1", first+server.AdminOffset)); code != exitOK {
-		t.Fatalf("%s\n%s", out, node.Tail(20))
-	}
+	becomesHealthy(t, loopback(first+server.AdminOffset), node)
 	for password, want := range map[string]string{token: "", reading: "NOPERM ", "wrong": "WRONGPASS ", "": "NOAUTH "} {
-		client := redis.NewClient(&redis.Options{Addr: addr("127.0.0.1", first+server.RESPOffset), Password: password, MaxRetries: -1})
+		client := redis.NewClient(&redis.Options{Addr: loopback(first + server.RESPOffset), Password: password, MaxRetries: -1})
 		defer client.Close()
 		err := client.Do(t.Context(), "CL.THROTTLE", "user:42", 0, 1, 3600).Err()
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {

@@ -244,13 +244,6 @@ func installed(t *testing.T, names ...string) string {
 	return ""
 }
 
-func write(t *testing.T, path, text string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // requestsSeen is the application: it says what it was asked, and counts.
 type requestsSeen struct {
 	n   atomic.Uint64
@@ -322,7 +315,7 @@ func TestNginxBehindALogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inner := addr("127.0.0.1", port)
+	inner := loopback(port)
 	limits := replaceOnce(t, recipeBlock(t, "nginx.md", "nginx", 0), "listen 80;", "listen "+inner+"; set_real_ip_from 127.0.0.1; real_ip_header X-Forwarded-For;")
 	p := recipe(t, limits+`
 server {

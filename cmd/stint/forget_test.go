@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -30,25 +29,20 @@ func TestForget(t *testing.T) {
 		}
 		return "unknown"
 	}
-	within := func(limit time.Duration, i int, want string) {
+	becomes := func(limit time.Duration, i int, want string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(context.Background(), limit)
-		defer cancel()
-		for state(i) != want {
-			select {
-			case <-ctx.Done():
-				t.Fatalf("n%d has n2 as %s, want %s", i, state(i), want)
-			case <-time.After(100 * time.Millisecond):
-			}
-		}
+		within(t, limit, func() error {
+			got := state(i)
+			return unless(got == want, "n%d has n2 as %s, want %s", i, got, want)
+		})
 	}
-	within(time.Minute, 0, "dead")
-	within(time.Minute, 1, "dead")
+	becomes(time.Minute, 0, "dead")
+	becomes(time.Minute, 1, "dead")
 	if out, code := forget("n2"); code != exitOK || !strings.Contains(out, "n2 is forgotten") {
 		t.Fatalf("%d: %s", code, out)
 	}
-	within(10*time.Second, 0, "forgotten")
-	within(10*time.Second, 1, "forgotten")
+	becomes(10*time.Second, 0, "forgotten")
+	becomes(10*time.Second, 1, "forgotten")
 	if out, code := forget("n2"); code != exitOK {
 		t.Errorf("again: %d: %s", code, out)
 	}

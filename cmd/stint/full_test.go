@@ -74,18 +74,13 @@ func TestCrashOfAFullCluster(t *testing.T) {
 // copiesAreComplete waits until the nodes say so.
 func copiesAreComplete(t *testing.T, c *proc.Cluster) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(100 * time.Millisecond) { // another program
+	within(t, 20*time.Second, func() error {
 		late := 0.
 		for _, n := range c.Nodes {
 			late += metric(t, n, "stint_backup_pending") + metric(t, n, "stint_backup_lag_seconds")
 		}
-		if late == 0 {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the copies are never complete\n%s", c.Tails(10))
-		}
-	}
+		return unless(late == 0, "the copies are never complete\n%s", c.Tails(10))
+	})
 }
 
 // askAll sends one check for each of n keys to a node, and returns how many were allowed.

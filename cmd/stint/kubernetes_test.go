@@ -38,7 +38,7 @@ func TestPods(t *testing.T) {
 	}
 	var checks, admins []string
 	for _, p := range ports {
-		checks, admins = append(checks, addr("127.0.0.1", p)), append(admins, addr("127.0.0.1", p+server.AdminOffset))
+		checks, admins = append(checks, loopback(p)), append(admins, loopback(p+server.AdminOffset))
 	}
 	start := func(i int) {
 		name := fmt.Sprint("stint-", i)

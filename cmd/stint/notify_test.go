@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -132,24 +131,10 @@ rules: { search: { match: /search, limits: [4/1h, 1000/1d] } }
 	c.Nodes[2].Kill()
 	h.fail(false)
 	h.has(t, want...)
-	metrics := metricsOf(t, c.Nodes[0])
+	_, metrics := page(t, c.Nodes[0], "/metrics")
 	if !strings.Contains(metrics, `stint_notices_total{policy="shop",result="sent"}`) || strings.Contains(metrics, "s3cret") {
 		t.Error("the metrics do not count notices, or show the URL")
 	}
-}
-
-func metricsOf(t *testing.T, n *proc.Node) string {
-	t.Helper()
-	resp, err := http.Get("http://" + n.Admin() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }
 
 // The page's commands, its policy and its receiver work together.
@@ -168,7 +153,7 @@ func TestManualNotices(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	address, dir := addr("127.0.0.1", port), t.TempDir()
+	address, dir := loopback(port), t.TempDir()
 	secret := exec.CommandContext(t.Context(), "sh", "-c", find("command for a secret", "(?m)^(echo .*)$"))
 	secret.Dir = dir
 	if out, err := secret.CombinedOutput(); err != nil {

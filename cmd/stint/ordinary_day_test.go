@@ -39,25 +39,10 @@ func inShell(t *testing.T, script string, flags ...string) *proc.Node {
 // decides checks that a node holds partitions and answers, and that it ends in order.
 func decides(t *testing.T, n *proc.Node) {
 	t.Helper()
-	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); {
-		if admitted, failed := granted(t, n.Checks(), []string{fmt.Sprint(t.Name(), time.Now().UnixNano())}); admitted == 1 && failed == 0 {
-			return
-		}
-		time.Sleep(50 * time.Millisecond) // it may still be starting: another program
-	}
-	t.Errorf("%s decides nothing", n.Name)
-}
-
-func becomesReady(t *testing.T, n *proc.Node) {
-	t.Helper()
-	var err error
-	for range 200 {
-		if err = n.Ready(t.Context()); err == nil {
-			return
-		}
-		time.Sleep(50 * time.Millisecond) // another program: there is no signal to wait for
-	}
-	t.Error(err)
+	within(t, 15*time.Second, func() error { // it may still be starting
+		admitted, failed := granted(t, n.Checks(), []string{fmt.Sprint(t.Name(), time.Now().UnixNano())})
+		return unless(admitted == 1 && failed == 0, "%s decides nothing", n.Name)
+	})
 }
 
 func ends(t *testing.T, n *proc.Node) {

@@ -73,7 +73,7 @@ func TestPolicyPush(t *testing.T) {
 		both.Go(func() { push(t, n, "shop.yaml", searching(10+i)) })
 	}
 	both.Wait()
-	one := as(t, late, "1", "/search").Limit
+	one := int(as(t, late, "1", "/search").Limit)
 	if one != 10 && one != 11 {
 		t.Errorf("after two pushes at once the limit is %d", one)
 	}

@@ -74,7 +74,7 @@ func TestReadmeFirstScreen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	port, clients := ports[0], addr("127.0.0.1", ports[1])
+	port, clients := ports[0], loopback(ports[1])
 	for old, with := range map[string]string{"api.yaml": file, "http://127.0.0.1:3000": api.URL, ":8080": clients} {
 		if strings.Count(command, old) != 1 {
 			t.Fatalf("the command has %q %d times, want once", old, strings.Count(command, old))
@@ -85,9 +85,7 @@ func TestReadmeFirstScreen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, code := stint(t, "health", "--wait", "25s", "--admin", addr("127.0.0.1", port+server.AdminOffset)); code != exitOK {
-		t.Fatalf("%s\n%s", out, node.Tail(20))
-	}
+	becomesHealthy(t, loopback(port+server.AdminOffset), node)
 	if err := node.Listening(t.Context(), clients); err != nil {
 		t.Fatal(err, node.Tail(20))
 	}
@@ -103,7 +101,7 @@ func TestReadmeFirstScreen(t *testing.T) {
 	}
 	ask := func() string {
 		t.Helper()
-		answer, err := http.Post("http://"+addr("127.0.0.1", port)+"/v1/check", "", strings.NewReader(request))
+		answer, err := http.Post("http://"+loopback(port)+"/v1/check", "", strings.NewReader(request))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -153,9 +151,7 @@ func TestManualStartsACluster(t *testing.T) {
 	ready := func() {
 		t.Helper()
 		for i, p := range ports {
-			if out, code := stint(t, "health", "--wait", "25s", "--admin", addr("127.0.0.1", p+server.AdminOffset)); code != exitOK {
-				t.Fatalf("%s\n%s", out, nodes[i].Tail(20))
-			}
+			becomesHealthy(t, loopback(p+server.AdminOffset), nodes[i])
 		}
 	}
 	for i := range nodes {
@@ -164,7 +160,7 @@ func TestManualStartsACluster(t *testing.T) {
 	ready()
 	check := func(i int) int {
 		t.Helper()
-		out, code := stint(t, "check", "--addr", addr("127.0.0.1", ports[i]), "account:42", "5/1h")
+		out, code := stint(t, "check", "--addr", loopback(ports[i]), "account:42", "5/1h")
 		if code != exitOK && code != exitDenied {
 			t.Fatal(out)
 		}
@@ -297,10 +293,10 @@ func TestHintToJoin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seed := addr("127.0.0.1", ports[0]+server.GossipOffset)
+	seed := loopback(ports[0] + server.GossipOffset)
 	if _, err := g.Start(proc.Spec{Name: "b", Path: binary, Args: []string{"serve", "--name", "b", "--port", strconv.Itoa(ports[1]), "--join", seed}}); err != nil {
 		t.Fatal(err)
 	}
-	want := "--join " + addr("127.0.0.1", ports[1]+server.GossipOffset)
+	want := "--join " + loopback(ports[1]+server.GossipOffset)
 	waitFor(t, "the hint "+want, func() bool { return strings.Contains(first.Tail(50), want) })
 }

@@ -36,7 +36,7 @@ func startRemembered(t *testing.T, policy string, flags ...string) *rememberedAP
 	}
 	a := &rememberedAPI{t: t, listen: map[string]string{}}
 	for i, port := range ports {
-		a.listen[fmt.Sprint("n", i)] = addr("127.0.0.1", port)
+		a.listen[fmt.Sprint("n", i)] = loopback(port)
 	}
 	a.Cluster, err = group(t).StartCluster(context.Background(), proc.ClusterConfig{Binary: binary, Nodes: 3, Proxy: true,
 		Args:   append(flags, api.URL, "--patience", "10", "--policy", file(t, "api.yaml", policy)),

@@ -23,12 +23,12 @@ func startProxy(t *testing.T, api string, args ...string) (address string, node 
 	if err != nil {
 		t.Fatal(err)
 	}
-	address = addr("127.0.0.1", listen)
+	address = loopback(listen)
 	p, err := group(t).Start(proc.Spec{Name: "proxy", Path: binary, Args: append([]string{"proxy", api, "--listen", address, "--port", strconv.Itoa(ports[0])}, args...)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, a := range []string{address, addr("127.0.0.1", ports[0])} {
+	for _, a := range []string{address, loopback(ports[0])} {
 		if err := p.Listening(t.Context(), a); err != nil {
 			t.Fatal(err, p.Tail(20))
 		}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
@@ -14,24 +12,6 @@ import (
 
 	"github.com/stint-limiter/stint/bench/proc"
 )
-
-// stint runs the binary with a deadline and returns what it printed and its exit status.
-func stint(t *testing.T, args ...string) (string, int) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, binary, args...).CombinedOutput()
-	if err != nil {
-		if _, ok := err.(*exec.ExitError); !ok {
-			t.Fatalf("stint %v: %v", args, err)
-		}
-	}
-	code := 0
-	if err != nil {
-		code = err.(*exec.ExitError).ExitCode()
-	}
-	return string(out), code
-}
 
 func addr(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
@@ -186,14 +166,14 @@ func TestReload(t *testing.T) {
 	if a, b := auth(), auth(); a != 200 || b != 429 {
 		t.Fatalf("under 1/1h: %d, then %d", a, b)
 	}
-	rewrite(t, path, policy("1/1x"))
+	write(t, path, policy("1/1x"))
 	hangUp(t, n)
 	waitFor(t, "the refusal", metric("stint_policy_reload_failed 1"))
 	steer(t, exitOK, "cannot use its policy files", "members", "--admin", n.Admin())
 	if s := auth(); s != 429 {
 		t.Errorf("with a bad file the old policy stays: %d", s)
 	}
-	rewrite(t, path, policy("3/1h"))
+	write(t, path, policy("3/1h"))
 	hangUp(t, n)
 	waitFor(t, "the reload", metric("stint_policy_reload_failed 0"))
 	// A raised limit works on the live line: one of three is spent.
@@ -202,37 +182,9 @@ func TestReload(t *testing.T) {
 	}
 }
 
-func status(t *testing.T, req *http.Request) int {
-	t.Helper()
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp.Body.Close()
-	return resp.StatusCode
-}
-
-func rewrite(t *testing.T, path, text string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func hangUp(t *testing.T, n *proc.Node) {
 	t.Helper()
 	if err := syscall.Kill(n.PID(), syscall.SIGHUP); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// waitFor polls another program, which has no signal to wait for.
-func waitFor(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !f(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("never came: %s", what)
-		}
-		time.Sleep(20 * time.Millisecond)
 	}
 }

@@ -1,17 +1,17 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stint-limiter/stint/bench/fault"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/node/admin"
 )
 
 // The rule `search` has a limit of 2. So each node's answer says whether an override is in force there.
@@ -22,7 +22,7 @@ func limits(t *testing.T, when string, nodes []*proc.Node, user string, want int
 	deadline := time.Now().Add(time.Second)
 	for _, n := range nodes {
 		for {
-			got := as(t, n, user, "/search").Limit
+			got := int(as(t, n, user, "/search").Limit)
 			if got == want {
 				break
 			}
@@ -86,7 +86,7 @@ func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 			})
 		}
 		all.Wait()
-		limits(t, "after changes at the same time", nodes, "52", as(t, nodes[0], "52", "/search").Limit)
+		limits(t, "after changes at the same time", nodes, "52", int(as(t, nodes[0], "52", "/search").Limit))
 	}
 	for _, user := range []string{"50", "52"} {
 		steer(t, exitOK, "the limits of its rules", "override", "remove", "user="+user, "--rule=search", "--admin="+late.Admin())
@@ -95,21 +95,8 @@ func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 
 // override sets a user's limit as the command does, and without the time that a process takes to start.
 func override(n *proc.Node, user string, limit int) error {
-	body := fmt.Sprintf(`{"key":"user=%s","rule":"search","limits":["%d/1h"]}`, user, limit)
-	req, err := http.NewRequest(http.MethodPut, "http://"+n.Admin()+"/v1/overrides", strings.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if answer, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s, %v", resp.Status, answer, err)
-	}
-	return nil
+	order := admin.Order{Key: "user=" + user, Rule: "search", Limits: []string{fmt.Sprintf("%d/1h", limit)}}
+	return proc.Call(context.Background(), http.MethodPut, n.AdminURL()+"/v1/overrides", order, nil)
 }
 
 // Both sides of a split can be steered. When it heals, the newest word holds on all nodes, whichever side it comes from.

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/node/admin"
 )
 
 const (
@@ -108,24 +109,11 @@ func TestABlockHoldsAtEachDoorHoweverItIsWritten(t *testing.T) {
 // block blocks a customer by the admin API, and returns how many callers of the last minute that reaches.
 func block(t *testing.T, n *proc.Node, key string) (reached int) {
 	t.Helper()
-	body, err := json.Marshal(map[string]string{"key": key})
-	if err != nil {
-		t.Fatal(err)
+	said := admin.Told{Reached: &reached}
+	if err := proc.Call(t.Context(), http.MethodPut, n.AdminURL()+"/v1/blocks", admin.Order{Key: key}, &said); err != nil || len(said.Missed) > 0 {
+		t.Errorf("block %s: %+v, %v", key, said, err)
 	}
-	r, err := http.NewRequest(http.MethodPut, "http://"+n.Admin()+"/v1/blocks", bytes.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Header.Set("Content-Type", "application/json")
-	status, answer, err := answerTo(r)
-	var said struct {
-		Reached int
-		Missed  []string
-	}
-	if err != nil || status != 200 || json.Unmarshal(answer, &said) != nil || len(said.Missed) > 0 {
-		t.Errorf("block %s: %d %s, %v", key, status, answer, err)
-	}
-	return said.Reached
+	return reached
 }
 
 type doorOfSenders struct {

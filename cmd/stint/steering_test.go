@@ -1,13 +1,13 @@
 package main
 
 import (
-	"encoding/json"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 const steeredPolicy = `
@@ -20,33 +20,13 @@ rules:
 `
 
 // as asks a node for a request of a user, and returns the decision.
-func as(t *testing.T, n *proc.Node, user, path string) (d struct {
-	Allowed          bool
-	Limit, Remaining int
-	By, Rule, Via    string
-	RetryMS          int `json:"retry_ms"`
-}) {
+func as(t *testing.T, n *proc.Node, user, path string) wire.Decision {
 	t.Helper()
-	resp, err := http.Post("http://"+n.Checks()+"/v1/check", "application/json", strings.NewReader(`{"timeout_ms":5000,"checks":[{"policy":"shop","attributes":{"path":"`+path+`","user":"`+user+`"}}]}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	var a struct{ Decisions []json.RawMessage }
-	if err := json.NewDecoder(resp.Body).Decode(&a); err != nil || len(a.Decisions) != 1 {
-		t.Fatalf("status %d: %+v, %v", resp.StatusCode, a, err)
-	}
-	if err := json.Unmarshal(a.Decisions[0], &d); err != nil || d.Via == "unavailable" {
-		t.Fatalf("%s, %v", a.Decisions[0], err)
+	d := decide(t, n, wire.Check{Policy: "shop", Attributes: map[string]string{"path": path, "user": user}})
+	if d.Via == "unavailable" {
+		t.Fatalf("nobody has decided: %+v", d)
 	}
 	return d
-}
-
-func steer(t *testing.T, want int, says string, args ...string) {
-	t.Helper()
-	if out, code := stint(t, args...); code != want || !strings.Contains(out, says) {
-		t.Errorf("stint %s: status %d, want %d and %q:\n%s", strings.Join(args, " "), code, want, says, out)
-	}
 }
 
 // An operator lets one customer through, stops another one and clears a third one's count, each through one node, and all nodes obey at once.

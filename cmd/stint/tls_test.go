@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -154,7 +153,7 @@ func TestCallersWithCertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checks, admin := addr("127.0.0.1", port), addr("127.0.0.1", port+server.AdminOffset)
+	checks, admin := loopback(port), loopback(port+server.AdminOffset)
 	if out, code := stint(t, "health", "--wait", "25s", "--admin", admin); code != exitOK {
 		t.Fatalf("health without a certificate: %s\n%s", out, node.Tail(20))
 	}
@@ -218,20 +217,6 @@ func TestCertificateIsRenewed(t *testing.T) {
 	}
 }
 
-func fetch(t *testing.T, c *http.Client, url string) (status int, body string) {
-	t.Helper()
-	resp, err := c.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, string(text)
-}
-
 // The commands for TLS of docs/access.md work, one after the other, as they stand. Only the ports are others.
 func TestPageOnTLS(t *testing.T) {
 	t.Parallel()
@@ -258,9 +243,7 @@ func TestPageOnTLS(t *testing.T) {
 			if node, err = g.Start(proc.Spec{Name: "node", Path: binary, Args: append(words[1:], "--port", strconv.Itoa(port), "--drain", "0s"), Dir: dir}); err != nil {
 				t.Fatal(err)
 			}
-			if out, code := stint(t, "health", "--wait", "25s", "--admin", "127.0.0.1:"+admin); code != exitOK {
-				t.Fatalf("%s\n%s", out, node.Tail(20))
-			}
+			becomesHealthy(t, "127.0.0.1:"+admin, node)
 			continue
 		}
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", ports.Replace(block[1]))
