@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -180,7 +181,7 @@ func handoffCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 		t := s.Fill(ctx, 0, func(n int) { p.Say("%d of %d keys spent on", n, *lines) })
 		try.To(ctx.Err())
 		if t.Failed > 0 {
-			try.To(fmt.Errorf("%d of %d checks failed; is the machine busy? %w", t.Failed, t.Checks, t.Err))
+			try.To(errors.Join(fmt.Errorf("%d of %d checks failed; is the machine busy?", t.Failed, t.Checks), t.Err))
 		}
 	})
 	h.step(ctx, "until all is copied", func() { h.copied(ctx) })

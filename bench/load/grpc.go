@@ -3,6 +3,7 @@ package load
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -110,7 +111,7 @@ func readCheck(_ int, answer []byte, replies []Reply, _ *Shares) error {
 func readStatuses(_ int, answer []byte, replies []Reply, _ *Shares) error {
 	var r rls.RateLimitResponse
 	if err := proto.Unmarshal(answer, &r); err != nil || len(r.Statuses) != len(replies) {
-		return fmt.Errorf("%d decisions for %d checks: %w", len(r.Statuses), len(replies), err)
+		return errors.Join(fmt.Errorf("%d decisions for %d checks", len(r.Statuses), len(replies)), err)
 	}
 	for i, s := range r.Statuses {
 		replies[i] = replyOf(answer, s.Code == rls.RateLimitResponse_OK)

@@ -67,3 +67,9 @@ func TestGRPCIsCountedRight(t *testing.T) {
 		t.Errorf("an unknown method: %v", err)
 	}
 }
+
+func TestTooFewStatusesAreNamed(t *testing.T) {
+	if err := readStatuses(0, nil, make([]Reply, 2), nil); err == nil || err.Error() != "0 decisions for 2 checks" {
+		t.Errorf("%v", err)
+	}
+}
