@@ -16,7 +16,8 @@ type hits struct {
 	total  uint64 // the most that a limit may need, with room for an attempt
 	last   bucket.Instant
 	log    []byte
-	missed bool // there was an attempt that did not count
+	missed bool     // there was an attempt that did not count
+	values []uint32 // one for each time, if the rule counts different values (bucket.Want.Value)
 }
 
 const (
@@ -50,7 +51,14 @@ func (h *hits) add(at bucket.Instant, n uint64) int {
 	return cap(h.log) - before
 }
 
-func (h *hits) size() int { return cap(h.log) }
+// addValue notes the value that came with the last hits. It returns by how much the memory has grown.
+func (h *hits) addValue(value uint32) int {
+	before := h.size()
+	h.values = append(h.values, value)
+	return h.size() - before
+}
+
+func (h *hits) size() int { return cap(h.log) + 4*cap(h.values) }
 
 // all yields the times in their order.
 func (h *hits) all(yield func(at bucket.Instant, n uint64) bool) {

@@ -74,6 +74,9 @@ func (p *proposer) smallest(i, spare int) bucket.Limit {
 	of := p.limits[i].Limit
 	// No limit denies a caller that has fewer hits in the whole log.
 	low, high := uint64(0), min(max(p.callers[spare].spent.total, 1), math.MaxUint32)
+	if of.Unit == bucket.Values {
+		high = min(high, bucket.MaxValues)
+	}
 	for next := high; ; {
 		used, ok := p.used(i, withCount(of, next), spare)
 		if ok {
@@ -172,9 +175,14 @@ func (p *proposer) keeps(c *caller, indexes []int, limits []bucket.Limit) (most 
 		p.wants = append(p.wants, bucket.Want{ID: key.ID(l.Window, p.limits[indexes[i]].Scope), Limit: l})
 	}
 	var out bucket.Outcome
+	values := c.spent.values
 	for at, n := range c.spent.all {
+		value := uint32(0)
+		if len(values) > 0 {
+			value, values = values[0], values[1:]
+		}
 		for i := range p.wants {
-			p.wants[i].Calendar = limits[i].CalendarAt(at)
+			p.wants[i].Calendar, p.wants[i].Value = limits[i].CalendarAt(at), value
 		}
 		if n > math.MaxUint32 || p.partition.Take(at, p.wants, uint32(max(n, 1)), &out) != nil || !out.Allowed {
 			return 0, false

@@ -157,6 +157,9 @@ func (r *Replay) count(at bucket.Instant, key bucket.KeyHash, check, from, to in
 		hits := uint64(max(r.trial.Hits(check), 0))
 		if hits > 0 || c.Hits > 0 {
 			r.callers.used += caller.spent.add(at, hits)
+			if c.Value != 0 {
+				r.callers.used += caller.spent.addValue(key.Value(c.Value))
+			}
 		}
 	}
 	if r.callers.used > r.callers.room {

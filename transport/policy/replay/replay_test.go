@@ -216,3 +216,17 @@ func TestBytes(t *testing.T) {
 		t.Errorf("%+v", rule)
 	}
 }
+
+// A limit on different values must have room for the values that a caller has, however often it sends each.
+func TestProposalForDifferentValues(t *testing.T) {
+	const text = "name: p\nattributes: { email: { query: email } }\nkey: [ip]\nrules:\n  accounts: { limits: 5/1h distinct email }\n"
+	for different, want := range map[int]string{3: "3/1h distinct", 8: "8/1h distinct", 1200: "1000/1h distinct"} {
+		var log []line
+		for i := range 2 * different {
+			log = append(log, line{start.Add(time.Duration(i) * time.Second), 1, fmt.Sprint("/?email=u", i%different)})
+		}
+		if got := run(t, text, log, 100).Rules[0].Limits[0].Proposed; got != want {
+			t.Errorf("%d different values need %s, and the replay proposes %s", different, want, got)
+		}
+	}
+}
