@@ -1,9 +1,11 @@
 package policy
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -160,5 +162,26 @@ func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	_, problems := Load(testDay, filepath.Join(dir, "a.yaml"))
 	if errs := problems.Of(Error); len(errs) != 1 || !strings.Contains(errs[0].Message, "larger than 16 MiB") {
 		t.Errorf("got %v", errs)
+	}
+}
+
+// A row is for its caller, however people write an address or a hash. A row that can be for nobody is a mistake, because it may be meant to block.
+func TestKeysOfTablesAreReadAsPeopleWriteThem(t *testing.T) {
+	byAddress := strings.Replace(withTable, "by: api_key", "by: ip", 1)
+	for _, c := range []struct{ policy, table, request, wrong string }{
+		{withTable, fmt.Sprintf("api_key,plan\nSHA256:%X,pro\n", sha256.Sum256([]byte("k1"))), "X-Api-Key: k1", ""},
+		{withTable, "api_key,plan\n,free\n,pro\nk1,pro\n", "X-Api-Key: k1", ""},
+		{byAddress, "ip,plan\n203.0.113.7/32,pro\n", "from 203.0.113.7", ""},
+		{byAddress, "ip,plan\n2001:DB8:0:7::1,pro\n", "from 2001:db8:0:7::2", ""},
+		{byAddress, "ip,plan\n2001:db8:0:7::/64,pro\n", "from 2001:db8:0:7::2", ""},
+		{byAddress, "ip,plan\n203.0.113.0/24,pro\n", "", "row 2: 203.0.113.0/24 is a network of several callers"},
+		{byAddress, "ip,plan\n203.0.113,pro\n", "", `row 2: "203.0.113" is not an address`},
+	} {
+		p, wrong := parseTable(c.policy, "customers.csv", c.table)
+		if (p == nil) != (c.wrong != "") || !strings.Contains(wrong, c.wrong) {
+			t.Errorf("%q: got the mistake %q, want %q", c.table, wrong, c.wrong)
+		} else if p != nil && !slices.Equal(limitsOf(t, p, ask(t, "GET /", c.request)), []string{"5/1m"}) {
+			t.Errorf("%q: the row is not for the request with %s", c.table, c.request)
+		}
 	}
 }

@@ -114,14 +114,37 @@ func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string
 		if len(row) <= max(columns[0], columns[1]) {
 			return d.Errorf(at, "", "%srow %d is too short", what, i+2)
 		}
-		key, value := d.inCase(s.Attribute, strings.TrimSpace(row[columns[0]])), strings.TrimSpace(row[columns[1]])
+		key, value := strings.TrimSpace(row[columns[0]]), strings.TrimSpace(row[columns[1]])
+		if key == "" { // no caller has an empty name
+			continue
+		}
+		key, err := d.rowKey(s.Attribute, key)
+		if err != nil {
+			return d.Errorf(at, "", "%srow %d: %v", what, i+2, err)
+		}
 		if before, twice := first[key]; twice {
 			return d.Errorf(at, "", "%srows %d and %d have the same %s", what, before, i+2, table[0][columns[0]])
 		}
 		first[key], s.Rows[key] = i+2, unique.Make(value).Value() // many rows share a text
 	}
-	delete(s.Rows, "") // no caller has an empty name
 	return true
+}
+
+// rowKey returns the key of a row in the form in which requests have this attribute.
+func (d *Reader) rowKey(attribute int, key string) (string, error) {
+	a := &d.Callers.Attributes[attribute]
+	if a.Secret && shortHash(key) != "" {
+		return shortHash(key), nil
+	} else if !a.IsNetwork() {
+		return d.inCase(attribute, key), nil
+	}
+	p, ok := networkOf(key)
+	if !ok {
+		return "", fmt.Errorf("%s is not an address", yamlfile.Quote(key))
+	} else if p.Bits() < a.Sizes.Of(p.Addr()) {
+		return "", fmt.Errorf("%s is a network of several callers: name it in a condition, or find rows by an attribute such as { ip: 24/48 }", p)
+	}
+	return string(request.AppendNetwork(nil, a.Sizes.Network(p.Addr()))), nil
 }
 
 func (l *Lookup) listed(s *request.Source, m *pattern.Pattern) (value []byte, unclear bool) {
