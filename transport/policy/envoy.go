@@ -104,7 +104,7 @@ func (p *Policy) PlanAll(requests []Request, now bucket.Instant, plans []*Plan) 
 	return worst
 }
 
-// This file reads what is about Envoy's descriptors: the policy's `domain`, and a rule's `descriptor` and `replaces`.
+// The functions below read what is about Envoy's descriptors: the policy's `domain`, and a rule's `descriptor` and `replaces`.
 //
 //	to_number                      an entry with this name and any value; each value has a count of its own
 //	message_type=marketing         this value

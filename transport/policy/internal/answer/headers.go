@@ -1,13 +1,11 @@
 package answer
 
 import (
-	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"go.yaml.in/yaml/v4"
@@ -166,121 +164,4 @@ func readStatus(d *Reader, r *Denied, val *yaml.Node, s string) {
 // Lay combines headers with others. A header with the same name replaces the other one, and a removed one removes it.
 func Lay(under, over []HeaderTemplate) []HeaderTemplate {
 	return slices.DeleteFunc(overlay(under, over), func(h HeaderTemplate) bool { return h.Removed })
-}
-
-// This file has `denied.cors`: the web pages whose scripts may read a denial. The backend, which normally says so, never sees a denied
-// request. Without these headers a script learns of a denial only that the request has failed.
-//
-// An answer names the origin that asked, if it is in the list, and lets scripts read it that send cookies. `*` is every origin. Browsers
-// then refuse scripts that send cookies.
-
-// An origin is a scheme and a host, as browsers send it: https://app.example.com. `https://*.example.com` stands for all subdomains.
-type origin string
-
-const anyOrigin origin = "*"
-
-func (o origin) matches(sent string) bool {
-	before, after, wild := strings.Cut(string(o), "*")
-	if !wild {
-		return sent == string(o)
-	}
-	if len(sent) <= len(before)+len(after) || !strings.HasPrefix(sent, before) || !strings.HasSuffix(sent, after) {
-		return false
-	}
-	return pattern.IsHost(sent[len(before) : len(sent)-len(after)])
-}
-
-func readCORS(d *Reader, r *Denied, key, val *yaml.Node) {
-	r.Cors = []origin{}
-	for n, s := range d.Texts(val, "cors") {
-		if repaired, why := checkOrigin(s); why != "" {
-			d.Errorf(n, repaired, "cors %s: %s", yamlfile.Quote(s), why)
-		} else {
-			r.Cors = append(r.Cors, origin(s))
-		}
-	}
-	if len(r.Cors) > 1 && slices.Contains(r.Cors, anyOrigin) {
-		d.Errorf(key, `cors: "*"`, "cors: * is every origin, and goes alone")
-	}
-}
-
-// checkOrigin returns why a browser never sends this origin, and the one that is meant, if that is clear. why is "" for a good one.
-func checkOrigin(s string) (repaired, why string) {
-	const example = "https://app.example.com"
-	switch {
-	case s == string(anyOrigin):
-		return "", ""
-	case s == "null":
-		return `"*" is every origin`, "any page can have this origin"
-	case !strings.Contains(s, "://"):
-		if pattern.IsHostPattern(s) {
-			return "https://" + s, "an origin has a scheme"
-		}
-		return example, "this is not an origin"
-	}
-	plain := strings.Replace(s, "://*.", "://", 1)
-	u, err := url.Parse(plain)
-	if err != nil || u.Host == "" || u.User != nil || !pattern.IsHost(u.Hostname()) && !strings.HasPrefix(u.Host, "[") {
-		return example, "this is not an origin; letters beyond a to z are written as browsers send them, xn--…"
-	}
-	host := strings.TrimSuffix(strings.ToLower(u.Host), map[string]string{"https": ":443", "http": ":80"}[u.Scheme])
-	if plain != s {
-		host = "*." + host
-	}
-	if repaired = u.Scheme + "://" + host; repaired != s {
-		return repaired, "browsers write this origin in another way"
-	}
-	return "", ""
-}
-
-func (d *Denied) CorsText() string {
-	if d.Cors[0] == anyOrigin {
-		return "all origins"
-	}
-	return yamlfile.Printable(yamlfile.Join(d.Cors, ", ", func(o *origin) string { return string(*o) }))
-}
-
-// WithCORS adds the headers that are the same for every origin. sent is what a denial has without them.
-func (d *Denied) WithCORS(sent []HeaderTemplate) []HeaderTemplate {
-	if len(d.Cors) == 0 {
-		return sent
-	}
-	var readable []string
-	vary := HeaderTemplate{Name: "Vary", Value: ownTemplate("Origin")}
-	for _, h := range sent {
-		switch name := pattern.CanonicalHeader(h.Name); {
-		case name == "Vary" && h.Value.Text != "*":
-			vary.Value = ownTemplate(h.Value.Text + ", Origin")
-		case name == "Vary":
-			vary = h
-		case name != "Content-Type":
-			readable = append(readable, h.Name)
-		}
-	}
-	add := []HeaderTemplate{vary}
-	if d.Cors[0] == anyOrigin {
-		add = []HeaderTemplate{{Name: "Access-Control-Allow-Origin", Value: ownTemplate("*")}}
-	}
-	if len(readable) > 0 {
-		add = append(add, HeaderTemplate{Name: "Access-Control-Expose-Headers", Value: ownTemplate(strings.Join(readable, ", "))})
-	}
-	return Lay(sent, add)
-}
-
-func OriginOf(r *request.Request) string {
-	if r.Header != nil {
-		if all := r.Header("Origin"); len(all) == 1 {
-			return all[0]
-		}
-		return ""
-	}
-	return r.Attributes["origin"]
-}
-
-func (a *Answer) allowOrigin(d *Denied, sent string) {
-	if len(d.Cors) == 0 || d.Cors[0] == anyOrigin || !slices.ContainsFunc(d.Cors, func(o origin) bool { return o.matches(sent) }) {
-		return
-	}
-	a.add("Access-Control-Allow-Origin", sent)
-	a.add("Access-Control-Allow-Credentials", "true")
 }

@@ -93,7 +93,7 @@ func (c *Cost) most(limits []transport.Limit) uint32 {
 	return max(least, c.HitsOrOne())
 }
 
-// This file reads what a request costs:
+// The functions below read what a request costs:
 //
 //	cost: 5
 //	cost: { GET /search: 5, POST /: 2 }

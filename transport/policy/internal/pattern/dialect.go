@@ -1,11 +1,12 @@
 package pattern
 
 import (
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // This file reads the notations of other routers, to say how the same pattern is written here. Such a pattern is refused. Taken

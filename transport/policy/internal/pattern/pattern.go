@@ -4,12 +4,13 @@ package pattern
 
 import (
 	"fmt"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // A Pattern is one entry of a rule's `match`: `[METHOD ][HOST]/[PATH]`, as in Go's http.ServeMux. All matching rules apply, so no

@@ -1,0 +1,98 @@
+package answer
+
+import (
+	"strconv"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// This file writes values that need the state of every limit, not only that of the deciding one.
+
+// appendField writes RateLimit or RateLimit-Policy in the form of draft-ietf-httpapi-ratelimit-headers: a list of all limits but
+// those in the shadow. After a lease or a remembered denial only the deciding limit's state is known, and RateLimit has only that.
+//
+// Draft 12 renamed the parameter `r` to `a`, and `t` to `w`. Both are sent, because readers ignore what they do not know.
+func (d *Decided) appendField(b []byte, v Value) []byte {
+	from := len(b)
+	with := func(name string, n int64) { b = strconv.AppendInt(append(b, name...), n, 10) }
+	d.eachLimit(func(l *transport.Limit, state bucket.State, known bool) {
+		if !known && v != ValueRateLimitPolicy {
+			return
+		}
+		if len(b) > from {
+			b = append(b, ", "...)
+		}
+		b = d.sender.appendQuotaName(b, l)
+		places := l.Unit == bucket.Places // they have no window
+		if v == ValueRateLimitPolicy {
+			if with(";q=", int64(l.Count)); places {
+				b = append(b, `;qu="concurrent-requests"`...)
+			} else {
+				with(";w=", seconds(l.Window.Longest()))
+			}
+			return
+		}
+		if with(";a=", int64(state.Remaining)); !places {
+			with(";w=", seconds(state.Reset))
+		}
+		if with(";r=", int64(state.Remaining)); !places {
+			with(";t=", seconds(state.Reset))
+		}
+	})
+	return b
+}
+
+// eachLimit calls f for each limit that may deny. The state may not be known.
+func (d *Decided) eachLimit(f func(l *transport.Limit, state bucket.State, known bool)) {
+	undone := !d.Looks && !transport.AllAllowed(d.Decisions)
+	for i := range d.Decisions[:min(len(d.Decisions), len(d.Checks))] {
+		for j := range d.Checks[i].Limits {
+			if l := &d.Checks[i].Limits[j]; !l.Shadow {
+				state, known := StateOf(&d.Checks[i], &d.Decisions[i], j, undone)
+				f(l, state, known)
+			}
+		}
+	}
+}
+
+// numbersOf returns the numbers of the limit that a value is about, if it counted the request and its state is known. If several limits fit, the one with the fewest remaining hits
+// counts, because it is the next that may deny.
+func (d *Decided) numbersOf(picked Pick) (n numbers, ok bool) {
+	var least transport.Decision
+	var of *transport.Limit
+	d.eachLimit(func(l *transport.Limit, state bucket.State, known bool) {
+		one := transport.Decision{Outcome: bucket.Outcome{Allowed: true, State: state}}
+		if known && picked.Fits(l) && (of == nil || tighter(&one, &least)) {
+			least, of = one, l
+		}
+	})
+	if of != nil {
+		n = count(&least, of, d.Now)
+	}
+	return n, of != nil
+}
+
+// StateOf returns the state of limit j of a check, if it is known. Without the states of all limits it is only known of the deciding one.
+// undone says that another check of the request was denied, so this one has got back what it took (transport.Together).
+func StateOf(c *transport.Check, d *transport.Decision, j int, undone bool) (state bucket.State, known bool) {
+	switch {
+	case d.Via == transport.ViaUnavailable || d.By < 0:
+		return state, false
+	case len(d.Each) == len(c.Limits):
+		state = d.Each[j]
+	case j == d.By:
+		state = d.State
+	default:
+		return state, false
+	}
+	if undone && d.Allowed && c.Hits > 0 {
+		hits := uint64(c.Hits)
+		if c.Limits[j].Unit != bucket.Hits {
+			hits = 1
+		}
+		state.Remaining = uint32(min(uint64(state.Remaining)+hits, uint64(max(state.Limit, state.Remaining))))
+		state.Current -= min(hits, state.Current)
+	}
+	return state, true
+}

@@ -1,0 +1,104 @@
+package policy
+
+import (
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"go.yaml.in/yaml/v4"
+)
+
+// A Notification is an entry of `notify`: a webhook, and what it hears of.
+type Notification struct {
+	URL string
+	// SecretFile has the secrets that sign notices. "": they are not signed.
+	SecretFile string
+	// Percent has the marks such as 80%, sorted. A notice is sent when so much of a limit is used.
+	Percent []int
+	// Denied: a limit has denied a request. WouldDeny: one in the shadow would have. Blocked: an operator's block has. Recovered: less than the lowest mark is used again. NodeFault: a
+	// node of the cluster is missing, or is not ready.
+	Denied, WouldDeny, Blocked, Recovered, NodeFault bool
+}
+
+// The words of `at`, besides 80%.
+const (
+	MarkDenied    = "denied"
+	MarkWouldDeny = "would-deny"
+	MarkBlocked   = "blocked"
+	MarkRecovered = "recovered"
+	MarkNodeFault = "node-fault"
+)
+
+// Notify returns the webhooks of the policy, in the order of the file. The caller must not change them.
+func (p *Policy) Notify() []Notification { return p.notify }
+
+var notifyFields = []yamlfile.Field[*reader, *Notification]{
+	yamlfile.TextKey("url", func(d *reader, to *Notification, val *yaml.Node, s string) {
+		if u, err := url.Parse(s); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+			d.Errorf(val, "url: https://hooks.example.com/limits", "url: this is not an http or https address")
+		} else if strings.Contains(s, "…") {
+			d.Errorf(val, "", "url: this address was cut, as a token with the role read sees it: write the whole one")
+		}
+		to.URL = s
+	}),
+	yamlfile.TextKey("secret_file", func(d *reader, to *Notification, val *yaml.Node, s string) {
+		if to.SecretFile = s; s == "" {
+			d.Errorf(val, "", "secret_file: the name is empty")
+		}
+	}),
+	yamlfile.MapKey("at", func(d *reader, to *Notification, key, val *yaml.Node) {
+		to.Percent, to.Denied = nil, false // the defaults
+		for n, s := range d.Texts(val, "at") {
+			digits, isPercent := strings.CutSuffix(s, "%")
+			percent, err := strconv.Atoi(digits)
+			marks := to.marks()
+			switch i := slices.IndexFunc(marks, func(m mark) bool { return m.word == s }); {
+			case i >= 0:
+				*marks[i].set = true
+			case isPercent && err == nil && 1 <= percent && percent <= 100:
+				to.Percent = append(to.Percent, percent)
+			default:
+				d.Errorf(n, "at: [80%, denied]", "at: %s is not 1%% to 100%%, denied, would-deny, blocked, recovered or node-fault", yamlfile.Quote(s))
+			}
+		}
+		slices.Sort(to.Percent)
+		to.Percent = slices.Compact(to.Percent)
+	}),
+}
+
+type mark struct {
+	word string
+	set  *bool
+}
+
+func (to *Notification) marks() []mark {
+	return []mark{{MarkDenied, &to.Denied}, {MarkWouldDeny, &to.WouldDeny}, {MarkBlocked, &to.Blocked}, {MarkRecovered, &to.Recovered}, {MarkNodeFault, &to.NodeFault}}
+}
+
+// words returns what `at` has.
+func (to *Notification) words() []string {
+	words := yamlfile.TextsOf(to.Percent, func(p *int) string { return strconv.Itoa(*p) + "%" })
+	for _, m := range to.marks() {
+		if *m.set {
+			words = append(words, m.word)
+		}
+	}
+	return words
+}
+
+func readNotify(d *reader, p *Policy, key, val *yaml.Node) {
+	if val.Kind != yaml.SequenceNode {
+		d.Errorf(val, "- url: https://hooks.example.com/limits", "notify is a list of: url, secret_file, at")
+		return
+	}
+	for _, n := range d.Items(val, "notify") {
+		to := Notification{Percent: []int{80}, Denied: true}
+		seen := yamlfile.Fields(d, n, "a notification", notifyFields, &to)
+		if n.Kind == yaml.MappingNode && seen["url"] == nil {
+			d.Errorf(yamlfile.FirstOf(n), "url: https://hooks.example.com/limits", "a notification has a url")
+		}
+		p.notify = append(p.notify, to)
+	}
+}
