@@ -53,7 +53,7 @@ type Answer struct {
 	Code      Code
 	Via       transport.Via
 	HoldEpoch uint64
-	Holder    string // Moved: the member to ask
+	Holder    string // Decided: the member that decided; "": this one. Moved: the member to ask
 	// Granted is how many of the entry's Times checks were allowed. Allowed is the outcome of the last allowed check, Denied that of the first denied
 	// one. With Times = 1 only one of the two counts.
 	Granted         uint32

@@ -12,7 +12,7 @@ func (l *lane) answer(body []byte) (err error) {
 		if body, err = readAnswer(body, e.expected, got, &l.holder); err != nil {
 			return err
 		}
-		if got.Code == Decided {
+		if got.Code == Decided && got.Holder == "" { // a member that relays names the holder
 			got.Holder = l.p.cfg.Peer.Name
 		}
 		if got.Lease.Hits > 0 {
