@@ -62,10 +62,13 @@ func (s *split) lowerLimits(o transport.OnSplit, wants []bucket.Want) splitEffec
 	effect := splitDecide
 	if o == transport.SplitShare {
 		for i := range wants {
-			l := &wants[i].Limit
-			l.Count, wants[i].Lowered = s.share(l.Count), true
+			l, least := &wants[i].Limit, uint32(0)
+			if wants[i].Shadow {
+				least = 1 // a share of 0 denies the check, and a shadow must not
+			}
+			l.Count, wants[i].Lowered = max(s.share(l.Count), least), true
 			if l.Burst > 0 {
-				if l.Burst = s.share(l.Burst); l.Burst == 0 {
+				if l.Burst = max(s.share(l.Burst), least); l.Burst == 0 {
 					l.Count = 0
 				}
 			}

@@ -220,3 +220,25 @@ func TestOnSplit(t *testing.T) {
 		})
 	}
 }
+
+// A limit in the shadow denies nothing, also where this side's share of it is 0.
+func TestAShadowDeniesNothingInASplit(t *testing.T) {
+	inSim(t, func(s *sim) {
+		nodes := s.live()
+		holder, other := nodes[0], nodes[1]
+		s.crash(nodes[2], true)
+		time.Sleep(time.Second)
+		for _, text := range []string{"1/1d", "10/1d token_bucket burst=1"} {
+			shadow := limit(t, text)
+			shadow.Shadow = true
+			for _, x := range []*simNode{holder, other} {
+				c := check(s.keyHeldBy(holder, text+x.name), 1, limit(t, "100/1h"), shadow)
+				c.OnSplit = transport.SplitShare
+				s.request(x, c)
+				if d := s.request(x, c)[0]; !d.Allowed || d.Limit >= 100 || d.Current != 2 || d.Shadowed != 2 {
+					s.t.Errorf("%s at %s: %+v; want the second hit of a share allowed, and the shadow over its limit", text, x.name, d)
+				}
+			}
+		}
+	})
+}
