@@ -1,10 +1,16 @@
 package node
 
 import (
+	"fmt"
+	"net/netip"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/hashkey"
 	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/ring"
+	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // Five of eight members die and never come back. Those whose process was killed are forgotten, and count as missing no longer. Those whose machine is silent may
@@ -49,4 +55,48 @@ func TestTheDeadAreForgotten(t *testing.T) {
 			check(3, members.Forgotten)
 		})
 	}
+}
+
+// comeAndGo has so many members join a node and leave again, ten at a time, each under a new name. They only gossip.
+func (s *sim) comeAndGo(x *simNode, count int) {
+	var visits sync.WaitGroup
+	for i := range count {
+		transport, err := s.gossip.Listen(netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 9, 0, byte(i)}), 7072))
+		s.must(err)
+		g, err := members.New(members.Config{Name: fmt.Sprint("pod", i), StartID: 1000, PeerPort: 7071, Seeds: []string{x.members.Addr().String()},
+			Constants: ring.Constants(), HashKey: hashkey.FromSecret([]byte(s.secret), 1000), Wire: peer.WireVersions, Transport: transport})
+		s.must(err)
+		visits.Go(func() {
+			time.Sleep(time.Second)
+			g.Leave(time.Second)
+		})
+		if i%10 == 9 {
+			visits.Wait()
+		}
+	}
+	visits.Wait()
+	time.Sleep(10 * time.Second)
+}
+
+// A machine is lost, and then more members leave than gossip remembers. The lost one is still missing, so an operator must be able to forget it.
+func TestAMissingMemberOutlastsThoseThatLeave(t *testing.T) {
+	slowWithRace(t)
+	inSim(t, func(s *sim) {
+		x, lost := s.live()[0], s.live()[2]
+		s.crash(lost, true)
+		time.Sleep(10 * time.Second)
+		s.comeAndGo(x, 110)
+		if st := x.Stats(); st.Visible != st.Whole-1 {
+			t.Errorf("%s hears %d of %d members, want one to be missing", x.name, st.Visible, st.Whole)
+		}
+		if err := x.Forget(lost.name); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(10 * time.Second)
+		for _, x := range s.live() {
+			if st := x.Stats(); st.Visible != st.Whole {
+				t.Errorf("%s hears %d of %d members", x.name, st.Visible, st.Whole)
+			}
+		}
+	})
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// maxCalls limits the calls under way. A call without an answer takes Timing.Dial. At most 100 members are missing, so all of them
-// are called within 14 s, even if none answers.
+// maxCalls limits the calls under way. A call without an answer takes Timing.Dial. So 100 missing members are called within 14 s,
+// even if none answers.
 const maxCalls = 16
 
 // askAgainAfter is the pause before this node asks again whether the other side has let it in.

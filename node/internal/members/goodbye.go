@@ -26,7 +26,7 @@ const (
 	endedRunsVersion = 2
 	// forgottenMark is a bit in the byte with the length of the name, which is at most 64.
 	forgottenMark = 0x80
-	// maxEndedRuns limits the runs in one message. A table has no more.
+	// maxEndedRuns limits the runs in one message. If a table has more, each message has others of them.
 	maxEndedRuns = maxGone
 )
 
@@ -148,7 +148,8 @@ func (t *table) setEnded(run endedRun) bool {
 		if p == nil || p.state != Dead || p.meta.startID != run.startID {
 			return false
 		}
-		p.state = Forgotten
+		t.departures++ // it stays as long as one that leaves now, so that the others hear of it
+		p.state, p.departure = Forgotten, t.departures
 		return true
 	case !known && p != nil && p.gone:
 		p.meta.startID = run.startID

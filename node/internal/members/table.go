@@ -14,8 +14,10 @@ import (
 const (
 	// maxMembers is the largest number of members in a ring. The next one is refused.
 	maxMembers = 1000
-	// maxGone limits how many members that left or died stay in the table. People see them, and this node calls the dead ones.
+	// maxGone limits how many members that left or are forgotten stay in the table. People see them.
 	maxGone = 100
+	// maxDead is the same for dead members. They count as missing until they are back or forgotten, and only one in the table can be forgotten.
+	maxDead = maxMembers
 	// maxRefused limits the refusals that a view shows.
 	maxRefused = 16
 )
@@ -27,9 +29,9 @@ type table struct {
 	isOwnAddr func(netip.AddrPort) bool // reports whether an address is this node's; set once
 
 	mu         sync.Mutex       // protects the following fields
-	peers      map[string]*peer // all other members by name: live ones, and at most maxGone that left or died
+	peers      map[string]*peer // all other members by name: live ones, and the last that have gone (maxGone, maxDead)
 	live       int              // peers that are not gone
-	departures uint64           // how many times a member has gone; numbers peer.departure
+	departures uint64           // how many times a member has gone or was forgotten; numbers peer.departure
 	refusals   []Refusal        // the last ones, the oldest first, at most maxRefused
 
 	listed atomic.Bool // another node's list of members had this run of this node; see joined
@@ -46,7 +48,7 @@ type peer struct {
 
 	state       State
 	gone        bool   // memberlist reported that it is gone; one that said goodbye may still be there
-	departure   uint64 // table.departures when it went; the lowest is removed first
+	departure   uint64 // table.departures when it went, or was forgotten; the lowest is removed first
 	wentAt      time.Time
 	latestStart uint64 // the highest start ID that it had before; above the present one if a member with its name was started twice
 
@@ -120,16 +122,22 @@ func (t *table) setGone(name string) {
 	if p.state != Left {
 		p.state = Dead
 	}
-	if len(t.peers)-t.live <= maxGone {
-		return
-	}
-	oldest := name
-	for n, q := range t.peers {
-		if q.gone && q.departure < t.peers[oldest].departure {
-			oldest = n
+	t.keepLastLocked(maxDead, Dead)
+	t.keepLastLocked(maxGone, Left, Forgotten)
+}
+
+// keepLastLocked keeps so many of the members that have gone and have one of these states. It removes those that went first.
+func (t *table) keepLastLocked(most int, states ...State) {
+	var names []string
+	for name, p := range t.peers {
+		if p.gone && slices.Contains(states, p.state) {
+			names = append(names, name)
 		}
 	}
-	delete(t.peers, oldest)
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(t.peers[a].departure, t.peers[b].departure) })
+	for _, name := range names[:max(len(names)-most, 0)] {
+		delete(t.peers, name)
+	}
 }
 
 // setAnswers records whether a member answered a direct probe. It reports whether that changed anything: a member that does not answer is

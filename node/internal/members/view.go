@@ -55,7 +55,7 @@ type Refusal struct {
 type View struct {
 	Seq     uint64    // one more than that of the view before
 	Self    string    // the name of this node
-	Members []Member  // sorted by name; this node, the live members, and the last 100 that left or died
+	Members []Member  // sorted by name; this node, the live members, the dead ones, and the last 100 that left or are forgotten
 	Refused []Refusal // the last 16 refusals, the oldest first
 	Seeds   []Seed    // the state of each seed, in the order of Config.Seeds
 	// OtherSeeds is the number of addresses that all seeds together have ever had in DNS or in the configuration, without this

@@ -7,23 +7,36 @@ import (
 
 func TestOldestDeparturesAreRemoved(t *testing.T) {
 	tab := newTable("me")
-	for i := range maxGone + 5 {
-		name := fmt.Sprint("m", i)
+	depart := func(name string, i int, goodbye bool) {
 		tab.setLive(name, at(i), meta{startID: 1})
+		if goodbye {
+			tab.setEnded(endedRun{name: name, startID: 1})
+		}
 		tab.setGone(name)
 		tab.setGone(name) // the second call changes nothing
 	}
+	for i := range maxDead + 5 {
+		depart(fmt.Sprint("m", i), i, false)
+	}
+	for i := range maxGone + 5 {
+		depart(fmt.Sprint("left", i), i, true)
+	}
 	for i := range 5 {
-		if _, ok := tab.peers[fmt.Sprint("m", i)]; ok {
-			t.Errorf("m%d is remembered, and newer ones are not", i)
+		if tab.peers[fmt.Sprint("m", i)] != nil || tab.peers[fmt.Sprint("left", i)] != nil {
+			t.Errorf("m%d or left%d is remembered, and newer ones are not", i, i)
 		}
 	}
-	if len(tab.peers) != maxGone || tab.live != 0 {
+	if len(tab.peers) != maxDead+maxGone || tab.live != 0 {
 		t.Errorf("%d are remembered, %d of them live", len(tab.peers), tab.live)
 	}
 	tab.setLive("m50", at(50), meta{startID: 2})
-	if tab.live != 1 || len(tab.toCall(false)) != maxGone-1 || tab.memberAt(at(50)) != "m50" || tab.memberAt(at(51)) != "" {
+	if tab.live != 1 || len(tab.toCall(false)) != maxDead-1 || tab.memberAt(at(50)) != "m50" || tab.memberAt(at(51)) != "" {
 		t.Errorf("after one came back: %d live, %d lost", tab.live, len(tab.toCall(false)))
+	}
+	tab.setEnded(endedRun{"m5", 1, true})
+	depart("last", 0, true)
+	if tab.peers["m5"] == nil || tab.peers["left6"] != nil {
+		t.Error("a member that was just forgotten is removed before those that left long ago")
 	}
 }
 
