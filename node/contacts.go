@@ -60,8 +60,8 @@ func (c *contact) send(pc *peer.Check) {
 	}
 }
 
-// contacts has a contact for each name that this node has ever heard of. Any goroutine may read it. Only the loop opens
-// and closes links.
+// contacts has a contact for each name that this node has heard of lately. Any goroutine may read it. Only the loop opens
+// and closes links, and drops contacts.
 type contacts struct {
 	openLink func(m peer.Member, addr string) (*link, error)
 	byName   sync.Map       // *contact by name
@@ -125,6 +125,27 @@ func (cs *contacts) eachLink(f func(c *contact, l *link)) {
 		}
 		return true
 	})
+}
+
+// dropContacts drops the contacts of names that are no longer in use. Each pod has a new name, and the loop goes through all contacts many times a second.
+// A contact stays while a route has it: the next link to the member must be found there.
+func (lp *loop) dropContacts() {
+	unused := map[*contact]bool{}
+	for _, c := range lp.contacts.byName.Range {
+		c := c.(*contact)
+		if _, known := lp.view.Get(c.name); !known && !lp.wholeCluster.members[c.name] && c.link.Load() == nil {
+			unused[c] = true
+		}
+	}
+	for p := 0; p < len(lp.routes) && len(unused) > 0; p++ {
+		rt := lp.routes[p].Load()
+		delete(unused, rt.holder)
+		delete(unused, rt.askInstead)
+		delete(unused, rt.successor)
+	}
+	for c := range unused {
+		lp.contacts.byName.Delete(c.name)
+	}
 }
 
 // Ask sends a query to another member, and returns its answer (see peer.Pipe.Query).

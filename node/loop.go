@@ -165,6 +165,7 @@ func (lp *loop) due(last *time.Duration, every time.Duration) bool {
 func (lp *loop) sumUp() {
 	lp.forgetEnded()
 	lp.updateLinks()
+	lp.dropContacts()
 	lp.logEvents()
 	lp.reportSeeds()
 	lp.comparePolicies()
