@@ -1,6 +1,10 @@
 package node
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/transport"
+)
 
 func TestFillAfterLeave(t *testing.T) {
 	for _, c := range []struct {
@@ -20,4 +24,23 @@ func TestFillAfterLeave(t *testing.T) {
 			t.Errorf("%d of %d lines, %d members, %d copies: %v, want %v", c.lines, c.most, c.serving, c.copies, got, c.want)
 		}
 	}
+}
+
+// on_full answers for limits that have no room, but a limit in the shadow denies nothing.
+func TestAShadowDeniesNothingInAFullTable(t *testing.T) {
+	inSim(t, func(s *sim) {
+		holder, other := s.live()[0], s.live()[1]
+		holder.cfg.OnFull, other.cfg.OnFull = transport.Deny, transport.Deny
+		holder.SetMaxLines(1)
+		s.request(holder, check(s.keyHeldBy(holder, "denied"), 1, limit(t, "1/1h")))
+		for _, x := range []*simNode{holder, other} {
+			for _, shadow := range []bool{false, true} {
+				c := check(s.keyHeldBy(holder, "new"), 1, limit(t, "5/1h distinct"))
+				c.Value, c.Limits[0].Shadow = 1, shadow
+				if d := s.request(x, c)[0]; d.Via != transport.ViaFull || d.Allowed != shadow {
+					t.Errorf("shadow %v at %s: %+v", shadow, x.name, d)
+				}
+			}
+		}
+	})
 }

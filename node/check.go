@@ -117,7 +117,7 @@ func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key
 		return false
 	}
 	d.Holder, d.Epoch, d.Via = n.cfg.Name, rt.epoch, rt.via(now, w.wants)
-	n.applyOnFull(d)
+	n.applyOnFull(c, d)
 	return true
 }
 
@@ -145,10 +145,11 @@ func (rt *route) via(now bucket.Instant, wants []bucket.Want) transport.Via {
 	return transport.ViaHolder
 }
 
-// applyOnFull answers by on_full if the holder had no room for the check's line.
-func (n *Node) applyOnFull(d *transport.Decision) {
+// applyOnFull answers by on_full if the holder had no room for the check's line. Limits in the shadow deny nothing, whatever on_full says.
+func (n *Node) applyOnFull(c *transport.Check, d *transport.Decision) {
 	if d.Full {
-		d.Outcome = bucket.Outcome{Allowed: n.cfg.OnFull == transport.Allow, Full: true, By: -1}
+		mayDeny := slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow })
+		d.Outcome = bucket.Outcome{Allowed: n.cfg.OnFull == transport.Allow || !mayDeny, Full: true, By: -1}
 		d.Via = transport.ViaFull
 	}
 }

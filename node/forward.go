@@ -214,7 +214,7 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 		states := append(d.Each[:0], pc.Outcome.Each...)
 		d.Outcome, d.Via, d.Epoch, d.Holder = pc.Outcome, pc.Via, pc.HoldEpoch, pc.Holder
 		d.Each = states
-		n.applyOnFull(d)
+		n.applyOnFull(c, d)
 	case peer.Moved:
 		n.stats.moved.Add(1)
 		n.handleMoved(f)
