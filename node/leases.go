@@ -83,7 +83,7 @@ func (n *Node) Denied(r *transport.Request) bool {
 		}
 		r.Decisions = grow(r.Decisions, len(r.Checks))
 		for k := range r.Decisions {
-			r.Decisions[k] = transport.Decision{Outcome: bucket.Outcome{By: -1, Each: r.Decisions[k].Each}, Via: transport.ViaDeniedCache}
+			r.Decisions[k] = transport.Decision{Outcome: bucket.Outcome{By: -1, Each: r.Decisions[k].Each[:0]}, Via: transport.ViaDeniedCache}
 		}
 		d := &r.Decisions[i]
 		denial.Each = d.Each

@@ -333,6 +333,24 @@ func TestGroupIsDeniedWithoutSpending(t *testing.T) {
 	})
 }
 
+// Doors use the memory of decisions again, and show the states that they find in Each. No way of a check leaves those of an earlier caller there.
+func TestNoStatesOfAnEarlierRequest(t *testing.T) {
+	inSim(t, func(s *sim) {
+		l := limit(t, "5/1h")
+		x, holder := s.otherAndHolder("k")
+		s.request(holder, check("k", 5, l))
+		for _, via := range []transport.Via{transport.ViaHolder, transport.ViaDeniedCache} {
+			r := transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{check("earlier", 1, l), check("earlier", 1, l)}}
+			r.Checks[0].Each, r.Checks[1].Each = true, true
+			x.Check(&r)
+			r.Checks = []transport.Check{check(s.keyHeldBy(x, "here"), 1, l), check("k", 1, l)}
+			if transport.Together(x, &r) || r.Decisions[1].Via != via || len(r.Decisions[0].Each)+len(r.Decisions[1].Each) != 0 {
+				t.Errorf("via %v: %+v", via, r.Decisions)
+			}
+		}
+	})
+}
+
 func TestNoLeases(t *testing.T) {
 	slowWithRace(t)
 	inBubble(t, func(t *testing.T) {
