@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -78,7 +79,11 @@ func (n *Node) Denied(r *transport.Request) bool {
 		key := hasher.Key(c.Key)
 		var denial bucket.Outcome
 		var from lease.HoldID
-		if !n.mayLease(now, c, key, w) || n.routes[key.Partition(ring.Partitions)].Load().here() || !n.leases.AnswerFromDenial(now, w.wants, uint32(c.Hits), &denial, &from) {
+		if !n.mayLease(now, c, key, w) || n.routes[key.Partition(ring.Partitions)].Load().here() {
+			continue
+		}
+		// Another check may be an offence. Only its holder can tell, and lock the caller out.
+		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) || !n.leases.AnswerFromDenial(now, w.wants, uint32(c.Hits), &denial, &from) {
 			continue
 		}
 		r.Decisions = grow(r.Decisions, len(r.Checks))
@@ -90,6 +95,16 @@ func (n *Node) Denied(r *transport.Request) bool {
 		d.Outcome, d.Holder, d.Epoch = denial, from.Holder, from.Epoch
 		n.stats.count(d)
 		return true
+	}
+	return false
+}
+
+// locksOut reports whether one of the checks has a limit with a lockout.
+func locksOut(checks []transport.Check) bool {
+	for i := range checks {
+		if slices.ContainsFunc(checks[i].Limits, func(l transport.Limit) bool { return l.LocksOut() }) {
+			return true
+		}
 	}
 	return false
 }

@@ -333,6 +333,30 @@ func TestGroupIsDeniedWithoutSpending(t *testing.T) {
 	})
 }
 
+// A request that exceeds a limit with a lockout is an offence, also at a node that knows that another check of the request is denied.
+func TestAKnownDenialHidesNoOffence(t *testing.T) {
+	inSim(t, func(s *sim) {
+		address, account := limit(t, "1/1h"), limit(t, "1/1m lockout=1h")
+		x, holder := s.otherAndHolder("k")
+		s.request(holder, check("k", 1, address))
+		s.request(x, check("k", 1, address))
+		for _, asked := range []*simNode{holder, x} {
+			key := "account at " + asked.name
+			s.request(asked, check(key, 1, account))
+			r := transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{check("k", 1, address), check(key, 1, account)}}
+			transport.Together(asked, &r)
+			if d := s.request(asked, check(key, 0, account))[0]; !d.LockedOut {
+				t.Errorf("%s: %+v", key, d)
+			}
+			// A caller that is locked out still costs other keys nothing.
+			r.Checks[0] = check("other", 1, address)
+			if other, _ := s.otherAndHolder(key); transport.Together(other, &r) || !transport.KnownDenied(other, &r) {
+				t.Errorf("%s does not know that %s is locked out", other.name, key)
+			}
+		}
+	})
+}
+
 // Doors use the memory of decisions again, and show the states that they find in Each. No way of a check leaves those of an earlier caller there.
 func TestNoStatesOfAnEarlierRequest(t *testing.T) {
 	inSim(t, func(s *sim) {
