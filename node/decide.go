@@ -15,7 +15,7 @@ func (n *Node) Now() bucket.Instant {
 	return n.pulse.instant()
 }
 
-// Prefetch prefetches the lines of the next entries. It implements peer.Prefetcher.
+// Prefetch prefetches the lines of the next entries. It implements peer.Decider.
 func (n *Node) Prefetch(locations []bucket.Location) { n.table.Prefetch(locations) }
 
 // Decide answers a check that another member has forwarded. It implements peer.Decider, and never blocks.
@@ -94,7 +94,7 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 }
 
 // Relay passes entries on to their holders, for a member that cannot reach them: one check for each entry, also if it stands for many. It
-// implements peer.Relayer, and blocks until all holders have answered, or until the checks' deadlines. The holders' answers are never relayed again.
+// implements peer.Decider, and blocks until all holders have answered, or until the checks' deadlines. The holders' answers are never relayed again.
 func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	call := peer.GetCall(len(batch))
 	defer call.Release()

@@ -69,8 +69,6 @@ var (
 	_ transport.Checker = (*Node)(nil)
 	_ transport.Denier  = (*Node)(nil)
 	_ peer.Decider      = (*Node)(nil)
-	_ peer.Prefetcher   = (*Node)(nil)
-	_ peer.Relayer      = (*Node)(nil)
 )
 
 // New starts a node. It returns at once. Phase says when the node serves.

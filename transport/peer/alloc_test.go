@@ -77,7 +77,7 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 	}
 }
 
-type mixed struct{}
+type mixed struct{ onlyDecides }
 
 func (mixed) Now() bucket.Instant { return 0 }
 

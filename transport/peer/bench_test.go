@@ -15,7 +15,7 @@ import (
 )
 
 // agreeable allows everything at no cost, so that only the way there and back is measured.
-type agreeable struct{}
+type agreeable struct{ onlyDecides }
 
 func (agreeable) Now() bucket.Instant { return 0 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A Decider answers the checks of other members. A node is one.
+// A Decider answers the checks of other members, and says by which policies. A node is one.
 type Decider interface {
 	// Decide answers one entry of a batch. It must not block and does no I/O. Many goroutines call it, but only one for each batch, with the entries
 	// in their order. The server uses both structs again, and all that they point to, once Decide has returned. Where e.AllStates is set, Each of
@@ -16,20 +16,13 @@ type Decider interface {
 	// Now returns the instant at which the entries of a batch are decided. The server calls it once for each batch, because reading the clock costs as
 	// much as finding a line.
 	Now() bucket.Instant
-}
-
-// A Prefetcher is a Decider that wants to know which lines come next, so that it can load them into the processor's cache.
-type Prefetcher interface {
-	// Prefetch gets the locations of the next entries, at most bucket.MaxPrefetch.
+	// Prefetch gets the locations of the next entries, at most bucket.MaxPrefetch, so that it can load their lines into the processor's cache.
 	Prefetch(places []bucket.Location)
-}
-
-// A Relayer is a Decider that also relays: it puts checks with Relay to their holder, for members that cannot reach it. Where the Decider of a
-// server is no Relayer, the server answers those checks with Unsent.
-type Relayer interface {
-	// Relay answers all entries of a batch. It may block, for at most TimeLeft of the entries. It sends plain checks, so a check is relayed once
-	// and never goes in a circle. The server uses all that the items point to again once Relay has returned.
+	// Relay puts all entries of a batch to their holders, for a member that cannot reach them. It may block, for at most TimeLeft of the entries. It
+	// sends plain checks, so a check is relayed once and never goes in a circle. The server uses all that the items point to again once Relay has returned.
 	Relay(now bucket.Instant, batch []RelayItem)
+	// Policies returns the policies of the node. Many goroutines call it at once.
+	Policies() Policies
 }
 
 // A RelayItem is an entry to relay, and the place for its answer. Its outcomes have room for states as those of Decide have.

@@ -144,8 +144,16 @@ func fill(c *Call, i int, key uint64, hits int64, wants ...bucket.Want) *Check {
 	return a
 }
 
+// onlyDecides has the methods of a Decider that most tests do not need.
+type onlyDecides struct{}
+
+func (onlyDecides) Prefetch([]bucket.Location)        {}
+func (onlyDecides) Relay(bucket.Instant, []RelayItem) {}
+func (onlyDecides) Policies() Policies                { return Policies{} }
+
 // counters is a simple decider. It keeps one number for each line: what was ever spent. Batches and repeating are compared with it.
 type counters struct {
+	onlyDecides
 	mu     sync.Mutex
 	spent  map[bucket.ID]int64
 	log    []int64 // hits of the entries, in their order, times counted

@@ -30,22 +30,24 @@ const (
 	maxPolicyName = 64
 )
 
-// A PolicySource is a Decider that knows the policies of its node. Many goroutines call it at once.
-type PolicySource interface {
-	Policies() Policies
-}
-
 // policiesQuestion is an empty array.
 const policiesQuestion = "\x90"
 
-// AskPolicies asks the member for its policies. Ask only a member whose common version of the wire (CommonWireVersion) is WireVersionPolicies or
-// later. An older member refuses the question: the error wraps ErrRefused.
+// AskPolicies asks the member for its policies.
 func (p *Pipe) AskPolicies(ctx context.Context) (Policies, error) {
 	answer, err := p.Query(ctx, QueryPolicies, []byte(policiesQuestion))
 	if err != nil {
 		return Policies{}, err
 	}
 	return readPolicies(answer)
+}
+
+// answerPolicies answers QueryPolicies.
+func (s *Server) answerPolicies(_ Member, question []byte) ([]byte, error) {
+	if string(question) != policiesQuestion {
+		return nil, errBadQuery
+	}
+	return appendPolicies(nil, s.cfg.Decider.Policies()), nil
 }
 
 // appendPolicies appends an array [seconds in force, [name, digest, name, digest, …]].

@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -43,22 +42,6 @@ func TestAMemberTellsItsPolicies(t *testing.T) {
 			}
 		})
 	}
-}
-
-// An older member does not know the query, and says so. The pipe stays good.
-func TestAnOlderMemberRefusesTheQueryForPolicies(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := newPair(t, newCounters(), nil)
-		defer x.close()
-		for range 2 {
-			if _, err := x.pipe.AskPolicies(t.Context()); !errors.Is(err, ErrRefused) {
-				t.Errorf("asked for its policies: %v", err)
-			}
-		}
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided || !x.pipe.Healthy() {
-			t.Errorf("code %d, healthy %v", a.Code, x.pipe.Healthy())
-		}
-	})
 }
 
 func TestPoliciesThatCannotBeRead(t *testing.T) {

@@ -13,18 +13,14 @@ const (
 	maxRelaying = 16 << 20
 )
 
-// relay has a Relayer answer all entries, and appends their answers to x.out. The Relayer gets them together, so that they wait for their holders at
+// relay has the Decider relay all entries, and appends their answers to x.out. The Decider gets them together, so that they wait for their holders at
 // the same time. Relaying is rare, so the memory is made each time.
 func (s *Server) relay(x *scratch, entries []byte, count, checks int) {
 	size := int64(len(entries) * relayedSize)
 	full := s.relaying.Add(size) > maxRelaying
 	defer s.relaying.Add(-size)
-	r, ok := s.cfg.Decider.(Relayer)
-	if !ok || full {
+	if full {
 		x.answer = Answer{Code: TryAgain}
-		if !ok {
-			x.answer.Code = Unsent
-		}
 		for range count {
 			entries, _ = readEntry(entries, &x.entry, &x.wants)
 			x.out = appendAnswer(x.out, &x.entry, &x.answer)
@@ -41,7 +37,7 @@ func (s *Server) relay(x *scratch, entries []byte, count, checks int) {
 		}
 		items[i] = RelayItem{e, a}
 	}
-	r.Relay(s.cfg.Decider.Now(), items)
+	s.cfg.Decider.Relay(s.cfg.Decider.Now(), items)
 	s.stats.Relayed.Add(uint64(checks))
 	for _, item := range items {
 		x.out = appendAnswer(x.out, item.Entry, item.Answer)

@@ -212,24 +212,6 @@ type slowRelay struct {
 
 func (r *slowRelay) Relay(now bucket.Instant, batch []RelayItem) { <-r.hang }
 
-// A Decider that is no Relayer answers checks with Relay with Unsent.
-func TestAMemberThatDoesNotRelaySaysSo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := newCounters()
-		x := newPair(t, d, nil)
-		defer x.close()
-		c := GetCall(1)
-		a := fill(c, 0, 7, -1, want(7, 10))
-		a.Relay = true
-		x.pipe.Send(a)
-		c.Wait()
-		if a.Code != Unsent || d.total(7) != 0 {
-			t.Errorf("code %d, %d spent", a.Code, d.total(7))
-		}
-		c.Release()
-	})
-}
-
 func TestAnEntryHasTheFieldsOfItsCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()

@@ -81,14 +81,7 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	s.SetCluster(cfg.Cluster)
 	s.recent = newRecentBatches(s.stats)
 	s.scratch.New = func() any { return new(scratch) }
-	if source, ok := cfg.Decider.(PolicySource); ok {
-		s.HandleQuery(QueryPolicies, func(_ Member, question []byte) ([]byte, error) {
-			if string(question) != policiesQuestion {
-				return nil, errBadQuery
-			}
-			return appendPolicies(nil, source.Policies()), nil
-		})
-	}
+	s.HandleQuery(QueryPolicies, s.answerPolicies)
 	return s, nil
 }
 
@@ -178,12 +171,11 @@ func (s *Server) answerBatch(x *scratch, frame []byte, old bool, now time.Time) 
 // decide decides all entries, which are known to be good, and appends their answers to x.out.
 func (s *Server) decide(x *scratch, entries []byte, count int) {
 	now := s.cfg.Decider.Now()
-	prefetcher, _ := s.cfg.Decider.(Prefetcher)
 	for i := range count {
-		if left := count - i; i%bucket.MaxPrefetch == 0 && left > 1 && prefetcher != nil {
+		if left := count - i; i%bucket.MaxPrefetch == 0 && left > 1 {
 			n := min(left, bucket.MaxPrefetch)
 			readPlaces(entries, x.places[:n])
-			prefetcher.Prefetch(x.places[:n])
+			s.cfg.Decider.Prefetch(x.places[:n])
 		}
 		entries, _ = readEntry(entries, &x.entry, &x.wants)
 		x.answer = Answer{}
