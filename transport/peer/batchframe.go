@@ -212,22 +212,21 @@ func readPlaces(b []byte, places []bucket.Location) {
 	}
 }
 
-// validBatch checks all entries of a batch, so that no hit is spent for a bad batch. It returns the number of checks, each of an entry counted.
-func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[bucket.MaxWants]bucket.Want) (checks int, err error) {
+// validBatch checks all entries of a batch, so that no hit is spent for a bad batch.
+func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[bucket.MaxWants]bucket.Want) (err error) {
 	for range h.count {
 		if b, err = readEntry(b, e, wants); err != nil {
-			return 0, err
+			return err
 		}
 		if e.Relay != (h.lane == relayLane) {
-			return 0, errRelayLane
+			return errRelayLane
 		}
 		if err = e.valid(partitions, e.Times); err != nil {
-			return 0, err
+			return err
 		}
-		checks += int(e.Times)
 	}
 	if len(b) != 0 {
-		return 0, errTrail
+		return errTrail
 	}
-	return checks, nil
+	return nil
 }

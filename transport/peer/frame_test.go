@@ -37,7 +37,7 @@ func readBatch(b []byte) (frameHeader, []Entry, error) {
 	}
 	var e Entry
 	var wants [bucket.MaxWants]bucket.Want
-	if _, err := validBatch(rest, &h, partitions, &e, &wants); err != nil {
+	if err := validBatch(rest, &h, partitions, &e, &wants); err != nil {
 		return h, nil, err
 	}
 	var all []Entry
@@ -383,7 +383,7 @@ func FuzzBatch(f *testing.F) {
 		if n := spentBytes(func() {
 			var rest []byte
 			if rest, err = readBatchHeader(b, &h); err == nil {
-				_, err = validBatch(rest, &h, partitions, &e, &wants)
+				err = validBatch(rest, &h, partitions, &e, &wants)
 			}
 		}); n > mostBytes(0) {
 			t.Fatalf("%d bytes allocated", n)

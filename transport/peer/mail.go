@@ -129,7 +129,6 @@ func (l *mailLane) run() {
 			continue
 		}
 		l.p.stats.Mail.Add(1)
-		l.p.stats.MailBytes.Add(uint64(n))
 	}
 }
 

@@ -165,9 +165,8 @@ func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 			if f := x.out.failures(); f != nil {
 				t.Error(f)
 			}
-			st, sst := x.pipe.Stats(), x.server.Stats()
-			if st.Mail.Load() != 2 || st.MailBytes.Load() != 6 || st.Undelivered.Load() != 0 || sst.Mail.Load() != 2 || sst.MailBytes.Load() != 6 {
-				t.Errorf("counted %d packets of %d bytes out, %d in", st.Mail.Load(), st.MailBytes.Load(), sst.Mail.Load())
+			if st := x.pipe.Stats(); st.Mail.Load() != 2 || st.Undelivered.Load() != 0 {
+				t.Errorf("counted %d packets delivered, and %d not", st.Mail.Load(), st.Undelivered.Load())
 			}
 			x.close()
 		})

@@ -15,7 +15,7 @@ const (
 
 // relay has the Decider relay all entries, and appends their answers to x.out. The Decider gets them together, so that they wait for their holders at
 // the same time. Relaying is rare, so the memory is made each time.
-func (s *Server) relay(x *scratch, entries []byte, count, checks int) {
+func (s *Server) relay(x *scratch, entries []byte, count int) {
 	size := int64(len(entries) * relayedSize)
 	full := s.relaying.Add(size) > maxRelaying
 	defer s.relaying.Add(-size)
@@ -38,7 +38,6 @@ func (s *Server) relay(x *scratch, entries []byte, count, checks int) {
 		items[i] = RelayItem{e, a}
 	}
 	s.cfg.Decider.Relay(s.cfg.Decider.Now(), items)
-	s.stats.Relayed.Add(uint64(checks))
 	for _, item := range items {
 		x.out = appendAnswer(x.out, item.Entry, item.Answer)
 	}

@@ -24,14 +24,10 @@ func (s *Server) answerMail(x *scratch, c *serverConn, frame []byte, old bool, n
 			st, text = statusRefused, err.Error()
 		}
 	}
-	if st == statusDone {
-		if c.from.Name == "" {
-			s.addMailConn(c, Member{string(h.name), h.start})
-		}
-		s.stats.Mail.Add(1)
-		s.stats.MailBytes.Add(uint64(len(packet)))
-	} else {
+	if st != statusDone {
 		s.stats.MailRefused.Add(1)
+	} else if c.from.Name == "" {
+		s.addMailConn(c, Member{string(h.name), h.start})
 	}
 	x.out = append(s.appendHeader(x.out, &h, st, 0), text[:min(len(text), maxText)]...)
 	return http.StatusOK

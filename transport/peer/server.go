@@ -139,10 +139,10 @@ func (s *Server) answerBatch(x *scratch, frame []byte, old bool, now time.Time) 
 		return http.StatusBadRequest
 	}
 	var lane *laneHistory
-	checks, at := 0, len(x.out)
+	at := len(x.out)
 	st := s.judge(&h, old)
 	if st == statusDone { // else good entries may look bad: the ClusterID may be another one
-		if checks, err = validBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.wants); err != nil {
+		if validBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.wants) != nil {
 			return http.StatusBadRequest
 		}
 		lane, x.out, st = s.recent.begin(&h, now, x.out)
@@ -158,12 +158,10 @@ func (s *Server) answerBatch(x *scratch, frame []byte, old bool, now time.Time) 
 	}
 	x.out = s.appendHeader(x.out, &h, statusDone, h.count)
 	if h.lane == relayLane {
-		s.relay(x, entries, h.count, checks)
+		s.relay(x, entries, h.count)
 	} else {
 		s.decide(x, entries, h.count)
 	}
-	s.stats.Batches.Add(1)
-	s.stats.Checks.Add(uint64(checks))
 	s.recent.finish(lane, h.sequence, x.out[at:])
 	return http.StatusOK
 }

@@ -22,14 +22,11 @@ type PipeStats struct {
 	CircuitOpened atomic.Uint64       // times that the circuit went from closed to open
 
 	Mail        atomic.Uint64 // packets of mail delivered
-	MailBytes   atomic.Uint64 // the bytes of those
 	Undelivered atomic.Uint64 // packets of mail that were lost, or may have been
 }
 
 // ServerStats counts what a server did. All but Conns and Remembered only rise.
 type ServerStats struct {
-	Batches         atomic.Uint64 // batches decided
-	Checks          atomic.Uint64 // checks in them, each of an entry counted
 	Repeats         atomic.Uint64 // batches answered from memory
 	Refused         atomic.Uint64 // batches refused: each status but statusDone
 	Bad             atomic.Uint64 // requests and frames that could not be read
@@ -37,9 +34,6 @@ type ServerStats struct {
 	Conns           atomic.Int64  // connections open now
 	Remembered      atomic.Int64  // bytes of remembered answers now
 
-	Mail        atomic.Uint64 // packets of mail taken
-	MailBytes   atomic.Uint64 // the bytes of those
 	MailRefused atomic.Uint64 // packets with another status than statusDone
 	NoRoom      atomic.Uint64 // requests and connections that were ended because there was no room (room.go)
-	Relayed     atomic.Uint64 // checks relayed for others
 }

@@ -74,7 +74,7 @@ func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 		if in.bytes[lane].Add(size) > maxIn {
 			return fmt.Errorf("%w: %d MiB wait to be handled; the sender will send again what matters", ErrInboxFull, maxIn>>20)
 		}
-		t.add(kind, m)
+		t[kind]++
 		arrived[lane] = append(arrived[lane], Delivery{From: from.Name, StartID: from.StartID, Message: m, size: size})
 		return nil
 	})
@@ -94,7 +94,7 @@ func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 		in.arrived[lane] = append(in.arrived[lane], messages...)
 	}
 	in.mu.Unlock()
-	t.addTo(&in.stats.In, &in.stats.LinesIn)
+	t.addTo(&in.stats.In)
 	in.wake()
 	return nil
 }

@@ -68,7 +68,7 @@ func TestADeliveryNamesItsSender(t *testing.T) {
 	if in.Take() != nil {
 		t.Error("something came twice")
 	}
-	if stats.In[HolderQuery].Load() != 1 || stats.In[Return].Load() != 1 || stats.LinesIn.Load() != 2 {
+	if stats.In[HolderQuery].Load() != 1 || stats.In[Return].Load() != 1 {
 		t.Error("not counted")
 	}
 }
@@ -117,7 +117,7 @@ func TestABadPacketIsRefusedWhole(t *testing.T) {
 	if kicked(in) || in.Take() != nil {
 		t.Fatal("a part of it was delivered")
 	}
-	if stats.Bad.Load() != 1 || stats.In[HolderQuery].Load() != 0 || stats.LinesIn.Load() != 0 {
+	if stats.Bad.Load() != 1 || stats.In[HolderQuery].Load() != 0 {
 		t.Error("counted wrongly")
 	}
 	empty(t, in)

@@ -114,9 +114,9 @@ func (o *Outbox) NextPacket(lane peer.MailLane, dst []byte) []byte {
 	}
 	var t tally
 	for _, m := range messages {
-		t.add(m.kind, m.m)
+		t[m.kind]++
 	}
-	t.addTo(&o.stats.Out, &o.stats.LinesOut)
+	t.addTo(&o.stats.Out)
 	dst = appendPacket(dst, messages)
 	l.mu.Lock()
 	defer l.mu.Unlock()
