@@ -37,6 +37,7 @@ type link struct {
 	pipe            *peer.Pipe
 	outbox          *mail.Outbox // messages for the pipe's next packet
 	packetsAccepted uint64       // the pipe's count when the loop last looked; only the loop touches it
+	answered        Answers      // what the member had answered in all when reportSlow last looked; only the loop touches it
 	misread         atomic.Bool  // this node and the member do not understand each other's messages
 }
 

@@ -75,8 +75,6 @@ type loop struct {
 	// When the loop last did what it does now and then, see due.
 	lookedAt, sweptAt, summedUpAt, timedAt time.Duration
 
-	answers map[*link]Answers // what members had answered in all, when reportSlow last looked
-
 	// The log, see events.go.
 	events     eventSummary
 	warned     map[string]time.Duration // when it last said something that it may repeat

@@ -9,14 +9,13 @@ import (
 // route never changes: the loop replaces it. A check that has read an old route meets a closed gate, here or at the
 // former holder.
 type route struct {
-	way         hold.Way
-	holder      *contact // nil: this node, or not known
-	holderName  string   // "": not known
-	holderStart uint64   // the holder's start ID
-	epoch       uint64   // the hold's epoch
-	askInstead  *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
-	successor   *contact // for WayForward: the member that claims if the holder is silent; nil: this node
-	mayLend     bool     // for WayHere
+	way        hold.Way
+	holder     *contact // nil: this node, or not known
+	holderName string   // "": not known
+	epoch      uint64   // the hold's epoch
+	askInstead *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
+	successor  *contact // for WayForward: the member that claims if the holder is silent; nil: this node
+	mayLend    bool     // for WayHere
 	// claimedAt is when this node claimed the partition without knowing for sure all that was spent. 0: it knows.
 	claimedAt bucket.Instant
 }
@@ -27,7 +26,7 @@ func (rt *route) here() bool { return rt.way == hold.WayHere }
 // updateRoute replaces a partition's route if the machine has a new one.
 func (lp *loop) updateRoute(p int) {
 	r := lp.machine.Route(p)
-	next := route{way: r.Way, holderName: r.Hold.Holder, holderStart: r.Hold.StartID, epoch: r.Hold.Epoch, mayLend: r.MayLend}
+	next := route{way: r.Way, holderName: r.Hold.Holder, epoch: r.Hold.Epoch, mayLend: r.MayLend}
 	if next.holderName != lp.cfg.Name {
 		next.holder = lp.contacts.get(next.holderName)
 	}

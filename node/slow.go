@@ -57,12 +57,10 @@ func (lp *loop) reportSlow() {
 		return
 	}
 	var all []Answers
-	before := lp.answers
-	lp.answers = map[*link]Answers{}
 	lp.contacts.eachLink(func(c *contact, l *link) {
 		late, answers := l.pipe.Stats().Times.Above(lp.cfg.lateAfter())
-		all = append(all, Answers{c.name, late - before[l].Late, answers - before[l].All})
-		lp.answers[l] = Answers{c.name, late, answers}
+		all = append(all, Answers{c.name, late - l.answered.Late, answers - l.answered.All})
+		l.answered = Answers{c.name, late, answers}
 	})
 	lp.figures.Slow = slowMembers(all)
 	for _, slow := range lp.figures.Slow {

@@ -14,12 +14,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// vias is the number of transport.Via values.
-const vias = int(transport.ViaUnavailable) + 1
-
 // stats has the counters behind Stats that many goroutines raise. The loop counts all else, in loop.figures.
 type stats struct {
-	decisions                                 [vias][2]atomic.Uint64
+	decisions                                 [transport.Vias][2]atomic.Uint64
 	jobs                                      [bucket.Ops][jobResults]atomic.Uint64
 	jobHits                                   [bucket.Ops]atomic.Uint64
 	retried, moved, relayed, relayedForOthers atomic.Uint64
@@ -63,7 +60,7 @@ func (s *stats) countJob(c *transport.Check, d *transport.Decision) {
 // Stats are a node's counters for metrics. Those that describe the present say so. All others only rise.
 type Stats struct {
 	// Decisions counts the checks that callers have sent to this node, by transport.Via: denied [0] and allowed [1].
-	Decisions [vias][2]uint64
+	Decisions [transport.Vias][2]uint64
 	// Jobs counts the checks of jobs that callers have sent to this node, by operation (bucket.Op) and result: allowed, denied,
 	// repeated, unavailable. JobHits has the hits of those that were allowed, by operation.
 	Jobs             map[string]map[string]uint64
