@@ -132,7 +132,7 @@ func (t trouble) text(v *members.View) string {
 	return fmt.Sprintf(string(t), someOf(names, maxNamed, ", "), someOf(ports, maxNamed, ", "), self.PeerAddr, self.Addr)
 }
 
-// Ended notes that a member has closed its connections to this node. Set it as peer.ServerConfig.Disconnected.
+// Ended notes that a member has closed its connections to this node. It is peer.ServerConfig.Disconnected.
 func (n *Node) Ended(m peer.Member, finished bool) {
 	n.notices.runInLoop(func(lp *loop) {
 		lp.machine.ConnectionsClosed(m.Name, m.StartID)

@@ -12,7 +12,7 @@ import (
 
 var errStandsStill = errors.New("this node's loop stands still")
 
-// Mail takes a packet from another member, and does not block. Set it as peer.ServerConfig.Mail.
+// Mail takes a packet from another member, and does not block. It is peer.ServerConfig.Mail.
 //
 // If the loop stands still, Mail refuses the packet. An accepted packet tells the sender that this node is alive and
 // will answer.

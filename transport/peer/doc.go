@@ -11,7 +11,7 @@
 //	path              body                        answer                         limit     connections of a pipe
 //	/peer/v1/batch    checks (batchframe.go)      decisions (answerframe.go)     256 KiB   one, and one for relays
 //	/peer/v1/mail     a packet of mail (mail.go)  that it was taken, or why not  8 MiB     two: urgent and bulk
-//	/peer/v1/control  a query (query.go)          the answer to the query        1 MiB     one for each query, one query at a time
+//	/peer/v1/control  a query (query.go)          the answer to the query        3 MiB     one for each query, one query at a time
 //
 // All limits are in limits.go. Batches and mail begin with a magic number that has the version of the frames, and go on with the sender's name, the
 // start IDs of both ends, the lane, a sequence and a hash of the [ClusterID]. With a cluster secret, each body is encrypted and authenticated (guard.go),

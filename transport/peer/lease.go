@@ -14,8 +14,9 @@ import (
 // A check may want a lease (Check.LeaseWanted), and its answer may bring one (Check.Lease). Unused hits go back by a
 // check with ReturnsLease.
 //
-// A lease may be lost on its way, because its answer does not arrive or no caller waits any more. Its hits stay spent then: no node hands them out,
-// and none are handed out twice. A batch that is sent again is answered from memory, and brings the same lease. Relayed checks have no leases.
+// A lease is lost if its answer does not arrive. Its hits stay spent then: no node hands them out, and none are handed out twice. A batch that is sent
+// again is answered from memory, and brings the same lease. If the check has expired meanwhile, PipeConfig.LateLease gets the lease. Relayed checks have
+// no leases.
 type Lease struct {
 	Hits uint32
 	// TTL is how long the hits may be handed out, at most MaxLeaseTTL. The receiver counts it from before it sent the check, so the lease ends here

@@ -7,14 +7,13 @@
 // A message goes one way. An answer is another message. A machine that needs an answer asks again when none comes. So no goroutine waits for
 // mail. Mail may be lost, late, doubled or out of order, and the machines are made for that.
 //
-// Messages gather while a packet is under way, and go together in the next one. So many small messages cost few packets: a holder says every
-// second which of the 4093 partitions it holds. Acknowledgements of backups come in tens of thousands a second. They join into one message
-// while they wait.
+// Messages gather while a packet is under way, and go together in the next one. So many small messages cost few packets: a holder that is asked
+// says of each of its partitions that it holds it. A message that says anew what a waiting one says takes its place.
 //
 // # Two lanes
 //
-// Backups and returns go in the bulk lane, all other messages in the urgent lane. Each lane has a connection of its own, so a ClaimRequest does
-// not wait behind a hundred megabytes of lines. There is no order between the lanes. A Handoff may overtake the Backup that it builds on. Its
+// Copies and returns go in the bulk lane, all other messages in the urgent lane. Each lane has a connection of its own, so a ClaimRequest does
+// not wait behind a hundred megabytes of lines. There is no order between the lanes. A Handoff may overtake the Copies that it builds on. Its
 // receiver then refuses it, and the sender sends it again.
 //
 // # Limits
