@@ -173,3 +173,29 @@ func TestOverridesKeepPlacesAndTheTimeZone(t *testing.T) {
 		t.Errorf("%+v", c.Limits)
 	}
 }
+
+// A reset forgets all that was spent, whatever the limit counts.
+func TestResetOfEveryUnit(t *testing.T) {
+	s := start(t, Config{NoNetwork: true})
+	defer s.Close()
+	for _, text := range []string{"5/1h", "5/1h requests", "5/1h token_bucket requests", "5/1h first_hit_window requests", "5/1h requests lockout=1h", "5/1h distinct"} {
+		l, err := bucket.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		peek := transport.Check{Key: []byte(text), Limits: []transport.Limit{transport.NewLimit("api", "all", l)}}
+		for round := range 2 {
+			passed := 0
+			for i := range 8 {
+				r := transport.Request{Checks: []transport.Check{peek}, Deadline: time.Now().Add(time.Minute)}
+				r.Checks[0].Hits, r.Checks[0].Value = 1, bucket.JobID(1+8*round+i)
+				if s.Check(&r); r.Decisions[0].Allowed {
+					passed++
+				}
+			}
+			if missed := s.steerer.Reset([]transport.Check{peek}); passed != 5 || len(missed) > 0 {
+				t.Errorf("%s: %d pass after %d resets, want 5; missed: %v", text, passed, round, missed)
+			}
+		}
+	}
+}
