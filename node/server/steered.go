@@ -106,19 +106,18 @@ func (s steered) said(c *transport.Check) *steering.Said {
 	if s.table.Empty() {
 		return nil
 	}
-	said := s.table.Find(c.Key)
+	keys := append(make([][]byte, 0, 4), c.Key)
 	if c.Caller > 0 {
-		said = said.Then(s.table.Find(c.Key[c.Caller:]))
+		keys = append(keys, c.Key[c.Caller:])
 	}
-	if c.Limits[0].Policy != "" {
-		return said
-	}
-	for _, p := range s.policies() {
-		for _, key := range p.KeysOf(c.Key[c.Caller:], 0) {
-			said = said.Then(s.table.Find([]byte(key)))
+	if c.Limits[0].Policy == "" {
+		for _, p := range s.policies() {
+			for _, key := range p.KeysOf(c.Key[c.Caller:], 0) {
+				keys = append(keys, []byte(key))
+			}
 		}
 	}
-	return said
+	return s.table.Find(keys...)
 }
 
 // shownKey returns the key by which operators know the caller of a check. Names that a program puts in front of it are shown as those of a rule.

@@ -199,3 +199,39 @@ func TestResetOfEveryUnit(t *testing.T) {
 		}
 	}
 }
+
+// A program may spell a key otherwise than the policy does. The most exact word counts all the same.
+func TestTheMostExactWordCountsForEverySpelling(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "api.yaml")
+	if err := os.WriteFile(file, []byte("name: api\nattributes: { user: { header: X-User, lower: true } }\nrules: { all: { key: [user], limits: 5/1m } }\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := start(t, Config{NoNetwork: true, Policies: []string{file}})
+	defer s.Close()
+	for _, r := range []steering.Record{
+		{Kind: steering.Override, Key: "user=corp-*", Group: true, Limits: []string{"9/1m"}}, {Kind: steering.Block, Key: "user=corp-ann"},
+		{Kind: steering.Block, Key: "user=trial-*", Group: true}, {Kind: steering.Override, Key: "user=trial-bob", Limits: []string{"9/1m"}},
+	} {
+		if _, err := s.steerer.Put(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for key, want := range map[string]bool{"user=corp-ann": false, "user=corp-Ann": false, "user=corp-Bob": true, "user=trial-bob": true, "user=trial-Bob": true, "user=Trial-Ann": false} {
+		if got := allowed(t, s, key, "5/1m"); got != want {
+			t.Errorf("%s: allowed %v, want %v", key, got, want)
+		}
+	}
+}
+
+// A block of somebody else costs a check no memory.
+func TestBlocksOfOthersAllocateNothing(t *testing.T) {
+	s := start(t, Config{NoNetwork: true})
+	defer s.Close()
+	if _, err := s.steerer.Put(steering.Record{Kind: steering.Block, Key: "user=corp-*", Group: true}); err != nil {
+		t.Fatal(err)
+	}
+	checks := []transport.Check{{Key: []byte("user=7"), Hits: 1, Limits: []transport.Limit{{Policy: "api"}}}}
+	if n := testing.AllocsPerRun(1000, func() { s.checker.blocks(checks) }); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+}

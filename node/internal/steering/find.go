@@ -125,20 +125,25 @@ func (t *Table) Empty() bool { return t.index.Load().places.Len() == 0 }
 // HasAddresses reports whether there is something to find of an address.
 func (t *Table) HasAddresses() bool { return t.index.Load().addresses }
 
-// Find returns what operators have said of a key and of its groups, the most exact first, or nil. Records in it may be over by now.
-func (t *Table) Find(key []byte) (said *Said) {
+// Find returns what operators have said of a caller and of its groups, the most exact first, or nil. keys are the ways to write the caller. Records in it may
+// be over by now.
+func (t *Table) Find(keys ...[]byte) (said *Said) {
 	x := t.index.Load()
 	if x.places.Len() == 0 {
 		return nil
 	}
-	if x.addresses {
-		said = x.ofAddress(key)
+	for _, key := range keys {
+		if exact, ok := x.places.Get(key); ok {
+			said = said.Then(exact.(*Said))
+		}
 	}
-	if exact, ok := x.places.Get(key); ok {
-		said = exact.(*Said).Then(said)
+	if x.addresses {
+		for _, key := range keys {
+			said = said.Then(x.ofAddress(key))
+		}
 	}
 	for i := range x.groups {
-		if g := &x.groups[i]; g.Has(key) {
+		if g := &x.groups[i]; slices.ContainsFunc(keys, g.Has) {
 			said = said.Then(g.said)
 		}
 	}
