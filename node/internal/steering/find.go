@@ -200,7 +200,7 @@ func (t *Table) said(place string) *Said {
 	s := &Said{}
 	for _, e := range t.at[place] {
 		switch {
-		case e.Removed:
+		case e.over:
 		case e.Kind == Block:
 			s.Block = &e.Record
 		case e.Kind == Override:

@@ -79,3 +79,21 @@ func TestFindAllocatesNothing(t *testing.T) {
 		}
 	}
 }
+
+// Stars that are over leave room for others: nobody can list or remove them. Nor do they cost checks any time.
+func TestStarsThatAreOverMakeRoom(t *testing.T) {
+	x := newTable(1)
+	for i := range maxStars {
+		put(t, x, noon, Record{Kind: Block, Key: fmt.Sprintf("user=%d-*", i), Group: true, Expires: noon.Add(time.Minute).UnixMilli()})
+	}
+	put(t, x, noon.Add(time.Hour), Record{Kind: Block, Key: "user=more-*", Group: true, Expires: noon.Add(2 * time.Hour).UnixMilli()})
+	if n := len(x.index.Load().groups); n != 1 {
+		t.Errorf("checks are compared with %d stars", n)
+	}
+	if x.Forget(noon.Add(3 * time.Hour)); !x.Empty() || len(x.all) != maxStars+1 {
+		t.Errorf("all are over: empty %v, %d records are kept", x.Empty(), len(x.all))
+	}
+	if x.Forget(noon); x.Find([]byte("user=7-a")).BlockAt(noon) == nil {
+		t.Error("the clock was wrong and is put back, and the block is gone")
+	}
+}

@@ -153,6 +153,7 @@ type entry struct {
 	raw   []byte // as it came
 	id    uint64 // hash of its identity
 	sum   uint64 // hash of raw
+	over  bool   // it is a removal, or Forget has found that it has expired. The index does not have it
 }
 
 func newEntry(r *Record) (*entry, error) {

@@ -69,7 +69,7 @@ func (t *Table) Put(now time.Time, r Record) (raw []byte, err error) {
 		if err := t.roomFor(now, old); err != nil {
 			return nil, err
 		}
-		if place, x := placeOf(&r), t.index.Load(); place[0] == ofStars && len(x.groups) >= maxStars && t.said(place) == nil {
+		if !t.roomForStar(now, placeOf(&r)) {
 			return nil, errStars
 		}
 	}
@@ -118,6 +118,15 @@ func (t *Table) roomFor(now time.Time, old *entry) error {
 	return nil
 }
 
+// roomForStar returns false if a place is that of a new group with a star, and maxStars others are in force.
+func (t *Table) roomForStar(now time.Time, place string) bool {
+	if place[0] != ofStars || len(t.index.Load().groups) < maxStars {
+		return true
+	}
+	t.forgetLocked(now)
+	return len(t.index.Load().groups) < maxStars || t.said(place) != nil
+}
+
 // Merge takes in records of another member, or from disk, and returns those that were news. The error is that of the first one that cannot be read.
 func (t *Table) Merge(now time.Time, raws []json.RawMessage) (news []Record, err error) {
 	t.mu.Lock()
@@ -144,7 +153,7 @@ func (t *Table) store(old, e *entry) {
 	if old != nil {
 		t.remove(old)
 	}
-	t.all[e.id] = e
+	t.all[e.id], e.over = e, e.Removed
 	t.at[e.place], t.touched = append(t.at[e.place], e), append(t.touched, e.place)
 	t.sums[e.id%parts] += e.sum
 	t.highest, t.pushes = max(t.highest, e.Stamp), max(t.pushes, e.Push)
@@ -161,13 +170,20 @@ func (t *Table) remove(e *entry) {
 	}
 }
 
-// Forget drops records that are over for everybody.
+// Forget drops records that are over for everybody. Those that are over and still kept leave the index.
 func (t *Table) Forget(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.forgetLocked(now)
+}
+
+func (t *Table) forgetLocked(now time.Time) {
 	for _, e := range t.all {
-		if now.After(e.forgetAfter()) {
+		switch over := !e.InForce(now); {
+		case now.After(e.forgetAfter()):
 			t.remove(e)
+		case over != e.over:
+			e.over, t.touched = over, append(t.touched, e.place)
 		}
 	}
 	t.publish()
