@@ -71,7 +71,7 @@ func (t *Table) Load(path string, now time.Time) (n int, old []json.RawMessage, 
 		return 0, nil, fmt.Errorf("read overrides and blocks of %s: it is no such file, or one of a later release (%v)", path, err)
 	}
 	var records []json.RawMessage
-	for range min(head.Records, MaxRecords*2) {
+	for range head.Records {
 		var raw json.RawMessage
 		if err := d.Decode(&raw); err != nil {
 			return 0, nil, fmt.Errorf("read overrides and blocks of %s: after %d of %d: %w", path, len(records), head.Records, err)

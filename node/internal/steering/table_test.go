@@ -347,3 +347,21 @@ func BenchmarkFindAddress(b *testing.B) {
 		})
 	}
 }
+
+// Merging refuses nothing, so a table may have more records than an operator can put into it. Its file opens whole.
+func TestAFileBeyondTheBoundOpensWhole(t *testing.T) {
+	const records = 2*MaxRecords + 1
+	var text strings.Builder
+	fmt.Fprintf(&text, `{"stint_steering":1,"saved_ms":%d,"records":%d}`+"\n", noon.UnixMilli(), records)
+	for i := range records {
+		fmt.Fprintf(&text, `{"kind":"block","key":"%d","stamp":1}`+"\n", i)
+	}
+	path := Path(t.TempDir(), "n0")
+	if err := os.WriteFile(path, []byte(text.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	// The records of an old file are returned, and not taken in. That is quicker.
+	if _, old, err := newTable(1).Load(path, noon.Add(2*keepReplaced)); err != nil || len(old) != records {
+		t.Errorf("%d of %d records: %v", len(old), records, err)
+	}
+}
