@@ -106,6 +106,9 @@ func placeOf(r *Record) string {
 	return r.Key
 }
 
+// hasStar reports whether a place is that of a group with a star.
+func hasStar(place string) bool { return place != "" && place[0] == ofStars }
+
 // maxNetworkPlace is how long the place of an IPv6 address is.
 const maxNetworkPlace = 2 + 128
 
@@ -176,7 +179,7 @@ func (t *Table) publish() {
 		} else {
 			places.Delete([]byte(place))
 		}
-		stars = stars || place[0] == ofStars
+		stars = stars || hasStar(place)
 	}
 	t.touched, next.places, next.addresses = nil, places.Commit(), false
 	next.places.Root().WalkPrefix([]byte{ofNetwork}, func([]byte, any) bool {

@@ -97,3 +97,10 @@ func TestStarsThatAreOverMakeRoom(t *testing.T) {
 		t.Error("the clock was wrong and is put back, and the block is gone")
 	}
 }
+
+// The records come with another member's question, so they may be anything.
+func TestAppliesToARecordWithoutAKey(t *testing.T) {
+	if applies := Applies([]Record{{}, {Group: true}, {Key: "user=7"}}); !applies("user=7") || applies("user=8") {
+		t.Error("want only user=7")
+	}
+}

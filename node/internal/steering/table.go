@@ -120,7 +120,7 @@ func (t *Table) roomFor(now time.Time, old *entry) error {
 
 // roomForStar returns false if a place is that of a new group with a star, and maxStars others are in force.
 func (t *Table) roomForStar(now time.Time, place string) bool {
-	if place[0] != ofStars || len(t.index.Load().groups) < maxStars {
+	if !hasStar(place) || len(t.index.Load().groups) < maxStars {
 		return true
 	}
 	t.forgetLocked(now)
