@@ -36,7 +36,7 @@ const (
 
 // A trial asks a member whether it can use some files. Without files it asks which policies the member applies.
 type trial struct {
-	Files []steering.File `json:"files,omitempty"`
+	Files steering.Files `json:"files,omitempty"`
 }
 
 // A trialAnswer answers a trial.

@@ -56,20 +56,33 @@ func (f File) MarshalJSON() ([]byte, error) {
 	return json.Marshal(r)
 }
 
-func (f *File) UnmarshalJSON(raw []byte) error {
-	var r fileRecord
-	if err := json.Unmarshal(raw, &r); err != nil {
+// Files are those of one push.
+type Files []File
+
+// UnmarshalJSON refuses files that unfold to more than MaxPolicies together.
+func (files *Files) UnmarshalJSON(raw []byte) error {
+	var records []fileRecord
+	if err := json.Unmarshal(raw, &records); err != nil {
 		return err
 	}
-	f.Name, f.Text = r.Name, r.Text
-	if r.Gzip == nil {
-		return nil
+	*files = nil
+	left := MaxPolicies
+	for _, r := range records {
+		if r.Gzip != nil {
+			text, err := gzip.NewReader(bytes.NewReader(r.Gzip))
+			if err != nil {
+				return err
+			}
+			if r.Text, err = io.ReadAll(io.LimitReader(text, int64(left)+1)); err != nil {
+				return err
+			}
+		}
+		if left -= len(r.Text); left < 0 {
+			return fmt.Errorf("the policy files have more than %d bytes together", MaxPolicies)
+		}
+		*files = append(*files, File{r.Name, r.Text})
 	}
-	text, err := gzip.NewReader(bytes.NewReader(r.Gzip))
-	if err == nil {
-		f.Text, err = io.ReadAll(io.LimitReader(text, MaxPolicies))
-	}
-	return err
+	return nil
 }
 
 // Running says which policies a member applies.

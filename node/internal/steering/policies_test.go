@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -126,5 +127,17 @@ func TestATableOfHashesIsPushed(t *testing.T) {
 	compare(t, noon, y, x)
 	if got := y.Policies(); got == nil || !bytes.Equal(got.Files[1].Text, table) {
 		t.Error("the other member has no such table")
+	}
+}
+
+// A short message can have many files that unfold to much. They are bounded together.
+func TestFilesUnfoldToABound(t *testing.T) {
+	half := File{"a.csv", make([]byte, MaxPolicies/2)}
+	for files, readable := range map[int]bool{2: true, 3: false} {
+		r := pushOf(slices.Repeat([]File{half}, files)...)
+		r.Stamp = noon.UnixMilli()
+		if _, err := newEntry(&r); (err == nil) != readable {
+			t.Errorf("%d files of half the bound: %v", files, err)
+		}
 	}
 }

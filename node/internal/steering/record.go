@@ -40,7 +40,7 @@ type Record struct {
 	// Push counts how often policies were pushed: 1, 2, 3. Their removal has the number of the last push.
 	Push int64 `json:"push,omitempty"`
 	// Files are pushed policies.
-	Files  []File `json:"files,omitempty"`
+	Files  Files  `json:"files,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	Author string `json:"author,omitempty"`
 	// Expires is when the record has no effect any more, in Unix milliseconds. 0: never.
