@@ -17,7 +17,9 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/notices"
+	"github.com/stint-limiter/stint/node/internal/steering"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 const noticedPolicy = `
@@ -254,5 +256,28 @@ func TestNoticeOfAFault(t *testing.T) {
 		}
 	case <-time.After(10 * time.Second):
 		t.Error("the webhook got nothing")
+	}
+}
+
+// Two policies count one key: by a block, or by shared rules. The webhooks of each hear of it.
+func TestEachPolicyHearsOfAKey(t *testing.T) {
+	var files []policy.File
+	for _, name := range []string{"shop", "web"} {
+		files = append(files, policy.File{Name: name + ".yaml", Src: []byte("name: " + name + "\nkey: ip\nrules: { all: { limits: 5/1m, shared: true } }\nnotify: [{ url: 'http://127.0.0.1:1', at: [denied, blocked] }]")})
+	}
+	policies, problems := policy.ParseAll(time.Now(), files)
+	if problems.Err() {
+		t.Fatal(problems)
+	}
+	w := newWatcher(policies)
+	w.now = func() time.Time { return time.Unix(1_800_000_000, 0) }
+	for _, p := range policies {
+		c := p.Peeks()[0]
+		c.Key = []byte("ip=192.0.2.1")
+		w.blocked(&c, c.Key, &steering.Record{Stamp: 7})
+		w.compare(&c, 0, &bucket.State{Limit: 5}, true)
+	}
+	if got, want := marks(w), []string{" blocked", "5/1m denied", " blocked", "5/1m denied"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"hash/maphash"
 	"math/bits"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -46,6 +47,7 @@ type watcher struct {
 // watched is a policy with webhooks for its keys.
 type watched struct {
 	name    string
+	salt    uint64 // makes what is noted of a key differ by policy
 	to      []policy.Notification
 	percent []int // of all webhooks, sorted
 	denied  bool
@@ -68,7 +70,7 @@ func newWatcher(policies []*policy.Policy) *watcher {
 	var watch []watched
 	percent := false
 	for _, p := range policies {
-		of := watched{name: p.Name, to: p.Notify(), dropped: new(atomic.Uint64)}
+		of := watched{name: p.Name, salt: rand.Uint64(), to: p.Notify(), dropped: new(atomic.Uint64)}
 		for _, to := range of.to {
 			of.percent = append(of.percent, to.Percent...)
 			of.denied, of.shadow, of.blocked = of.denied || to.Denied, of.shadow || to.WouldDeny, of.blocked || to.Blocked
@@ -185,7 +187,7 @@ func (w *watcher) blocked(c *transport.Check, key []byte, b *steering.Record) {
 // note keeps a sighting of a key, unless the same state was noted in the last seconds. If there is no room, it is dropped.
 func (w *watcher) note(key []byte, state uint64, rule string, s sighting) {
 	now := w.now()
-	h := maphash.Bytes(w.seed, key) ^ state*0x9e3779b97f4a7c15
+	h := maphash.Bytes(w.seed, key) ^ s.policy.salt ^ state*0x9e3779b97f4a7c15
 	known := &w.recent[h%recentSightings]
 	tag := h + uint64(now.Unix())/uint64(sightEvery/time.Second)*0xbf58476d1ce4e5b9
 	if known.Load() == tag {
