@@ -266,18 +266,21 @@ func (n *noticer) peek(list []notices.Delivery) {
 // room returns for each notice how much of the limit its key has used, and whether that is less than the lowest mark. It is false where nobody can say. It spends nothing.
 func (n *noticer) room(list []notices.Delivery) (used []uint32, room []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
+	var of []int // the notice of each check
 	for i := range list {
 		l, err := bucket.Parse(list[i].Limit)
-		if err != nil { // a newer release has other limits
-			l = bucket.Limit{Count: 1, Window: bucket.MinWindow}
+		if err != nil {
+			continue // the rule is blocked, or a newer release has other limits
 		}
+		of = append(of, i)
 		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{n.policies.limit(list[i].Policy, list[i].Rule, l)}})
 	}
 	n.node.Check(&r)
-	for i := range r.Decisions {
-		d := &r.Decisions[i]
-		used = append(used, d.Limit-min(d.Remaining, d.Limit))
-		room = append(room, d.By == 0 && d.Via != transport.ViaUnavailable && uint64(used[i])*100 < uint64(list[i].Below)*uint64(d.Limit))
+	used, room = make([]uint32, len(list)), make([]bool, len(list))
+	for k, i := range of {
+		d := &r.Decisions[k]
+		used[i] = d.Limit - min(d.Remaining, d.Limit)
+		room[i] = d.By == 0 && d.Via != transport.ViaUnavailable && uint64(used[i])*100 < uint64(list[i].Below)*uint64(d.Limit)
 	}
 	return used, room
 }

@@ -164,6 +164,11 @@ func TestRoomAgain(t *testing.T) {
 	if used, room := s.notices.room(list); used[1] != 4 || room[0] || !room[1] {
 		t.Errorf("with 4 of 5 used: %v, %v", used, room)
 	}
+	for _, limit := range []string{transport.Blocked, "5/1m of_a_later_release"} {
+		if _, room := s.notices.room([]notices.Delivery{{Notice: notices.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); room[0] {
+			t.Errorf("there is room under the limit %q", limit)
+		}
+	}
 }
 
 func TestWindowsOfNotices(t *testing.T) {
