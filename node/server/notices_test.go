@@ -286,3 +286,36 @@ func TestEachPolicyHearsOfAKey(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+// A request that waits for its place is not denied yet. When its time is up, a denial that the node remembers may answer it. The webhook hears of that one.
+func TestNoticeOfARememberedDenial(t *testing.T) {
+	ports := []int{freeFamily(t), freeFamily(t)}
+	join := []string{hostPort(DefaultBind, ports[0]+GossipOffset), hostPort(DefaultBind, ports[1]+GossipOffset)}
+	var s *Server
+	for i, port := range ports {
+		s = start(t, Config{Name: string(rune('a' + i)), Port: port, Join: join, First: i == 0})
+		defer s.Close()
+	}
+	w := newWatcher(noticed(t, "denied").Policies())
+	checker := s.checker
+	checker.notices = &noticer{}
+	checker.notices.watch.Store(w)
+	for user := range 1000 { // until the other node holds the key
+		r := shopCheck(t, fmt.Sprint(user))
+		r.Waits = true
+		for range 6 {
+			checker.Check(r)
+		}
+		if got := marks(w); len(got) > 0 {
+			t.Fatalf("a request that waits: %q", got)
+		}
+		r.Checks, r.Waits = append(r.Checks, shopCheck(t, "other").Checks...), false
+		if checker.Denied(r) {
+			if got := marks(w); !slices.Equal(got, []string{"5/1m denied"}) {
+				t.Errorf("the remembered denial: %q", got)
+			}
+			return
+		}
+	}
+	t.Error("no denial was remembered")
+}

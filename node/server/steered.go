@@ -84,7 +84,11 @@ func (s steered) knownDenied(r *transport.Request) bool {
 	s.overrideOwn(r.Checks)
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
-		return s.Node.Denied(r)
+		denied := s.Node.Denied(r)
+		if w := s.notices.watch.Load(); denied && w != nil {
+			w.look(r, &asked{})
+		}
+		return denied
 	}
 	r.Decisions = r.Decisions[:0]
 	made := false
