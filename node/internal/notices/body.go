@@ -38,7 +38,7 @@ var types = map[string]string{"denied": "limit.denied", "would-deny": "limit.wou
 
 // Body returns the JSON for the webhook.
 func (n *Notice) Body() []byte {
-	b := body{Type: types[n.Mark], Timestamp: n.since().UTC()}
+	b := body{Type: types[n.Mark], Timestamp: shown(n.since().UnixMilli())}
 	if strings.HasSuffix(n.Mark, "%") {
 		b.Type = "limit.near"
 	}
@@ -46,7 +46,7 @@ func (n *Notice) Body() []byte {
 		b.Data = faultData{Policy: n.Policy, At: n.Mark, Node: n.Key, Cause: n.Rule, Text: n.Text}
 		return marshal(b)
 	}
-	data := limitData{Policy: n.Policy, Rule: n.Rule, Key: n.Key, Limit: n.Limit, At: n.Mark, Allowed: n.Most, Until: time.UnixMilli(n.Until).UTC()}
+	data := limitData{Policy: n.Policy, Rule: n.Rule, Key: n.Key, Limit: n.Limit, At: n.Mark, Allowed: n.Most, Until: shown(n.Until)}
 	if n.Most > 0 {
 		left := n.Most - min(n.Used, n.Most)
 		data.Used, data.Remaining = &n.Used, &left
@@ -54,6 +54,12 @@ func (n *Notice) Body() []byte {
 	b.Data = data
 	return marshal(b)
 }
+
+// lastShown is the last time that JSON can have.
+var lastShown = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC).UnixMilli()
+
+// shown returns a time of a notice for its body. Another member or a file may have said any number.
+func shown(ms int64) time.Time { return time.UnixMilli(min(max(ms, 0), lastShown)).UTC() }
 
 // TestBody returns the JSON of a message that only shows that a webhook works.
 func TestBody(now time.Time, policy, node string) []byte {

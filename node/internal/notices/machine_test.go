@@ -3,6 +3,7 @@ package notices
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -360,4 +361,14 @@ func TestRecoveredBody(t *testing.T) {
 		}
 	}
 	t.Error("nothing was sent")
+}
+
+// The times of a notice come from another member or from a file, so they may be anything.
+func TestABodyOfAnyTime(t *testing.T) {
+	for _, ms := range []int64{math.MinInt64, -1 << 50, 1 << 50, math.MaxInt64} {
+		n := Notice{Mark: "denied", Seen: ms, Until: ms, RoomSince: ms}
+		if body := n.Body(); !json.Valid(body) {
+			t.Errorf("at %d: %s", ms, body)
+		}
+	}
 }
