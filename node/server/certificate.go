@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/resources"
+	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
@@ -151,7 +152,7 @@ func (x *certificate) parse(cert, key, clientCA []byte) (*readCertificate, error
 
 // follow reads the files when they have changed, until the node is stopped.
 func (x *certificate) follow(running context.Context) {
-	poll(running, certificateLook, func() bool {
+	wait.Until(running, certificateLook, func() bool {
 		x.look(false)
 		x.sayEnding(time.Now())
 		return false

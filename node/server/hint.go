@@ -1,6 +1,10 @@
 package server
 
-import "time"
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/wait"
+)
 
 // joinHintEvery is how often a node without --join looks whether it is still alone.
 const joinHintEvery = time.Second
@@ -8,7 +12,7 @@ const joinHintEvery = time.Second
 // hintToJoin warns once where others have joined a node that has nobody to --join itself: after a restart it would begin alone, and grant again what
 // is spent.
 func (s *Server) hintToJoin(seeds []string) {
-	if len(seeds) > 0 || !poll(s.running, joinHintEvery, s.hasCompany) {
+	if len(seeds) > 0 || !wait.Until(s.running, joinHintEvery, s.hasCompany) {
 		return
 	}
 	for _, m := range s.members.View().Members {

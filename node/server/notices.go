@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/notices"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
+	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/node/internal/webhook"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -372,7 +373,7 @@ func (n *noticer) stop(leave context.Context) {
 	n.machine.Leave(time.Now())
 	n.mu.Unlock()
 	var rest []notices.Delivery
-	poll(ctx, noticeEvery/10, func() bool {
+	wait.Until(ctx, noticeEvery/10, func() bool {
 		n.step()
 		n.mu.Lock()
 		defer n.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/notices"
+	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/node/internal/webhook"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -30,7 +31,7 @@ func (n *noticer) Test(ctx context.Context) []admin.NoticeTest {
 			hooks = append(hooks, to)
 		}
 	}
-	atOnce(len(tests), testsAtOnce, func(i int) {
+	wait.All(len(tests), testsAtOnce, func(i int) {
 		t, began := &tests[i], time.Now()
 		m := webhook.Message{ID: fmt.Sprintf("msg_test_%016x", rand.Uint64()), Body: notices.TestBody(began, t.Policy, n.self.Name)}
 		if err := n.sender.Send(ctx, hooks[i].URL, hooks[i].SecretFile, m); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/resources"
+	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
@@ -88,10 +89,10 @@ const readyMost = 5 * time.Second
 
 // canDecide waits until the node can decide. It returns false if the node is stopped before.
 func (s *Server) canDecide() bool {
-	poll(s.running, lookAgain, s.hasBegun)
+	wait.Until(s.running, lookAgain, s.hasBegun)
 	ready, cancel := context.WithTimeout(s.running, readyMost)
 	defer cancel()
-	poll(ready, lookAgain, s.node.Ready)
+	wait.Until(ready, lookAgain, s.node.Ready)
 	return s.running.Err() == nil
 }
 

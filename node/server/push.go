@@ -10,7 +10,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/peerjson"
 	"github.com/stint-limiter/stint/node/internal/steering"
+	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -79,7 +81,7 @@ func (s *steerer) tryAtOthers(ctx context.Context, files []steering.File) error 
 	ctx, cancel := context.WithTimeout(ctx, trialMost)
 	defer cancel()
 	no := make([]string, len(others))
-	atOnce(len(others), pushAtOnce, func(i int) {
+	wait.All(len(others), pushAtOnce, func(i int) {
 		if why := s.tryAt(ctx, others[i], question); why != "" {
 			no[i] = others[i] + ": " + why
 		}
@@ -92,7 +94,7 @@ func (s *steerer) tryAtOthers(ctx context.Context, files []steering.File) error 
 
 // tryAt returns why a member cannot use some files. "": it can, or it is gone.
 func (s *steerer) tryAt(ctx context.Context, member string, question json.RawMessage) (why string) {
-	answered := poll(ctx, trialAgain, func() bool {
+	answered := wait.Until(ctx, trialAgain, func() bool {
 		var a trialAnswer
 		err := s.query.Ask(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
 		if err == nil {
@@ -137,7 +139,7 @@ func (s *steerer) RunningAt(ctx context.Context, members []string) map[string]st
 	members = members[:min(len(members), runningMost)]
 	ctx, cancel := context.WithTimeout(ctx, runningTime)
 	defer cancel()
-	answers, errs := askAll[trialAnswer](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
+	answers, errs := peerjson.AskAll[trialAnswer](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
 	running := map[string]steering.Running{}
 	for i, a := range answers {
 		if errs[i] == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/resources"
 	"github.com/stint-limiter/stint/node/internal/snapshot"
 	"github.com/stint-limiter/stint/node/internal/usage"
+	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
@@ -236,6 +237,9 @@ func (s *Server) open(ports listeners) {
 	}()
 }
 
+// lookAgain is how often the node looks whether it has begun, or is ready.
+const lookAgain = 5 * time.Millisecond
+
 // startMost is how long callers of a node that has just started wait for it to begin, times patience.
 const startMost = 500 * time.Millisecond
 
@@ -244,7 +248,7 @@ const startMost = 500 * time.Millisecond
 func (s *Server) letItBegin() {
 	ctx, cancel := context.WithTimeout(s.running, time.Duration(float64(startMost)*s.c.Patience))
 	defer cancel()
-	poll(ctx, lookAgain, s.hasBegun)
+	wait.Until(ctx, lookAgain, s.hasBegun)
 }
 
 func (s *Server) hasBegun() bool { return s.node.Phase() != node.Starting }
@@ -300,7 +304,7 @@ func (s *Server) Addr() string { return hostPort(s.c.ChecksBind, s.c.Port) }
 
 // WaitReady returns once the node holds its part of the keys, or the context's error.
 func (s *Server) WaitReady(ctx context.Context) error {
-	if !poll(ctx, lookAgain, s.node.Ready) {
+	if !wait.Until(ctx, lookAgain, s.node.Ready) {
 		return fmt.Errorf("the node is not ready: %w", ctx.Err())
 	}
 	return nil

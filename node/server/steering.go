@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
 	"github.com/stint-limiter/stint/node/internal/steering"
+	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -95,7 +96,7 @@ func (s *steerer) run(running context.Context) {
 	began := time.Now()
 	hearing, cancel := context.WithTimeout(running, hearMost)
 	defer cancel()
-	heard := poll(hearing, compareEvery/10, s.hear)
+	heard := wait.Until(hearing, compareEvery/10, s.hear)
 	if running.Err() != nil {
 		return
 	}
@@ -263,7 +264,7 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 	// A member that gossip takes for dead may only have stood still, and still answer its callers.
 	others := s.membersThat(func(m members.Member) bool { return m.Live() || m.State == members.Dead })
 	replies, errs := make([]steering.Reply, len(others)), make([]error, len(others))
-	atOnce(len(others), pushAtOnce, func(i int) { replies[i], errs[i] = s.ask(others[i], steering.Push(raw)) })
+	wait.All(len(others), pushAtOnce, func(i int) { replies[i], errs[i] = s.ask(others[i], steering.Push(raw)) })
 	for i, err := range errs {
 		if err != nil {
 			told.Missed = append(told.Missed, others[i])

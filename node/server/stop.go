@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/stint-limiter/stint/node/internal/wait"
 )
 
 // How a node stops:
@@ -94,7 +96,7 @@ func (s *Server) drainDoors(ctx context.Context, drain time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, min(lastAnswers, s.c.LeaveTimeout/5))
 	defer cancel()
 	go func() {
-		poll(ctx, 10*time.Millisecond, func() bool { return s.checks.Stats().Connections == 0 })
+		wait.Until(ctx, 10*time.Millisecond, func() bool { return s.checks.Stats().Connections == 0 })
 		cancel()
 	}()
 	s.checks.Drain(ctx)

@@ -130,7 +130,7 @@ func (s *Server) usageOf(ctx context.Context, of []steering.Record) admin.Usage 
 	ctx, cancel := context.WithTimeout(ctx, usageTime)
 	defer cancel()
 	others := s.steerer.others()
-	answers, errs := askAll[nodeReport](ctx, s.steerer.query, others, peer.QueryUsage, of, peerjson.MaxValues)
+	answers, errs := peerjson.AskAll[nodeReport](ctx, s.steerer.query, others, peer.QueryUsage, of, peerjson.MaxValues)
 	var missing []string
 	for i, r := range answers {
 		name := others[i]

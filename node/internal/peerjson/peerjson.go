@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -22,6 +23,13 @@ func (ask Asker) Ask(ctx context.Context, member string, kind peer.QueryKind, qu
 		return err
 	}
 	return unmarshal(text, answer, most)
+}
+
+// AskAll asks other members the same at the same time. The answers and errors are in the order of the members.
+func AskAll[A any](ctx context.Context, ask Asker, members []string, kind peer.QueryKind, question any, most int) ([]A, []error) {
+	answers, errs := make([]A, len(members)), make([]error, len(members))
+	wait.All(len(members), len(members), func(i int) { errs[i] = ask.Ask(ctx, members[i], kind, question, &answers[i], most) })
+	return answers, errs
 }
 
 // Answers returns a function for peer.Server.HandleQuery. It reads questions with at most so many values.
