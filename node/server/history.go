@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/history"
+	"github.com/stint-limiter/stint/node/internal/saver"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -26,7 +27,7 @@ const (
 // A historian moves what the recorder has counted into the history, and from there to disk.
 type historian struct {
 	history *history.History
-	saver   *saver
+	saver   *saver.Saver
 	ending  chan struct{} // closed by stop
 	counted chan struct{} // closed when the last counts are in the history
 }
@@ -37,7 +38,7 @@ func newHistorian(c *Config, r *usage.Recorder, log *slog.Logger) *historian {
 		path = history.Path(c.Data, c.Name)
 	}
 	h := &historian{history: history.New(path, r, c.UsageKeys, log), ending: make(chan struct{}), counted: make(chan struct{})}
-	h.saver = startSaver("the counts of usage", saveUsageEvery, func(now time.Time, last bool) error {
+	h.saver = saver.Start("the counts of usage", saveUsageEvery, func(now time.Time, last bool) error {
 		err := h.history.Save(now)
 		if last {
 			err = errors.Join(err, h.history.Close())
@@ -66,7 +67,7 @@ func (h *historian) count() {
 func (h *historian) stop() {
 	close(h.ending)
 	<-h.counted
-	h.saver.stop(lastSave)
+	h.saver.Stop(saver.LastWait)
 }
 
 // answerHistory answers another member.

@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/notices"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
+	"github.com/stint-limiter/stint/node/internal/saver"
 	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/node/internal/webhook"
 	"github.com/stint-limiter/stint/transport"
@@ -45,7 +46,7 @@ type noticer struct {
 	undelivered *webhook.Undelivered // nil: there is no directory for it
 	sayGivenUp  rate.Sometimes       // for the log, which names the file of undelivered notices
 	path        string               // of the file of notices; "": they are not saved
-	saver       *saver               // nil until start, and without a path
+	saver       *saver.Saver         // nil until start, and without a path
 	written     uint64               // the changes of the machine that are in the file; only the saver uses it
 	log         *slog.Logger
 
@@ -88,7 +89,7 @@ func (n *noticer) start(of *node.Node, view func() *members.View) {
 	n.follow()
 	n.running.Go(n.run)
 	if n.path != "" {
-		n.saver = startSaver("notices", saveNoticesEvery, n.save, n.log)
+		n.saver = saver.Start("notices", saveNoticesEvery, n.save, n.log)
 	}
 }
 
@@ -390,7 +391,7 @@ func (n *noticer) stop(leave context.Context) {
 		}
 		return
 	}
-	n.saver.stop(most)
+	n.saver.Stop(most)
 	if len(rest) > 0 {
 		n.log.Info("no other node has these notices: this one sends them after its next start", "notices", len(rest), "file", n.path)
 	}

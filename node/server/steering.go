@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
+	"github.com/stint-limiter/stint/node/internal/saver"
 	"github.com/stint-limiter/stint/node/internal/steering"
 	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/transport"
@@ -51,8 +52,8 @@ type steerer struct {
 	view  func() *members.View
 	log   *slog.Logger
 
-	path    string // "": the table is not saved
-	saver   *saver // nil until start, and without a path
+	path    string       // "": the table is not saved
+	saver   *saver.Saver // nil until start, and without a path
 	unsaved atomic.Bool
 
 	saving sync.Mutex // protects the following fields, and the file
@@ -87,7 +88,7 @@ func newSteerer(c *Config, startID uint64, log *slog.Logger) (*steerer, error) {
 func (s *steerer) start(n *node.Node) {
 	s.node, s.query, s.view = n, n.Ask, n.Gossip().View
 	if s.path != "" {
-		s.saver = startSaver("overrides and blocks", compareEvery, func(now time.Time, _ bool) error { return s.save(now) }, s.log)
+		s.saver = saver.Start("overrides and blocks", compareEvery, func(now time.Time, _ bool) error { return s.save(now) }, s.log)
 	}
 }
 

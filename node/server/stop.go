@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/saver"
 	"github.com/stint-limiter/stint/node/internal/wait"
 )
 
@@ -53,7 +54,7 @@ func (s *Server) Stop(drain time.Duration) error {
 	if !s.c.NoNetwork {
 		keep(s.peers.Shutdown(ctx))
 	}
-	s.steerer.saver.stop(lastSave) // until here this node has heard operators and members. The next process may read the files once the node is closed
+	s.steerer.saver.Stop(saver.LastWait) // until here this node has heard operators and members. The next process may read the files once the node is closed
 	keep(s.node.Close())
 	if !s.c.NoNetwork {
 		keep(s.admin.Shutdown(ctx))

@@ -1,32 +1,34 @@
-package server
+// Package saver writes the files of --data that change while a node runs.
+package saver
 
 import (
 	"log/slog"
 	"time"
 )
 
-// lastSave is how long a node that stops waits for its disk.
-const lastSave = time.Second
+// LastWait is how long a node that stops waits for its disk.
+const LastWait = time.Second
 
-// A saver writes a file of --data again and again, at most a twentieth of the time. It has a goroutine of its own, because a disk may hang.
-type saver struct {
+// A Saver writes a file of --data again and again, at most a twentieth of the time. It has a goroutine of its own, because a disk may hang.
+type Saver struct {
 	what  string // what is in the file, for the log
 	every time.Duration
 	// save writes what is new, if there is something. last says that it is the last time.
 	save func(now time.Time, last bool) error
 	log  *slog.Logger
 
-	stopping chan struct{} // closed by stop
+	stopping chan struct{} // closed by Stop
 	saved    chan struct{} // closed when the file was written for the last time
 }
 
-func startSaver(what string, every time.Duration, save func(now time.Time, last bool) error, log *slog.Logger) *saver {
-	s := &saver{what: what, every: every, save: save, log: log, stopping: make(chan struct{}), saved: make(chan struct{})}
+// Start saves at once, and then after each pause, until Stop.
+func Start(what string, every time.Duration, save func(now time.Time, last bool) error, log *slog.Logger) *Saver {
+	s := &Saver{what: what, every: every, save: save, log: log, stopping: make(chan struct{}), saved: make(chan struct{})}
 	go s.run()
 	return s
 }
 
-func (s *saver) run() {
+func (s *Saver) run() {
 	defer close(s.saved)
 	failing := false
 	for last := false; ; {
@@ -52,8 +54,8 @@ func (s *saver) run() {
 	}
 }
 
-// stop has the last changes written, and waits for that, but not for long. s may be nil.
-func (s *saver) stop(most time.Duration) {
+// Stop has the last changes written, and waits for that, but not for long. s may be nil.
+func (s *Saver) Stop(most time.Duration) {
 	if s == nil {
 		return
 	}
