@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/certificate"
 	"github.com/stint-limiter/stint/node/internal/resources"
 )
 
@@ -46,6 +47,15 @@ func (c *Config) newAccess() (*accessSet, error) {
 		s.open = append(s.open, openPort{text, "give all nodes the same --secret-file"})
 	}
 	return s, nil
+}
+
+// openCertificate returns nil if the ports speak no TLS.
+func (c *Config) openCertificate() (*certificate.Certificate, error) {
+	cert, err := certificate.Open(c.TLSCert, c.TLSKey, c.TLSClientCA, c.Log)
+	if err != nil {
+		return nil, wrong("%w", err)
+	}
+	return cert, nil
 }
 
 // hostNames returns the names that lead to the nodes of this cluster, as far as the settings tell.

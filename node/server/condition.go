@@ -33,7 +33,7 @@ func (s *Server) condition() *admin.Condition {
 		faults = append(faults, admin.Fault{Cause: "slow-member", Now: true, Count: m.Late, Text: fmt.Sprintf("%s answers late: %s of its answers took more than %s, and the checks wait that it decides. Give it more processor time, or look at the network to it.",
 			m.Member, m.Percent(), roughly(stats.LateAfter))})
 	}
-	if text := s.cert.ending(time.Now()); text != "" {
+	if text := s.certificateEnding(time.Now()); text != "" {
 		faults = append(faults, admin.Fault{Cause: "certificate", Now: true, Count: 1, Text: text})
 	}
 	_, _, tls := s.certificateStats()
@@ -43,6 +43,25 @@ func (s *Server) condition() *admin.Condition {
 		}
 	}
 	return &admin.Condition{Coming: stats.Counts.HomeNotHeld, Move: describeMove(s.c.Name, &stats, time.Now()), Faults: faults, Copies: s.node.CopyReport()}
+}
+
+// certificateStats returns when the certificate ends, whether that is soon, and whether newer files for TLS were refused: those of the certificate, or the
+// authorities of backends. Without a certificate the time is zero.
+func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
+	end, soon = s.cert.End(time.Now())
+	return end, soon, s.cert.Failed() || s.proxy != nil && s.proxy.ReloadFailed()
+}
+
+// certificateEnding returns a sentence about a certificate that has ended or soon will. "": there is time.
+func (s *Server) certificateEnding(now time.Time) string {
+	switch end, soon := s.cert.End(now); {
+	case !soon:
+		return ""
+	case !now.Before(end):
+		return fmt.Sprintf("The certificate of this node ended on %s: callers refuse the node. Renew the file %s.", end.UTC().Format("2 January"), s.c.TLSCert)
+	default:
+		return fmt.Sprintf("The certificate of this node ends in %s. Callers will refuse the node then. Renew the file %s.", roughly(end.Sub(now)), s.c.TLSCert)
+	}
 }
 
 // describeMove returns a sentence about the partitions that come to a node, or about those that came last. "": none has.

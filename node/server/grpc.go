@@ -15,7 +15,7 @@ func (s *Server) openGRPC(l net.Listener) {
 	c := grpcserver.Config{
 		Services: []grpcserver.Service{s.doors.envoy, s.doors.rls, s.doors.guber}, Ready: s.node.Ready, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.shares.Of(resources.GRPC, resources.Connections), Requests: s.shares.Of(resources.GRPC, resources.Requests), Messages: s.shares.Of(resources.GRPC, resources.Messages),
-		TLS: s.cert.settings(resources.GRPC),
+		TLS: s.cert.Settings(resources.GRPC),
 	}
 	if s.access.tokens != nil { // without tokens there is nothing to refuse, because no page can make a browser speak gRPC
 		c.Guard = func(method string, header func(string) string) *transport.Problem {

@@ -41,7 +41,7 @@ type noticer struct {
 	node        *node.Node
 	view        func() *members.View
 	policies    *policySet
-	cert        *certificate // may be nil
+	ending      func(now time.Time) string // says that the certificate ends soon; "": it does not
 	sender      *webhook.Sender
 	undelivered *webhook.Undelivered // nil: there is no directory for it
 	sayGivenUp  rate.Sometimes       // for the log, which names the file of undelivered notices
@@ -68,10 +68,10 @@ type noticer struct {
 	running sync.WaitGroup
 }
 
-func newNoticer(c *Config, startID uint64, policies *policySet, cert *certificate, log *slog.Logger) *noticer {
+func newNoticer(c *Config, startID uint64, policies *policySet, ending func(time.Time) string, log *slog.Logger) *noticer {
 	self := notices.Member{Name: c.Name, StartID: startID}
 	n := &noticer{
-		self: self, policies: policies, cert: cert, sender: webhook.NewSender(c.NotifyPrivate), log: log,
+		self: self, policies: policies, ending: ending, sender: webhook.NewSender(c.NotifyPrivate), log: log,
 		machine:    notices.New(self, rand.New(rand.NewPCG(startID, rand.Uint64()))),
 		sayGivenUp: rate.Sometimes{Interval: time.Minute}, again: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
@@ -177,7 +177,7 @@ func (n *noticer) lookForFaults(now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	list := n.faults.look(now, n.seen, obstacles)
-	if text := n.cert.ending(now); text != "" {
+	if text := n.ending(now); text != "" {
 		list = append(list, notices.Notice{Key: n.self.Name, Case: n.self.StartID, Rule: "certificate", Text: text})
 	}
 	for _, p := range n.known {

@@ -249,7 +249,7 @@ func TestNoticeOfAFault(t *testing.T) {
 	}
 	s := start(t, Config{NoNetwork: true, Policies: []string{path}})
 	defer s.Close()
-	n := newNoticer(&Config{Name: "a", NotifyPrivate: true}, 1, s.policies, nil, s.log)
+	n := newNoticer(&Config{Name: "a", NotifyPrivate: true}, 1, s.policies, s.certificateEnding, s.log)
 	n.faults = faults{live: map[string]uint64{"b": 7}, since: map[[2]string]time.Time{{"b", missing}: time.Now().Add(-missingAfter)}}
 	view := &members.View{Self: "a", Members: []members.Member{{Name: "a"}, {Name: "b", StartID: 7, State: members.Dead}}}
 	n.start(s.node, func() *members.View { return view })

@@ -62,7 +62,7 @@ func (s *Server) openProxy() {
 		}
 		s.warnOfTrust(l.Addr())
 		s.log.Info("the API is open", "listen", l.Addr().String(), "backends", s.c.Proxy.Backends)
-		return s.proxy.Serve(acceptqueue.Listen(l), s.cert.settings(resources.API))
+		return s.proxy.Serve(acceptqueue.Listen(l), s.cert.Settings(resources.API))
 	})
 }
 

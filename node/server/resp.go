@@ -22,6 +22,6 @@ func (s *Server) openRESP(l net.Listener) {
 	s.log.Info("the port for Redis clients is open: they have CL.THROTTLE", "resp", l.Addr().String())
 	s.serve("Redis clients", func() error {
 		s.letItBegin()
-		return s.resp.Serve(s.cert.listen(acceptqueue.Listen(l), resources.RESP))
+		return s.resp.Serve(s.cert.Listen(acceptqueue.Listen(l), resources.RESP))
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/acceptqueue"
+	"github.com/stint-limiter/stint/node/internal/certificate"
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/notices"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
@@ -47,7 +48,7 @@ type Server struct {
 	checker   steered // the node, and what operators say
 	historian *historian
 	shares    resources.Shares
-	cert      *certificate // nil: the ports speak no TLS
+	cert      *certificate.Certificate // nil: the ports speak no TLS
 
 	// Nil with Config.NoNetwork.
 	members *members.Members
@@ -89,7 +90,7 @@ func Start(c Config) (_ *Server, err error) {
 	if s.access, err = c.newAccess(); err != nil {
 		return nil, err
 	}
-	if s.cert, err = c.newCertificate(); err != nil {
+	if s.cert, err = c.openCertificate(); err != nil {
 		return nil, err
 	}
 	if c.Data != "" {
@@ -145,7 +146,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	hashKey := c.agreeOnHashKey(self.StartID)
 	s.steerer.policies = s.policies
 	s.policies.follow(s.steerer.table.Policies)
-	s.notices = newNoticer(c, self.StartID, s.policies, s.cert, s.logger("notices"))
+	s.notices = newNoticer(c, self.StartID, s.policies, s.certificateEnding, s.logger("notices"))
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {
 		s.members, err = members.New(members.Config{
@@ -207,11 +208,11 @@ func (s *Server) open(ports listeners) {
 		s.admin.Handler = admin.WantCertificate(s.admin.Handler)
 	}
 	if s.cert != nil {
-		go s.cert.follow(s.running)
+		go s.cert.Follow(s.running)
 	}
 	s.serve("checks", func() error {
 		s.letItBegin()
-		return s.checks.Serve(s.cert.listen(acceptqueue.Listen(ports[resources.Checks]), resources.Checks))
+		return s.checks.Serve(s.cert.Listen(acceptqueue.Listen(ports[resources.Checks]), resources.Checks))
 	})
 	if s.c.GRPC {
 		s.openGRPC(ports[resources.GRPC])
@@ -221,7 +222,7 @@ func (s *Server) open(ports listeners) {
 	}
 	s.serve("peers", func() error { return s.peers.Serve(ports[resources.Peers]) })
 	s.serve("admin", func() error {
-		if err := s.admin.Serve(s.cert.listen(budget.Listen(ports[resources.Admin], s.shares.Of(resources.Admin, resources.Connections)), resources.Admin)); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.admin.Serve(s.cert.Listen(budget.Listen(ports[resources.Admin], s.shares.Of(resources.Admin, resources.Connections)), resources.Admin)); !errors.Is(err, http.ErrServerClosed) {
 			return err
 		}
 		return nil
@@ -280,7 +281,7 @@ func (s *Server) Reload() {
 		s.resp.Forget()
 	}
 	if s.cert != nil {
-		s.cert.look(true)
+		s.cert.Reload()
 	}
 	if s.proxy != nil {
 		s.proxy.Reload()

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/stint-limiter/stint/bench/certs"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
 )
@@ -171,5 +172,29 @@ func TestAllowRefusesWhatIsNoCheck(t *testing.T) {
 	}
 	if _, err := s.Allow("k"); err == nil {
 		t.Error("a check without a limit is decided")
+	}
+}
+
+// A node does not start with TLS settings that cannot work.
+func TestWrongCertificatesAreRefused(t *testing.T) {
+	authority, err := certs.New(t.TempDir(), "ca")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, key, err := authority.Sign("node", time.Now().Add(time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, c := range map[string]Config{
+		"tls-key " + key + ": it needs a certificate too": {TLSKey: key},
+		"tls-client-ca ca.pem: it needs":                  {TLSClientCA: "ca.pem"},
+		"tls-cert: open nowhere":                          {TLSCert: "nowhere"},
+		"tls-cert " + cert + " with tls-key " + cert:      {TLSCert: cert}, // the key is in another file
+		"there is no certificate in it":                   {TLSCert: cert, TLSKey: key, TLSClientCA: key},
+	} {
+		c.Log = slog.New(slog.DiscardHandler)
+		if _, err := c.openCertificate(); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q, want %q", err, want)
+		}
 	}
 }

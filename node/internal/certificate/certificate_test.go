@@ -1,8 +1,7 @@
-package server
+package certificate
 
 import (
 	"bytes"
-	"errors"
 	"log/slog"
 	"os"
 	"strings"
@@ -30,8 +29,7 @@ func TestACertificateIsReadAgain(t *testing.T) {
 	first := time.Now().Add(day).UTC().Truncate(time.Second)
 	cert, key := sign(first)
 	var log bytes.Buffer
-	c := Config{TLSCert: cert, TLSKey: key, TLSClientCA: authority.CA(), Log: slog.New(slog.NewTextHandler(&log, nil))}
-	x, err := c.newCertificate()
+	x, err := Open(cert, key, authority.CA(), slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,43 +77,19 @@ func TestACertificateIsReadAgain(t *testing.T) {
 	want("a broken file", second, true, "the old one stays in force")
 	x.look(false)
 	want("a broken file, still", second, true, "")
-	x.look(true)
+	x.Reload()
 	want("a broken file, and an operator asks", second, true, "the old one stays in force")
 	sign(time.Now().Add(-time.Hour))
-	x.look(true)
+	x.Reload()
 	want("an ended certificate", second, true, "it ended on")
 	if err := os.Remove(key); err != nil {
 		t.Fatal(err)
 	}
-	x.look(true)
+	x.Reload()
 	want("no key", second, true, "no such file")
 	sign(first)
 	x.look(false)
 	want("a good one again", first, false, "certificate read again")
-}
-
-// A node does not start with TLS settings that cannot work.
-func TestWrongCertificatesAreRefused(t *testing.T) {
-	authority, err := certs.New(t.TempDir(), "ca")
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, key, err := authority.Sign("node", time.Now().Add(time.Hour))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for want, c := range map[string]Config{
-		"tls-key " + key + ": it needs a certificate too": {TLSKey: key},
-		"tls-client-ca ca.pem: it needs":                  {TLSClientCA: "ca.pem"},
-		"tls-cert: open nowhere":                          {TLSCert: "nowhere"},
-		"tls-cert " + cert + " with tls-key " + cert:      {TLSCert: cert}, // the key is in another file
-		"there is no certificate in it":                   {TLSCert: cert, TLSKey: key, TLSClientCA: key},
-	} {
-		c.Log = slog.New(slog.DiscardHandler)
-		if _, err := c.newCertificate(); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q, want %q", err, want)
-		}
-	}
 }
 
 // People hear of the end two weeks before, once a day, and earlier than the programs that renew short certificates have failed to. When it has come, they hear so at once.
@@ -127,7 +101,7 @@ func TestACertificateEndsSoon(t *testing.T) {
 		lines         int
 	}{{90 * day, 14 * day, 16}, {365 * day, 14 * day, 16}, {day, 4 * time.Hour, 3}} {
 		var log bytes.Buffer
-		c := &certificate{cert: "node.pem", log: slog.New(slog.NewTextHandler(&log, nil))}
+		c := &Certificate{cert: "node.pem", log: slog.New(slog.NewTextHandler(&log, nil))}
 		c.now.Store(&readCertificate{begin: began, end: began.Add(x.lives)})
 		var first, ended time.Duration
 		for now := began; now.Before(began.Add(x.lives + 2*day)); now = now.Add(time.Hour) {
@@ -141,11 +115,11 @@ func TestACertificateEndsSoon(t *testing.T) {
 		if first > x.warned || first < x.warned-2*time.Hour || strings.Count(log.String(), "\n") != x.lines || ended != time.Hour {
 			t.Errorf("a certificate for %v: said %v before its end, and %v after it\n%s", x.lives, first, ended, log.String())
 		}
-		if text := c.ending(began); text != "" {
-			t.Error(text)
+		if _, soon := c.End(began); soon {
+			t.Error("a new certificate ends soon")
 		}
 	}
-	if text := (*certificate)(nil).ending(began); text != "" {
-		t.Error(text)
+	if _, soon := (*Certificate)(nil).End(began); soon {
+		t.Error("no certificate ends soon")
 	}
 }

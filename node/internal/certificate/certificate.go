@@ -1,4 +1,5 @@
-package server
+// Package certificate has the TLS settings of a node's ports, and follows the files that they come from.
+package certificate
 
 import (
 	"bytes"
@@ -19,8 +20,8 @@ import (
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
-// certificateLook is how often the node looks at the files of its certificate. Programs that renew certificates do so days before the old one ends.
-const certificateLook = 5 * time.Second
+// lookEvery is how often the node looks at the files of its certificate. Programs that renew certificates do so days before the old one ends.
+const lookEvery = 5 * time.Second
 
 const (
 	// A certificate is to be renewed when it ends in renewBefore, or when a sixth of its time is left. Programs that renew certificates by themselves do it earlier.
@@ -30,9 +31,9 @@ const (
 	endingPause = 24 * time.Hour
 )
 
-// A certificate is what the ports for checks, gRPC and admin speak TLS with: the node's certificate and its key, and the authorities that sign callers' certificates. The node
+// A Certificate is what the ports for checks, gRPC and admin speak TLS with: the node's certificate and its key, and the authorities that sign callers' certificates. The node
 // reads the files again when they change, and on Reload. If they cannot be used, the old certificate stays in force.
-type certificate struct {
+type Certificate struct {
 	cert, key, clientCA string // files
 	log                 *slog.Logger
 
@@ -51,20 +52,20 @@ type readCertificate struct {
 	ports      map[string]*tls.Config // by the port's name
 }
 
-// newCertificate reads the certificate that a node is started with. It returns nil if there is none.
-func (c *Config) newCertificate() (*certificate, error) {
-	if c.TLSCert == "" {
-		for _, f := range []struct{ name, path string }{{"tls-key", c.TLSKey}, {"tls-client-ca", c.TLSClientCA}} {
+// Open reads the files that a node is started with. Without a file for the key, the key is in that of the certificate. It returns nil if there is none.
+func Open(cert, key, clientCA string, log *slog.Logger) (*Certificate, error) {
+	if cert == "" {
+		for _, f := range []struct{ name, path string }{{"tls-key", key}, {"tls-client-ca", clientCA}} {
 			if f.path != "" {
-				return nil, wrong("%s %s: it needs a certificate too: --tls-cert", f.name, f.path)
+				return nil, fmt.Errorf("%s %s: it needs a certificate too: --tls-cert", f.name, f.path)
 			}
 		}
 		return nil, nil
 	}
-	x := &certificate{cert: c.TLSCert, key: cmp.Or(c.TLSKey, c.TLSCert), clientCA: c.TLSClientCA, log: c.Log}
+	x := &Certificate{cert: cert, key: cmp.Or(key, cert), clientCA: clientCA, log: log}
 	now, found, err := x.read()
 	if err != nil {
-		return nil, wrong("%w", err)
+		return nil, err
 	}
 	x.tried = found
 	x.now.Store(now)
@@ -72,32 +73,27 @@ func (c *Config) newCertificate() (*certificate, error) {
 	return x, nil
 }
 
-// ending returns a sentence about a certificate that has ended or soon will. "": there is time. x may be nil.
-func (x *certificate) ending(now time.Time) string {
+// End returns when the certificate ends, and whether it has ended or soon will. Without a certificate the time is zero.
+func (x *Certificate) End(now time.Time) (end time.Time, soon bool) {
 	if x == nil {
-		return ""
+		return end, false
 	}
 	c := x.now.Load()
-	left := c.end.Sub(now)
-	switch {
-	case left <= 0:
-		return fmt.Sprintf("The certificate of this node ended on %s: callers refuse the node. Renew the file %s.", c.end.UTC().Format("2 January"), x.cert)
-	case left < min(renewBefore, c.end.Sub(c.begin)/renewShare):
-		return fmt.Sprintf("The certificate of this node ends in %s. Callers will refuse the node then. Renew the file %s.", roughly(left), x.cert)
-	}
-	return ""
+	return c.end, c.end.Sub(now) < min(renewBefore, c.end.Sub(c.begin)/renewShare)
 }
 
+// Failed reports whether the files cannot be used now. x may be nil.
+func (x *Certificate) Failed() bool { return x != nil && x.failed.Load() }
+
 // sayEnding logs once a day that the certificate soon ends, and then that it has ended: at once, and once a day.
-func (x *certificate) sayEnding(now time.Time) {
+func (x *Certificate) sayEnding(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	text := x.ending(now)
-	if text == "" {
+	end, soon := x.End(now)
+	if !soon {
 		x.said = time.Time{}
 		return
 	}
-	end := x.now.Load().end
 	ended := now.After(end)
 	if now.Sub(x.said) < endingPause && ended == x.said.After(end) {
 		return
@@ -111,7 +107,7 @@ func (x *certificate) sayEnding(now time.Time) {
 }
 
 // read reads the files. found is the same if they have not changed: it has their bytes, or why there are none.
-func (x *certificate) read() (c *readCertificate, found string, err error) {
+func (x *Certificate) read() (c *readCertificate, found string, err error) {
 	var texts [3][]byte
 	for i, f := range []struct{ name, path string }{{"tls-cert", x.cert}, {"tls-key", x.key}, {"tls-client-ca", x.clientCA}} {
 		if f.path == "" {
@@ -126,7 +122,7 @@ func (x *certificate) read() (c *readCertificate, found string, err error) {
 	return c, string(bytes.Join(texts[:], []byte{0})), err
 }
 
-func (x *certificate) parse(cert, key, clientCA []byte) (*readCertificate, error) {
+func (x *Certificate) parse(cert, key, clientCA []byte) (*readCertificate, error) {
 	pair, err := httpserver.KeyPair(httpserver.KeyFile{Path: x.cert, Text: cert}, httpserver.KeyFile{Path: x.key, Text: key})
 	if err != nil {
 		return nil, fmt.Errorf("tls-cert %s with tls-key %s: %w", x.cert, x.key, err)
@@ -150,18 +146,21 @@ func (x *certificate) parse(cert, key, clientCA []byte) (*readCertificate, error
 	return c, nil
 }
 
-// follow reads the files when they have changed, until the node is stopped.
-func (x *certificate) follow(running context.Context) {
-	wait.Until(running, certificateLook, func() bool {
+// Follow reads the files when they have changed, until the node is stopped.
+func (x *Certificate) Follow(running context.Context) {
+	wait.Until(running, lookEvery, func() bool {
 		x.look(false)
 		x.sayEnding(time.Now())
 		return false
 	})
 }
 
+// Reload reads the files because an operator asks for it.
+func (x *Certificate) Reload() { x.look(true) }
+
 // look reads the files, and uses them if they have changed. Certificate and key are two files, so a look may find a new certificate with an old key. Therefore a file
 // that cannot be used is only reported if the next look finds the same. now says that an operator has asked for this look: then it is reported at once.
-func (x *certificate) look(now bool) {
+func (x *Certificate) look(now bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	next, found, err := x.read()
@@ -186,16 +185,16 @@ func (x *certificate) look(now bool) {
 	}
 }
 
-// listen returns a listener that speaks TLS, with the settings of a port. Without a certificate it returns l.
-func (x *certificate) listen(l net.Listener, port string) net.Listener {
+// Listen returns a listener that speaks TLS, with the settings of a port. Without a certificate it returns l.
+func (x *Certificate) Listen(l net.Listener, port string) net.Listener {
 	if x == nil {
 		return l
 	}
-	return httpserver.TLS(l, x.settings(port))
+	return httpserver.TLS(l, x.Settings(port))
 }
 
-// settings returns the settings of a port. Each new connection gets those that are in force. Without a certificate it returns nil.
-func (x *certificate) settings(port string) *tls.Config {
+// Settings returns the settings of a port. Each new connection gets those that are in force. Without a certificate it returns nil.
+func (x *Certificate) Settings(port string) *tls.Config {
 	if x == nil {
 		return nil
 	}
@@ -203,14 +202,4 @@ func (x *certificate) settings(port string) *tls.Config {
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return x.now.Load().ports[port], nil },
 	}
-}
-
-// certificateStats returns when the certificate ends, whether that is soon, and whether newer files for TLS were refused: those of the certificate, or the
-// authorities of backends. Without a certificate the time is zero.
-func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
-	refused = s.proxy != nil && s.proxy.ReloadFailed()
-	if s.cert != nil {
-		end, refused = s.cert.now.Load().end, refused || s.cert.failed.Load()
-	}
-	return end, s.cert.ending(time.Now()) != "", refused
 }
