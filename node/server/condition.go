@@ -37,7 +37,7 @@ func (s *Server) condition() *admin.Condition {
 		faults = append(faults, admin.Fault{Cause: "certificate", Now: true, Count: 1, Text: text})
 	}
 	_, _, tls := s.certificateStats()
-	for files, refused := range map[string]bool{"policy files": s.policies.failed.Load(), "token file": s.access.tokens.Failed(), "files for TLS": tls} {
+	for files, refused := range map[string]bool{"policy files": s.policies.Failed(), "token file": s.access.tokens.Failed(), "files for TLS": tls} {
 		if refused {
 			faults = append(faults, admin.Fault{Cause: "reload", Now: true, Count: 1, Text: fmt.Sprintf("%s cannot use its %s: what they said before is in force. The log names the mistake.", s.c.Name, files)})
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/history"
 	"github.com/stint-limiter/stint/node/internal/hold"
 	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/policyset"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/proxy"
@@ -149,6 +150,9 @@ const maxLogDenials = 6000
 
 // ErrConfig is wrapped by each error about a Config that cannot be used. The text of such an error begins with the name of the flag, without --.
 var ErrConfig = errors.New("wrong setting")
+
+// A PolicyError says that policy files have mistakes. Its field Problems has them all.
+type PolicyError = policyset.PolicyError
 
 // A markedError wraps an error such as ErrConfig that says what to do, but its text is only that of its cause.
 type markedError struct {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/stint-limiter/stint/node/internal/policyset"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/forwardauth"
@@ -33,11 +34,11 @@ func (in30s) Check(r *transport.Request) {
 // have a wall clock of the test's own.
 func TestResetsFollowACorrectedWallClock(t *testing.T) {
 	wall := time.Date(2027, 3, 14, 13, 5, 20, 0, time.UTC)
-	policies, err := newPolicySet([]string{"testdata/resets.yaml"}, nil, nil, nil, false, slog.New(slog.DiscardHandler))
+	policies, err := policyset.New([]string{"testdata/resets.yaml"}, nil, nil, nil, false, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	routes := newDoors(door.Config{Policies: policies.all, Checker: in30s{}, Clock: transport.NewClockBy(func() time.Time { return wall }), Log: slog.New(slog.DiscardHandler)}, func(string) bool { return false }).routes()
+	routes := newDoors(door.Config{Policies: policies.All, Checker: in30s{}, Clock: transport.NewClockBy(func() time.Time { return wall }), Log: slog.New(slog.DiscardHandler)}, func(string) bool { return false }).routes()
 	for _, correction := range []time.Duration{0, time.Hour, -3578 * time.Second} {
 		wall = wall.Add(correction)
 		want := strconv.FormatInt(wall.Unix()+30, 10)

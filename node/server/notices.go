@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/notices"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
+	"github.com/stint-limiter/stint/node/internal/policyset"
 	"github.com/stint-limiter/stint/node/internal/saver"
 	"github.com/stint-limiter/stint/node/internal/wait"
 	"github.com/stint-limiter/stint/node/internal/webhook"
@@ -40,7 +41,7 @@ type noticer struct {
 	self        notices.Member
 	node        *node.Node
 	view        func() *members.View
-	policies    *policySet
+	policies    *policyset.Set
 	ending      func(now time.Time) string // says that the certificate ends soon; "": it does not
 	sender      *webhook.Sender
 	undelivered *webhook.Undelivered // nil: there is no directory for it
@@ -68,7 +69,7 @@ type noticer struct {
 	running sync.WaitGroup
 }
 
-func newNoticer(c *Config, startID uint64, policies *policySet, ending func(time.Time) string, log *slog.Logger) *noticer {
+func newNoticer(c *Config, startID uint64, policies *policyset.Set, ending func(time.Time) string, log *slog.Logger) *noticer {
 	self := notices.Member{Name: c.Name, StartID: startID}
 	n := &noticer{
 		self: self, policies: policies, ending: ending, sender: webhook.NewSender(c.NotifyPrivate), log: log,
@@ -117,7 +118,7 @@ func (n *noticer) run() {
 
 // follow takes in which policies and members there are now.
 func (n *noticer) follow() {
-	if all := n.policies.all(); !slices.Equal(all, n.known) || n.known == nil {
+	if all := n.policies.All(); !slices.Equal(all, n.known) || n.known == nil {
 		n.known = slices.Clone(all)
 		n.takeIn(time.Now(), n.watch.Swap(newWatcher(all)))
 		n.checkSecrets(all)
@@ -275,7 +276,7 @@ func (n *noticer) room(list []notices.Delivery) (used []uint32, room []bool) {
 			continue // the rule is blocked, or a newer release has other limits
 		}
 		of = append(of, i)
-		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{n.policies.limit(list[i].Policy, list[i].Rule, l)}})
+		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{n.policies.Limit(list[i].Policy, list[i].Rule, l)}})
 	}
 	n.node.Check(&r)
 	used, room = make([]uint32, len(list)), make([]bool, len(list))
@@ -324,7 +325,7 @@ func (n *noticer) deliver(d notices.Delivery) {
 
 // find returns the webhook of a notice; nil: the policy has it no more, or not yet.
 func (n *noticer) find(d *notices.Delivery) *policy.Notification {
-	for _, p := range n.policies.all() {
+	for _, p := range n.policies.All() {
 		if p.Name != d.Policy {
 			continue
 		}

@@ -25,7 +25,7 @@ func (n *noticer) Test(ctx context.Context) []admin.NoticeTest {
 	defer cancel()
 	var tests []admin.NoticeTest
 	var hooks []policy.Notification
-	for _, p := range n.policies.all() {
+	for _, p := range n.policies.All() {
 		for _, to := range p.Notify() {
 			tests = append(tests, admin.NoticeTest{Policy: p.Name, Webhook: webhook.Host(to.URL), Signed: to.SecretFile != ""})
 			hooks = append(hooks, to)

@@ -51,7 +51,7 @@ func (s *Server) openProxy() {
 	}
 	own := *s.c.Proxy
 	own.Shares = proxy.Shares{Connections: s.shares.Of(resources.API, resources.Connections), Requests: s.shares.Of(resources.API, resources.Requests), Messages: s.shares.Of(resources.API, resources.Messages)}
-	s.proxy = proxy.New(own, middleware.Config{Checker: s.checker, Policies: s.policies.all, Clock: s.clock, FailureMode: s.c.FailureMode, Log: s.logger("proxy"), Bodies: s.shares.Of(resources.API, resources.Messages), MaxBody: s.c.MaxBody})
+	s.proxy = proxy.New(own, middleware.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: s.c.FailureMode, Log: s.logger("proxy"), Bodies: s.shares.Of(resources.API, resources.Messages), MaxBody: s.c.MaxBody})
 	s.serve("the API", func() error {
 		if !s.canDecide() {
 			return nil // the node was stopped before
@@ -73,7 +73,7 @@ var aNeighbour = netip.MustParseAddr("172.31.254.253")
 // also warns if nobody can say which plan a client has.
 func (s *Server) warnOfTrust(at net.Addr) {
 	tcp, ok := at.(*net.TCPAddr)
-	for _, p := range s.policies.all() {
+	for _, p := range s.policies.All() {
 		if header := p.Unbelieved(); header != "" {
 			s.log.Warn("a header chooses limits, but nobody gets more by it: name the gateway that sets it in client_ip.trusted_proxies", "policy", p.Name, "header", header)
 		}

@@ -49,8 +49,8 @@ type trialAnswer struct {
 }
 
 func (s *steerer) answerTrial(_ peer.Member, q *trial) (trialAnswer, error) {
-	a := trialAnswer{Running: s.policies.running()}
-	if _, err := s.policies.readPushed(q.Files); err != nil {
+	a := trialAnswer{Running: s.policies.Running()}
+	if _, err := s.policies.ReadPushed(q.Files); err != nil {
 		a.No = err.Error()
 	}
 	return a, nil
@@ -61,7 +61,7 @@ func (s *steerer) PushPolicies(ctx context.Context, r steering.Record) (told ste
 	if err := r.Valid(); err != nil {
 		return told, err
 	}
-	if _, err := s.policies.readPushed(r.Files); err != nil {
+	if _, err := s.policies.ReadPushed(r.Files); err != nil {
 		return told, steering.RefusedError(s.node.Name() + ": " + err.Error())
 	}
 	if err := s.tryAtOthers(ctx, r.Files); err != nil {
@@ -130,7 +130,7 @@ func refusedChecks(before, now []string) string {
 func (s *steerer) Policies() *steering.Record { return s.table.Policies() }
 
 // Running says which policies this node applies.
-func (s *steerer) Running() steering.Running { return s.policies.running() }
+func (s *steerer) Running() steering.Running { return s.policies.Running() }
 
 // RunningAt asks other members which policies they apply. Those that do not answer at once are left out.
 func (s *steerer) RunningAt(ctx context.Context, members []string) map[string]steering.Running {

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -105,43 +102,4 @@ func TestWhoIsAskedForItsPolicies(t *testing.T) {
 	if want := map[string]steering.Running{"n1": {Push: 3, Refused: "push 4: no"}}; !maps.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-}
-
-// Pushed policies are in force instead of the node's own files until they are taken back. If the node cannot use them, it goes on with those that it has.
-func TestPushedPoliciesAreInForce(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "own.yaml")
-	write := func(text string) {
-		t.Helper()
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("name: own\nkey: ip\nrules: { all: { limits: 5/1m } }\n")
-	s, err := newPolicySet([]string{path}, nil, nil, nil, false, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	follow := func(r *steering.Record) { s.follow(func() *steering.Record { return r }) }
-	inForce := func(when, policy string, push int64, refused string) {
-		t.Helper()
-		r := s.running()
-		if names := s.names(); len(names) != 1 || names[0] != policy || r.Push != push || (r.Refused == "") != (refused == "") || !strings.Contains(r.Refused, refused) {
-			t.Errorf("%s: %v of %+v, want %s of push %d, refused %q", when, names, r, policy, push, refused)
-		}
-	}
-	bad := steering.File{Name: "bad.yaml", Text: []byte("name: bad\nrulez: 5\n")}
-
-	follow(nil)
-	inForce("at first", "own", 0, "")
-	follow(&steering.Record{Push: 1, Files: []steering.File{bad}})
-	inForce("after a push that it cannot use", "own", 0, "unknown field")
-	follow(&steering.Record{Push: 2, Files: []steering.File{shopFile("5/1m")}})
-	inForce("after a push", "shop", 2, "")
-	write("name: newer\nkey: ip\nrules: { all: { limits: 5/1m } }\n")
-	s.reload()
-	inForce("after a reload", "shop", 2, "")
-	follow(&steering.Record{Push: 3, Files: []steering.File{bad}})
-	inForce("after another push that it cannot use", "shop", 2, "push 3: bad.yaml")
-	follow(&steering.Record{Push: 3, Removed: true})
-	inForce("after the push was taken back", "newer", 0, "")
 }

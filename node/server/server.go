@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/notices"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
+	"github.com/stint-limiter/stint/node/internal/policyset"
 	"github.com/stint-limiter/stint/node/internal/resources"
 	"github.com/stint-limiter/stint/node/internal/snapshot"
 	"github.com/stint-limiter/stint/node/internal/usage"
@@ -39,7 +40,7 @@ type Server struct {
 
 	clock     *transport.Clock
 	limits    *transport.LimitCache
-	policies  *policySet
+	policies  *policyset.Set
 	doors     *doorSet
 	node      *node.Node
 	steerer   *steerer
@@ -84,7 +85,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.running, s.end = context.WithCancel(context.Background())
 	override := func(c *transport.Check) { s.checker.override(c) }
 	saysOfAddresses := func() bool { return s.steerer.table.HasAddresses() }
-	if s.policies, err = newPolicySet(c.Policies, c.HashKey, override, saysOfAddresses, c.Proxy != nil, c.Log); err != nil {
+	if s.policies, err = policyset.New(c.Policies, c.HashKey, override, saysOfAddresses, c.Proxy != nil, c.Log); err != nil {
 		return nil, err
 	}
 	if s.access, err = c.newAccess(); err != nil {
@@ -117,10 +118,10 @@ func Start(c Config) (_ *Server, err error) {
 		ports.close()
 		return nil, err
 	}
-	s.policies.tell(s.node.SetPolicies)
-	s.checker = steered{s.node, s.steerer.table, s.policies.all, usage.NewRecorder(time.Now()), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage"))}
+	s.policies.Tell(s.node.SetPolicies)
+	s.checker = steered{s.node, s.steerer.table, s.policies.All, usage.NewRecorder(time.Now()), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage"))}
 	s.historian = newHistorian(&s.c, s.checker.usage, s.logger("usage"))
-	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.all, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
+	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
 	if c.GRPC {
 		s.doors.openGRPC(s.healthForGubernator)
 	}
@@ -145,7 +146,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	}
 	hashKey := c.agreeOnHashKey(self.StartID)
 	s.steerer.policies = s.policies
-	s.policies.follow(s.steerer.table.Policies)
+	s.policies.Follow(s.steerer.table.Policies)
 	s.notices = newNoticer(c, self.StartID, s.policies, s.certificateEnding, s.logger("notices"))
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {
@@ -201,7 +202,7 @@ func (s *Server) open(ports listeners) {
 	s.openCustomers()
 	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.shares.Of(resources.Checks, resources.Connections), Bodies: s.shares.Of(resources.Checks, resources.Messages)})
-	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, MissingSince: s.notices.missingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.failed.Load,
+	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, MissingSince: s.notices.missingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,
 		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
 		Requests: s.shares.Of(resources.Admin, resources.Requests), Messages: s.shares.Of(resources.Admin, resources.Messages), Shares: s.shares.Stats})
 	if s.c.TLSClientCA != "" {
@@ -272,7 +273,7 @@ func (s *Server) Failed() <-chan error { return s.failed }
 // Reload reads the policy files, the token file, the TLS certificate and the authorities of the API's backends again. Where they have a mistake, the log says so and what was in force stays. So do policies
 // that an operator has pushed.
 func (s *Server) Reload() {
-	s.policies.reload()
+	s.policies.Reload()
 	s.access.reload(s.log)
 	if s.checks != nil {
 		s.checks.Forget()
@@ -289,7 +290,7 @@ func (s *Server) Reload() {
 }
 
 // Policies returns the policies in force, for doors of one's own.
-func (s *Server) Policies() []*policy.Policy { return s.policies.all() }
+func (s *Server) Policies() []*policy.Policy { return s.policies.All() }
 
 // Alone reports whether no other member is there to take this node's partitions over.
 func (s *Server) Alone() bool {

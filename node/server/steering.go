@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
+	"github.com/stint-limiter/stint/node/internal/policyset"
 	"github.com/stint-limiter/stint/node/internal/saver"
 	"github.com/stint-limiter/stint/node/internal/steering"
 	"github.com/stint-limiter/stint/node/internal/wait"
@@ -45,7 +46,7 @@ const (
 // steerer keeps a node's table equal to those of others.
 type steerer struct {
 	table    *steering.Table
-	policies *policySet
+	policies *policyset.Set
 	node     *node.Node
 	// query is the node's Ask.
 	query peerjson.Asker
@@ -219,7 +220,7 @@ func (s *steerer) answer(from peer.Member, q *steering.Question) (steering.Reply
 // tell logs what was news, and applies pushed policies.
 func (s *steerer) tell(news []steering.Record, from string) {
 	if len(news) > 0 {
-		defer s.policies.follow(s.table.Policies)
+		defer s.policies.Follow(s.table.Policies)
 	}
 	for i := range news[:min(len(news), 100)] {
 		s.logRecord(&news[i], "from", from)
@@ -259,9 +260,9 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 	}
 	told.Push = r.Push
 	s.logRecord(&r, "from", "this node")
-	before := s.policies.names()
-	s.policies.follow(s.table.Policies)
-	told.Refused = refusedChecks(before, s.policies.names())
+	before := s.policies.Names()
+	s.policies.Follow(s.table.Policies)
+	told.Refused = refusedChecks(before, s.policies.Names())
 	// A member that gossip takes for dead may only have stood still, and still answer its callers.
 	others := s.membersThat(func(m members.Member) bool { return m.Live() || m.State == members.Dead })
 	replies, errs := make([]steering.Reply, len(others)), make([]error, len(others))

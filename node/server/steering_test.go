@@ -130,13 +130,13 @@ func TestABlockedAddressGetsNothing(t *testing.T) {
 		for _, path := range []string{"/a", "/b"} {
 			var plan policy.Plan
 			r := policy.Request{Method: "GET", URI: path, Peer: netip.MustParseAddr(address), Header: func(string) []string { return []string{"7"} }}
-			if err := s.policies.all()[0].Plan(&r, 1, &plan); err != nil {
+			if err := s.policies.All()[0].Plan(&r, 1, &plan); err != nil {
 				t.Fatal(err)
 			}
 			asked := transport.Request{Checks: plan.Checks, Deadline: time.Now().Add(10 * time.Second)}
 			var a policy.Answer
 			got := transport.Together(s.checker, &asked)
-			s.policies.all()[0].Render(&plan, asked.Decisions, 1, &a)
+			s.policies.All()[0].Render(&plan, asked.Decisions, 1, &a)
 			if got != allowed || a.Allowed != allowed {
 				t.Errorf("%s from %s: allowed %v, %d", path, address, got, a.Status)
 			}

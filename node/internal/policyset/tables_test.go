@@ -1,4 +1,4 @@
-package server
+package policyset
 
 import (
 	"log/slog"
@@ -25,25 +25,25 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 `
 	write("a.yaml", policy)
 	write("customers.csv", "api_key,plan\nk1,pro\n")
-	s, err := newPolicySet([]string{filepath.Join(dir, "a.yaml")}, nil, nil, nil, false, slog.New(slog.DiscardHandler))
+	s, err := New([]string{filepath.Join(dir, "a.yaml")}, nil, nil, nil, false, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	digest := func() uint64 { return s.digests()[0].Digest }
 	first := digest()
 	write("customers.csv", "api_key,plan\nk1,pro\nk2,pro\n")
-	s.reload()
+	s.Reload()
 	second := digest()
 	write("customers.csv", "api_key,plan\nk1,pro\nk1,free\n")
-	s.reload()
-	if first == second || digest() != second || !s.failed.Load() {
-		t.Errorf("digests %x, %x, then %x; refused: %v", first, second, digest(), s.failed.Load())
+	s.Reload()
+	if first == second || digest() != second || !s.Failed() {
+		t.Errorf("digests %x, %x, then %x; refused: %v", first, second, digest(), s.Failed())
 	}
-	pushed, err := s.readPushed([]steering.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\nk1,pro\n")}})
+	pushed, err := s.ReadPushed([]steering.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\nk1,pro\n")}})
 	if err != nil || pushed[0].Digest() != first {
 		t.Errorf("a push: %v", err)
 	}
-	if _, err = s.readPushed([]steering.File{{Name: "a.yaml", Text: []byte(policy)}}); err == nil {
+	if _, err = s.ReadPushed([]steering.File{{Name: "a.yaml", Text: []byte(policy)}}); err == nil {
 		t.Error("a push without the table is accepted")
 	}
 }

@@ -1,4 +1,5 @@
-package server
+// Package policyset has the policies in force on a node.
+package policyset
 
 import (
 	"fmt"
@@ -15,9 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A policySet is the policies in force: those that an operator has pushed to all nodes, or else those of the node's own files. Doors ask for them once a request; a
+// A Set is the policies in force: those that an operator has pushed to all nodes, or else those of the node's own files. Doors ask for them once a request; a
 // change swaps them whole.
-type policySet struct {
+type Set struct {
 	paths   []string
 	hashKey []byte
 	log     *slog.Logger
@@ -29,7 +30,7 @@ type policySet struct {
 	seesAnswers bool
 
 	now    atomic.Pointer[[]*policy.Policy]
-	failed atomic.Bool // the last reload was refused
+	failed atomic.Bool
 	state  atomic.Pointer[steering.Running]
 
 	mu     sync.Mutex                // protects the following fields, and changes of now and state
@@ -55,9 +56,9 @@ func (e *PolicyError) Error() string {
 	return strings.Join(texts, ", ")
 }
 
-// newPolicySet reads the policy files that a node is started with. A mistake in any refuses the start. Warnings are logged.
-func newPolicySet(paths []string, hashKey []byte, override func(*transport.Check), addresses func() bool, seesAnswers bool, log *slog.Logger) (*policySet, error) {
-	s := &policySet{paths: paths, hashKey: hashKey, override: override, addresses: addresses, seesAnswers: seesAnswers, log: log}
+// New reads the policy files that a node is started with. A mistake in any refuses the start. Warnings are logged.
+func New(paths []string, hashKey []byte, override func(*transport.Check), addresses func() bool, seesAnswers bool, log *slog.Logger) (*Set, error) {
+	s := &Set{paths: paths, hashKey: hashKey, override: override, addresses: addresses, seesAnswers: seesAnswers, log: log}
 	policies, problems := s.load()
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(policy.Error)}
@@ -68,7 +69,7 @@ func newPolicySet(paths []string, hashKey []byte, override func(*transport.Check
 }
 
 // load reads the node's own files.
-func (s *policySet) load() ([]*policy.Policy, policy.Problems) {
+func (s *Set) load() ([]*policy.Policy, policy.Problems) {
 	files, unread := policy.ReadFiles(s.paths...)
 	policies, problems := s.read(files)
 	problems = append(unread, problems...)
@@ -79,7 +80,7 @@ func (s *policySet) load() ([]*policy.Policy, policy.Problems) {
 }
 
 // read makes policies that this node can apply. It is for the node's own files, for pushed ones, and for those that an operator wants to push.
-func (s *policySet) read(files []policy.File) ([]*policy.Policy, policy.Problems) {
+func (s *Set) read(files []policy.File) ([]*policy.Policy, policy.Problems) {
 	policies, problems := policy.ParseAll(time.Now(), files)
 	for _, p := range policies {
 		p.SetHashKey(s.hashKey)
@@ -89,8 +90,8 @@ func (s *policySet) read(files []policy.File) ([]*policy.Policy, policy.Problems
 	return policies, problems
 }
 
-// readPushed makes policies of pushed files, as read does.
-func (s *policySet) readPushed(files []steering.File) ([]*policy.Policy, error) {
+// ReadPushed makes policies of pushed files, as read does.
+func (s *Set) ReadPushed(files []steering.File) ([]*policy.Policy, error) {
 	var list []policy.File
 	for _, f := range files {
 		list = append(list, policy.File{Name: f.Name, Src: f.Text})
@@ -102,8 +103,8 @@ func (s *policySet) readPushed(files []steering.File) ([]*policy.Policy, error) 
 	return policies, nil
 }
 
-// reload reads the files again. Where they have a mistake, every one is logged and the old policies stay in force. Pushed policies stay in force too.
-func (s *policySet) reload() {
+// Reload reads the files again. Where they have a mistake, every one is logged and the old policies stay in force. Pushed policies stay in force too.
+func (s *Set) Reload() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	policies, problems := s.load()
@@ -119,8 +120,11 @@ func (s *policySet) reload() {
 	}
 }
 
-// follow applies what operators have said last about all policies. latest returns that; it may be nil.
-func (s *policySet) follow(latest func() *steering.Record) {
+// Failed reports whether the last Reload was refused.
+func (s *Set) Failed() bool { return s.failed.Load() }
+
+// Follow applies what operators have said last about all policies. latest returns that; it may be nil.
+func (s *Set) Follow(latest func() *steering.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := latest() // under the lock, so that an earlier record never replaces a later one
@@ -135,26 +139,26 @@ func (s *policySet) follow(latest func() *steering.Record) {
 }
 
 // apply puts the policies in force that are to be. If the node cannot use pushed ones, it goes on with those that it has. s.mu is locked.
-func (s *policySet) apply() {
+func (s *Set) apply() {
 	if s.pushed == nil {
 		s.use(s.own, 0)
-		s.log.Info("the policies of this node's own files are in force", "policies", s.names())
+		s.log.Info("the policies of this node's own files are in force", "policies", s.Names())
 		return
 	}
-	policies, err := s.readPushed(s.pushed.Files)
+	policies, err := s.ReadPushed(s.pushed.Files)
 	if err != nil {
-		was := s.running()
+		was := s.Running()
 		was.Refused = fmt.Sprintf("push %d: %v", s.pushed.Push, err)
 		s.state.Store(&was)
-		s.log.Error("this node cannot use the pushed policies, and goes on with those that it has", "push", s.pushed.Push, "error", err, "policies", s.names())
+		s.log.Error("this node cannot use the pushed policies, and goes on with those that it has", "push", s.pushed.Push, "error", err, "policies", s.Names())
 		return
 	}
 	s.use(policies, s.pushed.Push)
-	s.log.Info("pushed policies are in force, not this node's own files: see stint policy pushed", "push", s.pushed.Push, "policies", s.names())
+	s.log.Info("pushed policies are in force, not this node's own files: see stint policy pushed", "push", s.pushed.Push, "policies", s.Names())
 }
 
 // use puts policies in force. push is their number, or 0 for those of the node's own files.
-func (s *policySet) use(policies []*policy.Policy, push int64) {
+func (s *Set) use(policies []*policy.Policy, push int64) {
 	s.now.Store(&policies)
 	s.state.Store(&steering.Running{Push: push})
 	for _, p := range policies {
@@ -167,32 +171,32 @@ func (s *policySet) use(policies []*policy.Policy, push int64) {
 	}
 }
 
-// running says which policies are in force.
-func (s *policySet) running() steering.Running { return *s.state.Load() }
+// Running says which policies are in force.
+func (s *Set) Running() steering.Running { return *s.state.Load() }
 
-// tell tells the node which policies are in force, now and after each change, for the members to compare.
-func (s *policySet) tell(node func([]peer.PolicyDigest)) {
+// Tell tells the node which policies are in force, now and after each change, for the members to compare.
+func (s *Set) Tell(node func([]peer.PolicyDigest)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.told = node
 	node(s.digests())
 }
 
-func (s *policySet) digests() []peer.PolicyDigest {
+func (s *Set) digests() []peer.PolicyDigest {
 	var list []peer.PolicyDigest
-	for _, p := range s.all() {
+	for _, p := range s.All() {
 		list = append(list, peer.PolicyDigest{Name: p.Name, Digest: p.Digest()})
 	}
 	return list
 }
 
-// all returns the policies in force.
-func (s *policySet) all() []*policy.Policy { return *s.now.Load() }
+// All returns the policies in force.
+func (s *Set) All() []*policy.Policy { return *s.now.Load() }
 
-// limit returns a limit that counts on the line of a policy's rule.
-func (s *policySet) limit(policyName, rule string, of bucket.Limit) transport.Limit {
+// Limit returns a limit that counts on the line of a policy's rule.
+func (s *Set) Limit(policyName, rule string, of bucket.Limit) transport.Limit {
 	l := transport.NewLimit(policyName, rule, of)
-	for _, p := range s.all() {
+	for _, p := range s.All() {
 		if p.Name == policyName && p.Shares(rule) {
 			l.Share()
 		}
@@ -200,9 +204,10 @@ func (s *policySet) limit(policyName, rule string, of bucket.Limit) transport.Li
 	return l
 }
 
-func (s *policySet) names() []string {
+// Names returns the names of the policies in force.
+func (s *Set) Names() []string {
 	names := []string{}
-	for _, p := range s.all() {
+	for _, p := range s.All() {
 		names = append(names, p.Name)
 	}
 	return names
