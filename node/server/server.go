@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/certificate"
 	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/noticer"
 	"github.com/stint-limiter/stint/node/internal/notices"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
 	"github.com/stint-limiter/stint/node/internal/policyset"
@@ -44,7 +45,7 @@ type Server struct {
 	doors     *doorSet
 	node      *node.Node
 	steerer   *steerer
-	notices   *noticer
+	notices   *noticer.Noticer
 	access    *accessSet
 	checker   steered // the node, and what operators say
 	historian *historian
@@ -127,7 +128,7 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	go watch.Follow(s.node.SetMaxLines, s.node.LineBytes, func() int { return len(s.node.Gossip().View().Members) }, s.running.Done())
 	go s.steerer.run(s.running)
-	s.notices.start(s.node, s.node.Gossip().View)
+	s.notices.Start(s.node, s.node.Gossip().View)
 	if c.NoNetwork {
 		return s, nil
 	}
@@ -147,7 +148,8 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	hashKey := c.agreeOnHashKey(self.StartID)
 	s.steerer.policies = s.policies
 	s.policies.Follow(s.steerer.table.Policies)
-	s.notices = newNoticer(c, self.StartID, s.policies, s.certificateEnding, s.logger("notices"))
+	s.notices = noticer.New(noticer.Config{Self: notices.Member{Name: c.Name, StartID: self.StartID}, Data: c.Data, Private: c.NotifyPrivate,
+		Policies: s.policies, Ending: s.certificateEnding, Log: s.logger("notices")})
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {
 		s.members, err = members.New(members.Config{
@@ -192,7 +194,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	s.peers.HandleQuery(peer.QuerySteering, peerjson.Answers(peerjson.MaxValues, s.steerer.answer))
 	s.peers.HandleQuery(peer.QueryUsage, peerjson.Answers(peerjson.MaxValues, s.answerUsage))
 	s.peers.HandleQuery(peer.QueryTrial, peerjson.Answers(maxTrialValues, s.steerer.answerTrial))
-	s.peers.HandleQuery(peer.QueryNotices, peerjson.Answers(notices.MaxValues, s.notices.answer))
+	s.peers.HandleQuery(peer.QueryNotices, peerjson.Answers(notices.MaxValues, s.notices.Answer))
 	s.peers.HandleQuery(peer.QueryHistory, s.answerHistory)
 	return nil
 }
@@ -202,7 +204,7 @@ func (s *Server) open(ports listeners) {
 	s.openCustomers()
 	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.shares.Of(resources.Checks, resources.Connections), Bodies: s.shares.Of(resources.Checks, resources.Messages)})
-	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, MissingSince: s.notices.missingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,
+	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,
 		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
 		Requests: s.shares.Of(resources.Admin, resources.Requests), Messages: s.shares.Of(resources.Admin, resources.Messages), Shares: s.shares.Stats})
 	if s.c.TLSClientCA != "" {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/internal/noticer"
 	"github.com/stint-limiter/stint/node/internal/steering"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport"
@@ -20,7 +21,7 @@ type steered struct {
 	policies func() []*policy.Policy
 	usage    *usage.Recorder
 	// notices hears of answers that webhooks want to know of.
-	notices *noticer
+	notices *noticer.Noticer
 	denials *denialLog
 }
 
@@ -58,17 +59,11 @@ func (s steered) check(r *transport.Request) {
 
 // decide asks the node, and compares the answers with the marks of webhooks.
 func (s steered) decide(r *transport.Request) {
-	w := s.notices.watch.Load()
-	if w == nil {
-		s.Node.Check(r)
+	if w := s.notices.Watcher(); w != nil {
+		w.Check(s.Node, r)
 		return
 	}
-	var changed asked
-	if w.percent {
-		changed = w.askEach(r.Checks)
-	}
 	s.Node.Check(r)
-	w.look(r, &changed)
 }
 
 // Denied is transport.Denier's. A block is a denial that needs no holder, so a blocked caller costs other keys nothing.
@@ -85,8 +80,8 @@ func (s steered) knownDenied(r *transport.Request) bool {
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
 		denied := s.Node.Denied(r)
-		if w := s.notices.watch.Load(); denied && w != nil {
-			w.look(r, &asked{})
+		if w := s.notices.Watcher(); denied && w != nil {
+			w.Look(r)
 		}
 		return denied
 	}
@@ -254,8 +249,8 @@ const blockedRetry = time.Minute
 
 // deny returns the answer to a blocked check, and has webhooks hear of it. The answer names the first limit that may deny.
 func (s steered) deny(c *transport.Check, b *steering.Record) transport.Decision {
-	if w := s.notices.watch.Load(); w != nil {
-		w.blocked(c, s.deniedKey(c), b)
+	if w := s.notices.Watcher(); w != nil {
+		w.Blocked(c, s.deniedKey(c), b)
 	}
 	by := 0
 	for by < len(c.Limits)-1 && c.Limits[by].Shadow {

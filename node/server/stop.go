@@ -49,7 +49,7 @@ func (s *Server) Stop(drain time.Duration) error {
 		s.finishDoors(ctx, drain, keep)
 	}
 	s.saving.Go(s.historian.stop)
-	s.notices.stop(ctx)
+	s.notices.Stop(ctx)
 	keep(s.node.Leave(ctx))
 	if !s.c.NoNetwork {
 		keep(s.peers.Shutdown(ctx))

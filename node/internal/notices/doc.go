@@ -18,5 +18,5 @@
 // So a webhook gets a notice twice only if the first dies after the webhook has answered and before the second has heard of it, or while members do
 // not reach each other. Both copies have the same ID, so the webhook can drop the second one.
 //
-// [Machine] is pure: time and messages are arguments. Package node/server has the sockets.
+// [Machine] is pure: time and messages are arguments. Package noticer has the sockets.
 package notices

@@ -1,4 +1,4 @@
-package server
+package noticer
 
 import (
 	"context"
@@ -20,12 +20,12 @@ const (
 )
 
 // Test sends a message to each webhook of the policies, once.
-func (n *noticer) Test(ctx context.Context) []admin.NoticeTest {
+func (n *Noticer) Test(ctx context.Context) []admin.NoticeTest {
 	ctx, cancel := context.WithTimeout(ctx, testMost)
 	defer cancel()
 	var tests []admin.NoticeTest
 	var hooks []policy.Notification
-	for _, p := range n.policies.All() {
+	for _, p := range n.c.Policies.All() {
 		for _, to := range p.Notify() {
 			tests = append(tests, admin.NoticeTest{Policy: p.Name, Webhook: webhook.Host(to.URL), Signed: to.SecretFile != ""})
 			hooks = append(hooks, to)
@@ -33,7 +33,7 @@ func (n *noticer) Test(ctx context.Context) []admin.NoticeTest {
 	}
 	wait.All(len(tests), testsAtOnce, func(i int) {
 		t, began := &tests[i], time.Now()
-		m := webhook.Message{ID: fmt.Sprintf("msg_test_%016x", rand.Uint64()), Body: notices.TestBody(began, t.Policy, n.self.Name)}
+		m := webhook.Message{ID: fmt.Sprintf("msg_test_%016x", rand.Uint64()), Body: notices.TestBody(began, t.Policy, n.c.Self.Name)}
 		if err := n.sender.Send(ctx, hooks[i].URL, hooks[i].SecretFile, m); err != nil {
 			t.Error = err.Error()
 		}
@@ -43,7 +43,7 @@ func (n *noticer) Test(ctx context.Context) []admin.NoticeTest {
 }
 
 // Counts returns the counters of each policy.
-func (n *noticer) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
+func (n *Noticer) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.machine.Counts()

@@ -1,4 +1,4 @@
-package server
+package noticer
 
 import (
 	"time"
@@ -14,12 +14,12 @@ import (
 const saveNoticesEvery = time.Second
 
 // restore reads what the node knew before it was stopped.
-func (n *noticer) restore(path string) {
+func (n *Noticer) restore(path string) {
 	n.path = path
 	saved, err := notices.Read(path)
 	if err != nil {
 		aside, failed := datafile.SetAside(path, "damaged", time.Now())
-		n.log.Warn("the node starts without its notices: the file cannot be read, and is set aside", "error", err, "file", aside, "renamed", failed == nil)
+		n.c.Log.Warn("the node starts without its notices: the file cannot be read, and is set aside", "error", err, "file", aside, "renamed", failed == nil)
 		return
 	}
 	if saved.Format == 0 {
@@ -27,20 +27,26 @@ func (n *noticer) restore(path string) {
 	}
 	n.machine.Restore(time.Now(), saved)
 	if len(saved.Waiting) > 0 {
-		n.log.Info("read notices that were not delivered before the node was stopped", "notices", len(saved.Waiting), "file", path)
+		n.c.Log.Info("read notices that were not delivered before the node was stopped", "notices", len(saved.Waiting), "file", path)
 	}
 }
 
+// Saved returns what the node is to know after a restart.
+func (n *Noticer) Saved(now time.Time) notices.Saved {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.Save(now)
+}
+
 // save writes what has changed since the last time.
-func (n *noticer) save(now time.Time, _ bool) error {
+func (n *Noticer) save(now time.Time, _ bool) error {
 	n.mu.Lock()
 	changes := n.machine.Changes()
+	n.mu.Unlock()
 	if changes == n.written {
-		n.mu.Unlock()
 		return nil
 	}
-	saved := n.machine.Save(now)
-	n.mu.Unlock()
+	saved := n.Saved(now)
 	err := saved.Write(n.path)
 	if err == nil {
 		n.written = changes

@@ -1,4 +1,4 @@
-package server
+package noticer
 
 import (
 	"hash/maphash"
@@ -31,8 +31,8 @@ const (
 	day      = 24 * time.Hour
 )
 
-// A watcher compares answers with the marks of some policies. It does not change, except for what it has noted.
-type watcher struct {
+// A Watcher compares answers with the marks of some policies. It does not change, except for what it has noted.
+type Watcher struct {
 	policies []watched
 	percent  bool // a policy has a mark such as 80%
 	now      func() time.Time
@@ -66,7 +66,7 @@ type sighting struct {
 }
 
 // newWatcher returns nil if no policy has webhooks for its keys.
-func newWatcher(policies []*policy.Policy) *watcher {
+func newWatcher(policies []*policy.Policy) *Watcher {
 	var watch []watched
 	percent := false
 	for _, p := range policies {
@@ -84,10 +84,10 @@ func newWatcher(policies []*policy.Policy) *watcher {
 	if len(watch) == 0 {
 		return nil
 	}
-	return &watcher{policies: watch, percent: percent, now: time.Now, seed: maphash.MakeSeed()}
+	return &Watcher{policies: watch, percent: percent, now: time.Now, seed: maphash.MakeSeed()}
 }
 
-func (w *watcher) find(policy string) *watched {
+func (w *Watcher) find(policy string) *watched {
 	for i := range w.policies {
 		if w.policies[i].name == policy {
 			return &w.policies[i]
@@ -96,12 +96,25 @@ func (w *watcher) find(policy string) *watched {
 	return nil
 }
 
+// Check has a request decided, and compares the answers with the marks.
+func (w *Watcher) Check(by transport.Checker, r *transport.Request) {
+	var changed asked
+	if w.percent {
+		changed = w.askEach(r.Checks)
+	}
+	by.Check(r)
+	w.look(r, &changed)
+}
+
+// Look compares the answers of a request that is decided already.
+func (w *Watcher) Look(r *transport.Request) { w.look(r, &asked{}) }
+
 // asked has a bit for each check of a request.
 type asked [(transport.MaxChecks + 63) / 64]uint64
 
 // askEach asks for the states of all limits where a policy has a mark such as 80%. The state of the deciding limit is not enough: of 100/1m and 5000/1d
 // that is nearly always the first.
-func (w *watcher) askEach(checks []transport.Check) (changed asked) {
+func (w *Watcher) askEach(checks []transport.Check) (changed asked) {
 	for i := range checks[:min(len(checks), transport.MaxChecks)] {
 		c := &checks[i]
 		if len(c.Limits) < 2 || c.Each || c.Hits <= 0 {
@@ -119,7 +132,7 @@ func (w *watcher) askEach(checks []transport.Check) (changed asked) {
 }
 
 // look compares the answers of a request with the marks. changed is what askEach has returned; the checks are then as they were.
-func (w *watcher) look(r *transport.Request, changed *asked) {
+func (w *Watcher) look(r *transport.Request, changed *asked) {
 	for i := range r.Decisions[:min(len(r.Checks), len(r.Decisions))] {
 		c, d := &r.Checks[i], &r.Decisions[i]
 		if i < transport.MaxChecks && changed[i/64]&(1<<(i%64)) != 0 {
@@ -145,7 +158,7 @@ func (w *watcher) look(r *transport.Request, changed *asked) {
 }
 
 // compare notes the state of one limit if it has reached a mark.
-func (w *watcher) compare(c *transport.Check, limit int, s *bucket.State, denied bool) {
+func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied bool) {
 	l := &c.Limits[limit]
 	p := w.find(l.Policy)
 	if p == nil || l.Shadow || s.Limit == 0 { // 0: the side of a split cluster has no share of another limit, and so looked at none
@@ -165,14 +178,14 @@ func (w *watcher) compare(c *transport.Check, limit int, s *bucket.State, denied
 }
 
 // shadowed notes that a limit in the shadow would have denied a check.
-func (w *watcher) shadowed(c *transport.Check, l *transport.Limit) {
+func (w *Watcher) shadowed(c *transport.Check, l *transport.Limit) {
 	if p := w.find(l.Policy); p != nil && p.shadow {
 		w.note(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, sighting{policy: p, shadow: true, Notice: notices.Notice{Limit: l.Text}})
 	}
 }
 
-// blocked notes that an operator's block has denied a check.
-func (w *watcher) blocked(c *transport.Check, key []byte, b *steering.Record) {
+// Blocked notes that an operator's block has denied a check.
+func (w *Watcher) Blocked(c *transport.Check, key []byte, b *steering.Record) {
 	for k := range c.Limits {
 		l := &c.Limits[k]
 		if k > 0 && c.Limits[k-1].Policy == l.Policy {
@@ -185,7 +198,7 @@ func (w *watcher) blocked(c *transport.Check, key []byte, b *steering.Record) {
 }
 
 // note keeps a sighting of a key, unless the same state was noted in the last seconds. If there is no room, it is dropped.
-func (w *watcher) note(key []byte, state uint64, rule string, s sighting) {
+func (w *Watcher) note(key []byte, state uint64, rule string, s sighting) {
 	now := w.now()
 	h := maphash.Bytes(w.seed, key) ^ s.policy.salt ^ state*0x9e3779b97f4a7c15
 	known := &w.recent[h%recentSightings]
@@ -207,7 +220,7 @@ func (w *watcher) note(key []byte, state uint64, rule string, s sighting) {
 }
 
 // take returns what was noted since the last call.
-func (w *watcher) take() []sighting {
+func (w *Watcher) take() []sighting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	seen := w.seen

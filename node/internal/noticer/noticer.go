@@ -1,8 +1,17 @@
-package server
+// Package noticer tells webhooks of what happens to keys and nodes. Package notices decides which member does what. This one has the clock, the sockets and the file.
+//
+//	sightings.go  compares the answers to checks with the marks of webhooks
+//	faults.go     notices what is wrong with nodes
+//	noticer.go    the loop: it asks other members, and looks whether keys have room again
+//	deliver.go    sends a notice, or gives it up
+//	file.go       keeps notices over a restart
+//	admin.go      what operators ask for: tests and counters
+//
+// Like package admin it stands on top of package node, which does not know of it.
+package noticer
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -36,22 +45,37 @@ const (
 	handOverMost = 2 * time.Second
 )
 
-// A noticer tells webhooks of what happens to keys and nodes. Package notices decides, and says which member does what.
-type noticer struct {
-	self        notices.Member
-	node        *node.Node
+// A Config says for which node a Noticer works.
+type Config struct {
+	Self     notices.Member
+	Data     string // the directory for its files; "": it has none
+	Private  bool   // webhooks may have private addresses
+	Policies *policyset.Set
+	// Ending returns a sentence if the node's certificate ends soon, or "".
+	Ending func(now time.Time) string
+	Log    *slog.Logger
+}
+
+// A Node is what a Noticer needs of a node.Node.
+type Node interface {
+	transport.Checker
+	Ask(ctx context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error)
+	Obstacles() []node.Obstacle
+}
+
+// A Noticer sends the notices of one node.
+type Noticer struct {
+	c           Config
+	node        Node
 	view        func() *members.View
-	policies    *policyset.Set
-	ending      func(now time.Time) string // says that the certificate ends soon; "": it does not
 	sender      *webhook.Sender
 	undelivered *webhook.Undelivered // nil: there is no directory for it
 	sayGivenUp  rate.Sometimes       // for the log, which names the file of undelivered notices
 	path        string               // of the file of notices; "": they are not saved
 	saver       *saver.Saver         // nil until start, and without a path
 	written     uint64               // the changes of the machine that are in the file; only the saver uses it
-	log         *slog.Logger
 
-	watch atomic.Pointer[watcher] // nil: no policy has webhooks for its keys
+	watch atomic.Pointer[Watcher]
 
 	// Only run uses these.
 	known []*policy.Policy // that watch was made of
@@ -69,32 +93,35 @@ type noticer struct {
 	running sync.WaitGroup
 }
 
-func newNoticer(c *Config, startID uint64, policies *policyset.Set, ending func(time.Time) string, log *slog.Logger) *noticer {
-	self := notices.Member{Name: c.Name, StartID: startID}
-	n := &noticer{
-		self: self, policies: policies, ending: ending, sender: webhook.NewSender(c.NotifyPrivate), log: log,
-		machine:    notices.New(self, rand.New(rand.NewPCG(startID, rand.Uint64()))),
+// New reads the notices that were saved. Nothing is sent before Start.
+func New(c Config) *Noticer {
+	n := &Noticer{
+		c: c, sender: webhook.NewSender(c.Private),
+		machine:    notices.New(c.Self, rand.New(rand.NewPCG(c.Self.StartID, rand.Uint64()))),
 		sayGivenUp: rate.Sometimes{Interval: time.Minute}, again: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	n.sending, n.cancel = context.WithCancel(context.Background())
 	if c.Data != "" {
-		n.undelivered = webhook.NewUndelivered(c.Data, c.Name)
-		n.restore(notices.Path(c.Data, c.Name))
+		n.undelivered = webhook.NewUndelivered(c.Data, c.Self.Name)
+		n.restore(notices.Path(c.Data, c.Self.Name))
 	}
 	return n
 }
 
-// start begins to look. view has the members.
-func (n *noticer) start(of *node.Node, view func() *members.View) {
+// Start begins to look. view has the members.
+func (n *Noticer) Start(of Node, view func() *members.View) {
 	n.node, n.view = of, view
 	n.follow()
 	n.running.Go(n.run)
 	if n.path != "" {
-		n.saver = saver.Start("notices", saveNoticesEvery, n.save, n.log)
+		n.saver = saver.Start("notices", saveNoticesEvery, n.save, n.c.Log)
 	}
 }
 
-func (n *noticer) run() {
+// Watcher returns what is to see the answers to checks. Nil: no policy has webhooks for its keys.
+func (n *Noticer) Watcher() *Watcher { return n.watch.Load() }
+
+func (n *Noticer) run() {
 	tick := time.NewTicker(noticeEvery)
 	defer tick.Stop()
 	var looked time.Time
@@ -117,8 +144,8 @@ func (n *noticer) run() {
 }
 
 // follow takes in which policies and members there are now.
-func (n *noticer) follow() {
-	if all := n.policies.All(); !slices.Equal(all, n.known) || n.known == nil {
+func (n *Noticer) follow() {
+	if all := n.c.Policies.All(); !slices.Equal(all, n.known) || n.known == nil {
 		n.known = slices.Clone(all)
 		n.takeIn(time.Now(), n.watch.Swap(newWatcher(all)))
 		n.checkSecrets(all)
@@ -142,22 +169,8 @@ func (n *noticer) follow() {
 	n.machine.SetMembers(time.Now(), others)
 }
 
-// checkSecrets warns of files that cannot be used, before the first notice needs them.
-func (n *noticer) checkSecrets(all []*policy.Policy) {
-	for _, p := range all {
-		for _, to := range p.Notify() {
-			if to.SecretFile == "" {
-				continue
-			}
-			if _, err := webhook.Secrets(to.SecretFile); err != nil {
-				n.log.Warn("notices of a policy cannot be signed, and are not sent", "policy", p.Name, "webhook", webhook.Host(to.URL), "error", err)
-			}
-		}
-	}
-}
-
 // takeIn makes notices of what a watcher has seen.
-func (n *noticer) takeIn(now time.Time, w *watcher) {
+func (n *Noticer) takeIn(now time.Time, w *Watcher) {
 	if w == nil {
 		return
 	}
@@ -173,13 +186,13 @@ func (n *noticer) takeIn(now time.Time, w *watcher) {
 	}
 }
 
-func (n *noticer) lookForFaults(now time.Time) {
+func (n *Noticer) lookForFaults(now time.Time) {
 	obstacles := n.node.Obstacles()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	list := n.faults.look(now, n.seen, obstacles)
-	if text := n.ending(now); text != "" {
-		list = append(list, notices.Notice{Key: n.self.Name, Case: n.self.StartID, Rule: "certificate", Text: text})
+	if text := n.c.Ending(now); text != "" {
+		list = append(list, notices.Notice{Key: n.c.Self.Name, Case: n.c.Self.StartID, Rule: "certificate", Text: text})
 	}
 	for _, p := range n.known {
 		for _, to := range p.Notify() {
@@ -195,15 +208,15 @@ func (n *noticer) lookForFaults(now time.Time) {
 	}
 }
 
-// missingSince returns when a member stopped answering, or zero.
-func (n *noticer) missingSince(member string) time.Time {
+// MissingSince returns when a member stopped answering, or zero.
+func (n *Noticer) MissingSince(member string) time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.faults.since[[2]string{member, missing}]
 }
 
 // step does what the machine says.
-func (n *noticer) step() {
+func (n *Noticer) step() {
 	n.mu.Lock()
 	work := n.machine.Step(time.Now())
 	n.mu.Unlock()
@@ -222,7 +235,7 @@ func (n *noticer) step() {
 }
 
 // stepSoon makes run call step.
-func (n *noticer) stepSoon() {
+func (n *Noticer) stepSoon() {
 	select {
 	case n.again <- struct{}{}:
 	default:
@@ -230,11 +243,11 @@ func (n *noticer) stepSoon() {
 }
 
 // ask asks another member.
-func (n *noticer) ask(a notices.Ask) {
+func (n *Noticer) ask(a notices.Ask) {
 	reply := &notices.Reply{}
 	if err := peerjson.Asker(n.node.Ask).Ask(n.sending, a.To, peer.QueryNotices, a.Question, reply, notices.MaxValues); err != nil {
 		reply = nil
-		n.log.Debug("a member was not told of notices", "member", a.To, "error", err)
+		n.c.Log.Debug("a member was not told of notices", "member", a.To, "error", err)
 	}
 	n.mu.Lock()
 	n.machine.Heard(time.Now(), &a, reply)
@@ -244,8 +257,8 @@ func (n *noticer) ask(a notices.Ask) {
 	}
 }
 
-// answer answers another member.
-func (n *noticer) answer(_ peer.Member, q *notices.Question) (notices.Reply, error) {
+// Answer answers another member.
+func (n *Noticer) Answer(_ peer.Member, q *notices.Question) (notices.Reply, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	reply := n.machine.Answer(time.Now(), q)
@@ -256,7 +269,7 @@ func (n *noticer) answer(_ peer.Member, q *notices.Question) (notices.Reply, err
 }
 
 // peek looks whether keys have room again.
-func (n *noticer) peek(list []notices.Delivery) {
+func (n *Noticer) peek(list []notices.Delivery) {
 	now := time.Now()
 	used, room := n.room(list)
 	n.mu.Lock()
@@ -267,7 +280,7 @@ func (n *noticer) peek(list []notices.Delivery) {
 }
 
 // room returns for each notice how much of the limit its key has used, and whether that is less than the lowest mark. It is false where nobody can say. It spends nothing.
-func (n *noticer) room(list []notices.Delivery) (used []uint32, room []bool) {
+func (n *Noticer) room(list []notices.Delivery) (used []uint32, room []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
 	var of []int // the notice of each check
 	for i := range list {
@@ -276,7 +289,7 @@ func (n *noticer) room(list []notices.Delivery) (used []uint32, room []bool) {
 			continue // the rule is blocked, or a newer release has other limits
 		}
 		of = append(of, i)
-		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{n.policies.Limit(list[i].Policy, list[i].Rule, l)}})
+		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{n.c.Policies.Limit(list[i].Policy, list[i].Rule, l)}})
 	}
 	n.node.Check(&r)
 	used, room = make([]uint32, len(list)), make([]bool, len(list))
@@ -288,80 +301,8 @@ func (n *noticer) room(list []notices.Delivery) (used []uint32, room []bool) {
 	return used, room
 }
 
-// deliver sends a notice once.
-func (n *noticer) deliver(d notices.Delivery) {
-	result, why := notices.Stranger, "no policy of this node has its webhook"
-	busy := &webhook.BusyError{}
-	if to := n.find(&d); to != nil {
-		err := n.sender.Send(n.sending, to.URL, to.SecretFile, webhook.Message{ID: d.ID.String(), Body: d.Body()})
-		switch {
-		case err == nil:
-			result = notices.Delivered
-		case err == webhook.ErrGone:
-			result, why = notices.Ended, err.Error()
-		default:
-			result, why = notices.Failed, err.Error()
-			errors.As(err, &busy)
-		}
-	}
-	n.mu.Lock()
-	givenUp, changed := n.machine.Sent(time.Now(), &d, result, busy.For)
-	n.mu.Unlock()
-	log := n.log.With("policy", d.Policy, "webhook", n.hostOf(&d))
-	switch {
-	case result == notices.Ended:
-		log.Warn("a webhook answers 410 Gone: it gets no notices until the nodes read their policies again (SIGHUP)")
-	case !changed || n.sending.Err() != nil:
-	case result == notices.Failed:
-		log.Warn("a webhook takes no notices: they are sent again until it does", "error", why)
-	default:
-		log.Info("a webhook takes notices again")
-	}
-	if givenUp {
-		n.giveUp(&d, why)
-	}
-	n.stepSoon()
-}
-
-// find returns the webhook of a notice; nil: the policy has it no more, or not yet.
-func (n *noticer) find(d *notices.Delivery) *policy.Notification {
-	for _, p := range n.policies.All() {
-		if p.Name != d.Policy {
-			continue
-		}
-		for i, to := range p.Notify() {
-			if notices.TargetOf(to.URL) == d.Target {
-				return &p.Notify()[i]
-			}
-		}
-	}
-	return nil
-}
-
-// hostOf returns as much of a notice's webhook as may be shown.
-func (n *noticer) hostOf(d *notices.Delivery) string {
-	if to := n.find(d); to != nil {
-		return webhook.Host(to.URL)
-	}
-	return "?"
-}
-
-// giveUp writes down a notice that could not be delivered.
-func (n *noticer) giveUp(d *notices.Delivery, why string) {
-	log := n.log.With("policy", d.Policy, "webhook", n.hostOf(d), "why", why)
-	if n.undelivered == nil {
-		log.Error("a notice could not be delivered, and is lost: there is no --data", "key", d.Key, "at", d.Mark)
-		return
-	}
-	if err := n.undelivered.Add(time.Now(), n.hostOf(d), why, webhook.Message{ID: d.ID.String(), Body: d.Body()}); err != nil {
-		log.Error("a notice could not be delivered, and is lost", "key", d.Key, "at", d.Mark, "error", err)
-		return
-	}
-	n.sayGivenUp.Do(func() { log.Warn("notices could not be delivered", "file", n.undelivered.Path()) })
-}
-
-// stop hands all notices to the other members. If there are none, they stay in the file until the next start.
-func (n *noticer) stop(leave context.Context) {
+// Stop hands all notices to the other members. If there are none, they stay in the file until the next start.
+func (n *Noticer) Stop(leave context.Context) {
 	close(n.ended)
 	n.running.Wait()
 	n.takeIn(time.Now(), n.watch.Swap(nil))
@@ -394,6 +335,6 @@ func (n *noticer) stop(leave context.Context) {
 	}
 	n.saver.Stop(most)
 	if len(rest) > 0 {
-		n.log.Info("no other node has these notices: this one sends them after its next start", "notices", len(rest), "file", n.path)
+		n.c.Log.Info("no other node has these notices: this one sends them after its next start", "notices", len(rest), "file", n.path)
 	}
 }
