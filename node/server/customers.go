@@ -39,6 +39,8 @@ func (s *Server) limitsOf(key string) (limits []customer.Limit, blocked bool) {
 		for _, c := range n.Own {
 			if l := &c.Limits[0]; l.Shadow {
 				limits = append(limits, customer.Limit{Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Shadow: true})
+			} else if l.Text == transport.Blocked {
+				limits = append(limits, customer.Limit{Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Limit: l.Text, Words: l.Text})
 			} else if l.Count > 0 && len(r.Checks) < transport.MaxChecks {
 				r.Checks = append(r.Checks, transport.Check{Key: c.Key, Limits: c.Limits[:1], OnSplit: c.OnSplit, Unavailable: transport.Deny})
 			}
