@@ -76,11 +76,15 @@ func (l *line) record(now Instant) Record {
 		aux = uint64(last-g.start(newest)) << 8 / g.width
 	case fixed:
 		aux = l.aux()
-		r.Marks = [5]uint64{l.marks[fixedHits], uint64(l.fixedEnd() - now), uint64(now - l.fixedStart())}
+		r.Marks = [5]uint64{l.marks[fixedHits], uint64(l.nearby(l.fixedEnd() - now)), uint64(l.nearby(now - l.fixedStart()))}
 	}
 	r.Clock = uint64(max(l.expiry()-now, 0))<<expiryShift | aux<<recordAuxShift | l.clock&(denyingMask|kindMask)
 	return r
 }
+
+// nearby cuts a time of a fixed window to two windows before or after the export. Nodes of the release before refuse a record with more, and with it
+// the whole partition. A line has more if it was folded, if it was just dropped (dropLine), or if the clock jumped back.
+func (l *line) nearby(d Instant) Instant { return min(max(d, -2*l.span()), 2*l.span()) }
 
 // tokenRecord subtracts what was refilled. The bucket refills its histories one after the other (sum.go), each
 // for as long as its tokens take at the COUNT that its line was written under. So the copy says what is missing
@@ -147,7 +151,8 @@ func (r *Record) line(now Instant) (line, bool) {
 		}
 		l.slotsFromRecord(last, aux)
 	case fixed:
-		ok = l.fixedFromRecord(now, aux)
+		ok = true
+		l.fixedFromRecord(now, aux)
 	case token:
 		since := Instant(r.Marks[2])
 		ok = l.marks[tokenWhole] <= maxMissing && l.marks[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
@@ -202,12 +207,8 @@ func (l *line) slotsFromRecord(last Instant, into uint64) {
 
 // fixedFromRecord keeps an end that is not aligned to our clock, and then keeps the line until our own boundary
 // (fixed.go).
-func (l *line) fixedFromRecord(now Instant, aux uint64) bool {
-	until, since := Instant(l.marks[1]), Instant(l.marks[2]) // as they are in a Record
-	most := 2 * l.span()
-	if until < -most || until > most || since < -most || since > most {
-		return false
-	}
+func (l *line) fixedFromRecord(now Instant, aux uint64) {
+	until, since := l.nearby(Instant(l.marks[1])), l.nearby(Instant(l.marks[2])) // earlier releases have stored them uncut
 	end := now + until
 	l.marks[fixedEnds], l.marks[fixedBegan] = uint64(end), uint64(now-since)
 	expiry := end
@@ -221,5 +222,4 @@ func (l *line) fixedFromRecord(now Instant, aux uint64) bool {
 		expiry = next
 	}
 	l.setExpiry(expiry)
-	return true
 }

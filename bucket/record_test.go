@@ -47,3 +47,30 @@ func checkTravelled(t *testing.T, l, here *line, sent, ahead Instant) {
 		}
 	}
 }
+
+// Windows that began with their first hits overlap, and are folded into one that is longer than two of them. Earlier releases have stored its beginning as it is.
+func TestStoredWindowThatBeganLongAgo(t *testing.T) {
+	p, w := openPartition(10), want(sliding(5, time.Hour).with(FirstHitWindow, 0), "k")
+	allowed(t, p, noon, 5, w)
+	ls := p.ExportAll(noon, false)
+	ls.Histories[0].Records[0].Marks[2] = uint64(2*hour + minute)
+	p.Replace(prepare(t, p, noon, ls))
+	if out := denied(t, p, noon, 1, w); out.Retry != time.Hour {
+		t.Errorf("%+v", out)
+	}
+}
+
+// An export reads the clock before it locks. A settlement may come between, and drop a ticket at a later instant.
+func TestRecordOfADroppedNoteFitsTheReleaseBefore(t *testing.T) {
+	p, w := openPartition(10), scoped(sliding(5, time.Hour), "k")
+	do(t, p, noon, Job{Reserve, jobNumber(1)}, 1, w)
+	p.ExportAll(noon, false)
+	do(t, p, noon+second+1, Job{Settle, jobNumber(1)}, 1, w)
+	for _, r := range p.ExportChanges(noon+second, false).Histories[0].Records {
+		for _, d := range r.Marks[1:3] {
+			if most := 2 * r.ID.Window().micros(); r.kind() == fixed && (Instant(d) < -most || Instant(d) > most) {
+				t.Errorf("a time is more than two windows away: %+v", r)
+			}
+		}
+	}
+}

@@ -221,6 +221,12 @@ func TestValuesAgainstModel(t *testing.T) {
 	}
 }
 
+// withValue returns the want for a check that brings a value.
+func withValue(w Want, value uint32) Want {
+	w.Value = value
+	return w
+}
+
 // One phone that tries an old password again and again is one value. The sixth account is denied, until the first one is an hour old.
 func TestDistinctValues(t *testing.T) {
 	p := openPartition(50)

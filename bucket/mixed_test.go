@@ -1,0 +1,86 @@
+package bucket
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+var mixedLimits = []string{
+	"3/10s", "40/10s", "2000/10s", "5/10s fixed_window", "2000/10s first_hit_window", "2000/10s token_bucket", "4/10s token_bucket burst=30", "4/10s requests",
+	"3/10s distinct", "2/10s distinct lockout=5s/20s", "2/10s fixed_window lockout=7s", "3 concurrent max=10s", "9/day fixed_window time_zone=Asia/Shanghai",
+}
+
+// All kinds of limits and checks meet in one partition, which is claimed and moved between clocks. Another node must take whatever it exports:
+// one record that it refuses costs the whole partition. Checks and exports read the clock before they lock, so their instants are not in order.
+func TestEveryExportIsTaken(t *testing.T) {
+	var limits []Limit
+	for _, text := range mixedLimits {
+		limits = append(limits, mustParse(t, text))
+	}
+	for seed := range seeds(1500) {
+		r := rand.New(rand.NewPCG(uint64(seed), 5))
+		p, now := openPartition(10+r.IntN(100)), noon
+		some := []Limit{limits[r.IntN(len(limits))], limits[r.IntN(len(limits))]}
+		for step := range uint64(100) {
+			now += Instant(r.Int64N(int64(second << r.IntN(4))))
+			at := now - Instant(r.IntN(1000))
+			var ls *Lines
+			switch r.IntN(12) {
+			case 0, 1:
+				p.SetHistory(HistoryName{Epoch: step + 1})
+			case 2:
+				p.table.Expire(now, 1)
+			case 3:
+				ls = p.ExportChanges(at, false)
+				p.MarkChangedAgain(ls)
+			case 4:
+				q := openPartition(p.table.MaxLines())
+				q.SetState(Open, step+2)
+				ls = p.ExportAll(at, true)
+				now += Instant(r.Int64N(int64(10 * second)))
+				if pr, err := q.Prepare(now, ls); err == nil {
+					q.Replace(pr)
+					p = q
+				}
+			default:
+				mixedCheck(t, r, p, now, some)
+				ls = p.Snapshot(at, true)
+			}
+			if ls != nil {
+				if _, err := openPartition(1000).Prepare(now, ls); err != nil {
+					t.Fatalf("seed %d, %v, step %d: %v\n%+v", seed, some, step, err, ls)
+				}
+			}
+			if n := p.table.Stats().Lines; n != int64(p.Len()) {
+				t.Fatalf("seed %d, %v, step %d: %d lines are counted, %d there", seed, some, step, n, p.Len())
+			}
+		}
+		if p.table.Expire(now+3*day.micros(), 1); p.Len() != 0 {
+			t.Fatalf("seed %d, %v: lines do not expire:\n%s", seed, some, dump(p))
+		}
+	}
+}
+
+// mixedCheck makes a random check under some of the limits.
+func mixedCheck(t *testing.T, r *rand.Rand, p *Partition, now Instant, limits []Limit) {
+	var wants []Want
+	for _, l := range limits[r.IntN(len(limits)):] {
+		w := withValue(scoped(l, "k"), 1+r.Uint32N(5))
+		w.Calendar, w.Shadow, w.CountDenied = l.CalendarAt(now), r.IntN(8) == 0, r.IntN(8) == 0
+		wants = append(wants, w)
+	}
+	hits := 1 + r.Uint32N(3)
+	switch r.IntN(8) {
+	case 0:
+		refund(t, p, now, []uint32{hits, maxHits}[r.IntN(2)], 0, wants...)
+	case 1:
+		refund(t, p, now, hits, take(t, p, now, hits, wants...).Receipt, wants...)
+	case 2:
+		lend(t, p, now, 100, 200*time.Millisecond, wants...)
+	case 3:
+		take(t, p, now, hits, wants...)
+	default:
+		do(t, p, now, Job{Once + Op(r.IntN(Ops-1)), jobNumber(r.IntN(4))}, int64(hits), wants...)
+	}
+}
