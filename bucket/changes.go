@@ -144,7 +144,7 @@ func (p *Partition) markRecordChanged(h *history, r *Record, at Instant) {
 			return
 		}
 		l = p.insertIn(h, r.ID, r.kind())
-		l.setExpiry(at)
+		l.end(at)
 	}
 	p.mark(l)
 }

@@ -54,6 +54,5 @@ func (p *Partition) forgetOldNote(now Instant) {
 	if oldest.noteCounts(now) {
 		p.table.forgotten.Add(1)
 	}
-	p.noteRefund(oldest)
 	p.dropLine(now, &p.own, oldest)
 }

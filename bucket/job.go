@@ -127,11 +127,7 @@ func (p *Partition) count(now Instant, wants []Want, job Job, hits int64, out *O
 		p.answerFull(out, 1)
 		return
 	}
-	for i := range wants {
-		if w := &wants[i]; !sameLineEarlier(wants, i) {
-			p.refundLocked(now, -1, w, w.amount(uint64(-hits)))
-		}
-	}
+	p.refundAll(now, wants, uint64(-hits), 0)
 	p.writeMark(now, job.ID, countedMark)
 	p.tell(now, wants, out)
 }

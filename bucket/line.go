@@ -88,6 +88,15 @@ func (l *line) clear(k kind) {
 	l.marks = [5]uint64{}
 }
 
+// end makes the line one that has nothing spent, and expires at now.
+func (l *line) end(now Instant) {
+	l.clear(l.kind())
+	l.setExpiry(now)
+	if l.kind() == token {
+		l.marks[tokenWritten] = uint64(now) // else it seems to have refilled since 1970, and other histories wait for as long (fullAgainAt)
+	}
+}
+
 // span is the longest that the line's window lasts, in µs.
 func (l *line) span() Instant { return l.id.Window().micros() }
 

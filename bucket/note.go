@@ -72,7 +72,6 @@ func (p *Partition) notedAt(l *line) Instant {
 func (p *Partition) note(now Instant, id ID, lasts Window, value uint64) (added bool) {
 	for _, h := range p.others {
 		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
-			p.noteRefund(l)
 			p.dropLine(now, h, l)
 		}
 	}
@@ -117,7 +116,6 @@ func (p *Partition) hasNote(now Instant, id ID) (found bool) {
 func (p *Partition) dropNotes(now Instant, id ID) (found bool) {
 	p.eachNote(now, id, func(h *history, l *line) {
 		found = true
-		p.noteRefund(l)
 		p.dropLine(now, h, l)
 	})
 	return found

@@ -1,9 +1,11 @@
 package bucket
 
+import "math"
+
 // Refund gives hits back, but never more than were spent. With a receipt it takes out the hits that this
 // receipt is for. Without one it takes out the oldest hits, beginning with those of other histories; of a token
 // bucket it takes only those of the own history. Hits that no longer count are not given back. Giving back the largest
-// number of hits without a receipt resets the limit: it also ends a lockout, and forgets offences.
+// number of hits without a receipt resets the limit: nothing counts any more in any history, a lockout ends, and offences are forgotten.
 //
 // out says how the limits stand afterwards; Allowed is true. A refund of 0 hits changes nothing. Errors are
 // those of Take.
@@ -22,26 +24,10 @@ func (p *Partition) refund(now Instant, wants []Want, hits uint32, r Receipt, lo
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
-	at := r.instant(p.epoch)
 	if loan {
-		p.removeLoan(at, wants, uint64(hits))
+		p.removeLoan(r.instant(p.epoch), wants, uint64(hits))
 	}
-	for i := range wants {
-		w := &wants[i]
-		switch {
-		case hits == 0 || sameLineEarlier(wants, i):
-		case w.Limit.Unit == Places, w.Limit.Unit == Values && hits == maxHits:
-			p.freePlaces(now, w, int(hits))
-		case w.Limit.Unit == Values && r != 0 && at < 0: // of another epoch: somebody else may have brought the value, too
-		case w.Limit.Unit == Values:
-			p.takeBackValue(now, at, w, 0)
-		default:
-			p.refundLocked(now, at, w, w.amount(uint64(hits)))
-		}
-		if hits == maxHits && r == 0 && w.Limit.LocksOut() {
-			p.dropNotes(now, lockoutID(w.ID))
-		}
-	}
+	p.refundAll(now, wants, uint64(hits), r)
 	p.tell(now, wants, out)
 	for i := range wants {
 		if t := &p.tallyBuf[i]; hits > 0 && t.own != nil && t.used >= uint64(wants[i].Limit.Most()) {
@@ -50,6 +36,44 @@ func (p *Partition) refund(now Instant, wants []Want, hits uint32, r Receipt, lo
 		}
 	}
 	return nil
+}
+
+// refundAll gives hits back under every want.
+func (p *Partition) refundAll(now Instant, wants []Want, hits uint64, r Receipt) {
+	at := r.instant(p.epoch)
+	for i := range wants {
+		switch w := &wants[i]; {
+		case hits == maxHits && r == 0:
+			p.reset(now, w)
+		case hits == 0 || sameLineEarlier(wants, i):
+		case w.Limit.Unit == Places:
+			p.freePlaces(now, w, int(hits))
+		case w.Limit.Unit == Values && r != 0 && at < 0: // of another epoch: somebody else may have brought the value, too
+		case w.Limit.Unit == Values:
+			p.takeBackValue(now, at, w, 0)
+		default:
+			p.refundLocked(now, at, w, w.amount(hits))
+		}
+	}
+}
+
+// reset forgets all that was spent under a want, in all histories, and the offences against it.
+func (p *Partition) reset(now Instant, w *Want) {
+	switch {
+	case w.Limit.Unit >= Places:
+		p.freePlaces(now, w, MaxPartitionLines)
+	case w.Limit.Algorithm == TokenBucket:
+		for h := range p.histories {
+			if l := h.find(w.ID, tokenFamily); l != nil {
+				p.dropLine(now, h, l)
+			}
+		}
+	default:
+		p.refundLocked(now, -1, w, math.MaxUint64)
+	}
+	if w.Limit.LocksOut() {
+		p.dropNotes(now, lockoutID(w.ID))
+	}
 }
 
 func (p *Partition) refundLocked(now, at Instant, w *Want, hits uint64) {
@@ -84,19 +108,19 @@ func (p *Partition) refundLine(now, at Instant, w *Want, hits uint64, h *history
 	if hits == 0 {
 		return
 	}
-	left := l.refund(now, at, w.Limit.Count, hits)
-	p.noteRefund(l)
-	if !left {
+	if l.refund(now, at, w.Limit.Count, hits) {
+		p.noteRefund(l)
+	} else {
 		p.dropLine(now, h, l)
 	}
 }
 
-// dropLine drops a line that counts nothing more. The caller has noted its change (noteRefund).
+// dropLine drops a line that counts nothing more.
 func (p *Partition) dropLine(now Instant, h *history, l *line) {
+	p.noteRefund(l)
 	if p.exportsChangesOf(l) {
 		// The line stays for a moment with nothing spent, so that the next export tells the copy.
-		*l = line{id: l.id, clock: uint64(l.kind()) | l.clock&changedMask}
-		l.setExpiry(now)
+		l.end(now)
 		return
 	}
 	h.removeLine(l)

@@ -56,7 +56,6 @@ func (p *Partition) settleTicket(now Instant, w *Want, job JobID, cost int64) (m
 	left := uint64(max(cost, 0))
 	p.eachNote(now, ticketID(job, w.ID), func(h *history, l *line) {
 		reserved, at := l.marks[fixedHits], p.notedAt(l)
-		p.noteRefund(l)
 		p.dropLine(now, h, l)
 		p.removeReserved(at, w.ID, reserved)
 		found = true

@@ -46,7 +46,6 @@ func (p *Partition) takeBackValue(now, at Instant, w *Want, job JobID) {
 		if job != 0 && by != uint64(job) || job == 0 && at >= 0 && (by != broughtAt || l.fixedStart() != at) {
 			return
 		}
-		p.noteRefund(l)
 		p.dropLine(now, h, l)
 	})
 }
