@@ -181,9 +181,14 @@ func (p *Partition) undo(now Instant, wants []Want, job JobID, hits uint64, out 
 	p.tell(now, wants, out)
 }
 
-// tell says how the limits stand, to a check that is allowed.
+// tell says how the limits stand, to a check that is allowed and may have given hits back.
 func (p *Partition) tell(now Instant, wants []Want, out *Outcome) {
 	p.deny(now, wants, -1, out)
+	for i := range wants {
+		if w, t := &wants[i], &p.tallyBuf[i]; t.used >= uint64(w.Limit.Most()) {
+			p.keepLines(w, t) // the limit still denies: the key is in debt, or COUNT was lowered
+		}
+	}
 }
 
 // deny says how the limits stand, to a check that want `by` denies; -1: it is allowed.

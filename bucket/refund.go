@@ -29,12 +29,6 @@ func (p *Partition) refund(now Instant, wants []Want, hits uint32, r Receipt, lo
 	}
 	p.refundAll(now, wants, uint64(hits), r)
 	p.tell(now, wants, out)
-	for i := range wants {
-		if t := &p.tallyBuf[i]; hits > 0 && t.own != nil && t.used >= uint64(wants[i].Limit.Most()) {
-			// The line still denies: there was nothing to give back, or COUNT was lowered.
-			p.markDenying(t.own)
-		}
-	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"strconv"
 	"testing"
 	"time"
 )
@@ -62,5 +63,33 @@ func TestGiveBackWithAnID(t *testing.T) {
 	do(t, p, noon, Job{Once, jobNumber(2)}, -maxHits, w)
 	if out := denied(t, p, noon, 1, w); out.Retry != time.Hour {
 		t.Errorf("after the same reset came again: %+v", out)
+	}
+}
+
+// A key that is still over its limit after a give-back is not evicted, however the hits came back.
+func TestGiveBackKeepsADenyingLine(t *testing.T) {
+	w := scoped(sliding(100, time.Hour), "debtor")
+	for name, giveBack := range map[string]func(p *Partition){
+		"refund":       func(p *Partition) { refund(t, p, noon, 5, 0, w) },
+		"refund, once": func(p *Partition) { do(t, p, noon, Job{Once, jobNumber(2)}, -5, w) },
+		"settle":       func(p *Partition) { do(t, p, noon, Job{Settle, jobNumber(1)}, 5, w) },
+		"undo":         func(p *Partition) { do(t, p, noon, Job{Undo, jobNumber(1)}, 10, w) },
+	} {
+		for _, claimed := range []bool{false, true} {
+			p := openPartition(10)
+			do(t, p, noon, Job{Reserve, jobNumber(1)}, 10, w)
+			do(t, p, noon, Job{Op: Charge}, 200, w)
+			if claimed {
+				p.SetHistory(HistoryName{Epoch: 2})
+			}
+			denied(t, p, noon, 1, w)
+			giveBack(p)
+			for i := range 50 {
+				take(t, p, noon+second, 1, want(sliding(5, 2*time.Hour), strconv.Itoa(i)))
+			}
+			if out := take(t, p, noon+second, 1, w); out.Allowed {
+				t.Errorf("%s, claimed %v: a flood of keys has reset the key: %+v", name, claimed, out)
+			}
+		}
 	}
 }

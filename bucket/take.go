@@ -198,18 +198,8 @@ func spentEarlier(ts []tally, i int) bool {
 // that ask for it.
 func (p *Partition) noteDenial(now Instant, wants []Want, ts []tally, n uint64) {
 	for i := range wants {
-		w, t := &wants[i], &ts[i]
-		if t.fits || w.Shadow {
-			continue
-		}
-		if w.Limit.Unit == Values {
-			p.keepValues(w)
-		}
-		if t.own != nil {
-			p.markDenying(t.own)
-		}
-		for _, l := range t.all[:t.histories] {
-			p.markDenying(l)
+		if w, t := &wants[i], &ts[i]; !t.fits && !w.Shadow {
+			p.keepLines(w, t)
 		}
 	}
 	counted := false
@@ -223,6 +213,19 @@ func (p *Partition) noteDenial(now Instant, wants []Want, ts []tally, n uint64) 
 		for i := range wants {
 			p.findLines(&wants[i], &ts[i]) // inserting lines of attempts has moved others
 		}
+	}
+}
+
+// keepLines marks the lines of a want as denying, in all histories.
+func (p *Partition) keepLines(w *Want, t *tally) {
+	if w.Limit.Unit == Values {
+		p.keepValues(w)
+	}
+	if t.own != nil {
+		p.markDenying(t.own)
+	}
+	for _, l := range t.all[:t.histories] {
+		p.markDenying(l)
 	}
 }
 
