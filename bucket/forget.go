@@ -7,16 +7,17 @@ const maxJobNotes = MaxPartitionLines / 2
 
 // noteJob is note for marks and tickets.
 func (p *Partition) noteJob(now Instant, id ID, lasts Window, value uint64) (added bool) {
-	added = p.note(now, id, lasts, value)
+	_, added = p.note(now, id, lasts, value)
 	if added && p.lenLocked() > maxJobNotes {
 		p.forgetOldNote(now)
 	}
 	return added
 }
 
-// isOfJob reports whether the line is a mark or a ticket.
+// isOfJob reports whether the line is a mark or a ticket. The window does not say it alone, because a place or a value may have that of a
+// ticket. But their aux is firstHit. Places of earlier releases lack that, and are known by denying.
 func (l *line) isOfJob() bool {
-	return l.kind() == fixed && (l.id.Line == markID(0).Line || l.id.Window() == ticketWindow)
+	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Line == markID(0).Line || l.id.Window() == ticketWindow)
 }
 
 // forgetOldNote looks at the next lines. It drops one that has expired, or else the oldest mark or ticket. If most of the lines

@@ -175,3 +175,19 @@ func TestBadJobs(t *testing.T) {
 		t.Errorf("%d lines", p.Len())
 	}
 }
+
+// The window of a place or a value has some bits of a hash. Under a limit of one hour it may be that of a ticket.
+func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
+	p, busy := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
+	places, values := scoped(placesLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<restBits)
+	do(t, p, noon, Job{Reserve, 1 << restBits}, 1, places)
+	allowed(t, p, noon, 1, values)
+	for i := range 2 * maxJobNotes {
+		do(t, p, noon+second+Instant(i), Job{Once, jobNumber(i)}, 1, busy)
+	}
+	for _, w := range []Want{places, withValue(values, 0)} {
+		if out := take(t, p, noon+2*second, 0, w); out.Current != 1 {
+			t.Errorf("%v: %d count, want 1", w.Limit, out.Current)
+		}
+	}
+}

@@ -68,15 +68,14 @@ func (p *Partition) notedAt(l *line) Instant {
 }
 
 // note writes a note into the own history, in place of those that other histories have. Its room must be reserved. It
-// reports whether it has used that room.
-func (p *Partition) note(now Instant, id ID, lasts Window, value uint64) (added bool) {
+// returns the note, and whether it has used that room.
+func (p *Partition) note(now Instant, id ID, lasts Window, value uint64) (l *line, added bool) {
 	for _, h := range p.others {
 		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
 			p.dropLine(now, h, l)
 		}
 	}
-	l := p.own.find(id, fixedFamily)
-	if l == nil {
+	if l = p.own.find(id, fixedFamily); l == nil {
 		l = p.insert(id, fixed)
 		added = true
 	}
@@ -85,7 +84,7 @@ func (p *Partition) note(now Instant, id ID, lasts Window, value uint64) (added 
 	l.marks[fixedHits], l.marks[fixedBegan], l.marks[fixedEnds], l.marks[noteHold] = value, uint64(now), uint64(ends), p.epoch+1
 	l.setExpiry(ends)
 	p.change(l)
-	return added
+	return l, added
 }
 
 // eachNote calls f with the note of this ID in every history that has one which counts. f may drop it.

@@ -60,10 +60,10 @@ func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, n uint64
 		}
 		before, _ := p.offences(now, w)
 		lasts := w.Limit.Lockout.after(before + 1)
-		if !p.note(now, lockoutID(w.ID), lasts+w.Limit.Lockout.memory(), before+1) {
+		l, added := p.note(now, lockoutID(w.ID), lasts+w.Limit.Lockout.memory(), before+1)
+		if !added {
 			p.table.release(1)
 		}
-		l := p.own.find(lockoutID(w.ID), fixedFamily)
 		l.setDenying()
 		l.setAux(firstHit) // so that the note is not kept to the end of an aligned window after a journey
 		t.locked = now + lasts.micros()

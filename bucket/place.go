@@ -110,9 +110,9 @@ func takePlaces(now Instant, wants []Want, ts []tally, op Op) {
 
 // writePlace gives the job a place, or starts the time of its place again. It reports whether it has used room.
 func (p *Partition) writePlace(now Instant, w *Want, job JobID) (added bool) {
-	id := placeID(job, w)
-	added = p.note(now, id, w.Limit.Window, 1)
-	p.own.find(id, fixedFamily).setDenying()
+	l, added := p.note(now, placeID(job, w), w.Limit.Window, 1)
+	l.setAux(firstHit) // see isOfJob
+	l.setDenying()
 	p.dropEndedPlaces(now, w)
 	return added
 }

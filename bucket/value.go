@@ -20,7 +20,8 @@ func (p *Partition) writeValue(now Instant, w *Want, t *tally, job JobID) (added
 	if p.hasNote(now, id) {
 		by = broughtAgain
 	}
-	added = p.note(now, id, w.Limit.Window, by)
+	l, added := p.note(now, id, w.Limit.Window, by)
+	l.setAux(firstHit) // see isOfJob
 	p.dropEndedPlaces(now, w)
 	if t.used >= uint64(w.Limit.Count) {
 		p.keepValues(w)
