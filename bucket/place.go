@@ -38,8 +38,9 @@ func (p *Partition) countPlaces(now Instant, w *Want, job JobID, t *tally) {
 				t.ends = min(t.ends, p.noteEnd(now, l))
 			}
 		}
-		if h == &p.own && len(places) >= maxKeyLines {
-			t.used = max(t.used, uint64(w.Limit.Count)) // copies have yet to hear of thousands of places that have ended
+		if h == &p.own && len(places) >= maxKeyLines && t.used < uint64(w.Limit.Count) {
+			// Thousands of places have ended, and are still here. They go when the copies have heard of them.
+			t.used, t.ends = uint64(w.Limit.Count), min(t.ends, now+keepChangedFor)
 		}
 	}
 }

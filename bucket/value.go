@@ -16,6 +16,9 @@ const (
 
 // writeValue notes the value of a check. It reports whether it has used room.
 func (p *Partition) writeValue(now Instant, w *Want, t *tally, job JobID) (added bool) {
+	if t.used > maxKeyLines {
+		return false // only charges come so far, and the limit denies without this value
+	}
 	id, by := placeID(JobID(w.Value), w), max(uint64(job), broughtAt)
 	if p.hasNote(now, id) {
 		by = broughtAgain

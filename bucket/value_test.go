@@ -255,3 +255,20 @@ func TestDistinctValues(t *testing.T) {
 		t.Errorf("a sixth account after an hour: %+v", out)
 	}
 }
+
+// A charge brings a value whatever the limit says. The notes of one limit stay few enough for another node to take the partition.
+func TestChargedValuesAreBounded(t *testing.T) {
+	p, w := openPartition(2*maxKeyLines), scoped(mustParse(t, "5/1h distinct"), "k")
+	for i := range uint32(maxKeyLines + 10) {
+		do(t, p, noon, Job{Op: Charge}, 1, withValue(w, i+1))
+	}
+	if n := p.table.Stats().Lines; n != maxKeyLines || p.Len() != maxKeyLines {
+		t.Errorf("%d lines are counted, %d there, want %d", n, p.Len(), maxKeyLines)
+	}
+	q := openPartition(2 * maxKeyLines)
+	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
+	denied(t, q, noon, 1, withValue(w, 1<<20))
+	if out := take(t, p, noon+hour, 1, withValue(w, 1<<20)); out.Retry > time.Minute {
+		t.Errorf("all values have ended: %+v", out)
+	}
+}
