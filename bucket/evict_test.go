@@ -311,3 +311,18 @@ func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 		t.Errorf("%d lines were dropped, and %d are left", dropped, table.Stats().Lines)
 	}
 }
+
+// A fixed window that came from another node ends a little after our boundary, because it was on its way. It is not kept for a further window.
+func TestEndedWindowsMakeRoom(t *testing.T) {
+	const keys = 10
+	from, p := openPartition(keys), openPartition(keys)
+	for i := range keys {
+		allowed(t, from, noon, 1, want(sliding(1, time.Hour).with(FixedWindow, 0), strconv.Itoa(i)))
+	}
+	p.Replace(prepare(t, p, noon+second, from.ExportAll(noon, false)))
+	w := want(sliding(1, time.Hour), "new")
+	if out := take(t, p, noon+hour, 1, w); !out.Full {
+		t.Errorf("a second before the windows end: %+v", out)
+	}
+	allowed(t, p, noon+hour+second, 1, w)
+}

@@ -88,11 +88,13 @@ func (l *line) fixedNextEnd(now Instant, w *Want) Instant {
 		return now + l.span()
 	}
 	start, end := w.around(now)
-	if old := l.fixedEnd(); now < l.expiry() && old > start+(end-start)/2 {
+	if now < l.expiry() && inSecondHalf(l.fixedEnd(), start, end) {
 		_, end = w.around(end)
 	}
 	return end
 }
+
+func inSecondHalf(t, start, end Instant) bool { return t > start+(end-start)/2 }
 
 func (l *line) fixedRefund(now, at Instant, hits uint64) bool {
 	if now >= l.fixedEnd() {

@@ -205,8 +205,8 @@ func (l *line) slotsFromRecord(last Instant, into uint64) {
 	l.setExpiry(max(last, g.start(s)) + span)
 }
 
-// fixedFromRecord keeps an end that is not aligned to our clock, and then keeps the line until our own boundary
-// (fixed.go).
+// fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of our window, it keeps the
+// line until our own boundary (fixed.go).
 func (l *line) fixedFromRecord(now Instant, aux uint64) {
 	until, since := l.nearby(Instant(l.marks[1])), l.nearby(Instant(l.marks[2])) // earlier releases have stored them uncut
 	end := now + until
@@ -218,7 +218,7 @@ func (l *line) fixedFromRecord(now Instant, aux uint64) {
 	case aux == inZone: // the boundary is not known here, but the two clocks do not differ by an hour
 		l.setAux(aux)
 		expiry = end.Add(time.Hour)
-	case start != end:
+	case inSecondHalf(end, start, next):
 		expiry = next
 	}
 	l.setExpiry(expiry)
