@@ -86,11 +86,11 @@ func (p *Partition) refundLocked(now, at Instant, w *Want, hits uint64) {
 	switch l := t.own; {
 	case l == nil || hits == 0:
 	case several && w.Limit.Algorithm == TokenBucket:
-		if at < 0 || at >= l.notFullSince() {
+		if (at < 0 || at >= l.notFullSince()) && !p.expired(l, now) {
 			if at >= 0 {
 				hits = t.tokenRefundable(at, w.Limit.Count, hits)
 			}
-			t.writeTokenSum(now, w.Limit.Count, 0, hits)
+			t.writeTokenSum(0, w.Limit.Count, 0, hits) // as of the last spending, which the next refund counts from
 		}
 		p.noteRefund(l)
 	default:

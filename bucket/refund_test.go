@@ -93,3 +93,16 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 		}
 	}
 }
+
+// After a claim a token bucket has a line in two histories. A refund is no spending, so the next refund gives back as much.
+func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
+	p, w := openPartition(10), want(sliding(60, time.Minute).with(TokenBucket, 1000), "k")
+	allowed(t, p, noon, 100, w)
+	p.SetHistory(HistoryName{Epoch: 2})
+	r := allowed(t, p, noon, 100, w).Receipt
+	for _, want := range []uint64{140, 110} { // 30 have refilled
+		if out := refund(t, p, noon+30*second, 30, r, w); out.Current != want {
+			t.Errorf("%d tokens are missing, want %d", out.Current, want)
+		}
+	}
+}
