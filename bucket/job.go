@@ -160,10 +160,10 @@ func (p *Partition) undo(now Instant, wants []Want, job JobID, hits uint64, out 
 		return
 	}
 	p.eachNote(now, markID(job), func(h *history, l *line) {
-		at := p.notedAt(l)
+		at, travelled := p.notedAt(l)
 		for i := range wants {
 			if w := &wants[i]; !sameLineEarlier(wants, i) {
-				p.giveBack(now, at, w, w.spends(hits), h)
+				p.giveBack(now, at, travelled, w, w.spends(hits), h)
 				p.removeReserved(at, w.ID, hits)
 				if w.Limit.Unit == Values {
 					p.takeBackValue(now, at, w, job)

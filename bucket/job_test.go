@@ -191,3 +191,34 @@ func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
 		}
 	}
 }
+
+// The reservation is the first thing that its key spends, and the partition moves before it is settled. What was not used is free again.
+func TestSettleAFirstReservationAfterAMove(t *testing.T) {
+	for text, most := range map[string]uint64{
+		"3600/1h": 800, "3600/1h fixed_window": 800, "3600/day fixed_window time_zone=Asia/Shanghai": 800,
+		"3600/1h token_bucket": 801, // and a second's refill
+	} {
+		p, q, w := openPartition(10), openPartition(10), scoped(mustParse(t, text), "k")
+		now := noon + minute
+		w.Calendar = w.Limit.CalendarAt(now)
+		do(t, p, now, Job{Reserve, jobNumber(1)}, 3000, w)
+		q.Replace(prepare(t, q, now, p.ExportAll(now, true)))
+		if out := do(t, q, now, Job{Settle, jobNumber(1)}, 800, w); out.Current < 800 || out.Current > most {
+			t.Errorf("%s: %d count, want 800 to %d", text, out.Current, most)
+		}
+	}
+}
+
+// A reservation of the window before gives nothing back, also if the next window began less than travelTime after it.
+func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
+	for _, text := range []string{"3600/1h fixed_window", "3600/1h first_hit_window"} {
+		p, q, w := openPartition(10), openPartition(10), scoped(mustParse(t, text), "k")
+		allowed(t, p, noon, 1, w)
+		do(t, p, noon+hour-1, Job{Reserve, jobNumber(1)}, 3000, w)
+		allowed(t, p, noon+hour, 3000, w)
+		q.Replace(prepare(t, q, noon+hour, p.ExportAll(noon+hour, true)))
+		if out := do(t, q, noon+hour, Job{Settle, jobNumber(1)}, 0, w); out.Current != 3000 {
+			t.Errorf("%s: %d count, want the 3000 of this window", text, out.Current)
+		}
+	}
+}

@@ -59,12 +59,11 @@ func (l *line) noteCounts(now Instant) bool { return now < l.fixedEnd() }
 
 // notedAt returns when the note was written, for giving back hits that were spent at the same time. If the two may have
 // travelled apart, the hits may lie a little earlier. Then older ones must go, because newer ones count for longer.
-func (p *Partition) notedAt(l *line) Instant {
-	at := l.fixedStart()
-	if l.marks[noteHold] != p.epoch+1 {
-		at -= travelTime
+func (p *Partition) notedAt(l *line) (at Instant, travelled bool) {
+	if l.marks[noteHold] == p.epoch+1 {
+		return l.fixedStart(), false
 	}
-	return max(at, 0)
+	return max(l.fixedStart()-travelTime, 0), true
 }
 
 // note writes a note into the own history, in place of those that other histories have. Its room must be reserved. It

@@ -55,14 +55,15 @@ func (p *Partition) settle(now Instant, wants []Want, job JobID, cost int64, out
 func (p *Partition) settleTicket(now Instant, w *Want, job JobID, cost int64) (more uint64, found bool) {
 	left := uint64(max(cost, 0))
 	p.eachNote(now, ticketID(job, w.ID), func(h *history, l *line) {
-		reserved, at := l.marks[fixedHits], p.notedAt(l)
+		reserved := l.marks[fixedHits]
+		at, travelled := p.notedAt(l)
 		p.dropLine(now, h, l)
 		p.removeReserved(at, w.ID, reserved)
 		found = true
 		if cost == AsReserved {
 			return
 		}
-		p.giveBack(now, at, w, subSat(reserved, left), h)
+		p.giveBack(now, at, travelled, w, subSat(reserved, left), h)
 		left = subSat(left, reserved)
 	})
 	if !found || cost == AsReserved {
@@ -88,8 +89,8 @@ func (p *Partition) Reserved(now Instant, w *Want) (hits uint64) {
 	return hits
 }
 
-// giveBack takes hits that were spent at an instant out of the history that they were spent in.
-func (p *Partition) giveBack(now, at Instant, w *Want, hits uint64, h *history) {
+// giveBack takes hits that were spent at an instant out of the history that they were spent in. at and travelled come from notedAt.
+func (p *Partition) giveBack(now, at Instant, travelled bool, w *Want, hits uint64, h *history) {
 	l := h.find(w.ID, w.Limit.Algorithm.family())
 	if l == nil || hits == 0 {
 		return
@@ -102,7 +103,31 @@ func (p *Partition) giveBack(now, at Instant, w *Want, hits uint64, h *history) 
 			return
 		}
 	}
+	if travelled {
+		at, hits = l.asFirstHits(at, w, hits)
+	}
 	p.refundLine(now, at, w, hits, h, l)
+}
+
+// asFirstHits is for hits whose instant is only known to lie within two travelTime from `at`. If the line began within that time, they seem to be from
+// before it, and nothing would come back. It returns the line's beginning instead, and the hits that surely count since then.
+//
+// A window that begins with its first hit gives nothing back: the hits may be the last ones of the window before.
+func (l *line) asFirstHits(at Instant, w *Want, hits uint64) (Instant, uint64) {
+	mayBeFirst := func(began Instant) bool { return at < began && began <= at+2*travelTime }
+	switch w.Limit.Algorithm {
+	case FixedWindow:
+		start, end := w.around(l.fixedEnd() - l.span()/2) // only for the length: the line's end may be of another clock
+		if mayBeFirst(l.fixedStart()) && at >= l.fixedEnd()-(end-start) {
+			return l.fixedStart(), hits
+		}
+	case TokenBucket:
+		if began := l.notFullSince(); mayBeFirst(began) {
+			left, _ := spentAfter(hits, 0, uint64(began-at), w.Limit.Count, uint64(l.span()))
+			return began, left
+		}
+	}
+	return at, hits
 }
 
 // charge spends the amounts of the tallies, whatever the limits say. If there is no room for a line, its amount is not
