@@ -1,6 +1,9 @@
 package bucket
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // MaxPartitionLines bounds the lines of one partition, in all histories, so that it fits into one message (4
 // MiB). That is 32 times the average in a table of the default size. Beyond it, checks that need a new line are
@@ -39,6 +42,23 @@ func (ls *Lines) Len() int {
 		n += len(ls.Histories[i].Records)
 	}
 	return n
+}
+
+// DropExpired takes out the lines that count no more at some time after the export.
+func (ls *Lines) DropExpired(after time.Duration) {
+	// The lines of a token bucket in several histories refill one after the other (sum.go), so their times add up.
+	refills := map[ID]Instant{}
+	for _, c := range ls.Histories {
+		for i := range c.Records {
+			if r := &c.Records[i]; r.kind() == token && len(ls.Histories) > 1 {
+				refills[r.ID] += r.left()
+			}
+		}
+	}
+	for i := range ls.Histories {
+		c := &ls.Histories[i]
+		c.Records = slices.DeleteFunc(c.Records, func(r Record) bool { return max(r.left(), refills[r.ID]) <= Instant(0).Add(after) })
+	}
 }
 
 // ExportAll exports all lines as they are at now, and begins a new round of changes: the next ExportChanges has

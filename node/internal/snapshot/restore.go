@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -78,10 +77,7 @@ func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) err
 	if len(rest) > 0 || !ls.Whole {
 		return errLines
 	}
-	for i := range ls.Histories {
-		h := &ls.Histories[i]
-		h.Records = slices.DeleteFunc(h.Records, func(r bucket.Record) bool { return expiresIn(r) <= age })
-	}
+	ls.DropExpired(age)
 	part := s.cfg.Table.Partition(p.Index)
 	var ready bucket.Prepared
 	if err := part.PrepareWhatFits(&ready, now.Add(-age), ls); err != nil {
@@ -89,9 +85,4 @@ func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) err
 	}
 	part.Replace(&ready)
 	return nil
-}
-
-// expiresIn returns how long after its export a line expires: the upper 52 bits of its clock, in µs.
-func expiresIn(r bucket.Record) time.Duration {
-	return time.Duration(r.Clock>>12) * time.Microsecond
 }

@@ -147,3 +147,18 @@ func TestOldForeignAndFromTheFuture(t *testing.T) {
 	h.says("another hash key")
 	h.says("foreign-2026")
 }
+
+// After a restart a token bucket has a line in two histories. They refill one after the other, so each counts for longer than it would alone.
+func TestTokensOfTwoHistoriesAreRestored(t *testing.T) {
+	const limit = "60/1h token_bucket"
+	h := newHost(t)
+	for epoch := range uint64(2) {
+		h.hold(epoch + 1)
+		h.take("k", limit, 30)
+	}
+	h.save()
+	h.wall = h.wall.Add(40 * time.Minute)
+	h.start(1000)
+	h.hold(3)
+	h.remaining("k", limit, 40)
+}
