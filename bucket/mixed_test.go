@@ -14,14 +14,10 @@ var mixedLimits = []string{
 // All kinds of limits and checks meet in one partition, which is claimed and moved between clocks. Another node must take whatever it exports:
 // one record that it refuses costs the whole partition. Checks and exports read the clock before they lock, so their instants are not in order.
 func TestEveryExportIsTaken(t *testing.T) {
-	var limits []Limit
-	for _, text := range mixedLimits {
-		limits = append(limits, mustParse(t, text))
-	}
 	for seed := range seeds(1500) {
 		r := rand.New(rand.NewPCG(uint64(seed), 5))
 		p, now := openPartition(10+r.IntN(100)), noon
-		some := []Limit{limits[r.IntN(len(limits))], limits[r.IntN(len(limits))]}
+		some := twoLimits(t, r)
 		for step := range uint64(100) {
 			now += Instant(r.Int64N(int64(second << r.IntN(4))))
 			at := now - Instant(r.IntN(1000))
@@ -60,6 +56,46 @@ func TestEveryExportIsTaken(t *testing.T) {
 			t.Fatalf("seed %d, %v: lines do not expire:\n%s", seed, some, dump(p))
 		}
 	}
+}
+
+// Whatever the checks were, a copy and the changes since count as the holder does, and lock out whom it does.
+func TestCopyOfMixedChecks(t *testing.T) {
+	for seed := range seeds(1500) {
+		x := newPair(t, uint64(seed))
+		x.shift = 0 // the days of both clocks are the same
+		some := twoLimits(t, x.r)
+		if scoped(some[0], "k").ID == scoped(some[1], "k").ID {
+			some = some[:1] // a copy refills tokens at the COUNT that they were spent under, whatever another limit on the line says
+		}
+		x.sendAll()
+		for step := range uint64(60) {
+			x.now += Instant(x.r.Int64N(int64(second)))
+			if x.r.IntN(12) == 0 {
+				x.holder.SetHistory(HistoryName{Epoch: step + 2})
+				x.sendAll() // as nodes do after a claim
+			}
+			mixedCheck(t, x.r, x.holder, x.now, some)
+			changes := new(Packed)
+			changes.Reset(x.now)
+			changes.AddChanges(x.holder)
+			x.deliver(changes)
+			x.holder.table.Expire(x.now, 1)
+			for _, l := range some {
+				w := scoped(l, "k")
+				w.Calendar = l.CalendarAt(x.now)
+				// A copy may count a hit a little longer, so it lies between the holder's count and the one of a moment before.
+				holder, copied := take(t, x.holder, x.now, 0, w), take(t, x.copy, x.now, 0, w)
+				before := take(t, x.holder, x.now-second/50, 0, w)
+				if copied.Current < holder.Current || copied.Current > max(before.Current, holder.Current)+1 || copied.LockedOut != holder.LockedOut {
+					t.Fatalf("seed %d, %v, step %d: the holder says %+v, and the copy %+v", seed, l, step, holder, copied)
+				}
+			}
+		}
+	}
+}
+
+func twoLimits(t *testing.T, r *rand.Rand) []Limit {
+	return []Limit{mustParse(t, mixedLimits[r.IntN(len(mixedLimits))]), mustParse(t, mixedLimits[r.IntN(len(mixedLimits))])}
 }
 
 // mixedCheck makes a random check under some of the limits.
