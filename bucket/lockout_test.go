@@ -260,3 +260,18 @@ func TestPastLockoutsMakeRoom(t *testing.T) {
 		}
 	}
 }
+
+// A higher COUNT ends in the middle of a window, and the caller is over the limit without having been told. It is denied once before it is locked out.
+func TestLoweredCountIsNoOffenceAtOnce(t *testing.T) {
+	for _, rest := range []string{"/1m", "/1m fixed_window", "/1m token_bucket"} {
+		p := openPartition(10)
+		high, low := want(mustParse(t, "100"+rest+" lockout=1h"), "k"), want(mustParse(t, "10"+rest+" lockout=1h"), "k")
+		allowed(t, p, noon, 15, high)
+		if out := denied(t, p, noon+second, 1, low); out.LockedOut || out.Retry > time.Minute {
+			t.Errorf("%v: the first denial: %+v", low.Limit, out)
+		}
+		if out := denied(t, p, noon+2*second, 1, low); !out.LockedOut {
+			t.Errorf("%v: the second denial: %+v", low.Limit, out)
+		}
+	}
+}

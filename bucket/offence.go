@@ -1,7 +1,8 @@
 package bucket
 
 // Who exceeds a limit with a Lockout has committed an offence, and is denied until the lockout is over. Attempts during a lockout are no
-// offences, so a client that goes on asking is not out for ever. Nor is a check that asks for more than the limit ever allows.
+// offences, so a client that goes on asking is not out for ever. Nor is a check that asks for more than the limit ever allows, nor the
+// first denial after COUNT was lowered below what is spent.
 //
 // The offences against a limit are a note (note.go) beside the limit's line:
 //
@@ -54,8 +55,14 @@ func (p *Partition) lockedUntil(now Instant, w *Want) Instant {
 func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, n uint64) {
 	for i := range wants {
 		w, t := &wants[i], &ts[i]
-		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) ||
-			len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || !p.reserveEvicting(now, wants, 1) {
+		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) {
+			continue
+		}
+		if p.findLines(w, t); t.justLowered(w) {
+			p.markDenying(t.own)
+			continue
+		}
+		if len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || !p.reserveEvicting(now, wants, 1) {
 			continue
 		}
 		before, _ := p.offences(now, w)
@@ -72,6 +79,12 @@ func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, n uint64
 	for i := range wants {
 		p.findLines(&wants[i], &ts[i]) // evicting and inserting has moved lines
 	}
+}
+
+// justLowered reports whether the limit is used up although its line does not deny. Then COUNT was higher at the last check, and the caller
+// was last told that hits are left.
+func (t *tally) justLowered(w *Want) bool {
+	return t.histories == 0 && t.own != nil && !t.own.denying() && t.used >= uint64(w.Limit.Most())
 }
 
 // lockedState changes the state of a limit for a caller that is locked out. passes says that the same check may pass later.
