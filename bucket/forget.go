@@ -20,23 +20,29 @@ func (l *line) isOfJob() bool {
 	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Line == markID(0).Line || l.id.Window() == ticketWindow)
 }
 
-// forgetOldNote looks at the next lines. It drops one that has expired, or else the oldest mark or ticket. If most of the lines
-// are of other kinds, it drops none: then it is not the jobs that fill the partition.
+// forgetOldNote looks at the next lines of the largest history. It drops one that has expired, or else the oldest mark or ticket.
+// If most of the lines are of other kinds, it drops none: then it is not the jobs that fill the partition.
 func (p *Partition) forgetOldNote(now Instant) {
+	in := &p.own
+	for _, h := range p.others {
+		if h.count > in.count {
+			in = h // after a claim the own history has only the youngest
+		}
+	}
 	var oldest *line
 	ofJobs, others := 0, 0
-	for range p.own.places() {
+	for range in.places() {
 		if ofJobs+others == evictSample {
 			break
 		}
-		if p.evictCursor++; p.evictCursor >= p.own.places() {
+		if p.evictCursor++; p.evictCursor >= in.places() {
 			p.evictCursor = 0
 		}
-		switch l := p.own.at(p.evictCursor); {
+		switch l := in.at(p.evictCursor); {
 		case l.empty():
 		case p.expired(l, now):
 			if !p.hasUnsentChange(l, now) {
-				p.own.remove(p.evictCursor)
+				in.remove(p.evictCursor)
 				p.release(1)
 				return
 			}
@@ -55,5 +61,5 @@ func (p *Partition) forgetOldNote(now Instant) {
 	if oldest.noteCounts(now) {
 		p.table.forgotten.Add(1)
 	}
-	p.dropLine(now, &p.own, oldest)
+	p.dropLine(now, in, oldest)
 }

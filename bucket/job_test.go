@@ -222,3 +222,19 @@ func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
 		}
 	}
 }
+
+// The ids of before a claim fill the partition. They are the oldest, so they go, and not those that come now.
+func TestYoungIDsStayAfterAClaim(t *testing.T) {
+	p, w := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
+	for i := range maxJobNotes {
+		do(t, p, noon+Instant(i), Job{Once, jobNumber(i)}, 1, w)
+	}
+	p.SetHistory(HistoryName{Epoch: 2})
+	for _, repeat := range []bool{false, true} {
+		for i := range 100 {
+			if out := do(t, p, noon+second+Instant(i), Job{Once, jobNumber(maxJobNotes + i)}, 1, w); out.Repeat != repeat {
+				t.Fatalf("id %d: %+v", i, out)
+			}
+		}
+	}
+}
