@@ -58,12 +58,6 @@ func (l *line) slotsWait(now Instant, need uint64) Instant {
 
 func (l *line) slotsSpend(now Instant, hits uint64) {
 	var v slotView
-	if l.expiry() == 0 { // the line is new
-		v.grid = l.grid()
-		v.current = v.grid.slot(now)
-		l.slotsAdd(&v, now, hits)
-		return
-	}
 	l.view(&v, now)
 	l.slotsAdd(&v, now, hits)
 }
