@@ -111,11 +111,15 @@ func (plan *Plan) check(key *planned, c *combination, like *contribution) {
 		if needed := plan.policy.addresses; needed != nil && needed() {
 			last.Address, _ = plan.lookup.AppendKey(nil, &byAddress, nil, false)
 		}
-		blocked := last.Limits[0].Text == Blocked
-		if steer(last); blocked && last.Limits[0].Text != Blocked {
+		blocked := hasBlocked(last.Limits)
+		if steer(last); blocked && !hasBlocked(last.Limits) {
 			last.Hits = 1 // an operator lets this caller through
 		}
 	}
+}
+
+func hasBlocked(limits []transport.Limit) bool {
+	return slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.Text == Blocked })
 }
 
 // If several rules count a request under the same key, their limits go into one check, and must never change afterwards. Most

@@ -342,3 +342,21 @@ func BenchmarkPlan(b *testing.B) {
 		})
 	}
 }
+
+// An operator lets a caller through one blocked rule. Another one that the request meets still blocks it.
+func TestAnOverrideOpensOnlyItsBlockedRule(t *testing.T) {
+	for opened, want := range map[string]bool{"a": false, "b": false, "a b": true} {
+		p := parse1(t, "name: p\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules: { a: { limits: blocked }, b: { limits: blocked } }\n")
+		p.SetOverrides(func(c *transport.Check) {
+			c.Limits = slices.Clone(c.Limits)
+			for i, l := range c.Limits {
+				if slices.Contains(strings.Fields(opened), l.Rule) {
+					c.Limits[i] = transport.NewLimit("p", l.Rule, bucket.Limit{Count: 100, Window: l.Window})
+				}
+			}
+		})
+		if got := newSession(t, p).send(1, ask(t, "GET /")).Allowed; got != want {
+			t.Errorf("with overrides for %s, the request passes: %v", opened, got)
+		}
+	}
+}
