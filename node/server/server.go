@@ -126,7 +126,7 @@ func Start(c Config) (_ *Server, err error) {
 	if c.GRPC {
 		s.doors.openGRPC(s.healthForGubernator)
 	}
-	go watch.Follow(s.node.SetMaxLines, s.node.LineBytes, func() int { return len(s.node.Gossip().View().Members) }, s.running.Done())
+	go watch.Follow(s.node.SetMaxLines, s.node.LineBytes, func() int { return s.node.Gossip().View().CountLive() }, s.running.Done())
 	go s.steerer.run(s.running)
 	s.notices.Start(s.node, s.node.Gossip().View)
 	if c.NoNetwork {

@@ -94,3 +94,13 @@ func (v *View) OtherPatience() []Member {
 	}
 	return list
 }
+
+// CountLive returns how many members are there, this node among them.
+func (v *View) CountLive() (n int) {
+	for _, m := range v.Members {
+		if m.Live() {
+			n++
+		}
+	}
+	return n
+}
