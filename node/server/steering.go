@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/peerjson"
@@ -311,12 +310,7 @@ func (s *steerer) Reset(peeks []transport.Check) (missed []transport.Check) {
 	for some := range slices.Chunk(peeks, transport.MaxChecks) {
 		r := transport.Request{Checks: slices.Clone(some), Deadline: time.Now().Add(2 * time.Second)}
 		for i := range r.Checks {
-			c := &r.Checks[i]
-			c.Hits = -transport.MaxHits
-			if l := c.Limits[0]; l.Unit == bucket.Requests { // it would get one request back. Its Scope stays, and names the same line
-				l.Unit = bucket.Hits
-				c.Limits = []transport.Limit{l}
-			}
+			r.Checks[i].Hits = -transport.MaxHits
 		}
 		s.node.Check(&r)
 		for i := range r.Decisions {

@@ -133,3 +133,13 @@ func TestOverridesKeepWhatALimitRemembers(t *testing.T) {
 		}
 	}
 }
+
+// A right login forgives all wrong ones, also where the limit counts requests and not hits.
+func TestOutcomesClearALimitOnRequests(t *testing.T) {
+	s := newSession(t, parse1(t, "name: a\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules:\n  login: { limits: 5/1d requests, outcomes: { count: 401, clear: 200 } }\n"))
+	for _, status := range []int{401, 401, 401, 200} {
+		r, _ := s.begin(ask(t, "POST /login"))
+		r.end(status, "")
+	}
+	s.wantSpent("login", "5/1d requests 0")
+}
