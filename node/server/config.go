@@ -68,6 +68,8 @@ type Config struct {
 	// NoNetwork opens no ports. The node is then a single-node cluster that only this program can
 	// call.
 	NoNetwork bool
+	// Network replaces the operating system's sockets. It may be nil.
+	Network Network
 
 	// Zone is the node's failure domain, such as a data center or a rack. Replicas are placed in
 	// other zones. Empty means unknown.

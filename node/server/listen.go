@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -76,7 +75,7 @@ type listeners map[string]net.Listener
 func (c *Config) listen() (listeners, error) {
 	l := listeners{}
 	for _, p := range c.ports() {
-		ln, err := listenTCP(hostPort(p.bind, c.Port+p.offset))
+		ln, err := c.listenTCP(hostPort(p.bind, c.Port+p.offset))
 		if err != nil {
 			l.close()
 			hint := "choose another base port with --port"
@@ -96,13 +95,6 @@ func (l listeners) close() {
 	for _, ln := range l {
 		ln.Close()
 	}
-}
-
-// listenTCP opens a port. It is none for multipath TCP, because the kernel empties the queue of such a port late: see package acceptqueue.
-func listenTCP(address string) (net.Listener, error) {
-	var lc net.ListenConfig
-	lc.SetMultipathTCP(false)
-	return lc.Listen(context.Background(), "tcp", address)
 }
 
 // seeds returns the addresses of the members to join, with ports, without this node's own.

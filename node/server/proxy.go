@@ -37,7 +37,7 @@ func (c *Config) fillProxy() error {
 }
 
 func (c *Config) listenForAPI() (net.Listener, error) {
-	l, err := listenTCP(c.Proxy.Listen)
+	l, err := c.listenTCP(c.Proxy.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for proxy clients: %w (choose another port with --listen)", err)
 	}

@@ -158,8 +158,13 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 		Policies: s.policies, Ending: s.certificateEnding, Log: s.logger("notices")})
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {
+		sockets, err := c.gossipTransport()
+		if err != nil {
+			return err
+		}
 		s.members, err = members.New(members.Config{
-			Name: c.Name, StartID: self.StartID,
+			Transport: sockets,
+			Name:      c.Name, StartID: self.StartID,
 			BindAddr: c.GossipBind, BindPort: uint16(c.Port + GossipOffset), AdvertiseAddr: c.Advertise,
 			PeerPort: uint16(c.Port + PeersOffset), DataPort: uint16(c.Port),
 			Seeds: seeds, Secret: c.Secret, AcceptSecret: c.AcceptSecret, Constants: ring.Constants(), HashKey: hashKey, Version: c.Version,
@@ -179,6 +184,9 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 		Timers: c.timers(), OnSplit: c.OnSplit, Data: c.Data,
 		Pipe: func(p peer.PipeConfig) (*peer.Pipe, error) {
 			p.Auth, p.Log = s.auth, s.logger("peer")
+			if c.Network != nil {
+				p.Dial = c.Network.Dial
+			}
 			return peer.NewPipe(p)
 		},
 		Server: func(p peer.ServerConfig) (_ *peer.Server, err error) {

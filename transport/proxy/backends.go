@@ -67,8 +67,8 @@ const (
 func newBalancer(c *Config, log *slog.Logger) *balancer {
 	b := &balancer{log: log, wait: c.AnswerTimeout, byPath: c.HealthPath != ""}
 	b.life, b.end = context.WithCancel(context.Background())
-	b.dialer = dialer{most: c.ConnectTimeout, backends: map[string]*backend{}, authorities: c.authorities, dial: c.dial}
-	if c.dial == nil {
+	b.dialer = dialer{most: c.ConnectTimeout, backends: map[string]*backend{}, authorities: c.authorities, dial: c.Dial}
+	if c.Dial == nil {
 		b.dialer.dial = (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext
 	}
 	b.once = &http.Transport{

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net"
 	"net/url"
@@ -56,10 +57,11 @@ type Config struct {
 	MaxConnections int
 	// Shares holds the resource budgets that bound what clients can consume.
 	Shares Shares
+	// Dial connects to backends. The default is a net.Dialer with ConnectTimeout.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	checkEvery  time.Duration // how often a backend is checked; 0: usualCheck
 	authorities *authorities  // Fill has read them
-	dial        dialFunc      // connects to backends; nil except in tests
 }
 
 // Fill sets defaults and validates c. An error starts with the name of the flag, without the

@@ -89,7 +89,7 @@ func startWith(t testing.TB, c Config, file string, bodies *budget.Share) *site 
 		t.Fatal(problems)
 	}
 	if sockettest.Simulated(t) {
-		c.dial = sockettest.Dialer(t)
+		c.Dial = sockettest.Dialer(t)
 	}
 	if err := c.Fill(); err != nil {
 		t.Fatal(err)
