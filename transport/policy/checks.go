@@ -32,11 +32,18 @@ func (plan *Plan) Times(n int64) {
 }
 
 // fit drops keys if there are too many. A caller must not escape a rule by sending more tokens and cookies than there is room
-// for. So it first drops keys that the caller could have invented, the last one first.
+// for. So it first drops the keys of shadow rules, which is no error, and then keys that the caller could have invented, the
+// last one first.
 func fit(keys []planned) (err error) {
 	n := 0
 	for i := range keys {
 		n += min(keys[i].rules, 1)
+	}
+	for k := len(keys) - 1; k >= 0 && n > MaxKeys; k-- {
+		if key := &keys[k]; key.rules > 0 && !key.enforced {
+			key.rules = 0
+			n--
+		}
 	}
 	for _, madeUp := range [...]bool{true, false} {
 		for k := len(keys) - 1; k >= 0 && n > MaxKeys; k-- {
@@ -64,13 +71,14 @@ func (plan *Plan) combine() error {
 
 // combineRules makes the checks for a key by which several rules count: one for each cost and way to settle it. It returns true if there are too many limits.
 func (plan *Plan) combineRules(k int) (cut bool) {
+	plan.dropShadowsBeyondRoom(k)
 	limits := 0
 	for i := range plan.applied {
 		first := &plan.applied[i]
-		if first.key != k || slices.ContainsFunc(plan.applied[:i], func(c contribution) bool { return c.key == k && c.goesWith(first) }) {
+		together := func(c *contribution) bool { return c.key == k && !c.dropped && c.goesWith(first) }
+		if !together(first) || slices.ContainsFunc(plan.applied[:i], func(c contribution) bool { return together(&c) }) {
 			continue
 		}
-		together := func(c *contribution) bool { return c.key == k && c.goesWith(first) }
 		plan.scratch = append(plan.scratch[:0], byte(plan.sees))
 		for j := range plan.applied {
 			if together(&plan.applied[j]) {
@@ -87,6 +95,17 @@ func (plan *Plan) combineRules(k int) (cut bool) {
 		cut = cut || c.cut
 	}
 	return cut
+}
+
+// dropShadowsBeyondRoom drops the shadow rules of a key whose limits do not fit beside those before them.
+func (plan *Plan) dropShadowsBeyondRoom(k int) {
+	limits := 0
+	for i := range plan.applied {
+		if c := &plan.applied[i]; c.key == k {
+			limits += len(c.limits)
+			c.dropped = c.rule.shadow && limits > bucket.MaxWants
+		}
+	}
 }
 
 var byAddress = callers.Alternative{Parts: callers.Key{callers.IPAttribute}}
@@ -140,6 +159,7 @@ type contribution struct {
 	value        bucket.JobID // see Plan.valueOf
 	settling     *cost.Settling
 	unclear      bool // a part of the key was sent, but cannot be read
+	dropped      bool // it is of a shadow rule, and its key has too many limits
 }
 
 // goesWith reports whether two contributions for one key can be in one check: they have the same cost, settling and value.

@@ -38,7 +38,7 @@ func (plan *Plan) ownLimit(r *Request, now bucket.Instant) error {
 	own.Algorithm = bucket.FixedWindow
 	rule := plan.describe()
 	plan.described = nil
-	if rule == nil {
+	if rule == nil || rule.shadow { // the limit is enforced, so a shadow rule must not shape it
 		rule, l.Parts, l.Entries = plan.policy.byName[transport.Inline], nil, l.Entries[:0]
 		for i := range r.Descriptor {
 			l.Entries = append(l.Entries, l.ReadEntry(r.Descriptor[i].Name, r.Descriptor[i].Value))

@@ -53,7 +53,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 				why[i] = "no: no other rule matches, and unmatched requests are " + plan.lookup.ExemptBy(p.freeRest).Text(&p.who)
 			default:
 				line, ok := plan.explain(rule, t.node.Now)
-				why[i], matched = line, matched || ok && !rest
+				why[i], matched = line, matched || (ok && !rest && !rule.shadow)
 			}
 		}
 	}

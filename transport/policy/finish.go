@@ -18,6 +18,8 @@ type ready struct {
 	// addresses is set by SetAddresses; nil: no check needs one.
 	addresses  func() bool
 	ofRequests []*rule // the rules without a descriptor that count
+	// enforced and shadows divide ofRequests.
+	enforced, shadows []*rule
 	// byName also has the rule that stands for limits that come with a request, if no rule is for its descriptor (transport.Inline).
 	byName       map[string]*rule
 	free         []callers.Exemption // from the whole policy
@@ -75,6 +77,11 @@ func (p *Policy) finish() {
 			}
 		} else if !r.unlimited {
 			p.ofRequests = append(p.ofRequests, r)
+			if r.shadow {
+				p.shadows = append(p.shadows, r)
+			} else {
+				p.enforced = append(p.enforced, r)
+			}
 		}
 		if free := (callers.Exemption{Patterns: r.patterns, When: r.when, Rule: r.name}); r.unlimited && r.otherwise {
 			p.freeRest = append(p.freeRest, free)

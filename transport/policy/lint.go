@@ -31,6 +31,7 @@ func (d *reader) lint() {
 	d.keysTogether()
 	d.atOtherDoors()
 	d.idle()
+	d.combinations()
 	d.timeZone()
 	isCurrent := func(use answer.ValueUse) bool { return use.Value == answer.ValueCurrent }
 	if i := slices.IndexFunc(d.sent.Uses, isCurrent); i >= 0 && !d.p.countDenied { // it is always the same as ${limit}

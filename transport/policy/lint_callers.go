@@ -169,11 +169,11 @@ func (d *reader) keysTogether() {
 		var met, dropped []string
 		var keys []planned
 		for _, other := range d.p.rules {
-			if len(other.keys) == 0 || !covers(other, r) {
+			if len(other.keys) == 0 || other.shadow || !covers(other, r) {
 				continue
 			}
 			if key := d.Callers.KeyText(other.keys[0]); !slices.Contains(met, key) {
-				met, keys = append(met, key), append(keys, planned{rules: 1, madeUp: slices.ContainsFunc(other.keys[0], d.p.madeUp)})
+				met, keys = append(met, key), append(keys, planned{rules: 1, enforced: true, madeUp: slices.ContainsFunc(other.keys[0], d.p.madeUp)})
 			}
 		}
 		if fit(keys) != nil {

@@ -37,8 +37,8 @@ type Plan struct {
 	// every outcome counts, and failure_mode decides concurrency limits (see [ErrPlaces]).
 	Job bucket.JobID
 	// Checks are to be passed to [transport.Together], and are ordered by each key's first use in
-	// the file. If there are none, the request is not limited. Hits is the request's cost, usually
-	// 1; see [Plan.Times] to change it.
+	// the file, shadow rules last. If there are none, the request is not limited. Hits is the
+	// request's cost, usually 1; see [Plan.Times] to change it.
 	Checks []transport.Check
 	// Looks is set by an integration that only peeked (transport.LookCosts): the checks carry the
 	// request's cost, but nothing was spent.
@@ -47,7 +47,7 @@ type Plan struct {
 	policy  *Policy
 	lookup  callers.Lookup
 	sees    int            // 1: the door sees the API's answers; it is the index of allowances
-	applied []contribution // one for each matching rule: first that of the descriptor, then the others in the order of the file
+	applied []contribution // one for each matching rule: first that of the descriptor, then the others in the order of the file, shadow rules last
 	// described is the rule for the request's descriptor, or nil. With replaced, it does not count.
 	described *rule
 	replaced  bool
@@ -61,11 +61,12 @@ type Plan struct {
 }
 
 type planned struct {
-	text    []byte // a part of keyText
-	rules   int    // the number of rules that count by it; 0: none, or the key was dropped
-	madeUp  bool
-	claimed bool // a caller may have invented it (package callers)
-	last    int  // index of the last of these rules in applied
+	text     []byte // a part of keyText
+	rules    int    // the number of rules that count by it; 0: none, or the key was dropped
+	madeUp   bool
+	enforced bool // a rule that can deny counts by it
+	claimed  bool // a caller may have invented it (package callers)
+	last     int  // index of the last of these rules in applied
 }
 
 // Plan matches a request against the rules and fills plan with the resulting checks. now determines
@@ -76,6 +77,9 @@ type planned struct {
 // could interpret the path in several ways, every interpretation is matched. A rule uses the first
 // of its keys whose parts are all present. If there is none, the rule is skipped, unless a part was
 // sent but is unreadable; all such requests share a key such as email=?.
+//
+// Shadow rules are planned last and get the room that is left. They never displace `otherwise`, a
+// key or a limit of another rule, and never cause an error.
 //
 // A request that is exempt from the policy has no checks. A request that is exempt from a rule
 // still counts as matched by that rule.
@@ -99,11 +103,27 @@ func (p *Policy) Plan(r *Request, now bucket.Instant, plan *Plan) error {
 		if rule.unlimited {
 			return nil
 		}
-		matched = 1<<len(l.Targets) - 1
+		if !rule.shadow {
+			matched = 1<<len(l.Targets) - 1
+			plan.apply(rule, nil, now)
+		}
+	}
+	matched = plan.applyRules(p.enforced, matched, now)
+	if rule := plan.described; rule != nil && rule.shadow && !plan.replaced {
 		plan.apply(rule, nil, now)
 	}
+	if len(p.shadows) > 0 {
+		plan.applyRules(p.shadows, matched, now)
+	}
+	return worse(plan.combine(), plan.places)
+}
+
+// applyRules applies those of the rules that match the request. Bit i of matched is set if an
+// enforced rule matches reading i of the path. It returns matched with the bits of these rules.
+func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) uint {
+	l := &plan.lookup
 	otherwise := false
-	for _, rule := range p.ofRequests {
+	for _, rule := range rules {
 		if rule.otherwise {
 			otherwise = true
 			continue
@@ -113,20 +133,20 @@ func (p *Policy) Plan(r *Request, now bucket.Instant, plan *Plan) error {
 			continue
 		}
 		plan.apply(rule, m, now)
-		if !l.Request.Edge || l.AllHold(rule.when, m, callers.Certainly) {
+		if !rule.shadow && (!l.Request.Edge || l.AllHold(rule.when, m, callers.Certainly)) {
 			matched |= by
 		}
 	}
 	// If no rule matches one of the readings, `otherwise` applies, because the router may use that reading.
 	l.Matched = &l.Targets[0]
-	if otherwise && matched != 1<<len(l.Targets)-1 && l.ExemptBy(p.freeRest) == nil {
-		for _, rule := range p.ofRequests {
-			if rule.otherwise && plan.lookup.AllHold(rule.when, nil, callers.Possibly) {
+	if otherwise && matched != 1<<len(l.Targets)-1 && l.ExemptBy(plan.policy.freeRest) == nil {
+		for _, rule := range rules {
+			if rule.otherwise && l.AllHold(rule.when, nil, callers.Possibly) {
 				plan.apply(rule, nil, now)
 			}
 		}
 	}
-	return worse(plan.combine(), plan.places)
+	return matched
 }
 
 func (plan *Plan) begin(p *Policy, r *Request, sees int) {
@@ -185,6 +205,7 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 	c.settling = c.settling.ForRequest(&plan.lookup, m)
 	key := &plan.keys[c.key]
 	key.rules++
+	key.enforced = key.enforced || !c.rule.shadow
 	key.last = len(plan.applied)
 	plan.applied = append(plan.applied, c)
 }

@@ -1,0 +1,84 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+)
+
+// This file warns of features that make no sense together. Earlier releases accepted all of these
+// combinations, so they are not errors.
+
+func (d *reader) combinations() {
+	for _, r := range d.p.rules {
+		d.shadowWithEffect(r)
+		d.lockoutOfEveryone(r)
+		d.lockoutWithDelay(r)
+		d.clearOfEveryone(r)
+	}
+}
+
+// shadowWithEffect warns of the settings with which a shadow rule changes responses.
+func (d *reader) shadowWithEffect(r *rule) {
+	if !r.shadow {
+		return
+	}
+	name := yamlfile.Quote(r.name)
+	if r.shared {
+		d.At(Warning, r.at.name, "remove shared until the rule is enforced",
+			"shadow rule %s spends from a shared counter, so it can cause denials of the checks that share it", name)
+	}
+	for _, other := range d.p.rules {
+		if !other.shadow && !other.unlimited && displaces(r, other) {
+			// This is a note, because imported files use it on purpose, to try a limit on one caller.
+			d.At(Note, r.at.name, "have Envoy send a separate descriptor for the shadow rule",
+				"shadow rule %s takes the place of rule %s, as in envoyproxy/ratelimit: its requests are not limited by that rule",
+				name, yamlfile.Quote(other.name))
+			return
+		}
+	}
+}
+
+// displaces reports whether rule r keeps another descriptor rule from requests that it would match.
+func displaces(r, other *rule) bool {
+	if slices.Contains(r.replaces, other.name) {
+		return true
+	}
+	within := func(part, wider callers.DescriptorPart) bool {
+		return part.Name == wider.Name && (wider.Value == "" || caller.NewPattern(wider.Value).Fits([]byte(part.Value)))
+	}
+	return len(r.descriptor) > 0 && slices.EqualFunc(r.descriptor, other.descriptor, within)
+}
+
+func (r *rule) locksOut() bool {
+	return slices.ContainsFunc(r.everyLimit(), func(l transport.Limit) bool { return l.LocksOut() })
+}
+
+// everyoneKey returns the index of the key `everyone` among the rule's keys, or -1.
+func (r *rule) everyoneKey() int {
+	return slices.IndexFunc(r.keys, func(k callers.Key) bool { return len(k) == 0 })
+}
+
+func (d *reader) lockoutOfEveryone(r *rule) {
+	if i := r.everyoneKey(); i >= 0 && r.locksOut() {
+		d.At(Warning, r.keyAt(i), "move the lockout to a rule with key: [ip]",
+			"rule %s has a lockout and counts by everyone: one caller can lock out all others", yamlfile.Quote(r.name))
+	}
+}
+
+func (d *reader) clearOfEveryone(r *rule) {
+	if i := r.everyoneKey(); i >= 0 && len(r.outcomes.Clear) > 0 {
+		d.At(Warning, r.keyAt(i), "use clear only if the key is the account",
+			"rule %s has outcomes.clear and counts by everyone: one caller's response resets the count of all", yamlfile.Quote(r.name))
+	}
+}
+
+func (d *reader) lockoutWithDelay(r *rule) {
+	if r.delay > 0 && r.locksOut() {
+		d.At(Warning, r.at.name, "remove lockout= or delay",
+			"delay has no effect on a limit with a lockout: rule %s locks out a caller that exceeds it, and queues nothing", yamlfile.Quote(r.name))
+	}
+}
