@@ -25,6 +25,8 @@ type Want struct {
 	// Lowered means that the limit is lower than its caller expects. Exceeding it is then not a
 	// violation and starts no lockout.
 	Lowered bool
+	// Refundable says what the settlement of a reservation may refund.
+	Refundable Refundable
 	// Value is the hash of the value that a limit on Values counts. With 0, the check has no value
 	// and only peeks.
 	Value uint32

@@ -48,6 +48,21 @@ func (o Op) Asks() bool { return o <= Once || o == Reserve }
 // AsReserved is the number of hits of a Settle whose actual cost equals its reservation.
 const AsReserved = -1
 
+// Refundable says what the settlement of a reservation may refund. What it may refund is not spent
+// for certain: it starts no lockout, and a check that it denies is told to retry soon.
+type Refundable uint8
+
+const (
+	// RefundableHits is for an estimated cost. Limits on requests keep what was spent.
+	RefundableHits Refundable = iota
+	// RefundableNothing is for a known cost. The job reserves only concurrency slots.
+	RefundableNothing
+	// RefundableAll is for a job that may not count at all. With Settle, it makes a cost of 0 refund
+	// limits on requests too. Older releases ignore it and need a separate refund with Once. That
+	// refund carries RefundableAll as well, and this release skips it.
+	RefundableAll
+)
+
 // A JobID is the hash of the ID that a caller gave its job. 0 means no job.
 type JobID uint64
 
@@ -125,6 +140,10 @@ func (p *Partition) count(now Instant, wants []Want, job Job, hits int64, out *O
 		p.decide(now, wants, job, uint64(hits), out, p.tallies(len(wants)))
 		return
 	}
+	if wants[0].Refundable == RefundableAll {
+		p.tell(now, wants, out)
+		return
+	}
 	if !p.reserveEvicting(now, wants, 1) {
 		p.answerFull(out, 1)
 		return
@@ -166,7 +185,7 @@ func (p *Partition) undo(now Instant, wants []Want, job JobID, hits uint64, out 
 		for i := range wants {
 			if w := &wants[i]; !sameLineEarlier(wants, i) {
 				p.giveBack(now, at, travelled, w, w.spends(hits), h)
-				p.removeReserved(at, w.ID, hits)
+				p.removeReserved(at, w.ID, w.spends(hits))
 				if w.Limit.Unit == Values {
 					p.takeBackValue(now, at, w, job)
 				}

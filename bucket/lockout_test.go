@@ -115,8 +115,13 @@ func (w *lockoutWorld) take(s *lockoutSide, hits uint32) {
 	if locked {
 		w.log = append(w.log, fmt.Sprintf("%d: %d: locked out until %d: %+v\n", w.now, hits, until, out))
 		never := hits > w.boxed.Limit.Most()
-		if out.Allowed || out.Remaining != 0 || !never && out.Retry != until.Sub(w.now) || out.Reset != until.Sub(w.now) {
-			w.fail("want a wait of %v", until.Sub(w.now))
+		if err := s.p.Take(now, []Want{w.bare}, 0, &plain); err != nil {
+			w.fail("%v", err)
+		}
+		wait := max(until.Sub(w.now), plain.Retry) // of one hit
+		enough := out.Retry == wait || (hits > max(plain.Remaining, 1) && out.Retry > wait)
+		if out.Allowed || out.Remaining != 0 || (!never && !enough) || out.Reset != wait {
+			w.fail("want a wait of %v", wait)
 		}
 		return
 	}
@@ -131,7 +136,7 @@ func (w *lockoutWorld) take(s *lockoutSide, hits uint32) {
 		return
 	}
 	wait := times[min(n+1, len(times)-1)]
-	if out.Retry != time.Duration(wait)*time.Microsecond || out.Remaining != 0 {
+	if out.Retry != max(time.Duration(wait)*time.Microsecond, plain.Retry) || out.Remaining != 0 {
 		w.fail("offence %d: want a lockout of %v", n+1, time.Duration(wait)*time.Microsecond)
 	}
 	until = w.now + wait

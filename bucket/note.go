@@ -137,11 +137,28 @@ func (w *Want) spends(hits uint64) uint64 {
 }
 
 // notes returns how many notes a check leaves for one want.
-func (w *Want) notes(op Op) int {
-	if w.Limit.Unit == Values || op == Reserve && w.Limit.Unit != Requests {
-		return 1
+func (w *Want) notes(op Op) (n int) {
+	if w.Limit.Unit == Values || (w.Limit.Unit == Places && op == Reserve) {
+		n++
 	}
-	return 0
+	if w.hasTicket(op) {
+		n++
+	}
+	return n
+}
+
+// hasTicket reports whether a check leaves a ticket for the want, because its settlement may refund it.
+func (w *Want) hasTicket(op Op) bool {
+	if op != Reserve || w.Limit.Unit == Places {
+		return false
+	}
+	return w.Refundable == RefundableAll || (w.Refundable == RefundableHits && w.Limit.Unit == Hits)
+}
+
+// writeTicket notes what a job has reserved under a want. It reports whether it has used room.
+func (p *Partition) writeTicket(now Instant, w *Want, job JobID, amount uint64) (added bool) {
+	p.addReserved(now, w.ID, amount)
+	return p.noteJob(now, ticketID(job, w.ID), ticketWindow, amount)
 }
 
 // writeNotes writes the notes of a check that was just allowed, into the room that is reserved for them.
@@ -154,10 +171,13 @@ func (p *Partition) writeNotes(now Instant, wants []Want, ts []tally, job Job, h
 		case w.Limit.Unit == Places:
 			added = p.writePlace(now, w, job.ID)
 		case w.Limit.Unit == Values:
+			// A value that counts already takes no room under the limit, so nothing is reserved.
+			if w.hasTicket(job.Op) && !p.hasNote(now, placeID(JobID(w.Value), w)) && p.writeTicket(now, w, job.ID, 1) {
+				room--
+			}
 			added = p.writeValue(now, w, t, job.ID)
-		case t.amount == hits: // else there was no room for the line of a shadow want
-			added = p.noteJob(now, ticketID(job.ID, w.ID), ticketWindow, hits)
-			p.addReserved(now, w.ID, hits)
+		case t.amount == w.spends(hits): // else there was no room for the line of a shadow want
+			added = p.writeTicket(now, w, job.ID, t.amount)
 		}
 		if added {
 			room--

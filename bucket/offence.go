@@ -2,7 +2,7 @@ package bucket
 
 // Who exceeds a limit with a Lockout has committed an offence, and is denied until the lockout is over. Attempts during a lockout are no
 // offences, so a client that goes on asking is not out for ever. Nor is a check that asks for more than the limit ever allows, nor the
-// first denial after COUNT was lowered below what is spent.
+// first denial after COUNT was lowered below what is spent, nor a denial that only open reservations cause.
 //
 // The offences against a limit are a note (note.go) beside the limit's line:
 //
@@ -32,10 +32,22 @@ func lockoutID(limit ID) ID {
 	return ID{limit.Key, uint64(lockoutWindow)<<restBits | limit.Line*0x9e3779b97f4a7c15>>(64-restBits)}
 }
 
+// shadowMark keeps the offences against a shadow limit apart, so that nobody is locked out when the limit begins to be enforced.
+const shadowMark = 0x3c3c3c3
+
+// lockoutID returns the ID of the note with the offences against the want.
+func (w *Want) lockoutID() ID {
+	id := lockoutID(w.ID)
+	if w.Shadow {
+		id.Line ^= shadowMark
+	}
+	return id
+}
+
 // offences returns how many offences against a limit are remembered, and when the latest was. After a split, two histories may know of the
 // same ones, so they do not add up.
 func (p *Partition) offences(now Instant, w *Want) (n uint64, latest Instant) {
-	p.eachNote(now, lockoutID(w.ID), func(_ *history, l *line) {
+	p.eachNote(now, w.lockoutID(), func(_ *history, l *line) {
 		n, latest = max(n, l.marks[fixedHits]), max(latest, l.fixedStart())
 	})
 	return n, latest
@@ -52,7 +64,7 @@ func (p *Partition) lockedUntil(now Instant, w *Want) Instant {
 
 // noteOffences locks the caller out under each want that the check has exceeded. If there is no room for a note, the want denies as one
 // without a lockout.
-func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, n uint64) {
+func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, op Op, n uint64) {
 	for i := range wants {
 		w, t := &wants[i], &ts[i]
 		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) {
@@ -62,12 +74,15 @@ func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, n uint64
 			p.markDenying(t.own)
 			continue
 		}
+		if excess := t.used + w.amount(n) - uint64(w.Limit.Most()); p.reservedAtLeast(now, w, t, op, excess) {
+			continue
+		}
 		if len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || !p.reserveEvicting(now, wants, 1) {
 			continue
 		}
 		before, _ := p.offences(now, w)
 		lasts := w.Limit.Lockout.after(before + 1)
-		l, added := p.note(now, lockoutID(w.ID), lasts+w.Limit.Lockout.memory(), before+1)
+		l, added := p.note(now, w.lockoutID(), lasts+w.Limit.Lockout.memory(), before+1)
 		if !added {
 			p.table.release(1)
 		}
@@ -87,15 +102,24 @@ func (t *tally) justLowered(w *Want) bool {
 	return t.histories == 0 && t.own != nil && !t.own.denying() && t.used >= uint64(w.Limit.Most())
 }
 
-// lockedState changes the state of a limit for a caller that is locked out. passes says that the same check may pass later.
-func (t *tally) lockedState(now Instant, passes bool, s *State) {
+// lockedState changes the state of a limit for a caller that is locked out, and has asked for n. The caller must wait for both the
+// lockout and the limit. Otherwise its retry would be the next offence.
+func (t *tally) lockedState(now Instant, n uint64, s *State) {
 	if t.locked == 0 {
 		return
 	}
-	s.Reset = within(t.locked-now, longestLockout.micros())
-	if !t.fits && passes {
-		s.Retry = s.Reset
+	lockout, most := within(t.locked-now, longestLockout.micros()), uint64(s.Limit)
+	if t.used < most {
+		s.Reset = 0
 	}
+	s.Reset = max(s.Reset, lockout)
+	if t.fits || n > most {
+		return
+	}
+	if t.used+n <= most {
+		s.Retry = 0
+	}
+	s.Retry = max(s.Retry, lockout)
 }
 
 // foldOffences makes one note of two. Both may have the same offences.

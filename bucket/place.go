@@ -161,5 +161,5 @@ func (t *tally) placeState(w *Want, now Instant, s *State) {
 			s.Retry = min(s.Retry, jobRetry)
 		}
 	}
-	t.lockedState(now, true, s)
+	t.lockedState(now, 1, s)
 }

@@ -66,7 +66,7 @@ func (p *Partition) reset(now Instant, w *Want) {
 		p.refundLocked(now, -1, w, math.MaxUint64)
 	}
 	if w.Limit.LocksOut() {
-		p.dropNotes(now, lockoutID(w.ID))
+		p.dropNotes(now, w.lockoutID())
 	}
 }
 

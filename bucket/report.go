@@ -69,7 +69,7 @@ func (p *Partition) state(now Instant, w *Want, t *tally, n uint64, s *State) {
 			p.shortenWaits(now, w, t, n, s)
 		}
 	}
-	t.lockedState(now, n <= most, s)
+	t.lockedState(now, n, s)
 	if w.CountDenied {
 		if l := p.own.find(w.ID.Attempts(), attemptsFamily); l != nil {
 			s.Current = addSat(s.Current, l.used(now, w.Limit.Count))

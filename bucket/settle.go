@@ -25,9 +25,17 @@ func (p *Partition) settle(now Instant, wants []Want, job JobID, cost int64, out
 			found = p.dropNotes(now, placeID(job, w)) || found
 		case w.Limit.Unit == Values:
 			found = found || p.hasNote(now, markID(job))
+			p.settleTicket(now, w, job, AsReserved)
 			if cost == 0 && !repeat {
-				p.takeBackValue(now, -1, w, job)
+				p.takeBackValue(now, p.countedAt(now, job), w, job)
 			}
+		case w.Limit.Unit == Requests:
+			requests := int64(AsReserved)
+			if cost == 0 && w.Refundable == RefundableAll {
+				requests = 0
+			}
+			_, had := p.settleTicket(now, w, job, requests)
+			found = found || had
 		case w.Limit.Unit == Hits && !repeat:
 			more, had := p.settleTicket(now, w, job, cost)
 			ts[i].amount, found = more, found || had
@@ -45,6 +53,13 @@ func (p *Partition) settle(now Instant, wants []Want, job JobID, cost int64, out
 	}
 	p.tell(now, wants, out)
 	out.Repeat, out.Settled = repeat, repeat || found
+}
+
+// countedAt returns when a job was counted, or -1 if that is forgotten.
+func (p *Partition) countedAt(now Instant, job JobID) Instant {
+	at := Instant(-1)
+	p.eachNote(now, markID(job), func(_ *history, l *line) { at = l.fixedStart() })
+	return at
 }
 
 // settleTicket gives back what a job has reserved under one limit and not used. It returns what it has used beyond, and
@@ -78,15 +93,58 @@ func (p *Partition) Reserved(now Instant, w *Want) (hits uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now = clamp(now)
+	p.eachTicket(now, w, func(l *line) { hits = addSat(hits, l.marks[fixedHits]) })
+	return hits
+}
+
+// eachTicket calls f with each open ticket of a limit. It looks at all lines of the partition.
+func (p *Partition) eachTicket(now Instant, w *Want, f func(*line)) {
 	ticket := ticketID(0, w.ID).Line
 	for h := range p.histories {
 		for i := range h.places() {
 			if l := h.at(i); l.id.Line == ticket && l.kind() == fixed && l.noteCounts(now) {
-				hits = addSat(hits, l.marks[fixedHits])
+				f(l)
 			}
 		}
 	}
-	return hits
+}
+
+// reservedAtLeast reports whether so much of what a tally has counted belongs to open reservations.
+func (p *Partition) reservedAtLeast(now Instant, w *Want, t *tally, op Op, amount uint64) bool {
+	if p.loans == nil && op != Reserve {
+		return false
+	}
+	counter := t.own
+	if counter == nil && t.histories > 0 {
+		counter = t.all[0]
+	}
+	var reserved uint64
+	count := func(l lineLoan) {
+		valueCounts := w.Limit.Unit == Values && now < l.ends+w.Limit.Window.micros()
+		if valueCounts || l.stillCounts(now, counter) {
+			reserved = addSat(reserved, l.hits)
+		}
+	}
+	if p.loans != nil {
+		for _, l := range p.loans.reserved {
+			if l.id == w.ID && now < l.ends+ticketWindow.micros() {
+				count(l)
+			}
+		}
+	}
+	if reserved >= amount {
+		return true
+	}
+	// The list lacks what was reserved before a handoff. The slow search is rare: it mostly ends in a lockout.
+	reserved = 0
+	p.eachTicket(now, w, func(l *line) {
+		at, travelled := p.notedAt(l)
+		if travelled {
+			at += 2 * travelTime
+		}
+		count(lineLoan{hits: l.marks[fixedHits], ends: at})
+	})
+	return reserved >= amount
 }
 
 // giveBack takes hits that were spent at an instant out of the history that they were spent in. at and travelled come from notedAt.

@@ -50,7 +50,7 @@ func (p *Partition) decide(now Instant, wants []Want, job Job, hits uint64, out 
 		}
 	}
 	if exceeded && (hits > 0 || job.Op == Reserve) {
-		p.noteOffences(now, wants, ts, n)
+		p.noteOffences(now, wants, ts, job.Op, n)
 	}
 	switch {
 	case hits == 0 && job.Op != Reserve:

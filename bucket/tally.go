@@ -36,6 +36,9 @@ func (p *Partition) tally(now Instant, w *Want, job JobID, t *tally) {
 		return
 	case Values:
 		p.countPlaces(now, w, JobID(w.Value), t)
+		if t.used > uint64(w.Limit.Count) {
+			t.ends = p.roomForValueAt(now, w)
+		}
 		return
 	}
 	p.findLines(w, t)

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -33,26 +34,29 @@ type modelValue struct {
 	until  Instant
 	by     any  // the receipt or the job of the only check that brought it; nil: several did
 	copied bool // the other side of a split has it, too
+
+	renewedBy any         // the check whose renewal can be taken back
+	before    *modelValue // the value without that renewal
 }
 
 type broughtValue struct {
-	value uint32
-	by    any
+	value   uint32
+	by      any
+	renewed bool
 }
 
-// others returns how many other values count, and when the first of them does not any more.
-func (s *valueSide) others(now Instant, than uint32) (n int, first Instant) {
+// others returns how many other values count, and when fewer than count of them are left.
+func (s *valueSide) others(now Instant, than, count uint32) (n int, room Instant) {
 	ends := map[uint32]Instant{}
 	for _, v := range s.known {
 		if v.value != than && now < v.until {
 			ends[v.value] = max(ends[v.value], v.until)
 		}
 	}
-	first = maxExpiry
-	for _, end := range ends {
-		first = min(first, end)
+	if len(ends) < int(count) {
+		return len(ends), now
 	}
-	return len(ends), first
+	return len(ends), slices.Sorted(maps.Values(ends))[len(ends)-int(count)]
 }
 
 func (s *valueSide) counts(now Instant, value uint32) bool {
@@ -101,7 +105,7 @@ func (w *valueWorld) must(err error) {
 }
 
 func (w *valueWorld) take(s *valueSide, x Want, job Job, hits int64) {
-	n, first := s.others(w.now, x.Value)
+	n, first := s.others(w.now, x.Value, x.Limit.Count)
 	counted := s.counts(w.now, x.Value)
 	var out Outcome
 	if job.ID == 0 {
@@ -115,7 +119,7 @@ func (w *valueWorld) take(s *valueSide, x Want, job Job, hits int64) {
 		w.fail("%d other values count", n)
 	}
 	if !fits && out.Retry != max(first-w.now, 1).Sub(0) {
-		w.fail("the first value ends in %v", first.Sub(w.now))
+		w.fail("there is room in %v", first.Sub(w.now))
 	}
 	if fits && hits > 0 {
 		n++
@@ -123,19 +127,34 @@ func (w *valueWorld) take(s *valueSide, x Want, job Job, hits int64) {
 		if job.ID != 0 {
 			by = job.ID
 		}
-		s.last = append(s.last, broughtValue{x.Value, by})
+		s.last = append(s.last, broughtValue{x.Value, by, counted})
+		next := modelValue{value: x.Value, until: w.now + x.Limit.Window.micros(), by: by}
 		if counted {
-			by = nil
+			next.by, next.renewedBy, next.before = nil, by, s.merged(w.now, x.Value)
 		}
 		s.known = slices.DeleteFunc(s.known, func(v modelValue) bool { return v.value == x.Value })
-		s.known = append(s.known, modelValue{value: x.Value, until: w.now + x.Limit.Window.micros(), by: by})
+		s.known = append(s.known, next)
 	}
 	if out.Current != uint64(n) || out.Remaining != x.Limit.Count-uint32(min(n, int(x.Limit.Count))) {
 		w.fail("want %d values: %+v", n, s.known)
 	}
 }
 
-// takeBack undoes one of the last checks. Only a value that no other check has brought is forgotten.
+// merged returns a value that counts, as one entry for all histories.
+func (s *valueSide) merged(now Instant, value uint32) (all *modelValue) {
+	for _, v := range s.known {
+		switch {
+		case v.value != value || now >= v.until:
+		case all == nil:
+			all = &modelValue{value: value, until: v.until, by: v.by}
+		default:
+			all.until, all.by = max(all.until, v.until), nil
+		}
+	}
+	return all
+}
+
+// takeBack undoes one of the last checks. A value that no other check has brought is forgotten, and its latest renewal is undone.
 func (w *valueWorld) takeBack(s *valueSide) {
 	if len(s.last) == 0 {
 		return
@@ -146,10 +165,12 @@ func (w *valueWorld) takeBack(s *valueSide) {
 	x := w.limit
 	x.Value = b.value
 	var out Outcome
+	timeKnown := true
 	switch by := b.by.(type) {
 	case Receipt:
 		w.must(s.p.Refund(w.now+s.shift, []Want{x}, 1, by, &out))
 	case JobID:
+		timeKnown = s.p.markOf(w.now+s.shift, by) != 0
 		if w.r.IntN(2) == 0 {
 			w.must(s.p.Do(w.now+s.shift, []Want{x}, Job{Settle, by}, 0, &out))
 		} else if len(s.p.others) == 0 && s.p.markOf(w.now+s.shift, by) == countedMark {
@@ -160,6 +181,16 @@ func (w *valueWorld) takeBack(s *valueSide) {
 	}
 	w.log = append(w.log, fmt.Sprintf("%d: take back %x of %v: %+v\n", w.now, b.value, b.by, out))
 	s.known = slices.DeleteFunc(s.known, func(v modelValue) bool { return v.value == b.value && v.by == b.by })
+	_, isJob := b.by.(JobID)
+	for i := range s.known {
+		switch v := &s.known[i]; {
+		case v.value != b.value || v.before == nil || w.now >= v.until:
+		case v.renewedBy == b.by && timeKnown:
+			*v = *v.before
+		case v.before.by == b.by && isJob:
+			v.before.until = 0
+		}
+	}
 }
 
 func (w *valueWorld) move(s *valueSide) {
@@ -171,6 +202,7 @@ func (w *valueWorld) move(s *valueSide) {
 	}
 	for _, s := range w.sides {
 		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { _, ok := b.by.(Receipt); return ok }) // they name nothing at another node
+		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { return b.renewed })                   // what was before does not travel
 		for i := range s.known {
 			if _, ok := s.known[i].by.(Receipt); ok {
 				s.known[i].by = nil

@@ -54,6 +54,7 @@ func (n *Node) Check(r *transport.Request) {
 		n.forward(now, r, w)
 	}
 	for i := range r.Decisions {
+		r.Decisions[i].Blocked = false // the memory may be of an earlier request
 		n.stats.count(&r.Decisions[i])
 		if r.Checks[i].Op != bucket.Ask {
 			n.stats.countJob(&r.Checks[i], &r.Decisions[i])
@@ -167,7 +168,7 @@ func mayGiveBack(c *transport.Check) bool {
 func appendWants(to []bucket.Want, now bucket.Instant, c *transport.Check, key bucket.KeyHash) []bucket.Want {
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		w := bucket.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Calendar: l.CalendarAt(now)}
+		w := bucket.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Calendar: l.CalendarAt(now)}
 		switch {
 		case l.Unit == bucket.Requests && c.Op == bucket.Ask && -1 <= c.Hits && c.Hits <= 1:
 			// One hit and one request are the same. So the lease cache can answer the check.

@@ -66,8 +66,8 @@ func (n *Node) answerFromLoan(c *transport.Check, f *forwardedCheck, d *transpor
 }
 
 // Denied reports whether one of the checks is sure to be denied, without a message to another member. Nothing is spent.
-// That check's decision is set, and the others say that they were not made. It implements transport.Denier.
-func (n *Node) Denied(r *transport.Request) bool {
+// The decisions of such checks are set, and the others say that they were not made. It implements transport.Denier.
+func (n *Node) Denied(r *transport.Request) (denied bool) {
 	now, hasher := n.pulse.instant(), n.hasher.Load()
 	if !n.pulse.isFresh(now) {
 		return false
@@ -86,17 +86,19 @@ func (n *Node) Denied(r *transport.Request) bool {
 		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) || !n.leases.AnswerFromDenial(now, w.wants, uint32(c.Hits), &denial, &from) {
 			continue
 		}
-		r.Decisions = grow(r.Decisions, len(r.Checks))
-		for k := range r.Decisions {
-			r.Decisions[k] = transport.Decision{Outcome: bucket.Outcome{By: -1, Each: r.Decisions[k].Each[:0]}, Via: transport.ViaDeniedCache}
+		if !denied {
+			r.Decisions = grow(r.Decisions, len(r.Checks))
+			for k := range r.Decisions {
+				r.Decisions[k] = transport.Decision{Outcome: bucket.Outcome{By: -1, Each: r.Decisions[k].Each[:0]}, Via: transport.ViaDeniedCache}
+			}
 		}
+		denied = true
 		d := &r.Decisions[i]
 		denial.Each = d.Each
 		d.Outcome, d.Holder, d.Epoch = denial, from.Holder, from.Epoch
 		n.stats.count(d)
-		return true
 	}
-	return false
+	return denied
 }
 
 // locksOut reports whether one of the checks has a limit with a lockout.
@@ -135,7 +137,7 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 		return // only answers that come straight from the holder are cached
 	}
 	if !o.Allowed {
-		if n.split.Load() == nil && isLasting(c.Limits, o) {
+		if n.split.Load() == nil && isLasting(c.Limits, o) && !mayBeOutlasted(c, o) {
 			n.leases.AddDenial(f.askStart, n.clock.Now(), pc.Wants, uint32(pc.Hits), o, from)
 		}
 	} else if known {
@@ -170,6 +172,15 @@ func isLasting(limits []transport.Limit, o *bucket.Outcome) bool {
 		}
 	}
 	return true
+}
+
+// mayBeOutlasted reports whether another rule of a denied check may come to deny it for longer. Requests that match only that rule
+// go on spending under it.
+func mayBeOutlasted(c *transport.Check, o *bucket.Outcome) bool {
+	by := &c.Limits[o.By]
+	return !o.Never && slices.ContainsFunc(c.Limits, func(l transport.Limit) bool {
+		return (l.Policy != by.Policy || l.Rule != by.Rule) && l.MayDenyFor(c.Hits, o.Retry)
+	})
 }
 
 // sweepLeases returns the unused hits of ended loans. It runs with each tick. What it cannot return now, it finds again with a later one.

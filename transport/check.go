@@ -104,6 +104,8 @@ type Check struct {
 	OnSplit OnSplit
 	// Op is the operation. The zero value, bucket.Ask, spends the hits if all limits allow it.
 	Op bucket.Op
+	// Refundable says what the settlement of a bucket.Reserve may refund.
+	Refundable bucket.Refundable
 	// Each requests the state of every limit, not only of the deciding one.
 	Each bool
 	// Caller is the offset in Key at which the caller's identity starts. Any bytes before it name a
@@ -152,6 +154,8 @@ type Decision struct {
 	bucket.Outcome
 	// Via is the source of the decision.
 	Via Via
+	// Blocked means that an operator has blocked the caller. No limit was checked.
+	Blocked bool
 	// Epoch and Holder identify the node that decided. They are used by explain and by refunds.
 	// Holder is empty if no node decided.
 	Epoch  uint64

@@ -15,6 +15,7 @@ func AppendLooks(to, checks []Check) []Check {
 	for i := range to[from:] {
 		k := &to[from+i]
 		k.Op, k.Job, k.Hits = bucket.Ask, 0, 0
+		k.Refundable = bucket.RefundableHits
 	}
 	return to
 }
@@ -34,11 +35,9 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 		if checks[i].Hits <= 1 || d.By < 0 || d.Via == ViaUnavailable || d.Allowed && int64(d.Remaining) >= checks[i].Hits {
 			continue
 		}
-		if !d.Allowed && checks[i].Limits[d.By].LocksOut() {
-			continue // the wait is known: to exceed the limit once more would be an offence
-		}
 		k := checks[i]
 		k.Op, k.Job, k.Limits = bucket.Ask, 0, WithoutAttempts(k.Limits)
+		k.Refundable = bucket.RefundableHits
 		again.Checks, of = append(again.Checks, k), append(of, i)
 	}
 	if of == nil {
@@ -46,7 +45,12 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 	}
 	c.Check(&again)
 	for n, i := range of {
-		decisions[i] = again.Decisions[n]
+		// The second check ignores lockouts, so that it is no violation. A lockout may be the longer wait.
+		peek, full := &decisions[i], &again.Decisions[n]
+		locked := !peek.Allowed && checks[i].Limits[peek.By].LocksOut()
+		if !locked || (!full.Allowed && (full.Never || full.Retry > peek.Retry)) {
+			*peek = *full
+		}
 	}
 	if back := AppendGiveBack(nil, again.Checks, again.Decisions); len(back) > 0 {
 		c.Check(&Request{Checks: back, Deadline: GiveBackBy(deadline)}) // without Undo: there is no record to take back

@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"math"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -34,25 +36,42 @@ func Together(c Checker, r *Request) bool {
 
 // A Denier is a Checker that can report a denial locally, without contacting another node.
 type Denier interface {
-	// Denied reports whether one of the checks in r is certain to be denied. If so, it sets that
-	// check's decision and marks the others as not evaluated: denied, with By set to -1. Otherwise
-	// r.Decisions is undefined. Denied spends nothing.
+	// Denied reports whether one of the checks in r is certain to be denied. If so, it sets the
+	// decisions of those that it knows to be denied, and marks the others as not evaluated: denied,
+	// with By set to -1. Otherwise r.Decisions is undefined. Denied spends nothing.
 	Denied(r *Request) bool
 }
 
 // KnownDenied reports whether c can tell locally that the all-or-nothing request r is denied. See
-// [Denier].
+// [Denier]. It then peeks at the checks that may be denied for longer than the known one, so that
+// the longest wait does not depend on what c happens to know.
 func KnownDenied(c Checker, r *Request) bool {
+	if len(r.Checks) < 2 {
+		return false // Check looks for the same
+	}
+	if !deniable(r.Checks) {
+		b, ok := c.(Blocker)
+		reports := func(k Check) bool { return k.Hits < 0 || !k.Op.Asks() } // these count whatever is blocked
+		return ok && b.Blocks(r.Checks) && !slices.ContainsFunc(r.Checks, reports) && b.Denied(r)
+	}
 	d, ok := c.(Denier)
-	return ok && deniable(r.Checks) && d.Denied(r)
+	if !ok || !d.Denied(r) {
+		return false
+	}
+	addLongerDenials(c, r)
+	return true
+}
+
+// A Blocker is a Denier that knows which callers operators have blocked.
+type Blocker interface {
+	Denier
+	// Blocks reports whether a block applies to one of the checks. It records nothing.
+	Blocks(checks []Check) bool
 }
 
 // deniable reports whether a denial of one of several checks makes the others pointless: not where one wants to know how all limits stand, or
-// where an attempt is counted. A single check is left to Check, which looks for the same.
+// where an attempt is counted.
 func deniable(checks []Check) bool {
-	if len(checks) < 2 {
-		return false
-	}
 	for i := range checks {
 		if checks[i].Each || checks[i].Hits <= 0 || checks[i].Op != bucket.Ask {
 			return false
@@ -64,6 +83,53 @@ func deniable(checks []Check) bool {
 		}
 	}
 	return true
+}
+
+// addLongerDenials sets the decisions of those checks that a Denier has not evaluated, and that a peek finds denied.
+func addLongerDenials(c Checker, r *Request) {
+	var wait time.Duration
+	for i := range r.Decisions {
+		d := &r.Decisions[i]
+		if d.Blocked {
+			return
+		}
+		wait = max(wait, d.Retry)
+		if d.Never {
+			wait = math.MaxInt64
+		}
+	}
+	var open []Check
+	var indexes []int
+	for i := range r.Checks {
+		k := &r.Checks[i]
+		if r.Decisions[i].By < 0 && slices.ContainsFunc(k.Limits, func(l Limit) bool { return l.MayDenyFor(k.Hits, wait) }) {
+			open, indexes = append(open, *k), append(indexes, i)
+		}
+	}
+	if open == nil {
+		return
+	}
+	peeks := Request{Checks: AppendLooks(nil, open), Deadline: r.Deadline}
+	c.Check(&peeks)
+	LookCosts(c, open, peeks.Decisions, r.Deadline)
+	for n, i := range indexes {
+		if d := &peeks.Decisions[n]; !d.Allowed && d.By >= 0 {
+			r.Decisions[i] = *d
+		}
+	}
+}
+
+// MayDenyFor reports whether the limit could deny a check of so many hits for at least wait.
+func (l *Limit) MayDenyFor(hits int64, wait time.Duration) bool {
+	switch {
+	case l.Shadow:
+		return false
+	case l.LocksOut() || l.Algorithm == bucket.TokenBucket || l.TimeZone != 0:
+		return true // the wait can exceed the window
+	case l.Unit == bucket.Hits && hits > int64(l.Count):
+		return true
+	}
+	return l.Window.Longest() >= wait
 }
 
 // giveBackTime is how long giving back may take at least: a round trip to any holder that answers, and little beside a
@@ -92,7 +158,8 @@ func AllAllowed(decisions []Decision) bool {
 
 // AppendGiveBack appends to back the refunds that roll back a group in which a check was denied. It
 // omits checks decided without a counter (ViaUnavailable, ViaFull), repeats of a job that was
-// already counted, and checks that were refunds themselves. Callers must also call [Unrecord].
+// already counted, checks that were refunds themselves, and shadow limits that would have denied,
+// because they spent nothing. Callers must also call [Unrecord].
 func AppendGiveBack(back, checks []Check, decisions []Decision) []Check {
 	return appendUndo(back, checks, decisions, false)
 }
@@ -115,15 +182,24 @@ func Unrecord(c Checker, checks []Check, decisions []Decision) {
 	}
 }
 
-// appendUndo appends what undoes the allowed checks: those that were answered without a line, or all others.
+// appendUndo appends what undoes the allowed checks: what they have not spent on a line, or all the rest.
 func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []Check {
 	for i := range decisions {
 		d := &decisions[i]
-		if !d.Allowed || withoutLine != (d.Via == ViaUnavailable || d.Via == ViaFull) {
+		if !d.Allowed {
 			continue
 		}
 		k := checks[i]
 		k.Each = false
+		uncounted := d.Via == ViaUnavailable || d.Via == ViaFull
+		if d.Shadowed != 0 && !uncounted {
+			k.Limits = undoneLimits(k.Limits, d.Shadowed, withoutLine)
+		} else if withoutLine != uncounted {
+			continue
+		}
+		if len(k.Limits) == 0 {
+			continue
+		}
 		switch {
 		case k.Op == bucket.Ask && k.Hits > 0:
 			k.Hits, k.Receipt = -k.Hits, d.Receipt
@@ -135,4 +211,21 @@ func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []
 		back = append(back, k)
 	}
 	return back
+}
+
+// undoneLimits returns the limits that have spent, given the shadow limits that have not. With
+// withoutLine it returns instead the limits of the rules that have spent nothing at all.
+func undoneLimits(limits []Limit, shadowed uint64, withoutLine bool) []Limit {
+	var spent []Limit
+	for i := range limits {
+		if shadowed&(1<<i) == 0 {
+			spent = append(spent, limits[i])
+		}
+	}
+	if !withoutLine {
+		return spent
+	}
+	return slices.DeleteFunc(slices.Clone(limits), func(l Limit) bool {
+		return slices.ContainsFunc(spent, func(s Limit) bool { return s.Policy == l.Policy && s.Rule == l.Rule })
+	})
 }

@@ -152,7 +152,8 @@ func TestTogetherIsDeniedFirst(t *testing.T) {
 			if d.asked != c.asked {
 				t.Errorf("%s: asked %d times for a denial, want %d", what, d.asked, c.asked)
 			}
-			if taken := len(d.script.asked) > 0; taken == (knows && c.asked > 0) {
+			peeked := knows && len(d.script.asked) == 1 && len(d.script.asked[0].Checks) == 1 && d.script.asked[0].Checks[0].Hits == 0
+			if taken := len(d.script.asked) > 0 && (!peeked || c.asked == 0); taken == (knows && c.asked > 0) {
 				t.Errorf("%s, known %v: taken %v", what, knows, taken)
 			}
 		}

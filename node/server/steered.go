@@ -260,7 +260,7 @@ func (s steered) deny(c *transport.Check, b *steering.Record) transport.Decision
 	if b.Expires > 0 {
 		left = min(left, max(time.Until(time.UnixMilli(b.Expires)), time.Millisecond))
 	}
-	d := transport.Decision{Via: transport.ViaDeniedCache}
+	d := transport.Decision{Via: transport.ViaDeniedCache, Blocked: true}
 	d.By, d.Limit, d.Reset, d.Retry = by, c.Limits[by].Most(), left, left
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))

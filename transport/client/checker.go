@@ -20,7 +20,8 @@ import (
 //   - Shadow limits. They are sent as parts whose answer denies nothing.
 //   - Check.Each. The client asks for the state of each limit by a peek right after the check.
 //
-// Two settings are lost, because the API has no words for them: denied attempts are never counted, and on_split is that of the node.
+// Some settings are lost, because the API has no words for them: denied attempts are never counted, on_split is that of the node, shadow
+// limits have no lockout, and every reservation is taken for an estimated cost (bucket.RefundableHits).
 
 // A part says what an item has of a transport.Check.
 type part struct {
@@ -113,6 +114,9 @@ func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Dec
 			}
 		}
 		todo &^= p.limits
+		if p.shadow {
+			limits = withoutLockouts(limits)
+		}
 		key = appendRuleKey(key[:0], first, check.Key)
 		job, hits := c.jobOfCheck(check)
 		job.value = valueOf(check, limits)
@@ -127,7 +131,7 @@ func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Dec
 		if p.shadow || check.Each {
 			continue
 		}
-		if d, denied := c.findDenial(k, item, now); denied {
+		if d, denied := c.findDenial(k, item, now); denied && !mayBeOutlasted(check, p.limits, &d) {
 			return d, true
 		}
 	}
@@ -138,6 +142,28 @@ func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Dec
 		}
 	}
 	return Decision{}, false
+}
+
+// mayBeOutlasted reports whether a limit outside a denied part may deny the check for longer.
+func mayBeOutlasted(check *transport.Check, part uint64, d *Decision) bool {
+	for i := range check.Limits {
+		if part&(1<<i) == 0 && !d.Never && check.Limits[i].MayDenyFor(check.Hits, d.Retry) {
+			return true
+		}
+	}
+	return false
+}
+
+// withoutLockouts removes the lockouts from limits, in place. Nodes take a shadow limit for an enforced one, so its lockouts would
+// apply as soon as the rule is enforced.
+func withoutLockouts(limits []transport.Limit) []transport.Limit {
+	for i := range limits {
+		if l := &limits[i]; l.LocksOut() {
+			l.Lockout = bucket.Lockout{}
+			l.Text = l.Limit.String()
+		}
+	}
+	return limits
 }
 
 // addRequestsBack adds a check that gives back what a job has spent under limits on requests, or returns nil if there are none. A settlement
@@ -217,8 +243,8 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 		case item.part.peek:
 			each = append(each, state(&x))
 		case item.part.shadow:
-			if j := indexOf(check, item.part.limits, x.By); !x.Allowed && j >= 0 {
-				shadowed |= 1 << j
+			if !x.Allowed && x.By != "" {
+				shadowed |= item.part.limits // none of them has spent anything
 			}
 			if !found && by == 0 { // if all limits are shadow limits, the check is allowed
 				best = Decision{Allowed: true, Via: x.Via}

@@ -66,3 +66,16 @@ func plainCheck(a *Check) *Check {
 	plain.Wants = wants
 	return plain
 }
+
+// withoutRefundable returns the check for a member that takes every reservation for an estimated cost.
+func withoutRefundable(a *Check) *Check {
+	if !slices.ContainsFunc(a.Wants, func(w bucket.Want) bool { return w.Refundable != bucket.RefundableHits }) {
+		return a
+	}
+	older := &Check{Question: a.Question, Relayed: a.Relayed}
+	older.Wants = slices.Clone(a.Wants)
+	for i := range older.Wants {
+		older.Wants[i].Refundable = bucket.RefundableHits
+	}
+	return older
+}

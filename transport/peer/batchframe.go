@@ -47,6 +47,8 @@ const (
 	unitShift       = 2 // two bits for bucket.Unit
 	unitMask        = 3 << unitShift
 	flagMore        = 16
+	refundableShift = 5 // two bits for bucket.Refundable
+	refundableMask  = 3 << refundableShift
 
 	// maxParts bounds the wants of an entry, and what else their limits have.
 	maxParts = 2 * bucket.MaxWants
@@ -111,6 +113,7 @@ func appendEntry(b []byte, a *Check, left uint16) []byte {
 		binary.LittleEndian.PutUint32(x[8:], w.Limit.Count)
 		binary.LittleEndian.PutUint32(x[12:], w.Limit.Burst|w.Value) // one of them is 0
 		x[16], x[17] = byte(w.Limit.Algorithm), byte(w.Limit.Unit)<<unitShift|bit(w.Shadow, flagShadow)|bit(w.CountDenied, flagCountDenied)
+		x[17] |= byte(w.Refundable) << refundableShift
 		b = append(b, x[:]...)
 		if w.Limit.LocksOut() || w.Calendar != 0 {
 			x = [wantSize]byte{wantSize - 1: flagMore}
@@ -176,7 +179,8 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte,
 		if i == bucket.MaxWants {
 			return nil, errWants
 		}
-		if x[17]&^(flagShadow|flagCountDenied|unitMask) != 0 {
+		refundable := bucket.Refundable(x[17] & refundableMask >> refundableShift)
+		if x[17]&^(flagShadow|flagCountDenied|unitMask|refundableMask) != 0 || refundable > bucket.RefundableAll {
 			return nil, errFlags
 		}
 		e.Wants = wants[:i+1]
@@ -193,6 +197,7 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte,
 			w.Value, w.Limit.Burst = w.Limit.Burst, 0
 		}
 		w.Shadow, w.CountDenied, w.Lowered, w.Calendar = x[17]&flagShadow != 0, x[17]&flagCountDenied != 0, false, 0
+		w.Refundable = refundable
 	}
 	return b, nil
 }

@@ -198,7 +198,7 @@ func (l *lane) makeBatch() (end int) {
 	now := l.p.now()
 	b := &l.batch
 	b.begin(&l.template, l.pace.maxEntries)
-	plain := !l.p.remembers.Load()
+	plain, refundable := !l.p.remembers.Load(), l.p.refundable.Load()
 	for end = l.done; end < len(l.flight); end++ {
 		s := &l.flight[end]
 		if atomic.LoadUint32(&s.check.ticket) != s.ticket {
@@ -212,6 +212,9 @@ func (l *lane) makeBatch() (end int) {
 		c := s.check
 		if plain {
 			c = plainCheck(c)
+		}
+		if !refundable {
+			c = withoutRefundable(c)
 		}
 		if !b.add(c, end, s.deadline, left) {
 			break

@@ -72,6 +72,7 @@ type Pipe struct {
 	lastHeard    atomic.Int64          // when the member last answered, by now(); 0: never
 	pauses       atomic.Uint64         // how often WasPaused was called
 	remembers    atomic.Bool           // the member knows limits that remember more than a count (Speaks)
+	refundable   atomic.Bool           // the member knows bucket.Refundable (Speaks)
 
 	checks  *lane           // for all checks but those with Relay
 	relay   func() *lane    // returns the lane for checks with Relay. The first call makes it: most pipes never need one
@@ -175,7 +176,10 @@ func (p *Pipe) Send(a *Check) {
 }
 
 // Speaks tells the pipe which versions of the wire the member speaks, as WireVersions has them. Until then it sends what every member understands.
-func (p *Pipe) Speaks(said uint8) { p.remembers.Store(!Plain(said)) }
+func (p *Pipe) Speaks(said uint8) {
+	p.remembers.Store(!Plain(said))
+	p.refundable.Store(knowsRefundable(said))
+}
 
 // Stats returns the pipe's counters.
 func (p *Pipe) Stats() *PipeStats { return p.stats }

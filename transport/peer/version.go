@@ -9,6 +9,7 @@ import "fmt"
 //	      6 | all queries that there are today, and all batches and mail but those below. Mail of the kinds 9, 10 and 18 and signed messages (guard.go) are only received
 //	      7 | also limits that need more than a count (Plain), and mail of the kinds 21 to 23: what members say while nothing happens, and after a pause (SaysAlive).
 //	        | It sends a request again when it is asked to (statusAgain). A member of version 6 does so over a new connection
+//	      8 | also what the settlement of a reservation may refund (bucket.Refundable)
 //
 // Each member says in its gossip which versions it speaks, from the oldest to the newest. Two members use the newest version that both speak. If
 // there is none, each keeps the other one out, and names it in its log.
@@ -17,12 +18,14 @@ import "fmt"
 // code for a version is removed. Members that speak no newer version can then not be in one cluster with this build.
 const (
 	oldestWire = 6
-	newestWire = 7
+	newestWire = 8
 
 	// wireVersionMemory is the first version with limits that need more than a count.
 	wireVersionMemory = 7
 	// wireVersionAlive is the first version with hold.Alive.
 	wireVersionAlive = 7
+	// wireVersionRefundable is the first version with bucket.Refundable.
+	wireVersionRefundable = 8
 )
 
 // Plain reports whether a member that says this of its versions knows only the count of a limit. It decides as if the limit had no
@@ -30,6 +33,12 @@ const (
 func Plain(said uint8) bool {
 	_, newest := versionRange(said)
 	return newest < wireVersionMemory
+}
+
+// knowsRefundable reports whether a member that says this of its versions understands bucket.Refundable.
+func knowsRefundable(said uint8) bool {
+	_, newest := versionRange(said)
+	return newest >= wireVersionRefundable
 }
 
 // SaysAlive reports whether a member that says this of its versions sends and understands a hold.Alive and a hold.Confirm.

@@ -124,6 +124,7 @@ func (plan *Plan) check(key *planned, c *combination, like *contribution) {
 	if plan.Job != 0 {
 		if like.settling != nil {
 			last.Op, last.Job = bucket.Reserve, jobAfter(plan.Job, len(plan.settlings))
+			last.Refundable = like.settling.Refundable()
 		}
 		plan.settlings = append(plan.settlings, like.settling)
 	}
@@ -135,6 +136,9 @@ func (plan *Plan) check(key *planned, c *combination, like *contribution) {
 		if steer(last); blocked && !hasBlocked(last.Limits) {
 			last.Hits = 1 // an operator lets this caller through
 		}
+	}
+	if like.settling != nil && len(last.Limits) > 1 && cost.HasPlaces(last.Limits) {
+		last.Each = true // a concurrency limit may decide the check, and the response shows a rate limit
 	}
 }
 

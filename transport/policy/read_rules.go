@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -220,7 +221,22 @@ func readQuota(d *reader, r *rule, val *yaml.Node) {
 	r.quota, r.at.limits = new(quota), []*yaml.Node{}
 	if seen := yamlfile.Fields(d, val, "limits", quotaFields, r); len(seen) < len(quotaFields) {
 		d.Errorf(val, "limits: { from: quota, at_most: 10000/1m, else: 100/1m }", "a limit taken from the request requires from, at_most and else")
+	} else if len(r.limits) == 1 && r.quota.most.Count > 0 {
+		d.inheritOptions(&r.limits[0], &r.quota.most)
 	}
+}
+
+// inheritOptions gives `else` the lockout and time zone of `at_most`, unless it has its own. Both use one counter, so
+// `at_most` also follows a time zone that only `else` names.
+func (d *reader) inheritOptions(other, most *transport.Limit) {
+	other.Lockout = cmp.Or(other.Lockout, most.Lockout)
+	namesZone := func(l *transport.Limit) bool { return l.TimeZone != 0 && l.TimeZone != d.p.timeZone }
+	if !namesZone(other) {
+		other.TimeZone = most.TimeZone
+	} else if !namesZone(most) {
+		most.TimeZone = other.TimeZone
+	}
+	other.Text = other.Limit.String()
 }
 
 // bring gives a contribution the limit that comes with the request. A header that no gateway has sent can only lower it.
@@ -228,11 +244,11 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	l, q := &plan.lookup, c.rule.quota
 	text, _, _ := l.Value(q.from, m)
 	count, ok := cost.ParseHits(text)
-	if !ok || len(c.limits) == 0 {
+	if !ok || (len(c.limits) == 0 && count > 0) { // an integration that cannot limit concurrency can still deny everything
 		return
 	}
 	if count = min(count, q.most.Count); l.IsClaim(&l.Attributes[q.from]) {
-		count = min(count, c.limits[0].Count)
+		count = min(count, c.rule.limits[0].Count)
 	}
 	c.override = -2 - int(count)
 	plan.scratch = c.appendName(append(plan.scratch[:0], byte(plan.sees)))
@@ -243,11 +259,12 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 func (r *rule) brought(count uint32) []transport.Limit {
 	l, most := r.limits[0], r.quota.most.Limit
 	l.Limit.Count = max(count, 1)
+	l.Lockout, l.TimeZone = cmp.Or(most.Lockout, l.Lockout), most.TimeZone
 	if l.Algorithm == bucket.TokenBucket {
 		l.Burst = uint32(max(uint64(most.Burst)*uint64(count)/uint64(most.Count), 1))
 	}
 	if l.Text = l.Limit.String(); count == 0 {
-		l.Text = Blocked
+		l.Text, l.Unit = Blocked, bucket.Hits // it denies because a request costs more hits than it allows
 	}
 	return []transport.Limit{l}
 }

@@ -32,7 +32,8 @@ type task struct {
 	answer   *cost.Reader // nil: the answer does not say what the request has cost
 	known    bool         // a node has decided the reservation
 	places   bool
-	answered bool // only its places are left to be settled
+	shadowed uint64 // the shadow limits that would have denied the request, and so have spent nothing
+	answered bool   // only its places are left to be settled
 	tallies  []*tally
 }
 
@@ -54,6 +55,7 @@ func (plan *Plan) Work(decisions []transport.Decision) *Work {
 		}
 		t := task{check: *c, settling: plan.settlings[i], known: decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull, places: cost.HasPlaces(c.Limits)}
 		t.check.Key, t.check.Each = bytes.Clone(c.Key), false
+		t.shadowed = decisions[i].Shadowed
 		if t.settling.Cost.Known() {
 			t.answer = cost.NewReader(&t.settling.Cost)
 		}
@@ -203,10 +205,18 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 			}
 		}
 	}
+	if counts {
+		c.Refundable = bucket.RefundableHits // the request counts, even if it has cost nothing
+	}
 	checks = append(checks, c)
-	if !counts && t.known { // settling only changes hits
+	if !counts && t.known { // through a client, and at an older release, settling only changes hits
 		back := t.check
-		back.Limits = slices.DeleteFunc(slices.Clone(back.Limits), func(l transport.Limit) bool { return l.Unit != bucket.Requests })
+		back.Limits = nil
+		for i, l := range t.check.Limits {
+			if l.Unit == bucket.Requests && t.shadowed&(1<<i) == 0 {
+				back.Limits = append(back.Limits, l)
+			}
+		}
 		if back.Op, back.Job, back.Hits = bucket.Once, jobAfter(back.Job, MaxKeys*bucket.MaxWants), -1; len(back.Limits) > 0 {
 			checks = append(checks, back)
 		}
@@ -214,6 +224,7 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 	if t.settling.Outcomes.Clears(status) && t.known {
 		clear := t.check
 		clear.Op, clear.Job, clear.Value, clear.Hits = bucket.Ask, 0, 0, -transport.MaxHits
+		clear.Refundable = bucket.RefundableHits
 		clear.Limits, _ = cost.WithoutPlaces(limits)
 		checks = append(checks, clear)
 	}

@@ -99,28 +99,23 @@ func (c *Call) next() *part {
 // render turns the decisions into the answer.
 func (c *Call) render(now bucket.Instant) {
 	decisions := c.round.Decisions
-	allowed := transport.AllAllowed(decisions)
 	c.Unavailable = slices.ContainsFunc(decisions, func(d transport.Decision) bool { return d.Via == transport.ViaUnavailable })
+	if !transport.AllAllowed(decisions) {
+		c.renderDenial(now)
+		return
+	}
 	var least *policy.Answer // the one whose limit has the fewest hits left
 	c.merged = c.merged[:0]
-	known := slices.ContainsFunc(decisions, isDenial)
 	for _, part := range c.parts {
 		own, a := decisions[part.from:part.to], &part.answer
-		if !allowed && (known && !slices.ContainsFunc(own, isDenial) || transport.AllAllowed(own)) {
-			continue // another policy denies the request
-		}
 		part.policy.Render(&part.plan, own, now, a)
 		if !c.Again {
 			part.policy.Tally(&part.plan, own, a)
 		}
-		if !allowed {
-			c.Allowed, c.Status, c.Headers, c.Body, c.Decision, c.By = false, a.Status, a.Headers, a.Body, a.Decision, a.By
-			return
-		}
 		c.Work = c.Work.And(part.plan.Work(own))
 		c.WouldDeny = append(c.WouldDeny, part.plan.WouldDeny(own)...)
 		c.merged = append(c.merged, a.Headers...)
-		if a.Decision != nil && (least == nil || a.Decision.Remaining < least.Decision.Remaining) {
+		if a.Decision != nil && (least == nil || a.Outranks(least)) {
 			least = a
 		}
 	}
@@ -131,6 +126,26 @@ func (c *Call) render(now bucket.Instant) {
 		}
 	}
 	c.Headers = c.merged
+}
+
+// renderDenial makes the answer the denial of the policy with the longest wait.
+func (c *Call) renderDenial(now bucket.Instant) {
+	var longest *part
+	for _, part := range c.parts {
+		own := c.round.Decisions[part.from:part.to]
+		if transport.AllAllowed(own) {
+			continue
+		}
+		part.policy.Render(&part.plan, own, now, &part.answer)
+		if longest == nil || part.answer.Outranks(&longest.answer) {
+			longest = part
+		}
+	}
+	a := &longest.answer
+	if !c.Again {
+		longest.policy.Tally(&longest.plan, c.round.Decisions[longest.from:longest.to], a)
+	}
+	c.Allowed, c.Status, c.Headers, c.Body, c.Decision, c.By = false, a.Status, a.Headers, a.Body, a.Decision, a.By
 }
 
 // isDenial reports whether a limit has denied the check. Others may not have been decided: no node could, or the denial made them pointless (transport.Denier).

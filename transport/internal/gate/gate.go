@@ -83,7 +83,7 @@ func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) er
 }
 
 // Ask decides c.Request by all of the policies, and fills in the answer. A request passes if all policies allow it. Otherwise it spends
-// nothing under any of them, and the first one that denies it has the answer.
+// nothing under any of them, and the one with the longest wait has the answer.
 func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	c.Answer = Answer{Allowed: true, Status: http.StatusOK}
 	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)

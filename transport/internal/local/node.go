@@ -37,7 +37,7 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 	n.wants = n.wants[:0]
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		n.wants = append(n.wants, bucket.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Value: key.Value(c.Value), Calendar: l.CalendarAt(n.Now)})
+		n.wants = append(n.wants, bucket.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Value: key.Value(c.Value), Calendar: l.CalendarAt(n.Now)})
 	}
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))

@@ -63,7 +63,7 @@ func (d *Decided) numbersOf(picked Pick) (n numbers, ok bool) {
 	var of *transport.Limit
 	d.eachLimit(func(l *transport.Limit, state bucket.State, known bool) {
 		one := transport.Decision{Outcome: bucket.Outcome{Allowed: true, State: state}}
-		if known && picked.Fits(l) && (of == nil || tighter(&one, &least)) {
+		if known && picked.Fits(l) && (of == nil || tighter(&one.State, &least.State)) {
 			least, of = one, l
 		}
 	})

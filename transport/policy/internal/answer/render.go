@@ -103,6 +103,7 @@ func Settle(checks []transport.Check, decisions []transport.Decision) settlement
 	s := settlement{-1, -1, -1}
 	for i := range decisions[:min(len(decisions), len(checks))] {
 		d := &decisions[i]
+		preferRateLimit(&checks[i], d)
 		known := d.Via != transport.ViaUnavailable && d.By >= 0 && d.By < len(checks[i].Limits) && !checks[i].Limits[d.By].Shadow
 		switch {
 		case !known:
@@ -111,25 +112,61 @@ func Settle(checks []transport.Check, decisions []transport.Decision) settlement
 			}
 		case !d.Allowed && (s.Denied < 0 || longer(d, &decisions[s.Denied])):
 			s.Denied = i
-		case d.Allowed && (s.Allowed < 0 || shownBefore(checks, decisions, i, s.Allowed)):
+		case d.Allowed && (s.Allowed < 0 || shownBefore(&checks[i].Limits[d.By], d, &checks[s.Allowed].Limits[decisions[s.Allowed].By], &decisions[s.Allowed])):
 			s.Allowed = i
 		}
 	}
 	return s
 }
 
-// shownBefore reports whether admission i says more to the caller than j. What runs at once says least: it may have changed already.
-func shownBefore(checks []transport.Check, decisions []transport.Decision, i, j int) bool {
-	of := func(i int) bool { return checks[i].Limits[decisions[i].By].Unit == bucket.Places }
-	return !of(i) && of(j) || of(i) == of(j) && tighter(&decisions[i], &decisions[j])
+// preferRateLimit makes the tightest rate limit the deciding limit of an allowed check that a concurrency limit has decided.
+func preferRateLimit(c *transport.Check, d *transport.Decision) {
+	if len(d.Each) != len(c.Limits) || !d.Allowed || d.By < 0 || d.By >= len(c.Limits) || c.Limits[d.By].Unit != bucket.Places {
+		return
+	}
+	for j := range c.Limits {
+		if l := &c.Limits[j]; l.Shadow || l.Unit == bucket.Places {
+			continue
+		}
+		if c.Limits[d.By].Unit == bucket.Places || tighter(&d.Each[j], &d.State) {
+			d.By, d.State = j, d.Each[j]
+		}
+	}
 }
 
+// Outranks reports whether a is the response to a request for which another policy has the response b. Both must
+// allow the request, or both deny it. The choice is the same as among the limits of one policy.
+func (a *Answer) Outranks(b *Answer) bool {
+	switch {
+	case a.Decision == nil || b.Decision == nil:
+		return a.Decision != nil
+	case a.Allowed:
+		return shownBefore(a.By, a.Decision, b.By, b.Decision)
+	}
+	return longer(a.Decision, b.Decision)
+}
+
+// shownBefore reports whether admission d under limit l says more to the caller than another. What runs at once says least: it may have changed already.
+func shownBefore(l *transport.Limit, d *transport.Decision, otherLimit *transport.Limit, other *transport.Decision) bool {
+	if (l.Unit == bucket.Places) != (otherLimit.Unit == bucket.Places) {
+		return otherLimit.Unit == bucket.Places
+	}
+	return tighter(&d.State, &other.State)
+}
+
+// longer reports whether denial d is shown rather than another. A block comes first, because other limits are not always checked beside it.
 func longer(d, than *transport.Decision) bool {
-	return d.Never && !than.Never || d.Never == than.Never && d.Retry > than.Retry
+	switch {
+	case d.Blocked != than.Blocked:
+		return d.Blocked
+	case d.Never != than.Never:
+		return d.Never
+	}
+	return d.Retry > than.Retry
 }
 
-func tighter(d, than *transport.Decision) bool {
-	return d.Remaining < than.Remaining || d.Remaining == than.Remaining && d.Reset > than.Reset
+func tighter(s, than *bucket.State) bool {
+	return s.Remaining < than.Remaining || (s.Remaining == than.Remaining && s.Reset > than.Reset)
 }
 
 func count(d *transport.Decision, by *transport.Limit, now bucket.Instant) numbers {
@@ -142,7 +179,7 @@ func count(d *transport.Decision, by *transport.Limit, now bucket.Instant) numbe
 		n.of[ValueLimit], n.of[ValueRemaining] = int64(d.Limit), int64(d.Remaining)
 	}
 	n.of[ValueCurrent], n.of[ValueWindow] = int64(d.Current), seconds(by.Window.Longest())
-	n.of[ValueReset], n.of[ValueResetUnix] = seconds(reset), resetSecond(now, reset, by)
+	n.of[ValueReset], n.of[ValueResetUnix] = seconds(reset), resetSecond(now, reset, by, d)
 	wait := time.Duration(0)
 	switch {
 	case !d.Allowed:
@@ -150,7 +187,7 @@ func count(d *transport.Decision, by *transport.Limit, now bucket.Instant) numbe
 	case d.Remaining == 0:
 		wait = reset
 	}
-	n.of[ValueRetryAfter], n.of[ValueRetryAfterDate] = max(1, seconds(wait)), resetSecond(now, wait, by)
+	n.of[ValueRetryAfter], n.of[ValueRetryAfterDate] = max(1, seconds(wait)), resetSecond(now, wait, by, d)
 	n.of[ValueRetryAfterMs] = max(1, int64((wait+time.Millisecond-1)/time.Millisecond))
 	return n
 }
@@ -161,9 +198,10 @@ func seconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.
 //
 // A fixed window ends on a whole second. But the reset was computed a little before now, when the limit was decided, and maybe by
 // the clock of another node. So the sum may be a little beside a whole second, and the nearest second is the window's end.
-func resetSecond(now bucket.Instant, reset time.Duration, by *transport.Limit) int64 {
+func resetSecond(now bucket.Instant, reset time.Duration, by *transport.Limit, d *transport.Decision) int64 {
 	at := int64(now.Add(reset))
-	if by.Algorithm == bucket.FixedWindow && by.Window.Longest()%time.Second == 0 && reset > 0 {
+	endsWithWindow := by.Algorithm == bucket.FixedWindow && !d.LockedOut && !d.Blocked
+	if endsWithWindow && by.Window.Longest()%time.Second == 0 && reset > 0 {
 		return (at + 5e5) / 1e6
 	}
 	return (at + 1e6 - 1) / 1e6

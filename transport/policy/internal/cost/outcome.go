@@ -80,6 +80,17 @@ type Settling struct {
 	Cost     answerCost
 }
 
+// Refundable returns what a settlement may refund.
+func (s *Settling) Refundable() bucket.Refundable {
+	switch {
+	case len(s.Outcomes.Statuses) > 0:
+		return bucket.RefundableAll
+	case s.Cost.Known():
+		return bucket.RefundableHits
+	}
+	return bucket.RefundableNothing
+}
+
 // Text is the same for all that settle alike.
 func (s *Settling) Text() string {
 	return fmt.Sprint(s.Cost.text(), s.Outcomes.Explained(), "; at least ", s.Cost.least)

@@ -1,0 +1,29 @@
+package peer
+
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+func TestRefundableOnTheWire(t *testing.T) {
+	c := GetCall(1)
+	defer c.Release()
+	var wants [bucket.MaxWants]bucket.Want
+	var e Entry
+	for _, refundable := range []bucket.Refundable{bucket.RefundableNothing, bucket.RefundableAll, bucket.RefundableHits} {
+		w := want(3, 10)
+		w.Refundable = refundable
+		check := fill(c, 0, 3, 1, w)
+		if _, err := readEntry(appendEntry(nil, check, 1), &e, &wants); err != nil || e.Wants[0] != w {
+			t.Errorf("readEntry returned %+v and error %v, want %+v", e.Wants, err, w)
+		}
+		older := appendEntry(nil, withoutRefundable(check), 1)
+		if flags := older[len(older)-1]; flags != 0 {
+			t.Errorf("a member of version 7 gets the flags %#x for Refundable %d, want none", flags, refundable)
+		}
+	}
+	if knowsRefundable(speaks(6, 7)) || !knowsRefundable(WireVersions) {
+		t.Error("knowsRefundable must be true from version 8 on, and only then")
+	}
+}
