@@ -69,7 +69,7 @@ type Outcome struct {
 	// Settled means that this check or an earlier one has reported the job's final cost.
 	Settled bool
 	// LockedOut means that the deciding limit denies because of a lockout, which this check or an
-	// earlier one started.
+	// earlier one started. A peek at a single shadow limit has it if that limit would.
 	LockedOut bool
 	// By is the index of the Want that decided, or -1. Among limits that deny, it is the one with
 	// the longest wait. If all allow, it is the one with the fewest hits remaining; ties go to the

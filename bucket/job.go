@@ -115,6 +115,9 @@ func (p *Partition) Do(now Instant, wants []Want, job Job, hits int64, out *Outc
 	case Renew:
 		p.renew(now, wants, job.ID, out)
 	case Undo:
+		if hits == EndLockouts && p.markOf(now, job.ID) == 0 {
+			p.endLockouts(now, wants)
+		}
 		p.undo(now, wants, job.ID, uint64(hits), out)
 	default:
 		p.count(now, wants, job, hits, out)

@@ -56,7 +56,7 @@ func (p *Partition) offences(now Instant, w *Want) (n uint64, latest Instant) {
 // lockedUntil returns until when the caller is locked out, or 0.
 func (p *Partition) lockedUntil(now Instant, w *Want) Instant {
 	n, latest := p.offences(now, w)
-	if until := latest + w.Limit.Lockout.after(n).micros(); n > 0 && now < until {
+	if until := latest + w.Limit.Lockout.after(n).micros(); n > 0 && now < until && !p.wasRaised(now, w) {
 		return until
 	}
 	return 0
@@ -90,6 +90,7 @@ func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, op Op, n
 		l.setAux(firstHit) // so that the note is not kept to the end of an aligned window after a journey
 		t.locked = now + lasts.micros()
 		l.marks[lockoutEnds] = uint64(t.locked)
+		p.noteExceeded(now, w, lasts)
 	}
 	for i := range wants {
 		p.findLines(&wants[i], &ts[i]) // evicting and inserting has moved lines

@@ -65,9 +65,7 @@ func (p *Partition) reset(now Instant, w *Want) {
 	default:
 		p.refundLocked(now, -1, w, math.MaxUint64)
 	}
-	if w.Limit.LocksOut() {
-		p.dropNotes(now, w.lockoutID())
-	}
+	p.forgetOffences(now, w)
 }
 
 func (p *Partition) refundLocked(now, at Instant, w *Want, hits uint64) {

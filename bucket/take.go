@@ -55,6 +55,9 @@ func (p *Partition) decide(now Instant, wants []Want, job Job, hits uint64, out 
 	switch {
 	case hits == 0 && job.Op != Reserve:
 		p.report(now, wants, ts, n, out)
+		if len(wants) == 1 && wants[0].Shadow {
+			out.LockedOut = ts[0].locked != 0
+		}
 		return
 	case !out.Allowed:
 		p.noteDenial(now, wants, ts, n)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/hold"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -29,7 +30,7 @@ type Explanation struct {
 	Ring      string `json:"ring"`
 	// Leases is what this node may answer without asking the holder.
 	Leases []LeaseEntry `json:"purse,omitempty"`
-	// Limits has, for each limit asked for, the answer that a check of one hit would get now. Nothing is spent. In a
+	// Limits has, for each limit asked for, the answer that the next request would get now. Nothing is spent. In a
 	// split, a limit follows the on_split of its own rule. A request that several rules count follows the strictest
 	// one.
 	Limits []LimitState `json:"limits,omitempty"`
@@ -64,6 +65,13 @@ type LimitState struct {
 	Via      string `json:"via"`
 	// LockedOut: the key has exceeded the limit, and is out until RetryMS is over.
 	LockedOut bool `json:"locked_out,omitempty"`
+	// Cost is the number of hits of the next request, if that is more than 1.
+	Cost int64 `json:"cost,omitempty"`
+	// Conditional: the rule's condition depends on something that the key does not say.
+	Conditional bool `json:"conditional,omitempty"`
+	// DependsOn names the attribute that sets the limit, if the key does not say its value. Limit is
+	// then the highest possible one.
+	DependsOn string `json:"depends_on,omitempty"`
 	// CountsOnly: the holder runs an older release, which has no lockouts and no time zones, and counts each request instead of different values.
 	CountsOnly bool `json:"counts_only,omitempty"`
 
@@ -71,7 +79,7 @@ type LimitState struct {
 }
 
 // Explain tells which member decides for a key, and peeks at the given limits. Each peek has one limit, and may have a
-// key of its own. A limit with Count 0 is lifted by an override. Limits of policies that were never spent from are left
+// key of its own. Its Hits are the cost of a request. A limit with Count 0 is lifted by an override. Limits of policies that were never spent from are left
 // out; inline limits are always there.
 func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 	hash := n.hasher.Load().Key(key)
@@ -97,25 +105,27 @@ func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 
 // appendLimitStates peeks at some limits, and appends their states.
 func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []transport.Check) []LimitState {
-	req := transport.Request{Deadline: time.Now().Add(transport.DefaultTimeout)}
-	for _, p := range peeks {
-		// If nobody can decide, the explanation must not say "allowed".
-		c := transport.Check{Key: p.Key, Limits: []transport.Limit{p.Limits[0]}, OnSplit: p.OnSplit, Unavailable: transport.Deny}
-		c.Limits[0].Shadow = false // otherwise Allowed would always be true
+	var checks []transport.Check
+	for _, c := range peeks {
 		if c.Key == nil {
 			c.Key = []byte(e.Key)
 		}
+		if c.Limits[0].Text == transport.Blocked {
+			c.Hits = 0
+		}
 		if c.Limits[0].Count > 0 {
-			req.Checks = append(req.Checks, c)
+			checks = append(checks, c)
 		}
 	}
-	n.Check(&req)
-	decisions := req.Decisions
+	decisions := transport.Peek(n, checks, time.Now().Add(transport.DefaultTimeout))
 	for i := range peeks {
 		l := &peeks[i].Limits[0]
 		x := LimitState{Policy: l.Policy, Rule: l.Rule, Limit: l.Text, Shadow: l.Shadow}
 		if key := string(peeks[i].Key); key != "" && key != e.Key {
 			x.Key = key
+		}
+		if l.Unit == bucket.Hits && l.Text != transport.Blocked && peeks[i].Hits > 1 {
+			x.Cost = peeks[i].Hits
 		}
 		if l.Count == 0 {
 			x.Allowed, x.Remaining = true, math.MaxUint32

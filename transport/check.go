@@ -111,9 +111,8 @@ type Check struct {
 	// Caller is the offset in Key at which the caller's identity starts. Any bytes before it name a
 	// rule or a limit.
 	Caller uint16
-	// Address is the client's address, such as "ip=203.0.113.9". A policy sets it when the key may
-	// not contain the address, so that a block on the address still applies. It is never sent to
-	// other nodes.
+	// Address is another key of the same request, such as the client's address "ip=203.0.113.9". A
+	// block of that key denies the check too. It is never sent to other nodes.
 	Address []byte
 }
 

@@ -27,6 +27,10 @@ type Config struct {
 	Callers func(text string) []policy.Named
 	// Misspelt returns what a text may mean whose attribute no policy has: policy.Misspelt.
 	Misspelt func(text string) string
+	// Override gives a check the limits that operators have set for its key.
+	Override func(*transport.Check)
+	// Hash returns the key under which a record is stored for a text that may be a secret.
+	Hash func(text string) string
 	// Doors returns the doors' counters, for metrics.
 	Doors func() []DoorStats
 	// MissingSince returns when a member stopped answering, or zero.

@@ -170,7 +170,8 @@ type Reset struct {
 // Revoked says whose links have ended.
 type Revoked struct {
 	Key    string   `json:"key"`
-	Missed []string `json:"missed"` // nodes that did not answer
+	Missed []string `json:"missed"`          // nodes that did not answer
+	Older  []string `json:"older,omitempty"` // nodes of a release that is too old
 }
 
 // A Link leads to the page of a customer.

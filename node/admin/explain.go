@@ -44,26 +44,30 @@ func (a *pages) explain(r *http.Request) (any, error) {
 	}
 	s, _ := whom.whom(asking, key) // whom nobody can be, has spent nothing
 	if len(peeks) == 0 {
-		if key = s.Keys[0]; len(s.Own) == 0 && len(s.Others) > 0 {
-			key = string(s.Others[0].Key)
-		}
+		key = s.shownKey()
 	}
 	peeks = append(append(peeks, a.peeks(&s, shownOfGroup)...), s.Others...)
 	if len(peeks) > maxExplained {
 		peeks = peeks[:maxExplained]
 	}
+	for i := range peeks {
+		peeks[i].Hits = s.Terms.Of(&peeks[i]).Cost
+	}
 	answer := Explanation{Explanation: a.Node.Explain([]byte(key), peeks)}
 	if s.Group {
 		answer.Holder = "" // each caller has one
 	}
-	for i := range answer.Limits { // of programs
-		if l := &answer.Limits[i]; withoutRule([]byte(l.Key)) == key {
+	for i := range answer.Limits {
+		l := &answer.Limits[i]
+		terms := s.Terms.Of(&transport.Check{Key: []byte(cmp.Or(l.Key, key)), Limits: []transport.Limit{{Policy: l.Policy, Rule: l.Rule}}})
+		l.Conditional, l.DependsOn = terms.Conditional, terms.DependsOn
+		if withoutRule([]byte(l.Key)) == key { // a program's key has the name of its rule in front
 			l.Key = ""
 		} else {
 			l.Key = withoutRule([]byte(l.Key))
 		}
 	}
-	for _, k := range keysFor(key, peeks) {
+	for _, k := range keysFor(append([]string{key, s.BlockedBy}, s.Keys...), peeks) {
 		said, _ := a.Steering.Find(k)
 		for _, r := range said {
 			if !slices.ContainsFunc(answer.Operators, func(o steering.Record) bool { return o.Stamp == r.Stamp && o.Key == r.Key && o.Kind == r.Kind }) {
@@ -71,8 +75,17 @@ func (a *pages) explain(r *http.Request) (any, error) {
 			}
 		}
 	}
-	a.denyBlocked(answer.Limits, key)
+	a.denyBlocked(answer.Limits, key, s.BlockedBy)
 	return answer, nil
+}
+
+// shownKey returns the key that an explanation is about: the subject's own, unless only rules with
+// another key count it.
+func (s *subject) shownKey() string {
+	if others := slices.Concat(s.Derived, s.Others); len(s.Own) == 0 && len(others) > 0 {
+		return string(others[0].Key)
+	}
+	return s.Keys[0]
 }
 
 // withoutRule returns a key without the names of a program's rule, which may stand in front of it.
@@ -85,11 +98,12 @@ func withoutRule(key []byte) string {
 const shownOfGroup = 20
 
 // denyBlocked says of limits that a blocked key is denied. key is that of the limits that name none.
-func (a *pages) denyBlocked(limits []node.LimitState, key string) {
+// A block of blockedBy, which may be "", denies under all limits.
+func (a *pages) denyBlocked(limits []node.LimitState, key, blockedBy string) {
 	now, blocks := time.Now(), map[string]*steering.Record{}
 	for i := range limits {
 		l := &limits[i]
-		of := cmp.Or(l.Key, key)
+		of := cmp.Or(blockedBy, l.Key, key)
 		block, known := blocks[of]
 		if !known {
 			_, block = a.Steering.Find(of)
@@ -99,15 +113,16 @@ func (a *pages) denyBlocked(limits []node.LimitState, key string) {
 			continue
 		}
 		l.Allowed, l.Via = false, transport.ViaDeniedCache.String()
+		l.Conditional, l.DependsOn = false, ""
 		if block.Expires > 0 {
 			l.RetryMS = max(block.Expires-now.UnixMilli(), 1)
 		}
 	}
 }
 
-// keysFor returns a key, and those that the peeks have instead.
-func keysFor(key string, peeks []transport.Check) []string {
-	keys := []string{key}
+// keysFor returns some keys, and those that the peeks have instead.
+func keysFor(keys []string, peeks []transport.Check) []string {
+	keys = slices.DeleteFunc(keys, func(key string) bool { return key == "" })
 	for i := range peeks {
 		if k := withoutRule(peeks[i].Key); k != "" && !slices.Contains(keys, k) {
 			keys = append(keys, k)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -19,10 +20,13 @@ func (a *pages) link(o *Order, s *subject, err error) (any, error) {
 	lasts := time.Duration(cmp.Or(o.ForMS, usualLink.Milliseconds())) * time.Millisecond
 	switch {
 	case err != nil:
-	case s.Group || len(s.Keys) > 1:
+	case s.Group || len(s.Keys)+len(s.PlainKeys) > 1:
 		err = fmt.Errorf("%s matches several callers, but a customer page shows only one: specify a single caller", o.Key)
 	case lasts > maxLink:
 		err = fmt.Errorf("for_ms %d: a link can be valid for at most %d ms (400 days)", o.ForMS, maxLink.Milliseconds())
+	}
+	if err == nil && s.Keys[0] == s.unconfirmed {
+		err = errors.New("the key may be a secret: specify its attribute, as in user=42")
 	}
 	url, until := "", time.Now().Add(lasts)
 	if err == nil {
@@ -36,18 +40,35 @@ func (a *pages) link(o *Order, s *subject, err error) (any, error) {
 }
 
 // revoke ends all links of a customer, on all nodes. The record lasts as long as the oldest of them might.
-func (a *pages) revoke(o *Order, s *subject, _ error) (any, error) { // the policies may have changed since the link was made
-	keys := slices.Clone(s.Keys)
-	if !slices.Contains(keys, o.Key) {
-		keys = append(keys, o.Key)
+func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
+	if unclear := ambiguous(""); errors.As(err, &unclear) {
+		return nil, err
 	}
-	var missed []string
+	// The policies may have changed since the link was made, so its key may be exactly the text,
+	// whatever they make of that today. The text may be a secret, so only its hash is stored.
+	var keys []string
+	for _, r := range a.recordsToStore(s, steering.Revocation) {
+		if s.ofPolicy || len(s.reached) > 0 {
+			keys = append(keys, r.Key)
+		}
+	}
+	shown := o.Key // only for the response
+	if len(keys) > 0 {
+		shown = keys[0]
+	}
+	if hash := a.Hash(o.Key); !slices.Contains(keys, o.Key) && !slices.Contains(keys, hash) {
+		keys = append(keys, hash)
+	}
+	answer := Revoked{Key: shown}
 	for _, key := range keys {
 		told, err := a.Steering.Put(steering.Record{Kind: steering.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLink).UnixMilli()})
 		if err != nil {
 			return nil, err
 		}
-		missed = told.Missed
+		answer.Missed = append([]string{}, told.Missed...)
+		if !slices.Contains(keys, shown) {
+			answer.Older = told.Outdated
+		}
 	}
-	return Revoked{keys[0], append([]string{}, missed...)}, nil
+	return answer, nil
 }

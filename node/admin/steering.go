@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/steering"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // Steering has the overrides and blocks that operators have set, on all members.
@@ -28,6 +30,8 @@ type Steering interface {
 	Find(key string) (list []steering.Record, blocked *steering.Record)
 	// Reset returns what was spent. Each peek has a key and one limit. It returns those whose holder does not answer.
 	Reset(peeks []transport.Check) (missed []transport.Check)
+	// EndLockouts is like Reset, but leaves what was spent.
+	EndLockouts(peeks []transport.Check) (missed []transport.Check)
 
 	// PushPolicies makes the files of a record the policies of all members, or changes nothing. A steering.RefusedError names the members that cannot use them.
 	PushPolicies(ctx context.Context, r steering.Record) (steering.Told, error)
@@ -50,6 +54,8 @@ type Order struct {
 	Rule   string   `json:"rule,omitempty" want:"a rule name, such as \"search\""`
 	Limits []string `json:"limits,omitempty" want:"a list of limits, such as [\"1000/1m\"]"`
 	ForMS  int64    `json:"for_ms,omitempty" want:"a number of milliseconds, such as 3600000 for an hour"` // 0: without an end
+	// KeepOthers makes an override replace only the limits with the same window and unit.
+	KeepOthers bool `json:"keep_others,omitempty" want:"true or false"`
 	// Groups says that the sender means a network or a star. It changes nothing: a node of a release without them refuses the order, and does not misread it.
 	Groups bool   `json:"groups,omitempty" want:"true or false"`
 	Reason string `json:"reason,omitempty" want:"a string, such as \"launch day\""`
@@ -99,16 +105,10 @@ func (a *pages) order(do func(o *Order, s *subject, err error) (any, error)) jso
 // say returns the page that sets a record of this kind, or removes it.
 func (a *pages) say(kind string, remove bool) jsonPage {
 	return a.order(func(o *Order, s *subject, err error) (any, error) {
-		records := s.records(kind)
-		var locked, unknown []transport.Check // the lockouts that this order ends
-		if none := uncounted(""); remove {
-			if kind == steering.Block {
-				locked, unknown = a.lockouts(s, o)
-			}
-			if records, err = a.inForce(kind, o, records); len(locked) > 0 || len(unknown) > 0 {
-				err = nil
-			}
-		} else if errors.As(err, &none) && kind == steering.Block && s.isUncountedAddress() {
+		if remove {
+			return a.remove(kind, o, s)
+		}
+		if none := uncounted(""); errors.As(err, &none) && kind == steering.Block && s.isUncounted() {
 			err = nil
 		} else if err == nil {
 			err = s.cannotReach(kind, o)
@@ -116,51 +116,162 @@ func (a *pages) say(kind string, remove bool) jsonPage {
 		if err != nil {
 			return nil, err
 		}
-		if kind == steering.Override && !remove {
-			locked, unknown = a.lockouts(s, o)
-			locked, unknown = raisedBy(o.Limits, locked), raisedBy(o.Limits, unknown)
-		}
-		answer := Told{Records: records}
-		for i := range records {
-			record := &records[i]
-			record.Policy, record.Rule, record.Reason, record.Author, record.Removed = o.Policy, o.Rule, o.Reason, o.Author, remove
-			if record.Limits = o.Limits; o.ForMS > 0 && !remove {
-				record.Expires = time.Now().UnixMilli() + o.ForMS
-			}
-			told, err := a.Steering.Put(*record)
-			if err != nil {
-				return nil, err
-			}
-			if answer.Missed = append([]string{}, told.Missed...); s.Group {
-				answer.Older = told.NoGroups
-			}
-			if told.Newer != nil {
-				answer.Note = "not applied: another operator changed it at the same time. Now active: " + describe(told.Newer)
-			}
-		}
-		if len(locked) > 0 {
-			unknown = append(unknown, a.Steering.Reset(locked)...)
-		}
-		lasting := unanswered(unknown)
-		if len(records) == 0 && lasting != "" {
-			return nil, problem(http.StatusServiceUnavailable, lasting)
-		}
-		if len(records) == 0 { // there was no block, but a lockout
-			return Told{Record: Record{Kind: kind, Key: s.Keys[0], Removed: true}, Missed: []string{}}, nil
-		}
-		answer.Record = records[0]
-		if !s.isUncountedAddress() {
-			reached := len(s.callers())
-			answer.Reached = &reached
-		}
-		if answer.Note == "" {
-			answer.Note = a.note(&records[0], s)
-		}
-		if lasting != "" {
-			answer.Note = strings.TrimPrefix(answer.Note+"; "+lasting, "; ")
-		}
-		return answer, nil
+		return a.set(kind, o, s)
 	})
+}
+
+// set sets an override or a block.
+func (a *pages) set(kind string, o *Order, s *subject) (any, error) {
+	records := a.recordsToStore(s, kind)
+	for i := range records {
+		r := &records[i]
+		r.Limits, r.KeepOthers = o.Limits, o.KeepOthers
+		if o.ForMS > 0 {
+			r.Expires = time.Now().UnixMilli() + o.ForMS
+		}
+	}
+	var raised []transport.Check
+	if kind == steering.Override {
+		notOwn := func(c transport.Check) bool {
+			return slices.ContainsFunc(s.Derived, func(d transport.Check) bool { return bytes.Equal(d.Key, c.Key) })
+		}
+		raised = raisedBy(o.Limits, slices.DeleteFunc(a.limitsOf(s, o), notOwn))
+	}
+	answer, err := a.put(records, o, s)
+	if err != nil {
+		return nil, err
+	}
+	lockouts := a.endLockouts(raised, s.Terms)
+	answer.addNote(lockouts.failure())
+	return answer, nil
+}
+
+// remove removes an override or a block. For a block, it also ends the subject's lockouts.
+func (a *pages) remove(kind string, o *Order, s *subject) (any, error) {
+	var lockouts lockoutResult
+	if kind == steering.Block {
+		inline, err := s.inlinePeeks(o)
+		if err != nil {
+			return nil, err
+		}
+		for i := range inline {
+			inline[i].Limits[0] = inline[i].Limits[0].WithAnyLockout()
+		}
+		lockouts = a.endLockouts(append(a.limitsOf(s, o), inline...), s.Terms)
+	}
+	records, err := a.inForce(kind, o, append(s.spellings(), a.asSecrets(s.text)...))
+	switch {
+	case err != nil && !lockouts.found():
+		return nil, err
+	case err != nil && lockouts.failure() != "":
+		return nil, problem(http.StatusServiceUnavailable, lockouts.failure())
+	case err != nil: // there was no block, but a lockout
+		ended := Record{Kind: kind, Key: withoutRule(lockouts.ended[0].Key), Removed: true}
+		return Told{Record: ended, Missed: []string{}, Note: lockouts.warning()}, nil
+	}
+	for i := range records {
+		records[i].Removed = true
+	}
+	answer, err := a.put(records, o, s)
+	if err != nil {
+		return nil, err
+	}
+	answer.addNote(lockouts.failure())
+	answer.addNote(lockouts.warning())
+	return answer, nil
+}
+
+// asSecrets returns the keys that a text has if it is a secret. A record may have been stored under
+// one of them before any traffic showed what the text is.
+func (a *pages) asSecrets(text string) []steering.Record {
+	records := []steering.Record{{Key: a.Hash(text)}}
+	for _, n := range a.Callers(text) {
+		if n.Secret {
+			records = append(records, steering.Record{Key: n.Keys[0]})
+		}
+	}
+	return records
+}
+
+// put stores the records of an order on all nodes.
+func (a *pages) put(records []steering.Record, o *Order, s *subject) (*Told, error) {
+	answer := &Told{Records: records}
+	for i := range records {
+		r := &records[i]
+		r.Policy, r.Rule = o.Policy, o.Rule
+		r.Reason, r.Author = o.Reason, o.Author
+		told, err := a.Steering.Put(*r)
+		if err != nil {
+			return nil, err
+		}
+		answer.Missed = append([]string{}, told.Missed...)
+		switch {
+		case !r.Removed && s.needsRevision(r):
+			answer.Older = told.Outdated
+		case s.Group:
+			answer.Older = told.NoGroups
+		}
+		if told.Newer != nil {
+			answer.Note = "not applied: another operator changed it at the same time. Now active: " + describe(told.Newer)
+		}
+	}
+	answer.Record = records[0]
+	if !s.isUncounted() {
+		answer.Reached = new(len(s.callers()))
+	}
+	if answer.Note == "" {
+		answer.Note = a.note(&records[0], s)
+		answer.addNote(s.lifted(&records[0]))
+	}
+	return answer, nil
+}
+
+// needsRevision reports whether older releases do not apply a record. See steering.Revision.
+func (s *subject) needsRevision(r *steering.Record) bool {
+	byOtherAttribute := s.isUncounted() && !strings.HasPrefix(r.Key, "ip=")
+	return r.KeepOthers || byOtherAttribute || len(s.PlainKeys) > 0 || s.unconfirmed != ""
+}
+
+func (t *Told) addNote(note string) {
+	if t.Note != "" && note != "" {
+		t.Note += "; "
+	}
+	t.Note += note
+}
+
+// lifted names the limits that stop counting under an override, or returns "".
+func (s *subject) lifted(r *steering.Record) string {
+	if r.Kind != steering.Override || r.Removed {
+		return ""
+	}
+	var override []bucket.Limit
+	for _, text := range r.Limits {
+		l, _ := bucket.Parse(text) // the record was accepted
+		override = append(override, l)
+	}
+	rules := make([][]transport.Limit, 0, len(s.Own))
+	for i := range s.Own {
+		rules = append(rules, s.Terms.Of(&s.Own[i]).Limits)
+	}
+	for _, p := range s.programs {
+		if slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy == p.Policy && e.Rule.Rule == p.Rule }) {
+			rules = append(rules, p.limits())
+		}
+	}
+	var texts []string
+	for _, rule := range rules {
+		_, lifted := policy.Overridden(rule, override, r.KeepOthers)
+		for _, l := range lifted {
+			text := fmt.Sprintf("%s of rule %q", l.Text, l.Rule)
+			if (&Order{Policy: r.Policy, Rule: r.Rule}).names(l.Policy, l.Rule) && !slices.Contains(texts, text) {
+				texts = append(texts, text)
+			}
+		}
+	}
+	if len(texts) == 0 {
+		return ""
+	}
+	return "this override lifts " + strings.Join(texts, ", ") + ". To keep other limits, set it again with --keep-others"
 }
 
 // inForce returns the records in force that an operator wants to remove. They may have other keys today, if the policies have changed since.
@@ -201,10 +312,11 @@ func (s *subject) cannotReach(kind string, o *Order) error {
 	return errors.New(s.noRule(o.Policy, o.Rule))
 }
 
-// isUncountedAddress reports whether the subject is an address or a network by which no rule counts. A block of it denies what is counted by something else, and nobody
-// knows whom it reaches.
-func (s *subject) isUncountedAddress() bool {
-	return strings.HasPrefix(s.Keys[0], "ip=") && len(s.Own) == 0 && len(s.reached) == 0
+// isUncounted reports whether the subject is an attribute by which no rule counts. A block of it
+// denies requests that are counted by something else, so nobody knows whom it reaches.
+func (s *subject) isUncounted() bool {
+	hasValue := !strings.HasSuffix(s.Keys[0], "=")
+	return hasValue && (s.ofPolicy || strings.HasPrefix(s.Keys[0], "ip=")) && len(s.Own) == 0 && len(s.reached) == 0
 }
 
 // describe says what a record does, and who has set it.
@@ -267,19 +379,22 @@ func (a *pages) note(r *steering.Record, s *subject) string {
 		}
 		return ""
 	}
-	if lifted := s.unlimited(r.Policy, r.Rule); lifted != "" {
+	if lifted := s.unlimited(r.Policy, r.Rule); lifted != "" && r.Kind == steering.Override {
 		return fmt.Sprintf("no effect on rule %s: its policy makes this key unlimited", lifted)
 	}
 	if text := s.misread(); text != "" {
 		return text
 	}
 	rules := few(s.Own, func(c transport.Check) string { return strconv.Quote(c.Limits[0].Rule) })
-	if r.Kind == steering.Override && r.Rule == "" && len(rules) > 1 {
+	if r.Kind == steering.Override && r.Rule == "" && !r.KeepOthers && len(rules) > 1 {
 		return "this override replaces the limits of the rules " + strings.Join(rules, ", ") + ". Specify one rule to leave the others unchanged"
 	}
 	if len(s.Own) == 0 && len(s.reached) == 0 && len(a.Rules()) > 0 {
-		if r.Kind == steering.Block && s.isUncountedAddress() {
-			return "no rule counts by IP address, so the affected callers are unknown. Every request from there that a rule counts is denied"
+		if r.Kind == steering.Block && strings.HasPrefix(r.Key, "ip=") && !strings.Contains(r.Key, ",") {
+			return "no rule counts by IP address, so the affected callers are unknown. Every request from there is denied"
+		}
+		if r.Kind == steering.Block && s.isUncounted() {
+			return "no rule counts by this key, so the affected callers are unknown. Every request that has it is denied"
 		}
 		return fmt.Sprintf("no rule counts by the key %q%s: only checks that specify this key are denied", r.Key, s.otherKeys())
 	}
@@ -305,22 +420,33 @@ func (a *pages) limitsOf(s *subject, o *Order) []transport.Check {
 // mostReset bounds the callers of a group whose hits are forgotten at once.
 const mostReset = 1000
 
-// reset returns what callers have spent: under the limits that count them, or under those in the order.
-func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
-	lines := a.limitsOf(s, o)
+// inlinePeeks returns peeks at the limits that an order names because checks carry them.
+func (s *subject) inlinePeeks(o *Order) (peeks []transport.Check, err error) {
+	keys := map[string]bool{strings.TrimSpace(o.Key): true}
+	for i := range s.reached {
+		keys[s.reached[i].Key] = true // as the checks write it
+	}
 	for _, text := range o.Limits {
-		l, bad := bucket.Parse(text)
-		if bad != nil {
-			return nil, bad
-		}
-		err = nil
-		keys := map[string]bool{strings.TrimSpace(o.Key): true}
-		for i := range s.reached {
-			keys[s.reached[i].Key] = true // as the checks write it
+		l, err := bucket.Parse(text)
+		if err != nil {
+			return nil, err
 		}
 		for key := range keys {
-			lines = append(lines, transport.Check{Key: []byte(key), Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)}})
+			peeks = append(peeks, transport.Check{Key: []byte(key), Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)}})
 		}
+	}
+	return peeks, nil
+}
+
+// reset returns what callers have spent: under the limits that count them, or under those in the order.
+func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
+	inline, bad := s.inlinePeeks(o)
+	if bad != nil {
+		return nil, bad
+	}
+	lines := append(a.limitsOf(s, o), inline...)
+	if none := uncounted(""); len(inline) > 0 || (len(lines) > 0 && errors.As(err, &none)) {
+		err = nil
 	}
 	if len(lines) == 0 && err == nil && s.Group && len(s.reached) == 0 {
 		err = fmt.Errorf("%s: no matching caller sent a request in the last minute. Specify a single caller", s.Keys[0])
@@ -334,8 +460,16 @@ func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
 	if missed := a.Steering.Reset(lines); len(missed) > 0 {
 		return nil, problem(http.StatusServiceUnavailable, fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
 	}
-	a.Log.Info("operator: reset", "key", s.Keys[0], "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
-	return Reset{Key: s.Keys[0], Limits: len(lines), Reached: new(len(s.callers()))}, nil
+	key := a.recordsToStore(s, "")[0].Key
+	if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
+		key = string(s.Derived[0].Key)
+	}
+	a.Log.Info("operator: reset", "key", key, "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
+	answer := Reset{Key: key, Limits: len(lines)}
+	if !s.isUncounted() {
+		answer.Reached = new(len(s.callers()))
+	}
+	return answer, nil
 }
 
 // noRule says that no limit is for the subject, and why.
@@ -366,8 +500,9 @@ func ofRule(policy, rule string) string {
 
 // otherKeys names the keys by which the policies count the caller, as part of an error message.
 func (s *subject) otherKeys() string {
-	if len(s.Others) == 0 {
+	others := slices.Concat(s.Derived, s.Others)
+	if len(others) == 0 {
 		return ""
 	}
-	return ", but by " + strings.Join(few(s.Others, func(c transport.Check) string { return string(c.Key) }), " and ")
+	return ", but by " + strings.Join(few(others, func(c transport.Check) string { return string(c.Key) }), " and ")
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -21,6 +22,10 @@ type subject struct {
 	policy.Named
 	reached  []usage.Entry // what these callers have asked in the last minute, the busiest first
 	programs []Program
+	// ofPolicy reports that Keys are attributes of a policy, and not keys that checks bring.
+	ofPolicy bool
+	// unconfirmed is the one of Keys that is only the operator's text, and may be a secret.
+	unconfirmed string
 }
 
 // records returns a record of a kind for each of the subject's keys.
@@ -32,6 +37,17 @@ func (s *subject) records(kind string) (list []steering.Record) {
 	return list
 }
 
+// recordsToStore is like records, but has a hash in place of a key that may be a secret.
+func (a *pages) recordsToStore(s *subject, kind string) []steering.Record {
+	records := s.records(kind)
+	for i := range records {
+		if r := &records[i]; r.Key == s.unconfirmed {
+			r.Key = a.Hash(r.Key)
+		}
+	}
+	return records
+}
+
 // callers returns the callers of the last minute. Doors and programs may name one caller in several ways.
 func (s *subject) callers() (keys []string) {
 	for i := range s.reached {
@@ -41,7 +57,7 @@ func (s *subject) callers() (keys []string) {
 			if key = "ip=" + at.String(); at.Addr().Is4() {
 				key = "ip=" + at.Addr().String()
 			}
-		} else if key == s.text && !s.Group {
+		} else if (key == s.text || slices.Contains(s.PlainKeys, key)) && !s.Group {
 			key = s.Keys[0]
 		}
 		if !slices.Contains(keys, key) {
@@ -55,15 +71,26 @@ func (s *subject) callers() (keys []string) {
 func (a *pages) whom(ctx context.Context, text string) (s subject, err error) {
 	text = withoutRule([]byte(strings.TrimSpace(text)))
 	list := a.Callers(text)
-	if len(list) == 1 && list[0].Attribute == "" {
+	if listed := slices.DeleteFunc(slices.Clone(list), func(n policy.Named) bool { return !n.Listed }); len(listed) == 1 {
+		list = listed
+	}
+	if len(list) == 1 && (list[0].Attribute == "" || list[0].Listed) {
 		found, u := a.reach(ctx, text, list)
+		found[0].ofPolicy = true
 		return found[0], a.cannotBe(ctx, &found[0], &u, true)
 	}
 	// It may be the value of an attribute, or a key that comes with checks.
 	list = append(list, policy.Named{Keys: []string{text}, Group: strings.Contains(text, "*") && !isQuoted(text)})
 	found, u := a.reach(ctx, text, list)
-	asItIs := &found[len(found)-1]
 	seen := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return len(f.reached) == 0 })
+	if possible := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return f.Unlisted }); len(possible) > 1 {
+		found = possible
+	}
+	asItIs := &found[len(found)-1]
+	secrets := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return !f.Secret })
+	if len(secrets) > 0 && !asItIs.Group {
+		asItIs.unconfirmed = text
+	}
 	network, near := caller.NearNetwork(text)
 	switch {
 	case len(seen) > 1 && seen[1].Attribute != "":
@@ -81,9 +108,11 @@ func (a *pages) whom(ctx context.Context, text string) (s subject, err error) {
 	case len(found) == 2:
 		s = found[0]
 	case sendsKeys(&u):
-		s = *asItIs
+		s = together(append([]subject{*asItIs}, secrets...))
 		for _, f := range found[:len(found)-1] {
-			s.Others = append(s.Others, f.Own...)
+			if !f.Secret {
+				s.Others, s.Terms = append(s.Others, f.Own...), append(s.Terms, f.Terms...)
+			}
 		}
 	default:
 		return together(found), severalAttributes(text, found)
@@ -98,8 +127,13 @@ func severalAttributes(text string, list []subject) error {
 		}
 		return s.Keys[0]
 	})
-	return fmt.Errorf("%q is ambiguous: specify %s", text, strings.Join(may, " or "))
+	return ambiguous(fmt.Sprintf("%q is ambiguous: specify %s", text, strings.Join(may, " or ")))
 }
+
+// ambiguous is the error of a value that several attributes can have.
+type ambiguous string
+
+func (a ambiguous) Error() string { return string(a) }
 
 func isQuoted(text string) bool {
 	_, _, quoted := caller.Unquote(text[strings.IndexByte(text, '=')+1:])
@@ -110,8 +144,8 @@ func isQuoted(text string) bool {
 func (a *pages) reach(ctx context.Context, text string, list []policy.Named) (found []subject, u Usage) {
 	var all []steering.Record
 	for _, n := range list {
-		f := subject{text: text, Named: n}
-		found, all = append(found, f), append(all, f.records(steering.Block)...)
+		f := subject{text: text, Named: n, ofPolicy: n.Attribute != ""}
+		found, all = append(found, f), append(all, f.spellings()...)
 	}
 	var asWritten []steering.Record
 	if len(list) == 1 && text != list[0].Keys[0] {
@@ -121,7 +155,7 @@ func (a *pages) reach(ctx context.Context, text string, list []policy.Named) (fo
 	for i := range found {
 		f := &found[i]
 		f.programs = u.Programs
-		applies := steering.Applies(append(f.records(steering.Block), asWritten...))
+		applies := steering.Applies(append(f.spellings(), asWritten...))
 		for _, e := range u.Entries {
 			if applies(e.Key) {
 				f.reached = append(f.reached, e)
@@ -129,6 +163,15 @@ func (a *pages) reach(ctx context.Context, text string, list []policy.Named) (fo
 		}
 	}
 	return found, u
+}
+
+// spellings returns records that match the subject's keys in a usage report.
+func (s *subject) spellings() []steering.Record {
+	records := s.records(steering.Block)
+	for _, key := range s.PlainKeys {
+		records = append(records, steering.Record{Kind: steering.Block, Key: key, Group: s.Group})
+	}
+	return records
 }
 
 // cannotBe returns an error if nobody can be the subject. known says that a policy has read its attributes.
@@ -206,7 +249,11 @@ func together(list []subject) (s subject) {
 	s = list[0]
 	for _, other := range list[1:] {
 		s.Keys, s.Own, s.Others = slices.Concat(s.Keys, other.Keys), slices.Concat(s.Own, other.Own), slices.Concat(s.Others, other.Others)
+		s.Derived, s.Terms = slices.Concat(s.Derived, other.Derived), slices.Concat(s.Terms, other.Terms)
+		s.PlainKeys = slices.Concat(s.PlainKeys, other.PlainKeys)
 		s.reached, s.Group = slices.Concat(s.reached, other.reached), s.Group || other.Group
+		s.BlockedBy = cmp.Or(s.BlockedBy, other.BlockedBy)
+		s.unconfirmed = cmp.Or(s.unconfirmed, other.unconfirmed)
 	}
 	return s
 }
@@ -251,23 +298,42 @@ func (a *pages) peeks(s *subject, most int) (list []transport.Check) {
 		for _, key := range keys {
 			for _, n := range a.Callers(key) {
 				list = append(list, n.Own...)
+				s.Terms = append(s.Terms, n.Terms...)
 			}
 		}
 	} else {
-		list = slices.Clone(s.Own)
+		list = slices.Concat(s.Own, s.Derived)
 	}
 	for _, p := range s.programs {
-		for _, text := range p.Limits {
-			l, err := bucket.Parse(text)
-			if err != nil {
-				continue // a later release may know other limits
-			}
-			limit := transport.NewLimit(p.Policy, p.Rule, l)
-			limit.Share()
-			for _, key := range keys {
-				list = append(list, transport.Check{Key: caller.AppendOfRule(nil, p.Policy, p.Rule, []byte(key)), Limits: []transport.Limit{limit}})
-			}
+		for _, key := range keys {
+			list = append(list, a.peeksOfProgram(p, key)...)
 		}
 	}
 	return list
+}
+
+// peeksOfProgram returns a peek at each limit that a program's rule has for a key.
+func (a *pages) peeksOfProgram(p Program, key string) (list []transport.Check) {
+	c := transport.Check{Key: caller.AppendOfRule(nil, p.Policy, p.Rule, []byte(key))}
+	_, _, at := caller.CutRule(c.Key)
+	c.Caller = uint16(at)
+	c.Limits = p.limits()
+	if len(c.Limits) > 0 {
+		a.Override(&c)
+	}
+	for i := range c.Limits {
+		list = append(list, transport.Check{Key: c.Key, Limits: c.Limits[i : i+1]})
+	}
+	return list
+}
+
+func (p *Program) limits() (limits []transport.Limit) {
+	for _, text := range p.Limits {
+		if l, err := bucket.Parse(text); err == nil { // a later release may know other limits
+			limit := transport.NewLimit(p.Policy, p.Rule, l)
+			limit.Share()
+			limits = append(limits, limit)
+		}
+	}
+	return limits
 }

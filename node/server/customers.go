@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/customer"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport"
@@ -16,7 +17,7 @@ import (
 // openCustomers makes the page for customers, if there is to be one.
 func (s *Server) openCustomers() {
 	if s.c.CustomerPages != "" {
-		s.doors.customers = customer.New(customer.Config{Sealer: s.auth, Revocation: s.steerer.table.Revocation, Limits: s.limitsOf, History: s.History, Log: s.logger("doors")})
+		s.doors.customers = customer.New(customer.Config{Sealer: s.auth, Revocation: s.records.revocation, Limits: s.limitsOf, History: s.History, Log: s.logger("doors")})
 	}
 }
 
@@ -25,35 +26,63 @@ func (s *Server) customerLink(key string, ends time.Time) (string, error) {
 	if s.doors.customers == nil {
 		return "", errors.New("customer pages are disabled: start the nodes with --customer-pages URL")
 	}
-	l := customer.Link{Key: key, Ends: ends, Revocation: s.steerer.table.Revocation(key)}
+	l := customer.Link{Key: key, Ends: ends, Revocation: s.records.revocation(key)}
 	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.c.CustomerPages, "/"), customer.Path, l.Seal(s.auth)), nil
 }
 
-// limitsOf returns how the limits of a key stand, and whether an operator has blocked it. Of limits in the shadow it names only the rule.
+// limitsOf returns how the limits of a key stand, and whether an operator has blocked it. Of shadow
+// limits it names only the rule.
 func (s *Server) limitsOf(key string) (limits []customer.Limit, blocked bool) {
-	r := transport.Request{Deadline: time.Now().Add(transport.DefaultTimeout)}
+	_, block := s.steerer.Find(key)
+	blocked = block != nil
 	for _, n := range s.doors.callers(key) {
-		if !slices.Contains(n.Keys, key) {
+		if slices.Contains(n.Keys, key) {
+			limits = append(limits, s.customerLimits(&n)...)
+			blocked = blocked || n.BlockedBy != ""
+		}
+	}
+	for i := range limits {
+		if blocked {
+			limits[i].Left = 0
+		}
+	}
+	return limits, blocked
+}
+
+func (s *Server) customerLimits(n *policy.Named) (limits []customer.Limit) {
+	var peeks []transport.Check
+	for _, c := range n.Own {
+		l := &c.Limits[0]
+		rule := usage.Rule{Policy: l.Policy, Rule: l.Rule}
+		switch terms := n.Terms.Of(&c); {
+		case l.Shadow:
+			limits = append(limits, customer.Limit{Rule: rule, Shadow: true})
+		case l.Text == transport.Blocked:
+			limits = append(limits, customer.Limit{Rule: rule, Limit: l.Text, Words: l.Text})
+		case l.Count > 0:
+			c.Hits = terms.Cost
+			peeks = append(peeks, c)
+		}
+	}
+	for i, d := range transport.Peek(s.node, peeks, time.Now().Add(transport.DefaultTimeout)) {
+		if d.By < 0 {
 			continue
 		}
-		for _, c := range n.Own {
-			if l := &c.Limits[0]; l.Shadow {
-				limits = append(limits, customer.Limit{Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Shadow: true})
-			} else if l.Text == transport.Blocked {
-				limits = append(limits, customer.Limit{Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Limit: l.Text, Words: l.Text})
-			} else if l.Count > 0 && len(r.Checks) < transport.MaxChecks {
-				r.Checks = append(r.Checks, transport.Check{Key: c.Key, Limits: c.Limits[:1], OnSplit: c.OnSplit, Unavailable: transport.Deny})
-			}
+		l, terms := &peeks[i].Limits[0], n.Terms.Of(&peeks[i])
+		limit := customer.Limit{
+			Rule:    usage.Rule{Policy: l.Policy, Rule: l.Rule},
+			Limit:   l.Text,
+			Words:   policy.LimitWords(l.Limit),
+			Most:    d.Limit,
+			Used:    d.Current,
+			Left:    d.Remaining,
+			AtMost:  terms.DependsOn != "",
+			RetryMS: int64((d.Retry + time.Millisecond - 1) / time.Millisecond),
 		}
-	}
-	if len(r.Checks) > 0 {
-		s.node.Check(&r)
-	}
-	for i := range r.Decisions {
-		if l, d := &r.Checks[i].Limits[0], &r.Decisions[i]; d.By >= 0 {
-			limits = append(limits, customer.Limit{Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Limit: l.Text, Words: policy.LimitWords(l.Limit), Most: d.Limit, Used: d.Current, Left: d.Remaining, RetryMS: d.Retry.Milliseconds()})
+		if l.Unit == bucket.Hits && terms.Cost > 1 {
+			limit.Cost = terms.Cost
 		}
+		limits = append(limits, limit)
 	}
-	_, block := s.steerer.Find(key)
-	return limits, block != nil
+	return limits
 }

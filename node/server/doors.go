@@ -61,13 +61,7 @@ func (d *doorSet) below() map[string]fasthttp.RequestHandler {
 
 // callers returns whom a text names, with the limits that policies and operators have for them.
 func (d *doorSet) callers(text string) []policy.Named {
-	list := policy.Callers(d.Policies(), text, d.Clock.Wall().Now())
-	if s, ok := d.Checker.(steered); ok {
-		for i := range list {
-			list[i].Own, list[i].Others = s.peeks(list[i].Own), s.peeks(list[i].Others)
-		}
-	}
-	return list
+	return policy.Callers(d.Policies(), text, d.Clock.Wall().Now())
 }
 
 func (d *doorSet) misspelt(text string) string { return policy.Misspelt(d.Policies(), text) }

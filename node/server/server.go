@@ -47,6 +47,7 @@ type Server struct {
 	doors     *doorSet
 	node      *node.Node
 	steerer   *steerer
+	records   *directory
 	notices   *noticer.Noticer
 	access    *accessSet
 	checker   steered // the node, and what operators say
@@ -90,8 +91,8 @@ func Start(c Config) (_ *Server, err error) {
 	s := &Server{c: c, log: c.Log, clock: transport.NewClock(), limits: transport.NewLimitCache(), failed: make(chan error, 4)}
 	s.running, s.end = context.WithCancel(context.Background())
 	override := func(c *transport.Check) { s.checker.override(c) }
-	saysOfAddresses := func() bool { return s.steerer.table.HasAddresses() }
-	if s.policies, err = policyset.New(c.Policies, c.HashKey, override, saysOfAddresses, c.Proxy != nil, c.Log); err != nil {
+	s.records = &directory{hashKey: c.HashKey} // startNode completes it
+	if s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.records, c.Proxy != nil, c.Log); err != nil {
 		return nil, err
 	}
 	if s.access, err = c.newAccess(); err != nil {
@@ -125,7 +126,7 @@ func Start(c Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.policies.Tell(s.node.SetPolicies)
-	s.checker = steered{s.node, s.steerer.table, s.policies.All, usage.NewRecorder(time.Now()), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage"))}
+	s.checker = steered{s.node, s.records, usage.NewRecorder(time.Now()), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage"))}
 	s.historian = newHistorian(&s.c, s.checker.usage, s.logger("usage"))
 	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
 	if c.GRPC {
@@ -153,6 +154,8 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	}
 	hashKey := c.agreeOnHashKey(self.StartID)
 	s.steerer.policies = s.policies
+	s.records.table, s.records.policies = s.steerer.table, s.policies.All
+	s.steerer.records = s.records
 	s.policies.Follow(s.steerer.table.Policies)
 	s.notices = noticer.New(noticer.Config{Self: notices.Member{Name: c.Name, StartID: self.StartID}, Data: c.Data, Private: c.NotifyPrivate,
 		Policies: s.policies, Ending: s.certificateEnding, Log: s.logger("notices")})
@@ -218,7 +221,7 @@ func (s *Server) open(ports listeners) {
 	s.openCustomers()
 	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.shares.Of(resources.Checks, resources.Connections), Bodies: s.shares.Of(resources.Checks, resources.Messages)})
-	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,
+	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.override, Hash: s.records.hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,
 		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
 		Requests: s.shares.Of(resources.Admin, resources.Requests), Messages: s.shares.Of(resources.Admin, resources.Messages), Shares: s.shares.Stats})
 	if s.c.TLSClientCA != "" {

@@ -16,10 +16,8 @@ import (
 // steered is the node as all doors ask it: without the checks that operators have blocked. It records how often each key is asked for.
 type steered struct {
 	*node.Node
-	table *steering.Table
-	// policies returns those in force.
-	policies func() []*policy.Policy
-	usage    *usage.Recorder
+	*directory
+	usage *usage.Recorder
 	// notices hears of answers that webhooks want to know of.
 	notices *noticer.Noticer
 	denials *denialLog
@@ -99,24 +97,19 @@ func (s steered) knownDenied(r *transport.Request) bool {
 	return true
 }
 
-// said returns what operators have said of a check's caller, or nil. They may also have said it of the whole key. A program that names the key itself may have a secret
-// in clear, of which they have said it by its hash.
+// said returns the overrides and blocks of a check's caller and of its whole key, or nil.
 func (s steered) said(c *transport.Check) *steering.Said {
 	if s.table.Empty() {
 		return nil
 	}
-	keys := append(make([][]byte, 0, 4), c.Key)
+	var whole [][]byte
 	if c.Caller > 0 {
-		keys = append(keys, c.Key[c.Caller:])
+		whole = [][]byte{c.Key}
 	}
 	if c.Limits[0].Policy == "" {
-		for _, p := range s.policies() {
-			for _, key := range p.KeysOf(c.Key[c.Caller:], 0) {
-				keys = append(keys, []byte(key))
-			}
-		}
+		return s.ofProgram(c.Key[c.Caller:], whole...)
 	}
-	return s.table.Find(keys...)
+	return s.ofRule(c.Key[c.Caller:], whole...)
 }
 
 // shownKey returns the key by which operators know the caller of a check. Names that a program puts in front of it are shown as those of a rule.
@@ -127,10 +120,10 @@ func shownKey(c *transport.Check) []byte {
 	return c.Key[c.Caller:]
 }
 
-// deniedKey returns the key by which operators know whom a denial is for. If it comes from a block of the client's address, that is the address.
+// deniedKey returns the key by which operators know whom a denial is for. If another key of the request is blocked, it is that key.
 func (s steered) deniedKey(c *transport.Check) []byte {
 	if len(c.Address) > 0 {
-		if now := time.Now(); s.said(c).BlockAt(now) == nil && s.table.Find(c.Address).BlockAt(now) != nil {
+		if now := time.Now(); s.said(c).BlockAt(now) == nil && s.ofRule(c.Address).BlockAt(now) != nil {
 			return c.Address
 		}
 	}
@@ -167,13 +160,13 @@ func (s steered) blocks(checks []transport.Check) (blocks []*steering.Record) {
 	return blocks
 }
 
-// blockOf returns the block that denies a check, or nil. A block of the client's address also denies what is counted by something else. said is what operators have said
-// of the check's key.
+// blockOf returns the block that denies a check, or nil. said has the records of the check's own
+// key. A block of any other key of the request denies it too.
 func (s steered) blockOf(c *transport.Check, said *steering.Said, now time.Time) *steering.Record {
 	if b := said.BlockAt(now); b != nil || len(c.Address) == 0 {
 		return b
 	}
-	return s.table.Find(c.Address).BlockAt(now)
+	return s.ofRule(c.Address).BlockAt(now)
 }
 
 // override gives a check of a policy the limits that operators have set for its key. If the key is blocked and all its limits are in the shadow, the first steps out
@@ -192,41 +185,24 @@ func (s steered) override(c *transport.Check) {
 	}
 }
 
-// replace replaces the limits of each rule that an override is for. Of the overrides that fit the most exact one counts. A limit
-// on what runs at once stays: an override says how much a key may spend.
+// replace replaces the limits of each rule that an override is for. Of the overrides that fit, the
+// most specific one counts.
 func replace(c *transport.Check, said *steering.Said, now time.Time) {
 	var limits []transport.Limit
-	var replaced *transport.Limit // the last one
-	for i := range c.Limits {
-		l := &c.Limits[i]
-		o := overrideOf(l, said, now)
-		if o == nil || l.Unit == bucket.Places {
-			limits = append(limits, *l)
-			continue
+	replaced := false
+	for rest := c.Limits; len(rest) > 0; {
+		rule := ofRule(rest)
+		rest = rest[len(rule):]
+		if o := overrideOf(&rule[0], said, now); o != nil {
+			rule, _ = policy.Overridden(rule, o.Limits, o.KeepOthers)
+			replaced = true
 		}
-		if replaced != nil && sameRule(replaced, l) {
-			continue // the rule has its new limits already
-		}
-		replaced = l
-		rule := ofRule(c.Limits[i:])
-		for _, to := range o.Limits {
-			if to = policy.Override(rule, to); to.Unit == bucket.Values && !slices.ContainsFunc(rule, countsValues) {
-				to.Unit = bucket.Hits // the rule says of no attribute that its values count
-			}
-			of := transport.NewLimit(l.Policy, l.Rule, to.In(l.PolicyZone))
-			of.Shadow, of.CountDenied, of.PolicyZone = l.Shadow, l.CountDenied, l.PolicyZone
-			if l.Shared {
-				of.Share()
-			}
-			limits = append(limits, of)
-		}
+		limits = append(limits, rule...)
 	}
-	if replaced != nil && len(limits) <= bucket.MaxWants {
+	if replaced && len(limits) <= bucket.MaxWants {
 		c.Limits = transport.FoldLimits(limits)
 	}
 }
-
-func countsValues(l transport.Limit) bool { return l.Unit == bucket.Values }
 
 // ofRule returns the limits at the beginning of a list that are of one rule.
 func ofRule(limits []transport.Limit) []transport.Limit {
@@ -269,30 +245,4 @@ func (s steered) deny(c *transport.Check, b *steering.Record) transport.Decision
 		}
 	}
 	return d
-}
-
-// peeks gives peeks of one limit each the limits of overrides.
-func (s steered) peeks(all []transport.Check) []transport.Check {
-	var out []transport.Check
-	for i := 0; i < len(all); i++ {
-		c := all[i]
-		if len(c.Limits) != 1 || c.Limits[0].Limit == (bucket.Limit{}) { // a rule that an override in its policy has lifted
-			out = append(out, c)
-			continue
-		}
-		if said := s.table.Find(c.Key); said != nil && overrideOf(&c.Limits[0], said, time.Now()) != nil {
-			c.Limits = slices.Clone(c.Limits)
-			for i+1 < len(all) && string(all[i+1].Key) == string(c.Key) && sameRule(&all[i+1].Limits[0], &c.Limits[0]) {
-				i++ // an override replaces all limits of the rule
-				c.Limits = append(c.Limits, all[i].Limits...)
-			}
-			replace(&c, said, time.Now())
-		}
-		for k := range c.Limits {
-			one := c
-			one.Limits = c.Limits[k : k+1]
-			out = append(out, one)
-		}
-	}
-	return out
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/stint-limiter/stint/node/internal/saver"
 	"github.com/stint-limiter/stint/node/internal/steering"
 	"github.com/stint-limiter/stint/node/internal/wait"
-	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -45,6 +44,7 @@ const (
 // steerer keeps a node's table equal to those of others.
 type steerer struct {
 	table    *steering.Table
+	records  *directory
 	policies *policyset.Set
 	node     *node.Node
 	// query is the node's Ask.
@@ -243,6 +243,9 @@ func (s *steerer) logRecord(r *steering.Record, more ...any) {
 			args = append(args, a[0], a[1])
 		}
 	}
+	if r.KeepOthers {
+		args = append(args, "keep_others", true)
+	}
 	if r.Expires > 0 {
 		args = append(args, "until", time.UnixMilli(r.Expires).UTC().Format(time.RFC3339))
 	}
@@ -255,9 +258,11 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 	if err != nil {
 		return told, err
 	}
-	if err := json.Unmarshal(raw, &r); err != nil { // pushed policies have their number now
+	var stored steering.Record
+	if err := json.Unmarshal(raw, &stored); err != nil {
 		return told, err
 	}
+	r.Push = stored.Push // pushed policies have their number now
 	told.Push = r.Push
 	s.logRecord(&r, "from", "this node")
 	before := s.policies.Names()
@@ -277,6 +282,9 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 		if !replies[i].Groups {
 			told.NoGroups = append(told.NoGroups, others[i])
 		}
+		if replies[i].Revision < steering.Revision {
+			told.Outdated = append(told.Outdated, others[i])
+		}
 		news, err := s.table.Merge(time.Now(), replies[i].Records)
 		if err != nil {
 			s.log.Warn("peer sent an unreadable record", "member", others[i], "error", err)
@@ -293,7 +301,7 @@ func (s *steerer) List() []steering.Record { return s.table.List(time.Now()) }
 // Find returns what is said of a key and of its groups, the most exact first. blocked is the block that denies it, or nil.
 func (s *steerer) Find(key string) (list []steering.Record, blocked *steering.Record) {
 	now := time.Now()
-	all := s.table.Find([]byte(key))
+	all := s.records.ofProgram([]byte(key))
 	for said := all; said != nil; said = said.Wider {
 		if said.Block != nil && said.Block.InForce(now) {
 			list = append(list, *said.Block)
@@ -305,23 +313,6 @@ func (s *steerer) Find(key string) (list []steering.Record, blocked *steering.Re
 		}
 	}
 	return list, all.BlockAt(now)
-}
-
-// Reset gives back all hits that were spent on some lines, and returns the peeks whose holder does not answer. peeks have a key and a limit each.
-func (s *steerer) Reset(peeks []transport.Check) (missed []transport.Check) {
-	for some := range slices.Chunk(peeks, transport.MaxChecks) {
-		r := transport.Request{Checks: slices.Clone(some), Deadline: time.Now().Add(2 * time.Second)}
-		for i := range r.Checks {
-			r.Checks[i].Hits = -transport.MaxHits
-		}
-		s.node.Check(&r)
-		for i := range r.Decisions {
-			if r.Decisions[i].Via == transport.ViaUnavailable {
-				missed = append(missed, some[i])
-			}
-		}
-	}
-	return missed
 }
 
 // save writes the table to disk if it has changed, or if the file grows old.

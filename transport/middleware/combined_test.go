@@ -146,6 +146,7 @@ func TestQuotaFromTheRequest(t *testing.T) {
 		s.enforce("all: { limits: { from: quota, at_most: 5/1m lockout=1h, else: 2/1m } }")
 		s.want("/", 200, "", "X-Quota", "1")
 		s.want("/", 429, "3600", "X-Quota", "1")
+		s.want("/", 200, "") // the else limit is higher, which ends the lockout
 		s.want("/", 429, "3600")
 	})
 	inSite(t, "time zone of at_most", func(s *site) { // simulated time starts at midnight UTC

@@ -45,14 +45,10 @@ func (l *limiter) answersQuota(w http.ResponseWriter, r *http.Request) bool {
 			continue
 		}
 		asks.Edge = l.Edge
-		stands := transport.Request{Checks: p.Quota(&asks, l.Clock.Now()), Deadline: time.Now().Add(transport.DefaultTimeout)}
-		if len(stands.Checks) > 0 {
-			l.Checker.Check(&stands)
-		}
 		if own, ok := w.(policyHeaders); ok {
 			own.SetQuotaPage()
 		}
-		page := p.QuotaPage(stands.Checks, stands.Decisions)
+		page := p.ReadQuota(l.Checker, &asks, l.Clock.Now(), time.Now().Add(transport.DefaultTimeout))
 		if page == nil {
 			(&transport.Problem{Status: http.StatusServiceUnavailable, Detail: "quota information is temporarily unavailable", Check: -1}).Respond(w)
 			return true

@@ -105,7 +105,7 @@ key ip=192.0.2.1
 	if got := explain("GET", "/files/7", nil); !strings.Contains(got, "\nall       yes: every request; but exempt by /files/\n") {
 		t.Error(got)
 	}
-	if got := peeked(p, "203.0.113.9"); got != "ip=203.0.113.9: login unlimited; ip=203.0.113.9: all unlimited; ip=203.0.113.9: rest unlimited" {
+	if got := peeked(p, "203.0.113.9"); got != "ip=203.0.113.9: login unlimited; ip=203.0.113.9: all unlimited" {
 		t.Errorf("an exempt caller stands at %s", got)
 	}
 	diff(t, p.Summary(), `  rule      applies to                         counted by      limits

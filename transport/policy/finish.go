@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/internal/answer"
@@ -17,7 +18,8 @@ type ready struct {
 	steer   func(*transport.Check) // set by SetOverrides; nil: not set
 	// addresses is set by SetAddresses; nil: no check needs one.
 	addresses  func() bool
-	ofRequests []*rule // the rules without a descriptor that count
+	blocks     atomic.Pointer[Blocks] // set by SetBlocks
+	ofRequests []*rule                // the rules without a descriptor that count
 	// enforced and shadows divide ofRequests.
 	enforced, shadows []*rule
 	// byName also has the rule that stands for limits that come with a request, if no rule is for its descriptor (transport.Inline).

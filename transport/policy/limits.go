@@ -251,25 +251,7 @@ func readOverrideLimits(d *reader, o *override, key, val *yaml.Node) {
 			d.At(Warning, at[i], "", "override %s: the rule has %s; a different %s starts a new counter", l.Text, windows, other)
 		}
 	}
-}
-
-// Override returns the limit that applies when l overrides a rule's limits. The result inherits the
-// rule's lockout, unless l has its own, and counts distinct values if the rule does.
-func Override(rule []transport.Limit, l bucket.Limit) bucket.Limit {
-	limits, _ := cost.WithoutPlaces(rule)
-	if len(limits) == 0 {
-		return l
-	}
-	same := func(r transport.Limit) bool { return r.Window == l.Window && r.Algorithm == l.Algorithm }
-	of := &limits[max(slices.IndexFunc(limits, same), 0)] // or the first one
-	l.Lockout = cmp.Or(l.Lockout, of.Lockout)
-	if distinct := l; of.Unit == bucket.Values && l.Unit == bucket.Hits {
-		distinct.Unit, distinct.Count = bucket.Values, min(l.Count, bucket.MaxValues)
-		if distinct.Valid() {
-			return distinct
-		}
-	}
-	return l
+	o.limits = withRuleConcurrency(o.limits, d.rule.limits)
 }
 
 func readUntil(d *reader, o *override, val *yaml.Node, s string) {

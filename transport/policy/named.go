@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -9,7 +10,6 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
@@ -19,15 +19,27 @@ type Named struct {
 	// Attribute is the attribute inferred for a bare value, such as user for `acme`. It is empty if
 	// the input names its attribute.
 	Attribute string
+	// Secret reports that Attribute is secret. Listed reports that a table has a row for this
+	// secret. Unlisted reports that Attribute comes from a table in which no row has the value.
+	Secret, Listed, Unlisted bool
 	// Keys are the exact keys for the input, as rules write them: ip=203.0.113.7, or for a group
 	// ip=203.0.113.0/24 or user=corp-*. Different policies may produce different keys.
 	Keys []string
+	// PlainKeys are the keys that the caller has if its value comes from a plain source of an
+	// attribute that also has a secret one. They may contain a secret: do not log or store them.
+	PlainKeys []string
 	// Group reports that each key stands for many callers.
 	Group bool
 	// Own holds peeks at the limits of the rules that count by Keys. It is empty if no rule does.
-	// Others holds peeks at limits that count the same caller by fewer attributes. For a group,
-	// both describe one representative caller.
-	Own, Others []transport.Check
+	// Derived holds peeks at limits that count by what follows from the input: the customer that a
+	// table has for an API key, or the network of an address. Others holds peeks at limits that
+	// count the same caller by fewer attributes. For a group, all describe one representative
+	// caller.
+	Own, Derived, Others []transport.Check
+	// Terms says how the rules of these peeks apply.
+	Terms RuleTerms
+	// BlockedBy is the key under which a block denies the caller, or "". See [Policy.SetBlocks].
+	BlockedBy string
 }
 
 // withoutRules reads addresses where no policy is loaded.
@@ -52,15 +64,28 @@ func Callers(policies []*Policy, text string, now bucket.Instant) (list []Named)
 			if p != withoutRules {
 				same.Keys = yamlfile.With(same.Keys, n.Keys...)
 			}
-			same.Own, same.Others = append(same.Own, n.Own...), append(same.Others, n.Others...)
+			same.merge(&n)
 		}
 	}
 	return list
 }
 
+// merge adds what another policy says of the same caller.
+func (n *Named) merge(other *Named) {
+	n.Secret = n.Secret || other.Secret
+	n.Listed = n.Listed || other.Listed
+	n.Unlisted = n.Unlisted && other.Unlisted
+	n.PlainKeys = yamlfile.With(n.PlainKeys, other.PlainKeys...)
+	n.Own = append(n.Own, other.Own...)
+	n.Derived = append(n.Derived, other.Derived...)
+	n.Others = append(n.Others, other.Others...)
+	n.Terms = append(n.Terms, other.Terms...)
+	n.BlockedBy = cmp.Or(n.BlockedBy, other.BlockedBy)
+}
+
 func (p *Policy) named(text string, now bucket.Instant) (list []Named) {
 	text = strings.TrimSpace(text)
-	if n, ok := p.namedBy(text, now); ok {
+	if n, ok := p.namedBy(text, now, true); ok {
 		return []Named{n}
 	}
 	if HasAttribute(text) {
@@ -70,8 +95,9 @@ func (p *Policy) named(text string, now bucket.Instant) (list []Named) {
 		text = string(caller.AppendValue(nil, []byte(text), false))
 	}
 	for _, name := range p.single() {
-		if n, ok := p.namedBy(name+"="+text, now); ok {
+		if n, ok := p.namedBy(name+"="+text, now, true); ok {
 			n.Attribute = name
+			n.Secret, n.Listed, n.Unlisted = p.inTables(name + "=" + text)
 			list = append(list, n)
 		}
 	}
@@ -85,11 +111,36 @@ func (p *Policy) KeysOf(key []byte, now bucket.Instant) []string {
 	for i := range p.who.Attributes {
 		a := &p.who.Attributes[i]
 		if n := len(a.Name); (a.Secret || a.Lower) && len(key) > n && key[n] == '=' && string(key[:n]) == a.Name {
-			named, _ := p.namedBy(string(key), now)
-			return named.Keys
+			named, _ := p.namedBy(string(key), now, false)
+			return append(named.Keys, named.PlainKeys...)
 		}
 	}
 	return nil
+}
+
+// HashedKey returns the key by which operators name the caller of a rule's key, if it has a plain
+// value of an attribute that also has a secret source. For any other key it returns nil.
+func (p *Policy) HashedKey(key []byte) []byte {
+	if !p.who.HasMixedAttribute(key) {
+		return nil
+	}
+	name, ok := p.who.ParseName(string(key))
+	if !ok {
+		return nil
+	}
+	plan, caller := p.assume(name, true, 0)
+	defer plan.lookup.End()
+	if hashed := plan.lookup.KeyOf(caller, caller.Written); hashed != string(key) {
+		return []byte(hashed)
+	}
+	return nil
+}
+
+// HashSecret returns the form in which keys have a secret, such as sha256:1ec1c26b50d5d3c5. See
+// [Policy.SetHashKey].
+func HashSecret(hashKey, secret []byte) string {
+	hash := callers.NewSecretHash(hashKey)
+	return hash.Of(secret)
 }
 
 // HasAttribute reports whether text starts with an attribute name, as in user=42. Trailing base64
@@ -113,7 +164,8 @@ func Misspelt(policies []*Policy, text string) string {
 	return ""
 }
 
-// single returns the attributes, other than ip, by which alone a rule counts.
+// single returns the attributes that a bare value may belong to: those other than ip by which alone
+// a rule counts, and the secret ones. Taking a secret for another attribute would store it in clear.
 func (p *Policy) single() (names []string) {
 	for _, rule := range p.rules {
 		for j := range rule.alternatives {
@@ -125,82 +177,118 @@ func (p *Policy) single() (names []string) {
 			}
 		}
 	}
+	for _, a := range p.who.Attributes {
+		if a.Secret {
+			names = yamlfile.With(names, a.Name)
+		}
+	}
 	return names
 }
 
-func (p *Policy) namedBy(text string, now bucket.Instant) (n Named, ok bool) {
-	for _, anySource := range []bool{false, true} {
-		var plan Plan
-		plan.begin(p, &Request{}, 1)
-		plan.lookup.AnySource = anySource
-		if !plan.lookup.Tell(text) {
-			break
-		}
-		ok = true
-		plan.addNamed(&n, now)
-		plan.lookup.End()
+// inTables returns Secret, Listed and Unlisted of a [Named] with one attribute.
+func (p *Policy) inTables(text string) (secret, listed, unlisted bool) {
+	name, ok := p.who.ParseName(text)
+	if !ok || len(name) != 1 {
+		return false, false, false
 	}
-	if ok && n.Keys[0] == "" { // as in `user=`
-		n.Keys[0] = text
+	plan, caller := p.assume(name, true, 0)
+	defer plan.lookup.End()
+	if caller.IsGroup() {
+		return false, false, false
 	}
-	var plan Plan
-	described := plan.peekDescribed(p, text, now)
-	if described == nil && ok && len(n.Keys) > 0 && strings.HasPrefix(n.Keys[0], "ip=") {
-		described = plan.peekDescribed(p, "remote_address="+strings.TrimPrefix(string(n.Keys[0]), "ip="), now)
+	plan.lookup.ConsultTables(caller)
+	attribute := name[0].Attribute
+	secret = p.who.Attributes[attribute].Secret
+	return secret, secret && plan.lookup.HasRow(attribute), plan.lookup.IsInNoRow(attribute)
+}
+
+// assume returns a plan for requests of which only a name is known. See callers.Lookup.Assume.
+func (p *Policy) assume(name []callers.NamePart, anySource bool, now bucket.Instant) (*Plan, *callers.Assumed) {
+	plan := new(Plan)
+	plan.begin(p, &Request{}, 1)
+	plan.lookup.Now = now
+	return plan, plan.lookup.Assume(name, anySource)
+}
+
+// namedBy resolves a text that names its attributes. Unless whole is set, only the keys are needed.
+func (p *Policy) namedBy(text string, now bucket.Instant, whole bool) (n Named, ok bool) {
+	name, ok := p.who.ParseName(text)
+	if ok {
+		n.addCaller(p, name, now, whole)
+		n.Keys[0] = cmp.Or(n.Keys[0], text) // as in `user=`
+	}
+	described := p.describedView(text, now)
+	if described == nil && ok && strings.HasPrefix(n.Keys[0], "ip=") {
+		described = p.describedView("remote_address="+strings.TrimPrefix(n.Keys[0], "ip="), now)
 	} else if described != nil && len(n.Keys) == 0 {
-		n.Keys = []string{string(described[0].Key)}
+		n.Keys = []string{string(described.check.Key)}
 		if entries, _ := ParseDescriptor(text); strings.Contains(text, "*") && !strings.Contains(text, `"`) {
 			n.Group = true
 			n.Keys[0] = yamlfile.Join(entries, ",", func(e *Entry) string { return string(caller.AppendMember(nil, e.Name, e.Value)) })
 		}
 	}
-	n.Own = append(n.Own, described...)
+	if described != nil {
+		n.addView(&n.Own, described)
+	}
 	return n, ok || described != nil
 }
 
-func (plan *Plan) addNamed(n *Named, now bucket.Instant) {
-	l := &plan.lookup
-	whole := l.ToldKey()
-	told := len(l.PartsOf(whole))
-	if told == 1 && l.Readings[callers.IPAttribute].State == request.Present { // a check that brings its own limits may name it too
-		n.addKey(l, whole)
-	}
-	for _, rule := range plan.policy.ofRequests {
-		if !yamlfile.Every(rule.when, l.MayHold) {
-			continue
+// addCaller adds the keys and limits of a name. If only some sources of an attribute are secret or
+// lowercase, the value may come from either kind, so the caller has two spellings.
+func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant, whole bool) {
+	for _, anySource := range []bool{false, true} {
+		plan, named := p.assume(name, anySource, now)
+		l := &plan.lookup
+		if whole {
+			l.ConsultTables(named)
 		}
-		for _, c := range plan.appendPeeks(nil, rule, now) {
-			same := func(o transport.Check) bool {
-				return bytes.Equal(o.Key, c.Key) && o.Limits[0].Rule == c.Limits[0].Rule && o.Limits[0].Text == c.Limits[0].Text
-			}
-			switch parts := l.PartsOf(string(c.Key)); {
-			case slices.ContainsFunc(n.Own, same) || slices.ContainsFunc(n.Others, same):
-			case (len(parts) > 0 || string(c.Key) == callers.Everyone) && len(parts) < told:
-				n.Others = append(n.Others, c)
-			default:
-				n.Own = append(n.Own, c)
-				n.addKey(l, string(c.Key))
-			}
+		n.Group = n.Group || named.IsGroup()
+		keys := n.addViews(plan, named, now)
+		if len(keys) == 0 {
+			keys = []string{l.KeyOf(named, named.Attributes)}
 		}
-	}
-	if len(n.Keys) == 0 {
-		n.addKey(l, whole)
+		if named.InClear {
+			n.PlainKeys = yamlfile.With(n.PlainKeys, keys...)
+		} else {
+			n.Keys = yamlfile.With(n.Keys, keys...)
+		}
+		if whole && !named.IsGroup() {
+			n.BlockedBy = cmp.Or(n.BlockedBy, string(plan.blockedKey()))
+		}
+		l.End()
+		if !named.HasOtherSpelling {
+			break
+		}
 	}
 }
 
-// addKey adds a key, or the group that the told caller stands for.
-func (n *Named) addKey(l *callers.Lookup, key string) {
-	if len(l.Members) > 0 {
-		n.Group = true
-		key = yamlfile.Join(l.PartsOf(key), ",", func(part *callers.Member) string {
-			name := l.Attributes[part.Attribute].Name
-			if at := slices.IndexFunc(l.Members, func(m callers.Member) bool { return m.Attribute == part.Attribute }); at >= 0 {
-				return string(caller.AppendMember(nil, name, l.Members[at].Value))
-			}
-			return name + "=" + part.Value
-		})
+// addViews sorts the limits that count a caller into Own, Derived and Others. It returns the keys
+// of those in Own.
+func (n *Named) addViews(plan *Plan, named *callers.Assumed, now bucket.Instant) (keys []string) {
+	l := &plan.lookup
+	for _, v := range plan.views(now) {
+		switch {
+		case callers.Subset(v.parts, named.Attributes) && callers.Subset(named.Attributes, v.parts):
+			n.addView(&n.Own, &v)
+			keys = append(keys, l.KeyOf(named, v.parts))
+		case yamlfile.Every(named.Attributes, func(a *int) bool { return l.DependOn(v.parts, *a) }):
+			n.addView(&n.Derived, &v)
+		default:
+			n.addView(&n.Others, &v)
+		}
 	}
-	n.Keys = yamlfile.With(n.Keys, key)
+	return keys
+}
+
+// addView adds the peeks of a view to a list, unless another spelling of the caller has them too.
+func (n *Named) addView(list *[]transport.Check, v *view) {
+	same := func(c transport.Check) bool {
+		return bytes.Equal(c.Key, v.check.Key) && c.Limits[0].Rule == v.rule.name
+	}
+	if !slices.ContainsFunc(*list, same) {
+		*list = v.appendPeeks(*list)
+		n.Terms = append(n.Terms, v.Terms)
+	}
 }
 
 // Unlimited is the text of a limit that an override has removed for a caller. Such a limit has no
@@ -214,32 +302,40 @@ const Unlimited = "unlimited"
 //
 // If text cannot be parsed as a caller, it is treated as a raw key that any rule may have counted.
 func (p *Policy) PeeksOf(text string, now bucket.Instant) []transport.Check {
-	var plan Plan
-	all := plan.peekDescribed(p, text, now)
-	plan.begin(p, &Request{}, 1)
-	defer plan.lookup.End()
-	told := plan.lookup.Tell(text)
-	for _, rule := range p.ofRequests {
-		if !told {
+	var all []transport.Check
+	if v := p.describedView(text, now); v != nil {
+		all = v.appendPeeks(all)
+	}
+	name, ok := p.who.ParseName(text)
+	if !ok {
+		for _, rule := range p.ofRequests {
 			all = appendPeeks(all, rule, []byte(text), rule.limits)
-		} else if yamlfile.Every(rule.when, plan.lookup.MayHold) {
-			all = plan.appendPeeks(all, rule, now)
 		}
+		return all
+	}
+	plan, named := p.assume(name, false, now)
+	defer plan.lookup.End()
+	plan.lookup.ConsultTables(named)
+	for _, v := range plan.views(now) {
+		all = v.appendPeeks(all)
 	}
 	return all
 }
 
-// peekDescribed returns peeks at the limits of the rule with a descriptor that counts the caller: its key is a descriptor.
-func (plan *Plan) peekDescribed(p *Policy, text string, now bucket.Instant) []transport.Check {
+// describedView returns the view of the rule for a key that is a descriptor, or nil.
+func (p *Policy) describedView(text string, now bucket.Instant) *view {
 	entries, err := ParseDescriptor(text)
 	if err != nil {
 		return nil
 	}
+	var plan Plan
 	plan.begin(p, &Request{Descriptor: entries}, 1)
 	defer plan.lookup.End()
+	plan.lookup.Now = now
 	plan.lookup.Hashed = true
+	plan.lookup.Assume(nil, false)
 	if rule := plan.describe(); rule != nil {
-		return plan.appendPeeks(nil, rule, now)
+		return plan.view(rule, now)
 	}
 	return nil
 }
@@ -253,26 +349,6 @@ func (p *Policy) Peeks() []transport.Check {
 		all = appendPeeks(all, r, nil, r.limits)
 	}
 	return all
-}
-
-// standing returns the key by which a rule counts the caller, whatever the path, and the limits. None: the caller is free.
-func (plan *Plan) standing(rule *rule, now bucket.Instant) (key []byte, limits []transport.Limit) {
-	c, ok := plan.contribution(rule, nil, now, true)
-	if !ok {
-		return nil, nil
-	}
-	if !plan.lookup.FreesCaller(plan.policy.free) && !plan.lookup.FreesCaller(rule.exempt) {
-		limits = c.limits
-	}
-	return bytes.Clone(plan.keys[c.key].text), limits
-}
-
-func (plan *Plan) appendPeeks(all []transport.Check, rule *rule, now bucket.Instant) []transport.Check {
-	key, limits := plan.standing(rule, now)
-	if key != nil && limits == nil {
-		return append(all, transport.Check{Key: key, Limits: []transport.Limit{{Policy: plan.policy.Name, Rule: rule.name, Text: Unlimited, Shadow: rule.shadow}}})
-	}
-	return appendPeeks(all, rule, key, limits)
 }
 
 func appendPeeks(all []transport.Check, rule *rule, key []byte, limits []transport.Limit) []transport.Check {

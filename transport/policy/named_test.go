@@ -37,8 +37,8 @@ func TestCallersAsPeopleWriteThem(t *testing.T) {
 		"user=42": "user=42", "User=42": "user=42", `user="corp-*"`: `user="corp-*"`, "user=corp-*": "group user=corp-*", "user=* Smith": `group user="* Smith"`,
 		"user=42,seller=7": "user=42,seller=7", "seller=7,user=42": "user=42,seller=7", "user=corp-*,seller=7": "group user=corp-*,seller=7",
 		"user=42,ip=203.0.113.7": "", "usr=42": "none", "everyone": "everyone",
-		"token=s3cret": "token=s3cret " + token, "token=Bearer s3cret": "token=s3cret " + token, "token=Authorization: Bearer s3cret": "token=s3cret " + token, "token=authorization:bearer s3cret": "token=s3cret " + token, token: token, "token=SHA256:1EC1C26B50D5D3C5AE0B0B8D5B7D1C8A5A0C5D1D1F9E1B6F0E3F4A5B6C7D8E9F": token,
-		"acme": "user:user=acme email:email=HASH token:token=acme token=HASH",
+		"token=s3cret": token, "token=Bearer s3cret": token, "token=Authorization: Bearer s3cret": token, "token=authorization:bearer s3cret": token, token: token, "token=SHA256:1EC1C26B50D5D3C5AE0B0B8D5B7D1C8A5A0C5D1D1F9E1B6F0E3F4A5B6C7D8E9F": token,
+		"acme": "user:user=acme email:email=HASH token:token=HASH",
 	} {
 		var got []string
 		for _, n := range Callers([]*Policy{p}, text, t0) {

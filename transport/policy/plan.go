@@ -90,8 +90,15 @@ type planned struct {
 func (p *Policy) Plan(r *Request, now bucket.Instant, plan *Plan) error {
 	plan.begin(p, r, int(min(plan.Job, 1)))
 	defer plan.lookup.End()
-	l := &plan.lookup
-	l.Now = now
+	plan.lookup.Now = now
+	err := plan.match(r, now)
+	plan.applyBlocks()
+	return err
+}
+
+// match makes the checks of the rules that apply to a request.
+func (plan *Plan) match(r *Request, now bucket.Instant) error {
+	p, l := plan.policy, &plan.lookup
 	if l.ExemptBy(p.free) != nil {
 		return nil
 	}

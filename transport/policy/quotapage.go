@@ -6,10 +6,10 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"go.yaml.in/yaml/v4"
@@ -34,60 +34,100 @@ func (p *Policy) ShowsQuota(r *Request) bool {
 const maxQuota = 64
 
 // Quota returns one peek for each rule that counts the caller of r, regardless of path. It omits
-// shadow rules, and rules whose key is absent from r.
+// shadow rules, and rules whose key is absent from r. [Policy.ReadQuota] builds the whole page.
 func (p *Policy) Quota(r *Request, now bucket.Instant) (checks []transport.Check) {
-	var plan Plan
-	plan.begin(p, r, 1)
-	defer plan.lookup.End()
-	plan.lookup.Now = now
-	for _, rule := range p.ofRequests {
-		if rule.shadow || rule.blocked || len(checks) == maxQuota || !plan.lookup.AllHold(rule.when, nil, callers.Possibly) {
-			continue
-		}
-		key, limits := plan.standing(rule, now)
-		if len(limits) == 0 {
-			continue
-		}
-		checks = append(checks, transport.Check{Key: key, Limits: limits, OnSplit: rule.onSplit, Each: true})
-		if p.steer != nil {
-			p.steer(&checks[len(checks)-1])
-		}
-	}
+	checks, _, _ = p.quota(r, now)
 	return checks
-}
-
-// quotaLine is how one limit stands, in the words of /v1/check.
-type quotaLine struct {
-	Rule      string   `json:"rule"`
-	Match     []string `json:"match,omitempty"` // none: every request
-	By        string   `json:"by"`
-	Limit     uint32   `json:"limit"`
-	Remaining uint32   `json:"remaining"`
-	Current   uint64   `json:"current"`
-	ResetMs   int64    `json:"reset_ms"`
 }
 
 // QuotaPage returns the JSON body of the quota page, given the checks from [Policy.Quota] and their
 // decisions. It returns nil if the state of a limit is unavailable.
 func (p *Policy) QuotaPage(checks []transport.Check, decisions []transport.Decision) []byte {
+	return p.renderQuota(checks, decisions, nil, false)
+}
+
+// ReadQuota returns the JSON body of the quota page for the caller of r, and spends nothing. It
+// returns nil if the state of a limit is unavailable.
+func (p *Policy) ReadQuota(c transport.Checker, r *Request, now bucket.Instant, deadline time.Time) []byte {
+	checks, terms, blocked := p.quota(r, now)
+	peeks := transport.Request{Checks: checks, Deadline: deadline}
+	if len(checks) > 0 {
+		c.Check(&peeks)
+	}
+	return p.renderQuota(checks, peeks.Decisions, terms, blocked)
+}
+
+func (p *Policy) quota(r *Request, now bucket.Instant) (checks []transport.Check, terms RuleTerms, blocked bool) {
+	var plan Plan
+	plan.begin(p, r, 1)
+	defer plan.lookup.End()
+	plan.lookup.Now = now
+	plan.lookup.KeepCallerOnly()
+	for _, v := range plan.views(now) {
+		if v.rule.shadow || len(v.check.Limits) == 0 || len(checks) == maxQuota {
+			continue
+		}
+		peek := v.check
+		peek.Hits, peek.Value, peek.Each = 0, 0, true
+		checks, terms = append(checks, peek), append(terms, v.Terms)
+	}
+	return checks, terms, plan.blockedKey() != nil
+}
+
+// quotaLine is how one limit stands, in the words of /v1/check.
+type quotaLine struct {
+	Rule        string   `json:"rule"`
+	Match       []string `json:"match,omitempty"` // none: every request
+	Conditional bool     `json:"conditional,omitempty"`
+	By          string   `json:"by"`
+	Limit       uint32   `json:"limit"`
+	Remaining   uint32   `json:"remaining"`
+	Current     uint64   `json:"current"`
+	ResetMs     int64    `json:"reset_ms"`
+	Cost        int64    `json:"cost,omitempty"` // none: 1
+}
+
+func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Decision, terms RuleTerms, blocked bool) []byte {
 	lines := []quotaLine{}
 	for i := range checks {
 		states := decisions[i].Each
 		if len(states) != len(checks[i].Limits) {
 			return nil
 		}
+		of := terms.Of(&checks[i])
 		for k, l := range checks[i].Limits {
-			s, match := states[k], yamlfile.TextsOf(p.byName[l.Rule].patterns, (*pattern.Pattern).Public)
-			lines = append(lines, quotaLine{Rule: l.Rule, Match: match, By: l.Text, Limit: s.Limit, Remaining: s.Remaining, Current: s.Current, ResetMs: s.Reset.Milliseconds()})
+			s := states[k]
+			line := quotaLine{
+				Rule:        l.Rule,
+				Match:       yamlfile.TextsOf(p.byName[l.Rule].patterns, (*pattern.Pattern).Public),
+				Conditional: of.Conditional || of.DependsOn != "",
+				By:          l.Text,
+				Limit:       s.Limit,
+				Remaining:   s.Remaining,
+				Current:     s.Current,
+				ResetMs:     s.Reset.Milliseconds(),
+			}
+			switch {
+			case l.Text == Blocked:
+				line.Limit, line.Remaining = 0, 0
+			case l.Unit == bucket.Hits && of.Cost > 1:
+				line.Cost = of.Cost
+			}
+			if blocked {
+				line.Remaining = 0
+			}
+			lines = append(lines, line)
 		}
 	}
-	page, _ := json.Marshal(map[string]any{"limits": lines})
+	page, _ := json.Marshal(struct {
+		Blocked bool        `json:"blocked,omitempty"`
+		Limits  []quotaLine `json:"limits"`
+	}{blocked, lines})
 	return append(page, '\n')
 }
 
 func (t *Trial) showQuota(r *Request, w io.Writer) error {
-	asked := transport.Request{Checks: t.policy.Quota(r, t.node.Now)}
-	t.node.Check(&asked)
-	_, err := fmt.Fprintf(w, "HTTP/1.1 200 OK\nContent-Type: application/json\n\n%s", t.policy.QuotaPage(asked.Checks, asked.Decisions))
+	page := t.policy.ReadQuota(t.node, r, t.node.Now, time.Time{})
+	_, err := fmt.Fprintf(w, "HTTP/1.1 200 OK\nContent-Type: application/json\n\n%s", page)
 	return err
 }

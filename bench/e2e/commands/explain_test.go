@@ -32,7 +32,7 @@ func TestExplainCommand(t *testing.T) {
 	for _, x := range []struct{ args, want string }{
 		{"user=7,ip=192.0.2.1", `ip=192.0.2.1 is blocked until …, by …: scans
 KEY           RULE         LIMIT   SPENT  REMAINING  NEXT REQUEST
-user=7        api/all      5/1m    3      2          allowed
+user=7        api/all      5/1m    3      2          denied …
 ip=192.0.2.1  api/address  900/1m  3      897        denied …
 user=7        api/trial    3/1m    3      0          denied … (shadow rule: not enforced)
 n0 is the holder of user=7

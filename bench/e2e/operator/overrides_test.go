@@ -82,7 +82,7 @@ func TestSteering(t *testing.T) {
 	}
 	kit.Expect(t, kit.ExitOK, "no overrides and no blocks", "override", "list", at(0))
 	kit.Expect(t, kit.ExitUse, `no rule counts by the key "ip=192.0.2.9"`, "override", "set", "ip=192.0.2.9", "9/1h", at(0))
-	kit.Expect(t, kit.ExitOK, "Every request from there that a rule counts is denied", "block", "ip=192.0.2.9", at(0))
+	kit.Expect(t, kit.ExitOK, "Every request from there is denied", "block", "ip=192.0.2.9", at(0))
 	kit.Expect(t, kit.ExitOK, `replaces the limits of the rules "search", "export"`, "override", "set", "user=9", "9/1h", at(0))
 }
 
@@ -173,7 +173,8 @@ func TestSteeringMistakes(t *testing.T) {
 		{"block http://example.com/", kit.ExitUse, "is not a valid IP address or network. If this is a caller's name, use user="},
 		// One caller is not another one.
 		{"override set user=42,ip=192.0.2.1 9/1h", kit.ExitUse, "but by user=42 and ip=192.0.2.1"},
-		{"block user=42,ip=192.0.2.1", kit.ExitUse, "but by user=42 and ip=192.0.2.1"},
+		{"block user=42,ip=192.0.2.1", kit.ExitOK, "Every request that has it is denied"},
+		{"unblock user=42,ip=192.0.2.1", kit.ExitOK, "is no longer blocked"},
 		// Other ways to write a key.
 		{"override set 192.0.2.1 9/1h", kit.ExitOK, "ip=192.0.2.1 has 9/1h"},
 		{"override set ip=2001:db8::1 9/1h", kit.ExitOK, "ip=2001:db8::/64 has 9/1h"},
@@ -191,7 +192,7 @@ func TestSteeringMistakes(t *testing.T) {
 		{"override list", kit.ExitOK, "8/1h    all of shop"},
 		// What a policy does not limit.
 		{"override set user=vip 9/1h --rule=free", kit.ExitUse, `makes the key "user=vip" unlimited`},
-		{"block user=vip", kit.ExitOK, `no effect on rule "free"`},
+		{"block user=vip", kit.ExitOK, "user=vip is blocked"},
 		// Times.
 		{"override set user=42 1000/min", kit.ExitUse, "(1000/1m)"},
 		{"block user=42 --for=4000d", kit.ExitUse, "at most 3650d"},

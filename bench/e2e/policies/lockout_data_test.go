@@ -127,7 +127,7 @@ func TestRememberingOutlivesStops(t *testing.T) {
 		}
 	}
 	kit.Expect(t, kit.ExitOK, "is no longer blocked", "unblock", "ip=203.0.113.9", "--admin", a.Nodes[1].Admin())
-	a.ask(200, "GET /box")
+	kit.Expect(t, kit.ExitOK, "3      0          denied for", "explain", "ip=203.0.113.9", "--admin", a.Nodes[1].Admin())
 	a.ask(429, "GET /accounts", "X-Account: eve")
 	kit.Expect(t, kit.ExitOK, "has been reset", "reset", "ip=203.0.113.9", "--admin", a.Nodes[2].Admin())
 	a.ask(200, "GET /accounts", "X-Account: eve")
@@ -162,15 +162,12 @@ func TestUnblockWhileTheHolderStandsStill(t *testing.T) {
 		t.Errorf("the block is still there:\n%s", text)
 	}
 	kit.Expect(t, kit.ExitOK, "is no longer blocked", "unblock", caller, "--admin", other.Admin())
-	a.ask(200, "GET /box")
+	kit.Expect(t, kit.ExitOK, "3      0          denied for", "explain", caller, "--admin", other.Admin())
 
 	// An override with a higher limit ends a lockout, too, and whoever exceeds that limit is out as the rule says.
-	for range 2 {
-		a.ask(200, "GET /box")
-	}
 	a.ask(429, "GET /box")
 	kit.Expect(t, kit.ExitOK, "has 5/1h", "override", "set", caller, "5/1h", "--rule", "box", "--admin", other.Admin())
-	for range 5 {
+	for range 2 {
 		a.ask(200, "GET /box")
 	}
 	a.ask(429, "GET /box")

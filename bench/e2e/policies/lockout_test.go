@@ -162,7 +162,9 @@ rules:
 	if text, code := kit.Stint(t, "unblock", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); code != kit.ExitOK {
 		t.Errorf("unblock: %s", text)
 	}
-	a.ask(200, "GET /box")
+	if text, _ := kit.Stint(t, "explain", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); strings.Contains(text, "locked out") {
+		t.Errorf("after unblock, explain says:\n%s", text)
+	}
 	a.ask(429, "GET /login", "Answer: 200")
 	if text, code := kit.Stint(t, "reset", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); code != kit.ExitOK {
 		t.Errorf("reset: %s", text)

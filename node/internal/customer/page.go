@@ -38,6 +38,10 @@ type Limit struct {
 	Most  uint32     `json:"most"`
 	Used  uint64     `json:"used"`
 	Left  uint32     `json:"left"`
+	// Cost is the number of hits of a request, if that is more than 1.
+	Cost int64 `json:"cost,omitempty"`
+	// AtMost says that the limit comes with each request. Most and Left are then upper bounds.
+	AtMost bool `json:"at_most,omitempty"`
 	// RetryMS is the time until the next request may pass. 0: it may now.
 	RetryMS int64 `json:"retry_ms"`
 	// Shadow says that the rule denies nobody yet, so the customer does not see it.

@@ -24,8 +24,8 @@ type Set struct {
 	log     *slog.Logger
 	// override gives checks the limits that operators have set for their keys.
 	override func(*transport.Check)
-	// addresses reports whether operators have said something of an address.
-	addresses func() bool
+	// blocks has the callers that operators have blocked. It may be nil.
+	blocks policy.Blocks
 	// seesAnswers says that the node has a door that sees the API's answers.
 	seesAnswers bool
 
@@ -57,8 +57,8 @@ func (e *PolicyError) Error() string {
 }
 
 // New reads the policy files that a node is started with. A mistake in any refuses the start. Warnings are logged.
-func New(paths []string, hashKey []byte, override func(*transport.Check), addresses func() bool, seesAnswers bool, log *slog.Logger) (*Set, error) {
-	s := &Set{paths: paths, hashKey: hashKey, override: override, addresses: addresses, seesAnswers: seesAnswers, log: log}
+func New(paths []string, hashKey []byte, override func(*transport.Check), blocks policy.Blocks, seesAnswers bool, log *slog.Logger) (*Set, error) {
+	s := &Set{paths: paths, hashKey: hashKey, override: override, blocks: blocks, seesAnswers: seesAnswers, log: log}
 	policies, problems := s.load()
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(policy.Error)}
@@ -85,7 +85,9 @@ func (s *Set) read(files []policy.File) ([]*policy.Policy, policy.Problems) {
 	for _, p := range policies {
 		p.SetHashKey(s.hashKey)
 		p.SetOverrides(s.override)
-		p.SetAddresses(s.addresses)
+		if s.blocks != nil {
+			p.SetBlocks(s.blocks)
+		}
 	}
 	return policies, problems
 }

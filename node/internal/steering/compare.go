@@ -50,7 +50,13 @@ type Reply struct {
 	Wanted  []uint64          `json:"wanted,omitempty"`  // ids of those that the answerer lacks
 	News    int               `json:"news,omitempty"`    // of the records that it was to take in
 	Groups  bool              `json:"groups,omitempty"`  // it knows groups of callers (Record.Group)
+	// Revision is the answerer's. Releases before the first revision leave it out.
+	Revision int `json:"revision,omitempty"`
 }
+
+// Revision rises when records get a meaning that older releases do not apply. Revision 1 has
+// Record.KeepOthers, blocks of attributes by which no rule counts, and blocks of hashed keys.
+const Revision = 1
 
 // Push returns the question that has another member take in records.
 func Push(raws ...json.RawMessage) Question { return Question{Records: raws} }
@@ -60,6 +66,7 @@ func (t *Table) Answer(now time.Time, q *Question) (r Reply, news []Record, err 
 	if len(q.Records) > 0 {
 		news, err = t.Merge(now, q.Records)
 		r.News, r.Records, r.Groups = len(news), t.newerThan(q.Records), true
+		r.Revision = Revision
 		return r, news, err
 	}
 	t.mu.Lock()

@@ -31,9 +31,11 @@ const maxStars = 256
 
 // An index has what is to be found. It never changes.
 type index struct {
-	places    *iradix.Tree  // *Said by place
-	addresses bool          // there is a place of a network
-	groups    []saidOfGroup // with stars, the most exact first
+	places     *iradix.Tree          // *Said by place
+	attributes map[string][][]string // see Table.BlockedAttributes
+	hashedKeys bool                  // see Table.HasHashedKeys
+	addresses  bool                  // there is a place of a network
+	groups     []saidOfGroup         // with stars, the most exact first
 }
 
 type saidOfGroup struct {
@@ -173,13 +175,22 @@ func (t *Table) publish() {
 		return
 	}
 	next, places, stars := *t.index.Load(), t.index.Load().places.Txn(), false
+	names := false
 	for _, place := range t.touched {
-		if said := t.said(place); said != nil {
-			places.Insert([]byte(place), said)
+		var old any
+		said := t.said(place)
+		if said != nil {
+			old, _ = places.Insert([]byte(place), said)
 		} else {
-			places.Delete([]byte(place))
+			old, _ = places.Delete([]byte(place))
 		}
+		was, _ := old.(*Said)
+		added, removed := t.countNames(said, 1), t.countNames(was, -1)
+		names = names || added || removed
 		stars = stars || hasStar(place)
+	}
+	if names {
+		t.indexNames(&next)
 	}
 	t.touched, next.places, next.addresses = nil, places.Commit(), false
 	next.places.Root().WalkPrefix([]byte{ofNetwork}, func([]byte, any) bool {

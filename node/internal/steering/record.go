@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -37,6 +38,8 @@ type Record struct {
 	Rule   string `json:"rule,omitempty"`
 	// Limits are those of an override.
 	Limits []string `json:"limits,omitempty"`
+	// KeepOthers says that an override replaces only the limits with the same window and unit.
+	KeepOthers bool `json:"keep_others,omitempty"`
 	// Push counts how often policies were pushed: 1, 2, 3. Their removal has the number of the last push.
 	Push int64 `json:"push,omitempty"`
 	// Files are pushed policies.
@@ -77,6 +80,8 @@ type Told struct {
 	Missed []string // members that did not answer
 	// NoGroups are members of a release that does not know groups of callers.
 	NoGroups []string
+	// Outdated are members that do not know everything of this Revision.
+	Outdated []string
 	// Refused says which checks fail since other policies are in force. "": none.
 	Refused string
 	// Newer is in force instead: another operator has changed the same thing at the same time. Nil: there is none.
@@ -123,7 +128,7 @@ func (r *Record) Valid() error {
 		return fmt.Errorf("%d limits; the maximum is %d", len(r.Limits), maxLimits)
 	case r.Kind == Override && len(r.Limits) == 0 && !r.Removed:
 		return errors.New("an override needs at least one limit, such as 1000/1m")
-	case r.Kind == Block && (len(r.Limits) > 0 || r.Policy != "" || r.Rule != ""):
+	case r.Kind == Block && (len(r.Limits) > 0 || r.KeepOthers || r.Policy != "" || r.Rule != ""):
 		return errors.New("a block applies to all rules and takes no limits")
 	case r.Kind == Policies:
 		return r.validPolicies()
@@ -156,8 +161,17 @@ type entry struct {
 	over  bool   // it is a removal, or Forget has found that it has expired. The index does not have it
 }
 
+// keepOthersMark ends the limits of an override with KeepOthers, on the wire and on disk. Older
+// releases ignore an override with a limit that they cannot parse. Without the mark they would
+// apply it, and lift the other limits.
+const keepOthersMark = "keep_others"
+
 func newEntry(r *Record) (*entry, error) {
-	raw, err := json.Marshal(r)
+	stored := *r
+	if r.KeepOthers {
+		stored.Limits = append(slices.Clone(r.Limits), keepOthersMark)
+	}
+	raw, err := json.Marshal(&stored)
 	if err != nil {
 		return nil, err
 	}
@@ -178,6 +192,9 @@ func readEntry(raw []byte) (*entry, error) {
 	}
 	if e.Kind == "" || e.Key == "" || e.Stamp <= 0 || e.Stamp > maxStamp || e.Expires < 0 || e.Expires > maxStamp || e.Kept < 0 || e.Kept > maxStamp || e.Push < 0 || e.Push > maxStamp {
 		return nil, errors.New("read record: missing kind, key or time")
+	}
+	if e.KeepOthers {
+		e.Limits = slices.DeleteFunc(e.Limits, func(text string) bool { return text == keepOthersMark })
 	}
 	e.id, e.place = hash(e.identity()), placeOf(&e.Record)
 	return e, nil

@@ -39,6 +39,7 @@ type Table struct {
 	all     map[uint64]*entry   // by id
 	at      map[string][]*entry // the same by place
 	touched []string            // places that have changed since the last publish
+	names   map[string]int      // how many blocks have a key with these attribute names
 	sums    [parts]uint64       // sum of the hashes of each part's records
 	highest int64               // stamp
 	pushes  int64               // highest Record.Push
@@ -48,7 +49,7 @@ type Table struct {
 
 // NewTable returns an empty table of a node with a start ID. It calls changed after each change; changed must not block.
 func NewTable(node uint64, changed func()) *Table {
-	t := &Table{node: node, changed: changed, all: map[uint64]*entry{}, at: map[string][]*entry{}}
+	t := &Table{node: node, changed: changed, all: map[uint64]*entry{}, at: map[string][]*entry{}, names: map[string]int{}}
 	t.index.Store(&index{places: iradix.New()})
 	return t
 }

@@ -51,15 +51,19 @@ func next(l *node.LimitState) string {
 		text = fmt.Sprint("denied for ", wait)
 	case !l.Allowed:
 		text = "denied"
+	case l.DependsOn != "":
+		text = fmt.Sprintf("depends on %s: add it to KEY, as in KEY,%[1]s=100", show.Plain(l.DependsOn))
 	}
-	return text + show.If(l.Shadow, " (shadow rule: not enforced)") +
+	return text + show.If(l.Cost > 1, fmt.Sprintf(" (costs %d)", l.Cost)) +
+		show.If(l.Conditional && !l.Allowed, " (if the rule's condition holds)") +
+		show.If(l.Shadow, " (shadow rule: not enforced)") +
 		show.If(l.CountsOnly, " (its holder runs an older release, which only counts requests and uses UTC days)")
 }
 
 func writeExplanation(e *admin.Explanation, w io.Writer) error {
 	blocked := false
 	for _, o := range e.Operators {
-		what := "has " + strings.Join(o.Limits, ", ")
+		what := "has " + strings.Join(o.Limits, ", ") + show.If(o.KeepOthers, " (others kept)")
 		if o.Kind == "block" {
 			what, blocked = "is blocked", true
 		}
@@ -82,7 +86,11 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		if l.Limit == "unlimited" {
 			spent, left = "-", "-"
 		}
-		t.Row(cmp.Or(l.Key, e.Key), ruleName(l.Policy, l.Rule), l.Limit, spent, left, next(&l))
+		limit := l.Limit
+		if l.DependsOn != "" {
+			limit, left = "at most "+limit, "at most "+left
+		}
+		t.Row(cmp.Or(l.Key, e.Key), ruleName(l.Policy, l.Rule), limit, spent, left, next(&l))
 	}
 	if err := t.Write(w); err != nil {
 		return err

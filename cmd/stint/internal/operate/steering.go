@@ -2,6 +2,7 @@ package operate
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -35,7 +36,7 @@ func (o *order) command(cmd *cobra.Command, method, path, done string) *cobra.Co
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.Key = args[0]; withLimits {
 			o.Limits = args[1:]
-			done += strings.Join(o.Limits, ", ")
+			done += strings.Join(o.Limits, ", ") + show.If(o.KeepOthers, " (others kept)")
 		}
 		return o.send(cmd.OutOrStdout(), method, path, done)
 	}
@@ -77,16 +78,21 @@ func newOverride() *cobra.Command {
 
 func newOverrideSet() *cobra.Command {
 	var o order
-	return o.forATime(o.forRules(o.command(&cobra.Command{
+	cmd := o.forATime(o.forRules(o.command(&cobra.Command{
 		Use:   "set KEY LIMIT...",
 		Short: "Override the limits of a key",
-		Long:  `Override the limits of a key. Without --rule, the override applies to every rule that counts by the key.` + keyHelp,
+		Long:  `Override the limits of a key. The new limits replace all rate limits of a rule, unless you add --keep-others. Without --rule, the override applies to every rule that counts by the key.` + keyHelp,
 		Example: `  # Raise a limit for one day
   stint override set user=42 10000/1h --for 24h --reason "launch day"
+
+  # Change the limit per minute, and keep the monthly quota
+  stint override set user=42 9000/1m --keep-others
 
   # Set two limits for one rule, with no expiry
   stint override set user=42 50/1m 1000/1h --rule search`,
 	}, http.MethodPut, "/v1/overrides", "%s has ")))
+	cmd.Flags().BoolVar(&o.KeepOthers, "keep-others", false, "Replace only the limits with the same window, and keep the others.")
+	return cmd
 }
 
 func newOverrideRemove() *cobra.Command {
@@ -129,6 +135,7 @@ func writeRecords(list *admin.Records, w io.Writer) error {
 		case r.Rule == "":
 			rules = "all of " + r.Policy
 		}
+		limits += show.If(r.KeepOthers, " (others kept)")
 		if r.Kind == "block" {
 			limits = "blocked"
 		}
@@ -145,7 +152,7 @@ func newBlock() *cobra.Command {
 	return o.forATime(o.command(&cobra.Command{
 		Use:   "block KEY",
 		Short: "Deny all requests from a key",
-		Long:  `Deny all requests from a key, including checks that send their own limits. The block reaches all nodes within a second. Blocked requests are not counted against limits. "stint override list" shows the active blocks.` + keyHelp,
+		Long:  `Deny all requests from a key, including exempt requests and checks that send their own limits. KEY can be any attribute of a policy, whether or not a rule counts by it. The block reaches all nodes within a second. Blocked requests are not counted against limits. "stint override list" shows the active blocks.` + keyHelp,
 		Example: `  stint block 203.0.113.9 --for 1h --reason "credential stuffing"
 
   # Block a network
@@ -154,11 +161,15 @@ func newBlock() *cobra.Command {
 }
 
 func newUnblock() *cobra.Command {
-	return new(order).command(&cobra.Command{
+	var o order
+	cmd := o.command(&cobra.Command{
 		Use:     "unblock KEY",
 		Short:   "Remove a block or end a lockout",
+		Long:    `Remove the block of a key, and end its lockouts. What the key has spent stays spent: "stint reset" clears that too.` + keyHelp,
 		Example: `  stint unblock 203.0.113.9`,
 	}, http.MethodDelete, "/v1/blocks", "%s is no longer blocked")
+	cmd.Flags().StringSliceVar(&o.Limits, "limit", nil, "`LIMIT` End the lockout of a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
+	return cmd
 }
 
 func newReset() *cobra.Command {
@@ -189,6 +200,9 @@ func (o *order) ask(method, path string, answer any) error {
 	_, err := ask.JSON(ask.LongWait, method, path, &o.Order, answer)
 	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
 		return exit.Use.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; point --admin at a newer node, or upgrade this one", o.Key))
+	}
+	if err != nil && o.KeepOthers && strings.Contains(err.Error(), `unknown field "keep_others"`) {
+		return exit.Use.With(errors.New("this node's release does not support --keep-others; point --admin at a newer node, or upgrade this one"))
 	}
 	return err
 }

@@ -1,5 +1,5 @@
 // Package callers finds out who sends a request: the attributes that a policy names, the keys under which rules count, and the conditions on them. A person
-// names a caller in the same words (told.go).
+// names a caller in the same words (name.go).
 package callers
 
 import (
@@ -33,6 +33,7 @@ type Config struct {
 	Names          request.Names
 	descriptors    descriptorNode // those of the rules, as a tree
 	named          []string       // all names in it
+	secrets        *secretIndexes // nil: no table is looked up by a secret
 	countsAll      bool           // there is a key for everyone
 }
 
@@ -42,6 +43,7 @@ type Reading struct {
 	sent     request.ReadingState // of an absent value: whether something was sent for it (conditions.go)
 	asIs     bool                 // an address or a hash, which has no quotes in a key
 	From, to int                  // the value is Lookup.Text[From:to]
+	named    bool                 // an operator has named the value, so it is not read
 	source   int                  // index of the source that has it
 }
 
@@ -56,9 +58,8 @@ type Lookup struct {
 	Hashed    bool             // the descriptor comes from a key, in which secrets are hashes
 	Parts     []DescriptorPart // the rule's for the request's descriptor; nil: none
 	Entries   []readEntry      // of the descriptor
-	told      bool             // the values come from a caller as a person writes it (told.go), and nothing is read from a request
-	AnySource bool             // told values are changed as any source says, and not only as all do
-	Members   []Member         // the told values that stand for many
+	scope     scope            // how much is known of the request (scope.go)
+	knownBits int              // how many bits of the address an operator has named
 	Text      []byte           // the values of all readings
 	Now       bucket.Instant   // for expressions
 	cell      []byte           // the last value from a table
@@ -73,7 +74,8 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 	if cap(l.Text) > request.MaxKeptText {
 		l.Text = nil
 	}
-	l.Text, l.address, l.told = l.Text[:0], netip.Addr{}, false
+	l.Text, l.address = l.Text[:0], netip.Addr{}
+	l.scope = wholeRequest
 }
 
 func (l *Lookup) End() {
@@ -85,7 +87,7 @@ func (l *Lookup) End() {
 // has none. The text is valid until the next call.
 func (l *Lookup) Value(attribute int, m *pattern.Pattern) (text []byte, asIs, ok bool) {
 	v := &l.Readings[attribute]
-	if v.State == request.Unread || l.Attributes[attribute].OfPath && !l.told {
+	if v.State == request.Unread || l.Attributes[attribute].OfPath && !v.named {
 		*v = Reading{State: request.Absent}
 		l.ReadAttribute(v, &l.Attributes[attribute], m)
 		v.to = len(l.Text)
@@ -96,8 +98,10 @@ func (l *Lookup) Value(attribute int, m *pattern.Pattern) (text []byte, asIs, ok
 func (l *Lookup) appendNetwork(s request.Sizes) bool {
 	if given, ok := l.Request.Given("ip"); ok {
 		l.address = caller.ParseAddr(strings.TrimSpace(given)) // it may be a part of X-Forwarded-For with a space
-	} else if !l.told {
+	} else if l.scope != namedCaller {
 		l.address = l.ClientIP.Address(l.Request)
+	} else if s.Of(l.address) > l.knownBits {
+		return false
 	}
 	if l.address.IsValid() {
 		l.Text = request.AppendNetwork(l.Text, s.Network(l.address))
@@ -214,6 +218,9 @@ func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 			by := &p.Attributes[s.Attribute]
 			a.OfPath, a.MadeUp, a.OfGateway = a.OfPath || by.OfPath, a.MadeUp || by.MadeUp && !by.Secret, a.OfGateway || by.OfGateway
 			places = nil
+			if by.Secret && p.secrets == nil {
+				p.secrets = new(secretIndexes)
+			}
 		}
 		for _, s := range places {
 			a.OfPath = a.OfPath || s.Kind == request.FromPath || s.Kind == request.FromRequest && isMadeUp(&s)

@@ -15,16 +15,21 @@ func (l *Lookup) WithoutClaims(a *Attribute, f func()) {
 	sent, readings := l.Request, l.Readings
 	defer func() { l.Request, l.Readings = sent, readings }()
 
+	l.Request, l.Readings = withoutGatewayHeaders(sent, a.Places), make([]Reading, len(readings))
+	f()
+}
+
+// withoutGatewayHeaders returns a request without those of the sources that a gateway sets.
+func withoutGatewayHeaders(sent *request.Request, sources []request.Source) *request.Request {
 	stripped := *sent
 	stripped.Header = func(name string) []string {
 		isClaimed := func(s request.Source) bool { return s.Name == name && isOfGateway(&s) }
-		if sent.Header == nil || slices.ContainsFunc(a.Places, isClaimed) {
+		if sent.Header == nil || slices.ContainsFunc(sources, isClaimed) {
 			return nil
 		}
 		return sent.Header(name)
 	}
-	l.Request, l.Readings = &stripped, make([]Reading, len(readings))
-	f()
+	return &stripped
 }
 
 // IsExpression reports whether one of the attribute's sources is an expression.

@@ -68,16 +68,6 @@ func (l *Lookup) HoldsAsSent(c *Condition, m *pattern.Pattern, sure certainty) b
 	return !readable || some
 }
 
-// MayHold reports whether a condition can hold for a told caller. What a table says of the caller is known, too.
-func (l *Lookup) MayHold(c *Condition) bool {
-	_, _, known := l.Value(c.Attribute, nil)
-	if a := &l.Attributes[c.Attribute]; !known && len(a.Sources) == 1 && a.Sources[0].Kind == request.FromTable && l.Readings[a.Sources[0].Attribute].State == request.Present {
-		value, _ := l.listed(&a.Sources[0], nil)
-		return (l.hasValue(c, value) || len(value) == 0 && c.Absent) != c.Not
-	}
-	return !known || l.Holds(c, nil, Possibly)
-}
-
 func (l *Lookup) hasValue(c *Condition, text []byte) bool {
 	return !yamlfile.Every(c.Matchers, func(want *Matcher) bool { return !want.Pattern.Fits(text) && !want.net.Contains(l.address) })
 }
@@ -141,7 +131,7 @@ type Condition struct {
 // hasAsSent reports whether a condition has a whole Authorization header in the spelling of this client. A file may have the hash
 // of `token abc`, because a client sends that.
 func (l *Lookup) hasAsSent(c *Condition) bool {
-	if l.told || l.Request.Header == nil {
+	if l.Request.Header == nil {
 		return false
 	}
 	s := &l.Attributes[c.Attribute].Sources[l.Readings[c.Attribute].source]
@@ -232,7 +222,7 @@ func (l *Lookup) IsUnclear(attribute int) bool {
 	if v.sent == request.Unread {
 		v.sent = request.Absent
 		_, empty := l.Request.Given(a.Name)
-		if !l.told && !empty && slices.ContainsFunc(a.Sources, func(s request.Source) bool { return l.IsSent(&s) }) {
+		if !empty && slices.ContainsFunc(a.Sources, func(s request.Source) bool { return l.isOutOfScope(&s) || l.IsSent(&s) }) {
 			v.sent = request.Present
 		}
 	}

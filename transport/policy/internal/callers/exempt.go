@@ -45,14 +45,9 @@ func (l *Lookup) ExemptBy(list []Exemption) (by *Exemption) {
 	return by
 }
 
-// FreesCaller reports whether an exemption frees a caller whatever it requests. Attributes that are not known free nobody.
+// FreesCaller reports whether an exemption frees a caller whatever it requests.
 func (l *Lookup) FreesCaller(list []Exemption) bool {
-	return slices.ContainsFunc(list, func(e Exemption) bool {
-		return len(e.Patterns) == 0 && yamlfile.Every(e.When, func(c *Condition) bool {
-			_, _, known := l.Value(c.Attribute, nil)
-			return known && l.Holds(c, nil, Certainly)
-		})
-	})
+	return slices.ContainsFunc(list, func(e Exemption) bool { return len(e.Patterns) == 0 && l.AllHold(e.When, nil, Certainly) })
 }
 
 // Exemptions reads a list of patterns and conditions, such as `[GET /healthz, { ip: 203.0.113.0/24 }]`.

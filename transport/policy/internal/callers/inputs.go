@@ -47,6 +47,9 @@ func (in *inputs) Value(i int) any {
 	case request.FromAttribute:
 		return in.attribute(s.Attribute, in.source.Expr.Inputs[i].Unhashed)
 	case request.FromRequest:
+		if in.isOutOfScope(s) {
+			return expr.Unclear
+		}
 		return in.builtIn(s.Name)
 	}
 	if given, ok := in.given(s); ok {
@@ -65,7 +68,7 @@ func (in *inputs) Value(i int) any {
 		return expr.PrunedJSON(value)
 	case ok:
 		return value
-	case l.IsSent(s):
+	case l.isOutOfScope(s) || l.IsSent(s):
 		return expr.Unclear
 	}
 	return expr.Absent
@@ -87,7 +90,7 @@ func (in *inputs) attribute(index int, unhashed bool) any {
 		return expr.Unclear
 	case !ok:
 		return expr.Absent
-	case unhashed && v.raw < v.From && !l.told:
+	case unhashed && v.raw < v.From:
 		return string(l.Text[v.raw:v.From])
 	case unhashed && isHashed(string(text)): // an operator has named the caller by its hash
 		return expr.Unclear
@@ -113,6 +116,8 @@ func (in *inputs) builtIn(name string) any {
 		ip := in.ClientIP.Address(in.Request)
 		if given, ok := in.Request.Given("ip"); ok {
 			ip = caller.ParseAddr(strings.TrimSpace(given))
+		} else if in.scope == namedCaller {
+			ip = in.address
 		}
 		if !ip.IsValid() {
 			return expr.Absent

@@ -187,6 +187,11 @@ func NewSecretHash(hashKey []byte) secretHash {
 	return secretHash{&sync.Pool{New: func() any { return hmac.New(sha256.New, hashKey) }}}
 }
 
+// Of returns the hash of a secret.
+func (h *secretHash) Of(secret []byte) string {
+	return string(h.append(bytes.Clone(secret), 0)[len(secret):])
+}
+
 // append appends the hash of dst[from:], which stays where it is.
 func (h *secretHash) append(dst []byte, from int) []byte {
 	var sum [sha256.Size]byte
@@ -214,7 +219,7 @@ func (l *Lookup) AppendKey(dst []byte, a *Alternative, m *pattern.Pattern, uncle
 	}
 	for i, attribute := range a.Parts {
 		text, asIs, ok := l.Value(attribute, m)
-		if !ok && unclear && l.IsUnclear(attribute) {
+		if !ok && unclear && l.IsUnclear(attribute) && !l.IsUnknown(attribute) {
 			text, asIs, ok = unclearValue, true, true
 		}
 		if !ok {

@@ -27,6 +27,9 @@ func (l *Lookup) listed(s *request.Source, m *pattern.Pattern) (value []byte, un
 	} else {
 		found = l.rowOf(s, text)
 	}
+	if found == "" && l.mayHaveRow(s) {
+		return nil, true
+	}
 	l.cell = append(l.cell[:0], found...)
 	return l.cell, false
 }

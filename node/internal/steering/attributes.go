@@ -1,0 +1,70 @@
+package steering
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport/caller"
+)
+
+// A policy reads an attribute only if a rule needs it, or while a block names it. So the table
+// keeps track of the attribute names in the keys of its blocks.
+
+// hashedKey stands in for the names of a key that is a hash as a whole.
+const hashedKey = "#"
+
+// BlockedAttributes returns the attribute names of the blocked keys, indexed by the first name. It
+// implements policy.Blocks. The caller must not modify the map.
+func (t *Table) BlockedAttributes() map[string][][]string { return t.index.Load().attributes }
+
+// HasHashedKeys reports whether a block has the hash of a whole key in place of that key.
+func (t *Table) HasHashedKeys() bool { return t.index.Load().hashedKeys }
+
+// namesOf returns the attribute names of a key, separated by commas, or "" if it has none.
+func namesOf(key string) string {
+	if strings.HasPrefix(key, "sha256:") {
+		return hashedKey
+	}
+	var names []string
+	for rest := key; rest != ""; {
+		name, value, ok := strings.Cut(rest, "=")
+		if !ok || strings.ContainsAny(name, ",#") {
+			return ""
+		}
+		names = append(names, name)
+		if _, rest, ok = caller.Unquote(value); !ok {
+			_, rest, _ = strings.Cut(value, ",")
+		}
+	}
+	return strings.Join(names, ",")
+}
+
+// countNames adds n to the number of blocks that have the same names as the block in said, which
+// may be nil. It reports whether the names have appeared or disappeared.
+func (t *Table) countNames(said *Said, n int) (changed bool) {
+	if said == nil || said.Block == nil {
+		return false
+	}
+	names := namesOf(said.Block.Key)
+	if names == "" {
+		return false
+	}
+	t.names[names] += n
+	if t.names[names] == 0 {
+		delete(t.names, names)
+		return true
+	}
+	return t.names[names] == n
+}
+
+// indexNames puts the counted names into the next index.
+func (t *Table) indexNames(next *index) {
+	next.attributes, next.hashedKeys = map[string][][]string{}, t.names[hashedKey] > 0
+	for _, joined := range slices.Sorted(maps.Keys(t.names)) {
+		if joined != hashedKey {
+			names := strings.Split(joined, ",")
+			next.attributes[names[0]] = append(next.attributes[names[0]], names)
+		}
+	}
+}

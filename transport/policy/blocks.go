@@ -1,0 +1,122 @@
+package policy
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+)
+
+// Blocks gives a policy the blocks that operators have set. Its methods must be safe for concurrent
+// use.
+type Blocks interface {
+	// Attributes returns the attribute names of the blocked keys, indexed by the first name. For
+	// blocks of user=42 and of user=7,seller=1, the entry "user" is [[user] [user seller]]. It is
+	// called for every request. The map must not change afterward.
+	Attributes() map[string][][]string
+	// Blocked reports whether a block applies to a key. It must not retain key.
+	Blocked(key []byte) bool
+}
+
+// SetBlocks makes [Policy.Plan] compare the attributes of each request with blocks, whether or not
+// a rule counts by them. Every check of a blocked request has the blocked key as its Address, for
+// the Checker to deny. If no enforced rule counts the request, it gets a check of its own.
+func (p *Policy) SetBlocks(blocks Blocks) { p.blocks.Store(&blocks) }
+
+// applyBlocks marks the checks of a blocked request.
+func (plan *Plan) applyBlocks() {
+	key := plan.blockedKey()
+	if key == nil {
+		return
+	}
+	plan.dropShadowChecks()
+	if slices.ContainsFunc(plan.Checks, func(c transport.Check) bool { return bytes.Equal(c.Key, key) }) {
+		return // the denial is that of the rule that counts by this key
+	}
+	if len(plan.Checks) == 0 {
+		plan.addBlockedCheck(key)
+	}
+	for i := range plan.Checks {
+		plan.Checks[i].Address = key
+	}
+}
+
+// dropShadowChecks removes the checks that have only shadow limits, so that none shapes a denial.
+func (plan *Plan) dropShadowChecks() {
+	isEnforced := func(l transport.Limit) bool { return !plan.policy.byName[l.Rule].shadow }
+	for i := len(plan.Checks) - 1; i >= 0; i-- {
+		if slices.ContainsFunc(plan.Checks[i].Limits, isEnforced) {
+			continue
+		}
+		plan.Checks = slices.Delete(plan.Checks, i, i+1)
+		if plan.Job != 0 {
+			plan.settlings = slices.Delete(plan.settlings, i, i+1)
+		}
+	}
+}
+
+func (plan *Plan) addBlockedCheck(key []byte) {
+	limit := transport.NewLimit(plan.policy.Name, transport.Inline, blockedLimit)
+	limit.Text = Blocked
+	plan.Checks = append(plan.Checks, transport.Check{
+		Key:         key,
+		Limits:      []transport.Limit{limit},
+		Hits:        int64(blockedCost.Hits),
+		Unavailable: transport.Deny,
+		Each:        plan.policy.answers.EveryState,
+	})
+	if plan.Job != 0 {
+		plan.settlings = append(plan.settlings, nil)
+	}
+	if plan.Unlimited() {
+		plan.described = nil
+	}
+}
+
+// blockedKey returns a key of the request that is blocked, or nil.
+func (plan *Plan) blockedKey() []byte {
+	blocks := plan.policy.blocks.Load()
+	if blocks == nil {
+		return nil
+	}
+	blocked := (*blocks).Attributes()
+	if len(blocked) == 0 {
+		return nil
+	}
+	l := &plan.lookup
+	for i := range l.Attributes {
+		for _, names := range blocked[l.Attributes[i].Name] {
+			var room [4]int
+			parts, ok := l.AppendParts(room[:0], names)
+			// To read every body would make one block expensive for all uploads.
+			if ok && !slices.ContainsFunc(parts, l.NeedsBody) && plan.isBlocked(parts, *blocks) {
+				return bytes.Clone(plan.scratch)
+			}
+		}
+	}
+	return nil
+}
+
+// isBlocked reports whether the request's key with these parts is blocked. It leaves that key in
+// plan.scratch.
+func (plan *Plan) isBlocked(parts callers.Key, blocks Blocks) (blocked bool) {
+	l := &plan.lookup
+	plan.scratch, blocked = l.FindKey(plan.scratch[:0], parts, nil, blocks)
+	if blocked || !slices.ContainsFunc(parts, func(a int) bool { return l.Attributes[a].OfPath }) {
+		return blocked
+	}
+	for _, rule := range plan.policy.ofRequests {
+		for i := range l.Targets {
+			l.Matched = &l.Targets[i]
+			m, _ := l.Applies(rule.patterns, nil, callers.Possibly)
+			if m == nil {
+				continue
+			}
+			if plan.scratch, blocked = l.FindKey(plan.scratch[:0], parts, m, blocks); blocked {
+				return true
+			}
+		}
+	}
+	return false
+}

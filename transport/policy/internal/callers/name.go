@@ -1,0 +1,119 @@
+package callers
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/policy/internal/request"
+)
+
+// This file parses the name of a caller as a person writes it. That is the key that `stint policy
+// key` prints, or the values of a request: a whole IPv6 address, a secret, a value without quotes.
+// scope.go evaluates a policy for such a name.
+//
+//	ip=2001:db8:9::1        counted by ip=2001:db8:9::/64
+//	user=42,seller=7        by whichever of its parts a rule counts
+//	203.0.113.9             as ip=203.0.113.9
+//	everyone                by the key that all callers share
+
+// A NamePart is one attribute of a name.
+type NamePart struct {
+	Attribute int
+	Value     string
+	Quoted    bool // * and ? in the value have no special meaning
+}
+
+// ParseName returns the parts of a name. It returns false if the text names no attribute.
+func (p *Config) ParseName(text string) (name []NamePart, ok bool) {
+	if _, ok := networkOf(text); ok {
+		return []NamePart{{Attribute: IPAttribute, Value: text}}, true
+	}
+	for rest := text; rest != ""; {
+		attribute, value, ok := p.cutName(rest)
+		if !ok {
+			return nil, text == Everyone && p.countsAll
+		}
+		part := NamePart{Attribute: attribute}
+		part.Value, rest, part.Quoted = p.cutValue(value)
+		name = append(name, part)
+	}
+	return name, true
+}
+
+// cutName removes `name=` from the beginning, if it is the name of an attribute.
+func (p *Config) cutName(s string) (attribute int, rest string, ok bool) {
+	name, rest, ok := strings.Cut(s, "=")
+	for i := range p.Attributes {
+		if ok && strings.EqualFold(p.Attributes[i].Name, strings.TrimSpace(name)) {
+			return i, strings.TrimLeft(rest, " "), true
+		}
+	}
+	return 0, "", false
+}
+
+// cutValue removes a value from the beginning. It is quoted as in a key, or ends before a comma that another attribute follows.
+func (p *Config) cutValue(s string) (value, rest string, quoted bool) {
+	if value, rest, ok := caller.Unquote(s); ok {
+		return value, rest, true
+	}
+	for i := range len(s) {
+		if _, _, ok := p.cutName(s[i+1:]); ok && s[i] == ',' {
+			return s[:i], s[i+1:], false
+		}
+	}
+	return s, "", false
+}
+
+// withoutHeader removes what people copy along with a credential: `Authorization: Bearer sk_live_1`.
+func (a *Attribute) withoutHeader(value string) string {
+	for i := range a.Sources {
+		s := &a.Sources[i]
+		name, copied, ok := strings.Cut(value, ":")
+		isHeader := ok && s.Kind != request.FromCookie && strings.EqualFold(name, s.Header)
+		if isHeader && (strings.HasPrefix(copied, " ") || request.IsAuthorization(s.Header)) {
+			value = strings.TrimSpace(copied)
+		}
+		if scheme, token := request.CutScheme(value); scheme != "" && token != "" && strings.EqualFold(scheme, s.WantedScheme()) {
+			value = token
+		}
+	}
+	return value
+}
+
+func isHashed(value string) bool { return value != "" && shortHash(value) == value }
+
+var hashes = regexp.MustCompile(`^` + HashPrefix + `[0-9a-f]{16}(?:[0-9a-f]{48})?$`)
+
+// shortHash returns the hash as a key has it, or "" for other texts. People also write all 64 digits, as sha256sum prints them, and capital letters.
+func shortHash(value string) string {
+	if value = strings.ToLower(strings.TrimSpace(value)); hashes.MatchString(value) {
+		return value[:hashedLen]
+	}
+	return ""
+}
+
+// networkOfStar reads a part of an IPv6 address with a star: 2001:db8:5:*. Without ip= in front, it may also be a part of a device's number.
+func networkOfStar(s string) (netip.Prefix, bool) {
+	if !strings.HasSuffix(s, ":*") {
+		return netip.Prefix{}, false
+	}
+	network, _ := caller.NearNetwork(s)
+	return caller.ParseNetwork(network)
+}
+
+// networkOf reads an address or a network as people write them: 203.0.113.7, [2001:db8::1]:443, 203.0.113.0/24, 203.0.113.*.
+func networkOf(s string) (netip.Prefix, bool) {
+	s = strings.TrimSpace(s)
+	if ip := caller.ParseAddr(s); ip.IsValid() {
+		return netip.PrefixFrom(ip, ip.BitLen()), true
+	}
+	if fields := strings.Split(s, "."); strings.HasSuffix(s, ".*") && len(fields) <= 4 {
+		known := strings.TrimRight(s, ".*")
+		bits := 8 * (strings.Count(known, ".") + 1)
+		s = fmt.Sprintf("%s%s/%d", known, strings.Repeat(".0", 4-bits/8), bits)
+	}
+	return caller.ParseNetwork(s)
+}

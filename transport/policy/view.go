@@ -1,0 +1,120 @@
+package policy
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+)
+
+// The operator's commands, the quota page and the customer page all ask how a caller's next request
+// would be counted. This file answers with the code that plans real requests. The plan's lookup
+// knows which parts of that request are unknown (callers/scope.go).
+
+// Terms says how one rule counts the next request of a caller.
+type Terms struct {
+	Policy, Rule, Key string
+	// Cost is the number of hits of a request. If it depends on the request, it is the default.
+	Cost int64
+	// Conditional reports that the rule's `when` depends on something that is not known.
+	Conditional bool
+	// DependsOn names the attribute that sets the limit, if its value is not known. The peek then
+	// has the rule's `at_most`.
+	DependsOn string
+	// Limits are those that the policy gives the caller, without an operator's override.
+	Limits []transport.Limit
+}
+
+// RuleTerms holds the [Terms] of several rules and keys.
+type RuleTerms []Terms
+
+// Of returns the terms of a peek, or the zero Terms.
+func (list RuleTerms) Of(peek *transport.Check) Terms {
+	l := &peek.Limits[0]
+	for _, t := range list {
+		if t.Rule == l.Rule && t.Policy == l.Policy && t.Key == string(peek.Key) {
+			return t
+		}
+	}
+	return Terms{}
+}
+
+// A view is the check that one rule makes for a caller's next request.
+type view struct {
+	Terms
+	rule  *rule
+	parts callers.Key
+	check transport.Check // without limits if the caller is exempt or unlimited
+}
+
+// views returns the views of all rules that may count the caller, in file order.
+func (plan *Plan) views(now bucket.Instant) (list []view) {
+	p, l := plan.policy, &plan.lookup
+	matchesAll := func(r *rule) bool {
+		return !r.otherwise && !r.shadow && len(r.patterns) == 0 && l.AllHold(r.when, nil, callers.Certainly)
+	}
+	nothingLeft := slices.ContainsFunc(p.ofRequests, matchesAll)
+	for _, rule := range p.ofRequests {
+		if (rule.otherwise && nothingLeft) || !l.AllHold(rule.when, nil, callers.Possibly) {
+			continue
+		}
+		if v := plan.view(rule, now); v != nil {
+			list = append(list, *v)
+		}
+	}
+	return list
+}
+
+// view returns the view of a rule, or nil if the caller has none of its keys.
+func (plan *Plan) view(rule *rule, now bucket.Instant) *view {
+	p, l := plan.policy, &plan.lookup
+	c, ok := plan.contribution(rule, nil, now, true)
+	if !ok {
+		return nil
+	}
+	key := &plan.keys[c.key]
+	v := &view{rule: rule, parts: c.by.Parts, Terms: Terms{Policy: p.Name, Rule: rule.name, Key: string(key.text)}}
+	v.Conditional = slices.ContainsFunc(rule.when, func(c callers.Condition) bool { return l.IsUnknown(c.Attribute) })
+	exempt := l.FreesCaller(p.free) || l.FreesCaller(rule.exempt) || (rule.otherwise && l.FreesCaller(p.freeRest))
+	if exempt || len(c.limits) == 0 {
+		v.check.Key = bytes.Clone(key.text)
+		return v
+	}
+	if rule.quota != nil && c.override == -1 && l.IsUnknown(rule.quota.from) {
+		v.DependsOn = l.Attributes[rule.quota.from].Name
+		c.combination = rule.alone(rule.brought(rule.quota.most.Count))
+	}
+	plan.add(c, nil)
+	added := &plan.applied[len(plan.applied)-1]
+	if added.limits[0].Text != Blocked && !plan.knowsCost(rule) {
+		added.cost = rule.cost.HitsOrOne()
+	}
+	plan.check(key, added.combination, added)
+	v.check = plan.Checks[len(plan.Checks)-1]
+	v.check.Key = bytes.Clone(key.text)
+	v.Cost, v.Limits = v.check.Hits, added.limits
+	if v.DependsOn != "" && v.check.Limits[0].Text != added.limits[0].Text {
+		v.DependsOn = "" // an operator has set the limit
+	}
+	return v
+}
+
+// knowsCost reports whether a rule's cost follows from what is known of the caller.
+func (plan *Plan) knowsCost(rule *rule) bool {
+	if rule.cost.From.Expr == nil {
+		return false
+	}
+	_, err := plan.lookup.Evaluate(&rule.cost.From, nil)
+	return err == nil
+}
+
+// appendPeeks appends a peek at each limit of the view.
+func (v *view) appendPeeks(all []transport.Check) []transport.Check {
+	if len(v.check.Limits) > 0 {
+		return appendPeeks(all, v.rule, v.check.Key, v.check.Limits)
+	}
+	none := transport.Limit{Policy: v.Policy, Rule: v.Rule, Text: Unlimited, Shadow: v.rule.shadow}
+	return append(all, transport.Check{Key: v.check.Key, Limits: []transport.Limit{none}})
+}
