@@ -169,7 +169,7 @@ func (m *Machine) runClaimTimers(i int) {
 			m.requestClaim(i, v.name)
 		}
 	}
-	if m.now-c.sentAt >= m.timers.RoundTimeout {
+	if m.timeIsUp(c) {
 		m.endRound(i)
 		return
 	}

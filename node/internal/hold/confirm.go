@@ -92,7 +92,7 @@ func (m *Machine) endConfirmIfSettled() {
 	if c == nil {
 		return
 	}
-	if m.waits(c) && m.now-c.sentAt < m.timers.RoundTimeout {
+	if m.waits(c) && !m.timeIsUp(c) {
 		return
 	}
 	m.confirming = nil

@@ -24,6 +24,7 @@
 //	their messages: holder, replica                 copies.go, copy.go
 //	learning of a newer hold, returning lines       learn.go, return.go
 //	members: known, chosen, unreachable             peers.go, choose.go, reach.go
+//	timers, and how distance extends them           timers.go, distance.go
 //	telling each other who is there and holds what  alive.go, announce.go
 //
 // # What the package does not do

@@ -12,7 +12,7 @@ type pendingHandoff struct {
 	sentAt    time.Duration // the last time
 }
 
-// maxHandoffs limits the handoffs under way, and so the number of frozen partitions.
+// maxHandoffs limits the handoffs under way, and so the number of frozen partitions. Machine.window raises it.
 const maxHandoffs = 64
 
 // handOver begins a handoff, if all is ready: the home has the complete copy, nothing is on its way there, and what this node lent
@@ -34,7 +34,7 @@ func (m *Machine) handOver(i int) {
 	if to != rep.to || rep.startID != m.startIDOf(to) || !m.mayReceive(to) || m.now < p.refusedUntil {
 		return
 	}
-	if m.now < p.loansBackAt || m.handoffs >= maxHandoffs {
+	if m.now < p.loansBackAt || m.handoffs >= maxHandoffs*m.window() {
 		p.handoffDue = true
 		m.needTimers(i)
 		return

@@ -23,7 +23,8 @@ type Config struct {
 // goroutine. Its clock is the time that Step is given, counted from any fixed moment.
 type Machine struct {
 	cfg        Config
-	timers     Timers // cfg.Timers
+	timers     Timers        // cfg.Timers, extended for roundTrip
+	roundTrip  time.Duration // to the farthest member: see distance.go
 	self       Peer
 	rand       *rand.Rand
 	partitions []partition

@@ -122,13 +122,13 @@ func (m *Machine) runTimersOf(i int) {
 	if p.claim != nil {
 		m.runClaimTimers(i)
 	}
-	if p.promise.probe != 0 && m.now >= p.promise.madeAt+m.timers.ProbeTimeout {
+	if p.promise.probe != 0 && m.now >= m.probeDeadline(p.promise.request.Target.Holder, p.promise.madeAt) {
 		m.endProbe(i, VerdictPromise, "")
 	}
 	if p.handoff != nil && p.claim == nil {
 		m.runHandoffTimers(i)
 	}
-	if p.handoffDue && m.now >= p.loansBackAt && m.handoffs < maxHandoffs {
+	if p.handoffDue && m.now >= p.loansBackAt && m.handoffs < maxHandoffs*m.window() {
 		m.handOver(i)
 	}
 	switch {

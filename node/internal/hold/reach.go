@@ -27,7 +27,7 @@ const (
 // holder allows them more time.
 func (m *Machine) deafHolderStopsAfter() time.Duration {
 	t := &m.timers
-	after := deafAfter*t.CheckTimeout + t.MaxTickAge + t.Tick
+	after := deafAfter*t.CheckTimeout + t.MaxTickAge + t.Tick + m.roundTrip/2
 	if slack := (slowPings - 1) * t.CheckTimeout; m.pace == PaceSlow || m.slowEndedAt > 0 && m.now-m.slowEndedAt < after+2*slack {
 		after += slack
 	}

@@ -29,7 +29,7 @@ func (m *Machine) sendReturn(i int) {
 		return
 	}
 	m.stopReturn(p)
-	if m.bulkTransfers[p.hold.Holder] >= maxBulkTransfers || m.returnsSent >= maxReturnsAtOnce {
+	if m.bulkTransfers[p.hold.Holder] >= maxBulkTransfers*m.window() || m.returnsSent >= maxReturnsAtOnce {
 		return
 	}
 	m.bulkTransfers[p.hold.Holder]++

@@ -25,6 +25,9 @@ const (
 	RuleAwaitLoans                             // a handoff waits until lent hits are back
 	RulePresence                               // silence is not absence: see reach.go
 	RuleFirstEpoch                             // only a node that began alone claims epoch 1
+	RuleMeasureRoundTrip                       // the timers follow the measured round-trip time: see distance.go
+	RuleAwaitSecondReplica                     // with two replicas, a claimer that has found no current copy waits for all voters
+	RuleReachIsNoPromise                       // a voter that reaches the holder promises nothing in that round
 )
 
 // keeps reports whether the machine keeps a rule.

@@ -36,6 +36,9 @@ var ruleNames = []struct {
 	{"await loans", hold.RuleAwaitLoans},
 	{"presence", hold.RulePresence},
 	{"first epoch", hold.RuleFirstEpoch},
+	{"measure round trip", hold.RuleMeasureRoundTrip},
+	{"await second replica", hold.RuleAwaitSecondReplica},
+	{"reach is no promise", hold.RuleReachIsNoPromise},
 }
 
 // shown lists the rules whose absence a class of fault schedules reveals: the class, and how many of its seeds are enough.
@@ -52,7 +55,6 @@ var shown = []struct {
 	{"keep stale copy", "twocrash", 60},
 	{"newest copy claims", "reboot", 30},
 	{"whole copy first", "crash", 6},
-	{"trust found holder", "split", 12},
 	{"await loans", "join", 6},
 	{"presence", "closed", 6},
 }

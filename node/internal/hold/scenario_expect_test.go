@@ -54,7 +54,7 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 				p.failf("%s counts %d, not %d", words[1], got, n)
 			}
 		}
-	case "admitted", "failed", "longest", "holds", "lost":
+	case "admitted", "failed", "longest", "holds", "lost", "requests":
 		least, most := 0, last()
 		switch {
 		case len(words) == 2:
@@ -104,6 +104,8 @@ func (p *play) count(what string) int {
 		return p.admitted[0][0]
 	case "failed":
 		return p.failures
+	case "requests":
+		return p.sentMessages["ClaimRequest"]
 	case "longest":
 		return int((p.longestWait + ms - time.Nanosecond) / ms)
 	case "holds": // how often the partition got a new holder

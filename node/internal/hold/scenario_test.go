@@ -49,7 +49,7 @@ func TestScenarios(t *testing.T) {
 }
 
 // droppable are the messages that a scenario can drop, by the lower-case name of their type.
-var droppable = []string{"copies", "handoff", "handoffreply", "holderinfo"}
+var droppable = []string{"claimreply", "copies", "handoff", "handoffreply", "holderinfo"}
 
 func ruleNamed(t *testing.T, name string) hold.Rules {
 	for _, r := range ruleNames {
@@ -66,9 +66,11 @@ type scenario struct {
 	base, later []string
 	ring        []string
 	limit       int
-	shows       []string   // rules that the scenario fails without
-	off         hold.Rules // rules that it is always played without
-	old         bool       // the members are of the release before
+	copies      int           // replicas of the partition; 0: one
+	rtt         time.Duration // between all members; 0: a message takes 1 ms
+	shows       []string      // rules that the scenario fails without
+	off         hold.Rules    // rules that it is always played without
+	old         bool          // the members are of the release before
 	steps       []scenarioStep
 }
 
@@ -93,7 +95,9 @@ func (p *play) failf(format string, args ...any) {
 func (s *scenario) play(off hold.Rules) []string {
 	w := newWorld(1, "scenario", off|s.off, s.base, s.later, 1)
 	w.scripted, w.old, w.limit = true, s.old, [2]int{s.limit, s.limit}
+	w.copies = s.copies
 	w.net.least, w.net.most, w.net.slow, w.net.dropped = ms, ms, map[link]time.Duration{}, map[link]map[string]bool{}
+	w.setDistance(distance{rtt: s.rtt})
 	ring := slices.Concat(s.base, s.later)
 	if s.ring != nil {
 		ring = s.ring
@@ -135,6 +139,10 @@ func readScenario(t *testing.T, text string) *scenario {
 			s.old = true
 		case "limit":
 			s.limit = number(t, i, words[1])
+		case "replicas":
+			s.copies = number(t, i, words[1])
+		case "rtt":
+			s.rtt = time.Duration(number(t, i, words[1])) * ms
 		case "shows":
 			s.shows = append(s.shows, strings.Join(words[1:], " "))
 		case "without":

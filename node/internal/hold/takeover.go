@@ -58,26 +58,47 @@ func (m *Machine) winRound(i int) {
 // A member that may have the newest copy gets so many rounds to answer before its copy counts as lost. On an overloaded machine it is more
 // likely slow than gone.
 const (
-	// maxSilentRounds is for the replica of a holder that is gone. A check then waits for half a second, as after two crashes.
+	// maxSilentRounds is for a member that may have crashed with the holder. A check then waits for half a second.
 	maxSilentRounds = 2
-	// maxSilentRoundsAtStart is for any member while nobody knows a holder. When the whole cluster starts, all nodes are busy.
-	maxSilentRoundsAtStart = 5
+	// maxSlowRounds is for a member that is probably alive: it was heard lately, or the whole cluster is starting and all nodes are busy.
+	maxSlowRounds = 5
 )
 
 // awaitCopy reports whether to ask again instead of claiming without the newest copy. That is so while a member that may have it has neither
-// replied nor refused: the known replica, or any member if nobody knows a holder.
+// replied nor refused: the announced replica, or any member if nobody knows a holder. The second replica is not announced, so it may be any member too.
 func (m *Machine) awaitCopy(p *partition, c *claim) bool {
-	most, begins := maxSilentRounds, !c.target.Known()
-	if begins {
-		most = maxSilentRoundsAtStart
+	if !m.keeps(RuleAnnounceReplica) {
+		return false
 	}
-	if !m.keeps(RuleAnnounceReplica) || !slices.ContainsFunc(c.voters, func(v voter) bool {
-		return v.reply == nil && !v.silent && v.name != c.target.Holder && (v.name == p.replica || begins)
-	}) {
+	begins := !c.target.Known()
+	seeksSecond := m.cfg.Copies > 1 && m.keeps(RuleAwaitSecondReplica) && !foundCurrentCopy(p, c)
+	rounds := 0
+	for _, v := range c.voters {
+		if v.reply != nil || v.silent || v.name == c.target.Holder {
+			continue
+		}
+		member := m.peers[v.name]
+		heardInRound := member != nil && member.packetArrivedAt > c.sentAt
+		switch {
+		case begins, v.name == p.replica && heardInRound:
+			rounds = maxSlowRounds
+		case seeksSecond && m.hears(v.name, m.startIDOf(v.name)):
+			rounds = maxSlowRounds
+		case seeksSecond, v.name == p.replica:
+			rounds = max(rounds, maxSilentRounds)
+		}
+	}
+	if rounds == 0 {
 		return false
 	}
 	p.silentRounds++
-	return p.silentRounds < most
+	return p.silentRounds < rounds
+}
+
+// foundCurrentCopy reports whether this node or a voter has a copy that was made under the hold that the round would replace.
+func foundCurrentCopy(p *partition, c *claim) bool {
+	current := func(v Version) bool { return v.Epoch == c.target.Epoch && v.StartID == c.target.StartID }
+	return current(p.copyVersion) || slices.ContainsFunc(c.voters, func(v voter) bool { return v.reply != nil && current(v.reply.Copy) })
 }
 
 // onNominate makes this node the holder, in place of a claimer that has an older copy. The promises that the claimer got protect

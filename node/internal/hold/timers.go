@@ -9,7 +9,7 @@ import (
 // Patience, and change none alone. The values in brackets are those of Patience(1).
 //
 // Another node takes over the partitions of a dead node after CheckTimeout + RoundTimeout, 230 ms. It takes less if the dead node's
-// machine refuses connections.
+// machine refuses connections, and more if the members are far apart: see ForRoundTrip.
 type Timers struct {
 	Tick       time.Duration // [20 ms] between two ticks
 	MaxTickAge time.Duration // [80 ms] a node with an older tick was paused: it asks before it decides again
@@ -36,8 +36,8 @@ type Timers struct {
 	LoanReturnTime time.Duration // [125 ms] after a loan ended, its unused hits are back within this time
 }
 
-// Patience returns the timers scaled by a factor. 1 is for one data centre. Use more for machines or networks that stall for longer
-// than 80 ms. Every failover takes longer by the same factor.
+// Patience returns the timers scaled by a factor. Use more than 1 for machines that stall for longer than 80 ms, or that are
+// more than 40 ms apart. Every failover takes longer by the same factor.
 func Patience(factor float64) Timers {
 	ms := func(n float64) time.Duration { return time.Duration(n * factor * float64(time.Millisecond)) }
 	return Timers{
@@ -50,9 +50,14 @@ func Patience(factor float64) Timers {
 // roundTrip is what the network and the scheduler may take of an inequality at Patience(1).
 const roundTrip = 15 * time.Millisecond
 
-// Check returns an error that names the first broken inequality. The network's share grows with the timers.
+// networkShare returns roundTrip, scaled like the timers.
+func (t Timers) networkShare() time.Duration {
+	return time.Duration(float64(roundTrip) * float64(t.RoundTimeout) / float64(130*time.Millisecond))
+}
+
+// Check returns an error that names the first broken inequality of the configured timers.
 func (t Timers) Check() error {
-	rt := time.Duration(float64(roundTrip) * float64(t.RoundTimeout) / float64(130*time.Millisecond))
+	rt := t.networkShare()
 	for _, c := range []struct {
 		less, more time.Duration
 		what       string

@@ -70,6 +70,10 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 		reply(VerdictPromise, "")
 		return
 	}
+	if m.now >= m.probeDeadline(target.Holder, m.now) {
+		reply(VerdictPromise, "") // the target has already missed its heartbeats
+		return
+	}
 	m.lastNumber++
 	p.promise.probe = m.lastNumber
 	m.needTimers(i)
@@ -103,6 +107,10 @@ func (m *Machine) endProbe(i int, v Verdict, denied string) {
 		v, denied = VerdictKnows, ""
 	}
 	m.replyToClaim(i, q.claimer, q.request, v, q.floorBefore, denied)
+	if v != VerdictPromise && m.keeps(RuleReachIsNoPromise) {
+		// Otherwise tellNewerCopy would send a promise, and the claimer would win with it if this reply is lost.
+		p.promise = promise{}
+	}
 }
 
 // onProbe tells a voter whether this node still decides. If it does not, it also refuses any later handoff under an epoch that low.

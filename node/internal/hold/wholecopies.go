@@ -28,7 +28,7 @@ type Sized interface {
 
 // mostWholeTo returns how many whole copies the next message to a member may have.
 func (m *Machine) mostWholeTo(to *copiesTo) int {
-	return min(cmp.Or(to.mostWhole, firstWholeCopies), max(maxAnnouncements/max(len(m.peerNames), 1), 1))
+	return min(cmp.Or(to.mostWhole, firstWholeCopies)*m.window(), max(maxAnnouncements/max(len(m.peerNames), 1), 1))
 }
 
 // measure learns from a message how large whole copies are.

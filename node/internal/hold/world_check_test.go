@@ -17,6 +17,7 @@ type check struct {
 	moves             int
 	holder            string        // the member that was asked last
 	silent            uint64        // epoch of the holder that did not answer
+	silentAt          time.Duration // when it did not
 	failoverAt        time.Duration // when the successor was first told of the failure; 0: not yet
 	successorSilent   bool          // the successor does not answer either, or does nothing
 	done              func(verdict)
@@ -69,7 +70,7 @@ const (
 // ask sends a check to a node, as a caller would.
 func (w *world) ask(n *node, partition, key int, done func(verdict)) {
 	w.checks++
-	c := &check{id: uint64(w.checks), node: n, partition: partition, key: key, askedAt: w.now, deadline: w.now + deadline, done: done}
+	c := &check{id: uint64(w.checks), node: n, partition: partition, key: key, askedAt: w.now, deadline: w.now + w.longerWait(deadline), done: done}
 	n.do("", func() { n.try(c) })
 }
 
@@ -146,8 +147,9 @@ func (n *node) try(c *check) {
 		return
 	}
 	r := n.machine.Route(c.partition)
-	if r.Hold.Epoch > c.silent {
-		c.silent, c.failoverAt, c.successorSilent = 0, 0, false // there is a new holder
+	holderIsBack := r.Way == hold.WayForward && n.answeredAt[process{r.To, n.pipes[r.To]}] > c.silentAt
+	if r.Hold.Epoch > c.silent || holderIsBack {
+		c.silent, c.failoverAt, c.successorSilent = 0, 0, false
 	}
 	c.epoch = max(c.epoch, r.Hold.Epoch)
 	switch {
@@ -230,7 +232,7 @@ func (n *node) put(c *check, to string, a *ask) {
 		default:
 			// The successor had time for a round, and still nobody decides. Perhaps it reaches the holder only through another
 			// member.
-			c.successorSilent = c.successorSilent || a.failed && w.now-c.failoverAt >= w.timers.RoundTimeout
+			c.successorSilent = c.successorSilent || a.failed && w.now-c.failoverAt >= n.machine.Timers().RoundTimeout
 			n.later(c)
 		}
 	})
@@ -265,6 +267,7 @@ func (n *node) notAnswered(c *check, a *ask) {
 		c.successorSilent = true
 	default:
 		c.silent, c.failoverAt, c.successorSilent = max(a.epoch, 1), 0, false
+		c.silentAt = n.w.now
 	}
 	n.try(c)
 }

@@ -201,7 +201,10 @@ func (w *world) mix(at time.Duration) {
 }
 
 // plan creates the world of a class and a seed, and schedules its faults.
-func plan(c class, seed uint64, off hold.Rules) *world {
+func plan(c class, seed uint64, off hold.Rules) *world { return planAt(distance{}, c, seed, off) }
+
+// planAt is plan for members that are some distance apart.
+func planAt(d distance, c class, seed uint64, off hold.Rules) *world {
 	probe := newWorld(seed, c.name, off, nil, nil, 0).rng // decides how large the world is
 	n := 3 + max(0, probe.IntN(4)-1)
 	if c.name == "link_leave" {
@@ -221,9 +224,10 @@ func plan(c class, seed uint64, off hold.Rules) *world {
 	if w.copies = 1; c.name == "atonce" || seed%3 == 1 {
 		w.copies = 2
 	}
+	w.setDistance(d)
 	w.begin()
-	w.at(500*ms+w.between(0, 50*ms), w.traffic)
-	w.lastFault = w.between(1200*ms, 2*time.Second)
+	w.at(w.scaled(500*ms)+w.between(0, 50*ms), w.traffic)
+	w.lastFault = w.scaled(w.between(1200*ms, 2*time.Second))
 	c.plan(w, w.lastFault)
 	return w
 }

@@ -71,7 +71,7 @@ func (w *world) crash(name string, back time.Duration) {
 
 // crashWithReplica kills a holder and the member with its first copy. That may forget what was spent since the last copies went out, and no more.
 func (w *world) crashWithReplica() {
-	holder, late := w.holder(0), w.now-w.timers.BackupEvery-5*ms
+	holder, late := w.holder(0), w.now-w.replicationLag()
 	replica := w.nodes[holder].machine.Explain(0).Replica
 	w.crash(holder, 0)
 	w.crash(replica, 0)
@@ -158,7 +158,7 @@ func (w *world) suspend(name string, d time.Duration) {
 		n.clockOffset -= d
 		n.lastTick += d
 		n.backlog = slices.DeleteFunc(n.backlog, func(x waiting) bool { return x.from != "" })
-		w.splitUntil = max(w.splitUntil, w.now+knowsPause)
+		w.splitUntil = max(w.splitUntil, w.now+w.longerWait(knowsPause))
 	})
 }
 

@@ -73,6 +73,9 @@ func (t *network) travel(from, d *node, start uint64, deliver func(d *node), gon
 		if w.chance(t.spike) {
 			delay += w.between(0, t.late)
 		}
+		if w.chance(w.distance.loss) {
+			delay += resendTrips * w.distance.rtt
+		}
 		w.after(delay, func() {
 			if d.alive && t.up(from.name, d.name) {
 				d.doOn(from.name, conn, func() { deliver(d) })
@@ -152,7 +155,7 @@ func (n *node) post(to string, m hold.Message) {
 	if !w.net.knock(n, to, refused) {
 		return
 	}
-	w.net.send(n, to, start, func(d *node) {
+	w.net.sendMail(n, to, start, func(d *node) {
 		d.meetStart(n.name, n.start)
 		// When the sender learns that the message was accepted, it knows that the member is there.
 		w.net.send(d, n.name, n.start, func(*node) {
@@ -185,7 +188,7 @@ func (n *node) ping() {
 	}
 	for _, to := range w.names {
 		d, start := w.nodes[to], n.pipes[to]
-		if to == n.name || d == nil || start != d.start || w.net.closed[to] || !w.net.up(n.name, to) {
+		if to == n.name || d == nil || start != d.start || w.net.closed[to] || !w.net.up(n.name, to) || w.chance(w.distance.loss) {
 			continue
 		}
 		late := w.net.least + w.net.slow[link{n.name, to}]

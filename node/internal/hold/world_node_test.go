@@ -101,6 +101,7 @@ func newNode(w *world, name string) *node {
 	n.machine = hold.New(hold.Config{
 		Name: name, StartID: n.start, Partitions: w.parts, Timers: w.timers, LoanTerm: loanTermOf(w.class), Copies: w.copies, Disabled: w.disabled, Rand: rand.New(rand.NewPCG(w.seed, n.start)),
 	})
+	n.machine.SetRoundTrip(w.distance.rtt)
 	for i := range n.partitions {
 		n.partitions[i] = partition{lines: newLines(), decisions: map[uint64]bool{}, sent: map[uint64][2]int{}, acked: map[process][2]int{}}
 	}

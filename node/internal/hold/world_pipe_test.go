@@ -35,7 +35,13 @@ func (n *node) send(to string, a *ask, done func(*reply)) {
 			d.onAsk(a, n.name, n.start)
 		}, fail)
 	}
-	n.after(w.timers.CheckTimeout, fail)
+	n.after(w.timers.CheckTimeout+w.distance.rtt, func() {
+		if w.distance.rtt > 0 && n.answeredAt[a.to] > sent+w.distance.rtt+w.timers.CheckTimeout/10 {
+			n.after(w.timers.CheckTimeout, fail) // as a pipe does, it waits on for a member that is heard
+		} else {
+			fail()
+		}
+	})
 }
 
 // memberAnswered notes that a member has answered, so asks may go there again.

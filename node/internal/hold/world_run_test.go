@@ -1,6 +1,7 @@
 package hold_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -29,17 +30,29 @@ func TestWorld(t *testing.T) {
 		if *worldClass != "" && !slices.Contains(strings.Split(*worldClass, ","), c.name) {
 			continue
 		}
-		t.Run(c.name, func(t *testing.T) { runClass(t, c, seeds) })
+		t.Run(c.name, func(t *testing.T) { runClass(t, distance{}, c, seeds) })
+	}
+}
+
+// TestWorldAtDistance runs every class with latency, jitter and packet loss, each with a fifth of the seeds.
+func TestWorldAtDistance(t *testing.T) {
+	seeds := cmp.Or(*worldSeeds, max(ordinarySeeds/5, 1))
+	for _, d := range distances {
+		for _, c := range classes {
+			if *worldClass == "" || slices.Contains(strings.Split(*worldClass, ","), c.name) {
+				t.Run(d.name+"/"+c.name, func(t *testing.T) { runClass(t, d, c, seeds) })
+			}
+		}
 	}
 }
 
 // runClass runs the seeds of a class, and prints a row of the table.
-func runClass(t *testing.T, c class, seeds int) {
+func runClass(t *testing.T, d distance, c class, seeds int) {
 	began := time.Now()
 	bad, checks, failed, claims, histories := 0, 0, 0, 0, 0
 	var longest, freeze time.Duration
 	for seed := *worldFirst; seed < *worldFirst+uint64(seeds); seed++ {
-		w := plan(c, seed, 0)
+		w := planAt(d, c, seed, 0)
 		if *worldTrace {
 			w.trace = os.Stdout
 		}
@@ -49,8 +62,8 @@ func runClass(t *testing.T, c class, seeds int) {
 		claims += w.claims[hold.ReasonClaimedWithCopy] + w.claims[hold.ReasonClaimedWithoutCopy]
 		if len(wrong) > 0 {
 			bad++
-			t.Errorf("seed %d: %s\n\tgo test ./node/internal/hold -run 'TestWorld/%s$' -world.seeds 1 -world.first %d -world.trace -v",
-				seed, strings.Join(wrong, "; "), c.name, seed)
+			t.Errorf("seed %d: %s\n\tgo test ./node/internal/hold -run '%s$' -world.seeds 1 -world.first %d -world.trace -v",
+				seed, strings.Join(wrong, "; "), t.Name(), seed)
 		}
 	}
 	t.Logf("| %-10s | %5d | %4d | %8d | %5d | %6v | %5d | %6v | %d | %s", c.name, seeds, bad, checks, failed,

@@ -22,6 +22,7 @@ type world struct {
 	disabled hold.Rules
 	rng      *rand.Rand
 	timers   hold.Timers
+	distance distance
 	trace    io.Writer // nil: none
 
 	now         time.Duration

@@ -17,14 +17,14 @@ func judge(c class, w *world) (bad []string) {
 	if c.name == "calm" || c.name == "delay" {
 		settle = 4 * time.Second
 	}
-	w.run(w.now + settle)
+	w.run(w.now + w.scaled(settle))
 	if c.name == "delay" {
 		w.net.spike, w.net.dup = 0, 0
 	}
 	since := w.now - 4*time.Second
 	w.quiet = true
 	answers := w.everywhere()
-	w.run(w.now + 2*time.Second)
+	w.run(w.now + w.scaled(2*time.Second))
 
 	say := func(format string, args ...any) { bad = append(bad, fmt.Sprintf(format, args...)) }
 	for _, s := range w.violations {
@@ -95,7 +95,7 @@ func judge(c class, w *world) (bad []string) {
 	if noLostLoans[c.name] && len(w.lateReturns) > 0 {
 		say("RESTS %d of %d loans came back in vain", len(w.lateReturns), w.loans)
 	}
-	if c.longestWait > 0 && w.longestWait > c.longestWait {
+	if c.longestWait > 0 && w.longestWait > w.longerWait(c.longestWait) {
 		say("SLOW %v", w.longestWait)
 	}
 	return bad

@@ -1,0 +1,109 @@
+package hold
+
+import "time"
+
+// The configured timers leave the network 15 ms for a request and its reply. Between zones and
+// regions that is not enough, so the machine extends them by the round-trip time that the node
+// measures. A cluster in one data centre keeps the configured timers.
+
+const (
+	// exchangeTrips is how many round trips a request and its reply can take. Each of the two
+	// travels for half a round trip, and may first wait a whole one for the packet ahead of it.
+	exchangeTrips = 3
+
+	// Bulk work goes in steps of one round trip. So that it finishes in time, a step gets larger by
+	// its normal size for each windowStep of round-trip time, up to maxWindow times that size.
+	windowStep = 5 * time.Millisecond
+	maxWindow  = 8
+)
+
+// MaxRoundTrip returns the longest round-trip time between members for which the guarantees hold:
+// 40 ms at Patience(1). Beyond it, a lost packet or a late tick can look like a failure.
+func (t Timers) MaxRoundTrip() time.Duration { return t.CheckTimeout * 2 / 5 }
+
+// ForRoundTrip returns the timers for a cluster whose members are at most rtt apart. Beyond
+// twice CheckTimeout they grow no further.
+func (t Timers) ForRoundTrip(rtt time.Duration) Timers {
+	extra := max(exchangeTrips*min(rtt, 2*t.CheckTimeout)-t.networkShare(), 0)
+
+	// These wait for one exchange, or for a part of one.
+	t.ProbeTimeout += extra
+	t.HandoffTimeout += extra
+	t.HandoffResend += extra
+	t.ClaimRetry += extra / 4
+	t.TrustHolder += 2 * extra
+	t.AckTimeout += extra / 2
+	t.LoanReturnTime += extra / 2
+
+	// A round is one exchange around a probe. A nomination may follow the round, and the new holder's
+	// announcement must arrive before the promises end.
+	t.RoundTimeout += 2 * extra
+	t.MaxClaimAge += 3 * extra
+	t.PromiseTime += 3*extra + extra/2
+	return t
+}
+
+// SetRoundTrip tells the machine the round-trip time to the farthest member.
+func (m *Machine) SetRoundTrip(rtt time.Duration) {
+	if m.keeps(RuleMeasureRoundTrip) {
+		m.roundTrip = min(rtt, 2*m.cfg.Timers.CheckTimeout)
+		m.timers = m.cfg.Timers.ForRoundTrip(rtt)
+	}
+}
+
+// Timers returns the timers in use: those of the Config, extended for the round-trip time.
+func (m *Machine) Timers() Timers { return m.timers }
+
+// window returns the factor by which the limits on bulk work in flight are raised.
+func (m *Machine) window() int { return min(max(int(m.roundTrip/windowStep), 1), maxWindow) }
+
+// lastSignOfLife returns when a packet last went to or came from the member, or 0 if none has.
+// The time that this node was paused does not count as silence.
+func (m *Machine) lastSignOfLife(member *peer) time.Duration {
+	at := max(member.packetArrivedAt, member.packetAcceptedAt)
+	if at == 0 {
+		return 0
+	}
+	return max(at, m.lastPauseAt)
+}
+
+// probeDeadline returns when a member that was asked at askedAt counts as silent. Heartbeats are
+// probes too: if the member has missed one, its time runs from when that one was due.
+func (m *Machine) probeDeadline(name string, askedAt time.Duration) time.Duration {
+	if member := m.peers[name]; member != nil && m.keeps(RuleMeasureRoundTrip) {
+		if last := m.lastSignOfLife(member); last != 0 {
+			heartbeatDue := last + m.timers.CheckTimeout + max(m.slack(member), m.Slow())
+			askedAt = min(askedAt, heartbeatDue)
+		}
+	}
+	return askedAt + m.timers.ProbeTimeout
+}
+
+// timeIsUp reports whether a round or a Confirm has waited long enough. The extra time for distance
+// is only for voters that show signs of life, so a dead member does not delay a failover by all of it.
+func (m *Machine) timeIsUp(c *claim) bool {
+	age := m.now - c.sentAt
+	if age >= m.timers.RoundTimeout {
+		return true
+	}
+	if age < m.cfg.Timers.RoundTimeout {
+		return false
+	}
+	for k := range c.voters {
+		v := &c.voters[k]
+		if v.askAgainAt != 0 {
+			return false
+		}
+		restarted := v.name == c.target.Holder && m.isOver(c.target)
+		if v.reply != nil || restarted {
+			continue
+		}
+		if member := m.peers[v.name]; member != nil && m.lastSignOfLife(member) > c.sentAt {
+			return false
+		}
+		if m.now < m.probeDeadline(v.name, c.sentAt) {
+			return false
+		}
+	}
+	return true
+}
