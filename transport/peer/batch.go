@@ -14,22 +14,28 @@ type batch struct {
 	template   *template // that buf begins with
 	buf        []byte    // the request: HTTP head, mark, frame. Once it is sealed, the frame cannot be read
 	entries    []batchEntry
-	loanWants  []bucket.Want // the limits of the checks that want a lease: they are needed when the check is gone
+	lateWants  []bucket.Want // the limits of the checks whose answer is of use when the check is gone: a lease or a denial
+	madeAt     int64         // by Pipe.now
+	pauses     uint64        // Pipe.pauses at that time
 	maxEntries int           // at most MaxEntries (limits.go)
 	latest     int64         // the latest deadline of the checks, by Pipe.now
 }
 
 // A batchEntry is what answering the check of an entry takes.
 type batchEntry struct {
-	place  int // of the check in the lane's flight
-	loanAt int // where its limits begin in batch.loanWants, if it wants a lease
+	place      int    // of the check in the lane's flight
+	wantsAt    int    // where its limits begin in batch.lateWants, if they are there
+	denialHits uint32 // the hits of the check, if a late denial is to be reported; else 0
 	expected
 }
+
+// shortDeadline is the time left, in milliseconds, below which a check can expire in flight although the member is well.
+const shortDeadline = 500
 
 // begin begins a batch of at most most entries, in the memory of the last one.
 func (b *batch) begin(t *template, most int) {
 	b.template, b.buf, b.entries = t, append(b.buf[:0], t.bytes...), b.entries[:0]
-	b.loanWants, b.maxEntries, b.latest = b.loanWants[:0], most, 0
+	b.lateWants, b.maxEntries, b.latest = b.lateWants[:0], most, 0
 }
 
 // add puts the check at a place of the flight into the batch. False: the batch is full, and the check is not in it.
@@ -40,11 +46,14 @@ func (b *batch) add(a *Check, place int, deadline int64, left uint16) bool {
 		b.buf = b.buf[:at]
 		return false
 	}
-	loanAt := len(b.loanWants)
-	if a.LeaseWanted > 0 {
-		b.loanWants = append(b.loanWants, a.Wants...)
+	wantsAt, denialHits := len(b.lateWants), uint32(0)
+	if a.KeepLateDenial && left < shortDeadline {
+		denialHits = uint32(a.Hits)
 	}
-	b.entries = append(b.entries, batchEntry{place, loanAt, expected{len(a.Wants), a.times(), a.AllStates, leaseHits(leaseByte(a.LeaseWanted))}})
+	if a.LeaseWanted > 0 || denialHits > 0 {
+		b.lateWants = append(b.lateWants, a.Wants...)
+	}
+	b.entries = append(b.entries, batchEntry{place, wantsAt, denialHits, expected{len(a.Wants), a.times(), a.AllStates, leaseHits(leaseByte(a.LeaseWanted))}})
 	b.latest = max(b.latest, deadline)
 	return true
 }

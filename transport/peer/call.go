@@ -43,14 +43,20 @@ type Call struct {
 	wants  []bucket.Want  // wants[:len] is handed out by NewWants
 	states []bucket.State // states[:len] is handed out by NewStates
 
-	sent      int     // checks sent since the last Wait
-	idleLanes []*lane // have checks of this call in their queue, and sleep until Flush
+	sent      int        // checks sent since the last Wait
+	usedLanes []usedLane // the lane of each pipe that those checks have taken
+	idleLanes []*lane    // have checks of this call in their queue, and sleep until Flush
 
 	pending atomic.Int64 // checks that Wait waits for, minus those that were answered before Wait
 
 	mu   sync.Mutex // protects done
 	cond sync.Cond
 	done bool // pending has come to 0, and the caller has not noticed yet
+}
+
+type usedLane struct {
+	pipe *Pipe
+	lane *lane
 }
 
 // A call that has grown beyond these lengths is not kept. Else one request of the largest size would keep its memory for good.
@@ -113,6 +119,7 @@ func (c *Call) Wait() {
 	c.Flush()
 	n := c.sent
 	c.sent = 0
+	c.forgetLanes()
 	if n == 0 || c.pending.Add(int64(n)) == 0 {
 		return
 	}
@@ -144,6 +151,7 @@ func (c *Call) Release() {
 		c.Checks[i].reset()
 	}
 	c.Checks = nil
+	c.forgetLanes()
 	if len(c.made) > keepChecks || cap(c.wants) > keepWants || cap(c.states) > keepWants {
 		return
 	}
@@ -153,7 +161,13 @@ func (c *Call) Release() {
 // reset empties the check field by field. It leaves the ticket alone: a late answer may look at it, so only atomic operations write it.
 func (a *Check) reset() {
 	a.Question, a.Deadline, a.Relayed = Question{}, time.Time{}, nil
+	a.KeepLateDenial = false
 	a.Code, a.Via, a.Holder, a.Outcome, a.HoldEpoch, a.Lease = Pending, 0, "", bucket.Outcome{}, 0, Lease{}
+}
+
+func (c *Call) forgetLanes() {
+	clear(c.usedLanes)
+	c.usedLanes = c.usedLanes[:0]
 }
 
 // flushLater remembers an idle lane for Flush, once: so a request of a hundred checks wakes the lane once.

@@ -60,6 +60,8 @@ type Check struct {
 	// Relayed is the entry that a relaying member puts to the holder with this check, and the place for the whole answer. The entry may stand for many
 	// equal checks. This one check asks for all of them, and leaves Outcome as it is. nil: the check is not relayed for a member.
 	Relayed *RelayItem
+	// KeepLateDenial has PipeConfig.LateDenial called if the check expires in flight and the member denies it.
+	KeepLateDenial bool
 
 	// The following are the answer.
 

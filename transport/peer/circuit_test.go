@@ -27,7 +27,7 @@ func TestDeliveredMailClosesTheCircuit(t *testing.T) {
 	})
 }
 
-// A batch hangs in a member that was stopped, and mail after it was answered. An answer that comes just as the batch goes out shows nothing.
+// A batch hangs in a member that was stopped, and mail after it was answered. So the batch waits on. An answer that comes just as the batch goes out shows nothing.
 func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 	for _, after := range []time.Duration{0, BatchTimeout / 50, BatchTimeout / 2} {
 		heard := after > BatchTimeout/10
@@ -48,12 +48,18 @@ func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 				x.out.put(x.pipe, MailUrgent, "x")
 				x.in.got()
 			}
+			time.Sleep(BatchTimeout*3/2 - after)
+			healthy := x.pipe.Healthy()
+			close(stuck)
 			c.Wait()
-			if a.Code != Failed || x.pipe.Healthy() != heard {
-				t.Errorf("heard %v after; code %d, healthy %v", after, a.Code, x.pipe.Healthy())
+			wantCode := Failed
+			if heard {
+				wantCode = Decided
+			}
+			if a.Code != wantCode || healthy != heard {
+				t.Errorf("heard %v after the batch: code %d, healthy %v; want %d, %v", after, a.Code, healthy, wantCode, heard)
 			}
 			c.Release()
-			close(stuck)
 		})
 	}
 }

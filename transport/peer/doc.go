@@ -9,7 +9,7 @@
 // Everything is an HTTP/1.1 POST to the peers' port. There are three kinds of requests:
 //
 //	path              body                        answer                         limit     connections of a pipe
-//	/peer/v1/batch    checks (batchframe.go)      decisions (answerframe.go)     256 KiB   one, and one for relays
+//	/peer/v1/batch    checks (batchframe.go)      decisions (answerframe.go)     256 KiB   one to seven, and one for relays
 //	/peer/v1/mail     a packet of mail (mail.go)  that it was taken, or why not  8 MiB     two: urgent and bulk
 //	/peer/v1/control  a query (query.go)          the answer to the query        3 MiB     one for each query, one query at a time
 //
@@ -25,9 +25,11 @@
 // A caller puts its checks into a [Call], sends each through the pipe of the member that is believed to hold its partition, and waits once for all of
 // them.
 //
-// A pipe has a lane for checks, and one for relays if it must. A lane has a queue, a connection and one batch in flight. Checks that come while a batch
-// is in flight gather in the queue, and go with the next batch. No timer waits for more checks: an idle lane sends at once. A slow member gets larger
-// batches.
+// A lane has a queue, a connection and one batch in flight. Checks that come while a batch is in flight gather in the queue, and go with the next batch.
+// An idle lane sends at once. A slow member gets larger batches.
+//
+// A pipe measures the round-trip time to its member (roundtrip.go). To a near member it has one lane for checks. To a distant one it has up to seven, so
+// that a check does not wait for the round trip of the batch before it (lanes.go). Timeouts are extended by the round-trip time.
 //
 // The order of the checks on one key stays the same for all checks of one call.
 //
@@ -36,8 +38,8 @@
 //
 // # Each batch is decided at most once
 //
-// The start IDs of both ends, the sender's name, the lane and the sequence name a batch. If its connection breaks, the pipe sends the same bytes again
-// (send.go), and the server answers them from memory (recent.go).
+// The start IDs of both ends, the sender's name, the lane and the sequence name a batch. If its connection breaks (send.go) or its answer is late
+// (resend.go), the pipe sends the same bytes again, and the server answers them from memory (recent.go).
 //
 // A batch is never sent to another member. The caller learns whether its check may have been decided ([Failed]) or surely was not ([Unsent]), and
 // decides what to do. A check that gives hits back may be sent again only after Unsent.

@@ -47,13 +47,18 @@ type lane struct {
 	making bool // the goroutine reads the questions of flight[done:], and does so without the lock
 	pace   pace
 
+	notBefore int64         // the queue waits until then, by Pipe.now: see chooseLane
+	abandoned chan struct{} // not nil while the batch in flight has an expired check; it is closed when the batch ends
+
 	sweepAt int64 // when the sweep comes, by Pipe.now; 0: it does not
 	timer   *time.Timer
 
 	// The following belong to the goroutine.
 
-	batch      batch  // in flight, or the last one
-	answerRoom Answer // the answer to the entry at hand
+	batch      batch         // in flight, or the last one
+	limit      time.Duration // how long that batch may take
+	timedOut   bool          // it took longer, and was sent again
+	answerRoom Answer        // the answer to the entry at hand
 	stateRoom  [2][bucket.MaxWants]bucket.State
 	holder     string // the last one that an answer has named: mostly it is named again, and then needs no new string
 }
@@ -77,6 +82,7 @@ func newLane(p *Pipe, id uint8) *lane {
 		l.pace.maxEntries = MaxEntries
 	} else {
 		l.pace = newPace(int64(l.timeout))
+		l.measures = true
 	}
 	l.cond.L = &l.mu
 	l.timer = time.AfterFunc(time.Hour, l.sweep)
@@ -135,11 +141,14 @@ func (l *lane) run() {
 			l.failAll()
 			continue
 		}
+		l.awaitAbandoned()
 		sent := l.makeBatch()
 		var took int64
 		if len(l.batch.entries) > 0 {
 			answer, code, err := l.send()
-			if t := l.p.now() - l.pace.sentAt; err == nil && t < int64(l.timeout) || socket.IsTimeout(err) { // else nobody knows when the answer came
+			t := l.p.now() - l.pace.sentAt
+			inTime := err == nil && t < int64(l.limit)
+			if inTime || l.timedOut || socket.IsTimeout(err) { // else nobody knows when the answer came
 				took = t
 				l.p.stats.Times.Add(time.Duration(took))
 			}
@@ -155,6 +164,7 @@ func (l *lane) run() {
 			l.pace.answered(took, len(l.batch.entries), sent < len(l.flight), l.done > 0)
 		}
 		l.done = sent
+		l.clearAbandoned()
 		l.mu.Unlock()
 		// Callers that were just answered are ready to run, and may send more checks. If they run first, those checks go with the next batch and not
 		// with the one after it. This makes batches half as large again under load, and a check a tenth cheaper. If nobody is ready to run, Gosched
@@ -180,8 +190,18 @@ func (l *lane) take() bool {
 		l.cond.Wait()
 		l.idle = false
 	}
+	if l.notBefore != 0 {
+		wait := time.Duration(l.notBefore - l.p.now())
+		l.notBefore = 0
+		l.mu.Unlock()
+		time.Sleep(wait)
+		l.mu.Lock()
+	}
 	if l.closed {
 		return false
+	}
+	if l.p.lanes.gathering.Load() == l {
+		l.p.lanes.gathering.Store(nil)
 	}
 	clear(l.flight) // else an idle lane would keep calls from being collected
 	if cap(l.flight) > keepSlots && len(l.queue) < keepSlots {
@@ -199,6 +219,7 @@ func (l *lane) makeBatch() (end int) {
 	b := &l.batch
 	b.begin(&l.template, l.pace.maxEntries)
 	plain, refundable := !l.p.remembers.Load(), l.p.refundable.Load()
+	b.madeAt, b.pauses = now, l.p.pauses.Load()
 	for end = l.done; end < len(l.flight); end++ {
 		s := &l.flight[end]
 		if atomic.LoadUint32(&s.check.ticket) != s.ticket {

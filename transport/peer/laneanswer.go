@@ -1,5 +1,7 @@
 package peer
 
+import "time"
+
 // answer gives the answers of a batch to its checks. An error means that the rest of the answer cannot be read. Checks that were answered stay so.
 func (l *lane) answer(body []byte) (err error) {
 	// Answers for one call mostly come in a row, and the call is told of them together.
@@ -21,12 +23,7 @@ func (l *lane) answer(body []byte) (err error) {
 		s := &l.flight[e.place]
 		if !s.claim() {
 			late++
-			if got.Lease.Hits > 0 {
-				l.p.stats.LeasesLost.Add(1)
-				if l.p.cfg.LateLease != nil {
-					l.p.cfg.LateLease(l.batch.loanWants[e.loanAt:][:e.wants], got.Lease, got.HoldEpoch)
-				}
-			}
+			l.reportLate(e, got)
 			continue
 		}
 		a := s.check
@@ -54,6 +51,22 @@ func (l *lane) answer(body []byte) (err error) {
 		return errTrail
 	}
 	return nil
+}
+
+// reportLate passes on what is still of use in the answer to a check that has expired.
+func (l *lane) reportLate(e *batchEntry, got *Answer) {
+	p, b := l.p, &l.batch
+	if got.Lease.Hits > 0 {
+		p.stats.LeasesLost.Add(1)
+		if p.cfg.LateLease != nil {
+			p.cfg.LateLease(b.lateWants[e.wantsAt:][:e.wants], got.Lease, got.HoldEpoch)
+		}
+	}
+	denied := got.Code == Decided && got.Granted == 0
+	if denied && e.denialHits > 0 && p.cfg.LateDenial != nil && p.pauses.Load() == b.pauses {
+		sentAt := p.made.Add(time.Duration(b.madeAt))
+		p.cfg.LateDenial(b.lateWants[e.wantsAt:][:e.wants], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
+	}
 }
 
 // fail answers those checks with a code that have no answer yet. The lane's goroutine and the sweep call it.

@@ -10,14 +10,18 @@ const (
 	MaxBatch = 256 << 10
 	// MaxAnswer bounds the bytes of the answer to a batch. No batch within the two limits above has a longer one.
 	MaxAnswer = 1 << 20
+	// maxResponse bounds the body of the response to a batch or a packet of mail.
+	maxResponse = MaxAnswer + maxGuard
 	// MaxTimes bounds the equal checks of one entry.
 	MaxTimes = 1 << 16
 	// MaxName bounds the bytes of a member's name.
 	MaxName = 64
-	// MaxLanes bounds the lanes of a pipe. The server remembers one answer for each of them. This release has two, the first and the last.
+	// MaxLanes bounds the lanes of a pipe. The server remembers one answer for each of them.
 	MaxLanes = 8
 	// relayLane is the lane of checks with Relay.
 	relayLane = MaxLanes - 1
+	// checkLanes is how many lanes there are for all other checks.
+	checkLanes = MaxLanes - 1
 	// MaxMail bounds a packet of mail. The lines of a partition with 100,000 lines fit. A packet is in memory as a whole, so larger ones have no
 	// advantage.
 	MaxMail = 8 << 20
@@ -42,7 +46,7 @@ const (
 
 // Timers. Those of the state machine (package hold) are chosen to fit BatchTimeout and CircuitOpen.
 const (
-	// BatchTimeout is how long a batch waits for its answer. Then its checks fail.
+	// BatchTimeout is how long a batch waits for its answer, in addition to the round-trip time. Then its checks fail.
 	BatchTimeout = 100 * time.Millisecond
 	// lastLookTime is how long send looks for an answer that did not come in time. The answer may have come while this process did not run.
 	lastLookTime = time.Millisecond

@@ -30,7 +30,8 @@ var (
 )
 
 // dial connects to the member. Its error wraps errConnect, and also ErrUnreachable if no process listens there.
-func dial(ctx context.Context, cfg *PipeConfig, until time.Time) (*link, error) {
+func (p *Pipe) dial(ctx context.Context, until time.Time) (*link, error) {
+	cfg, began := &p.cfg, time.Now()
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
 	conn, err := cfg.Dial(ctx, cfg.Addr)
@@ -40,13 +41,36 @@ func dial(ctx context.Context, cfg *PipeConfig, until time.Time) (*link, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%w to %s: %w", errConnect, cfg.Addr, err)
 	}
+	p.trips.connect.Store(int64(time.Since(began)))
 	return newLink(socket.Direct(conn)), nil
 }
 
 func newLink(conn net.Conn) *link { return &link{conn: conn, buf: make([]byte, 16<<10)} }
 
-// exchange sends a request and returns the body of the answer. The body is good until the next exchange, also if the connection is closed. keep says
-// that the connection can be used again. sent says that the request may have arrived whole.
+// smallRequest is the size up to which a request fits into the send buffer of any socket.
+const smallRequest = 8 << 10
+
+// begin sends a request, and waits for the answer until readBy. It returns the body of the answer, which is good until the next request, also if the
+// connection is closed. keep says that the connection can be used again. sent says that the request may have arrived whole. If it was sent and the error is
+// a timeout, await can go on waiting.
+func (k *link) begin(request []byte, most int, readBy, writeBy time.Time) (body []byte, keep, sent bool, err error) {
+	err = k.conn.SetDeadline(readBy)
+	if err == nil && len(request) > smallRequest {
+		err = k.conn.SetWriteDeadline(writeBy)
+	}
+	if err != nil {
+		return nil, false, false, err
+	}
+	k.waits.Store(true)
+	k.have, sent, err = socket.Exchange(k.conn, request, k.buf, nil)
+	if !sent {
+		return nil, false, false, err
+	}
+	body, keep, err = k.reply(err, most)
+	return body, keep, true, err
+}
+
+// await waits for the answer to the request that begin has sent.
 //
 // If it runs out of time, it looks once more for the answer. An answer that has arrived counts, also when it is read late:
 //
@@ -56,20 +80,19 @@ func newLink(conn net.Conn) *link { return &link{conn: conn, buf: make([]byte, 1
 //
 // If that were a failure, the checks would go to another member, and hits would count twice. And if many nodes lack processor time, each would connect
 // anew to all others.
-func (k *link) exchange(request []byte, most int, until time.Time) (body []byte, keep, sent bool, err error) {
-	if err := k.conn.SetDeadline(until); err != nil {
-		return nil, false, false, err
+func (k *link) await(most int, until time.Time) (body []byte, keep bool, err error) {
+	if time.Now().Before(until) {
+		if err := k.conn.SetReadDeadline(until); err != nil {
+			return nil, false, err
+		}
+		if body, keep, err = k.reply(nil, most); !socket.IsTimeout(err) {
+			return body, keep, err
+		}
 	}
-	k.waits.Store(true)
-	n, sent, err := socket.Exchange(k.conn, request, k.buf, nil)
-	if k.have = n; !sent {
-		return nil, false, false, err
+	if err := k.conn.SetReadDeadline(time.Now().Add(lastLookTime)); err != nil {
+		return nil, false, err
 	}
-	body, keep, err = k.reply(err, most)
-	if err != nil && socket.IsTimeout(err) && k.conn.SetReadDeadline(time.Now().Add(lastLookTime)) == nil {
-		body, keep, err = k.reply(nil, most)
-	}
-	return body, keep, true, err
+	return k.reply(nil, most)
 }
 
 // reply reads until an answer is complete. The body may have at most most bytes. err is the error that the last read ended with. The buffer grows
@@ -123,40 +146,49 @@ type linkSlot struct {
 	link *link      // nil: there is no connection
 }
 
-// exchange sends a request once, as link.exchange does. It connects if it must, and closes a connection that cannot be used again. Whoever ends ctx
+// exchange sends a request once, and waits for the answer. It connects if it must, and closes a connection that cannot be used again. Whoever ends ctx
 // must call cut afterwards. Its errors wrap errConnect or errBroke, or are timeouts or an httpError.
-func (s *linkSlot) exchange(ctx context.Context, cfg *PipeConfig, request []byte, most int, until time.Time) (body []byte, sent bool, err error) {
+func (s *linkSlot) exchange(ctx context.Context, p *Pipe, request []byte, most int, until time.Time) (a attempt, sent bool) {
 	if s.link == nil {
-		k, err := dial(ctx, cfg, until)
+		k, err := p.dial(ctx, until)
 		if err != nil {
-			return nil, false, err
+			return attempt{err: err}, false
 		}
-		s.mu.Lock()
-		s.link = k
-		s.mu.Unlock()
-		if ctx.Err() != nil { // cut may have come before the link
+		if s.swap(k); ctx.Err() != nil { // cut may have come before the link
 			s.drop()
-			return nil, false, ctx.Err()
+			return attempt{err: ctx.Err()}, false
 		}
 	}
-	body, keep, sent, err := s.link.exchange(request, most, until)
+	sentAt := time.Now()
+	body, keep, sent, err := s.link.begin(request, most, until, until)
+	if sent && socket.IsTimeout(err) {
+		body, keep, err = s.link.await(most, until)
+	}
 	if !keep {
 		s.drop()
 	}
-	if err != nil && !socket.IsTimeout(err) && !errors.As(err, new(httpError)) {
-		err = fmt.Errorf("%w: %w", errBroke, err)
+	return attempt{body: body, took: time.Since(sentAt), err: wrapBroken(err)}, sent
+}
+
+// wrapBroken wraps errBroke around the error of a connection, unless it is a timeout or an httpError.
+func wrapBroken(err error) error {
+	if err == nil || socket.IsTimeout(err) || errors.As(err, new(httpError)) {
+		return err
 	}
-	return body, sent, err
+	return fmt.Errorf("%w: %w", errBroke, err)
+}
+
+// swap puts a link into the slot, and returns the one that was there. Both may be nil.
+func (s *linkSlot) swap(k *link) *link {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := s.link
+	s.link = k
+	return old
 }
 
 // drop closes the connection and forgets it.
-func (s *linkSlot) drop() {
-	s.mu.Lock()
-	k := s.link
-	s.link = nil
-	s.mu.Unlock()
-	k.close()
-}
+func (s *linkSlot) drop() { s.swap(nil).close() }
 
 // cut closes the connection. The goroutine that uses it notices.
 func (s *linkSlot) cut() {

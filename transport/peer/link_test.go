@@ -13,7 +13,8 @@ import (
 func TestWhatIsGivenUpDoesNotArriveLater(t *testing.T) {
 	near, far := sockettest.Stuck(t, MaxBatch)
 	k, request := newLink(sockettest.PatientWrites(socket.Direct(near))), bytes.Repeat([]byte("hits"), MaxBatch/4)
-	if _, _, sent, err := k.exchange(request, MaxAnswer, time.Now().Add(50*time.Millisecond)); !sent || !socket.IsTimeout(err) {
+	until := time.Now().Add(50 * time.Millisecond)
+	if _, _, sent, err := k.begin(request, MaxAnswer, until, until); !sent || !socket.IsTimeout(err) {
 		t.Fatalf("sent: %t, %v", sent, err)
 	}
 	k.close()

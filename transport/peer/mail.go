@@ -10,7 +10,7 @@ import (
 )
 
 // Mail is packets of bytes from one member to another, one way. This package does not know what is in them. Each packet is delivered once or not at
-// all. If it was not, or perhaps not, the sender is told (PipeConfig.Undelivered). No packet is sent again: only the writer of its messages knows
+// all. If it was not, or perhaps not, the sender is told (PipeConfig.Undelivered). No packet is sent again after that: only the writer of its messages knows
 // whether they are still worth saying.
 //
 // A pipe has two lanes of mail. Each has its own connection, its own goroutine and one packet in flight. The lane asks the node for the next packet
@@ -85,7 +85,9 @@ func newMailLane(p *Pipe, id MailLane) *mailLane {
 	if id == MailBulk {
 		timeout *= bulkAttempts
 	}
-	return &mailLane{requester: p.newRequester(MailPath, mailRequest, uint8(id), timeout, appendMailHeader), ready: make(chan struct{}, 1)}
+	l := &mailLane{requester: p.newRequester(MailPath, mailRequest, uint8(id), timeout, appendMailHeader), ready: make(chan struct{}, 1)}
+	l.measures = id == MailUrgent
+	return l
 }
 
 // MailReady says that PipeConfig.NextMail has something to send in a lane. It never blocks, and costs next to nothing while the lane is busy. Put the
@@ -142,7 +144,8 @@ func (l *mailLane) deliver(n int) error {
 		return *err
 	}
 	pauses := p.pauses.Load()
-	until := time.Now().Add(l.timeout)
+	limit := l.timeLimit()
+	until := time.Now().Add(limit)
 	var err error
 	if p.cfg.CarryMail != nil {
 		err = p.cfg.CarryMail(p.ctx, l.buf[len(l.template.bytes):], until)
@@ -161,7 +164,7 @@ func (l *mailLane) deliver(n int) error {
 	case paused:
 		return errPaused
 	case socket.IsTimeout(err):
-		return fmt.Errorf("no response within %v: %w", l.timeout, context.DeadlineExceeded)
+		return fmt.Errorf("no response within %v: %w", limit, context.DeadlineExceeded)
 	}
 	return err
 }
@@ -169,14 +172,17 @@ func (l *mailLane) deliver(n int) error {
 // send sends the packet in the buffer over the lane's connection, and reads the answer. pauses is the value of Pipe.pauses from before the packet was
 // made.
 //
-// The same bytes go out a second time in two cases:
+// A late packet is repeated as resend.go describes. The same bytes also go out a second time in two cases:
 //
 //   - The connection has ended without an answer. The server may have closed it while it was idle, or the member may have died before it read the
 //     packet. A new connection shows which. If the member has the packet already, it refuses it for its sequence.
 //   - The member was paused, and asks for the packet again.
 func (l *mailLane) send(until time.Time, pauses uint64) error {
 	l.buf = l.finish(l.buf)
-	_, _, err := l.ask(l.buf, 0, until)
+	_, sendings, err := l.ask(l.buf, 0, until)
+	if sendings > 1 && errors.Is(err, errStale) {
+		return nil // an earlier sending has arrived
+	}
 	if (errors.Is(err, errBroke) || errors.Is(err, errAgain)) && l.p.pauses.Load() == pauses && l.p.ctx.Err() == nil {
 		_, _, err = l.ask(l.buf, 0, until)
 	}

@@ -164,7 +164,8 @@ func TestStaleMailIsRefused(t *testing.T) {
 			}
 			k := newLink(c)
 			defer k.close()
-			body, _, _, err := k.exchange(post(MailPath, append(b, fmt.Sprint(sequence)...)), 100, time.Now().Add(time.Second))
+			until := time.Now().Add(time.Second)
+			body, _, _, err := k.begin(post(MailPath, append(b, fmt.Sprint(sequence)...)), 100, until, until)
 			if err != nil {
 				t.Fatal(err)
 			}

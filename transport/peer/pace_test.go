@@ -77,6 +77,7 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSlow(0, 500*time.Microsecond)
 		x := newPair(t, d, nil)
+		x.pipe.LimitLanes(1) // this decider would be as fast again with each lane
 		c := &crowd{t: t, pipe: x.pipe}
 		const within = 200 * time.Millisecond
 		c.steady(within, time.Second/4000, 2*time.Second)
@@ -187,8 +188,8 @@ func TestADistantMemberGetsLargeBatches(t *testing.T) {
 			}
 			c.wg.Wait()
 		}
-		// One batch takes the first few checks, and one takes the others.
-		if n := x.pipe.Stats().Batches.Load() - before; n > 10 || c.take(Decided) != 45000 {
+		// Each lane takes at most one batch of a burst.
+		if n := x.pipe.Stats().Batches.Load() - before; n > 5*checkLanes || c.take(Decided) != 45000 {
 			t.Errorf("%d batches for 5 times 3000 checks", n)
 		}
 		x.close()

@@ -37,6 +37,9 @@ type PipeConfig struct {
 	// LateLease is called with a lease whose check had expired when it came, so that the hits can go back. wants are the check's limits. They belong to
 	// the pipe. nil: the hits stay spent.
 	LateLease func(wants []bucket.Want, l Lease, epoch uint64)
+	// LateDenial is called with the denial of a check that had expired when it came, if the check had KeepLateDenial and a short deadline. The check was
+	// sent after sentAt. All memory belongs to the pipe. It may be nil.
+	LateDenial func(wants []bucket.Want, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time)
 
 	// NextMail returns dst with the next packet of a lane behind it, or dst as it is if there is nothing to send. One goroutine for each lane calls
 	// it, each time the packet before has its answer. So messages that gather meanwhile go together. Say with Pipe.MailReady that there is something
@@ -74,7 +77,11 @@ type Pipe struct {
 	remembers    atomic.Bool           // the member knows limits that remember more than a count (Speaks)
 	refundable   atomic.Bool           // the member knows bucket.Refundable (Speaks)
 
-	checks  *lane           // for all checks but those with Relay
+	trips  roundTrips
+	spares spares
+
+	lanes   laneSet         // for all checks but those with Relay
+	checks  *lane           // the first of them. A pipe to a near member uses no other
 	relay   func() *lane    // returns the lane for checks with Relay. The first call makes it: most pipes never need one
 	mail    []*mailLane     // by MailLane; never changes; empty if the pipe carries no mail
 	running sync.WaitGroup  // the goroutines of all lanes
@@ -125,13 +132,10 @@ func NewPipe(cfg PipeConfig) (*Pipe, error) {
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.queryTurn = make(chan struct{}, 1)
 	p.queryConn.Store(new(linkSlot))
-	startLane := func(id uint8) *lane {
-		l := newLane(p, id)
-		p.running.Go(l.run)
-		return l
-	}
-	p.checks = startLane(0)
-	p.relay = sync.OnceValue(func() *lane { return startLane(relayLane) })
+	p.checks = p.startLane(0)
+	p.lanes.lanes = []*lane{p.checks}
+	p.LimitLanes(checkLanes)
+	p.relay = sync.OnceValue(func() *lane { return p.startLane(relayLane) })
 	if cfg.NextMail != nil {
 		for i := range mailLanes {
 			p.mail = append(p.mail, newMailLane(p, i))
@@ -141,6 +145,12 @@ func NewPipe(cfg PipeConfig) (*Pipe, error) {
 		p.running.Go(l.run)
 	}
 	return p, nil
+}
+
+func (p *Pipe) startLane(id uint8) *lane {
+	l := newLane(p, id)
+	p.running.Go(l.run)
+	return l
 }
 
 // Send hands a check to the pipe. It never blocks. When Call.Wait returns, the check has its answer, with any Code but Pending. Failed, Unsent and
@@ -161,9 +171,11 @@ func (p *Pipe) Send(a *Check) {
 		a.Code = Unsent
 		return
 	}
-	l := p.checks
+	var l *lane
 	if a.Relay {
 		l = p.relay()
+	} else {
+		l = p.laneFor(a.call)
 	}
 	switch code := l.push(a, int64(a.Deadline.Sub(p.made))); code {
 	case Shed:
@@ -200,12 +212,13 @@ func (p *Pipe) noteHeard(at int64) { p.lastHeard.Store(max(at, 1)) }
 func (p *Pipe) Close() {
 	p.closing.Do(func() {
 		p.cancel()
-		p.checks.close()
+		p.lanes.close()
 		p.relay().close()
 		for _, l := range p.mail {
 			l.conn.cut()
 		}
 		p.running.Wait()
+		p.spares.closeAll()
 		p.queryTurn <- struct{}{}
 	})
 }

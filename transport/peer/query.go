@@ -71,14 +71,14 @@ func (s *Server) HandleQuery(kind QueryKind, answer func(from Member, question [
 // stop a query: a member whose batches hang may still answer it. The error wraps ErrRestarted if the member has another start ID than the
 // pipe, and ErrRefused if the member does not know the kind or its handler returned an error.
 func (p *Pipe) Query(ctx context.Context, kind QueryKind, question []byte) ([]byte, error) {
-	answer, err := p.query(ctx, kind, question)
+	answer, err := p.query(ctx, kind, question, false)
 	if err != nil {
 		return nil, fmt.Errorf("query of kind %d to %q at %s: %w", kind, p.cfg.Peer.Name, p.cfg.Addr, err)
 	}
 	return answer, nil
 }
 
-func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte) ([]byte, error) {
+func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte, measures bool) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -109,11 +109,11 @@ func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte) ([]by
 	defer conn.drop()
 	defer context.AfterFunc(ctx, conn.cut)()
 	until, _ := ctx.Deadline()
-	body, _, err := conn.exchange(ctx, &p.cfg, request, MaxQuery, until)
-	if err != nil {
-		return nil, p.queryError(ctx, err)
+	a, _ := conn.exchange(ctx, p, request, MaxQuery, until)
+	if a.err != nil {
+		return nil, p.queryError(ctx, a.err)
 	}
-	frame, _, ok := g.open(queryRequest.answer(), mark, body)
+	frame, _, ok := g.open(queryRequest.answer(), mark, a.body)
 	if !ok {
 		return nil, errors.New("response failed authentication: the cluster secrets differ, or another program is listening on that port")
 	}
@@ -121,8 +121,19 @@ func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte) ([]by
 	if err != nil {
 		return nil, err
 	}
-	p.noteHeard(p.now())
+	if measures {
+		p.trips.add(a.took, p.now())
+	} else {
+		p.noteHeard(p.now())
+	}
 	return answer, nil
+}
+
+// MeasureRoundTrip updates RoundTrip with a query. Batches and mail do so too, but only a query waits long enough for a member that is farther away
+// than their timeouts allow. It does not count for LastHeard, because such a member cannot decide checks.
+func (p *Pipe) MeasureRoundTrip(ctx context.Context) error {
+	_, err := p.query(ctx, QueryPolicies, []byte(policiesQuestion), true)
+	return err
 }
 
 // queryError says why a query failed: the pipe was closed, the context ended, or else err.

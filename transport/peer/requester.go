@@ -6,14 +6,17 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A requester is what a lane of checks and a lane of mail have in common. It sends one request at a time over one connection, and numbers them. All of it
+// A requester is what a lane of checks and a lane of mail have in common. It sends one request at a time, and numbers them. All of it
 // but conn.cut belongs to the goroutine of the lane.
 type requester struct {
 	p        *Pipe
 	lane     uint8         // the lane's number on the wire
-	timeout  time.Duration // of one request
+	timeout  time.Duration // of one request, without the round trip
+	measures bool          // its requests show the round-trip time: the member answers them at once
 	domain   domain        // of the requests
 	template template
 	conn     linkSlot
@@ -53,20 +56,83 @@ func (r *requester) finish(request []byte) []byte {
 	return request
 }
 
-// ask sends the latest request once. It returns what follows the header of the answer, which must have that count. The answer is good until the next
-// request. sent says that the request may have arrived whole.
+// timeLimit returns how long the next request may take.
+func (r *requester) timeLimit() time.Duration { return r.timeout + r.p.travelTime(r.conn.link != nil) }
+
+// ask sends the latest request, and again over other connections if the answer is late (resend.go). It returns what follows the header of the answer,
+// which must have that count. The answer is good until the next request. sendings is how many times the request may have arrived whole.
 //
 // The errors are those of linkSlot.exchange and openAnswer.
-func (r *requester) ask(request []byte, count int, until time.Time) (answer []byte, sent bool, err error) {
-	body, sent, err := r.conn.exchange(r.p.ctx, &r.p.cfg, request, MaxAnswer+maxGuard, until)
-	if err != nil {
-		return nil, sent, err
+func (r *requester) ask(request []byte, count int, until time.Time) (answer []byte, sendings int, err error) {
+	a, sent, race := r.exchange(request, until)
+	if err = a.err; err == nil {
+		answer, err = r.openAnswer(a.body, count)
+		if err != nil && !errors.Is(err, errAgain) && !errors.Is(err, errStale) {
+			r.conn.drop()
+		}
 	}
-	if answer, err = r.openAnswer(body, count); err != nil && !errors.Is(err, errAgain) {
-		r.conn.drop()
+	if err == nil && r.measures {
+		r.p.trips.add(a.took, r.p.now())
 	}
-	return answer, true, err
+	switch {
+	case race != nil:
+		sendings = race.end(err == nil || errors.Is(err, errStale))
+	case sent:
+		sendings = 1
+	}
+	if socket.IsTimeout(err) {
+		r.p.spares.closeAll() // they have probably gone silent too
+	}
+	return answer, sendings, err
 }
+
+// exchange returns the first response to a request. If it has taken a race, that one knows how often the request was sent, and the caller must end it.
+func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *race) {
+	p := r.p
+	pause := r.resendAfter(len(request))
+	if pause == 0 {
+		a, sent = r.conn.exchange(p.ctx, p, request, maxResponse, until)
+		return a, sent, nil
+	}
+	sentAt := time.Now()
+	if k := r.conn.link; k == nil {
+		pause += p.travelTime(true)
+	} else {
+		readBy := sentAt.Add(min(pause, until.Sub(sentAt)))
+		body, keep, sent, err := k.begin(request, maxResponse, readBy, until)
+		if !sent || !socket.IsTimeout(err) {
+			if !keep {
+				r.conn.drop()
+			}
+			return attempt{body: body, took: time.Since(sentAt), err: wrapBroken(err)}, sent, nil
+		}
+	}
+	race, a := p.race(request, r.conn.swap(nil), sentAt, pause, until)
+	r.conn.swap(a.link)
+	return a, false, race
+}
+
+// resendAfter returns how long to wait before a request of this size is sent again. 0: it is not.
+func (r *requester) resendAfter(size int) time.Duration {
+	p := r.p
+	pause := time.Duration(p.trips.resendAfter.Load())
+	if pause == 0 {
+		return 0
+	}
+	if r.domain == mailRequest {
+		// All members send mail to each other all the time. In one data centre, or in a large cluster, a
+		// busy moment would cost hundreds of new connections.
+		if !p.trips.distant.Load() || p.lanes.limit.Load() == 1 || size > MaxBatch {
+			return 0
+		}
+	} else if r.lane == relayLane {
+		pause *= 2 // the member asks the holder in turn
+	}
+	return pause + time.Duration(size)*resendPerByte
+}
+
+// errStale is the answer to a request that the member has had before, and whose answer it does not have.
+var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRefused)
 
 // openAnswer checks that an answer belongs to the latest request, and that the member has taken the request. Else the error says why not.
 func (r *requester) openAnswer(body []byte, count int) ([]byte, error) {
@@ -99,7 +165,7 @@ func (r *requester) openAnswer(body []byte, count int) ([]byte, error) {
 	case statusRefused:
 		return nil, fmt.Errorf("%w: %s", ErrRefused, rest)
 	case statusStale:
-		return nil, fmt.Errorf("%w: it already has this packet or a later one", ErrRefused)
+		return nil, errStale
 	}
 	return nil, fmt.Errorf("%w: too many senders", ErrRefused)
 }

@@ -15,7 +15,8 @@ import (
 //   - No connection can be made: it gives up, and the circuit opens.
 //   - The connection breaks: it sends the same bytes over a new one. Nobody knows whether the batch was decided. A connection that the server has
 //     closed because it was idle looks the same.
-//   - No answer comes in time: it gives up.
+//   - The answer is late: it sends the same bytes over other connections too (resend.go).
+//   - No answer comes in time: it gives up, unless the member has answered something else meanwhile.
 //   - The member refuses the batch, or is shutting down: it gives up.
 //   - The member was paused: it asks for the same bytes again, and gets them over the same connection.
 //   - This node was paused, and finds no answer: it sends the same bytes over a new connection, and their time begins anew. It gives up if the batch
@@ -29,15 +30,16 @@ func (l *lane) send() ([]byte, Code, error) {
 	p, b := l.p, &l.batch
 	began, pauses := p.now(), p.pauses.Load()
 	code, sendings := Unsent, 0
+	l.limit, l.timedOut = l.timeLimit(), false
 	for try := 1; ; try++ {
-		now, until := p.now(), began+int64(l.timeout)
+		now, until := p.now(), began+int64(l.limit)
 		if try > 1 {
 			p.stats.Retries.Add(1)
 		}
 		answer, sent, err := l.ask(b.buf, len(b.entries), p.made.Add(time.Duration(until)))
-		if sent {
+		if sent > 0 {
 			code = Failed
-			sendings++
+			sendings += sent
 		}
 		if err == nil {
 			p.stats.Batches.Add(1)
@@ -89,8 +91,15 @@ func (l *lane) send() ([]byte, Code, error) {
 		//  2. The time of the batch is over, and the circuit stays closed. The next batch goes to n1, and waits as long again.
 		//  3. Only then does n0 turn to the member that is to claim. A check has waited for two timeouts and a round.
 		late := socket.IsTimeout(err)
-		blame := !late || l.lane != relayLane && p.lastHeard.Load() <= now+int64(l.timeout)/10
+		heardSince := p.lastHeard.Load() > now+int64(l.timeout/10+p.travelTime(true))
+		blame := !late || (l.lane != relayLane && !heardSince)
+		stillAnswers := late && l.lane != relayLane && heardSince
 		now = p.now()
+		if stillAnswers && now >= until && now < b.latest && try < maxTries {
+			// The member is alive and may have decided the batch. Through another member, its hits would count twice.
+			began, l.limit, l.timedOut = now, l.timeLimit(), true
+			continue
+		}
 		timeIsOver := try == maxTries || now >= until
 		if timeIsOver || now >= b.latest {
 			if blame && (timeIsOver || late) {

@@ -12,6 +12,7 @@ type PipeStats struct {
 	Batches       atomic.Uint64       // batches answered
 	Checks        atomic.Uint64       // checks in batches that were sent
 	Retries       atomic.Uint64       // sendings of a batch after the first
+	Resends       atomic.Uint64       // repeats of a late batch or packet of mail over another connection
 	Shed          atomic.Uint64       // checks that found the queue full, or too long for their deadlines
 	Expired       atomic.Uint64       // checks whose deadline passed before they were answered
 	Failed        atomic.Uint64       // checks that failed, sent or not

@@ -27,11 +27,14 @@ func (l *lane) sweep() {
 	if l.making {
 		look, next = look[:1], now
 	}
-	for _, slots := range look {
+	for k, slots := range look {
 		for i := range slots {
 			switch s := &slots[i]; {
 			case atomic.LoadUint32(&s.check.ticket) != s.ticket:
 			case s.deadline <= now:
+				if inFlight := k == 1 && i < l.sent-l.done; inFlight {
+					l.markAbandoned()
+				}
 				l.fail(slots[i:i+1], Expired)
 			case next == 0 || s.deadline < next:
 				next = s.deadline

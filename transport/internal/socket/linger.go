@@ -73,6 +73,9 @@ func Abort(c net.Conn) {
 
 // IsTimeout reports whether an error says that a deadline has passed.
 func IsTimeout(err error) bool {
+	if err == nil {
+		return false // errors.As would allocate
+	}
 	var t interface{ Timeout() bool }
 	return errors.As(err, &t) && t.Timeout()
 }

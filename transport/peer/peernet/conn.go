@@ -32,7 +32,7 @@ type segment struct {
 // sendLocked puts a segment on its way. On a dead stream, it only fills the sender's buffer.
 func (s *stream) sendLocked(g segment) {
 	if s.size += len(g.data); !s.dead {
-		g.at = time.Now().Add(s.net.tripLocked())
+		g.at = time.Now().Add(s.net.tripLocked() + s.net.lossLocked(retransmit+2*s.net.min))
 		s.queue = append(s.queue, g)
 	}
 }
@@ -214,6 +214,20 @@ func (c *conn) Close() error {
 		return net.ErrClosed
 	}
 	c.closeLocked(c.lastWordLocked())
+	return nil
+}
+
+// SetLinger with 0 seconds drops the bytes that are waiting to be retransmitted, as the Close that follows would.
+func (c *conn) SetLinger(seconds int) error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	if seconds != 0 || c.net.loss == 0 {
+		return nil
+	}
+	onTheWire := time.Now().Add(c.net.max)
+	if i := slices.IndexFunc(c.out.queue, func(g segment) bool { return g.at.After(onTheWire) }); i >= 0 {
+		c.out.queue = c.out.queue[:i]
+	}
 	return nil
 }
 

@@ -16,6 +16,20 @@ func (n *Net) SetDelay(min, max time.Duration) {
 	n.min, n.max = min, max
 }
 
+// The times after which Linux first retransmits a segment, and a request to connect.
+const (
+	retransmit    = 200 * time.Millisecond
+	synRetransmit = time.Second
+)
+
+// SetLoss sets the share of the packets that are lost, below 1. As with TCP, their bytes arrive with
+// a retransmission, and later bytes wait for them. Each write counts as one packet.
+func (n *Net) SetLoss(share float64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.loss = share
+}
+
 // Cut cuts a link in both directions. Packets that are sent over it, or are under way, do not arrive. Neither end is told.
 func (n *Net) Cut(a, b string) {
 	n.CutOneWay(a, b)

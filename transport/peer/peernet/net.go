@@ -18,6 +18,7 @@ type Net struct {
 	hosts    map[string]*host
 	cut      map[link]time.Time // when a link was cut: what would arrive later does not
 	min, max time.Duration      // how long packets take
+	loss     float64            // share of the packets that are lost
 	ports    int                // how many were given to dialing ends
 	changed  chan struct{}      // is closed and made anew when a fault comes or goes, or when a host listens
 }
@@ -91,6 +92,15 @@ func (n *Net) tripLocked() time.Duration {
 	return n.min + time.Duration(n.rand.Int64N(int64(max(n.max-n.min, 0))+1))
 }
 
+// lossLocked draws how long TCP takes to make up for the loss of a packet. Mostly none is lost, and it returns 0.
+func (n *Net) lossLocked(timeout time.Duration) (delay time.Duration) {
+	for n.loss > 0 && n.rand.Float64() < n.loss {
+		delay += timeout
+		timeout *= 2
+	}
+	return delay
+}
+
 // An addr is a net.Addr of this network.
 type addr string
 
@@ -114,7 +124,7 @@ func (n *Net) dial(ctx context.Context, from, address string) (net.Conn, error) 
 		if !through {
 			answered = time.Time{}
 		} else if answered.IsZero() {
-			answered = now.Add(n.tripLocked() + n.tripLocked())
+			answered = now.Add(n.tripLocked() + n.tripLocked() + n.lossLocked(synRetransmit) + n.lossLocked(synRetransmit))
 		}
 		if through && !now.Before(answered) {
 			defer n.mu.Unlock()
