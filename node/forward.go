@@ -49,6 +49,7 @@ type forwardedCheck struct {
 
 	// What this node knows since a holder did not answer. A route with a higher epoch clears it.
 	silentEpoch      uint64    // the silent holder's epoch; 0: no holder is silent
+	silentSince      time.Time // when it was found silent
 	successorSilent  bool      // the successor does not answer, or cannot claim: this node's loop must act
 	successorAskedAt time.Time // when the successor first answered TryAgain; zero: it has not
 }
@@ -77,6 +78,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		}
 		pc.Partition, pc.Hits, pc.Receipt, pc.Deadline, pc.AllStates = uint16(f.partition), c.Hits, c.Receipt, r.Deadline, c.Each
 		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), bucket.Job{Op: c.Op, ID: f.key.Job(c.Job)}
+		pc.KeepLateDenial = c.Hits > 0 && c.Op == bucket.Ask && (!c.Each || isOneRule(c.Limits))
 		if f.wantedLoan == 0 {
 			f.wantedLoan = n.loanToRequest(now, c, pc.Wants)
 		}
@@ -147,7 +149,7 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 		f.answered = true
 		return
 	}
-	if rt.epoch > f.silentEpoch { // the silent holder has a successor by now
+	if rt.epoch > f.silentEpoch || f.holderIsBack(rt) {
 		f.silentEpoch, f.successorSilent, f.successorAskedAt = 0, false, time.Time{}
 	}
 	f.peerCheck.Epoch = max(f.peerCheck.Epoch, rt.epoch)
@@ -170,6 +172,15 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	case rt.way == hold.WayForward:
 		f.sendTo(rt.holder, toHolder)
 	}
+}
+
+// holderIsBack reports whether the holder that did not answer the check has responded to something since.
+func (f *forwardedCheck) holderIsBack(rt *route) bool {
+	if f.silentSince.IsZero() || rt.way != hold.WayForward {
+		return false
+	}
+	pipe := rt.holder.pipe()
+	return pipe != nil && pipe.LastHeard().After(f.silentSince)
 }
 
 // askSuccessor tells the successor that the holder is silent. If the successor is silent too, or if it is this node, it
@@ -224,7 +235,7 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 			// acts.
 			if f.successorAskedAt.IsZero() {
 				f.successorAskedAt = time.Now()
-			} else if time.Since(f.successorAskedAt) > n.cfg.Timers.RoundTimeout {
+			} else if time.Since(f.successorAskedAt) > time.Duration(n.roundTimeout.Load()) {
 				f.successorSilent = true
 			}
 		}
@@ -241,6 +252,7 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 		switch f.sentAs {
 		case toHolder:
 			f.silentEpoch, f.successorSilent, f.retryNow = max(pc.Epoch, 1), false, true
+			f.silentSince = time.Now()
 		case toSuccessor:
 			f.successorSilent, f.retryNow = true, true
 		case toRelay: // the route says which one, and only the loop can change that

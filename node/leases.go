@@ -155,6 +155,24 @@ func (n *Node) returnLateLoan(wants []bucket.Want, l peer.Lease, from lease.Hold
 	n.leases.AddLoan(lease.AskStart{}, n.clock.Now(), wants, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
 }
 
+// storeLateDenial caches a denial that came when its check had expired. Without it, a node whose callers wait less than a round trip would never deny
+// anything. The limits of the check are gone by now, so the check had to be of one rule: then the denial lasts if nothing is left (see isLasting).
+func (n *Node) storeLateDenial(wants []bucket.Want, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
+	if denial.Remaining == 0 && countsHits(wants) && n.split.Load() == nil {
+		n.leases.AddDenial(n.leases.AskStart(n.clock.At(sentAt)), n.clock.Now(), wants, hits, denial, from)
+	}
+}
+
+// isOneRule reports whether the limits are only ever spent together.
+func isOneRule(limits []transport.Limit) bool {
+	for i := 1; i < len(limits); i++ {
+		if l := &limits[i]; l.Policy == "" || l.Policy != limits[0].Policy || l.Rule != limits[0].Rule {
+			return false
+		}
+	}
+	return true
+}
+
 // isLasting reports whether the numbers of a denial stay true whatever others spend. Two kinds of limits do not change: one with nothing left,
 // and the others of its rule, because they are only spent together with it.
 func isLasting(limits []transport.Limit, o *bucket.Outcome) bool {

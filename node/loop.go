@@ -73,7 +73,7 @@ type loop struct {
 	routeCache  routeCache
 
 	// When the loop last did what it does now and then, see due.
-	lookedAt, sweptAt, summedUpAt, timedAt time.Duration
+	lookedAt, sweptAt, summedUpAt, timedAt, measuredAt time.Duration
 
 	// The log, see events.go.
 	events     eventSummary
@@ -125,6 +125,7 @@ func (lp *loop) run() {
 		case <-tick.C:
 			lp.tick()
 			if lp.due(&lp.lookedAt, ticksPerLook*t.Tick) {
+				lp.followRoundTrips()
 				lp.checkReach()
 				lp.updateSplit()
 			}
@@ -169,6 +170,7 @@ func (lp *loop) sumUp() {
 	lp.comparePolicies()
 	lp.reportTable()
 	lp.reportSlow()
+	lp.measureSilentMembers()
 }
 
 // sweep drops expired lines of some partitions. It runs beside the loop: with ten million lines it takes 5 ms.

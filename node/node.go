@@ -34,6 +34,7 @@ type Node struct {
 	asked        atomic.Bool  // a caller or a member has asked for a decision since the last tick
 	draining     atomic.Bool  // Drain was called: the node is not ready, but still decides
 	cannotDecide atomic.Bool  // the node still starts, and no member can decide for it: failure_mode answers at once
+	roundTimeout atomic.Int64 // Timers.RoundTimeout, extended for the round-trip time
 	obstacles    obstacles    // why the node is not ready
 	policies     policies
 
@@ -99,6 +100,7 @@ func New(cfg Config) (*Node, error) {
 		starting:     starting{self: cfg.Name, nobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, wait: cfg.JoinWait},
 		wholeCluster: wholeCluster{self: cfg.Name, maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout},
 	}
+	n.roundTimeout.Store(int64(cfg.Timers.RoundTimeout))
 	unknown := &route{}
 	for p := range n.routes {
 		n.routes[p].Store(unknown)
@@ -133,6 +135,9 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, MailTimeout: t.CheckTimeout,
 		LateLease: func(wants []bucket.Want, l peer.Lease, epoch uint64) {
 			lp.returnLateLoan(wants, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
+		},
+		LateDenial: func(wants []bucket.Want, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
+			lp.storeLateDenial(wants, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)
 		},
 		NextMail: func(lane peer.MailLane, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },
 		Undelivered: func(_ peer.MailLane, err error) {

@@ -95,7 +95,7 @@ func (c *simClient) request() {
 		c.keys = append(c.keys, k)
 	}
 	from, pauses := c.s.now(), x.pauses.Load()
-	c.req.Deadline = time.Now().Add(transport.DefaultTimeout)
+	c.req.Deadline = time.Now().Add(c.s.distance.scaled(transport.DefaultTimeout))
 	x.Check(&c.req)
 	to, dead := c.s.now(), x.dead.Load()
 	for i, k := range c.keys {

@@ -46,9 +46,10 @@ type sim struct {
 	zones      int                // how many zones there are; 0: nodes do not know theirs
 	copies     int                // Config.Copies
 	timers     hold.Timers        // Config.Timers
-	hot        bool               // some keys have large limits, and are asked for all the time
-	names      []string           // of the hosts: first the members, then those that join later
-	first      int                // how many are members at first
+	distance   simDistance
+	hot        bool     // some keys have large limits, and are asked for all the time
+	names      []string // of the hosts: first the members, then those that join later
+	first      int      // how many are members at first
 	steps      []simStep
 	background sync.WaitGroup // goroutines that must end before the bubble may
 

@@ -16,9 +16,10 @@ import (
 // A ledger has what callers asked and what they were told, by key, and the faults of the cluster. That is all that can
 // be known from outside. From it follows how much the guarantees excuse.
 type ledger struct {
-	mu     sync.Mutex // protects following fields
-	keys   []*simKey
-	faults []simFault
+	mu       sync.Mutex // protects following fields
+	keys     []*simKey
+	faults   []simFault
+	distance simDistance // lengthens lossWindow and faultEffect
 	// sides is 1, plus one for each part that splits have ever cut off.
 	sides int64
 	// splitAt is the time of the first split, and settledAt that of the last settle. In between, each side has a node that decides.
@@ -151,11 +152,16 @@ func (l *ledger) fault(f simFault) {
 // disturbed reports whether a check was under way during a fault, or soon after.
 func (l *ledger) disturbed(e *simEntry) bool {
 	for _, f := range l.faults {
-		if e.to >= f.at && e.from <= f.at+faultEffect {
+		if e.to >= f.at && e.from <= f.at+l.distance.scaled(faultEffect)+10*l.distance.rtt {
 			return true
 		}
 	}
 	return false
+}
+
+// spansFault reports whether a check was in flight at the moment of a fault.
+func (l *ledger) spansFault(e *simEntry) bool {
+	return slices.ContainsFunc(l.faults, func(f simFault) bool { return e.from <= f.at && f.at <= e.to })
 }
 
 // A balance sums up the entries of a key.
@@ -190,6 +196,10 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 	kept := 0.0
 	for i := range k.entries {
 		e := &k.entries[i]
+		if e.answer == simDenied && l.spansFault(e) {
+			// The holder may have spent the last hits for it and failed while responding. Then the next one denies it.
+			s.extra += max(e.hits, 0)
+		}
 		if e.answer == simDenied || e.hits == 0 {
 			continue
 		}
@@ -214,7 +224,7 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 			if e.via == transport.ViaLease {
 				late += lease.Term
 			}
-			if f.name != "" && f.name == e.holder && e.from <= late && e.to >= f.at-lossWindow && e.answer == simAllowed {
+			if f.name != "" && f.name == e.holder && e.from <= late && e.to >= f.at-l.lossWindow() && e.answer == simAllowed {
 				s.excuse(f, hits)
 				s.extra += given
 			}

@@ -11,7 +11,7 @@ import (
 var simClasses = []simClass{
 	{"calm", true, 100 * time.Millisecond, func(s *sim) { s.at(s.firstFaultAt(), func() {}) }},
 	{"delay", true, 0, func(s *sim) { // round trips to 50 ms, and a join in it
-		s.at(0, func() { s.peers.SetDelay(time.Millisecond, s.span(5*time.Millisecond, 24*time.Millisecond)) })
+		s.at(0, func() { s.setDelay(time.Millisecond, s.span(5*time.Millisecond, 24*time.Millisecond)) })
 		s.at(s.firstFaultAt(), s.join)
 	}},
 	{"join", true, 250 * time.Millisecond, func(s *sim) {

@@ -47,8 +47,28 @@ func (c simClass) hot() bool { return strings.HasPrefix(c.name, "hot") }
 // TestSim runs the classes of -sim.class, each with some seeds. To run thousands:
 //
 //	go test ./node -run TestSim -sim.seeds 1000 -sim.class crash -sim.first 1 -timeout 0
-func TestSim(t *testing.T) {
-	only := strings.FieldsFunc(*simOnly, func(r rune) bool { return r == ',' })
+func TestSim(t *testing.T) { runClasses(t, simDistance{}, *simOnly) }
+
+// TestSimAtDistance runs the classes with latency, jitter and packet loss. Without the tag long it
+// runs only those of quickAtDistance, unless -sim.class names others.
+func TestSimAtDistance(t *testing.T) {
+	for _, d := range simDistances {
+		classes := *simOnly
+		if classes == quickClasses {
+			if classes = quickAtDistance[d.name]; classes == "" {
+				continue
+			}
+		}
+		t.Run(d.name, func(t *testing.T) { runClasses(t, d, classes) })
+	}
+}
+
+// quickAtDistance has the classes for the plain suite, by distance.
+var quickAtDistance = map[string]string{"30ms_loss": "crash"}
+
+// runClasses runs the classes in a list with commas, or all if it is empty.
+func runClasses(t *testing.T, d simDistance, list string) {
+	only := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 	for _, name := range only {
 		if !slices.ContainsFunc(simClasses, func(c simClass) bool { return c.name == name }) {
 			t.Fatalf("-sim.class names the unknown class %q", name)
@@ -64,7 +84,7 @@ func TestSim(t *testing.T) {
 				t.Run(fmt.Sprint(*simFirst+uint64(i)), func(t *testing.T) {
 					began := time.Now()
 					defer func() { sum.real += time.Since(began) }() // the bubble's clock is another
-					inBubble(t, func(t *testing.T) { runSim(t, c, *simFirst+uint64(i), &sum) })
+					inBubble(t, func(t *testing.T) { runSim(t, d, c, *simFirst+uint64(i), &sum) })
 				})
 			}
 			t.Log(sum.String())
@@ -100,9 +120,10 @@ func inBubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
-func runSim(t *testing.T, c simClass, seed uint64, sum *simSum) {
+func runSim(t *testing.T, d simDistance, c simClass, seed uint64, sum *simSum) {
 	s := newSim(t, c.name, seed, c.hot())
 	s.noLeases = !*simLease
+	s.setDistance(d)
 	defer func() {
 		sum.add(s)
 		s.end()
@@ -132,10 +153,11 @@ func runSim(t *testing.T, c simClass, seed uint64, sum *simSum) {
 	if failed := s.ledger.failed + s.ledger.unreturned; c.calm && failed > 0 {
 		s.errorf("FAILED: %d of %d checks", failed, s.ledger.checks)
 	}
-	if c.quick > 0 && s.ledger.longest > c.quick {
+	if c.quick > 0 && s.ledger.longest > d.longer(c.quick) {
 		s.errorf("SLOW: %s", s.ledger.longestKey)
 	}
-	if c.hot() && *simLease {
+	// Farther apart, the few callers ask too rarely for a key to be hot.
+	if c.hot() && *simLease && d.rtt < 30*time.Millisecond {
 		s.checkLeased()
 	}
 	if !coda {
@@ -183,7 +205,6 @@ func (s *sim) checkReturned() {
 // crashAtEnd crashes a node while there are no callers.
 func (s *sim) crashAtEnd() {
 	s.logf("coda")
-	s.peers.SetDelay(simDelay, 10*simDelay) // with a longer delay, replies come too late for a claim
 	silent := s.rng.IntN(2) == 0
 	s.crashOne(silent, 0)
 	stop := s.clients()
@@ -222,6 +243,9 @@ func (s *sim) end() {
 	time.Sleep(time.Minute) // for memberlist's last probes; time stands still once the bubble's function is done
 	if s.hasErrors() {
 		test, _, _ := strings.Cut(s.t.Name(), "/")
+		if s.distance.name != "" {
+			test += "/" + s.distance.name
+		}
 		s.t.Logf("again: go test -tags long ./node -run %s$ -sim.class %s -sim.first %d -sim.seeds 1 -sim.leases=%v -sim.trace", test, s.class, s.seed, !s.noLeases)
 	}
 	if *simShow || s.hasErrors() {

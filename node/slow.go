@@ -16,7 +16,7 @@ const (
 	leastAnswers = 50   // from fewer answers nothing follows
 )
 
-// lateAfter is when an answer counts as late: 25 ms at patience 1.
+// lateAfter is when an answer counts as late, beyond two round trips: 25 ms at patience 1.
 func (c *Config) lateAfter() time.Duration { return c.Timers.CheckTimeout / 4 }
 
 // Answers are what a member has answered to this node.
@@ -58,7 +58,7 @@ func (lp *loop) reportSlow() {
 	}
 	var all []Answers
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		late, answers := l.pipe.Stats().Times.Above(lp.cfg.lateAfter())
+		late, answers := l.pipe.Stats().Times.Above(lp.cfg.lateAfter() + 2*l.pipe.RoundTrip())
 		all = append(all, Answers{c.name, late - l.answered.Late, answers - l.answered.All})
 		l.answered = Answers{c.name, late, answers}
 	})

@@ -1,0 +1,43 @@
+package node
+
+import (
+	"context"
+	"time"
+)
+
+// measureEvery is how often a live member that responds to nothing else gets a query, to find out
+// whether it is merely too far away for the timeouts.
+const measureEvery = 2 * time.Second
+
+// extraConnections is how many connections a node opens to all members together, beyond one lane for
+// each. Every member's budget for the peer port has room for them.
+const extraConnections = 64
+
+// followRoundTrips fits the timers to the farthest member, and the lanes to the size of the cluster.
+func (lp *loop) followRoundTrips() {
+	lanes := 1 + extraConnections/max(lp.view.CountLive()-1, 1)
+	var longest time.Duration
+	lp.contacts.eachLink(func(c *contact, l *link) {
+		l.pipe.LimitLanes(lanes)
+		if c.goneAt == 0 {
+			longest = max(longest, l.pipe.TypicalRoundTrip())
+		}
+	})
+	lp.machine.SetRoundTrip(longest)
+	lp.roundTimeout.Store(int64(lp.machine.Timers().RoundTimeout))
+}
+
+// measureSilentMembers measures the round trip to members that gossip hears and the pipe does not.
+func (lp *loop) measureSilentMembers() {
+	if !lp.due(&lp.measuredAt, measureEvery) {
+		return
+	}
+	lp.contacts.eachLink(func(c *contact, l *link) {
+		if c.goneAt != 0 || time.Since(l.pipe.LastHeard()) < measureEvery+lp.machine.Slow() {
+			return
+		}
+		lp.pipeUsers.Go(func() {
+			_ = l.pipe.MeasureRoundTrip(context.Background()) // reach.go and split.go report a member that is silent
+		})
+	})
+}
