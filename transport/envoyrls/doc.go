@@ -7,5 +7,6 @@
 // incurred and is always charged.
 //
 // By default Envoy waits 20ms for a response and then fails open. The service therefore responds
-// within [Timeout], and applies the failure mode to anything still undecided.
+// within three quarters of the call's deadline, at most one second, or within [Timeout] if the call
+// has none. It applies the failure mode to anything still undecided.
 package envoyrls

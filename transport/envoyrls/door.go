@@ -9,14 +9,15 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Timeout is the time allowed for deciding a call. It leaves 5ms of Envoy's default 20ms timeout
-// for the network.
+// Timeout is the time allowed for deciding a call that has no deadline. It leaves 5ms of Envoy's
+// default 20ms timeout for the network.
 const Timeout = 15 * time.Millisecond
 
 // Config configures a [Door].
@@ -60,7 +61,7 @@ func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*
 func deadline(ctx context.Context, now time.Time) time.Time {
 	timeout := Timeout
 	if until, ok := ctx.Deadline(); ok {
-		timeout = max(min(timeout, until.Sub(now)*3/4), 0)
+		timeout = max(min(transport.DefaultTimeout, until.Sub(now)*3/4), 0)
 	}
 	return now.Add(timeout)
 }

@@ -269,7 +269,7 @@ func (raw) Name() string                       { return "proto" }
 // The deadline leaves Envoy time to hear the answer, whatever the call allows.
 func TestDeadline(t *testing.T) {
 	now := time.Now()
-	for allowed, want := range map[time.Duration]time.Duration{20 * time.Millisecond: Timeout, time.Second: Timeout, 8 * time.Millisecond: 6 * time.Millisecond, -time.Second: 0} {
+	for allowed, want := range map[time.Duration]time.Duration{20 * time.Millisecond: Timeout, time.Second: 750 * time.Millisecond, time.Minute: time.Second, 8 * time.Millisecond: 6 * time.Millisecond, -time.Second: 0} {
 		ctx, cancel := context.WithDeadline(t.Context(), now.Add(allowed))
 		if got := deadline(ctx, now).Sub(now); got != want {
 			t.Errorf("a call with %v gets %v, want %v", allowed, got, want)

@@ -147,7 +147,7 @@ func askRLS(t *testing.T, n *proc.Node, limits []*route.RateLimit, headers map[s
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	// Under load a node may need more than the door's 15 ms, and then failure_mode answers. That is no answer to this test.
+	// Under load a node may need more than the door's second, and then failure_mode answers. That is no answer to this test.
 	for range 50 {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		out, err := rls.NewRateLimitServiceClient(conn).ShouldRateLimit(ctx, r)
