@@ -86,6 +86,14 @@ func (l Lockout) add(w Window) (Lockout, bool) {
 	return l, false
 }
 
+// Durations returns the durations in the order in which they apply.
+func (l Lockout) Durations() (list []Window) {
+	for i := range l.times() {
+		list = append(list, l.at(i))
+	}
+	return list
+}
+
 // String formats the durations as Parse reads them, such as 2m/1h/3d.
 func (l Lockout) String() string {
 	var texts []string

@@ -33,7 +33,7 @@ func (p *Policy) publicPage() *document.Document {
 	say := func(s ...string) { d.Add(document.Block{Paragraph: strings.Join(s, " ")}) }
 	rules := p.publicRules()
 	if len(rules) == 0 {
-		say("Requests are not limited.")
+		say(cmp.Or(p.blockedWords(), "Requests are not limited."))
 		return d
 	}
 	intro := "A request that exceeds a limit receives " + p.statuses(rules) + " and does not count against your limits."
@@ -44,16 +44,16 @@ func (p *Policy) publicPage() *document.Document {
 	heading("Limits")
 	table := document.Block{Columns: []string{"Name", "Requests", "Limit", "Counted per"}}
 	for _, r := range rules {
-		limits := yamlfile.Join(r.limits, ", ", func(l *transport.Limit) string { return LimitWords(l.Limit) })
-		if r.quota != nil {
-			limits += ", or your agreed quota"
-		}
+		limits := p.limitsInWords(r)
 		if r.delay > 0 {
 			limits += "; excess requests are queued for up to " + windowWords(bucket.Window(r.delay.Milliseconds()))
 		}
-		table.Rows = append(table.Rows, []string{inWords(r.name), p.requestsOf(r), limits + r.cost.Public() + r.outcomes.Public(), p.callerWords(r)})
+		table.Rows = append(table.Rows, []string{inWords(r.name), p.requestsOf(r), limits + r.cost.Public() + r.outcomes.Public() + lockoutsInWords(r), p.callerWords(r)})
 	}
 	d.Add(table)
+	if blocked := p.blockedWords(); blocked != "" {
+		say(blocked)
+	}
 	if free := publicExemptions(p.free); len(free) > 0 {
 		say("Not limited: " + strings.Join(free, ", ") + ".")
 	}
@@ -62,6 +62,9 @@ func (p *Policy) publicPage() *document.Document {
 	}
 	say(p.explainCallers(rules)...)
 	say(explainWindows(rules)...)
+	if lockouts := explainLockouts(rules); len(lockouts) > 0 {
+		say(lockouts...)
+	}
 	if p.who.MethodOverride {
 		say("A POST request that overrides its method, for example with X-HTTP-Method-Override, counts against the limits of both methods.")
 	}
@@ -106,13 +109,19 @@ func (p *Policy) statuses(rules []*rule) string {
 func inWords(name string) string { return strings.NewReplacer("-", " ", "_", " ").Replace(name) }
 
 // LimitWords describes a limit in English, such as `100 per minute`.
-func LimitWords(l bucket.Limit) string {
+func LimitWords(l bucket.Limit) string { return limitWords(l, "values") }
+
+// limitWords is LimitWords with the words for what a `distinct` limit counts.
+func limitWords(l bucket.Limit, values string) string {
 	if l.Unit == bucket.Places {
 		return fmt.Sprintf("%d concurrent", l.Count)
 	}
 	unit := ""
-	if l.Unit == bucket.Requests {
+	switch l.Unit {
+	case bucket.Requests:
 		unit = " requests"
+	case bucket.Values:
+		unit = " different " + values
 	}
 	s := fmt.Sprintf("%d%s per %s", l.Count, unit, windowWords(l.Window))
 	switch {
@@ -147,17 +156,19 @@ func (p *Policy) callerWords(r *rule) string {
 		})
 		return yamlfile.Join(several, " and ", func(e *callers.DescriptorPart) string { return inWords(e.Name) })
 	}
-	attribute := func(a *int) string {
-		if *a == callers.IPAttribute {
-			return "IP address"
-		} else if s := p.who.Attributes[*a].Sizes; p.isNetwork(*a) {
-			return fmt.Sprintf("network of the IP address (IPv4 /%d, IPv6 /%d)", s.IPv4, s.IPv6)
-		}
-		return inWords(p.who.Attributes[*a].Name)
-	}
+	attribute := func(a *int) string { return p.attributeWords(*a) }
 	return yamlfile.Join(r.keys, ", else ", func(k *callers.Key) string {
 		return cmp.Or(yamlfile.Join(*k, " and ", attribute), "all callers together")
 	})
+}
+
+func (p *Policy) attributeWords(a int) string {
+	if a == callers.IPAttribute {
+		return "IP address"
+	} else if s := p.who.Attributes[a].Sizes; p.isNetwork(a) {
+		return fmt.Sprintf("network of the IP address (IPv4 /%d, IPv6 /%d)", s.IPv4, s.IPv6)
+	}
+	return inWords(p.who.Attributes[a].Name)
 }
 
 func (p *Policy) explainCallers(rules []*rule) (s []string) {

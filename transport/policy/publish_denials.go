@@ -1,0 +1,94 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+)
+
+// This file describes on the public page what denies a caller: limits, lockouts and blocked rules.
+// It reads the same limits that checks carry.
+
+func (p *Policy) limitsInWords(r *rule) string {
+	values := "values"
+	if len(r.distinct.Parts) > 0 {
+		values += " of " + p.attributeWords(r.distinct.Parts[0])
+	}
+	text := yamlfile.Join(r.limits, ", ", func(l *transport.Limit) string { return limitWords(l.Limit, values) })
+	if r.quota != nil {
+		text += ", or your agreed quota"
+	}
+	return text
+}
+
+// lockoutsInWords returns the lockouts of a rule as an addition to its limits, or "".
+func lockoutsInWords(r *rule) (text string) {
+	first := r.limits[0].Lockout
+	same := yamlfile.Every(r.limits, func(l *transport.Limit) bool { return l.Lockout == first })
+	for _, l := range r.limits {
+		switch {
+		case !l.LocksOut():
+		case same:
+			text = "; exceeding this locks you out for " + lockoutWords(l.Lockout)
+		default:
+			text += "; exceeding " + LimitWords(l.Limit) + " locks you out for " + lockoutWords(l.Lockout)
+		}
+	}
+	if r.quota != nil && r.quota.most.LocksOut() && r.quota.most.Lockout != first {
+		text += "; exceeding your agreed quota locks you out for " + lockoutWords(r.quota.most.Lockout)
+	}
+	return text
+}
+
+// lockoutWords returns a text such as `2 minutes, then 1 hour, then 3 days`.
+func lockoutWords(l bucket.Lockout) string {
+	return yamlfile.Join(l.Durations(), ", then ", func(w *bucket.Window) string {
+		words := windowWords(*w)
+		if !strings.Contains(words, " ") {
+			return "1 " + words
+		}
+		return words
+	})
+}
+
+func explainLockouts(rules []*rule) (sentences []string) {
+	longest := 0
+	for _, r := range rules {
+		for _, l := range r.limits {
+			longest = max(longest, len(l.Lockout.Durations()))
+		}
+	}
+	if longest > 0 {
+		sentences = append(sentences, "During a lockout, every request that the limit applies to is denied. Such requests do not extend the lockout.")
+	}
+	if longest > 1 {
+		sentences = append(sentences, "Where several durations are listed, each further violation has the next one, and the last one repeats. Violations are forgotten once the longest duration has passed since your last lockout ended.")
+	}
+	return sentences
+}
+
+// blockedWords says which requests are always denied, or returns "". It does not say which callers
+// are, because that would tell them what to change.
+func (p *Policy) blockedWords() string {
+	var requests []string
+	for _, r := range p.rules {
+		if !r.blocked || r.shadow {
+			continue
+		}
+		anyCaller := rule{patterns: r.patterns, otherwise: r.otherwise, exempt: r.exempt}
+		text := p.requestsOf(&anyCaller)
+		if len(r.when) > 0 || len(r.descriptor) > 0 {
+			text += ", for some callers or in some cases"
+		}
+		if !slices.Contains(requests, text) {
+			requests = append(requests, text)
+		}
+	}
+	if len(requests) == 0 {
+		return ""
+	}
+	return "Always denied: " + strings.Join(requests, "; ") + "."
+}
