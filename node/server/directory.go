@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/steering"
@@ -40,6 +41,18 @@ func (d *directory) ofProgram(key []byte, keys ...[]byte) *steering.Said {
 		keys = append(keys, []byte(d.hash(string(key))))
 	}
 	return d.table.Find(keys...)
+}
+
+// anyBlock stands for the blocks of an attribute in the answer to a probe.
+var anyBlock = &steering.Said{Block: &steering.Record{Kind: steering.Block}}
+
+// ofProbe answers a program that asks whether an attribute has blocks. See caller.BlockProbe.
+func (d *directory) ofProbe(attribute []byte) *steering.Said {
+	isSingle := func(names []string) bool { return len(names) == 1 }
+	if slices.ContainsFunc(d.table.BlockedAttributes()[string(attribute)], isSingle) {
+		return anyBlock
+	}
+	return nil
 }
 
 // hash returns the key under which a record is stored for a text that may be a secret.

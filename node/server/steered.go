@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/steering"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -105,6 +106,9 @@ func (s steered) said(c *transport.Check) *steering.Said {
 	var whole [][]byte
 	if c.Caller > 0 {
 		whole = [][]byte{c.Key}
+	}
+	if attribute, ok := caller.CutBlockProbe(c.Key); ok && c.Hits == 0 {
+		return s.ofProbe(attribute)
 	}
 	if c.Limits[0].Policy == "" {
 		return s.ofProgram(c.Key[c.Caller:], whole...)

@@ -28,6 +28,11 @@ type site struct {
 func newSite(t *testing.T, policy, table string) *site {
 	t.Helper()
 	t.Parallel()
+	return newSerialSite(t, policy, table)
+}
+
+func newSerialSite(t *testing.T, policy, table string) *site {
+	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"api.yaml": "name: api\n" + policy, "customers.csv": table} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

@@ -1,11 +1,16 @@
 package server
 
 import (
+	"context"
 	"net/http"
+	"net/netip"
 	"os"
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/wait"
+	"github.com/stint-limiter/stint/transport/client"
+	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -185,4 +190,46 @@ rules: { all: { key: [user, ip], limits: 9/1h } }
 	x.passes(1, 1, "GET /")
 	x.has("the page through the gateway", x.request("GET /quota", "X-User: 42", "from 10.0.0.1").Body.String(), `"current":4`)
 	x.has("the page for a spoofed header", x.request("GET /quota", "X-User: 42").Body.String(), `"current":1`, `not "current":4`)
+}
+
+func TestAMiddlewareOverAClientEnforcesEveryBlock(t *testing.T) {
+	x := newSite(t, byCustomer, customers)
+	x.order("PUT /v1/blocks", `{"key":"sk_one"}`, "200 ")
+	x.order("PUT /v1/blocks", `{"key":"198.51.100.0/24"}`, "200 ")
+	remote, err := client.New(client.Config{Addrs: []string{hostPort(DefaultBind, x.s.c.Port)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer remote.Close()
+	own, problems := policy.Load(time.Now(), x.s.c.Policies...)
+	if problems.Err() {
+		t.Fatal(problems)
+	}
+	x.api = middleware.New(remote, own...)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	hasLearned := func() bool { return x.request("GET /healthz", "X-Api-Key: sk_one").Code == http.StatusTooManyRequests }
+	if !wait.Until(ctx, 10*time.Millisecond, hasLearned) {
+		t.Fatal("an exempt request with the blocked key still passes after a minute")
+	}
+	x.passes(0, 1, "GET /v1/a", "X-Api-Key: sk_one")
+	x.passes(0, 1, "GET /v1/a", "X-Api-Key: sk_two", "from 198.51.100.7")
+	x.passes(8, 9, "GET /v1/a", "X-Api-Key: sk_two")
+}
+
+func TestPlanningAllocatesNothingForBlocksOfOthers(t *testing.T) {
+	x := newSerialSite(t, byCustomer, customers)
+	key := []string{"sk_two"}
+	r := policy.Request{Method: "GET", URI: "/v1/a", Peer: netip.MustParseAddr("192.0.2.1"), Header: func(string) []string { return key }}
+	p := x.s.Policies()[0]
+	var plan policy.Plan
+	for _, blocked := range []string{"", "sk_one", "198.51.100.7"} {
+		if blocked != "" {
+			x.order("PUT /v1/blocks", `{"key":"`+blocked+`"}`, "200 ")
+		}
+		if n := testing.AllocsPerRun(1000, func() { _ = p.Plan(&r, 1, &plan) }); n > 0 {
+			t.Errorf("after the block of %q, Plan allocates %v times, want 0", blocked, n)
+		}
+	}
 }

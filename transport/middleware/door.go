@@ -32,7 +32,7 @@ func New(checker transport.Checker, policies ...*policy.Policy) func(http.Handle
 // With is like [New], but takes a Config, which allows policies to be reloaded while the server
 // runs. With an embedded node, set Policies to the node's Policies method.
 func With(c Config) func(http.Handler) http.Handler {
-	c = c.Filled()
+	c = withRemoteBlocks(c.Filled())
 	if len(c.Policies()) == 0 {
 		c.Log.Warn("no policy is loaded: requests are not limited")
 	}

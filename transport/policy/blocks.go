@@ -24,14 +24,32 @@ type Blocks interface {
 // the Checker to deny. If no enforced rule counts the request, it gets a check of its own.
 func (p *Policy) SetBlocks(blocks Blocks) { p.blocks.Store(&blocks) }
 
+// AttributeNames returns the names of the policy's attributes, including ip.
+func (p *Policy) AttributeNames() []string { return p.who.AttributeNames() }
+
+// A blockFinder asks for blocks, but not of keys that the Checker will see anyway. Asking may take
+// a round trip.
+type blockFinder struct {
+	blocks  Blocks
+	checked []transport.Check
+}
+
+func (f *blockFinder) Blocked(key []byte) bool {
+	return !hasKey(f.checked, key) && f.blocks.Blocked(key)
+}
+
+func hasKey(checks []transport.Check, key []byte) bool {
+	return slices.ContainsFunc(checks, func(c transport.Check) bool { return bytes.Equal(c.Key, key) })
+}
+
 // applyBlocks marks the checks of a blocked request.
 func (plan *Plan) applyBlocks() {
-	key := plan.blockedKey()
+	key := plan.findBlock(true)
 	if key == nil {
 		return
 	}
 	plan.dropShadowChecks()
-	if slices.ContainsFunc(plan.Checks, func(c transport.Check) bool { return bytes.Equal(c.Key, key) }) {
+	if hasKey(plan.Checks, key) {
 		return // the denial is that of the rule that counts by this key
 	}
 	if len(plan.Checks) == 0 {
@@ -44,9 +62,8 @@ func (plan *Plan) applyBlocks() {
 
 // dropShadowChecks removes the checks that have only shadow limits, so that none shapes a denial.
 func (plan *Plan) dropShadowChecks() {
-	isEnforced := func(l transport.Limit) bool { return !plan.policy.byName[l.Rule].shadow }
 	for i := len(plan.Checks) - 1; i >= 0; i-- {
-		if slices.ContainsFunc(plan.Checks[i].Limits, isEnforced) {
+		if !plan.isShadow(plan.Checks[i]) {
 			continue
 		}
 		plan.Checks = slices.Delete(plan.Checks, i, i+1)
@@ -54,6 +71,10 @@ func (plan *Plan) dropShadowChecks() {
 			plan.settlings = slices.Delete(plan.settlings, i, i+1)
 		}
 	}
+}
+
+func (plan *Plan) isShadow(c transport.Check) bool {
+	return !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !plan.policy.byName[l.Rule].shadow })
 }
 
 func (plan *Plan) addBlockedCheck(key []byte) {
@@ -75,7 +96,10 @@ func (plan *Plan) addBlockedCheck(key []byte) {
 }
 
 // blockedKey returns a key of the request that is blocked, or nil.
-func (plan *Plan) blockedKey() []byte {
+func (plan *Plan) blockedKey() []byte { return plan.findBlock(false) }
+
+// findBlock is blockedKey. If the plan's checks will be sent, it may leave their keys to the Checker.
+func (plan *Plan) findBlock(sendsChecks bool) []byte {
 	blocks := plan.policy.blocks.Load()
 	if blocks == nil {
 		return nil
@@ -84,13 +108,17 @@ func (plan *Plan) blockedKey() []byte {
 	if len(blocked) == 0 {
 		return nil
 	}
+	plan.finder = blockFinder{blocks: *blocks}
+	if sendsChecks && !slices.ContainsFunc(plan.Checks, plan.isShadow) {
+		plan.finder.checked = plan.Checks
+	}
 	l := &plan.lookup
 	for i := range l.Attributes {
 		for _, names := range blocked[l.Attributes[i].Name] {
 			var room [4]int
 			parts, ok := l.AppendParts(room[:0], names)
 			// To read every body would make one block expensive for all uploads.
-			if ok && !slices.ContainsFunc(parts, l.NeedsBody) && plan.isBlocked(parts, *blocks) {
+			if ok && !slices.ContainsFunc(parts, l.NeedsBody) && plan.isBlocked(parts) {
 				return bytes.Clone(plan.scratch)
 			}
 		}
@@ -100,8 +128,8 @@ func (plan *Plan) blockedKey() []byte {
 
 // isBlocked reports whether the request's key with these parts is blocked. It leaves that key in
 // plan.scratch.
-func (plan *Plan) isBlocked(parts callers.Key, blocks Blocks) (blocked bool) {
-	l := &plan.lookup
+func (plan *Plan) isBlocked(parts callers.Key) (blocked bool) {
+	l, blocks := &plan.lookup, &plan.finder
 	plan.scratch, blocked = l.FindKey(plan.scratch[:0], parts, nil, blocks)
 	if blocked || !slices.ContainsFunc(parts, func(a int) bool { return l.Attributes[a].OfPath }) {
 		return blocked

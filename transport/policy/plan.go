@@ -57,6 +57,7 @@ type Plan struct {
 	keys      []planned
 	keyText   []byte
 	scratch   []byte
+	finder    blockFinder
 	origin    string // of the web page that asks, if a denial may name it
 }
 
