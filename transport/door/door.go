@@ -36,6 +36,9 @@ type Config struct {
 	// Requests is the budget for concurrent requests, if there is one. Requests queued by rules
 	// with `delay` may use up to a quarter of it.
 	Requests *budget.Share
+	// Stopping is closed when the server shuts down. Requests that are queued by rules with `delay`
+	// then get a 503. It may be nil.
+	Stopping <-chan struct{}
 	// Edge indicates that requests arrive directly from clients or from the policy's trusted
 	// proxies, with no gateway of yours setting headers in between. A header that only a gateway
 	// may set, such as X-Plan, then raises a caller's limits only if a trusted proxy sent it.

@@ -34,8 +34,14 @@ func hold(r *http.Request, body *body) <-chan struct{} {
 			io.Closer
 		}{io.MultiReader(bytes.NewReader(held[:n]), r.Body), r.Body}
 	}
-	return r.Context().Done()
+	if gone := r.Context().Done(); gone != nil {
+		return gone
+	}
+	return neverGone
 }
+
+// neverGone is for a request whose context cannot be canceled.
+var neverGone = make(chan struct{})
 
 // answersQuota answers a request for the page with the caller's quota. It asks nodes how the limits stand, and spends nothing.
 func (l *limiter) answersQuota(w http.ResponseWriter, r *http.Request) bool {

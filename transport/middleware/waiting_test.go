@@ -97,7 +97,7 @@ func TestClientLeavesTheLine(t *testing.T) {
 		q.send("GET /2")
 		leave()
 		time.Sleep(3 * time.Second)
-		q.want("/0 200 after 0s", "/1 429 after 0s", "/2 200 after 1s")
+		q.want("/0 200 after 0s", "/1 503 after 0s", "/2 200 after 1s")
 	})
 }
 

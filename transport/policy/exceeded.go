@@ -45,35 +45,85 @@ type Wait struct {
 	Places int           // how many requests can be allowed within Most
 }
 
-// runningPoll is how often a request asks for a place that a running one may free at any moment.
-const runningPoll = 50 * time.Millisecond
+// RunningPoll is how often a queued request asks for a concurrency slot, which may be released at any moment.
+const RunningPoll = 50 * time.Millisecond
 
 // Wait returns how a denied request may be queued, given the decisions for the plan's checks. ok is
-// false if the denying rule has no delay, or if the request cannot be allowed within it.
+// false if a denying rule has no delay, or if the request cannot be allowed within it.
 func (plan *Plan) Wait(decisions []transport.Decision) (w Wait, ok bool) {
+	var turn Turn
+	turn.Add(plan, decisions)
+	return turn.Wait, turn.MayWait()
+}
+
+// A Turn works out whether a denied request may wait, from its decisions under one or more policies.
+// It sees all denying limits only of checks that have Each set.
+type Turn struct {
+	// Waited is how long the request has been queued, or 0 if it has just arrived. Set it before Add.
+	Waited time.Duration
+	// Wait is the queue of the limit with the longest wait.
+	Wait
+
+	hopeless  bool
+	otherWait time.Duration // the longest wait of the limits that queue nothing
+}
+
+// Add adds the decisions for a plan's checks.
+func (t *Turn) Add(plan *Plan, decisions []transport.Decision) {
 	for i := range decisions {
-		d := &decisions[i]
-		if d.Allowed || d.By < 0 && d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull {
-			continue // another check was denied, so this one was not made
-		}
-		if d.By < 0 || d.By >= len(plan.Checks[i].Limits) || d.Never || d.Retry <= 0 {
-			return Wait{}, false
-		}
-		l := &plan.Checks[i].Limits[d.By]
-		next := d.Retry
-		if l.Unit == bucket.Places {
-			next = min(next, runningPoll)
-		}
-		rule := plan.policy.byName[l.Rule]
-		if rule.delay < next {
-			return Wait{}, false
-		}
-		if next > w.Next {
-			w = plan.lineOf(rule, l, plan.Checks[i].Key)
-			w.Next = next
+		c, d := &plan.Checks[i], &decisions[i]
+		switch {
+		case d.Allowed:
+		case d.By < 0 && d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull:
+			// Another check was denied, so this one was not made.
+		case d.By < 0 || d.By >= len(c.Limits) || d.Never || d.Blocked || d.Retry <= 0:
+			t.hopeless = true
+		default:
+			t.addDenial(plan, i, d.By, d.Retry)
+			for j := range d.Each {
+				if j != d.By && d.Each[j].Retry > 0 && !c.Limits[j].Shadow {
+					t.addDenial(plan, i, j, d.Each[j].Retry)
+				}
+			}
 		}
 	}
-	return w, w.Next > 0
+}
+
+func (t *Turn) addDenial(plan *Plan, check, limit int, wait time.Duration) {
+	if plan.Checks[check].Limits[limit].Unit == bucket.Places {
+		wait = min(wait, RunningPoll)
+	}
+	switch queue, ok := plan.Queue(check, limit); {
+	case !ok:
+		t.otherWait = max(t.otherWait, wait)
+	case t.Waited+wait > queue.Most:
+		t.hopeless = true
+	case wait > t.Next:
+		t.Wait = queue
+		t.Next = wait
+	}
+}
+
+// MayWait reports whether the request may wait for Next. A limit that queues nothing denies a
+// request that has just arrived. It denies a queued one only at its turn, or if it will not have
+// room before the delay is over.
+func (t *Turn) MayWait() bool {
+	if t.hopeless || t.Next == 0 {
+		return false
+	}
+	return t.otherWait == 0 || (t.Waited > 0 && t.Waited+t.otherWait <= t.Most)
+}
+
+// Queue returns the queue for requests that exceed one limit of one of the plan's checks. ok is
+// false if the limit queues nothing. [Wait.Next] is not set.
+func (plan *Plan) Queue(check, limit int) (w Wait, ok bool) {
+	c := &plan.Checks[check]
+	l := &c.Limits[limit]
+	rule := plan.policy.byName[l.Rule]
+	if rule.delay == 0 || l.Shadow || l.LocksOut() {
+		return Wait{}, false
+	}
+	return plan.lineOf(rule, l, c.Key), true
 }
 
 // lineOf returns the line for requests that a rule denies, or would deny.
@@ -86,7 +136,7 @@ func placesWithin(l *transport.Limit, delay time.Duration) int {
 	most, window := int64(l.Most()), max(l.Window.Longest(), time.Millisecond)
 	switch {
 	case l.Unit == bucket.Places: // nobody knows how long the running ones take
-		return int(most * int64(delay/runningPoll+1))
+		return int(most * int64(delay/RunningPoll+1))
 	case l.Algorithm == bucket.TokenBucket:
 		return int(max(float64(l.Count)*float64(delay)/float64(window), 1))
 	}
@@ -97,9 +147,7 @@ func placesWithin(l *transport.Limit, delay time.Duration) int {
 func (plan *Plan) Lines(yield func(Wait) bool) {
 	for i := range plan.Checks {
 		for k := range plan.Checks[i].Limits {
-			l := &plan.Checks[i].Limits[k]
-			rule := plan.policy.byName[l.Rule]
-			if rule.delay > 0 && !yield(plan.lineOf(rule, l, plan.Checks[i].Key)) {
+			if queue, ok := plan.Queue(i, k); ok && !yield(queue) {
 				return
 			}
 		}

@@ -149,11 +149,12 @@ func (t *Trial) admit(r *Request, came bucket.Instant) error {
 		return fmt.Errorf("evaluate the policy: %w", err)
 	}
 	for !t.Answer.Allowed {
-		wait, may := t.Plan.Wait(t.Decisions)
-		if !may || t.node.Now.Sub(came)+wait.Next > wait.Most {
+		turn := Turn{Waited: t.node.Now.Sub(came)}
+		turn.Add(&t.Plan, t.Decisions)
+		if !turn.MayWait() {
 			break
 		}
-		t.node.Now = t.node.Now.Add(wait.Next)
+		t.node.Now = t.node.Now.Add(turn.Next)
 		t.decide()
 	}
 	return nil
@@ -249,6 +250,12 @@ func (t *Trial) ask(r *Request, sees bool) error {
 		t.Plan.Job = bucket.JobID(t.asked)
 	}
 	err := t.policy.Plan(r, t.node.Now, &t.Plan)
+	for range t.Plan.Lines { // whether it may wait depends on all limits that deny it
+		for i := range t.Plan.Checks {
+			t.Plan.Checks[i].Each = true
+		}
+		break
+	}
 	t.decide()
 	return err
 }

@@ -25,13 +25,14 @@ type Proxy struct {
 	backends *balancer
 	via      string // what this proxy calls itself in the header Via
 
-	server   *http.Server
-	shares   Shares
-	conns    conns
-	patience time.Duration   // Config.ClientTimeout
-	life     context.Context // of all requests
-	end      context.CancelCauseFunc
-	draining atomic.Bool // each answer ends its connection
+	server     *http.Server
+	shares     Shares
+	conns      conns
+	patience   time.Duration   // Config.ClientTimeout
+	life       context.Context // of all requests
+	end        context.CancelCauseFunc
+	stopQueues func()      // answers the requests that wait under `delay`
+	draining   atomic.Bool // each answer ends its connection
 
 	passed, denied, refused, unplanned atomic.Uint64 // requests
 	quotas                             atomic.Uint64
@@ -47,6 +48,8 @@ func New(c Config, door middleware.Config) *Proxy {
 	p := &Proxy{log: door.Log, door: door, via: "stint-" + strings.ToLower(rand.Text()[:10]), shares: c.Shares}
 	p.shares.Connections = cmp.Or(c.Shares.Connections, budget.NewShare("api", "connections", int64(c.MaxConnections), door.Log))
 	door.Requests = p.shares.Requests
+	stopping := make(chan struct{})
+	door.Stopping, p.stopQueues = stopping, sync.OnceFunc(func() { close(stopping) })
 	p.conns = conns{Conns: budget.NewConns[*conn](p.shares.Connections), refusals: budget.NewRefusals()}
 	p.life, p.end = context.WithCancelCause(context.Background())
 	p.patience = c.ClientTimeout

@@ -79,12 +79,13 @@ func (p *Proxy) Drain(ctx context.Context) {
 	<-ctx.Done()
 }
 
-// Shutdown stops accepting connections and waits for the requests and streams in flight. It then
-// closes WebSocket connections, which do not end on their own. If ctx is done first, it aborts
-// whatever is still running and returns an error.
+// Shutdown stops accepting connections, answers queued requests with 503, and waits for the
+// requests and streams in flight. It then closes WebSocket connections, which do not end on their
+// own. If ctx is done first, it aborts whatever is still running and returns an error.
 func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.draining.Store(true)
 	p.conns.CloseListeners()
+	p.stopQueues()
 	err := p.conns.wait(ctx, (*conn).busy)
 	left := p.conns.count((*conn).busy)
 	p.end(errStopping)

@@ -25,10 +25,11 @@ type Gate struct {
 	Lines Lines
 }
 
-// undecidable and later are the denials for which no policy has headers and a body.
+// These are the denials for which no policy has headers and a body.
 var (
 	undecidable = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter is temporarily unavailable", Check: -1}
 	later       = transport.Problem{Status: http.StatusTooManyRequests, Detail: "too many requests; retry shortly", Check: -1}
+	stopping    = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the server is shutting down; retry the request", Check: -1}
 )
 
 // Pick returns the policy with this name, or the only one if the name is "". missing says which policies the cluster has, and this node lacks; nil: none.
@@ -121,8 +122,8 @@ func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	c.round.AllOrNothing(0)
 	if c.Hold == nil {
 		c.round.Decide(g.Checker)
-	} else if !g.Lines.take(g, c) && (c.Waited == ThenLeft || transport.AllAllowed(c.round.Decisions)) {
-		c.refuse(&later)
+	} else if p := g.decideOrQueue(c); p != nil {
+		c.refuse(p)
 		return
 	}
 	if c.Again && !c.denyAgain() {

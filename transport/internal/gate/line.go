@@ -4,12 +4,9 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// This file lets requests wait for their place, under rules with `delay`.
+// This file has the queues of rules with `delay`.
 //
 // Who waits for the same limit of the same caller stands in one line. Only the first in it asks, so requests pass in the order in which they came. A new request
 // joins the end of the line, and does not ask before those in front of it.
@@ -47,36 +44,58 @@ type Lines struct {
 
 // A place is one request in a line.
 type place struct {
-	line  string
-	first chan struct{} // closed when nobody is in front
+	line    string
+	came    time.Time
+	first   chan struct{} // closed when nobody is in front
+	amounts []amount      // what the request will spend
 }
 
-// join puts a request at the end of a line, if fewer than most requests wait at the door. It returns nil if there is no room.
-func (l *Lines) join(to policy.Wait, most int) *place {
+// An amount is what a request spends from one counter.
+type amount struct {
+	counter counterID
+	n       uint64
+}
+
+// join works out the request's forecast and puts it at the end of the line in which it waits longest. It returns nil if the
+// request cannot pass in time, or if there is no room among the most that may wait at the door.
+func (l *Lines) join(f *forecast, came time.Time, most int) *place {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiting >= most || len(l.of[to.Line]) >= min(to.Places, max(most/linePart, 1)) {
+	f.behind(l.of)
+	if f.turn == nil || !f.inTime(time.Since(came)) {
 		return nil
 	}
-	if l.of == nil {
-		l.of = map[string][]*place{}
+	room := max(most/linePart, 1)
+	if !f.turn.predictable {
+		room = min(room, f.turn.queue.Places)
 	}
-	p := &place{to.Line, make(chan struct{})}
-	if len(l.of[to.Line]) == 0 {
-		close(p.first)
+	if l.waiting >= most || len(l.of[f.turn.queue.Line]) >= room {
+		return nil
 	}
-	l.of[to.Line] = append(l.of[to.Line], p)
+	p := &place{came: came, amounts: f.amounts()}
+	l.insert(p, f.turn.queue.Line)
 	l.waiting++
 	return p
 }
 
-func (l *Lines) leave(p *place) {
-	if p == nil {
-		return
+// insert puts a request into a line by the time at which it came, but behind the first, which may be asking.
+func (l *Lines) insert(p *place, name string) {
+	if l.of == nil {
+		l.of = map[string][]*place{}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.waiting--
+	p.line, p.first = name, make(chan struct{})
+	line := l.of[name]
+	at := len(line)
+	for at > 1 && line[at-1].came.After(p.came) {
+		at--
+	}
+	if at == 0 {
+		close(p.first)
+	}
+	l.of[name] = slices.Insert(line, at, p)
+}
+
+func (l *Lines) remove(p *place) {
 	line := l.of[p.line]
 	at := slices.Index(line, p)
 	if line = slices.Delete(line, at, at+1); len(line) == 0 {
@@ -89,6 +108,21 @@ func (l *Lines) leave(p *place) {
 	}
 }
 
+func (l *Lines) leave(p *place) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.waiting--
+	l.remove(p)
+}
+
+// move takes a request to another line, so that it does not hold up those who wait for something else.
+func (l *Lines) move(p *place, to string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.remove(p)
+	l.insert(p, to)
+}
+
 func (p *place) isFirst() bool {
 	select {
 	case <-p.first:
@@ -98,177 +132,19 @@ func (p *place) isFirst() bool {
 	}
 }
 
-// busy returns a line that a request must join before it asks, because others wait in it.
-func (l *Lines) busy(c *Call) (line policy.Wait, found bool) {
+// busy reports whether others wait in one of the request's lines. It must then not ask before them.
+func (l *Lines) busy(c *Call) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.waiting == 0 {
+		return false
+	}
 	for _, part := range c.parts {
 		for w := range part.plan.Lines {
 			if len(l.of[w.Line]) > 0 {
-				return w, true
+				return true
 			}
 		}
-	}
-	return line, false
-}
-
-// take decides a request, which may wait for its place. It reports whether the request is allowed.
-func (l *Lines) take(g *Gate, c *Call) bool {
-	begun := time.Now()
-	var (
-		p    *place
-		gone <-chan struct{}
-	)
-	defer func() { l.leave(p) }()
-	line, full := l.busy(c)
-	if full {
-		if gone = c.Hold(); gone != nil {
-			p = l.join(line, g.mayWait())
-		}
-		full = p == nil
-	}
-	for c.round.Waits = true; !full; {
-		if p != nil && !until(p.first, gone, line.Most-time.Since(begun)) {
-			break
-		}
-		if c.ask(g.Checker) {
-			if p != nil {
-				c.Waited = ThenPassed
-			}
-			return true
-		}
-		may := false
-		if line, may = c.wait(); !may || time.Since(begun)+line.Next > line.Most {
-			break
-		}
-		if p == nil {
-			if gone = c.Hold(); gone == nil {
-				break
-			} else if p = l.join(line, g.mayWait()); p == nil {
-				full = true
-				break
-			} else if !p.isFirst() {
-				continue
-			}
-		}
-		if until(gone, nil, line.Next) {
-			break
-		}
-	}
-	return l.deny(g, c, full || p != nil && !p.isFirst(), gone)
-}
-
-// until waits for a moment, and reports whether it came: before the client has gone, and within the time.
-func until(moment, gone <-chan struct{}, most time.Duration) bool {
-	select {
-	case <-moment:
-		return true
-	default:
-	}
-	late := time.NewTimer(most)
-	defer late.Stop()
-	select {
-	case <-moment:
-		return true
-	case <-gone:
-	case <-late.C:
 	}
 	return false
-}
-
-// deny answers a request that may not wait, or has waited in vain. Now its denial is one, so nodes hear of it. If there is room just now, it passes, unless others stand
-// in front of it. gone is nil if it has not waited.
-func (l *Lines) deny(g *Gate, c *Call, behind bool, gone <-chan struct{}) (allowed bool) {
-	c.round.Waits = false
-	if gone != nil {
-		c.Waited = ThenDenied
-		if until(gone, nil, 0) {
-			c.Waited = ThenLeft // and spends nothing
-			return false
-		}
-	}
-	if !behind {
-		allowed = c.ask(g.Checker)
-	} else {
-		c.refuseBehind(g.Checker)
-	}
-	if allowed && gone != nil {
-		c.Waited = ThenPassed
-	}
-	return allowed
-}
-
-func (c *Call) ask(checker transport.Checker) (allowed bool) {
-	c.round.Deadline = time.Now().Add(c.Timeout)
-	c.round.Decide(checker)
-	if allowed = transport.AllAllowed(c.round.Decisions); !allowed {
-		c.newJobs()
-	}
-	return allowed
-}
-
-// newJobs gives the reservations of a denied request new ids. A client of nodes undoes a reservation by settling it. Under the same id, the next one would be a
-// repeat, and would spend nothing.
-func (c *Call) newJobs() {
-	for _, part := range c.parts {
-		for i := range part.plan.Checks {
-			if k := &part.plan.Checks[i]; k.Job != 0 {
-				k.Job = newJob()
-				c.round.Checks[part.from+i].Job = k.Job
-			}
-		}
-	}
-}
-
-// withoutCounting returns checks whose denials `count_denied` does not count: a request that waits is one attempt, however often it asks.
-func withoutCounting(checks []transport.Check) []transport.Check {
-	counts := func(l transport.Limit) bool { return l.CountDenied }
-	if !slices.ContainsFunc(checks, func(k transport.Check) bool { return slices.ContainsFunc(k.Limits, counts) }) {
-		return checks
-	}
-	checks = slices.Clone(checks)
-	for i := range checks {
-		limits := slices.Clone(checks[i].Limits)
-		for k := range limits {
-			limits[k].CountDenied = false
-		}
-		checks[i].Limits = limits
-	}
-	return checks
-}
-
-// refuseBehind makes the decisions those of a denial, and spends nothing: the next place is for others.
-func (c *Call) refuseBehind(checker transport.Checker) {
-	r := transport.Request{Checks: transport.AppendLooks(nil, c.round.Checks), Deadline: time.Now().Add(c.Timeout)}
-	checker.Check(&r)
-	r.Checks = c.round.Checks
-	transport.LookCosts(checker, r.Checks, r.Decisions, r.Deadline)
-	c.round.Decisions = r.Decisions
-	for _, part := range c.parts {
-		part.plan.Looks = true
-	}
-	if to, ok := checker.(denialRecorder); c.denyAgain() && ok {
-		to.RecordDenial(&r)
-	}
-}
-
-// A denialRecorder is a Checker that also records denials that it has not made itself.
-type denialRecorder interface{ RecordDenial(*transport.Request) }
-
-// wait returns how long the request must wait at least, under all policies.
-func (c *Call) wait() (longest policy.Wait, ok bool) {
-	for _, part := range c.parts {
-		own := c.round.Decisions[part.from:part.to]
-		if transport.AllAllowed(own) || !slices.ContainsFunc(own, isDenial) {
-			continue
-		}
-		w, may := part.plan.Wait(own)
-		if !may {
-			return w, false
-		}
-		if w.Next > longest.Next {
-			longest = w
-		}
-	}
-	return longest, longest.Next > 0
 }

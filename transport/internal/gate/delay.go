@@ -1,0 +1,212 @@
+package gate
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// This file decides a request that may wait under a rule with `delay`. The request joins a line only if its forecast says that it
+// will pass in time. So what cannot pass delays nobody.
+
+// decideOrQueue fills in the decisions of a request, after it has waited if it must. It returns a problem if no decision answers it.
+func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
+	came := time.Now()
+	c.round.Waits = true
+	if !g.Lines.busy(c) {
+		if c.ask(g.Checker) {
+			return nil
+		}
+		if turn := c.turn(c.round.Decisions, 0); !turn.MayWait() {
+			c.askFinally(g.Checker)
+			return nil
+		}
+	}
+	for i := range c.round.Checks {
+		c.round.Checks[i].Each = true // from here on, every limit that denies matters
+	}
+	f := c.forecast(g.Checker)
+	if f.denied {
+		c.askFinally(g.Checker)
+		return nil
+	}
+	gone, room := c.Hold(), g.mayWait()
+	if gone == nil {
+		room = 0
+	}
+	p := g.Lines.join(f, came, room)
+	if p != nil {
+		defer g.Lines.leave(p)
+	}
+	f.refine(g.Checker, c.Timeout)
+	switch {
+	case p != nil && f.inTime(time.Since(came)):
+		return g.wait(c, p, f.turn, gone)
+	case g.Lines.busy(c):
+		return c.refuseBehind(g.Checker, f)
+	}
+	c.askFinally(g.Checker)
+	return nil
+}
+
+// wait lets a request wait in its line until it is decided.
+func (g *Gate) wait(c *Call, p *place, turn *demand, gone <-chan struct{}) *transport.Problem {
+	c.Waited = ThenDenied
+	most, pause := turn.queue.Most, time.Duration(0)
+	if p.isFirst() {
+		pause = turn.wait
+	}
+	for {
+		problem := g.sleep(c, nil, gone, pause)
+		if problem == nil {
+			problem = g.sleep(c, p.first, gone, most-time.Since(p.came))
+		}
+		if problem != nil {
+			return problem
+		}
+		if !p.isFirst() {
+			return c.refuseBehind(g.Checker, c.forecast(g.Checker))
+		}
+		next, allowed := c.tryTurn(g.Checker, p.came)
+		if allowed || !next.MayWait() {
+			if allowed || c.askFinally(g.Checker) {
+				c.Waited = ThenPassed
+			}
+			return nil
+		}
+		most, pause = next.Most, next.Next
+		if next.Line != p.line {
+			g.Lines.move(p, next.Line)
+		}
+	}
+}
+
+// sleep waits until a moment has come, at most for so long. It returns a problem if the request must end instead.
+func (g *Gate) sleep(c *Call, moment, gone <-chan struct{}, most time.Duration) *transport.Problem {
+	late := time.NewTimer(most)
+	defer late.Stop()
+	select {
+	case <-moment:
+	case <-late.C:
+	case <-gone:
+	case <-g.Stopping:
+		return &stopping
+	}
+	select {
+	case <-gone:
+		c.Waited = ThenLeft
+		return &stopping // a client that still reads this has not left: its server has canceled the request
+	default:
+		return nil
+	}
+}
+
+// tryTurn asks for the first request in a line. If it is denied, next says whether it may go on waiting.
+func (c *Call) tryTurn(checker transport.Checker, came time.Time) (next policy.Turn, allowed bool) {
+	waited := func() time.Duration { return max(time.Since(came), 1) }
+	if slices.ContainsFunc(c.round.Checks, locksOut) { // to ask before its turn could be a violation
+		r := c.peek(checker)
+		transport.LookCosts(checker, r.Checks, r.Decisions, r.Deadline)
+		if next = c.turn(r.Decisions, waited()); next.MayWait() {
+			return next, false
+		}
+	}
+	if c.ask(checker) {
+		return next, true
+	}
+	return c.turn(c.round.Decisions, waited()), false
+}
+
+func locksOut(k transport.Check) bool {
+	return slices.ContainsFunc(k.Limits, func(l transport.Limit) bool { return l.LocksOut() })
+}
+
+// turn returns what the decisions of all policies mean for a request that has waited so long.
+func (c *Call) turn(decisions []transport.Decision, waited time.Duration) policy.Turn {
+	turn := policy.Turn{Waited: waited}
+	for _, part := range c.parts {
+		turn.Add(&part.plan, decisions[part.from:part.to])
+	}
+	return turn
+}
+
+// peek returns the request's checks with the decisions that one hit would get. It spends nothing.
+func (c *Call) peek(checker transport.Checker) *transport.Request {
+	r := &transport.Request{Checks: transport.AppendLooks(nil, c.round.Checks), Deadline: time.Now().Add(c.Timeout)}
+	checker.Check(r)
+	r.Checks = c.round.Checks
+	return r
+}
+
+// askFinally asks for a request that may not wait, or has waited in vain. Now its denial is one, so nodes record it.
+func (c *Call) askFinally(checker transport.Checker) (allowed bool) {
+	c.round.Waits = false
+	return c.ask(checker)
+}
+
+func (c *Call) ask(checker transport.Checker) (allowed bool) {
+	c.round.Deadline = time.Now().Add(c.Timeout)
+	c.round.Decide(checker)
+	if allowed = transport.AllAllowed(c.round.Decisions); !allowed {
+		c.newJobs()
+	}
+	return allowed
+}
+
+// newJobs gives the reservations of a denied request new ids. A client of nodes undoes a reservation by settling it. Under the same id, the next one would be a
+// repeat, and would spend nothing.
+func (c *Call) newJobs() {
+	for _, part := range c.parts {
+		for i := range part.plan.Checks {
+			if k := &part.plan.Checks[i]; k.Job != 0 {
+				k.Job = newJob()
+				c.round.Checks[part.from+i].Job = k.Job
+			}
+		}
+	}
+}
+
+// withoutCounting returns checks whose denials `count_denied` does not count: a request that waits is one attempt, however often it asks.
+func withoutCounting(checks []transport.Check) []transport.Check {
+	counts := func(l transport.Limit) bool { return l.CountDenied }
+	if !slices.ContainsFunc(checks, func(k transport.Check) bool { return slices.ContainsFunc(k.Limits, counts) }) {
+		return checks
+	}
+	checks = slices.Clone(checks)
+	for i := range checks {
+		limits := slices.Clone(checks[i].Limits)
+		for k := range limits {
+			limits[k].CountDenied = false
+		}
+		checks[i].Limits = limits
+	}
+	return checks
+}
+
+// refuseBehind makes the decisions those of a denial by the limit with the longest wait, and spends nothing: what is left is for
+// the requests in front. It returns a problem if no node could tell how a limit stands.
+func (c *Call) refuseBehind(checker transport.Checker, f *forecast) *transport.Problem {
+	longest := f.longest()
+	if longest == nil {
+		return &later
+	}
+	d := &f.peek.Decisions[longest.check]
+	if !d.Blocked {
+		d.Allowed, d.By, d.State = false, longest.index, longest.state
+		d.Remaining, d.Retry = 0, max(longest.wait, d.Retry)
+		d.Reset = d.Retry
+	}
+	c.round.Decisions = f.peek.Decisions
+	for _, part := range c.parts {
+		part.plan.Looks = true
+	}
+	if to, ok := checker.(denialRecorder); ok {
+		to.RecordDenial(&transport.Request{Checks: f.peek.Checks[longest.check:][:1], Decisions: f.peek.Decisions[longest.check:][:1]})
+	}
+	return nil
+}
+
+// A denialRecorder is a Checker that also records denials that it has not made itself.
+type denialRecorder interface{ RecordDenial(*transport.Request) }

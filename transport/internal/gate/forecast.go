@@ -1,0 +1,248 @@
+package gate
+
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// A forecast says how long a request would wait under each of its limits, if the requests in front of it spend first and nobody
+// else does.
+type forecast struct {
+	peek    *transport.Request
+	demands []demand
+	denied  bool    // the request is denied whatever is in front of it
+	turn    *demand // the one with the longest wait among those that queue; nil: none does
+}
+
+type counterID struct{ key, scope uint64 }
+
+// A demand is what a request needs of one limit.
+type demand struct {
+	amount
+	check, index int // of the limit in the call's checks
+	limit        *transport.Limit
+	state        bucket.State
+	queue        policy.Wait // the zero value: the limit queues nothing
+	// predictable says that what the requests in front spend stays spent until it leaves the window.
+	predictable bool
+
+	wait time.Duration
+	// In a sliding window, wait is the time until it has room for `first`, and then `windows`. Only the holder knows that time exactly.
+	first   uint64
+	windows time.Duration
+}
+
+// forecast peeks at the request's limits. Its waits are not worked out yet.
+func (c *Call) forecast(checker transport.Checker) *forecast {
+	f := &forecast{peek: c.peek(checker)}
+	for _, part := range c.parts {
+		for i := range part.plan.Checks {
+			k, d := &part.plan.Checks[i], &f.peek.Decisions[part.from+i]
+			f.denied = f.denied || d.Blocked || (!d.Allowed && d.By < 0)
+			for j := range k.Limits {
+				state := d.State
+				if len(d.Each) == len(k.Limits) {
+					state = d.Each[j]
+				} else if j != d.By {
+					continue
+				}
+				if !k.Limits[j].Shadow {
+					queue, _ := part.plan.Queue(i, j)
+					f.add(k, demand{check: part.from + i, index: j, limit: &k.Limits[j], state: state, queue: queue})
+				}
+			}
+		}
+	}
+	return f
+}
+
+func (f *forecast) add(k *transport.Check, d demand) {
+	d.amount = amount{counterID{keySum(k.Key), d.limit.Scope}, 1}
+	final := k.Op != bucket.Reserve || k.Refundable == bucket.RefundableNothing
+	switch d.limit.Unit {
+	case bucket.Hits:
+		d.n, d.predictable = uint64(k.Hits), final
+	case bucket.Requests:
+		d.predictable = final || k.Refundable == bucket.RefundableHits
+	}
+	exceeded := d.n > uint64(d.state.Remaining)
+	f.denied = f.denied || d.n > uint64(d.state.Limit) || (exceeded && !d.queues())
+	f.demands = append(f.demands, d)
+}
+
+func (d *demand) queues() bool { return d.queue.Most > 0 }
+
+func (f *forecast) amounts() []amount {
+	all := make([]amount, len(f.demands))
+	for i := range f.demands {
+		all[i] = f.demands[i].amount
+	}
+	return all
+}
+
+// behind works out the waits behind the requests in these lines, and finds the request's turn.
+func (f *forecast) behind(lines map[string][]*place) {
+	for i := range f.demands {
+		d := &f.demands[i]
+		if !d.queues() {
+			continue
+		}
+		line := lines[d.queue.Line]
+		d.behind(line)
+		if f.turn == nil || d.wait > f.turn.wait || (d.wait == f.turn.wait && len(line) > len(lines[f.turn.queue.Line])) {
+			f.turn = d
+		}
+	}
+	for i := range f.demands {
+		if d := &f.demands[i]; !d.queues() && f.turn != nil {
+			d.behind(lines[f.turn.queue.Line])
+		}
+	}
+}
+
+// inTime reports whether a request that has waited so long gets its turn within each delay, and all other limits have room by then.
+func (f *forecast) inTime(waited time.Duration) bool {
+	latest := f.turn.wait
+	if !f.turn.predictable {
+		latest = f.turn.queue.Most
+	}
+	for i := range f.demands {
+		d := &f.demands[i]
+		if d.queues() && d.wait > 0 && waited+d.wait > d.queue.Most {
+			return false
+		}
+		if !d.queues() && d.wait > latest+sameTime {
+			return false
+		}
+	}
+	return true
+}
+
+// sameTime is how far two waits may differ that end together. Different holders have reported them, at different times.
+const sameTime = 20 * time.Millisecond
+
+// longest returns the demand with the longest wait, and among equal ones the first that queues. nil: there is none.
+func (f *forecast) longest() (longest *demand) {
+	for i := range f.demands {
+		d := &f.demands[i]
+		d.wait = max(d.wait, d.state.Retry)
+		if longest == nil || d.wait > longest.wait || (d.wait == longest.wait && d.queues() && !longest.queues()) {
+			longest = d
+		}
+	}
+	return longest
+}
+
+// behind works out the wait behind the requests in a line. In a sliding window it may be too short until refine.
+func (d *demand) behind(line []*place) {
+	var amounts []uint64
+	for _, p := range line {
+		for _, a := range p.amounts {
+			if d.predictable && a.counter == d.counter {
+				amounts = append(amounts, a.n)
+			}
+		}
+	}
+	amounts = append(amounts, d.n)
+	total := uint64(0)
+	for _, n := range amounts {
+		total += n
+	}
+	switch {
+	case total <= uint64(d.state.Remaining):
+	case d.limit.Unit == bucket.Places:
+		d.wait = min(d.state.Retry, policy.RunningPoll)
+	case d.limit.Unit == bucket.Values:
+		d.wait = d.state.Retry
+	case !d.predictable:
+		d.wait, d.first = d.state.Retry, d.n // a refund may come at any moment, which the holder takes into account
+	case d.limit.Algorithm == bucket.TokenBucket:
+		d.inTokenBucket(total)
+	case d.limit.Algorithm == bucket.SlidingWindow:
+		d.inSlidingWindow(amounts, total)
+	default:
+		d.inFixedWindow(amounts)
+	}
+}
+
+// longestForecast keeps waits within a time.Duration.
+const longestForecast = 100 * 365 * 24 * time.Hour
+
+// times returns n times a duration.
+func times(n float64, d time.Duration) time.Duration {
+	return time.Duration(min(n*float64(d), float64(longestForecast)))
+}
+
+func (d *demand) inTokenBucket(total uint64) {
+	missing := total - uint64(d.state.Remaining)
+	if d.state.Reset > 0 { // the next token is on its way
+		missing--
+	}
+	d.wait = d.state.Reset + times(float64(missing)/float64(d.limit.Count), d.limit.Window.Longest())
+}
+
+// inSlidingWindow goes back from the request: it passes one window after the last request that does not fit beside it and those between them.
+func (d *demand) inSlidingWindow(amounts []uint64, total uint64) {
+	most, windows := uint64(d.state.Limit), 0
+	for last := len(amounts) - 1; total > most; windows++ {
+		for together := uint64(0); last >= 0 && (together == 0 || together+amounts[last] <= most); last-- {
+			together += amounts[last]
+			total -= amounts[last]
+		}
+	}
+	d.first, d.windows = total, times(float64(windows), d.limit.Window.Longest())
+	d.wait = d.windows
+	if total > uint64(d.state.Remaining) {
+		d.wait += d.state.Reset
+	}
+}
+
+func (d *demand) inFixedWindow(amounts []uint64) {
+	room, windows := uint64(d.state.Remaining), 0
+	for _, n := range amounts {
+		if n > room {
+			room = uint64(d.state.Limit)
+			windows++
+		}
+		room -= min(n, room)
+	}
+	ends := d.state.Reset
+	if ends == 0 && d.limit.Algorithm == bucket.FixedWindow {
+		_, end := d.limit.Aligned(time.Now())
+		ends = time.Until(end)
+	} else if ends == 0 {
+		ends = d.limit.Window.Longest()
+	}
+	d.wait = ends + times(float64(windows-1), d.limit.Window.Longest())
+}
+
+// refine asks the holders for the waits that depend on more than the next hit to leave a window.
+func (f *forecast) refine(checker transport.Checker, timeout time.Duration) {
+	var asked []*demand
+	var checks []transport.Check
+	var decisions []transport.Decision
+	for i := range f.demands {
+		d := &f.demands[i]
+		if d.first <= uint64(d.state.Remaining) || d.first == 1 {
+			continue
+		}
+		limit := *d.limit
+		limit.Unit = bucket.Hits // so that a limit on requests counts all of them
+		k := &f.peek.Checks[d.check]
+		checks = append(checks, transport.Check{Key: k.Key, Limits: []transport.Limit{limit}, Hits: int64(d.first), OnSplit: k.OnSplit})
+		decisions = append(decisions, transport.Decision{Outcome: bucket.Outcome{Allowed: true, State: d.state}})
+		asked = append(asked, d)
+	}
+	transport.LookCosts(checker, checks, decisions, time.Now().Add(timeout))
+	for i, d := range asked {
+		if retry := decisions[i].Retry; retry > 0 {
+			d.wait = d.windows + retry
+		}
+		if d.queues() && d.queue.Line == f.turn.queue.Line && d.wait > f.turn.wait {
+			f.turn = d
+		}
+	}
+}
