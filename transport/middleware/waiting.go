@@ -37,11 +37,8 @@ func hold(r *http.Request, body *body) <-chan struct{} {
 	if gone := r.Context().Done(); gone != nil {
 		return gone
 	}
-	return neverGone
+	return make(chan struct{}) // the context cannot be canceled
 }
-
-// neverGone is for a request whose context cannot be canceled.
-var neverGone = make(chan struct{})
 
 // answersQuota answers a request for the page with the caller's quota. It asks nodes how the limits stand, and spends nothing.
 func (l *limiter) answersQuota(w http.ResponseWriter, r *http.Request) bool {
