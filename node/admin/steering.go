@@ -460,11 +460,11 @@ func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
 	if missed := a.Steering.Reset(lines); len(missed) > 0 {
 		return nil, problem(http.StatusServiceUnavailable, fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
 	}
-	key := a.recordsToStore(s, "")[0].Key
+	key := s.Keys[0]
 	if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
 		key = string(s.Derived[0].Key)
 	}
-	a.Log.Info("operator: reset", "key", key, "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
+	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
 	answer := Reset{Key: key, Limits: len(lines)}
 	if !s.isUncounted() {
 		answer.Reached = new(len(s.callers()))

@@ -41,11 +41,16 @@ func (s *subject) records(kind string) (list []steering.Record) {
 func (a *pages) recordsToStore(s *subject, kind string) []steering.Record {
 	records := s.records(kind)
 	for i := range records {
-		if r := &records[i]; r.Key == s.unconfirmed {
-			r.Key = a.Hash(r.Key)
-		}
+		records[i].Key = a.keyToStore(s, records[i].Key)
 	}
 	return records
+}
+
+func (a *pages) keyToStore(s *subject, key string) string {
+	if key == s.unconfirmed {
+		return a.Hash(key)
+	}
+	return key
 }
 
 // callers returns the callers of the last minute. Doors and programs may name one caller in several ways.

@@ -127,9 +127,6 @@ func appendNetworkPlace(b []byte, p netip.Prefix) []byte {
 // Empty reports whether there is nothing to find.
 func (t *Table) Empty() bool { return t.index.Load().places.Len() == 0 }
 
-// HasAddresses reports whether there is something to find of an address.
-func (t *Table) HasAddresses() bool { return t.index.Load().addresses }
-
 // Find returns what operators have said of a caller and of its groups, the most exact first, or nil. keys are the ways to write the caller. Records in it may
 // be over by now.
 func (t *Table) Find(keys ...[]byte) (said *Said) {

@@ -49,7 +49,7 @@ func TestFindGroups(t *testing.T) {
 		r.Removed = true
 		put(t, x, noon.Add(time.Second), Record{Kind: r.Kind, Key: r.Key, Rule: r.Rule, Removed: true})
 	}
-	if left := x.index.Load(); !x.Empty() || x.HasAddresses() || len(left.groups) > 0 {
+	if left := x.index.Load(); !x.Empty() || left.addresses || len(left.groups) > 0 {
 		t.Errorf("after all was removed there are still %d places, %+v", left.places.Len(), left)
 	}
 }
