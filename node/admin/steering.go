@@ -8,16 +8,13 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/steering"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // Steering has the overrides and blocks that operators have set, on all members.
@@ -232,48 +229,6 @@ func (s *subject) needsRevision(r *steering.Record) bool {
 	return r.KeepOthers || byOtherAttribute || len(s.PlainKeys) > 0 || s.unconfirmed != ""
 }
 
-func (t *Told) addNote(note string) {
-	if t.Note != "" && note != "" {
-		t.Note += "; "
-	}
-	t.Note += note
-}
-
-// lifted names the limits that stop counting under an override, or returns "".
-func (s *subject) lifted(r *steering.Record) string {
-	if r.Kind != steering.Override || r.Removed {
-		return ""
-	}
-	var override []bucket.Limit
-	for _, text := range r.Limits {
-		l, _ := bucket.Parse(text) // the record was accepted
-		override = append(override, l)
-	}
-	rules := make([][]transport.Limit, 0, len(s.Own))
-	for i := range s.Own {
-		rules = append(rules, s.Terms.Of(&s.Own[i]).Limits)
-	}
-	for _, p := range s.programs {
-		if slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy == p.Policy && e.Rule.Rule == p.Rule }) {
-			rules = append(rules, p.limits())
-		}
-	}
-	var texts []string
-	for _, rule := range rules {
-		_, lifted := policy.Overridden(rule, override, r.KeepOthers)
-		for _, l := range lifted {
-			text := fmt.Sprintf("%s of rule %q", l.Text, l.Rule)
-			if (&Order{Policy: r.Policy, Rule: r.Rule}).names(l.Policy, l.Rule) && !slices.Contains(texts, text) {
-				texts = append(texts, text)
-			}
-		}
-	}
-	if len(texts) == 0 {
-		return ""
-	}
-	return "this override lifts " + strings.Join(texts, ", ") + ". To keep other limits, set it again with --keep-others"
-}
-
 // inForce returns the records in force that an operator wants to remove. They may have other keys today, if the policies have changed since.
 func (a *pages) inForce(kind string, o *Order, wanted []steering.Record) (list []steering.Record, err error) {
 	for _, r := range a.Steering.List() {
@@ -317,192 +272,4 @@ func (s *subject) cannotReach(kind string, o *Order) error {
 func (s *subject) isUncounted() bool {
 	hasValue := !strings.HasSuffix(s.Keys[0], "=")
 	return hasValue && (s.ofPolicy || strings.HasPrefix(s.Keys[0], "ip=")) && len(s.Own) == 0 && len(s.reached) == 0
-}
-
-// describe says what a record does, and who has set it.
-func describe(r *steering.Record) string {
-	what := "the block"
-	switch {
-	case r.Kind == steering.Policies && r.Removed:
-		what = "the removal of pushed policies"
-	case r.Kind == steering.Policies:
-		what = fmt.Sprintf("push %d", r.Push)
-	case r.Removed:
-		what = "the removal"
-	case r.Kind == steering.Override:
-		what = strings.Join(r.Limits, ", ")
-	}
-	if r.Author != "" {
-		what += " by " + r.Author
-	}
-	return what
-}
-
-// overridesOf says which overrides of a key are in force.
-func (a *pages) overridesOf(key string) string {
-	list := a.Steering.List()
-	slices.Reverse(list) // those for one rule first
-	return strings.Join(few(list, func(r Record) string {
-		rules := "rule"
-		switch {
-		case r.Key != key || r.Kind != steering.Override:
-			return ""
-		case r.Rule == "":
-			rules = "all rules"
-		}
-		return fmt.Sprintf("%s for %s%s", strings.Join(r.Limits, ", "), rules, ofRule(r.Policy, r.Rule))
-	}), " and ")
-}
-
-// few returns the different texts about a list, without "". In place of those beyond the fifth it says "others": more are no help in a sentence.
-func few[T any](list []T, text func(T) string) (texts []string) {
-	for _, x := range list {
-		if t := text(x); t == "" || slices.Contains(texts, t) {
-			continue
-		} else if len(texts) == 5 {
-			return append(texts, "others")
-		} else {
-			texts = append(texts, t)
-		}
-	}
-	return texts
-}
-
-// note says what an operator may not expect: where a record has no effect, or what holds after a removal.
-func (a *pages) note(r *steering.Record, s *subject) string {
-	if r.Removed {
-		if rest := a.overridesOf(r.Key); r.Kind == steering.Override && rest != "" {
-			return "still active: " + rest
-		}
-		if _, by := a.Steering.Find(r.Key); r.Kind == steering.Block && by != nil {
-			return "still blocked by " + by.Key
-		}
-		return ""
-	}
-	if lifted := s.unlimited(r.Policy, r.Rule); lifted != "" && r.Kind == steering.Override {
-		return fmt.Sprintf("no effect on rule %s: its policy makes this key unlimited", lifted)
-	}
-	if text := s.misread(); text != "" {
-		return text
-	}
-	rules := few(s.Own, func(c transport.Check) string { return strconv.Quote(c.Limits[0].Rule) })
-	if r.Kind == steering.Override && r.Rule == "" && !r.KeepOthers && len(rules) > 1 {
-		return "this override replaces the limits of the rules " + strings.Join(rules, ", ") + ". Specify one rule to leave the others unchanged"
-	}
-	if len(s.Own) == 0 && len(s.reached) == 0 && len(a.Rules()) > 0 {
-		if r.Kind == steering.Block && strings.HasPrefix(r.Key, "ip=") && !strings.Contains(r.Key, ",") {
-			return "no rule counts by IP address, so the affected callers are unknown. Every request from there is denied"
-		}
-		if r.Kind == steering.Block && s.isUncounted() {
-			return "no rule counts by this key, so the affected callers are unknown. Every request that has it is denied"
-		}
-		return fmt.Sprintf("no rule counts by the key %q%s: only checks that specify this key are denied", r.Key, s.otherKeys())
-	}
-	return ""
-}
-
-// unlimited names the rules whose policy lifts the limits of the subject. Nobody asks the node about such a key.
-func (s *subject) unlimited(policy, rule string) string {
-	return strings.Join(few(s.Own, func(c transport.Check) string {
-		l := &c.Limits[0]
-		if l.Count > 0 || policy != "" && policy != l.Policy || rule != "" && rule != l.Rule {
-			return ""
-		}
-		return strconv.Quote(l.Rule)
-	}), " and ")
-}
-
-// limitsOf returns the limits that count a subject and that an order is for, as peeks.
-func (a *pages) limitsOf(s *subject, o *Order) []transport.Check {
-	return slices.DeleteFunc(a.peeks(s, mostReset), func(c transport.Check) bool { return !o.isFor(&c.Limits[0]) })
-}
-
-// mostReset bounds the callers of a group whose hits are forgotten at once.
-const mostReset = 1000
-
-// inlinePeeks returns peeks at the limits that an order names because checks carry them.
-func (s *subject) inlinePeeks(o *Order) (peeks []transport.Check, err error) {
-	keys := map[string]bool{strings.TrimSpace(o.Key): true}
-	for i := range s.reached {
-		keys[s.reached[i].Key] = true // as the checks write it
-	}
-	for _, text := range o.Limits {
-		l, err := bucket.Parse(text)
-		if err != nil {
-			return nil, err
-		}
-		for key := range keys {
-			peeks = append(peeks, transport.Check{Key: []byte(key), Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)}})
-		}
-	}
-	return peeks, nil
-}
-
-// reset returns what callers have spent: under the limits that count them, or under those in the order.
-func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
-	inline, bad := s.inlinePeeks(o)
-	if bad != nil {
-		return nil, bad
-	}
-	lines := append(a.limitsOf(s, o), inline...)
-	if none := uncounted(""); len(inline) > 0 || (len(lines) > 0 && errors.As(err, &none)) {
-		err = nil
-	}
-	if len(lines) == 0 && err == nil && s.Group && len(s.reached) == 0 {
-		err = fmt.Errorf("%s: no matching caller sent a request in the last minute. Specify a single caller", s.Keys[0])
-	}
-	if len(lines) == 0 && err == nil {
-		err = errors.New(s.noRule(o.Policy, o.Rule))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w; if the checks carry their own limits, specify those limits too", err)
-	}
-	if missed := a.Steering.Reset(lines); len(missed) > 0 {
-		return nil, problem(http.StatusServiceUnavailable, fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
-	}
-	key := s.Keys[0]
-	if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
-		key = string(s.Derived[0].Key)
-	}
-	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
-	answer := Reset{Key: key, Limits: len(lines)}
-	if !s.isUncounted() {
-		answer.Reached = new(len(s.callers()))
-	}
-	return answer, nil
-}
-
-// noRule says that no limit is for the subject, and why.
-func (s *subject) noRule(policy, rule string) string {
-	if lifted := s.unlimited(policy, rule); lifted != "" {
-		return fmt.Sprintf("the policy of rule %s makes the key %q unlimited: change it in the policy", lifted, s.Keys[0])
-	}
-	rules := few(s.Own, func(c transport.Check) string {
-		return fmt.Sprintf("%q of policy %q", c.Limits[0].Rule, c.Limits[0].Policy)
-	})
-	if len(rules) > 0 {
-		return fmt.Sprintf("no rule%s counts by the key %q; these rules do: %s", ofRule(policy, rule), s.Keys[0], strings.Join(rules, ", "))
-	}
-	return fmt.Sprintf("no rule%s counts by the key %q%s", ofRule(policy, rule), s.Keys[0], s.otherKeys())
-}
-
-func ofRule(policy, rule string) string {
-	switch {
-	case rule != "" && policy != "":
-		return fmt.Sprintf(" %q of policy %q", rule, policy)
-	case rule != "":
-		return fmt.Sprintf(" %q", rule)
-	case policy != "":
-		return fmt.Sprintf(" of policy %q", policy)
-	}
-	return ""
-}
-
-// otherKeys names the keys by which the policies count the caller, as part of an error message.
-func (s *subject) otherKeys() string {
-	others := slices.Concat(s.Derived, s.Others)
-	if len(others) == 0 {
-		return ""
-	}
-	return ", but by " + strings.Join(few(others, func(c transport.Check) string { return string(c.Key) }), " and ")
 }

@@ -1,0 +1,72 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// mostReset bounds the callers of a group whose hits are forgotten at once.
+const mostReset = 1000
+
+// reset returns what callers have spent: under the limits that count them, or under those in the order.
+func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
+	inline, bad := s.inlinePeeks(o)
+	if bad != nil {
+		return nil, bad
+	}
+	lines := append(a.limitsOf(s, o), inline...)
+	if none := uncounted(""); len(inline) > 0 || (len(lines) > 0 && errors.As(err, &none)) {
+		err = nil
+	}
+	if len(lines) == 0 && err == nil && s.Group && len(s.reached) == 0 {
+		err = fmt.Errorf("%s: no matching caller sent a request in the last minute. Specify a single caller", s.Keys[0])
+	}
+	if len(lines) == 0 && err == nil {
+		err = errors.New(s.noRule(o.Policy, o.Rule))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w; if the checks carry their own limits, specify those limits too", err)
+	}
+	if missed := a.Steering.Reset(lines); len(missed) > 0 {
+		return nil, problem(http.StatusServiceUnavailable, fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
+	}
+	key := s.Keys[0]
+	if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
+		key = string(s.Derived[0].Key)
+	}
+	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
+	answer := Reset{Key: key, Limits: len(lines)}
+	if !s.isUncounted() {
+		answer.Reached = new(len(s.callers()))
+	}
+	return answer, nil
+}
+
+// limitsOf returns the limits that count a subject and that an order is for, as peeks.
+func (a *pages) limitsOf(s *subject, o *Order) []transport.Check {
+	return slices.DeleteFunc(a.peeks(s, mostReset), func(c transport.Check) bool { return !o.isFor(&c.Limits[0]) })
+}
+
+// inlinePeeks returns peeks at the limits that an order names because checks carry them.
+func (s *subject) inlinePeeks(o *Order) (peeks []transport.Check, err error) {
+	keys := map[string]bool{strings.TrimSpace(o.Key): true}
+	for i := range s.reached {
+		keys[s.reached[i].Key] = true // as the checks write it
+	}
+	for _, text := range o.Limits {
+		l, err := bucket.Parse(text)
+		if err != nil {
+			return nil, err
+		}
+		for key := range keys {
+			peeks = append(peeks, transport.Check{Key: []byte(key), Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)}})
+		}
+	}
+	return peeks, nil
+}
