@@ -14,12 +14,13 @@ func TestSteeringPage(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "shop.yaml", `name: shop
 client_ip: { trusted_proxies: [] }
-attributes: { user: { header: X-User-Id } }
+attributes: { user: { header: X-User-Id }, customer: { header: X-Customer } }
 rules:
   search: { match: /search, key: [user], limits: 2/1h }
+  api:    { key: [customer], limits: [6000/1m, 100000/month fixed_window] }
   all:    { key: [ip], limits: 100/1h }
 `)).Nodes[0]
-	for _, caller := range []string{`"ip":"203.0.113.1","user":"42"`, `"ip":"203.0.113.2"`, `"ip":"203.0.113.3"`} {
+	for _, caller := range []string{`"ip":"203.0.113.1","user":"42"`, `"ip":"203.0.113.2","customer":"acme"`, `"ip":"203.0.113.3"`} {
 		kit.PostToNode(t, n, "/v1/check", `{"checks":[{"attributes":{"method":"GET","path":"/search",`+caller+`}}]}`)
 	}
 	runPage(t, manual.Page(t, "docs/overrides.md"), n, nil, func(string) {})
