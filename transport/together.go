@@ -69,6 +69,16 @@ type Blocker interface {
 	Blocks(checks []Check) bool
 }
 
+// A BlockWatcher is a Checker that reports new blocks, so that an integration can end the streams
+// of blocked callers.
+type BlockWatcher interface {
+	// Blocks reports whether a block applies to one of the checks. It records nothing.
+	Blocks(checks []Check) bool
+	// WatchBlocks calls changed whenever there may be a new block, until stop is called. The calls
+	// may overlap, and one may follow stop. changed must return quickly.
+	WatchBlocks(changed func()) (stop func())
+}
+
 // deniable reports whether a denial of one of several checks makes the others pointless: not where one wants to know how all limits stand, or
 // where an attempt is counted.
 func deniable(checks []Check) bool {

@@ -1,12 +1,86 @@
 package server
 
 import (
+	"maps"
+	"slices"
+	"sync"
+
 	"github.com/stint-limiter/stint/transport"
 )
 
-var _ transport.Blocker = steered{}
+var (
+	_ transport.Blocker      = steered{}
+	_ transport.BlockWatcher = steered{}
+	_ transport.BlockWatcher = (*Server)(nil)
+)
 
 // Blocks implements transport.Blocker.
-func (s steered) Blocks(checks []transport.Check) bool {
-	return s.blocks(checks) != nil
+func (s steered) Blocks(checks []transport.Check) bool { return s.blocks(checks) != nil }
+
+// WatchBlocks implements transport.BlockWatcher.
+func (s steered) WatchBlocks(changed func()) (stop func()) {
+	stop = s.watchers.add(changed)
+	if !s.table.Empty() {
+		changed() // a block may have come since the request was decided
+	}
+	return stop
+}
+
+// Blocks reports whether a block applies to one of the checks. See transport.BlockWatcher.
+func (s *Server) Blocks(checks []transport.Check) bool { return s.checker.Blocks(checks) }
+
+// WatchBlocks lets the middleware end the streams of blocked callers. See transport.BlockWatcher.
+func (s *Server) WatchBlocks(changed func()) (stop func()) { return s.checker.WatchBlocks(changed) }
+
+// blockWatchers are the functions to call when overrides or blocks change. The zero value has none.
+type blockWatchers struct {
+	mu      sync.Mutex // protects the following fields
+	all     map[*func()]struct{}
+	due     bool // there was a change since the last round of calls began
+	running bool // a goroutine calls them
+}
+
+func (w *blockWatchers) add(f func()) (remove func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.all == nil {
+		w.all = map[*func()]struct{}{}
+	}
+	w.all[&f] = struct{}{}
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.all, &f)
+	}
+}
+
+// notify has all watchers called soon. It does not block.
+func (w *blockWatchers) notify() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.all) == 0 {
+		return
+	}
+	w.due = true
+	if !w.running {
+		w.running = true
+		go w.run()
+	}
+}
+
+func (w *blockWatchers) run() {
+	for {
+		w.mu.Lock()
+		if !w.due {
+			w.running = false
+			w.mu.Unlock()
+			return
+		}
+		w.due = false
+		all := slices.Collect(maps.Keys(w.all))
+		w.mu.Unlock()
+		for _, f := range all {
+			(*f)()
+		}
+	}
 }

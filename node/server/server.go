@@ -126,7 +126,7 @@ func Start(c Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.policies.Tell(s.node.SetPolicies)
-	s.checker = steered{s.node, s.records, usage.NewRecorder(time.Now()), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage"))}
+	s.checker = steered{s.node, s.records, usage.NewRecorder(time.Now()), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage")), &s.steerer.watchers}
 	s.historian = newHistorian(&s.c, s.checker.usage, s.logger("usage"))
 	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
 	if c.GRPC {

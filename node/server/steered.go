@@ -20,8 +20,9 @@ type steered struct {
 	*directory
 	usage *usage.Recorder
 	// notices hears of answers that webhooks want to know of.
-	notices *noticer.Noticer
-	denials *denialLog
+	notices  *noticer.Noticer
+	denials  *denialLog
+	watchers *blockWatchers
 }
 
 // Check decides a request.

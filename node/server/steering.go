@@ -56,6 +56,8 @@ type steerer struct {
 	saver   *saver.Saver // nil until start, and without a path
 	unsaved atomic.Bool
 
+	watchers blockWatchers
+
 	saving sync.Mutex // protects the following fields, and the file
 	saved  time.Time  // when the file was written or read; zero: there is none
 	// old has the records of a file older than 90 days, until it is known whether the cluster went on without this node.
@@ -64,7 +66,10 @@ type steerer struct {
 
 func newSteerer(c *Config, startID uint64, log *slog.Logger) (*steerer, error) {
 	s := &steerer{log: log}
-	s.table = steering.NewTable(startID, func() { s.unsaved.Store(true) })
+	s.table = steering.NewTable(startID, func() {
+		s.unsaved.Store(true)
+		s.watchers.notify()
+	})
 	if c.Data == "" {
 		return s, nil
 	}

@@ -67,6 +67,7 @@ func (c *call) gather() {
 	}
 	c.first = append(c.first, len(c.round.Checks))
 	c.all.Checks = c.round.Checks
+	c.all.RespondAs(c.plans[:len(c.requests)])
 }
 
 // decide spends the hits of all descriptors, or none except what the call reports. It returns whether the call is allowed.

@@ -444,7 +444,7 @@ key: [ip]
 rules: { all: { limits: 1/1m } }
 denied: { status: 200, headers: { grpc-status: 8 }, cors: [https://app.example.com] }
 `)})
-	request := append(get("/shop.Cart/Add", "203.0.113.9"), "Origin: https://app.example.com")
+	request := append(get("/shop.Cart/Add", "203.0.113.9"), "Origin: https://app.example.com", "Content-Type: application/grpc")
 	for i, c := range []struct {
 		query  string
 		status int
@@ -455,6 +455,9 @@ denied: { status: 200, headers: { grpc-status: 8 }, cors: [https://app.example.c
 			strings.Contains(header, "\nAccess-Control-Allow-Origin: https://app.example.com\r") != denied {
 			t.Errorf("request %d: %s", i+1, header)
 		}
+	}
+	if r := ask(t, d, "?denial=1", get("/cart", "203.0.113.9")...); r.StatusCode() != 429 || len(r.Body()) == 0 {
+		t.Errorf("a REST caller got %d %q, want 429 with a body", r.StatusCode(), r.Body())
 	}
 }
 

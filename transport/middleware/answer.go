@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -20,6 +21,7 @@ type answer struct {
 	status  int   // 0: nothing was written yet
 	sent    int64 // bytes of the body
 
+	awaitsCode   bool          // it is a gRPC response, whose status comes in its trailers
 	drains       bool          // the handler is not told that the client has disconnected (drain.go)
 	failed       bool          // the handler was told of a failed write, so it may have stopped early
 	decompressor *decompressor // nil: the body is read as it is
@@ -38,11 +40,32 @@ func (a *answer) WriteHeader(status int) {
 func (a *answer) begin(status int) {
 	if a.status == 0 {
 		a.status = status
-		a.limiter.settle(a.work, a.work.Answered(status))
+		codes := a.Header()[grpcstatus.Header]
+		a.awaitsCode = status == http.StatusOK && len(codes) == 0 && grpcstatus.HasTrailers(a.Header().Get("Content-Type"))
+		if !a.awaitsCode {
+			a.status = grpcstatus.HTTPStatus(status, codes)
+			a.limiter.settle(a.work, a.work.Answered(a.status))
+		}
 		if a.reads {
 			a.decompressor = newDecompressor(a.Header().Get("Content-Encoding"), a.work)
 		}
 	}
+}
+
+// finalStatus returns the status by which the request counts, once its handler has ended. returned is false if it panics.
+func (a *answer) finalStatus(r *http.Request, returned bool) int {
+	codes := a.values(grpcstatus.Header)
+	switch {
+	case a.status == 0 && returned:
+		return grpcstatus.HTTPStatus(http.StatusOK, codes)
+	case a.status == 0: // net/http ends the connection
+		return http.StatusInternalServerError
+	case !a.awaitsCode || len(codes) > 0:
+		return grpcstatus.HTTPStatus(a.status, codes)
+	case r.Context().Err() != nil:
+		return grpcstatus.ClientClosed
+	}
+	return http.StatusInternalServerError // as a gRPC client sees a response without a status
 }
 
 func (a *answer) Write(b []byte) (int, error) {

@@ -38,26 +38,38 @@ func With(c Config) func(http.Handler) http.Handler {
 	}
 	l := &limiter{Gate: gate.Gate{Config: c, Settles: true}}
 	l.late.checker = c.Checker
+	_, seesBlocks := c.Checker.(transport.BlockWatcher)
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if l.answersQuota(w, r) {
 				return
 			}
 			body := l.bodyOf(r)
-			work, allowed := l.ask(w, r, body)
+			c := gate.NewCall()
+			defer c.Release()
+			l.ask(w, r, body, c)
 			if body.isRead() {
 				r.Body = body
 				defer body.release()
 			}
 			switch {
-			case !allowed:
-			case work == nil:
-				next.ServeHTTP(w, r)
+			case !c.Allowed:
+			case seesBlocks:
+				l.serveStream(next, w, r, c)
 			default:
-				l.run(next, w, r, work)
+				l.serve(next, w, r, c.Work)
 			}
 		})
 	}
+}
+
+// serve lets the handler answer an allowed request. work may be nil.
+func (l *limiter) serve(next http.Handler, w http.ResponseWriter, r *http.Request, work *policy.Work) {
+	if work == nil {
+		next.ServeHTTP(w, r)
+		return
+	}
+	l.run(next, w, r, work)
 }
 
 // WouldDeny is the request header that tells the handler which shadow (dry run) rules would have
@@ -70,11 +82,9 @@ type limiter struct {
 	late settler
 }
 
-// ask lets the Checker decide a request. If the request is allowed, its answer has the policies' headers, and work is what must be settled
+// ask lets the Checker decide a request. If the request is allowed, its answer has the policies' headers, and c.Work is what must be settled
 // at its end. Otherwise the request is answered.
-func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body) (work *policy.Work, allowed bool) {
-	c := gate.NewCall()
-	defer c.Release()
+func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *gate.Call) {
 	c.Request = requestOf(r)
 	if body != nil {
 		c.Request.Stream, c.Request.BodyLimit, c.Unread = body, body.limit, body
@@ -105,7 +115,6 @@ func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body) (work 
 		w.WriteHeader(c.Status)
 		w.Write(c.Body)
 	}
-	return c.Work, c.Allowed
 }
 
 // policyHeaders is a writer that sets the policy's headers itself: a proxy must keep them apart from those of the API's answer.

@@ -47,13 +47,7 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 			work.Received(received.bytes.Load())
 		}
 		end()
-		switch {
-		case a.status != 0:
-		case returned:
-			a.status = http.StatusOK
-		default: // it panics, and net/http ends the connection
-			a.status = http.StatusInternalServerError
-		}
+		a.status = a.finalStatus(r, returned)
 		if sizes && a.status != http.StatusSwitchingProtocols {
 			work.Sent(a.taken(r))
 		}

@@ -82,6 +82,9 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 			return nil
 		}
 	}
+	if it.render {
+		it.plan.Protocol = policy.ProtocolOf(&r)
+	}
 	from, to := c.round.Add(it.plan, hits)
 	if it.first, it.n = from, to-from; it.n > 1 && hits > 0 {
 		c.round.AllOrNothing(from)

@@ -115,6 +115,7 @@ func (p *Policy) prepare(d *answer.Denied) {
 	if !slices.ContainsFunc(d.Sent, named) && !slices.ContainsFunc(d.Headers, named) {
 		d.SentType = d.ContentType
 	}
+	d.DeriveForms()
 }
 
 // settlingOf returns how a rule settles. nil: its requests cost what is known beforehand.

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -43,6 +44,9 @@ type Plan struct {
 	// Looks is set by an integration that only peeked (transport.LookCosts): the checks carry the
 	// request's cost, but nothing was spent.
 	Looks bool
+	// Protocol selects the denial that [Policy.Render] produces. Set it after [Policy.Plan], to
+	// [ProtocolOf] the request. Otherwise the denial is the one that the policy writes.
+	Protocol Protocol
 
 	policy  *Policy
 	lookup  callers.Lookup
@@ -157,10 +161,19 @@ func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) ui
 	return matched
 }
 
+// RespondAs makes a plan that gathers the checks of several plans render its response for their
+// caller. The first plan that knows the caller's origin supplies it.
+func (plan *Plan) RespondAs(plans []*Plan) {
+	plan.origin = ""
+	for _, other := range plans {
+		plan.origin = cmp.Or(plan.origin, other.origin)
+	}
+}
+
 func (plan *Plan) begin(p *Policy, r *Request, sees int) {
 	plan.policy, plan.sees = p, sees
 	plan.lookup.Begin(&p.who, r)
-	plan.origin = ""
+	plan.origin, plan.Protocol = "", Protocol{}
 	if p.answers.Cors {
 		plan.origin = answer.OriginOf(r)
 	}

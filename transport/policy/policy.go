@@ -240,7 +240,12 @@ type (
 	Answer = answer.Answer
 	// A Header is one header of an [Answer].
 	Header = answer.Header
+	// A Protocol is what a caller speaks: gRPC or plain HTTP. The zero Protocol is unknown.
+	Protocol = answer.Protocol
 )
+
+// ProtocolOf tells a request's protocol by its Content-Type header, or by its attribute content-type.
+func ProtocolOf(r *Request) Protocol { return answer.ProtocolOf(r) }
 
 // Severities of a [Problem].
 const (

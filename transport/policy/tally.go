@@ -167,5 +167,5 @@ func (plan *Plan) Unlimited() bool { return plan.described != nil && plan.descri
 // closed gives 503 with the policy's body, those of its headers that contain no limit values, and
 // Retry-After: 1.
 func (p *Policy) Render(plan *Plan, decisions []transport.Decision, now bucket.Instant, a *Answer) {
-	p.answers.Render(&answer.Decided{Checks: plan.Checks, Decisions: decisions, Looks: plan.Looks, Origin: plan.origin, Now: now}, a)
+	p.answers.Render(&answer.Decided{Checks: plan.Checks, Decisions: decisions, Looks: plan.Looks, Origin: plan.origin, Protocol: plan.Protocol, Now: now}, a)
 }

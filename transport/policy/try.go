@@ -14,6 +14,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/internal/local"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 )
@@ -250,6 +251,7 @@ func (t *Trial) ask(r *Request, sees bool) error {
 		t.Plan.Job = bucket.JobID(t.asked)
 	}
 	err := t.policy.Plan(r, t.node.Now, &t.Plan)
+	t.Plan.Protocol = ProtocolOf(r)
 	for range t.Plan.Lines { // whether it may wait depends on all limits that deny it
 		for i := range t.Plan.Checks {
 			t.Plan.Checks[i].Each = true
@@ -277,7 +279,8 @@ func (t *Trial) end(with *TryAnswer) {
 	if size := cmp.Or(int64(len(with.Body)), with.Size); size > 0 {
 		work.Sent(size)
 	}
-	t.node.Check(&transport.Request{Checks: work.Settle(with.Status, with.Header.Values)})
+	status := grpcstatus.HTTPStatus(with.Status, with.Header[grpcstatus.Header])
+	t.node.Check(&transport.Request{Checks: work.Settle(status, with.Header.Values)})
 }
 
 // Counts reports whether the last request counts under the plan's check with the given index,

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -19,6 +21,8 @@ type answer struct {
 	quota  bool                     // the client has asked for the policy's quota_page
 	own    map[string]policy.Header // the policy's headers, by the names that package http gives them
 	left   int64                    // how much of the body is still to be written, if its length is known
+
+	stream interface{ Watch() } // told when a streaming response begins; may be nil
 
 	client *conn   // nil: there is no server, as in a test
 	upload *upload // nil: the request has no body
@@ -48,6 +52,9 @@ func (a *answer) SetWaited(how int) {
 		a.proxy.waited[how].Add(1)
 	}
 }
+
+// OnStream is called by the middleware.
+func (a *answer) OnStream(stream interface{ Watch() }) { a.stream = stream }
 
 // SetQuotaPage is called by the middleware.
 func (a *answer) SetQuotaPage() { a.quota = true }
@@ -93,12 +100,22 @@ func (a *answer) WriteHeader(status int) {
 		}
 		if length := a.Header()["Content-Length"]; len(length) == 1 {
 			a.left, _ = strconv.ParseInt(length[0], 10, 64)
+		} else if a.stream != nil && isStream(a.Header()) {
+			a.stream.Watch()
 		}
 		if early || a.proxy.draining.Load() { // http.Server could take the rest of an upload for a request
 			a.Header()["Connection"] = []string{"close"} // the server of HTTP/2 turns this into GOAWAY
 		}
 	}
 	a.ResponseWriter.WriteHeader(status)
+}
+
+// streamTypes are the content types of responses that go on for as long as there is news.
+var streamTypes = []string{"text/event-stream", "application/x-ndjson", "application/ndjson", "application/jsonl", "application/stream+json", "multipart/x-mixed-replace"}
+
+func isStream(h http.Header) bool {
+	kind := h["Content-Type"]
+	return len(kind) > 0 && slices.ContainsFunc(streamTypes, func(stream string) bool { return strings.HasPrefix(kind[0], stream) })
 }
 
 // Write flushes a part of a body that came alone, because the next part may take long. httputil.ReverseProxy does so only if the body's length is not known.

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/internal/socket"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -31,7 +32,36 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 		late.Respond(w)
 		return
 	}
+	if isGRPC(r) && isBlocked(r) {
+		w.Header().Set("Content-Type", "application/grpc")
+		setBlockedStatus(w.Header(), "")
+		w.WriteHeader(http.StatusOK)
+		return
+	}
 	problemOf(r, err).Respond(w)
+}
+
+func isBlocked(r *http.Request) bool {
+	return errors.Is(context.Cause(r.Context()), middleware.ErrBlocked)
+}
+
+func setBlockedStatus(h http.Header, prefix string) {
+	h.Set(prefix+grpcstatus.Header, grpcstatus.ResourceExhausted)
+	h.Set(prefix+grpcstatus.MessageHeader, middleware.ErrBlocked.Error())
+}
+
+// endBlockedCall ends the gRPC stream of a blocked caller with a status, where httputil.ReverseProxy would reset it. It must be deferred.
+func endBlockedCall(w http.ResponseWriter, r *http.Request) {
+	if !isBlocked(r) {
+		return
+	}
+	switch failure := recover(); failure {
+	case nil:
+	case http.ErrAbortHandler:
+		setBlockedStatus(w.Header(), http.TrailerPrefix)
+	default:
+		panic(failure)
+	}
 }
 
 // problemOf returns what a client hears about an error. The client learns no addresses. The operator finds them in the log, by the words that the answer names.
@@ -45,6 +75,8 @@ func problemOf(r *http.Request, err error) *transport.Problem {
 		return problem(http.StatusServiceUnavailable, "the request's concurrency slot expired; retry the request")
 	case errors.Is(context.Cause(r.Context()), errStopping):
 		return problem(http.StatusServiceUnavailable, "the server is shutting down; retry the request")
+	case isBlocked(r):
+		return problem(http.StatusTooManyRequests, "%v", middleware.ErrBlocked)
 	case r.Context().Err() != nil:
 		return problem(statusClientGone, "the client closed the request")
 	case errors.Is(err, policy.ErrContradiction):

@@ -111,6 +111,9 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	if r.Header["Upgrade"] != nil {
 		r = r.WithContext(context.WithValue(r.Context(), switchKey{}, a))
 	}
+	if isGRPC(r) {
+		defer endBlockedCall(w, r)
+	}
 	p.reverse.ServeHTTP(w, r)
 }
 

@@ -136,6 +136,7 @@ func (c *Call) renderDenial(now bucket.Instant) {
 		if transport.AllAllowed(own) {
 			continue
 		}
+		part.plan.Protocol = policy.ProtocolOf(&c.Request)
 		part.policy.Render(&part.plan, own, now, &part.answer)
 		if longest == nil || part.answer.Outranks(&longest.answer) {
 			longest = part

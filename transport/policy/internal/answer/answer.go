@@ -110,6 +110,9 @@ type Denied struct {
 	// Sent has all headers of a denial, in order: those of the rule, of the policy, and of every answer.
 	Sent     []HeaderTemplate
 	SentType string // the Content-Type; "" if Sent has one, or if there is no body
+
+	replaced *Denied // the denial for HTTP that one for gRPC has replaced; nil: none
+	forms    forms   // set by DeriveForms
 }
 
 func (d *Denied) BodyText() string {

@@ -159,7 +159,11 @@ func has(headers []HeaderTemplate, name string) bool {
 
 // ReadDenied reads a `denied` section. Its fields replace those that r has.
 func (d *Reader) ReadDenied(r *Denied, val *yaml.Node) {
+	inherited := *r
 	own := yamlfile.Fields(d, val, "denied", DeniedFields, r)
+	if r.Status == statusGRPC && inherited.ContentType != grpcType {
+		r.replaced = &inherited
+	}
 	at := cmp.Or(own["headers"], own["cors"])
 	if len(r.Cors) > 0 && at != nil && has(r.Headers, "Access-Control-Allow-Origin") {
 		d.Errorf(at, "remove the header", "cors already sends Access-Control-Allow-Origin, so headers cannot also set it")
@@ -175,6 +179,6 @@ func (d *Reader) ReadDenied(r *Denied, val *yaml.Node) {
 	case own["body"] != nil:
 		d.Errorf(own["body"], "headers: { grpc-message: too many requests }", "a gRPC denial cannot have a body")
 	default:
-		r.Body, r.Problem, r.ContentType = Template{}, false, "application/grpc"
+		r.Body, r.Problem, r.ContentType = Template{}, false, grpcType
 	}
 }

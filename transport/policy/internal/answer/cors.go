@@ -117,7 +117,8 @@ func OriginOf(r *request.Request) string {
 		}
 		return ""
 	}
-	return r.Attributes["origin"]
+	origin, _ := r.GivenHeader("Origin")
+	return origin
 }
 
 func (a *Answer) allowOrigin(d *Denied, sent string) {

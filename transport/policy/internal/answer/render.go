@@ -1,6 +1,7 @@
 package answer
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
@@ -32,6 +34,7 @@ type Decided struct {
 	Decisions []transport.Decision
 	Looks     bool   // nothing was spent
 	Origin    string // of the web page that asks, if a denial may name it
+	Protocol  Protocol
 	Now       bucket.Instant
 	sender    *Sender
 }
@@ -43,7 +46,7 @@ func (p *Sender) Render(d *Decided, a *Answer) {
 	switch {
 	case s.Denied >= 0:
 		n := p.decide(a, d, s.Denied)
-		denied := p.Rules[a.By.Rule].Denied
+		denied := p.Rules[a.By.Rule].Denied.in(d.Protocol)
 		a.Status = denied.Status
 		replaced := n.never && denied.Body.Uses(waits...)
 		for i := range denied.Sent {
@@ -53,6 +56,10 @@ func (p *Sender) Render(d *Decided, a *Answer) {
 		}
 		a.allowOrigin(denied, d.Origin)
 		contentType := denied.SentType
+		if d.Protocol.grpcType != "" {
+			contentType = d.Protocol.grpcType
+			a.addGRPC(denied, &n, "rate limit exceeded")
+		}
 		if replaced {
 			contentType = transport.ProblemType
 		}
@@ -66,11 +73,11 @@ func (p *Sender) Render(d *Decided, a *Answer) {
 		a.Allowed, a.Status = false, http.StatusServiceUnavailable
 		limits := d.Checks[s.Undecided].Limits
 		by := &limits[max(slices.IndexFunc(limits, func(l transport.Limit) bool { return !l.Shadow }), 0)]
-		denied := p.Rules[by.Rule].Denied
+		denied := p.Rules[by.Rule].Denied.in(d.Protocol)
 		a.Rule = by.Rule
 		n := count(&transport.Decision{Outcome: bucket.Outcome{State: bucket.State{Limit: by.Most(), Reset: time.Second, Retry: time.Second}}}, by, d.Now)
 		a.allowOrigin(denied, d.Origin)
-		a.undecided(denied, &n)
+		a.undecided(denied, &n, d.Protocol)
 	case s.Allowed >= 0:
 		n := p.decide(a, d, s.Allowed)
 		for i := range p.Headers {
@@ -241,7 +248,7 @@ func (a *Answer) finish(contentType string) {
 	a.Body = a.body
 }
 
-func (a *Answer) undecided(denied *Denied, n *numbers) {
+func (a *Answer) undecided(denied *Denied, n *numbers, p Protocol) {
 	retry := false
 	if denied.Status == statusGRPC {
 		a.Status = statusGRPC
@@ -266,11 +273,14 @@ func (a *Answer) undecided(denied *Denied, n *numbers) {
 	} else {
 		a.body = denied.Body.append(a.body, n)
 	}
-	a.finish(denied.SentType)
+	if p.grpcType != "" {
+		a.addGRPC(denied, n, "the rate limiter is temporarily unavailable")
+	}
+	a.finish(cmp.Or(p.grpcType, denied.SentType))
 }
 
 // grpcUnavailable tells gRPC callers what 503 tells others.
-var grpcUnavailable = HeaderTemplate{Name: "grpc-status", Value: ownTemplate("14")}
+var grpcUnavailable = HeaderTemplate{Name: "grpc-status", Value: ownTemplate(grpcstatus.Unavailable)}
 
 // appendQuotaName appends the name that the IETF fields and the default body have for a limit: its rule's, and the window if there are several.
 func (p *Sender) appendQuotaName(b []byte, l *transport.Limit) []byte {

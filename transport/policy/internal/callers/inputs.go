@@ -134,17 +134,8 @@ func (in *inputs) given(s *request.Source) (string, bool) {
 	if value, ok := r.Given(s.Name); ok || s.Kind != request.FromHeader || r.Header != nil {
 		return value, ok
 	}
-	found := ""
-	for name := range r.Attributes {
-		if strings.EqualFold(name, s.Name) {
-			found = max(found, name) // the same one each time, if there are several spellings
-		}
-	}
-	if found != "" {
-		return r.Attributes[found], true
-	}
-	if i := slices.IndexFunc(r.Descriptor, func(e request.Entry) bool { return strings.EqualFold(e.Name, s.Name) }); i >= 0 {
-		return r.Descriptor[i].Value, true
+	if value, ok := r.GivenHeader(s.Name); ok {
+		return value, true
 	}
 	for i := range in.Attributes {
 		a := &in.Attributes[i]

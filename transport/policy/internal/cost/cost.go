@@ -81,6 +81,12 @@ func (c *Cost) read(l *callers.Lookup, m *pattern.Pattern) (hits uint32, ok, par
 		hits, ok = ParseHits(result.Text)
 		return hits, ok, result.Partial
 	}
+	if c.From.Kind == request.FromHeader && l.Request.Header == nil {
+		if given, _ := l.Request.GivenHeader(c.From.Name); strings.TrimSpace(given) != "" {
+			hits, ok = ParseHits([]byte(given))
+			return hits, ok, false
+		}
+	}
 	v := callers.Reading{State: request.Absent}
 	l.ReadAttribute(&v, &c.Value, m)
 	if v.State == request.Present {

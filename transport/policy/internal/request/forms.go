@@ -88,17 +88,35 @@ func sameEscapedName(escaped, name string) bool {
 }
 
 // sameFieldName compares names in queries and forms as the most tolerant application does. For ASP.NET their case does not
-// matter. PHP skips blanks in front of a name, ends it at a NUL, and turns dots and blanks into underscores. For PHP and Express
+// matter. PHP skips blanks in front of a name, ends it at a NUL, and turns dots, blanks and unclosed brackets into underscores. For PHP and Express
 // `a[]` and `a[0]` are a list, which an application may use like its only element.
 func sameFieldName(sent, name string) bool {
 	sent, _, _ = strings.Cut(strings.TrimLeft(sent, " "), "\x00")
 	if list, index, ok := strings.Cut(sent, "["); ok && strings.TrimLeft(index, "0123456789") == "]" && !strings.HasSuffix(name, "]") {
 		sent = list
 	}
-	return strings.EqualFold(sent, name) || len(sent) == len(name) && strings.EqualFold(underscores.Replace(sent), underscores.Replace(name))
+	return strings.EqualFold(sent, name) || (len(sent) == len(name) && strings.EqualFold(phpName(sent), phpName(name)))
+}
+
+// phpName returns the name under which PHP shows a parameter, form field or cookie.
+func phpName(name string) string {
+	if _, index, _ := strings.Cut(name, "["); strings.Contains(index, "]") {
+		return underscores.Replace(name) // the brackets are those of a list
+	}
+	return underscores.Replace(strings.ReplaceAll(name, "[", "_"))
 }
 
 var underscores = strings.NewReplacer(".", "_", " ", "_")
+
+// sameCookieName reports whether an application may take a cookie for the one with this name. sameCase says that
+// it need not ignore case for that.
+func sameCookieName(sent, name string) (same, sameCase bool) {
+	if len(sent) != len(name) {
+		return false, false
+	}
+	sent, name = phpName(sent), phpName(name)
+	return strings.EqualFold(sent, name), sent == name
+}
 
 // A pairReader keeps the pairs of a urlencoded body that have one of some names. The body passes by in parts of any size.
 type pairReader struct {

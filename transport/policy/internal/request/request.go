@@ -83,6 +83,26 @@ func (r *Request) Given(name string) (value string, ok bool) {
 	return "", false
 }
 
+// GivenHeader is Given for the name of a header, which may be in any case.
+func (r *Request) GivenHeader(name string) (value string, ok bool) {
+	if value, ok = r.Given(name); ok {
+		return value, true
+	}
+	found := ""
+	for given := range r.Attributes {
+		if strings.EqualFold(given, name) {
+			found = max(found, given) // the same one each time, if there are several spellings
+		}
+	}
+	if found != "" {
+		return r.Attributes[found], true
+	}
+	if i := slices.IndexFunc(r.Descriptor, func(e Entry) bool { return strings.EqualFold(e.Name, name) }); i >= 0 {
+		return r.Descriptor[i].Value, true
+	}
+	return "", false
+}
+
 type Stream interface {
 	// Open returns a new reader at the start of the body. An error other than io.EOF means that the
 	// rest is unreadable.

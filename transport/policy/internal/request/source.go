@@ -205,7 +205,8 @@ func (s *Source) isIn(line string) bool {
 	case s.Kind == FromCookie:
 		return slices.ContainsFunc(strings.Split(line, ";"), func(pair string) bool {
 			name, value, _ := strings.Cut(strings.Trim(pair, " \t"), "=")
-			return value != "" && strings.EqualFold(name, s.Name)
+			same, _ := sameCookieName(name, s.Name)
+			return value != "" && same
 		})
 	case s.WantedScheme() == "":
 		return strings.Trim(line, " \t") != ""
@@ -222,7 +223,8 @@ func appendCookie(dst []byte, lines []string, name string) ([]byte, bool) {
 	for _, line := range lines {
 		for pair := range strings.SplitSeq(line, ";") {
 			k, v, ok := strings.Cut(strings.Trim(pair, " \t"), "=")
-			if !ok || !strings.EqualFold(k, name) {
+			same, sameCase := sameCookieName(k, name)
+			if !ok || !same {
 				continue
 			}
 			escaped := false
@@ -233,7 +235,7 @@ func appendCookie(dst []byte, lines []string, name string) ([]byte, bool) {
 			if escaped || found && v != value {
 				return dst, false
 			}
-			value, found, exact = v, true, exact || k == name
+			value, found, exact = v, true, exact || sameCase
 		}
 	}
 	if exact {

@@ -1,0 +1,34 @@
+package gate
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// WatchBlocks calls blocked when an operator blocks the caller of an allowed request, until stop is
+// called. It may call it more than once, and just after stop. header must have the request's headers,
+// which must not change any more. The call may be released meanwhile.
+func (g *Gate) WatchBlocks(c *Call, header func(name string) []string, blocked func()) (stop func()) {
+	watcher := g.Checker.(transport.BlockWatcher)
+	request := c.Request
+	request.Header, request.Stream, request.Body = header, nil, nil
+	// The body is gone by the time of a block, so the keys that came from it are kept.
+	checks := slices.Clone(c.round.Checks)
+	for i := range checks {
+		checks[i].Key = bytes.Clone(checks[i].Key)
+	}
+	return watcher.WatchBlocks(func() {
+		// A block may name an attribute by which no rule counts. Only a new plan finds that.
+		blocksUnder := func(p *policy.Policy) bool {
+			again, plan := request, policy.Plan{Job: 1}
+			_ = p.Plan(&again, g.Clock.Now(), &plan) // the checks that fit are enough
+			return watcher.Blocks(plan.Checks)
+		}
+		if watcher.Blocks(checks) || slices.ContainsFunc(g.Policies(), blocksUnder) {
+			blocked()
+		}
+	})
+}

@@ -1,0 +1,189 @@
+package middleware
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
+)
+
+// A block also ends what its caller has open. Only streams are watched, so other requests pay nothing
+// for it. Most are known by their request. The proxy also reports those that only their response shows.
+
+// ErrBlocked is the cause (see [context.Cause]) with which the context of a WebSocket, an event
+// stream or a gRPC call is canceled when an operator blocks its caller.
+var ErrBlocked = errors.New("the caller was blocked")
+
+// lastWords is how long the handler of a canceled stream may still write, to tell the client why.
+const lastWords = time.Second
+
+// opensStream reports whether a request asks for a connection or response that may last for hours.
+func opensStream(h http.Header) bool {
+	if len(h["Upgrade"]) > 0 {
+		return true
+	}
+	if kind := h["Content-Type"]; len(kind) > 0 && grpcstatus.MediaType(kind[0]) != "" {
+		return true
+	}
+	return slices.ContainsFunc(h["Accept"], func(kinds string) bool { return strings.Contains(kinds, "text/event-stream") })
+}
+
+// A streamReporter is a writer that knows when a streaming response begins.
+type streamReporter interface {
+	// OnStream sets what to call then, on the handler's goroutine.
+	OnStream(interface{ Watch() })
+}
+
+// A stream ends a request when its caller is blocked. The zero stream does nothing.
+type stream struct {
+	limiter *limiter
+	call    *gate.Call
+	header  http.Header
+	w       http.ResponseWriter
+	unwatch func() // nil: the request is not watched
+
+	mu      sync.Mutex // protects the following fields once the request is watched
+	cancel  context.CancelCauseFunc
+	conn    net.Conn // the handler has taken it over
+	ended   bool     // the handler has returned
+	blocked bool
+}
+
+var streams = sync.Pool{New: func() any { return new(stream) }}
+
+// serveStream is serve for a Checker that reports blocks.
+func (l *limiter) serveStream(next http.Handler, w http.ResponseWriter, r *http.Request, c *gate.Call) {
+	known := opensStream(r.Header)
+	reporter, reports := w.(streamReporter)
+	if !known && !reports {
+		l.serve(next, w, r, c.Work)
+		return
+	}
+	s := streams.Get().(*stream)
+	s.limiter, s.call, s.header, s.w = l, c, r.Header, w
+	defer s.end()
+	if known || (c.Work != nil && c.Work.CountsTokens()) { // those would be drained if only their connection ended
+		var ctx context.Context
+		ctx, s.cancel = context.WithCancelCause(r.Context())
+		original := r
+		r = r.WithContext(ctx)
+		defer func() { original.MultipartForm, original.Pattern = r.MultipartForm, r.Pattern }()
+	}
+	if known {
+		s.Watch()
+	} else {
+		reporter.OnStream(s)
+	}
+	if len(r.Header["Upgrade"]) > 0 {
+		w = upgrader{w, s}
+	}
+	l.serve(next, w, r, c.Work)
+}
+
+// Watch begins to watch for blocks.
+func (s *stream) Watch() {
+	if s.unwatch == nil {
+		s.unwatch = s.limiter.WatchBlocks(s.call, s.header.Clone().Values, s.block)
+	}
+}
+
+func (s *stream) block() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended || s.blocked {
+		return
+	}
+	s.blocked = true
+	s.limiter.Log.Info("ending the stream of a blocked caller", "client", s.call.Request.Peer.String())
+	client := http.NewResponseController(s.w)
+	if s.cancel == nil {
+		// These end the request as if its client had left.
+		_ = client.SetWriteDeadline(time.Unix(1, 0))
+		_ = client.SetReadDeadline(time.Unix(1, 0))
+		return
+	}
+	s.cancel(ErrBlocked)
+	if s.conn != nil {
+		_ = s.conn.SetDeadline(time.Unix(1, 0))
+		go s.conn.Close() // it may wait for the client
+		return
+	}
+	_ = client.SetWriteDeadline(time.Now().Add(lastWords))
+}
+
+func (s *stream) end() {
+	if s.cancel != nil {
+		s.cancel(nil)
+	}
+	if s.unwatch == nil {
+		*s = stream{}
+		streams.Put(s)
+		return
+	}
+	s.unwatch()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ended = true // a late call of block may still come, so the stream is not used again
+}
+
+// An upgrader tells its stream of the connection that the handler takes over.
+type upgrader struct {
+	http.ResponseWriter
+	stream *stream
+}
+
+func (u upgrader) Unwrap() http.ResponseWriter { return u.ResponseWriter }
+
+// Flush is for handlers that look for http.Flusher.
+func (u upgrader) Flush() { _ = u.FlushError() }
+
+func (u upgrader) FlushError() error { return http.NewResponseController(u.ResponseWriter).Flush() }
+
+func (u upgrader) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	s := u.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.blocked {
+		return nil, nil, ErrBlocked
+	}
+	conn, rw, err := http.NewResponseController(u.ResponseWriter).Hijack()
+	s.conn = conn
+	return conn, rw, err
+}
+
+// WatchBlocks implements transport.BlockWatcher. Nodes do not tell a client of blocks, so it asks while there are any.
+func (b *remoteBlocks) WatchBlocks(changed func()) (stop func()) {
+	done := make(chan struct{})
+	start := time.AfterFunc(staleAfter, func() {
+		tick := time.NewTicker(staleAfter)
+		defer tick.Stop()
+		for {
+			if len(b.Attributes()) > 0 {
+				changed()
+			}
+			select {
+			case <-tick.C:
+			case <-done:
+				return
+			}
+		}
+	})
+	return func() {
+		start.Stop()
+		close(done)
+	}
+}
+
+// Blocks implements transport.BlockWatcher.
+func (b *remoteBlocks) Blocks(checks []transport.Check) bool {
+	return slices.ContainsFunc(checks, func(c transport.Check) bool { return len(c.Address) > 0 || b.Blocked(c.Key) })
+}

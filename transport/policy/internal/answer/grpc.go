@@ -1,0 +1,126 @@
+package answer
+
+import (
+	"cmp"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
+	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
+	"github.com/stint-limiter/stint/transport/policy/internal/request"
+)
+
+// A policy writes its denial for HTTP or for gRPC. This file derives the one for the other protocol.
+
+// A Protocol is what a caller speaks. The zero Protocol is unknown: the caller gets the denial as
+// the policy writes it.
+type Protocol struct {
+	known    bool
+	grpcType string // the content type of a gRPC response; "": the caller speaks plain HTTP
+}
+
+// ProtocolOf tells a request's protocol by its content type. A request without headers names it in
+// the attribute content-type.
+func ProtocolOf(r *request.Request) Protocol {
+	if len(r.Descriptor) > 0 {
+		return Protocol{} // Envoy's rate limit filter adapts the denial itself
+	}
+	contentType, _ := r.GivenHeader("Content-Type")
+	if r.Header != nil {
+		if all := r.Header("Content-Type"); len(all) > 0 {
+			contentType = all[0]
+		}
+	}
+	return Protocol{known: true, grpcType: grpcstatus.MediaType(contentType)}
+}
+
+// forms are a denial for each protocol.
+type forms struct{ http, grpc *Denied }
+
+func (d *Denied) in(p Protocol) *Denied {
+	switch {
+	case !p.known || d.forms.http == nil:
+		return d
+	case p.grpcType != "":
+		return d.forms.grpc
+	}
+	return d.forms.http
+}
+
+func isGRPCHeader(h HeaderTemplate) bool {
+	return strings.HasPrefix(pattern.CanonicalHeader(h.Name), "Grpc-")
+}
+
+func isContentType(h HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Content-Type" }
+
+// DeriveForms derives the denial for each protocol. Sent and SentType must be set.
+func (d *Denied) DeriveForms() {
+	plain, grpc := *d, *d
+	if d.replaced != nil && d.ContentType == grpcType {
+		plain.Body, plain.Problem, plain.ContentType = d.replaced.Body, d.replaced.Problem, d.replaced.ContentType
+		plain.Sent = slices.DeleteFunc(slices.Clone(d.Sent), func(h HeaderTemplate) bool {
+			return isContentType(h) && grpcstatus.MediaType(h.Value.Text) != ""
+		})
+		if !slices.ContainsFunc(plain.Sent, isContentType) {
+			plain.SentType = plain.ContentType
+		}
+	}
+	if d.Status == statusGRPC && d.replaced != nil {
+		plain.Status = d.replaced.Status
+	}
+	plain.Sent = slices.DeleteFunc(slices.Clone(plain.Sent), isGRPCHeader)
+
+	grpc.Status, grpc.Body, grpc.Problem, grpc.SentType = statusGRPC, Template{}, false, ""
+	grpc.Sent = slices.DeleteFunc(slices.Clone(d.Sent), isContentType)
+	if !has(grpc.Sent, grpcstatus.Header) {
+		grpc.Sent = append(grpc.Sent, HeaderTemplate{Name: "grpc-status", Value: ownTemplate(grpcstatus.ResourceExhausted)})
+	}
+	for i, h := range grpc.Sent {
+		if len(d.Cors) > 0 && h.Name == "Access-Control-Expose-Headers" {
+			grpc.Sent[i].Value = ownTemplate(h.Value.Text + ", grpc-status, grpc-message, grpc-status-details-bin")
+		}
+	}
+	d.forms = forms{&plain, &grpc}
+}
+
+// grpcType is the content type of a denial that the policy writes for gRPC.
+const grpcType = "application/grpc"
+
+// value returns the value of a header that has been added, or "".
+func (a *Answer) value(name string) string {
+	from := 0
+	for i, to := range a.ends {
+		if strings.EqualFold(a.Headers[i].Name, name) {
+			return string(a.text[from:to])
+		}
+		from = to
+	}
+	return ""
+}
+
+// addGRPC adds a message and the retry information for a gRPC caller, unless the policy has its own.
+func (a *Answer) addGRPC(d *Denied, n *numbers, message string) {
+	if own := a.value(grpcstatus.MessageHeader); own == "" {
+		a.add("grpc-message", message)
+	} else {
+		decoded, _ := url.PathUnescape(own)
+		message = cmp.Or(decoded, own)
+	}
+	tellsWait := slices.ContainsFunc(d.Sent, func(h HeaderTemplate) bool { return h.Value.Uses(waits...) })
+	pushback := n.of[ValueRetryAfterMs]
+	if n.never {
+		pushback = -1 // gRPC's way to say "do not retry"
+	} else if !tellsWait {
+		return // the policy keeps the wait to itself
+	}
+	if a.value("Grpc-Retry-Pushback-Ms") == "" {
+		a.add("grpc-retry-pushback-ms", strconv.FormatInt(pushback, 10))
+	}
+	code, err := strconv.Atoi(a.value(grpcstatus.Header))
+	if err == nil && !n.never && a.value("Grpc-Status-Details-Bin") == "" {
+		a.add("grpc-status-details-bin", grpcstatus.RetryDetails(code, message, time.Duration(pushback)*time.Millisecond))
+	}
+}
