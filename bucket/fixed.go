@@ -103,7 +103,8 @@ func (l *line) fixedRefund(now, at Instant, hits uint64) bool {
 	if at < 0 || at >= l.fixedStart() {
 		l.marks[fixedHits] = subSat(l.marks[fixedHits], hits)
 	}
-	return true // with no hits left, the line still says when its window ends
+	// With no hits left, an aligned window still says when it ends. One that began with a refunded hit has not begun.
+	return l.marks[fixedHits] > 0 || l.aux() != firstHit
 }
 
 const (

@@ -241,6 +241,9 @@ func (h *lender) step() {
 			if got := h.idealSpent(i, w.Limit); out.Current < got {
 				h.fail("want %d: %d spent, the line knows of %d", i, got, out.Current)
 			}
+			if w.Limit.Algorithm == FirstHitWindow && out.Current == 0 {
+				h.truth[i] = nil // a window without hits has ended
+			}
 		}
 	}
 }

@@ -162,6 +162,9 @@ func (d *modelFixed) spend(now Instant, _ Limit, n uint64) Instant {
 func (d *modelFixed) refund(now, when, at Instant, _ Limit, n uint64) {
 	if now < d.end && (at < 0 || when >= d.from) {
 		d.hits = subSat(d.hits, n)
+		if d.firstHit && d.hits == 0 {
+			*d = modelFixed{w: d.w, firstHit: true, in: d.in} // the window has not begun
+		}
 	}
 }
 

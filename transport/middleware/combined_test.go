@@ -219,3 +219,13 @@ func TestARequestThatDoesNotCountRefundsItself(t *testing.T) {
 		s.want("/", 429, "30")
 	})
 }
+
+func TestARefundedHitStartsNoWindow(t *testing.T) {
+	inSite(t, "first_hit_window", func(s *site) {
+		s.enforce("login: { limits: 1/5s first_hit_window, outcomes: 401 }")
+		s.get("/")
+		time.Sleep(3 * time.Second)
+		s.get("/?status=401")
+		s.want("/", 429, "5")
+	})
+}
