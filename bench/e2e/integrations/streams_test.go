@@ -24,6 +24,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/transport/client"
+	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/middleware"
 )
 
 const streamPatience = 20 * time.Second
@@ -134,7 +137,7 @@ func TestGRPCCallersBehindTheProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	client := healthpb.NewHealthClient(conn)
+	caller := healthpb.NewHealthClient(conn)
 	ctx, cancel := context.WithTimeout(t.Context(), streamPatience)
 	defer cancel()
 
@@ -144,7 +147,7 @@ func TestGRPCCallersBehindTheProxy(t *testing.T) {
 		if want != codes.OK {
 			request.Service = "unknown"
 		}
-		if _, err = client.Check(ann, request); status.Code(err) != want {
+		if _, err = caller.Check(ann, request); status.Code(err) != want {
 			t.Fatalf("call %d returned %v, want %v", i+1, err, want)
 		}
 	}
@@ -156,7 +159,7 @@ func TestGRPCCallersBehindTheProxy(t *testing.T) {
 		t.Errorf("the denial has the detail %v, want a RetryInfo of about 15m", details[0])
 	}
 
-	watch, err := client.Watch(metadata.AppendToOutgoingContext(ctx, "x-user", "bob"), &healthpb.HealthCheckRequest{})
+	watch, err := caller.Watch(metadata.AppendToOutgoingContext(ctx, "x-user", "bob"), &healthpb.HealthCheckRequest{})
 	if err == nil {
 		_, err = watch.Recv()
 	}
@@ -166,5 +169,32 @@ func TestGRPCCallersBehindTheProxy(t *testing.T) {
 	kit.Expect(t, 0, "blocked", "block", "user=bob", "--admin", node.Admin())
 	if _, err := watch.Recv(); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("the stream of a blocked caller ended with %v, want ResourceExhausted", err)
+	}
+}
+
+func TestABlockEndsAWebSocketOfTheMiddlewareOverAClient(t *testing.T) {
+	t.Parallel()
+	cluster := kit.StartCluster(t, 1)
+	remote, err := client.New(client.Config{Addrs: cluster.Checks(), Timeout: streamPatience})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer remote.Close()
+	rules := doortest.Policy(t, usersPolicy+"  all: { key: [user], limits: 100/1m }\n")
+	api := httptest.NewServer(middleware.New(remote, rules)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn, rw, err := w.(http.Hijacker).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer conn.Close()
+		fmt.Fprint(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+		io.Copy(conn, rw)
+	})))
+	defer api.Close()
+	_, rest := openStream(t, api.Listener.Addr().String(), "/", "ann", "Connection: Upgrade\r\nUpgrade: websocket\r\n")
+	kit.Expect(t, 0, "blocked", "block", "user=ann", "--admin", cluster.Nodes[0].Admin())
+	if _, err := rest.ReadByte(); err != io.EOF {
+		t.Errorf("reading after the block returned %v, want the end of the connection", err)
 	}
 }
