@@ -28,6 +28,7 @@ type contact struct {
 	// finished is the last run of the member that has ended its connections. ended is the last one that did so, and then nobody listened there: see forget.go.
 	finished, ended uint64
 	finishedAt      time.Duration
+	heardAt         time.Duration // when its last packet arrived
 }
 
 // A link leads to one run of a member.

@@ -17,6 +17,9 @@ import (
 //
 // A process has ended for certain if its connections were finished in order, and then its machine answered that nobody listens there. A cut network can do
 // neither. A firewall that refuses what it does not let through breaks connections off, and finishes none.
+//
+// Behind a proxy, such as the sidecar of a service mesh, no connection is refused: the proxy accepts it and hangs up. A proxy does that in a cut network too,
+// but there it finishes the member's connections only after a timeout. So hanging up counts if they were finished right after the member's last heartbeat.
 
 // forgetAfter is how long a process that has ended may take to start again.
 const forgetAfter = time.Minute

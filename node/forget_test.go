@@ -102,3 +102,43 @@ func TestAMissingMemberOutlastsThoseThatLeave(t *testing.T) {
 		}
 	})
 }
+
+// A node is killed behind a sidecar, which goes on accepting connections and hangs up on them. That is
+// as certain an end as a refused connection. A sidecar does the same when the network is cut, but then
+// the member was silent before its connections ended.
+func TestADeadMemberBehindAProxyIsForgotten(t *testing.T) {
+	for name, c := range map[string]struct {
+		silentFor time.Duration
+		want      members.State
+	}{
+		"killed":  {0, members.Forgotten},
+		"cut off": {10 * time.Second, members.Dead},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				s := newSimOfThree(t, simDistance{patience: 4}) // most of the CPU time goes into ticks
+				defer s.end()
+				s.boot()
+				a, gone := s.get("a"), s.get("c")
+				time.Sleep(7 * time.Millisecond) // between two heartbeats
+				s.crash(gone, c.silentFor > 0)
+				if c.silentFor > 0 {
+					time.Sleep(c.silentFor)
+					a.Ended(gone.self(), true) // the sidecar gives up
+				}
+				proxy, err := s.peers.Listen(netip.AddrPortFrom(s.addr("c"), 7071).String())
+				s.must(err)
+				defer proxy.Close()
+				s.inBackground(func() {
+					for conn, err := proxy.Accept(); err == nil; conn, err = proxy.Accept() {
+						conn.Close()
+					}
+				})
+				time.Sleep(forgetAfter + 20*time.Second)
+				if m, _ := a.members.View().Get("c"); m.State != c.want {
+					t.Errorf("c is %v, want %v", m.State, c.want)
+				}
+			})
+		})
+	}
+}

@@ -69,8 +69,9 @@ type loop struct {
 	healing      healing      // split.go
 	reach        reach        // reach.go
 
-	policyWatch policyWatch
-	routeCache  routeCache
+	policyWatch  policyWatch
+	warningWatch warningWatch
+	routeCache   routeCache
 
 	// When the loop last did what it does now and then, see due.
 	lookedAt, sweptAt, summedUpAt, timedAt, measuredAt time.Duration
@@ -171,6 +172,7 @@ func (lp *loop) sumUp() {
 	lp.reportTable()
 	lp.reportSlow()
 	lp.measureSilentMembers()
+	lp.updateWarnings()
 }
 
 // sweep drops expired lines of some partitions. It runs beside the loop: with ten million lines it takes 5 ms.

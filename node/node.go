@@ -29,13 +29,14 @@ type Node struct {
 	table  *bucket.Table                 // the lines of all partitions, held ones and copies
 	pulse  *pulse                        // says whether the loop is alive; without a fresh tick the node decides nothing
 
-	phase        atomic.Int32 // a Phase; only rises
-	homeReceived atomic.Bool  // the node holds the partitions that it is home to, or has waited long enough for them
-	asked        atomic.Bool  // a caller or a member has asked for a decision since the last tick
-	draining     atomic.Bool  // Drain was called: the node is not ready, but still decides
-	cannotDecide atomic.Bool  // the node still starts, and no member can decide for it: failure_mode answers at once
-	roundTimeout atomic.Int64 // Timers.RoundTimeout, extended for the round-trip time
-	obstacles    obstacles    // why the node is not ready
+	phase        atomic.Int32              // a Phase; only rises
+	homeReceived atomic.Bool               // the node holds the partitions that it is home to, or has waited long enough for them
+	asked        atomic.Bool               // a caller or a member has asked for a decision since the last tick
+	draining     atomic.Bool               // Drain was called: the node is not ready, but still decides
+	cannotDecide atomic.Bool               // the node still starts, and no member can decide for it: failure_mode answers at once
+	roundTimeout atomic.Int64              // Timers.RoundTimeout, extended for the round-trip time
+	obstacles    obstacles                 // why the node is not ready
+	warnings     atomic.Pointer[[]Warning] // see warnings.go
 	policies     policies
 
 	// routes has one route per partition, never nil. Only the loop stores them.
@@ -142,6 +143,9 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 		NextMail: func(lane peer.MailLane, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },
 		Undelivered: func(_ peer.MailLane, err error) {
 			lp.mailFailed(m, err)
+			if errors.Is(err, peer.ErrHungUp) {
+				lp.notices.runInLoop(func(lp *loop) { lp.noteHungUp(m) })
+			}
 			if errors.Is(err, peer.ErrUnreachable) || errors.Is(err, peer.ErrRestarted) {
 				lp.notices.runInLoop(func(lp *loop) { lp.noteUnreachable(m) })
 			}

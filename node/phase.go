@@ -41,7 +41,7 @@ func (lp *loop) updatePhase() {
 			lp.updateView()
 		}
 	case Serving:
-		if !lp.homeReceived.Load() && (time.Since(lp.servingSince) >= maxHomeWait || lp.machine.Counts().HomeNotHeld == 0) {
+		if !lp.homeReceived.Load() && lp.hasWaitedForHome() {
 			lp.homeReceived.Store(true)
 			lp.log.Info("ready", "holds", lp.figures.Held, "after", time.Since(lp.servingSince).Round(time.Millisecond))
 		}
@@ -50,6 +50,15 @@ func (lp *loop) updatePhase() {
 			lp.release()
 		}
 	}
+}
+
+// hasWaitedForHome reports whether a serving node may become ready. It does not wait for ever for
+// partitions that other members decide for. It does wait for those that nobody holds.
+func (lp *loop) hasWaitedForHome() bool {
+	if lp.machine.Counts().HomeNotHeld == 0 {
+		return true
+	}
+	return time.Since(lp.servingSince) >= maxHomeWait && lp.machine.Unheld() == 0
 }
 
 // beginServing ends the start. From now on the node may hold partitions.

@@ -50,6 +50,7 @@ func (lp *loop) handleMail() {
 // noteHeard notes that a member is there, whatever gossip says.
 func (lp *loop) noteHeard(m peer.Member) {
 	c := lp.contacts.get(m.Name)
+	c.heardAt = lp.lastTick
 	if lp.lastTick > c.finishedAt { // else the packet may have come before the end
 		c.finished, c.ended = 0, 0
 	}
@@ -72,6 +73,14 @@ func (lp *loop) noteUnreachable(m peer.Member) {
 		c.ended = m.StartID
 	}
 	lp.step(hold.Unreachable{Name: m.Name, StartID: m.StartID})
+}
+
+// noteHungUp notes that something accepts connections at the address of this run of a member, and closes them unanswered: see forget.go.
+func (lp *loop) noteHungUp(m peer.Member) {
+	c := lp.contacts.get(m.Name)
+	if c.finished == m.StartID && c.finishedAt-c.heardAt <= lp.cfg.Timers.AnnounceEvery {
+		c.ended = m.StartID
+	}
 }
 
 func (lp *loop) handleDelivery(it *mail.Delivery) {

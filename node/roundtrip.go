@@ -3,6 +3,9 @@ package node
 import (
 	"context"
 	"time"
+
+	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // measureEvery is how often a live member that responds to nothing else gets a query, to find out
@@ -12,6 +15,14 @@ const measureEvery = 2 * time.Second
 // extraConnections is how many connections a node opens to all members together, beyond one lane for
 // each. Every member's budget for the peer port has room for them.
 const extraConnections = 64
+
+// RoundTrip returns the network round-trip time to a member, or 0 if it is not known.
+func (n *Node) RoundTrip(m members.Member) time.Duration {
+	if l := n.contacts.find(peer.Member{Name: m.Name, StartID: m.StartID}); l != nil && m.Live() {
+		return l.pipe.RoundTrip()
+	}
+	return 0
+}
 
 // followRoundTrips fits the timers to the farthest member, and the lanes to the size of the cluster.
 func (lp *loop) followRoundTrips() {

@@ -13,14 +13,17 @@ import (
 type CopyReport struct {
 	// Pending is how many partitions have counts that fewer other nodes have than should.
 	Pending int `json:"pending"`
+	// Unheld is how many partitions have no holder that this node knows of. Older releases omit it.
+	Unheld int `json:"unheld,omitempty"`
 	// Ring names the members that this node sees.
 	Ring string `json:"ring"`
 }
 
 // CopyReport returns this node's report.
 func (n *Node) CopyReport() *CopyReport {
-	counts := n.Stats().Counts
-	r := &CopyReport{Pending: counts.BackupPending}
+	stats := n.Stats()
+	counts := stats.Counts
+	r := &CopyReport{Pending: counts.BackupPending, Unheld: stats.Unheld}
 	if n.cfg.NoBackups {
 		r.Pending = counts.Held
 	}
@@ -49,6 +52,8 @@ func (n *Node) Unsettled(reports map[string]*CopyReport) []string {
 		switch r := reports[name]; {
 		case r == nil:
 			why = append(why, name+" runs a release that does not report its replication status")
+		case r.Unheld > 0:
+			why = append(why, fmt.Sprintf("%s sees %d partitions without a holder", name, r.Unheld))
 		case r.Pending > 0:
 			why = append(why, fmt.Sprintf("%s has %d under-replicated partitions", name, r.Pending))
 		case r.Ring != reports[n.cfg.Name].Ring:

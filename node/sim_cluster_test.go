@@ -39,19 +39,20 @@ type sim struct {
 	hasher bucket.Hasher // of the cluster that began with the first secret
 	ledger *ledger
 
-	data       string // a directory for snapshots; "": none
-	noLeases   bool
-	patience   map[string]float64 // what nodes say of their timers, by name
-	large      *simLarge          // what the nodes of a large cluster share; nil: each node has its own, and work takes no time
-	zones      int                // how many zones there are; 0: nodes do not know theirs
-	copies     int                // Config.Copies
-	timers     hold.Timers        // Config.Timers
-	distance   simDistance
-	hot        bool     // some keys have large limits, and are asked for all the time
-	names      []string // of the hosts: first the members, then those that join later
-	first      int      // how many are members at first
-	steps      []simStep
-	background sync.WaitGroup // goroutines that must end before the bubble may
+	data        string // a directory for snapshots; "": none
+	noLeases    bool
+	patience    map[string]float64 // what nodes say of their timers, by name
+	large       *simLarge          // what the nodes of a large cluster share; nil: each node has its own, and work takes no time
+	zones       int                // how many zones there are; 0: nodes do not know theirs
+	copies      int                // Config.Copies
+	timers      hold.Timers        // Config.Timers
+	dropsClaims atomic.Bool        // nodes accept packets with claims, and drop them
+	distance    simDistance
+	hot         bool     // some keys have large limits, and are asked for all the time
+	names       []string // of the hosts: first the members, then those that join later
+	first       int      // how many are members at first
+	steps       []simStep
+	background  sync.WaitGroup // goroutines that must end before the bubble may
 
 	mu         sync.Mutex // protects following fields
 	up         map[string]*simNode
@@ -174,6 +175,16 @@ func (s *sim) start(name string, first bool) *simNode {
 			}
 			return peer.NewPipe(c)
 		},
+	}
+	cfg.Server = func(c peer.ServerConfig) (*peer.Server, error) {
+		deliver := c.Mail
+		c.Mail = func(from peer.Member, packet []byte) error {
+			if s.dropsClaims.Load() && hasClaim(from, packet) {
+				return nil
+			}
+			return deliver(from, packet)
+		}
+		return peer.NewServer(c)
 	}
 	if !long {
 		cfg.buildRing = cachedRing

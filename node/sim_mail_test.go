@@ -3,8 +3,12 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/mail"
+	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -48,4 +52,16 @@ func (s *sim) hangUp(x *simNode) {
 	for _, other := range s.live() {
 		other.Ended(x.self(), true)
 	}
+}
+
+// hasClaim reports whether a packet has a hold.ClaimRequest.
+func hasClaim(from peer.Member, packet []byte) bool {
+	inbox := mail.NewInbox(ring.Partitions, new(mail.Stats))
+	if inbox.Deliver(from, packet) != nil {
+		return false
+	}
+	return slices.ContainsFunc(inbox.Take(), func(d mail.Delivery) bool {
+		_, claim := d.Message.(*hold.ClaimRequest)
+		return claim
+	})
 }

@@ -98,6 +98,8 @@ type Stats struct {
 
 	// Counts has the partitions by state.
 	Counts hold.Counts
+	// Unheld is how many partitions have no holder now, as far as this node knows. It is 0 while the node starts.
+	Unheld int
 	// Coming has the partitions of Counts.HomeNotHeld by their holder. "": this node knows none.
 	Coming map[string]int
 	// LastMove has the partitions that came to this node last. Zero: none has come yet.
@@ -121,7 +123,8 @@ type Stats struct {
 // Pipe has the counters of the pipe to another member.
 type Pipe struct {
 	*peer.PipeStats
-	Healthy bool
+	Healthy   bool
+	RoundTrip time.Duration // 0: not known yet
 }
 
 // newFigures returns what the loop counts, at the start. Metrics have all reasons and causes, also those that were never counted.
@@ -138,6 +141,9 @@ func (lp *loop) publishFigures() {
 	s := lp.figures
 	s.HeldBecause, s.Resets = maps.Clone(s.HeldBecause), maps.Clone(s.Resets)
 	s.Counts, s.Coming = lp.machine.Counts(), lp.machine.Coming()
+	if lp.Phase() == Serving {
+		s.Unheld = lp.machine.Unheld()
+	}
 	_, s.BackupLag = lp.machine.BackupLag(lp.changes)
 	s.Whole = len(lp.wholeCluster.members)
 	s.Visible = s.Whole
@@ -172,6 +178,8 @@ func (n *Node) Stats() Stats {
 		}
 		s.Jobs[op.String()] = results
 	}
-	n.contacts.eachLink(func(c *contact, l *link) { s.Pipes[c.name] = Pipe{l.pipe.Stats(), l.pipe.Healthy()} })
+	n.contacts.eachLink(func(c *contact, l *link) {
+		s.Pipes[c.name] = Pipe{l.pipe.Stats(), l.pipe.Healthy(), l.pipe.RoundTrip()}
+	})
 	return s
 }

@@ -18,6 +18,46 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="StintClockWrong",alertstate="firing",job="stint",instance="n3",severity="ticket"}', value: 1 }
 
+  - name: partitions have no holder
+    interval: 1m
+    input_series:
+      - { series: 'stint_cluster_warning{job="stint",instance="n0",cause="no-holder"}', values: '0 1 0x9' }
+      - { series: 'stint_cluster_warning{job="stint",instance="n1",cause="no-holder"}', values: '0 1x10' }
+      - { series: 'stint_ready{job="stint",instance="n1"}', values: '1x11' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="StintNoHolder",alertstate="firing",job="stint",instance="n1",cause="no-holder",severity="page"}', value: 1 }
+
+  - name: nodes are too far apart for `--patience`
+    interval: 1m
+    input_series:
+      - { series: 'stint_cluster_warning{job="stint",instance="n0",cause="round-trip"}', values: '0 1 0x9' }
+      - { series: 'stint_cluster_warning{job="stint",instance="n1",cause="round-trip"}', values: '0 1x10' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 7m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="StintMembersTooFar",alertstate="firing",job="stint",instance="n1",cause="round-trip",severity="ticket"}', value: 1 }
+
+  - name: a firewall blocks gossip over UDP
+    interval: 1m
+    input_series:
+      - { series: 'stint_cluster_warning{job="stint",instance="n0",cause="udp"}', values: '0 1 0x9' }
+      - { series: 'stint_cluster_warning{job="stint",instance="n1",cause="udp"}', values: '0 1x10' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 7m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="StintUDPBlocked",alertstate="firing",job="stint",instance="n1",cause="udp",severity="ticket"}', value: 1 }
+
   - name: a node's event loop stalls
     interval: 1m
     input_series:

@@ -39,6 +39,27 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is not ready'
           description: Its /readyz endpoint lists the reasons.
+      - alert: StintNoHolder
+        expr: stint_cluster_warning{cause="no-holder"} == 1 and ignoring (cause) stint_ready == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} sees partitions without a holder'
+          description: No node decides their checks, so failure_mode applies. The nodes do not respond to each other in time. Run stint health for the cause. Check their CPU and the firewall for the peer port, or raise --patience on all nodes.
+      - alert: StintMembersTooFar
+        expr: stint_cluster_warning{cause="round-trip"} == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} is farther from a peer than its timeouts cover'
+          description: Checks may time out, and a failover may be slow or exceed a limit. Set the --patience that stint health names on all nodes, or run one cluster per region.
+      - alert: StintUDPBlocked
+        expr: stint_cluster_warning{cause="udp"} == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} cannot gossip over UDP'
+          description: Changes of membership take longer to spread. Open the gossip port for UDP between all nodes. stint health names the peers.
       - alert: StintMostDenied
         expr: (cluster_allowed:stint_checks:rate2m{allowed="false"} > 10) > ignoring (allowed) cluster_allowed:stint_checks:rate2m{allowed="true"}
         for: 5m

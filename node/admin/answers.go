@@ -15,7 +15,9 @@ type Members struct {
 	Phase string `json:"phase"` // starting, serving or leaving
 	// NotReady has the causes why this node is not ready. A ready node has none.
 	NotReady []node.Obstacle `json:"not_ready,omitempty"`
-	Members  []Member        `json:"members"`
+	// Warnings has the faults of the network or the cluster that this node sees now.
+	Warnings []node.Warning `json:"warnings,omitempty"`
+	Members  []Member       `json:"members"`
 	// PolicyDifferences has the policies that are not the same on all members.
 	PolicyDifferences []node.PolicyDifference `json:"policy_differences,omitempty"`
 	// Open says which ports of this node every machine that reaches them may use.
@@ -50,6 +52,8 @@ type Member struct {
 	Misread bool `json:"misread,omitempty"`
 	// CountsOnly: the member runs an older release. Where it is the holder, limits have no lockouts and no time zones, and count each request instead of different values.
 	CountsOnly bool `json:"counts_only,omitempty"`
+	// RoundTrip is the network round-trip time from this node, in microseconds. Left out if it is not known.
+	RoundTrip int64 `json:"round_trip_us,omitempty"`
 	// SilentSince is when a member stopped answering, in Unix milliseconds, and Why says what is known of the cause.
 	SilentSince int64  `json:"silent_since_ms,omitempty"`
 	Why         string `json:"why,omitempty"`

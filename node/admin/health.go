@@ -40,9 +40,17 @@ func (a *pages) readyz(w http.ResponseWriter, r *http.Request) {
 	for _, o := range obstacles {
 		fmt.Fprintf(w, "%s: %s\n", o.Cause, o.Text)
 	}
+	a.writeNodeWarnings(w) // they may be why the node does not become ready
+}
+
+func (a *pages) writeNodeWarnings(w io.Writer) {
+	for _, warning := range a.Node.Warnings() {
+		fmt.Fprintf(w, "%s: %s\n", warning.Cause, warning.Text)
+	}
 }
 
 func (a *pages) writeWarnings(w io.Writer) {
+	a.writeNodeWarnings(w)
 	if text := a.beganAlone(); text != "" {
 		fmt.Fprintf(w, "alone: %s\n", text)
 	}

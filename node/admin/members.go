@@ -1,10 +1,13 @@
 package admin
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"syscall"
 	"time"
@@ -16,7 +19,7 @@ import (
 )
 
 func (a *pages) members(request *http.Request) (any, error) {
-	page := Members{Phase: a.Node.Phase().String(), NotReady: a.Node.Obstacles(), Members: []Member{}, You: access.Owner(request), Open: a.Access.Open}
+	page := Members{Phase: a.Node.Phase().String(), NotReady: a.Node.Obstacles(), Warnings: a.Node.Warnings(), Members: []Member{}, You: access.Owner(request), Open: a.Access.Open}
 	r := a.Node.Ring()
 	if r != nil {
 		page.Ring = r.ID().String()
@@ -31,6 +34,7 @@ func (a *pages) members(request *http.Request) (any, error) {
 			Name: m.Name, State: m.State.String(), Self: m.Name == a.Node.Name(), Serving: m.Serving, Leaving: m.Leaving,
 			StartID: m.StartID, Ring: ring.ID(m.RingID).String(), Checks: m.DataAddr, Peers: m.PeerAddr, Version: m.Version, Zone: m.Zone, TZData: m.TZData, Patience: m.Patience,
 			Policies: policiesOf(policies, m.Name), Misread: a.Node.Misread(m), CountsOnly: a.Node.CountsOnly(m.Name),
+			RoundTrip: a.Node.RoundTrip(m).Microseconds(),
 		}
 		if r != nil {
 			row.Partitions = r.PartitionCount(m.Name)
@@ -89,6 +93,8 @@ const (
 	callTime = 300 * time.Millisecond
 	// maxCalls bounds the members that are called. Of more, one knows enough.
 	maxCalls = 20
+	// maxResponseHead bounds what is read of a response.
+	maxResponseHead = 4 << 10
 )
 
 // explainSilence says of members that do not answer since when, and what a connection to them tells of the cause.
@@ -115,10 +121,25 @@ func whySilent(address string) string {
 	c, err := net.DialTimeout("tcp", address, callTime)
 	switch {
 	case err == nil:
-		_ = c.Close()
-		return "It accepts connections, so it is stalled or gossip cannot reach it. Check its CPU and the firewall."
+		defer c.Close()
+		return whoAccepted(c)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "Its host is up, but the node is not running. Check its log and start it."
 	}
 	return "Cannot connect to " + address + ": the host is down, or there is a network partition."
+}
+
+// whoAccepted tells a node from a proxy in front of it, such as the sidecar of a service mesh. The
+// proxy accepts connections when the node is gone too, but then it hangs up or reports an error.
+func whoAccepted(c net.Conn) string {
+	_ = c.SetDeadline(time.Now().Add(callTime)) // if it fails, so does the read
+	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: stint\r\n\r\n")
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, maxResponseHead)), nil)
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return "It accepts connections but does not respond, so it is stalled or gossip cannot reach it. Check its CPU and the firewall."
+	case err == nil && response.StatusCode == http.StatusMethodNotAllowed:
+		return "It responds on its peer port, so gossip cannot reach it. Check the firewall for its gossip port, over TCP and UDP."
+	}
+	return "A proxy accepts connections for it, but the node is not running or the proxy cannot reach it. Check its log and start it."
 }

@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"io"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -32,5 +34,35 @@ func TestRefusedPeersThatAreMembersNow(t *testing.T) {
 	}
 	if got := refused(v); !slices.Equal(got, []RefusedPeer{{"b", "", "old"}, {"c", "10.0.0.3:7072", "old"}}) {
 		t.Errorf("%v", got)
+	}
+}
+
+func TestWhoAcceptedTellsANodeFromAProxy(t *testing.T) {
+	for name, c := range map[string]struct {
+		response string
+		hangsUp  bool
+		want     string
+	}{
+		"a stalled node": {"", false, "it is stalled"},
+		"a running node": {"HTTP/1.1 405 Method Not Allowed\r\nContent-Length: 0\r\n\r\n", true, "gossip cannot reach it"},
+		"a TCP proxy":    {"", true, "the node is not running"},
+		"an HTTP proxy":  {"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n", true, "the node is not running"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				here, there := net.Pipe()
+				defer there.Close()
+				go func() {
+					there.Read(make([]byte, 1024))
+					if c.hangsUp {
+						io.WriteString(there, c.response)
+						there.Close()
+					}
+				}()
+				if got := whoAccepted(here); !strings.Contains(got, c.want) {
+					t.Errorf("whoAccepted() = %q, want %q in it", got, c.want)
+				}
+			})
+		})
 	}
 }

@@ -1,6 +1,10 @@
 package admin
 
-import "time"
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/node"
+)
 
 // collectMembers says what this node knows of the other members. Names are no labels here: with dead members they would become more and more.
 func (a *pages) collectMembers(to scrape) {
@@ -20,6 +24,14 @@ func (a *pages) collectMembers(to scrape) {
 		otherPolicies = r.Others
 	}
 	to.metric("members", "Cluster members known to this node, by state.", states, "state")
+	warnings := map[node.WarningCause]bool{}
+	for _, cause := range node.WarningCauses {
+		warnings[cause] = false
+	}
+	for _, w := range a.Node.Warnings() {
+		warnings[w.Cause] = true
+	}
+	to.metric("cluster_warning", "1 for each warning that applies now: round-trip (a member is farther away than --patience covers), udp (gossip over UDP is blocked) or no-holder (partitions have had no holder for seconds). stint health prints the remedy.", warnings, "cause")
 	to.metric("members_other_ring", "Live members whose hash ring differs from this node's.", otherRing)
 	to.metric("members_other_patience", "Live members whose --patience differs from this node's. With mismatched timeouts, two members may decide for the same key.", len(v.OtherPatience()))
 	to.metric("members_other_policies", "Live members whose policies differ from this node's.", otherPolicies)

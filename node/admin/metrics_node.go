@@ -92,6 +92,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("partitions", "Partitions on this node, by state: held, copy (a replica), frozen (handoff in progress), returning (another member took over and has not yet received all hits) or unsure (held, but being confirmed with other members after a stall).",
 		map[string]int{"held": c.Held, "copy": c.Copies, "frozen": c.Frozen, "returning": c.Returning, "unsure": c.Unsure}, "state")
 	to.metric("partitions_away", "Partitions whose home is this node but that another member still holds.", c.HomeNotHeld)
+	to.metric("partitions_unheld", "Partitions that have no holder, as far as this node knows. failure_mode decides their checks until a member takes them over.", s.Unheld)
 	to.metric("partitions_opened_total", "Partitions that this node started to hold, by reason: began (new), handed (handoff), copied (failover to a replica), reset (failover without a replica) or resumed (kept after a stall).", s.HeldBecause, "why")
 	to.metric("partition_resets_total", "Partitions whose counters were lost. cause is crash (the previous holder was unreachable and there was no replica), hash-key (this node adopted the hash key of other nodes) or unknown (always 0).", s.Resets, "cause")
 	to.metric("partitions_shut_total", "Partitions that this node stopped holding, because it handed them off (handed) or another member took them over (claimed).",
@@ -124,6 +125,8 @@ func collectMail(s *node.Stats, to scrape) {
 		to.metric("peer_asks_folded_total", "Always 0, and kept for compatibility. Earlier releases counted forwarded checks that were coalesced with identical ones.", 0, "peer") // only nodes of earlier releases do it
 		to.metric("peer_asks_failed_total", "Forwarded checks that got no response. cause is expired (the deadline passed), shed (the queue was too long) or failed (the peer or the connection failed).", map[string]uint64{"expired": p.Expired.Load(), "shed": p.Shed.Load(), "failed": p.Failed.Load()}, "peer", "cause")
 		to.metric("peer_batch_retries_total", "Batches retried because their connection failed.", p.Retries.Load(), "peer")
+		to.metric("peer_resends_total", "Batches and control messages sent again over another connection because the response was late, usually after packet loss.", p.Resends.Load(), "peer")
+		to.metric("peer_round_trip_seconds", "Network round-trip time to a peer: the shortest of the last seconds.", p.RoundTrip, "peer")
 		upTo, all, seconds := p.Times.Sums()
 		to.metric("peer_answer_seconds", "Round-trip time of a batch of checks forwarded to a peer.", histogram{upTo, all, seconds}, "peer")
 		to.metric("peer_healthy", "1 if the connection to the peer is healthy.", p.Healthy, "peer")

@@ -29,6 +29,9 @@ func (s *Server) condition() *admin.Condition {
 		c.noticesLost += n["undelivered"] + n["dropped"]
 	}
 	faults := append(c.faults(), backendFaults(s.proxyStats())...)
+	for _, w := range s.node.Warnings() {
+		faults = append(faults, admin.Fault{Cause: string(w.Cause), Now: true, Count: 1, Text: w.Text})
+	}
 	for _, m := range stats.Slow {
 		faults = append(faults, admin.Fault{Cause: "slow-member", Now: true, Count: m.Late, Text: fmt.Sprintf("%s is slow: %s of its responses took more than %s, which delays the checks that it decides. Check its CPU and the network.",
 			m.Member, m.Percent(), roughly(stats.LateAfter))})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/socket"
@@ -94,7 +95,7 @@ func newMailLane(p *Pipe, id MailLane) *mailLane {
 // message where NextMail finds it first, and then call MailReady.
 //
 // The node hears of a packet only if it was not delivered, or perhaps not. Then the error of Undelivered wraps ErrUnreachable if no process listens
-// there; ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take the packet; context.DeadlineExceeded if it
+// there; ErrHungUp if only a proxy does; ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take the packet; context.DeadlineExceeded if it
 // did not answer in time; or ErrClosed if the pipe was closed.
 func (p *Pipe) MailReady(lane MailLane) {
 	if int(lane) >= len(p.mail) {
@@ -184,7 +185,14 @@ func (l *mailLane) send(until time.Time, pauses uint64) error {
 		return nil // an earlier sending has arrived
 	}
 	if (errors.Is(err, errBroke) || errors.Is(err, errAgain)) && l.p.pauses.Load() == pauses && l.p.ctx.Err() == nil {
+		reconnects := l.conn.link == nil
 		_, _, err = l.ask(l.buf, 0, until)
+		if reconnects && errors.Is(err, errBroke) {
+			return fmt.Errorf("%w: %w", ErrHungUp, err)
+		}
+	}
+	if errors.Is(err, httpError(http.StatusBadGateway)) || errors.Is(err, httpError(http.StatusServiceUnavailable)) {
+		return fmt.Errorf("%w: %w", ErrHungUp, err)
 	}
 	return err
 }

@@ -103,8 +103,10 @@ var (
 	// ErrUnreachable says that the host answered, and refused the connection: no process listens there. A member that does not answer, or that the
 	// network does not reach, is another error.
 	ErrUnreachable = errors.New("member is unreachable")
-	errPaused      = errors.New("this node stalled during the request")
-	errAgain       = errors.New("member stalled and requested a retry")
+	// ErrHungUp says that a new connection was accepted, and then closed or answered with a gateway error. A proxy does this when no process is behind it.
+	ErrHungUp = errors.New("connection accepted, but no node behind it")
+	errPaused = errors.New("this node stalled during the request")
+	errAgain  = errors.New("member stalled and requested a retry")
 )
 
 // NewPipe returns a pipe. It connects when there is something to send. Call Close to end it.

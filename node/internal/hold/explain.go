@@ -76,6 +76,20 @@ func (m *Machine) Counts() Counts {
 	return c
 }
 
+// Unheld counts the partitions for which nobody decides, as far as this node knows: it knows no holder,
+// or one that is gone, or is itself the holder and unsure.
+func (m *Machine) Unheld() (n int) {
+	for i := range m.partitions {
+		p := &m.partitions[i]
+		switch {
+		case p.holding() && !p.unsure:
+		case !p.hold.Known(), p.hold.StartID == m.self.StartID, m.isGone(p.hold):
+			n++
+		}
+	}
+	return n
+}
+
 // Coming counts the partitions of Counts.HomeNotHeld by holder. "": this node knows none.
 func (m *Machine) Coming() map[string]int {
 	coming := map[string]int{}

@@ -99,6 +99,7 @@ func New(cfg Config) (*Members, error) {
 	m.wg.Go(m.selfLoop)
 	m.wg.Go(m.callLoop)
 	m.wg.Go(m.greetLoop)
+	m.wg.Go(m.udpLoop)
 	return m, nil
 }
 

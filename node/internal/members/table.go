@@ -54,15 +54,20 @@ type peer struct {
 
 	addrDisputed bool          // another member or this node has the same address, and the member has not answered there yet (dispute.go)
 	clocks       []clockOffset // the last two measurements
+	noUDP        bool          // it is suspect, but answers over TCP (udp.go)
 	greeted      bool          // this node greets it, or leaves that to others (greet.go)
 }
 
 func (p *peer) member(name string) Member {
 	at := func(port uint16) string { return netip.AddrPortFrom(p.addr.Addr(), port).String() }
+	state, noUDP := p.state, p.noUDP && p.state == Suspect
+	if noUDP {
+		state = Alive
+	}
 	return Member{
 		Name: name, StartID: p.meta.startID,
 		Addr: p.addr.String(), PeerAddr: at(p.meta.peerPort), DataAddr: at(p.meta.dataPort),
-		State:   p.state,
+		State: state, NoUDP: noUDP,
 		Serving: p.meta.Serving, Leaving: p.meta.Leaving, Unreached: p.meta.Unreached, RingID: p.meta.RingID, Policies: p.meta.Policies,
 		Version: p.meta.version, Patience: float64(p.meta.patience) / 1000, Wire: p.meta.wire, Zone: p.meta.zone, TZData: p.meta.tzdata,
 	}
@@ -94,7 +99,7 @@ func (t *table) setLive(name string, addr netip.AddrPort, m meta) {
 	}
 	*p = peer{addr: addr, addrDisputed: disputed, meta: m, latestStart: max(was.latestStart, was.meta.startID)}
 	if sameRun {
-		p.clocks = was.clocks
+		p.clocks, p.noUDP = was.clocks, was.noUDP
 		if was.state == Suspect || was.state == Left { // it will not take its goodbye back
 			p.state = was.state
 		}
@@ -153,6 +158,7 @@ func (t *table) setAnswers(name string, answers bool) (changed bool) {
 		return false
 	}
 	p.state, p.addrDisputed = state, p.addrDisputed && !answers
+	p.noUDP = false
 	return true
 }
 

@@ -37,6 +37,7 @@ type Member struct {
 	Zone                     string  // where it is; "": unknown
 	TZData                   string  // the release of its tz database; "": unknown
 	Unreached                bool    // messages from the other members do not reach it, or have not yet: it belongs in no ring
+	NoUDP                    bool    // gossip reaches it over TCP, but not over UDP
 	Wire                     uint8   // the versions of requests between members that it speaks, for peer.CommonWireVersion; 0: unknown
 	Policies                 uint64  // the digest of its policies; 0: none or unknown
 }

@@ -45,9 +45,10 @@ func newMembers() *cobra.Command {
 // writeMembers writes a table of the members, and a line for each thing that is not as it should be.
 func writeMembers(v *admin.Members, w io.Writer) error {
 	zones := slices.ContainsFunc(v.Members, func(m admin.Member) bool { return m.Zone != "" })
-	t := show.NewTable("NAME", "STATE", "PARTITIONS", "CHECKS", "VERSION", "POLICIES", "SOURCE", show.If(zones, "ZONE"))
+	distant := slices.ContainsFunc(v.Members, func(m admin.Member) bool { return m.RoundTrip >= shownRoundTrip })
+	t := show.NewTable("NAME", "STATE", "PARTITIONS", "CHECKS", "VERSION", "POLICIES", "SOURCE", show.If(zones, "ZONE"), show.If(distant, "RTT"))
 	for _, m := range v.Members {
-		t.Row(m.Name, m.State, m.Partitions, m.Checks, m.Version, whichPolicies(m.Policies), whereFrom(m.Policies), m.Zone)
+		t.Row(m.Name, m.State, m.Partitions, m.Checks, m.Version, whichPolicies(m.Policies), whereFrom(m.Policies), m.Zone, roundTrip(m))
 	}
 	if err := t.Write(w); err != nil {
 		return err
@@ -135,6 +136,16 @@ func writeConditions(c *admin.Usage, w io.Writer) {
 			fmt.Fprintf(w, "%s, %s: %s\n", show.Plain(name), when, show.Plain(f.Text))
 		}
 	}
+}
+
+// shownRoundTrip is the round-trip time, in microseconds, from which the table has a column for it.
+const shownRoundTrip = 1000
+
+func roundTrip(m admin.Member) string {
+	if m.RoundTrip == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f ms", float64(m.RoundTrip)/1000)
 }
 
 // whereFrom says where a member's policies are from.

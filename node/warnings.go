@@ -1,0 +1,136 @@
+package node
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/ring"
+)
+
+// A Warning is a fault of the network or the cluster that does not make the node unready. Mostly all
+// nodes have it at once, and a load balancer that removed them would make things worse.
+type Warning struct {
+	Cause WarningCause `json:"cause"`
+	// Text says what is wrong, what it means for limits, and what to do.
+	Text string `json:"text"`
+}
+
+// A WarningCause is one of a few fixed words, so it can be the label of a metric.
+type WarningCause string
+
+const (
+	// WarnRoundTrip means that a member is farther away than --patience covers.
+	WarnRoundTrip WarningCause = "round-trip"
+	// WarnUDP means that gossip reaches a member over TCP, but not over UDP.
+	WarnUDP WarningCause = "udp"
+	// WarnNoHolder means that partitions have had no holder for longer than a failover takes.
+	WarnNoHolder WarningCause = "no-holder"
+)
+
+// WarningCauses has all of them.
+var WarningCauses = []WarningCause{WarnRoundTrip, WarnUDP, WarnNoHolder}
+
+const (
+	// tooFarAfter is how long the round trip must be too long before the node warns.
+	tooFarAfter = 2 * time.Second
+	// noHolderAfter is how long partitions must lack a holder before the node warns, in Timers.AnnounceEvery.
+	noHolderAfter = 3
+	// repeatWarningEvery is how often the log repeats a warning that lasts.
+	repeatWarningEvery = 10 * time.Minute
+)
+
+// warningWatch is what the loop remembers between two looks for warnings.
+type warningWatch struct {
+	tooFar, noHolder lasting
+}
+
+// Warnings returns the warnings that apply now, in the order of WarningCauses.
+func (n *Node) Warnings() []Warning {
+	if list := n.warnings.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// updateWarnings looks for warnings, and logs those that begin or end.
+func (lp *loop) updateWarnings() {
+	was := map[WarningCause]bool{}
+	for _, w := range lp.Warnings() {
+		was[w.Cause] = true
+	}
+	var list []Warning
+	report := func(cause WarningCause, begins, ends, text string) {
+		switch {
+		case text != "":
+			list = append(list, Warning{cause, text})
+			if lp.mayWarn(begins, repeatWarningEvery) {
+				lp.log.Warn(begins, "because", text)
+			}
+		case was[cause]:
+			delete(lp.warned, begins)
+			lp.log.Info(ends)
+		}
+	}
+	tooFar := lp.roundTripWarning()
+	report(WarnRoundTrip, "round-trip time exceeds the timeouts", "timeouts cover the round-trip time", tooFar)
+	report(WarnUDP, "gossip over UDP is blocked", "gossip over UDP is no longer blocked", lp.udpWarning())
+	report(WarnNoHolder, "partitions have no holder", "all partitions have a holder", lp.noHolderWarning(tooFar != ""))
+	lp.warnings.Store(&list)
+}
+
+func (lp *loop) roundTripWarning() string {
+	var farthest string
+	var rtt time.Duration
+	lp.contacts.eachLink(func(c *contact, l *link) {
+		if d := l.pipe.RoundTrip(); c.goneAt == 0 && d > rtt {
+			farthest, rtt = c.name, d
+		}
+	})
+	covered := lp.cfg.Timers.MaxRoundTrip()
+	// A network that is right at the limit must not make the warning come and go.
+	tooFar := rtt > covered+covered/8
+	if lp.warningWatch.tooFar.look(lp.lastTick, tooFar) < tooFarAfter {
+		return ""
+	}
+	return fmt.Sprintf("The round trip to %s takes %d ms, but --patience covers only %d ms. Checks may time out, and a failover may be slow or exceed a limit. "+
+		"Set --patience %d on all nodes, or run one cluster per region.", farthest, rtt.Milliseconds(), covered.Milliseconds(), patienceFor(rtt))
+}
+
+// patienceFor returns the lowest whole --patience that covers a round-trip time. The measurement
+// includes a millisecond or two for the nodes themselves.
+func patienceFor(rtt time.Duration) int {
+	return int(math.Ceil(float64(rtt-2*time.Millisecond) / float64(hold.Patience(1).MaxRoundTrip())))
+}
+
+func (lp *loop) udpWarning() string {
+	var blocked []string
+	for _, m := range lp.view.Members {
+		if m.NoUDP && m.Live() {
+			blocked = append(blocked, m.Name+" at "+m.Addr)
+		}
+	}
+	if len(blocked) == 0 {
+		return ""
+	}
+	self, _ := lp.view.Get(lp.cfg.Name)
+	return fmt.Sprintf("Gossip reaches %s over TCP, but not over UDP. Limits are not affected, but changes of membership take longer to spread. "+
+		"Open the gossip port for UDP in both directions, there and on this node (%s).", someOf(blocked, maxNamed, ", "), self.Addr)
+}
+
+func (lp *loop) noHolderWarning(tooFar bool) string {
+	unheld := 0
+	// A deaf node does not know what the others hold. It is not ready, and says why.
+	if lp.Phase() == Serving && !lp.machine.Deaf() {
+		unheld = lp.machine.Unheld()
+	}
+	if lp.warningWatch.noHolder.look(lp.lastTick, unheld > 0) < noHolderAfter*lp.cfg.Timers.AnnounceEvery {
+		return ""
+	}
+	remedy := "The members do not respond to each other in time: check their CPU and the firewall for the peer port, or raise --patience on all nodes."
+	if tooFar {
+		remedy = "The members are too far apart: raise --patience on all nodes."
+	}
+	return fmt.Sprintf("%d of %d partitions have no holder, so failure_mode decides their checks. %s", unheld, ring.Partitions, remedy)
+}
