@@ -35,6 +35,7 @@ func (o *faultOptions) flags(f *flag.FlagSet) {
 	f.StringVar(&o.binary, "stint", "", "the stint `binary` (default: build ./cmd/stint)")
 	f.StringVar(&o.old, "old", "", "the `binary` that upgrades begin with (default: build commit "+proc.Released+" from this clone)")
 	f.StringVar(&o.more, "flags", "", "further `flags` for every node, such as '--patience 2'")
+	o.of.Distance.Flags(f)
 	f.BoolVar(&o.of.Keep, "keep", false, "keep the logs of rows that fail")
 }
 
@@ -59,6 +60,8 @@ func (o *faultOptions) check(f *flag.FlagSet) {
 		unsaid(f, map[string]string{"runs": "1"})
 	}
 	o.of.Flags = strings.Fields(o.more)
+	err := o.of.Distance.Check()
+	refuse(err != nil, "%v", err)
 	refuse(o.runs < 1 || o.of.Keys < 1, "--runs and --keys are at least 1")
 	refuse(o.of.Callers < 1 || o.of.Callers > 1000, "--callers %d: 1 to 1000", o.of.Callers)
 	refuse(o.of.Rate < 1 || o.of.Rate > 1_000_000, "--rate %d: 1 to 1000000", o.of.Rate)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/stint-limiter/stint/bench/fault"
 	"github.com/stint-limiter/stint/bench/load"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/bench/report"
@@ -56,6 +57,12 @@ type contest struct {
 
 // group starts a group's servers, measures its plan and ends them.
 func (m *measurement) group(ctx context.Context, x group) {
+	var hosts *fault.Net
+	if !m.o.distance.IsZero() {
+		hosts = try.Get(fault.NewNet(ctx, x.variant.nodes))
+		defer try.Finally(hosts.Close)
+		try.To(hosts.Separate(ctx, m.o.distance))
+	}
 	g := try.Get(proc.NewGroup())
 	defer try.Finally(g.Close)
 	if g.Keep = m.o.keep; g.Keep {
@@ -64,7 +71,7 @@ func (m *measurement) group(ctx context.Context, x group) {
 	if m.prefix = ""; x.name != "" {
 		m.prefix = x.name + ": "
 	}
-	m.lab = &lab{Group: g, ctx: ctx, o: m.o, of: x}
+	m.lab = &lab{Group: g, ctx: ctx, o: m.o, of: x, net: hosts}
 	clear(m.closed)
 	m.progress.Say("starting %s", strings.Join(x.servers, ", "))
 	for _, name := range x.servers {
@@ -163,6 +170,7 @@ func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 	allocated := c.metrics(ctx)[mallocs]
 	before := c.cpu()
 	own := ownCPU()
+	crossed := m.lab.net.Crossed()
 	var s load.Stretch
 	if a.Rate > 0 {
 		s = c.session.Open(ctx, m.o.duration, a)
@@ -170,6 +178,7 @@ func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 		s = c.session.Closed(ctx, m.o.duration)
 	}
 	own = ownCPU() - own
+	crossed = m.lab.net.Crossed() - crossed
 	took := c.cpu() - before
 	allocated = c.metrics(ctx)[mallocs] - allocated - c.scrape
 	try.To(ctx.Err())
@@ -179,6 +188,9 @@ func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 	r := report.NewRound(s, took, own)
 	if n := s.Checks - s.Failed; n > 0 && c.cluster != nil {
 		r.Allocs = max(allocated, 1) / float64(n) // not 0, because 0 means unknown
+	}
+	if s.Checks > 0 && c.name != "echo" {
+		r.Bytes = float64(crossed) / float64(s.Checks)
 	}
 	c.row.Rounds = append(c.row.Rounds, r)
 	if c.latency == nil {

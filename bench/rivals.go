@@ -22,6 +22,9 @@ func (l *lab) redis() *server {
 	if err != nil {
 		try.To(load.Unable("no redis-server on the PATH (Debian: apt install redis-server)"))
 	}
+	if l.net != nil {
+		return l.redisInOneZone(path)
+	}
 	addr := try.Get(proc.FreeAddr())
 	host, port, _ := net.SplitHostPort(addr)
 	s := l.serve(addr, &load.Redis, proc.Spec{Name: "redis", Path: path, Args: []string{
@@ -29,6 +32,22 @@ func (l *lab) redis() *server {
 	}})
 	s.counts = true
 	return s
+}
+
+// redisInOneZone starts Redis on the host of the first node. Callers are spread over the hosts as
+// they are for Stint, so all but those of the first host reach it across the distance.
+func (l *lab) redisInOneZone(path string) *server {
+	const port = "6379"
+	place := l.net.Places()[0]
+	words := append(place.Prefix, path, "--port", port, "--bind", place.Host, l.net.Afar(),
+		"--protected-mode", "no", "--save", "", "--appendonly", "no", "--daemonize", "no")
+	near := net.JoinHostPort(place.Host, port)
+	p := try.Get(l.Serve(l.ctx, proc.Spec{Name: "redis", Path: words[0], Args: words[1:]}, near))
+	addrs := []string{near}
+	for range len(l.net.Hosts) - 1 {
+		addrs = append(addrs, net.JoinHostPort(l.net.Afar(), port))
+	}
+	return &server{nodes: 1, target: l.open(&load.Redis, addrs...), procs: []*proc.Process{p}, addr: near, counts: true}
 }
 
 // ratelimitVersion of envoyproxy/ratelimit, which has made no releases since 2020: what @latest was in November 2026.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/bench/fault"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/bench/report"
 	"github.com/stint-limiter/stint/bench/try"
@@ -25,6 +26,7 @@ type options struct {
 	stint, stintFlags, nodes, gubernator              string
 	switches                                          [len(switches)]string
 	keep, quick, all, cross                           bool
+	distance                                          fault.Distance
 }
 
 func (o *options) flags(f *flag.FlagSet) {
@@ -50,6 +52,7 @@ func (o *options) flags(f *flag.FlagSet) {
 	for i, name := range switches {
 		f.StringVar(&o.switches[i], name, "on", "`on|off`, or both: on,off")
 	}
+	o.distance.Flags(f)
 	f.BoolVar(&o.cross, "cross", false, "each combination of --nodes, --backups and --leases, not one change at a time")
 	f.IntVar(&o.processors, "processors", 0, "GOMAXPROCS of each node, and of each of the echoes, that share a machine (0: as many as it has)")
 	f.StringVar(&o.gubernator, "gubernator", "", "`HOST:PORT` for gRPC of a gubernator that runs already, to ask it and start none")
@@ -69,6 +72,13 @@ func (o *options) check(f *flag.FlagSet) {
 		unsaid(f, map[string]string{"servers": strings.Replace(o.servers, ",stint", ",gubernator,stint", 1)})
 	}
 	refuse(o.duration < 100*time.Millisecond, "--duration %v: processor time is counted in steps of 10 ms, so at least 100ms", o.duration)
+	err := o.distance.Check()
+	refuse(err != nil, "%v", err)
+	if !o.distance.IsZero() {
+		for name := range strings.SplitSeq(o.servers, ",") {
+			refuse(!slices.Contains(distantServers, name), "--servers %s: with --rtt or --loss, choose from %s", name, strings.Join(distantServers, ", "))
+		}
+	}
 	refuse(o.rounds < 1 || o.callers < 1, "--rounds and --callers are at least 1")
 	refuse(o.callers > 10_000, "--callers %d: at most 10000, each has a connection to every node", o.callers)
 	refuse(o.arrivals != "poisson" && o.arrivals != "constant", "--arrivals %q: poisson or constant", o.arrivals)

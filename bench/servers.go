@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/certs"
+	"github.com/stint-limiter/stint/bench/fault"
 	"github.com/stint-limiter/stint/bench/load"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/bench/try"
@@ -41,8 +42,12 @@ type lab struct {
 	ctx     context.Context
 	o       *options
 	of      group
-	servers []*server // that run already
+	servers []*server  // that run already
+	net     *fault.Net // has a host for each node; nil without --rtt and --loss
 }
+
+// distantServers can be measured with --rtt and --loss. The echo stays on loopback.
+var distantServers = []string{"echo", "redis", "stint", "stint-auth", "stint-resp", "stint-gubernator", "stint-rls", "stint-ext-authz"}
 
 // start starts the named server. It fails with load.Unable where that cannot be had.
 func (l *lab) start(name string) *server {
@@ -125,6 +130,9 @@ func (l *lab) cluster(c proc.ClusterConfig) *server {
 	v := l.of.variant
 	c.Binary, c.Nodes, c.Port, c.Env = l.o.stint, v.nodes, l.o.port, runsOn(l.o.processors)
 	c.Args = slices.Concat(v.args(), strings.Fields(l.o.stintFlags), c.Args)
+	if l.net != nil {
+		c.Places = l.net.Places()
+	}
 	cl := try.Get(l.StartCluster(l.ctx, c))
 	s := &server{
 		name: "stint", nodes: v.nodes, variant: v.String(), gomaxprocs: l.o.processors, cluster: cl, target: l.open(&load.Native, cl.Checks()...), counts: true,

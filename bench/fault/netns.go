@@ -33,6 +33,7 @@ type Net struct {
 	pid    int
 	number int    // of this process's networks
 	subnet string // 10.x.y
+	relay  *relay // nil: there is no distance between the hosts
 }
 
 // made is how many networks this process has made.
@@ -177,6 +178,10 @@ func (n *Net) Nobody() string { return n.subnet + ".200" }
 func (n *Net) Close() error {
 	// Not with a context: this is what has to be done when it has ended.
 	ctx := context.Background()
+	if n.relay != nil {
+		n.relay.stop()
+		n.relay = nil
+	}
 	// Links go with the namespace that they end in, but some time after; the next Net wants the name at once. There
 	// may be no such link yet.
 	_ = sh(ctx, "ip link delete %s", n.uplink())

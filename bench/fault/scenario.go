@@ -33,7 +33,7 @@ type Scenario struct {
 	Name  string
 	About string
 	Nodes int // at the beginning
-	// Cuts says that the story cuts links. This needs network namespaces. There is one for each node, and for one that joins.
+	// Cuts says that the story cuts links. This needs network namespaces. There is one for each node, and for those that join.
 	Cuts bool
 	// Flags are flags of `stint serve` for each node. DIR in them stands for a directory that only this node has, and ZONE for one of two zones.
 	Flags []string
@@ -128,8 +128,10 @@ func Scenarios() (all []Scenario) {
 		Scenario{Nodes: 3, Cuts: true, Flags: []string{"--on-split", "full"}, remembers: true, loses: true, Lasts: span(40, 35), story: memorySplit})
 
 	// Members that crash (stories_crash.go).
-	add("kill-idle", "kill -9 of one of four after half a second without load; no check takes over 300 ms",
+	add("kill-idle", "kill -9 of one of four after half a second without load; no check takes over 300 ms, plus eight round trips",
 		Scenario{Nodes: 4, loses: true, Lasts: span(25, 20), story: killIdle})
+	add("lose-machine", "the machine of one of three goes dark, so no connection is refused; all its keys have a new holder within 2 s",
+		Scenario{Nodes: 3, Cuts: true, loses: true, Lasts: span(25, 20), story: loseMachine})
 	add("quick-restart", "the same, and it is started again within 200 ms",
 		Scenario{Nodes: 4, loses: true, Lasts: span(20, 15), story: quickRestart})
 	add("kill-load", "kill -9 of one of four under as much load as there can be",

@@ -27,6 +27,8 @@ type Options struct {
 	Quick   bool     // shorter pauses and splits
 	Keep    bool     // keep the logs of a row that has failed
 	Run     int      // the number of the run, from 0; each run does its harm to another node
+	// Distance is between all nodes. With one, every scenario runs in network namespaces.
+	Distance Distance
 	// Step is called with a few words on what happens now. It may be nil.
 	Step func(what string)
 }
@@ -99,6 +101,9 @@ type Stage struct {
 	after []func()
 }
 
+// maxJoining is how many nodes a story may add.
+const maxJoining = 2
+
 var modes = [...]string{"full", "share", "deny"}
 
 // longestWait is the longest timeout_ms that a node accepts.
@@ -114,10 +119,11 @@ func (s *Stage) play(c Scenario) {
 	if c.fromOld {
 		config.Binary = s.Old
 	}
-	if c.Cuts {
+	if c.Cuts || !s.Distance.IsZero() {
 		s.Step("namespaces")
-		s.Net = try.Get(NewNet(s.ctx, c.Nodes+1)) // for one that joins
+		s.Net = try.Get(NewNet(s.ctx, c.Nodes+maxJoining))
 		defer try.Finally(s.Net.Close)
+		try.To(s.Net.Separate(s.ctx, s.Distance))
 		config.Places = s.Net.Places()
 	}
 	s.group = try.Get(proc.NewGroup())

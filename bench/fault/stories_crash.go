@@ -15,8 +15,26 @@ func killIdle(s *Stage) {
 	s.begin()
 	s.idle()
 	s.kill(s.node(1))
-	s.row.Bounds.Slowest = 300 * time.Millisecond
+	s.row.Bounds.Slowest = 300*time.Millisecond + 8*s.Distance.RTT
 	s.Load.Resume()
+	s.agree()
+	s.sleep(time.Second)
+}
+
+func loseMachine(s *Stage) {
+	s.begin()
+	s.idle()
+	host := (1 + s.Run) % s.row.Nodes
+	lost, others := s.cluster.Nodes[host], []int{(host + 1) % 3, (host + 2) % 3}
+	try.To(s.Net.CutBoth(s.ctx, []int{host}, others))
+	at, _ := s.kill(lost)
+	s.Load.Resume()
+	s.soon("taken over", at, 2*time.Second, func() error {
+		if held := s.held(lost, s.cluster.Nodes[others[0]]); len(held) > 0 {
+			return fmt.Errorf("%s still holds %d keys", lost.Name, len(held))
+		}
+		return nil
+	})
 	s.agree()
 	s.sleep(time.Second)
 }
@@ -36,9 +54,10 @@ func quickRestart(s *Stage) {
 }
 
 // unacknowledged returns how far back what a holder had admitted may be in no backup: changed lines go every 50 ms, and their
-// acknowledgement takes a moment. A higher --patience makes both longer. Nobody outside can see it more closely.
+// acknowledgement takes a moment. A higher --patience makes both longer. So does distance: a change waits for the acknowledgement of the
+// message before it. Nobody outside can see it more closely.
 func (s *Stage) unacknowledged() time.Duration {
-	return time.Duration(s.patience() * float64(100*time.Millisecond))
+	return time.Duration(s.patience()*float64(100*time.Millisecond)) + 3*s.Distance.RTT
 }
 
 func killLoad(s *Stage, nodes ...*proc.Node) {

@@ -97,12 +97,15 @@ type Figures struct {
 	CPUOf     float64 `json:"server_cpu_to_echo,omitempty"`
 	P99Of     float64 `json:"p99_to_echo,omitempty"`
 	RateRedis float64 `json:"rate_to_redis,omitempty"`
+	P99Redis  float64 `json:"p99_to_redis,omitempty"`
+	// Bytes is the IP traffic between zones for each check, with --rtt or --loss. That of an idle cluster counts for Redis too.
+	Bytes float64 `json:"bytes_between_zones_per_check,omitempty"`
 
 	Failed uint64 `json:"failed"` // checks, of all rounds together
 }
 
 func (f *Figures) each() []*float64 {
-	return []*float64{&f.Rate, &f.CPU, &f.OwnCPU, &f.Allocs, &f.RateOf, &f.CPUOf, &f.P99Of, &f.RateRedis}
+	return []*float64{&f.Rate, &f.CPU, &f.OwnCPU, &f.Allocs, &f.RateOf, &f.CPUOf, &f.P99Of, &f.RateRedis, &f.P99Redis, &f.Bytes}
 }
 
 // Latency has percentiles in µs.
@@ -112,11 +115,13 @@ type Latency struct {
 	P99  float64 `json:"p99"`
 	P999 float64 `json:"p999"`
 	Max  float64 `json:"max"`
+	// Slow is the share of the requests that took SlowAfter or longer, in percent.
+	Slow float64 `json:"slow_percent,omitempty"`
 }
 
 func NewLatency(h *hdrhistogram.Histogram) Latency {
 	at := func(quantile float64) float64 { return us(h.ValueAtQuantile(quantile)) }
-	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: us(h.Max())}
+	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: us(h.Max()), Slow: slowPercent(h)}
 }
 
 // NewRound makes a round of a stretch and the processor time that the servers and the generator used in it.
@@ -150,7 +155,7 @@ func (r *Row) Sum(echo, redis *Row) {
 			x.RateOf, x.CPUOf, x.P99Of = over(x.Rate, e.Rate), over(x.CPU, e.CPU), over(x.P99, e.P99)
 		}
 		if e := redis.round(i); e != nil {
-			x.RateRedis = over(x.Rate, e.Rate)
+			x.RateRedis, x.P99Redis = over(x.Rate, e.Rate), over(x.P99, e.P99)
 		}
 		r.Median.Failed += x.Failed
 	}

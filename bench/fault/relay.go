@@ -1,0 +1,103 @@
+package fault
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// A relay carries IPv4 packets between tun devices. It delays all by the same time, and drops some.
+type relay struct {
+	ends     []relayEnd
+	distance Distance
+	bytes    atomic.Uint64
+	stopping atomic.Bool
+	stopped  chan struct{}
+}
+
+// A relayEnd is a tun device, and the addresses behind it.
+type relayEnd struct {
+	fd        int
+	addresses []netip.Addr
+}
+
+type delayedPacket struct {
+	due  time.Time
+	fd   int
+	data []byte
+}
+
+const (
+	// stopCheckEvery is how long an idle relay sleeps before it looks whether it is to stop.
+	stopCheckEvery = 50 * time.Millisecond
+	// relayNice keeps busy nodes from delaying the relay, which stands for a wire.
+	relayNice = -15
+
+	ipv4HeaderSize  = 20
+	ipv4Destination = 16 // offset in the header
+)
+
+func startRelay(ends []relayEnd, d Distance) *relay {
+	r := &relay{ends: ends, distance: d, stopped: make(chan struct{})}
+	// The relay sleeps in the kernel. Its processor must not be missing to the load meanwhile.
+	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
+	go r.run()
+	return r
+}
+
+func (r *relay) stop() {
+	r.stopping.Store(true)
+	<-r.stopped
+	closeEnds(r.ends)
+	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) - 1)
+}
+
+func closeEnds(ends []relayEnd) {
+	for _, end := range ends {
+		syscall.Close(end.fd)
+	}
+}
+
+func (r *relay) run() {
+	defer close(r.stopped)
+	runtime.LockOSThread() // and never unlocked, so the thread and its priority end with the goroutine
+	raiseThreadPriority(relayNice)
+	byAddress := map[netip.Addr]int{}
+	var fds []int
+	for _, end := range r.ends {
+		fds = append(fds, end.fd)
+		for _, a := range end.addresses {
+			byAddress[a] = end.fd
+		}
+	}
+	var queue []delayedPacket // in the order in which they are due
+	buf := make([]byte, 1<<16)
+	for !r.stopping.Load() {
+		for len(queue) > 0 && !queue[0].due.After(time.Now()) {
+			_, _ = syscall.Write(queue[0].fd, queue[0].data) // a host that is gone loses it
+			queue = queue[1:]
+		}
+		wait := stopCheckEvery
+		if len(queue) > 0 {
+			wait = max(time.Until(queue[0].due), 0)
+		}
+		for _, fd := range readable(fds, wait) {
+			size, err := syscall.Read(fd, buf)
+			if err != nil || size < ipv4HeaderSize || buf[0]>>4 != 4 {
+				continue
+			}
+			to, known := byAddress[netip.AddrFrom4([4]byte(buf[ipv4Destination:]))]
+			if !known {
+				continue
+			}
+			r.bytes.Add(uint64(size))
+			if rand.Float64()*100 >= r.distance.Loss {
+				queue = append(queue, delayedPacket{time.Now().Add(r.distance.RTT / 2), to, slices.Clone(buf[:size])})
+			}
+		}
+	}
+}
