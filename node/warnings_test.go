@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -43,10 +44,16 @@ func TestALostMachineIsTakenOverWithinTwoSeconds(t *testing.T) {
 				s.askAll(a, keys, time.Second)
 				time.Sleep(time.Second) // the hits are replicated
 				s.crash(lost, true)
+				crashedAt := s.now()
 				for i, d := range s.askAll(a, keys, 2*time.Second) {
 					if d.Via != transport.ViaClaimed || d.Current != 2 {
 						t.Errorf("%s: via %v with %d hits counted, want via claimed with 2", keys[i].name, d.Via, d.Current)
 					}
+				}
+				// Partitions that got no check follow, well before gossip finds the member dead.
+				time.Sleep(crashedAt + s.distance.scaled(time.Second) + time.Second - s.now())
+				if held := a.Stats().Held + s.get("b").Stats().Held; held != ring.Partitions {
+					t.Errorf("%v after the crash %d partitions are held, want all", s.now()-crashedAt, held)
 				}
 			})
 		})

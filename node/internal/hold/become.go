@@ -22,6 +22,7 @@ func (m *Machine) becomeHolder(i int, h Hold, x holder, start StartHolding) {
 	p := m.leave(i)
 	if h != p.hold {
 		x.heldSince = m.now
+		m.noteReplaced(p.hold, h)
 	}
 	start.Partition, start.Hold, start.Previous, start.History = i, h, p.hold, x.history
 	p.state, p.holder = StateHeld, x

@@ -11,6 +11,7 @@ func (m *Machine) learnHold(i int, h Hold) {
 	if !h.Known() || h.Compare(p.hold) <= 0 {
 		return
 	}
+	m.noteReplaced(p.hold, h)
 	p.hold, p.floor, p.silentRounds = h, max(p.floor, h.Epoch), 0
 	m.noteRoute(i)
 	asked := p.promise.claimer.StartID == h.StartID

@@ -18,6 +18,8 @@ type peer struct {
 	pace             Pace          // as its last Alive said
 	difference       uint64        // between what that said of its holds, and what this node knew of them; 0: none
 	askedAt          time.Duration // when this node last asked it what it holds; 0: never
+	// replacedAt is when this node last learned that a partition of the member was claimed; 0: never.
+	replacedAt time.Duration
 	// unreachedSince is when a round first found that nobody reaches the member though its packets arrive; 0: it was
 	// reached since.
 	unreachedSince time.Duration

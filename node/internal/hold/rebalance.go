@@ -24,7 +24,7 @@ func (m *Machine) rebalance() {
 			}
 		case p.hold.StartID == m.self.StartID:
 			m.startRound(i) // this node does not hold the partition, though others think so
-		case m.isGone(p.hold):
+		case m.isGone(p.hold), m.isBeingReplaced(p.hold):
 			// Both may claim, in case one of them sees other members than the rest. If both began at the same moments, each would take promises that the
 			// other one needs, for ever: so the home mostly waits.
 			if m.successor(i) == m.self.Name || m.home(i) == m.self.Name && m.rand.IntN(4) == 0 {
@@ -32,6 +32,30 @@ func (m *Machine) rebalance() {
 			}
 		}
 	}
+}
+
+// replaceAllAfter is how long a member must be silent, in Timers.CheckTimeout, before the claim of one
+// of its partitions leads to the claim of all. After a shorter stall, moving them all costs more than it saves.
+const replaceAllAfter = 5
+
+// noteReplaced notes that a hold follows another one.
+func (m *Machine) noteReplaced(old, next Hold) {
+	claimed := next.Epoch%2 == 1 && next.Holder != old.Holder
+	if member := m.peers[old.Holder]; claimed && member != nil && member.StartID == old.StartID {
+		member.replacedAt = m.now
+	}
+}
+
+// isBeingReplaced reports whether a round has found that nobody reaches the holder, and it has been
+// silent ever since. Gossip takes seconds longer to find it dead. Until then, the first check of each
+// of its other partitions would wait for a round, and their counters would have no replica.
+func (m *Machine) isBeingReplaced(h Hold) bool {
+	member := m.peers[h.Holder]
+	if member == nil || member.replacedAt == 0 {
+		return false
+	}
+	last := m.lastSignOfLife(member)
+	return member.replacedAt > last && m.now-last >= replaceAllAfter*m.timers.CheckTimeout+m.slack(member)
 }
 
 // MayQuit reports whether a leaving node is done. It has handed over everything, or nobody can take it. And it has got back what it
