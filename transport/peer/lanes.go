@@ -28,7 +28,14 @@ type laneSet struct {
 	mu     sync.Mutex // protects the following. Lock it before the lock of a lane
 	lanes  []*lane    // by number; they are made when they are needed
 	closed bool
+	// scarcity is a moving average of how often at most one lane was idle, from 0 to 1.
+	scarcity float64
 }
+
+const (
+	scarcityWeight = 1.0 / 32 // of the latest choice in laneSet.scarcity
+	scarceFrom     = 0.15
+)
 
 // LimitLanes bounds the batches in flight, each of which needs a connection. The default is as many
 // as the wire allows.
@@ -95,9 +102,13 @@ func (p *Pipe) chooseLane(width int) *lane {
 	chosen := cmp.Or(idle, nextBack)
 	chosen.mu.Lock()
 	defer chosen.mu.Unlock()
-	if busy > width/2 {
-		// Lanes are getting scarce. If the rest left at once too, all would be in flight for a whole round
-		// trip. So they leave at even intervals until the first one is back.
+	s.scarcity -= s.scarcity * scarcityWeight
+	if busy >= width-1 {
+		s.scarcity += scarcityWeight
+	}
+	if busy > width/2 && s.scarcity > scarceFrom {
+		// More checks come in a round trip than there are lanes. If the rest left at once too, all would be
+		// in flight for a whole round trip. So they leave at even intervals until the first one is back.
 		interval := rtt / int64(width)
 		if idle != nil {
 			interval = min(nextBackAt-lastSentAt, rtt) / int64(width-busy+1)
