@@ -57,6 +57,12 @@ func (m *Machine) Timers() Timers { return m.timers }
 // window returns the factor by which the limits on bulk work in flight are raised.
 func (m *Machine) window() int { return min(max(int(m.roundTrip/windowStep), 1), maxWindow) }
 
+// usualReplicationLag returns how long a change may wait for its acknowledgement while all is well: for
+// the next BackupDue, for the reply to the Copies before it, and for its own.
+func (m *Machine) usualReplicationLag() time.Duration {
+	return m.timers.BackupEvery + 2*exchangeTrips*m.roundTrip
+}
+
 // lastSignOfLife returns when a packet last went to or came from the member, or 0 if none has.
 // The time that this node was paused does not count as silence.
 func (m *Machine) lastSignOfLife(member *peer) time.Duration {

@@ -140,7 +140,7 @@ func (m *Machine) lacksCopies(p *partition, due int) bool {
 	switch p.state {
 	case StateHeld, StateFrozen:
 		for _, rep := range p.replicas {
-			if late := rep.lacksSince != 0 && m.now-rep.lacksSince > m.timers.BackupEvery; rep.complete && !late && m.hears(rep.to, rep.startID) {
+			if late := rep.lacksSince != 0 && m.now-rep.lacksSince > m.usualReplicationLag(); rep.complete && !late && m.hears(rep.to, rep.startID) {
 				due--
 			}
 		}
