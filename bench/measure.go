@@ -148,6 +148,7 @@ func (m *measurement) item(ctx context.Context, it item) {
 		}
 		try.To(ctx.Err())
 		c.row.Latency = report.NewLatency(c.latency)
+		c.row.Slow = report.SlowPercent(c.latency)
 		c.row.Sum(rowOf(contests, "echo"), rowOf(contests, "redis"))
 		m.rep.Rows = append(m.rep.Rows, c.row)
 	}

@@ -13,8 +13,8 @@ import (
 // retransmission, and above a few round trips between zones.
 const SlowAfter = 90 * time.Millisecond
 
-// slowPercent returns the share of the requests that took SlowAfter or longer.
-func slowPercent(h *hdrhistogram.Histogram) float64 {
+// SlowPercent returns the share of the requests that took SlowAfter or longer.
+func SlowPercent(h *hdrhistogram.Histogram) float64 {
 	var slow int64
 	for _, bar := range h.Distribution() {
 		if bar.From >= SlowAfter.Nanoseconds() {
@@ -34,6 +34,6 @@ func (r *Report) networkTable(b *strings.Builder) {
 	}
 	b.WriteString("\nAcross the network\n")
 	table(b, network, rows, func(x *Row) []string {
-		return []string{ratio(x.Median.P99Redis), fmt.Sprintf("%.2f", x.Latency.Slow), fmt.Sprintf("%.0f", x.Median.Bytes), ""}
+		return []string{ratio(x.Median.P99Redis), fmt.Sprintf("%.2f", x.Slow), fmt.Sprintf("%.0f", x.Median.Bytes), ""}
 	})
 }

@@ -64,6 +64,8 @@ type Row struct {
 	Rounds   []Round `json:"rounds"`
 	// Latency is of all rounds, in µs.
 	Latency Latency `json:"latency_us"`
+	// Slow is the share of the requests that took SlowAfter or longer, in percent.
+	Slow float64 `json:"slow_percent,omitempty"`
 	// Verdict is nil for a server that counts nothing.
 	Verdict *load.Verdict `json:"verdict,omitempty"`
 	Median  Figures       `json:"median"`
@@ -115,13 +117,11 @@ type Latency struct {
 	P99  float64 `json:"p99"`
 	P999 float64 `json:"p999"`
 	Max  float64 `json:"max"`
-	// Slow is the share of the requests that took SlowAfter or longer, in percent.
-	Slow float64 `json:"slow_percent,omitempty"`
 }
 
 func NewLatency(h *hdrhistogram.Histogram) Latency {
 	at := func(quantile float64) float64 { return us(h.ValueAtQuantile(quantile)) }
-	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: us(h.Max()), Slow: slowPercent(h)}
+	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: us(h.Max())}
 }
 
 // NewRound makes a round of a stretch and the processor time that the servers and the generator used in it.
