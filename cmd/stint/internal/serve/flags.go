@@ -124,7 +124,7 @@ func (f *serveFlags) failureFlags(fl *pflag.FlagSet) {
 		"`allow|deny` Allow or deny a new key when memory is full and no counter can be evicted, because all of them are denying requests. (default: allow)",
 		reads(&f.OnFull, transport.ParseMode))
 	fl.Float64Var(&f.Patience, "patience", 1,
-		"`FACTOR` Multiply the timeouts between nodes by this factor, from 0.5 to 100. Raise it on hosts or networks that stall. "+
+		"`FACTOR` Multiply the timeouts between nodes by this factor, from 0.5 to 100. Raise it on hosts that stall, or by 1 for every 40 ms of round-trip time. "+
 			"It must be the same on every node.")
 }
 
