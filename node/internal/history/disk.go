@@ -71,6 +71,11 @@ func (d *disk) tryOpen() error {
 	isNew := errors.Is(err, fs.ErrNotExist) || err == nil && !st.IsDir() && st.Size() == 0
 	var db *bbolt.DB
 	err = guard(func() (err error) {
+		if !isNew {
+			if err := verify(d.path); err != nil {
+				return err
+			}
+		}
 		// The list of free pages is an array, bbolt's default: it fills the first gap that is large enough. The map that bbolt also
 		// offers fills any gap, and leaves many small ones.
 		db, err = bbolt.Open(d.path, 0o600, &bbolt.Options{Timeout: lockWait, MaxSize: int(d.max)})
