@@ -32,6 +32,10 @@ type part struct {
 
 var _ transport.Checker = (*Client)(nil)
 
+// Remote reports true. It tells package middleware that nodes see only the keys of its checks, so
+// that it must ask them for other blocks. A Checker that wraps a Client should have this method too.
+func (c *Client) Remote() bool { return true }
+
 // Check implements [transport.Checker]. If no node can decide a check, the check's own failure mode
 // applies, or Config.OnError if it has none.
 func (c *Client) Check(r *transport.Request) {

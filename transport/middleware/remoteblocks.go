@@ -8,7 +8,6 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
-	stint "github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -28,7 +27,7 @@ var neverExceeded = []transport.Limit{transport.NewLimit("", transport.Inline, b
 
 // remoteBlocks is the Checker and the policy.Blocks of a middleware over a client.
 type remoteBlocks struct {
-	*stint.Client
+	client transport.Checker
 	source func() []*policy.Policy
 
 	attached   atomic.Pointer[[]*policy.Policy] // these use this value as their blocks
@@ -43,11 +42,12 @@ type blockedAttributes struct {
 
 // withRemoteBlocks returns c unchanged unless its Checker is a client.
 func withRemoteBlocks(c Config) Config {
-	remote, ok := c.Checker.(*stint.Client)
-	if !ok {
+	// Package client cannot be imported, because its tests use the middleware.
+	remote, ok := c.Checker.(interface{ Remote() bool })
+	if !ok || !remote.Remote() {
 		return c
 	}
-	b := &remoteBlocks{Client: remote, source: c.Policies}
+	b := &remoteBlocks{client: c.Checker, source: c.Policies}
 	b.attached.Store(new([]*policy.Policy))
 	b.known.Store(new(blockedAttributes))
 	c.Checker, c.Policies = b, b.policies
@@ -107,7 +107,7 @@ func (b *remoteBlocks) refresh() {
 	for _, name := range names {
 		r.Checks = append(r.Checks, transport.Check{Key: caller.BlockProbe(name), Limits: neverExceeded})
 	}
-	b.Client.Check(&r)
+	b.client.Check(&r)
 	blocked := map[string][][]string{}
 	for i, name := range names {
 		if isBlock(&r.Decisions[i]) {
@@ -122,7 +122,7 @@ func (b *remoteBlocks) Blocked(key []byte) bool {
 		Checks:   []transport.Check{{Key: key, Limits: neverExceeded}},
 		Deadline: time.Now().Add(transport.DefaultTimeout),
 	}
-	b.Client.Check(&r)
+	b.client.Check(&r)
 	return isBlock(&r.Decisions[0])
 }
 
@@ -132,7 +132,7 @@ func isBlock(d *transport.Decision) bool { return !d.Allowed && d.Via == transpo
 func (b *remoteBlocks) Check(r *transport.Request) {
 	isBlocked := func(c transport.Check) bool { return len(c.Address) > 0 && c.Hits >= 0 && c.Op.Asks() }
 	if !slices.ContainsFunc(r.Checks, isBlocked) {
-		b.Client.Check(r)
+		b.client.Check(r)
 		return
 	}
 	renamed := *r
@@ -142,6 +142,6 @@ func (b *remoteBlocks) Check(r *transport.Request) {
 			renamed.Checks[i].Key = c.Address
 		}
 	}
-	b.Client.Check(&renamed)
+	b.client.Check(&renamed)
 	r.Decisions = renamed.Decisions
 }
