@@ -25,6 +25,7 @@ type ready struct {
 	// byName also has the rule that stands for limits that come with a request, if no rule is for its descriptor (transport.Inline).
 	byName       map[string]*rule
 	free         []callers.Exemption // from the whole policy
+	hasOtherwise bool
 	freeRest     []callers.Exemption // from rules with `match: otherwise`
 	combinations combinations
 }
@@ -85,6 +86,7 @@ func (p *Policy) finish() {
 				p.enforced = append(p.enforced, r)
 			}
 		}
+		p.hasOtherwise = p.hasOtherwise || r.otherwise
 		if free := (callers.Exemption{Patterns: r.patterns, When: r.when, Rule: r.name}); r.unlimited && r.otherwise {
 			p.freeRest = append(p.freeRest, free)
 		} else if r.unlimited && len(r.descriptor) == 0 {

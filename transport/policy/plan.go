@@ -134,10 +134,9 @@ func (plan *Plan) match(r *Request, now bucket.Instant) error {
 // enforced rule matches reading i of the path. It returns matched with the bits of these rules.
 func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) uint {
 	l := &plan.lookup
-	otherwise := false
+	otherwise := plan.policy.hasOtherwise
 	for _, rule := range rules {
 		if rule.otherwise {
-			otherwise = true
 			continue
 		}
 		m, by := plan.matchesAny(rule)
@@ -145,7 +144,8 @@ func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) ui
 			continue
 		}
 		plan.apply(rule, m, now)
-		if !rule.shadow && (!l.Request.Edge || l.AllHold(rule.when, m, callers.Certainly)) {
+		// A condition that holds only by a spoofed or unclear value must not lift `otherwise`.
+		if otherwise && !rule.shadow && l.AllHold(rule.when, m, callers.Certainly) {
 			matched |= by
 		}
 	}

@@ -83,3 +83,16 @@ func TestUnclearLoginsAreLimited(t *testing.T) {
 		t.Errorf("counted: %+v", stats)
 	}
 }
+
+func TestAnUnclearConditionDoesNotLiftOtherwise(t *testing.T) {
+	p := parse1(t, `name: api
+attributes: { plan: { json: plan } }
+key: [ip]
+rules:
+  pro:  { when: { plan: pro }, limits: 1000/1m }
+  rest: { match: otherwise, limits: 10/1m }
+`)
+	const json = "Content-Type: application/json"
+	wantPlan(t, p, ask(t, "POST /", json, `body {"plan":"pro"}`), "ip=192.0.2.1: pro 1000/1m")
+	wantPlan(t, p, ask(t, "POST /", json, `body {"x":[`), "ip=192.0.2.1: pro 1000/1m, rest 10/1m")
+}
