@@ -48,7 +48,11 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 		// The second check ignores lockouts, so that it is no violation. A lockout may be the longer wait.
 		peek, full := &decisions[i], &again.Decisions[n]
 		locked := !peek.Allowed && checks[i].Limits[peek.By].LocksOut()
-		if !locked || (!full.Allowed && (full.Never || full.Retry > peek.Retry)) {
+		waitsLonger := !full.Allowed && (full.Never || full.Retry > peek.Retry)
+		switch {
+		case locked && waitsLonger && full.By == peek.By:
+			peek.Retry, peek.Never = full.Retry, full.Never // nothing remains during the lockout
+		case !locked || waitsLonger:
 			*peek = *full
 		}
 	}
