@@ -14,8 +14,13 @@ import (
 // decideOrQueue fills in the decisions of a request, after it has waited if it must. It returns a problem if no decision answers it.
 func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 	came := time.Now()
+	if !c.hasDelay() {
+		c.askFinally(g.Checker)
+		return nil
+	}
 	c.round.Waits = true
-	if !g.Lines.busy(c) {
+	// Under a lockout a denied request must be asked only once, or it could be a violation the second time.
+	if !g.Lines.busy(c) && !slices.ContainsFunc(c.round.Checks, locksOut) {
 		if c.ask(g.Checker) {
 			return nil
 		}
@@ -51,12 +56,29 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 	return nil
 }
 
+// hasDelay reports whether a rule with `delay` applies to the request.
+func (c *Call) hasDelay() bool {
+	for _, part := range c.parts {
+		for range part.plan.Lines {
+			return true
+		}
+	}
+	return false
+}
+
+// turnGrace is how long after its delay a request still waits for those ahead of it, if it was
+// predicted to pass. Its turn may come at the very end of the delay, together with theirs.
+const turnGrace = 50 * time.Millisecond
+
 // wait lets a request wait in its line until it is decided.
 func (g *Gate) wait(c *Call, p *place, turn *demand, gone <-chan struct{}) *transport.Problem {
 	c.Waited = ThenDenied
 	most, pause := turn.queue.Most, time.Duration(0)
 	if p.isFirst() {
 		pause = turn.wait
+	}
+	if turn.predictable {
+		most += turnGrace
 	}
 	for {
 		problem := g.sleep(c, nil, gone, pause)
