@@ -10,7 +10,7 @@ COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose
 export CGO_ENABLED = 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build run test e2e race lint flaky long sim faults hostile fuzz gubernator reference release vulncheck bench bench-all image compose clean
+.PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference release vulncheck bench bench-all image compose clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t12
@@ -46,6 +46,9 @@ sim: ## the tests with the tag long: the counter models at their full count, CEL
 	$(GO) test -tags long -timeout 12h ./bucket ./transport/policy/internal/expr
 	$(GO) test -tags long -timeout 12h ./node/internal/hold -world.seeds $(or $(SEEDS),300)
 	$(GO) test -tags long -timeout 12h ./node -v -sim.seeds $(or $(SEEDS),300) -sim.members $(MEMBERS) -sim.restart $(or $(RESTART),3) -sim.patience $(or $(PATIENCE),1)
+
+conformance: ## compare POLICIES (default 20000) generated policies with the reference model (25 min)
+	$(GO) test -v -timeout 3h ./node/internal/conformance -policies $(or $(POLICIES),20000)
 
 faults: build ## crashes, stalls, network partitions and restarts under load: the table in docs/guarantees.md (35 min; partitions need root)
 	$(GO) run ./bench faults -stint bin/stint

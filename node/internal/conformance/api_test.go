@@ -1,0 +1,83 @@
+package conformance
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/conformance/model"
+)
+
+// An exchange is one request to one cluster, from when it is sent until its response has ended.
+type exchange struct {
+	id       string
+	planned  model.APIResponse
+	released chan struct{} // closed to let the API respond
+
+	once      sync.Once
+	decided   chan struct{} // closed when the request has reached the API or has been answered
+	decidedAt time.Time
+
+	done     chan struct{} // closed when response and err are set
+	response model.Response
+	err      error
+	// reachedAPI is valid once decided is closed.
+	reachedAPI bool
+}
+
+func (e *exchange) markDecided(reachedAPI bool) {
+	e.once.Do(func() {
+		e.decidedAt, e.reachedAPI = time.Now(), reachedAPI
+		close(e.decided)
+	})
+}
+
+const exchangeHeader = "X-Exchange"
+
+// An api is the backend behind the proxy and the middleware.
+type api struct {
+	exchanges sync.Map // by ID
+	count     int
+}
+
+func (a *api) newExchange(planned model.APIResponse) *exchange {
+	a.count++
+	e := &exchange{id: strconv.Itoa(a.count), planned: planned}
+	e.released, e.decided, e.done = make(chan struct{}), make(chan struct{}), make(chan struct{})
+	a.exchanges.Store(e.id, e)
+	return e
+}
+
+func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	found, ok := a.exchanges.LoadAndDelete(r.Header.Get(exchangeHeader))
+	if !ok {
+		http.NotFound(w, r)
+		return
+	}
+	e := found.(*exchange)
+	_, _ = io.Copy(io.Discard, r.Body)
+	e.markDecided(true)
+	<-e.released
+	headers, body := apiResponse(e.planned)
+	for name := range headers {
+		w.Header().Set(name, headers.Get(name))
+	}
+	w.WriteHeader(e.planned.Status)
+	_, _ = io.WriteString(w, body)
+}
+
+// apiResponse returns the headers and the JSON body of a planned response.
+func apiResponse(planned model.APIResponse) (http.Header, string) {
+	headers := http.Header{"Content-Type": {"application/json"}}
+	body := `{`
+	if planned.Used > 0 {
+		headers.Set(model.CostHeader, strconv.FormatInt(planned.Used, 10))
+		body += fmt.Sprintf("%q:%d,", model.CostField, planned.Used)
+	}
+	body += `"padding":"`
+	return headers, body + strings.Repeat("x", int(planned.Size)-len(body)-2) + `"}`
+}

@@ -1,0 +1,41 @@
+package conformance
+
+import (
+	"fmt"
+	"testing/synctest"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
+)
+
+// sendCrowd sends copies of a request at once. The first ones must pass in order, after the waits
+// that the model predicts, and the others must be denied without waiting.
+func (r *run) sendCrowd(send *scenario.Send, nodeIndex int, waits []time.Duration) error {
+	r.totals.crowds++
+	sentAt := time.Now()
+	crowds := make([][]*exchange, len(r.clusters))
+	for range scenario.CrowdSize {
+		for i, c := range r.clusters {
+			e := r.begin(c.node(nodeIndex), send)
+			close(e.released)
+			crowds[i] = append(crowds[i], e)
+		}
+		synctest.Wait()
+	}
+	var err error
+	for i, crowd := range crowds {
+		for position, e := range crowd {
+			<-e.done
+			passes, due := position < len(waits), time.Duration(0)
+			if passes {
+				due = waits[position]
+			}
+			waited := e.decidedAt.Sub(sentAt)
+			if err == nil && (e.reachedAPI != passes || waited != due) {
+				err = fmt.Errorf("%s: request %d of the crowd: allowed is %v after %v, want %v after %v",
+					r.clusters[i].name, position+1, e.reachedAPI, waited, passes, due)
+			}
+		}
+	}
+	return err
+}

@@ -1,0 +1,19 @@
+// Package conformance tests the policy language as a whole. It has only tests.
+//
+// Package scenario generates a policy and a sequence of steps from a seed. Package model says what
+// the manual promises for each step. The tests run the steps in simulated time, on whole nodes in
+// a network in memory, and compare every response with the model's:
+//
+//   - Each request takes one of six integrations at one of the nodes. All share the same counters.
+//   - Three clusters receive the steps in lockstep: one node, three nodes, and a twin. The twin's
+//     policy has no shadow rules, and it never sees the denied requests.
+//   - The same steps run through `policy try`, `policy test` and `policy replay`.
+//
+// A failure prints the smallest policy and steps that still fail. To run more, or to repeat one:
+//
+//	make conformance
+//	go test ./node/internal/conformance -seed 1234 -policies 1
+//
+// A new policy feature needs a field in model.Policy, its meaning in the model, and a choice in the
+// generator. TestGeneratorCoversSchema fails until the generator produces it.
+package conformance

@@ -1,0 +1,75 @@
+package model
+
+import (
+	"strconv"
+	"strings"
+)
+
+// The CEL expressions that the model knows.
+const (
+	IsBigPage     = `int(request.query.page) > 2`
+	IsNotPro      = `plan != "pro"`
+	IsWrite       = `request.method == "POST" && request.path.startsWith("/b")`
+	IsFromOffice  = `cidr("203.0.113.0/24").containsIP(source.address)`
+	IsOfOrgRed    = `request.headers["x-org"] == "red"`
+	IsTestToken   = `token.startsWith("test")`
+	OrgWithPrefix = `"org-" + request.headers["x-org"]`
+	TwiceN        = `int(request.json.n) * 2`
+	PriceOfPlan   = `plan == "pro" ? 1 : 2`
+)
+
+// Expressions has a Go equivalent of each expression, by the rules of docs/expressions.md.
+var Expressions map[string]func(reading) value
+
+// The map refers to itself through reading.attribute, so it cannot have an initializer.
+func init() {
+	Expressions = map[string]func(reading) value{
+		IsBigPage: func(r reading) value {
+			page, _ := strconv.Atoi(r.request.Query.Get("page"))
+			return boolean(page > 2)
+		},
+		IsNotPro: func(r reading) value {
+			return applyTo(r.attribute("plan"), func(plan string) value { return boolean(plan != "pro") })
+		},
+		IsWrite: func(r reading) value {
+			return boolean(r.request.Method == "POST" && strings.HasPrefix(r.request.Path, "/b"))
+		},
+		IsFromOffice: func(r reading) value {
+			return boolean(networkOf("203.0.113.0/24").Contains(r.policy.ClientAddress(&r.request, r.via)))
+		},
+		IsOfOrgRed: func(r reading) value { return boolean(r.request.Headers.Get("X-Org") == "red") },
+		IsTestToken: func(r reading) value {
+			return boolean(strings.HasPrefix(r.attribute("token").text(), "test"))
+		},
+		OrgWithPrefix: func(r reading) value {
+			if org := r.request.Headers.Get("X-Org"); org != "" {
+				return valueOf("org-" + org)
+			}
+			return value{}
+		},
+		TwiceN: func(r reading) value {
+			return applyTo(r.read(Source{Kind: FromJSON, Name: "n"}), func(text string) value {
+				n, _ := strconv.Atoi(text)
+				return valueOf(number(2 * n))
+			})
+		},
+		PriceOfPlan: func(r reading) value {
+			return applyTo(r.attribute("plan"), func(plan string) value {
+				if plan == "pro" {
+					return valueOf("1")
+				}
+				return valueOf("2")
+			})
+		},
+	}
+}
+
+func boolean(b bool) value { return valueOf(strconv.FormatBool(b)) }
+
+// applyTo calls f with the text of v. An unclear operand makes the result unclear.
+func applyTo(v value, f func(string) value) value {
+	if v.isUnclear() {
+		return value{unreadable: true}
+	}
+	return f(v.text())
+}

@@ -1,0 +1,133 @@
+package model
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// methods returns the methods under which the request counts.
+func (r reading) methods() []string {
+	override := r.request.Headers.Get(MethodOverrideHeader)
+	if r.policy.MethodOverride && r.request.Method == "POST" && override != "" {
+		return []string{"POST", override}
+	}
+	return []string{r.request.Method}
+}
+
+// matches reports whether a pattern selects the request, and returns the values of its wildcards.
+func (r reading) matches(p Pattern, method string) (Fields, bool) {
+	isHeadOfGet := p.Method == "GET" && method == "HEAD"
+	if !r.isHTTP() || (p.Method != "" && p.Method != method && !isHeadOfGet) {
+		return nil, false
+	}
+	if p.Host != "" && p.Host != r.request.Host {
+		return nil, false
+	}
+	wanted := strings.Split(strings.TrimPrefix(p.Path, "/"), "/")
+	sent := strings.Split(strings.TrimPrefix(r.request.Path, "/"), "/")
+	var wildcards Fields
+	for i, segment := range wanted {
+		isSubtree := segment == "" && i == len(wanted)-1
+		switch {
+		case i >= len(sent):
+			return nil, false
+		case isSubtree:
+			return wildcards, true
+		case strings.HasPrefix(segment, "{") && sent[i] != "":
+			wildcards = append(wildcards, Field{strings.Trim(segment, "{}"), sent[i]})
+		case segment == sent[i]:
+		case r.policy.IgnoreCase && strings.EqualFold(segment, sent[i]):
+		default:
+			return nil, false
+		}
+	}
+	rest := sent[len(wanted):]
+	return wildcards, len(rest) == 0 || slices.Equal(rest, []string{""})
+}
+
+// matchesValue reports whether a value in a condition, an override or a command names a text.
+func matchesValue(wanted, text string) bool {
+	if wanted == Absent || text == "" {
+		return wanted == Absent && text == ""
+	}
+	if network, caller := networkOf(wanted), networkOf(text); network.IsValid() && caller.IsValid() {
+		return network.Overlaps(caller)
+	}
+	matched, _ := path.Match(wanted, text)
+	return matched
+}
+
+func (c Condition) holdsFor(text string) bool {
+	named := slices.ContainsFunc(c.Values, func(wanted string) bool { return matchesValue(wanted, text) })
+	return named != c.Not
+}
+
+// mayHold is the test for `when`: an unclear value satisfies it.
+func (r reading) mayHold(c Condition) bool {
+	return r.mayHoldAsSent(c) || r.withoutSpoofed().mayHoldAsSent(c)
+}
+
+func (r reading) mayHoldAsSent(c Condition) bool {
+	v := r.attribute(c.Attribute)
+	if v.isAbsent() {
+		return c.holdsFor("")
+	}
+	return v.unreadable || slices.ContainsFunc(v.texts, c.holdsFor)
+}
+
+// mustHold is the test for `exempt`: every value has to satisfy it.
+func (r reading) mustHold(c Condition) bool {
+	c.Not = !c.Not
+	return !r.mayHold(c)
+}
+
+// mayApply reports whether a rule's `when` may hold.
+func (r reading) mayApply(rule *Rule) bool {
+	if rule.WhenCEL != "" {
+		evaluate := Expressions[rule.WhenCEL]
+		return evaluate(r).text() != "false" || evaluate(r.withoutSpoofed()).text() != "false"
+	}
+	return !slices.ContainsFunc(rule.When, func(c Condition) bool { return !r.mayHold(c) })
+}
+
+// mustApply reports whether a rule's `when` holds whatever an unclear value is.
+func (r reading) mustApply(rule *Rule) bool {
+	if rule.WhenCEL != "" {
+		evaluate := Expressions[rule.WhenCEL]
+		return evaluate(r).text() == "true" && evaluate(r.withoutSpoofed()).text() == "true"
+	}
+	return !slices.ContainsFunc(rule.When, func(c Condition) bool { return !r.mustHold(c) })
+}
+
+// selectedBy reports whether a rule's patterns select the request under a method. It returns the
+// reading with the wildcards of the first pattern that does.
+func (r reading) selectedBy(rule *Rule, method string) (reading, bool) {
+	for _, pattern := range rule.Match {
+		if wildcards, ok := r.matches(pattern, method); ok {
+			r.wildcards = wildcards
+			return r, true
+		}
+	}
+	return r, len(rule.Match) == 0
+}
+
+// isExempt reports whether the request is exempt under every method.
+func (r reading) isExempt(exemptions []Exemption) bool {
+	for _, method := range r.methods() {
+		if !r.isExemptAs(exemptions, method) {
+			return false
+		}
+	}
+	return true
+}
+
+func (r reading) isExemptAs(exemptions []Exemption, method string) bool {
+	return slices.ContainsFunc(exemptions, func(e Exemption) bool {
+		if e.Condition != nil {
+			return r.mustHold(*e.Condition)
+		}
+		_, ok := r.matches(*e.Pattern, method)
+		return ok
+	})
+}

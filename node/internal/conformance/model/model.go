@@ -1,0 +1,219 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// A Model decides requests under one policy. Times must not go backward.
+type Model struct {
+	policy    *Policy
+	counters  map[counterID]*counter
+	overrides []Command
+	blocks    []Command
+
+	// Undetermined says why the manual no longer determines the results. It is usually "".
+	Undetermined string
+}
+
+// New returns a model in which nothing is spent.
+func New(p *Policy) *Model {
+	return &Model{policy: p, counters: map[counterID]*counter{}}
+}
+
+// A demand is one limit of a charge, with its counter.
+type demand struct {
+	charge
+	limit   Limit
+	counter *counter
+}
+
+func (d demand) amount() int64 { return d.limit.amount(d.cost) }
+
+// demands returns every limit that a request has to pass.
+func (m *Model) demands(request Request, via Integration, now time.Time) []demand {
+	var demands []demand
+	for _, c := range m.policy.charges(request, via, now) {
+		c = m.applyOverride(c, now)
+		if c.blocked {
+			demands = append(demands, demand{charge: c, counter: &counter{}})
+			continue
+		}
+		for _, limit := range c.limits {
+			demands = m.addDemand(demands, demand{c, limit, m.counterOf(c.rule, c.caller, limit)})
+		}
+	}
+	for _, d := range demands {
+		if question := d.counter.openQuestion(d.limit, now); question != "" {
+			m.Undetermined = question
+		}
+	}
+	return demands
+}
+
+// addDemand adds d. Of two limits with the same counter, the smaller one applies.
+func (m *Model) addDemand(demands []demand, d demand) []demand {
+	i := slices.IndexFunc(demands, func(known demand) bool { return known.counter == d.counter })
+	if i < 0 {
+		return append(demands, d)
+	}
+	if d.limit.Count < demands[i].limit.Count {
+		demands[i] = d
+	}
+	return demands
+}
+
+func (m *Model) counterOf(rule *Rule, caller Caller, limit Limit) *counter {
+	id := counterID{rule.Name, caller.String(), limit.Window, limit.Algorithm, limit.Unit}
+	if rule.Shared {
+		id.rule = ""
+	}
+	if m.counters[id] == nil {
+		m.counters[id] = &counter{caller: caller, rule: rule}
+	}
+	return m.counters[id]
+}
+
+// A Decision is the model's verdict on a request.
+type Decision struct {
+	Allowed bool
+	// Queued is set, and nothing else, if the request waits. Pass it to [Model.Dequeue].
+	Queued *Queued
+	// FailsClosed is set if a concurrency limit cannot be enforced, and failure_mode is deny.
+	FailsClosed bool
+	// Blocked is set if an operator's block denies the request.
+	Blocked bool
+	// LeavesTrace is set if a denial changes later responses, as it does by a lockout.
+	LeavesTrace bool
+	// States has the state of each limit after the decision.
+	States []State
+	// Job is set if the request is allowed. Pass it to [Model.Settle].
+	Job *Job
+}
+
+// PromisesToPass reports whether the request is denied with a wait after which it will be allowed.
+func (d Decision) PromisesToPass() bool {
+	isUnsure := func(s State) bool { return s.Denies && (s.Never || s.IsHint) }
+	return !d.Allowed && !d.FailsClosed && !slices.ContainsFunc(d.States, isUnsure)
+}
+
+// Decide decides a request, and spends its hits if it is allowed.
+func (m *Model) Decide(request Request, via Integration, now time.Time) Decision {
+	demands := m.demands(request, via, now)
+	if !via.SeesResponse() && slices.ContainsFunc(demands, m.failsClosed) {
+		return Decision{FailsClosed: true}
+	}
+	if !via.SeesResponse() {
+		demands = slices.DeleteFunc(demands, func(d demand) bool { return d.limit.Unit == Concurrent })
+	}
+	if wait, isBlocked := m.blockOf(request, via, now); isBlocked {
+		return blockedDecision(demands, wait)
+	}
+	if queued := queue(demands, now); queued != nil && via.Queues() {
+		return Decision{Queued: queued}
+	}
+	return m.decide(demands, via, now)
+}
+
+func (m *Model) decide(demands []demand, via Integration, now time.Time) Decision {
+	decision := Decision{Allowed: true}
+	for _, d := range demands {
+		decision.Allowed = decision.Allowed && d.passes(now)
+		if question := d.counter.openQuestion(d.limit, now); question != "" {
+			m.Undetermined = question
+		}
+	}
+	if decision.Allowed {
+		decision.Job = m.spend(demands, via, now)
+	} else {
+		decision.LeavesTrace = m.recordDenial(demands, now)
+	}
+	for _, d := range demands {
+		if !decision.Allowed {
+			d.counter = d.others()
+		}
+		decision.States = append(decision.States, d.state(now, decision.Allowed))
+	}
+	return decision
+}
+
+func (m *Model) failsClosed(d demand) bool {
+	mode := d.rule.FailureMode
+	if mode == "" {
+		mode = m.policy.FailureMode
+	}
+	return d.limit.Unit == Concurrent && mode == "deny"
+}
+
+func (d demand) fits(now time.Time) bool {
+	return !d.blocked && d.others().used(d.limit, now)+d.amount() <= d.limit.Size()
+}
+
+// others returns what competes with the request: under a distinct limit, only the other values.
+func (d demand) others() *counter {
+	if d.limit.Unit != Distinct {
+		return d.counter
+	}
+	return d.counter.without(func(s spend) bool { return s.value == d.value })
+}
+
+func (d demand) passes(now time.Time) bool {
+	return d.fits(now) && d.counter.lockout(d.limit, d.rule.Lockout, now) == 0
+}
+
+// canNeverPass reports whether waiting is of no use.
+func (d demand) canNeverPass() bool { return d.blocked || d.amount() > d.limit.Size() }
+
+// isHeldByReservations reports whether only requests in flight keep this one from fitting.
+func (d demand) isHeldByReservations(now time.Time) bool {
+	settled := d
+	settled.counter = d.counter.withoutReservations()
+	return !d.fits(now) && settled.fits(now)
+}
+
+func (m *Model) spend(demands []demand, via Integration, now time.Time) *Job {
+	job := &Job{}
+	for _, d := range demands {
+		s := spend{hits: d.amount(), at: now, value: d.value}
+		if via.SeesResponse() && d.needsResponse() {
+			s.job = job
+			job.demands = append(job.demands, d)
+		}
+		d.counter.add(d.limit, s, m.policy.TimeZone)
+		d.counter.noteExhaustion(d.limit, now)
+	}
+	return job
+}
+
+// cachedDenialTerm is how long a node may repeat a denial without asking the holder.
+const cachedDenialTerm = time.Second
+
+// recordDenial starts lockouts. It reports whether it changed anything.
+func (m *Model) recordDenial(demands []demand, now time.Time) bool {
+	changed := false
+	for _, d := range demands {
+		if len(d.rule.Lockout) == 0 || d.limit.Unit == Concurrent {
+			continue
+		}
+		if d.fits(now) {
+			if 0 < d.counter.exhaustedSize && d.counter.exhaustedSize < d.limit.Size() {
+				m.Undetermined = "a request that another rule denies has raised COUNT"
+			}
+			continue
+		}
+		changed = true
+		wasLowered := d.counter.exhaustedSize == 0 && d.counter.used(d.limit, now) >= d.limit.Size()
+		d.counter.exhaustedSize = d.limit.Size()
+		isLockedOut := d.counter.lockout(d.limit, d.rule.Lockout, now) > 0
+		if !isLockedOut && !wasLowered && !d.canNeverPass() && !d.isHeldByReservations(now) {
+			d.counter.lockOut(d.limit, d.rule.Lockout, now)
+			if now.Sub(d.counter.deniedInLockoutAt) < cachedDenialTerm {
+				m.Undetermined = "a cached denial may hide a violation"
+			}
+		}
+		if d.counter.lockout(d.limit, d.rule.Lockout, now) > 0 {
+			d.counter.deniedInLockoutAt = now
+		}
+	}
+	return changed
+}

@@ -1,0 +1,184 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// A Verb is an operator's command.
+type Verb string
+
+// The commands of docs/overrides.md.
+const (
+	SetOverride    Verb = "override set"
+	RemoveOverride Verb = "override remove"
+	Block          Verb = "block"
+	Unblock        Verb = "unblock"
+	Reset          Verb = "reset"
+)
+
+// A Command is what an operator says about the callers that have one value of an attribute.
+type Command struct {
+	Verb Verb
+	Key  Field
+	// Rule restricts an override or a reset to one rule.
+	Rule   string
+	Limits []Limit
+	// KeepOthers leaves the limits with other windows in force.
+	KeepOthers bool
+	// For is how long an override or a block lasts. 0 is without an end.
+	For time.Duration
+
+	expires time.Time
+}
+
+func (c Command) isActive(now time.Time) bool { return c.expires.IsZero() || now.Before(c.expires) }
+
+// names reports whether the command is about the counters of a rule for a caller.
+func (c Command) names(rule *Rule, caller Caller) bool {
+	if c.Rule != "" && c.Rule != rule.Name {
+		return false
+	}
+	return len(caller) == 1 && caller[0].Name == c.Key.Name && matchesValue(c.Key.Value, caller[0].Value)
+}
+
+// reaches is like names, but includes keys that follow from the command's by a table or a network.
+func (m *Model) reaches(c Command, rule *Rule, caller Caller) bool {
+	if c.names(rule, caller) {
+		return true
+	}
+	if len(caller) != 1 || m.policy.Attribute(caller[0].Name) == nil {
+		return false
+	}
+	derived := c
+	derived.Key.Name = caller[0].Name
+	switch source := m.policy.Attribute(caller[0].Name).Sources[0]; {
+	case source.Kind == FromNetwork && c.Key.Name == "ip":
+		derived.Key.Value = maskAs(networkOf(c.Key.Value).Addr(), source.Name)
+	case source.Kind == FromTable && c.Key.Name == source.By:
+		derived.Key.Value = m.policy.cell(source, c.Key.Value)
+	default:
+		return false
+	}
+	return derived.names(rule, caller)
+}
+
+// Run carries out a command that Stint has accepted.
+func (m *Model) Run(c Command, now time.Time) {
+	if c.For > 0 {
+		c.expires = now.Add(c.For)
+	}
+	isSame := func(earlier Command) bool { return earlier.Key == c.Key && earlier.Rule == c.Rule }
+	switch c.Verb {
+	case SetOverride:
+		m.overrides = append(slices.DeleteFunc(m.overrides, isSame), c)
+		m.endLockoutsOfRaised(c)
+	case RemoveOverride:
+		m.overrides = slices.DeleteFunc(m.overrides, isSame)
+	case Block:
+		m.blocks = append(slices.DeleteFunc(m.blocks, isSame), c)
+	case Unblock:
+		m.blocks = slices.DeleteFunc(m.blocks, isSame)
+		m.endLockouts(c)
+	case Reset:
+		m.reset(c)
+	}
+}
+
+func (m *Model) reset(c Command) {
+	for id, counter := range m.counters {
+		if !m.reaches(c, counter.rule, counter.caller) {
+			continue
+		}
+		m.noteReset(counter)
+		delete(m.counters, id)
+	}
+}
+
+func (m *Model) noteReset(c *counter) {
+	if slices.ContainsFunc(c.spends, func(s spend) bool { return s.job != nil }) {
+		m.Undetermined = "a counter with an open reservation was reset"
+	}
+}
+
+func (m *Model) endLockouts(c Command) {
+	for _, counter := range m.counters {
+		if m.reaches(c, counter.rule, counter.caller) {
+			counter.violations = 0
+		}
+	}
+}
+
+func (m *Model) endLockoutsOfRaised(c Command) {
+	for id, counter := range m.counters {
+		isRaised := slices.ContainsFunc(c.Limits, func(l Limit) bool {
+			return l.Window == id.window && l.Algorithm == id.algorithm && l.Size() > counter.lockedSize
+		})
+		if isRaised && c.names(counter.rule, counter.caller) {
+			counter.violations = 0
+		}
+	}
+}
+
+// applyOverride gives a charge the limits that an operator has set. One for the rule goes first.
+func (m *Model) applyOverride(c charge, now time.Time) charge {
+	var best *Command
+	for i := range m.overrides {
+		o := &m.overrides[i]
+		if o.isActive(now) && o.names(c.rule, c.caller) && (best == nil || o.Rule != "") {
+			best = o
+		}
+	}
+	hasRate := slices.ContainsFunc(c.limits, func(l Limit) bool { return l.Unit != Concurrent })
+	if best != nil && (hasRate || c.blocked) {
+		c.limits, c.blocked = overridden(c.limits, best.Limits, best.KeepOthers), false
+	}
+	return c
+}
+
+// LimitsChanged reports whether an override has expired after from, and no later than to.
+func (m *Model) LimitsChanged(from, to time.Time) bool {
+	var ends []time.Time
+	for _, o := range m.overrides {
+		ends = append(ends, o.expires)
+	}
+	for _, rule := range m.policy.Rules {
+		for _, o := range rule.Overrides {
+			ends = append(ends, o.Until)
+		}
+	}
+	return slices.ContainsFunc(ends, func(end time.Time) bool { return end.After(from) && !end.After(to) })
+}
+
+// blockRetry is the longest wait that a blocked caller is told.
+const blockRetry = time.Minute
+
+// blockOf reports whether an operator has blocked the caller of a request, and the wait to tell it.
+func (m *Model) blockOf(request Request, via Integration, now time.Time) (time.Duration, bool) {
+	r := reading{policy: m.policy, request: request, via: via, now: now}
+	var wait time.Duration
+	for _, block := range m.blocks {
+		isNamed := func(text string) bool { return matchesValue(block.Key.Value, text) }
+		if !block.isActive(now) || !slices.ContainsFunc(r.attribute(block.Key.Name).texts, isNamed) {
+			continue
+		}
+		left := blockRetry
+		if !block.expires.IsZero() {
+			left = min(left, block.expires.Sub(now))
+		}
+		wait = max(wait, left)
+	}
+	return wait, wait > 0
+}
+
+func blockedDecision(demands []demand, wait time.Duration) Decision {
+	decision := Decision{Blocked: true}
+	// The manual does not say which of the rules reports a block.
+	for _, d := range append(demands, demand{charge: charge{rule: &Rule{Name: "inline"}}}) {
+		decision.States = append(decision.States, State{
+			Rule: d.rule, Caller: d.caller, Limit: d.limit,
+			Denies: true, IsHint: true, Wait: Span{wait, wait}, Reset: Span{0, wait},
+		})
+	}
+	return decision
+}

@@ -1,0 +1,78 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// A Queued is a request that waits under `delay`.
+type Queued struct {
+	// Wait is how long it does.
+	Wait Span
+
+	demands []demand
+}
+
+// queue returns nil if a request is decided at once.
+func queue(demands []demand, now time.Time) *Queued {
+	var wait Span
+	delay := forever
+	dependsOnOthers := false
+	for _, d := range demands {
+		if d.passes(now) {
+			continue
+		}
+		if d.canNeverPass() {
+			return nil
+		}
+		delay = min(delay, d.rule.Delay)
+		if d.isHeldByReservations(now) {
+			dependsOnOthers = true
+			continue
+		}
+		span := d.span(timeUntil(now, d.passes), 0)
+		wait = Span{max(wait.Min, span.Min), max(wait.Max, span.Max)}
+	}
+	switch {
+	case delay == forever || delay == 0 || wait.Min > delay:
+		return nil
+	case dependsOnOthers || wait.Max > delay:
+		return &Queued{Span{0, delay}, demands}
+	}
+	return &Queued{wait, demands}
+}
+
+// Dequeue decides a request at the end of its wait.
+func (m *Model) Dequeue(q *Queued, via Integration, now time.Time) Decision {
+	return m.decide(q.demands, via, now)
+}
+
+// Crowd decides copies of a request that arrive at one node at once, and spends their hits. It
+// returns how long each of those that pass waits; the rest is denied at once. It does nothing and
+// returns false unless a single rule with `delay` applies, and its waits can be predicted.
+func (m *Model) Crowd(request Request, via Integration, now time.Time, copies int) ([]time.Duration, bool) {
+	demands := m.demands(request, via, now)
+	isUnpredictable := func(d demand) bool {
+		isExact := d.counter.slack == 0 && slot(d.limit.Window, d.limit.Count) == 0
+		isPlain := d.limit.Unit != Distinct && !d.needsResponse() && !d.canNeverPass()
+		return !isExact || !isPlain || d.rule != demands[0].rule || !slices.Equal(d.caller, demands[0].caller)
+	}
+	_, isBlocked := m.blockOf(request, via, now)
+	if len(demands) == 0 || demands[0].rule.Delay == 0 || isBlocked || slices.ContainsFunc(demands, isUnpredictable) {
+		return nil, false
+	}
+	allPass := func(t time.Time) bool {
+		return !slices.ContainsFunc(demands, func(d demand) bool { return !d.passes(t) })
+	}
+	var waits []time.Duration
+	turn := now
+	for range copies {
+		turn = turn.Add(timeUntil(turn, allPass))
+		if turn.Sub(now) > demands[0].rule.Delay {
+			break
+		}
+		m.spend(demands, via, turn)
+		waits = append(waits, turn.Sub(now))
+	}
+	return waits, true
+}

@@ -1,0 +1,101 @@
+package model
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// An Integration is a way to have Stint decide a request.
+type Integration string
+
+// The integrations. Offline stands for `stint policy try` and `test`.
+const (
+	Proxy       Integration = "proxy"
+	Middleware  Integration = "middleware"
+	ForwardAuth Integration = "/v1/auth"
+	CheckAPI    Integration = "/v1/check"
+	ExtAuthz    Integration = "ext_authz"
+	EnvoyRLS    Integration = "ratelimit"
+	Offline     Integration = "try"
+	Replay      Integration = "replay"
+)
+
+// SeesResponse reports whether the integration learns the API's response.
+func (i Integration) SeesResponse() bool {
+	return slices.Contains([]Integration{Proxy, Middleware, Offline, Replay}, i)
+}
+
+// Queues reports whether the integration honors `delay`.
+func (i Integration) Queues() bool {
+	return slices.Contains([]Integration{Proxy, Middleware, Offline}, i)
+}
+
+// A Field is a header, a parameter, a cookie, a field of a body or an entry of a descriptor.
+type Field struct {
+	Name, Value string
+}
+
+// Fields is a list in which a name may occur more than once.
+type Fields []Field
+
+// Values returns the values of all fields with this name, in any case.
+func (fields Fields) Values(name string) []string {
+	var values []string
+	for _, f := range fields {
+		if strings.EqualFold(f.Name, name) {
+			values = append(values, f.Value)
+		}
+	}
+	return values
+}
+
+// Get returns the first value of a field, or "".
+func (fields Fields) Get(name string) string {
+	if values := fields.Values(name); len(values) > 0 {
+		return values[0]
+	}
+	return ""
+}
+
+// Without returns a copy that lacks the fields with this name.
+func (fields Fields) Without(name string) Fields {
+	return slices.DeleteFunc(slices.Clone(fields), func(f Field) bool { return f.Name == name })
+}
+
+// A Request is an HTTP request, or else a call from Envoy that has only Descriptors.
+type Request struct {
+	Method, Host, Path string
+	// Peer is the remote address of the connection.
+	Peer    netip.Addr
+	Headers Fields
+	Query   Fields
+	Cookies Fields
+	// The body is a JSON object or a form. MalformedJSON replaces it with invalid JSON.
+	JSON, Form    Fields
+	MalformedJSON bool
+
+	Descriptors []Fields
+}
+
+// NeedsHTTP reports whether the request cannot be described as a set of attributes.
+func (r *Request) NeedsHTTP() bool {
+	for _, parameter := range r.Query {
+		if len(r.Query.Values(parameter.Name)) > 1 {
+			return true
+		}
+	}
+	return r.MalformedJSON || len(r.Form) > 0 || r.Headers.Get(MethodOverrideHeader) != ""
+}
+
+// MethodOverrideHeader is the header that `method_override` reads.
+const MethodOverrideHeader = "X-HTTP-Method-Override"
+
+// An APIResponse is what the API behind Stint responds to an allowed request.
+type APIResponse struct {
+	Status int
+	// Used is the actual cost, in [CostHeader] and in [CostField]. With 0, neither is sent.
+	Used int64
+	// Size is the length of the body in bytes.
+	Size int64
+}

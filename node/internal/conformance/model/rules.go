@@ -1,0 +1,298 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A charge is what one rule asks of one caller for a request.
+type charge struct {
+	rule   *Rule
+	caller Caller
+	limits []Limit
+	// blocked is set if the rule denies the request whatever is spent.
+	blocked bool
+	cost    int64
+	// value is what a distinct limit counts.
+	value string
+}
+
+// charges returns what the policy asks of a request, before operators have their say.
+func (p *Policy) charges(request Request, via Integration, now time.Time) []charge {
+	r := reading{policy: p, request: request, via: via, now: now}
+	if !r.isHTTP() {
+		return r.chargesOfDescriptors()
+	}
+	return r.chargesOfRules(false)
+}
+
+func (r reading) chargesOfDescriptors() []charge {
+	var replaced []string
+	for _, r.descriptor = range r.request.Descriptors {
+		if rule := r.descriptorRule(); rule != nil && !rule.Shadow {
+			replaced = append(replaced, rule.Replaces)
+		}
+	}
+	var charges []charge
+	for _, r.descriptor = range r.request.Descriptors {
+		rule := r.descriptorRule()
+		if rule == nil || rule.Shadow || slices.Contains(replaced, rule.Name) {
+			charges = append(charges, r.chargesOfRules(false)...)
+		} else if !rule.Unlimited && !r.isExemptFromPolicy() {
+			charges = append(charges, r.chargeOf(rule)...)
+			charges = append(charges, r.chargesOfRules(true)...)
+		}
+	}
+	return charges
+}
+
+// requestRules returns the enforced rules that have no descriptor.
+func (p *Policy) requestRules() []*Rule {
+	var rules []*Rule
+	for i := range p.Rules {
+		if rule := &p.Rules[i]; !rule.Shadow && len(rule.Descriptor) == 0 {
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
+
+// isExemptFromPolicy reports whether `exempt` or an unlimited rule frees the request.
+func (r reading) isExemptFromPolicy() bool {
+	for _, method := range r.methods() {
+		isUnlimited := slices.ContainsFunc(r.policy.requestRules(), func(rule *Rule) bool {
+			selected, ok := r.selectedBy(rule, method)
+			return rule.Unlimited && !rule.Otherwise && ok && selected.mustApply(rule)
+		})
+		if !isUnlimited && !r.isExemptAs(r.policy.Exempt, method) {
+			return false
+		}
+	}
+	return true
+}
+
+// chargesOfRules applies every matching rule. hasRule says that a descriptor rule has matched.
+func (r reading) chargesOfRules(hasRule bool) []charge {
+	if r.isExemptFromPolicy() {
+		return nil
+	}
+	var charges []charge
+	needsOtherwise := false
+	for _, method := range r.methods() {
+		matched := hasRule
+		for _, rule := range r.policy.requestRules() {
+			selected, ok := r.selectedBy(rule, method)
+			if rule.Otherwise || rule.Unlimited || !ok || !selected.mayApply(rule) {
+				continue
+			}
+			matched = matched || selected.mustApply(rule)
+			if !slices.ContainsFunc(charges, func(c charge) bool { return c.rule == rule }) {
+				charges = append(charges, selected.chargeOf(rule)...)
+			}
+		}
+		needsOtherwise = needsOtherwise || !matched
+	}
+	if needsOtherwise {
+		charges = append(charges, r.chargesOfOtherwise()...)
+	}
+	return charges
+}
+
+func (r reading) chargesOfOtherwise() []charge {
+	var charges []charge
+	for _, rule := range r.policy.requestRules() {
+		switch {
+		case !rule.Otherwise:
+		case rule.Unlimited && r.mustApply(rule):
+			return nil
+		case !rule.Unlimited && r.mayApply(rule):
+			charges = append(charges, r.chargeOf(rule)...)
+		}
+	}
+	return charges
+}
+
+// chargeOf returns the charges of a rule that matches. There is none if the request is exempt from
+// the rule or has no key. There are two if the key depends on a header that may be spoofed.
+func (r reading) chargeOf(rule *Rule) []charge {
+	if r.isExempt(rule.Exempt) {
+		return nil
+	}
+	var charges []charge
+	for _, variant := range r.variantsForKeys() {
+		caller, ok := variant.callerOf(rule)
+		if ok && !slices.ContainsFunc(charges, func(c charge) bool { return slices.Equal(c.caller, caller) }) {
+			charges = append(charges, r.chargeTo(rule, caller)...)
+		}
+	}
+	return charges
+}
+
+// chargeTo returns the charge of a rule to a caller, or none if an override makes it unlimited.
+func (r reading) chargeTo(rule *Rule, caller Caller) []charge {
+	c := charge{rule: rule, caller: caller, limits: rule.Limits, blocked: rule.Blocked}
+	if override := r.overrideFor(rule, caller); override != nil {
+		if len(override.Limits) == 0 {
+			return nil
+		}
+		c.limits, c.blocked = overridden(rule.ownLimits(), override.Limits, false), false
+	} else if rule.Quota != nil {
+		limit := r.quotaOf(rule.Quota)
+		if without := r.withoutSpoofed().quotaOf(rule.Quota); without.Count < limit.Count {
+			limit = without
+		}
+		c.limits, c.blocked = []Limit{limit}, limit.Count == 0
+	}
+	c.cost = max(r.costOf(rule, c.limits), r.withoutSpoofed().costOf(rule, c.limits))
+	for _, limit := range c.limits {
+		if limit.Unit == Distinct {
+			c.value = r.attribute(limit.Of).inKey()
+		}
+	}
+	return []charge{c}
+}
+
+func (rule *Rule) ownLimits() []Limit {
+	if rule.Quota != nil {
+		return []Limit{rule.Quota.Else}
+	}
+	return rule.Limits
+}
+
+// callerOf returns the first alternative of the key whose attributes are all present. If there is
+// none, it returns the first that lacks only unclear ones.
+func (r reading) callerOf(rule *Rule) (Caller, bool) {
+	key := rule.Key
+	if len(key) == 0 && len(rule.Descriptor) > 0 {
+		return r.descriptorKey(rule), true
+	}
+	if len(key) == 0 {
+		key = r.policy.Key
+	}
+	for _, acceptUnclear := range []bool{false, true} {
+		for _, alternative := range key {
+			if caller, ok := r.callerBy(alternative, acceptUnclear); ok {
+				return caller, true
+			}
+		}
+	}
+	return nil, false
+}
+
+func (r reading) callerBy(alternative string, acceptUnclear bool) (Caller, bool) {
+	if alternative == Everyone {
+		return nil, true
+	}
+	var caller Caller
+	for name := range strings.SplitSeq(alternative, "+") {
+		v := r.attribute(name)
+		if v.isAbsent() || (v.isUnclear() && !acceptUnclear) {
+			return nil, false
+		}
+		caller = append(caller, Field{name, v.inKey()})
+	}
+	return caller, true
+}
+
+// unclearText stands for an unclear value in a key.
+const unclearText = "?"
+
+func (v value) inKey() string {
+	if v.isUnclear() {
+		return unclearText
+	}
+	return v.text()
+}
+
+// overrideFor returns the most specific override in the file that names the caller.
+func (r reading) overrideFor(rule *Rule, caller Caller) *Override {
+	var best *Override
+	for i := range rule.Overrides {
+		o := &rule.Overrides[i]
+		text := Fields(caller).Get(o.Attribute)
+		hasExpired := !o.Until.IsZero() && !r.now.Before(o.Until)
+		if hasExpired || text == "" || text == unclearText || matchesValue(o.Value, text) == o.Not {
+			continue
+		}
+		if r.isSpoofableKey(o.Attribute) {
+			continue
+		}
+		if best == nil || specificity(o.Value) > specificity(best.Value) {
+			best = o
+		}
+	}
+	return best
+}
+
+// specificity ranks an exact value above a network or a wildcard.
+func specificity(value string) int {
+	if strings.ContainsAny(value, "*/") {
+		return 0
+	}
+	return 1
+}
+
+func (r reading) quotaOf(q *Quota) Limit {
+	count, err := strconv.ParseInt(r.attribute(q.From).text(), 10, 64)
+	if err != nil {
+		return q.Else
+	}
+	limit := q.AtMost
+	limit.Count = min(count, limit.Count)
+	return limit
+}
+
+func (r reading) costOf(rule *Rule, limits []Limit) int64 {
+	cost := rule.Cost
+	switch {
+	case cost == nil:
+		return 1
+	case cost.Hits > 0:
+		return cost.Hits
+	case len(cost.ByPattern) > 0:
+		return r.costByPattern(cost.ByPattern)
+	}
+	var v value
+	if cost.From != nil {
+		v = r.read(*cost.From)
+	}
+	hits, err := strconv.ParseInt(v.text(), 10, 64)
+	switch {
+	case v.isAbsent() || (err == nil && hits == 0):
+		return max(cost.Default, 1)
+	case err != nil:
+		return cmp.Or(cost.Max, max(entireLimit(limits), cost.Default))
+	case cost.Max > 0:
+		return min(hits, cost.Max)
+	}
+	return hits
+}
+
+func (r reading) costByPattern(entries []PatternCost) int64 {
+	highest := int64(1)
+	for _, entry := range entries {
+		for _, method := range r.methods() {
+			if _, ok := r.matches(entry.Pattern, method); ok {
+				highest = max(highest, entry.Hits)
+			}
+		}
+	}
+	return highest
+}
+
+// entireLimit returns the highest cost that all limits can allow.
+func entireLimit(limits []Limit) int64 {
+	var sizes []int64
+	for _, limit := range limits {
+		if limit.Unit == Hits {
+			sizes = append(sizes, limit.Size())
+		}
+	}
+	if len(sizes) == 0 {
+		return 1
+	}
+	return slices.Min(sizes)
+}

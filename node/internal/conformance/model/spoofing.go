@@ -1,0 +1,52 @@
+package model
+
+import "slices"
+
+// GatewayHeaders are the headers in generated requests that only a gateway may set.
+var GatewayHeaders = []string{"X-User-Id", "X-Plan", "X-Quota", "X-Org", "X-Cost"}
+
+// isFromUntrustedClient reports whether the gateway headers of the request may be spoofed.
+func (r reading) isFromUntrustedClient() bool {
+	return r.via == Proxy && !r.policy.ClientIP.trusts(r.request.Peer, 1)
+}
+
+// withoutSpoofed returns the reading without the headers that may be spoofed. Each condition, cost
+// and quota is evaluated with and without them, and the stricter result applies.
+func (r reading) withoutSpoofed() reading {
+	if r.isFromUntrustedClient() {
+		for _, header := range GatewayHeaders {
+			r.request.Headers = r.request.Headers.Without(header)
+		}
+	}
+	return r
+}
+
+// variantsForKeys returns the readings from which keys are taken. Without `trusted_proxies`, keys
+// accept the headers of any client.
+func (r reading) variantsForKeys() []reading {
+	if r.policy.ClientIP == nil {
+		return []reading{r}
+	}
+	return []reading{r, r.withoutSpoofed()}
+}
+
+// isSpoofableKey reports whether an untrusted client could choose this attribute of its key.
+func (r reading) isSpoofableKey(name string) bool {
+	attribute := r.policy.Attribute(name)
+	if attribute == nil || r.policy.ClientIP == nil || !r.isFromUntrustedClient() {
+		return false
+	}
+	return slices.ContainsFunc(attribute.Sources, func(s Source) bool {
+		isGatewayHeader := s.Kind == FromHeader && slices.Contains(GatewayHeaders, s.Name)
+		return isGatewayHeader || s.Name == OrgWithPrefix
+	})
+}
+
+// KnownToQuotaPage returns the parts of r from which the quota page can tell its caller.
+func (p *Policy) KnownToQuotaPage(r Request, via Integration) Request {
+	r.Query, r.JSON, r.Form, r.MalformedJSON = nil, nil, nil, false
+	if p.ClientIP == nil {
+		return r
+	}
+	return reading{policy: p, request: r, via: via}.withoutSpoofed().request
+}

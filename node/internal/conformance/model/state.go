@@ -1,0 +1,113 @@
+package model
+
+import "time"
+
+// A Span is a duration that the manual determines only within bounds.
+type Span struct {
+	Min, Max time.Duration
+}
+
+// A State is how one limit stands for a caller.
+type State struct {
+	Rule   *Rule
+	Caller Caller
+	Limit  Limit
+
+	Used, Remaining int64
+	// Reset is the time until Remaining next increases.
+	Reset Span
+
+	// Denies is set if the limit does not allow the request.
+	Denies bool
+	// Never is set if it will never do so.
+	Never bool
+	// Wait is the time until it does.
+	Wait Span
+	// IsHint is set if Wait only says when to ask again, because others have to act first.
+	IsHint bool
+}
+
+// retryHint is the longest wait for a request that is denied only by requests in flight.
+const retryHint = time.Second
+
+func (d demand) state(now time.Time, isAllowed bool) State {
+	s := State{Rule: d.rule, Caller: d.caller, Limit: d.limit}
+	s.Denies = !isAllowed && !d.passes(now)
+	s.Never = d.canNeverPass()
+	if d.blocked {
+		return s
+	}
+	used := d.counter.used(d.limit, now)
+	s.Used = used
+	lockout := d.counter.lockout(d.limit, d.rule.Lockout, now)
+	if lockout == 0 {
+		s.Remaining = max(d.limit.Size()-used, 0)
+	}
+	if used > 0 || lockout > 0 {
+		hasMore := func(t time.Time) bool { return d.limit.Size()-d.counter.used(d.limit, t) > s.Remaining }
+		s.Reset = d.span(timeUntil(now, hasMore), lockout)
+	}
+	if used > d.counter.withoutReservations().used(d.limit, now) {
+		s.Reset.Min = 0 // a refund may come at any time
+	}
+	if d.limit.Unit == Concurrent {
+		s.Reset = Span{0, forever} // slots are renewed while their requests run
+	}
+	if !s.Denies {
+		return s
+	}
+	s.Wait = d.span(timeUntil(now, d.fits), lockout)
+	if d.limit.Unit != Distinct && d.isHeldByReservations(now) && s.Wait.Max > max(retryHint, lockout) {
+		s.Wait = Span{max(min(s.Wait.Min, retryHint), lockout), max(retryHint, lockout)}
+		s.IsHint = true
+	}
+	return s
+}
+
+// span returns the bounds of a wait for the counter that lasts at least as long as the lockout.
+func (d demand) span(wait, lockout time.Duration) Span {
+	if wait == 0 {
+		return Span{lockout, lockout}
+	}
+	return Span{max(wait, lockout), max(wait+d.counter.slack, lockout)}
+}
+
+// Standing returns how the limits of a request stand before it is sent, and whether an operator
+// has blocked it. It spends nothing. The state of a limit denies if the request would not pass it.
+func (m *Model) Standing(request Request, via Integration, now time.Time) (states []State, isBlocked bool) {
+	for _, d := range m.demands(request, via, now) {
+		states = append(states, d.state(now, false))
+	}
+	_, isBlocked = m.blockOf(request, via, now)
+	return states, isBlocked
+}
+
+// Deciding returns the limits on which a response may report ("Several limits" in docs/limits.md).
+// There is more than one if the manual leaves a tie.
+func Deciding(states []State, isAllowed bool) []State {
+	var best []State
+	for _, candidate := range states {
+		isBeaten := !isAllowed && !candidate.Denies
+		for _, other := range states {
+			isBeaten = isBeaten || other.outranks(candidate, isAllowed)
+		}
+		if !isBeaten {
+			best = append(best, candidate)
+		}
+	}
+	return best
+}
+
+func (s State) outranks(other State, isAllowed bool) bool {
+	switch {
+	case isAllowed && (s.Limit.Unit == Concurrent) != (other.Limit.Unit == Concurrent):
+		return other.Limit.Unit == Concurrent
+	case isAllowed && s.Remaining != other.Remaining:
+		return s.Remaining < other.Remaining
+	case isAllowed:
+		return s.Reset.Min > other.Reset.Max
+	case !s.Denies || other.Never:
+		return false
+	}
+	return s.Never || s.Wait.Min > other.Wait.Max
+}

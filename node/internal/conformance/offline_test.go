@@ -1,0 +1,242 @@
+package conformance
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/conformance/model"
+	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/replay"
+)
+
+// forEachScenario calls check with each generated scenario, and shrinks those that it rejects.
+func forEachScenario(t *testing.T, check func(*scenario.Scenario, *policy.Policy, time.Time) error) {
+	t.Helper()
+	failures := 0
+	for seed := *firstSeed; seed < *firstSeed+uint64(*policyCount) && failures < *maxFailures; seed++ {
+		start := startTime(seed)
+		s := scenario.Generate(seed, start)
+		run := func(s *scenario.Scenario) error {
+			loaded, err := load(&s.Policy, start)
+			if err != nil {
+				return nil // TestClustersAgreeWithModel bounds how many are refused
+			}
+			return check(s, loaded, start)
+		}
+		if err := run(&s); err != nil {
+			failures++
+			failure{seed, start, s, err}.report(t, run)
+		}
+	}
+}
+
+// httpSends returns the steps of a scenario that send HTTP requests.
+func httpSends(s *scenario.Scenario) []*scenario.Send {
+	var sends []*scenario.Send
+	for _, step := range s.Steps {
+		if step.Send != nil && len(step.Send.Request.Descriptors) == 0 {
+			sends = append(sends, step.Send)
+		}
+	}
+	return sends
+}
+
+func policyRequest(r model.Request) *policy.Request {
+	request := &policy.Request{Method: r.Method, Host: r.Host, URI: targetOf(r), Peer: r.Peer, Header: httpRequest(r).Header.Values}
+	if body, _ := bodyOf(r); body != "" {
+		request.Stream = policy.WholeBody(body)
+	}
+	return request
+}
+
+func responseOf(answer *policy.Answer) model.Response {
+	response := model.Response{Status: answer.Status, Headers: http.Header{}, Body: string(answer.Body)}
+	for _, h := range answer.Headers {
+		response.Headers.Set(h.Name, h.Value)
+	}
+	return response
+}
+
+// Time is free here, so clients obey waits of any length: lockouts escalate and months end.
+func TestReplayAgreesWithModel(t *testing.T) {
+	forEachScenario(t, func(s *scenario.Scenario, loaded *policy.Policy, now time.Time) error {
+		m, trial, log := model.New(&s.Policy), policy.NewTrial(loaded, 1<<12), replay.New(loaded)
+		var denied uint64
+		send := func(send *scenario.Send) (model.Decision, error) {
+			logged := model.APIResponse{Status: send.Response.Status, Size: send.Response.Size}
+			trial.Status, trial.Size, log.Size = logged.Status, logged.Size, logged.Size
+			if err := trial.Ask(policyRequest(send.Request), now); err != nil {
+				return model.Decision{}, err
+			}
+			if err := log.Add(now, policyRequest(send.Request), logged.Status); err != nil {
+				return model.Decision{}, err
+			}
+			decision := m.Decide(send.Request, model.Replay, now)
+			if decision.Allowed {
+				m.Settle(decision.Job, logged, now)
+			} else {
+				denied++
+			}
+			return decision, s.Policy.Verify(send.Request, model.Replay, decision, now, responseOf(&trial.Answer))
+		}
+		for i, step := range s.Steps {
+			now = now.Add(step.Pause)
+			if step.Send == nil || len(step.Send.Request.Descriptors) > 0 {
+				continue
+			}
+			decision, err := send(step.Send)
+			if deniedAt := now; err == nil && step.Send.Obeys && decision.PromisesToPass() {
+				now = now.Add(retryAfter(responseOf(&trial.Answer).Headers))
+				decision, err = send(step.Send)
+				if err == nil && !decision.Allowed && !m.LimitsChanged(deniedAt, now) {
+					err = fmt.Errorf("the request is denied again after the %v that it was told to wait", now.Sub(deniedAt))
+				}
+			}
+			if m.Undetermined != "" {
+				return nil
+			}
+			if err != nil {
+				return fmt.Errorf("step %d, in a replay: %w\nthe response: %+v", i+1, err, responseOf(&trial.Answer))
+			}
+		}
+		if got := log.Report(99, 1).Denied; got != denied {
+			return fmt.Errorf("the replay reports %d denied requests, want %d", got, denied)
+		}
+		return nil
+	})
+}
+
+// decideOffline decides a request as `try` and `test` do. It returns whether the request is allowed
+// and when it is decided. isExact is false if the manual does not determine that.
+func decideOffline(m *model.Model, send *scenario.Send, now time.Time) (allowed bool, at time.Time, isExact bool) {
+	decision := m.Decide(send.Request, model.Offline, now)
+	if queued := decision.Queued; queued != nil {
+		if queued.Wait.Min != queued.Wait.Max {
+			return false, now, false
+		}
+		now = now.Add(queued.Wait.Min)
+		decision = m.Dequeue(queued, model.Offline, now)
+	}
+	if decision.Allowed && !send.StaysInFlight {
+		m.Settle(decision.Job, send.Response, now)
+	}
+	return decision.Allowed, now, m.Undetermined == ""
+}
+
+func TestTryAgreesWithModel(t *testing.T) {
+	const requests, interval = 12, 300 * time.Millisecond
+	forEachScenario(t, func(s *scenario.Scenario, loaded *policy.Policy, start time.Time) error {
+		sends := httpSends(s)
+		if len(sends) == 0 {
+			return nil
+		}
+		send, m, now, allowed := sends[0], model.New(&s.Policy), start, 0
+		want := ""
+		for i := range requests {
+			if arrival := start.Add(time.Duration(i) * interval); arrival.After(now) {
+				now = arrival
+			}
+			if states, _ := m.Standing(send.Request, model.Offline, now); len(states) == 0 {
+				return nil // `try` stops here, unless a shadow rule counts the request
+			}
+			passes, at, isExact := decideOffline(m, send, now)
+			if !isExact || at.After(now) {
+				return nil // `try` counts a wait from the arrival, even behind an earlier request
+			}
+			if passes {
+				allowed++
+			}
+			want = fmt.Sprintf("# %d sent, %d allowed", requests, allowed)
+		}
+		body, _ := bodyOf(send.Request)
+		options := policy.TryOptions{
+			Method: send.Request.Method, URL: "http://" + send.Request.Host + targetOf(send.Request), From: send.Request.Peer,
+			Header: httpRequest(send.Request).Header, Body: []byte(body), N: requests, Every: interval, Now: start,
+		}
+		if !send.StaysInFlight {
+			headers, body := apiResponse(send.Response)
+			options.Answer = &policy.TryAnswer{Status: send.Response.Status, Header: headers, Body: []byte(body)}
+		}
+		var out bytes.Buffer
+		if err := policy.Try(loaded, options, &out); err != nil {
+			return err
+		}
+		if !strings.Contains(out.String(), want) {
+			return fmt.Errorf("try of the first request printed:\n%s\nwant %q", &out, want)
+		}
+		return nil
+	})
+}
+
+// The model writes a test file with its own results, which `stint policy test` must pass.
+func TestPolicyTestAgreesWithModel(t *testing.T) {
+	forEachScenario(t, func(s *scenario.Scenario, loaded *policy.Policy, start time.Time) error {
+		var steps []map[string]any
+		var pause time.Duration
+		m, now := model.New(&s.Policy), start
+		for _, step := range s.Steps {
+			pause += step.Pause
+			if step.Send == nil || len(step.Send.Request.Descriptors) > 0 {
+				continue
+			}
+			allowed, at, isExact := decideOffline(m, step.Send, now.Add(pause))
+			if !isExact {
+				break
+			}
+			steps = append(steps, testStep(step.Send, pause, allowed))
+			now, pause = at, 0
+		}
+		if len(steps) == 0 {
+			return nil
+		}
+		file, _ := json.Marshal(map[string]any{"start": start.Format(time.RFC3339), "tests": map[string]any{"generated": steps}})
+		tests, problems := policy.ParseTests(loaded, policy.File{Name: "policy.test.yaml", Src: file})
+		if tests == nil {
+			return fmt.Errorf("the test file is refused: %v", problems)
+		}
+		var out bytes.Buffer
+		if failed, err := tests.Run(&out); err != nil || failed > 0 {
+			return fmt.Errorf("policy test returned %v and printed:\n%s", err, &out)
+		}
+		return nil
+	})
+}
+
+func testStep(send *scenario.Send, pause time.Duration, allowed bool) map[string]any {
+	r := send.Request
+	step := map[string]any{
+		"request":  r.Method + " http://" + r.Host + targetOf(r),
+		"from":     r.Peer.String(),
+		"headers":  firstValues(httpRequest(r).Header),
+		"response": "pending",
+		"expect":   map[string]int{"allowed": 0},
+	}
+	if allowed {
+		step["expect"] = map[string]int{"allowed": 1}
+	}
+	if pause > 0 {
+		step["after"] = fmt.Sprintf("%dms", pause.Milliseconds())
+	}
+	if body, _ := bodyOf(r); body != "" {
+		step["body"] = body
+	}
+	if !send.StaysInFlight {
+		headers, body := apiResponse(send.Response)
+		step["response"] = map[string]any{"status": send.Response.Status, "headers": firstValues(headers), "body": body}
+	}
+	return step
+}
+
+func firstValues(headers http.Header) map[string]string {
+	values := map[string]string{}
+	for name := range headers {
+		values[name] = headers.Get(name)
+	}
+	return values
+}

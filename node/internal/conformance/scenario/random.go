@@ -1,0 +1,49 @@
+package scenario
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+// A generator makes one scenario. All its values come from small sets, so that requests often
+// meet in one counter and rules often overlap.
+type generator struct {
+	random *rand.Rand
+	start  time.Time
+	Scenario
+}
+
+// Generate returns the scenario with a seed. start is when it will be run, because a policy can
+// name points in time.
+func Generate(seed uint64, start time.Time) Scenario {
+	g := generator{random: rand.New(rand.NewPCG(seed, 0)), start: start}
+	g.generatePolicy()
+	g.generateSteps()
+	return g.Scenario
+}
+
+// chance returns true in so many of 100 calls.
+func (g *generator) chance(percent int) bool { return g.random.IntN(100) < percent }
+
+// between returns a number from low to high, inclusive.
+func (g *generator) between(low, high int) int { return low + g.random.IntN(high-low+1) }
+
+func pick[T any](g *generator, choices ...T) T { return choices[g.random.IntN(len(choices))] }
+
+// sometimes returns one of the choices in so many of 100 calls, and else the zero value.
+func sometimes[T any](g *generator, percent int, choices ...T) T {
+	var zero T
+	if !g.chance(percent) {
+		return zero
+	}
+	return pick(g, choices...)
+}
+
+// several returns from low to high results of next.
+func several[T any](g *generator, low, high int, next func() T) []T {
+	var items []T
+	for range g.between(low, high) {
+		items = append(items, next())
+	}
+	return items
+}

@@ -1,0 +1,162 @@
+package conformance
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/conformance/model"
+	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
+	"github.com/stint-limiter/stint/node/internal/customer"
+	"github.com/stint-limiter/stint/node/server"
+)
+
+// look compares what the views say of a caller with how the model stands for its next request.
+func (r *run) look(send *scenario.Send, nodeIndex int) error {
+	if len(send.Request.Descriptors) > 0 {
+		return nil
+	}
+	states, isBlocked := r.model.Standing(send.Request, model.Middleware, time.Now())
+	for _, c := range r.clusters {
+		if c.isTwin {
+			continue
+		}
+		n := c.node(nodeIndex)
+		if err := r.lookAtQuotaPage(n, send); err != nil {
+			return fmt.Errorf("%s: quota page: %w", c.name, err)
+		}
+		for _, state := range states {
+			// Neither a blocked rule nor an unclear key has a counter that a command can name.
+			if isBlocked || state.Limit.Count == 0 || strings.Contains(state.Caller.String(), "?") || len(state.Caller) == 0 {
+				continue
+			}
+			if !isKnownFromKey(state) && state.Limit.Algorithm == model.TokenBucket {
+				continue // without the rate, not even what is spent is known
+			}
+			r.totals.views++
+			if err := n.lookAtExplain(r.policy, state); err != nil {
+				return fmt.Errorf("%s: explain %s: %w", c.name, state.Caller, err)
+			}
+			if state.Used == 0 || len(c.nodes) == 1 {
+				continue // the page is costly, because it has a month of usage
+			}
+			if err := n.lookAtCustomerPage(r.policy, state); err != nil {
+				return fmt.Errorf("%s: customer page of %s: %w", c.name, state.Caller, err)
+			}
+		}
+	}
+	return nil
+}
+
+// isLimit reports whether a view's text is about the counter of a limit.
+func isLimit(text string, limit model.Limit) bool {
+	if limit.Unit == model.Concurrent {
+		return strings.Contains(text, "concurrent")
+	}
+	rate, rest, _ := strings.Cut(text, " ")
+	_, window, _ := strings.Cut(rate, "/")
+	isNamed := func(word string) bool { return word == "" || strings.Contains(rest, word) }
+	return window == limit.WindowName() && isNamed(string(limit.Algorithm)) && isNamed(string(limit.Unit))
+}
+
+// isUsed reports whether a view shows what is spent. With count_denied, it adds the denied requests.
+func isUsed(p *model.Policy, shown uint64, state model.State) bool {
+	return int64(shown) == state.Used || (p.CountDenied && int64(shown) > state.Used)
+}
+
+// isKnownFromKey reports whether the limit is the same for all requests of a caller.
+func isKnownFromKey(state model.State) bool { return state.Rule.Quota == nil }
+
+func (n *node) lookAtExplain(p *model.Policy, want model.State) error {
+	var got admin.Explanation
+	if err := n.callAdmin(http.MethodGet, "/v1/explain?key="+url.QueryEscape(want.Caller.String()), nil, &got); err != nil {
+		return err
+	}
+	for _, row := range got.Limits {
+		if row.Rule != want.Rule.Name || !isLimit(row.Limit, want.Limit) || !isUsed(p, row.Spent, want) {
+			continue
+		}
+		// explain knows neither the cost of the request nor its value for a distinct limit.
+		knowsVerdict := want.Rule.Cost == nil && want.Limit.Unit != model.Distinct
+		if !isKnownFromKey(want) || (int64(row.Remaining) == want.Remaining && (!knowsVerdict || row.Allowed != want.Denies)) {
+			return nil
+		}
+	}
+	if want.Used == 0 && (!want.Denies || want.Never || !isKnownFromKey(want)) {
+		return nil // it omits limits under which nothing is spent
+	}
+	return fmt.Errorf("the rows are %+v, want one with %s", got.Limits, describeState(want))
+}
+
+func (n *node) lookAtCustomerPage(p *model.Policy, want model.State) error {
+	var link struct{ URL string }
+	if err := n.callAdmin(http.MethodPut, "/v1/links", map[string]any{"key": want.Caller.String()}, &link); err != nil {
+		return err
+	}
+	var got customer.Page
+	target := strings.TrimPrefix(link.URL, customerPages) + "&format=json"
+	if err := n.call(server.DefaultPort, http.MethodGet, target, nil, &got); err != nil {
+		return err
+	}
+	for _, rule := range got.Rules {
+		for _, row := range rule.Limits {
+			isRow := rule.Name == want.Rule.Name && isLimit(row.Limit, want.Limit) && isUsed(p, row.Used, want)
+			if isRow && (!isKnownFromKey(want) || int64(row.Left) == want.Remaining) {
+				return nil
+			}
+		}
+	}
+	for i := range got.Rules {
+		got.Rules[i].Hours, got.Rules[i].Days = nil, nil
+	}
+	return fmt.Errorf("the rules are %+v, want a limit with %s", got.Rules, describeState(want))
+}
+
+type quotaRow struct {
+	Rule, By         string
+	Limit, Remaining int64
+}
+
+func (r *run) lookAtQuotaPage(n *node, send *scenario.Send) error {
+	if r.policy.QuotaPage == "" || (send.Via != model.Proxy && send.Via != model.Middleware) {
+		return nil
+	}
+	next := r.policy.KnownToQuotaPage(send.Request, send.Via)
+	states, isBlocked := r.model.Standing(next, send.Via, time.Now())
+	page := model.Request{Method: "GET", Host: next.Host, Path: r.policy.QuotaPage, Peer: next.Peer, Headers: send.Request.Headers, Cookies: next.Cookies}
+	response, err := n.send(r.policy, page, send.Via, "")
+	var got struct {
+		Limits  []quotaRow
+		Blocked bool
+	}
+	if err := cmp.Or(err, json.Unmarshal([]byte(response.Body), &got)); err != nil {
+		return fmt.Errorf("%w in %+v", err, response)
+	}
+	if got.Blocked != isBlocked {
+		return fmt.Errorf("blocked is %v, want %v", got.Blocked, isBlocked)
+	}
+	for _, want := range states {
+		if isBlocked {
+			want.Remaining = 0
+		}
+		isShown := slices.ContainsFunc(got.Limits, func(row quotaRow) bool {
+			return row.Rule == want.Rule.Name && row.Limit == want.Limit.Size() && row.Remaining == want.Remaining
+		})
+		isKeyedByPath := model.Fields(want.Caller).Get("item") != ""
+		if !isShown && !isKeyedByPath {
+			return fmt.Errorf("the rows are %+v, want one with %s", got.Limits, describeState(want))
+		}
+		r.totals.views++
+	}
+	return nil
+}
+
+func describeState(s model.State) string {
+	return fmt.Sprintf("rule %s, limit %s, %d spent, %d remaining, denies: %v", s.Rule.Name, s.Limit, s.Used, s.Remaining, s.Denies)
+}
