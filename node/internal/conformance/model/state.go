@@ -57,8 +57,8 @@ func (d demand) state(now time.Time, isAllowed bool) State {
 		return s
 	}
 	s.Wait = d.span(timeUntil(now, d.fits), lockout)
-	if d.limit.Unit != Distinct && d.isHeldByReservations(now) && s.Wait.Max > max(retryHint, lockout) {
-		s.Wait = Span{max(min(s.Wait.Min, retryHint), lockout), max(retryHint, lockout)}
+	if d.limit.Unit != Distinct && d.isHeldByReservations(now) && lockout < s.Wait.Max {
+		s.Wait = Span{max(time.Millisecond, lockout), max(min(s.Wait.Max, retryHint), lockout)}
 		s.IsHint = true
 	}
 	return s
