@@ -17,6 +17,8 @@ type Share struct {
 	refused atomic.Uint64
 	ended   atomic.Uint64
 	warned  atomic.Int64 // Unix time of the last line in the log
+
+	transfers transfers
 }
 
 // NewShare returns a budget of most bytes, connections or requests. port and name identify it in
@@ -38,12 +40,17 @@ func (s *Share) Take(n int64) bool { return s.TakeSoon(n, 0) }
 
 // TakeSoon is like [Share.Take], but waits up to most for the units to become available.
 func (s *Share) TakeSoon(n int64, most time.Duration) bool {
-	if s.take(n) {
+	return s.take(n) || s.retry(most, func() bool { return s.take(n) })
+}
+
+// retry calls take until it succeeds, for at most so long. It counts a refusal if none does.
+func (s *Share) retry(most time.Duration, take func() bool) bool {
+	if take() {
 		return true
 	}
 	for end := time.Now().Add(most); time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
-		if s.take(n) {
+		if take() {
 			return true
 		}
 	}
@@ -101,7 +108,7 @@ type Stats struct {
 	Port, Share string
 	Used, Most  int64
 	Refused     uint64 // requests or connections rejected
-	Ended       uint64 // connections evicted for new ones
+	Ended       uint64 // connections or transfers evicted for new ones
 }
 
 // Stats returns the current usage. Refused and Ended only increase.

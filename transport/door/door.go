@@ -30,8 +30,9 @@ type Config struct {
 	// rule's failure mode.
 	FailureMode transport.Mode
 	// Bodies is the memory budget for request bodies that are buffered so that the policy can
-	// inspect them. Memory is reserved before reading and released after the response. When the
-	// budget is exhausted, the response is 503. If nil, there is no limit.
+	// inspect them. Bodies of up to policy.SmallBody need none. When the budget is exhausted, slow
+	// uploads are evicted (see budget.Transfer), or else the response is 503. If nil, the middleware
+	// uses a budget of 256 MiB.
 	Bodies *budget.Share
 	// Requests is the budget for concurrent requests, if there is one. Requests queued by rules
 	// with `delay` may use up to a quarter of it.

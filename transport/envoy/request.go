@@ -67,6 +67,9 @@ type textBody string
 // Open implements policy.Stream.
 func (b textBody) Open() io.Reader { return strings.NewReader(string(b)) }
 
+// Length lets policies tell a large body without reading it.
+func (b textBody) Length() int64 { return int64(len(b)) }
+
 // addressOf returns the address from which Envoy was called. It is never invalid, because rules that count by address would then be skipped.
 func addressOf(a *core.Address) netip.Addr {
 	if ip, err := netip.ParseAddr(a.GetSocketAddress().GetAddress()); err == nil {

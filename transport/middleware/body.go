@@ -3,10 +3,9 @@ package middleware
 import (
 	"errors"
 	"io"
-	"math"
 	"net/http"
 	"os"
-	"sync/atomic"
+	"time"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
@@ -21,13 +20,18 @@ type body struct {
 	from   io.ReadCloser
 	length int64 // -1: not known
 	limit  int64 // policies read no more than one byte beyond it
-	share  *budget.Share
 
-	held     [][]byte // what policies have read, and the handler has not. Each part but the last one is full
-	size     int64    // of all that policies have read
-	err      error    // follows what is held; nil: there is more to read
-	full     bool     // the share is used up
-	taken    atomic.Int64
+	limiter  *limiter
+	client   http.ResponseWriter
+	request  *policy.Request // valid while policies read
+	transfer budget.Transfer // holds the memory of a body that is not small
+	budgeted bool            // transfer has begun
+
+	held     [][]byte    // what policies have read, and the handler has not. Each part but the last one is full
+	size     int64       // of all that policies have read
+	err      error       // follows what is held; nil: there is more to read
+	full     bool        // the share is used up
+	buffered int64       // the capacity of all parts
 	last     *bodyReader // the one that was opened last
 	watchers []watcher
 	begun    bool // the handler reads
@@ -56,14 +60,17 @@ func (b *body) more() {
 	last := len(b.held) - 1
 	if last < 0 || len(b.held[last]) == cap(b.held[last]) {
 		size := min(max(b.size, firstPart), longestPart, b.limit+1-b.size)
+		if b.size == policy.SmallBody {
+			size = 1 // shows whether the body ends here
+		}
 		if b.length >= 0 {
 			size = min(size, b.length-b.size)
 		}
-		if b.full = !b.share.Take(size); b.full {
+		if b.full = !b.reserve(size); b.full {
 			b.err = errFull
 			return
 		}
-		b.taken.Add(size)
+		b.buffered += size
 		b.held = append(b.held, make([]byte, 0, size))
 		last++
 	}
@@ -71,16 +78,46 @@ func (b *body) more() {
 	n, err := b.from.Read(part[len(part):cap(part)])
 	b.held[last], b.err = part[:len(part)+n], err
 	b.size += int64(n)
+	if b.budgeted {
+		b.transfer.Received(n)
+	}
 }
+
+// reserve takes memory for another part from the budget. A small body needs none, so it passes
+// however full the budget is.
+func (b *body) reserve(size int64) bool {
+	switch {
+	case b.budgeted:
+		return b.transfer.Take(size)
+	case b.buffered+size <= policy.SmallBody+1:
+		return true
+	}
+	b.budgeted = true
+	b.transfer.Begin(b.limiter.Bodies, policy.ClientAddress(b.limiter.Policies(), b.request), b.interrupt)
+	b.transfer.Await()
+	return b.transfer.Take(b.buffered + size)
+}
+
+// interrupt makes a read that waits for the client fail.
+func (b *body) interrupt() bool {
+	return http.NewResponseController(b.client).SetReadDeadline(time.Unix(1, 0)) == nil
+}
+
+// Length lets policies tell a large body without reading it.
+func (b *body) Length() int64 { return b.length }
 
 var (
 	errFull = errors.New("the memory budget for request bodies is exhausted")
 	errLong = errors.New("the body exceeds the size that policies inspect") // the handler gets all of it
 )
 
-// Unread returns why policies cannot read the body, or nil.
+// Unread is called when policies have read what they need. It returns why they could not, or nil.
 func (b *body) Unread() *transport.Problem {
+	b.transfer.Pause()
 	switch {
+	case b.transfer.Evicted():
+		b.err = os.ErrDeadlineExceeded
+		return &budget.Evicted
 	case b.err == nil || b.err == io.EOF:
 		return nil
 	case b.full:
@@ -142,7 +179,8 @@ func (b *body) Read(p []byte) (n int, err error) {
 		if b.held[0] = b.held[0][n:]; len(b.held[0]) == 0 {
 			b.held = b.held[1:]
 		}
-		if b.giveBack(int64(n)); len(b.held) == 0 {
+		b.transfer.Give(int64(n))
+		if len(b.held) == 0 {
 			b.release()
 		}
 		return n, nil
@@ -177,14 +215,4 @@ func (b *body) catchUp() {
 func (b *body) Close() error { return b.from.Close() }
 
 // release gives back the memory of what the handler has not read. The handler may have left the body to a goroutine that still reads.
-func (b *body) release() { b.giveBack(math.MaxInt64) }
-
-func (b *body) giveBack(n int64) {
-	for {
-		taken := b.taken.Load()
-		if b.taken.CompareAndSwap(taken, taken-min(n, taken)) {
-			b.share.Give(min(n, taken))
-			return
-		}
-	}
-}
+func (b *body) release() { b.transfer.End() }

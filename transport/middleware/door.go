@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -14,6 +15,13 @@ import (
 
 // Config configures the middleware. Only Checker and Policies are required.
 type Config = door.Config
+
+const (
+	// defaultBodies is the memory budget for bodies unless Config.Bodies is set.
+	defaultBodies = 256 << 20
+	// drainedBody is the longest unread body that is discarded to keep its connection open.
+	drainedBody = 64 << 10
+)
 
 // New returns a middleware that enforces the given policies. A request must pass all of them. New
 // panics if there are no policies or one is nil, because nothing would be limited.
@@ -33,6 +41,9 @@ func New(checker transport.Checker, policies ...*policy.Policy) func(http.Handle
 // runs. With an embedded node, set Policies to the node's Policies method.
 func With(c Config) func(http.Handler) http.Handler {
 	c = withRemoteBlocks(c.Filled())
+	if c.Bodies == nil {
+		c.Bodies = budget.NewShare("api", "messages", max(defaultBodies, c.MaxBody+1), c.Log)
+	}
 	if len(c.Policies()) == 0 {
 		c.Log.Warn("no policy is loaded: requests are not limited")
 	}
@@ -44,13 +55,15 @@ func With(c Config) func(http.Handler) http.Handler {
 			if l.answersQuota(w, r) {
 				return
 			}
-			body := l.bodyOf(r)
+			body := l.bodyOf(w, r)
 			c := gate.NewCall()
 			defer c.Release()
+			if body != nil {
+				defer body.release()
+			}
 			l.ask(w, r, body, c)
 			if body.isRead() {
 				r.Body = body
-				defer body.release()
 			}
 			switch {
 			case !c.Allowed:
@@ -88,6 +101,7 @@ func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *gat
 	c.Request = requestOf(r)
 	if body != nil {
 		c.Request.Stream, c.Request.BodyLimit, c.Unread = body, body.limit, body
+		body.request = &c.Request
 	}
 	policies := l.Policies()
 	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
@@ -112,6 +126,9 @@ func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *gat
 		}
 		c.Problem.Respond(w)
 	case !c.Allowed:
+		if c.BodyUnread && r.ProtoMajor == 1 && (body.length < 0 || body.length > drainedBody) {
+			w.Header().Set("Connection", "close") // otherwise the server waits for the body before it responds
+		}
 		w.WriteHeader(c.Status)
 		w.Write(c.Body)
 	}

@@ -19,11 +19,11 @@ func requestOf(r *http.Request) policy.Request {
 }
 
 // bodyOf lets policies read the body of a request before the handler. It returns nil if there is none.
-func (l *limiter) bodyOf(r *http.Request) *body {
+func (l *limiter) bodyOf(w http.ResponseWriter, r *http.Request) *body {
 	if r.Body == nil || r.Body == http.NoBody {
 		return nil
 	}
-	b := &body{from: r.Body, length: r.ContentLength, limit: cmp.Or(l.MaxBody, policy.DefaultMaxBody), share: l.Bodies}
+	b := &body{from: r.Body, length: r.ContentLength, limit: cmp.Or(l.MaxBody, policy.DefaultMaxBody), limiter: l, client: w}
 	if b.length > b.limit { // it cannot be read to its end, so only the fields at its beginning can be known
 		b.limit = min(b.limit, policy.MaxBody)
 	}

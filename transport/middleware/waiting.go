@@ -23,7 +23,7 @@ const (
 // hold returns a channel that is closed when the client has gone, or nil if the request holds too much to wait. The server only notices that a client has gone once the
 // body is read, so a short one is read now. While a longer one is on its way, the request keeps its place in the line.
 func hold(r *http.Request, body *body) <-chan struct{} {
-	if body != nil && body.taken.Load() > heldMost {
+	if body != nil && body.buffered > heldMost {
 		return nil
 	}
 	if body != nil && !body.isRead() && body.length > 0 && body.length <= heldBody && r.Header["Expect"] == nil {

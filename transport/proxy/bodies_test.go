@@ -38,6 +38,11 @@ func sumOf(body string) string {
 func TestLongPrompts(t *testing.T) {
 	s := put(t, chats, echo)
 	prompt := `"messages":[{"role":"user","content":"` + strings.Repeat(`x \"y\" {\"user\":1} `, 3<<20/21) + `"}]`
+	var varied strings.Builder // compresses like real text
+	for i := range 100_000 {
+		fmt.Fprintf(&varied, `"message%d":"some text %d",`, i, i*i)
+	}
+	varied.WriteString(`"stream":false`)
 	zipped := func(text string) string {
 		var b bytes.Buffer
 		z := gzip.NewWriter(&b)
@@ -54,7 +59,7 @@ func TestLongPrompts(t *testing.T) {
 		{`{` + prompt + `,"max_tokens":200,"model":"small"}`, nil, true},
 		{`{` + prompt + `,"max_tokens":"200","model":"small"}`, nil, false},
 		{"\uFEFF{" + prompt + `,"max_tok\u0065ns":2e2,"model":"small"}`, nil, false},
-		{zipped(`{` + prompt + `,"max_tokens":200,"model":"small"}`), []string{"Content-Encoding", "gzip"}, true},
+		{zipped(`{` + varied.String() + `,"max_tokens":200,"model":"small"}`), []string{"Content-Encoding", "gzip"}, true},
 		{`{` + prompt + `,"max_tokens":200,"model":"small"}`, []string{"Expect", "100-continue"}, true},
 	} {
 		var body io.Reader = strings.NewReader(x.body)

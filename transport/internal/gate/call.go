@@ -56,6 +56,7 @@ type Answer struct {
 	WouldDeny []string
 	Waited    Waited
 
+	BodyUnread  bool // the request was denied by its head, and its large body was not read
 	Unmatched   bool // no rule counts the request
 	Unplanned   bool // a policy could not be applied in full
 	Unavailable bool // failure_mode made a decision, because no node could
@@ -84,6 +85,13 @@ func (c *Call) Release() {
 	c.round.Reset()
 	c.parts = c.parts[:0]
 	pool.Put(c)
+}
+
+// forgetPlans lets the request be planned again.
+func (c *Call) forgetPlans() {
+	c.round.Reset()
+	c.parts = c.parts[:0]
+	c.Unplanned = false
 }
 
 // next returns the memory for one more policy.

@@ -88,25 +88,19 @@ func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) er
 func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	c.Answer = Answer{Allowed: true, Status: http.StatusOK}
 	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)
-	requests := int64(1)
-	if c.Again {
-		requests = 0
+	head, err := g.plan(c, policies, !c.Again)
+	if head != policy.HeadComplete {
+		if err == nil && head != policy.HeadInsufficient && g.deniesHead(c) {
+			c.BodyUnread = true
+			c.render(g.Clock.Now())
+			return
+		}
+		c.forgetPlans()
+		_, err = g.plan(c, policies, false)
 	}
-	for _, p := range policies {
-		part := c.next()
-		part.policy, part.plan.Job = p, 0
-		if g.Settles {
-			part.plan.Job = newJob()
-		}
-		err := p.Plan(&c.Request, g.Clock.Now(), &part.plan)
-		part.from, part.to = c.round.Add(&part.plan, requests)
-		if err != nil {
-			c.Unplanned = true
-			if mode := g.InPart(p, err); !mode.Allows() {
-				c.undecided(mode)
-				return
-			}
-		}
+	if err != nil {
+		c.undecided(policy.FailureMode(err, g.FailureMode))
+		return
 	}
 	if c.Unread != nil {
 		if p := c.Unread.Unread(); p != nil {
@@ -131,6 +125,37 @@ func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 		return
 	}
 	c.render(g.Clock.Now())
+}
+
+// plan adds the checks of all policies to the round. With headFirst it leaves a large body unread.
+// It returns the error of a policy that cannot be applied in full, if that denies the request.
+func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head policy.Head, err error) {
+	requests := int64(1)
+	if c.Again {
+		requests = 0
+	}
+	for _, p := range policies {
+		part := c.next()
+		part.policy, part.plan.Job = p, 0
+		if g.Settles {
+			part.plan.Job = newJob()
+		}
+		own := policy.HeadComplete
+		if headFirst {
+			own, err = p.PlanHead(&c.Request, g.Clock.Now(), &part.plan)
+		} else {
+			err = p.Plan(&c.Request, g.Clock.Now(), &part.plan)
+		}
+		head = max(head, own)
+		part.from, part.to = c.round.Add(&part.plan, requests)
+		if err != nil {
+			c.Unplanned = true
+			if !g.InPart(p, err).Allows() {
+				return head, err
+			}
+		}
+	}
+	return head, nil
 }
 
 // newJob returns the id for a reservation. It is never from the client: a client that sends an old id would pay nothing.

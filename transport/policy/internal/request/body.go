@@ -34,6 +34,10 @@ type body struct {
 	limit int64         // how much may be read
 	watch WatchedStream // nil: nobody looks at the rest
 
+	smallOnly bool        // a body over SmallBody is not read
+	deferred  bool        // it is such a body
+	first     smallReader // the first reader, which saves an allocation
+
 	fields []fieldValue // of JSON, by index in Names.json
 	values []byte       // their values
 	json   JSONReader
@@ -44,19 +48,22 @@ type body struct {
 
 var bodies = sync.Pool{New: func() any { return &body{in: bufio.NewReaderSize(nil, 16<<10)} }}
 
-func openBody(r *Request, names *Names) *body {
+func openBody(r *Request, names *Names, smallOnly bool) *body {
 	b := bodies.Get().(*body)
 	*b = body{state: Absent, in: b.in, limit: cmp.Or(r.BodyLimit, DefaultMaxBody), fields: slices.Grow(b.fields[:0], len(names.json))[:len(names.json)], values: b.values[:0],
 		json:  JSONReader{Fields: names.json, Sink: b, open: b.json.open[:0], ways: b.json.ways[:0], members: b.json.members[:0], text: b.json.text[:0], name: b.json.name[:0]},
 		forms: forms{pairs: pairReader{names: names.form, kept: b.pairs.kept[:0], pair: b.pairs.pair[:0]}}}
 	clear(b.fields)
+	if smallOnly && b.limit > SmallBody {
+		b.smallOnly, b.limit = true, SmallBody
+	}
 	b.outer.pairs.names = names.form
 	b.watch, _ = r.Stream.(WatchedStream)
 	if r.Header != nil && slices.ContainsFunc(r.Header("Content-Type"), func(kind string) bool { return strings.HasPrefix(strings.ToLower(kind), "application/grpc") }) {
 		b.closed = true // a client of gRPC may wait for an answer to the beginning
 		return b
 	}
-	text := r.openBody()
+	text := b.openRaw(r)
 	if text == nil {
 		return b
 	}
@@ -80,6 +87,7 @@ func (b *body) release() {
 	}
 	if cap(b.values)+cap(b.pairs.pair) <= 2*MaxKeptText {
 		b.in.Reset(nil)
+		b.first = smallReader{}
 		bodies.Put(b)
 	}
 }
@@ -155,6 +163,7 @@ func (b *body) read(s *Source) bool {
 			_, _ = b.in.Discard(len(piece))
 		}
 		odd := err != nil || b.size > b.limit
+		b.deferred = b.deferred || (b.smallOnly && b.size > b.limit)
 		if b.ended = err == io.EOF; b.ended {
 			b.pairs.end('&')
 			b.outer.pairs.end('&')

@@ -5,13 +5,46 @@ import (
 	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
+	"errors"
 	"io"
 	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// This file inflates bodies while they are read. How much of the text is read has a limit (body.limit), so a small body cannot become an endless one.
+// This file inflates bodies while they are read. How much of the text is read is limited by
+// body.limit and by the size on the wire, so a caller pays for the work with its own bandwidth.
+
+const (
+	// A body may inflate to freeInflation bytes plus maxInflation times its compressed size. JSON
+	// and text usually compress by a factor of 3 to 20, and deflate can reach 1,000.
+	freeInflation = 64 << 10
+	maxInflation  = 50
+)
+
+var errInflation = errors.New("policy: the request body is compressed too highly")
+
+// A boundedText fails when the text outgrows the whole compressed body. It reads ahead in that body
+// to find out, so the result does not depend on how the body arrives.
+type boundedText struct {
+	text       io.Reader
+	raw        io.Reader // a reader of its own
+	read, wire int64     // bytes from text and from raw
+}
+
+func (t *boundedText) Read(p []byte) (int, error) {
+	n, err := t.text.Read(p)
+	t.read += int64(n)
+	needed := (t.read - freeInflation + maxInflation - 1) / maxInflation
+	if needed > t.wire {
+		more, _ := io.CopyN(io.Discard, t.raw, needed-t.wire)
+		t.wire += more
+	}
+	if needed > t.wire {
+		return 0, errInflation
+	}
+	return n, err
+}
 
 // otherPackers are names in Content-Encoding that some applications can inflate, but the limiter cannot.
 var otherPackers = []string{"br", "zstd", "compress", "x-compress", "lzma", "xz", "bzip2", "x-bzip2", "snappy", "x-snappy-framed", "lz4"}
@@ -37,10 +70,10 @@ func (b *body) inflate(r *Request, encoding string) bool {
 	if text == nil {
 		return true
 	}
-	raw := io.TeeReader(r.openBody(), &b.outer)
+	raw := io.TeeReader(b.openRaw(r), &b.outer)
 	in, err := text(raw)
 	b.isPacked = true
-	b.in.Reset(&inflated{in, raw})
+	b.in.Reset(&inflated{&boundedText{text: in, raw: b.openRaw(r)}, raw})
 	return err == nil
 }
 
@@ -65,8 +98,9 @@ func (b *body) undeflate(r *Request) func(io.Reader) (io.Reader, error) {
 		func(packed io.Reader) (io.Reader, error) { return zlib.NewReader(packed) },
 		func(packed io.Reader) (io.Reader, error) { return flate.NewReader(packed), nil },
 	} {
-		if in, err := text(r.openBody()); err == nil {
-			if _, err = io.Copy(io.Discard, io.LimitReader(in, b.limit)); err == nil {
+		if in, err := text(b.openRaw(r)); err == nil {
+			in = &boundedText{text: in, raw: b.openRaw(r)}
+			if _, err = io.Copy(io.Discard, io.LimitReader(in, b.limit)); err == nil || err == errInflation {
 				return text
 			}
 		}

@@ -76,10 +76,13 @@ type Reader struct {
 	Matched *pattern.Target  // the reading of the path that the present pattern matched
 	body    *body            // nil: no source has needed it yet
 	host    [1]string        // the Host header, for header
+
+	smallOnly bool // see DeferLargeBody
 }
 
 func (q *Reader) End() {
 	q.Request, q.host[0] = nil, ""
+	q.smallOnly = false
 	if q.body != nil {
 		q.body.release()
 		q.body = nil
@@ -113,7 +116,7 @@ func (q *Reader) Read(dst []byte, s *Source, m *pattern.Pattern) (out []byte, ok
 
 func (q *Reader) readBody(s *Source) bool {
 	if q.body == nil {
-		q.body = openBody(q.Request, q.Names)
+		q.body = openBody(q.Request, q.Names, q.smallOnly)
 	}
 	return q.body.read(s)
 }

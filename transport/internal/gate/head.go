@@ -1,0 +1,58 @@
+package gate
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+)
+
+// deniesHead reports whether the checks that need no body deny the request. If so, the round has
+// their decisions. If not, nothing was spent.
+func (g *Gate) deniesHead(c *Call) bool {
+	if len(c.round.Checks) == 0 {
+		return false
+	}
+	began := time.Now()
+	if g.expectsDenial(c) && c.confirmDenial(g.Checker) {
+		return true
+	}
+	c.Timeout = max(c.Timeout-time.Since(began), c.Timeout/2)
+	return false
+}
+
+// expectsDenial peeks. It takes at most half of the request's time, because a decision must follow.
+func (g *Gate) expectsDenial(c *Call) bool {
+	checks := c.round.Checks
+	if b, ok := g.Checker.(transport.Blocker); ok && b.Blocks(checks) {
+		return true
+	}
+	peek := transport.Request{Checks: transport.AppendLooks(nil, checks), Deadline: time.Now().Add(c.Timeout / 2)}
+	g.Checker.Check(&peek)
+	transport.LookCosts(g.Checker, checks, peek.Decisions, peek.Deadline)
+	if !slices.ContainsFunc(peek.Decisions, isDenial) {
+		return false
+	}
+	if c.Hold == nil {
+		return true
+	}
+	turn := c.turn(peek.Decisions, 0)
+	return !turn.MayWait()
+}
+
+// confirmDenial sends the real checks, because a peek starts no lockout and is not recorded.
+func (c *Call) confirmDenial(checker transport.Checker) bool {
+	r := &c.round
+	r.Deadline = time.Now().Add(c.Timeout)
+	r.AllOrNothing(0)
+	r.Decide(checker)
+	if !transport.AllAllowed(r.Decisions) {
+		return true
+	}
+	// The limit has had room again since the peek. The request is decided anew with its body.
+	if back := transport.AppendGiveBack(nil, r.Checks, r.Decisions); len(back) > 0 {
+		checker.Check(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Undo: true})
+	}
+	transport.Unrecord(checker, r.Checks, r.Decisions)
+	return false
+}

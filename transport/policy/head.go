@@ -1,0 +1,136 @@
+package policy
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/request"
+)
+
+// SmallBody is the size, on the wire and decompressed, up to which [Policy.PlanHead] reads a body.
+const SmallBody = request.SmallBody
+
+// A Head says how far [Policy.PlanHead] has got. Under several policies, the greatest one counts.
+type Head uint8
+
+const (
+	// HeadComplete means that the plan is that of [Policy.Plan].
+	HeadComplete Head = iota
+	// HeadPartial means that the plan has only checks that apply whatever the body says, at the
+	// lowest possible cost. If they deny the request, the body need not be read.
+	HeadPartial
+	// HeadInsufficient means that even a denied request needs its body, because it may start a
+	// lockout or count as an attempt under a rule that depends on the body.
+	HeadInsufficient
+	// HeadBlocked is HeadPartial for a blocked caller, which starts no lockouts.
+	HeadBlocked
+)
+
+// PlanHead is like [Policy.Plan], but does not read a body over [SmallBody]. Unless the result is
+// HeadComplete, a request must not be allowed by this plan: call Plan next.
+//
+// If r.Stream has a method Length() int64, a body that is known to be larger is not even opened.
+func (p *Policy) PlanHead(r *Request, now bucket.Instant, plan *Plan) (Head, error) {
+	if r.Stream == nil || len(r.Descriptor) > 0 || r.Limit.Window != 0 {
+		return HeadComplete, p.Plan(r, now, plan)
+	}
+	plan.begin(p, r, int(min(plan.Job, 1)))
+	l := &plan.lookup
+	defer l.End()
+	l.Now = now
+	l.DeferLargeBody()
+	head, err := HeadComplete, plan.match(r, now)
+	if l.Deferred() {
+		head = plan.keepCertain()
+		err = worse(plan.combine(), plan.places)
+		l.ForgetBodyValues()
+	}
+	if head == HeadInsufficient && plan.blockedKey() != nil {
+		head = HeadBlocked
+	}
+	plan.applyBlocks()
+	return head, err
+}
+
+// keepCertain removes the checks, and the contributions that depend on the body.
+func (plan *Plan) keepCertain() Head {
+	p, l := plan.policy, &plan.lookup
+	head := HeadPartial
+	mayMatch := false // a rule may keep `otherwise` from applying
+	for _, r := range p.enforced {
+		if l.BodyDecides(r.patterns, r.when) {
+			mayMatch = mayMatch || !r.otherwise
+			if recordsDenials(r.limits) {
+				head = HeadInsufficient
+			}
+		}
+	}
+	allInDoubt := l.BodyMayExempt(p.free)
+	otherwiseInDoubt := mayMatch || l.BodyMayExempt(p.freeRest)
+
+	for i := range plan.keys {
+		plan.keys[i].rules, plan.keys[i].enforced = 0, false
+	}
+	plan.Checks, plan.settlings, plan.places = plan.Checks[:0], plan.settlings[:0], nil
+	all := plan.applied
+	plan.applied = all[:0]
+	for _, c := range all {
+		inDoubt := allInDoubt || (c.rule.otherwise && otherwiseInDoubt) || plan.dependsOnBody(&c)
+		costInDoubt := l.ReadsBody(c.rule.cost.Value.Sources)
+		if (inDoubt || costInDoubt) && !c.rule.shadow && recordsDenials(c.limits) {
+			head = HeadInsufficient
+		}
+		if inDoubt {
+			continue
+		}
+		if costInDoubt && !hasBlocked(c.limits) {
+			c.cost = 1
+		}
+		key := &plan.keys[c.key]
+		key.rules++
+		key.enforced = key.enforced || !c.rule.shadow
+		key.last = len(plan.applied)
+		plan.places = worse(plan.places, c.places)
+		plan.applied = append(plan.applied, c)
+	}
+	return head
+}
+
+// dependsOnBody reports whether the body could change if a rule applies, its key or its limits.
+func (plan *Plan) dependsOnBody(c *contribution) bool {
+	l, r := &plan.lookup, c.rule
+	if l.BodyDecides(r.patterns, r.when) || l.BodyMayExempt(r.exempt) {
+		return true
+	}
+	if slices.ContainsFunc(r.distinct.Parts, l.DependsOnBody) || (r.quota != nil && l.DependsOnBody(r.quota.from)) {
+		return true
+	}
+	for i := range r.alternatives {
+		a := &r.alternatives[i]
+		if slices.ContainsFunc(a.Parts, l.DependsOnBody) {
+			return true
+		}
+		if a == c.by && !c.unclear {
+			break // later keys do not count
+		}
+	}
+	return false
+}
+
+// recordsDenials reports whether a denied request can leave a trace under one of the limits.
+func recordsDenials(limits []transport.Limit) bool {
+	return slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.CountDenied || l.LocksOut() })
+}
+
+// ClientAddress returns the address of a request's client, by the first policy that trusts the
+// peer as a proxy. If none does, it is the peer's.
+func ClientAddress(policies []*Policy, r *Request) netip.Addr {
+	for _, p := range policies {
+		if ip, header := p.who.ClientIP.Find(r); header != "" {
+			return ip
+		}
+	}
+	return r.Peer
+}
