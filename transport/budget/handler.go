@@ -31,13 +31,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !h.Requests.Take(1) {
-		refuse(w, r, "too many concurrent requests; retry shortly")
+		Refuse(w, r, "too many concurrent requests; retry shortly")
 		return
 	}
 	defer h.Requests.Give(1)
 	if n := h.body(r); n > 0 {
 		if !h.Messages.Take(n) {
-			refuse(w, r, "too many concurrent large requests; retry shortly")
+			Refuse(w, r, "too many concurrent large requests; retry shortly")
 			return
 		}
 		defer h.Messages.Give(n)
@@ -57,8 +57,8 @@ func (h *Handler) body(r *http.Request) int64 {
 	}
 }
 
-// refuse answers 503. A client of HTTP/1 has to connect again, so that one that sends requests without pause does not keep the server busy, and its place from others.
-func refuse(w http.ResponseWriter, r *http.Request, why string) {
+// Refuse answers 503. A client of HTTP/1 has to connect again, so that one that sends requests without pause does not keep the server busy, and its place from others.
+func Refuse(w http.ResponseWriter, r *http.Request, why string) {
 	if r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close")
 	}

@@ -38,6 +38,9 @@ func (s *Share) Resize(most int64) { s.most.Store(most) }
 // Take acquires n units. If fewer are available, it acquires none and returns false.
 func (s *Share) Take(n int64) bool { return s.TakeSoon(n, 0) }
 
+// TryTake is like [Share.Take], but a failure does not count as a refusal.
+func (s *Share) TryTake(n int64) bool { return s.take(n) }
+
 // TakeSoon is like [Share.Take], but waits up to most for the units to become available.
 func (s *Share) TakeSoon(n int64, most time.Duration) bool {
 	return s.take(n) || s.retry(most, func() bool { return s.take(n) })

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/stint-limiter/stint/transport/budget"
 )
 
 // A backend is one address of the API.
@@ -46,6 +48,7 @@ type balancer struct {
 	end      context.CancelFunc
 	byPath   bool          // only Config.HealthPath says that a backend is back
 	wait     time.Duration // Config.AnswerTimeout
+	requests *budget.Share // Shares.Requests
 }
 
 const (
@@ -65,12 +68,13 @@ const (
 )
 
 func newBalancer(c *Config, log *slog.Logger) *balancer {
-	b := &balancer{log: log, wait: c.AnswerTimeout, byPath: c.HealthPath != ""}
+	b := &balancer{log: log, wait: c.AnswerTimeout, byPath: c.HealthPath != "", requests: c.Shares.Requests}
 	b.life, b.end = context.WithCancel(context.Background())
 	b.dialer = dialer{most: c.ConnectTimeout, backends: map[string]*backend{}, authorities: c.authorities, dial: c.Dial}
 	if c.Dial == nil {
 		b.dialer.dial = (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext
 	}
+	b.dialer.makeRoom = b.makeRoom
 	b.once = &http.Transport{
 		DialContext:            b.dialer.connect,
 		DialTLSContext:         b.dialer.connectHTTP1,

@@ -17,6 +17,7 @@ import (
 type conns struct {
 	*budget.Conns[*conn]
 	refusals budget.Refusals
+	onClose  func(*conn)
 }
 
 // A conn is a connection of a client.
@@ -33,15 +34,19 @@ type conn struct {
 	upload   atomic.Pointer[upload]
 	writing  atomic.Bool  // the client has not taken all that is written
 	heldBack atomic.Int32 // uploads that wait for their backend
+
+	ownsLinks atomic.Bool // a link is, or was, kept for this client alone
+	closed    atomic.Bool
 }
 
 // The phases of a connection.
 const (
-	fresh   int32 = iota // no request has come
-	active               // a request runs
-	idle                 // it waits for the next request
-	taken                // it speaks another protocol, such as websockets
-	lingers              // the client has its last answer, and is still sending its request
+	fresh    int32 = iota // no request has come
+	active                // a request runs
+	idle                  // it waits for the next request
+	taken                 // it speaks another protocol, such as websockets
+	lingers               // the client has its last answer, and is still sending its request
+	discards              // the request is refused, and the server reads the rest of its body
 )
 
 // freshTime is how long a connection without a request counts as busy, because its first request may be on its way.
@@ -50,7 +55,7 @@ const freshTime = 200 * time.Millisecond
 // busy reports whether a request runs, or may be on its way.
 func (c *conn) busy() bool {
 	switch c.phase.Load() {
-	case active, lingers:
+	case active, lingers, discards:
 		return true
 	case fresh:
 		return time.Now().UnixNano()-c.since.Load() < int64(freshTime)
@@ -60,14 +65,23 @@ func (c *conn) busy() bool {
 
 // Waits implements budget.Conn.
 func (c *conn) Waits() int64 {
-	if p := c.phase.Load(); p == idle || p == fresh || p == lingers {
+	if p := c.phase.Load(); p == idle || p == fresh || p == lingers || p == discards {
 		return c.since.Load()
 	}
 	return 0
 }
 
+// discarding lets a connection be evicted although its refused upload has not ended.
+func (c *conn) discarding() {
+	c.since.Store(time.Now().UnixNano())
+	c.phase.CompareAndSwap(active, discards)
+}
+
 // Unread implements budget.Conn. Nobody answers what comes after the last answer.
-func (c *conn) Unread() bool { return c.phase.Load() != lingers && budget.Unread(c.Conn) }
+func (c *conn) Unread() bool {
+	p := c.phase.Load()
+	return p != lingers && p != discards && budget.Unread(c.Conn)
+}
 
 // End implements budget.Conn.
 func (c *conn) End() bool { return c.Conn.Close() == nil }
@@ -89,7 +103,10 @@ func (c *conn) Write(b []byte) (int, error) {
 
 // Close closes the connection. The client of an early answer may still be sending its request, and would lose the answer if the connection closed at once.
 func (c *conn) Close() error {
-	if c.wrote.Load() && c.phase.Load() == active {
+	if c.from.onClose != nil {
+		c.from.onClose(c)
+	}
+	if p := c.phase.Load(); c.wrote.Load() && (p == active || p == discards) {
 		c.since.Store(time.Now().UnixNano())
 		c.phase.Store(lingers)
 		socket.Linger(c.accepted, socket.LingerSilence) // http.Server may still read from c.Conn, which only one goroutine may do

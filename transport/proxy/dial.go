@@ -16,6 +16,7 @@ type dialer struct {
 	backends    map[string]*backend // by backend.address
 	authorities *authorities
 	dial        dialFunc
+	makeRoom    func() // frees a file descriptor if the budget has none
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -26,6 +27,7 @@ func (d *dialer) connect(ctx context.Context, network, address string) (net.Conn
 	if x.socket != "" {
 		network, address = "unix", x.socket
 	}
+	d.makeRoom()
 	c, err := d.dial(ctx, network, address)
 	if err == nil {
 		x.heard.Store(time.Now().UnixNano())

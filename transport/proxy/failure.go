@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/internal/socket"
 	"github.com/stint-limiter/stint/transport/middleware"
@@ -29,6 +30,9 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 			w.Header().Set("Connection", "close") // the rest of the upload may still come
 		}
 		late := transport.Problem{Status: http.StatusRequestTimeout, Detail: fmt.Sprintf("timed out reading the request body: no data for %v", p.patience), Check: -1}
+		if a.upload.evicted.Load() {
+			late = budget.Evicted
+		}
 		late.Respond(w)
 		return
 	}

@@ -242,7 +242,12 @@ func (s *links) put(l *link) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || len(s.idle) >= keptConnections {
+	useless := false
+	if l.own && l.client != nil {
+		l.client.ownsLinks.Store(true)
+		useless = l.client.closed.Load()
+	}
+	if s.closed || useless || len(s.idle) >= keptConnections {
 		_ = l.Close()
 		return
 	}

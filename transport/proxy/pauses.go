@@ -80,13 +80,17 @@ type upload struct {
 	whole     atomic.Bool // all of it was read
 	free      atomic.Bool // the client may pause for as long as it likes
 	late      atomic.Bool // the client has paused for too long
+
+	shares  *uploadShares
+	abort   func()      // makes the upload late
+	evicted atomic.Bool // it is late because another request needed its budget
 }
 
 func newUpload(r *http.Request, from *conn, most time.Duration, client *http.ResponseController) *upload {
 	u := &upload{ReadCloser: r.Body, from: from, hasLength: r.ContentLength >= 0, left: r.ContentLength}
 	u.free.Store(isGRPC(r)) // its streams may be silent on both sides
 	from.heldBack.Add(1)
-	u.pause = newPause(most, func() {
+	u.abort = func() {
 		u.late.Store(true)
 		if r.ProtoMajor > 1 {
 			_ = client.SetReadDeadline(longAgo)
@@ -94,7 +98,8 @@ func newUpload(r *http.Request, from *conn, most time.Duration, client *http.Res
 		}
 		from.late.Store(true)
 		_ = from.SetReadDeadline(longAgo) // also after the handler has returned
-	}, func() bool {
+	}
+	u.pause = newPause(most, u.abort, func() bool {
 		return from.heldBack.Load() > 0 // HTTP/2 lets a client send only so much that was not read, for all streams together. One that its backend holds back stops the others.
 	})
 	return u
@@ -103,9 +108,11 @@ func newUpload(r *http.Request, from *conn, most time.Duration, client *http.Res
 func (u *upload) Read(b []byte) (int, error) {
 	if !u.free.Load() {
 		u.begin()
+		u.shares.await()
 	}
 	u.from.heldBack.Add(-1)
 	n, err := u.ReadCloser.Read(b)
+	u.shares.received(n)
 	u.from.heldBack.Add(1)
 	u.end()
 	u.left -= int64(n)
@@ -130,6 +137,7 @@ func (u *upload) answered() {
 	if !u.hasLength {
 		u.free.Store(true)
 		u.end()
+		u.shares.received(0)
 	}
 }
 
@@ -147,7 +155,7 @@ const shortRest = 256 << 10
 type connKey struct{}
 
 // follow ends a request whose client pauses for too long, until unfollow. It returns the request for the handlers.
-func (a *answer) follow(r *http.Request) *http.Request {
+func (a *answer) follow(r *http.Request, held *uploadShares) *http.Request {
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	from, _ := r.Context().Value(connKey{}).(*conn)
 	if a.client = from; from == nil || r.ProtoMajor == 1 && !hasBody { // there is no server, as in a test, or nothing to wait for but the connection
@@ -159,6 +167,9 @@ func (a *answer) follow(r *http.Request) *http.Request {
 	}
 	if hasBody {
 		a.upload = newUpload(r, from, a.proxy.patience, client)
+		if held != nil {
+			a.upload.shares, held.upload = held, a.upload
+		}
 		from.upload.Store(a.upload)
 		own := *r // the server looks at the body in its own request, to see whether the connection can have another one
 		own.Body = a.upload
@@ -179,6 +190,9 @@ func (c *conn) restIsOver() {
 func (a *answer) unfollow(r *http.Request) {
 	if u := a.upload; u != nil && a.taking == nil {
 		u.rest()
+		if !a.passed && !u.whole.Load() {
+			u.from.discarding()
+		}
 	} else if u != nil {
 		// Over HTTP/2 the server would reset the stream after the answer, and clients such as curl 7 may then lose the answer.
 		if !a.passed && u.hasLength && u.left <= shortRest && r.Header["Expect"] == nil { // a client that expects a status has not begun

@@ -54,6 +54,7 @@ func New(c Config, door middleware.Config) *Proxy {
 	p.life, p.end = context.WithCancelCause(context.Background())
 	p.patience = c.ClientTimeout
 	p.backends = newBalancer(&c, door.Log)
+	p.conns.onClose = p.backends.clientClosed
 	p.reverse = &httputil.ReverseProxy{
 		Rewrite:        p.rewrite,
 		Transport:      p.backends,
@@ -80,8 +81,13 @@ func (p *Proxy) Close() { p.backends.close() }
 
 // ServeHTTP applies the policies to r and forwards it if it is allowed.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	held, ok := p.admit(w, r)
+	if !ok {
+		return
+	}
+	defer p.leave(held)
 	a := &answer{ResponseWriter: w, proxy: p, hints: takesHints(r)}
-	r = a.follow(r)
+	r = a.follow(r, held)
 	defer a.unfollow(r)
 	if why := p.clean(r); why != nil {
 		p.refused.Add(1)

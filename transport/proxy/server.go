@@ -31,7 +31,7 @@ func (p *Proxy) newServer() *http.Server {
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler:           p.shares.bound(logBugs(p, p.log)),
+		Handler:           logBugs(p, p.log),
 		Protocols:         protocols,
 		HTTP2:             &http.HTTP2Config{MaxReceiveBufferPerConnection: window, MaxReceiveBufferPerStream: window},
 		ReadHeaderTimeout: headTime,

@@ -1,0 +1,75 @@
+package proxy
+
+import (
+	"slices"
+	"time"
+)
+
+// Each request has a file descriptor for its backend in Shares.Requests. Idle links use those that
+// no request needs.
+
+// makeRoom closes idle links, the oldest first, until they and the running requests fit in the
+// budget. It is called before each new connection.
+func (b *balancer) makeRoom() {
+	if b.requests == nil {
+		return
+	}
+	for {
+		var oldest *links
+		var since time.Time
+		idle := 0
+		for _, x := range b.backends {
+			n, first := x.links.count()
+			idle += n
+			if n > 0 && (oldest == nil || first.Before(since)) {
+				oldest, since = &x.links, first
+			}
+		}
+		if s := b.requests.Stats(); oldest == nil || int64(idle)+s.Used <= s.Most {
+			return
+		}
+		oldest.closeOldest()
+	}
+}
+
+// count returns how many links are idle, and since when the oldest is.
+func (s *links) count() (n int, since time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.idle) == 0 {
+		return 0, time.Time{}
+	}
+	return len(s.idle), s.idle[0].since
+}
+
+func (s *links) closeOldest() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.idle) > 0 {
+		_ = s.idle[0].Close()
+		s.idle = slices.Delete(s.idle, 0, 1)
+	}
+}
+
+// clientClosed closes the idle links that only this client could have used.
+func (b *balancer) clientClosed(client *conn) {
+	client.closed.Store(true) // first, so that links.put keeps no more
+	if !client.ownsLinks.Load() {
+		return
+	}
+	for _, x := range b.backends {
+		x.links.closeOwn(client)
+	}
+}
+
+func (s *links) closeOwn(client *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.idle = slices.DeleteFunc(s.idle, func(l *link) bool {
+		own := l.own && l.client == client
+		if own {
+			_ = l.Close()
+		}
+		return own
+	})
+}
