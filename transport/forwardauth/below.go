@@ -26,10 +26,10 @@ const envoyTimeout = 90 * time.Millisecond
 // HandleBelow serves requests below [Path], as sent by Envoy's ext_authz filter over HTTP. The
 // client's path follows the prefix, and options precede it: /v1/auth;policy=shop/login.
 func (d *Door) HandleBelow(ctx *fasthttp.RequestCtx) {
-	d.refuseBad(ctx, d.below(ctx))
+	d.refuseBad(ctx, d.below(ctx, false))
 }
 
-func (d *Door) below(ctx *fasthttp.RequestCtx) error {
+func (d *Door) below(ctx *fasthttp.RequestCtx, headOnly bool) error {
 	target := ctx.Request.Header.RequestURI()[len(Path):]
 	slash := bytes.IndexByte(target, '/')
 	if slash < 0 {
@@ -47,7 +47,7 @@ func (d *Door) below(ctx *fasthttp.RequestCtx) error {
 	if !settings.Has("timeout_ms") {
 		o.timeout = envoyTimeout
 	}
-	o.not5xx = true
+	o.not5xx, o.headOnly = true, headOnly
 	return d.decide(ctx, &o, func(ctx *fasthttp.RequestCtx, r *policy.Request) error {
 		h := &ctx.Request.Header
 		for _, name := range []string{"X-Forwarded-Method", "X-Original-Method"} {

@@ -34,7 +34,7 @@ type Door struct {
 func New(c Config) *Door { return &Door{gate: gate.Gate{Config: c.Filled()}} }
 
 // Handle serves one request for [Path].
-func (d *Door) Handle(ctx *fasthttp.RequestCtx) { d.refuseBad(ctx, d.handle(ctx)) }
+func (d *Door) Handle(ctx *fasthttp.RequestCtx) { d.refuseBad(ctx, d.handle(ctx, false)) }
 
 // refuseBad answers a request if there is an error about it.
 func (d *Door) refuseBad(ctx *fasthttp.RequestCtx, err error) {
@@ -45,11 +45,12 @@ func (d *Door) refuseBad(ctx *fasthttp.RequestCtx, err error) {
 }
 
 // handle answers one request. If it returns an error, the request is bad, and no hits were spent.
-func (d *Door) handle(ctx *fasthttp.RequestCtx) error {
+func (d *Door) handle(ctx *fasthttp.RequestCtx, headOnly bool) error {
 	o, err := readOptions(ctx.QueryArgs())
 	if err != nil {
 		return err
 	}
+	o.headOnly = headOnly
 	return d.decide(ctx, &o, original)
 }
 
@@ -60,6 +61,12 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 	c.Timeout, c.Again = o.timeout, o.denial
 	if err := read(ctx, &c.Request); err != nil {
 		return err
+	}
+	if o.headOnly {
+		if d.gate.DeniesUnread(c, o.policy) {
+			answer(ctx, o, c)
+		}
+		return nil
 	}
 	if err := d.gate.Answer(c, o.policy, d.Missing); err != nil {
 		return err

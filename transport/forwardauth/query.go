@@ -20,6 +20,7 @@ type options struct {
 	denial     bool
 	timeout    time.Duration
 	not5xx     bool // the proxy takes a denial with such a status for a failure of this node
+	headOnly   bool // see Door.Screen
 }
 
 func readOptions(query *fasthttp.Args) (options, error) {

@@ -2,42 +2,52 @@ package httpserver
 
 import (
 	"bytes"
-	"sync"
+	"net/netip"
 	"time"
+	"unsafe"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
+	"github.com/stint-limiter/stint/transport/door"
 )
 
 // fasthttp allocates memory for a body as soon as the header has named its length. So a thousand connections that promise 1 MiB
-// each and send nothing would use a gigabyte. Therefore all bodies over smallBody share a budget. If it is used up, the answer is
-// 503. Single checks, and batches of a hundred, are smaller and need no budget.
+// each and send nothing would use a gigabyte. Therefore all bodies over smallBody share a budget. If it is used up, slow bodies are
+// evicted, or else the answer is 503. Single checks, and batches of a hundred, are smaller and need no budget.
 
 // smallBody is the largest body that needs no budget: about 150 checks.
 const smallBody = 16 << 10
 
-// bodies has the requests that hold a part of that memory. A request claims its part when its header has arrived, and releases it when its answer was sent or it has failed.
-type bodies struct {
-	share *budget.Share
-	stale time.Duration // a body that has not arrived within this time will never arrive
-
-	mu     sync.Mutex // protects claims
-	claims map[*fasthttp.RequestHeader]claim
-}
-
 // errNoRoom is the answer if the budget is used up.
 var errNoRoom = &transport.Problem{Status: fasthttp.StatusServiceUnavailable, Detail: "too many concurrent large requests; retry, or send smaller batches", Check: -1}
 
-// A claim is the part of one request.
+// A claim is what the present request of a connection holds of that budget, from the arrival of
+// its header until its answer was sent or it has failed.
 type claim struct {
-	bytes   int // 0: the claim was refused
-	at      time.Time
-	arrived bool               // the whole body is there, so release will be called
-	no      *transport.Problem // why the claim was refused; nil: it was not
+	transfer budget.Transfer
+	held     bool               // transfer has begun
+	arriving bool               // the body is not complete yet
+	answered bool               // Config.Screen has written the response
+	refused  *transport.Problem // why the body is not read; nil: it is
 	// head is a copy of a head that names no length. fasthttp clears its own when such a body turns out to be too long.
 	head *fasthttp.RequestHeader
+}
+
+// contextOf returns the request of a header that fasthttp has passed to HeaderReceived. That hook
+// gets no other way to the connection, and its header is always a field of the RequestCtx.
+func contextOf(h *fasthttp.RequestHeader) *fasthttp.RequestCtx {
+	const offset = unsafe.Offsetof(fasthttp.RequestCtx{}.Request) + unsafe.Offsetof(fasthttp.Request{}.Header)
+	return (*fasthttp.RequestCtx)(unsafe.Add(unsafe.Pointer(h), -int(offset)))
+}
+
+// connFor returns the connection of a request, or a stand-in if it is not from a listener.
+func (s *Server) connFor(ctx *fasthttp.RequestCtx) *conn {
+	if c := connOf(ctx.Conn()); c != nil {
+		return c
+	}
+	return &conn{Conn: ctx.Conn(), server: s}
 }
 
 // longest returns how long the body of a request may be. Below some routes it is that of a proxy's client.
@@ -72,91 +82,89 @@ func (s *Server) large(h *fasthttp.RequestHeader) int {
 }
 
 // room claims memory for a request whose header has arrived. If there is none left, the request may only have a small body.
-func (s *Server) room(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
-	if n := s.large(h); n > 0 && !s.bodies.claim(h, n, time.Now()) {
-		c.MaxRequestBodySize = smallBody
-	} else if n > transport.MaxRequest {
-		c.MaxRequestBodySize = n
-	} else if h.ContentLength() == -1 && s.describesClient(h) {
-		s.bodies.keepHead(h)
+func (s *Server) room(h *fasthttp.RequestHeader) (config fasthttp.RequestConfig) {
+	n := s.large(h)
+	if n == 0 {
+		return config
 	}
-	return c
+	ctx := contextOf(h)
+	c := s.connFor(ctx)
+	c.claim.release()
+	c.claim.refused = s.refusalOfLarge(h)
+	if c.claim.refused == nil && s.screens(ctx) {
+		c.claim.answered = true
+		config.MaxRequestBodySize = smallBody
+		return config
+	}
+	if c.claim.refused == nil && !c.takeBody(door.Peer(ctx), n) {
+		c.claim.refused = errNoRoom
+	}
+	switch {
+	case c.claim.refused != nil:
+		config.MaxRequestBodySize = smallBody
+	case n > transport.MaxRequest:
+		config.MaxRequestBodySize = n
+	case h.ContentLength() == -1 && s.describesClient(h):
+		c.claim.head = new(fasthttp.RequestHeader)
+		h.CopyTo(c.claim.head)
+	}
+	return config
 }
 
-// claim claims memory for a body of n bytes, and returns false if there is no room for it. The address of the header identifies the request:
-// fasthttp has one header for each connection, from the first byte of a request to the last byte of its answer.
-func (b *bodies) claim(h *fasthttp.RequestHeader, n int, now time.Time) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.forget(h) // an earlier request of the connection may have ended without release, see below
-	if s := b.share.Stats(); s.Used+int64(n) > s.Most {
-		// fasthttp calls no handler for some requests that end before their body has arrived: those that are cut off where a
-		// chunk should begin, and those whose client is gone before the server could send 100 Continue. Their claims are
-		// removed here, when there is no room left. A client that causes them on purpose gains nothing: it could as well
-		// leave the connection open.
-		for h, c := range b.claims {
-			if !c.arrived && now.Sub(c.at) > b.stale {
-				b.forget(h)
-			}
-		}
-	}
-	if !b.share.Take(int64(n)) {
-		b.claims[h] = claim{at: now, no: errNoRoom}
+// screens reports whether Config.Screen has answered a request. While there is plenty of memory,
+// reading a body of moderate size is cheaper than closing a proxy's connection.
+func (s *Server) screens(ctx *fasthttp.RequestCtx) (answered bool) {
+	h, memory := &ctx.Request.Header, s.config.Bodies.Stats()
+	length := int64(h.ContentLength())
+	cheap := length <= smallBody || (length <= transport.MaxRequest && memory.Used+length <= memory.Most/2)
+	if s.config.Screen == nil || cheap || !s.describesClient(h) {
 		return false
 	}
-	b.claims[h] = claim{bytes: n, at: now}
+	defer func() {
+		if p := recover(); p != nil {
+			door.Refuse(ctx, s.bug(ctx.Path(), p))
+			answered = true
+		}
+	}()
+	return s.config.Screen(ctx)
+}
+
+// takeBody claims memory for a body of n bytes, and returns false if there is no room for it.
+func (c *conn) takeBody(peer netip.Addr, n int) bool {
+	t := &c.claim.transfer
+	t.Begin(c.server.config.Bodies, peer, func() bool { return c.Conn.SetReadDeadline(longAgo) == nil })
+	if !t.Take(int64(n)) {
+		return false
+	}
+	t.Await()
+	c.claim.held, c.claim.arriving = true, true
 	return true
 }
 
-// forget removes the claim of a request, and returns it. The caller holds b.mu.
-func (b *bodies) forget(h *fasthttp.RequestHeader) claim {
-	c := b.claims[h]
-	delete(b.claims, h)
-	b.share.Give(int64(c.bytes))
-	return c
-}
-
-// refuse records why the body of a request must not be read.
-func (b *bodies) refuse(h *fasthttp.RequestHeader, no *transport.Problem) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.forget(h)
-	b.claims[h] = claim{at: time.Now(), no: no}
-}
-
-func (b *bodies) keepHead(h *fasthttp.RequestHeader) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	c := b.claims[h]
-	c.head = new(fasthttp.RequestHeader)
-	h.CopyTo(c.head)
-	b.claims[h] = c
-}
-
-// restoreHead undoes what fasthttp has cleared.
-func (b *bodies) restoreHead(h *fasthttp.RequestHeader) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if head := b.claims[h].head; head != nil {
-		head.CopyTo(h)
+// arrived records that the whole body has arrived, so it cannot be evicted.
+func (c *claim) arrived() {
+	if c.arriving {
+		c.arriving = false
+		c.transfer.Pause()
 	}
 }
 
-// arrived records that the whole body of a request has arrived.
-func (b *bodies) arrived(h *fasthttp.RequestHeader) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if c, claimed := b.claims[h]; claimed {
-		c.arrived = true
-		b.claims[h] = c
+func (c *claim) evicted() bool { return c.arriving && c.transfer.Evicted() }
+
+func (c *claim) release() {
+	if c.held {
+		c.transfer.End()
 	}
+	c.held, c.arriving, c.answered = false, false, false
+	c.refused, c.head = nil, nil
 }
 
-// release removes the claim of a request. If the claim was refused, it returns why.
-func (b *bodies) release(h *fasthttp.RequestHeader) (no *transport.Problem) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.forget(h).no
+// takeWork takes the memory to decide a request. A small one gets it from any unfinished body.
+func (s *Server) takeWork(ctx *fasthttp.RequestCtx, work int64) bool {
+	if len(ctx.Request.Body()) <= smallBody {
+		return s.config.Bodies.TakeFirst(work, workWait)
+	}
+	return s.config.Bodies.TakeFor(door.Peer(ctx), work, workWait)
 }
 
 // workWait is how long a request waits for the memory to decide it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -34,12 +35,12 @@ type conn struct {
 	known           known
 	forgets         uint64 // Server.forgets before the guard looked at the present request
 
-	last    atomic.Bool             // the next answer is the last one; if no request is on its way, the connection ends at once
-	lingers atomic.Bool             // the client has its last answer, and may still be sending
-	used    atomic.Int64            // Unix nanoseconds of the last request
-	big     *fasthttp.RequestHeader // of a request that has a part of the memory for bodies; nil: none has
-	work    int64                   // what the present request has taken of it to be decided and answered
-	ctx     *fasthttp.RequestCtx    // of the present request; fasthttp keeps its buffers for the connection's next one
+	last    atomic.Bool          // the next answer is the last one; if no request is on its way, the connection ends at once
+	lingers atomic.Bool          // the client has its last answer, and may still be sending
+	used    atomic.Int64         // Unix nanoseconds of the last request
+	claim   claim                // what the body of the present request has of the memory for bodies
+	work    int64                // what the present request has taken of it to be decided and answered
+	ctx     *fasthttp.RequestCtx // of the present request; fasthttp keeps its buffers for the connection's next one
 }
 
 // keptBuffer is how large a buffer a connection may keep while it waits for its next request.
@@ -153,12 +154,9 @@ func (c *conn) Read(b []byte) (int, error) {
 
 // answerSent gives back the memory of a large request. Until its answer was sent, the client may have kept it there by not reading.
 func (c *conn) answerSent() {
-	if c.big != nil {
-		c.server.bodies.release(c.big)
-		c.big = nil
-	}
+	c.claim.release()
 	if c.work > 0 {
-		c.server.bodies.share.Give(c.work)
+		c.server.config.Bodies.Give(c.work)
 		c.work = 0
 	}
 }
@@ -180,8 +178,14 @@ func (c *conn) readOn(b []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+		if c.claim.evicted() { // after the deadline, too
+			return 0, os.ErrDeadlineExceeded
+		}
 		n, err := c.Conn.Read(b)
 		c.answered = false
+		if c.claim.arriving {
+			c.claim.transfer.Received(n)
+		}
 		if n > 0 || !c.early(err) {
 			return n, err
 		}
@@ -274,6 +278,7 @@ func (c *conn) Write(b []byte) (int, error) {
 
 // Close closes the connection. If the last thing on it was an answer, it closes in stages.
 func (c *conn) Close() error {
+	c.claim.arrived() // nothing more will, and an eviction would disturb the stages
 	if c.answered {
 		c.lingers.Store(true)
 		silence := socket.LingerSilence

@@ -10,21 +10,15 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
 // handle passes a request to its door.
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
-	c := connOf(ctx.Conn()) // nil: it is no connection of a listener
-	if c == nil {
-		c = &conn{server: s}
-	}
-	// fasthttp gives the length 0 to a body in chunks that has turned out to be empty.
-	if h := &ctx.Request.Header; s.large(h) > 0 || h.ContentLength() == 0 && readConnection(h.RawHeaders()).codings > 0 {
-		s.bodies.arrived(h)
-		c.big = h
-	}
+	c := s.connFor(ctx)
+	c.claim.arrived()
 	// A panic in one request must not end the process, with its other connections and its partitions. fasthttp does not recover by
 	// itself.
 	defer func() {
@@ -38,7 +32,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if work > 0 {
 		s.turns.wait()
 	}
-	if s.bodies.share.TakeSoon(work, workWait) {
+	if s.takeWork(ctx, work) {
 		c.work = work
 	} else {
 		door.Refuse(ctx, errNoRoom)
@@ -106,10 +100,16 @@ func (s *Server) bug(path []byte, p any) *transport.Problem {
 // malformedRequest answers a request that could not be read. Afterwards fasthttp closes the connection.
 func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 	tooLarge := errors.Is(err, fasthttp.ErrBodyTooLarge)
-	if tooLarge {
-		s.bodies.restoreHead(&ctx.Request.Header)
+	claim := &s.connFor(ctx).claim
+	if claim.answered {
+		claim.release()
+		return
 	}
-	refused := s.bodies.release(&ctx.Request.Header) // why the body was not read
+	if tooLarge && claim.head != nil {
+		claim.head.CopyTo(&ctx.Request.Header)
+	}
+	refused, evicted := claim.refused, claim.evicted()
+	claim.release()
 	if refused == nil && tooLarge && s.describesClient(&ctx.Request.Header) {
 		s.handle(ctx) // a client may send long bodies, and only the policy may refuse them
 		return
@@ -126,6 +126,8 @@ func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 		if p.Detail = fmt.Sprintf("the body exceeds %d bytes", most); most == transport.MaxRequest {
 			p.Detail += "; send the checks in several requests"
 		}
+	case evicted:
+		p = budget.Evicted
 	case errors.As(err, &small):
 		p.Status = fasthttp.StatusRequestHeaderFieldsTooLarge
 		p.Detail = fmt.Sprintf("the headers exceed %d bytes", MaxHeader)

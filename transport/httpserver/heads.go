@@ -17,13 +17,7 @@ func (s *Server) received(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 	if c.close || c.doubtful(h) {
 		h.SetConnectionClose()
 	}
-	var config fasthttp.RequestConfig
-	if no := s.refusalOfLarge(h); no != nil {
-		s.bodies.refuse(h, no)
-		config.MaxRequestBodySize = smallBody
-	} else {
-		config = s.room(h)
-	}
+	config := s.room(h)
 	most := config.MaxRequestBodySize
 	if most == 0 {
 		most = transport.MaxRequest
@@ -39,10 +33,10 @@ func (s *Server) received(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 	return config
 }
 
-// refusalOfLarge is refusal for a request with a large body, and nil for others. So nobody reads the body of a request that is refused. Small bodies cost
+// refusalOfLarge is refusal for a request with a large body. So nobody reads the body of a request that is refused. Small bodies cost
 // nothing, and handle refuses their requests.
 func (s *Server) refusalOfLarge(h *fasthttp.RequestHeader) *transport.Problem {
-	if s.config.Guard == nil || s.large(h) == 0 {
+	if s.config.Guard == nil {
 		return nil
 	}
 	uri := fasthttp.AcquireURI()

@@ -217,7 +217,7 @@ func (c *conn) answerRepeat(b []byte) (used int, err error) {
 		return 0, nil
 	}
 	work := workOf(len(body))
-	if !c.server.bodies.share.Take(work) {
+	if !c.server.config.Bodies.TryTake(work) {
 		return 0, nil // fasthttp waits for it, or refuses the request
 	}
 	c.work = work

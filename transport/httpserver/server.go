@@ -40,6 +40,10 @@ type Config struct {
 	// the path and headers, so a large body is rejected before it is read. If nil, all requests are
 	// accepted. Call Server.Forget when its rules change.
 	Guard func(path []byte, h *fasthttp.RequestHeader) *transport.Problem
+	// Screen sees the head of a request for a route in Below whose body exceeds
+	// transport.MaxRequest or would leave less than half of the memory for bodies. If it writes a
+	// response and returns true, the body is not read and the connection closes. It may be nil.
+	Screen func(ctx *fasthttp.RequestCtx) (answered bool)
 	// ReadTimeout is the maximum time from the first byte of a request to its last, which defends
 	// against slowloris attacks. The default is 10s, enough for a 1 MiB batch on a slow link.
 	ReadTimeout time.Duration
@@ -58,7 +62,8 @@ type Config struct {
 	// connections being closed still have requests in flight.
 	Concurrency int
 	// BodyMemory is the total memory, in bytes, for request bodies over 16 KiB. The default is 64
-	// MiB. When it is exhausted, such requests get a 503.
+	// MiB. When it is exhausted, slow bodies are evicted (see budget.Transfer), or else such
+	// requests get a 503.
 	BodyMemory int
 	// Connections and Bodies, if set, replace Concurrency and BodyMemory with resource budgets.
 	Connections, Bodies *budget.Share
@@ -71,7 +76,6 @@ type Server struct {
 	config   Config // with its defaults
 	fast     *fasthttp.Server
 	known    string // the paths of all routes, for the answer to an unknown path
-	bodies   bodies
 	turns    turns
 	conns    *budget.Conns[*conn]
 	refusals budget.Refusals
@@ -98,7 +102,6 @@ func New(c Config) *Server {
 	s := &Server{
 		config:   c,
 		known:    strings.Join(slices.Sorted(maps.Keys(c.Routes)), ", "),
-		bodies:   bodies{share: c.Bodies, stale: c.ReadTimeout + time.Second, claims: make(map[*fasthttp.RequestHeader]claim)},
 		turns:    make(turns, runtime.GOMAXPROCS(0)),
 		conns:    budget.NewConns[*conn](c.Connections),
 		refusals: budget.NewRefusals(),

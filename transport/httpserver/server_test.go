@@ -20,7 +20,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 	"github.com/stint-limiter/stint/transport/native"
 )
@@ -272,12 +271,26 @@ func TestSlow(t *testing.T) {
 	}
 }
 
-// Some clients promise large bodies and send nothing. Then other large bodies are refused, small ones pass, and later the memory
-// is free again.
+// Without memory, large bodies are refused and small ones pass. Clients that promise large bodies
+// and send nothing hold memory until they leave.
 func TestBodyMemory(t *testing.T) {
 	s, l := started(t, Config{BodyMemory: 2 << 20})
 	big := post(good + strings.Repeat(" ", 1<<19))
 	chunked := "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+	s.config.Bodies.Take(2 << 20)
+	r, body := say(t, l, big)
+	problem(t, r, body, 503, "too many concurrent large requests")
+	if r.Header.Get("Retry-After") != "1" {
+		t.Errorf("%s", r.Header)
+	}
+	r, body = say(t, l, chunked+fmt.Sprintf("%x\r\n%s\r\n", 1<<19, strings.Repeat(" ", 1<<19)))
+	problem(t, r, body, 503, "too many concurrent large requests")
+	for _, small := range []string{post(good), chunked + fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(good), good)} {
+		if r, body := say(t, l, small); r.StatusCode != 200 || body != answer {
+			t.Errorf("%d %s", r.StatusCode, body)
+		}
+	}
+	s.config.Bodies.Give(2 << 20)
 	var idle []net.Conn
 	promise := "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 1048576\r\n\r\n"
 	for range 2 {
@@ -291,18 +304,6 @@ func TestBodyMemory(t *testing.T) {
 		idle = append(idle, c)
 	}
 	sockettest.Until(t, func() bool { return claimed(s) == 2<<20 })
-	r, body := say(t, l, big)
-	problem(t, r, body, 503, "too many concurrent large requests")
-	if r.Header.Get("Retry-After") != "1" {
-		t.Errorf("%s", r.Header)
-	}
-	r, body = say(t, l, chunked+fmt.Sprintf("%x\r\n%s\r\n", 1<<19, strings.Repeat(" ", 1<<19)))
-	problem(t, r, body, 503, "too many concurrent large requests")
-	for _, small := range []string{post(good), chunked + fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(good), good)} {
-		if r, body := say(t, l, small); r.StatusCode != 200 || body != answer {
-			t.Errorf("%d %s", r.StatusCode, body)
-		}
-	}
 	for _, c := range idle {
 		if err := c.Close(); err != nil {
 			t.Error(err)
@@ -315,33 +316,21 @@ func TestBodyMemory(t *testing.T) {
 		}
 		sockettest.Until(t, func() bool { return claimed(s) == 0 })
 	}
-	if n := len(s.bodies.claims); n != 0 {
-		t.Errorf("%d claims are left", n)
-	}
 }
 
-func claimed(s *Server) int64 { return s.bodies.share.Stats().Used }
+func claimed(s *Server) int64 { return s.config.Bodies.Stats().Used }
 
-// A request may end without release. Its claim is removed when the memory is needed, or with the next request on the connection.
-func TestLostClaims(t *testing.T) {
-	b := bodies{share: budget.NewShare("checks", "bodies", 100, nil), stale: time.Minute, claims: map[*fasthttp.RequestHeader]claim{}}
-	claimed := func() int64 { return b.share.Stats().Used }
-	now := time.Now()
-	lost, next := new(fasthttp.RequestHeader), new(fasthttp.RequestHeader)
-	if !b.claim(lost, 60, now) || !b.claim(lost, 70, now) || claimed() != 70 {
-		t.Errorf("%d claimed", claimed())
+// fasthttp calls no handler for a request that is cut off where a chunk should begin.
+func TestClaimEndsWithItsConnection(t *testing.T) {
+	s, l := started(t, Config{})
+	c, err := l.Dial()
+	if err != nil {
+		t.Fatal(err)
 	}
-	if b.claim(next, 60, now.Add(time.Minute)) || b.release(next) == nil {
-		t.Error("there was room")
-	}
-	b.arrived(lost)
-	if b.claim(next, 60, now.Add(time.Hour)) || b.release(next) == nil {
-		t.Error("a claim whose body has arrived was taken away")
-	}
-	b.claims[lost] = claim{bytes: 70, at: now}
-	if !b.claim(next, 60, now.Add(time.Minute+1)) || claimed() != 60 || b.release(next) != nil || claimed() != 0 {
-		t.Errorf("%d claimed", claimed())
-	}
+	io.WriteString(c, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n \r\n")
+	sockettest.Until(t, func() bool { return claimed(s) > 0 })
+	c.Close()
+	sockettest.Until(t, func() bool { return claimed(s) == 0 })
 }
 
 // A panic in a door fails only that request.

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // deniesHead reports whether the checks that need no body deny the request. If so, the round has
@@ -56,3 +58,27 @@ func (c *Call) confirmDenial(checker transport.Checker) bool {
 	transport.Unrecord(checker, r.Checks, r.Decisions)
 	return false
 }
+
+// DeniesUnread is like [Gate.Answer] for a request whose body, of more than policy.SmallBody bytes,
+// has not arrived. If it returns false, nothing was spent, and the call has no answer.
+func (g *Gate) DeniesUnread(c *Call, name string) bool {
+	p, err := door.Pick(g.Policies(), name)
+	readsSmallOnly := g.MaxBody > 0 && g.MaxBody <= policy.SmallBody // then the plan would not wait for the body
+	if err != nil || c.Again || readsSmallOnly {
+		return false
+	}
+	c.Request.Stream, c.Request.Edge, c.Request.BodyLimit = pendingBody{policy.CutBody}, g.Edge, g.MaxBody
+	head, err := g.plan(c, []*policy.Policy{p}, true)
+	if err != nil || head == policy.HeadInsufficient || !g.deniesHead(c) {
+		return false
+	}
+	c.BodyUnread = true
+	c.render(g.Clock.Now())
+	g.Count.Denied.Add(1)
+	return true
+}
+
+// A pendingBody is a large body that has not arrived.
+type pendingBody struct{ policy.Stream }
+
+func (pendingBody) Length() int64 { return policy.SmallBody + 1 }
