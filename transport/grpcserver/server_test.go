@@ -339,6 +339,10 @@ func TestCallsHaveShares(t *testing.T) {
 		if _, err := say(t.Context(), client, strings.Repeat("a", 100<<10)); status.Code(err) != codes.ResourceExhausted {
 			t.Errorf("a long call while another one holds the memory: %v", err)
 		}
+		time.Sleep(time.Second) // simulated
+		if _, err := say(t.Context(), client, strings.Repeat("a", 100<<10)); err != nil {
+			t.Errorf("a long call while a stalled one holds the memory: %v", err)
+		}
 		half.Close()
 		<-ended
 		sockettest.Until(t, func() bool { return s.Config.Messages.Stats().Used == 0 })

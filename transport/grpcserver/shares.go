@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -14,9 +16,11 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/budget"
 )
 
 // gRPC starts a goroutine for each call as soon as its headers are there. So a call takes its part of the port's shares before its message is read: one request, and
@@ -63,15 +67,66 @@ type call struct {
 	server *Server
 	ctx    context.Context
 	most   int64 // how long the message may be
-	size   int64 // of Config.Messages
 	head   [5]byte
 	read   func(any) error
+	evict  func() bool
+
+	slot   budget.Transfer // of Config.Requests
+	memory budget.Transfer // of Config.Messages
+}
+
+var evicted = status.New(codes.ResourceExhausted, "the server is busy and stopped waiting for the message; retry shortly")
+
+// begin takes a call's part of Config.Requests, until end.
+func (c *call) begin(ctx context.Context) error {
+	var from netip.Addr
+	if p, ok := peer.FromContext(ctx); ok {
+		if tcp, ok := p.Addr.(*net.TCPAddr); ok {
+			from = tcp.AddrPort().Addr()
+		}
+	}
+	c.ctx = ctx
+	c.slot.Begin(c.server.Requests, from, c.evict)
+	c.memory.Begin(c.server.Messages, from, c.evict)
+	return c.server.take(c.slot.Take(1))
+}
+
+func (c *call) end() {
+	c.slot.End()
+	c.memory.End()
+	c.ctx = nil
+}
+
+// interrupt ends the call, but not its connection, which may carry the calls of other clients.
+func (c *call) interrupt() bool {
+	return grpc.ServerTransportStreamFromContext(c.ctx).(incoming).WriteStatus(evicted) == nil
+}
+
+// piece is how much of a message is read at a time, so that its progress shows.
+const piece = 256 << 10
+
+// readPieces reads a message of the given length.
+func (c *call) readPieces(in incoming, length int) (mem.BufferSlice, error) {
+	data, err := in.Read(min(length, piece))
+	for left := length - piece; left > 0 && err == nil; left -= piece {
+		c.slot.Received(piece)
+		c.memory.Received(piece)
+		var more mem.BufferSlice
+		more, err = in.Read(min(left, piece))
+		data = append(data, more...)
+	}
+	if err != nil {
+		data.Free()
+		return nil, err
+	}
+	return data, nil
 }
 
 // incoming is what gRPC's own stream can do. gRPC itself would read a message of any allowed length without asking for memory.
 type incoming interface {
 	ReadMessageHeader(head []byte) error
 	Read(n int) (mem.BufferSlice, error)
+	WriteStatus(*status.Status) error
 }
 
 var protoCodec = encoding.GetCodecV2(proto.Name)
@@ -81,6 +136,7 @@ func (c *call) readMessage(message any) error {
 	if !ok {
 		return status.Error(codes.Internal, "this version of grpc-go does not expose the message length")
 	}
+	c.slot.Await()
 	if err := in.ReadMessageHeader(c.head[:]); err != nil {
 		return unread(err)
 	}
@@ -92,13 +148,17 @@ func (c *call) readMessage(message any) error {
 	if most := c.server.Messages.Stats().Most; size > most {
 		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes and needs %d of memory, but this node's gRPC budget is %d: give the node more memory, or configure the proxy to send smaller bodies", length, size, most)
 	}
-	if err := c.server.take(c.server.Messages.TakeSoon(size, readWait)); err != nil {
+	if err := c.server.take(c.memory.TakeSoon(size, readWait)); err != nil {
 		return err
 	}
-	c.size = size
-	data, err := in.Read(int(length))
+	c.memory.Await()
+	data, err := c.readPieces(in, int(length))
 	if err != nil {
 		return unread(err)
+	}
+	if err := c.readEnd(in); err != nil {
+		data.Free()
+		return err
 	}
 	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	data.Free()
@@ -106,8 +166,18 @@ func (c *call) readMessage(message any) error {
 	if err := protoCodec.Unmarshal(mem.BufferSlice{whole}, message); err != nil {
 		return status.Errorf(codes.Internal, "read the message: %v", err)
 	}
+	return nil
+}
+
+// readEnd waits for the end of the request. Afterward the call cannot be evicted.
+func (c *call) readEnd(in incoming) error {
 	if err := in.ReadMessageHeader(c.head[:]); err != io.EOF {
 		return unread(err)
+	}
+	c.slot.Pause()
+	c.memory.Pause()
+	if c.slot.Evicted() || c.memory.Evicted() {
+		return evicted.Err()
 	}
 	return nil
 }
@@ -130,7 +200,7 @@ func (r register) RegisterService(d *grpc.ServiceDesc, service any) {
 	}
 	calls := sync.Pool{New: func() any {
 		c := &call{server: r.Server, most: most}
-		c.read = c.readMessage
+		c.read, c.evict = c.readMessage, c.interrupt
 		return c
 	}}
 	own := *d
@@ -138,17 +208,12 @@ func (r register) RegisterService(d *grpc.ServiceDesc, service any) {
 	for i := range own.Methods {
 		handler := own.Methods[i].Handler
 		own.Methods[i].Handler = func(service any, ctx context.Context, _ func(any) error, around grpc.UnaryServerInterceptor) (any, error) {
-			if err := r.take(r.Requests.Take(1)); err != nil {
+			c := calls.Get().(*call)
+			defer calls.Put(c)
+			defer c.end()
+			if err := c.begin(ctx); err != nil {
 				return nil, err
 			}
-			defer r.Requests.Give(1)
-			c := calls.Get().(*call)
-			c.ctx = ctx
-			defer func() {
-				r.Messages.Give(c.size)
-				c.ctx, c.size = nil, 0
-				calls.Put(c)
-			}()
 			return handler(service, ctx, c.read, around)
 		}
 	}
