@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -37,7 +38,10 @@ type Obstacle struct {
 
 // obstacles has the texts of the causes that apply now, except those that follow from the phase. Any goroutine may use it. The zero
 // value has none.
-type obstacles struct{ texts sync.Map } // by Cause
+type obstacles struct {
+	texts   sync.Map    // by Cause
+	opening atomic.Bool // see SetOpening
+}
 
 // set sets the text of a cause. "" means that the cause no longer applies. It reports whether the text has changed.
 func (o *obstacles) set(c Cause, text string) (changed bool) {
@@ -61,6 +65,20 @@ func (n *Node) Ready() bool { return len(n.Obstacles()) == 0 }
 
 // Obstacles returns why the node is not ready, for /readyz, `stint members` and a metric. A ready node has none.
 func (n *Node) Obstacles() []Obstacle {
+	list := n.obstaclesToOpen()
+	if len(list) == 0 && n.obstacles.opening.Load() {
+		return []Obstacle{{CauseStarting, "this node is opening the port for its proxy's clients"}}
+	}
+	return list
+}
+
+// SetOpening keeps the node from being ready while a port is closed that waits for MayOpen.
+func (n *Node) SetOpening(opening bool) { n.obstacles.opening.Store(opening) }
+
+// MayOpen reports whether the node is ready, except for SetOpening.
+func (n *Node) MayOpen() bool { return len(n.obstaclesToOpen()) == 0 }
+
+func (n *Node) obstaclesToOpen() []Obstacle {
 	list := n.obstacles.list()
 	add := func(c Cause, text string) {
 		if len(list) == 0 { // otherwise another cause explains it

@@ -44,7 +44,7 @@ func (c *Config) listenForAPI() (net.Listener, error) {
 	return l, nil
 }
 
-// openProxy starts the proxy, whose port opens once the node can decide.
+// openProxy starts the proxy, whose port opens once the node can decide. The node is not ready before.
 func (s *Server) openProxy() {
 	if s.c.Proxy == nil {
 		return
@@ -52,6 +52,7 @@ func (s *Server) openProxy() {
 	own := *s.c.Proxy
 	own.Shares = proxy.Shares{Connections: s.shares.Of(resources.API, resources.Connections), Requests: s.shares.Of(resources.API, resources.Requests), Messages: s.shares.Of(resources.API, resources.Messages)}
 	s.proxy = proxy.New(own, middleware.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: s.c.FailureMode, Log: s.logger("proxy"), Bodies: s.shares.Of(resources.API, resources.Messages), MaxBody: s.c.MaxBody})
+	s.node.SetOpening(true)
 	s.serve("the proxy", func() error {
 		if !s.canDecide() {
 			return nil // the node was stopped before
@@ -60,6 +61,7 @@ func (s *Server) openProxy() {
 		if err != nil {
 			return err
 		}
+		s.node.SetOpening(false)
 		s.warnOfTrust(l.Addr())
 		s.log.Info("proxy listening", "listen", l.Addr().String(), "backends", s.c.Proxy.Backends)
 		return s.proxy.Serve(acceptqueue.Listen(l), s.cert.Settings(resources.API))
@@ -94,7 +96,7 @@ func (s *Server) canDecide() bool {
 	wait.Until(s.running, lookAgain, s.hasBegun)
 	ready, cancel := context.WithTimeout(s.running, readyMost)
 	defer cancel()
-	wait.Until(ready, lookAgain, s.node.Ready)
+	wait.Until(ready, lookAgain, s.node.MayOpen)
 	return s.running.Err() == nil
 }
 

@@ -3,8 +3,10 @@ package server
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -70,4 +72,25 @@ func TestAuthoritiesOfBackendsAreReloaded(t *testing.T) {
 		}
 	}
 	http.DefaultClient.CloseIdleConnections()
+}
+
+func TestReadyMeansThatTheProxyListens(t *testing.T) {
+	t.Parallel()
+	for range 5 {
+		api := fmt.Sprintf("127.0.0.1:%d", freeFamily(t))
+		s, err := Start(Config{Name: "a", Port: freeFamily(t), Proxy: &proxy.Config{Listen: api, Backends: []string{"unix:" + t.TempDir() + "/s"}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for !s.node.Ready() {
+			runtime.Gosched()
+		}
+		c, err := net.Dial("tcp", api)
+		if err != nil {
+			t.Errorf("connect to a proxy that is ready: %v", err)
+		} else {
+			c.Close()
+		}
+		s.Close()
+	}
 }
