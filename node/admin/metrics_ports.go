@@ -53,6 +53,8 @@ func (a *pages) collectPorts(to scrape) {
 		of.metric("share_refused_total", "Connections or requests that a port rejected because a resource budget was exhausted.", s.Refused, "port", "share")
 		if s.Share == "connections" {
 			to.about(s.Port).metric("share_ended_total", "Idle connections closed to make room for new ones, longest idle first.", s.Ended, "port")
+		} else {
+			of.metric("share_evicted_total", "Unfinished request bodies evicted to make room for other requests, slowest first.", s.Ended, "port", "share")
 		}
 	}
 
