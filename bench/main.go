@@ -56,6 +56,7 @@ func commands() []command {
 		{"faults", "[--only NAME,…] [flags]", "kill, stop, cut off and restart nodes under load, print what it has cost", faultsCommand},
 		{"handoff", "[--lines N] [flags]", "fill a cluster with lines, have a node join and leave, print how long that took and froze", handoffCommand},
 		{"memory", "[--keys N] [flags]", "fill a node with keys, print bytes a line and how long it stood still", memoryCommand},
+		{"refusals", "[flags]", "send compressed, huge and unfinished bodies from refused callers, print their cost and what others get", refusalsCommand},
 		{"embed", "[--keys N] [flags]", "compare Stint inside a program with go-chi/httprate, sethvargo/go-limiter and a map of x/time/rate", embedCommand},
 		{"compare", "OLD.json NEW.json", "what has changed between the figures of two runs, and is it more than noise", compareCommand},
 		{"show", "[--plots DIR] FILE.json", "print the tables of an earlier run again, and draw its plots", showCommand},
