@@ -71,7 +71,13 @@ func (p *Partition) reserveEvicting(now Instant, wants []Want, k int) bool {
 			return false
 		}
 	}
-	return false
+	// After SetMaxLines, the table is above its maximum until Trim has caught up. The new lines
+	// then take the place of those that were just dropped.
+	if p.table.lines.Load() <= p.table.maxLines.Load() {
+		return p.table.reserve(k)
+	}
+	p.table.lines.Add(int64(k))
+	return true
 }
 
 // clearEvictHint clears the hint that nothing can be evicted, because a line was added or stopped denying.

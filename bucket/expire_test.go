@@ -104,3 +104,16 @@ func TestTrimKeepsDenyingLines(t *testing.T) {
 		t.Errorf("%d lines are left, of %d that deny", n, len(denied))
 	}
 }
+
+func TestNewKeysAreCountedWhileTheTableShrinks(t *testing.T) {
+	const lines = 2000
+	tab := openTable(8, lines)
+	for i := range lines {
+		takeOn(t, tab, noon, 1, want(sliding(2, time.Hour), strconv.Itoa(i)))
+	}
+	tab.SetMaxLines(lines / 2)
+	out := takeOn(t, tab, noon, 1, want(sliding(2, time.Hour), "new"))
+	if got := tab.Stats().Lines; !out.Allowed || got >= lines {
+		t.Errorf("Take of a new key = %+v with %d lines, want it allowed with fewer than %d", out, got, lines)
+	}
+}
