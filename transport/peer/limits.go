@@ -29,8 +29,9 @@ const (
 	maxMailFrame = MaxMail + frameHeadSize + MaxName + maxGuard
 	// smallBody is the size up to which a member's request takes nothing of ServerConfig.Messages.
 	smallBody = 64 << 10
-	// MaxQuery bounds the body of a query, and the body of its answer.
-	MaxQuery = 3 << 20
+	// MaxQuery bounds the body of a query, and the body of its answer. Pushed policies are the
+	// largest. Releases up to cdada140 accept 3 MiB.
+	MaxQuery = 12 << 20
 	// maxHead bounds the head of an HTTP request or answer. Those of members have about 100 bytes.
 	maxHead = 4096
 	// maxSpan bounds the durations in an answer. The longest window is 366 days.
