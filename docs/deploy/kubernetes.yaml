@@ -89,6 +89,7 @@ spec:
             - { name: STINT_JOIN, value: stint-peers }
             - { name: STINT_POLICY, value: /etc/stint/policy.yaml }
             - { name: STINT_SECRET_FILE, value: /run/secrets/stint/secret }
+            - { name: STINT_TOKEN_FILE, value: /run/secrets/stint/tokens }    # the probes need no token
           ports:
             - { name: checks, containerPort: 7070 }
             - { name: peers, containerPort: 7071 }
@@ -132,7 +133,7 @@ spec:
   selector:
     matchLabels: { app: stint }
 ---
-# Only traffic between nodes is authenticated (by the cluster secret), so restrict who can connect.
+# Restrict who can connect, in addition to the tokens and the cluster secret.
 # Kubernetes always admits its own probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -8,12 +8,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/node/server"
 )
@@ -31,6 +33,7 @@ func TestPods(t *testing.T) {
 		os.Mkdir(secrets, 0o755), os.Rename(kit.ContainerSecret(t), filepath.Join(secrets, "secret"))); err != nil {
 		t.Fatal(err)
 	}
+	tokens := writePodTokens(t, filepath.Join(secrets, "tokens"))
 	project := fmt.Sprintf("stintpods%d", os.Getpid())
 	d.Run(t, "docker", "network", "create", project)
 	t.Cleanup(func() { d.Run(t, "docker", "network", "rm", project) })
@@ -40,7 +43,7 @@ func TestPods(t *testing.T) {
 	}
 	var checks, admins []string
 	for _, p := range ports {
-		checks, admins = append(checks, kit.Loopback(p)), append(admins, kit.Loopback(p+server.AdminOffset))
+		checks, admins = append(checks, "api:"+tokens["api"]+"@"+kit.Loopback(p)), append(admins, "prometheus:"+tokens["prometheus"]+"@"+kit.Loopback(p+server.AdminOffset))
 	}
 	start := func(i int) {
 		name := fmt.Sprint("stint-", i)
@@ -83,6 +86,13 @@ func TestPods(t *testing.T) {
 	}
 	agree()
 	oneLimit(t, checks)
+	for token, refusal := range map[string]string{"": "a token is required", tokens["prometheus"]: "the role steer is required"} {
+		args := []string{"block", "192.0.2.1", "--admin", kit.Loopback(ports[0] + server.AdminOffset)}
+		if token != "" {
+			args = append(args, "--token-from", kit.TempFile(t, "token", token))
+		}
+		kit.Expect(t, kit.ExitUnavailable, refusal, args...)
+	}
 	warnsOfNoSecret(t, d.Run(t, "docker", "logs", project+"-stint-0"))
 	for i := range ports {
 		d.Run(t, "docker", "stop", "-t", fmt.Sprint(pod.grace), fmt.Sprint(project, "-stint-", i))
@@ -99,6 +109,27 @@ func TestPods(t *testing.T) {
 			t.Errorf("%s allows a sixth hit after all were restarted", c)
 		}
 	}
+}
+
+// writePodTokens creates the tokens that the manual names for Kubernetes, and returns them by name.
+func writePodTokens(t *testing.T, path string) map[string]string {
+	t.Helper()
+	section := manual.Section(t, "docs/deploy/README.md", "Kubernetes")
+	tokens, lines := map[string]string{}, ""
+	for _, m := range regexp.MustCompile(`stint token (\w+) (\w+)`).FindAllStringSubmatch(section, -1) {
+		out := filepath.Join(t.TempDir(), "token")
+		line, _ := kit.Stint(t, "token", m[1], m[2], "--out", out)
+		token, err := os.ReadFile(out)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tokens[m[1]] = strings.TrimSpace(string(token))
+		lines += line
+	}
+	if err := os.WriteFile(path, []byte(lines), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return tokens
 }
 
 // A podSpec is what of the StatefulSet's container makes a difference here.

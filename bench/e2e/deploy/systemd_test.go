@@ -69,7 +69,7 @@ func TestUnitCommand(t *testing.T) {
 	for i := range 3 {
 		host := fmt.Sprint("127.0.0.", i+1)
 		state := t.TempDir()
-		args := strings.Fields(strings.NewReplacer("/etc/stint", etc, "${CREDENTIALS_DIRECTORY}", etc, "${STATE_DIRECTORY}", state).Replace(command))
+		args := strings.Fields(strings.NewReplacer("/etc/stint", etc, "${CREDENTIALS_DIRECTORY}", credentialsOf(t, deployFile(t, "stint.service"), etc), "${STATE_DIRECTORY}", state).Replace(command))
 		// What tells the hosts from each other.
 		env := []string{"STINT_NAME=host" + strconv.Itoa(i), "STINT_BIND=" + host, "STINT_ADMIN_BIND=" + host, "STINT_PORT=" + strconv.Itoa(base)}
 		p, err := g.Start(proc.Spec{Name: "host" + strconv.Itoa(i), Path: kit.Binary, Args: args[1:], Env: env})
