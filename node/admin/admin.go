@@ -55,6 +55,8 @@ type Config struct {
 	Steering Steering
 	// Link returns a link to the page that shows a customer's key until some time. The error says why there is none.
 	Link func(key string, until time.Time) (string, error)
+	// Persistent reports that the node stores overrides, blocks and revocations on disk.
+	Persistent bool
 	// Notices has the notices of policies.
 	Notices Notices
 	// Usage returns what callers have asked all nodes in the last minute. With records, only keys are reported to which one of them applies.
@@ -75,7 +77,7 @@ type Config struct {
 // listener.
 func NewServer(c Config) *http.Server {
 	return &http.Server{
-		Handler:           &budget.Handler{Requests: c.Requests, Messages: c.Messages, LongestBody: maxPushBody, Free: isProbe, Next: Handler(c)},
+		Handler:           withinBudget(&c, Handler(c)),
 		ConnState:         budget.ConnState,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
@@ -86,6 +88,19 @@ func NewServer(c Config) *http.Server {
 	}
 }
 
+// withinBudget limits requests and their bodies. The budget of a small node has no room for the
+// largest push, and a retry would not help.
+func withinBudget(c *Config, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		longest := int64(maxPushBody)
+		if c.Messages != nil {
+			longest = min(longest, c.Messages.Stats().Most)
+		}
+		h := budget.Handler{Requests: c.Requests, Messages: c.Messages, LongestBody: longest, Free: isProbe, Next: http.MaxBytesHandler(next, longest)}
+		h.ServeHTTP(w, r)
+	})
+}
+
 // isProbe reports whether a request asks if the node is well. An orchestrator that asks may restart the node if there is no answer.
 func isProbe(r *http.Request) bool {
 	return r.Method == http.MethodGet && (r.URL.Path == "/livez" || r.URL.Path == "/readyz")
@@ -93,10 +108,10 @@ func isProbe(r *http.Request) bool {
 
 // Handler returns the admin pages.
 func Handler(c Config) http.Handler {
-	a := &pages{Config: c, historyTurn: make(chan struct{}, 1)}
+	a := &pages{Config: c, historyTurn: make(chan struct{}, 1), redacted: new(redactedPush)}
 	mux := http.NewServeMux()
 	for pattern, page := range a.routes() {
-		longest := int64(64 << 10) // a client that sends a longer body is cut off early
+		longest := int64(maxOrderBody) // a client that sends a longer body is cut off early
 		if strings.HasSuffix(pattern, "/v1/policies") {
 			longest = maxPushBody
 		}
@@ -119,7 +134,7 @@ func (a *pages) routes() map[string]http.Handler {
 		"GET /v1/top":          jsonPage(a.usage),
 		"GET /v1/usage":        jsonPage(a.history),
 		"POST /v1/notify/test": jsonPage(a.testNotices),
-		"GET /v1/steering":     jsonPage(a.steeringList),
+		"GET /v1/steering":     http.HandlerFunc(a.steeringList),
 		"PUT /v1/overrides":    a.say(steering.Override, false),
 		"DELETE /v1/overrides": a.say(steering.Override, true),
 		"PUT /v1/blocks":       a.say(steering.Block, false),
@@ -127,7 +142,7 @@ func (a *pages) routes() map[string]http.Handler {
 		"PUT /v1/reset":        a.order(a.reset),
 		"PUT /v1/links":        a.order(a.link),
 		"DELETE /v1/links":     a.order(a.revoke),
-		"GET /v1/policies":     jsonPage(a.pushedPolicies),
+		"GET /v1/policies":     http.HandlerFunc(a.pushedPolicies),
 		"PUT /v1/policies":     a.push(false),
 		"DELETE /v1/policies":  a.push(true),
 	}
@@ -157,6 +172,7 @@ func refuse(w http.ResponseWriter, no *transport.Problem) {
 type pages struct {
 	Config
 	historyTurn chan struct{} // has an entry while a question about the history is answered: one at a time
+	redacted    *redactedPush
 }
 
 // describeAPI answers with the OpenAPI document of these pages.

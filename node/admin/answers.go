@@ -151,6 +151,10 @@ type Record = steering.Record
 // Records are the overrides and blocks in force.
 type Records struct {
 	Records []Record `json:"records"`
+	// Total is the number of records on all pages.
+	Total int `json:"total"`
+	// Next is the parameter after of the next page. It is left out on the last page.
+	Next string `json:"next,omitempty"`
 }
 
 // Told says what holds after an order.
@@ -176,6 +180,7 @@ type Revoked struct {
 	Key    string   `json:"key"`
 	Missed []string `json:"missed"`          // nodes that did not answer
 	Older  []string `json:"older,omitempty"` // nodes of a release that is too old
+	Note   string   `json:"note,omitempty"`  // what the operator may not expect
 }
 
 // A Link leads to the page of a customer.
@@ -183,6 +188,7 @@ type Link struct {
 	Key   string `json:"key"`
 	URL   string `json:"url"`
 	Until int64  `json:"until_ms"`
+	Note  string `json:"note,omitempty"` // what the operator may not expect
 }
 
 // A PolicyFile is one of the files that operators push.

@@ -35,10 +35,23 @@ func readJSON(r *http.Request, into any) error {
 			err = &json.SyntaxError{Offset: d.InputOffset()}
 		}
 	}
+	if tooLong := new(http.MaxBytesError); errors.As(err, &tooLong) && tooLong.Limit > maxOrderBody {
+		return pushTooLarge(tooLong.Limit)
+	}
 	if err != nil {
 		return errors.New(wrongBody(err, into))
 	}
 	return nil
+}
+
+// maxOrderBody limits the body of every request except a push.
+const maxOrderBody = 64 << 10
+
+func pushTooLarge(limit int64) error {
+	if limit < maxPushBody {
+		return fmt.Errorf("not enough memory: this node accepts a request body of at most %d bytes; push less, or give the nodes more memory", limit)
+	}
+	return fmt.Errorf("the request body exceeds %d bytes; the policy files may total %d bytes", limit, MaxPolicies)
 }
 
 // wrongBody says what is wrong with a body. The tag `want` of a field says what it takes.

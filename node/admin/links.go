@@ -36,13 +36,20 @@ func (a *pages) link(o *Order, s *subject, err error) (any, error) {
 		return nil, err
 	}
 	a.Log.Info("operator: customer link created", "key", s.Keys[0], "until", until.UTC().Format(time.RFC3339), "author", o.Author, "reason", o.Reason)
-	return Link{s.Keys[0], url, until.UnixMilli()}, nil
+	made := Link{Key: s.Keys[0], URL: url, Until: until.UnixMilli()}
+	if !a.Persistent {
+		made.Note = "this node runs without --data, so the link also ends if all nodes stop at once"
+	}
+	return made, nil
 }
 
 // revoke ends all links of a customer, on all nodes. The record lasts as long as the oldest of them might.
 func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
 	if unclear := ambiguous(""); errors.As(err, &unclear) {
 		return nil, err
+	}
+	if s.Group {
+		return nil, fmt.Errorf("%s matches several callers, but a link is for only one: revoke the links of each caller, or rotate the cluster secret to end all links", o.Key)
 	}
 	// The policies may have changed since the link was made, so its key may be exactly the text,
 	// whatever they make of that today. The text may be a secret, so only its hash is stored.
@@ -69,6 +76,11 @@ func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
 		if !slices.Contains(keys, shown) {
 			answer.Older = told.Outdated
 		}
+	}
+	if none := uncounted(""); errors.As(err, &none) {
+		answer.Note = err.Error() + ": check its spelling, because only links with exactly this key are revoked"
+	} else if err != nil {
+		return nil, fmt.Errorf("%w (only links with exactly the key that you gave are revoked)", err)
 	}
 	return answer, nil
 }

@@ -157,12 +157,12 @@ func describe(r *steering.Record) string {
 
 // overridesOf says which overrides of a key are in force.
 func (a *pages) overridesOf(key string) string {
-	list := a.Steering.List()
+	list := a.Steering.OfKey(key)
 	slices.Reverse(list) // those for one rule first
 	return strings.Join(few(list, func(r Record) string {
 		rules := "rule"
 		switch {
-		case r.Key != key || r.Kind != steering.Override:
+		case r.Kind != steering.Override:
 			return ""
 		case r.Rule == "":
 			rules = "all rules"

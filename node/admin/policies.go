@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
@@ -14,8 +15,8 @@ import (
 // MaxPolicies is the most bytes that pushed policy files may have together, with their names.
 const MaxPolicies = steering.MaxPolicies
 
-// maxPushBody is enough for MaxPolicies with the line ends and quotes that JSON escapes. The smallest node has room for one such body.
-const maxPushBody = MaxPolicies + 2<<20
+// maxPushBody is enough for MaxPolicies even if JSON escapes every character with a backslash.
+const maxPushBody = 2*MaxPolicies + 64<<10
 
 // A Push is the body of a request that pushes policies or takes them back.
 type Push struct {
@@ -56,31 +57,15 @@ func (a *pages) push(remove bool) jsonPage {
 			return nil, err
 		}
 		answer := Pushed{Push: told.Push, Missed: append([]string{}, told.Missed...), Note: told.Refused}
+		if len(told.InClear) > 0 {
+			note := "stored in plain text, because a policy uses it for more than looking up a row by a secret: " + strings.Join(told.InClear, ", ")
+			answer.Note = strings.TrimPrefix(answer.Note+"; "+note, "; ")
+		}
 		if told.Newer != nil {
 			answer.Newer, answer.Note = describe(told.Newer), ""
 		}
 		return answer, nil
 	}
-}
-
-// pushedPolicies answers with the last push, or with its removal. Whoever may only read sees no webhooks.
-func (a *pages) pushedPolicies(request *http.Request) (any, error) {
-	answer := LastPush{Files: []PolicyFile{}}
-	if r := a.Steering.Policies(); r != nil {
-		answer.Since, answer.Author, answer.Reason = r.Stamp, r.Author, r.Reason
-		if !r.Removed {
-			answer.Push = r.Push
-		}
-		whole := a.Guard.May(request.Header, access.Steer)
-		for _, f := range r.Files {
-			text := string(f.Text)
-			if !whole {
-				text = hideURLs(f.Text)
-			}
-			answer.Files = append(answer.Files, PolicyFile{f.Name, text})
-		}
-	}
-	return answer, nil
 }
 
 // running says which policies each member of a page applies. Members with the same digest as this node apply the same, unless this node could not use the last push: they

@@ -21,9 +21,11 @@ import (
 type Steering interface {
 	// Put stores a record and tells all members.
 	Put(r steering.Record) (steering.Told, error)
-	// List returns the records in force.
-	List() []steering.Record
-	// Find returns those of them that apply to a key, the most exact first, and the block that denies it. nil: it is not blocked.
+	// Page returns at most limit active overrides and blocks that follow a cursor.
+	Page(after string, limit int) (steering.Page, error)
+	// OfKey returns those that have exactly this key.
+	OfKey(key string) []steering.Record
+	// Find returns those that apply to a key, the most exact first, and the block that denies it. nil: it is not blocked.
 	Find(key string) (list []steering.Record, blocked *steering.Record)
 	// Reset returns what was spent. Each peek has a key and one limit. It returns those whose holder does not answer.
 	Reset(peeks []transport.Check) (missed []transport.Check)
@@ -38,10 +40,6 @@ type Steering interface {
 	Running() steering.Running
 	// RunningAt asks other members for theirs. Those that do not answer at once are left out.
 	RunningAt(ctx context.Context, members []string) map[string]steering.Running
-}
-
-func (a *pages) steeringList(*http.Request) (any, error) {
-	return Records{append([]Record{}, a.Steering.List()...)}, nil
 }
 
 // An Order is the body of a request that sets, removes or resets something.
@@ -231,10 +229,16 @@ func (s *subject) needsRevision(r *steering.Record) bool {
 
 // inForce returns the records in force that an operator wants to remove. They may have other keys today, if the policies have changed since.
 func (a *pages) inForce(kind string, o *Order, wanted []steering.Record) (list []steering.Record, err error) {
-	for _, r := range a.Steering.List() {
-		is := func(w steering.Record) bool { return w.Key == r.Key }
-		if r.Kind == kind && r.Policy == o.Policy && r.Rule == o.Rule && (r.Key == o.Key || slices.ContainsFunc(wanted, is)) {
-			list = append(list, steering.Record{Kind: kind, Key: r.Key, Group: r.Group})
+	keys := []string{o.Key}
+	for _, w := range wanted {
+		keys = append(keys, w.Key)
+	}
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		for _, r := range a.Steering.OfKey(key) {
+			if r.Kind == kind && r.Policy == o.Policy && r.Rule == o.Rule {
+				list = append(list, steering.Record{Kind: kind, Key: r.Key, Group: r.Group})
+			}
 		}
 	}
 	if len(list) > 0 {

@@ -17,8 +17,13 @@ import (
 // openCustomers makes the page for customers, if there is to be one.
 func (s *Server) openCustomers() {
 	if s.c.CustomerPages != "" {
-		s.doors.customers = customer.New(customer.Config{Sealer: s.auth, Revocation: s.records.revocation, Limits: s.limitsOf, History: s.History, Log: s.logger("doors")})
+		s.doors.customers = customer.New(customer.Config{Sealer: s.auth, Revocation: s.records.revocation, Epoch: s.linkEpoch, Limits: s.limitsOf, History: s.History, Log: s.logger("doors")})
 	}
+}
+
+func (s *Server) linkEpoch() (stamp int64, synchronized bool) {
+	synchronized = s.c.NoNetwork || s.steerer.synchronized.Load()
+	return s.steerer.table.LinkEpoch(), synchronized
 }
 
 // customerLink returns a link to the page of a customer's key.
@@ -26,7 +31,17 @@ func (s *Server) customerLink(key string, ends time.Time) (string, error) {
 	if s.doors.customers == nil {
 		return "", errors.New("customer pages are disabled: start the nodes with --customer-pages URL")
 	}
-	l := customer.Link{Key: key, Ends: ends, Revocation: s.records.revocation(key)}
+	table := s.steerer.table
+	var err error
+	s.linkEpochOnce.Do(func() {
+		if table.LinkEpoch() == 0 {
+			_, err = s.steerer.Put(table.NewLinkEpoch())
+		}
+	})
+	if err != nil {
+		return "", err
+	}
+	l := customer.Link{Key: key, Ends: ends, Revocation: max(s.records.revocation(key), table.LinkEpoch()), InEpoch: true}
 	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.c.CustomerPages, "/"), customer.Path, l.Seal(s.auth)), nil
 }
 

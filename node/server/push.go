@@ -2,11 +2,13 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -46,14 +48,51 @@ type trialAnswer struct {
 	steering.Running
 	// No says why the member cannot use the files. "": it can.
 	No string `json:"no,omitempty"`
+	// Large says that the member reads pushes up to steering.MaxPolicies.
+	Large bool `json:"large,omitempty"`
 }
 
 func (s *steerer) answerTrial(_ peer.Member, q *trial) (trialAnswer, error) {
-	a := trialAnswer{Running: s.policies.Running()}
-	if _, err := s.policies.ReadPushed(q.Files); err != nil {
+	a := trialAnswer{Running: s.policies.Running(), Large: true}
+	if len(q.Files) == 0 {
+		return a, nil
+	}
+	if err := s.trials.result(q.Files, s.policies.Try); err != nil {
 		a.No = err.Error()
 	}
 	return a, nil
+}
+
+// A trialCache remembers the result of a slow trial. Reading a large table can take longer than a
+// query may, and the sender then asks again.
+type trialCache struct {
+	mu    sync.Mutex
+	sum   [sha256.Size]byte
+	err   error
+	until time.Time
+}
+
+// slowTrial is the time from which the result of a trial may have come too late for its sender.
+const slowTrial = 500 * time.Millisecond
+
+func (c *trialCache) result(files steering.Files, try func([]steering.File) error) error {
+	h := sha256.New()
+	for _, f := range files {
+		fmt.Fprintf(h, "%q %d\n", f.Name, len(f.Text))
+		h.Write(f.Text)
+	}
+	sum := [sha256.Size]byte(h.Sum(nil))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	began := time.Now()
+	if sum == c.sum && began.Before(c.until) {
+		return c.err
+	}
+	err := try(files)
+	if time.Since(began) >= slowTrial {
+		c.sum, c.err, c.until = sum, err, time.Now().Add(trialMost)
+	}
+	return err
 }
 
 // PushPolicies makes the files of a record the policies of all nodes, or returns an error and changes nothing.
@@ -61,19 +100,28 @@ func (s *steerer) PushPolicies(ctx context.Context, r steering.Record) (told ste
 	if err := r.Valid(); err != nil {
 		return told, err
 	}
-	if _, err := s.policies.ReadPushed(r.Files); err != nil {
+	var inClear []string
+	if r.Files, inClear, err = s.policies.HashSecrets(r.Files); err != nil {
 		return told, steering.RefusedError(s.node.Name() + ": " + err.Error())
+	}
+	if err := r.Valid(); err != nil {
+		return told, fmt.Errorf("with each secret replaced by its hash, %w", err)
 	}
 	if err := s.tryAtOthers(ctx, r.Files); err != nil {
 		s.log.Warn("policy push rejected", "author", r.Author, "error", err)
 		return told, err
 	}
-	return s.Put(r)
+	told, err = s.Put(r)
+	told.InClear = inClear
+	return told, err
 }
 
 // tryAtOthers returns a steering.RefusedError if a live member cannot use some files.
-func (s *steerer) tryAtOthers(ctx context.Context, files []steering.File) error {
+func (s *steerer) tryAtOthers(ctx context.Context, files steering.Files) error {
 	others := s.others()
+	if len(others) == 0 {
+		return nil
+	}
 	question, err := json.Marshal(trial{files})
 	if err != nil {
 		return err
@@ -82,7 +130,14 @@ func (s *steerer) tryAtOthers(ctx context.Context, files []steering.File) error 
 	defer cancel()
 	no := make([]string, len(others))
 	wait.All(len(others), pushAtOnce, func(i int) {
-		if why := s.tryAt(ctx, others[i], question); why != "" {
+		why := ""
+		if !files.FitOlderReleases(len(question)) {
+			why = s.tryAt(ctx, others[i], json.RawMessage("{}"), true)
+		}
+		if why == "" {
+			why = s.tryAt(ctx, others[i], question, false)
+		}
+		if why != "" {
 			no[i] = others[i] + ": " + why
 		}
 	})
@@ -92,13 +147,17 @@ func (s *steerer) tryAtOthers(ctx context.Context, files []steering.File) error 
 	return nil
 }
 
-// tryAt returns why a member cannot use some files. "": it can, or it is gone.
-func (s *steerer) tryAt(ctx context.Context, member string, question json.RawMessage) (why string) {
+// tryAt returns why a member cannot use some files. "": it can, or it is gone. With large, the
+// member must also be of a release that reads large pushes.
+func (s *steerer) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
 	answered := wait.Until(ctx, trialAgain, func() bool {
 		var a trialAnswer
 		err := s.query.Ask(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
 		if err == nil {
 			why = a.No
+			if large && !a.Large {
+				why = "its older release accepts at most 4 MiB of files that compress to about 1 MiB: upgrade it, or push less"
+			}
 			return true
 		}
 		if errors.Is(err, peer.ErrRefused) {

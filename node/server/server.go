@@ -53,6 +53,7 @@ type Server struct {
 	checker   steered // the node, and what operators say
 	historian *historian
 	shares    resources.Shares
+	state     *resources.State
 	cert      *certificate.Certificate // nil: the ports speak no TLS
 
 	// Nil with Config.NoNetwork.
@@ -67,6 +68,8 @@ type Server struct {
 
 	saving  sync.WaitGroup // the historian's stop
 	secrets sync.Mutex     // protects c.Secret and c.AcceptSecret
+
+	linkEpochOnce sync.Once // a second record of this node would replace the first
 
 	failed  chan error      // something that the node cannot live without has failed
 	running context.Context // until Stop
@@ -112,7 +115,7 @@ func Start(c Config) (_ *Server, err error) {
 		}()
 	}
 	watch := resources.NewWatch(&resources.Config{Open: c.isOpen, MaxBody: c.MaxBody, MaxLines: c.MaxLines, OwnsProcess: c.OwnsProcess, Log: c.Log})
-	s.shares = watch.Shares
+	s.shares, s.state = watch.Shares, watch.State
 	var ports listeners
 	if !c.NoNetwork {
 		if ports, err = c.listen(); err != nil {
@@ -157,6 +160,10 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	s.records.table, s.records.policies = s.steerer.table, s.policies.All
 	s.steerer.records = s.records
 	s.policies.Follow(s.steerer.table.Policies)
+	// What the node starts with is never refused, so the budget applies only from here on.
+	s.state.Track(s.steerer.table.Bytes, s.policies.Bytes)
+	s.steerer.table.SetBudget(s.state.Admit)
+	s.policies.SetBudget(s.state)
 	s.notices = noticer.New(noticer.Config{Self: notices.Member{Name: c.Name, StartID: self.StartID}, Data: c.Data, Private: c.NotifyPrivate,
 		Policies: s.policies, Ending: s.certificateEnding, Log: s.logger("notices")})
 	var gossip node.Gossip = newLoneGossip(self)
@@ -221,9 +228,9 @@ func (s *Server) open(ports listeners) {
 	s.openCustomers()
 	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), Screen: s.doors.auth.Screen, MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.shares.Of(resources.Checks, resources.Connections), Bodies: s.shares.Of(resources.Checks, resources.Messages)})
-	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.override, Hash: s.records.hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,
+	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.override, Hash: s.records.hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, Persistent: s.c.Data != "", MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,
 		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
-		Requests: s.shares.Of(resources.Admin, resources.Requests), Messages: s.shares.Of(resources.Admin, resources.Messages), Shares: s.shares.Stats})
+		Requests: s.shares.Of(resources.Admin, resources.Requests), Messages: s.shares.Of(resources.Admin, resources.Messages), Shares: s.budgetStats})
 	if s.c.TLSClientCA != "" {
 		s.admin.Handler = admin.WantCertificate(s.admin.Handler)
 	}
@@ -282,6 +289,8 @@ func (s *Server) serve(what string, f func() error) {
 		}
 	}()
 }
+
+func (s *Server) budgetStats() []budget.Stats { return append(s.shares.Stats(), s.state.Stats()) }
 
 func (s *Server) logger(room string) *slog.Logger { return s.log.With("room", room) }
 

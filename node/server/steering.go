@@ -55,6 +55,9 @@ type steerer struct {
 	path    string       // "": the table is not saved
 	saver   *saver.Saver // nil until start, and without a path
 	unsaved atomic.Bool
+	// synchronized reports that the node has compared its table with a peer's, or has given up.
+	synchronized atomic.Bool
+	trials       trialCache
 
 	watchers blockWatchers
 
@@ -93,7 +96,9 @@ func newSteerer(c *Config, startID uint64, log *slog.Logger) (*steerer, error) {
 func (s *steerer) start(n *node.Node) {
 	s.node, s.query, s.view = n, n.Ask, n.Gossip().View
 	if s.path != "" {
-		s.saver = saver.Start("overrides and blocks", compareEvery, func(now time.Time, _ bool) error { return s.save(now) }, s.log)
+		s.saver = saver.Start("overrides and blocks", compareEvery, func(now time.Time, last bool) error {
+			return s.save(now, last)
+		}, s.log)
 	}
 }
 
@@ -164,6 +169,7 @@ func (s *steerer) begin(began time.Time) {
 		}
 		s.tell(news, s.path)
 	}
+	s.synchronized.Store(true)
 	s.node.SetObstacle(node.CauseSteering, "")
 }
 
@@ -263,7 +269,7 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 	if err != nil {
 		return told, err
 	}
-	var stored steering.Record
+	var stored struct{ Push int64 }
 	if err := json.Unmarshal(raw, &stored); err != nil {
 		return told, err
 	}
@@ -300,8 +306,13 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 	return told, nil
 }
 
-// List returns what is in force.
-func (s *steerer) List() []steering.Record { return s.table.List(time.Now()) }
+// Page returns a page of the active overrides and blocks.
+func (s *steerer) Page(after string, limit int) (steering.Page, error) {
+	return s.table.Page(time.Now(), after, limit)
+}
+
+// OfKey returns the active overrides and blocks that have exactly this key.
+func (s *steerer) OfKey(key string) []steering.Record { return s.table.OfKey(time.Now(), key) }
 
 // Find returns what is said of a key and of its groups, the most exact first. blocked is the block that denies it, or nil.
 func (s *steerer) Find(key string) (list []steering.Record, blocked *steering.Record) {
@@ -321,20 +332,31 @@ func (s *steerer) Find(key string) (list []steering.Record, blocked *steering.Re
 }
 
 // save writes the table to disk if it has changed, or if the file grows old.
-func (s *steerer) save(now time.Time) error {
+func (s *steerer) save(now time.Time, last bool) error {
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	if len(s.old) > 0 {
 		return nil // the file may still be needed
 	}
-	if !s.unsaved.Swap(false) && (s.saved.IsZero() || now.Sub(s.saved) < saveAgain) {
+	changed := s.unsaved.Swap(false)
+	isOld := !s.saved.IsZero() && now.Sub(s.saved) >= saveAgain
+	var err error
+	rewritten := true
+	switch {
+	case isOld, last && (changed || s.table.HasAppended()):
+		err = s.table.Save(s.path, now)
+	case changed:
+		rewritten, err = s.table.SaveChanges(s.path, now)
+	default:
 		return nil
 	}
-	if err := s.table.Save(s.path, now); err != nil {
+	if err != nil {
 		s.unsaved.Store(true)
 		return err
 	}
-	s.saved = now
+	if rewritten {
+		s.saved = now
+	}
 	return nil
 }
 

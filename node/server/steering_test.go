@@ -33,10 +33,10 @@ func TestTheFileOfOverridesStaysYoung(t *testing.T) {
 		t.Fatal(err)
 	}
 	for day := range 100 {
-		s.save(began.Add(time.Duration(day) * 24 * time.Hour))
+		s.save(began.Add(time.Duration(day)*24*time.Hour), false)
 	}
 	s = open()
-	if len(s.List()) != 1 {
+	if len(s.table.List(time.Now())) != 1 {
 		t.Fatal("a block that was set 100 days ago is gone after a restart")
 	}
 	s.renewFile() // as after each start, once the node knows that it has what the others have
@@ -60,9 +60,9 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := start(t, c)
-		for wait := time.Now().Add(10 * time.Second); len(s.steerer.List()) != 2; time.Sleep(10 * time.Millisecond) {
+		for wait := time.Now().Add(10 * time.Second); len(s.steerer.table.List(time.Now())) != 2; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(wait) {
-				t.Fatalf("in force are %+v", s.steerer.List())
+				t.Fatalf("in force are %+v", s.steerer.table.List(time.Now()))
 			}
 		}
 
@@ -79,14 +79,14 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 			o.view = func() *members.View {
 				return &members.View{Self: "n0", Members: []members.Member{{Name: "n1", State: members.Alive, StartID: uint64(now.Add(x.started).UnixNano())}}}
 			}
-			if o.begin(now); len(o.List()) != x.records {
-				t.Errorf("a node that starts %s has %d records, want %d", how, len(o.List()), x.records)
+			if o.begin(now); len(o.table.List(time.Now())) != x.records {
+				t.Errorf("a node that starts %s has %d records, want %d", how, len(o.table.List(time.Now())), x.records)
 			}
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := newSteerer(&c, 2, slog.New(slog.DiscardHandler)); err != nil || len(again.old) > 0 || len(again.List()) != 2 {
+		if again, err := newSteerer(&c, 2, slog.New(slog.DiscardHandler)); err != nil || len(again.old) > 0 || len(again.table.List(time.Now())) != 2 {
 			t.Fatalf("the file is as old as before: %v", err)
 		}
 	})

@@ -69,7 +69,7 @@ func TestOperatorDataOfCdada140Opens(t *testing.T) {
 			t.Errorf("active policies: got %v, want the pushed policy shop, which has a table", policies)
 		}
 		blocks := map[string]string{}
-		for _, r := range s.steerer.List() {
+		for _, r := range s.steerer.table.List(time.Now()) {
 			if r.Kind == steering.Block {
 				blocks[r.Key] = r.Reason
 			}

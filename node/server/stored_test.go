@@ -96,7 +96,7 @@ func TestDataOfFormat2Opens(t *testing.T) {
 			t.Errorf("the pushed policy is not in force: %v", p)
 		}
 		said := map[string]steering.Record{}
-		for _, r := range s.steerer.List() {
+		for _, r := range s.steerer.table.List(time.Now()) {
 			said[r.Key] = r
 		}
 		for key, want := range map[string]steering.Record{

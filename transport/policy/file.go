@@ -71,6 +71,7 @@ func (d *reader) read(src []byte) Problems {
 		d.p.finish()
 		d.lint()
 	}
+	d.p.bytes = int64(compiledPerByte*len(src) + d.TableBytes)
 	for _, r := range d.p.rules {
 		r.at = nil
 	}

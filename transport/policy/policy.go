@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -43,6 +44,7 @@ type Policy struct {
 	quotaPage string
 	exempt    []callers.Exemption
 	tables    []TableInfo
+	bytes     int64 // see Bytes
 
 	ready
 }
@@ -105,29 +107,7 @@ type override struct {
 // must be unique, because the name is part of every counter's identity. Problems are returned in
 // file order. If there is an error, the policies are nil.
 func ParseAll(now time.Time, files []File) ([]*Policy, Problems) {
-	var all Problems
-	var policies []*Policy
-	files, tables := policiesAndTables(files)
-	for _, f := range files {
-		d := newReader(now, f.Name, tables...)
-		ps := d.read(f.Src)
-		if p := d.p; d.policyNameAt != nil {
-			if i := slices.IndexFunc(policies, func(o *Policy) bool { return o.Name == p.Name }); i >= 0 {
-				d.Errorf(d.policyNameAt, "", "policy %s is already defined at %s:%d", yamlfile.Quote(p.Name), policies[i].File, policies[i].Line)
-			}
-			if i := slices.IndexFunc(policies, func(o *Policy) bool { return o.Name != p.Name && o.Domain() == p.Domain() }); i >= 0 {
-				d.Errorf(cmp.Or(d.domainAt, d.policyNameAt), "", "domain %s is already used by the policy at %s:%d", yamlfile.Quote(p.Domain()), policies[i].File, policies[i].Line)
-			}
-			if policies = append(policies, p); len(d.Problems) > len(ps) {
-				ps = d.Finish()
-			}
-		}
-		all = append(all, ps...)
-	}
-	if all.Err() {
-		return nil, all
-	}
-	return policies, all
+	return new(Loader).ParseAll(now, files)
 }
 
 // Load reads the policy files at paths and parses them with [ParseAll]. An unreadable file is
@@ -157,8 +137,16 @@ func policiesAndTables(files []File) (policies, tables []File) {
 	return policies, tables
 }
 
+// mayNameTables spares most tables from being parsed as policies.
+func mayNameTables(f File) bool {
+	return len(f.Src) <= MaxFile && bytes.Contains(UTF8(f.Src), []byte("tables"))
+}
+
 // tablesOf returns the paths of the tables that a file names.
 func tablesOf(f File) (paths []string) {
+	if !mayNameTables(f) {
+		return nil
+	}
 	d, none := yamlfile.Decoder{File: f.Name}, new(yaml.Node)
 	names := cmp.Or(yamlfile.ValueOf(cmp.Or(d.Open(f.Src, "policy"), none), "tables"), none)
 	for i := 1; i < len(names.Content); i += 2 {

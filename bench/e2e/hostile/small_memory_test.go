@@ -42,6 +42,7 @@ type smallNode struct {
 	t          *testing.T
 	d          *kit.Docker
 	container  string
+	dir        string // the node's files
 	api        string
 	spent      []string
 	goodCaller *kit.Checker
@@ -68,7 +69,7 @@ func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *small
 			t.Fatal(err)
 		}
 	}
-	c := &smallNode{t: t, d: d, container: fmt.Sprintf("stint-small-%d-%s-%v", os.Getpid(), memory, every), api: kit.Loopback(port[1]),
+	c := &smallNode{t: t, d: d, dir: dir, container: fmt.Sprintf("stint-small-%d-%s-%v", os.Getpid(), memory, every), api: kit.Loopback(port[1]),
 		Node: &proc.Node{Name: "small", Host: "127.0.0.1", Port: port[0]}}
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -77,13 +78,15 @@ func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *small
 		c.d.Run(t, "docker", "rm", "-f", c.container)
 	})
 	args := []string{"run", "-d", "--name", c.container, "--network", "host", "--memory", memory, "--memory-swap", memory,
-		"-v", kit.ContainerSecret(t) + ":/secret:ro", "-v", dir + ":/files", kit.Image}
+		"-v", kit.ContainerSecret(t) + ":/secret:ro", "-v", dir + ":/files",
+		"-v", kit.Binary + ":/stint:ro", kit.Image} // another checkout may have rebuilt the image
 	if every {
 		args = append(args, "proxy", backend, "--listen", c.api, "--grpc", "--resp")
 	} else {
 		args = append(args, "serve")
 	}
-	d.Run(t, "docker", append(args, "--policy", "/files/api.yaml", "--name", "small", "--port", strconv.Itoa(c.Port), "--secret-file", "/secret", "--data", "/files/data", "--patience", "5")...)
+	d.Run(t, "docker", append(args, "--policy", "/files/api.yaml", "--name", "small", "--port", strconv.Itoa(c.Port), "--secret-file", "/secret", "--data", "/files/data", "--patience", "5",
+		"--customer-pages", "https://limits.example.com")...)
 	kit.Within(t, 30*time.Second, func() error { return kit.Unless(kit.MembersAt(c.Admin()).Ready, "the node is not ready") })
 	c.goodCaller = kit.NewChecker(t, c.Checks(), true)
 	c.pid = c.state()

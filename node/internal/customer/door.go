@@ -27,6 +27,9 @@ type Config struct {
 	Sealer Sealer
 	// Revocation returns the stamp of the newest revocation of a key's links. 0: there was none.
 	Revocation func(key string) int64
+	// Epoch returns the stamp since which all revocations are known, or 0 if there is none. synchronized
+	// is false while a starting node may lack revocations that its peers have.
+	Epoch func() (stamp int64, synchronized bool)
 	// Limits returns how the limits of a key stand now, and whether it is blocked.
 	Limits func(key string) (limits []Limit, blocked bool)
 	// History asks all nodes.
@@ -65,7 +68,13 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	protect(&ctx.Response.Header)
 	now := time.Now()
 	l, ok := open(d.Sealer, ctx.QueryArgs().Peek("link"))
-	if !ok || !now.Before(l.Ends) || d.Revocation(l.Key) > l.Revocation || !ctx.IsGet() && !ctx.IsHead() {
+	epoch, synchronized := d.Epoch()
+	if ok && !synchronized {
+		d.refuseAsBusy(ctx)
+		return
+	}
+	outlived := l.InEpoch && (epoch == 0 || l.Revocation < epoch)
+	if !ok || outlived || !now.Before(l.Ends) || d.Revocation(l.Key) > l.Revocation || !ctx.IsGet() && !ctx.IsHead() {
 		d.stats.refused.Add(1)
 		answer(ctx, fasthttp.StatusNotFound, "text/plain; charset=utf-8", noPage)
 		return
@@ -76,9 +85,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	case d.turn <- struct{}{}:
 		defer func() { <-d.turn }()
 	case <-late.C:
-		d.stats.busy.Add(1)
-		ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, "5")
-		answer(ctx, fasthttp.StatusServiceUnavailable, "text/plain; charset=utf-8", tooBusy)
+		d.refuseAsBusy(ctx)
 		return
 	}
 	making, cancel := context.WithTimeout(context.Background(), makeMost)
@@ -95,6 +102,12 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		d.Log.Error("cannot render customer page", "error", err, "hint", "please report this as a bug")
 	}
 	answer(ctx, fasthttp.StatusOK, "text/html; charset=utf-8", out.String())
+}
+
+func (d *Door) refuseAsBusy(ctx *fasthttp.RequestCtx) {
+	d.stats.busy.Add(1)
+	ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, "5")
+	answer(ctx, fasthttp.StatusServiceUnavailable, "text/plain; charset=utf-8", tooBusy)
 }
 
 func answer(ctx *fasthttp.RequestCtx, status int, kind, body string) {

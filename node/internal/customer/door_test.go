@@ -34,6 +34,7 @@ func newWorld(secret string) *world {
 	w.Door = New(Config{
 		Sealer: peer.NewAuth([]byte(secret), nil), Log: slog.New(slog.DiscardHandler),
 		Revocation: func(key string) int64 { return w.revocations[key] },
+		Epoch:      func() (int64, bool) { return 0, true },
 		Limits: func(string) ([]Limit, bool) {
 			return []Limit{{Rule: search, Limit: "1000/1h", Words: "1000 per hour", Most: 1000, Used: 730, Left: 270}, {Rule: usage.Rule{Policy: "shop", Rule: "other-plan"}, Limit: "9/1h", Most: 9, Left: 9}, {Rule: trial, Shadow: true}}, false
 		},

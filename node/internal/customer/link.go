@@ -18,6 +18,16 @@ type Link struct {
 	Ends time.Time
 	// Revocation is the stamp of the newest revocation of the key's links that was known when the link was made. 0: there was none. A newer one ends the link.
 	Revocation int64
+	// InEpoch says that Revocation is also no older than the cluster's link epoch. Such a link ends
+	// when the cluster loses its revocations. Links of releases up to cdada140 do not have it.
+	InEpoch bool
+}
+
+// inEpochMark pads the first varint of a link with a zero byte. Older releases read the same
+// number, so they can open the link.
+func inEpochMark(varint []byte) []byte {
+	varint[len(varint)-1] |= 0x80
+	return append(varint, 0)
 }
 
 // encoding takes each link in one form alone.
@@ -28,7 +38,11 @@ const maxLink = 1024
 
 // Seal returns the link as the page's URL has it.
 func (l *Link) Seal(s Sealer) string {
-	text := binary.AppendVarint(binary.AppendVarint(nil, l.Ends.Unix()), l.Revocation)
+	text := binary.AppendVarint(nil, l.Ends.Unix())
+	if l.InEpoch {
+		text = inEpochMark(text)
+	}
+	text = binary.AppendVarint(text, l.Revocation)
 	return encoding.EncodeToString(s.SealLink(append(text, l.Key...)))
 }
 
@@ -50,5 +64,6 @@ func open(s Sealer, sent []byte) (l Link, ok bool) {
 	if n <= 0 || m <= 0 {
 		return l, false
 	}
-	return Link{string(text[n+m:]), time.Unix(ends, 0), revocation}, true
+	inEpoch := n > 1 && text[n-1] == 0
+	return Link{Key: string(text[n+m:]), Ends: time.Unix(ends, 0), Revocation: revocation, InEpoch: inEpoch}, true
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/steering"
@@ -29,11 +28,13 @@ type Set struct {
 	// seesAnswers says that the node has a door that sees the API's answers.
 	seesAnswers bool
 
-	now    atomic.Pointer[[]*policy.Policy]
-	failed atomic.Bool
-	state  atomic.Pointer[steering.Running]
+	now                   atomic.Pointer[[]*policy.Policy]
+	failed                atomic.Bool
+	ownBytes, pushedBytes atomic.Int64
+	state                 atomic.Pointer[steering.Running]
 
 	mu     sync.Mutex                // protects the following fields, and changes of now and state
+	budget Budget                    // nil: memory is not limited
 	own    []*policy.Policy          // of the node's files
 	pushed *steering.Record          // nil: the node's own files are to be in force
 	told   func([]peer.PolicyDigest) // the node's; nil: there is none yet
@@ -63,7 +64,7 @@ func New(paths []string, hashKey []byte, override func(*transport.Check), blocks
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(policy.Error)}
 	}
-	s.own = policies
+	s.setOwn(policies)
 	s.use(policies, 0)
 	return s, nil
 }
@@ -71,38 +72,17 @@ func New(paths []string, hashKey []byte, override func(*transport.Check), blocks
 // load reads the node's own files.
 func (s *Set) load() ([]*policy.Policy, policy.Problems) {
 	files, unread := policy.ReadFiles(s.paths...)
-	policies, problems := s.read(files)
+	policies, problems := s.read(files, 0)
 	problems = append(unread, problems...)
+	if !problems.Err() {
+		if err := s.admit(bytesOf(policies) - bytesOf(s.own)); err != nil {
+			problems = append(problems, policy.Problem{File: files[0].Name, Message: err.Error()})
+		}
+	}
 	for _, p := range problems.Of(policy.Warning) {
 		s.log.Warn("policy", "file", p.File, "line", p.Line, "warning", p.Message, "hint", p.Hint)
 	}
 	return policies, problems
-}
-
-// read makes policies that this node can apply. It is for the node's own files, for pushed ones, and for those that an operator wants to push.
-func (s *Set) read(files []policy.File) ([]*policy.Policy, policy.Problems) {
-	policies, problems := policy.ParseAll(time.Now(), files)
-	for _, p := range policies {
-		p.SetHashKey(s.hashKey)
-		p.SetOverrides(s.override)
-		if s.blocks != nil {
-			p.SetBlocks(s.blocks)
-		}
-	}
-	return policies, problems
-}
-
-// ReadPushed makes policies of pushed files, as read does.
-func (s *Set) ReadPushed(files []steering.File) ([]*policy.Policy, error) {
-	var list []policy.File
-	for _, f := range files {
-		list = append(list, policy.File{Name: f.Name, Src: f.Text})
-	}
-	policies, problems := s.read(list)
-	if problems.Err() {
-		return nil, &PolicyError{problems.Of(policy.Error)}
-	}
-	return policies, nil
 }
 
 // Reload reads the files again. Where they have a mistake, every one is logged and the old policies stay in force. Pushed policies stay in force too.
@@ -115,7 +95,7 @@ func (s *Set) Reload() {
 		s.log.Error("policy reload failed, keeping the active policies", "file", p.File, "line", p.Line, "column", p.Col, "error", p.Message, "hint", p.Hint)
 	}
 	if !problems.Err() {
-		s.own = policies
+		s.setOwn(policies)
 	}
 	if s.pushed != nil || !problems.Err() {
 		s.apply() // what kept this node from using pushed ones may be repaired
@@ -147,7 +127,7 @@ func (s *Set) apply() {
 		s.log.Info("local policies are active", "policies", s.Names())
 		return
 	}
-	policies, err := s.ReadPushed(s.pushed.Files)
+	policies, err := s.readPushed(s.pushed.Files, 0)
 	if err != nil {
 		was := s.Running()
 		was.Refused = fmt.Sprintf("push %d: %v", s.pushed.Push, err)
@@ -164,6 +144,11 @@ func (s *Set) apply() {
 // use puts policies in force. push is their number, or 0 for those of the node's own files.
 func (s *Set) use(policies []*policy.Policy, push int64) {
 	s.now.Store(&policies)
+	if push > 0 {
+		s.pushedBytes.Store(bytesOf(policies))
+	} else {
+		s.pushedBytes.Store(0)
+	}
 	s.state.Store(&steering.Running{Push: push})
 	for _, p := range policies {
 		for _, t := range p.Tables() {

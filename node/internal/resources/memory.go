@@ -33,12 +33,14 @@ type Config struct {
 	OwnsProcess bool                   // nothing else runs in the process, so the garbage collector is told of its limit
 	Log         *slog.Logger
 
-	members int // of the cluster, rounded up; 0: they are few
+	members int   // of the cluster, rounded up; 0: they are few
+	state   int64 // bytes of policies, overrides and blocks, rounded down
 }
 
 // A Watch follows how much memory this process may use. The limit of a container can change while it runs.
 type Watch struct {
 	Shares Shares
+	State  *State
 
 	cfg     *Config
 	files   int64 // how many the process may open; 0: not known
@@ -60,6 +62,8 @@ func NewWatch(c *Config) *Watch {
 	w.share()
 	w.look(processMemory())
 	w.Shares = newShares(w.plan, c.Log)
+	w.State = &State{log: c.Log}
+	w.State.most.Store(w.plan.state)
 	return w
 }
 
@@ -102,6 +106,22 @@ func (w *Watch) grow(members int) bool {
 	return true
 }
 
+// followState takes the memory of policies, overrides and blocks from the lines, and returns
+// whether it has changed.
+func (w *Watch) followState() bool {
+	used := w.State.used() / stateStep * stateStep
+	if used == w.cfg.state {
+		return false
+	}
+	if most := w.State.most.Load(); used > most && w.cfg.state <= most {
+		w.cfg.Log.Warn("policies, overrides and blocks exceed their memory budget", "used_mb", used>>20, "budget_mb", most>>20,
+			"hint", "they were stored earlier or accepted by a larger node; raise this node's memory limit")
+	}
+	w.cfg.state = used
+	w.share()
+	return true
+}
+
 // limitHeap tells the garbage collector how much the heap may have beside so many bytes of lines, which the collector does not see.
 func (w *Watch) limitHeap(lines int64) {
 	if !w.cfg.OwnsProcess || w.softSet || w.limit == 0 {
@@ -133,7 +153,8 @@ func (w *Watch) Follow(setMaxLines func(int), taken func() int64, members func()
 		if changed {
 			w.cfg.Log.Info("memory limit changed", "memory_mb", w.limit>>20, "max_lines", w.MaxLines())
 		}
-		if grown || changed {
+		if w.followState() || grown || changed {
+			w.State.most.Store(w.plan.state)
 			w.Shares.follow(w.plan)
 			setMaxLines(w.MaxLines())
 		}

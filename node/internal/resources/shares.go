@@ -56,6 +56,11 @@ const (
 	memberConnections = 4
 	// memberStep is by how many members the shares follow a cluster that grows. They do not shrink with it.
 	memberStep = 64
+	// statePart is how much of what the ports leave may go to policies, overrides and blocks, in
+	// percent. The lines lose only what these really take.
+	statePart = 60
+	// mostState is enough for the stated limits of all of them together.
+	mostState = 1 << 30
 	// keptFiles is how many files the node keeps for itself: snapshots, policies, and connections to other nodes.
 	keptFiles = 128
 )
@@ -64,6 +69,7 @@ const (
 type plan struct {
 	portions map[[2]string]int64 // by port and name
 	lines    int
+	state    int64 // the most bytes for policies, overrides and blocks
 }
 
 // planFor shares out so many bytes and files between the open ports of a node. 0 is no known limit.
@@ -99,8 +105,10 @@ func planFor(memory, files int64, c *Config) plan {
 		out.portions[[2]string{p.port, p.name}] = n
 		rest -= n * p.bytes
 	}
-	out.lines = bucket.DefaultMaxLines
+	out.lines, out.state = bucket.DefaultMaxLines, mostState
 	if memory > 0 {
+		out.state = min(rest/100*statePart, mostState)
+		rest -= c.state
 		out.lines = int(min(max(rest/100*linesPart/lineBytes, leastLines), bucket.DefaultMaxLines))
 	}
 	return out

@@ -90,6 +90,7 @@ func TestPlanIsDocumented(t *testing.T) {
 		of := [2]string{x.port, x.name}
 		table += fmt.Sprintf("| `%s` | `%s` | %s | %s |\n", x.port, x.name, amount(x, usual.portions[of]), amount(x, small.portions[of]))
 	}
+	table += fmt.Sprintf("| `%s` | `%s` | %d MiB | %d MiB |\n", Admin, StateShare, usual.state>>20, small.state>>20)
 	switch want := before + mark + "\n" + table + "\n" + end + after; {
 	case want == string(page):
 	case os.Getenv("STINT_REFERENCE") == "write":
@@ -125,6 +126,19 @@ func TestTheSharesFollowTheCluster(t *testing.T) {
 		}
 		if n := w.plan.portions[[2]string{Peers, Connections}]; n != x.connections {
 			t.Errorf("%d MiB, %d files, %d members: %d connections, not %d", x.memory>>20, x.files, x.members, n, x.connections)
+		}
+	}
+}
+
+func TestStateBudgetIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/size-limits.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, mib := range []int64{256, 512} {
+		row := fmt.Sprintf("| %d MiB | %d MiB | %d MiB |", mib, planFor(mib<<20, 0, fewPorts).state>>20, planFor(mib<<20, 0, everyPort).state>>20)
+		if !strings.Contains(string(page), row) {
+			t.Errorf("size-limits.md lacks the row %s", row)
 		}
 	}
 }

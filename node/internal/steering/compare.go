@@ -104,19 +104,33 @@ func (t *Table) Answer(now time.Time, q *Question) (r Reply, news []Record, err 
 
 // newerThan returns the records of this table that win against some others, as many as fit a message.
 func (t *Table) newerThan(raws []json.RawMessage) []json.RawMessage {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	var newer page
 	for _, raw := range raws {
-		other, err := readEntry(raw)
-		if err != nil {
-			continue
-		}
-		if e := t.all[other.id]; e != nil && e.version().newer(other.version()) {
+		if e := t.winnerOver(raw); e != nil {
 			newer.add(e.raw)
 		}
 	}
 	return newer.raws
+}
+
+// winnerOver returns the entry of this table that wins against a record, or nil.
+func (t *Table) winnerOver(raw []byte) *entry {
+	var other struct { // without the files, which may be large
+		Kind, Key, Policy, Rule string
+		Stamp                   int64
+		Node                    uint64
+	}
+	if json.Unmarshal(raw, &other) != nil {
+		return nil
+	}
+	identity := Record{Kind: other.Kind, Key: other.Key, Policy: other.Policy, Rule: other.Rule}
+	theirs := version{other.Stamp, other.Node, hashBytes(raw)}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.all[hash(identity.identity())]; e != nil && e.version().newer(theirs) {
+		return e
+	}
+	return nil
 }
 
 // Sum returns a sum of all records. Tables with the same sum are equal.

@@ -14,10 +14,12 @@ import (
 // Pushed policies are one record with all their files. So members have all of them or none. The record takes the place of the one before, and its removal gives the
 // members their own files back.
 
-// Bounds of pushed policies. A record has large texts compressed, so a table of 100,000 customers fits maxLargeRecord.
+// Bounds of pushed policies. MaxPolicies fit maxLargeRecord even if they cannot be compressed.
 const (
 	// MaxPolicies is the most bytes that the files may have together, with their names.
-	MaxPolicies = 4 << 20
+	MaxPolicies = 8 << 20
+	// Releases up to cdada140 read at most so many bytes of files, in a record of at most this size.
+	olderMaxPolicies, olderMaxRecord = 4 << 20, 1536 << 10
 	// plainText is the longest text that a record has as it is. Nodes of the neighbour release read no other, and push at most so much.
 	plainText   = 512 << 10
 	maxFiles    = 100
@@ -58,6 +60,26 @@ func (f File) MarshalJSON() ([]byte, error) {
 
 // Files are those of one push.
 type Files []File
+
+// Size returns the bytes of the files with their names.
+func (files Files) Size() (size int) {
+	for _, f := range files {
+		size += len(f.Name) + len(f.Text)
+	}
+	return size
+}
+
+// FitOlderReleases reports whether releases up to cdada140 can read a record with the files.
+// encoded is the size of their JSON.
+func (files Files) FitOlderReleases(encoded int) bool {
+	const otherFields = 4 << 10
+	for _, f := range files {
+		if bytes.Contains(f.Text, []byte("+sha256:")) { // they would take two hashes in a cell for a secret
+			return false
+		}
+	}
+	return files.Size() <= olderMaxPolicies && encoded+otherFields <= olderMaxRecord
+}
 
 // UnmarshalJSON refuses files that unfold to more than MaxPolicies together.
 func (files *Files) UnmarshalJSON(raw []byte) error {
@@ -109,7 +131,7 @@ func (r *Record) validPolicies() error {
 	case len(r.Files) > maxFiles:
 		return fmt.Errorf("%d policy files; the maximum is %d", len(r.Files), maxFiles)
 	}
-	size, names := 0, map[string]bool{}
+	names := map[string]bool{}
 	for _, f := range r.Files {
 		if err := validFileName(f.Name); err != nil {
 			return err
@@ -118,9 +140,8 @@ func (r *Record) validPolicies() error {
 			return fmt.Errorf("duplicate policy file name %s: give each file a unique name", f.Name)
 		}
 		names[f.Name] = true
-		size += len(f.Name) + len(f.Text)
 	}
-	if size > MaxPolicies {
+	if size := r.Files.Size(); size > MaxPolicies {
 		return fmt.Errorf("the policy files total %d bytes; the maximum is %d", size, MaxPolicies)
 	}
 	return nil

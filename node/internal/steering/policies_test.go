@@ -64,7 +64,7 @@ func TestPushRefuses(t *testing.T) {
 	for want, r := range map[string]Record{
 		"no policy files":            pushOf(),
 		"the maximum is 100":         pushOf(many...),
-		"the maximum is 4194304":     pushOf(File{"a.yaml", make([]byte, MaxPolicies-5)}),
+		"the maximum is 8388608":     pushOf(File{"a.yaml", make([]byte, MaxPolicies-5)}),
 		"duplicate policy file name": pushOf(File{"a.yaml", nil}, File{"a.yaml", nil}),
 		`"": want a name`:            pushOf(File{"", nil}),
 		`"../a.yaml": want a name`:   pushOf(File{"../a.yaml", nil}),

@@ -24,6 +24,8 @@ const (
 	Revocation = "revocation"
 	// Policies are policy files for all members, in the place of their own (policies.go).
 	Policies = "policies"
+	// LinkEpoch marks since when the revocations are complete (links.go).
+	LinkEpoch = "link-epoch"
 )
 
 // A Record is one thing that an operator has said. What identifies it are Kind, Key, Policy and Rule: a later record of the same identity takes its place.
@@ -64,7 +66,7 @@ type Record struct {
 const (
 	maxRecord = 16 << 10 // of an override or a block
 	// maxLargeRecord is for pushed policies, and for kinds of a later release. A record must fit peer.MaxQuery.
-	maxLargeRecord = 1536 << 10
+	maxLargeRecord = MaxPolicies/3*4 + 256<<10
 
 	maxReason = 256
 	maxAuthor = 64
@@ -84,6 +86,8 @@ type Told struct {
 	Outdated []string
 	// Refused says which checks fail since other policies are in force. "": none.
 	Refused string
+	// InClear names the columns of pushed tables that have secrets and could not be hashed.
+	InClear []string
 	// Newer is in force instead: another operator has changed the same thing at the same time. Nil: there is none.
 	Newer *Record
 }
@@ -116,7 +120,7 @@ func (r *Record) Valid() error {
 		return err
 	}
 	switch {
-	case r.Kind != Override && r.Kind != Block && r.Kind != Revocation && r.Kind != Policies:
+	case !r.isCounted() && r.Kind != Policies && r.Kind != LinkEpoch:
 		return fmt.Errorf("kind %.20q: want override, block, revocation or policies", r.Kind)
 	case len(r.Reason) > maxReason:
 		return fmt.Errorf("reason: %d bytes; the maximum is %d", len(r.Reason), maxReason)
@@ -183,7 +187,7 @@ func readEntry(raw []byte) (*entry, error) {
 	if len(raw) > maxLargeRecord {
 		return nil, fmt.Errorf("record of %d bytes; the maximum is %d", len(raw), maxLargeRecord)
 	}
-	e := &entry{raw: raw, sum: hash(string(raw))}
+	e := &entry{raw: raw, sum: hashBytes(raw)}
 	if err := json.Unmarshal(raw, &e.Record); err != nil {
 		return nil, fmt.Errorf("read record: %w", err)
 	}
@@ -204,8 +208,10 @@ func (r *Record) identity() string {
 	return r.Kind + "\x00" + r.Key + "\x00" + r.Policy + "\x00" + r.Rule
 }
 
-func hash(s string) uint64 {
-	h := sha256.Sum256([]byte(s))
+func hash(s string) uint64 { return hashBytes([]byte(s)) }
+
+func hashBytes(b []byte) uint64 {
+	h := sha256.Sum256(b)
 	return binary.LittleEndian.Uint64(h[:])
 }
 

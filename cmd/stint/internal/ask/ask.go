@@ -66,9 +66,13 @@ func PrintJSON(w io.Writer, text []byte) error {
 func Page(wait time.Duration, method, path string, question any) (status int, answer []byte, err error) {
 	var body []byte
 	if question != nil {
-		if body, err = json.Marshal(question); err != nil {
+		var text bytes.Buffer
+		encoder := json.NewEncoder(&text)
+		encoder.SetEscapeHTML(false) // six bytes for each & could take a push over the body limit
+		if err := encoder.Encode(question); err != nil {
 			return 0, nil, err
 		}
+		body = bytes.TrimSpace(text.Bytes())
 	}
 	client := http.Client{Timeout: wait, Transport: toNodes}
 	for page := nodeURL(asked.address) + path; ; page = "https" + strings.TrimPrefix(page, "http") {

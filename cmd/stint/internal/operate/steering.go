@@ -2,10 +2,12 @@ package operate
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -112,12 +114,44 @@ func newOverrideList() *cobra.Command {
 		Example: `  stint override list`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return ask.Print(ask.LongWait, "/v1/steering", cmd.OutOrStdout(), writeRecords)
+			return listRecords(cmd.OutOrStdout())
 		},
 	}
 	ask.AdminFlags(cmd)
 	ask.JSONFlag(cmd, "")
 	return cmd
+}
+
+// listRecords prints all pages as one list. An older release sends all records on the first page.
+func listRecords(w io.Writer) error {
+	records := []json.RawMessage{} // as they came, with the fields of later releases
+	for after := ""; ; {
+		var page struct {
+			Records []json.RawMessage
+			Next    string
+		}
+		path := fmt.Sprintf("/v1/steering?limit=%d&after=%s", admin.MaxPage, url.QueryEscape(after))
+		if _, err := ask.JSON(ask.LongWait, http.MethodGet, path, nil, &page); err != nil {
+			return err
+		}
+		records = append(records, page.Records...)
+		if page.Next == "" {
+			break
+		}
+		after = page.Next
+	}
+	text, err := json.Marshal(map[string]any{"records": records, "total": len(records)})
+	if err != nil {
+		return err
+	}
+	if ask.AsJSON() {
+		return ask.PrintJSON(w, text)
+	}
+	var list admin.Records
+	if err := json.Unmarshal(text, &list); err != nil {
+		return ask.Unavailable("cannot parse the node's response: %w", err)
+	}
+	return writeRecords(&list, w)
 }
 
 func writeRecords(list *admin.Records, w io.Writer) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/expr"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/table"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"go.yaml.in/yaml/v4"
 )
@@ -230,11 +231,13 @@ const (
 
 type Reader struct {
 	*yamlfile.Decoder
-	language expr.Language
-	tables   map[string]*tableFile
-	Callers  *Config
-	InClear  *secretHash                // turns secrets in clear into their hashes; nil: they are mistakes
-	NameAt   []*yaml.Node               // by attribute: its name
-	Used     []bool                     // by attribute: a key, a condition or an override names it
-	Exempt   map[*yaml.Node][]Condition // what frees from limits, by its place
+	language   expr.Language
+	tables     map[string]*tableFile
+	Budget     *table.Budget // for reading tables; nil: no limit
+	TableBytes int           // estimates what the policy keeps of its tables
+	Callers    *Config
+	InClear    *secretHash                // turns secrets in clear into their hashes; nil: they are mistakes
+	NameAt     []*yaml.Node               // by attribute: its name
+	Used       []bool                     // by attribute: a key, a condition or an override names it
+	Exempt     map[*yaml.Node][]Condition // what frees from limits, by its place
 }

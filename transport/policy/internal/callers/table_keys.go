@@ -25,6 +25,7 @@ func (c *tableColumn) readRows(s *request.Source) {
 	s.Rows = make(map[string]string, len(c.Rows))
 	s.Index = new(request.RowIndex)
 	first := make(map[string]int, len(c.Rows))
+	c.entries = make([]tableEntry, 0, len(c.Rows))
 	c.file.Comments = 0
 	for i, row := range c.Rows {
 		if !c.isData(row) {
@@ -115,6 +116,10 @@ func (c *tableColumn) textKey(row table.Row, attribute int, index *request.RowIn
 	if hash := shortHash(cell); secret && hash != "" {
 		index.HasHashes = true
 		return hash
+	}
+	if first, second, ok := cutHashPair(cell); secret && ok {
+		index.AddAlias(strings.Clone(second), strings.Clone(first))
+		return first
 	}
 	key := c.d.inCase(attribute, cell)
 	if secret && bareHash.MatchString(cell) { // both API keys and the output of sha256sum look like this

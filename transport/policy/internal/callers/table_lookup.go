@@ -45,7 +45,12 @@ func (l *Lookup) rowOf(s *request.Source, key []byte) string {
 	if len(secret) == 0 {
 		return ""
 	}
-	value, ok := s.Rows[string(secret)]
+	var value string
+	ok := false
+	// Whoever has seen the hash in a row must not get that row by sending the hash.
+	if len(secret) != hashedLen || string(secret[:len(HashPrefix)]) != HashPrefix {
+		value, ok = s.Rows[string(secret)]
+	}
 	if !ok && s.Index.HasHashes && l.Hash.keyed != nil {
 		sum := sha256.Sum256(secret)
 		var hash [hashedLen]byte

@@ -84,7 +84,7 @@ func (d *Reader) ReadTables(val *yaml.Node, files []yamlfile.File) {
 			return
 		}
 		var err error
-		if t.content, err = table.Open(t.File, files[at].Src); err != nil {
+		if t.content, err = table.Open(t.File, files[at].Src, d.Budget); err != nil {
 			d.unreadable(t, err)
 		}
 	})
@@ -131,10 +131,30 @@ func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string
 	if c.value, ok = c.find(column); !ok {
 		return false
 	}
+	kept := c.keptBytes(d.Callers.Attributes[s.Attribute].Secret)
+	if err := d.Budget.Take(kept + readingRowBytes*len(c.Rows)); err != nil {
+		return d.unreadable(file, err)
+	}
+	d.TableBytes += kept
 	c.readRows(s)
 	c.source = *s
 	file.columns = append(file.columns, c)
 	return true
+}
+
+// What a row takes beside its texts: in a map that the policy keeps, and while it is read.
+const keptRowBytes, readingRowBytes = 64, 100
+
+// keptBytes estimates the memory of the column's rows.
+func (c *tableColumn) keptBytes(secret bool) (bytes int) {
+	for _, row := range c.Rows {
+		key := row.Cell(c.key)
+		bytes += keptRowBytes + len(key) + len(row.Cell(c.value))
+		if secret && !strings.HasPrefix(key, HashPrefix) { // it can also be found by its hash
+			bytes += keptRowBytes + hashedLen
+		}
+	}
+	return bytes
 }
 
 // find returns the index of the column that a node names.

@@ -13,7 +13,7 @@ import (
 
 // split returns at most limit rows. After an error, it returns the rows before it.
 func split(text string, separator byte, limit int) ([]Row, error) {
-	var rows []Row
+	rows := make([]Row, 0, min(limit, countLines(text), MaxRows+1))
 	for number := 1; text != "" && len(rows) < limit; number++ {
 		row := Row{Number: number, Comment: isComment(text, separator)}
 		var err error

@@ -69,6 +69,8 @@ type Table struct {
 	Header    Row
 	Rows      []Row
 	Separator byte // 0 for YAML and JSON
+
+	titles []Row // above the header
 }
 
 // Text converts a table to UTF-8. It reads UTF-16, and takes every byte that is not valid UTF-8
@@ -94,12 +96,15 @@ func Text(src []byte) (text string, guessed bool) {
 var separatorLine = regexp.MustCompile(`^"?(?i:sep)=([[:punct:]\t])"?[,;\t]*[\r\n]`)
 
 // Open decodes a file. The extension of name selects YAML or CSV.
-func Open(name string, src []byte) (*File, error) {
+func Open(name string, src []byte, budget *Budget) (*File, error) {
 	if len(src) > MaxBytes { // only its beginning was read
 		return nil, fmt.Errorf("the file is larger than %d MiB: remove the columns that the policy does not use", MaxBytes>>20)
 	}
 	if bytes.HasPrefix(src, []byte("PK\x03\x04")) || bytes.HasPrefix(src, []byte("\xd0\xcf\x11\xe0")) {
 		return nil, errors.New("the file is a workbook: export the sheet as CSV")
+	}
+	if err := budget.Take(2 * len(src)); err != nil { // the file, and its text
+		return nil, err
 	}
 	f := &File{separators: []byte(",;\t|"), rows: map[byte][]Row{}}
 	f.text, f.GuessedEncoding = Text(src)
@@ -107,20 +112,28 @@ func Open(name string, src []byte) (*File, error) {
 		return nil, errors.New("the file is empty: the first row must contain the column names")
 	}
 	if slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name))) {
-		return f, f.readYAML()
+		return f, f.readYAML(budget)
 	}
 	if m := separatorLine.FindStringSubmatch(f.text); m != nil {
 		f.separators = []byte(m[1])
 	}
-	return f, nil
+	return f, budget.Take(csvBytes(f.text, f.separators))
 }
 
-func (f *File) readYAML() error {
-	var lists [][]string
-	if err := yaml.Unmarshal([]byte(f.text), &lists); err != nil {
-		return fmt.Errorf("expected a list of rows such as [api_key, plan]: %w", err)
+func (f *File) readYAML(budget *Budget) error {
+	if err := budget.Take(jsonBytes(f.text)); err != nil {
+		return err
 	}
-	rows := []Row{}
+	lists, isJSON := readJSON(f.text)
+	if !isJSON {
+		if err := budget.Take(YAMLBytes(f.text)); err != nil {
+			return fmt.Errorf("%w (CSV and JSON need much less than YAML)", err)
+		}
+		if err := yaml.Unmarshal([]byte(f.text), &lists); err != nil {
+			return fmt.Errorf("expected a list of rows such as [api_key, plan]: %w", err)
+		}
+	}
+	rows := make([]Row, 0, len(lists))
 	for i, cells := range lists {
 		for k := range cells {
 			cells[k] = trim(cells[k])
@@ -163,7 +176,7 @@ func (f *File) Table(columns ...string) (*Table, error) {
 	if len(rows) == 0 {
 		return nil, errors.New("the file is empty: the first row must contain the column names")
 	}
-	t := &Table{Header: rows[best.index], Rows: rows[best.index+1:], Separator: best.separator}
+	t := &Table{Header: rows[best.index], Rows: rows[best.index+1:], Separator: best.separator, titles: rows[:best.index]}
 	count := 0
 	for _, row := range t.Rows {
 		if !row.Comment {

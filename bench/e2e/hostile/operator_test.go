@@ -1,0 +1,155 @@
+//go:build e2e && long
+
+package hostile
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/node/admin"
+)
+
+// This file does to a smallNode what an operator does. An error is the node's refusal.
+
+var operatorClient = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
+
+// exchange returns the body of a response with status 200. Otherwise the error has the status and the body.
+func exchange(method, url, body string) ([]byte, error) {
+	r, err := http.NewRequest(method, url, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set("Content-Type", "application/json")
+	response, err := operatorClient.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%d %.500s", response.StatusCode, text)
+	}
+	return text, err
+}
+
+func asJSON(v any) string {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic(err)
+	}
+	return string(text)
+}
+
+func (c *smallNode) order(method, path string, o admin.Order) error {
+	_, err := exchange(method, "http://"+c.Admin()+path, asJSON(o))
+	return err
+}
+
+func address(i int) string { return fmt.Sprintf("ip=10.%d.%d.%d", i>>16, i>>8&0xff, i&0xff) }
+
+// setAll sends the orders 0 to n-1, and stops at the first refusal.
+func (c *smallNode) setAll(path string, n int, order func(i int) admin.Order) (accepted int, refusal error) {
+	var next, done atomic.Int64
+	var refused atomic.Pointer[error]
+	var all sync.WaitGroup
+	for range 4 {
+		all.Go(func() {
+			for i := int(next.Add(1)) - 1; i < n && refused.Load() == nil; i = int(next.Add(1)) - 1 {
+				if err := c.order(http.MethodPut, path, order(i)); err != nil {
+					refused.Store(&err)
+					return
+				}
+				done.Add(1)
+			}
+		})
+	}
+	all.Wait()
+	if err := refused.Load(); err != nil {
+		refusal = *err
+	}
+	return int(done.Load()), refusal
+}
+
+// push runs `stint policy push` with the files, of which the first `policies` are policies.
+func (c *smallNode) push(policies int, files ...admin.PolicyFile) error {
+	dir := c.t.TempDir()
+	args := []string{"policy", "push", "--admin", c.Admin()}
+	for i, f := range files {
+		kit.WriteFile(c.t, filepath.Join(dir, f.Name), f.Text)
+		if i < policies {
+			args = append(args, filepath.Join(dir, f.Name))
+		}
+	}
+	if out, code := kit.Stint(c.t, args...); code != kit.ExitOK {
+		return fmt.Errorf("%.1000s", out)
+	}
+	return nil
+}
+
+// reload replaces the node's own files and sends SIGHUP. The policy must be called api.yaml.
+func (c *smallNode) reload(files ...admin.PolicyFile) error {
+	for _, f := range files {
+		if err := os.WriteFile(filepath.Join(c.dir, f.Name), []byte(f.Text), 0o644); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	since := time.Now().Format(time.RFC3339Nano)
+	c.d.Run(c.t, "docker", "kill", "--signal", "HUP", c.container)
+	var refusal error
+	kit.Within(c.t, time.Minute, func() error {
+		c.isAlive()
+		for line := range strings.Lines(c.d.Run(c.t, "docker", "logs", "--tail", "200", "--since", since, c.container)) {
+			if strings.Contains(line, "policy reload failed") {
+				refusal = errors.New(line)
+				return nil
+			}
+			if strings.Contains(line, "policies are active") {
+				return nil
+			}
+		}
+		return errors.New("the node has not reloaded its policies")
+	})
+	return refusal
+}
+
+func (c *smallNode) isAlive() {
+	c.t.Helper()
+	if now := c.state(); now != c.pid {
+		c.t.Fatalf("the container's state (running, OOM-killed, PID) is %s, want %s", now, c.pid)
+	}
+}
+
+// withTable returns a policy that looks up plans by API key, and its table.
+func withTable(name, text string) []admin.PolicyFile {
+	policy := "name: api\ntables: { customers: " + name + ` }
+attributes:
+  api_key: { header: X-Api-Key, secret: true }
+  plan: { table: customers, by: api_key, column: plan }
+key: [ip]
+rules:
+  pro: { when: { plan: pro }, limits: 1000/1h }
+  free: { when: { plan: { not: pro } }, limits: 10/1h }
+`
+	return []admin.PolicyFile{{Name: "api.yaml", Text: policy}, {Name: name, Text: text}}
+}
+
+// hashedRows formats n rows, each with the hash of an API key.
+func hashedRows(n int, format string) string {
+	var b strings.Builder
+	for i := range n {
+		sum := sha256.Sum256(fmt.Append(nil, "key-", i))
+		fmt.Fprintf(&b, format, fmt.Sprintf("sha256:%x", sum[:8]))
+	}
+	return b.String()
+}

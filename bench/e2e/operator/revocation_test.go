@@ -1,0 +1,54 @@
+//go:build e2e
+
+package operator
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+)
+
+// A revoked link stays revoked when all nodes restart. Without --data, the other links end too.
+func TestRevokedLinksNeverComeBack(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name      string
+		flags     []string
+		otherLink int
+	}{
+		{"with data", []string{"--data", t.TempDir()}, http.StatusOK},
+		{"without data", nil, http.StatusNotFound},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			c := kit.StartCluster(t, 2, append(test.flags, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy),
+				"--secret-file", kit.TempFile(t, "secret", "a secret of the whole cluster"), "--customer-pages", "https://limits.example.com")...)
+			at := "--admin=" + c.Nodes[0].Admin()
+			link := func(key string) string {
+				out, _ := kit.Stint(t, "customer", "link", key, at)
+				url, _, _ := strings.Cut(out, "\n")
+				return strings.TrimPrefix(url, "https://limits.example.com")
+			}
+			expect := func(what, link string, want int) {
+				t.Helper()
+				for _, n := range c.Nodes {
+					if got, _ := kit.Fetch(t, http.DefaultClient, "http://"+n.Checks()+link); got != want {
+						t.Errorf("GET %s at %s: status %d, want %d", what, n.Name, got, want)
+					}
+				}
+			}
+			revoked, other := link("user=4"), link("user=5")
+			kit.Expect(t, kit.ExitUse, "did you mean user=4", "customer", "revoke", "usr=4", at)
+			kit.Expect(t, kit.ExitUse, "matches several callers", "customer", "revoke", "user=*", at)
+			expect("a link", revoked, http.StatusOK)
+			kit.Expect(t, kit.ExitOK, "are revoked", "customer", "revoke", "user=4", at)
+			kit.RestartAll(t, c)
+			expect("the revoked link", revoked, http.StatusNotFound)
+			expect("another link", other, test.otherLink)
+			expect("a new link", link("user=4"), http.StatusOK)
+			expect("the revoked link beside a new one", revoked, http.StatusNotFound)
+		})
+	}
+}

@@ -1,0 +1,70 @@
+package admin
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+
+	"github.com/stint-limiter/stint/node/internal/steering"
+)
+
+// MaxPage is the most overrides and blocks on one page of /v1/steering.
+const MaxPage = 1000
+
+// streamedPage is how many records are in memory at a time while the whole list is sent.
+const streamedPage = 250
+
+// steeringList responds with one page of overrides and blocks, or with all if there is no limit.
+func (a *pages) steeringList(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	limit, paged := streamedPage, query.Has("limit")
+	if paged {
+		var err error
+		limit, err = strconv.Atoi(query.Get("limit"))
+		if err != nil || limit < 1 || limit > MaxPage {
+			problem(http.StatusBadRequest, fmt.Sprintf("limit must be a number from 1 to %d", MaxPage)).Respond(w)
+			return
+		}
+	}
+	page, err := a.Steering.Page(query.Get("after"), limit)
+	if err != nil {
+		problem(http.StatusBadRequest, err.Error()).Respond(w)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	out := bufio.NewWriter(w)
+	defer out.Flush()
+	fmt.Fprint(out, `{"records":[`)
+	err = writeRecords(out, page.Records, "")
+	for err == nil && !paged && page.Next != "" {
+		if page, err = a.Steering.Page(page.Next, limit); err == nil {
+			err = writeRecords(out, page.Records, ",")
+		}
+	}
+	if err != nil { // the client has gone
+		return
+	}
+	fmt.Fprintf(out, `],"total":%d`, page.Total)
+	if page.Next != "" {
+		fmt.Fprintf(out, `,"next":%q`, page.Next)
+	}
+	fmt.Fprintln(out, "}")
+}
+
+// writeRecords writes records with commas between them, and separator before the first.
+func writeRecords(w io.Writer, records []steering.Record, separator string) error {
+	for i := range records {
+		text, err := json.Marshal(&records[i])
+		if err != nil {
+			return err
+		}
+		if _, err := fmt.Fprintf(w, "%s%s", separator, text); err != nil {
+			return err
+		}
+		separator = ","
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package admin
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"unicode/utf8"
+	"weak"
+
+	"github.com/stint-limiter/stint/node/access"
+	"github.com/stint-limiter/stint/node/internal/steering"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// pushedPolicies responds with the last push or its removal, as a LastPush. It streams the files,
+// so that concurrent requests do not each hold a copy.
+func (a *pages) pushedPolicies(w http.ResponseWriter, request *http.Request) {
+	last := LastPush{Files: []PolicyFile{}}
+	var files steering.Files
+	if r := a.Steering.Policies(); r != nil {
+		last.Since, last.Author, last.Reason = r.Stamp, r.Author, r.Reason
+		if !r.Removed {
+			last.Push = r.Push
+		}
+		files = r.Files
+		if !a.Guard.May(request.Header, access.Steer) {
+			files = a.redacted.of(r)
+		}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	head, _ := json.Marshal(last) // strings and numbers always encode
+	// The files are the last field.
+	_, _ = w.Write(bytes.TrimSuffix(head, []byte("]}")))
+	for i, f := range files {
+		if i > 0 {
+			fmt.Fprint(w, ",")
+		}
+		name, _ := json.Marshal(f.Name)
+		fmt.Fprintf(w, `{"name":%s,"text":"`, name)
+		if writeEscaped(w, f.Text) != nil { // the client has gone
+			return
+		}
+		fmt.Fprint(w, `"}`)
+	}
+	fmt.Fprintln(w, "]}")
+}
+
+// writeEscaped writes the inside of a JSON string, a piece at a time.
+func writeEscaped(w io.Writer, text []byte) error {
+	const piece = 16 << 10
+	for len(text) > 0 {
+		end := min(piece, len(text))
+		for end < len(text) && !utf8.RuneStart(text[end]) {
+			end++
+		}
+		quoted, _ := json.Marshal(string(text[:end]))
+		if _, err := w.Write(quoted[1 : len(quoted)-1]); err != nil {
+			return err
+		}
+		text = text[end:]
+	}
+	return nil
+}
+
+// A redactedPush has the files of the last push as the read role sees them.
+type redactedPush struct {
+	mu     sync.Mutex
+	record weak.Pointer[steering.Record] // does not keep a replaced push in memory
+	files  steering.Files
+}
+
+// hiddenTable replaces a table. Columns that no policy reads may have secrets too, and so may a
+// push that an older release has stored.
+const hiddenTable = "# not shown: use a token with the steer role to see tables\n"
+
+func (c *redactedPush) of(r *steering.Record) steering.Files {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.record.Value() == r {
+		return c.files
+	}
+	var all []policy.File
+	for _, f := range r.Files {
+		all = append(all, policy.File{Name: f.Name, Src: f.Text})
+	}
+	_, tables := policy.SplitFiles(all)
+	var files steering.Files
+	for _, f := range r.Files {
+		text := hiddenTable
+		if !slices.ContainsFunc(tables, func(t policy.File) bool { return t.Name == f.Name }) {
+			text = hideURLs(f.Text)
+		}
+		files = append(files, steering.File{Name: f.Name, Text: []byte(text)})
+	}
+	c.record, c.files = weak.Make(r), files
+	return files
+}

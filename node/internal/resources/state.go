@@ -1,0 +1,65 @@
+package resources
+
+import (
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/stint-limiter/stint/transport/budget"
+)
+
+const (
+	// StateShare names the State in metrics and in the manual. It is listed with the admin port.
+	StateShare = "state"
+	// stateStep is the granularity with which the lines give way to the state.
+	stateStep = 1 << 20
+	// loadRoom is what loading a policy may use beyond the budget. It is part of the room for
+	// garbage in programBytes: the collector runs more often while it is in use.
+	loadRoom = 24 << 20
+)
+
+// A State is the memory budget for what operators configure: policies with their tables, overrides
+// and blocks. It is safe for concurrent use, except for Track.
+type State struct {
+	log     *slog.Logger
+	users   []func() int64
+	most    atomic.Int64
+	refused atomic.Uint64
+}
+
+// Track names the functions that return how many bytes are in use. Call it before Watch.Follow.
+func (s *State) Track(users ...func() int64) { s.users = users }
+
+func (s *State) used() (bytes int64) {
+	for _, user := range s.users {
+		bytes += user()
+	}
+	return bytes
+}
+
+// Admit returns an error for the operator if so many more bytes do not fit.
+func (s *State) Admit(bytes int64) error {
+	used, most := s.used(), s.most.Load()
+	if bytes <= 0 || used+bytes <= most {
+		return nil
+	}
+	s.CountRefusal()
+	return fmt.Errorf("not enough memory: policies, overrides and blocks use %.1f of this node's %.1f MiB for them, and this change needs %d KiB more; remove some, or give the nodes more memory",
+		float64(used)/(1<<20), float64(most)/(1<<20), (bytes+1023)>>10)
+}
+
+// LoadRoom returns how many bytes loading a policy may take for a moment.
+func (s *State) LoadRoom() int64 { return max(s.most.Load()-s.used(), 0) + loadRoom }
+
+// CountRefusal records that something did not fit.
+func (s *State) CountRefusal() {
+	if refused := s.refused.Add(1); refused&(refused-1) == 0 { // ever more rarely
+		s.log.Warn("resource budget exhausted", "port", Admin, "share", StateShare, "most", s.most.Load(), "refused", refused,
+			"hint", "remove overrides, blocks or table rows, or give the node more memory")
+	}
+}
+
+// Stats returns the usage, for metrics.
+func (s *State) Stats() budget.Stats {
+	return budget.Stats{Port: Admin, Share: StateShare, Used: s.used(), Most: s.most.Load(), Refused: s.refused.Load()}
+}

@@ -1,0 +1,126 @@
+package steering
+
+import (
+	"fmt"
+	"time"
+)
+
+// This file decides whether a table has room for another record. Only the node that an operator
+// calls refuses one: if merging did, two full tables would never agree.
+
+// MaxRecords bounds the active overrides, blocks and revocations. There may be twice as many with
+// those that have ended and are still kept.
+const MaxRecords = 100_000
+
+var (
+	// ErrFull is returned by Put when MaxRecords are in force.
+	ErrFull = fmt.Errorf("the maximum of %d overrides and blocks is reached: remove some first", MaxRecords)
+
+	errStars    = fmt.Errorf("the maximum of %d wildcard overrides and blocks is reached: remove some first", maxStars)
+	errManyOver = fmt.Errorf("the maximum of %d overrides and blocks, including expired and removed ones, is reached: nodes retain those for up to 90 days", 2*MaxRecords)
+)
+
+// What a record takes on the heap beside its texts. TestBytesCoverTheHeap compares them with it.
+const (
+	entryBytes = 460 // the entry, and its slots in the maps
+	indexBytes = 720 // its nodes in the index, while it is active
+	limitBytes = 96  // one parsed limit
+)
+
+// bytes estimates the memory of an entry.
+func (e *entry) bytes() int64 {
+	n := entryBytes + cap(e.raw) + len(e.Key) + len(e.Reason) + len(e.Author) + len(e.Policy) + len(e.Rule)
+	for _, f := range e.Files {
+		n += cap(f.Text)
+	}
+	if e.isListed() && !e.over {
+		n += indexBytes + 2*len(e.place) + limitBytes*len(e.Limits)
+	}
+	return int64(n)
+}
+
+// Bytes estimates the memory of all records.
+func (t *Table) Bytes() int64 { return t.bytes.Load() }
+
+// SetBudget makes Put call admit with the bytes that a new override or block adds, and return its
+// error. admit must not call the table, except for Bytes. Call SetBudget before the first Put.
+func (t *Table) SetBudget(admit func(bytes int64) error) { t.admit = admit }
+
+// roomFor returns an error if there is no room for e in the place of old, which may be nil.
+func (t *Table) roomFor(now time.Time, old, e *entry) error {
+	if e.Removed || !e.isCounted() {
+		return nil
+	}
+	err := t.exceeded(old, e)
+	if err != nil && t.expire(now) {
+		err = t.exceeded(t.all[e.id], e)
+	}
+	return err
+}
+
+// isCounted reports whether a record counts toward MaxRecords.
+func (r *Record) isCounted() bool { return r.isListed() || r.Kind == Revocation }
+
+func (t *Table) exceeded(old, e *entry) error {
+	growth := e.bytes()
+	if old != nil {
+		growth -= old.bytes()
+	}
+	isNew := old == nil || old.over
+	switch {
+	case isNew && t.active >= MaxRecords:
+		return ErrFull
+	case old == nil && len(t.all) >= 2*MaxRecords:
+		return errManyOver
+	case hasStar(e.place) && len(t.index.Load().groups) >= maxStars && t.said(e.place) == nil:
+		return errStars
+	case t.admit == nil || !e.isListed(): // a link can be revoked however little memory is left
+		return nil
+	case !isNew && growth <= smallGrowth:
+		return nil
+	}
+	return t.admit(growth)
+}
+
+// smallGrowth is how much a changed record may grow without a check. A new version is a little
+// longer than the one that it replaces, and a full node should still accept it.
+const smallGrowth = 64
+
+// count adds an entry to the totals and the list. Call uncount before its field over changes.
+func (t *Table) count(e *entry) {
+	t.bytes.Add(e.bytes())
+	if e.over {
+		return
+	}
+	if e.isCounted() {
+		t.active++
+	}
+	if e.isListed() {
+		t.listed.ReplaceOrInsert(e)
+	}
+	if e.Expires > 0 {
+		t.nextExpiry = min(t.nextExpiry, e.Expires)
+	}
+}
+
+func (t *Table) uncount(e *entry) {
+	t.bytes.Add(-e.bytes())
+	if e.over {
+		return
+	}
+	if e.isCounted() {
+		t.active--
+	}
+	if e.isListed() {
+		t.listed.Delete(e)
+	}
+}
+
+// expire updates the totals if a record may have expired, and reports whether it did.
+func (t *Table) expire(now time.Time) bool {
+	due := now.UnixMilli() >= t.nextExpiry
+	if due {
+		t.forgetLocked(now)
+	}
+	return due
+}

@@ -1,0 +1,145 @@
+package steering
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+)
+
+func mustPut(t *testing.T, x *Table, r Record) {
+	t.Helper()
+	if _, err := x.Put(noon, r); err != nil {
+		t.Fatalf("Put(%+v) = %v, want nil", r, err)
+	}
+}
+
+func userBlock(i int) Record { return Record{Kind: Block, Key: fmt.Sprint("user=", i)} }
+
+func liveHeap() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+func TestBytesCoverTheHeap(t *testing.T) {
+	const records = 4000
+	for name, record := range map[string]func(i int) Record{
+		"blocks": userBlock,
+		"addresses": func(i int) Record {
+			return Record{Kind: Block, Key: fmt.Sprintf("ip=10.%d.%d.%d", i%251, i%241, i%239), Reason: "credential stuffing"}
+		},
+		"overrides": func(i int) Record {
+			return Record{Kind: Override, Key: fmt.Sprint("user=", i*7919), Limits: []string{"10/1s", "1000/1h"}, Author: "ann"}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			before := liveHeap()
+			x := newTable(1)
+			for i := range records {
+				mustPut(t, x, record(i))
+			}
+			heap := liveHeap() - before
+			if got := x.Bytes(); got < heap*9/10 || got > heap*3/2 {
+				t.Errorf("Bytes() = %d a record, want about the %d on the heap", got/records, heap/records)
+			}
+		})
+	}
+}
+
+func TestBudgetRefusesOnlyGrowth(t *testing.T) {
+	x := newTable(1)
+	mustPut(t, x, userBlock(1))
+	full := errors.New("full")
+	x.SetBudget(func(int64) error { return full })
+	sum := x.Sum()
+	if _, err := x.Put(noon, userBlock(2)); !errors.Is(err, full) || x.Sum() != sum {
+		t.Errorf("Put of a new block = %v, want %v and an unchanged table", err, full)
+	}
+	mustPut(t, x, userBlock(1))
+	mustPut(t, x, Record{Kind: Revocation, Key: "user=2"})
+	before := x.Bytes()
+	mustPut(t, x, Record{Kind: Block, Key: "user=1", Removed: true})
+	if x.Bytes() >= before {
+		t.Errorf("Bytes() after a removal = %d, want less than %d", x.Bytes(), before)
+	}
+}
+
+func TestPagesHaveEachRecordOnce(t *testing.T) {
+	x := newTable(1)
+	for i := range 10 {
+		mustPut(t, x, userBlock(i))
+		mustPut(t, x, Record{Kind: Override, Key: userBlock(i).Key, Limits: []string{"1/1s"}})
+	}
+	mustPut(t, x, Record{Kind: Block, Key: "user=expired", Expires: noon.UnixMilli() + 1})
+	now := noon.Add(time.Second)
+	want := x.List(now)
+	var got []Record
+	for after := ""; ; {
+		page, err := x.Page(now, after, 3)
+		if err != nil || page.Total != 20-len(got)/3 {
+			t.Fatalf("Page(%q) has the total %d and the error %v, want %d and nil", after, page.Total, err, 20-len(got)/3)
+		}
+		got = append(got, page.Records...)
+		if after = page.Next; after == "" {
+			break
+		}
+		last := got[len(got)-1] // the cursor outlives its record
+		mustPut(t, x, Record{Kind: last.Kind, Key: last.Key, Limits: last.Limits, Removed: true})
+	}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("the pages have %v, want %v", got, want)
+	}
+	if _, err := x.Page(now, "user=1", 3); err == nil {
+		t.Error("Page with a key as its cursor = nil, want an error")
+	}
+}
+
+func TestOneChangeIsAppendedToTheFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "n.steering")
+	x := newTable(1)
+	for i := range leastToAppend {
+		mustPut(t, x, userBlock(i))
+	}
+	saveChanges := func(wantRewritten bool) []byte {
+		t.Helper()
+		if rewritten, err := x.SaveChanges(path, noon); err != nil || rewritten != wantRewritten {
+			t.Fatalf("SaveChanges = %v, %v, want %v, nil", rewritten, err, wantRewritten)
+		}
+		file, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	before := saveChanges(true)
+	mustPut(t, x, Record{Kind: Block, Key: "user=7", Removed: true})
+	mustPut(t, x, userBlock(-1))
+	after := saveChanges(false)
+	if !bytes.HasPrefix(after, before) || len(after) > len(before)+400 {
+		t.Errorf("two changes turned a file of %d bytes into another of %d, want two more lines", len(before), len(after))
+	}
+	if err := os.WriteFile(path, slices.Concat(after, []byte(`{"kind":"blo`)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	loaded := newTable(2)
+	if _, _, err := loaded.Load(path, noon); err != nil || loaded.Sum() != x.Sum() {
+		t.Errorf("Load of a file with a torn last line = %v, want nil and an equal table", err)
+	}
+	late := noon.Add(2 * keepReplaced)
+	_, old, _ := newTable(3).Load(path, late)
+	revived := newTable(3)
+	if _, err := revived.Merge(late, old); err != nil || len(revived.OfKey(late, "user=7")) > 0 {
+		t.Errorf("Merge of an old file = %v with %v, want the removed block to stay removed", err, revived.OfKey(late, "user=7"))
+	}
+	for i := range leastToAppend / 4 {
+		mustPut(t, x, userBlock(i))
+	}
+	saveChanges(true)
+}

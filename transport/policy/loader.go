@@ -1,0 +1,138 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/policy/internal/table"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+)
+
+// A Loader parses policies within a memory limit. The zero value has no limit.
+type Loader struct {
+	// MaxBytes limits the estimated memory that parsing takes. A file that needs more is reported
+	// as an error before that memory is allocated.
+	MaxBytes int64
+	// Refused, if not nil, is called when files exceed MaxBytes.
+	Refused func()
+}
+
+// ParseAll is like the function [ParseAll].
+func (l *Loader) ParseAll(now time.Time, files []File) ([]*Policy, Problems) {
+	return l.parse(now, files, nil)
+}
+
+// parse adds to uses, unless that is nil, how the policies read their tables.
+func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.ColumnUse) ([]*Policy, Problems) {
+	budget := &table.Budget{Max: l.MaxBytes}
+	defer func() {
+		if budget.Exceeded && l.Refused != nil {
+			l.Refused()
+		}
+	}()
+	// Sorting the files parses some of them, one at a time.
+	for _, f := range files {
+		if mayNameTables(f) {
+			if problems := takeForPolicy(budget, f); problems != nil {
+				return nil, problems
+			}
+			budget.Used = 0
+		}
+	}
+	var all Problems
+	var policies []*Policy
+	files, tables := policiesAndTables(files)
+	for _, f := range files {
+		before := budget.Used
+		if problems := takeForPolicy(budget, f); problems != nil {
+			return nil, append(all, problems...)
+		}
+		d := newReader(now, f.Name, tables...)
+		d.Budget = budget
+		problems := d.read(f.Src)
+		if d.policyNameAt != nil {
+			d.reportDuplicate(policies)
+			policies = append(policies, d.p)
+			if len(d.Problems) > len(problems) {
+				problems = d.Finish()
+			}
+		}
+		all = append(all, problems...)
+		if uses != nil {
+			d.ColumnUses(uses) // these keep the parsed tables in memory
+		} else {
+			budget.Used = before + d.p.bytes
+		}
+	}
+	if all.Err() {
+		return nil, all
+	}
+	return policies, all
+}
+
+func takeForPolicy(budget *table.Budget, f File) Problems {
+	if len(f.Src) > MaxFile { // it is refused unread
+		return nil
+	}
+	if err := budget.Take(table.YAMLBytes(string(f.Src))); err != nil {
+		return Problems{{File: f.Name, Message: err.Error()}}
+	}
+	return nil
+}
+
+// reportDuplicate reports an error if an earlier policy has the same name or domain.
+func (d *reader) reportDuplicate(earlier []*Policy) {
+	p := d.p
+	if i := slices.IndexFunc(earlier, func(o *Policy) bool { return o.Name == p.Name }); i >= 0 {
+		d.Errorf(d.policyNameAt, "", "policy %s is already defined at %s:%d", yamlfile.Quote(p.Name), earlier[i].File, earlier[i].Line)
+	}
+	if i := slices.IndexFunc(earlier, func(o *Policy) bool { return o.Name != p.Name && o.Domain() == p.Domain() }); i >= 0 {
+		d.Errorf(cmp.Or(d.domainAt, d.policyNameAt), "", "domain %s is already used by the policy at %s:%d", yamlfile.Quote(p.Domain()), earlier[i].File, earlier[i].Line)
+	}
+}
+
+// compiledPerByte is about how much memory a compiled policy takes for each byte of its file.
+const compiledPerByte = 20
+
+// Bytes estimates the memory that the policy and its tables take.
+func (p *Policy) Bytes() int64 { return p.bytes }
+
+// HashedFiles is the result of [Loader.HashSecrets].
+type HashedFiles struct {
+	// Files have the same effect as the original ones, under the same hash key.
+	Files []File
+	// Policies are parsed from the original files.
+	Policies []*Policy
+	// InClear names the columns whose secrets could not be replaced, because a policy needs their text.
+	InClear []string
+}
+
+// HashSecrets parses files that are in one directory, and replaces the secret keys in their tables
+// with hashes. Such a table loses its comments, which may be disabled rows. hashKey is the
+// cluster's hash key, or nil.
+func (l *Loader) HashSecrets(now time.Time, files []File, hashKey []byte) (HashedFiles, Problems) {
+	uses := map[string][]callers.ColumnUse{}
+	policies, problems := l.parse(now, files, uses)
+	if problems.Err() {
+		return HashedFiles{}, problems
+	}
+	result := HashedFiles{Policies: policies}
+	for _, f := range files {
+		src, inClear := callers.HashTable(uses[filepath.Base(f.Name)], hashKey)
+		if src != nil {
+			f.Src = src
+		}
+		result.Files = append(result.Files, f)
+		for _, column := range inClear {
+			result.InClear = append(result.InClear, fmt.Sprintf("column %s of %s", yamlfile.Quote(column), f.Name))
+		}
+	}
+	return result, problems
+}
+
+// SplitFiles separates policy files from the tables that they name.
+func SplitFiles(files []File) (policies, tables []File) { return policiesAndTables(files) }
