@@ -92,7 +92,7 @@ func (c *smallNode) push(policies int, files ...admin.PolicyFile) error {
 		}
 	}
 	if out, code := kit.Stint(c.t, args...); code != kit.ExitOK {
-		return fmt.Errorf("%.1000s", out)
+		return errors.New(out[max(len(out)-1000, 0):]) // warnings come first
 	}
 	return nil
 }
