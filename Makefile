@@ -53,7 +53,7 @@ conformance: ## compare POLICIES (default 20000) generated policies with the ref
 faults: build ## crashes, stalls, network partitions and restarts under load: the table in docs/guarantees.md (35 min; partitions need root)
 	$(GO) run ./bench faults -stint bin/stint
 
-hostile: ## connection floods against nodes in small containers, and malformed input on every port for HOSTILE (default 1m) each
+hostile: ## floods of connections and request bodies against nodes in small containers, and malformed input on every port for HOSTILE (default 1m) each
 	STINT_HOSTILE=$(or $(HOSTILE),1m) $(GO) test -count=1 -tags e2e,long -v -timeout 40m ./bench/e2e/hostile
 
 fuzz: ## run every fuzz target for FUZZTIME (default 20s)
