@@ -4,7 +4,7 @@ import "errors"
 
 // The circuit of a pipe says whether checks are sent. It is closed while the member answers. It opens for PipeConfig.CircuitOpen when the member does
 // not answer, and for good when the pipe has ended. While it is open, Send answers at once with Unsent. Mail and queries go out all the same. Mail
-// that is delivered closes the circuit.
+// that is delivered closes the circuit, and mail that keeps timing out keeps it open.
 
 // Healthy reports whether checks are being sent: whether the circuit is closed.
 func (p *Pipe) Healthy() bool { return !p.circuitIsOpen() }

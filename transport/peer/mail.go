@@ -79,6 +79,9 @@ type mailLane struct {
 	requester
 	ready chan struct{} // has room for one: full if MailReady was called since the goroutine last waited
 	buf   []byte        // the latest request; belongs to the goroutine
+
+	timeouts    int   // packets that have timed out since the member was last heard
+	heardBefore int64 // Pipe.lastHeard before the first of them
 }
 
 func newMailLane(p *Pipe, id MailLane) *mailLane {
@@ -165,9 +168,24 @@ func (l *mailLane) deliver(n int) error {
 	case paused:
 		return errPaused
 	case socket.IsTimeout(err):
-		return fmt.Errorf("no response within %v: %w", limit, context.DeadlineExceeded)
+		err = fmt.Errorf("no response within %v: %w", limit, context.DeadlineExceeded)
+		l.noteTimeout(err)
 	}
 	return err
+}
+
+// silentAfter is how many packets in a row must time out before the member counts as silent.
+const silentAfter = 3
+
+// noteTimeout keeps the circuit open while the member is silent. Otherwise a check would wait for its
+// timeout each time the circuit closes, and then as long again if the successor is silent too.
+func (l *mailLane) noteTimeout(err error) {
+	if heard := l.p.lastHeard.Load(); heard != l.heardBefore {
+		l.heardBefore, l.timeouts = heard, 0
+	}
+	if l.timeouts++; l.timeouts >= silentAfter {
+		l.p.openCircuit(err)
+	}
 }
 
 // send sends the packet in the buffer over the lane's connection, and reads the answer. pauses is the value of Pipe.pauses from before the packet was

@@ -34,9 +34,10 @@ func (m *Machine) rebalance() {
 	}
 }
 
-// replaceAllAfter is how long a member must be silent, in Timers.CheckTimeout, before the claim of one
-// of its partitions leads to the claim of all. After a shorter stall, moving them all costs more than it saves.
-const replaceAllAfter = 5
+// longSilence is how long a member must be silent, in Timers.CheckTimeout, before the claim of one of its
+// partitions leads to the claim of all, and before rounds stop waiting for its copies. After a shorter
+// stall it is likely to be back soon.
+const longSilence = 5
 
 // noteReplaced notes that a hold follows another one.
 func (m *Machine) noteReplaced(old, next Hold) {
@@ -54,8 +55,13 @@ func (m *Machine) isBeingReplaced(h Hold) bool {
 	if member == nil || member.replacedAt == 0 {
 		return false
 	}
+	return member.replacedAt > m.lastSignOfLife(member) && m.isLongSilent(member)
+}
+
+// isLongSilent reports whether a member that was heard before has been silent for longSilence.
+func (m *Machine) isLongSilent(member *peer) bool {
 	last := m.lastSignOfLife(member)
-	return member.replacedAt > last && m.now-last >= replaceAllAfter*m.timers.CheckTimeout+m.slack(member)
+	return last != 0 && m.now-last >= longSilence*m.timers.CheckTimeout+m.slack(member)
 }
 
 // MayQuit reports whether a leaving node is done. It has handed over everything, or nobody can take it. And it has got back what it

@@ -80,6 +80,7 @@ func (m *Machine) awaitCopy(p *partition, c *claim) bool {
 		member := m.peers[v.name]
 		heardInRound := member != nil && member.packetArrivedAt > c.sentAt
 		switch {
+		case !begins && member != nil && m.isLongSilent(member): // it has had more time than the rounds would give it
 		case begins, v.name == p.replica && heardInRound:
 			rounds = maxSlowRounds
 		case seeksSecond && m.hears(v.name, m.startIDOf(v.name)):
