@@ -50,10 +50,14 @@ func TestALostMachineIsTakenOverWithinTwoSeconds(t *testing.T) {
 						t.Errorf("%s: via %v with %d hits counted, want via claimed with 2", keys[i].name, d.Via, d.Current)
 					}
 				}
-				// Partitions that got no check follow, well before gossip finds the member dead.
+				// Partitions that got no check follow.
 				time.Sleep(crashedAt + s.distance.scaled(time.Second) + time.Second - s.now())
-				if held := a.Stats().Held + s.get("b").Stats().Held; held != ring.Partitions {
-					t.Errorf("%v after the crash %d partitions are held, want all", s.now()-crashedAt, held)
+				b := s.get("b")
+				for p := range ring.Partitions {
+					// During a handoff both may have the hold, but only one decides.
+					if held, twice := a.isOpen(p) || b.isOpen(p), a.holds(p) && b.holds(p); !held || twice {
+						t.Fatalf("%v after the crash partition %d is held: %v, by two: %v; want one holder", s.now()-crashedAt, p, held, twice)
+					}
 				}
 			})
 		})
