@@ -18,7 +18,7 @@ type Share struct {
 	ended   atomic.Uint64
 	warned  atomic.Int64 // Unix time of the last line in the log
 
-	transfers transfers
+	transfers *transfers // a pointer, so that Share stays comparable
 }
 
 // NewShare returns a budget of most bytes, connections or requests. port and name identify it in
@@ -27,7 +27,7 @@ func NewShare(port, name string, most int64, log *slog.Logger) *Share {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	s := &Share{port: port, name: name, log: log}
+	s := &Share{port: port, name: name, log: log, transfers: new(transfers)}
 	s.most.Store(most)
 	return s
 }
