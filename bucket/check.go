@@ -77,6 +77,7 @@ type Outcome struct {
 	By int
 	// State is the state of the deciding limit.
 	State
+	// Receipt identifies the hits that were spent. See also [Outcome.Replaced].
 	Receipt Receipt
 	// Shadowed has bit i set if Want i is a shadow limit that would have denied.
 	Shadowed uint64

@@ -151,9 +151,8 @@ func (p *Partition) count(now Instant, wants []Want, job Job, hits int64, out *O
 		p.answerFull(out, 1)
 		return
 	}
-	p.refundAll(now, wants, uint64(-hits), 0)
+	p.refundAndTell(now, wants, uint64(-hits), 0, out)
 	p.writeMark(now, job.ID, countedMark)
-	p.tell(now, wants, out)
 }
 
 // knows reports whether a job was counted, so that a repeated check spends nothing. mark is what markOf says of it.

@@ -27,9 +27,27 @@ func (p *Partition) refund(now Instant, wants []Want, hits uint32, r Receipt, lo
 	if loan {
 		p.removeLoan(r.instant(p.epoch), wants, uint64(hits))
 	}
-	p.refundAll(now, wants, uint64(hits), r)
-	p.tell(now, wants, out)
+	p.refundAndTell(now, wants, uint64(hits), r, out)
 	return nil
+}
+
+// refundAndTell refunds hits. The outcome has the most that went back under any limit.
+func (p *Partition) refundAndTell(now Instant, wants []Want, hits uint64, r Receipt, out *Outcome) {
+	var before [MaxWants]uint64
+	ts := p.tallies(len(wants))
+	for i := range wants {
+		p.tally(now, &wants[i], 0, &ts[i])
+		before[i] = ts[i].used
+	}
+	p.refundAll(now, wants, hits, r)
+	p.tell(now, wants, out)
+	var refunded uint64
+	for i := range wants {
+		refunded = max(refunded, subSat(before[i], p.tallyBuf[i].used))
+	}
+	if isReset := hits == maxHits && r == 0; !isReset && refunded > 0 {
+		out.setReplaced(min(refunded, hits))
+	}
 }
 
 // refundAll gives hits back under every want.

@@ -16,6 +16,7 @@ package bucket
 func (p *Partition) settle(now Instant, wants []Want, job JobID, cost int64, out *Outcome) {
 	repeat, found := p.markOf(now, job) >= settledMark, false
 	ts := p.tallies(len(wants))
+	reserved, isReserved := p.reservedBy(now, wants, job)
 	for i := range wants {
 		w := &wants[i]
 		ts[i].amount = 0
@@ -53,6 +54,22 @@ func (p *Partition) settle(now Instant, wants []Want, job JobID, cost int64, out
 	}
 	p.tell(now, wants, out)
 	out.Repeat, out.Settled = repeat, repeat || found
+	if isReserved && !repeat {
+		out.setReplaced(reserved)
+	}
+}
+
+// reservedBy returns the hits that a job has reserved under the first limit on hits.
+func (p *Partition) reservedBy(now Instant, wants []Want, job JobID) (hits uint64, found bool) {
+	for i := 0; i < len(wants) && !found; i++ {
+		if wants[i].Limit.Unit != Hits {
+			continue
+		}
+		p.eachNote(now, ticketID(job, wants[i].ID), func(_ *history, l *line) {
+			hits, found = addSat(hits, l.marks[fixedHits]), true
+		})
+	}
+	return hits, found
 }
 
 // countedAt returns when a job was counted, or -1 if that is forgotten.
