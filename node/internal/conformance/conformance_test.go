@@ -144,8 +144,8 @@ func TestClustersAgreeWithModel(t *testing.T) {
 		}
 	}
 	t.Logf("%+v", totals)
-	if totals.refused*20 > *policyCount || totals.undetermined*10 > max(*policyCount, 50) {
-		t.Errorf("of %d policies, %d were refused and %d left the model undetermined; want at most 5%% and 10%%",
+	if totals.refused*20 > *policyCount || totals.undetermined*5 > max(*policyCount, 50) {
+		t.Errorf("of %d policies, %d were refused and %d left the model undetermined; want at most 5%% and 20%%",
 			*policyCount, totals.refused, totals.undetermined)
 	}
 }

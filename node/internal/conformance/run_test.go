@@ -115,6 +115,12 @@ func (r *run) command(command model.Command, nodeIndex int) error {
 		if err != nil && (!errors.As(err, &refused) || refused.response.Status >= http.StatusInternalServerError) {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
+		if !c.isTwin && c != r.clusters[0] && accepted != (err == nil) {
+			return fmt.Errorf("%s: the command returned %v, but %s accepted it: %v", c.name, err, r.clusters[0].name, accepted)
+		}
+		if c.isTwin && !accepted && err == nil {
+			return fmt.Errorf("the command is accepted only without the shadow rules")
+		}
 		accepted = accepted || err == nil
 	}
 	if accepted {
@@ -208,7 +214,7 @@ func (r *run) awaitDecision(f *flight, sentAt time.Time) error {
 	queued := f.decision.Queued
 	if queued != nil {
 		r.totals.queued++
-		due = model.Span{Min: queued.Wait.Min, Max: queued.Wait.Max + queueTolerance}
+		due = model.Span{Min: queued.Wait.Min - time.Microsecond, Max: queued.Wait.Max + queueTolerance}
 	}
 	for _, e := range f.exchanges {
 		<-e.decided
@@ -225,6 +231,7 @@ func (r *run) awaitDecision(f *flight, sentAt time.Time) error {
 		}
 	}
 	if queued != nil {
+		f.decidedAt = f.decidedAt.Add(time.Microsecond - 1).Truncate(time.Microsecond) // the unit of the model
 		f.decision = r.model.Dequeue(queued, f.send.Via, f.decidedAt)
 	}
 	return nil

@@ -32,13 +32,15 @@ type counter struct {
 	caller Caller
 	rule   *Rule
 	spends []spend
+	// deniedAt is when it last denied a request.
+	deniedAt              time.Time
+	isRelievedSinceDenial bool // by a settlement or by an operator
 	// slack is how much longer than the window hits may count.
 	slack time.Duration
 
-	violations        int
-	lockedSize        int64 // of the limit at the last violation
-	deniedInLockoutAt time.Time
-	lockedAt          time.Time
+	violations int
+	lockedSize int64 // of the limit at the last violation
+	lockedAt   time.Time
 	// exhaustedSize is the size of the limit if the caller was last told that nothing remains.
 	exhaustedSize int64
 }
@@ -135,8 +137,14 @@ func (c *counter) withoutReservations() *counter {
 	return c.without(func(s spend) bool { return s.job != nil })
 }
 
+// mayBeCached reports whether a node may still repeat the last denial without asking the holder.
+func (c *counter) mayBeCached(now time.Time) bool { return now.Sub(c.deniedAt) < time.Second }
+
 // openQuestion says why the manual does not determine what is spent now. It is usually "".
 func (c *counter) openQuestion(limit Limit, now time.Time) string {
+	if c.mayBeCached(now) && c.isRelievedSinceDenial {
+		return "a node may repeat a cached denial after a refund or a reset"
+	}
 	for _, s := range c.spends {
 		isInSlot := !now.Before(s.expires) && now.Before(s.expires.Add(c.slack))
 		if limit.Algorithm == SlidingWindow && s.hits > 0 && isInSlot {
@@ -175,4 +183,9 @@ func (c *counter) lockOut(limit Limit, durations []time.Duration, now time.Time)
 	}
 	c.violations++
 	c.lockedAt, c.lockedSize = now, limit.Size()
+}
+
+func (c *counter) endLockout() {
+	c.isRelievedSinceDenial = c.isRelievedSinceDenial || c.violations > 0
+	c.violations = 0
 }

@@ -127,6 +127,11 @@ func (m *Model) decide(demands []demand, via Integration, now time.Time) Decisio
 		decision.Job = m.spend(demands, via, now)
 	} else {
 		decision.LeavesTrace = m.recordDenial(demands, now)
+		for _, d := range demands {
+			if !d.passes(now) {
+				d.counter.deniedAt, d.counter.isRelievedSinceDenial = now, false
+			}
+		}
 	}
 	for _, d := range demands {
 		if !decision.Allowed {
@@ -185,9 +190,6 @@ func (m *Model) spend(demands []demand, via Integration, now time.Time) *Job {
 	return job
 }
 
-// cachedDenialTerm is how long a node may repeat a denial without asking the holder.
-const cachedDenialTerm = time.Second
-
 // recordDenial starts lockouts. It reports whether it changed anything.
 func (m *Model) recordDenial(demands []demand, now time.Time) bool {
 	changed := false
@@ -207,12 +209,9 @@ func (m *Model) recordDenial(demands []demand, now time.Time) bool {
 		isLockedOut := d.counter.lockout(d.limit, d.rule.Lockout, now) > 0
 		if !isLockedOut && !wasLowered && !d.canNeverPass() && !d.isHeldByReservations(now) {
 			d.counter.lockOut(d.limit, d.rule.Lockout, now)
-			if now.Sub(d.counter.deniedInLockoutAt) < cachedDenialTerm {
+			if d.counter.mayBeCached(now) {
 				m.Undetermined = "a cached denial may hide a violation"
 			}
-		}
-		if d.counter.lockout(d.limit, d.rule.Lockout, now) > 0 {
-			d.counter.deniedInLockoutAt = now
 		}
 	}
 	return changed

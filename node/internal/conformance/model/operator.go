@@ -86,12 +86,13 @@ func (m *Model) Run(c Command, now time.Time) {
 }
 
 func (m *Model) reset(c Command) {
-	for id, counter := range m.counters {
+	for _, counter := range m.counters {
 		if !m.reaches(c, counter.rule, counter.caller) {
 			continue
 		}
 		m.noteReset(counter)
-		delete(m.counters, id)
+		counter.spends, counter.violations, counter.exhaustedSize = nil, 0, 0
+		counter.isRelievedSinceDenial = true
 	}
 }
 
@@ -104,7 +105,7 @@ func (m *Model) noteReset(c *counter) {
 func (m *Model) endLockouts(c Command) {
 	for _, counter := range m.counters {
 		if m.reaches(c, counter.rule, counter.caller) {
-			counter.violations = 0
+			counter.endLockout()
 		}
 	}
 }
@@ -115,7 +116,7 @@ func (m *Model) endLockoutsOfRaised(c Command) {
 			return l.Window == id.window && l.Algorithm == id.algorithm && l.Size() > counter.lockedSize
 		})
 		if isRaised && c.names(counter.rule, counter.caller) {
-			counter.violations = 0
+			counter.endLockout()
 		}
 	}
 }
@@ -131,6 +132,9 @@ func (m *Model) applyOverride(c charge, now time.Time) charge {
 	}
 	hasRate := slices.ContainsFunc(c.limits, func(l Limit) bool { return l.Unit != Concurrent })
 	if best != nil && (hasRate || c.blocked) {
+		if c.blocked {
+			c.limits = nil // there is no unit to inherit
+		}
 		c.limits, c.blocked = overridden(c.limits, best.Limits, best.KeepOthers), false
 	}
 	return c

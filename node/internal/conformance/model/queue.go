@@ -49,16 +49,16 @@ func (m *Model) Dequeue(q *Queued, via Integration, now time.Time) Decision {
 
 // Crowd decides copies of a request that arrive at one node at once, and spends their hits. It
 // returns how long each of those that pass waits; the rest is denied at once. It does nothing and
-// returns false unless a single rule with `delay` applies, and its waits can be predicted.
+// returns false unless a single limit with `delay` applies, and its waits can be predicted.
 func (m *Model) Crowd(request Request, via Integration, now time.Time, copies int) ([]time.Duration, bool) {
 	demands := m.demands(request, via, now)
 	isUnpredictable := func(d demand) bool {
 		isExact := d.counter.slack == 0 && slot(d.limit.Window, d.limit.Count) == 0
 		isPlain := d.limit.Unit != Distinct && !d.needsResponse() && !d.canNeverPass()
-		return !isExact || !isPlain || d.rule != demands[0].rule || !slices.Equal(d.caller, demands[0].caller)
+		return !isExact || !isPlain
 	}
 	_, isBlocked := m.blockOf(request, via, now)
-	if len(demands) == 0 || demands[0].rule.Delay == 0 || isBlocked || slices.ContainsFunc(demands, isUnpredictable) {
+	if len(demands) != 1 || demands[0].rule.Delay == 0 || isBlocked || slices.ContainsFunc(demands, isUnpredictable) {
 		return nil, false
 	}
 	allPass := func(t time.Time) bool {

@@ -47,7 +47,8 @@ func (d demand) state(now time.Time, isAllowed bool) State {
 		hasMore := func(t time.Time) bool { return d.limit.Size()-d.counter.used(d.limit, t) > s.Remaining }
 		s.Reset = d.span(timeUntil(now, hasMore), lockout)
 	}
-	if used > d.counter.withoutReservations().used(d.limit, now) {
+	hasReservations := used > d.counter.withoutReservations().used(d.limit, now)
+	if hasReservations {
 		s.Reset.Min = 0 // a refund may come at any time
 	}
 	if d.limit.Unit == Concurrent {
@@ -60,6 +61,8 @@ func (d demand) state(now time.Time, isAllowed bool) State {
 	if d.limit.Unit != Distinct && d.isHeldByReservations(now) && lockout < s.Wait.Max {
 		s.Wait = Span{max(time.Millisecond, lockout), max(min(s.Wait.Max, retryHint), lockout)}
 		s.IsHint = true
+	} else if hasReservations && lockout < s.Wait.Max {
+		s.Wait.Min, s.IsHint = max(time.Millisecond, lockout), true // it may assume that they are refunded
 	}
 	return s
 }
