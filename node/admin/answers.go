@@ -139,6 +139,9 @@ type Fault struct {
 // A History is what callers have asked before the last minute.
 type History = history.Result
 
+// A HistoryGap is usage that a History may lack.
+type HistoryGap = history.Gap
+
 // An Explanation says how the next request of a caller would be answered, and why.
 type Explanation struct {
 	node.Explanation

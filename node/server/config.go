@@ -152,8 +152,8 @@ type Config struct {
 	// 6.
 	LogDenials int
 
-	// UsageKeys is the number of keys per day that the usage history keeps. 100,000 keys take 50 MB
-	// more than the default. It must be the same on all nodes. Default: 10,000.
+	// UsageKeys is the number of customers for which usage reports are exact. 100,000 need 1 GiB of
+	// memory. It must be the same on all nodes. Default: 10,000.
 	UsageKeys int
 
 	// CustomerPages is the URL at which customers reach the check port. It enables links to a page

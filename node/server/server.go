@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/certificate"
+	"github.com/stint-limiter/stint/node/internal/history"
 	"github.com/stint-limiter/stint/node/internal/members"
 	"github.com/stint-limiter/stint/node/internal/noticer"
 	"github.com/stint-limiter/stint/node/internal/notices"
@@ -129,8 +130,8 @@ func Start(c Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.policies.Tell(s.node.SetPolicies)
-	s.checker = steered{s.node, s.records, usage.NewRecorder(time.Now()), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage")), &s.steerer.watchers}
-	s.historian = newHistorian(&s.c, s.checker.usage, s.logger("usage"))
+	s.checker = steered{s.node, s.records, usage.NewRecorder(time.Now(), history.Capacity(c.UsageKeys).Customers), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage")), &s.steerer.watchers}
+	s.historian = s.startHistorian()
 	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
 	if c.GRPC {
 		s.doors.openGRPC(s.healthForGubernator)

@@ -49,6 +49,7 @@ func (s *Server) Stop(drain time.Duration) error {
 	if !s.c.NoNetwork {
 		s.finishDoors(ctx, drain, keep)
 	}
+	s.historian.handOver(ctx, s.c.LeaveTimeout/5)
 	s.saving.Go(s.historian.stop)
 	s.notices.Stop(ctx)
 	keep(s.node.Leave(ctx))

@@ -38,7 +38,12 @@ func (s steered) record(r *transport.Request) {
 func (s steered) recordIn(list []usage.Answer, r *transport.Request) {
 	for i := range min(len(r.Checks), len(r.Decisions)) {
 		c, d := &r.Checks[i], &r.Decisions[i]
-		if c.Hits == 0 || c.GivesBack() != r.Undo || c.Op == bucket.Settle || c.Op != bucket.Ask && d.Repeat {
+		if !r.Undo && (c.Op == bucket.Settle || c.GivesBack()) {
+			s.recordCorrection(c, d)
+			continue
+		}
+		isPeek := c.Hits == 0 && c.Op != bucket.Reserve && c.Op != bucket.Undo
+		if isPeek || c.GivesBack() != r.Undo || (c.Op != bucket.Ask && d.Repeat) {
 			continue // it spends nothing
 		}
 		by, key := decidedBy(c, d), shownKey(c)
@@ -78,6 +83,26 @@ func (s steered) recordIn(list []usage.Answer, r *transport.Request) {
 	s.usage.AddAll(list)
 	clear(list)
 }
+
+// recordCorrection records what a settlement or a refund has changed of the cost of earlier requests.
+func (s steered) recordCorrection(c *transport.Check, d *transport.Decision) {
+	replaced, ok := d.Replaced()
+	if c.Op == bucket.Settle && !ok && d.Settled && !d.Repeat && c.Hits == 0 && !slices.ContainsFunc(c.Limits, countsHits) {
+		replaced, ok = 1, c.Refundable == bucket.RefundableAll // an outcome that does not count, under limits on requests
+	}
+	if !ok || (c.Op == bucket.Settle && c.Hits == bucket.AsReserved) {
+		return
+	}
+	change := max(c.Hits, 0) - replaced
+	for k := range c.Limits {
+		l := &c.Limits[k]
+		if change != 0 && (k == 0 || !sameRule(&c.Limits[k-1], l)) {
+			s.usage.Add(&usage.Answer{Key: shownKey(c), Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Corrects: true, Hits: change})
+		}
+	}
+}
+
+func countsHits(l transport.Limit) bool { return l.Unit == bucket.Hits }
 
 func sameRule(a, b *transport.Limit) bool { return a.Rule == b.Rule && a.Policy == b.Policy }
 

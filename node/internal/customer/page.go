@@ -78,7 +78,7 @@ func (d *Door) read(ctx context.Context, key string, now time.Time) *past {
 	}{{history.Hour, 24, func(r *Rule) *[]Use { return &r.Hours }}, {history.Day, 30, func(r *Rule) *[]Use { return &r.Days }}} {
 		first := now.UTC().Truncate(x.unit.Length()).Add(-time.Duration(x.n-1) * x.unit.Length())
 		result := d.History(ctx, &history.Query{From: first, To: now, Each: true, Unit: x.unit, Key: key})
-		p.incomplete = p.incomplete || len(result.Absent)+len(result.Failed) > 0
+		p.incomplete = p.incomplete || len(result.Gaps) > 0
 		for _, period := range result.Periods {
 			for _, e := range period.Entries {
 				i := int(period.From.Sub(first) / x.unit.Length())

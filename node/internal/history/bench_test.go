@@ -17,8 +17,8 @@ func BenchmarkTurn(b *testing.B) {
 		"zipf":       rand.NewZipf(rng, 1.1, 10, 1_000_000).Uint64,
 	} {
 		b.Run(name, func(b *testing.B) {
-			r := usage.NewRecorder(monday)
-			h := New("", r, DayKeys, quiet)
+			h := newHistory("", DayKeys)
+			r := h.Recorder
 			now := monday
 			b.ReportAllocs()
 			for b.Loop() {

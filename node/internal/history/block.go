@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -15,14 +16,15 @@ import (
 
 // A block has the sums of one time as MessagePack, compressed by zlib, which adds a checksum:
 //
-//	[2, unseen, unseen hits,
+//	[3, unseen, unseen hits, the same two for customers,
 //	 [policy, rule, allowed, denied, hits, …],             for each rule
 //	 [key, rule, allowed, denied, hits, error, hits error, would deny, since, …]]   for each key; its rule is a place in the list above
 //
-// It is what the disk has, and what nodes send each other. Format 1 ends with the hits error. Disks have it from earlier releases, and nodes of these read no other.
+// It is what nodes answer with, and a shard of a stored block. Format 2 has no bounds for customers, and format 1 also ends with the hits
+// error. Disks have these from earlier releases, and nodes of those releases are answered in them.
 
 const (
-	blockFormat = 2
+	blockFormat = 3
 	ruleFields  = 5
 	// maxInflated and maxTotals bound what is in the blocks of one answer together. It has at most some 60,000 keys of 512 bytes.
 	maxInflated = 64 << 20
@@ -37,7 +39,16 @@ func newBounds() *bounds { return &bounds{maxInflated, maxTotals} }
 var errRoom = errors.New("decompressed size exceeds the limit")
 
 // keyFields is how many fields each key has, by format.
-var keyFields = [...]int{1: 7, 2: 9}
+var keyFields = [...]int{1: 7, 2: 9, 3: 9}
+
+// blockFields is how many fields a block has, by format.
+var blockFields = [...]int{1: 5, 2: 5, 3: 7}
+
+// A compressor takes about a megabyte.
+var compressors = sync.Pool{New: func() any {
+	z, _ := zlib.NewWriterLevel(nil, zlib.BestSpeed)
+	return z
+}}
 
 // encode returns the block of some sums.
 func encode(s *usage.Sums, format int) []byte {
@@ -46,15 +57,17 @@ func encode(s *usage.Sums, format int) []byte {
 		places[s.Rules[i].Rule] = int64(i)
 	}
 	var out bytes.Buffer // takes everything, so none of the errors below can be
-	z, _ := zlib.NewWriterLevel(&out, zlib.BestSpeed)
-	e := msgpack.NewEncoder(z)
+	e := msgpack.NewEncoder(&out)
 	ints := func(all ...int64) {
 		for _, n := range all {
 			_ = e.EncodeInt(n)
 		}
 	}
-	_ = e.EncodeArrayLen(5)
+	_ = e.EncodeArrayLen(blockFields[format])
 	ints(int64(format), s.Unseen, s.UnseenHits)
+	if format > 2 {
+		ints(s.CustomerBound().Requests, s.CustomerBound().Hits)
+	}
 	_ = e.EncodeArrayLen(len(s.Rules) * ruleFields)
 	for i := range s.Rules {
 		r := &s.Rules[i]
@@ -71,8 +84,17 @@ func encode(s *usage.Sums, format int) []byte {
 			ints(k.WouldDeny, k.Since)
 		}
 	}
+	return compress(out.Bytes())
+}
+
+func compress(plain []byte) []byte {
+	var out bytes.Buffer
+	z := compressors.Get().(*zlib.Writer)
+	defer compressors.Put(z)
+	z.Reset(&out)
+	_, _ = z.Write(plain)
 	_ = z.Close()
-	return out.Bytes()
+	return bytes.Clone(out.Bytes())
 }
 
 // decode reads a block, and takes what it unfolds to from the bounds. Of its keys it returns those that are wanted.
@@ -113,10 +135,15 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *boun
 		return s
 	}
 	n, format := array(), number()
-	if err == nil && (n != 5 || format < 1 || format > blockFormat) {
+	if err == nil && (format < 1 || format > blockFormat || n != blockFields[format]) {
 		return s, fmt.Errorf("read usage history block: unsupported format %d (this release reads 1 to %d)", format, blockFormat)
 	}
 	s.Unseen, s.UnseenHits = number(), number()
+	if format > 2 {
+		if bound := (usage.Bound{Requests: number(), Hits: number()}); bound != s.CustomerBound() {
+			s.UnseenCustomers = &bound
+		}
+	}
 	for n := array(); n > 0 && err == nil; n -= ruleFields {
 		total()
 		s.Rules = append(s.Rules, usage.RuleTotal{Rule: usage.Rule{Policy: text(), Rule: text()}, Counts: usage.Counts{Allowed: number(), Denied: number(), Hits: number()}})

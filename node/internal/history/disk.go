@@ -1,12 +1,10 @@
 package history
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -21,18 +19,19 @@ import (
 )
 
 const (
-	// MaxFile bounds the file of a node. When three quarters of it are full, the oldest blocks go before their time.
+	// MaxFile bounds the file of a node, for the default number of customers. When three quarters of it are full, the oldest blocks go before their time.
 	MaxFile = 384 << 20
 	// lockWait is how long a node waits for the process that has the file open. It may be about to end.
 	lockWait = 5 * time.Second
 )
 
-// A disk keeps blocks in a file, a bbolt database with a bucket for each unit.
+// A disk keeps blocks in a file, a bbolt database (records.go).
 //
 // Its methods may hang for as long as the disk does. So no caller of the node's may wait for them.
 type disk struct {
 	path string
-	max  int64 // MaxFile, or less in tests
+	node string // whose file it is
+	max  int64  // MaxFile, or less in tests
 	log  *slog.Logger
 
 	mu      sync.RWMutex // protects the rest; read holds it shared
@@ -127,106 +126,6 @@ func guard(f func() error) (err error) {
 		}
 	}()
 	return f()
-}
-
-// write stores blocks, and drops those that are too old.
-func (d *disk) write(blocks []*block, now time.Time) error {
-	if err := d.open(now); err != nil {
-		return err
-	}
-	update := func(blocks []*block, full bool) error {
-		return guard(func() error {
-			return d.db.Update(func(tx *bbolt.Tx) error { return d.update(tx, blocks, now, full || d.isFull(tx)) })
-		})
-	}
-	err := update(blocks, false)
-	for tries := 0; tries < 8 && errors.Is(err, bbolterrors.ErrMaxSizeReached); tries++ { // there is room, but in pieces that are too small
-		if err = update(nil, true); err == nil {
-			err = update(blocks, false)
-		}
-	}
-	if errors.Is(err, errDamaged) {
-		return errors.Join(err, d.setAside(now, err))
-	}
-	return err
-}
-
-// isFull reports whether three quarters of what the file may have are in use.
-func (d *disk) isFull(tx *bbolt.Tx) bool {
-	free := d.db.Stats()
-	return tx.Size()-int64(free.FreePageN+free.PendingPageN)*int64(d.db.Info().PageSize) > d.max/4*3
-}
-
-// update stores blocks, and drops those that are too old. If the file is full, it drops a sixteenth of the others too.
-func (d *disk) update(tx *bbolt.Tx, blocks []*block, now time.Time, full bool) error {
-	for u := range unitCount {
-		b, err := tx.CreateBucketIfNotExists([]byte(u.String()))
-		if err != nil {
-			return err
-		}
-		oldest := blockID{u, now.Add(-units[u].onDisk).Unix(), 0}.key()
-		surplus := 0
-		if full {
-			surplus = b.Inspect().KeyN/16 + 1
-		}
-		c := b.Cursor()
-		for k, _ := c.First(); k != nil && (string(k) < string(oldest) || surplus > 0); k, _ = c.First() {
-			if err := c.Delete(); err != nil {
-				return err
-			}
-			surplus--
-		}
-		for i := range blocks {
-			if blocks[i].unit == u {
-				if err := b.Put(blocks[i].key(), blocks[i].data); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// read calls visit for each block of the unit that began between two moments, in order. The data is good until visit returns.
-func (d *disk) read(u Unit, from, to int64, visit func(id blockID, data []byte) error) error {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	if d.db == nil {
-		if d.refused != nil {
-			return d.refused
-		}
-		return errNotOpen
-	}
-	return guard(func() error {
-		return d.db.View(func(tx *bbolt.Tx) error {
-			b := tx.Bucket([]byte(u.String()))
-			if b == nil {
-				return nil
-			}
-			c := b.Cursor()
-			end := string(blockID{u, to, 0}.key())
-			for k, v := c.Seek(blockID{u, from, 0}.key()); k != nil && string(k) < end; k, v = c.Next() {
-				if len(k) != blockKeySize {
-					return fmt.Errorf("%w: invalid block name %x", errDamaged, k)
-				}
-				if err := visit(blockID{u, int64(binary.BigEndian.Uint64(k)), binary.BigEndian.Uint64(k[8:])}, v); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	})
-}
-
-// oldest returns when the oldest block of each unit began. 0: there is none.
-func (d *disk) oldest() (oldest [unitCount]int64) {
-	for u := range unitCount {
-		_ = d.read(u, 0, math.MaxInt64, func(id blockID, _ []byte) error {
-			oldest[u] = id.start
-			return errors.New("the first one is enough")
-		})
-	}
-	return oldest
 }
 
 // size returns the bytes of the file.

@@ -1,9 +1,17 @@
-// Package history keeps what callers have asked: by minute, by hour and by day.
+// Package history keeps what callers have asked, by minute, by hour and by day, so that it can be
+// billed.
 //
-// Every ten seconds the node adds its newest counts (History.Turn). They go into the open minute, the open hour and the open day at once, so that a day is not made of
-// rounded hours. A time that has ended becomes a block: some bytes that do not change any more (block.go). Blocks are in memory until they are on disk.
+// Each start of a node is a run, and counts the requests that it receives. Every five seconds its
+// counts become a block (History.Turn). When a minute, an hour or a day has ended, the run sums its
+// finer blocks into one for that unit (rollup.go). A block never changes, and is named by its run,
+// its unit and its time. Copying one twice therefore does no harm.
 //
-// Once a minute a goroutine writes to the disk what is new (disk.go). Requests for old counts also read the disk. Nothing else waits for it.
+// Each node offers its blocks to the nodes that should have replicas (replicate.go), and does so one
+// last time when it leaves. All nodes also learn of every run, and of how many blocks it has made
+// each day (run.go). So they can name what is missing even if every copy is lost.
 //
-// Each node keeps what it was asked. The node that a person asks adds up the answers of all (Question, Answer).
+// A query first asks all nodes what they hold, and picks one node for each run (plan.go). Then it
+// adds up their answers (query.go).
+//
+// One goroutine writes new blocks to disk (save.go). Queries read the disk. Nothing else waits for it.
 package history

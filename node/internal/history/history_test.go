@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ var (
 
 const room = 1 << 20 // for an answer
 
-// slice returns ten seconds in which a key had some allowed requests under a rule, of two hits each, and one that was denied.
+// slice returns some seconds in which a key had some allowed requests under a rule, of two hits each, and one that was denied.
 func slice(begins time.Time, key string, rule usage.Rule, allowed int64) *usage.Slice {
 	c := usage.Counts{Allowed: allowed, Denied: 1, Hits: 2 * allowed}
 	return &usage.Slice{Begins: begins, Ends: begins.Add(usage.SliceTime), Sums: usage.Sums{
@@ -36,8 +37,35 @@ func slice(begins time.Time, key string, rule usage.Rule, allowed int64) *usage.
 // add takes in a slice that no recorder has made.
 func (h *History) add(s *usage.Slice) {
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.addLocked(s)
+	h.addSlice(s)
+	h.mu.Unlock()
+	h.Maintain(s.Ends)
+}
+
+var starts atomic.Uint64
+
+// newHistory returns the history of a new run of the node n0.
+func newHistory(path string, keys int) *History { return newRun("n0", path, keys) }
+
+func newRun(node, path string, keys int) *History {
+	began := monday.Add(-2 * time.Hour)
+	self := RunID{node, uint64(began.UnixNano()) + starts.Add(1)}
+	return New(Config{Self: self, Path: path, Keys: keys, Recorder: usage.NewRecorder(monday, Capacity(keys).Customers), Log: quiet}, began)
+}
+
+func sourceOf(h *History) Source {
+	return AskBy(func(ctx context.Context, question []byte) ([]byte, error) { return h.Reply(ctx, question, room) })
+}
+
+// asEarlierRelease returns a source that ignores what releases without replicas do not read.
+func asEarlierRelease(h *History, format int) Source {
+	return func(ctx context.Context, q Question) (Answer, error) {
+		q.Format, q.Runs, q.Sync, q.CatalogFrom, q.CatalogTo = format, nil, nil, 0, 0
+		if format < 2 {
+			q.Parts = 0
+		}
+		return h.Answer(ctx, q, room)
+	}
 }
 
 // ask asks some histories as the nodes of one cluster.
@@ -48,7 +76,7 @@ func ask(t *testing.T, now time.Time, q Query, nodes ...*History) Result {
 	}
 	sources := map[string]Source{}
 	for i, h := range nodes {
-		sources[fmt.Sprint("n", i)] = AskBy(func(ctx context.Context, question []byte) ([]byte, error) { return h.Reply(ctx, question, room) })
+		sources[fmt.Sprint("n", i)] = sourceOf(h)
 	}
 	return q.Ask(t.Context(), now, sources, nil)
 }
@@ -66,7 +94,7 @@ func rows(r Result, layout string) string {
 
 // The same requests can be seen by minute, by hour, by day and as a total, of all nodes, and by rule.
 func TestUnits(t *testing.T) {
-	a, b := New("", usage.NewRecorder(monday), DayKeys, quiet), New("", usage.NewRecorder(monday), DayKeys, quiet)
+	a, b := newHistory("", DayKeys), newHistory("", DayKeys)
 	morning := monday.Add(10 * time.Hour)
 	a.add(slice(morning, "user=1", search, 5))
 	a.add(slice(morning.Add(50*time.Second), "user=1", search, 1))
@@ -104,8 +132,8 @@ func TestUnits(t *testing.T) {
 
 // A request is taken back in the minute after its own, which has so many busier keys that a block has no room for all.
 func TestTakenBackAfterTheMinute(t *testing.T) {
-	r := usage.NewRecorder(monday)
-	h := New("", r, DayKeys, quiet)
+	h := newHistory("", DayKeys)
+	r := h.Recorder
 	now := monday.Add(2 * time.Minute)
 	answer := usage.Answer{Key: []byte("user=x"), Rule: search, Allowed: true, Hits: 5000}
 	check := func(when string) {
@@ -132,21 +160,21 @@ func TestTakenBackAfterTheMinute(t *testing.T) {
 
 // A node that does not answer is named, and the others are counted.
 func TestSilentNode(t *testing.T) {
-	h := New("", usage.NewRecorder(monday), DayKeys, quiet)
+	h := newHistory("", DayKeys)
 	h.add(slice(monday, "user=1", search, 5))
 	q := Query{From: monday, To: monday.Add(time.Hour)}
 	r := q.Ask(t.Context(), q.To, map[string]Source{
 		"here":   func(ctx context.Context, q Question) (Answer, error) { return h.Answer(ctx, q, room) },
 		"silent": func(context.Context, Question) (Answer, error) { return Answer{}, errors.New("no answer") },
-	}, []string{"gone (dead)"})
-	if r.Nodes != 1 || fmt.Sprint(r.Absent) != "[gone (dead) silent (no response)]" || rows(r, "15") != "00 user=1 search 5/1/10" {
+	}, nil)
+	if r.Nodes != 1 || fmt.Sprint(r.Absent) != "[silent (no response)]" || r.Complete || rows(r, "15") != "00 user=1 search 5/1/10" {
 		t.Errorf("%+v", r)
 	}
 }
 
 // Memory has the hour in which the last 7 days begin.
 func TestFirstHourInMemory(t *testing.T) {
-	h := New("", usage.NewRecorder(monday), DayKeys, quiet)
+	h := newHistory("", DayKeys)
 	now := monday.AddDate(0, 0, 7).Add(11*time.Hour + 20*time.Minute)
 	h.add(slice(monday.Add(11*time.Hour+30*time.Minute), "user=1", search, 5))
 	h.add(slice(now, "user=2", login, 1))
@@ -159,7 +187,7 @@ func TestFirstHourInMemory(t *testing.T) {
 // After a restart the history goes on, and a day that was interrupted is one day. What is too old goes.
 func TestDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "n0.usage")
-	open := func() *History { return New(path, usage.NewRecorder(monday), DayKeys, quiet) }
+	open := func() *History { return newHistory(path, DayKeys) }
 	save := func(h *History, now time.Time) {
 		t.Helper()
 		if err := h.Save(now); err != nil {
@@ -215,7 +243,7 @@ func TestBrokenDisk(t *testing.T) {
 	q := Query{From: monday, To: now}
 	fill := func(damage func(file []byte) []byte) *History {
 		t.Helper()
-		h := New(path, usage.NewRecorder(monday), DayKeys, quiet)
+		h := newHistory(path, DayKeys)
 		h.add(slice(monday, "user=1", search, 5))
 		if err := errors.Join(h.Save(now), h.Close()); err != nil {
 			t.Fatal(err)
@@ -227,7 +255,7 @@ func TestBrokenDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return New(path, usage.NewRecorder(monday), DayKeys, quiet)
+		return newHistory(path, DayKeys)
 	}
 	for name, damage := range map[string]func([]byte) []byte{
 		"another file": func([]byte) []byte { return []byte(strings.Repeat("counts", 10_000)) },
@@ -265,7 +293,7 @@ func TestBrokenDisk(t *testing.T) {
 	if err := os.Symlink("/dev/full", path); err != nil {
 		t.Fatal(err)
 	}
-	h := New(path, usage.NewRecorder(monday), DayKeys, quiet)
+	h := newHistory(path, DayKeys)
 	h.add(slice(monday, "user=1", search, 5))
 	if err := h.Save(now); !errors.Is(err, syscall.ENOSPC) || h.Stats().Failures != 1 {
 		t.Errorf("a full disk takes the history: %v", err)
@@ -280,7 +308,7 @@ func TestBrokenDisk(t *testing.T) {
 	if err := errors.Join(h.Save(now), h.Close()); err != nil {
 		t.Fatal(err)
 	}
-	h = New(path, usage.NewRecorder(monday), DayKeys, quiet)
+	h = newHistory(path, DayKeys)
 	if err := h.Save(now); err != nil {
 		t.Fatal(err)
 	}
@@ -290,40 +318,43 @@ func TestBrokenDisk(t *testing.T) {
 	}
 }
 
-// The file does not grow beyond its bound: the oldest blocks make room.
+// The file does not grow beyond its bound. Hours make room before the days that are billed.
 func TestFileIsBounded(t *testing.T) {
-	h := New(filepath.Join(t.TempDir(), "n0.usage"), usage.NewRecorder(monday), DayKeys, quiet)
-	h.disk.max = 6 << 20
-	rng := rand.NewChaCha8([32]byte{})
-	noise := make([]byte, 50_000)
-	id := blockID{unit: Hour, start: monday.Unix()}
-	for i := range 300 { // 11 MB
-		_, _ = rng.Read(noise)
-		id.start += 3600
-		if err := h.disk.write([]*block{{id, noise[:25_000+rng.Uint64()%25_000]}}, monday.Add(time.Duration(i)*time.Hour)); err != nil {
-			t.Fatal(i, err)
+	h := newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys)
+	defer h.Close()
+	h.disk.max = 2 << 20
+	rng := rand.New(rand.NewPCG(1, 1))
+	keys := make([]string, 1500)
+	for i := range keys {
+		keys[i] = fmt.Sprintf("user=%x%x", rng.Uint64(), rng.Uint64())
+	}
+	const hours = 4 * 24
+	for i := range hours {
+		s := slice(monday.Add(time.Duration(i)*time.Hour), "user=1", search, 1)
+		for _, key := range keys {
+			s.Entries = append(s.Entries, usage.Entry{Key: key, Rule: search, Counts: usage.Counts{Denied: 1}})
 		}
+		h.add(s)
+		_ = h.Save(s.Ends) // a file that is full of gaps refuses a block, until more were dropped
 	}
-	id.start += 3600
-	if err := h.disk.write([]*block{{id, make([]byte, 500_000)}}, monday.Add(300*time.Hour)); err != nil {
-		t.Errorf("where only small blocks have made room, a large one is refused: %v", err)
+	now := monday.Add(hours * time.Hour)
+	h.Maintain(now)
+	if err := h.Save(now); err != nil || h.disk.size() > h.disk.max {
+		t.Errorf("Save = %v with a file of %d bytes, want nil and at most %d", err, h.disk.size(), h.disk.max)
 	}
-	if size := h.disk.size(); size > h.disk.max {
-		t.Errorf("the file has %d bytes, and may have %d", size, h.disk.max)
+	q := Query{From: monday, To: now, Key: "user=1"}
+	if r := ask(t, now, q, h); rows(r, "") != "user=1 search 96/96/192" || !r.Complete {
+		t.Errorf("the days have %q and the gaps %v, want all 96 requests", rows(r, ""), r.Gaps)
 	}
-	var kept int
-	err := h.disk.read(Hour, 0, id.start+1, func(last blockID, _ []byte) error { kept++; id.serial = uint64(last.start); return nil })
-	if err != nil || kept < 50 || id.serial != uint64(id.start) {
-		t.Errorf("%d blocks are left, %v", kept, err)
-	}
-	if err := h.Close(); err != nil {
-		t.Error(err)
+	q.Each, q.Unit = true, Hour
+	if r := ask(t, now, q, h); r.Complete || !strings.Contains(r.Gaps[0].Reason, "no longer kept") {
+		t.Errorf("the hours have the gaps %v, want one for those that were dropped", r.Gaps)
 	}
 }
 
 // An answer that is too long for one message comes in parts, and nothing is lost by that.
 func TestLongAnswers(t *testing.T) {
-	h := New("", usage.NewRecorder(monday), DayKeys, quiet)
+	h := newHistory("", DayKeys)
 	const hours, keys = 30, 300
 	for i := range hours {
 		s := &usage.Slice{Begins: monday.Add(time.Duration(i) * time.Hour), Ends: monday.Add(time.Duration(i)*time.Hour + usage.SliceTime)}

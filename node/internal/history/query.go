@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,10 +29,16 @@ type Query struct {
 }
 
 const (
-	// maxPeriods and maxRows bound an answer.
+	// maxPeriods and minRows bound an answer. See Query.maxRows.
 	maxPeriods = 3000
-	maxRows    = 100_000
+	minRows    = 100_000
 )
+
+// maxRows returns how many rows all periods of a result may have together.
+func (q *Query) maxRows() int {
+	capacity := Capacity(q.DayKeys)
+	return max(minRows, capacity.Customers+capacity.Addresses)
+}
 
 // A Source asks a node.
 type Source func(context.Context, Question) (Answer, error)
@@ -45,11 +52,14 @@ type Result struct {
 	Begins *time.Time `json:"begins,omitempty"`
 	Nodes  int        `json:"nodes"`             // that have answered
 	Absent []string   `json:"missing,omitempty"` // members whose counts are missing
-	// InMemory names nodes without --data. They forget their history when they stop.
+	// InMemory names nodes without --data. Their history is lost if its replicas stop too.
 	InMemory []string `json:"in_memory,omitempty"`
 	// Failed says by node why what is on its disk is missing.
-	Failed  map[string]string `json:"failed,omitempty"`
-	Periods []ResultPeriod    `json:"periods"`
+	Failed map[string]string `json:"failed,omitempty"`
+	// Complete is true if nothing is known to be missing. Otherwise Gaps says what is.
+	Complete bool           `json:"complete"`
+	Gaps     []Gap          `json:"gaps,omitempty"`
+	Periods  []ResultPeriod `json:"periods"`
 }
 
 // A ResultPeriod is what the cluster was asked in some time.
@@ -92,11 +102,7 @@ func (q *Query) Check() error {
 func (q *Query) stretches(now time.Time) (list [][]Span) {
 	switch {
 	case !q.Each:
-		var all []Span
-		for _, s := range Cover(q.From, q.To, now) {
-			all = append(all, q.questions(s, 8*keysAtOnce)...)
-		}
-		return [][]Span{all}
+		return [][]Span{Cover(q.From, q.To, now)}
 	case q.Unit == Month:
 		from := q.From.UTC()
 		for from = time.Date(from.Year(), from.Month(), 1, 0, 0, 0, 0, time.UTC); from.Before(q.To); from = from.AddDate(0, 1, 0) {
@@ -104,19 +110,20 @@ func (q *Query) stretches(now time.Time) (list [][]Span) {
 			if end := Day.end(q.To); end.Before(to) {
 				to = end
 			}
-			list = append(list, q.questions(Span{Day, from, to}, 8*keysAtOnce))
+			list = append(list, []Span{{Day, from, to}})
 		}
 		return list
 	}
-	for _, s := range q.questions(Span{q.Unit, q.Unit.begin(q.From), q.Unit.end(q.To)}, 3*keysAtOnce) {
+	for _, s := range q.cut(Span{q.Unit, q.Unit.begin(q.From), q.Unit.end(q.To)}, 3*keysAtOnce) {
 		list = append(list, []Span{s})
 	}
 	return list
 }
 
-// questions cuts a span, so that a node reads or sends no more than so many keys for one answer.
-func (q *Query) questions(s Span, keys int) (list []Span) {
-	step := time.Duration(max(keys/s.Unit.heaviest(q.DayKeys), 1)) * s.Unit.Length()
+// cut cuts a span, so that a node of an earlier release reads or sends no more than so many keys for
+// one answer. Later releases say when they need that.
+func (q *Query) cut(s Span, keys int) (list []Span) {
+	step := time.Duration(max(keys/s.Unit.olderKeys(q.DayKeys), 1)) * s.Unit.Length()
 	for from := s.From; from.Before(s.To); from = from.Add(step) {
 		to := from.Add(step)
 		if to.After(s.To) {
@@ -127,47 +134,86 @@ func (q *Query) questions(s Span, keys int) (list []Span) {
 	return list
 }
 
-// Ask asks all nodes, by their names, and adds up their answers. A node that fails to answer once is not asked again. absent are members that cannot be asked.
-func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source, absent []string) Result {
+// Ask asks all nodes, by their names, and adds up their answers. A node that fails to answer once is
+// not asked again. absent has the states of the members that cannot be asked, by name.
+func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source, absent map[string]string) Result {
 	stretches := q.stretches(now)
-	last := stretches[len(stretches)-1]
-	to := last[len(last)-1].To
+	spans := slices.Concat(stretches...)
+	to := spans[len(spans)-1].To
 	if to.After(now) {
 		to = now // the present hour or day has not ended
 	}
-	g := gathering{query: q, nodes: maps.Clone(nodes), parts: map[string]int{}, totals: map[int64]*usage.Total{}, result: Result{From: stretches[0][0].From.UTC(), To: to.UTC(), Failed: map[string]string{}, Absent: absent}}
-	rows := q.Rows
-	if rows == 0 {
-		rows = math.MaxInt
+	g := gathering{query: q, nodes: maps.Clone(nodes), absent: map[string]string{}, parts: map[string]int{}, totals: map[int64]*usage.Total{}}
+	g.result = Result{From: spans[0].From.UTC(), To: to.UTC(), Failed: map[string]string{}}
+	maps.Copy(g.absent, absent)
+	var silent []string
+	g.plan, silent = makePlan(ctx, nodes, g.result.From, to)
+	for _, name := range silent {
+		delete(g.nodes, name)
+		g.absent[name] = noResponse
 	}
+	periods := len(stretches)
 	if q.Each {
 		g.result.Per = q.Unit.String()
-		rows = min(rows, maxRows/(1+int(q.To.Sub(q.From)/q.Unit.Length())))
 	}
-	rows = min(rows, maxRows)
+	if q.eachUnit() {
+		periods = 1 + int(q.To.Sub(q.From)/q.Unit.Length())
+	}
+	rows := q.maxRows() / periods
+	if q.Rows > 0 {
+		rows = min(rows, q.Rows)
+	}
 	for _, spans := range stretches {
 		g.start = spans[0].From.Unix()
 		for _, s := range spans {
 			g.ask(ctx, s)
 		}
-		g.finish(rows)
+		g.finish(rows, spans[len(spans)-1].To)
 	}
+	g.nameGaps(spans, now)
 	r := &g.result
 	r.Nodes = len(g.nodes)
 	if len(r.Failed) == 0 {
 		r.Failed = nil
 	}
-	slices.Sort(r.Absent)
 	slices.Sort(r.InMemory)
 	r.InMemory = slices.Compact(r.InMemory)
 	return *r
 }
 
+const noResponse = "no response"
+
+// nameGaps fills in what the result lacks. A member that cannot be asked is missing only where no
+// replica stands in for it.
+func (g *gathering) nameGaps(spans []Span, now time.Time) {
+	r := &g.result
+	gaps := append(r.Gaps, g.plan.gaps(spans, now)...)
+	for name, why := range r.Failed {
+		gaps = append(gaps, Gap{name, r.From, r.To, fmt.Sprintf(reasonDiskRead, why)})
+	}
+	for name, state := range g.absent {
+		isKnown := slices.ContainsFunc(gaps, func(gap Gap) bool { return gap.Node == name }) || g.plan.knows(name)
+		if !isKnown && state == noResponse {
+			gaps = append(gaps, Gap{name, r.From, r.To, reasonSilent})
+		}
+	}
+	r.Gaps = clip(gaps, r.From, r.To)
+	r.Complete = len(r.Gaps) == 0
+	for _, gap := range r.Gaps {
+		if _, hasFailed := r.Failed[gap.Node]; gap.Node != "" && !hasFailed {
+			r.Absent = append(r.Absent, fmt.Sprintf("%s (%s)", gap.Node, cmp.Or(g.absent[gap.Node], "in part")))
+		}
+	}
+	r.Absent = slices.Compact(r.Absent)
+}
+
 // A gathering is a query that is being answered.
 type gathering struct {
-	query *Query
-	nodes map[string]Source
-	start int64 // of the stretch
+	query  *Query
+	plan   *plan
+	nodes  map[string]Source
+	absent map[string]string // the states of the members that do not answer
+	start  int64             // of the stretch
 
 	mu     sync.Mutex     // protects the rest while several nodes answer
 	parts  map[string]int // in how many parts a node sends its keys
@@ -181,17 +227,26 @@ func (g *gathering) ask(ctx context.Context, s Span) {
 	var silent []string
 	for name, source := range g.nodes {
 		all.Go(func() {
-			if err := g.askOne(ctx, name, source, s); err != nil {
-				g.mu.Lock()
-				silent = append(silent, name)
-				g.mu.Unlock()
+			spans := []Span{s}
+			if g.plan.older[name] {
+				spans = g.query.cut(s, 8*keysAtOnce)
+			}
+			for _, span := range spans {
+				if err := g.askOne(ctx, name, source, span); err != nil {
+					g.mu.Lock()
+					defer g.mu.Unlock()
+					silent = append(silent, name)
+					return
+				}
 			}
 		})
 	}
 	all.Wait()
 	for _, name := range silent {
 		delete(g.nodes, name)
-		g.result.Absent = append(g.result.Absent, name+" (no response)")
+		g.absent[name] = noResponse
+		// The node may also have answered for replicas, so the gap is not limited to its own runs.
+		g.result.Gaps = append(g.result.Gaps, Gap{name, s.From.UTC(), g.result.To, reasonSilent})
 	}
 }
 
@@ -199,6 +254,7 @@ func (g *gathering) ask(ctx context.Context, s Span) {
 func (g *gathering) askOne(ctx context.Context, name string, source Source, s Span) error {
 	q := g.query
 	ask := Question{Format: blockFormat, Unit: s.Unit, From: s.From.Unix(), To: s.To.Unix(), Each: q.eachUnit(), ByRule: q.ByRule, Key: q.Key, Policy: q.Policy, Rule: q.Rule}
+	ask.Runs = g.plan.runsFor(name)
 	if q.Rows == 0 {
 		g.mu.Lock()
 		ask.Parts = max(g.parts[name], 1)
@@ -251,9 +307,10 @@ func (g *gathering) read(a *Answer, s Span, sums map[int64]*usage.Sums) error {
 			return err
 		}
 		if before := sums[start]; before != nil {
-			part.Entries, part.Unseen, part.UnseenHits = append(before.Entries, part.Entries...), max(before.Unseen, part.Unseen), max(before.UnseenHits, part.UnseenHits)
+			before.Join(&part)
+		} else {
+			sums[start] = &part
 		}
-		sums[start] = &part
 	}
 	return nil
 }
@@ -265,7 +322,7 @@ func (g *gathering) take(name string, a *Answer, sums map[int64]*usage.Sums, par
 	g.parts[name] = parts
 	for start, s := range sums {
 		if g.totals[start] == nil {
-			g.totals[start] = usage.NewTotal(maxRows)
+			g.totals[start] = usage.NewTotal(g.query.maxRows())
 		}
 		g.totals[start].Add(s)
 	}
@@ -281,8 +338,8 @@ func (g *gathering) take(name string, a *Answer, sums map[int64]*usage.Sums, par
 	}
 }
 
-// finish makes periods of the result of what was added up.
-func (g *gathering) finish(rows int) {
+// finish makes periods of the result of what was added up for a stretch, which ends at end.
+func (g *gathering) finish(rows int, end time.Time) {
 	q := g.query
 	for _, start := range slices.Sorted(maps.Keys(g.totals)) {
 		p := ResultPeriod{From: time.Unix(start, 0).UTC(), Entries: []Row{}}
@@ -294,11 +351,16 @@ func (g *gathering) finish(rows int) {
 			continue
 		}
 		var s usage.Sums
-		if q.Denied {
+		switch {
+		case q.Denied:
 			s = g.totals[start].Sums(math.MaxInt)
 			s.KeepDenied(rows)
-		} else {
+		case q.Rows > 0:
 			s = g.totals[start].Sums(rows)
+		default:
+			s = g.totals[start].All()
+			s.CutAddressesFirst(rows)
+			g.noteInexact(&s, p.From, end)
 		}
 		p.Unseen, p.UnseenHits = s.Unseen, s.UnseenHits
 		for _, e := range s.Entries {
@@ -310,4 +372,20 @@ func (g *gathering) finish(rows int) {
 		g.result.Periods = append(g.result.Periods, p)
 	}
 	clear(g.totals)
+}
+
+// noteInexact adds a gap if a period that should list every customer does not, or lists one inexactly.
+func (g *gathering) noteInexact(s *usage.Sums, from, end time.Time) {
+	q := g.query
+	isExact := s.CustomerBound() == usage.Bound{}
+	if q.Key != "" && len(s.Entries) > 0 {
+		isExact = !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return e.Error > 0 || e.HitsError > 0 })
+	}
+	if isExact {
+		return
+	}
+	if q.eachUnit() {
+		end = from.Add(q.Unit.Length())
+	}
+	g.result.Gaps = append(g.result.Gaps, Gap{From: from, To: end.UTC(), Reason: reasonInexact})
 }

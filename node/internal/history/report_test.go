@@ -1,7 +1,6 @@
 package history
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -36,7 +35,7 @@ func hits(p *ResultPeriod) (listed, unlisted int64) {
 
 // A report by month has each customer once. With the hits of keys that are not listed, it has all that was counted.
 func TestMonths(t *testing.T) {
-	a, b := New("", usage.NewRecorder(monday), DayKeys, quiet), New("", usage.NewRecorder(monday), DayKeys, quiet)
+	a, b := newHistory("", DayKeys), newHistory("", DayKeys)
 	a.add(slice(monday.Add(-time.Hour), "user=1", search, 5))
 	a.add(slice(monday, "user=1", search, 1))
 	b.add(slice(monday.Add(9*day), "user=1", search, 2))
@@ -52,29 +51,59 @@ func TestMonths(t *testing.T) {
 	}
 }
 
-// An operator may raise how many keys of a day are kept. A report has all of them, though they do not fit one message.
+// A report has every customer, though they do not fit one message. Past the bound it says how much
+// may be missing.
 func TestMoreKeysOfADay(t *testing.T) {
-	const keys = 25_000
 	now := monday.Add(day)
-	for most, want := range map[int]int{DayKeys: DayKeys, MaxDayKeys: keys} {
-		h := New("", usage.NewRecorder(monday), most, quiet)
+	for keys, isExact := range map[int]bool{45_000: true, 110_000: false} {
+		h := newHistory("", DayKeys)
 		h.add(crowd(monday, keys))
 		h.add(slice(now, "user=1", login, 1)) // ends the day
-		r := ask(t, now, Query{From: monday, To: now, Each: true, Unit: Month, DayKeys: most}, h)
-		listed, unlisted := hits(&r.Periods[0])
-		if n := len(r.Periods[0].Entries); n != want || listed+unlisted != keys*(keys+1)/2 || (unlisted == 0) != (want == keys) {
-			t.Errorf("of %d keys, %d are kept and %d listed, with %d hits and %d of others", keys, most, n, listed, unlisted)
+		r := ask(t, now, Query{From: monday, To: now, Each: true, Unit: Month}, h)
+		p := &r.Periods[0]
+		listed, unlisted := hits(p)
+		if listed+unlisted != int64(keys)*int64(keys+1)/2 || len(p.Entries) < min(keys, 40_000) {
+			t.Errorf("of %d keys, %d are listed, with %d hits and %d of others", keys, len(p.Entries), listed, unlisted)
 		}
-		if seen := r.Periods[0].Unseen; want == keys && seen != 0 {
-			t.Errorf("a key that is not listed may have had %d requests, and there is none", seen)
+		if r.Complete != isExact || (p.Unseen == 0) != isExact || (unlisted == 0) != isExact {
+			t.Errorf("with %d keys: gaps %v, unseen %d, %d hits unlisted; want exact: %v", keys, r.Gaps, p.Unseen, unlisted, isExact)
+		}
+	}
+}
+
+func TestAddressesDoNotPushCustomersOut(t *testing.T) {
+	const customers, addresses = 3000, 60_000
+	h := newHistory("", DayKeys)
+	rules := []usage.Rule{search, login, {Policy: "shop", Rule: "all"}}
+	for i := range addresses {
+		for range 2 { // each is busier than a customer
+			h.Recorder.Add(&usage.Answer{Key: fmt.Appendf(nil, "ip=10.0.%d.%d", i/256, i%256), Rule: search, Allowed: true, Hits: 1})
+		}
+		if i < customers*len(rules) {
+			h.Recorder.Add(&usage.Answer{Key: fmt.Append(nil, "customer=", i/len(rules)), Rule: rules[i%len(rules)], Allowed: true, Hits: 1})
+		}
+	}
+	for _, end := range []time.Duration{usage.SliceTime, 2 * time.Minute, 2 * day} {
+		now := monday.Add(end)
+		h.Turn(now)
+		h.Maintain(now)
+		r := ask(t, now, Query{From: monday, To: now}, h)
+		exact := 0
+		for _, e := range r.Periods[0].Entries {
+			if !usage.IsAddress(e.Key) && e.Hits == 1 && e.Error == 0 && e.HitsError == 0 {
+				exact++
+			}
+		}
+		if exact != customers*len(rules) || !r.Complete {
+			t.Errorf("after %v: %d exact rows of customers and the gaps %v, want %d and none", end, exact, r.Gaps, customers*len(rules))
 		}
 	}
 }
 
 // Who was denied, and whom a rule in the shadow would have denied, is kept with the time when that began. Nodes of an earlier release are answered as they understand it.
 func TestWhoWouldBeDenied(t *testing.T) {
-	r := usage.NewRecorder(monday)
-	h := New("", r, DayKeys, quiet)
+	h := newHistory("", DayKeys)
+	r := h.Recorder
 	shadow := usage.Rule{Policy: "shop", Rule: "new"}
 	for i := range 3 {
 		for range 4 {
@@ -96,12 +125,8 @@ func TestWhoWouldBeDenied(t *testing.T) {
 	if err != nil || len(s.Entries) != 2 || s.Entries[0].Allowed != 12 || s.Entries[0].WouldDeny != 0 {
 		t.Errorf("a question without a format is answered with %+v, %v", s, err)
 	}
-	early := func(ctx context.Context, q Question) (Answer, error) {
-		q.Format, q.Parts = 0, 0 // a node of an earlier release does not read them
-		return h.Answer(ctx, q, room)
-	}
 	q := Query{From: monday, To: now}
-	if got := rows(q.Ask(t.Context(), now, map[string]Source{"early": early}, nil), "15"); strings.Count(got, "12/0/12") != 2 {
+	if got := rows(q.Ask(t.Context(), now, map[string]Source{"early": asEarlierRelease(h, 0)}, nil), "15"); strings.Count(got, "12/0/12") != 2 {
 		t.Errorf("from an earlier node: %s", got)
 	}
 }

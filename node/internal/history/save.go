@@ -1,22 +1,12 @@
 package history
 
 import (
-	"log/slog"
+	"errors"
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/usage"
+	bbolterrors "go.etcd.io/bbolt/errors"
 )
-
-// New returns an empty history of what a recorder counts, with so many keys of each day. path is where it is kept on disk; "": in memory alone. It does not touch the disk
-// yet.
-func New(path string, r *usage.Recorder, dayKeys int, log *slog.Logger) *History {
-	h := &History{recorder: r, dayKeys: dayKeys, turns: make(chan struct{}, answering)}
-	if path != "" {
-		h.disk = &disk{path: path, max: MaxFile, log: log}
-	}
-	return h
-}
 
 // Stats are for metrics.
 type Stats struct {
@@ -26,6 +16,22 @@ type Stats struct {
 	Bytes    int64  // of the file
 }
 
+// A saveState is how the disk differs from the index.
+type saveState struct {
+	stats     Stats
+	isLoaded  bool // the index has the blocks of the file
+	hasNews   bool
+	isFailing bool
+	dropped   []blockID
+	writtenAt time.Time // of the last attempt
+	// fragmentation is how many bytes of the file have proved unusable.
+	fragmentation int64
+}
+
+// idleSaveEvery is how often the file learns that nothing was asked, which shortens the gap that a
+// crash leaves.
+const idleSaveEvery = time.Minute
+
 // Stats returns nil if the history is in memory alone. It never waits for the disk.
 func (h *History) Stats() *Stats {
 	if h.disk == nil {
@@ -33,32 +39,131 @@ func (h *History) Stats() *Stats {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s := h.stats
-	return &s
+	return new(h.saving.stats)
 }
 
-// Save writes to disk what is new, and what has failed before. It takes as long as the disk does, so only one goroutine calls it, and nothing waits for that.
+// Save writes to disk what is new, and what has failed before. It takes as long as the disk does, so
+// only one goroutine calls it, and nothing waits for that.
 func (h *History) Save(now time.Time) error {
 	if h.disk == nil {
 		return nil
 	}
-	list := h.unsaved()
-	err := h.disk.write(list, now)
-	size := h.disk.size()
+	err := h.load(now)
+	if err == nil {
+		err = h.write(now)
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.saving.isFailing = err != nil
+	if err == nil {
+		h.saving.stats.Saved = now
+		return nil
+	}
+	h.saving.stats.Failures++
+	h.saving.hasNews = true
+	if errors.Is(err, bbolterrors.ErrMaxSizeReached) {
+		h.saving.fragmentation = min(h.saving.fragmentation+h.disk.max/16, h.disk.max/2)
+	}
+	if errors.Is(err, errDamaged) {
+		h.forgetFile()
+	}
+	return err
+}
+
+// load opens the file, and adds what it has to the index.
+func (h *History) load(now time.Time) error {
+	h.mu.Lock()
+	isLoaded := h.saving.isLoaded
+	h.mu.Unlock()
+	if isLoaded {
+		return nil
+	}
+	stored, err := h.disk.load(now)
 	if err != nil {
-		h.stats.Failures++
-		for _, b := range list {
-			if o := &h.open[b.unit]; o.blockID == b.blockID {
-				o.unsaved = true
-			}
-		}
 		return err
 	}
-	h.ended = slices.DeleteFunc(h.ended, func(b *block) bool { return slices.Contains(list, b) })
-	h.stats = Stats{Saved: now, Saves: h.stats.Saves + 1, Failures: h.stats.Failures, Bytes: size}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	legacy := run{RunID: RunID{Node: h.Self.Node}, Through: h.runs[h.Self].Began, Ended: true}
+	for _, b := range stored.blocks {
+		if h.blocks[b.blockID] == nil {
+			h.index(b.blockID, b.slices, b.size)
+		}
+		if b.Run == legacy.RunID && b.Unit == Day {
+			legacy.Began = earlier(legacy.Began, b.Start)
+			legacy.addSlices(b.Start, 1)
+		}
+	}
+	for i := range stored.Runs {
+		h.runs.learn(&stored.Runs[i])
+	}
+	if stored.isOfEarlierRelease {
+		h.runs.learn(&legacy)
+	}
+	for u := range unitCount {
+		h.horizons[u] = max(h.horizons[u], stored.Horizons[u])
+	}
+	h.saving.isLoaded, h.saving.hasNews = true, true
 	return nil
+}
+
+func (h *History) write(now time.Time) error {
+	h.mu.Lock()
+	if !h.saving.hasNews && now.Sub(h.saving.writtenAt) < idleSaveEvery {
+		h.mu.Unlock()
+		return nil
+	}
+	var blocks []block
+	for _, b := range h.blocks {
+		if b.data != nil {
+			blocks = append(blocks, *b)
+		}
+	}
+	dropped := slices.Clone(h.saving.dropped)
+	state := state{Runs: h.runsSince(0), Horizons: h.horizons}
+	h.saving.hasNews, h.saving.writtenAt = false, now
+	h.mu.Unlock()
+
+	if err := h.disk.write(dropped, blocks, &state, now); err != nil {
+		return err
+	}
+	size := h.disk.size()
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.saving.dropped = h.saving.dropped[len(dropped):]
+	for i := range blocks {
+		if b := h.blocks[blocks[i].blockID]; b != nil && b.arrival == blocks[i].arrival {
+			h.unsavedBytes -= int64(len(b.data))
+			b.data = nil
+		}
+	}
+	h.saving.stats.Saves++
+	h.saving.stats.Bytes = size
+	return nil
+}
+
+// forgetFile removes the blocks of a file that was set aside from the index. Their runs stay, so
+// that reports use the replicas or name the gap.
+func (h *History) forgetFile() {
+	for _, b := range h.blocks {
+		if b.data == nil {
+			h.unindex(b)
+		}
+	}
+	h.saving.isLoaded, h.saving.dropped = false, nil
+}
+
+// runsSince returns copies of the runs that may have counted anything since a time.
+func (h *History) runsSince(since int64) []run {
+	var list []run
+	for _, r := range h.runs {
+		isOpen := !r.Ended && r.GoneAt == 0
+		if isOpen || max(r.Through, r.GoneAt) >= since {
+			list = append(list, r.clone())
+		}
+	}
+	return list
 }
 
 // Close closes the file.

@@ -2,7 +2,10 @@ package history
 
 import (
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/stint-limiter/stint/node/internal/usage"
 )
 
 // A Unit is how long the time of one block is. All units begin by UTC.
@@ -16,28 +19,41 @@ const (
 	unitCount
 	// Month is for people alone: it is made of days.
 	Month = unitCount
+	// sliceUnit is one slice of the recorder. Its blocks are kept only until their minute has one.
+	sliceUnit = Month + 1
 )
 
-// units says what is kept. A block has the `heaviest` keys of its time, and the totals of all rules.
-//
-// A key with a rule takes about 17 bytes in a block. So with a million busy keys the blocks on disk have 50 MB of minutes, 75 MB of hours and 125 MB of days.
+// levels are the units of stored blocks. Each is summed from the one before.
+var levels = []Unit{sliceUnit, Minute, Hour, Day}
+
+// units says how long blocks are kept.
 var units = [...]struct {
-	name             string
-	length           time.Duration
-	heaviest         int
+	name   string
+	length time.Duration
+	// olderKeys is how many keys nodes of earlier releases keep in a block.
+	olderKeys        int
 	onDisk, inMemory time.Duration
 }{
-	Minute: {"minute", time.Minute, 1000, 2 * day, 2 * time.Hour},
-	Hour:   {"hour", time.Hour, 3000, 62 * day, 7 * day},
-	Day:    {"day", day, DayKeys, 731 * day, 31 * day},
-	Month:  {name: "month", length: 31 * day},
+	Minute:    {"minute", time.Minute, 1000, 2 * day, 2 * time.Hour},
+	Hour:      {"hour", time.Hour, 3000, 62 * day, 7 * day},
+	Day:       {"day", day, DayKeys, 731 * day, 31 * day},
+	Month:     {name: "month", length: 31 * day},
+	sliceUnit: {name: "slice", length: time.Second},
 }
 
 const (
 	day = 24 * time.Hour
-	// DayKeys is how many keys of a day a node keeps unless New is told otherwise, and MaxDayKeys is the most.
+	// DayKeys is for how many customers a history is exact by default, and MaxDayKeys is the most.
 	DayKeys, MaxDayKeys = 10_000, 100_000
+	// rulesPerCustomer is under how many rules each of them can be counted, on average.
+	rulesPerCustomer = 5
 )
+
+// Capacity returns how many entries a block keeps if the history is for so many customers.
+func Capacity(keys int) usage.Capacity {
+	keys = max(keys, DayKeys)
+	return usage.Capacity{Addresses: keys, Customers: rulesPerCustomer * keys}
+}
 
 func (u Unit) String() string { return units[u].name }
 
@@ -47,13 +63,25 @@ func (u Unit) Length() time.Duration { return units[u].length }
 // begin returns when the unit began that has a moment in it.
 func (u Unit) begin(t time.Time) time.Time { return t.UTC().Truncate(units[u].length) }
 
-// heaviest returns how many keys of a unit are kept, if those of a day are dayKeys.
-func (u Unit) heaviest(dayKeys int) int {
+// olderKeys returns how many keys of a unit an earlier release keeps, if those of a day are dayKeys.
+func (u Unit) olderKeys(dayKeys int) int {
 	if u == Day {
 		return max(dayKeys, DayKeys)
 	}
-	return units[u].heaviest
+	return units[u].olderKeys
 }
+
+// coarser returns the levels above u, up to and including last.
+func (u Unit) coarser(last Unit) []Unit {
+	from, to := slices.Index(levels, u)+1, slices.Index(levels, last)+1
+	return levels[from:max(from, to)]
+}
+
+// isWithin reports whether u is the level last or a finer one.
+func (u Unit) isWithin(last Unit) bool { return slices.Index(levels, u) <= slices.Index(levels, last) }
+
+// startOf returns when the unit began that has a moment in it, both in Unix seconds.
+func (u Unit) startOf(second int64) int64 { return second - second%int64(u.Length()/time.Second) }
 
 // end returns the first end of a unit that is not before a moment.
 func (u Unit) end(t time.Time) time.Time { return u.begin(t.Add(u.Length() - 1)) }

@@ -13,18 +13,18 @@ import (
 func TestDamagedPageHeadersAllocateLittle(t *testing.T) {
 	now := time.Now()
 	newDisk := func() *disk {
-		return &disk{path: filepath.Join(t.TempDir(), "n.usage"), max: 4 << 20, log: slog.New(slog.DiscardHandler)}
+		return &disk{path: filepath.Join(t.TempDir(), "n.usage"), node: "n", max: 4 << 20, log: slog.New(slog.DiscardHandler)}
 	}
-	blocks := func(n int) (list []*block) {
+	blocks := func(n int) (list []block) {
 		for i := range n {
-			id := blockID{Minute, now.Unix() + int64(i), 1}
-			list = append(list, &block{blockID: id, data: bytes.Repeat([]byte{1}, 3000)})
+			id := blockID{RunID{"n", 1}, Minute, now.Unix() + int64(i), 0}
+			list = append(list, block{blockID: id, data: bytes.Repeat([]byte{1}, 3000)})
 		}
 		return list
 	}
 	good := newDisk()
 	for range 3 {
-		if err := good.write(blocks(6), now); err != nil {
+		if err := good.write(nil, blocks(6), &state{}, now); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -51,7 +51,7 @@ func TestDamagedPageHeadersAllocateLittle(t *testing.T) {
 			}
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			err := d.write(blocks(6), now)
+			err := d.write(nil, blocks(6), &state{}, now)
 			runtime.ReadMemStats(&after)
 			if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || allocated > 16<<20 {
 				t.Fatalf("write with byte %d of page %d damaged = %v and allocated %d MiB, want nil and at most 16 MiB",

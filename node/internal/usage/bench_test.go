@@ -27,7 +27,7 @@ func BenchmarkAdd(b *testing.B) {
 		}
 		b.Run(load.name, func(b *testing.B) {
 			const perSlice = 300_000 * int(SliceTime/time.Second)
-			r := NewRecorder(noon)
+			r := NewRecorder(noon, 0)
 			key := []byte("user=12345678")
 			i := 0
 			b.ReportAllocs()

@@ -9,14 +9,18 @@ import (
 )
 
 const (
-	// SliceTime is how often Turn is to be called.
-	SliceTime = 10 * time.Second
+	// SliceTime is how often Turn is to be called. A crash loses at most so much usage.
+	SliceTime = 5 * time.Second
 	// recentSlices are in a report beside the present one: together they are the last minute.
-	recentSlices = 5
+	recentSlices = 11
 	// parts share the keys, so that callers rarely wait for each other.
-	parts = 8
-	// perPart is how many keys a part keeps.
-	perPart = 1024
+	partsPerClass = 8
+	parts         = partsPerClass * int(classes)
+	// perPart is how many keys a part keeps of addresses. A part of customers begins smaller, and grows.
+	perPart        = 1024
+	firstCustomers = 128
+	// recentEntries bounds each of the slices that are kept for reports of the last minute.
+	recentEntries = 4096
 )
 
 // An Answer is what is recorded of one decision.
@@ -27,7 +31,9 @@ type Answer struct {
 	// WouldDeny says that the rule is in the shadow, and would have denied the request.
 	WouldDeny bool
 	// Undone takes an answer back that was recorded as allowed, in this slice or the one before.
-	Undone           bool
+	Undone bool
+	// Corrects says that this is no request: Hits are added to, or subtracted from, what earlier ones cost.
+	Corrects         bool
 	Hits             int64  // that the request costs if it is allowed
 	Limit, Remaining uint32 // 0 and 0: not known
 }
@@ -58,8 +64,20 @@ type Slice struct {
 	Sums
 }
 
-// NewRecorder returns one whose first slice begins now.
-func NewRecorder(now time.Time) *Recorder { return newRecorder(now, perPart) }
+// NewRecorder returns one whose first slice begins now. A slice is exact for so many entries of
+// customers.
+func NewRecorder(now time.Time, customerEntries int) *Recorder {
+	r := newRecorder(now, perPart)
+	share := customerEntries / partsPerClass
+	for i := range partsPerClass {
+		p := &r.parts[int(customers)*partsPerClass+i]
+		for _, s := range []**summary{&p.present, &p.before, &p.spare} {
+			*s = newSummary(r.seed, firstCustomers)
+			(*s).capacity = min(max(share+share/16, perPart), maxCounters) // keys do not spread evenly
+		}
+	}
+	return r
+}
 
 func newRecorder(now time.Time, perPart int) *Recorder {
 	r := &Recorder{seed: maphash.MakeSeed(), began: now, denied: streaks{}}
@@ -70,10 +88,14 @@ func newRecorder(now time.Time, perPart int) *Recorder {
 	return r
 }
 
+func partOf(key []byte, hash uint64) int {
+	return int(classOf(key))*partsPerClass + int(hash%partsPerClass)
+}
+
 // Add records an answer.
 func (r *Recorder) Add(a *Answer) {
 	hash := maphash.Bytes(r.seed, a.Key)
-	p := &r.parts[hash%parts]
+	p := &r.parts[partOf(a.Key, hash)]
 	p.mu.Lock()
 	p.present.add(hash, a, p.before)
 	p.mu.Unlock()
@@ -92,7 +114,7 @@ func (r *Recorder) AddAll(answers []Answer) {
 		var of [parts]uint64 // has a bit for each answer of a part
 		for i := range some {
 			hashes[i] = maphash.Bytes(r.seed, some[i].Key)
-			of[hashes[i]%parts] |= 1 << i
+			of[partOf(some[i].Key, hashes[i])] |= 1 << i
 		}
 		for i, left := range of {
 			if left == 0 {
@@ -126,10 +148,16 @@ func (r *Recorder) Turn(now time.Time) Slice {
 		p.spare = before
 		return sums
 	})
-	s.Sums.trim(MaxEntries)
 	r.denied.mark(&s)
 	r.totals = addRules(r.totals, s.Rules)
-	r.ended = append(r.ended, s)
+	recent := s
+	recent.Entries = slices.Clone(s.Entries)
+	if len(s.Entries) > recentEntries {
+		recent.Cut(recentEntries)
+		recent.Entries = slices.Clone(recent.Entries) // frees the rest
+	}
+	recent.trim(MaxEntries)
+	r.ended = append(r.ended, recent)
 	if len(r.ended) > recentSlices {
 		r.ended = append([]Slice(nil), r.ended[1:]...)
 	}
@@ -139,14 +167,17 @@ func (r *Recorder) Turn(now time.Time) Slice {
 // join puts the sums of all parts together. No key is in two of them.
 func (r *Recorder) join(of func(*part) Sums) Sums {
 	var all Sums
+	var bounds [classes]Bound
 	var entries [parts][]Entry
 	var rules [parts][]RuleTotal
 	for i := range r.parts {
 		s := of(&r.parts[i])
 		entries[i], rules[i] = s.Entries, s.Rules
 		all.TakenBack = append(all.TakenBack, s.TakenBack...)
-		all.Unseen, all.UnseenHits = max(all.Unseen, s.Unseen), max(all.UnseenHits, s.UnseenHits)
+		bound := &bounds[i/partsPerClass]
+		*bound = bound.max(Bound{s.Unseen, s.UnseenHits})
 	}
+	all.setBounds(bounds)
 	all.Entries, all.Rules = slices.Concat(entries[:]...), addRules(rules[:]...)
 	return all
 }

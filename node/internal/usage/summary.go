@@ -32,6 +32,7 @@ type summary struct {
 	counters  []counter // up to its capacity
 	keys      [][]byte  // of the counters. Those behind the last counter keep their memory
 	light     uint32
+	capacity  int // to which counters may grow
 	hand      int // the counter that drop has looked at last
 	// takenBack is what was taken back during the next slice from keys that have a counter here, by the counter's place.
 	takenBack map[int]Counts
@@ -65,8 +66,9 @@ type countedRule struct {
 	salt uint64 // makes the ids of a key differ by rule
 }
 
+// newSummary returns a summary with room for size keys, a power of two.
 func newSummary(seed maphash.Seed, size int) *summary {
-	return &summary{seed: seed, cells: make([]cell, cellsPerCounter*size), extraHits: make([]int64, cellsPerCounter*size), counters: make([]counter, 0, size), keys: make([][]byte, size), rulePlaces: map[Rule]int{}, takenBack: map[int]Counts{}}
+	return &summary{seed: seed, capacity: size, cells: make([]cell, cellsPerCounter*size), extraHits: make([]int64, cellsPerCounter*size), counters: make([]counter, 0, size), keys: make([][]byte, size), rulePlaces: map[Rule]int{}, takenBack: map[int]Counts{}}
 }
 
 // add counts an answer. hash is that of its key. before is the summary of the slice before.
@@ -81,6 +83,8 @@ func (s *summary) add(hash uint64, a *Answer, before *summary) {
 		total.Hits -= a.Hits
 		s.undo(id, a.Hits, before)
 		return
+	case a.Corrects:
+		n = Counts{Hits: a.Hits}
 	case a.Allowed:
 		n = Counts{Allowed: 1, Hits: a.Hits}
 	}
@@ -88,7 +92,7 @@ func (s *summary) add(hash uint64, a *Answer, before *summary) {
 	i := s.find(id)
 	if i < 0 {
 		at := s.cell(id)
-		if cell := &s.cells[at]; cell.requests < s.light {
+		if cell := &s.cells[at]; cell.requests < s.light && !a.Corrects {
 			cell.requests++
 			if n.Hits > 1 {
 				s.extraHits[at] += n.Hits - 1
@@ -186,6 +190,9 @@ func (s *summary) rule(r *Rule) int {
 // insert returns the place of a new counter.
 func (s *summary) insert(id uint64, rule int, key []byte) int {
 	i := len(s.counters)
+	if i == cap(s.counters) && i < s.capacity {
+		s.grow()
+	}
 	if i < cap(s.counters) {
 		s.counters = s.counters[:i+1]
 	} else {
@@ -197,6 +204,24 @@ func (s *summary) insert(id uint64, rule int, key []byte) int {
 	s.counters[i] = counter{id: id, rule: uint32(rule), missed: cell.requests, missedHits: s.hits(at), next: cell.first}
 	cell.first, cell.marks = uint16(i+1), cell.marks|mark(id)
 	return i
+}
+
+// maxCounters is what the links of a cell can name.
+const maxCounters = math.MaxUint16
+
+// grow doubles the room for counters. None was dropped yet, so the cells have no bounds to keep.
+func (s *summary) grow() {
+	size := min(2*cap(s.counters), s.capacity)
+	s.counters = append(make([]counter, 0, size), s.counters...)
+	s.keys = append(s.keys, make([][]byte, size-len(s.keys))...)
+	s.cells, s.extraHits = make([]cell, 2*len(s.cells)), make([]int64, 2*len(s.cells))
+	for i := range s.counters {
+		c := &s.counters[i]
+		cell := &s.cells[s.cell(c.id)]
+		c.next = cell.first
+		cell.first = uint16(i + 1)
+		cell.marks |= mark(c.id)
+	}
 }
 
 // drop takes the counter from a light key, and returns its place.

@@ -78,7 +78,7 @@ func TestBounds(t *testing.T) {
 func TestErrorsAreSmall(t *testing.T) {
 	const answers, busiest = 1_000_000, 1000
 	zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 1)), 1.1, 10, 1_000_000) // the smaller a key, the busier it is
-	r := NewRecorder(noon)
+	r := NewRecorder(noon, 0)
 	key := []byte("user=12345678")
 	for range answers {
 		binary.BigEndian.PutUint64(key[5:], zipf.Uint64())
@@ -100,7 +100,7 @@ func TestErrorsAreSmall(t *testing.T) {
 // Many answers at once are counted like one after the other.
 func TestAddAll(t *testing.T) {
 	const keys, answers = 50, 1000
-	r := NewRecorder(noon)
+	r := NewRecorder(noon, 0)
 	var all []Answer
 	for i := range answers {
 		all = append(all, Answer{Key: fmt.Append(nil, "user=", i%keys), Rule: search, Allowed: true, Hits: 2, Limit: answers, Remaining: uint32(i)})

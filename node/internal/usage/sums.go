@@ -86,22 +86,9 @@ type Sums struct {
 	Entries   []Entry // the heaviest keys
 	// Unseen and UnseenHits are the most requests and hits that a key without an entry can have had.
 	Unseen, UnseenHits int64
-	Rules              []RuleTotal // of all keys
-}
-
-// TakeBack subtracts what the next time has taken back.
-func (s *Sums) TakeBack(all []TakenBack) {
-	if len(all) == 0 {
-		return
-	}
-	counts := make(map[entryID]Counts, len(all))
-	for i := range all {
-		counts[entryID{all[i].Key, all[i].Rule}] = all[i].Counts
-	}
-	for i := range s.Entries {
-		e := &s.Entries[i]
-		e.takeBack(counts[entryID{e.Key, e.Rule}])
-	}
+	// UnseenCustomers is a lower bound than Unseen for keys that are not addresses, or nil.
+	UnseenCustomers *Bound
+	Rules           []RuleTotal // of all keys
 }
 
 // KeepDenied keeps the entries of keys that were denied, or that a rule in the shadow would have denied: the n with the most such requests, sorted.
@@ -132,12 +119,28 @@ func (s *Sums) Unlisted() (list []RuleTotal) {
 // Cut keeps the entries with the most requests, sorted, at most n.
 func (s *Sums) Cut(n int) {
 	s.sort()
+	s.truncate(n)
+}
+
+// CutAddressesFirst is like Cut, but leaves out customers only when no address is left.
+func (s *Sums) CutAddressesFirst(n int) {
+	s.sort()
+	if len(s.Entries) > n {
+		slices.SortStableFunc(s.Entries, func(a, b Entry) int { return cmp.Compare(classOf(b.Key), classOf(a.Key)) })
+		s.truncate(n)
+		s.sort()
+	}
+}
+
+func (s *Sums) truncate(n int) {
 	if len(s.Entries) <= n {
 		return
 	}
+	bounds := s.bounds()
 	for i := range s.Entries[n:] {
-		s.leaveOut(&s.Entries[n+i])
+		leaveOut(&bounds, &s.Entries[n+i])
 	}
+	s.setBounds(bounds)
 	s.Entries = s.Entries[:n:n]
 }
 
@@ -147,10 +150,11 @@ func (s *Sums) sort() {
 	})
 }
 
-// leaveOut raises Unseen and UnseenHits to what the key of an entry can have had.
-func (s *Sums) leaveOut(e *Entry) {
+// leaveOut raises the bound of an entry's class to what its key can have had.
+func leaveOut(bounds *[classes]Bound, e *Entry) {
 	requests, hits := e.most()
-	s.Unseen, s.UnseenHits = max(s.Unseen, requests), max(s.UnseenHits, hits)
+	bound := &bounds[classOf(e.Key)]
+	*bound = bound.max(Bound{requests, hits})
 }
 
 // trim drops entries that hardly say more than Unseen does, and keeps the `most` ones with the most requests in any case. Where all keys are equal, nearly all entries are
@@ -160,13 +164,15 @@ func (s *Sums) trim(most int) {
 		return
 	}
 	s.sort()
+	bounds := s.bounds()
 	light := s.Unseen + s.Unseen/4 + 1
 	kept := slices.DeleteFunc(s.Entries[most:], func(e Entry) bool {
 		requests, _ := e.most()
 		if requests <= light {
-			s.leaveOut(&e)
+			leaveOut(&bounds, &e)
 		}
 		return requests <= light
 	})
+	s.setBounds(bounds)
 	s.Entries = slices.Clone(s.Entries[:most+len(kept)])
 }

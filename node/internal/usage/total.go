@@ -14,9 +14,10 @@ import (
 type Total struct {
 	entries map[entryID]*addedEntry
 	rules   map[Rule]Counts
-	// unseen and unseenHits are the most that a key can have had which is not in entries.
-	unseen, unseenHits int64
-	most               int
+	// unseen is the most that a key can have had which is not in entries.
+	unseen             [classes]Bound
+	sizes              [classes]int
+	capacity           Capacity
 	leastLeft, dropped bool
 }
 
@@ -39,12 +40,16 @@ func Is(counted, key string) bool { return counted == key || idOf(counted, Rule{
 // addedEntry is an Entry whose Error lacks what the key may have had in sums without it: that is Total.unseen - present.
 type addedEntry struct {
 	Entry
-	present, presentHits int64
+	present Bound
 }
 
-// NewTotal returns an empty total. It keeps at least the `most` heaviest entries, and at most twice as many.
-func NewTotal(most int) *Total {
-	return &Total{entries: map[entryID]*addedEntry{}, rules: map[Rule]Counts{}, most: most}
+// NewTotal returns an empty total with the same capacity for both classes of keys. 0 is unlimited.
+func NewTotal(most int) *Total { return NewTotalFor(Capacity{most, most}) }
+
+// NewTotalFor returns an empty total. Of each class it keeps at least the heaviest entries that
+// fit its capacity, and at most twice as many.
+func NewTotalFor(capacity Capacity) *Total {
+	return &Total{entries: map[entryID]*addedEntry{}, rules: map[Rule]Counts{}, capacity: capacity}
 }
 
 // Add adds sums. Those of a later time come later.
@@ -55,8 +60,10 @@ func (t *Total) Add(s *Sums) {
 			a.takeBack(b.Counts)
 		}
 	}
-	t.unseen += s.Unseen
-	t.unseenHits += s.UnseenHits
+	bounds := s.bounds()
+	for class := range classes {
+		t.unseen[class] = t.unseen[class].plus(bounds[class])
+	}
 	for i := range s.Rules {
 		r := &s.Rules[i]
 		c := t.rules[r.Rule]
@@ -70,6 +77,7 @@ func (t *Total) Add(s *Sums) {
 		if a == nil {
 			a = &addedEntry{Entry: Entry{Key: id.key, Rule: id.rule}}
 			t.entries[id] = a
+			t.sizes[classOf(id.key)]++
 		}
 		a.Counts.add(&e.Counts)
 		a.Error += e.Error
@@ -78,51 +86,54 @@ func (t *Total) Add(s *Sums) {
 		if a.Since == 0 || e.Since != 0 && e.Since < a.Since {
 			a.Since = e.Since
 		}
-		a.present += s.Unseen
-		a.presentHits += s.UnseenHits
+		a.present = a.present.plus(bounds[classOf(id.key)])
 		if e.Limit > 0 && (!t.leastLeft || a.Limit == 0 || e.Remaining < a.Remaining) {
 			a.Limit, a.Remaining = e.Limit, e.Remaining
 		}
 	}
-	if t.most > 0 && len(t.entries) > 2*t.most {
-		t.cut()
+	for class := range classes {
+		if most := t.capacity.of(class); most > 0 && t.sizes[class] > 2*most {
+			t.cut(class, most)
+		}
 	}
 }
 
 // entry returns an entry with its whole error.
 func (t *Total) entry(a *addedEntry) Entry {
 	e := a.Entry
-	e.Error += t.unseen - a.present
-	e.HitsError += t.unseenHits - a.presentHits
+	absent := t.unseen[classOf(a.Key)].minus(a.present)
+	e.Error += absent.Requests
+	e.HitsError += absent.Hits
 	e.WouldDeny = min(e.WouldDeny, max(e.Allowed, 0)) // some may have been taken back
 	return e
 }
 
-// cut drops all but the heaviest entries. A dropped key may come back, so unseen grows to what it can have had.
-func (t *Total) cut() {
-	all := slices.Collect(maps.Values(t.entries))
+// cut drops all but the heaviest entries of a class. A dropped key may come back, so unseen grows to
+// what it can have had.
+func (t *Total) cut(class class, most int) {
+	all := slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(a *addedEntry) bool { return classOf(a.Key) != class })
 	slices.SortFunc(all, func(a, b *addedEntry) int { // by the most requests that each can have had. t.unseen is the same for all
-		return cmp.Compare(b.Requests()+b.Error-b.present, a.Requests()+a.Error-a.present)
+		return cmp.Compare(b.Requests()+b.Error-b.present.Requests, a.Requests()+a.Error-a.present.Requests)
 	})
-	left := Sums{Unseen: t.unseen, UnseenHits: t.unseenHits}
-	for _, a := range all[t.most:] {
+	raised := t.unseen
+	for _, a := range all[most:] {
 		e := t.entry(a)
-		left.leaveOut(&e)
+		leaveOut(&raised, &e)
 		delete(t.entries, entryID{a.Key, a.Rule})
 	}
-	for _, a := range all[:t.most] { // what these keys have had does not change
-		a.present += left.Unseen - t.unseen
-		a.presentHits += left.UnseenHits - t.unseenHits
+	for _, a := range all[:most] { // what these keys have had does not change
+		a.present = a.present.plus(raised[class].minus(t.unseen[class]))
 	}
-	t.unseen, t.unseenHits, t.dropped = left.Unseen, left.UnseenHits, true
+	t.unseen, t.sizes[class], t.dropped = raised, most, true
 }
 
-// HasMore reports whether more than n entries were added.
-func (t *Total) HasMore(n int) bool { return t.dropped || len(t.entries) > n }
+// HasDropped reports whether more entries were added than the total keeps.
+func (t *Total) HasDropped() bool { return t.dropped }
 
-// Sums returns what was added, with the n entries that have the most requests.
-func (t *Total) Sums(n int) Sums {
-	s := Sums{Unseen: t.unseen, UnseenHits: t.unseenHits, Entries: make([]Entry, 0, len(t.entries)), Rules: make([]RuleTotal, 0, len(t.rules))}
+// All returns what was added, with all entries that are kept, in no order.
+func (t *Total) All() Sums {
+	s := Sums{Entries: make([]Entry, 0, len(t.entries)), Rules: make([]RuleTotal, 0, len(t.rules))}
+	s.setBounds(t.unseen)
 	for _, a := range t.entries {
 		s.Entries = append(s.Entries, t.entry(a))
 	}
@@ -130,6 +141,12 @@ func (t *Total) Sums(n int) Sums {
 		s.Rules = append(s.Rules, RuleTotal{r, c})
 	}
 	slices.SortFunc(s.Rules, func(a, b RuleTotal) int { return a.Rule.Compare(b.Rule) })
+	return s
+}
+
+// Sums returns what was added, with the n entries that have the most requests.
+func (t *Total) Sums(n int) Sums {
+	s := t.All()
 	s.Cut(n)
 	return s
 }

@@ -69,7 +69,7 @@ func TestMillionKeys(t *testing.T) {
 			total := NewTotal(3000)
 			var recorders [nodes]*Recorder
 			for i := range recorders {
-				recorders[i] = NewRecorder(noon)
+				recorders[i] = NewRecorder(noon, 0)
 			}
 			for i := range requests {
 				key, allowed, hits := fmt.Sprint("user=", draw()), i%4 > 0, int64(1+rng.IntN(5)*rng.IntN(5))
@@ -106,7 +106,7 @@ func TestMillionKeys(t *testing.T) {
 
 // With few keys nothing is missing, and each rule of a key has counts of its own.
 func TestFewKeysAreExact(t *testing.T) {
-	r := NewRecorder(noon)
+	r := NewRecorder(noon, 0)
 	for i := range 3000 {
 		key := []byte(fmt.Sprint("user=", i%100))
 		r.Add(&Answer{Key: key, Rule: search, Allowed: true, Hits: 3, Limit: 9, Remaining: uint32(i)})
@@ -134,7 +134,7 @@ func TestFewKeysAreExact(t *testing.T) {
 func TestThousandsOfKeysAreExact(t *testing.T) {
 	const keys = 7000
 	for range 10 { // each recorder has hashes of its own
-		r := NewRecorder(noon)
+		r := NewRecorder(noon, 0)
 		for i := range keys {
 			r.Add(&Answer{Key: fmt.Append(nil, "user=", i), Rule: search, Allowed: true, Hits: 1})
 		}
@@ -191,7 +191,7 @@ func TestConcurrentUse(t *testing.T) {
 
 // A report is about the last minute. The totals of rules are those since the start.
 func TestOldRequestsAreForgotten(t *testing.T) {
-	r := NewRecorder(noon)
+	r := NewRecorder(noon, 0)
 	for s := range 200 {
 		if s%10 == 0 && s > 0 {
 			r.Turn(noon.Add(time.Duration(s) * time.Second))
@@ -212,7 +212,7 @@ func TestOldRequestsAreForgotten(t *testing.T) {
 
 // A report says since when a key is denied. Ten minutes without a denial end that.
 func TestSinceWhen(t *testing.T) {
-	r := NewRecorder(noon)
+	r := NewRecorder(noon, 0)
 	now := noon
 	turn := func(after time.Duration, denied bool) {
 		r.Add(&Answer{Key: []byte("k"), Rule: search, Allowed: !denied})
@@ -249,14 +249,14 @@ func TestMerge(t *testing.T) {
 
 // A request may be taken back in the next slice. Once the first slice is too old, only the second one is in the report. It has the rule below zero.
 func TestNoReportIsNegative(t *testing.T) {
-	r := NewRecorder(noon)
+	r := NewRecorder(noon, 0)
 	r.Add(&Answer{Key: []byte("k"), Rule: search, Allowed: true, Hits: 1})
 	r.Turn(noon.Add(SliceTime))
 	r.Add(&Answer{Key: []byte("k"), Rule: search, Undone: true, Hits: 1})
-	for s := range time.Duration(5) {
+	for s := range time.Duration(recentSlices) {
 		r.Turn(noon.Add((s + 2) * SliceTime))
 	}
-	got := Merge([]Report{r.Report(noon.Add(6*SliceTime+time.Second), nil)})
+	got := Merge([]Report{r.Report(noon.Add((recentSlices+1)*SliceTime+time.Second), nil)})
 	if len(got.Entries) != 0 || got.Allowed != 0 {
 		t.Errorf("%+v", got)
 	}

@@ -1,9 +1,11 @@
 package operate
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -26,7 +29,7 @@ const (
 func newUsage() *cobra.Command {
 	var by string
 	var rows uint
-	var denied, asCSV bool
+	var denied, asCSV, strict, attributes bool
 	cmd := &cobra.Command{
 		Use:   "usage",
 		Short: "Report usage per key over hours, days or months",
@@ -43,8 +46,8 @@ func newUsage() *cobra.Command {
   # Show totals per rule
   stint usage --since 7d --by rule
 
-  # Export a month as CSV
-  stint usage --since 2027-02-01 --until 2027-03-01 --per month --csv > feb.csv`,
+  # Export a month for billing, and fail if anything is missing
+  stint usage --since 2027-02-01 --until 2027-03-01 --csv --strict > feb.csv`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if rows == 0 && !asCSV && !ask.AsJSON() {
@@ -57,14 +60,22 @@ func newUsage() *cobra.Command {
 			if rows > 0 {
 				q.Set("rows", fmt.Sprint(rows))
 			}
-			return ask.Print(usageTimeout, "/v1/usage?"+q.Encode(), cmd.OutOrStdout(), func(answer *admin.History, w io.Writer) error {
-				u := usageTable{answer, by == "rule", denied}
-				if !asCSV {
-					return u.write(w)
-				}
+			u := usageTable{History: new(admin.History), byRule: by == "rule", denied: denied, attributes: attributes}
+			text, err := ask.JSON(usageTimeout, http.MethodGet, "/v1/usage?"+q.Encode(), nil, u.History)
+			switch {
+			case err != nil:
+			case ask.AsJSON():
+				err = ask.PrintJSON(cmd.OutOrStdout(), text)
+			case asCSV:
 				u.writeNotes(cmd.ErrOrStderr())
-				return u.forSpreadsheet().WriteCSV(w)
-			})
+				err = u.forSpreadsheet().WriteCSV(cmd.OutOrStdout())
+			default:
+				err = u.write(cmd.OutOrStdout())
+			}
+			if err == nil && strict && !u.Complete {
+				return exit.Failed.With(errors.New("the report is incomplete, or comes from a node whose release cannot tell"))
+			}
+			return err
 		},
 	}
 	f := cmd.Flags()
@@ -79,6 +90,8 @@ func newUsage() *cobra.Command {
 	f.BoolVar(&denied, "denied", false, "Report only keys that were denied or that a shadow rule would have denied, the most denied first.")
 	f.UintVar(&rows, "rows", 0, "`N` List this many keys per period. (default: 20 in the table, all stored keys in CSV and JSON)")
 	f.BoolVar(&asCSV, "csv", false, "Print the report as CSV.")
+	f.BoolVar(&attributes, "attributes", false, "Add a column to the CSV for each attribute of the keys, with its plain value.")
+	f.BoolVar(&strict, "strict", false, "Exit with status 1 if the report is incomplete or not exact for every customer.")
 	ask.JSONFlag(cmd, "")
 	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 	return cmd
@@ -87,7 +100,7 @@ func newUsage() *cobra.Command {
 // A usageTable shows a history.
 type usageTable struct {
 	*admin.History
-	byRule, denied bool
+	byRule, denied, attributes bool
 }
 
 func (u *usageTable) write(w io.Writer) error {
@@ -123,30 +136,17 @@ func (u *usageTable) write(w io.Writer) error {
 	return nil
 }
 
-// forSpreadsheet returns a table with a row for each key and rule. A row without a key has all keys together that have none, so the hits of all rows are those that the
-// nodes have counted. The column missing names nodes whose counts are missing.
-func (u *usageTable) forSpreadsheet() *show.Table {
-	ofKeys := func(heading string) string { return show.If(!u.byRule, heading) }
-	t := show.NewTable("from", ofKeys("key"), "policy", "rule", "allowed", "denied", "hits",
-		ofKeys("error"), ofKeys("hits_error"), ofKeys("unseen"), ofKeys("unseen_hits"), ofKeys("would_deny"), ofKeys("since"), "missing")
-	missing := strings.Join(append(slices.Sorted(maps.Keys(u.Failed)), u.Absent...), ", ")
-	for _, p := range u.Periods {
-		from := p.From.Format(time.RFC3339)
-		for _, e := range p.Entries {
-			since := show.If(e.Since > 0, time.UnixMilli(e.Since).UTC().Format(time.RFC3339))
-			t.Row(from, e.Key, e.Policy, e.Rule.Rule, e.Allowed, e.Denied, e.Hits, e.Error, e.HitsError, p.Unseen, p.UnseenHits, e.WouldDeny, since, missing)
-		}
-		for _, r := range p.Unlisted {
-			t.Row(from, "", r.Policy, r.Rule.Rule, r.Allowed, r.Denied, r.Hits, 0, 0, 0, 0, 0, "", missing)
-		}
-	}
-	return t
-}
-
 // writeNotes says what is missing in the counts.
 func (u *usageTable) writeNotes(w io.Writer) {
 	if len(u.Absent) > 0 {
 		fmt.Fprintf(w, "nodes not included: %s\n", some(u.Absent))
+	}
+	const mostGaps = 20
+	for _, gap := range u.Gaps[:min(len(u.Gaps), mostGaps)] {
+		fmt.Fprintf(w, "incomplete: %s: %s\n", describeGap(gap), show.Plain(gap.Reason))
+	}
+	if more := len(u.Gaps) - mostGaps; more > 0 {
+		fmt.Fprintf(w, "incomplete: %d more gaps; --json lists all\n", more)
 	}
 	for _, name := range slices.Sorted(maps.Keys(u.Failed)) {
 		fmt.Fprintf(w, "the history on the disk of %s is not included: %s\n", name, show.Plain(u.Failed[name]))
@@ -158,7 +158,7 @@ func (u *usageTable) writeNotes(w io.Writer) {
 		fmt.Fprintf(w, "the history begins at %s UTC\n", u.Begins.Format(show.MinuteLayout))
 	}
 	if len(u.InMemory) > 0 {
-		fmt.Fprintf(w, "history is not persisted on %s, and is lost when the node stops. Set --data to keep it\n", some(u.InMemory))
+		fmt.Fprintf(w, "history is not persisted on %s, and is lost if all nodes stop. Set --data to keep it\n", some(u.InMemory))
 	}
 }
 

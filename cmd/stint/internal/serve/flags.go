@@ -155,7 +155,7 @@ func (f *serveFlags) reportingFlags(fl *pflag.FlagSet) {
 	fl.IntVar(&f.LogDenials, "log-denials", server.DefaultLogDenials,
 		"`N` Log a sample of denied checks, in at most this many lines per minute. Use 0 to log none.")
 	fl.IntVar(&f.UsageKeys, "usage-keys", server.DefaultUsageKeys,
-		"`N` Keep this many keys per day in the usage history. The maximum, 100000, takes 50 MB more memory. It must be the same on every node.")
+		"`N` Keep usage reports exact for this many customers. The maximum, 100000, needs 1 GiB of memory. It must be the same on every node.")
 	fl.StringVar(&f.CustomerPages, "customer-pages", "",
 		"`URL` Serve pages that show customers their own limits and usage. URL is the public address of the check port, "+
 			"such as https://limits.example.com, and must be the same on every node.")

@@ -47,9 +47,13 @@ func cell(text string) string {
 			fmt.Fprintf(&out, "%%%02X", b)
 		}
 	}
-	first, _ := utf8.DecodeRuneInString(strings.TrimLeft(out.String(), " "))
+	return withoutFormula(out.String())
+}
+
+func withoutFormula(text string) string {
+	first, _ := utf8.DecodeRuneInString(strings.TrimLeft(text, " \t\r\n"))
 	if strings.ContainsRune("=+-@'＝＋－＠", first) {
-		return "'" + out.String()
+		return "'" + text
 	}
-	return out.String()
+	return text
 }

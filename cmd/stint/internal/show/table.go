@@ -16,12 +16,13 @@ import (
 type Table struct {
 	headings []string
 	rows     [][]string
+	plain    int // see KeepPlain
 }
 
 // NewTable returns a table with these headings. A column whose heading is "" is left out.
 func NewTable(headings ...string) *Table {
 	shown := slices.DeleteFunc(slices.Clone(headings), func(heading string) bool { return heading == "" })
-	return &Table{headings, [][]string{shown}}
+	return &Table{headings: headings, rows: [][]string{shown}}
 }
 
 // Row adds a row, with a cell for each heading.
@@ -35,11 +36,18 @@ func (t *Table) Row(cells ...any) {
 	t.rows = append(t.rows, row)
 }
 
+// KeepPlain makes WriteCSV leave the values of the last columns unencoded. They still cannot start a formula.
+func (t *Table) KeepPlain(columns int) { t.plain = columns }
+
 // WriteCSV writes the table as a file for a spreadsheet.
 func (t *Table) WriteCSV(w io.Writer) error {
-	for _, row := range t.rows {
+	for n, row := range t.rows {
 		for i := range row {
-			row[i] = cell(row[i])
+			if n > 0 && i >= len(row)-t.plain {
+				row[i] = withoutFormula(row[i])
+			} else {
+				row[i] = cell(row[i])
+			}
 		}
 	}
 	return csv.NewWriter(w).WriteAll(t.rows)

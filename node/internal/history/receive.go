@@ -1,0 +1,131 @@
+package history
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// A syncRequest is a message of replication. It has one of its fields.
+type syncRequest struct {
+	Runs   []run     `json:"runs,omitempty"`
+	Offer  []blockID `json:"offer,omitempty"`
+	Chunks []chunk   `json:"chunks,omitempty"`
+}
+
+// A chunk is a part of a block, which may be larger than a message.
+type chunk struct {
+	ID     blockID `json:"id"`
+	Offset int     `json:"offset"`
+	IsLast bool    `json:"last"`
+	Data   []byte  `json:"data"`
+}
+
+type syncReply struct {
+	Want     []blockID `json:"want,omitempty"`
+	IsBusy   bool      `json:"busy,omitempty"`
+	HasEnded bool      `json:"ended,omitempty"`
+}
+
+const (
+	// maxBlock is more than a block of the most customers takes.
+	maxBlock = 64 << 20
+	// maxIncoming bounds the blocks that are being received at one time.
+	maxIncoming = 4
+	// maxKnownRuns is a restart of each of 100 nodes in every week of the retention, twice over.
+	maxKnownRuns = 20_000
+	maxNodeName  = 64
+)
+
+func (id RunID) isValid() bool { return id.Node != "" && len(id.Node) <= maxNodeName }
+
+func (id blockID) isValid() bool {
+	isStored := slices.Contains(levels, id.Unit) && (id.Unit != sliceUnit || !id.Run.isLegacy())
+	return isStored && id.Run.isValid() && id.Start >= 0
+}
+
+// sync handles a message of replication.
+func (h *History) sync(message []byte) (Answer, error) {
+	var request syncRequest
+	if err := json.Unmarshal(message, &request); err != nil {
+		return Answer{}, fmt.Errorf("read usage message: %w", err)
+	}
+	reply, err := h.accept(&request)
+	if err != nil {
+		return Answer{}, err
+	}
+	encoded, err := json.Marshal(&reply)
+	return Answer{Sync: encoded}, err
+}
+
+func (h *History) accept(request *syncRequest) (reply syncReply, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i := range request.Runs {
+		r := &request.Runs[i]
+		hasRoom := len(h.runs) < maxKnownRuns || h.runs[r.RunID] != nil
+		if r.isValid() && r.RunID != h.Self && hasRoom && h.runs.learn(r) {
+			h.saving.hasNews = true
+		}
+	}
+	if len(request.Offer)+len(request.Chunks) == 0 {
+		return reply, nil
+	}
+	reply.HasEnded = h.runs[h.Self].Ended
+	if h.disk != nil && !h.saving.isFailing {
+		reply.IsBusy = !h.saving.isLoaded || h.unsavedBytes > h.scaled(maxMemory)
+	}
+	if reply.HasEnded || reply.IsBusy {
+		return reply, nil
+	}
+	for _, id := range request.Offer {
+		if h.wants(id) {
+			reply.Want = append(reply.Want, id)
+		}
+	}
+	for _, c := range request.Chunks {
+		if err := h.receive(c); err != nil {
+			return reply, err
+		}
+	}
+	if h.disk == nil && h.reading.TryLock() {
+		h.dropToFit()
+		h.reading.Unlock()
+	}
+	return reply, nil
+}
+
+// wants reports whether the history lacks a block, and would not drop it at once.
+func (h *History) wants(id blockID) bool {
+	switch {
+	case !id.isValid() || h.blocks[id] != nil:
+		return false
+	case !h.isRedundant(id):
+		return true
+	}
+	return id.Unit != sliceUnit && id.Start >= h.horizons[id.Unit]
+}
+
+func (h *History) receive(c chunk) error {
+	before := h.incoming[c.ID]
+	delete(h.incoming, c.ID)
+	if c.Offset == 0 {
+		before = nil
+	}
+	if !c.ID.isValid() || c.Offset != len(before) || c.Offset+len(c.Data) > int(min(maxBlock, h.scaled(maxMemory)/2)) {
+		return errors.New("a block of usage is invalid, too large for --usage-keys, or was interrupted")
+	}
+	data := append(before, c.Data...)
+	if !c.IsLast {
+		if len(h.incoming) >= maxIncoming {
+			clear(h.incoming) // their senders have failed, or will begin again
+		}
+		h.incoming[c.ID] = data
+		return nil
+	}
+	if content, err := unpack(data); err == nil {
+		h.put(c.ID, data, content.slices)
+	}
+	return nil
+}

@@ -1,0 +1,200 @@
+package history
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
+)
+
+// The file is a bbolt database with these buckets:
+//
+//	blocks              unit, start, run's start, serial, node → a block (shards.go)
+//	state               "state" → the runs and horizons as JSON
+//	minute, hour, day   start, serial → a block of an earlier release on this node
+//
+// The blocks of earlier releases stay where they are, so that those releases can still open the file.
+const (
+	blocksBucket = "blocks"
+	stateBucket  = "state"
+
+	legacyKeySize = 16
+	keyHeadSize   = 25
+)
+
+// A state is what the file has besides blocks.
+type state struct {
+	Runs     []run            `json:"runs"`
+	Horizons [unitCount]int64 `json:"horizons"`
+}
+
+// A fileIndex is what a file has, without the data of its blocks.
+type fileIndex struct {
+	state
+	blocks []block
+	// isOfEarlierRelease is set if an earlier release has written to the file.
+	isOfEarlierRelease bool
+}
+
+// place returns the bucket and the key of a block.
+func (d *disk) place(id blockID) (bucket, key []byte) {
+	order := binary.BigEndian
+	if id.Run == (RunID{Node: d.node}) {
+		return []byte(id.Unit.String()), order.AppendUint64(order.AppendUint64(nil, uint64(id.Start)), id.Serial)
+	}
+	key = []byte{byte(id.Unit)}
+	for _, n := range []uint64{uint64(id.Start), id.Run.Start, id.Serial} {
+		key = order.AppendUint64(key, n)
+	}
+	return []byte(blocksBucket), append(key, id.Run.Node...)
+}
+
+// idAt is the inverse of place.
+func (d *disk) idAt(bucket string, key []byte) (blockID, error) {
+	number := func(at int) uint64 { return binary.BigEndian.Uint64(key[at:]) }
+	if u, err := ParseUnit(bucket); err == nil && len(key) == legacyKeySize {
+		return blockID{Run: RunID{Node: d.node}, Unit: u, Start: int64(number(0)), Serial: number(8)}, nil
+	}
+	if bucket == blocksBucket && len(key) > keyHeadSize {
+		id := blockID{Run: RunID{string(key[keyHeadSize:]), number(9)}, Unit: Unit(key[0]), Start: int64(number(1)), Serial: number(17)}
+		if id.isValid() {
+			return id, nil
+		}
+	}
+	return blockID{}, fmt.Errorf("%w: invalid block name %x", errDamaged, key)
+}
+
+// load opens the file and lists what it has. A damaged file is set aside, and a new one begins.
+func (d *disk) load(now time.Time) (index fileIndex, err error) {
+	if err := d.open(now); err != nil {
+		return index, err
+	}
+	err = guard(func() error { return d.db.View(func(tx *bbolt.Tx) error { return d.list(tx, &index) }) })
+	if !errors.Is(err, errDamaged) {
+		return index, err
+	}
+	if err := d.setAside(now, err); err != nil {
+		return fileIndex{}, err
+	}
+	return fileIndex{}, d.open(now)
+}
+
+func (d *disk) list(tx *bbolt.Tx, index *fileIndex) error {
+	for _, name := range []string{blocksBucket, Minute.String(), Hour.String(), Day.String()} {
+		bucket := tx.Bucket([]byte(name))
+		if bucket == nil {
+			continue
+		}
+		index.isOfEarlierRelease = index.isOfEarlierRelease || name != blocksBucket
+		err := bucket.ForEach(func(key, data []byte) error {
+			id, err := d.idAt(name, key)
+			// A block with a damaged header counts no slices, so that a report uses a replica.
+			c, _ := unpack(data)
+			index.blocks = append(index.blocks, block{blockID: id, slices: c.slices * min(len(c.shards), 1), size: len(data)})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if bucket := tx.Bucket([]byte(stateBucket)); bucket != nil {
+		if err := json.Unmarshal(bucket.Get([]byte(stateBucket)), &index.state); err != nil {
+			return fmt.Errorf("%w: %w", errDamaged, err)
+		}
+	}
+	return nil
+}
+
+// write deletes and stores blocks, and replaces the state. A damaged file is set aside.
+func (d *disk) write(dropped []blockID, blocks []block, s *state, now time.Time) error {
+	if err := d.open(now); err != nil {
+		return err
+	}
+	update := func(blocks []block) error {
+		return guard(func() error { return d.db.Update(func(tx *bbolt.Tx) error { return d.update(tx, dropped, blocks, s) }) })
+	}
+	err := update(blocks)
+	if errors.Is(err, bbolterrors.ErrMaxSizeReached) && update(nil) == nil {
+		err = update(blocks) // the pages of deleted blocks are free only in the next transaction
+	}
+	if errors.Is(err, errDamaged) {
+		return errors.Join(err, d.setAside(now, err))
+	}
+	return err
+}
+
+func (d *disk) update(tx *bbolt.Tx, dropped []blockID, blocks []block, s *state) error {
+	put := func(name, key, value []byte) error {
+		bucket, err := tx.CreateBucketIfNotExists(name)
+		if err != nil {
+			return err
+		}
+		return bucket.Put(key, value)
+	}
+	for _, id := range dropped {
+		name, key := d.place(id)
+		if bucket := tx.Bucket(name); bucket != nil {
+			if err := bucket.Delete(key); err != nil {
+				return err
+			}
+		}
+	}
+	for _, b := range blocks {
+		name, key := d.place(b.blockID)
+		if err := put(name, key, b.data); err != nil {
+			return err
+		}
+	}
+	encoded, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return put([]byte(stateBucket), []byte(stateBucket), encoded)
+}
+
+// read calls f with the data of blocks, which is valid until f returns. It does not call f if the
+// file cannot be read. A block that the file lacks has no data, and causes an error.
+func (d *disk) read(ids []blockID, f func(data [][]byte)) error {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if d.db == nil {
+		return d.whyClosed()
+	}
+	return guard(func() error {
+		return d.db.View(func(tx *bbolt.Tx) (err error) {
+			data := make([][]byte, len(ids))
+			for i, id := range ids {
+				name, key := d.place(id)
+				if bucket := tx.Bucket(name); bucket != nil {
+					data[i] = bucket.Get(key)
+				}
+				if data[i] == nil {
+					err = errors.New("the file lacks a block")
+				}
+			}
+			f(data)
+			return err
+		})
+	})
+}
+
+// failure returns why the file is not open, or nil.
+func (d *disk) failure() error {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if d.db != nil {
+		return nil
+	}
+	return d.whyClosed()
+}
+
+func (d *disk) whyClosed() error {
+	if d.refused != nil {
+		return d.refused
+	}
+	return errNotOpen
+}

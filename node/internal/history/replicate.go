@@ -1,0 +1,350 @@
+package history
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A Member is a node of the cluster, as replication sees it.
+type Member struct {
+	RunID
+	Zone string
+	// IsLive is false for a member that has failed, and may still be serving behind a partition.
+	IsLive, IsLeaving bool
+	Source            Source
+}
+
+// A Replicator sends a history's blocks to the nodes that should have replicas. Only one goroutine
+// at a time uses it.
+type Replicator struct {
+	history *History
+	// replicas is how many nodes besides its own should have each run.
+	replicas int
+	peers    map[RunID]*peerState
+}
+
+// A peerState is what one member has accepted.
+type peerState struct {
+	offered map[RunID]uint64 // for each run, up to which arrival its blocks were offered
+	toldAt  time.Time        // when the member was last told of this run
+	// knowsAll is set once the member was told of all runs.
+	knowsAll bool
+	// isOlder is set if the member's release has no replicas of usage.
+	isOlder bool
+}
+
+// announceEvery is how often members without a replica are told how far this run has come.
+const announceEvery = time.Minute
+
+// NewReplicator returns a replicator that keeps so many replicas of each run.
+func NewReplicator(h *History, replicas int) *Replicator {
+	return &Replicator{history: h, replicas: replicas, peers: map[RunID]*peerState{}}
+}
+
+// Replicate brings all members up to date. members includes this node, and lacks those that have left.
+// What fails is repeated by the next call.
+func (r *Replicator) Replicate(ctx context.Context, members []Member, now time.Time) {
+	r.history.observe(members, now)
+	for id := range r.peers {
+		if !slices.ContainsFunc(members, func(m Member) bool { return m.RunID == id }) {
+			delete(r.peers, id)
+		}
+	}
+	r.send(ctx, members, now)
+}
+
+// HandOver sends all that this node holds to the members that stay. A member that fails is replaced
+// by the next. It returns an error if there are other members and none has accepted the blocks.
+func (r *Replicator) HandOver(ctx context.Context, members []Member, now time.Time) error {
+	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.RunID == r.history.Self || !m.IsLive })
+	for _, p := range r.peers {
+		p.toldAt = time.Time{}
+	}
+	var err error
+	for len(members) > 0 {
+		failed := r.send(ctx, members, now)
+		if len(failed) == 0 {
+			return nil
+		}
+		for id, why := range failed {
+			if !errors.Is(why, errBusy) || ctx.Err() != nil {
+				err = fmt.Errorf("%s: %w", id.Node, why)
+				members = slices.DeleteFunc(members, func(m Member) bool { return m.RunID == id })
+				continue
+			}
+			select {
+			case <-time.After(busyPause):
+			case <-ctx.Done():
+			}
+		}
+	}
+	return err
+}
+
+// busyPause is how long a member gets to write the blocks that it has received.
+const busyPause = 200 * time.Millisecond
+
+var (
+	errBusy  = errors.New("the node has not saved the previous blocks yet")
+	errOlder = errors.New("its release keeps no replicas of usage")
+	errEnded = errors.New("the node is stopping too")
+)
+
+// send updates the live members in parallel, and returns the errors of those that fail.
+func (r *Replicator) send(ctx context.Context, members []Member, now time.Time) map[RunID]error {
+	var live []Member
+	for _, m := range members {
+		if r.peers[m.RunID] == nil {
+			r.peers[m.RunID] = &peerState{offered: map[RunID]uint64{}}
+		}
+		if m.IsLive {
+			live = append(live, m)
+		}
+	}
+	due := r.assign(live)
+	failed := map[RunID]error{}
+	var mu sync.Mutex // protects failed
+	var all sync.WaitGroup
+	for _, m := range live {
+		peer := r.peers[m.RunID]
+		isDue := len(due[m.RunID]) > 0 || now.Sub(peer.toldAt) >= announceEvery
+		switch {
+		case m.RunID == r.history.Self || !isDue:
+		case peer.isOlder:
+			mu.Lock()
+			failed[m.RunID] = errOlder
+			mu.Unlock()
+		default:
+			all.Go(func() {
+				if err := r.update(ctx, m, peer, due[m.RunID], now); err != nil {
+					mu.Lock()
+					defer mu.Unlock()
+					failed[m.RunID] = err
+				}
+			})
+		}
+	}
+	all.Wait()
+	return failed
+}
+
+// assign returns for each member the runs that this node sends to it. A live run sends its own blocks.
+func (r *Replicator) assign(live []Member) map[RunID][]RunID {
+	self := r.history.Self
+	candidates := slices.DeleteFunc(slices.Clone(live), func(m Member) bool {
+		return r.peers[m.RunID].isOlder || (m.IsLeaving && m.RunID != self)
+	})
+	isLeaving := !slices.ContainsFunc(live, func(m Member) bool { return m.RunID == self })
+	due := map[RunID][]RunID{}
+	byNode := map[string][]Member{}
+	for _, id := range r.history.heldRuns() {
+		sendsItself := id != self && slices.ContainsFunc(candidates, func(m Member) bool { return m.RunID == id })
+		if sendsItself && !isLeaving {
+			continue
+		}
+		if byNode[id.Node] == nil {
+			byNode[id.Node] = holders(id.Node, candidates, 1+r.replicas)
+		}
+		for _, m := range byNode[id.Node] {
+			if m.RunID != id {
+				due[m.RunID] = append(due[m.RunID], id)
+			}
+		}
+	}
+	return due
+}
+
+// holders returns the n members that should hold the runs of a node: the node itself, then members of
+// other zones, in the order of rendezvous hashing.
+func holders(node string, candidates []Member, n int) []Member {
+	zone := ""
+	if i := slices.IndexFunc(candidates, func(m Member) bool { return m.Node == node }); i >= 0 {
+		zone = candidates[i].Zone
+	}
+	rank := func(m Member) int {
+		switch {
+		case m.Node == node:
+			return 0
+		case zone != "" && m.Zone == zone:
+			return 2
+		}
+		return 1
+	}
+	weight := func(m Member) uint64 {
+		hash := fnv.New64a()
+		_, _ = hash.Write([]byte(m.Node + "\x00" + node))
+		return hash.Sum64()
+	}
+	sorted := slices.SortedFunc(slices.Values(candidates), func(a, b Member) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(weight(a), weight(b)))
+	})
+	return sorted[:min(n, len(sorted))]
+}
+
+const (
+	// maxOffer and maxRuns bound the block names and the runs in one message.
+	maxOffer, maxRuns = 2000, 500
+	// maxChunk bounds the bytes of blocks in one message.
+	maxChunk = 512 << 10
+)
+
+// update sends a member the blocks of some runs that it lacks, and then what is known of the runs.
+// In that order, a crash in between leaves no run that promises more than has arrived.
+func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due []RunID, now time.Time) error {
+	h := r.history
+	h.mu.Lock()
+	var news []*block
+	for _, b := range h.blocks {
+		if b.arrival > peer.offered[b.Run] && slices.Contains(due, b.Run) {
+			news = append(news, b)
+		}
+	}
+	runs := []run{h.runs[h.Self].clone()}
+	for id, known := range h.runs {
+		hasNews := slices.ContainsFunc(news, func(b *block) bool { return b.Run == id })
+		if id != h.Self && (!peer.knowsAll || hasNews) {
+			runs = append(runs, known.clone())
+		}
+	}
+	h.mu.Unlock()
+	slices.SortFunc(news, func(a, b *block) int { return cmp.Compare(a.arrival, b.arrival) })
+
+	call := func(request *syncRequest) (syncReply, error) {
+		reply, err := callSync(ctx, m.Source, request)
+		peer.isOlder = errors.Is(err, errOlder)
+		return reply, err
+	}
+	for offer := range slices.Chunk(news, maxOffer) {
+		if err := r.offer(offer, call); err != nil {
+			return err
+		}
+		for _, b := range offer {
+			peer.offered[b.Run] = b.arrival
+		}
+	}
+	for some := range slices.Chunk(runs, maxRuns) {
+		if _, err := call(&syncRequest{Runs: some}); err != nil {
+			peer.knowsAll = false
+			return err
+		}
+	}
+	peer.toldAt, peer.knowsAll = now, true
+	return nil
+}
+
+// offer names blocks to a member, and sends those that it wants.
+func (r *Replicator) offer(blocks []*block, call func(*syncRequest) (syncReply, error)) error {
+	var request syncRequest
+	for _, b := range blocks {
+		request.Offer = append(request.Offer, b.blockID)
+	}
+	reply, err := call(&request)
+	if err != nil {
+		return err
+	}
+	var batch syncRequest
+	size := 0
+	for _, id := range reply.Want {
+		data := r.history.copyOf(id)
+		for offset := 0; offset < len(data); {
+			end := min(offset+maxChunk-size, len(data))
+			batch.Chunks = append(batch.Chunks, chunk{ID: id, Offset: offset, IsLast: end == len(data), Data: data[offset:end]})
+			size += end - offset
+			offset = end
+			if size < maxChunk {
+				continue
+			}
+			if _, err := call(&batch); err != nil {
+				return err
+			}
+			batch, size = syncRequest{}, 0
+		}
+	}
+	if size > 0 {
+		_, err = call(&batch)
+	}
+	return err
+}
+
+func callSync(ctx context.Context, source Source, request *syncRequest) (reply syncReply, err error) {
+	encoded, err := json.Marshal(request)
+	if err != nil {
+		return reply, err
+	}
+	answer, err := source(ctx, Question{Sync: encoded})
+	if err != nil {
+		return reply, err
+	}
+	if answer.Sync == nil {
+		return reply, errOlder
+	}
+	if err := json.Unmarshal(answer.Sync, &reply); err != nil {
+		return reply, err
+	}
+	switch {
+	case reply.IsBusy:
+		return reply, errBusy
+	case reply.HasEnded:
+		return reply, errEnded
+	}
+	return reply, nil
+}
+
+// heldRuns returns this run, and the others of which the history has blocks.
+func (h *History) heldRuns() []RunID {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	held := map[RunID]bool{h.Self: true}
+	list := []RunID{h.Self}
+	for id := range h.blocks {
+		if !held[id.Run] {
+			held[id.Run] = true
+			list = append(list, id.Run)
+		}
+	}
+	return list
+}
+
+// copyOf returns the data of a block, or nil if it is gone or cannot be read.
+func (h *History) copyOf(id blockID) (data []byte) {
+	h.reading.RLock()
+	defer h.reading.RUnlock()
+	h.mu.Lock()
+	var blocks []block
+	if b := h.blocks[id]; b != nil {
+		blocks = append(blocks, *b)
+	}
+	h.mu.Unlock()
+	if len(blocks) > 0 {
+		_ = h.read(blocks, func(found [][]byte) { data = bytes.Clone(found[0]) })
+	}
+	return data
+}
+
+// observe notes the runs of members that have not told of them, and the runs that are no members
+// any more.
+func (h *History) observe(members []Member, now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	isMember := map[RunID]bool{h.Self: true}
+	for _, m := range members {
+		isMember[m.RunID] = true
+		began := min(int64(m.Start/uint64(time.Second)), now.Unix()) // start IDs are times
+		if m.IsLive && h.runs.learn(&run{RunID: m.RunID, Began: began, Through: now.Unix(), Silent: true}) {
+			h.saving.hasNews = true
+		}
+	}
+	for id, r := range h.runs {
+		if !isMember[id] && !r.Ended && r.GoneAt == 0 {
+			r.GoneAt, h.saving.hasNews = now.Unix(), true
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package history
+
+import (
+	"cmp"
+	"maps"
+)
+
+// A RunID names one start of a node. Start 0 stands for everything that an earlier release has left
+// on the node's disk.
+type RunID struct {
+	Node  string `json:"node"`
+	Start uint64 `json:"start"`
+}
+
+func (id RunID) isLegacy() bool { return id.Start == 0 }
+
+func (id RunID) compare(other RunID) int {
+	return cmp.Or(cmp.Compare(id.Node, other.Node), cmp.Compare(id.Start, other.Start))
+}
+
+// A run is what all nodes know of one start of a node. Its times are Unix seconds.
+type run struct {
+	RunID
+	Began int64 `json:"began"`
+	// Through is until when the run's counts are in blocks.
+	Through int64 `json:"through"`
+	// Slices is how many slices with requests the run had, by the start of their day.
+	Slices map[int64]int `json:"slices,omitempty"`
+	// Ended is set if the node stopped gracefully, so that nothing follows Through.
+	Ended bool `json:"ended,omitempty"`
+	// GoneAt is when a run that has not ended was found to be no member any more.
+	GoneAt int64 `json:"gone_at,omitempty"`
+	// Silent is set if the run is known only from gossip. Earlier releases do not tell of theirs.
+	Silent bool `json:"silent,omitempty"`
+}
+
+func (r *run) clone() run {
+	copied := *r
+	copied.Slices = maps.Clone(r.Slices)
+	return copied
+}
+
+// merge takes in what another node knows of the same run. The order of merges does not matter.
+func (r *run) merge(other *run) {
+	if r.Silent != other.Silent {
+		if r.Silent {
+			*r = other.clone()
+		}
+		return
+	}
+	switch {
+	case other.Through > r.Through:
+		r.Through, r.GoneAt = other.Through, other.GoneAt
+	case other.Through == r.Through:
+		r.GoneAt = earlier(r.GoneAt, other.GoneAt)
+	}
+	r.Began = earlier(r.Began, other.Began)
+	r.Ended = r.Ended || other.Ended
+	for day, n := range other.Slices {
+		r.addSlices(day, n-r.Slices[day])
+	}
+}
+
+func (r *run) addSlices(day int64, n int) {
+	if n <= 0 {
+		return
+	}
+	if r.Slices == nil {
+		r.Slices = map[int64]int{}
+	}
+	r.Slices[day] += n
+}
+
+// A runSet has runs by their IDs.
+type runSet map[RunID]*run
+
+// learn merges what is known of a run. It reports whether more than the time has changed.
+func (s runSet) learn(r *run) bool {
+	known := s[r.RunID]
+	if known == nil {
+		s[r.RunID] = new(r.clone())
+		return true
+	}
+	before := known.clone()
+	known.merge(r)
+	isSame := known.Ended == before.Ended && known.Silent == before.Silent && known.GoneAt == before.GoneAt
+	return !isSame || !maps.Equal(known.Slices, before.Slices)
+}
+
+// earlier returns the earlier of two moments, of which 0 is none.
+func earlier(a, b int64) int64 {
+	if a == 0 || (b != 0 && b < a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,85 @@
+package usage
+
+// A class is a kind of keys with its own share of the memory. Anyone can make up addresses, so they
+// must not push customers out.
+type class int
+
+const (
+	addresses class = iota
+	customers       // all keys that are not a single address
+	classes
+)
+
+func classOf[Key string | []byte](key Key) class {
+	if !hasPrefix(key, "ip=") && !hasPrefix(key, "remote_address=") {
+		return customers
+	}
+	for i := range len(key) {
+		if key[i] == ',' {
+			return customers // an address together with another attribute
+		}
+	}
+	return addresses
+}
+
+func hasPrefix[Key string | []byte](key Key, prefix string) bool {
+	return len(key) >= len(prefix) && key[0] == prefix[0] && string(key[:len(prefix)]) == prefix
+}
+
+// IsAddress reports whether a key is only a client's IP address.
+func IsAddress(key string) bool { return classOf(key) == addresses }
+
+// A Capacity is how many entries are kept. A key has one entry for each rule.
+type Capacity struct {
+	Addresses, Customers int
+}
+
+func (c Capacity) of(class class) int {
+	if class == addresses {
+		return c.Addresses
+	}
+	return c.Customers
+}
+
+// A Bound is the most requests and hits that a key without an entry can have had.
+type Bound struct {
+	Requests, Hits int64
+}
+
+func (b Bound) max(other Bound) Bound {
+	return Bound{max(b.Requests, other.Requests), max(b.Hits, other.Hits)}
+}
+
+func (b Bound) plus(other Bound) Bound {
+	return Bound{b.Requests + other.Requests, b.Hits + other.Hits}
+}
+func (b Bound) minus(other Bound) Bound {
+	return Bound{b.Requests - other.Requests, b.Hits - other.Hits}
+}
+
+// CustomerBound returns the bound for keys that are not addresses. It is zero if they are exact.
+func (s *Sums) CustomerBound() Bound {
+	if s.UnseenCustomers != nil {
+		return *s.UnseenCustomers
+	}
+	return Bound{s.Unseen, s.UnseenHits}
+}
+
+func (s *Sums) bounds() [classes]Bound {
+	return [classes]Bound{addresses: {s.Unseen, s.UnseenHits}, customers: s.CustomerBound()}
+}
+
+func (s *Sums) setBounds(bounds [classes]Bound) {
+	all := bounds[addresses].max(bounds[customers])
+	s.Unseen, s.UnseenHits, s.UnseenCustomers = all.Requests, all.Hits, nil
+	if bounds[customers] != all {
+		s.UnseenCustomers = new(bounds[customers])
+	}
+}
+
+// Join adds the entries of other, which has other keys for the same time.
+func (s *Sums) Join(other *Sums) {
+	own, theirs := s.bounds(), other.bounds()
+	s.setBounds([classes]Bound{own[addresses].max(theirs[addresses]), own[customers].max(theirs[customers])})
+	s.Entries = append(s.Entries, other.Entries...)
+}
