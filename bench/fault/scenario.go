@@ -18,7 +18,7 @@
 //     (lost), and the load asks that node no more until it is back. A node that leaves by SIGTERM has no such excuse: it
 //     answers what it was asked.
 //
-// What it does not do: faults of disks and clocks, more machines than one, deciding what is promised: docs/guarantees.md
+// What it does not do: failing disks, faults of clocks, more machines than one, deciding what is promised: docs/guarantees.md
 // does, and the scenarios quote it.
 package fault
 
@@ -45,6 +45,8 @@ type Scenario struct {
 	prepare func(s *Stage)
 	// remembers says that the keys have limits that remember more than a count (memory.go).
 	remembers bool
+	// bills says that the usage report is compared with the load at the end (usage.go).
+	bills bool
 	// Lasts is about how long the story takes.
 	Lasts Span
 	// Some keys reach their limit during the story, after so much time under load. Zero: in the middle of the story.
@@ -78,15 +80,17 @@ func Scenarios() (all []Scenario) {
 		all = append(all, c)
 	}
 	add("calm", "no fault at all: what is wrong here is wrong with the harness, or with everything",
-		Scenario{Nodes: 3, Lasts: span(10, 5), story: calm})
+		Scenario{Nodes: 3, Lasts: span(10, 5), bills: true, story: calm})
 
 	// Members that come and go as operators have them do (stories_members.go).
 	add("join-leave", "a fourth and a fifth node join together, then leave together; each is ready within 5 s",
-		Scenario{Nodes: 3, Lasts: span(25, 15), story: joinLeave})
+		Scenario{Nodes: 3, Lasts: span(25, 15), bills: true, story: joinLeave})
 	add("rolling", "all nodes are restarted, one after the other",
-		Scenario{Nodes: 3, Lasts: span(35, 25), story: rolling})
+		Scenario{Nodes: 3, Lasts: span(35, 25), bills: true, story: rolling})
+	add("replace", "two of three machines are replaced by new ones, one after the other",
+		Scenario{Nodes: 3, Lasts: span(30, 20), bills: true, story: replace})
 	add("data", "the whole cluster is ended by SIGTERM and started again, with --data",
-		Scenario{Nodes: 3, Flags: []string{"--data", "DIR"}, Lasts: span(30, 20), story: data})
+		Scenario{Nodes: 3, Flags: []string{"--data", "DIR"}, Lasts: span(30, 20), bills: true, story: data})
 	drains := []string{"--drain", "5s"} // the default, which the harness shortens elsewhere
 	add("rolling-late", "all nodes are restarted, one after the other; callers hear of each 2 s late, and half of them make a connection for each check",
 		Scenario{Nodes: 3, Flags: drains, Lasts: span(50, 40), story: rollingLate})
@@ -101,7 +105,7 @@ func Scenarios() (all []Scenario) {
 	add("upgrade-kill", "two of four nodes are upgraded, then one of this build is killed, and one of the released build",
 		Scenario{Nodes: 4, Old: true, fromOld: true, loses: true, Lasts: span(60, 50), story: killMixed})
 	add("upgrade-data", "the whole cluster of the released build is ended by SIGTERM, and started as this one, with --data",
-		Scenario{Nodes: 3, Old: true, fromOld: true, Flags: []string{"--data", "DIR"}, Lasts: span(30, 25), story: upgradeData})
+		Scenario{Nodes: 3, Old: true, fromOld: true, Flags: []string{"--data", "DIR"}, Lasts: span(30, 25), bills: true, story: upgradeData})
 
 	// Nodes that nobody reaches, or that reach nobody (stories_unreached.go, stories_split.go).
 	for _, h := range hindrances() {
@@ -129,11 +133,13 @@ func Scenarios() (all []Scenario) {
 
 	// Members that crash (stories_crash.go).
 	add("kill-idle", "kill -9 of one of four after half a second without load; no check takes over 300 ms, plus eight round trips",
-		Scenario{Nodes: 4, loses: true, Lasts: span(25, 20), story: killIdle})
+		Scenario{Nodes: 4, loses: true, Lasts: span(25, 20), bills: true, story: killIdle})
 	add("lose-machine", "the machine of one of three goes dark, so no connection is refused; all its keys have a new holder within 2 s",
 		Scenario{Nodes: 3, Cuts: true, loses: true, Lasts: span(25, 20), story: loseMachine})
 	add("quick-restart", "the same, and it is started again within 200 ms",
-		Scenario{Nodes: 4, loses: true, Lasts: span(20, 15), story: quickRestart})
+		Scenario{Nodes: 4, loses: true, Lasts: span(20, 15), bills: true, story: quickRestart})
+	add("lose-disk", "kill -9 of one of three with --data, which starts again with an empty disk",
+		Scenario{Nodes: 3, Flags: []string{"--data", "DIR"}, loses: true, Lasts: span(30, 25), bills: true, story: loseDisk})
 	add("kill-load", "kill -9 of one of four under as much load as there can be",
 		Scenario{Nodes: 4, loses: true, Lasts: span(25, 20), story: func(s *Stage) { killLoad(s, s.node(1)) }})
 	add("lose-zone", "the same of the two nodes of a zone at once, out of five",

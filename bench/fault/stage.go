@@ -96,7 +96,8 @@ type Stage struct {
 	undecided bool
 	mid       uint32 // the COUNT that keys reach during the scenario
 	// stalls has how often each process had stood still when it was last asked.
-	stalls map[int]int
+	stalls  map[int]int
+	crashes []crash
 	// after has functions that run at the end, when the row has the account of the load.
 	after []func()
 }
@@ -173,6 +174,9 @@ func (s *Stage) play(c Scenario) {
 	s.countStalls()
 	for _, f := range s.after {
 		f()
+	}
+	if c.bills && err == nil {
+		err = try.Catch(s.compareUsage)
 	}
 	s.row.judge()
 	try.To(err)

@@ -69,6 +69,9 @@ func (s *Stage) kill(nodes ...*proc.Node) (from, till time.Duration) {
 	}
 	from = s.Load.Now()
 	together(len(nodes), func(i int) error { nodes[i].Kill(); return nil })
+	for _, n := range nodes {
+		s.crashes = append(s.crashes, crash{n.Name, s.Load.Now()})
+	}
 	return from, s.Load.Now()
 }
 

@@ -1,0 +1,89 @@
+package fault
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/bench/load"
+	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/bench/try"
+)
+
+// A crash is when a node was killed, in the time of the load.
+type crash struct {
+	node string
+	at   time.Duration
+}
+
+// unreplicatedUsage is how much of a node's last usage a crash may lose: the 5 s of
+// docs/usage.md, and a second for sending it on a busy machine.
+const unreplicatedUsage = 6 * time.Second
+
+// compareUsage compares the usage report with the hits that the load was allowed. The report must be
+// exact and complete, except that it must name each crash, and may lack what came just before it.
+func (s *Stage) compareUsage() {
+	var allowed, unknown, mayBeLost int64
+	for _, r := range s.Load.records {
+		isLate := func(c crash) bool {
+			return s.Load.targets[r.Node].name == c.node && r.Start <= c.at && r.End > c.at-unreplicatedUsage
+		}
+		switch {
+		case r.Said == load.Failed:
+			unknown += int64(r.Hits)
+		case r.Said == load.Admitted:
+			allowed += int64(r.Hits)
+			if slices.ContainsFunc(s.crashes, isLate) {
+				mayBeLost += int64(r.Hits)
+			}
+		}
+	}
+	var report struct {
+		Gaps    []struct{ Node string }
+		Periods []struct{ Entries []struct{ Hits int64 } }
+	}
+	try.To(proc.Call(s.ctx, http.MethodGet, s.cluster.Running()[0].AdminURL()+"/v1/usage?by=rule", nil, &report))
+	var billed int64
+	for _, period := range report.Periods {
+		for _, entry := range period.Entries {
+			billed += entry.Hits
+		}
+	}
+	var named, crashed []string
+	for _, gap := range report.Gaps {
+		named = append(named, gap.Node)
+	}
+	for _, c := range s.crashes {
+		crashed = append(crashed, c.node)
+	}
+	slices.Sort(crashed)
+	isRight := allowed-mayBeLost <= billed && billed <= allowed+unknown
+	s.row.note(isRight && slices.Equal(slices.Compact(named), crashed), "usage has %d of %d hits, gaps %v", billed, allowed, named)
+}
+
+func replace(s *Stage) {
+	s.rest(6, 3)
+	for i := range maxJoining {
+		s.serve(try.Get(s.cluster.Add()))
+		s.agree()
+		s.leave(s.node(i))
+		s.agree()
+		s.rest(3, 1)
+	}
+}
+
+func loseDisk(s *Stage) {
+	s.begin()
+	s.sleep(unreplicatedUsage) // so that there is more to lose than the bound
+	s.idle()
+	n := s.node(1)
+	s.kill(n)
+	try.To(os.RemoveAll(filepath.Join(s.group.Dir, n.Name+"-data")))
+	s.restart(n)
+	s.Load.Resume()
+	s.serve(n)
+	s.agree()
+	s.rest(3, 2)
+}
