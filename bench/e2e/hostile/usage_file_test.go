@@ -3,14 +3,47 @@
 package hostile
 
 import (
-	"encoding/binary"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"go.etcd.io/bbolt"
+
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
+
+// writeDamagedUsage flips one bit in the last page of a new file. bbolt would notice the damage
+// only if a free page followed.
+func writeDamagedUsage(t *testing.T, path string) {
+	t.Helper()
+	fresh := filepath.Join(t.TempDir(), "fresh")
+	db, err := bbolt.Open(fresh, 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var size int64
+	err = errors.Join(
+		db.Update(func(tx *bbolt.Tx) error {
+			_, err := tx.CreateBucket([]byte("minute"))
+			return err
+		}),
+		db.View(func(tx *bbolt.Tx) error {
+			size = tx.Size()
+			return nil
+		}),
+		db.Close())
+	file, readErr := os.ReadFile(fresh)
+	if err := errors.Join(err, readErr); err != nil {
+		t.Fatal(err)
+	}
+	const overflowHighByte = 15
+	file[int(size)-os.Getpagesize()+overflowHighByte] ^= 0x40
+	if err := os.WriteFile(path, file, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
 
 // A small node starts with a usage file whose last page claims a billion overflow pages.
 func TestDamagedUsageInSmallMemory(t *testing.T) {
@@ -18,23 +51,7 @@ func TestDamagedUsageInSmallMemory(t *testing.T) {
 	kit.CheckPolicy(t, c.Node, 1, "ip=192.0.2.1")
 	c.d.Run(t, "docker", "stop", c.container)
 	path := filepath.Join(c.dir, "data", "small.usage")
-	file, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const overflowHighByte = 15
-	last := 0
-	for page := 2; page < len(file)/os.Getpagesize(); page++ {
-		if binary.NativeEndian.Uint64(file[page*os.Getpagesize():]) == uint64(page) {
-			last = page
-		}
-	}
-	for _, page := range []int{2, 3, last} { // one of them is the freelist
-		file[page*os.Getpagesize()+overflowHighByte] ^= 0x40
-	}
-	if err := os.WriteFile(path, file, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeDamagedUsage(t, path)
 	c.d.Run(t, "docker", "start", c.container)
 	c.pid = c.state()
 	kit.Within(t, 90*time.Second, func() error {
