@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/stint-limiter/stint/node/internal/members"
 )
 
@@ -15,8 +17,11 @@ var ErrStartAgain = errors.New("the node must be restarted")
 var laterStarts sync.Map
 
 // newStartID returns the time, or a later one if other nodes know a later run of this node.
+//
+// Package hold tells processes apart by their start IDs alone, so two nodes with the same one would each take the other's holds for its own. The name adds up
+// to a millisecond, for nodes that start within one step of a coarse or simulated clock.
 func newStartID(name string, now time.Time) uint64 {
-	id := uint64(now.UnixNano())
+	id := uint64(now.UnixNano()) + xxh3.HashString(name)%uint64(time.Millisecond)
 	if later, ok := laterStarts.Load(name); ok {
 		id = max(id, later.(uint64)+1)
 	}

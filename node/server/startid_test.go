@@ -12,14 +12,17 @@ import (
 func TestStartIDsRise(t *testing.T) {
 	t.Cleanup(func() { laterStarts.Delete("startid-a") })
 	now := time.Unix(1000, 0)
-	id := uint64(now.UnixNano())
+	id, other := newStartID("startid-a", now), newStartID("startid-b", now)
+	if id == other {
+		t.Errorf("two nodes that start at the same time both get the start ID %d", id)
+	}
 	if err := noteLaterStart("startid-a", errors.New("its name is taken")); errors.Is(err, ErrStartAgain) || newStartID("startid-a", now) != id {
 		t.Errorf("after %v: %d", err, newStartID("startid-a", now))
 	}
 	if err := noteLaterStart("startid-a", &members.LaterStartError{StartID: id + 5}); !errors.Is(err, ErrStartAgain) {
 		t.Error(err)
 	}
-	if a, b, later := newStartID("startid-a", now), newStartID("startid-b", now), newStartID("startid-a", now.Add(time.Hour)); a != id+6 || b != id || later != id+uint64(time.Hour) {
-		t.Errorf("%d, %d, %d", a-id, b-id, later-id)
+	if a, b, later := newStartID("startid-a", now), newStartID("startid-b", now), newStartID("startid-a", now.Add(time.Hour)); a != id+6 || b != other || later != id+uint64(time.Hour) {
+		t.Errorf("%d, %d, %d", a-id, b-other, later-id)
 	}
 }
