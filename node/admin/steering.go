@@ -261,12 +261,10 @@ func (s *subject) cannotReach(kind string, o *Order) error {
 	switch {
 	case slices.ContainsFunc(s.Own, func(c transport.Check) bool { return o.isFor(&c.Limits[0]) }):
 		return nil
-	case slices.ContainsFunc(s.reached, func(e usage.Entry) bool {
-		return kind == steering.Block || e.Policy != "" && o.names(e.Policy, e.Rule.Rule)
-	}):
-		return nil // of a program, or a key that comes with checks
-	case kind == steering.Block && len(s.Own) == 0:
-		return nil
+	case slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy != "" && o.names(e.Policy, e.Rule.Rule) }):
+		return nil // of a program
+	case kind == steering.Block && (len(s.Own) == 0 || len(s.reached) > 0 || s.unlimited(o.Policy, o.Rule) != ""):
+		return nil // a block also denies callers that are exempt
 	}
 	return errors.New(s.noRule(o.Policy, o.Rule))
 }

@@ -233,3 +233,10 @@ func TestPlanningAllocatesNothingForBlocksOfOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestAnExemptCallerCanBeBlocked(t *testing.T) {
+	x := newSite(t, "exempt: [{ ip: 203.0.113.0/24 }]\nrules: { all: { key: [ip], limits: 2/1h } }\n", "")
+	x.order("PUT /v1/blocks", `{"key":"203.0.113.6"}`, "200 ")
+	x.passes(0, 1, "GET /", "from 203.0.113.6")
+	x.passes(3, 3, "GET /", "from 203.0.113.7")
+}

@@ -119,6 +119,7 @@ func (r *run) command(command model.Command, nodeIndex int) error {
 			return fmt.Errorf("%s: the command returned %v, but %s accepted it: %v", c.name, err, r.clusters[0].name, accepted)
 		}
 		if c.isTwin && !accepted && err == nil {
+			r.commands = append(r.commands, command) // to be undone
 			return fmt.Errorf("the command is accepted only without the shadow rules")
 		}
 		accepted = accepted || err == nil
