@@ -115,7 +115,7 @@ func Start(c Config) (_ *Server, err error) {
 			}
 		}()
 	}
-	watch := resources.NewWatch(&resources.Config{Open: c.isOpen, MaxBody: c.MaxBody, MaxLines: c.MaxLines, OwnsProcess: c.OwnsProcess, Log: c.Log})
+	watch := resources.NewWatch(&resources.Config{Open: c.isOpen, MaxBody: c.MaxBody, MaxLines: c.MaxLines, ExtraUsageKeys: c.UsageKeys - DefaultUsageKeys, OwnsProcess: c.OwnsProcess, Log: c.Log})
 	s.shares, s.state = watch.Shares, watch.State
 	var ports listeners
 	if !c.NoNetwork {

@@ -86,20 +86,33 @@ func (s steered) recordIn(list []usage.Answer, r *transport.Request) {
 
 // recordCorrection records what a settlement or a refund has changed of the cost of earlier requests.
 func (s steered) recordCorrection(c *transport.Check, d *transport.Decision) {
-	replaced, ok := d.Replaced()
-	if c.Op == bucket.Settle && !ok && d.Settled && !d.Repeat && c.Hits == 0 && !slices.ContainsFunc(c.Limits, countsHits) {
-		replaced, ok = 1, c.Refundable == bucket.RefundableAll // an outcome that does not count, under limits on requests
-	}
-	if !ok || (c.Op == bucket.Settle && c.Hits == bucket.AsReserved) {
-		return
-	}
-	change := max(c.Hits, 0) - replaced
+	correction, ok := correctionOf(c, d)
 	for k := range c.Limits {
-		l := &c.Limits[k]
-		if change != 0 && (k == 0 || !sameRule(&c.Limits[k-1], l)) {
-			s.usage.Add(&usage.Answer{Key: shownKey(c), Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Corrects: true, Hits: change})
+		if l := &c.Limits[k]; ok && (k == 0 || !sameRule(&c.Limits[k-1], l)) {
+			correction.Rule = usage.Rule{Policy: l.Policy, Rule: l.Rule}
+			s.usage.Add(&correction)
 		}
 	}
+}
+
+func correctionOf(c *transport.Check, d *transport.Decision) (a usage.Answer, ok bool) {
+	a = usage.Answer{Key: shownKey(c), Corrects: true}
+	replaced, isKnown := d.Replaced()
+	switch {
+	case c.Op != bucket.Settle:
+		a.Hits = -replaced
+	case c.Hits == bucket.AsReserved || d.Repeat:
+	case isKnown:
+		a.Hits = c.Hits - replaced
+	case !slices.ContainsFunc(c.Limits, countsHits):
+		if d.Settled && c.Hits == 0 && c.Refundable == bucket.RefundableAll {
+			a.Hits = -1 // an outcome that does not count, under limits on requests
+		}
+	case c.Hits > 0 || d.Settled || d.Via == transport.ViaUnavailable:
+		// No node has decided, the reservation is lost, or its holder runs an earlier release.
+		a.Hits, a.IsUnknown = max(c.Hits, 1), true
+	}
+	return a, a.Hits != 0
 }
 
 func countsHits(l transport.Limit) bool { return l.Unit == bucket.Hits }

@@ -149,6 +149,8 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *boun
 		s.Rules = append(s.Rules, usage.RuleTotal{Rule: usage.Rule{Policy: text(), Rule: text()}, Counts: usage.Counts{Allowed: number(), Denied: number(), Hits: number()}})
 	}
 	if wanted == nil {
+		_, end := io.Copy(io.Discard, d.Buffered()) // only the end has the checksum
+		fail(end)
 		return s, err
 	}
 	for n := array(); n > 0 && err == nil; n -= keyFields[format] {

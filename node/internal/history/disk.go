@@ -33,6 +33,8 @@ type disk struct {
 	node string // whose file it is
 	max  int64  // MaxFile, or less in tests
 	log  *slog.Logger
+	// wasSetAside is only for the goroutine that writes.
+	wasSetAside bool
 
 	mu      sync.RWMutex // protects the rest; read holds it shared
 	db      *bbolt.DB    // nil: the file is not open
@@ -112,6 +114,7 @@ func (d *disk) setAside(now time.Time, why error) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("move corrupt file aside: %w", err)
 	}
+	d.wasSetAside = true
 	d.log.Error("usage history is corrupt", "file", d.path, "aside", aside, "error", why,
 		"hint", "the file was moved aside and a new history started")
 	return nil

@@ -98,6 +98,7 @@ func (h *History) addSlice(s *usage.Slice) {
 		id := h.sliceID(s)
 		h.put(id, pack(new(netSums(s)), 1), 1)
 		self.addSlices(Day.startOf(id.Start), 1)
+		h.dropToFit(false)
 	}
 	self.Through = max(self.Through, s.Ends.Unix())
 }

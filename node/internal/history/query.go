@@ -152,23 +152,16 @@ func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source,
 		delete(g.nodes, name)
 		g.absent[name] = noResponse
 	}
-	periods := len(stretches)
 	if q.Each {
 		g.result.Per = q.Unit.String()
 	}
-	if q.eachUnit() {
-		periods = 1 + int(q.To.Sub(q.From)/q.Unit.Length())
-	}
-	rows := q.maxRows() / periods
-	if q.Rows > 0 {
-		rows = min(rows, q.Rows)
-	}
+	g.rowsLeft = q.maxRows()
 	for _, spans := range stretches {
 		g.start = spans[0].From.Unix()
 		for _, s := range spans {
 			g.ask(ctx, s)
 		}
-		g.finish(rows, spans[len(spans)-1].To)
+		g.finish(spans[len(spans)-1].To)
 	}
 	g.nameGaps(spans, now)
 	r := &g.result
@@ -209,11 +202,12 @@ func (g *gathering) nameGaps(spans []Span, now time.Time) {
 
 // A gathering is a query that is being answered.
 type gathering struct {
-	query  *Query
-	plan   *plan
-	nodes  map[string]Source
-	absent map[string]string // the states of the members that do not answer
-	start  int64             // of the stretch
+	query    *Query
+	plan     *plan
+	nodes    map[string]Source
+	absent   map[string]string // the states of the members that do not answer
+	start    int64             // of the stretch
+	rowsLeft int
 
 	mu     sync.Mutex     // protects the rest while several nodes answer
 	parts  map[string]int // in how many parts a node sends its keys
@@ -228,7 +222,7 @@ func (g *gathering) ask(ctx context.Context, s Span) {
 	for name, source := range g.nodes {
 		all.Go(func() {
 			spans := []Span{s}
-			if g.plan.older[name] {
+			if g.plan.older[name] != nil {
 				spans = g.query.cut(s, 8*keysAtOnce)
 			}
 			for _, span := range spans {
@@ -261,6 +255,7 @@ func (g *gathering) askOne(ctx context.Context, name string, source Source, s Sp
 		g.mu.Unlock()
 	}
 	sums := map[int64]*usage.Sums{}
+	failed := "" // in any of the parts
 	for {
 		a, err := source(ctx, ask)
 		switch {
@@ -282,7 +277,9 @@ func (g *gathering) askOne(ctx context.Context, name string, source Source, s Sp
 		if err := g.read(&a, s, sums); err != nil {
 			return fmt.Errorf("response from %s: %w", name, err)
 		}
+		failed = cmp.Or(failed, a.Failed)
 		if ask.Part++; ask.Part >= ask.Parts {
+			a.Failed = failed
 			g.take(name, &a, sums, ask.Parts)
 			return nil
 		}
@@ -339,7 +336,7 @@ func (g *gathering) take(name string, a *Answer, sums map[int64]*usage.Sums, par
 }
 
 // finish makes periods of the result of what was added up for a stretch, which ends at end.
-func (g *gathering) finish(rows int, end time.Time) {
+func (g *gathering) finish(end time.Time) {
 	q := g.query
 	for _, start := range slices.Sorted(maps.Keys(g.totals)) {
 		p := ResultPeriod{From: time.Unix(start, 0).UTC(), Entries: []Row{}}
@@ -350,6 +347,7 @@ func (g *gathering) finish(rows int, end time.Time) {
 			g.result.Periods = append(g.result.Periods, p)
 			continue
 		}
+		rows := min(cmp.Or(q.Rows, math.MaxInt), g.rowsLeft)
 		var s usage.Sums
 		switch {
 		case q.Denied:
@@ -362,6 +360,7 @@ func (g *gathering) finish(rows int, end time.Time) {
 			s.CutAddressesFirst(rows)
 			g.noteInexact(&s, p.From, end)
 		}
+		g.rowsLeft -= len(s.Entries)
 		p.Unseen, p.UnseenHits = s.Unseen, s.UnseenHits
 		for _, e := range s.Entries {
 			p.Entries = append(p.Entries, Row{e.Key, e.Rule, e.Counts.Shown(), e.Error, e.HitsError, e.WouldDeny, e.Since})
@@ -377,11 +376,11 @@ func (g *gathering) finish(rows int, end time.Time) {
 // noteInexact adds a gap if a period that should list every customer does not, or lists one inexactly.
 func (g *gathering) noteInexact(s *usage.Sums, from, end time.Time) {
 	q := g.query
-	isExact := s.CustomerBound() == usage.Bound{}
-	if q.Key != "" && len(s.Entries) > 0 {
-		isExact = !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return e.Error > 0 || e.HitsError > 0 })
-	}
-	if isExact {
+	hasError := slices.ContainsFunc(s.Entries, func(e usage.Entry) bool {
+		isAskedFor := q.Key != "" || !usage.IsAddress(e.Key)
+		return isAskedFor && (e.Error > 0 || e.HitsError > 0)
+	})
+	if !hasError && s.CustomerBound() == (usage.Bound{}) {
 		return
 	}
 	if q.eachUnit() {

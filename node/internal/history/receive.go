@@ -89,10 +89,7 @@ func (h *History) accept(request *syncRequest) (reply syncReply, err error) {
 			return reply, err
 		}
 	}
-	if h.disk == nil && h.reading.TryLock() {
-		h.dropToFit()
-		h.reading.Unlock()
-	}
+	h.dropToFit(false)
 	return reply, nil
 }
 
@@ -113,8 +110,14 @@ func (h *History) receive(c chunk) error {
 	if c.Offset == 0 {
 		before = nil
 	}
-	if !c.ID.isValid() || c.Offset != len(before) || c.Offset+len(c.Data) > int(min(maxBlock, h.scaled(maxMemory)/2)) {
-		return errors.New("a block of usage is invalid, too large for --usage-keys, or was interrupted")
+	if c.Offset+len(c.Data) > int(min(maxBlock, h.scaled(maxMemory)/2)) {
+		if c.IsLast {
+			h.Log.Warn("usage replica is too large", "node", c.ID.Run.Node, "hint", "set the same --usage-keys on every node")
+		}
+		return nil // later blocks must still arrive
+	}
+	if !c.ID.isValid() || c.Offset != len(before) {
+		return errors.New("a block of usage is invalid, or its transfer was interrupted")
 	}
 	data := append(before, c.Data...)
 	if !c.IsLast {

@@ -33,8 +33,9 @@ type Replicator struct {
 
 // A peerState is what one member has accepted.
 type peerState struct {
-	offered map[RunID]uint64 // for each run, up to which arrival its blocks were offered
-	toldAt  time.Time        // when the member was last told of this run
+	offered                    map[RunID]uint64 // for each run, up to which arrival its blocks were offered
+	toldAt                     time.Time        // when the member was last told of this run
+	failingSince, offeredAllAt time.Time
 	// knowsAll is set once the member was told of all runs.
 	knowsAll bool
 	// isOlder is set if the member's release has no replicas of usage.
@@ -43,6 +44,13 @@ type peerState struct {
 
 // announceEvery is how often members without a replica are told how far this run has come.
 const announceEvery = time.Minute
+
+const (
+	// offerAllEvery is how often all blocks are offered again, in case a member has lost its file.
+	offerAllEvery = 15 * time.Minute
+	// warnAfter is how long replication to a live member fails before that is logged.
+	warnAfter = time.Minute
+)
 
 // NewReplicator returns a replicator that keeps so many replicas of each run.
 func NewReplicator(h *History, replicas int) *Replicator {
@@ -53,12 +61,26 @@ func NewReplicator(h *History, replicas int) *Replicator {
 // What fails is repeated by the next call.
 func (r *Replicator) Replicate(ctx context.Context, members []Member, now time.Time) {
 	r.history.observe(members, now)
-	for id := range r.peers {
+	for id, peer := range r.peers {
 		if !slices.ContainsFunc(members, func(m Member) bool { return m.RunID == id }) {
 			delete(r.peers, id)
+		} else if now.Sub(peer.offeredAllAt) >= offerAllEvery {
+			clear(peer.offered)
+			peer.offeredAllAt = now
 		}
 	}
-	r.send(ctx, members, now)
+	failed := r.send(ctx, members, now)
+	for id, peer := range r.peers {
+		switch err := failed[id]; {
+		case err == nil || peer.isOlder:
+			peer.failingSince = time.Time{}
+		case peer.failingSince.IsZero():
+			peer.failingSince = now
+		case now.Sub(peer.failingSince) >= warnAfter:
+			r.history.Log.Warn("cannot replicate usage", "peer", id.Node, "error", err, "hint", "a crash of this node would lose more usage than usual")
+			peer.failingSince = now
+		}
+	}
 }
 
 // HandOver sends all that this node holds to the members that stay. A member that fails is replaced

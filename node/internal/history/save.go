@@ -103,6 +103,7 @@ func (h *History) load(now time.Time) error {
 	for u := range unitCount {
 		h.horizons[u] = max(h.horizons[u], stored.Horizons[u])
 	}
+	h.runs[h.Self].LostFile = h.disk.wasSetAside
 	h.saving.isLoaded, h.saving.hasNews = true, true
 	return nil
 }

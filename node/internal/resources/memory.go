@@ -19,6 +19,8 @@ const (
 	lineBytes = 96
 	// linesPart is how much of what the ports leave the lines may have, in percent. A copy that arrives is built aside before it takes the place of the old one.
 	linesPart = 75
+	// usageKeyBytes is what a customer takes while its usage is recorded, summed and reported.
+	usageKeyBytes = 5 << 10
 	// leastLines is the smallest default.
 	leastLines = 1 << 16
 	// softPart is where the garbage collector begins to run more often, in percent of the memory that the process may use.
@@ -27,11 +29,12 @@ const (
 
 // A Config says what the node is that the process runs.
 type Config struct {
-	Open        func(port string) bool // reports whether the node has a port
-	MaxBody     int64                  // the longest body of a request that policies read
-	MaxLines    int                    // 0: as many as fit
-	OwnsProcess bool                   // nothing else runs in the process, so the garbage collector is told of its limit
-	Log         *slog.Logger
+	Open           func(port string) bool // reports whether the node has a port
+	MaxBody        int64                  // the longest body of a request that policies read
+	MaxLines       int                    // 0: as many as fit
+	OwnsProcess    bool                   // nothing else runs in the process, so the garbage collector is told of its limit
+	ExtraUsageKeys int                    // by how much --usage-keys exceeds its default
+	Log            *slog.Logger
 
 	members int   // of the cluster, rounded up; 0: they are few
 	state   int64 // bytes of policies, overrides and blocks, rounded down

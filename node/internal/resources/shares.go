@@ -108,7 +108,7 @@ func planFor(memory, files int64, c *Config) plan {
 	out.lines, out.state = bucket.DefaultMaxLines, mostState
 	if memory > 0 {
 		out.state = min(rest/100*statePart, mostState)
-		rest -= c.state
+		rest -= c.state + int64(c.ExtraUsageKeys)*usageKeyBytes
 		out.lines = int(min(max(rest/100*linesPart/lineBytes, leastLines), bucket.DefaultMaxLines))
 	}
 	return out

@@ -33,7 +33,9 @@ type Answer struct {
 	// Undone takes an answer back that was recorded as allowed, in this slice or the one before.
 	Undone bool
 	// Corrects says that this is no request: Hits are added to, or subtracted from, what earlier ones cost.
-	Corrects         bool
+	Corrects bool
+	// IsUnknown says of a correction that only a bound is known. Hits are added to the key's error.
+	IsUnknown        bool
 	Hits             int64  // that the request costs if it is allowed
 	Limit, Remaining uint32 // 0 and 0: not known
 }

@@ -83,6 +83,8 @@ func (s *summary) add(hash uint64, a *Answer, before *summary) {
 		total.Hits -= a.Hits
 		s.undo(id, a.Hits, before)
 		return
+	case a.IsUnknown:
+		n = Counts{}
 	case a.Corrects:
 		n = Counts{Hits: a.Hits}
 	case a.Allowed:
@@ -103,6 +105,9 @@ func (s *summary) add(hash uint64, a *Answer, before *summary) {
 	}
 	c := &s.counters[i]
 	c.Counts.add(&n)
+	if a.IsUnknown {
+		c.missedHits += a.Hits
+	}
 	if a.WouldDeny {
 		c.wouldDeny++
 	}
@@ -140,7 +145,11 @@ func (s *summary) undo(id uint64, hits int64, before *summary) {
 		n.add(&answer)
 		before.takenBack[i] = n
 	} else if i := s.find(id); i >= 0 {
-		s.counters[i].takeBack(answer)
+		c := &s.counters[i]
+		isCounted := c.Allowed > 0
+		if left := c.takeBack(answer); isCounted && c.missed == 0 {
+			c.Hits -= left.Hits // a refund of an earlier request has made the sum smaller than this one
+		}
 	}
 }
 

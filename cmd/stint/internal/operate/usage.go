@@ -50,7 +50,7 @@ func newUsage() *cobra.Command {
   stint usage --since 2027-02-01 --until 2027-03-01 --csv --strict > feb.csv`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if rows == 0 && !asCSV && !ask.AsJSON() {
+			if rows == 0 && !asCSV && !strict && !ask.AsJSON() {
 				rows = tableRows
 			}
 			q := url.Values{}
@@ -88,12 +88,14 @@ func newUsage() *cobra.Command {
 	f.String("policy", "", "`NAME` Report only the rules of this policy.")
 	f.String("rule", "", "`NAME` Report only this rule.")
 	f.BoolVar(&denied, "denied", false, "Report only keys that were denied or that a shadow rule would have denied, the most denied first.")
-	f.UintVar(&rows, "rows", 0, "`N` List this many keys per period. (default: 20 in the table, all stored keys in CSV and JSON)")
+	f.UintVar(&rows, "rows", 0, "`N` List this many keys per period. (default: 20 in the table; all with --csv, --json or --strict)")
 	f.BoolVar(&asCSV, "csv", false, "Print the report as CSV.")
 	f.BoolVar(&attributes, "attributes", false, "Add a column to the CSV for each attribute of the keys, with its plain value.")
 	f.BoolVar(&strict, "strict", false, "Exit with status 1 if the report is incomplete or not exact for every customer.")
 	ask.JSONFlag(cmd, "")
 	cmd.MarkFlagsMutuallyExclusive("csv", "json")
+	cmd.MarkFlagsMutuallyExclusive("strict", "rows")
+	cmd.MarkFlagsMutuallyExclusive("strict", "denied")
 	return cmd
 }
 

@@ -1,0 +1,87 @@
+package history
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"time"
+)
+
+// A catalog is what one node knows and holds of some days.
+type catalog struct {
+	Self RunID     `json:"self"`
+	Runs []run     `json:"runs"`
+	Held []holding `json:"held"`
+	// IsLoading is set while the blocks and runs in the node's file are not known.
+	IsLoading bool `json:"loading,omitempty"`
+}
+
+// A holding is how many slices of a run a node has, by the start of their day.
+type holding struct {
+	Run    RunID         `json:"run"`
+	Slices map[int64]int `json:"slices"`
+	// Horizons says for each unit before which time the node lacks the run's blocks of that unit.
+	Horizons [unitCount]int64 `json:"horizons"`
+}
+
+func (h *History) catalog(from, to int64) (Answer, error) {
+	from = Day.startOf(from)
+	h.mu.Lock()
+	c := catalog{Self: h.Self, Runs: h.runsSince(from)}
+	c.IsLoading = h.disk != nil && !h.saving.isLoaded
+	c.Held = h.holdings(from, Day.startOf(to)+secondsPerDay)
+	h.mu.Unlock()
+	for _, r := range c.Runs {
+		maps.DeleteFunc(r.Slices, func(day int64, _ int) bool { return day < from || day >= to })
+	}
+	encoded, err := json.Marshal(&c)
+	return Answer{Catalog: encoded}, err
+}
+
+const secondsPerDay = int64(day / time.Second)
+
+// A runDay is one day of one run.
+type runDay struct {
+	run RunID
+	day int64
+}
+
+// slicesByDay returns how many slices the blocks of a unit cover, and when the oldest begins.
+func (h *History) slicesByDay(u Unit, from, to int64) (count map[runDay]int, oldest map[runDay]int64) {
+	count, oldest = map[runDay]int{}, map[runDay]int64{}
+	for _, b := range h.cover(u, from, to, func(RunID) bool { return true }) {
+		key := runDay{b.Run, Day.startOf(b.Start)}
+		count[key] += b.slices
+		oldest[key] = earlier(oldest[key], u.startOf(b.Start))
+	}
+	return count, oldest
+}
+
+// holdings returns what the history has of some whole days. A unit whose blocks cover fewer slices
+// than the day has was dropped, here or at the node that sent the blocks.
+func (h *History) holdings(from, to int64) []holding {
+	byRun := map[RunID]*holding{}
+	all, _ := h.slicesByDay(Day, from, to)
+	for key, n := range all {
+		if byRun[key.run] == nil {
+			byRun[key.run] = &holding{Run: key.run, Slices: map[int64]int{}}
+		}
+		byRun[key.run].Slices[key.day] = n
+	}
+	for u := range Day {
+		count, oldest := h.slicesByDay(u, from, to)
+		for key, n := range all {
+			if horizon := &byRun[key.run].Horizons[u]; count[key] < n {
+				*horizon = max(*horizon, cmp.Or(oldest[key], key.day+secondsPerDay))
+			}
+		}
+	}
+	var list []holding
+	for id, held := range byRun {
+		if id.isLegacy() {
+			held.Horizons = h.horizons // its blocks do not say how many slices they have
+		}
+		list = append(list, *held)
+	}
+	return list
+}

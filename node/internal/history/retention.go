@@ -1,0 +1,98 @@
+package history
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// retention returns how long blocks of a unit are kept.
+func (h *History) retention(u Unit) time.Duration {
+	if h.disk != nil {
+		return units[u].onDisk
+	}
+	return units[u].inMemory + u.Length() + late // a unit stays while a part of it may be asked for
+}
+
+// isRedundant reports whether the requests of a block are also in a coarser one.
+func (h *History) isRedundant(id blockID) bool {
+	return h.isCovered(id, Day) || (id.Run.isLegacy() && id.Unit != Day)
+}
+
+// dropOld drops what has outlived its retention. Blocks that were never summed stay as long as days do.
+func (h *History) dropOld(now time.Time) {
+	var old []*block
+	for id, b := range h.blocks {
+		retention := h.retention(Day)
+		switch {
+		case !h.isRedundant(id):
+		case id.Unit == sliceUnit:
+			old = append(old, b)
+			continue
+		default:
+			retention = h.retention(id.Unit)
+		}
+		if id.Start < now.Add(-retention).Unix() {
+			old = append(old, b)
+		}
+	}
+	for _, b := range old {
+		h.drop(b)
+	}
+	for id, r := range h.runs {
+		if id != h.Self && r.Through < now.Add(-units[Day].onDisk-day).Unix() {
+			delete(h.runs, id)
+		}
+	}
+}
+
+// maxMemory bounds the blocks that are in memory, for the default number of customers.
+const maxMemory = 24 << 20
+
+// dropToFit drops blocks until the rest fits the file and the memory. Minutes go first, then hours,
+// and last the only blocks that have their requests, each the oldest first. Only a caller that
+// has locked h.reading may drop from the disk.
+func (h *History) dropToFit(fromDisk bool) {
+	exceedsMemory := func() bool {
+		if h.disk != nil && !h.saving.isFailing {
+			return h.unsavedBytes > 2*h.scaled(maxMemory) // the disk hangs
+		}
+		return h.unsavedBytes > h.scaled(maxMemory)
+	}
+	exceedsFile := func() bool { return fromDisk && h.disk != nil && h.bytes > h.disk.max/4*3-h.saving.fragmentation }
+	if !exceedsMemory() && !exceedsFile() {
+		return
+	}
+	type candidate struct {
+		*block
+		rank int
+	}
+	var candidates []candidate
+	for id, b := range h.blocks {
+		if h.isRedundant(id) {
+			candidates = append(candidates, candidate{b, slices.Index(levels, id.Unit)})
+		} else {
+			candidates = append(candidates, candidate{b, len(levels)})
+		}
+	}
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.Start, b.Start)) })
+	for _, c := range candidates {
+		if exceedsFile() || (exceedsMemory() && c.data != nil) {
+			h.drop(c.block)
+		}
+	}
+}
+
+func (h *History) drop(b *block) {
+	isRedundant := h.isRedundant(b.blockID)
+	h.unindex(b)
+	if h.disk != nil {
+		h.saving.dropped = append(h.saving.dropped, b.blockID)
+		h.saving.hasNews = true
+	}
+	for u := range unitCount {
+		if u == b.Unit || !isRedundant {
+			h.horizons[u] = max(h.horizons[u], b.Start+int64(b.Unit.Length()/time.Second))
+		}
+	}
+}
