@@ -42,14 +42,15 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 		room = 0
 	}
 	p := g.Lines.join(f, came, room)
-	if p != nil {
-		defer g.Lines.leave(p)
-	}
 	f.refine(g.Checker, c.Timeout)
-	switch {
-	case p != nil && f.inTime(time.Since(came)):
+	if p != nil && f.inTime(time.Since(came)) {
+		defer g.Lines.leave(p)
 		return g.wait(c, p, f.turn, gone)
-	case g.Lines.busy(c):
+	}
+	if p != nil {
+		g.Lines.leave(p) // its own place must not count as a request ahead of it
+	}
+	if g.Lines.busy(c) {
 		return c.refuseBehind(g.Checker, f)
 	}
 	c.askFinally(g.Checker)

@@ -54,6 +54,9 @@ func (m *Model) Crowd(request Request, via Integration, now time.Time, copies in
 	demands := m.demands(request, via, now)
 	isUnpredictable := func(d demand) bool {
 		isExact := d.counter.slack == 0 && slot(d.limit.Window, d.limit.Count) == 0
+		if d.limit.Algorithm == TokenBucket && d.limit.Window.Microseconds()%d.limit.Count != 0 {
+			return true // rounding decides a turn at the very end of the delay
+		}
 		isPlain := d.limit.Unit != Distinct && !d.needsResponse() && !d.canNeverPass()
 		return !isExact || !isPlain
 	}
