@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/ring"
@@ -23,7 +24,7 @@ type workspace struct {
 }
 
 // Check decides the checks of a request. This node decides those of its own partitions at once, and forwards the
-// others. It implements transport.Checker.
+// others. It implements transport.Checker. A zero deadline stands for transport.DefaultTimeout.
 func (n *Node) Check(r *transport.Request) {
 	n.noteAsked()
 	now := n.pulse.instant()
@@ -51,6 +52,9 @@ func (n *Node) Check(r *transport.Request) {
 		}
 	}
 	if len(w.remote) > 0 {
+		if r.Deadline.IsZero() {
+			r.Deadline = time.Now().Add(transport.DefaultTimeout) // only now is the clock worth reading
+		}
 		n.forward(now, r, w)
 	}
 	for i := range r.Decisions {

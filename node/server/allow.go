@@ -2,7 +2,6 @@ package server
 
 import (
 	"sync"
-	"time"
 
 	"github.com/stint-limiter/stint/transport"
 )
@@ -35,7 +34,7 @@ func (s *Server) Allow(key string, limits ...string) (transport.Decision, error)
 		return transport.Decision{}, err
 	}
 	call.decision[0] = transport.Decision{}
-	call.request = transport.Request{Checks: call.check[:], Deadline: time.Now().Add(transport.DefaultTimeout), Decisions: call.decision[:]}
+	call.request = transport.Request{Checks: call.check[:], Decisions: call.decision[:]}
 	s.checker.Check(&call.request)
 	return call.request.Decisions[0], nil
 }
