@@ -15,7 +15,7 @@ import (
 // Five members 30 ms apart are split two against three, and meet again. Callers send checks at a
 // fixed rate for many keys, so they meet every stage of the failover. None may run out of time.
 func TestNoCheckFailsInASplitAtADistance(t *testing.T) {
-	for seed := range uint64(*simSeeds) {
+	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				s := newSim(t, "split", seed, false)

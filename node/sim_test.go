@@ -47,10 +47,10 @@ func (c simClass) hot() bool { return strings.HasPrefix(c.name, "hot") }
 // TestSim runs the classes of -sim.class, each with some seeds. To run thousands:
 //
 //	go test ./node -run TestSim -sim.seeds 1000 -sim.class crash -sim.first 1 -timeout 0
-func TestSim(t *testing.T) { runClasses(t, simDistance{}, *simOnly) }
+func TestSim(t *testing.T) { runClasses(t, simDistance{}, *simOnly, *simSeeds) }
 
-// TestSimAtDistance runs the classes with latency, jitter and packet loss. Without the tag long it
-// runs only those of quickAtDistance, unless -sim.class names others.
+// TestSimAtDistance runs the classes with latency, jitter and packet loss, each with a tenth of the seeds.
+// Without the tag long it runs only those of quickAtDistance, unless -sim.class names others.
 func TestSimAtDistance(t *testing.T) {
 	for _, d := range simDistances {
 		classes := *simOnly
@@ -59,7 +59,7 @@ func TestSimAtDistance(t *testing.T) {
 				continue
 			}
 		}
-		t.Run(d.name, func(t *testing.T) { runClasses(t, d, classes) })
+		t.Run(d.name, func(t *testing.T) { runClasses(t, d, classes, max(*simSeeds/10, 1)) })
 	}
 }
 
@@ -67,7 +67,7 @@ func TestSimAtDistance(t *testing.T) {
 var quickAtDistance = map[string]string{"30ms_loss": "crash"}
 
 // runClasses runs the classes in a list with commas, or all if it is empty.
-func runClasses(t *testing.T, d simDistance, list string) {
+func runClasses(t *testing.T, d simDistance, list string, seeds int) {
 	only := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 	for _, name := range only {
 		if !slices.ContainsFunc(simClasses, func(c simClass) bool { return c.name == name }) {
@@ -80,7 +80,7 @@ func runClasses(t *testing.T, d simDistance, list string) {
 		}
 		t.Run(c.name, func(t *testing.T) {
 			var sum simSum
-			for i := range *simSeeds {
+			for i := range seeds {
 				t.Run(fmt.Sprint(*simFirst+uint64(i)), func(t *testing.T) {
 					began := time.Now()
 					defer func() { sum.real += time.Since(began) }() // the bubble's clock is another

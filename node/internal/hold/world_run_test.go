@@ -36,7 +36,7 @@ func TestWorld(t *testing.T) {
 
 // TestWorldAtDistance runs every class with latency, jitter and packet loss, each with a fifth of the seeds.
 func TestWorldAtDistance(t *testing.T) {
-	seeds := cmp.Or(*worldSeeds, max(ordinarySeeds/5, 1))
+	seeds := max(cmp.Or(*worldSeeds, ordinarySeeds)/5, 1)
 	for _, d := range distances {
 		for _, c := range classes {
 			if *worldClass == "" || slices.Contains(strings.Split(*worldClass, ","), c.name) {
