@@ -31,6 +31,9 @@ func queue(demands []demand, now time.Time) *Queued {
 			continue
 		}
 		span := d.span(timeUntil(now, d.passes), 0)
+		if d.limit.Algorithm == TokenBucket && span.Max == d.rule.Delay {
+			span.Max += time.Microsecond // rounding decides a turn at the very end of the delay
+		}
 		wait = Span{max(wait.Min, span.Min), max(wait.Max, span.Max)}
 	}
 	switch {
