@@ -6,7 +6,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/internal/zones"
 )
 
-// A Calendar says where the day, the week or the month lies that a limit with a TimeZone counts in. The node that is asked finds it out. So the holder
+// A Calendar says where the day, the week or the month lies that a limit with a TimeZone or a renewal day counts in. The node that is asked finds it out. So the holder
 // needs no time zones, and all nodes count in the same window, also if their tz databases differ: the first hit of a window decides when it ends.
 //
 // It has 32 bits for the end of the window, in minutes since 1970, 16 bits for its length, and 16 bits for the length of the next one. The next one is
@@ -71,38 +71,51 @@ func (l Limit) In(z TimeZone) Limit {
 	return l
 }
 
+// HasCalendar reports whether the limit's windows follow a time zone or a renewal day.
+func (l *Limit) HasCalendar() bool { return l.TimeZone != 0 || l.RenewsOn != 0 }
+
 // CalendarAt returns the calendar of a limit for a check at now.
 func (l *Limit) CalendarAt(now Instant) Calendar {
-	if l.TimeZone == 0 { // nearly always, so this much is inlined
+	if l.TimeZone == 0 && l.RenewsOn == 0 { // nearly always, so this much is inlined
 		return 0
 	}
 	return l.calendarAt(now)
 }
 
+// utc keeps the latest calendars of limits that have a renewal day and no time zone.
+var utc = zones.Zone{Location: time.UTC}
+
 func (l *Limit) calendarAt(now Instant) Calendar {
-	z, kind := zones.Get(int(l.TimeZone-1)), 0
+	z := &utc
+	if l.TimeZone != 0 {
+		z = zones.Get(int(l.TimeZone - 1))
+	}
+	kind := 0
 	switch l.Window {
 	case week:
 		kind = 1
 	case Month:
-		kind = 2
+		kind = 2 + int(min(l.RenewsOn, MaxRenewalDay))
 	}
 	latest := &z.Latest[kind]
 	c := Calendar(latest.Load())
 	if this, _ := c.lengths(); c == 0 || now >= Instant(c>>32)*minutesLong || now < Instant(c>>32)*minutesLong-this {
-		c = l.Window.calendar(time.UnixMicro(int64(now)).In(z.Location))
+		c = l.Window.calendar(time.UnixMicro(int64(now)).In(z.Location), l.RenewsOn)
 		latest.Store(uint64(c))
 	}
 	return c
 }
 
-// calendar returns the calendar for now, in the zone of now.
-func (w Window) calendar(now time.Time) Calendar {
+// calendar returns the calendar for now, in the zone of now. Months start on the day renewsOn.
+func (w Window) calendar(now time.Time, renewsOn uint8) Calendar {
 	y, m, d := now.Date()
+	if w == Month && d < renewalDate(y, m, renewsOn).Day() {
+		m--
+	}
 	begin := func(i int) time.Time {
 		switch w {
 		case Month:
-			return firstAt(now.Location(), time.Date(y, m+time.Month(i), 1, 0, 0, 0, 0, time.UTC))
+			return firstAt(now.Location(), renewalDate(y, m+time.Month(i), renewsOn))
 		case week:
 			monday := d - (int(now.Weekday())+6)%7
 			return firstAt(now.Location(), time.Date(y, m, monday+7*i, 0, 0, 0, 0, time.UTC))
@@ -149,6 +162,10 @@ func (l *Limit) Aligned(t time.Time) (number int64, end time.Time) {
 	}
 	if c := l.CalendarAt(at); c != 0 {
 		_, next = c.around(at)
+	}
+	if l.RenewsOn != 0 { // each month has one renewal
+		y, m, _ := time.UnixMicro(int64(next)).In(l.TimeZone.Location()).Date()
+		number = int64(y)*12 + int64(m)
 	}
 	return number, time.UnixMicro(int64(next))
 }

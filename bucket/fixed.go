@@ -26,7 +26,7 @@ const (
 // The aux of a fixed window that is not aligned in UTC.
 const (
 	firstHit = 1 // it ends one window after its first hit
-	inZone   = 2 // it follows a time zone
+	inZone   = 2 // it follows a time zone or a renewal day
 )
 
 // fixedAux returns the aux of a window that a want begins.

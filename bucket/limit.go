@@ -76,8 +76,8 @@ const (
 )
 
 // A Limit is a rate limit, `COUNT/WINDOW [algorithm] [burst=N] [requests|distinct] [lockout=TIME]
-// [time_zone=NAME]`, or a concurrency limit, `COUNT concurrent max=TIME`. It contains no pointers
-// and is comparable with ==. Use [Parse] to get a valid Limit.
+// [time_zone=NAME] [renews_on=DAY]`, or a concurrency limit, `COUNT concurrent max=TIME`. It
+// contains no pointers and is comparable with ==. Use [Parse] to get a valid Limit.
 type Limit struct {
 	// Count is the number of hits allowed per window, from 1 to 4294967295.
 	Count uint32
@@ -93,14 +93,17 @@ type Limit struct {
 	// TimeZone is the zone in which the days, weeks and months of a FixedWindow start at midnight.
 	// The zero value is UTC.
 	TimeZone TimeZone
+	// RenewsOn is the day on which a FixedWindow of a Month starts, from 1 to 31. A month without
+	// that day renews on its last day. The zero value is the first.
+	RenewsOn uint8
 }
 
 // LocksOut reports whether the limit has a Lockout.
 func (l *Limit) LocksOut() bool { return l.Lockout != Lockout{} }
 
-// NeedsMore reports whether the limit uses distinct values, a lockout or a time zone, which a
-// holder on an older release cannot fully enforce.
-func (l *Limit) NeedsMore() bool { return l.Unit == Values || l.LocksOut() || l.TimeZone != 0 }
+// NeedsMore reports whether the limit uses distinct values, a lockout, a time zone or a renewal
+// day, which a holder on an older release cannot fully enforce.
+func (l *Limit) NeedsMore() bool { return l.Unit == Values || l.LocksOut() || l.HasCalendar() }
 
 // Most returns the highest cost that a single check can be allowed: Burst for a TokenBucket, and
 // Count otherwise.
@@ -113,6 +116,9 @@ func (l Limit) Most() uint32 {
 
 // Valid reports whether Parse could have returned the limit.
 func (l Limit) Valid() bool {
+	if l.RenewsOn != 0 && !l.validRenewal() {
+		return false
+	}
 	return l.validWindow() && (l.Unit == Hits || l.validUnit()) && (!l.LocksOut() || l.Unit != Places && l.Lockout.valid()) && (l.TimeZone == 0 || l.isOfCalendar())
 }
 
@@ -194,6 +200,10 @@ func (l Limit) String() string {
 	if l.TimeZone != 0 {
 		b = append(b, " "+timeZoneWord...)
 		b = append(b, l.TimeZone.String()...)
+	}
+	if l.RenewsOn != 0 {
+		b = append(b, " "+renewsOnWord...)
+		b = strconv.AppendUint(b, uint64(l.RenewsOn), 10)
 	}
 	return string(b)
 }

@@ -33,8 +33,8 @@ const (
 )
 
 // Parse parses a rate limit, `COUNT/WINDOW [algorithm] [burst=N] [requests|distinct] [lockout=TIME]
-// [time_zone=NAME]`, or a concurrency limit, `COUNT concurrent max=TIME`. Its errors are of type
-// [*ParseError].
+// [time_zone=NAME] [renews_on=DAY]`, or a concurrency limit, `COUNT concurrent max=TIME`. Its errors
+// are of type [*ParseError].
 func Parse(text string) (Limit, error) {
 	p := parser{text: text}
 	l := p.limit()
@@ -118,7 +118,7 @@ func (p *parser) limit() (l Limit) {
 	span := word{window, ws[0].at + len(count) + 1}
 
 	// The window can only be read once the algorithm is known, because "day" and "month" are for fixed_window.
-	var algorithm, burst, distinct, zone, extra word
+	var algorithm, burst, distinct, zone, renewal, extra word
 	for _, w := range ws[1:] {
 		switch isBurst := strings.HasPrefix(w.s, "burst="); {
 		case w.s == requestsWord && l.Unit == Hits:
@@ -130,6 +130,8 @@ func (p *parser) limit() (l Limit) {
 			l.Lockout = p.lockout(w)
 		case strings.HasPrefix(w.s, timeZoneWord) && zone.s == "":
 			zone = w
+		case strings.HasPrefix(w.s, renewsOnWord) && renewal.s == "":
+			renewal = w
 		case strings.HasPrefix(w.s, "timezone=") || strings.HasPrefix(w.s, "tz="):
 			p.fail(w.at, len(w.s), "unknown word "+strconv.Quote(w.s), timeZoneWord+w.s[strings.Index(w.s, "=")+1:])
 		case isBurst && burst.s == "":
@@ -147,6 +149,9 @@ func (p *parser) limit() (l Limit) {
 	p.burst(&l, burst)
 	if zone.s != "" {
 		l.TimeZone = p.timeZone(&l, zone)
+	}
+	if renewal.s != "" {
+		l.RenewsOn = p.renewsOn(&l, renewal)
 	}
 	if extra.s != "" {
 		p.fail(extra.at, len(extra.s), "a limit has at most one algorithm and one burst", form)

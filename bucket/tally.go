@@ -103,6 +103,9 @@ func (t *tally) timeUntil(w *Want, now Instant, need uint64) time.Duration {
 		return within(at-now, maxWait)
 	case w.Calendar != 0: // a day may have 25 hours
 		this, next := w.Calendar.lengths()
+		if w.ID.Window() == Month { // the line's month may have begun under another renewal day
+			this = max(this, Month.micros())
+		}
 		return within(at-now, max(this, next))
 	}
 	return within(at-now, w.ID.Window().micros())

@@ -55,6 +55,9 @@ type Limit struct {
 	CountDenied bool
 	// PolicyZone is the policy's time zone. It also applies to overrides of this limit.
 	PolicyZone bucket.TimeZone
+	// BillingDay is the day that the rule's renews_on gives the caller, or 0. It also applies to
+	// overrides of this limit.
+	BillingDay uint8
 	// Shared reports whether the limit uses the same counter as an identical inline limit. See
 	// [Limit.Share].
 	Shared bool

@@ -28,7 +28,7 @@ next:
 				}
 				o.Shadow = o.Shadow && l.Shadow
 				o.CountDenied = o.CountDenied || l.CountDenied
-				o.Limit = o.In(l.TimeZone)
+				o.Limit = o.In(l.TimeZone).Renewing(l.RenewsOn)
 				o.Text = o.Limit.String()
 				continue next
 			}

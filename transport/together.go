@@ -134,7 +134,7 @@ func (l *Limit) MayDenyFor(hits int64, wait time.Duration) bool {
 	switch {
 	case l.Shadow:
 		return false
-	case l.LocksOut() || l.Algorithm == bucket.TokenBucket || l.TimeZone != 0:
+	case l.LocksOut() || l.Algorithm == bucket.TokenBucket || l.HasCalendar():
 		return true // the wait can exceed the window
 	case l.Unit == bucket.Hits && hits > int64(l.Count):
 		return true

@@ -162,8 +162,9 @@ type contribution struct {
 	cost         uint32       // hits
 	value        bucket.JobID // see Plan.valueOf
 	settling     *cost.Settling
-	unclear      bool // a part of the key was sent, but cannot be read
-	dropped      bool // it is of a shadow rule, and its key has too many limits
+	billingDay   uint8 // see Plan.billingDay
+	unclear      bool  // a part of the key was sent, but cannot be read
+	dropped      bool  // it is of a shadow rule, and its key has too many limits
 }
 
 // goesWith reports whether two contributions for one key can be in one check: they have the same cost, settling and value.
@@ -173,7 +174,9 @@ func (c *contribution) goesWith(o *contribution) bool {
 
 // appendName appends what tells a contribution from all others of its policy.
 func (c *contribution) appendName(b []byte) []byte {
-	return binary.AppendVarint(binary.AppendUvarint(b, uint64(c.rule.index)), int64(c.override))
+	b = binary.AppendUvarint(b, uint64(c.rule.index))
+	b = binary.AppendVarint(b, int64(c.override))
+	return append(b, c.billingDay)
 }
 
 type combination struct {

@@ -63,6 +63,7 @@ func (p *Policy) meaning() []byte {
 		m.line("notify", append(p.notify[i].words(), p.notify[i].URL)...)
 	}
 	m.flag("quota_page "+p.quotaPage, p.quotaPage != "")
+	m.customerPage(p)
 	m.exemptions(p, "exempt", p.exempt)
 	for _, r := range sorted(p.rules, func(r **rule) string { return (*r).name }) {
 		m.rule(p, r)
@@ -94,6 +95,9 @@ func (m *meaning) rule(p *Policy, r *rule) {
 	m.limits(" limit", r.limits)
 	for _, a := range r.distinct.Parts {
 		m.line(" distinct", p.who.Attributes[a].Name)
+	}
+	if r.renewal != nil {
+		m.line(" renews_on", p.who.Attributes[r.renewal.from].Name)
 	}
 	if q := r.quota; q != nil {
 		m.line(" from", p.who.Attributes[q.from].Name)
@@ -174,6 +178,7 @@ func (m *meaning) limits(what string, limits []transport.Limit) {
 		m.flag("  distinct", l.Unit == bucket.Values)
 		m.flag("  lockout "+l.Lockout.String(), l.LocksOut())
 		m.other("  time_zone", l.TimeZone.String(), "")
+		m.other("  renews_on", strconv.Itoa(int(l.RenewsOn)), "0")
 	}
 }
 

@@ -114,6 +114,8 @@ func TestDigestHasEveryField(t *testing.T) {
 		"outcomes":        {{"    key: ip\n", "    key: ip\n    outcomes: { count: 401, clear: 200 }\n"}, {"    key: ip\n", "    key: ip\n    outcomes: 401\n"}, {"    key: ip\n", "    key: ip\n    outcomes: { not: 401 }\n"}},
 		"time_zone":       {{"name: shop\n", "name: shop\ntime_zone: Asia/Shanghai\n"}, {"5000/1d fixed_window", "5000/1d fixed_window time_zone=Asia/Shanghai"}},
 		"quota_page":      {{"name: shop\n", "name: shop\nquota_page: /a\n"}},
+		"renews_on":       {{"5000/1d fixed_window]", "5000/month fixed_window], renews_on: plan"}},
+		"customer_page":   {{"name: shop\n", "name: shop\ncustomer_page: { provider: A }\n"}, {"name: shop\n", "name: shop\ncustomer_page: { customer: plan }\n"}, {"name: shop\n", "name: shop\ncustomer_page: { rules: { all: { title: A } } }\n"}},
 		"delay":           {{"    key: ip\n", "    key: ip\n    delay: 2s\n"}},
 		"notify":          {{"name: shop\n", "name: shop\nnotify: [{ url: \"https://a.example\" }]\n"}},
 	}

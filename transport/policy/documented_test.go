@@ -13,6 +13,7 @@ import (
 var (
 	yamlBlock = regexp.MustCompile("(?s)```yaml\n(name: .*?)```\n")
 	csvBlock  = regexp.MustCompile("(?s)```csv\n(.*?)```\n")
+	csvName   = regexp.MustCompile(`\w+\.csv`)
 	tableRow  = regexp.MustCompile("(?m)^\\| (`.*`) \\| (\\d+|always) \\| (?:`([a-z]+)` )?\\|$")
 	codeSpan  = regexp.MustCompile("`[^`]+`")
 )
@@ -22,10 +23,6 @@ var (
 func TestPoliciesOfTheManual(t *testing.T) {
 	for page, least := range map[string]int{"policy.md": 3, "limits.md": 1, "policy-examples.md": 16} {
 		src := string(read(t, "../../docs/"+page))
-		table := File{Name: "customers.csv"}
-		if m := csvBlock.FindStringSubmatch(src); m != nil {
-			table.Src = []byte(m[1])
-		}
 		blocks := yamlBlock.FindAllStringSubmatchIndex(src, -1)
 		if len(blocks) < least {
 			t.Errorf("%s has %d complete policies, want %d", page, len(blocks), least)
@@ -36,8 +33,9 @@ func TestPoliciesOfTheManual(t *testing.T) {
 				after = src[at[1]:blocks[i+1][0]]
 			}
 			files := []File{{Name: page, Src: []byte(text)}}
-			if strings.Contains(text, table.Name) {
-				files = append(files, table)
+			if name := csvName.FindString(text); name != "" { // the table stands before its policy
+				tables := csvBlock.FindAllStringSubmatch(src[:at[0]], -1)
+				files = append(files, File{Name: name, Src: []byte(tables[len(tables)-1][1])})
 			}
 			policies, ps := ParseAll(testDay, files)
 			if policies == nil || ps.Count(Warning) > 0 {

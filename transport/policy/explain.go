@@ -163,6 +163,9 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 		by := rule.exact[c.override]
 		limits = "override " + by.words() + ", because " + l.ConditionsText(by.match)
 	}
+	if rule.renewal != nil && len(c.limits) > 0 {
+		limits += "; " + plan.explainRenewal(rule, m)
+	}
 	for _, attribute := range c.by.Parts {
 		if from := l.Origin(attribute); from != "" {
 			about = append(about, l.Attributes[attribute].Name+" from "+from)

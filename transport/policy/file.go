@@ -110,6 +110,7 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 	yamlfile.MapKey("rules", readRules),
 	yamlfile.MapKey("notify", readNotify),
 	yamlfile.TextKey("quota_page", readQuotaPage),
+	yamlfile.MapKey("customer_page", readCustomerPage),
 }
 
 func (d *reader) policy(root *yaml.Node) {

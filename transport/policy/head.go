@@ -107,6 +107,9 @@ func (plan *Plan) dependsOnBody(c *contribution) bool {
 	if slices.ContainsFunc(r.distinct.Parts, l.DependsOnBody) || (r.quota != nil && l.DependsOnBody(r.quota.from)) {
 		return true
 	}
+	if r.renewal != nil && l.DependsOnBody(r.renewal.from) {
+		return true
+	}
 	for i := range r.alternatives {
 		a := &r.alternatives[i]
 		if slices.ContainsFunc(a.Parts, l.DependsOnBody) {

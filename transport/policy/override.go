@@ -12,8 +12,8 @@ import (
 // This file says what an override makes of a rule's limits, in a file and from an operator alike.
 
 // Override returns the limit that applies when l overrides a rule's limits. The result inherits the
-// lockout and the unit (`requests` or `distinct`) of the limit that it stands for, unless l has its
-// own. That is the rule's limit with the same window, or else its first rate limit.
+// lockout, the renewal day and the unit (`requests` or `distinct`) of the limit that it stands for,
+// unless l has its own. That is the rule's limit with the same window, or else its first rate limit.
 func Override(rule []transport.Limit, l bucket.Limit) bucket.Limit {
 	rates, _ := cost.WithoutPlaces(rule)
 	if len(rates) == 0 || l.Unit == bucket.Places {
@@ -21,6 +21,7 @@ func Override(rule []transport.Limit, l bucket.Limit) bucket.Limit {
 	}
 	of := counterpart(rates, l)
 	l.Lockout = cmp.Or(l.Lockout, of.Lockout)
+	l = l.Renewing(of.RenewsOn)
 	if l.Unit != bucket.Hits {
 		return l
 	}
@@ -88,7 +89,7 @@ func overrideLimit(rule []transport.Limit, like *transport.Limit, l bucket.Limit
 	if l.Unit == bucket.Values && !slices.ContainsFunc(rule, countsValues) {
 		l.Unit = bucket.Hits // the rule names no attribute whose values could be counted
 	}
-	limit := transport.NewLimit(like.Policy, like.Rule, l.In(like.PolicyZone))
+	limit := transport.NewLimit(like.Policy, like.Rule, l.In(like.PolicyZone).Renewing(like.BillingDay))
 	limit.Shadow = like.Shadow
 	limit.CountDenied = like.CountDenied
 	limit.PolicyZone = like.PolicyZone

@@ -256,6 +256,9 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 		if rule.quota != nil && c.override < 0 {
 			plan.bring(&c, m)
 		}
+		if rule.renewal != nil {
+			plan.renew(&c, plan.billingDay(rule, m))
+		}
 		return c, true
 	}
 	return c, false

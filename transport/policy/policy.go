@@ -41,10 +41,11 @@ type Policy struct {
 	onSplit transport.OnSplit
 	notify  []Notification
 	// quotaPage is a path that a door answers itself; "": none.
-	quotaPage string
-	exempt    []callers.Exemption
-	tables    []TableInfo
-	bytes     int64 // see Bytes
+	quotaPage    string
+	customerPage customerPage
+	exempt       []callers.Exemption
+	tables       []TableInfo
+	bytes        int64 // see Bytes
 
 	ready
 }
@@ -67,6 +68,7 @@ type rule struct {
 	keys       []callers.Key       // none: the rule counts by the whole descriptor
 	limits     []transport.Limit   // with scope, shadow and count_denied
 	quota      *quota              // nil: no limit comes with the request
+	renewal    *renewal            // nil: months start on the same day for all callers
 	unlimited  bool                // `limits: unlimited`: what it matches is exempt from the whole policy
 	blocked    bool                // `limits: blocked`: nothing that it matches passes
 	lockout    bucket.Lockout      // how long a caller is out that exceeds the limits

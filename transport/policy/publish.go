@@ -123,6 +123,9 @@ func limitWords(l bucket.Limit, values string) string {
 	case bucket.Values:
 		unit = " different " + values
 	}
+	if l.RenewsOn != 0 {
+		return fmt.Sprintf("%d%s per month (renews on day %d, %s)", l.Count, unit, l.RenewsOn, cmp.Or(l.TimeZone.String(), "UTC"))
+	}
 	s := fmt.Sprintf("%d%s per %s", l.Count, unit, windowWords(l.Window))
 	switch {
 	case l.Algorithm == bucket.TokenBucket && l.Burst != l.Count:
@@ -202,6 +205,9 @@ func explainWindows(rules []*rule) (s []string) {
 		if slices.ContainsFunc(rules, func(r *rule) bool { return slices.ContainsFunc(r.limits, a.applies) }) {
 			s = append(s, a.text)
 		}
+	}
+	if slices.ContainsFunc(rules, func(r *rule) bool { return r.renewal != nil }) {
+		s = append(s, "A billing month starts at midnight on your billing day, or on the last day of a month that is too short for it.")
 	}
 	return s
 }

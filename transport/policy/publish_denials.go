@@ -17,7 +17,13 @@ func (p *Policy) limitsInWords(r *rule) string {
 	if len(r.distinct.Parts) > 0 {
 		values += " of " + p.attributeWords(r.distinct.Parts[0])
 	}
-	text := yamlfile.Join(r.limits, ", ", func(l *transport.Limit) string { return limitWords(l.Limit, values) })
+	text := yamlfile.Join(r.limits, ", ", func(l *transport.Limit) string {
+		words := limitWords(l.Limit, values)
+		if r.renewal != nil {
+			return strings.Replace(words, "calendar month", "billing month", 1)
+		}
+		return words
+	})
 	if r.quota != nil {
 		text += ", or your agreed quota"
 	}

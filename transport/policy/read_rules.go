@@ -39,6 +39,7 @@ var ruleFields = []yamlfile.Field[*reader, *rule]{
 		}
 		r.limits, r.at.limits, r.unlimited = d.limitsOrNone(val)
 	}),
+	yamlfile.MapKey("renews_on", readRenewsOn),
 	yamlfile.MapKey("lockout", readLockout),
 	yamlfile.MapKey("cost", func(d *reader, r *rule, key, val *yaml.Node) { r.cost.Read(d.Reader, r.limits, key, val) }),
 	yamlfile.MapKey("outcomes", func(d *reader, r *rule, key, val *yaml.Node) { r.outcomes.Read(d.Reader, val) }),
@@ -94,6 +95,7 @@ func readRules(d *reader, p *Policy, key, val *yaml.Node) {
 			d.Errorf(name, "", "%s has no limits", what)
 		}
 		d.wildcards(r)
+		d.checkRenewal(r, seen["renews_on"])
 		r.mark(r.limits, p.countDenied)
 		p.rules = append(p.rules, r)
 	})
@@ -226,10 +228,12 @@ func readQuota(d *reader, r *rule, val *yaml.Node) {
 	}
 }
 
-// inheritOptions gives `else` the lockout and time zone of `at_most`, unless it has its own. Both use one counter, so
-// `at_most` also follows a time zone that only `else` names.
+// inheritOptions gives `else` the lockout, time zone and renewal day of `at_most`, unless it has its
+// own. Both use one counter, so `at_most` also follows a time zone or a day that only `else` names.
 func (d *reader) inheritOptions(other, most *transport.Limit) {
 	other.Lockout = cmp.Or(other.Lockout, most.Lockout)
+	other.RenewsOn = cmp.Or(other.RenewsOn, most.RenewsOn)
+	most.RenewsOn = cmp.Or(most.RenewsOn, other.RenewsOn)
 	namesZone := func(l *transport.Limit) bool { return l.TimeZone != 0 && l.TimeZone != d.p.timeZone }
 	if !namesZone(other) {
 		other.TimeZone = most.TimeZone
@@ -243,6 +247,9 @@ func (d *reader) inheritOptions(other, most *transport.Limit) {
 func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	l, q := &plan.lookup, c.rule.quota
 	text, _, _ := l.Value(q.from, m)
+	if len(text) == 0 { // a failure to parse would allocate
+		return
+	}
 	count, ok := cost.ParseHits(text)
 	if !ok || (len(c.limits) == 0 && count > 0) { // an integration that cannot limit concurrency can still deny everything
 		return
@@ -260,6 +267,7 @@ func (r *rule) brought(count uint32) []transport.Limit {
 	l, most := r.limits[0], r.quota.most.Limit
 	l.Limit.Count = max(count, 1)
 	l.Lockout, l.TimeZone = cmp.Or(most.Lockout, l.Lockout), most.TimeZone
+	l.RenewsOn = most.RenewsOn
 	if l.Algorithm == bucket.TokenBucket {
 		l.Burst = uint32(max(uint64(most.Burst)*uint64(count)/uint64(most.Count), 1))
 	}

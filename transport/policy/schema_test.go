@@ -40,19 +40,22 @@ func names[D, T any](table []yamlfile.Field[D, T]) []string {
 func TestSchemaIsTheDecoder(t *testing.T) {
 	root := policySchema(t)
 	want := map[string][]string{
-		"":                         names(policyFields),
-		"/properties/client_ip":    names(callers.ClientIPFields),
-		"/properties/notify/items": names(notifyFields),
-		"/definitions/source":      append(slices.Clone(request.SourceKinds), callers.SourceFlags...),
-		"/definitions/rule":        names(ruleFields),
-		"/definitions/override":    names(overrideFields),
-		"/definitions/denied":      names(answer.DeniedFields),
-		"/definitions/not":         names(callers.NotFields),
-		"/definitions/quota":       names(quotaFields),
-		"/definitions/together":    names(callers.TogetherFields),
-		"/definitions/cost":        names(cost.CostFields),
-		"/definitions/answerCost":  names(cost.AnswerCostFields),
-		"/definitions/outcomeMap":  names(cost.OutcomeFields),
+		"":                          names(policyFields),
+		"/properties/client_ip":     names(callers.ClientIPFields),
+		"/properties/notify/items":  names(notifyFields),
+		"/properties/customer_page": names(customerPageFields),
+		"/properties/customer_page/properties/rules/additionalProperties": names(ruleLabelFields),
+
+		"/definitions/source":     append(slices.Clone(request.SourceKinds), callers.SourceFlags...),
+		"/definitions/rule":       names(ruleFields),
+		"/definitions/override":   names(overrideFields),
+		"/definitions/denied":     names(answer.DeniedFields),
+		"/definitions/not":        names(callers.NotFields),
+		"/definitions/quota":      names(quotaFields),
+		"/definitions/together":   names(callers.TogetherFields),
+		"/definitions/cost":       names(cost.CostFields),
+		"/definitions/answerCost": names(cost.AnswerCostFields),
+		"/definitions/outcomeMap": names(cost.OutcomeFields),
 	}
 	var walk func(path string, v any)
 	walk = func(path string, v any) {

@@ -118,6 +118,9 @@ func (p *Policy) summaryRows(r *rule) [][4]string {
 	if r.quota != nil {
 		last = "from " + p.who.Attributes[r.quota.from].Name + ", at most " + r.quota.most.Text + ", else " + last
 	}
+	if r.renewal != nil {
+		last += "; renews on " + p.who.Attributes[r.renewal.from].Name
+	}
 	for _, more := range []struct {
 		is   bool
 		text string

@@ -70,6 +70,9 @@ func (p *Policy) usesOf(attribute int) callers.AttributeUses {
 		if slices.ContainsFunc(r.keys, func(k callers.Key) bool { return slices.Contains(k, attribute) }) {
 			uses.Identifies = true
 		}
+		if r.renewal != nil && r.renewal.from == attribute {
+			uses.BillingDay = true
+		}
 		if r.quota != nil && r.quota.from == attribute {
 			uses.AtMost = r.quota.most.Text
 		}

@@ -23,6 +23,9 @@ type Terms struct {
 	// DependsOn names the attribute that sets the limit, if its value is not known. The peek then
 	// has the rule's `at_most`.
 	DependsOn string
+	// UnknownRenewal reports that the caller's billing day comes with each request. The peek then
+	// has calendar months, and only a counter with hits knows when it resets.
+	UnknownRenewal bool
 	// Limits are those that the policy gives the caller, without an operator's override.
 	Limits []transport.Limit
 }
@@ -84,8 +87,9 @@ func (plan *Plan) view(rule *rule, now bucket.Instant) *view {
 	}
 	if rule.quota != nil && c.override == -1 && l.IsUnknown(rule.quota.from) {
 		v.DependsOn = l.Attributes[rule.quota.from].Name
-		c.combination = rule.alone(rule.brought(rule.quota.most.Count))
+		c.combination = rule.alone(rule.brought(rule.quota.most.Count)).renewing(c.billingDay)
 	}
+	v.UnknownRenewal = rule.renewal != nil && l.IsUnknown(rule.renewal.from)
 	plan.add(c, nil)
 	added := &plan.applied[len(plan.applied)-1]
 	if added.limits[0].Text != Blocked && !plan.knowsCost(rule) {

@@ -28,6 +28,7 @@ func TestExamplesOfTheManual(t *testing.T) {
 		}
 		if _, table, ok := strings.Cut(text, "```csv\n"); ok {
 			table, _, _ = strings.Cut(table, "```")
+			policy = regexp.MustCompile(`\w+\.csv`).ReplaceAllString(policy, "customers.csv")
 			policy += "\ncustomers.csv:\n" + table
 		}
 		s := situation{rules: policy}

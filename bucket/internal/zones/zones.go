@@ -23,8 +23,9 @@ type all struct {
 // A Zone has the rules of a time zone.
 type Zone struct {
 	*time.Location
-	// Latest is memory for what a caller has last computed from the rules.
-	Latest [3]atomic.Uint64
+	// Latest is memory for what a caller has last computed from the rules: one entry each for the
+	// day, the week, the calendar month, and the months that start on the days 1 to 31.
+	Latest [3 + 31]atomic.Uint64
 }
 
 var known = sync.OnceValue(func() *all {

@@ -151,6 +151,9 @@ func (r *Record) parseLimits() ([]bucket.Limit, error) {
 		if limits[i].Unit == bucket.Places {
 			return nil, fmt.Errorf("limit %q: an override cannot set a concurrency limit; set it in the policy", text)
 		}
+		if limits[i].RenewsOn != 0 {
+			return nil, fmt.Errorf("limit %q: an override keeps the rule's renewal day; omit renews_on", text)
+		}
 	}
 	return limits, nil
 }

@@ -44,6 +44,8 @@ type Limit struct {
 	// Of is the attribute whose values a Distinct limit counts.
 	Of       string
 	TimeZone string
+
+	billingDay int // of the request at hand
 }
 
 // String returns the limit in the syntax of the manual.
@@ -118,7 +120,7 @@ func (l Limit) windowEnd(now time.Time, policyZone string) time.Time {
 		daysSinceMonday := (int(local.Weekday()) + 6) % 7
 		return time.Date(year, month, day+7-daysSinceMonday, 0, 0, 0, 0, local.Location())
 	case Month:
-		return time.Date(year, month+1, 1, 0, 0, 0, 0, local.Location())
+		return nextRenewal(local, max(l.billingDay, 1))
 	}
 	return now.Truncate(l.Window).Add(l.Window)
 }

@@ -40,6 +40,7 @@ func (m *Model) demands(request Request, via Integration, now time.Time) []deman
 			continue
 		}
 		for _, limit := range c.limits {
+			limit.billingDay = c.billingDay
 			demands = m.addDemand(demands, demand{c, limit, m.counterOf(c.rule, c.caller, limit)})
 		}
 	}

@@ -25,6 +25,17 @@ type Policy struct {
 	IgnoreCase     bool
 	QuotaPage      string
 	Notify         *Webhook
+	CustomerPage   *CustomerPage
+}
+
+// A CustomerPage has the names on the customer page. It has no effect on responses.
+type CustomerPage struct {
+	Provider string
+	// Customer is an attribute.
+	Customer string
+	// Title, Unit and HitsPerUnit label the first rule.
+	Title, Unit string
+	HitsPerUnit int
 }
 
 // ClientIP is the client_ip section. Hops applies if it is above 0, and TrustedProxies otherwise.
@@ -124,6 +135,7 @@ type Rule struct {
 	Unlimited bool
 	Blocked   bool
 
+	RenewsOn    string // the attribute with the billing day
 	Cost        *Cost
 	Lockout     []time.Duration
 	Outcomes    *Outcomes

@@ -18,6 +18,8 @@ type charge struct {
 	cost    int64
 	// value is what a distinct limit counts.
 	value string
+	// billingDay is the day on which monthly limits start.
+	billingDay int
 }
 
 // charges returns what the policy asks of a request, before operators have their say.
@@ -133,7 +135,7 @@ func (r reading) chargeOf(rule *Rule) []charge {
 
 // chargeTo returns the charge of a rule to a caller, or none if an override makes it unlimited.
 func (r reading) chargeTo(rule *Rule, caller Caller) []charge {
-	c := charge{rule: rule, caller: caller, limits: rule.Limits, blocked: rule.Blocked}
+	c := charge{rule: rule, caller: caller, limits: rule.Limits, blocked: rule.Blocked, billingDay: r.billingDay(rule)}
 	if override := r.overrideFor(rule, caller); override != nil {
 		if len(override.Limits) == 0 {
 			return nil

@@ -3,7 +3,7 @@ package model
 import "slices"
 
 // GatewayHeaders are the headers in generated requests that only a gateway may set.
-var GatewayHeaders = []string{"X-User-Id", "X-Plan", "X-Quota", "X-Org", "X-Cost"}
+var GatewayHeaders = []string{"X-User-Id", "X-Plan", "X-Quota", "X-Org", "X-Cost", "X-Billing-Day"}
 
 // isFromUntrustedClient reports whether the gateway headers of the request may be spoofed.
 func (r reading) isFromUntrustedClient() bool {

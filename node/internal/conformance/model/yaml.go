@@ -92,6 +92,7 @@ func (p *Policy) YAML() string {
 	file.set("ignore_case", flag(p.IgnoreCase))
 	file.set("quota_page", p.QuotaPage)
 	file.set("notify", p.Notify.yaml())
+	file.set("customer_page", p.CustomerPage.yaml(p.Rules))
 	for _, r := range p.Rules {
 		rules.set("\n  "+r.Name, r.yaml())
 	}
@@ -180,6 +181,7 @@ func (r *Rule) yaml() string {
 	m.set("exempt", sequence(r.Exempt, Exemption.yaml))
 	m.set("key", r.Key.yaml())
 	m.set("limits", r.limitsYAML())
+	m.set("renews_on", r.RenewsOn)
 	m.set("cost", r.Cost.yaml())
 	m.set("lockout", sequence(r.Lockout, durationName))
 	m.set("outcomes", r.Outcomes.yaml())
@@ -282,6 +284,20 @@ func (d *Denied) yaml() string {
 	m.set("headers", headersYAML(d.Headers))
 	m.set("cors", scalar(d.Origin))
 	m.set("body", scalar(d.Body))
+	return m.flow()
+}
+
+func (c *CustomerPage) yaml(rules []Rule) string {
+	if c == nil || len(rules) == 0 {
+		return ""
+	}
+	var m, label mapping
+	label.set("title", c.Title)
+	label.set("unit", c.Unit)
+	label.set("hits_per_unit", number(c.HitsPerUnit))
+	m.set("provider", c.Provider)
+	m.set("customer", c.Customer)
+	m.set("rules", mapping{rules[0].Name + ": " + label.flow()}.flow())
 	return m.flow()
 }
 

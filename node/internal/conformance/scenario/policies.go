@@ -21,6 +21,7 @@ var valuesOf = map[string][]string{
 	"plan":  {"free", "pro"},
 	"org":   {"red", "blue"},
 	"quota": {"0", "1", "3", "50"},
+	"day":   {"1", "2", "15", "31", "2026-03-30", "32"},
 	"email": {"a@example.com", "b@example.com", "A@example.com", "c@example.com"},
 }
 
@@ -44,6 +45,9 @@ func (g *generator) generatePolicy() {
 	if g.chance(10) {
 		// Nodes refuse to call a loopback address, so no connection is made.
 		p.Notify = &model.Webhook{URL: "http://127.0.0.1:1/", At: pick(g, "80%", "denied"), SecretFile: sometimes(g, 30, "webhook-secret")}
+	}
+	if g.chance(10) {
+		p.CustomerPage = &model.CustomerPage{Provider: "Acme", Customer: "ip", Title: "Model usage", Unit: "USD", HitsPerUnit: 100}
 	}
 	g.generateRules()
 	g.generateResponses()
@@ -104,7 +108,9 @@ func (g *generator) generateAttributes() {
 	plans := [][]model.Source{from(model.FromHeader, "X-Plan"), fromTable("networks", "ip", "plan")}
 	quotas := [][]model.Source{from(model.FromHeader, "X-Quota")}
 	orgs := [][]model.Source{from(model.FromExpression, model.OrgWithPrefix)}
+	days := [][]model.Source{from(model.FromHeader, "X-Billing-Day")}
 	if g.has("token") {
+		days = append(days, fromTable("customers", "token", "day"))
 		plans = append(plans, fromTable("customers", "token", "plan"))
 		quotas = append(quotas, fromTable("customers", "token", "quota"))
 		orgs = append(orgs, fromTable("customers", "token", "org"))
@@ -112,14 +118,15 @@ func (g *generator) generateAttributes() {
 	g.define(50, "plan", plans...)
 	g.define(35, "quota", quotas...)
 	g.define(30, "org", orgs...)
+	g.define(20, "day", days...)
 	g.generateTables()
 }
 
 func (g *generator) generateTables() {
 	cell := func(column string) string { return sometimes(g, 85, valuesOf[column]...) }
-	customers := model.Table{Name: "customers", Columns: []string{"token", "plan", "quota", "org"}}
+	customers := model.Table{Name: "customers", Columns: []string{"token", "plan", "quota", "org", "day"}}
 	for _, token := range valuesOf["token"][:2] {
-		customers.Rows = append(customers.Rows, []string{token, cell("plan"), cell("quota"), cell("org")})
+		customers.Rows = append(customers.Rows, []string{token, cell("plan"), cell("quota"), cell("org"), cell("day")})
 	}
 	networks := model.Table{Name: "networks", Columns: []string{"ip", "plan"}}
 	for _, network := range []string{"203.0.113.0/24", "203.0.113.6", "2001:db8::/32"} {

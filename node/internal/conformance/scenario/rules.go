@@ -32,6 +32,8 @@ func (g *generator) rule(name string) model.Rule {
 		otherwise := atMost
 		otherwise.Count = 2
 		r.Quota = &model.Quota{From: "quota", AtMost: atMost, Else: otherwise}
+	case g.chance(50) && g.has("day"):
+		r.Limits, r.RenewsOn = []model.Limit{g.monthly()}, "day"
 	default:
 		r.Limits = g.limits()
 	}
@@ -160,6 +162,11 @@ func (g *generator) rate() model.Limit {
 		limit.TimeZone = sometimes(g, 20, append(TimeZones, "UTC")...)
 	}
 	return limit
+}
+
+func (g *generator) monthly() model.Limit {
+	zone := sometimes(g, 20, append(TimeZones, "UTC")...)
+	return model.Limit{Count: pick[int64](g, 1, 2, 3, 5), Window: model.Month, Algorithm: model.FixedWindow, TimeZone: zone}
 }
 
 func (g *generator) cost() *model.Cost {

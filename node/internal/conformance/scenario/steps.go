@@ -70,6 +70,7 @@ func (g *generator) request() model.Request {
 	add(&r.Headers, 70, "X-User-Id", valuesOf["user"]...)
 	add(&r.Headers, 50, "X-Plan", valuesOf["plan"]...)
 	add(&r.Headers, 50, "X-Quota", valuesOf["quota"]...)
+	add(&r.Headers, 70, "X-Billing-Day", valuesOf["day"]...)
 	add(&r.Headers, 50, "X-Org", valuesOf["org"]...)
 	add(&r.Headers, 50, "X-Cost", costValues...)
 	add(&r.Headers, 20, "Origin", allowedOrigin, "https://other.example.com")

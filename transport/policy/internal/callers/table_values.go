@@ -20,11 +20,16 @@ type AttributeUses struct {
 	Fallbacks   []string    // the names of the rules that apply without naming any of its values
 	Identifies  bool        // it is in a key or selects a row, so most values are not named anywhere
 	AtMost      string      // the `at_most` of a limit that is taken from it, or ""
+	BillingDay  bool        // a rule has it in `renews_on`
 }
 
 func (c *tableColumn) checkValues(uses AttributeUses) {
 	a := &c.d.Callers.Attributes[c.attribute]
 	if a.Secret {
+		return
+	}
+	if uses.BillingDay {
+		c.checkBillingDays()
 		return
 	}
 	conversion := regexp.MustCompile(`\b(?:u?int|double)\(\s*(?:` + a.Name + `\b|attr\[.` + a.Name + `.\])`)

@@ -1,0 +1,132 @@
+package policy
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"go.yaml.in/yaml/v4"
+)
+
+// A RuleLabel says how the customer page presents a rule. Fields that the policy omits are zero.
+type RuleLabel struct {
+	// Title replaces the rule's name.
+	Title string
+	// Unit names what the rule's hits stand for, such as "tokens" or "USD".
+	Unit string
+	// HitsPerUnit is the number of hits in one Unit, a power of ten.
+	HitsPerUnit int64
+}
+
+// Labels holds the names that the customer page shows to one caller.
+type Labels struct {
+	// Provider and Customer are empty if the policy does not have them.
+	Provider, Customer string
+	// Rules is keyed by rule name, and must not be modified.
+	Rules map[string]RuleLabel
+}
+
+// customerPage is the section customer_page. It has no effect on decisions.
+type customerPage struct {
+	provider string
+	customer []int // the attribute with the customer's name, if any
+	rules    map[string]RuleLabel
+}
+
+// maxLabel is the maximum length of a name on the customer page, in characters.
+const maxLabel = 80
+
+var customerPageFields = []yamlfile.Field[*reader, *customerPage]{
+	yamlfile.TextKey("provider", func(d *reader, c *customerPage, val *yaml.Node, text string) { c.provider = d.label(val, text) }),
+	yamlfile.TextKey("customer", readCustomerName),
+	yamlfile.MapKey("rules", readRuleLabels),
+}
+
+var ruleLabelFields = []yamlfile.Field[*reader, *RuleLabel]{
+	yamlfile.TextKey("title", func(d *reader, l *RuleLabel, val *yaml.Node, text string) { l.Title = d.label(val, text) }),
+	yamlfile.TextKey("unit", func(d *reader, l *RuleLabel, val *yaml.Node, text string) { l.Unit = d.label(val, text) }),
+	yamlfile.TextKey("hits_per_unit", readHitsPerUnit),
+}
+
+func readCustomerPage(d *reader, p *Policy, _, val *yaml.Node) {
+	yamlfile.Fields(d, val, "customer_page", customerPageFields, &p.customerPage)
+}
+
+func (d *reader) label(at *yaml.Node, text string) string {
+	if utf8.RuneCountInString(text) > maxLabel {
+		d.Errorf(at, "", "a name on the customer page must have at most %d characters", maxLabel)
+	}
+	return text
+}
+
+func readCustomerName(d *reader, c *customerPage, val *yaml.Node, name string) {
+	attribute, found := d.Attribute(val, "customer")
+	if !found {
+		return
+	}
+	if d.p.who.Attributes[attribute].Secret {
+		d.Errorf(val, "use a column of a table", "customer: %s is secret, so it cannot be shown", name)
+	}
+	c.customer = []int{attribute}
+}
+
+func readRuleLabels(d *reader, c *customerPage, _, val *yaml.Node) {
+	if val.Kind != yaml.MappingNode {
+		d.Errorf(val, "rules: { calls: { title: API calls } }", "customer_page.rules must be a map of rule names to labels")
+		return
+	}
+	names := yamlfile.TextsOf(d.p.rules, func(r **rule) string { return (*r).name })
+	c.rules = map[string]RuleLabel{}
+	d.Entries(val, "customer_page.rules", "rule ", func(name, val *yaml.Node) {
+		if !slices.Contains(names, name.Value) {
+			d.Errorf(name, "the rules are: "+strings.Join(names, ", "), "customer_page: unknown rule %s", yamlfile.Quote(name.Value))
+		}
+		var label RuleLabel
+		seen := yamlfile.Fields(d, val, "the label of a rule", ruleLabelFields, &label)
+		if at := seen["hits_per_unit"]; at != nil && seen["unit"] == nil {
+			d.Errorf(at, "unit: USD", "hits_per_unit requires unit")
+		}
+		c.rules[name.Value] = label
+	})
+}
+
+// readHitsPerUnit accepts only powers of ten, so that every amount has an exact decimal form.
+func readHitsPerUnit(d *reader, l *RuleLabel, val *yaml.Node, text string) {
+	hits, err := strconv.ParseInt(text, 10, 32)
+	if err != nil || strings.TrimRight(text, "0") != "1" {
+		d.Errorf(val, "hits_per_unit: 1000000", "hits_per_unit must be a power of ten from 1 to 1000000000")
+	}
+	l.HitsPerUnit = hits
+}
+
+// LabelsFor returns the names that the customer page shows to the caller with this key.
+func (p *Policy) LabelsFor(key string) Labels {
+	page := &p.customerPage
+	labels := Labels{Provider: page.provider, Rules: page.rules}
+	name, ok := p.who.ParseName(key)
+	if !ok || len(page.customer) == 0 {
+		return labels
+	}
+	plan, named := p.assume(name, false, 0)
+	defer plan.lookup.End()
+	plan.lookup.ConsultTables(named)
+	if text, _, ok := plan.lookup.Value(page.customer[0], nil); ok {
+		labels.Customer = string(text)
+	}
+	return labels
+}
+
+func (m *meaning) customerPage(p *Policy) {
+	page := &p.customerPage
+	m.other("provider", page.provider, "")
+	for _, attribute := range page.customer {
+		m.line("customer", p.who.Attributes[attribute].Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(page.rules)) {
+		label := page.rules[name]
+		m.line("label", name, label.Title, label.Unit, strconv.FormatInt(label.HitsPerUnit, 10))
+	}
+}
