@@ -156,7 +156,8 @@ type Config struct {
 	// memory. It must be the same on all nodes. Default: 10,000.
 	UsageKeys int
 
-	// CustomerPages is the URL at which customers reach the check port. It enables links to a page
+	// CustomerPages is the URL at which customers reach the check port or the proxy.
+	// It enables links to a page
 	// that shows a customer's limits and usage. If it is empty, these pages are disabled.
 	CustomerPages string
 
@@ -268,7 +269,7 @@ func (c *Config) checkCustomerPages() error {
 		return nil
 	}
 	if u, err := url.Parse(c.CustomerPages); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
-		return wrong("customer-pages %q: want the URL at which customers reach the check port, such as https://limits.example.com", c.CustomerPages)
+		return wrong("customer-pages %q: want the URL at which customers reach the check port or the proxy, such as https://limits.example.com", c.CustomerPages)
 	}
 	if len(c.Secret) == 0 || c.ownSecret {
 		return wrong("customer-pages: requires --secret-file, because links are encrypted with the cluster secret")

@@ -17,8 +17,17 @@ import (
 // openCustomers makes the page for customers, if there is to be one.
 func (s *Server) openCustomers() {
 	if s.c.CustomerPages != "" {
-		s.doors.customers = customer.New(customer.Config{Sealer: s.auth, Revocation: s.records.revocation, Epoch: s.linkEpoch, Limits: s.limitsOf, History: s.History, Log: s.logger("doors")})
+		s.doors.customers = customer.New(customer.Config{Sealer: s.auth, Revocation: s.records.revocation, Epoch: s.linkEpoch, Limits: s.limitsOf, Labels: s.labelsOf, History: s.History, Log: s.logger("doors")})
 	}
+}
+
+func (s *Server) labelsOf(policyName, key string) policy.Labels {
+	for _, p := range s.policies.All() {
+		if p.Name == policyName {
+			return p.LabelsFor(key)
+		}
+	}
+	return policy.Labels{}
 }
 
 func (s *Server) linkEpoch() (stamp int64, synchronized bool) {
@@ -73,26 +82,30 @@ func (s *Server) customerLimits(n *policy.Named) (limits []customer.Limit) {
 		case l.Shadow:
 			limits = append(limits, customer.Limit{Rule: rule, Shadow: true})
 		case l.Text == transport.Blocked:
-			limits = append(limits, customer.Limit{Rule: rule, Limit: l.Text, Words: l.Text})
+			limits = append(limits, customer.Limit{Rule: rule, Limit: l.Text, Conditional: terms.Conditional})
 		case l.Count > 0:
 			c.Hits = terms.Cost
 			peeks = append(peeks, c)
 		}
 	}
-	for i, d := range transport.Peek(s.node, peeks, time.Now().Add(transport.DefaultTimeout)) {
+	decisions := transport.Peek(s.node, peeks, time.Now().Add(transport.DefaultTimeout))
+	now := time.Now()
+	for i, d := range decisions {
 		if d.By < 0 {
 			continue
 		}
 		l, terms := &peeks[i].Limits[0], n.Terms.Of(&peeks[i])
 		limit := customer.Limit{
-			Rule:    usage.Rule{Policy: l.Policy, Rule: l.Rule},
-			Limit:   l.Text,
-			Words:   policy.LimitWords(l.Limit),
-			Most:    d.Limit,
-			Used:    d.Current,
-			Left:    d.Remaining,
-			AtMost:  terms.DependsOn != "",
-			RetryMS: int64((d.Retry + time.Millisecond - 1) / time.Millisecond),
+			Rule:        usage.Rule{Policy: l.Policy, Rule: l.Rule},
+			Limit:       l.Text,
+			Parsed:      l.Limit,
+			ResetsAt:    resetTime(l, &d, terms.UnknownRenewal, now),
+			Conditional: terms.Conditional,
+			Most:        d.Limit,
+			Used:        d.Current,
+			Left:        d.Remaining,
+			AtMost:      terms.DependsOn != "",
+			RetryMS:     int64((d.Retry + time.Millisecond - 1) / time.Millisecond),
 		}
 		if l.Unit == bucket.Hits && terms.Cost > 1 {
 			limit.Cost = terms.Cost
@@ -100,4 +113,21 @@ func (s *Server) customerLimits(n *policy.Named) (limits []customer.Limit) {
 		limits = append(limits, limit)
 	}
 	return limits
+}
+
+// resetTime returns when the count of a limit returns to zero, or the zero time if that is not
+// known. Sliding windows and token buckets recover gradually, so they have no such time.
+func resetTime(l *transport.Limit, d *transport.Decision, unknownRenewal bool, now time.Time) time.Time {
+	// The counter knows its end, which stays when the billing day or the time zone changes.
+	isCounting := d.Reset > 0 && !d.LockedOut && !d.Blocked
+	switch {
+	case l.Algorithm == bucket.FixedWindow && isCounting && l.Window.Longest()%time.Minute == 0:
+		return now.Add(d.Reset).UTC().Round(time.Minute) // removes the round trip to the holder
+	case isCounting && (l.Algorithm == bucket.FixedWindow || l.Algorithm == bucket.FirstHitWindow):
+		return now.Add(d.Reset).UTC().Round(time.Second)
+	case l.Algorithm == bucket.FixedWindow && !(unknownRenewal && l.IsMonthly()):
+		_, end := l.Aligned(now)
+		return end.UTC()
+	}
+	return time.Time{}
 }

@@ -51,6 +51,9 @@ func (s *Server) openProxy() {
 	}
 	own := *s.c.Proxy
 	own.Shares = proxy.Shares{Connections: s.shares.Of(resources.API, resources.Connections), Requests: s.shares.Of(resources.API, resources.Requests), Messages: s.shares.Of(resources.API, resources.Messages)}
+	if s.doors.customers != nil {
+		own.Intercept = s.doors.customers.Intercept
+	}
 	s.proxy = proxy.New(own, middleware.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: s.c.FailureMode, Log: s.logger("proxy"), Bodies: s.shares.Of(resources.API, resources.Messages), MaxBody: s.c.MaxBody})
 	s.node.SetOpening(true)
 	s.serve("the proxy", func() error {

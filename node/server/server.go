@@ -143,6 +143,7 @@ func Start(c Config) (_ *Server, err error) {
 		s.awaitLoneStart()
 		return s, nil
 	}
+	s.openCustomers()
 	s.openProxy() // before the pages that show how it is
 	s.open(ports)
 	go s.hintToJoin(seeds)
@@ -226,7 +227,6 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 
 // open serves the ports.
 func (s *Server) open(ports listeners) {
-	s.openCustomers()
 	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), Screen: s.doors.auth.Screen, MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.shares.Of(resources.Checks, resources.Connections), Bodies: s.shares.Of(resources.Checks, resources.Messages)})
 	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.override, Hash: s.records.hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, Persistent: s.c.Data != "", MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -59,6 +60,9 @@ type Config struct {
 	Shares Shares
 	// Dial connects to backends. The default is a net.Dialer with ConnectTimeout.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Intercept, if set, sees each request before the policies do. If it returns true, it has
+	// written the response, and the request is neither counted nor forwarded.
+	Intercept func(http.ResponseWriter, *http.Request) bool
 
 	checkEvery  time.Duration // how often a backend is checked; 0: usualCheck
 	authorities *authorities  // Fill has read them

@@ -18,12 +18,13 @@ import (
 
 // A Proxy is both the handler and the server for an API's clients. Create one with [New].
 type Proxy struct {
-	log      *slog.Logger
-	door     middleware.Config
-	limited  http.Handler
-	reverse  *httputil.ReverseProxy
-	backends *balancer
-	via      string // what this proxy calls itself in the header Via
+	log       *slog.Logger
+	door      middleware.Config
+	limited   http.Handler
+	intercept func(http.ResponseWriter, *http.Request) bool // may be nil
+	reverse   *httputil.ReverseProxy
+	backends  *balancer
+	via       string // what this proxy calls itself in the header Via
 
 	server     *http.Server
 	shares     Shares
@@ -52,6 +53,7 @@ func New(c Config, door middleware.Config) *Proxy {
 	door.Stopping, p.stopQueues = stopping, sync.OnceFunc(func() { close(stopping) })
 	p.conns = conns{Conns: budget.NewConns[*conn](p.shares.Connections), refusals: budget.NewRefusals()}
 	p.life, p.end = context.WithCancelCause(context.Background())
+	p.intercept = c.Intercept
 	p.patience = c.ClientTimeout
 	p.backends = newBalancer(&c, door.Log)
 	p.conns.onClose = p.backends.clientClosed
@@ -92,6 +94,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if why := p.clean(r); why != nil {
 		p.refused.Add(1)
 		why.Respond(a)
+		return
+	}
+	if p.intercept != nil && p.intercept(a, r) {
 		return
 	}
 	defer func() {

@@ -3,23 +3,20 @@ package customer
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	_ "embed"
-	"encoding/base64"
 	"encoding/json"
-	"fmt"
-	"html/template"
 	"log/slog"
-	"strings"
+	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/node/internal/history"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Path is where the page is. The query has the link: ?link=…, and &format=json for a program.
+// Path is where the page is. The query has the link: ?link=…, and optionally &format=json or &format=csv.
 const Path = "/v1/customer"
 
 // A Config says what a door shows.
@@ -32,6 +29,8 @@ type Config struct {
 	Epoch func() (stamp int64, synchronized bool)
 	// Limits returns how the limits of a key stand now, and whether it is blocked.
 	Limits func(key string) (limits []Limit, blocked bool)
+	// Labels returns the names that a policy wants a customer to see.
+	Labels func(policy, key string) policy.Labels
 	// History asks all nodes.
 	History func(context.Context, *history.Query) history.Result
 	Log     *slog.Logger
@@ -63,21 +62,70 @@ const (
 	tooBusy = "The server is busy. Try again in a few seconds.\n"
 )
 
-// Handle answers a request.
+// A response is what either port sends.
+type response struct {
+	status      int
+	contentType string
+	body        []byte
+	headers     [][2]string // in addition to protectiveHeaders
+}
+
+const plainText = "text/plain; charset=utf-8"
+
+// protectiveHeaders say that a response is for one person, and that no other page may show it.
+var protectiveHeaders = [][2]string{
+	{"Cache-Control", "no-store"},
+	{"Referrer-Policy", "no-referrer"},
+	{"X-Content-Type-Options", "nosniff"},
+	{"X-Frame-Options", "DENY"},
+	{"X-Robots-Tag", "noindex"},
+	{"Content-Security-Policy", contentPolicy},
+}
+
+// Handle answers a request on the check port.
 func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
-	protect(&ctx.Response.Header)
+	query := ctx.QueryArgs()
+	r := d.respond(ctx.IsGet() || ctx.IsHead(), query.Peek("link"), string(query.Peek("format")))
+	for _, h := range slices.Concat(protectiveHeaders, r.headers) {
+		ctx.Response.Header.Set(h[0], h[1])
+	}
+	ctx.SetStatusCode(r.status)
+	ctx.SetContentType(r.contentType)
+	ctx.SetBody(r.body)
+}
+
+// Intercept answers a request on the API's port if it has a link that this cluster has made, and
+// reports whether it did. All other requests belong to the API, which may use the same path.
+func (d *Door) Intercept(w http.ResponseWriter, request *http.Request) bool {
+	if request.URL.Path != Path {
+		return false
+	}
+	query := request.URL.Query()
+	link := []byte(query.Get("link"))
+	if _, ok := open(d.Sealer, link); !ok {
+		return false
+	}
+	r := d.respond(request.Method == http.MethodGet || request.Method == http.MethodHead, link, query.Get("format"))
+	for _, h := range slices.Concat(protectiveHeaders, r.headers) {
+		w.Header().Set(h[0], h[1])
+	}
+	w.Header().Set("Content-Type", r.contentType)
+	w.WriteHeader(r.status)
+	_, _ = w.Write(r.body) // it fails only if the client is gone
+	return true
+}
+
+func (d *Door) respond(isRead bool, link []byte, format string) response {
 	now := time.Now()
-	l, ok := open(d.Sealer, ctx.QueryArgs().Peek("link"))
+	l, ok := open(d.Sealer, link)
 	epoch, synchronized := d.Epoch()
 	if ok && !synchronized {
-		d.refuseAsBusy(ctx)
-		return
+		return d.refuseAsBusy()
 	}
 	outlived := l.InEpoch && (epoch == 0 || l.Revocation < epoch)
-	if !ok || outlived || !now.Before(l.Ends) || d.Revocation(l.Key) > l.Revocation || !ctx.IsGet() && !ctx.IsHead() {
+	if !ok || outlived || !now.Before(l.Ends) || d.Revocation(l.Key) > l.Revocation || !isRead {
 		d.stats.refused.Add(1)
-		answer(ctx, fasthttp.StatusNotFound, "text/plain; charset=utf-8", noPage)
-		return
+		return response{status: http.StatusNotFound, contentType: plainText, body: []byte(noPage)}
 	}
 	late := time.NewTimer(waitMost)
 	defer late.Stop()
@@ -85,94 +133,39 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	case d.turn <- struct{}{}:
 		defer func() { <-d.turn }()
 	case <-late.C:
-		d.refuseAsBusy(ctx)
-		return
+		return d.refuseAsBusy()
 	}
 	making, cancel := context.WithTimeout(context.Background(), makeMost)
 	defer cancel()
 	p := d.page(making, &l, now)
 	d.stats.shown.Add(1)
+	return d.render(p, string(link), format)
+}
+
+func (d *Door) render(p *Page, link, format string) response {
+	r := response{status: http.StatusOK}
 	var out bytes.Buffer
-	if string(ctx.QueryArgs().Peek("format")) == "json" {
-		_ = json.NewEncoder(&out).Encode(p)
-		answer(ctx, fasthttp.StatusOK, "application/json", out.String())
-		return
+	var err error
+	switch format {
+	case "json":
+		r.contentType = "application/json"
+		err = json.NewEncoder(&out).Encode(p)
+	case "csv":
+		r.contentType = "text/csv; charset=utf-8"
+		r.headers = [][2]string{{"Content-Disposition", `attachment; filename="usage-` + p.At.Format(time.DateOnly) + `.csv"`}}
+		err = p.writeCSV(&out)
+	default:
+		r.contentType = "text/html; charset=utf-8"
+		err = p.writeHTML(&out, link)
 	}
-	if err := page.Execute(&out, p); err != nil {
+	if err != nil {
 		d.Log.Error("cannot render customer page", "error", err, "hint", "please report this as a bug")
 	}
-	answer(ctx, fasthttp.StatusOK, "text/html; charset=utf-8", out.String())
+	r.body = out.Bytes()
+	return r
 }
 
-func (d *Door) refuseAsBusy(ctx *fasthttp.RequestCtx) {
+func (d *Door) refuseAsBusy() response {
 	d.stats.busy.Add(1)
-	ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, "5")
-	answer(ctx, fasthttp.StatusServiceUnavailable, "text/plain; charset=utf-8", tooBusy)
-}
-
-func answer(ctx *fasthttp.RequestCtx, status int, kind, body string) {
-	ctx.SetStatusCode(status)
-	ctx.SetContentType(kind)
-	ctx.SetBodyString(body)
-}
-
-//go:embed page.html
-var pageHTML string
-
-var page = template.Must(template.New("").Funcs(template.FuncMap{
-	"words":  strings.NewReplacer("-", " ", "_", " ").Replace,
-	"number": number,
-	"wait":   func(ms int64) string { return (time.Duration(ms) * time.Millisecond).Round(time.Second).String() },
-	"bars":   bars,
-	"sum": func(uses []Use) (all Use) {
-		for _, u := range uses {
-			all.Allowed, all.Denied, all.Hits = all.Allowed+u.Allowed, all.Denied+u.Denied, all.Hits+u.Hits
-		}
-		return all
-	},
-}).Parse(pageHTML))
-
-// contentPolicy lets the page use its own style, and nothing else. It has no script.
-var contentPolicy = func() string {
-	_, rest, _ := strings.Cut(pageHTML, "<style>")
-	style, _, _ := strings.Cut(rest, "</style>")
-	sum := sha256.Sum256([]byte(style))
-	return "default-src 'none'; style-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'; form-action 'none'; frame-ancestors 'none'; base-uri 'none'"
-}()
-
-// protect says that an answer is for one person, and that no other page may show it.
-func protect(h *fasthttp.ResponseHeader) {
-	for _, x := range [][2]string{
-		{"Cache-Control", "no-store"}, {"Referrer-Policy", "no-referrer"}, {"X-Content-Type-Options", "nosniff"}, {"X-Frame-Options", "DENY"}, {"X-Robots-Tag", "noindex"},
-		{"Content-Security-Policy", contentPolicy},
-	} {
-		h.Set(x[0], x[1])
-	}
-}
-
-// number writes a number with a space between thousands, which people of all countries read.
-func number(n any) string {
-	text := fmt.Sprint(n)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "\u202f" + text[i:]
-	}
-	return text
-}
-
-// A Bar is one of a chart, in percent of the highest one.
-type Bar struct {
-	Use
-	X               int
-	Allowed, Denied float64 // heights
-}
-
-func bars(uses []Use) (list []Bar) {
-	highest := int64(1)
-	for _, u := range uses {
-		highest = max(highest, u.Requests())
-	}
-	for i, u := range uses {
-		list = append(list, Bar{u, i * 10, float64(u.Allowed) * 100 / float64(highest), float64(u.Denied) * 100 / float64(highest)})
-	}
-	return list
+	return response{status: http.StatusServiceUnavailable, contentType: plainText, body: []byte(tooBusy), headers: [][2]string{{"Retry-After", "5"}}}
 }

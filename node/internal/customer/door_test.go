@@ -11,9 +11,11 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/history"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 var (
@@ -36,8 +38,9 @@ func newWorld(secret string) *world {
 		Revocation: func(key string) int64 { return w.revocations[key] },
 		Epoch:      func() (int64, bool) { return 0, true },
 		Limits: func(string) ([]Limit, bool) {
-			return []Limit{{Rule: search, Limit: "1000/1h", Words: "1000 per hour", Most: 1000, Used: 730, Left: 270}, {Rule: usage.Rule{Policy: "shop", Rule: "other-plan"}, Limit: "9/1h", Most: 9, Left: 9}, {Rule: trial, Shadow: true}}, false
+			return []Limit{{Rule: search, Limit: "1000/1h", Parsed: bucket.Limit{Count: 1000, Window: 3600_000}, Most: 1000, Used: 730, Left: 270}, {Rule: usage.Rule{Policy: "shop", Rule: "other-plan"}, Limit: "9/1h", Most: 9, Left: 9}, {Rule: trial, Shadow: true}}, false
 		},
+		Labels: func(string, string) policy.Labels { return policy.Labels{} },
 		History: func(_ context.Context, q *history.Query) history.Result {
 			w.asked, w.key = w.asked+1, q.Key
 			r := history.Result{}
@@ -70,12 +73,12 @@ func TestPage(t *testing.T) {
 	sealed := link(key).Seal(w.Sealer)
 	html := w.get(sealed, "")
 	body := string(html.Body())
-	for _, want := range []string{"search by name", "1000 per hour: 730 used", "270 remaining", "Last 24 hours", "Usage by hour", "Last 30 days", "Usage by day", "user=&lt;script&gt;"} {
+	for _, want := range []string{"Search by name", "<b>730</b> of 1,000 per hour", "270 remaining", "Last 24 hours", "Usage by hour", "Last 30 days", "Usage by day", "&lt;script&gt;"} {
 		if !strings.Contains(body, want) {
 			t.Errorf("the page does not say %q", want)
 		}
 	}
-	if strings.Contains(body, "<script") || strings.Contains(body, "other plan") || strings.Contains(body, "trial") || html.StatusCode() != 200 {
+	if strings.Contains(body, "<script") || strings.Contains(body, "Other plan") || strings.Contains(body, "Trial") || html.StatusCode() != 200 {
 		t.Errorf("status %d:\n%s", html.StatusCode(), body)
 	}
 	for name, want := range map[string]string{"Cache-Control": "no-store", "Referrer-Policy": "no-referrer", "X-Frame-Options": "DENY", "Content-Security-Policy": "default-src 'none'"} {

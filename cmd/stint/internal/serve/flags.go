@@ -157,7 +157,7 @@ func (f *serveFlags) reportingFlags(fl *pflag.FlagSet) {
 	fl.IntVar(&f.UsageKeys, "usage-keys", server.DefaultUsageKeys,
 		"`N` Keep usage reports exact for this many customers. The maximum, 100000, needs 1 GiB of memory. It must be the same on every node.")
 	fl.StringVar(&f.CustomerPages, "customer-pages", "",
-		"`URL` Serve pages that show customers their own limits and usage. URL is the public address of the check port, "+
+		"`URL` Serve pages that show customers their own limits and usage. URL is the public address of the check port or of the proxy, "+
 			"such as https://limits.example.com, and must be the same on every node.")
 }
 

@@ -1,0 +1,124 @@
+package customer
+
+import (
+	"cmp"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"html/template"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+//go:embed page.html
+var pageHTML string
+
+var pageTemplate = template.Must(template.New("").Funcs(template.FuncMap{
+	"number":  func(n int64) string { return readable(n, 1) },
+	"percent": func(f float64) string { return strconv.FormatFloat(f, 'f', 2, 64) + "%" },
+	"time":    func(t time.Time) string { return t.Format(timeLayout) },
+}).Parse(pageHTML))
+
+const timeLayout = "Jan 2, 2006, 15:04"
+
+// contentPolicy lets the page use its own style, and nothing else. It has no script.
+var contentPolicy = func() string {
+	_, rest, _ := strings.Cut(pageHTML, "<style>")
+	style, _, _ := strings.Cut(rest, "</style>")
+	sum := sha256.Sum256([]byte(style))
+	return "default-src 'none'; style-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'; form-action 'none'; frame-ancestors 'none'; base-uri 'none'"
+}()
+
+func (p *Page) writeHTML(w io.Writer, link string) error {
+	return pageTemplate.Execute(w, struct {
+		*Page
+		Name, Link string
+	}{p, cmp.Or(p.Customer, nameInKey(p.Key)), link})
+}
+
+// nameInKey returns the values of a key such as customer=globex, without hashes of secrets.
+func nameInKey(key string) string {
+	if !policy.HasAttribute(key) {
+		return key
+	}
+	var values []string
+	for rest := key; rest != ""; {
+		_, rest, _ = strings.Cut(rest, "=")
+		var value string
+		if quoted, err := strconv.QuotedPrefix(rest); err == nil {
+			value, _ = strconv.Unquote(quoted)
+			rest = strings.TrimPrefix(rest[len(quoted):], ",")
+		} else {
+			value, rest, _ = strings.Cut(rest, ",")
+		}
+		if value != "" && !strings.HasPrefix(value, "sha256:") {
+			values = append(values, value)
+		}
+	}
+	return strings.Join(values, ", ")
+}
+
+// Amount returns hits in the rule's unit, with the unit.
+func (r *Rule) Amount(hits int64) string {
+	return strings.TrimSpace(readable(hits, r.HitsPerUnit) + " " + r.Unit)
+}
+
+// A quota is a limit in the words of the page. A field that does not apply is empty.
+type quota struct {
+	Limit
+	UsedText, OfText, LeftText, CostText, ResetText, RetryText string
+	// Nearly is the count from which the meter warns.
+	Nearly uint64
+}
+
+// Quotas returns the limits of a rule in the words of the page.
+func (r *Rule) Quotas() (quotas []quota) {
+	for _, l := range r.Limits {
+		quotas = append(quotas, r.quota(l))
+	}
+	return quotas
+}
+
+func (r *Rule) quota(l Limit) quota {
+	q := quota{Limit: l, Nearly: uint64(l.Most) * 9 / 10}
+	if l.Parsed.Count == 0 {
+		return q
+	}
+	counted := r
+	if l.Parsed.Unit != bucket.Hits {
+		counted = &Rule{} // the rule's unit is that of its hits
+	}
+	q.UsedText = readable(int64(l.Used), counted.HitsPerUnit)
+	if l.AtMost {
+		q.OfText = strings.TrimSpace(counted.Unit + " used of your agreed quota " + periodWords(l.Parsed))
+	} else {
+		q.OfText = "of " + counted.Amount(int64(l.Parsed.Count)) + " " + periodWords(l.Parsed)
+		q.LeftText = counted.Amount(int64(l.Left))
+	}
+	if l.Cost > 0 && r.Unit == "" {
+		q.CostText = readable(l.Cost, 1)
+	}
+	if !l.ResetsAt.IsZero() && l.Parsed.Window.Longest() > time.Minute {
+		q.ResetText = l.ResetsAt.In(l.Parsed.TimeZone.Location()).Format(timeLayout + " MST")
+	}
+	// A long wait for a reset is clearer as the date.
+	if wait := time.Duration(l.RetryMS) * time.Millisecond; wait > 0 && (q.ResetText == "" || wait < time.Hour) {
+		q.RetryText = (wait + time.Second - 1).Truncate(time.Second).String()
+	}
+	return q
+}
+
+// periodWords returns what follows the count of a limit, such as "per month". The reset date stands
+// for the details of a fixed window.
+func periodWords(l bucket.Limit) string {
+	if l.Algorithm == bucket.FixedWindow {
+		l = bucket.Limit{Window: l.Window, Unit: l.Unit}
+	}
+	_, words, _ := strings.Cut(policy.LimitWords(l), " ")
+	return strings.Replace(words, "calendar month", "month", 1)
+}
