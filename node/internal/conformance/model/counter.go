@@ -37,6 +37,8 @@ type counter struct {
 	isRelievedSinceDenial bool // by a settlement or by an operator
 	// slack is how much longer than the window hits may count.
 	slack time.Duration
+	// monthEnd is the end of the last month that a request may have begun.
+	monthEnd time.Time
 
 	violations int
 	lockedSize int64 // of the limit at the last violation

@@ -48,6 +48,7 @@ func (m *Model) demands(request Request, via Integration, now time.Time) []deman
 		if question := d.counter.openQuestion(d.limit, now); question != "" {
 			m.Undetermined = question
 		}
+		m.noteMonth(d, now)
 	}
 	return demands
 }

@@ -33,3 +33,16 @@ func nextRenewal(local time.Time, billingDay int) time.Time {
 		}
 	}
 }
+
+// noteMonth notices a change of the billing day in a month whose hits were all refunded, or were
+// never spent. Such a month may keep its end.
+func (m *Model) noteMonth(d demand, now time.Time) {
+	if d.rule.RenewsOn == "" || d.limit.Window != Month || len(d.counter.live(now)) > 0 {
+		return
+	}
+	end := d.limit.windowEnd(now, m.policy.TimeZone)
+	if now.Before(d.counter.monthEnd) && !end.Equal(d.counter.monthEnd) {
+		m.Undetermined = "the billing day has changed in a month without hits"
+	}
+	d.counter.monthEnd = end
+}
