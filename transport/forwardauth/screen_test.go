@@ -27,8 +27,10 @@ rules: { user: { key: [user], limits: 1/1h }, account: { key: [email], limits: 1
 				}
 				return ctx
 			}
-			if d.Screen(head()) || d.Screen(head()) {
-				t.Fatal("Screen denied a caller that has spent nothing")
+			for range 2 { // the first call must not spend either
+				if d.Screen(head()) {
+					t.Fatal("Screen denied a caller that has spent nothing")
+				}
 			}
 			spend := head()
 			if uri[len(Path)] == '?' {
