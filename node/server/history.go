@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/history"
@@ -58,10 +59,10 @@ func (s *Server) History(ctx context.Context, q *HistoryQuery) HistoryResult {
 	for _, name := range s.steerer.others() {
 		nodes[name] = s.historySource(name)
 	}
-	absent := map[string]string{}
+	var absent []string
 	for _, m := range s.node.Gossip().View().Members {
 		if nodes[m.Name] == nil {
-			absent[m.Name] = m.State.String()
+			absent = append(absent, fmt.Sprintf("%s (%s)", m.Name, m.State))
 		}
 	}
 	return q.Ask(ctx, time.Now(), nodes, absent)

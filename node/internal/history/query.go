@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -135,8 +136,8 @@ func (q *Query) cut(s Span, keys int) (list []Span) {
 }
 
 // Ask asks all nodes, by their names, and adds up their answers. A node that fails to answer once is
-// not asked again. absent has the states of the members that cannot be asked, by name.
-func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source, absent map[string]string) Result {
+// not asked again. absent has the members that cannot be asked, each as "NAME (STATE)".
+func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source, absent []string) Result {
 	stretches := q.stretches(now)
 	spans := slices.Concat(stretches...)
 	to := spans[len(spans)-1].To
@@ -145,7 +146,10 @@ func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source,
 	}
 	g := gathering{query: q, nodes: maps.Clone(nodes), absent: map[string]string{}, parts: map[string]int{}, totals: map[int64]*usage.Total{}}
 	g.result = Result{From: spans[0].From.UTC(), To: to.UTC(), Failed: map[string]string{}}
-	maps.Copy(g.absent, absent)
+	for _, member := range absent {
+		name, state, _ := strings.Cut(strings.TrimSuffix(member, ")"), " (")
+		g.absent[name] = state
+	}
 	var silent []string
 	g.plan, silent = makePlan(ctx, nodes, g.result.From, to)
 	for _, name := range silent {

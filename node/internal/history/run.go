@@ -1,9 +1,6 @@
 package history
 
-import (
-	"cmp"
-	"maps"
-)
+import "maps"
 
 // A RunID names one start of a node. Start 0 stands for everything that an earlier release has left
 // on the node's disk.
@@ -13,10 +10,6 @@ type RunID struct {
 }
 
 func (id RunID) isLegacy() bool { return id.Start == 0 }
-
-func (id RunID) compare(other RunID) int {
-	return cmp.Or(cmp.Compare(id.Node, other.Node), cmp.Compare(id.Start, other.Start))
-}
 
 // A run is what all nodes know of one start of a node. Its times are Unix seconds.
 type run struct {
