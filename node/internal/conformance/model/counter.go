@@ -34,7 +34,8 @@ type counter struct {
 	spends []spend
 	// deniedAt is when it last denied a request.
 	deniedAt              time.Time
-	isRelievedSinceDenial bool // by a settlement or by an operator
+	deniedSize            int64
+	hasChangedSinceDenial bool // by a settlement, an operator, or a request with another COUNT
 	// slack is how much longer than the window hits may count.
 	slack time.Duration
 	// monthEnd is the end of the last month that a request may have begun.
@@ -144,8 +145,8 @@ func (c *counter) mayBeCached(now time.Time) bool { return now.Sub(c.deniedAt) <
 
 // openQuestion says why the manual does not determine what is spent now. It is usually "".
 func (c *counter) openQuestion(limit Limit, now time.Time) string {
-	if c.mayBeCached(now) && c.isRelievedSinceDenial {
-		return "a node may repeat a cached denial after a refund or a reset"
+	if c.mayBeCached(now) && c.hasChangedSinceDenial {
+		return "a node may repeat a cached denial after the counter has changed"
 	}
 	for _, s := range c.spends {
 		isInSlot := !now.Before(s.expires) && now.Before(s.expires.Add(c.slack))
@@ -188,6 +189,6 @@ func (c *counter) lockOut(limit Limit, durations []time.Duration, now time.Time)
 }
 
 func (c *counter) endLockout() {
-	c.isRelievedSinceDenial = c.isRelievedSinceDenial || c.violations > 0
+	c.hasChangedSinceDenial = c.hasChangedSinceDenial || c.violations > 0
 	c.violations = 0
 }

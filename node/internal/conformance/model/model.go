@@ -131,7 +131,8 @@ func (m *Model) decide(demands []demand, via Integration, now time.Time) Decisio
 		decision.LeavesTrace = m.recordDenial(demands, now)
 		for _, d := range demands {
 			if !d.passes(now) {
-				d.counter.deniedAt, d.counter.isRelievedSinceDenial = now, false
+				d.counter.deniedAt, d.counter.hasChangedSinceDenial = now, false
+				d.counter.deniedSize = d.limit.Size()
 			}
 		}
 	}
@@ -187,6 +188,9 @@ func (m *Model) spend(demands []demand, via Integration, now time.Time) *Job {
 			job.demands = append(job.demands, d)
 		}
 		d.counter.add(d.limit, s, m.policy.TimeZone)
+		if d.limit.Size() != d.counter.deniedSize {
+			d.counter.hasChangedSinceDenial = true
+		}
 		d.counter.noteExhaustion(d.limit, now)
 	}
 	return job

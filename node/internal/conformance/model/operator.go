@@ -92,7 +92,7 @@ func (m *Model) reset(c Command) {
 		}
 		m.noteReset(counter)
 		counter.spends, counter.violations, counter.exhaustedSize = nil, 0, 0
-		counter.isRelievedSinceDenial = true
+		counter.hasChangedSinceDenial = true
 	}
 }
 

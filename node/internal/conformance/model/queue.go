@@ -16,7 +16,7 @@ type Queued struct {
 // queue returns nil if a request is decided at once.
 func queue(demands []demand, now time.Time) *Queued {
 	var wait Span
-	delay := forever
+	delay, longestDelay := forever, time.Duration(0)
 	dependsOnOthers := false
 	for _, d := range demands {
 		if d.passes(now) {
@@ -25,7 +25,7 @@ func queue(demands []demand, now time.Time) *Queued {
 		if d.canNeverPass() {
 			return nil
 		}
-		delay = min(delay, d.rule.Delay)
+		delay, longestDelay = min(delay, d.rule.Delay), max(longestDelay, d.rule.Delay)
 		if d.isHeldByReservations(now) {
 			dependsOnOthers = true
 			continue
@@ -37,10 +37,10 @@ func queue(demands []demand, now time.Time) *Queued {
 		wait = Span{max(wait.Min, span.Min), max(wait.Max, span.Max)}
 	}
 	switch {
-	case delay == forever || delay == 0 || wait.Min > delay:
+	case delay == forever || delay == 0 || wait.Min > longestDelay:
 		return nil
 	case dependsOnOthers || wait.Max > delay:
-		return &Queued{Span{0, delay}, demands}
+		return &Queued{Span{0, longestDelay}, demands}
 	}
 	return &Queued{wait, demands}
 }

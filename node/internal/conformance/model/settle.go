@@ -29,7 +29,7 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 		}
 		reserved := &c.spends[i]
 		reserved.job = nil
-		c.isRelievedSinceDenial = c.isRelievedSinceDenial || d.limit.Unit != Concurrent
+		c.hasChangedSinceDenial = c.hasChangedSinceDenial || d.limit.Unit != Concurrent
 		actual := d.actualCost(response)
 		if actual > reserved.hits {
 			c.add(d.limit, spend{hits: actual - reserved.hits, at: now}, m.policy.TimeZone)
