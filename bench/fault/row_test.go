@@ -92,7 +92,7 @@ func TestEveryScenarioIsOneOfAKind(t *testing.T) {
 
 // Who only comes and goes in order costs nobody a hit that was lent.
 func TestNothingOnLoanIsLostInOrder(t *testing.T) {
-	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "data", "upgrade", "rollback", "upgrade-data", "memory-join"}
+	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "replace", "data", "upgrade", "rollback", "upgrade-data", "memory-join"}
 	for _, s := range Scenarios() {
 		nobodyGoes := slices.Contains(inOrder, s.Name) || strings.HasPrefix(s.Name, "unreached-") && s.Name != "unreached-member"
 		if b := s.bounds(); b.Under != 1 || (b.Lent == 0) != nobodyGoes {
