@@ -140,6 +140,11 @@ func (c *counter) withoutReservations() *counter {
 	return c.without(func(s spend) bool { return s.job != nil })
 }
 
+// hasReservations reports whether requests in flight hold a part of what is spent.
+func (c *counter) hasReservations(limit Limit, now time.Time) bool {
+	return c.used(limit, now) > c.withoutReservations().used(limit, now)
+}
+
 // mayBeCached reports whether a node may still repeat the last denial without asking the holder.
 func (c *counter) mayBeCached(now time.Time) bool { return now.Sub(c.deniedAt) < time.Second }
 

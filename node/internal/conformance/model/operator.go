@@ -157,10 +157,11 @@ func (m *Model) LimitsChanged(from, to time.Time) bool {
 // blockRetry is the longest wait that a blocked caller is told.
 const blockRetry = time.Minute
 
-// blockOf reports whether an operator has blocked the caller of a request, and the wait to tell it.
-func (m *Model) blockOf(request Request, via Integration, now time.Time) (time.Duration, bool) {
+// blockOf reports whether an operator has blocked the caller of a request, and the wait to tell
+// it. Of several blocks, any may be the one that answers.
+func (m *Model) blockOf(request Request, via Integration, now time.Time) (Span, bool) {
 	r := reading{policy: m.policy, request: request, via: via, now: now}
-	var wait time.Duration
+	wait := Span{Min: forever}
 	for _, block := range m.blocks {
 		isNamed := func(text string) bool { return matchesValue(block.Key.Value, text) }
 		if !block.isActive(now) || !slices.ContainsFunc(r.attribute(block.Key.Name).texts, isNamed) {
@@ -170,18 +171,18 @@ func (m *Model) blockOf(request Request, via Integration, now time.Time) (time.D
 		if !block.expires.IsZero() {
 			left = min(left, block.expires.Sub(now))
 		}
-		wait = max(wait, left)
+		wait = Span{min(wait.Min, left), max(wait.Max, left)}
 	}
-	return wait, wait > 0
+	return wait, wait.Max > 0
 }
 
-func blockedDecision(demands []demand, wait time.Duration) Decision {
+func blockedDecision(demands []demand, wait Span) Decision {
 	decision := Decision{Blocked: true}
 	// The manual does not say which of the rules reports a block.
 	for _, d := range append(demands, demand{charge: charge{rule: &Rule{Name: "inline"}}}) {
 		decision.States = append(decision.States, State{
 			Rule: d.rule, Caller: d.caller, Limit: d.limit,
-			Denies: true, IsHint: true, Wait: Span{wait, wait}, Reset: Span{0, wait},
+			Denies: true, IsHint: true, Wait: wait, Reset: Span{0, wait.Max},
 		})
 	}
 	return decision

@@ -26,7 +26,7 @@ func queue(demands []demand, now time.Time) *Queued {
 			return nil
 		}
 		delay, longestDelay = min(delay, d.rule.Delay), max(longestDelay, d.rule.Delay)
-		if d.isHeldByReservations(now) {
+		if d.counter.hasReservations(d.limit, now) {
 			dependsOnOthers = true
 			continue
 		}

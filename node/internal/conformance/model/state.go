@@ -47,7 +47,7 @@ func (d demand) state(now time.Time, isAllowed bool) State {
 		hasMore := func(t time.Time) bool { return d.limit.Size()-d.counter.used(d.limit, t) > s.Remaining }
 		s.Reset = d.span(timeUntil(now, hasMore), lockout)
 	}
-	hasReservations := used > d.counter.withoutReservations().used(d.limit, now)
+	hasReservations := d.counter.hasReservations(d.limit, now)
 	if hasReservations {
 		s.Reset.Min = 0 // a refund may come at any time
 	}
