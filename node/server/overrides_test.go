@@ -91,3 +91,11 @@ func TestOperatorsSeeAndEndTheLockoutsOfShadowRules(t *testing.T) {
 		x.explain("user=a", "not locked_out")
 	}
 }
+
+func TestAQuotaOfZeroDoesNotLowerTheCostUnderAnOverride(t *testing.T) {
+	x := newSite(t, `attributes: { quota: { header: X-Quota } }
+rules: { all: { key: [ip], limits: { from: quota, at_most: 100/1h, else: 10/1h }, cost: 5 } }
+`, "")
+	x.order("PUT /v1/overrides", `{"key":"203.0.113.6","limits":["20/1h"]}`, "200 ")
+	x.passes(4, 6, "GET /", "from 203.0.113.6", "X-Quota: 0")
+}

@@ -257,9 +257,22 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	if count = min(count, q.most.Count); l.IsClaim(&l.Attributes[q.from]) {
 		count = min(count, c.rule.limits[0].Count)
 	}
+	if count == 0 && plan.isLetThrough(c) {
+		return // the override replaces `else`, so the request keeps its cost and its unit
+	}
 	c.override = -2 - int(count)
 	plan.scratch = c.appendName(append(plan.scratch[:0], byte(plan.sees)))
 	c.combination = plan.policy.combinations.get(plan.scratch, func() *combination { return c.rule.alone(c.rule.brought(count)) })
+}
+
+// isLetThrough reports whether an operator's override replaces the rate limit of a caller whose quota is 0.
+func (plan *Plan) isLetThrough(c *contribution) bool {
+	if plan.policy.steer == nil || cost.IsPlaces(c.rule.limits[0]) {
+		return false
+	}
+	probe := transport.Check{Key: plan.keys[c.key].text, Limits: c.rule.brought(0)}
+	plan.policy.steer(&probe)
+	return !hasBlocked(probe.Limits)
 }
 
 // brought returns the rule's limit with a COUNT that came with a request. 0 lets nothing pass.
