@@ -39,9 +39,6 @@ func (r *run) look(send *scenario.Send, nodeIndex int) error {
 			if !isKnownFromKey(state) && state.Limit.Algorithm == model.TokenBucket {
 				continue // without the rate, not even what is spent is known
 			}
-			if !isKnownFromKey(state) && state.Limit.Unit != state.Rule.Quota.Else.Unit {
-				continue // an override counts hits if the quota is 0, which explain cannot know
-			}
 			r.totals.views++
 			if err := n.lookAtExplain(r.policy, state); err != nil {
 				return fmt.Errorf("%s: explain %s: %w", c.name, state.Caller, err)

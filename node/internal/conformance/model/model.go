@@ -35,6 +35,9 @@ func (m *Model) demands(request Request, via Integration, now time.Time) []deman
 	var demands []demand
 	for _, c := range m.policy.charges(request, via, now) {
 		c = m.applyOverride(c, now)
+		if c.blocked && c.rule.Quota != nil && len(c.rule.Lockout) > 0 && len(m.counterOf(c.rule, c.caller, c.rule.Quota.Else).spends) > 0 {
+			m.Undetermined = "a quota of 0 may use up the first denial after COUNT was lowered"
+		}
 		if c.blocked {
 			demands = append(demands, demand{charge: c, counter: &counter{}})
 			continue

@@ -133,7 +133,7 @@ func (m *Model) applyOverride(c charge, now time.Time) charge {
 	hasRate := slices.ContainsFunc(c.limits, func(l Limit) bool { return l.Unit != Concurrent })
 	if best != nil && (hasRate || c.blocked) {
 		if c.blocked {
-			c.limits = nil // there is no unit to inherit
+			c.limits = slices.DeleteFunc(slices.Clone(c.rule.ownLimits()), func(l Limit) bool { return l.Unit == Concurrent })
 		}
 		c.limits, c.blocked = overridden(c.limits, best.Limits, best.KeepOthers), false
 	}

@@ -26,13 +26,13 @@ func queue(demands []demand, now time.Time) *Queued {
 			return nil
 		}
 		delay, longestDelay = min(delay, d.rule.Delay), max(longestDelay, d.rule.Delay)
-		if d.counter.hasReservations(d.limit, now) {
+		if slices.ContainsFunc(d.counter.live(now), func(s spend) bool { return s.job != nil }) {
 			dependsOnOthers = true
 			continue
 		}
 		span := d.span(timeUntil(now, d.passes), 0)
-		if d.limit.Algorithm == TokenBucket && span.Max == d.rule.Delay {
-			span.Max += time.Microsecond // rounding decides a turn at the very end of the delay
+		if d.limit.Algorithm == TokenBucket && (span.Max-d.rule.Delay).Abs() < time.Millisecond {
+			span = Span{0, d.rule.Delay + time.Microsecond} // rounding decides a turn at the very end of the delay
 		}
 		wait = Span{max(wait.Min, span.Min), max(wait.Max, span.Max)}
 	}

@@ -148,7 +148,11 @@ func (r reading) chargeTo(rule *Rule, caller Caller) []charge {
 		}
 		c.limits, c.blocked = []Limit{limit}, limit.Count == 0
 	}
-	c.cost = max(r.costOf(rule, c.limits), r.withoutSpoofed().costOf(rule, c.limits))
+	priced := c.limits
+	if c.blocked {
+		priced = rule.ownLimits() // an operator may let the caller through
+	}
+	c.cost = max(r.costOf(rule, priced), r.withoutSpoofed().costOf(rule, priced))
 	for _, limit := range c.limits {
 		if limit.Unit == Distinct {
 			c.value = r.attribute(limit.Of).inKey()
