@@ -127,8 +127,9 @@ func (c *counter) add(limit Limit, s spend, policyZone string) {
 		s.expires = live[0].expires // the window has begun
 	}
 	c.spends = append(c.spends, s)
-	if limit.Algorithm == SlidingWindow && !s.at.Equal(s.at.Truncate(time.Millisecond)) {
-		c.slack = max(c.slack, time.Millisecond) // a sliding window keeps times in milliseconds
+	isRounded := limit.Window >= Day || !s.at.Equal(s.at.Truncate(time.Millisecond))
+	if limit.Algorithm == SlidingWindow && isRounded {
+		c.slack = max(c.slack, 2*time.Millisecond) // the times of hits are rounded up
 	}
 	if limit.Algorithm == SlidingWindow && limit.Unit != Concurrent && limit.Unit != Distinct {
 		c.slack = max(c.slack, slot(limit.Window, max(limit.Count, c.used(limit, s.at))))
