@@ -58,6 +58,9 @@ func (d demand) state(now time.Time, isAllowed bool) State {
 		return s
 	}
 	s.Wait = d.span(timeUntil(now, d.fits), lockout)
+	if d.limit.Algorithm == TokenBucket {
+		s.Wait.Min -= 2 * time.Microsecond // a turn in a queue is rounded up to the model's unit
+	}
 	if d.limit.Unit != Distinct && d.isHeldByReservations(now) && lockout < s.Wait.Max {
 		s.Wait = Span{max(time.Millisecond, lockout), max(min(s.Wait.Max, retryHint), lockout)}
 		s.IsHint = true
