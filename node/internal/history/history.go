@@ -2,6 +2,7 @@ package history
 
 import (
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -115,6 +116,9 @@ func (h *History) sliceID(s *usage.Slice) blockID {
 // negative counts. The earlier block cannot change any more.
 func netSums(s *usage.Slice) usage.Sums {
 	own := s.Sums
+	if len(s.TakenBack) == 0 && !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return usage.HasRuleName(e.Key) }) {
+		return own
+	}
 	own.TakenBack = nil
 	var takenBack usage.Sums
 	for _, t := range s.TakenBack {

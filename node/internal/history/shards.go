@@ -36,7 +36,7 @@ func split(s *usage.Sums) []usage.Sums {
 	shards := make([]usage.Sums, shardCount)
 	for i := range shards {
 		shards[i] = *s
-		shards[i].Entries = nil
+		shards[i].Entries = make([]usage.Entry, 0, len(s.Entries)/shardCount*5/4)
 	}
 	for _, e := range s.Entries {
 		shard := &shards[shardOf(e.Key)]

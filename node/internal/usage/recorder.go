@@ -152,12 +152,7 @@ func (r *Recorder) Turn(now time.Time) Slice {
 	})
 	r.denied.mark(&s)
 	r.totals = addRules(r.totals, s.Rules)
-	recent := s
-	recent.Entries = slices.Clone(s.Entries)
-	if len(s.Entries) > recentEntries {
-		recent.Cut(recentEntries)
-		recent.Entries = slices.Clone(recent.Entries) // frees the rest
-	}
+	recent := Slice{s.Begins, s.Ends, s.heaviest(recentEntries)}
 	recent.trim(MaxEntries)
 	r.ended = append(r.ended, recent)
 	if len(r.ended) > recentSlices {

@@ -132,6 +132,39 @@ func (s *Sums) CutAddressesFirst(n int) {
 	}
 }
 
+// heaviest returns a copy with the n entries that have the most requests, in no order. It is much
+// quicker than Cut, because it does not move the entries to sort them.
+func (s *Sums) heaviest(n int) Sums {
+	out := *s
+	if len(s.Entries) <= n {
+		out.Entries = slices.Clone(s.Entries)
+		return out
+	}
+	requests := make([]int64, len(s.Entries))
+	for i := range s.Entries {
+		requests[i] = s.Entries[i].Requests()
+	}
+	slices.Sort(requests)
+	kept := requests[len(requests)-n:]
+	least := kept[0]
+	ties, _ := slices.BinarySearch(kept, least+1)
+	bounds := s.bounds()
+	out.Entries = make([]Entry, 0, n)
+	for i := range s.Entries {
+		switch e := &s.Entries[i]; {
+		case e.Requests() > least:
+			out.Entries = append(out.Entries, *e)
+		case e.Requests() == least && ties > 0:
+			out.Entries = append(out.Entries, *e)
+			ties--
+		default:
+			leaveOut(&bounds, e)
+		}
+	}
+	out.setBounds(bounds)
+	return out
+}
+
 func (s *Sums) truncate(n int) {
 	if len(s.Entries) <= n {
 		return

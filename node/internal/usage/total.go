@@ -34,6 +34,9 @@ func idOf(key string, rule Rule) entryID {
 	return entryID{key, rule}
 }
 
+// HasRuleName reports whether a key begins with the names of a rule, which a Total removes.
+func HasRuleName(key string) bool { return idOf(key, Rule{}).key != key }
+
 // Is reports whether a key that was counted is this one, whichever node has counted it.
 func Is(counted, key string) bool { return counted == key || idOf(counted, Rule{}).key == key }
 
