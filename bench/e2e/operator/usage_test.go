@@ -68,9 +68,11 @@ func TestUsage(t *testing.T) {
 
 	kit.RestartAll(t, c)
 	check("after a restart of everything")
+	// The manual's billing export has --strict, so it needs every node.
+	tryManual(t, address)
+
 	c.Nodes[0].Kill()
 	kit.Expect(t, kit.ExitOK, "nodes not included: n0 (", "usage", address)
-	tryManual(t, address)
 }
 
 // A limit on trial names whom it would deny, how often and since when. A report for billing has all hits, also those of customers that it does not list.
