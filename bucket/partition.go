@@ -30,7 +30,7 @@ const (
 //	        SetState        SetState
 //	Shut ───────────▶ Open ◀────────▶ Frozen        and from each back to Shut
 //
-// Package node/internal/hold decides which node holds a partition.
+// Package node/internal/cluster/hold decides which node holds a partition.
 //
 // The lines are in up to four histories (see history). The size is 256 bytes, so that no two partitions share a
 // cache line. The order of the fields matters: a check touches the first two cache lines, and the third if it

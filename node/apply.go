@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
 // apply does what the machine has decided, in order. The machine puts gates before routes. So a check that reads an old

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/hashkey"
-	"github.com/stint-limiter/stint/node/internal/hold"
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"

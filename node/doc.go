@@ -2,7 +2,7 @@
 // members.
 //
 // A key belongs to a partition. One member holds the partition, and only this holder decides its checks.
-// node/internal/hold/README.md explains how the members agree on the holder. Package node/internal/hold has that protocol as a
+// node/internal/cluster/hold/README.md explains how the members agree on the holder. Package node/internal/cluster/hold has that protocol as a
 // pure state machine, without sockets, locks or clocks. Package node has these, and does what the machine decides.
 //
 // # The way of a check
@@ -70,5 +70,5 @@
 // # What the package does not do
 //
 // It sees no YAML, no headers and no callers' sockets. It compares policies between members (policies.go), but the
-// doors apply them. Gossip carries membership and digests, never counts (node/internal/members).
+// doors apply them. Gossip carries membership and digests, never counts (node/internal/cluster/members).
 package node

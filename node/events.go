@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
 // An eventSummary counts what happened to partitions in one second. So the log has a few lines, and not one for each

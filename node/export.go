@@ -1,6 +1,6 @@
 package node
 
-import "github.com/stint-limiter/stint/node/internal/hold"
+import "github.com/stint-limiter/stint/node/internal/cluster/hold"
 
 // Messages leave the loop with their lines. copies.go has those of a hold.Copies.
 

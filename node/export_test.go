@@ -3,7 +3,7 @@ package node
 import (
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/ring"
 )
 

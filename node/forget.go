@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
-	"github.com/stint-limiter/stint/node/internal/mail"
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
 // A member that died counts as missing, because it may be on the other side of a split, and decide there. Then on_split applies. It is missing no longer once

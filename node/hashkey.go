@@ -3,9 +3,9 @@ package node
 import (
 	"slices"
 
-	"github.com/stint-limiter/stint/node/internal/hashkey"
-	"github.com/stint-limiter/stint/node/internal/hold"
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
 // A node may learn only from other members which hash key its cluster has (package hashkey). Until then it decides nothing, and members with another key

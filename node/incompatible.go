@@ -6,14 +6,14 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/mail"
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // Members must have the same partitions, hash of keys, messages and timers. Here the node finds members that have
-// others. How members come to have the same overrides is in package steering (node/internal/steering).
+// others. How members come to have the same overrides is in package steering (node/internal/operator/steering).
 
 // ClusterID returns what both ends of a connection must have in common. Otherwise they would mean different lines by
 // the same name.
@@ -50,7 +50,7 @@ func unreadable(err error) bool {
 }
 
 // comparePatience warns of each member whose patience differs from this node's: once, and again if it changes. Their
-// timers do not fit together, and two members may decide for one partition (node/internal/hold/README.md, "Timers"). But such a
+// timers do not fit together, and two members may decide for one partition (node/internal/cluster/hold/README.md, "Timers"). But such a
 // member may join. Otherwise no operator could change the patience of a running cluster.
 func (lp *loop) comparePatience() {
 	self, _ := lp.view.Get(lp.view.Self)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
 // Leave returns all loans, hands over all partitions, and says goodbye to the members. If the context ends first,

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
 // goodbyeLeast is how long a leave may last beyond its context, to say goodbye.

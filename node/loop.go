@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/hashkey"
-	"github.com/stint-limiter/stint/node/internal/hold"
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/ring"
 )
 
@@ -31,7 +31,7 @@ const (
 	logEvery = time.Second
 	// ticksPerLook is how many ticks pass between two looks at which members are heard.
 	ticksPerLook = 3
-	// idleAfter is how long nobody asks before a node counts as idle. Then it says less often that it is there (node/internal/hold/alive.go), and looks
+	// idleAfter is how long nobody asks before a node counts as idle. Then it says less often that it is there (node/internal/cluster/hold/alive.go), and looks
 	// less often for changes to copy.
 	idleAfter = 5 * time.Second
 )

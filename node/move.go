@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
 // A Move is partitions that came to this node one after the other, from members that handed them over or did not answer.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
 // Partitions that come within seconds are one move. Those that nobody held, and those that stay after a pause, do not move.

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
 // A Phase is a part of a node's life. A node never goes back to an earlier one:

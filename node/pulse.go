@@ -12,7 +12,7 @@ import (
 //
 // A node may be paused: by SIGSTOP, a suspended machine, or a starved processor. Meanwhile others may claim its
 // partitions. So a check first looks at the last tick. If the tick is too old, the node decides nothing. The loop finds
-// the same, and asks the other members (node/internal/hold/README.md, "A paused node").
+// the same, and asks the other members (node/internal/cluster/hold/README.md, "A paused node").
 //
 // The monotonic clock stands still while the machine is suspended, and the wall clock is put forward afterwards. So a
 // wall clock that leaps forward by more than maxAge counts as a pause. If an operator has set it, the node asks the

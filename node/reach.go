@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A node that the other members cannot reach must not hold partitions. node/internal/hold/README.md ("Silence is not absence") and
-// node/internal/hold/reach.go explain why. Such a node stays out of all rings, is not ready, and tells the operator
+// A node that the other members cannot reach must not hold partitions. node/internal/cluster/hold/README.md ("Silence is not absence") and
+// node/internal/cluster/hold/reach.go explain why. Such a node stays out of all rings, is not ready, and tells the operator
 // which address nobody reaches.
 //
 //	starting ──messages pass both ways──► in the rings ──deaf for outAfter──► out of the rings

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 

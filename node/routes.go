@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
 // A route says what this node does with the checks of a partition. It is hold.Route, with contacts in place of names. A

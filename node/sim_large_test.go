@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/ring"
 )
 
 // Work takes no time in fake time. So these costs are charged to the loop of each node: it stands still for so long. They are the figures of benchmarks,
-// rounded up: BenchmarkCluster in node/internal/hold for 300 members, BenchmarkNext in ring, and BenchmarkCopy in bucket.
+// rounded up: BenchmarkCluster in node/internal/cluster/hold for 300 members, BenchmarkNext in ring, and BenchmarkCopy in bucket.
 const (
 	costOfEvent  = 2 * time.Microsecond
 	costOfEffect = time.Microsecond       // a message is posted, or a route changes

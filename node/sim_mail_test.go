@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/hold"
-	"github.com/stint-limiter/stint/node/internal/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/peernet"
 )
 
-// simClasses are the kinds of faults. The tests of node/internal/hold have similar ones, without sockets and gossip.
+// simClasses are the kinds of faults. The tests of node/internal/cluster/hold have similar ones, without sockets and gossip.
 var simClasses = []simClass{
 	{"calm", true, 100 * time.Millisecond, func(s *sim) { s.at(s.firstFaultAt(), func() {}) }},
 	{"delay", true, 0, func(s *sim) { // round trips to 50 ms, and a join in it

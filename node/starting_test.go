@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
 // viewOf returns the view of node "b". Each word is another member: its name, its ring ID, and "+" if it serves.

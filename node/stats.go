@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/hold"
-	"github.com/stint-limiter/stint/node/internal/lease"
-	"github.com/stint-limiter/stint/node/internal/mail"
-	"github.com/stint-limiter/stint/node/internal/snapshot"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/lease"
+	"github.com/stint-limiter/stint/node/internal/cluster/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
 )

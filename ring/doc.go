@@ -4,7 +4,7 @@
 // members. So nodes that know the same names agree on all homes without talking to each other.
 //
 // The home is where a partition should be, not where it is. Members come and go, and for some seconds nodes may know
-// different names. Which node holds a partition is decided in node/internal/hold.
+// different names. Which node holds a partition is decided in node/internal/cluster/hold.
 //
 // # How the table is built
 //

@@ -2,9 +2,9 @@ package admin
 
 import (
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/history"
-	"github.com/stint-limiter/stint/node/internal/steering"
-	"github.com/stint-limiter/stint/node/internal/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
 // This file has all that the pages answer. The port writes these types, and the commands of stint read them. An older release leaves fields out.

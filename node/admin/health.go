@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
 // maxStall is how long the node's loop may stand still before /livez fails, which restarts the process. Even a badly

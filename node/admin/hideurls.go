@@ -5,7 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/stint-limiter/stint/node/internal/webhook"
+	"github.com/stint-limiter/stint/node/internal/operator/webhook"
 )
 
 // anyURL finds URLs in texts and comments.

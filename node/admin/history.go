@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/history"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/transport"
 )
 

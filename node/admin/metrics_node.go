@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/transport"
 )
 

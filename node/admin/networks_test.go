@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
 // Twenty addresses that ask a little each are one network that asks much. An address that two rules count asks once.

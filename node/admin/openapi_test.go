@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/history"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/transport/openapi"
 	"github.com/stint-limiter/stint/transport/openapi/openapitest"
 )

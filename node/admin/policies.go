@@ -9,7 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
 )
 
 // MaxPolicies is the most bytes that pushed policy files may have together, with their names.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 

@@ -12,7 +12,7 @@ import (
 	"weak"
 
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/steering"
-	"github.com/stint-limiter/stint/node/internal/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/certificate"
-	"github.com/stint-limiter/stint/node/internal/resources"
+	"github.com/stint-limiter/stint/node/internal/sys/certificate"
+	"github.com/stint-limiter/stint/node/internal/sys/resources"
 )
 
 // An accessSet decides who may use the ports for callers and operators.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/history"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/transport"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/snapshot"
+	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/customer"
+	"github.com/stint-limiter/stint/node/internal/operator/customer"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/envoy"
 	"github.com/stint-limiter/stint/transport/envoyrls"

@@ -6,8 +6,8 @@ import (
 	"path"
 	"strconv"
 
-	"github.com/stint-limiter/stint/node/internal/acceptqueue"
-	"github.com/stint-limiter/stint/node/internal/resources"
+	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
+	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/grpcserver"
 	"github.com/stint-limiter/stint/transport/gubernator"

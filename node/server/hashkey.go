@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/hashkey"
-	"github.com/stint-limiter/stint/node/internal/snapshot"
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
 
 // agreeOnHashKey returns the hash key that the node starts with. It is that of the file if there is one. Else it is that of the counts under Config.Data, or it is made from

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/hashkey"
-	"github.com/stint-limiter/stint/node/internal/snapshot"
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
 
 // A node starts with the key of its file, or of the counts that it has stored, or of its secret.

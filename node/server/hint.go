@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/wait"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
 // joinHintEvery is how often a node without --join looks whether it is still alone.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/history"
-	"github.com/stint-limiter/stint/node/internal/saver"
-	"github.com/stint-limiter/stint/node/internal/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/sys/saver"
 )
 
 // saveUsageEvery is how often the history is checked for what the disk lacks.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/history"
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 

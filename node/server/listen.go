@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/stint-limiter/stint/node/internal/resources"
+	"github.com/stint-limiter/stint/node/internal/sys/resources"
 )
 
 // A port is where callers, operators or other nodes reach this node. Gossip and the API of Config.Proxy have listeners of their own.

@@ -18,7 +18,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/customer"
+	"github.com/stint-limiter/stint/node/internal/operator/customer"
 	"github.com/stint-limiter/stint/transport/openapi"
 	"github.com/stint-limiter/stint/transport/openapi/openapitest"
 )

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/acceptqueue"
-	"github.com/stint-limiter/stint/node/internal/resources"
-	"github.com/stint-limiter/stint/node/internal/wait"
+	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
+	"github.com/stint-limiter/stint/node/internal/sys/resources"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/proxy"
 )

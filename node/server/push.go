@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/peerjson"
-	"github.com/stint-limiter/stint/node/internal/steering"
-	"github.com/stint-limiter/stint/node/internal/wait"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net"
 
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/acceptqueue"
-	"github.com/stint-limiter/stint/node/internal/resources"
+	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
+	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/resp"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/stint-limiter/stint/node/internal/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
 // ErrStartAgain is wrapped by a fatal error that restarting the node resolves. See [Server.Failed].

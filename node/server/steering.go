@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/members"
-	"github.com/stint-limiter/stint/node/internal/peerjson"
-	"github.com/stint-limiter/stint/node/internal/policyset"
-	"github.com/stint-limiter/stint/node/internal/saver"
-	"github.com/stint-limiter/stint/node/internal/steering"
-	"github.com/stint-limiter/stint/node/internal/wait"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/policyset"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/sys/saver"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/saver"
-	"github.com/stint-limiter/stint/node/internal/wait"
+	"github.com/stint-limiter/stint/node/internal/sys/saver"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
 // How a node stops:

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/history"
-	"github.com/stint-limiter/stint/node/internal/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
 )
 
 // testdata/stored has what nodes of released versions left in --data. Each format opens whole, for ever: neither the files nor what these tests want may change.

@@ -9,9 +9,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/peerjson"
-	"github.com/stint-limiter/stint/node/internal/steering"
-	"github.com/stint-limiter/stint/node/internal/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
 )

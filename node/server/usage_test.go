@@ -13,7 +13,7 @@ import (
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/valyala/fasthttp"
 
-	"github.com/stint-limiter/stint/node/internal/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
 // No node can decide. One rule of a request allows it then, and another one denies it. So the request is denied, and counts for the rule that has denied it, and for no other.

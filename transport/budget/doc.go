@@ -10,5 +10,5 @@
 // [Handler] limits the requests of a net/http server. [Refusals] sends a 503 to connections over
 // the limit.
 //
-// The budgets of a node are sized in node/internal/resources.
+// The budgets of a node are sized in node/internal/sys/resources.
 package budget

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/conformance/model"
 	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
-	"github.com/stint-limiter/stint/node/internal/customer"
+	"github.com/stint-limiter/stint/node/internal/operator/customer"
 	"github.com/stint-limiter/stint/node/server"
 )
 

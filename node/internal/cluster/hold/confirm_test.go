@@ -1,0 +1,64 @@
+package hold_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// Nodes with too little processor time are paused again and again. A pause costs one question to each member. Nobody has to hear of a new epoch.
+func TestPauseCostsOneQuestionForEachMember(t *testing.T) {
+	const others = 23
+	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
+	now := time.Hour
+	view := hold.ViewChanged{Home: func(int) string { return "a" }, MayHold: true}
+	m.Step(now, hold.Tick{})
+	m.Step(now, view)
+	for i := range others {
+		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true})
+	}
+	m.Step(now, view)
+	before, _ := m.Hold(0)
+
+	now += time.Second
+	var round uint64
+	sent := 0
+	for _, e := range m.Step(now, hold.Tick{}) {
+		if s, ok := e.(*hold.Send); ok {
+			sent++
+			if c, ok := s.Message.(*hold.Confirm); ok {
+				round = c.Round
+			}
+		}
+	}
+	if sent != others || m.Counts().Unsure != 4093 {
+		t.Errorf("after a pause it sends %d messages, and is unsure of %d partitions", sent, m.Counts().Unsure)
+	}
+	sent = 0
+	for _, peer := range view.Members {
+		for _, e := range m.Step(now, &hold.Received{From: peer.Name, StartID: peer.StartID, Message: &hold.Confirmed{Round: round}}) {
+			if _, ok := e.(*hold.Send); ok {
+				sent++
+			}
+		}
+	}
+	if after, _ := m.Hold(0); sent != 0 || m.Counts().Unsure != 0 || after != before {
+		t.Errorf("after the replies it sends %d messages, is unsure of %d partitions, and holds the first one as %v, not %v", sent, m.Counts().Unsure, after, before)
+	}
+}
+
+// A node that has said goodbye ticks no longer. That is no pause.
+func TestNodeThatHasQuitWasNotPaused(t *testing.T) {
+	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 3, Timers: hold.Patience(1)})
+	view := hold.ViewChanged{Home: func(int) string { return "a" }, MayHold: true}
+	for _, e := range []hold.Event{hold.Tick{}, view, hold.Quit{}} {
+		m.Step(time.Hour, e)
+	}
+	for _, e := range m.Step(time.Hour+time.Second, view) {
+		if p, ok := e.(hold.WasPaused); ok {
+			t.Errorf("it was paused for %v", p.For)
+		}
+	}
+}

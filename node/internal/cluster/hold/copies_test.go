@@ -1,0 +1,395 @@
+package hold_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// A copier is the machine of member b, with eight partitions. If b is their home, it holds them, a is the replica of all, and c is the next choice.
+// The test plays a and c.
+type copier struct {
+	t    *testing.T
+	m    *hold.Machine
+	now  time.Duration
+	seq  [8]uint64
+	lost []int // partitions whose lines count as changed again, in the last step
+}
+
+func newCopier(t *testing.T, home string) *copier {
+	x := &copier{t: t, now: time.Hour, m: hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 8, Timers: hold.Patience(1)})}
+	x.step(hold.Tick{})
+	members := []hold.Peer{{Name: "a", StartID: 1, Serving: true}, {Name: "c", StartID: 3, Serving: true}}
+	asks := x.step(hold.ViewChanged{Home: func(int) string { return home }, Successors: func(int) [2]string { return [2]string{"a"} }, Members: members, MayHold: true})
+	for _, s := range asks {
+		if q, ok := s.Message.(*hold.ClaimRequest); ok {
+			x.from(s.To, &hold.ClaimReply{PartitionID: q.PartitionID, Round: q.Round, Verdict: hold.VerdictPromise})
+		}
+	}
+	return x
+}
+
+func (x *copier) step(e hold.Event) (sent []hold.Send) {
+	x.lost = nil
+	for _, effect := range x.m.Step(x.now, e) {
+		switch effect := effect.(type) {
+		case *hold.Send:
+			sent = append(sent, *effect)
+		case hold.Unacknowledged:
+			x.lost = append(x.lost, effect.Partition)
+		}
+	}
+	return sent
+}
+
+func (x *copier) from(name string, m hold.Message) []hold.Send {
+	return x.step(&hold.Received{From: name, StartID: startOf(name), Message: m})
+}
+
+func (x *copier) change(partitions ...int) {
+	for _, p := range partitions {
+		x.seq[p]++
+	}
+}
+
+func (x *copier) count(partition int) uint64 { return x.seq[partition] }
+
+// due lets 50 ms pass, and returns the copies that are sent then, and to which member.
+func (x *copier) due() (c *hold.Copies, to string) {
+	x.t.Helper()
+	for range 5 {
+		x.now += 10 * ms
+		x.step(hold.Tick{})
+	}
+	sent := x.step(hold.BackupDue{Seq: x.count})
+	for _, s := range sent {
+		m, ok := s.Message.(*hold.Copies)
+		if !ok || c != nil {
+			x.t.Fatalf("sends %T to %s", s.Message, s.To)
+		}
+		c, to = m, s.To
+		for k := range c.List {
+			c.List[k].Seq = x.seq[c.List[k].PartitionID]
+		}
+	}
+	return c, to
+}
+
+// expect checks what is sent: "a 3 0w" is the changes of partition 3 and the whole of partition 0, to member a. Each message begins with another partition,
+// so their order is not compared.
+func (x *copier) expect(want string) *hold.Copies {
+	x.t.Helper()
+	c, got := x.due()
+	if c != nil {
+		var changes, wholes []string
+		for _, y := range c.List {
+			if y.Whole() {
+				wholes = append(wholes, fmt.Sprint(" ", y.PartitionID, "w"))
+			} else if changes = append(changes, fmt.Sprint(" ", y.PartitionID)); len(wholes) > 0 {
+				x.t.Errorf("changes of partition %d behind a whole copy", y.PartitionID)
+			}
+		}
+		slices.Sort(changes)
+		slices.Sort(wholes)
+		got += strings.Join(append(changes, wholes...), "")
+	}
+	if got != want {
+		x.t.Fatalf("sends %q, want %q", got, want)
+	}
+	return c
+}
+
+func (x *copier) stored(name string, c *hold.Copies, refused ...hold.RefusedCopy) {
+	x.from(name, &hold.CopiesReply{Number: c.Number, Refused: refused})
+}
+
+const allWhole = "a 0w 1w 2w 3w 4w 5w 6w 7w"
+
+// settled returns a copier whose replica has everything.
+func settled(t *testing.T) *copier {
+	x := newCopier(t, "b")
+	x.stored("a", x.expect(allWhole))
+	return x
+}
+
+func TestCopiesHaveWhatChanged(t *testing.T) {
+	x := settled(t)
+	x.expect("")
+	x.change(1, 6)
+	c := x.expect("a 1 6")
+	x.change(3, 6)
+	x.expect("") // one message at a time
+	x.stored("a", c)
+	c = x.expect("a 3 6")
+	if k := slices.IndexFunc(c.List, func(y hold.Copy) bool { return y.PartitionID == 6 }); c.List[k].BaseSeq != 1 || c.List[k].Seq != 2 {
+		t.Errorf("changes since %d to %d", c.List[k].BaseSeq, c.List[k].Seq)
+	}
+	x.stored("a", c)
+	x.expect("")
+}
+
+// After a split the home may refuse all that it is sent, because it holds these partitions itself. It has answered all the same, so it gets the others.
+func TestAHomeThatRefusesCopiesIsHandedTheRest(t *testing.T) {
+	x := settled(t)
+	x.change(1)
+	x.expect("a 1")
+	var c *hold.Copies
+	for c == nil { // the answer does not come
+		c, _ = x.due()
+	}
+	x.stored("a", c, hold.RefusedCopy{PartitionID: 1, Hold: hold.Hold{Epoch: 9, StartID: 1, Holder: "a"}, Result: hold.StoreSuperseded})
+	handed := 0
+	for _, s := range x.step(hold.ViewChanged{Home: func(int) string { return "a" }, Successors: func(int) [2]string { return [2]string{"b"} }, Members: []hold.Peer{{Name: "a", StartID: 1, Serving: true}}, MayHold: true}) {
+		if _, ok := s.Message.(*hold.Handoff); ok && s.To == "a" {
+			handed++
+		}
+	}
+	if handed != 7 {
+		t.Errorf("%d partitions are handed over, want the 7 others", handed)
+	}
+}
+
+// Not all changes have room in a message. Still no partition waits for ever, though all change all the time.
+func TestCopiesThatDidNotFit(t *testing.T) {
+	x := settled(t)
+	sent := map[hold.PartitionID]int{}
+	for range 40 {
+		x.change(0, 1, 2, 3, 4)
+		c := x.expect("a 0 1 2 3 4")
+		c.Sent = 2
+		for _, y := range c.List[:c.Sent] {
+			sent[y.PartitionID]++
+		}
+		x.stored("a", c)
+	}
+	for p := range hold.PartitionID(5) {
+		if sent[p] < 5 {
+			t.Errorf("changes of partition %d were sent %d times", p, sent[p])
+		}
+	}
+	x.change(0, 1, 2, 3, 4)
+	c := x.expect("a 0 1 2 3 4")
+	c.Sent = 4
+	x.stored("a", c)
+	x.stored("a", x.expect(fmt.Sprint("a ", c.List[4].PartitionID)))
+	x.expect("")
+}
+
+func TestRefusedCopies(t *testing.T) {
+	x := settled(t)
+	x.change(1, 2, 3)
+	x.stored("a", x.expect("a 1 2 3"), hold.RefusedCopy{PartitionID: 2, Result: hold.StoreNoBase})
+	if !slices.Equal(x.lost, []int{2}) {
+		t.Errorf("%v count as changed again", x.lost)
+	}
+	x.stored("a", x.expect("a 2w"))
+	x.expect("")
+}
+
+// Changes that no member has room for count as waiting, from the first one on.
+func TestLagOfRefusedCopies(t *testing.T) {
+	x := settled(t)
+	x.change(1)
+	began := x.now
+	for range 100 {
+		if c, to := x.due(); c != nil {
+			x.stored(to, c, hold.RefusedCopy{PartitionID: 1, Result: hold.StoreNoRoom})
+		}
+		for _, p := range x.lost {
+			x.change(p)
+		}
+	}
+	if behind, lag := x.m.BackupLag(x.count); behind != 1 || lag < x.now-began-100*ms {
+		t.Errorf("%d partitions lack changes, for %v of %v", behind, lag, x.now-began)
+	}
+}
+
+// A message without an answer is lost: all its lines count as changed again. A late answer changes nothing.
+func TestLostCopies(t *testing.T) {
+	x := settled(t)
+	x.change(1, 2)
+	c := x.expect("a 1 2")
+	for len(x.lost) == 0 {
+		if x.now += 10 * ms; x.now > time.Hour+2*time.Second {
+			t.Fatal("never given up")
+		}
+		x.step(hold.Tick{})
+		x.step(hold.BackupDue{Seq: x.count})
+	}
+	if slices.Sort(x.lost); !slices.Equal(x.lost, []int{1, 2}) {
+		t.Fatalf("%v count as changed again", x.lost)
+	}
+	if behind, lag := x.m.BackupLag(x.count); behind != 2 || lag < 300*ms {
+		t.Errorf("%d partitions lack changes, for %v", behind, lag)
+	}
+	x.change(1, 2) // that is what node does with such lines
+	x.stored("a", c)
+	if behind, _ := x.m.BackupLag(x.count); behind != 2 {
+		t.Errorf("%d partitions lack changes after a late answer", behind)
+	}
+}
+
+// A member that takes copies too late twice in a row is replaced. Meanwhile the holder has one message for it, and no more.
+func TestSlowReplicaIsReplaced(t *testing.T) {
+	x := settled(t)
+	messages := 0
+	for range 40 {
+		x.change(1, 2, 3)
+		c, to := x.due()
+		if to == "c" {
+			if messages > 2 || !c.List[0].Whole() {
+				t.Errorf("%d messages to the slow member, then %+v", messages, c.List)
+			}
+			return
+		}
+		if c != nil {
+			messages++
+		}
+		for _, p := range x.lost {
+			x.change(p)
+		}
+	}
+	t.Fatalf("not replaced, after %d messages", messages)
+}
+
+// A replica stores changes only to what it has, and answers for all partitions at once.
+func TestReplicaAnswersOnce(t *testing.T) {
+	x := newCopier(t, "a")
+	whole := func(p int, seq uint64) hold.Copy {
+		return hold.Copy{PartitionID: hold.PartitionID(p), Epoch: 9, Seq: seq}
+	}
+	changes := func(p int, base, seq uint64) hold.Copy {
+		return hold.Copy{PartitionID: hold.PartitionID(p), Epoch: 9, BaseEpoch: 9, BaseSeq: base, Seq: seq}
+	}
+	for _, step := range []struct {
+		list    []hold.Copy
+		ignored []bool
+		refused string
+	}{
+		{[]hold.Copy{whole(1, 5), whole(2, 5)}, []bool{false, false}, "[]"},
+		{[]hold.Copy{changes(1, 5, 6), changes(2, 6, 7), changes(3, 1, 2)}, []bool{false, true, true}, "[2 not base 3 not base]"},
+		{[]hold.Copy{changes(1, 5, 6), changes(2, 5, 6)}, []bool{true, false}, "[]"}, // the first came twice
+		{[]hold.Copy{{PartitionID: 1, Epoch: 9, BaseEpoch: 9, BaseSeq: 6, Seq: 8, NoRoom: true}}, []bool{true}, "[1 no room]"},
+	} {
+		c := &hold.Copies{Number: 4, List: step.list, Sent: len(step.list)}
+		sent := x.from("a", c)
+		reply, ok := sent[len(sent)-1].Message.(*hold.CopiesReply)
+		if !ok || reply.Number != 4 {
+			t.Fatalf("answers %+v", sent)
+		}
+		refused := []string{}
+		for _, r := range reply.Refused {
+			refused = append(refused, fmt.Sprint(r.PartitionID, " ", storeResults[r.Result]))
+		}
+		if got := fmt.Sprint(refused); got != step.refused {
+			t.Errorf("%+v: refuses %s, want %s", step.list, got, step.refused)
+		}
+		for k := range c.List {
+			if c.List[k].Ignored != step.ignored[k] {
+				t.Errorf("%+v: ignored %v", c.List[k], c.List[k].Ignored)
+			}
+		}
+	}
+}
+
+// sized are the lines of a Copies in which each partition takes this many bytes.
+type sized int
+
+func (s sized) Bytes(int) []byte { return make([]byte, s) }
+
+// A member stores a message in one go, and lets Handoffs wait. So it gets few whole copies at a time, and each partition gets its turn.
+func TestLargeWholeCopiesComeInSeveralMessages(t *testing.T) {
+	x := newCopier(t, "b")
+	c := x.expect(allWhole) // nobody knows yet how large they are
+	c.Lines = sized(50_000)
+	x.stored("a", c)
+	x.step(hold.LinesVoid{})
+	copied := map[hold.PartitionID]bool{}
+	for i := range 5 {
+		c, _ := x.due()
+		var refused []hold.RefusedCopy
+		if len(c.List) != 2 {
+			t.Fatalf("message %d has %d copies", i, len(c.List))
+		}
+		if c.Lines = sized(50_000); i == 1 { // these two come again
+			refused = []hold.RefusedCopy{{PartitionID: c.List[0].PartitionID, Result: hold.StoreNoBase}, {PartitionID: c.List[1].PartitionID, Result: hold.StoreNoBase}}
+		}
+		for _, y := range c.List {
+			copied[y.PartitionID] = copied[y.PartitionID] || y.Whole() && i != 1
+		}
+		x.stored("a", c, refused...)
+	}
+	for p := range hold.PartitionID(8) {
+		if !copied[p] {
+			t.Errorf("partition %d has no copy", p)
+		}
+	}
+	x.expect("")
+}
+
+// A member did not answer, and was started again. The new start is handed its partitions.
+func TestRestartedMemberIsNotLate(t *testing.T) {
+	x := settled(t)
+	x.change(1)
+	x.expect("a 1")
+	for len(x.lost) == 0 {
+		x.due()
+	}
+	view := func(home string) []hold.Send {
+		a, c := hold.Peer{Name: "a", StartID: 11, Serving: true}, hold.Peer{Name: "c", StartID: 3, Serving: true}
+		return x.step(hold.ViewChanged{Home: func(int) string { return home }, Successors: func(int) [2]string { return [2]string{"a"} }, Members: []hold.Peer{a, c}, MayHold: true})
+	}
+	again := func(m hold.Message) { x.step(&hold.Received{From: "a", StartID: 11, Message: m}) }
+	again(&hold.HolderQuery{})
+	view("b")
+	again(&hold.CopiesReply{Number: x.expect(allWhole).Number})
+	for _, s := range view("a") {
+		if _, ok := s.Message.(*hold.Handoff); ok {
+			return
+		}
+	}
+	t.Errorf("it has a copy of everything, and is handed nothing: %+v", x.m.Explain(0))
+}
+
+// The first node of a large cluster holds all partitions, and all members hear of each new copy. The loop must not stand still meanwhile.
+func TestCopiesOfTheFirstNodeOfMany(t *testing.T) {
+	const parts, members = 4093, 300
+	m, now := hold.New(hold.Config{Name: "b", StartID: 2, Partitions: parts, Timers: hold.Patience(1)}), time.Hour
+	view := hold.ViewChanged{Home: func(int) string { return "b" }, Successors: func(int) [2]string { return [2]string{"m100"} }, MayHold: true}
+	m.Step(now, hold.Tick{})
+	m.Step(now, view) // nobody is there to ask
+	for i := range members {
+		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("m", 100+i), StartID: uint64(100 + i), Serving: true})
+	}
+	m.Step(now, view)
+	copied := 0
+	for range 1000 {
+		now += 10 * ms
+		m.Step(now, hold.Tick{})
+		for _, e := range slices.Clone(m.Step(now, hold.BackupDue{Seq: func(int) uint64 { return 1 }})) {
+			s, _ := e.(*hold.Send)
+			if s == nil {
+				continue
+			}
+			c, ok := s.Message.(*hold.Copies)
+			if !ok {
+				continue
+			}
+			for k := range c.List {
+				c.List[k].Seq = 1
+			}
+			c.Lines = sized(0)
+			copied += len(c.List)
+			if n := len(m.Step(now, &hold.Received{From: "m100", StartID: 100, Message: &hold.CopiesReply{Number: c.Number}})); n > 10_000 {
+				t.Fatalf("an answer for %d partitions has %d effects", len(c.List), n)
+			}
+		}
+	}
+	if copied != parts {
+		t.Errorf("%d of %d partitions have a copy", copied, parts)
+	}
+}

@@ -1,0 +1,96 @@
+package hold_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// A node that holds everything in a cluster of 100 was paused. The others are of the release before, so there is a round for each partition. It asks about its partitions in portions: if one step took as long as a pause, the node would be
+// paused for ever.
+func TestQuestionsComeInPortions(t *testing.T) {
+	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
+	now := time.Hour
+	view := hold.ViewChanged{Home: func(int) string { return "a" }, MayHold: true}
+	m.Step(now, hold.Tick{})
+	m.Step(now, view)
+	if held := m.Counts().Held; held != 4093 {
+		t.Fatalf("alone, it holds %d partitions", held)
+	}
+	for i := range 99 {
+		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Old: true})
+	}
+	m.Step(now, view)
+	asked := 0
+	for _, e := range m.Step(now+time.Second, hold.Tick{}) {
+		if s, ok := e.(*hold.Send); ok {
+			if _, ok := s.Message.(*hold.ClaimRequest); ok {
+				asked++
+			}
+		}
+	}
+	if asked == 0 || asked > 13_000 {
+		t.Errorf("it asked %d questions in one step", asked)
+	}
+}
+
+// All members are starved: they say that they are there, and reply to nothing. A node that was paused asks less and less. As soon as they reply, it soon holds
+// all of its partitions again.
+func TestQuestionsBackOff(t *testing.T) {
+	const others = 23
+	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
+	now := time.Hour
+	view := hold.ViewChanged{Home: func(int) string { return "a" }, MayHold: true}
+	m.Step(now, hold.Tick{})
+	m.Step(now, view)
+	for i := range others {
+		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Old: true})
+	}
+	m.Step(now, view)
+	now += time.Second
+
+	asked, reply := 0, false
+	step := func(e hold.Event) {
+		var replies []*hold.Received
+		for _, e := range m.Step(now, e) {
+			s, _ := e.(*hold.Send)
+			if s == nil {
+				continue
+			}
+			if q, ok := s.Message.(*hold.ClaimRequest); ok {
+				asked++
+				i := slices.IndexFunc(view.Members, func(p hold.Peer) bool { return p.Name == s.To })
+				replies = append(replies, &hold.Received{From: s.To, StartID: view.Members[i].StartID,
+					Message: &hold.ClaimReply{PartitionID: q.PartitionID, Round: q.Round, Verdict: hold.VerdictPromise}})
+			}
+		}
+		for _, r := range replies {
+			if reply {
+				m.Step(now, r)
+			}
+		}
+	}
+	run := func(d time.Duration) (questions int) {
+		asked = 0
+		for end := now + d; now < end; now += 20 * time.Millisecond {
+			for _, x := range view.Members {
+				m.PacketArrived(x.Name, now)
+				m.PacketAccepted(x.Name, now)
+			}
+			step(hold.Tick{})
+		}
+		return asked
+	}
+	run(time.Second)
+	if most, n := 5_000, run(10*time.Second); n == 0 || n > most {
+		t.Errorf("while nobody replies, it asks %d questions in 10 s; at most %d are fine", n, most)
+	}
+	reply = true
+	run(2 * time.Second)
+	if unsure := m.Counts().Unsure; unsure > 0 {
+		t.Errorf("2 s after the others reply again, it is unsure of %d partitions", unsure)
+	}
+}

@@ -1,0 +1,190 @@
+package hold_test
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// These tests play the members that may keep the copy of b's partition.
+
+// Changes must go to the member that has the lines they change. Members lose, refuse and acknowledge copies at random here, so another
+// member may become the replica at any moment.
+func TestChangesGoToTheReplica(t *testing.T) {
+	changes, moves := 0, 0
+	for seed := range uint64(300) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		b := newBench(t)
+		b.bringTo("held")
+		b.sent = nil
+		replica, seq := "", uint64(5)
+		for range 200 {
+			b.wait(time.Duration(1+r.IntN(4)) * 20 * ms)
+			for _, name := range []string{"a", "c"} {
+				if r.IntN(3) > 0 {
+					b.from(name, &hold.HolderInfo{}) // show that the member is there
+				}
+			}
+			seq++
+			b.sent = nil
+			b.do(hold.BackupDue{Seq: func(int) uint64 { return seq }})
+			for _, s := range b.sent {
+				k, ok := s.Message.(*hold.Copies)
+				if !ok {
+					continue
+				}
+				if !k.List[0].Whole() {
+					changes++
+					if s.To != replica {
+						t.Fatalf("seed %d: changes go to %s, but %q has the copy", seed, s.To, replica)
+					}
+				}
+				switch r.IntN(8) {
+				case 0: // the answer gets lost
+				case 1:
+					b.from(s.To, &hold.CopiesReply{Number: k.Number, Refused: []hold.RefusedCopy{{Hold: hold.Hold{}, Result: hold.StoreNotReady}}})
+				default:
+					b.from(s.To, &hold.CopiesReply{Number: k.Number})
+					if replica != s.To {
+						replica = s.To
+						moves++
+					}
+				}
+			}
+		}
+	}
+	if changes < 1000 || moves < 300 {
+		t.Errorf("only %d changes were sent, and the copy moved %d times", changes, moves)
+	}
+}
+
+// A member that acknowledges too late is avoided, for longer each time. Each new try costs time in which no member has the latest changes.
+func TestLateMemberIsAvoided(t *testing.T) {
+	b := newBench(t)
+	b.bringTo("held") // the home is a, so a is the first choice
+	seq := uint64(5)
+	to := func() string {
+		seq++
+		b.sent = nil
+		b.do(hold.BackupDue{Seq: func(int) uint64 { return seq }})
+		for _, s := range b.sent {
+			if k, ok := s.Message.(*hold.Copies); ok {
+				if s.To == "c" { // it is the replica meanwhile, and acknowledges in time
+					b.from("c", &hold.CopiesReply{Number: k.Number})
+				}
+				return s.To
+			}
+		}
+		return ""
+	}
+	var avoided []time.Duration
+	for range 3 {
+		var late uint64
+		for sent := ""; sent != "c"; b.wait(20 * ms) {
+			b.from("a", &hold.HolderInfo{Hold: hold.Hold{}}) // a is there
+			if sent = to(); sent == "a" {
+				late = lastSent[*hold.Copies](b, "a").Number
+			}
+		}
+		began := b.now
+		b.from("a", &hold.CopiesReply{Number: late})
+		for to() != "a" {
+			b.from("a", &hold.HolderInfo{Hold: hold.Hold{}})
+			b.wait(20 * ms)
+		}
+		avoided = append(avoided, b.now-began)
+	}
+	for i := range avoided[1:] {
+		if avoided[i+1] < avoided[i]*3/2 {
+			t.Errorf("avoided for %v", avoided)
+			break
+		}
+	}
+}
+
+// A member with a full table gets no copies for a crash. But it gets the partitions that it is the home of, at once, and makes room for them.
+func TestFullMemberIsHandedItsPartitions(t *testing.T) {
+	b := newBench(t)
+	b.bringTo("held")
+	seq := uint64(5)
+	copyTo := func() (string, *hold.Copies) {
+		seq++
+		b.sent = nil
+		b.wait(20 * ms)
+		b.do(hold.BackupDue{Seq: func(int) uint64 { return seq }})
+		for _, s := range b.sent {
+			if k, ok := s.Message.(*hold.Copies); ok {
+				return s.To, k
+			}
+		}
+		return "", nil
+	}
+	full, k := copyTo()
+	if full == "" {
+		t.Fatal("no copy was sent")
+	}
+	b.from(full, &hold.CopiesReply{Number: k.Number, Refused: []hold.RefusedCopy{{Hold: heldBy("b", k.List[0].Epoch), Result: hold.StoreNoRoom}}})
+	for range 5 {
+		other, k := copyTo()
+		if other == full {
+			t.Fatalf("%s is full, but was sent a copy again", full)
+		}
+		if k != nil {
+			b.from(other, &hold.CopiesReply{Number: k.Number})
+		}
+	}
+	b.home = full
+	b.view()
+	to, k := copyTo()
+	if to != full || !k.List[0].Whole() {
+		t.Fatalf("the home is %s, but the lines went to %q", full, to)
+	}
+	b.from(full, &hold.CopiesReply{Number: k.Number})
+	lastSent[*hold.Handoff](b, full)
+}
+
+// A machine without backups makes copies only for handoffs, and deletes those that are no longer needed.
+func TestNoBackups(t *testing.T) {
+	b := newBench(t)
+	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, NoBackups: true})
+	b.do(hold.Tick{})
+	b.view()
+	b.bringTo("held")
+	due := hold.BackupDue{Seq: func(int) uint64 { return 5 }}
+	if effects := b.do(due); len(effects) > 0 || b.m.Counts().BackupPending != 0 {
+		t.Errorf("at home: %q, %d pending", effects, b.m.Counts().BackupPending)
+	}
+	b.home = "c"
+	b.view()
+	if effects := b.do(due); !slices.Contains(effects, "c: copy, whole") {
+		t.Errorf("home is c: %q", effects)
+	}
+	b.home = "b"
+	b.view()
+	if effects := b.do(due); !slices.Contains(effects, "c: drop copy") {
+		t.Errorf("home is b again: %q", effects)
+	}
+	if msg := lastSent[*hold.DropCopy](b, "c"); msg.Replica != "" || msg.Hold != heldBy("b", 1) {
+		t.Errorf("%+v", msg)
+	}
+	if effects := b.do(due); len(effects) > 0 {
+		t.Errorf("and again: %q", effects)
+	}
+	b.from("c", &hold.CopiesReply{Number: lastSent[*hold.Copies](b, "c").Number}) // late: b is the home again
+	b.handOverToC(due)
+	if _, s := b.m.Hold(0); s != hold.StateFrozen {
+		t.Errorf("%v, not frozen for a handoff", s)
+	}
+}
+
+// handOverToC makes c the home, and lets it store the copy.
+func (b *bench) handOverToC(due hold.BackupDue) {
+	b.home = "c"
+	b.view()
+	b.do(due)
+	k := lastSent[*hold.Copies](b, "c")
+	b.from("c", &hold.CopiesReply{Number: k.Number})
+}

@@ -1,0 +1,273 @@
+package hold_test
+
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// A check is a caller's question. It finds its way to the holder as in package node, but in a simpler form.
+type check struct {
+	id                uint64
+	node              *node
+	partition, key    int
+	askedAt, deadline time.Duration
+	epoch             uint64 // the highest epoch heard of; it only rises
+	hint              string // the member that is said to hold the partition
+	moves             int
+	holder            string        // the member that was asked last
+	silent            uint64        // epoch of the holder that did not answer
+	silentAt          time.Duration // when it did not
+	failoverAt        time.Duration // when the successor was first told of the failure; 0: not yet
+	successorSilent   bool          // the successor does not answer either, or does nothing
+	done              func(verdict)
+}
+
+// A verdict is the answer to a check.
+type verdict uint8
+
+const (
+	unanswered verdict = iota
+	denied
+	allowed
+)
+
+// An ask is one attempt to get a check decided at another node.
+type ask struct {
+	id             uint64
+	check          uint64
+	partition, key int
+	epoch          uint64
+	failed         bool // the holder with this epoch did not answer
+	through        bool // the other node is to ask the holder, and pass the answer on
+	to             process
+	sent           time.Duration
+	done           func(*reply) // nil: it failed
+}
+
+type reply struct {
+	code   code
+	yes    bool
+	lends  bool
+	holder string
+	epoch  uint64
+}
+
+type code uint8
+
+const (
+	wait code = iota
+	decided
+	moved
+	broken // the relay got no answer from the holder
+)
+
+const (
+	deadline  = time.Second
+	mostMoves = 3
+)
+
+// ask sends a check to a node, as a caller would.
+func (w *world) ask(n *node, partition, key int, done func(verdict)) {
+	w.checks++
+	c := &check{id: uint64(w.checks), node: n, partition: partition, key: key, askedAt: w.now, deadline: w.now + w.longerWait(deadline), done: done}
+	n.do("", func() { n.try(c) })
+}
+
+// traffic sends checks to random nodes, more of them around faults.
+func (w *world) traffic() {
+	if w.quiet {
+		return
+	}
+	if al := w.callable(); len(al) > 0 {
+		n := al[w.rng.IntN(len(al))]
+		w.ask(n, w.rng.IntN(w.parts), w.rng.IntN(4)/3, func(verdict) {})
+	}
+	near := false
+	for _, t := range w.faults[max(0, len(w.faults)-6):] {
+		near = near || w.now-t < 1500*ms
+	}
+	mean := 60 * ms
+	if near {
+		mean = 6 * ms
+	}
+	w.after(time.Duration(w.rng.ExpFloat64()*float64(mean)), w.traffic)
+}
+
+// callable returns the nodes that callers may ask.
+func (w *world) callable() []*node {
+	var out []*node
+	for _, n := range w.alive() {
+		if !n.gone && !n.starting {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+// answer ends a check with a verdict.
+func (n *node) answer(c *check, v verdict) {
+	w := n.w
+	if c.done == nil {
+		return
+	}
+	took := w.now - c.askedAt
+	stopped := n.wokeAt > c.askedAt // the node was paused meanwhile
+	if !stopped {
+		w.longestWait = max(w.longestWait, took)
+	}
+	switch {
+	case v == unanswered && stopped:
+		w.failedWhilePaused++
+	case v == unanswered:
+		w.failures++
+		w.failedChecks = append(w.failedChecks, failure{w.now, c.askedAt, n.name, c.partition})
+		w.tracef("check %d at %s%d failed", c.id, n.name, n.start)
+	case v == allowed:
+		w.admitted[c.partition][c.key]++
+	}
+	if took > 150*ms {
+		w.tracef("check %d at %s%d took %v", c.id, n.name, n.start, took)
+	}
+	done := c.done
+	c.done = nil
+	done(v)
+}
+
+// young reports whether the last tick is recent enough to decide.
+func (n *node) young() bool { return n.w.now-n.lastTick <= n.w.timers.MaxTickAge }
+
+// try sends a check where its route leads.
+func (n *node) try(c *check) {
+	if c.done == nil {
+		return
+	}
+	if n.w.now >= c.deadline {
+		n.answer(c, unanswered)
+		return
+	}
+	r := n.machine.Route(c.partition)
+	holderIsBack := r.Way == hold.WayForward && n.answeredAt[process{r.To, n.pipes[r.To]}] > c.silentAt
+	if r.Hold.Epoch > c.silent || holderIsBack {
+		c.silent, c.failoverAt, c.successorSilent = 0, 0, false
+	}
+	c.epoch = max(c.epoch, r.Hold.Epoch)
+	switch {
+	case r.Way == hold.WayHere:
+		if n.young() {
+			n.answer(c, n.take(c.id, c.partition, c.key))
+		} else {
+			n.later(c)
+		}
+	case c.hint != "":
+		c.holder, c.hint = c.hint, ""
+		n.put(c, c.holder, &ask{})
+	case r.Way == hold.WayThrough:
+		n.put(c, r.To, &ask{through: true})
+	case r.Way == hold.WayFailover:
+		c.silent, c.holder = r.Hold.Epoch, r.Hold.Holder
+		n.failover(c, r.To)
+	case r.Way == hold.WayForward && c.silent != 0:
+		n.failover(c, r.Successor)
+	case r.Way == hold.WayForward:
+		c.holder = r.Hold.Holder
+		n.put(c, c.holder, &ask{})
+	default:
+		n.later(c)
+	}
+}
+
+func (n *node) later(c *check) { n.after(n.w.between(5*ms, 10*ms), func() { n.try(c) }) }
+
+// failover tells the successor that the holder did not answer. If the successor is silent too, it tells this node's machine.
+func (n *node) failover(c *check, to string) {
+	if to != "" && to != n.name && !c.successorSilent {
+		if c.failoverAt == 0 {
+			c.failoverAt = n.w.now
+		}
+		n.put(c, to, &ask{failed: true})
+		return
+	}
+	if n.checkFailed(c.partition, c.silent) && c.silent != 0 {
+		// The machine has asked the others, and the route still leads to that holder. So the holder is alive: try it again.
+		if r := n.machine.Route(c.partition); r.Way == hold.WayForward && r.Hold.Epoch >= c.silent {
+			c.silent, c.failoverAt, c.successorSilent = 0, 0, false
+		}
+	}
+	n.later(c)
+}
+
+// A considered entry says when the machine was last told of a holder's failure.
+type considered struct {
+	epoch uint64
+	at    time.Duration
+}
+
+// checkFailed tells the machine of a failure. It reports whether the machine was told of the same failure a moment ago. Then the
+// machine has had time to ask the others.
+func (n *node) checkFailed(partition int, epoch uint64) (asked bool) {
+	c := &n.partitions[partition].considered
+	asked = c.at > 0 && c.epoch == epoch && n.w.now-c.at < n.w.timers.TrustHolder
+	n.step(hold.CheckFailed{Partition: partition, Epoch: epoch})
+	*c = considered{epoch, n.w.now}
+	return asked
+}
+
+// put sends a check to another node, and handles the answer.
+func (n *node) put(c *check, to string, a *ask) {
+	w := n.w
+	w.lastAsk++
+	a.id, a.check, a.partition, a.key, a.epoch = w.lastAsk, c.id, c.partition, c.key, c.epoch
+	n.send(to, a, func(r *reply) {
+		switch {
+		case c.done == nil:
+		case r == nil || r.code == broken:
+			n.notAnswered(c, a)
+		case r.code == decided && r.yes:
+			n.answer(c, allowed)
+		case r.code == decided:
+			n.answer(c, denied)
+		case r.code == moved:
+			n.moved(c, a, r)
+		default:
+			// The successor had time for a round, and still nobody decides. Perhaps it reaches the holder only through another
+			// member.
+			c.successorSilent = c.successorSilent || a.failed && w.now-c.failoverAt >= n.machine.Timers().RoundTimeout
+			n.later(c)
+		}
+	})
+}
+
+// moved handles the answer "moved": there is another holder, or the successor reaches the holder.
+func (n *node) moved(c *check, a *ask, r *reply) {
+	if a.failed && r.epoch == c.silent && c.silent != 0 {
+		n.step(hold.RelayFound{Holder: r.holder, Through: a.to.name})
+		n.try(c)
+		return
+	}
+	c.moves++
+	if c.moves <= mostMoves && r.epoch >= a.epoch && r.holder != n.name && r.epoch != c.silent {
+		c.hint, c.epoch = r.holder, max(c.epoch, r.epoch)
+		n.try(c)
+		return
+	}
+	n.later(c)
+}
+
+// notAnswered makes the next attempt go another way.
+func (n *node) notAnswered(c *check, a *ask) {
+	switch {
+	case a.through:
+		if r := n.machine.Route(c.partition); r.Way == hold.WayThrough && r.To == a.to.name {
+			n.checkFailed(c.partition, r.Hold.Epoch)
+		}
+		n.later(c)
+		return
+	case a.failed:
+		c.successorSilent = true
+	default:
+		c.silent, c.failoverAt, c.successorSilent = max(a.epoch, 1), 0, false
+		c.silentAt = n.w.now
+	}
+	n.try(c)
+}

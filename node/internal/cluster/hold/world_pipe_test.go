@@ -1,0 +1,148 @@
+package hold_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// send sends an ask to a member. It gives up after CheckTimeout. Then all asks to this member fail at once for a while.
+func (n *node) send(to string, a *ask, done func(*reply)) {
+	w := n.w
+	a.to = process{to, n.pipes[to]}
+	if a.to.start == 0 || n.circuit[a.to] > w.now {
+		n.after(0, func() { done(nil) })
+		return
+	}
+	a.done, a.sent = done, w.now
+	n.asks[a.id] = a
+	w.tracef("  check %d: %s%d asks %s%d (epoch %d, failed %v, through %v)", a.check, n.name, n.start, to, a.to.start, a.epoch, a.failed, a.through)
+	sent := w.now
+	fail := func() {
+		if n.asks[a.id] == a {
+			delete(n.asks, a.id)
+			if n.answeredAt[a.to] < sent {
+				n.circuit[a.to] = w.now + w.timers.CircuitOpen
+			}
+			done(nil)
+		}
+	}
+	if w.net.knock(n, to, fail) {
+		w.net.send(n, to, a.to.start, func(d *node) {
+			d.meetStart(n.name, n.start)
+			d.onAsk(a, n.name, n.start)
+		}, fail)
+	}
+	n.after(w.timers.CheckTimeout+w.distance.rtt, func() {
+		if w.distance.rtt > 0 && n.answeredAt[a.to] > sent+w.distance.rtt+w.timers.CheckTimeout/10 {
+			n.after(w.timers.CheckTimeout, fail) // as a pipe does, it waits on for a member that is heard
+		} else {
+			fail()
+		}
+	})
+}
+
+// memberAnswered notes that a member has answered, so asks may go there again.
+func (n *node) memberAnswered(r process) {
+	delete(n.circuit, r)
+	n.answeredAt[r] = n.w.now
+}
+
+// failAllAsks fails all asks under way, because the connections were dropped.
+func (n *node) failAllAsks() {
+	for _, id := range slices.Sorted(maps.Keys(n.asks)) {
+		if a := n.asks[id]; a != nil {
+			delete(n.asks, id)
+			a.done(nil)
+		}
+	}
+}
+
+// onAsk answers an ask from another node.
+func (n *node) onAsk(a *ask, from string, start uint64) {
+	w := n.w
+	back := func(r reply) {
+		w.net.send(n, from, start, func(d *node) {
+			d.meetStart(n.name, n.start)
+			if d.asks[a.id] == a {
+				delete(d.asks, a.id)
+				d.memberAnswered(a.to)
+				a.done(&r)
+			}
+		}, func() {})
+	}
+	if yes, ok := n.partitions[a.partition].decisions[a.id]; ok { // the ask came twice
+		back(reply{code: decided, yes: yes})
+		return
+	}
+	if r := n.machine.Route(a.partition); a.through && r.Way == hold.WayForward && n.pipes[r.To] != 0 {
+		w.lastAsk++
+		n.send(r.To, &ask{id: w.lastAsk, check: a.check, partition: a.partition, key: a.key, epoch: max(a.epoch, r.Hold.Epoch)}, func(r *reply) {
+			if r == nil {
+				n.checkFailed(a.partition, a.epoch)
+				r = &reply{code: broken}
+			}
+			back(*r)
+		})
+		return
+	}
+	r := n.decide(a)
+	if r.lends {
+		n.lend(a, from, start, n.machine.Route(a.partition))
+	}
+	switch {
+	case a.through && r.code == moved && r.epoch == a.epoch:
+		r.code = wait
+	case a.through && r.code == wait && n.machine.Route(a.partition).Way == hold.WayThrough:
+		r.code = broken // this node does not reach the holder either
+	}
+	back(r)
+}
+
+// decide decides an ask, or says who else may.
+func (n *node) decide(a *ask) reply {
+	r := n.machine.Route(a.partition)
+	out := reply{holder: r.Hold.Holder, epoch: r.Hold.Epoch}
+	switch {
+	case r.Way == hold.WayHere && n.young():
+		out.code, out.yes = decided, n.take(a.check, a.partition, a.key) == allowed
+		out.lends = out.yes && r.MayLend
+		n.partitions[a.partition].decisions[a.id] = out.yes
+	case r.Way == hold.WayForward && (r.Hold.Epoch < a.epoch || r.Hold.Holder == n.name):
+		if a.failed {
+			n.checkFailed(a.partition, a.epoch)
+		}
+	case r.Way == hold.WayForward && (!a.failed || r.Hold.Epoch > a.epoch || n.checkFailed(a.partition, a.epoch)):
+		out.code = moved // if the asking node found the holder silent, this means: I reach it
+	case r.Way == hold.WayThrough && r.Hold.Epoch > a.epoch:
+		out.code = moved
+	case r.Way == hold.WayFailover && (a.failed || r.To == n.name):
+		n.checkFailed(a.partition, r.Hold.Epoch)
+	}
+	return out
+}
+
+// take decides a check. It notes a violation if a newer holder has decided before.
+func (n *node) take(id uint64, partition, key int) verdict {
+	w := n.w
+	h, state := n.machine.Hold(partition)
+	p := &n.partitions[partition]
+	if state == hold.StateHeld && p.gate != open {
+		w.wrongf("%s%d is to decide for partition %d and its gate is not open", n.name, n.start, partition)
+	}
+	if top := w.highestDecided[partition]; h.Compare(top) > 0 {
+		w.highestDecided[partition] = h
+	} else if h != top && !w.wasSplit() && n.couldKnowBetter(partition) {
+		w.lateDecisions = append(w.lateDecisions, fmt.Sprintf("at %v %s decides as %v after %v has", w.now, n.name, h, top))
+		w.tracef("!! stale: %s", w.lateDecisions[len(w.lateDecisions)-1])
+	}
+	if p.lines.total(key) >= w.limit[key] {
+		return denied
+	}
+	p.lines.take(key)
+	w.spent[partition][key]++
+	w.spentAt[key] = append(w.spentAt[key], w.now)
+	return allowed
+}

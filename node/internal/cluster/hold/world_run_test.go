@@ -1,0 +1,93 @@
+package hold_test
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+var (
+	worldSeeds = flag.Int("world.seeds", 0, "number of seeds of each class (0: a few, or 300 with the tag long)")
+	worldFirst = flag.Uint64("world.first", 0, "the first seed")
+	worldClass = flag.String("world.class", "", "run only these classes, separated by commas")
+	worldTrace = flag.Bool("world.trace", false, "print each step")
+)
+
+// TestWorld runs some seeds of every class of faults, and compares the results with the promises.
+func TestWorld(t *testing.T) {
+	seeds := *worldSeeds
+	if seeds == 0 {
+		seeds = ordinarySeeds
+	}
+	for _, c := range classes {
+		if *worldClass != "" && !slices.Contains(strings.Split(*worldClass, ","), c.name) {
+			continue
+		}
+		t.Run(c.name, func(t *testing.T) { runClass(t, distance{}, c, seeds) })
+	}
+}
+
+// TestWorldAtDistance runs every class with latency, jitter and packet loss, each with a fifth of the seeds.
+func TestWorldAtDistance(t *testing.T) {
+	seeds := max(cmp.Or(*worldSeeds, ordinarySeeds)/5, 1)
+	for _, d := range distances {
+		for _, c := range classes {
+			if *worldClass == "" || slices.Contains(strings.Split(*worldClass, ","), c.name) {
+				t.Run(d.name+"/"+c.name, func(t *testing.T) { runClass(t, d, c, seeds) })
+			}
+		}
+	}
+}
+
+// runClass runs the seeds of a class, and prints a row of the table.
+func runClass(t *testing.T, d distance, c class, seeds int) {
+	began := time.Now()
+	bad, checks, failed, claims, histories := 0, 0, 0, 0, 0
+	var longest, freeze time.Duration
+	for seed := *worldFirst; seed < *worldFirst+uint64(seeds); seed++ {
+		w := planAt(d, c, seed, 0)
+		if *worldTrace {
+			w.trace = os.Stdout
+		}
+		wrong := judge(c, w)
+		checks, failed = checks+w.checks, failed+w.failures
+		longest, freeze, histories = max(longest, w.longestWait), max(freeze, w.longestFreeze), max(histories, w.histories)
+		claims += w.claims[hold.ReasonClaimedWithCopy] + w.claims[hold.ReasonClaimedWithoutCopy]
+		if len(wrong) > 0 {
+			bad++
+			t.Errorf("seed %d: %s\n\tgo test ./node/internal/cluster/hold -run '%s$' -world.seeds 1 -world.first %d -world.trace -v",
+				seed, strings.Join(wrong, "; "), t.Name(), seed)
+		}
+	}
+	t.Logf("| %-10s | %5d | %4d | %8d | %5d | %6v | %5d | %6v | %d | %s", c.name, seeds, bad, checks, failed,
+		longest.Round(ms), claims, freeze.Round(ms), histories, fmt.Sprint(time.Since(began).Round(ms)))
+}
+
+// Each of these runs once broke a promise.
+func TestWorldsThatFailed(t *testing.T) {
+	for _, x := range []struct {
+		class string
+		seeds []uint64
+		why   string
+	}{
+		{"closed", []uint64{1337, 1606}, "nobody reaches the holder, but it reaches others: so the next holder knows all that was spent there"},
+		{"idle", []uint64{1017, 2309}, "the same"},
+		{"atonce", []uint64{77, 359, 686}, "a claimer asks a voter again whose other claimer gives way, also while that one probes the holder"},
+		{"link_join", []uint64{813}, "a node asks a holder through another one also if gossip does not know that holder yet"},
+		{"link_leave", []uint64{53, 906}, "a home that does not hear its handoff tells the voters that it does not decide: the old holder need not wait until it must be deaf"},
+	} {
+		c := classes[slices.IndexFunc(classes, func(c class) bool { return c.name == x.class })]
+		for _, seed := range x.seeds {
+			if wrong := judge(c, plan(c, seed, 0)); len(wrong) > 0 {
+				t.Errorf("%s, seed %d: %s (%s)", x.class, seed, strings.Join(wrong, "; "), x.why)
+			}
+		}
+	}
+}

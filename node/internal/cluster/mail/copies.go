@@ -1,0 +1,78 @@
+package mail
+
+import (
+	"sync"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// The message that brings lines of many partitions to a replica, and its answer. A node gets dozens of them a second, with thousands of lines. So
+// each one uses the memory of an earlier one, and its lines stay bytes until the loop stores them.
+
+const (
+	// leastCopy and leastRefusal are the least numbers of bytes that an entry of the two lists takes.
+	leastCopy    = 2 + 5
+	leastRefusal = 2 + 1 + 8 + 1 + 1
+	// keepPacked is the capacity, in bytes, up to which the memory of a Copies is kept.
+	keepPacked = 2 << 20
+)
+
+func copiesFields(f *fields, x *hold.Copies) {
+	lines := PackedIn(x)
+	at, n := uint64(lines.At()), uint64(x.Sent)
+	f.number(&x.Number)
+	f.number(&at)
+	f.number(&n)
+	if f.mode == reading {
+		if n == 0 || n > uint64(f.partitions) || n > uint64(len(f.b))/leastCopy {
+			f.fail(errList)
+			return
+		}
+		x.Sent, x.List, x.Backup = int(n), append(x.List[:0], make([]hold.Copy, n)...), nil
+		lines.Reset(bucket.Instant(at))
+	}
+	for k := range x.List[:x.Sent] {
+		c := &x.List[k]
+		f.partition(&c.PartitionID)
+		f.number(&c.Epoch)
+		f.number(&c.BaseEpoch)
+		f.number(&c.BaseSeq)
+		f.number(&c.Seq)
+		var b []byte
+		if f.mode != reading {
+			b = lines.Bytes(k)
+		}
+		size := uint64(len(b))
+		f.number(&size)
+		switch f.mode {
+		case writing:
+			f.b = append(f.b, b...)
+		case reading:
+			lines.AddBytes(f.next(size))
+		}
+		f.size += int(min(size, uint64(lines.Size())))
+	}
+}
+
+func copiesReplyFields(f *fields, x *hold.CopiesReply) {
+	f.number(&x.Number)
+	entries(f, &x.Refused, leastRefusal, func(x *hold.RefusedCopy) {
+		f.partition(&x.PartitionID)
+		f.hold(&x.Hold)
+		code(f, &x.Result, hold.StoreSuperseded, hold.StoreNotReady)
+	})
+}
+
+// PackedIn returns the lines of a Copies.
+func PackedIn(x *hold.Copies) *bucket.Packed { return x.Lines.(*bucket.Packed) }
+
+// spareCopies has messages whose memory the next packets use.
+var spareCopies = sync.Pool{New: func() any { return &hold.Copies{Lines: new(bucket.Packed)} }}
+
+// RecycleCopies gives the memory of a message to the next packets. The caller must not use the message any more.
+func (in *Inbox) RecycleCopies(x *hold.Copies) {
+	if PackedIn(x).Capacity() <= keepPacked {
+		spareCopies.Put(x)
+	}
+}

@@ -1,0 +1,293 @@
+package mail
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// fields goes through the fields of messages in their order on the wire. It writes them, reads them, or only adds up their size. So the list of the
+// fields exists once for each message (messages.go), and the form of a field exists once for each type.
+//
+// A method changes the field only where it reads: the same message may be written for several members at once.
+type fields struct {
+	mode mode
+	b    []byte // writing: the packet so far; reading: what has not been read
+	size int    // an upper bound on the bytes of the message's fields so far. They take about as much in memory
+
+	err        error // reading: the first error. All that is read after it is zero
+	partitions int   // reading: partitions of messages are below this number
+
+	names []string        // reading: the names that this packet has defined
+	index map[string]byte // writing: the numbers of the names that this packet has defined
+}
+
+type mode uint8
+
+const (
+	sizing mode = iota
+	writing
+	reading
+)
+
+var (
+	errShort     = errors.New("truncated message")
+	errNumber    = errors.New("number out of range")
+	errFlag      = errors.New("unknown flags")
+	errCode      = errors.New("unknown code")
+	errPartition = errors.New("partition out of range")
+	errName      = errors.New("name is empty, too long or undefined")
+	errNames     = errors.New("too many names")
+	errList      = errors.New("list is empty or too long")
+)
+
+// fail keeps the first error, and leaves nothing to read.
+func (f *fields) fail(err error) {
+	if f.err == nil {
+		f.err, f.b = err, nil
+	}
+}
+
+// zeros is what next returns after an error. Nobody writes to it.
+var zeros [8]byte
+
+// next returns the next n bytes to read. They belong to the packet. If there are fewer, it returns at most 8 zeros.
+func (f *fields) next(n uint64) []byte {
+	if n > uint64(len(f.b)) {
+		f.fail(errShort)
+		return zeros[:min(n, 8)]
+	}
+	b := f.b[:n]
+	f.b = f.b[n:]
+	return b
+}
+
+func (f *fields) partition(v *hold.PartitionID) {
+	f.size += 2
+	switch f.mode {
+	case writing:
+		f.b = binary.LittleEndian.AppendUint16(f.b, uint16(*v))
+	case reading:
+		if *v = hold.PartitionID(binary.LittleEndian.Uint16(f.next(2))); int(*v) >= f.partitions {
+			f.fail(errPartition)
+		}
+	}
+}
+
+func (f *fields) fixed(v *uint64) {
+	f.size += 8
+	switch f.mode {
+	case writing:
+		f.b = binary.LittleEndian.AppendUint64(f.b, *v)
+	case reading:
+		*v = binary.LittleEndian.Uint64(f.next(8))
+	}
+}
+
+func (f *fields) number(v *uint64) {
+	f.size += binary.MaxVarintLen64
+	switch f.mode {
+	case writing:
+		f.b = binary.AppendUvarint(f.b, *v)
+	case reading:
+		n := 0
+		switch *v, n = binary.Uvarint(f.b); {
+		case n > 0:
+			f.b = f.b[n:]
+		case n == 0:
+			f.fail(errShort)
+		default:
+			f.fail(errNumber)
+		}
+	}
+}
+
+// duration is for nanoseconds. There are none below 0.
+func (f *fields) duration(v *time.Duration) {
+	n := uint64(max(*v, 0))
+	if f.number(&n); n > math.MaxInt64 {
+		f.fail(errNumber)
+	} else if f.mode == reading {
+		*v = time.Duration(n)
+	}
+}
+
+// bits is for a byte that may have only the known bits.
+func (f *fields) bits(v *byte, known byte) {
+	f.size++
+	switch f.mode {
+	case writing:
+		f.b = append(f.b, *v)
+	case reading:
+		if *v = f.next(1)[0]; *v&^known != 0 {
+			f.fail(errFlag)
+		}
+	}
+}
+
+func (f *fields) flag(v *bool) {
+	var b byte
+	if *v {
+		b = 1
+	}
+	if f.bits(&b, 1); f.mode == reading {
+		*v = b == 1
+	}
+}
+
+// code is for a field that has a value from least to most.
+func code[T ~uint8](f *fields, v *T, least, most T) {
+	f.size++
+	switch f.mode {
+	case writing:
+		f.b = append(f.b, byte(*v))
+	case reading:
+		if *v = T(f.next(1)[0]); *v < least || *v > most {
+			f.fail(errCode)
+		}
+	}
+}
+
+// name is for a member's name. It has at most peer.MaxName bytes: package members lets no longer one in.
+func (f *fields) name(v *string) {
+	switch f.mode {
+	case writing:
+		f.writeName(*v)
+	case reading:
+		*v = f.readName()
+	}
+	f.size += 2 + len(*v)
+}
+
+func (f *fields) writeName(s string) {
+	if i, known := f.index[s]; known || s == "" {
+		f.b = append(f.b, i)
+		return
+	}
+	if len(f.index) < maxNames {
+		f.index[s] = byte(len(f.index) + 1)
+	}
+	f.b = append(append(f.b, newName, byte(len(s))), s...)
+}
+
+func (f *fields) readName() string {
+	i := int(f.next(1)[0])
+	switch {
+	case i == 0:
+		return ""
+	case i <= len(f.names):
+		return f.names[i-1]
+	case i < newName:
+		f.fail(errName)
+		return ""
+	}
+	n := uint64(f.next(1)[0])
+	if n == 0 || n > peer.MaxName {
+		f.fail(errName)
+		return ""
+	}
+	name := string(f.next(n))
+	if len(f.names) < maxNames {
+		f.names = append(f.names, name)
+	}
+	return name
+}
+
+func (f *fields) hold(v *hold.Hold) {
+	f.number(&v.Epoch)
+	f.fixed(&v.StartID)
+	f.name(&v.Holder)
+}
+
+func (f *fields) version(v *hold.Version) {
+	f.number(&v.Epoch)
+	f.fixed(&v.StartID)
+	f.number(&v.Seq)
+}
+
+// nameList is for a list of names. Those beyond the limit are left out.
+func (f *fields) nameList(v *[]string, most int) {
+	n := uint64(min(len(*v), most))
+	f.number(&n)
+	if f.mode == reading {
+		if n > uint64(most) || n > uint64(len(f.b)) {
+			f.fail(errNames)
+			return
+		}
+		if n > 0 {
+			*v = make([]string, n)
+		}
+	}
+	for i := range (*v)[:n] {
+		f.name(&(*v)[i])
+		f.size += 16 // in memory
+	}
+}
+
+// entries is for a list with at most one entry for each partition. An entry takes at least so many bytes.
+func entries[T any](f *fields, v *[]T, least int, entry func(*T)) {
+	n := uint64(len(*v))
+	f.number(&n)
+	if f.mode == reading && n > 0 {
+		if n > uint64(f.partitions) || n > uint64(len(f.b)/least) {
+			f.fail(errList)
+			return
+		}
+		*v = make([]T, n)
+	}
+	for k := range *v {
+		entry(&(*v)[k])
+	}
+}
+
+// The bits of the byte before lines.
+const (
+	flagLines = 1 // there are lines
+	flagOther = 2 // the message's own flag
+)
+
+// lines is for the lines of a message. The byte before them also has room for a flag of the message itself; other is nil if it has none.
+func (f *fields) lines(v *hold.Lines, other *bool) {
+	lines := linesIn(*v)
+	known, flags := byte(flagLines), byte(0)
+	if other != nil {
+		known |= flagOther
+		if *other {
+			flags = flagOther
+		}
+	}
+	if lines != nil {
+		flags |= flagLines
+	}
+	f.bits(&flags, known)
+	switch {
+	case f.mode == writing && lines != nil:
+		f.b = bucket.AppendLines(f.b, lines)
+	case f.mode == reading:
+		if other != nil {
+			*other = flags&flagOther != 0
+		}
+		if flags&flagLines == 0 || f.err != nil {
+			break
+		}
+		var err error
+		if lines, f.b, err = bucket.ReadLines(f.b); err != nil {
+			f.fail(err)
+			return
+		}
+		*v = lines
+	}
+	if lines != nil {
+		f.size += 64 + 24*len(lines.Past) + 64*len(lines.Histories) + 64*lines.Len()
+	}
+}
+
+func linesIn(v hold.Lines) *bucket.Lines {
+	lines, _ := v.(*bucket.Lines)
+	return lines
+}

@@ -1,0 +1,44 @@
+package mail
+
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+var handoffMessages = []testMessage{
+	{Handoff, map[string]hold.Message{
+		"flip": &hold.Handoff{PartitionID: 7, SenderHold: holdOf1, Hold: holdOf2, History: bucket.HistoryName{Epoch: 300, StartID: 4}, Base: copyOf1, Seq: 70001,
+			Leaving: true, ClaimedAgo: 2000000, Lines: releasedLines()},
+	}, func(r random, p hold.PartitionID) hold.Message {
+		m := &hold.Handoff{PartitionID: p, SenderHold: r.hold(), Hold: r.hold(), History: bucket.HistoryName{Epoch: r.number(), StartID: r.Uint64()}, Base: r.version(),
+			Seq: r.number(), Leaving: r.bool(), ClaimedAgo: r.duration()}
+		if l := r.lines(); l != nil {
+			m.Lines = l
+		}
+		return m
+	}},
+	{HandoffReply, map[string]hold.Message{
+		"flipped":      &hold.HandoffReply{PartitionID: 7, Offered: holdOf2, Result: hold.StoreNoRoom, Hold: holdOf1, Floor: 300},
+		"flipped well": &hold.HandoffReply{PartitionID: 7, Offered: holdOf2, OK: true, Hold: holdOf2, Floor: 301},
+	}, func(r random, p hold.PartitionID) hold.Message {
+		m := &hold.HandoffReply{PartitionID: p, Offered: r.hold(), OK: r.bool(), Hold: r.hold(), Floor: r.number()}
+		if !m.OK {
+			m.Result = hold.StoreResult(1 + r.IntN(int(hold.StoreNotReady)))
+		}
+		return m
+	}},
+	{Return, map[string]hold.Message{
+		"return": &hold.Return{PartitionID: 7, Hold: holdOf2, Number: 8, Lines: releasedLines()},
+	}, func(r random, p hold.PartitionID) hold.Message {
+		m := &hold.Return{PartitionID: p, Hold: r.hold(), Number: r.Uint64()}
+		if l := r.lines(); l != nil {
+			m.Lines = l
+		}
+		return m
+	}},
+	{ReturnReply, map[string]hold.Message{
+		"returned": &hold.ReturnReply{PartitionID: 7, Number: 8, OK: true, Hold: holdOf2},
+	}, func(r random, p hold.PartitionID) hold.Message {
+		return &hold.ReturnReply{PartitionID: p, Number: r.Uint64(), OK: r.bool(), Hold: r.hold()}
+	}},
+}

@@ -1,0 +1,109 @@
+package mail
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// A Kind is the number that a message has in a packet. A number is never used again for another message.
+type Kind uint8
+
+// The kinds of messages. messages.go has their names and fields.
+const (
+	ClaimRequest Kind = iota + 1
+	ClaimReply
+	Nominate
+	Release
+	Probe
+	ProbeReply
+	HolderInfo
+	HolderQuery
+	Backup
+	BackupRefused
+	DropCopy
+	Handoff
+	HandoffReply
+	Return
+	ReturnReply
+	Pings
+	Forgets
+	BackupAcks
+	Copies
+	CopiesReply
+	Alives
+	Confirm
+	Confirmed
+
+	// KindCount is one more than the highest kind: the length of an array by kind.
+	KindCount
+)
+
+// A codec is everything that this package knows of one kind of message.
+type codec struct {
+	name   string // the word for the kind in logs and metrics
+	make   func() hold.Message
+	fields func(f *fields, m hold.Message)
+}
+
+// of returns the codec of the messages *M.
+func of[M any, P interface {
+	*M
+	hold.Message
+}](name string, visit func(f *fields, m P)) codec {
+	return codec{name, func() hold.Message { return P(new(M)) }, func(f *fields, m hold.Message) { visit(f, m.(P)) }}
+}
+
+// kinds has the kind of each type of message.
+var kinds = map[reflect.Type]Kind{}
+
+func init() {
+	for _, k := range []Kind{Backup, Copies} {
+		codecs[k].make = func() hold.Message { return spareCopies.Get().(*hold.Copies) }
+	}
+	for k := range codecs {
+		if k := Kind(k); k > 0 && k != Backup && k != BackupAcks && k != BackupRefused { // these three have the types of Copies and CopiesReply
+			kinds[reflect.TypeOf(codecs[k].make())] = k
+		}
+	}
+}
+
+// KindOf returns the kind of a message. The message must be a pointer to a message of this package or of package hold.
+func KindOf(m hold.Message) Kind {
+	if x, ok := m.(*hold.CopiesReply); ok && x.Backup != nil {
+		return kindForBackup(x)
+	}
+	k := kinds[reflect.TypeOf(m)]
+	if k == 0 {
+		panic(fmt.Sprintf("mail: no kind of message for %T", m))
+	}
+	return k
+}
+
+// String returns the word for the kind in logs and metrics.
+func (k Kind) String() string {
+	if k == 0 || k >= KindCount {
+		return fmt.Sprintf("kind %d", uint8(k))
+	}
+	return codecs[k].name
+}
+
+// lane returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent, though it has lines: nobody decides in its
+// partition until it has arrived.
+func (k Kind) lane() peer.MailLane {
+	if k == Copies || k == Backup || k == Return {
+		return peer.MailBulk
+	}
+	return peer.MailUrgent
+}
+
+// onlyLatest reports whether only the latest message of the kind needs to be sent, for each partition that such messages are about. The sender has given an
+// older Copies up, and sends its lines again.
+func (k Kind) onlyLatest() bool {
+	return k == HolderInfo || k == Copies || k == Alives || k == Pings || k == HolderQuery || k == Confirm || k == Confirmed
+}
+
+// LaneOf returns the lane that a message goes in.
+func LaneOf(m hold.Message) peer.MailLane { return KindOf(m).lane() }

@@ -1,0 +1,117 @@
+package mail
+
+import (
+	"bytes"
+	"encoding/hex"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// A testMessage is what the tests know of one kind of message.
+type testMessage struct {
+	kind Kind
+	// released are messages whose bytes the first release has written to testdata/released.txt, under these names.
+	released map[string]hold.Message
+	// random makes a message of the kind, complete with its lines.
+	random func(r random, p hold.PartitionID) hold.Message
+}
+
+var testMessages = slices.Concat(claimMessages, holderMessages, backupMessages, handoffMessages, memberMessages)
+
+// sentKinds has the kinds that nodes of this release send each other.
+var sentKinds = func() (kinds []Kind) {
+	for kind := Kind(1); kind < KindCount; kind++ {
+		if kind != Backup && kind != BackupAcks && kind != BackupRefused {
+			kinds = append(kinds, kind)
+		}
+	}
+	return kinds
+}()
+
+// What the released messages are made of.
+var (
+	holdOf1 = hold.Hold{Epoch: 300, StartID: 1763780000123456789, Holder: "node-1"}
+	holdOf2 = hold.Hold{Epoch: 301, StartID: 1763780000987654321, Holder: "node-2"}
+	copyOf1 = hold.Version{Epoch: 300, StartID: 1763780000123456789, Seq: 70000}
+)
+
+func releasedLines() *bucket.Lines {
+	return &bucket.Lines{Seq: 70001, Whole: true,
+		Past: []bucket.PastHistory{{Name: bucket.HistoryName{Epoch: 1, StartID: 2}, Seq: 3}},
+		Histories: []bucket.HistoryCopy{{Name: bucket.HistoryName{Epoch: 300, StartID: 4}, Seq: 5, Records: []bucket.Record{
+			{ID: bucket.ID{Key: 0x0123456789abcdef, Line: 60000<<28 | 5}, Clock: 1 << 50, Marks: [5]uint64{1, 2, 3, 4, 5}},
+		}}}}
+}
+
+// A cluster is upgraded node by node, so old and new nodes must read each other's packets. Each message has the very bytes that the first release
+// wrote for it.
+func TestMessagesHaveTheBytesOfTheFirstRelease(t *testing.T) {
+	packets := releasedPackets(t)
+	for _, x := range testMessages {
+		if len(x.released) == 0 && x.kind < Copies {
+			t.Errorf("%v: the first release had this kind, and its bytes are not tested", x.kind)
+		}
+		for name, m := range x.released {
+			packet := packetOf(m)
+			if !bytes.Equal(packet, packets[name]) {
+				t.Errorf("%s:\ngot  %x\nwant %x", name, packet, packets[name])
+			}
+			if got, err := read(packet); err != nil || !reflect.DeepEqual(got, []hold.Message{m}) {
+				t.Errorf("%s: read as %+v, %v", name, got, err)
+			}
+			delete(packets, name)
+		}
+	}
+	if len(packets) != 4 { // TestABackupIsACopies has the others
+		t.Errorf("no message is made for %v", packets)
+	}
+}
+
+// releasedPackets returns the packets of the first release, by name.
+func releasedPackets(t *testing.T) map[string][]byte {
+	text, err := os.ReadFile("testdata/released.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	packets := map[string][]byte{}
+	for line := range strings.Lines(string(text)) {
+		if name, packet, ok := strings.Cut(strings.TrimSpace(line), ": "); ok {
+			if packets[name], err = hex.DecodeString(packet); err != nil {
+				t.Fatal(name, err)
+			}
+		}
+	}
+	return packets
+}
+
+// Every kind is in each list, with its own codec.
+func TestEachKindIsComplete(t *testing.T) {
+	names := map[string]bool{}
+	for kind := Kind(1); kind < KindCount; kind++ {
+		c := &codecs[kind]
+		if c.name == "" || c.make == nil || c.fields == nil || names[c.name] {
+			t.Errorf("kind %d (%q) has no codec of its own", kind, c.name)
+		}
+		names[c.name] = true
+	}
+	for _, kind := range sentKinds {
+		if m := newRandom(1).message(kind); KindOf(m) != kind {
+			t.Errorf("%T is of kind %v, want %v", m, KindOf(m), kind)
+		}
+	}
+}
+
+func TestOnlyPointersToMessagesHaveAKind(t *testing.T) {
+	defer func() {
+		if recover() == nil {
+			t.Error("a message by value was taken")
+		}
+	}()
+	KindOf(hold.HolderQuery{})
+}

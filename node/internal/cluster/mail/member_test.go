@@ -1,0 +1,37 @@
+package mail
+
+import (
+	"fmt"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+var memberMessages = []testMessage{
+	{Pings, map[string]hold.Message{
+		"ping": &Ping{},
+	}, func(random, hold.PartitionID) hold.Message {
+		return &Ping{}
+	}},
+	{Alives, nil, func(r random, _ hold.PartitionID) hold.Message {
+		return &hold.Alive{Pace: hold.Pace(r.IntN(3)), Holds: r.Uint64(), Said: r.Uint64()}
+	}},
+	{Confirm, nil, func(r random, p hold.PartitionID) hold.Message {
+		m := &hold.Confirm{Round: r.Uint64()}
+		for range r.IntN(5) {
+			m.Holds = append(m.Holds, hold.ConfirmedHold{PartitionID: p, Epoch: r.Uint64() >> r.IntN(64)})
+		}
+		return m
+	}},
+	{Confirmed, nil, func(r random, p hold.PartitionID) hold.Message {
+		m := &hold.Confirmed{Round: r.Uint64()}
+		for range r.IntN(5) {
+			m.Disputed = append(m.Disputed, p)
+		}
+		return m
+	}},
+	{Forgets, map[string]hold.Message{
+		"forget": &Forget{Name: "node-3", StartID: 1763780000123456789},
+	}, func(r random, _ hold.PartitionID) hold.Message {
+		return &Forget{Name: "n" + fmt.Sprint(r.IntN(9)), StartID: r.Uint64()}
+	}},
+}

@@ -1,0 +1,166 @@
+package mail
+
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// A Ping is what members of the release before get and send in place of a hold.Alive. Its arrival shows that its sender can be heard. The node handles it
+// itself, and a Forget too: its state machine never sees them.
+type Ping struct{}
+
+// Partition returns 0: a Ping is about no partition.
+func (Ping) Partition() int { return 0 }
+
+// A Forget says that a member has given up a start of another one: it will not come back.
+type Forget struct {
+	Name    string
+	StartID uint64
+}
+
+// Partition returns 0: a Forget is about no partition.
+func (Forget) Partition() int { return 0 }
+
+// maxStaleCopies bounds the members that a Nominate names. They have copies of one partition: two or three members, and more only after many
+// failures in a row. A member that is left out keeps its copy until the next DropCopy.
+const maxStaleCopies = 256
+
+// codecs has the name and the fields of each kind.
+var codecs = [KindCount]codec{
+	// A claim: a member whose holder does not answer asks the others whether it may take the partition over.
+	ClaimRequest: of("ask", func(f *fields, x *hold.ClaimRequest) {
+		f.partition(&x.PartitionID)
+		f.fixed(&x.Round)
+		f.hold(&x.Target)
+		f.flag(&x.InFlight)
+		f.number(&x.Epoch)
+	}),
+	ClaimReply: of("answer", func(f *fields, x *hold.ClaimReply) {
+		f.partition(&x.PartitionID)
+		f.fixed(&x.Round)
+		code(f, &x.Verdict, hold.VerdictHold, hold.VerdictPromise)
+		f.hold(&x.Hold)
+		f.number(&x.Floor)
+		f.version(&x.Copy)
+		f.name(&x.Claimer)
+		f.name(&x.Replica)
+	}),
+	Nominate: of("nominate", func(f *fields, x *hold.Nominate) {
+		f.partition(&x.PartitionID)
+		f.hold(&x.Target)
+		f.number(&x.PromisedEpoch)
+		f.number(&x.Epoch)
+		f.duration(&x.RoundTrip)
+		f.nameList(&x.StaleCopies, maxStaleCopies)
+	}),
+	Release: of("release", func(f *fields, x *hold.Release) {
+		f.partition(&x.PartitionID)
+		f.number(&x.Epoch)
+	}),
+	Probe: of("probe", func(f *fields, x *hold.Probe) {
+		f.partition(&x.PartitionID)
+		f.fixed(&x.ID)
+		f.hold(&x.Target)
+		f.number(&x.Epoch)
+	}),
+	ProbeReply: of("probed", func(f *fields, x *hold.ProbeReply) {
+		f.partition(&x.PartitionID)
+		f.fixed(&x.ID)
+		f.flag(&x.Decides)
+		f.flag(&x.Claiming)
+		f.hold(&x.Hold)
+	}),
+
+	// A member that was paused asks what has become of its partitions.
+	Confirm: of("confirm", func(f *fields, x *hold.Confirm) {
+		f.fixed(&x.Round)
+		entries(f, &x.Holds, 3, func(x *hold.ConfirmedHold) {
+			f.partition(&x.PartitionID)
+			f.number(&x.Epoch)
+		})
+	}),
+	Confirmed: of("confirmed", func(f *fields, x *hold.Confirmed) {
+		f.fixed(&x.Round)
+		entries(f, &x.Disputed, 2, f.partition)
+	}),
+
+	// Who holds what.
+	HolderInfo: of("holds", func(f *fields, x *hold.HolderInfo) {
+		f.partition(&x.PartitionID)
+		f.hold(&x.Hold)
+		f.name(&x.Replica)
+	}),
+	HolderQuery: of("who", func(*fields, *hold.HolderQuery) {}),
+
+	// A partition moves: its holder hands it over, or brings what was spent to the member that has claimed it meanwhile.
+	Handoff: of("flip", func(f *fields, x *hold.Handoff) {
+		f.partition(&x.PartitionID)
+		f.hold(&x.SenderHold)
+		f.hold(&x.Hold)
+		f.number(&x.History.Epoch)
+		f.fixed(&x.History.StartID)
+		f.version(&x.Base)
+		f.number(&x.Seq)
+		f.duration(&x.ClaimedAgo)
+		f.lines(&x.Lines, &x.Leaving)
+	}),
+	HandoffReply: of("flipped", func(f *fields, x *hold.HandoffReply) {
+		f.partition(&x.PartitionID)
+		f.hold(&x.Offered)
+		f.flag(&x.OK)
+		code(f, &x.Result, 0, hold.StoreNotReady)
+		f.hold(&x.Hold)
+		f.number(&x.Floor)
+	}),
+	Return: of("return", func(f *fields, x *hold.Return) {
+		f.partition(&x.PartitionID)
+		f.hold(&x.Hold)
+		f.fixed(&x.Number)
+		f.lines(&x.Lines, nil)
+	}),
+	ReturnReply: of("returned", func(f *fields, x *hold.ReturnReply) {
+		f.partition(&x.PartitionID)
+		f.fixed(&x.Number)
+		f.flag(&x.OK)
+		f.hold(&x.Hold)
+	}),
+
+	// Copies for a crash.
+	Copies:      of("copies", copiesFields),
+	CopiesReply: of("copies-reply", copiesReplyFields),
+	DropCopy: of("drop", func(f *fields, x *hold.DropCopy) {
+		f.partition(&x.PartitionID)
+		f.hold(&x.Hold)
+		f.number(&x.Seq)
+		f.number(&x.LastBackup)
+		f.name(&x.Replica)
+	}),
+	Backup:        of("backup", readBackup),
+	BackupAcks:    of("acks", writeBackupAck),
+	BackupRefused: of("refused", writeBackupRefused),
+
+	// Members.
+	Alives: of("alive", func(f *fields, x *hold.Alive) {
+		code(f, &x.Pace, hold.PaceBusy, hold.PaceSlow)
+		f.fixed(&x.Holds)
+		f.fixed(&x.Said)
+	}),
+	Pings: of("ping", func(*fields, *Ping) {}),
+	Forgets: of("forget", func(f *fields, x *Forget) {
+		if f.name(&x.Name); x.Name == "" && f.mode == reading {
+			f.fail(errName)
+		}
+		f.fixed(&x.StartID)
+	}),
+}
+
+// LinesIn returns the lines of a Handoff or Return; nil if it has none, and for all other messages.
+func LinesIn(m hold.Message) *bucket.Lines {
+	switch m := m.(type) {
+	case *hold.Handoff:
+		return linesIn(m.Lines)
+	case *hold.Return:
+		return linesIn(m.Lines)
+	}
+	return nil
+}

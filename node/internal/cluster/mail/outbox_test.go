@@ -1,0 +1,334 @@
+package mail
+
+import (
+	"fmt"
+	"reflect"
+	"sync"
+	"testing"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// sent returns the messages of the lane's next packet.
+func sent(t *testing.T, o *Outbox, lane peer.MailLane) []hold.Message {
+	t.Helper()
+	b := o.NextPacket(lane, []byte("head"))
+	if string(b[:4]) != "head" {
+		t.Fatal("what was there is gone")
+	}
+	if len(b) == 4 {
+		return nil
+	}
+	got, err := read(b[4:])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return got
+}
+
+func put(t *testing.T, o *Outbox, messages ...hold.Message) {
+	t.Helper()
+	for _, m := range messages {
+		if !o.Put(m) {
+			t.Fatalf("no room for %+v", m)
+		}
+	}
+}
+
+func same(t *testing.T, got []hold.Message, want ...hold.Message) {
+	t.Helper()
+	if len(got) != len(want) || len(want) > 0 && !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %s\nwant %s", list(got), list(want))
+	}
+}
+
+func list(messages []hold.Message) (s string) {
+	for _, m := range messages {
+		s += fmt.Sprintf("%v %+v; ", KindOf(m), m)
+	}
+	return s
+}
+
+func linesOfN(n int) *bucket.Lines {
+	return &bucket.Lines{Histories: []bucket.HistoryCopy{{Records: make([]bucket.Record, n)}}}
+}
+
+func holds(p hold.PartitionID, epoch uint64) *hold.HolderInfo {
+	return &hold.HolderInfo{PartitionID: p, Hold: hold.Hold{Epoch: epoch, StartID: 1, Holder: "n1"}}
+}
+
+func TestMessagesGatherAndGoInOrder(t *testing.T) {
+	o := NewOutbox(new(Stats))
+	same(t, sent(t, o, peer.MailUrgent))
+	a, b, c := &hold.Release{PartitionID: 1, Epoch: 1}, holds(3, 1), &hold.Release{PartitionID: 1, Epoch: 2}
+	put(t, o, a, b, c)
+	same(t, sent(t, o, peer.MailUrgent), a, b, c)
+	same(t, sent(t, o, peer.MailUrgent))
+	put(t, o, b)
+	same(t, sent(t, o, peer.MailUrgent), b)
+}
+
+func TestLanes(t *testing.T) {
+	o := NewOutbox(new(Stats))
+	var urgent, bulk []hold.Message
+	r := newRandom(3)
+	for _, kind := range sentKinds {
+		m := r.message(kind)
+		put(t, o, m)
+		if kind == Return || kind == Copies {
+			bulk = append(bulk, m)
+		} else {
+			urgent = append(urgent, m)
+		}
+	}
+	same(t, sent(t, o, peer.MailUrgent), urgent...)
+	same(t, sent(t, o, peer.MailBulk), bulk...)
+}
+
+func TestANewerHolderInfoReplacesAnOlderOne(t *testing.T) {
+	stats := new(Stats)
+	o := NewOutbox(stats)
+	release := &hold.Release{PartitionID: 7, Epoch: 1}
+	put(t, o, holds(7, 1), holds(8, 1), release, holds(7, 3), holds(7, 2))
+	same(t, sent(t, o, peer.MailUrgent), holds(7, 3), holds(8, 1), release)
+	if n := stats.Replaced.Load(); n != 2 {
+		t.Fatalf("%d replaced", n)
+	}
+
+	// Messages that were sent are not replaced, though their numbers may look as if they were in the queue.
+	put(t, o, holds(9, 1), holds(8, 1), holds(7, 1))
+	same(t, sent(t, o, peer.MailUrgent), holds(9, 1), holds(8, 1), holds(7, 1))
+
+	// The same hold with another replica is newer, too.
+	kept := holds(7, 1)
+	kept.Replica = "n2"
+	put(t, o, holds(7, 1), kept)
+	same(t, sent(t, o, peer.MailUrgent), kept)
+
+	// After Clear, nothing is replaced.
+	put(t, o, holds(7, 1), holds(8, 1))
+	o.Clear()
+	same(t, sent(t, o, peer.MailUrgent))
+	put(t, o, holds(8, 1), holds(7, 1))
+	same(t, sent(t, o, peer.MailUrgent), holds(8, 1), holds(7, 1))
+}
+
+// When a packet has taken the first messages, the others still have their places.
+func TestAHolderInfoIsReplacedBehindAFullPacket(t *testing.T) {
+	o := NewOutbox(new(Stats))
+	var all []hold.Message
+	for i := range 90_000 {
+		all = append(all, &hold.Release{PartitionID: 1, Epoch: uint64(i)})
+	}
+	put(t, o, all...)
+	put(t, o, holds(7, 1), &hold.Release{PartitionID: 2}, holds(8, 1))
+	gone := len(sent(t, o, peer.MailUrgent))
+	put(t, o, holds(8, 2), holds(7, 2))
+	all = append(all[gone:], holds(7, 2), &hold.Release{PartitionID: 2}, holds(8, 2))
+	if gone == 0 || len(all) == 3 {
+		t.Fatalf("%d went, and %d wait: the test is not what it says", gone, len(all))
+	}
+	for len(all) > 0 {
+		got := sent(t, o, peer.MailUrgent)
+		same(t, got, all[:len(got)]...)
+		all = all[len(got):]
+	}
+	if o.lanes[peer.MailUrgent].waiting != nil {
+		t.Error("an empty lane keeps the memory of a crowd")
+	}
+}
+
+func TestOnePingIsEnough(t *testing.T) {
+	o := NewOutbox(new(Stats))
+	for range 2 {
+		put(t, o, &Ping{}, &hold.HolderQuery{}, &Ping{}, &hold.HolderQuery{})
+		same(t, sent(t, o, peer.MailUrgent), &Ping{}, &hold.HolderQuery{})
+	}
+	put(t, o, &Ping{})
+	o.Clear()
+	put(t, o, &Ping{})
+	same(t, sent(t, o, peer.MailUrgent), &Ping{})
+}
+
+func TestLinesAreCounted(t *testing.T) {
+	stats := new(Stats)
+	o := NewOutbox(stats)
+	m := &hold.Return{PartitionID: 1, Hold: hold.Hold{Epoch: 1, Holder: "n1"}, Lines: linesOfN(3)}
+	put(t, o, m)
+	same(t, sent(t, o, peer.MailBulk), m)
+	if returns := stats.Out[Return].Load(); returns != 1 {
+		t.Fatalf("%d returns counted", returns)
+	}
+}
+
+func TestAPacketIsBounded(t *testing.T) {
+	o := NewOutbox(new(Stats))
+	var all []hold.Message
+	for i := range 60_000 {
+		all = append(all, &hold.ReturnReply{PartitionID: hold.PartitionID(i % partitions), Number: uint64(i), Hold: hold.Hold{Epoch: 1, Holder: "n1"}})
+	}
+	put(t, o, all...)
+	packets := 0
+	for len(all) > 0 {
+		b := o.NextPacket(peer.MailUrgent, nil)
+		got, err := read(b)
+		if err != nil || len(b) > urgentPacket || len(got) == 0 {
+			t.Fatalf("%d bytes, %d messages, %v", len(b), len(got), err)
+		}
+		for i, m := range got {
+			if m.(*hold.ReturnReply).Number != all[i].(*hold.ReturnReply).Number {
+				t.Fatalf("packet %d: message %d is another", packets, i)
+			}
+		}
+		all = all[len(got):]
+		packets++
+	}
+	if packets < 2 {
+		t.Fatal("this tested nothing")
+	}
+
+	// A message that is longer than a packet should be goes alone, and in its order.
+	short, long := &hold.Handoff{PartitionID: 1, Hold: hold.Hold{Epoch: 2}}, &hold.Handoff{PartitionID: 1, Hold: hold.Hold{Epoch: 3}}
+	long.Lines = linesOfN(1 << 15)
+	put(t, o, short, long, short)
+	same(t, sent(t, o, peer.MailUrgent), short)
+	same(t, sent(t, o, peer.MailUrgent), long)
+	same(t, sent(t, o, peer.MailUrgent), short)
+}
+
+func TestAFullOutboxRefuses(t *testing.T) {
+	for _, lane := range []peer.MailLane{peer.MailUrgent, peer.MailBulk} {
+		stats := new(Stats)
+		o := NewOutbox(stats)
+		var m hold.Message = &hold.Handoff{Lines: linesOfN(1000)}
+		most := maxPackets * urgentPacket
+		if lane == peer.MailBulk {
+			m, most = &hold.Return{Lines: linesOfN(1000)}, maxPackets*bulkPacket
+		}
+		n := 0
+		for o.Put(m) {
+			if n++; n > most/64_000 {
+				t.Fatalf("%d of 64,000 bytes each wait", n)
+			}
+		}
+		if n < most/70_000 || stats.Full[KindOf(m)].Load() != 1 {
+			t.Fatalf("refused after %d", n)
+		}
+		// The other lane has room, and this one again when a packet has gone.
+		other := hold.Message(&hold.Return{})
+		if lane == peer.MailBulk {
+			other = &hold.HolderQuery{}
+		}
+		put(t, o, other)
+		gone := len(sent(t, o, lane))
+		for range gone {
+			put(t, o, m)
+		}
+		if o.Put(m) {
+			t.Fatal("more room than was made")
+		}
+		o.Clear()
+		for range n {
+			put(t, o, m)
+		}
+	}
+}
+
+func TestBytesAreCountedOnce(t *testing.T) {
+	o := NewOutbox(new(Stats))
+	for i := range 10_000 {
+		m := holds(hold.PartitionID(i%50), uint64(i))
+		m.Replica = fmt.Sprint(i)
+		put(t, o, m)
+		if i%1000 == 0 {
+			o.NextPacket(peer.MailUrgent, nil)
+		}
+	}
+	o.NextPacket(peer.MailUrgent, nil)
+	if n := o.lanes[peer.MailUrgent].bytes; n != 0 {
+		t.Fatalf("%d bytes in an empty outbox", n)
+	}
+}
+
+func count(m hold.Message) uint64 {
+	if m, ok := m.(*hold.Release); ok {
+		return m.Epoch
+	}
+	return m.(*hold.Return).Number
+}
+
+// Four goroutines put and two send. Each message arrives once, in the order of the goroutine that put it.
+func TestManyGoroutines(t *testing.T) {
+	const writers, each = 4, 5000
+	o := NewOutbox(new(Stats))
+	var putting, sending sync.WaitGroup
+	for w := range writers {
+		putting.Go(func() {
+			for i := range each {
+				o.Put(&hold.Release{PartitionID: hold.PartitionID(w), Epoch: uint64(i)})
+				o.Put(&hold.Return{PartitionID: hold.PartitionID(w), Number: uint64(i)})
+			}
+		})
+	}
+	done := make(chan struct{})
+	var got [2][writers]uint64
+	for _, lane := range []peer.MailLane{peer.MailUrgent, peer.MailBulk} {
+		sending.Go(func() {
+			for last := false; ; {
+				b := o.NextPacket(lane, nil)
+				if len(b) == 0 {
+					if last {
+						return
+					}
+					select {
+					case <-done:
+						last = true
+					default:
+					}
+					continue
+				}
+				messages, err := read(b)
+				if err != nil {
+					t.Error(err)
+				}
+				for _, m := range messages {
+					n := &got[lane][m.Partition()]
+					if i := count(m); i != *n {
+						t.Errorf("lane %d: %d came after %d others", lane, i, *n)
+					}
+					*n++
+				}
+			}
+		})
+	}
+	putting.Wait()
+	close(done)
+	sending.Wait()
+	for lane := range got {
+		for w, n := range got[lane] {
+			if n != each {
+				t.Errorf("lane %d: %d of writer %d", lane, n, w)
+			}
+		}
+	}
+}
+
+// A holder sends a Copies when it has given up the one before. Where that one still waits, a member that takes no mail costs no more memory.
+func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
+	o := NewOutbox(new(Stats))
+	copies := func(number uint64, lines int) *hold.Copies {
+		packed := new(bucket.Packed)
+		packed.Add(linesOfN(lines))
+		return &hold.Copies{Number: number, Sent: 1, List: []hold.Copy{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Lines: packed}
+	}
+	other := &hold.Return{PartitionID: 8, Number: 1}
+	put(t, o, copies(1, 30), other, copies(2, 20))
+	same(t, sent(t, o, peer.MailBulk), copies(2, 20), other)
+	if o.lanes[peer.MailBulk].bytes != 0 {
+		t.Errorf("%d bytes are counted in an empty lane", o.lanes[peer.MailBulk].bytes)
+	}
+	put(t, o, copies(3, 10))
+	same(t, sent(t, o, peer.MailBulk), copies(3, 10))
+}

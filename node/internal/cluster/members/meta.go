@@ -1,0 +1,146 @@
+package members
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+)
+
+// A meta is the metadata that a member gossips about itself, beside its name and address.
+//
+// The format is a metaHead, two short texts, a metaTail and the zone. Zero always means unknown. Later builds may append fields, and a
+// reader ignores what it does not know. If old nodes must not ignore a change, the change needs a new version number.
+type meta struct {
+	startID            uint64
+	peerPort, dataPort uint16 // for requests from members, and for checks
+	Local
+	hashKey   hashkey.Claim
+	constants string // Config.Constants
+	version   string // of the program
+	patience  uint32 // Config.Patience in thousandths
+	wire      uint8  // Config.Wire
+	zone      string // Config.Zone; 36f5374 has none
+	tzdata    string // Config.TZData; cdada140 has none
+}
+
+type metaHead struct {
+	Version            uint8
+	StartID            uint64
+	PeerPort, DataPort uint16
+	Flags              uint8 // a bit for each of Local.flags
+	RingID             uint64
+	KeyFingerprint     uint64
+}
+
+// The hash key itself is in the metadata, because a node cannot derive it if the cluster's secret has changed. Gossip is encrypted if there
+// is a secret, and without one there is only the public key.
+type metaTail struct {
+	Patience    uint32
+	Wire        uint8
+	Policies    uint64
+	KeyStanding hashkey.Standing
+	KeyRank     uint64
+	Key         hashkey.Key
+}
+
+// MaxZone limits the name of a zone, in bytes.
+const MaxZone = 32
+
+const (
+	metaVersion = 1
+	// The texts are limited so that the metadata stays far below 512 bytes. Memberlist panics on more.
+	maxConstants = 160
+	maxVersion   = 64
+	maxTZData    = 5
+	// maxPad limits the zeros at the end. They make the metadata of most members differ in length, because memberlist's queue
+	// of outgoing news may lose one of two messages with the same length:
+	//
+	//   - The queue numbers messages, and starts again at the first number whenever it is empty. It is also empty for a moment
+	//     while the last message is taken out and put back.
+	//   - So two messages of one length may get the same number, and one replaces the other before it was ever sent.
+	//   - The members then learn of the lost change, such as a new ring ID, only half a minute later, from the full exchange.
+	maxPad = 127
+)
+
+var errMeta = errors.New("its metadata is truncated or not from Stint")
+
+// encode cuts texts that are too long.
+func (m meta) encode() []byte {
+	flags := uint8(0)
+	for i, is := range m.flags() {
+		if *is {
+			flags |= 1 << i
+		}
+	}
+	b, _ := binary.Append(nil, binary.BigEndian, metaHead{metaVersion, m.startID, m.peerPort, m.dataPort, flags, m.RingID, m.hashKey.Fingerprint})
+	b = appendText(b, m.constants, maxConstants)
+	b = appendText(b, m.version, maxVersion)
+	b, _ = binary.Append(b, binary.BigEndian, metaTail{m.patience, m.wire, m.Policies, m.hashKey.Standing, m.hashKey.Rank, m.hashKey.Key})
+	b = appendText(b, m.zone, MaxZone)
+	b = appendText(b, m.tzdata, maxTZData)
+	return append(b, make([]byte, m.pad())...)
+}
+
+// pad returns the number of zeros at the end, from 0 to maxPad. It mixes all bits of the start ID: some nodes' start IDs differ
+// only in the first bits, others only in the last.
+func (m meta) pad() int { return int(m.startID * 0x9e3779b97f4a7c15 >> 57) }
+
+// decodeMeta reads what encode wrote. It keeps no reference to b, which belongs to memberlist.
+func decodeMeta(b []byte) (meta, error) {
+	if len(b) > 0 && b[0] != metaVersion {
+		return meta{}, fmt.Errorf("its metadata has version %d and this node reads version %d: run the same release of stint on both nodes", b[0], metaVersion)
+	}
+	var head metaHead
+	var tail metaTail
+	n, err := binary.Decode(b, binary.BigEndian, &head)
+	constants, b, ok := cutText(b[n:], maxConstants)
+	version, b, ok2 := cutText(b, maxVersion)
+	if err != nil || !ok || !ok2 {
+		return meta{}, errMeta
+	}
+	if n, err = binary.Decode(b, binary.BigEndian, &tail); err != nil {
+		return meta{}, errMeta
+	}
+	m := meta{
+		startID: head.StartID, peerPort: head.PeerPort, dataPort: head.DataPort, constants: constants, version: version, patience: tail.Patience, wire: tail.Wire,
+		Local:   Local{RingID: head.RingID, Policies: tail.Policies},
+		hashKey: hashkey.Read(tail.KeyStanding, tail.KeyRank, tail.Key, head.KeyFingerprint),
+	}
+	for i, is := range m.flags() {
+		*is = head.Flags>>i&1 != 0
+	}
+	zone, b, ok := cutText(b[n:], MaxZone)
+	if ok && ValidZone(zone) {
+		m.zone = zone
+	}
+	if tzdata, _, ok := cutText(b, maxTZData); ok {
+		m.tzdata = tzdata
+	}
+	return m, nil
+}
+
+// appendText appends the length of a text and at most so many of its bytes.
+func appendText(b []byte, s string, most int) []byte {
+	s = s[:min(len(s), most)]
+	return append(append(b, byte(len(s))), s...)
+}
+
+// cutText reads what appendText wrote, and returns what follows. The text must be printable, because pages and logs show it.
+func cutText(b []byte, most int) (s string, rest []byte, ok bool) {
+	if len(b) == 0 || int(b[0]) > min(most, len(b)-1) {
+		return "", nil, false
+	}
+	s, rest = string(b[1:1+b[0]]), b[1+b[0]:]
+	return s, rest, printable(s)
+}
+
+func printable(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,124 @@
+package members
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/memberlist"
+	"pgregory.net/rapid"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+)
+
+func TestEncodeMeta(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		text := func(max int) string {
+			s := rapid.StringMatching(`[ -~]{0,160}`).Draw(t, "text")
+			return s[:min(len(s), max)]
+		}
+		m := meta{
+			startID: rapid.Uint64().Draw(t, "start"), peerPort: rapid.Uint16().Draw(t, "peer"), dataPort: rapid.Uint16().Draw(t, "data"),
+			Local: Local{
+				Serving: rapid.Bool().Draw(t, "serving"), Leaving: rapid.Bool().Draw(t, "leaving"), Unreached: rapid.Bool().Draw(t, "unreached"),
+				BeganAlone: rapid.Bool().Draw(t, "alone"), RingID: rapid.Uint64().Draw(t, "ring"), Policies: rapid.Uint64().Draw(t, "policies"),
+			},
+			constants: text(maxConstants), version: text(maxVersion), patience: rapid.Uint32().Draw(t, "patience"),
+			wire: rapid.Byte().Draw(t, "wire"), zone: rapid.StringMatching(`([a-z][a-z0-9-]{0,31})?`).Draw(t, "zone"),
+		}
+		var key hashkey.Key
+		copy(key[:], rapid.SliceOfN(rapid.Byte(), len(key), len(key)).Draw(t, "hash key"))
+		m.hashKey = hashkey.Read(hashkey.Standing(rapid.Byte().Draw(t, "standing")), rapid.Uint64().Draw(t, "rank"), key, rapid.Uint64().Draw(t, "fingerprint"))
+		b := m.encode()
+		// Later builds may append fields.
+		for _, b := range [][]byte{b, append(b, 1, 2, 3)} {
+			if got, err := decodeMeta(b); err != nil || got != m {
+				t.Fatalf("%+v came back as %+v, %v", m, got, err)
+			}
+		}
+		for n := range len(b) - m.pad() - 2 - len(m.zone) {
+			if _, err := decodeMeta(b[:n]); err == nil {
+				t.Fatalf("the first %d of %d bytes were accepted", n, len(b))
+			}
+		}
+	})
+}
+
+// Memberlist panics on more than 512 bytes. Some bytes stay free for later builds.
+func TestMetaIsSmall(t *testing.T) {
+	long := strings.Repeat("x", 1000)
+	m := meta{startID: math.MaxUint64, constants: long, version: long, zone: long, tzdata: long}
+	for m.pad() < maxPad {
+		m.startID--
+	}
+	if n := len(m.encode()); n > memberlist.MetaMaxSize-50 {
+		t.Errorf("the largest metadata has %d bytes", n)
+	}
+	if _, err := decodeMeta(m.encode()); err != nil {
+		t.Error(err)
+	}
+}
+
+// The metadata of 36f5374 has no zone, but may have zeros there.
+func TestMetaWithoutZone(t *testing.T) {
+	m := meta{startID: 1, hashKey: publicHashKey, constants: testConstants, version: "v1"}
+	b := m.encode()
+	b = b[:len(b)-m.pad()-1]
+	for pad := range maxPad {
+		if got, err := decodeMeta(append(b, make([]byte, pad)...)); err != nil || got != m {
+			t.Errorf("%d zeros: %+v, %v", pad, got, err)
+		}
+	}
+}
+
+// Nodes of all releases must read the same bytes.
+func TestMetaStays(t *testing.T) {
+	m := meta{
+		startID: 1, peerPort: 2, dataPort: 3, Local: Local{Serving: true, Unreached: true, RingID: 4, Policies: 5}, constants: "c=1", version: "v2",
+		hashKey: hashkey.Claim{Standing: hashkey.Stored, Rank: 6, Key: hashkey.Key{7, 15: 8}, Fingerprint: 9}, patience: 10, wire: 11, zone: "z", tzdata: "t",
+	}
+	const want = "01" + "0000000000000001" + "0002" + "0003" + "05" + "0000000000000004" + "0000000000000009" + "03633d31" + "027632" +
+		"0000000a" + "0b" + "0000000000000005" + "03" + "0000000000000006" + "07000000000000000000000000000008" + "017a" +
+		"0174" // cdada140 ends after the zone, and ignores what follows
+	if got := fmt.Sprintf("%x", m.encode()); got != want+strings.Repeat("00", m.pad()) {
+		t.Errorf("the metadata is now\n%s, and was\n%s", got, want)
+	}
+}
+
+// The metadata of most members must differ in length: see maxPad.
+func TestMetaLengths(t *testing.T) {
+	lengths := map[int]int{}
+	for id := range uint64(1280) {
+		for _, start := range []uint64{id + 1, id << 32} {
+			lengths[len(meta{startID: start, constants: testConstants}.encode())]++
+		}
+	}
+	for n, count := range lengths {
+		if len(lengths) < 100 || count > 60 {
+			t.Fatalf("%d of 2560 start IDs give %d bytes; there are %d lengths", count, n, len(lengths))
+		}
+	}
+}
+
+func FuzzMeta(f *testing.F) {
+	good := meta{startID: 1, peerPort: 7071, dataPort: 7070, Local: Local{Serving: true}, constants: testConstants, version: "v1", patience: 3000}.encode()
+	f.Add(good)
+	f.Add(good[:len(good)-1])
+	f.Add(good[:30])
+	f.Add([]byte{})
+	f.Add([]byte{metaVersion})
+	f.Add([]byte(strings.Repeat("\xff", 512)))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		m, err := decodeMeta(b)
+		if err != nil {
+			return
+		}
+		if len(m.constants) > maxConstants || len(m.version) > maxVersion || !printable(m.constants+m.version) {
+			t.Errorf("read %+v", m)
+		}
+		if again, err := decodeMeta(m.encode()); err != nil || again != m {
+			t.Errorf("%+v came back as %+v, %v", m, again, err)
+		}
+	})
+}

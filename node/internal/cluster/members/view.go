@@ -1,0 +1,120 @@
+package members
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+)
+
+// A State says what gossip knows about a member.
+type State uint8
+
+const (
+	Alive     State = iota
+	Suspect         // it did not answer this node's last direct probe; it is dead in some seconds, unless it answers a member
+	Left            // it said goodbye
+	Dead            // it stopped answering without a goodbye
+	Forgotten       // it is dead, and given up, by an operator or because its process has ended: no member calls it
+)
+
+func (s State) String() string {
+	return [...]string{"alive", "suspect", "left", "dead", "forgotten"}[s]
+}
+
+// A Member is what this node knows about one member. Members can be compared with ==.
+type Member struct {
+	Name    string
+	StartID uint64 // different for each run of the node
+	// The member listens here for gossip, for requests from members and for checks. Each is host:port with an IP address.
+	Addr, PeerAddr, DataAddr string
+	State                    State
+	Serving                  bool    // it may hold partitions; a node that is still starting may not
+	Leaving                  bool    // it hands its partitions over, and will say goodbye
+	RingID                   uint64  // of the ring that it uses; members with the same ring have the same ID
+	Version                  string  // of its program
+	Patience                 float64 // the factor of its timers, to a thousandth; 0: unknown
+	Zone                     string  // where it is; "": unknown
+	TZData                   string  // the release of its tz database; "": unknown
+	Unreached                bool    // messages from the other members do not reach it, or have not yet: it belongs in no ring
+	NoUDP                    bool    // gossip reaches it over TCP, but not over UDP
+	Wire                     uint8   // the versions of requests between members that it speaks, for peer.CommonWireVersion; 0: unknown
+	Policies                 uint64  // the digest of its policies; 0: none or unknown
+}
+
+// Live reports whether the member counts as present: it is alive or suspect.
+func (m Member) Live() bool { return m.State.live() }
+
+func (s State) live() bool { return s == Alive || s == Suspect }
+
+// A Refusal is a node that this node refused as a member.
+type Refusal struct {
+	Name, Addr string
+	Why        string
+}
+
+// A View is the membership at one moment. It never changes, so any goroutine may read it without a lock.
+type View struct {
+	Seq     uint64    // one more than that of the view before
+	Self    string    // the name of this node
+	Members []Member  // sorted by name; this node, the live members, the dead ones, and the last 100 that left or are forgotten
+	Refused []Refusal // the last 16 refusals, the oldest first
+	Seeds   []Seed    // the state of each seed, in the order of Config.Seeds
+	// OtherSeeds is the number of addresses that all seeds together have ever had in DNS or in the configuration, without this
+	// node's own. 0: at least one seed never had an address, so the number is unknown.
+	OtherSeeds int
+	// Alone: this node has no other node to call. It has no seeds, or each seed is an address of this node. A host name in DNS never
+	// counts as this node alone, because each of two pods that start together may find only itself in DNS.
+	Alone bool
+	// NoGossip: there are other live members, but none of their gossip has arrived at this node's address. The members greet a
+	// new node within a moment. If nothing arrives, the address is wrong or the ports are closed.
+	NoGossip bool
+	// HashKey is the hash key that this node should use now. All other members in the view have it, or take it before they decide.
+	HashKey hashkey.Choice
+}
+
+// Get returns the member with this name.
+func (v *View) Get(name string) (Member, bool) {
+	i, ok := slices.BinarySearchFunc(v.Members, name, func(m Member, name string) int { return cmp.Compare(m.Name, name) })
+	if !ok {
+		return Member{}, false
+	}
+	return v.Members[i], true
+}
+
+// OtherPatience returns the live members whose timers are known to have another factor than this node's.
+func (v *View) OtherPatience() []Member {
+	self, _ := v.Get(v.Self)
+	if self.Patience == 0 {
+		return nil
+	}
+	var list []Member
+	for _, m := range v.Members {
+		if m.Live() && m.Patience != 0 && m.Patience != self.Patience {
+			list = append(list, m)
+		}
+	}
+	return list
+}
+
+// OtherTimeZones returns the live members that are known to use another tz database than this node.
+func (v *View) OtherTimeZones() []Member {
+	self, _ := v.Get(v.Self)
+	var list []Member
+	for _, m := range v.Members {
+		if m.Live() && m.TZData != "" && m.TZData != self.TZData {
+			list = append(list, m)
+		}
+	}
+	return list
+}
+
+// CountLive returns how many members are there, this node among them.
+func (v *View) CountLive() (n int) {
+	for _, m := range v.Members {
+		if m.Live() {
+			n++
+		}
+	}
+	return n
+}

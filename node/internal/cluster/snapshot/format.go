@@ -1,0 +1,129 @@
+package snapshot
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+// A Cluster is what a snapshot and its reader must agree on. Otherwise its partitions and lines mean something
+// else.
+type Cluster struct {
+	HashKey    uint64      // fingerprint of the hash key
+	Key        hashkey.Key // the hash key itself; Public: it is public, or an operator has it in a file
+	Partitions int         // of the ring, at most 65536
+	Constants  string      // of the ring, at most 255 bytes
+}
+
+// A Header says where a snapshot comes from.
+type Header struct {
+	Cluster
+	Node    string    // the node that wrote it, at most 255 bytes
+	Written time.Time // by that node's wall clock, to the microsecond
+}
+
+var (
+	// ErrDamaged: a checksum or a length is wrong, or something is missing.
+	ErrDamaged = errors.New("snapshot: corrupt")
+	// ErrForeign: the snapshot is whole, but of another cluster or format.
+	ErrForeign = errors.New("snapshot: from another cluster or release")
+	// ErrOld: the snapshot is older than any window, so nothing in it counts any more.
+	ErrOld = errors.New("snapshot: expired")
+)
+
+const (
+	magic       = "STINTSNP"
+	version     = 1  // without a hash key
+	versionKey  = 2  // with one
+	headerFixed = 38 // size of magic and headerFields
+)
+
+// headerFields follow the magic. Behind them come the node's name, the constants, in version 2 the hash key, and the checksum of the header.
+type headerFields struct {
+	Version, Size              uint16 // Size is that of the whole header
+	Count                      uint32 // of the partitions in the file
+	Written                    int64  // µs, Unix
+	HashKey                    uint64
+	Partitions                 uint32
+	NodeLength, ConstantLength uint8
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+// encode returns the header of a snapshot with so many partitions.
+func (h *Header) encode(count int) ([]byte, error) {
+	if len(h.Node) > 255 || len(h.Constants) > 255 || h.Partitions < 1 || h.Partitions > 1<<16 {
+		return nil, fmt.Errorf("snapshot: header too large: name of %d bytes, constants of %d bytes, %d partitions; the maximums are 255, 255 and 65536",
+			len(h.Node), len(h.Constants), h.Partitions)
+	}
+	f := headerFields{
+		Version: version, Count: uint32(count), Written: h.Written.UnixMicro(), HashKey: h.HashKey, Partitions: uint32(h.Partitions),
+		NodeLength: uint8(len(h.Node)), ConstantLength: uint8(len(h.Constants)),
+	}
+	texts := h.Node + h.Constants
+	if h.Key != hashkey.Public {
+		f.Version, texts = versionKey, texts+string(h.Key[:])
+	}
+	f.Size = uint16(headerFixed + len(texts) + 4)
+	b, err := binary.Append([]byte(magic), binary.LittleEndian, &f)
+	b = append(b, texts...)
+	return binary.LittleEndian.AppendUint32(b, checksum(b)), err
+}
+
+// foreign returns an error if the snapshot is of another cluster.
+func (h *Header) foreign(want Cluster) error {
+	switch {
+	case h.HashKey != want.HashKey:
+		return fmt.Errorf("%w: its hash key differs from the cluster's (--hash-key-file, --secret-file)", ErrForeign)
+	case h.Partitions != want.Partitions:
+		return fmt.Errorf("%w: its ring has %d partitions, want %d", ErrForeign, h.Partitions, want.Partitions)
+	case h.Constants != want.Constants:
+		return fmt.Errorf("%w: its ring is %q, want %q", ErrForeign, h.Constants, want.Constants)
+	}
+	return nil
+}
+
+// A Partition is one partition in a snapshot.
+type Partition struct {
+	Index   int
+	Version hold.Version  // the version of the lines
+	After   time.Duration // how long after Header.Written the lines were exported, to the microsecond
+	Lines   []byte        // as bucket.AppendLines wrote them
+}
+
+const (
+	partMagic    = "PART"
+	tailMagic    = "TAIL"
+	partHeadSize = 44 // size of partMagic and partitionFields
+	// MaxLines bounds the bytes of a partition's lines. It can have 65,536 lines of 64 bytes, and there are
+	// some bytes before them and before each history.
+	MaxLines = 4<<20 + 4096
+)
+
+// partitionFields follow partMagic. Behind them come the lines, and the checksum of the block.
+//
+// The last block has tailMagic, the count of partitions again (u32), and the checksum of all between the header and here.
+type partitionFields struct {
+	Index               uint32
+	Epoch, StartID, Seq uint64 // Partition.Version
+	After               uint64 // µs
+	Size                uint32 // of the lines
+}
+
+// appendHead appends what comes before the lines.
+func (p *Partition) appendHead(b []byte) ([]byte, error) {
+	after := p.After.Microseconds()
+	if p.Index < 0 || p.Index >= 1<<16 || len(p.Lines) > MaxLines || after < 0 {
+		return nil, fmt.Errorf("snapshot: invalid partition %d with %d bytes of counters at time offset %v: want an index of at most 65535, at most %d bytes and no negative offset",
+			p.Index, len(p.Lines), p.After, MaxLines)
+	}
+	return binary.Append(append(b, partMagic...), binary.LittleEndian,
+		&partitionFields{uint32(p.Index), p.Version.Epoch, p.Version.StartID, p.Version.Seq, uint64(after), uint32(len(p.Lines))})
+}

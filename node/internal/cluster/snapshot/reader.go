@@ -1,0 +1,237 @@
+package snapshot
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
+)
+
+// MaxAge is how old a snapshot may be. Older hits count under no window.
+const MaxAge = 366 * 24 * time.Hour
+
+// Info says what Read found.
+type Info struct {
+	Header
+	// Age is how old the snapshot is by the wall clock, at least 0.
+	Age time.Duration
+	// ClockBack: the snapshot seems to come from the future, so the wall clock was put back.
+	ClockBack bool
+	Used      int // partitions that were used
+	Lost      int // partitions that could not be used, as far as that is known
+	// SetAside is the new name of a damaged or foreign file; "" if there is none or it could not be renamed.
+	SetAside string
+}
+
+// Read calls use for every partition whose checksum is right, in order, with the age of its lines. The
+// Partition is only valid until use returns. If use returns an error, the partition counts as lost.
+//
+// Errors are
+//   - fs.ErrNotExist;
+//   - ErrOld: nothing was used;
+//   - ErrForeign: nothing was used, and the file was renamed;
+//   - ErrDamaged: all partitions that are whole were used, and the file was renamed.
+//
+// After each of them a node can start with what it got.
+func Read(path string, want Cluster, now time.Time, use func(p *Partition, age time.Duration) error) (Info, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return Info{}, fmt.Errorf("read snapshot: %w", err)
+	}
+	defer f.Close()
+	st, err := f.Stat()
+	if err != nil {
+		return Info{}, fmt.Errorf("read snapshot: %w", err)
+	}
+	if !st.Mode().IsRegular() {
+		return Info{}, fmt.Errorf("read snapshot: %s is not a regular file", path)
+	}
+	info, err := read(f, want, now, use)
+	how := ""
+	switch {
+	case errors.Is(err, ErrDamaged):
+		how = "damaged"
+	case errors.Is(err, ErrForeign):
+		how = "foreign"
+	default:
+		return info, err
+	}
+	aside, renamed := datafile.SetAside(path, how, now)
+	if renamed != nil {
+		return info, errors.Join(err, renamed)
+	}
+	info.SetAside = aside
+	return info, err
+}
+
+// ReadHeader returns the header of a snapshot that Read would use: it is whole, and not too old.
+func ReadHeader(path string, now time.Time) (Header, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return Header{}, fmt.Errorf("read snapshot: %w", err)
+	}
+	defer f.Close()
+	h, _, err := (&reader{in: bufio.NewReader(f)}).header()
+	if err == nil && now.Sub(h.Written) > MaxAge {
+		err = ErrOld
+	}
+	return h, err
+}
+
+// A reader reads a file piece by piece, each into the same memory.
+type reader struct {
+	in  *bufio.Reader
+	buf bytes.Buffer
+	sum uint32 // checksum of what was read behind the header
+}
+
+// next returns the next n bytes. They are valid until the next call. The memory grows with the bytes that are there, whatever n says.
+func (r *reader) next(n int) ([]byte, error) {
+	r.buf.Reset()
+	_, err := io.CopyN(&r.buf, r.in, int64(n))
+	r.sum = crc32.Update(r.sum, castagnoli, r.buf.Bytes())
+	return r.buf.Bytes(), err
+}
+
+func damaged(how string) error { return fmt.Errorf("%w: %s", ErrDamaged, how) }
+
+var errCut = damaged("unexpected end of file")
+
+func (r *reader) header() (h Header, count int, err error) {
+	b, err := r.next(headerFixed)
+	if err != nil || string(b[:len(magic)]) != magic {
+		return h, 0, damaged("not a snapshot file")
+	}
+	var f headerFields
+	if _, err := binary.Decode(b[len(magic):], binary.LittleEndian, &f); err != nil {
+		return h, 0, err
+	}
+	// The version is checked before the checksum, because another version may have another header. Only the
+	// magic never changes.
+	node, texts := int(f.NodeLength), int(f.NodeLength)+int(f.ConstantLength)
+	size := texts
+	switch f.Version {
+	case version:
+	case versionKey:
+		size += len(h.Key)
+	default:
+		return h, 0, fmt.Errorf("%w: unsupported format version %d (this release reads %d and %d)", ErrForeign, f.Version, version, versionKey)
+	}
+	if int(f.Size) != headerFixed+size+4 {
+		return h, 0, damaged("invalid header length")
+	}
+	sum := checksum(b)
+	if b, err = r.next(size + 4); err != nil {
+		return h, 0, damaged("truncated header")
+	}
+	if crc32.Update(sum, castagnoli, b[:size]) != binary.LittleEndian.Uint32(b[size:]) {
+		return h, 0, damaged("header checksum mismatch")
+	}
+	h = Header{Cluster{HashKey: f.HashKey, Partitions: int(f.Partitions), Constants: string(b[node:texts])}, string(b[:node]), time.UnixMicro(f.Written).UTC()}
+	copy(h.Key[:], b[texts:size])
+	r.sum = 0
+	return h, int(f.Count), nil
+}
+
+func read(in io.Reader, want Cluster, now time.Time, use func(*Partition, time.Duration) error) (Info, error) {
+	r := &reader{in: bufio.NewReaderSize(in, 256<<10)}
+	h, count, err := r.header()
+	info := Info{Header: h}
+	if err != nil {
+		return info, err
+	}
+	if err := h.foreign(want); err != nil {
+		return info, err
+	}
+	if info.Age = now.Sub(h.Written); info.Age < 0 {
+		info.Age, info.ClockBack = 0, true
+	}
+	if info.Age > MaxAge {
+		return info, fmt.Errorf("%w: it was written on %s", ErrOld, h.Written.Format(time.DateOnly))
+	}
+	end, last := false, -1
+	for !end && err == nil {
+		var p Partition
+		end, err = r.partition(&p)
+		switch {
+		case errors.Is(err, errChecksum): // if the block's lengths are right, the next one is found
+			info.Lost, err = info.Lost+1, nil
+		case end || err != nil:
+		case p.Index <= last || p.Index >= want.Partitions || use(&p, max(info.Age-p.After, 0)) != nil:
+			info.Lost++
+		default:
+			info.Used++
+			last = p.Index
+		}
+	}
+	switch {
+	case err == nil && info.Lost > 0:
+		err = fmt.Errorf("%w: %d of its %d partitions", ErrDamaged, info.Lost, count)
+	case err == nil:
+		err = r.tail(count, info.Used)
+	}
+	if err != nil {
+		info.Lost = max(count-info.Used, info.Lost)
+	}
+	return info, err
+}
+
+// errChecksum: the checksum of a block is wrong. Its length may still be right.
+var errChecksum = errors.New("block checksum mismatch")
+
+// partition reads the next block, or returns end.
+func (r *reader) partition(p *Partition) (end bool, err error) {
+	if b, _ := r.in.Peek(len(tailMagic)); string(b) == tailMagic {
+		return true, nil
+	}
+	b, err := r.next(partHeadSize)
+	if err != nil {
+		return false, errCut
+	}
+	var f partitionFields
+	if _, err := binary.Decode(b[len(partMagic):], binary.LittleEndian, &f); err != nil {
+		return false, err
+	}
+	if string(b[:len(partMagic)]) != partMagic || f.Size > MaxLines || f.Index >= 1<<16 || f.After > uint64(MaxAge/time.Microsecond) {
+		return false, damaged("invalid partition header")
+	}
+	size, sum := int(f.Size), checksum(b)
+	if b, err = r.next(size + 4); err != nil {
+		return false, errCut
+	}
+	if crc32.Update(sum, castagnoli, b[:size]) != binary.LittleEndian.Uint32(b[size:]) {
+		return false, errChecksum
+	}
+	*p = Partition{int(f.Index), hold.Version{Epoch: f.Epoch, StartID: f.StartID, Seq: f.Seq}, time.Duration(f.After) * time.Microsecond, b[:size:size]}
+	return false, nil
+}
+
+// tail reads the end of the file. It finds out if whole blocks are missing or too many.
+func (r *reader) tail(count, used int) error {
+	b, err := r.next(len(tailMagic) + 4)
+	if err != nil {
+		return errCut
+	}
+	n, sum := int(binary.LittleEndian.Uint32(b[len(tailMagic):])), r.sum
+	if n != count || n != used {
+		return fmt.Errorf("%w: the header declares %d partitions and the trailer %d, but the file has %d", ErrDamaged, count, n, used)
+	}
+	if b, err = r.next(4); err != nil {
+		return errCut
+	}
+	if binary.LittleEndian.Uint32(b) != sum {
+		return damaged("file checksum mismatch")
+	}
+	if _, err := r.in.Peek(1); err == nil {
+		return damaged("trailing data")
+	}
+	return nil
+}

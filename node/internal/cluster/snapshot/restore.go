@@ -1,0 +1,93 @@
+package snapshot
+
+import (
+	"errors"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+)
+
+var errLines = errors.New("trailing data after a partition's counters")
+
+// Restore puts the snapshot into the table, whose partitions must be shut and empty. It calls got for each
+// partition that it restored. If something is wrong with the snapshot, the log says so, and the node starts
+// without it.
+func (s *Saver) Restore(got func(partition int, v hold.Version)) {
+	path := s.file.path
+	log := s.cfg.Log.With("file", path)
+	if err := s.file.acquire(); err != nil {
+		log.Error("snapshot unavailable", "error", err,
+			"hint", "it is not restored, and not replaced until it is accessible")
+		return
+	}
+	if s.file.empty() {
+		log.Info("no snapshot found")
+		return
+	}
+	now := s.cfg.Now()
+	full, before := 0, s.cfg.Table.Stats()
+	info, err := Read(path, s.cfg.Cluster, s.cfg.Wall(), func(p *Partition, age time.Duration) error {
+		err := s.restore(p, now, age)
+		switch {
+		case errors.Is(err, bucket.ErrFull):
+			full++
+			return nil
+		case err != nil:
+			return err
+		}
+		got(p.Index, p.Version)
+		return nil
+	})
+	s.count(func(c *Stats) { c.Restored, c.Lost = info.Used-full, info.Lost+full })
+	s.file.read = err == nil || errors.Is(err, ErrOld)
+	if info.SetAside != "" {
+		if err := s.file.acquire(); err != nil {
+			log.Error("cannot reserve space for the next snapshot", "error", err)
+		}
+	}
+	switch {
+	case errors.Is(err, ErrOld):
+		log.Warn("snapshot ignored: older than any window", "written", info.Written)
+	case errors.Is(err, ErrForeign):
+		log.Warn("snapshot ignored and moved aside", "why", err, "now", info.SetAside)
+	case errors.Is(err, ErrDamaged):
+		log.Warn("snapshot is corrupt", "why", err, "now", info.SetAside, "partitions_used", info.Used, "partitions_lost", info.Lost,
+			"hint", "the readable partitions were restored and the file was moved aside")
+	case err != nil:
+		log.Error("cannot read snapshot", "error", err)
+	}
+	if info.ClockBack {
+		log.Warn("snapshot time is in the future", "written", info.Written,
+			"hint", "check whether the clock moved backward; the snapshot's hits count as if they were spent now")
+	}
+	after := s.cfg.Table.Stats()
+	if lost := after.Evicted + after.LeftOut - before.Evicted - before.LeftOut; lost > 0 {
+		log.Warn("snapshot does not fit in memory", "lines_lost", lost, "partitions_lost", full,
+			"hint", "counters that are denying were restored first; raise --max-counters to its previous value")
+	}
+	if info.Used > full {
+		log.Info("snapshot restored", "partitions", info.Used-full, "lines", after.Lines-before.Lines, "age", info.Age.Round(time.Second).String(),
+			"hint", "it applies only to partitions that no running node holds")
+	}
+}
+
+// restore puts one partition's lines into the table. The lines are as they were `age` ago, so they are prepared
+// as of then. Lines that have expired since are left out, because they would need room.
+func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) error {
+	ls, rest, err := bucket.ReadLines(p.Lines)
+	if err != nil {
+		return err
+	}
+	if len(rest) > 0 || !ls.Whole {
+		return errLines
+	}
+	ls.DropExpired(age)
+	part := s.cfg.Table.Partition(p.Index)
+	var ready bucket.Prepared
+	if err := part.PrepareWhatFits(&ready, now.Add(-age), ls); err != nil {
+		return err
+	}
+	part.Replace(&ready)
+	return nil
+}

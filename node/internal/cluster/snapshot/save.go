@@ -1,0 +1,144 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
+)
+
+var errNotInTime = errors.New("timed out writing to disk")
+
+// save writes the table if it has changed, and returns how long that took. It gives up with errNotInTime as
+// soon as timeUp returns true. After the last save, no other one does anything.
+func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
+	s.saveTurn <- struct{}{}
+	defer func() { <-s.saveTurn }()
+	if s.ended {
+		return 0, nil
+	}
+	s.ended = last
+	begun := s.cfg.Wall()
+	versions := slices.Clone(s.cfg.Versions())
+	var all []Partition // without lines: write gets them
+	for i, v := range versions {
+		if v != (hold.Version{}) {
+			all = append(all, Partition{Index: i, Version: v})
+			versions[i].Seq = s.cfg.Table.Partition(i).Seq()
+		}
+	}
+	if len(all) == 0 {
+		// The node has just started. The snapshot on disk may still be of use, so it stays.
+		return 0, nil
+	}
+	err := s.prepareReplace(begun)
+	if err == nil && slices.Equal(versions, s.saved) {
+		s.count(func(c *Stats) { c.Saved = begun })
+		return 0, nil
+	}
+	var size int64
+	var lines int
+	if err == nil {
+		size, lines, err = s.write(timeUp, begun, all)
+	}
+	took := s.cfg.Wall().Sub(begun)
+	if err != nil {
+		// SaveFinal reports errors of the last save itself. If time was up, the last save is about to follow.
+		if !last && !errors.Is(err, errNotInTime) {
+			s.reportFailure(err)
+		}
+		return took, err
+	}
+	if s.failing || took >= slowAfter {
+		s.cfg.Log.Info("snapshot saving recovered")
+	}
+	s.saved, s.failing = versions, false
+	s.count(func(c *Stats) { c.Saves, c.Bytes, c.Took, c.Saved = c.Saves+1, size, took, begun })
+	if last {
+		s.cfg.Log.Info("snapshot saved", "lines", lines, "bytes", size, "took", took.Round(time.Millisecond).String())
+	}
+	return took, nil
+}
+
+// reportFailure counts each failure, and logs the first of several in a row.
+func (s *Saver) reportFailure(err error) {
+	s.countFailure()
+	if !s.failing {
+		s.cfg.Log.Error("cannot save snapshot", "error", err,
+			"hint", "the previous snapshot is kept; hits since then are lost if all nodes stop")
+	}
+	s.failing = true
+}
+
+// prepareReplace makes sure that the next snapshot replaces only a file that this process has read or written. If the file or its
+// directory was removed, it creates and locks the file again.
+func (s *Saver) prepareReplace(now time.Time) error {
+	f := s.file
+	if f.isCurrent() && f.read {
+		return nil
+	}
+	if err := f.acquire(); err != nil {
+		return err
+	}
+	if !f.read {
+		aside, err := datafile.SetAside(f.path, "unread", now)
+		if err != nil {
+			return fmt.Errorf("move unread snapshot aside: %w", err)
+		}
+		s.cfg.Log.Warn("unread snapshot moved aside", "file", f.path, "now", aside)
+		if err := f.acquire(); err != nil {
+			return err
+		}
+	}
+	if s.saved != nil {
+		s.cfg.Log.Warn("snapshot file was deleted, recreating it", "file", f.path)
+	}
+	s.saved = nil
+	return nil
+}
+
+// write writes partitions to disk, one after the other. It locks a partition while it copies it, but
+// not while it writes.
+func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (size int64, lines int, err error) {
+	cluster := s.cluster.Load()
+	copyLines := func(p *Partition) error {
+		if timeUp() {
+			return errNotInTime
+		}
+		part := s.cfg.Table.Partition(p.Index)
+		_, gate := part.State()
+		p.After = max(s.cfg.Wall().Sub(begun), 0)
+		ls := part.Snapshot(s.cfg.Now(), false)
+		if gate != bucket.Shut {
+			p.Version.Seq = ls.Seq
+		}
+		lines += ls.Len()
+		s.buf = bucket.AppendLines(s.buf[:0], ls)
+		p.Lines = s.buf
+		return nil
+	}
+	var next *flock.Flock
+	err = s.replace(s.file.path, func(out io.Writer) (err error) {
+		if size, err = write(out, Header{*cluster, s.cfg.Node, begun}, all, copyLines); err != nil {
+			return err
+		}
+		// When its time is up, a leaving node gives up its partitions. What was copied since then may be out of date.
+		if timeUp() || s.cluster.Load() != cluster {
+			return errNotInTime
+		}
+		next, err = lockFile(s.file.path + datafile.New)
+		return err
+	})
+	s.file.adopt(next)
+	if err != nil {
+		return 0, 0, fmt.Errorf("write %d counters: %w", lines, err)
+	}
+	return size, lines, nil
+}

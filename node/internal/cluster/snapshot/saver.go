@@ -1,0 +1,159 @@
+package snapshot
+
+import (
+	"io"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
+)
+
+// A Saver saves the table of one node to disk. Call Restore when the node starts, Run while it lives, and
+// SaveFinal when it leaves. Its methods may be called from any goroutine.
+type Saver struct {
+	cfg         SaverConfig
+	cluster     atomic.Pointer[Cluster] // what the next snapshot is of; never nil
+	finalCalled atomic.Bool             // SaveFinal was called; a save that is running gives up, to make room for it
+
+	replace func(path string, write func(io.Writer) error) error // datafile.Replace, except in tests
+
+	finalTurn  chan struct{}         // has an element while SaveFinal runs, so end waits for it
+	finalError atomic.Pointer[error] // why SaveFinal failed; nil: it did not
+
+	saveTurn chan struct{}  // has an element while a save runs; protects following fields
+	file     *lockedFile    // the snapshot on disk, and the right to replace it
+	saved    []hold.Version // what the file has of each partition, so that an unchanged table need not be written again; nil: this Saver did not write it
+	failing  bool           // the last save failed, and the log said so
+	ended    bool           // the final save was done or the Saver has ended: nothing is saved any more
+	buf      []byte         // memory for the lines of one partition
+
+	mu    sync.Mutex // protects stats
+	stats Stats
+}
+
+// A SaverConfig is what a Saver is made from. Only Wall is optional.
+type SaverConfig struct {
+	Dir, Node string // see Path
+	Cluster   Cluster
+	Table     *bucket.Table
+	Now       func() bucket.Instant // the clock of the table's instants
+	// Versions returns for each partition the version of what the node has of it, as the holder or as a copy.
+	// It is zero if the node has nothing. For a partition that it holds, Seq is ignored. A nil slice says that
+	// nothing is known.
+	Versions func() []hold.Version
+	Log      *slog.Logger
+	Wall     func() time.Time // default: time.Now
+}
+
+// NewSaver returns a Saver. It has done nothing yet.
+func NewSaver(cfg SaverConfig) *Saver {
+	if cfg.Wall == nil {
+		cfg.Wall = time.Now
+	}
+	s := &Saver{cfg: cfg, replace: datafile.Replace, file: reservedOrNew(cfg.Dir, cfg.Node), saveTurn: make(chan struct{}, 1), finalTurn: make(chan struct{}, 1)}
+	s.SetCluster(cfg.Cluster)
+	return s
+}
+
+// SetCluster says that the table has the lines of another cluster from now on. A save that is under way gives up.
+func (s *Saver) SetCluster(c Cluster) { s.cluster.Store(&c) }
+
+// Stats are counters, for metrics.
+type Stats struct {
+	Saves, Failures uint64
+	Bytes           int64         // size of the last snapshot
+	Took            time.Duration // how long the last save took
+	Saved           time.Time     // when the snapshot on disk was last up to date; zero: never
+	Restored        int           // partitions that were restored at the start
+	Lost            int           // partitions of the snapshot that could not be used
+}
+
+// Stats returns the counters.
+func (s *Saver) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stats
+}
+
+func (s *Saver) count(f func(*Stats)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f(&s.stats)
+}
+
+func (s *Saver) countFailure() { s.count(func(c *Stats) { c.Failures++ }) }
+
+const (
+	// Every is how often the table is saved if it has changed. If all nodes of a cluster are killed at once,
+	// the cluster loses what was spent since.
+	Every = 10 * time.Second
+	// Saving takes at most one part in saveShare of the time, however large the table is.
+	saveShare = 10
+	// slowAfter is how long a save may take before the log says that the disk may stand still.
+	slowAfter = 30 * time.Second
+	// endTimeout is how long a node that ends waits for a save that is about to give up.
+	endTimeout = time.Second
+)
+
+// Run saves the table every ten seconds until stop is closed. Then it gives up a save that is running, waits
+// for SaveFinal if that is running, and unlocks the snapshot for another process. It does not wait for a disk
+// that does not answer.
+func (s *Saver) Run(stop <-chan struct{}) {
+	timer := time.NewTimer(Every)
+	defer timer.Stop()
+	defer s.end()
+	timeUp := func() bool {
+		select {
+		case <-stop:
+			return true
+		default:
+			return s.finalCalled.Load()
+		}
+	}
+	saving, saved := false, make(chan time.Duration, 1)
+	for {
+		select {
+		case <-stop:
+			return
+		case took := <-saved:
+			saving = false
+			timer.Reset(max(Every, saveShare*took))
+		case <-timer.C:
+			if saving {
+				s.countFailure()
+				s.cfg.Log.Error("snapshot save is slow",
+					"file", s.file.path, "after", slowAfter.String(),
+					"hint", "check the disk; hits since the previous snapshot are lost if all nodes stop")
+				continue
+			}
+			saving = true
+			timer.Reset(slowAfter)
+			go func() {
+				took, _ := s.save(timeUp, false)
+				saved <- took
+			}()
+		}
+	}
+}
+
+// end unlocks the snapshot. If a save hangs because the disk does not answer, it leaves that to the system,
+// which unlocks the file when the process ends.
+func (s *Saver) end() {
+	s.finalTurn <- struct{}{}
+	defer func() { <-s.finalTurn }()
+	wait := endTimeout
+	if s.FinalSaveError() != nil {
+		wait /= 10 // SaveFinal has waited already
+	}
+	select {
+	case s.saveTurn <- struct{}{}:
+		s.ended = true
+		s.file.release()
+		<-s.saveTurn
+	case <-time.After(wait):
+	}
+}

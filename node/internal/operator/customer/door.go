@@ -1,0 +1,171 @@
+package customer
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// Path is where the page is. The query has the link: ?link=…, and optionally &format=json or &format=csv.
+const Path = "/v1/customer"
+
+// A Config says what a door shows.
+type Config struct {
+	Sealer Sealer
+	// Revocation returns the stamp of the newest revocation of a key's links. 0: there was none.
+	Revocation func(key string) int64
+	// Epoch returns the stamp since which all revocations are known, or 0 if there is none. synchronized
+	// is false while a starting node may lack revocations that its peers have.
+	Epoch func() (stamp int64, synchronized bool)
+	// Limits returns how the limits of a key stand now, and whether it is blocked.
+	Limits func(key string) (limits []Limit, blocked bool)
+	// Labels returns the names that a policy wants a customer to see.
+	Labels func(policy, key string) policy.Labels
+	// History asks all nodes.
+	History func(context.Context, *history.Query) history.Result
+	Log     *slog.Logger
+}
+
+// A Door answers customers.
+type Door struct {
+	Config
+	turn  chan struct{}    // has an entry while a page is made
+	pasts map[string]*past // by key; only the request that has the turn uses it
+	stats struct{ shown, refused, busy atomic.Uint64 }
+}
+
+// New returns a door.
+func New(c Config) *Door {
+	return &Door{Config: c, turn: make(chan struct{}, 1), pasts: map[string]*past{}}
+}
+
+// Stats returns how many requests were answered in which way.
+func (d *Door) Stats() map[string]uint64 {
+	return map[string]uint64{"ok": d.stats.shown.Load(), "refused": d.stats.refused.Load(), "unavailable": d.stats.busy.Load()}
+}
+
+const (
+	// waitMost is how long a request waits for those of others, and makeMost how long the nodes may take for their history.
+	waitMost, makeMost = 5 * time.Second, 10 * time.Second
+	// noPage is the answer to each link that is not good. It does not say why, so nobody learns which customers there are.
+	noPage  = "This link is invalid or has expired. Ask your API provider for a new one.\n"
+	tooBusy = "The server is busy. Try again in a few seconds.\n"
+)
+
+// A response is what either port sends.
+type response struct {
+	status      int
+	contentType string
+	body        []byte
+	headers     [][2]string // in addition to protectiveHeaders
+}
+
+const plainText = "text/plain; charset=utf-8"
+
+// protectiveHeaders say that a response is for one person, and that no other page may show it.
+var protectiveHeaders = [][2]string{
+	{"Cache-Control", "no-store"},
+	{"Referrer-Policy", "no-referrer"},
+	{"X-Content-Type-Options", "nosniff"},
+	{"X-Frame-Options", "DENY"},
+	{"X-Robots-Tag", "noindex"},
+	{"Content-Security-Policy", contentPolicy},
+}
+
+// Handle answers a request on the check port.
+func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
+	query := ctx.QueryArgs()
+	r := d.respond(ctx.IsGet() || ctx.IsHead(), query.Peek("link"), string(query.Peek("format")))
+	for _, h := range slices.Concat(protectiveHeaders, r.headers) {
+		ctx.Response.Header.Set(h[0], h[1])
+	}
+	ctx.SetStatusCode(r.status)
+	ctx.SetContentType(r.contentType)
+	ctx.SetBody(r.body)
+}
+
+// Intercept answers a request on the API's port if it has a link that this cluster has made, and
+// reports whether it did. All other requests belong to the API, which may use the same path.
+func (d *Door) Intercept(w http.ResponseWriter, request *http.Request) bool {
+	if request.URL.Path != Path {
+		return false
+	}
+	query := request.URL.Query()
+	link := []byte(query.Get("link"))
+	if _, ok := open(d.Sealer, link); !ok {
+		return false
+	}
+	r := d.respond(request.Method == http.MethodGet || request.Method == http.MethodHead, link, query.Get("format"))
+	for _, h := range slices.Concat(protectiveHeaders, r.headers) {
+		w.Header().Set(h[0], h[1])
+	}
+	w.Header().Set("Content-Type", r.contentType)
+	w.WriteHeader(r.status)
+	_, _ = w.Write(r.body) // it fails only if the client is gone
+	return true
+}
+
+func (d *Door) respond(isRead bool, link []byte, format string) response {
+	now := time.Now()
+	l, ok := open(d.Sealer, link)
+	epoch, synchronized := d.Epoch()
+	if ok && !synchronized {
+		return d.refuseAsBusy()
+	}
+	outlived := l.InEpoch && (epoch == 0 || l.Revocation < epoch)
+	if !ok || outlived || !now.Before(l.Ends) || d.Revocation(l.Key) > l.Revocation || !isRead {
+		d.stats.refused.Add(1)
+		return response{status: http.StatusNotFound, contentType: plainText, body: []byte(noPage)}
+	}
+	late := time.NewTimer(waitMost)
+	defer late.Stop()
+	select {
+	case d.turn <- struct{}{}:
+		defer func() { <-d.turn }()
+	case <-late.C:
+		return d.refuseAsBusy()
+	}
+	making, cancel := context.WithTimeout(context.Background(), makeMost)
+	defer cancel()
+	p := d.page(making, &l, now)
+	d.stats.shown.Add(1)
+	return d.render(p, string(link), format)
+}
+
+func (d *Door) render(p *Page, link, format string) response {
+	r := response{status: http.StatusOK}
+	var out bytes.Buffer
+	var err error
+	switch format {
+	case "json":
+		r.contentType = "application/json"
+		err = json.NewEncoder(&out).Encode(p)
+	case "csv":
+		r.contentType = "text/csv; charset=utf-8"
+		r.headers = [][2]string{{"Content-Disposition", `attachment; filename="usage-` + p.At.Format(time.DateOnly) + `.csv"`}}
+		err = p.writeCSV(&out)
+	default:
+		r.contentType = "text/html; charset=utf-8"
+		err = p.writeHTML(&out, link)
+	}
+	if err != nil {
+		d.Log.Error("cannot render customer page", "error", err, "hint", "please report this as a bug")
+	}
+	r.body = out.Bytes()
+	return r
+}
+
+func (d *Door) refuseAsBusy() response {
+	d.stats.busy.Add(1)
+	return response{status: http.StatusServiceUnavailable, contentType: plainText, body: []byte(tooBusy), headers: [][2]string{{"Retry-After", "5"}}}
+}

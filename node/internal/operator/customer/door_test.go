@@ -1,0 +1,143 @@
+package customer
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+var (
+	search = usage.Rule{Policy: "shop", Rule: "search-by-name"}
+	trial  = usage.Rule{Policy: "shop", Rule: "trial"} // in the shadow
+)
+
+// A world has what the door asks.
+type world struct {
+	*Door
+	revocations map[string]int64
+	asked       int // questions about the history
+	key         string
+}
+
+func newWorld(secret string) *world {
+	w := &world{revocations: map[string]int64{}}
+	w.Door = New(Config{
+		Sealer: peer.NewAuth([]byte(secret), nil), Log: slog.New(slog.DiscardHandler),
+		Revocation: func(key string) int64 { return w.revocations[key] },
+		Epoch:      func() (int64, bool) { return 0, true },
+		Limits: func(string) ([]Limit, bool) {
+			return []Limit{{Rule: search, Limit: "1000/1h", Parsed: bucket.Limit{Count: 1000, Window: 3600_000}, Most: 1000, Used: 730, Left: 270}, {Rule: usage.Rule{Policy: "shop", Rule: "other-plan"}, Limit: "9/1h", Most: 9, Left: 9}, {Rule: trial, Shadow: true}}, false
+		},
+		Labels: func(string, string) policy.Labels { return policy.Labels{} },
+		History: func(_ context.Context, q *history.Query) history.Result {
+			w.asked, w.key = w.asked+1, q.Key
+			r := history.Result{}
+			for i, at := int64(0), q.From; at.Before(q.To); i, at = i+1, at.Add(q.Unit.Length()) {
+				c := usage.Counts{Allowed: 900 + i*i%7*130, Denied: i * i % 5 * 40, Hits: 1234567}
+				r.Periods = append(r.Periods, history.ResultPeriod{From: at, Entries: []history.Row{{Key: q.Key, Rule: search, Counts: c}, {Key: q.Key, Rule: trial, Counts: c}}})
+			}
+			return r
+		},
+	})
+	return w
+}
+
+// get asks for the page by a link.
+func (w *world) get(link, more string) *fasthttp.Response {
+	var ctx fasthttp.RequestCtx
+	var r fasthttp.Request
+	r.SetRequestURI(Path + "?link=" + link + more)
+	ctx.Init(&r, &net.TCPAddr{}, nil)
+	w.Handle(&ctx)
+	return &ctx.Response
+}
+
+func link(key string) *Link { return &Link{Key: key, Ends: time.Now().Add(time.Hour)} }
+
+// A customer sees their limits and use as a page and as JSON. Their key is text. The history is not asked for each time.
+func TestPage(t *testing.T) {
+	w := newWorld("a secret of the cluster")
+	const key = `user=<script>alert("x")</script>`
+	sealed := link(key).Seal(w.Sealer)
+	html := w.get(sealed, "")
+	body := string(html.Body())
+	for _, want := range []string{"Search by name", "<b>730</b> of 1,000 per hour", "270 remaining", "Last 24 hours", "Usage by hour", "Last 30 days", "Usage by day", "&lt;script&gt;"} {
+		if !strings.Contains(body, want) {
+			t.Errorf("the page does not say %q", want)
+		}
+	}
+	if strings.Contains(body, "<script") || strings.Contains(body, "Other plan") || strings.Contains(body, "Trial") || html.StatusCode() != 200 {
+		t.Errorf("status %d:\n%s", html.StatusCode(), body)
+	}
+	for name, want := range map[string]string{"Cache-Control": "no-store", "Referrer-Policy": "no-referrer", "X-Frame-Options": "DENY", "Content-Security-Policy": "default-src 'none'"} {
+		if got := string(html.Header.Peek(name)); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %q, want %q", name, got, want)
+		}
+	}
+	var p Page
+	if err := json.Unmarshal(w.get(sealed, "&format=json").Body(), &p); err != nil || p.Key != key || len(p.Rules) != 1 || len(p.Rules[0].Hours) != 24 || len(p.Rules[0].Days) != 30 || p.Rules[0].Limits[0].Left != 270 {
+		t.Errorf("%+v, %v", p, err)
+	}
+	if w.asked != 2 || w.key != key {
+		t.Errorf("the history was asked %d times, at last for %s", w.asked, w.key)
+	}
+}
+
+// A link that is guessed, changed, of another cluster, ended or revoked gets the same answer as any other, and asks nobody for anything.
+func TestBadLinks(t *testing.T) {
+	w := newWorld("a secret of the cluster")
+	good := link("user=42").Seal(w.Sealer)
+	ended := Link{Key: "user=42", Ends: time.Now().Add(-time.Second)}
+	other := newWorld("a secret of another cluster")
+	bad := map[string]string{
+		"none": "", "a guess": "user=42", "another cluster's": link("user=42").Seal(other.Sealer), "an ended one": ended.Seal(w.Sealer),
+		"a cut one": good[:len(good)-1], "a long one": good + strings.Repeat("A", 4000), "a short one": "AAAA", "a changed one": "B" + good[1:],
+	}
+	for i := range len(good) {
+		changed := []byte(good)
+		if changed[i]++; changed[i] != good[i] {
+			bad["changed at "+good[:i]] = string(changed)
+		}
+	}
+	want := w.get("", "").String()
+	for what, sent := range bad {
+		if got := w.get(sent, "").String(); got != want || !strings.Contains(got, "404") {
+			t.Errorf("%s: %s", what, got)
+		}
+	}
+	w.revocations["user=42"] = 7
+	if got := w.get(good, "").String(); got != want {
+		t.Errorf("a revoked one: %s", got)
+	}
+	if w.asked != 0 {
+		t.Errorf("the history was asked %d times", w.asked)
+	}
+	later := &Link{Key: "user=42", Ends: time.Now().Add(time.Hour), Revocation: 7}
+	if got := w.get(later.Seal(w.Sealer), ""); got.StatusCode() != 200 {
+		t.Errorf("a link that was made after the revocation: %s", got)
+	}
+}
+
+// Both secrets open a link while the cluster's secret is changed.
+func TestLinkWhileTheSecretChanges(t *testing.T) {
+	w := newWorld("an old secret")
+	sealed := link("user=42").Seal(w.Sealer)
+	for accept, want := range map[string]int{"an old secret": 200, "": 404} {
+		w.Sealer = peer.NewAuth([]byte("a new secret"), []byte(accept))
+		if got := w.get(sealed, "").StatusCode(); got != want {
+			t.Errorf("accepting %q: %d, want %d", accept, got, want)
+		}
+	}
+}

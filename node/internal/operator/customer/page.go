@@ -1,0 +1,208 @@
+package customer
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+)
+
+// A Page is what a customer sees. It has nothing of other customers, of operators or of nodes.
+type Page struct {
+	Key string `json:"key"`
+	// Provider and Customer are the names that the policy gives, if any.
+	Provider string    `json:"provider,omitempty"`
+	Customer string    `json:"customer,omitempty"`
+	At       time.Time `json:"at"`
+	Ends     time.Time `json:"link_ends"`
+	// Blocked says that all requests are denied now.
+	Blocked bool   `json:"blocked"`
+	Rules   []Rule `json:"rules"`
+	// Incomplete says that some counts of hours and days may be missing, and Gaps says when.
+	Incomplete bool  `json:"incomplete"`
+	Gaps       []Gap `json:"gaps,omitempty"`
+}
+
+// A Gap is a period for which usage may be missing.
+type Gap struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+// A Rule is one that counts the customer's requests.
+type Rule struct {
+	ID   usage.Rule `json:"-"`
+	Name string     `json:"name"`
+	// Title, Unit and HitsPerUnit are as in policy.RuleLabel. Title is never empty.
+	Title       string  `json:"title"`
+	Unit        string  `json:"unit,omitempty"`
+	HitsPerUnit int64   `json:"hits_per_unit,omitempty"`
+	Limits      []Limit `json:"limits"`
+	Hours       []Use   `json:"hours"` // the last 24
+	Days        []Use   `json:"days"`  // the last 30
+}
+
+// A Limit is how one limit of the customer stands.
+type Limit struct {
+	Rule  usage.Rule `json:"-"`
+	Limit string     `json:"limit"` // as the policy has it: 1000/1h
+	// Parsed is the zero value if the rule denies every request.
+	Parsed bucket.Limit `json:"-"`
+	Most   uint32       `json:"most"`
+	Used   uint64       `json:"used"`
+	Left   uint32       `json:"left"`
+	// Cost is the number of hits of a request, if that is more than 1.
+	Cost int64 `json:"cost,omitempty"`
+	// AtMost says that the limit comes with each request. Most and Left are then upper bounds.
+	AtMost bool `json:"at_most,omitempty"`
+	// RetryMS is the time until the next request may pass. 0: it may now.
+	RetryMS int64 `json:"retry_ms"`
+	// ResetsAt is when the count returns to zero. It is zero for a limit without such a time.
+	ResetsAt time.Time `json:"resets_at,omitzero"`
+	// Conditional says that the rule may be one of another plan.
+	Conditional bool `json:"-"`
+	// Shadow says that the rule denies nobody yet, so the customer does not see it.
+	Shadow bool `json:"-"`
+}
+
+// Use is what the customer has asked in an hour or a day.
+type Use struct {
+	From time.Time `json:"from"`
+	usage.Counts
+}
+
+// past is what the history says of a customer.
+type past struct {
+	read  time.Time
+	rules []Rule // without their limits
+	gaps  []Gap
+}
+
+const (
+	// pastEvery is how often the history is asked for a customer.
+	pastEvery = time.Minute
+	// maxPasts bounds the memory for what was read: some KB for each customer.
+	maxPasts = 2000
+)
+
+// read asks all nodes for the history of a customer.
+func (d *Door) read(ctx context.Context, key string, now time.Time) *past {
+	p := &past{read: now}
+	for _, x := range []struct {
+		unit history.Unit
+		n    int
+		of   func(*Rule) *[]Use
+	}{{history.Hour, 24, func(r *Rule) *[]Use { return &r.Hours }}, {history.Day, 30, func(r *Rule) *[]Use { return &r.Days }}} {
+		first := now.UTC().Truncate(x.unit.Length()).Add(-time.Duration(x.n-1) * x.unit.Length())
+		result := d.History(ctx, &history.Query{From: first, To: now, Each: true, Unit: x.unit, Key: key})
+		for _, gap := range result.Gaps {
+			p.gaps = append(p.gaps, Gap{gap.From, gap.To})
+		}
+		for _, period := range result.Periods {
+			for _, e := range period.Entries {
+				i := int(period.From.Sub(first) / x.unit.Length())
+				if i < 0 || i >= x.n {
+					continue
+				}
+				uses := x.of(p.rule(e.Rule))
+				for len(*uses) < x.n {
+					*uses = append(*uses, Use{From: first.Add(time.Duration(len(*uses)) * x.unit.Length())})
+				}
+				(*uses)[i] = Use{period.From, e.Counts}
+				if e.Error > 0 || e.HitsError > 0 {
+					p.gaps = append(p.gaps, Gap{period.From, period.From.Add(x.unit.Length())})
+				}
+			}
+		}
+	}
+	slices.SortFunc(p.rules, func(a, b Rule) int { return a.ID.Compare(b.ID) })
+	p.gaps = mergeGaps(p.gaps)
+	return p
+}
+
+// mergeGaps widens gaps to whole minutes in UTC, sorts them, and joins those that touch.
+func mergeGaps(gaps []Gap) (merged []Gap) {
+	slices.SortFunc(gaps, func(a, b Gap) int { return a.From.Compare(b.From) })
+	for _, gap := range gaps {
+		gap.From = gap.From.UTC().Truncate(time.Minute)
+		gap.To = gap.To.UTC().Add(time.Minute - 1).Truncate(time.Minute)
+		if len(merged) == 0 || gap.From.After(merged[len(merged)-1].To) {
+			merged = append(merged, gap)
+		} else if last := &merged[len(merged)-1]; gap.To.After(last.To) {
+			last.To = gap.To
+		}
+	}
+	return merged
+}
+
+// rule returns a rule of the past, and adds it if it is not there.
+func (p *past) rule(id usage.Rule) *Rule {
+	i := slices.IndexFunc(p.rules, func(r Rule) bool { return r.ID == id })
+	if i < 0 {
+		i = len(p.rules)
+		p.rules = append(p.rules, Rule{ID: id, Name: id.Rule, Limits: []Limit{}, Hours: []Use{}, Days: []Use{}})
+	}
+	return &p.rules[i]
+}
+
+// page returns what the customer of a link sees now. Limits that have never counted the customer
+// may be those of another plan. They are left out, unless the rule has a label and surely applies.
+func (d *Door) page(ctx context.Context, l *Link, now time.Time) *Page {
+	was := d.pasts[l.Key]
+	if was == nil || now.Sub(was.read) >= pastEvery {
+		was = d.read(ctx, l.Key, now)
+		if len(d.pasts) >= maxPasts {
+			clear(d.pasts)
+		}
+		d.pasts[l.Key] = was
+	}
+	limits, blocked := d.Limits(l.Key)
+	all := past{rules: slices.DeleteFunc(slices.Clone(was.rules), func(r Rule) bool {
+		return slices.ContainsFunc(limits, func(l Limit) bool { return l.Shadow && l.Rule == r.ID })
+	})}
+	for _, limit := range limits {
+		if limit.Shadow {
+			continue
+		}
+		_, hasLabel := d.Labels(limit.Rule.Policy, l.Key).Rules[limit.Rule.Rule]
+		isOffered := hasLabel && !limit.Conditional
+		if limit.Used > 0 || isOffered || slices.ContainsFunc(was.rules, func(r Rule) bool { return r.ID == limit.Rule }) {
+			r := all.rule(limit.Rule)
+			r.Limits = append(slices.Clip(r.Limits), limit)
+		}
+	}
+	p := &Page{Key: l.Key, At: now.UTC().Truncate(time.Second), Ends: l.Ends.UTC(), Blocked: blocked, Rules: append([]Rule{}, all.rules...), Incomplete: len(was.gaps) > 0, Gaps: was.gaps}
+	d.label(p, limits)
+	return p
+}
+
+// label gives a page the names from the policies that count its customer.
+func (d *Door) label(p *Page, limits []Limit) {
+	name := func(policy string) {
+		labels := d.Labels(policy, p.Key)
+		p.Provider = cmp.Or(p.Provider, labels.Provider)
+		p.Customer = cmp.Or(p.Customer, labels.Customer)
+	}
+	for i := range p.Rules {
+		r := &p.Rules[i]
+		label := d.Labels(r.ID.Policy, p.Key).Rules[r.Name]
+		r.Title = cmp.Or(label.Title, titleOf(r.Name))
+		r.Unit, r.HitsPerUnit = label.Unit, label.HitsPerUnit
+		name(r.ID.Policy)
+	}
+	for _, limit := range limits {
+		name(limit.Rule.Policy)
+	}
+}
+
+// titleOf turns a rule's name, which is ASCII, into a heading: magic-link becomes "Magic link".
+func titleOf(name string) string {
+	words := strings.NewReplacer("-", " ", "_", " ").Replace(name)
+	first := min(len(words), 1)
+	return strings.ToUpper(words[:first]) + words[first:]
+}

@@ -1,0 +1,231 @@
+package history
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+)
+
+// A blockID names a block.
+type blockID struct {
+	Run   RunID `json:"run"`
+	Unit  Unit  `json:"unit"`
+	Start int64 `json:"start"` // Unix seconds
+	// Serial tells apart the slices of one second, and the blocks of a legacy run for one time.
+	Serial uint64 `json:"serial,omitempty"`
+}
+
+// parent returns the name of the block of a coarser unit that includes this one.
+func (id blockID) parent(u Unit) blockID {
+	return blockID{Run: id.Run, Unit: u, Start: u.startOf(id.Start)}
+}
+
+// A block is an entry of the index of a history.
+type block struct {
+	blockID
+	slices, size int
+	// arrival numbers the blocks in the order in which this node got them.
+	arrival uint64
+	data    []byte // nil once it is on disk
+}
+
+// A Config describes the history of one node.
+type Config struct {
+	Self RunID
+	// Path is the file in which blocks are kept. If it is empty, they are kept in memory.
+	Path string
+	// Keys is for how many customers the history is exact.
+	Keys     int
+	Recorder *usage.Recorder
+	Log      *slog.Logger
+}
+
+// A History keeps the blocks of this node and replicas of others'. It is safe for concurrent use.
+type History struct {
+	Config
+	disk  *disk         // nil: the history is in memory alone
+	turns chan struct{} // has an entry for each question that is being answered
+
+	// reading is shared by those who read blocks outside mu. No block is dropped meanwhile.
+	reading sync.RWMutex
+
+	mu       sync.Mutex // protects the rest, and no slice of the recorder ends while it is held
+	runs     runSet
+	blocks   map[blockID]*block
+	arrivals uint64
+	// bytes is the size of all blocks, and unsavedBytes of those in memory.
+	bytes, unsavedBytes int64
+	// horizons says for each unit before which time blocks may have been dropped.
+	horizons [unitCount]int64
+	incoming map[blockID][]byte // blocks of which some chunks have arrived
+	saving   saveState
+}
+
+// New returns an empty history that begins now. It does not touch the disk yet.
+func New(c Config, now time.Time) *History {
+	h := &History{Config: c, turns: make(chan struct{}, answering), runs: runSet{}, blocks: map[blockID]*block{}, incoming: map[blockID][]byte{}}
+	h.runs[c.Self] = &run{RunID: c.Self, Began: now.Unix(), Through: now.Unix()}
+	if c.Path != "" {
+		h.disk = &disk{path: c.Path, node: c.Self.Node, max: h.scaled(MaxFile), log: c.Log}
+	}
+	return h
+}
+
+// scaled returns a size for the default number of customers, raised for this history's.
+func (h *History) scaled(bytes int64) int64 { return bytes * int64(max(h.Keys, DayKeys)) / DayKeys }
+
+// Turn ends a slice of the recorder and makes a block of it.
+func (h *History) Turn(now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.addSlice(new(h.Recorder.Turn(now)))
+}
+
+// End is the last Turn of a node that stops.
+func (h *History) End(now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.addSlice(new(h.Recorder.Turn(now)))
+	h.runs[h.Self].Ended = true
+	h.saving.hasNews = true
+}
+
+func (h *History) addSlice(s *usage.Slice) {
+	self := h.runs[h.Self]
+	if len(s.Rules) > 0 {
+		id := h.sliceID(s)
+		h.put(id, pack(new(netSums(s)), 1), 1)
+		self.addSlices(Day.startOf(id.Start), 1)
+		h.dropToFit(false)
+	}
+	self.Through = max(self.Through, s.Ends.Unix())
+}
+
+// sliceID names the block of a slice. If the clock was set back, the slice does not go into a minute
+// that may have been summed already.
+func (h *History) sliceID(s *usage.Slice) blockID {
+	middle := s.Begins.Add(s.Ends.Sub(s.Begins) / 2).Unix()
+	start := max(middle, Minute.startOf(h.runs[h.Self].Through))
+	return blockID{Run: h.Self, Unit: sliceUnit, Start: start, Serial: h.arrivals + 1}
+}
+
+// netSums returns the sums of a slice in which what it takes back from the slice before is
+// negative counts. The earlier block cannot change any more.
+func netSums(s *usage.Slice) usage.Sums {
+	own := s.Sums
+	if len(s.TakenBack) == 0 && !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return usage.HasRuleName(e.Key) }) {
+		return own
+	}
+	own.TakenBack = nil
+	var takenBack usage.Sums
+	for _, t := range s.TakenBack {
+		negative := usage.Counts{Allowed: -t.Allowed, Hits: -t.Hits}
+		takenBack.Entries = append(takenBack.Entries, usage.Entry{Key: t.Key, Rule: t.Rule, Counts: negative})
+	}
+	total := usage.NewTotal(0)
+	total.Add(&own)
+	total.Add(&takenBack)
+	return total.All()
+}
+
+// put adds a block that is not on disk yet, unless the history has it.
+func (h *History) put(id blockID, data []byte, slices int) {
+	if h.blocks[id] != nil {
+		return
+	}
+	h.index(id, slices, len(data)).data = data
+	h.unsavedBytes += int64(len(data))
+	h.saving.hasNews = true
+}
+
+func (h *History) index(id blockID, slices, size int) *block {
+	h.arrivals++
+	b := &block{blockID: id, slices: slices, size: size, arrival: h.arrivals}
+	h.blocks[id] = b
+	h.bytes += int64(size)
+	return b
+}
+
+func (h *History) unindex(b *block) {
+	delete(h.blocks, b.blockID)
+	h.bytes -= int64(b.size)
+	h.unsavedBytes -= int64(len(b.data))
+}
+
+// isCovered reports whether the history has a coarser block, up to a unit, that includes this one.
+func (h *History) isCovered(id blockID, upTo Unit) bool {
+	for _, u := range id.Unit.coarser(upTo) {
+		if h.blocks[id.parent(u)] != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// cover returns blocks that count each request of a time once. They are of the unit u, and finer
+// where a run has not summed them. Earlier releases wrote every unit for all their requests.
+func (h *History) cover(u Unit, from, to int64, hasRun func(RunID) bool) []block {
+	var list []block
+	for id, b := range h.blocks {
+		if start := u.startOf(id.Start); start < from || start >= to || !hasRun(id.Run) {
+			continue
+		}
+		if id.Unit == u || (!id.Run.isLegacy() && id.Unit.isWithin(u) && !h.isCovered(id, u)) {
+			list = append(list, *b)
+		}
+	}
+	return list
+}
+
+// read calls f with the data of blocks, which is valid until f returns. A block that cannot be read
+// has none, and the error says why. The caller holds h.reading.
+func (h *History) read(blocks []block, f func(data [][]byte)) error {
+	data := make([][]byte, len(blocks))
+	var stored []blockID
+	for i, b := range blocks {
+		if data[i] = b.data; b.data == nil {
+			stored = append(stored, b.blockID)
+		}
+	}
+	if len(stored) == 0 {
+		f(data)
+		return nil
+	}
+	isRead := false
+	err := h.disk.read(stored, func(found [][]byte) {
+		all := make([][]byte, len(data))
+		for i := range data {
+			if all[i] = data[i]; data[i] == nil {
+				all[i], found = found[0], found[1:]
+			}
+		}
+		f(all)
+		isRead = true
+	})
+	if !isRead {
+		f(data)
+	}
+	return err
+}
+
+// begins returns when the history begins, as exactly as is known. 0: nothing was asked yet.
+func (h *History) begins() int64 {
+	var oldest [unitCount]int64
+	for id := range h.blocks {
+		for u := range unitCount {
+			if id.Unit.isWithin(u) {
+				oldest[u] = earlier(oldest[u], u.startOf(id.Start))
+			}
+		}
+	}
+	begins := oldest[Day]
+	for u := Day; u > Minute; u-- { // the first hour of the first day, and the first minute of that hour, if they are still kept
+		if finer := oldest[u-1]; u.startOf(finer) == begins {
+			begins = finer
+		}
+	}
+	return begins
+}

@@ -1,0 +1,445 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+)
+
+var (
+	quiet  = slog.New(slog.DiscardHandler)
+	search = usage.Rule{Policy: "shop", Rule: "search"}
+	login  = usage.Rule{Policy: "shop", Rule: "login"}
+	monday = time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
+)
+
+const room = 1 << 20 // for an answer
+
+// slice returns some seconds in which a key had some allowed requests under a rule, of two hits each, and one that was denied.
+func slice(begins time.Time, key string, rule usage.Rule, allowed int64) *usage.Slice {
+	c := usage.Counts{Allowed: allowed, Denied: 1, Hits: 2 * allowed}
+	return &usage.Slice{Begins: begins, Ends: begins.Add(usage.SliceTime), Sums: usage.Sums{
+		Entries: []usage.Entry{{Key: key, Rule: rule, Counts: c}}, Rules: []usage.RuleTotal{{Rule: rule, Counts: c}}}}
+}
+
+// add takes in a slice that no recorder has made.
+func (h *History) add(s *usage.Slice) {
+	h.mu.Lock()
+	h.addSlice(s)
+	h.mu.Unlock()
+	h.Maintain(s.Ends)
+}
+
+var starts atomic.Uint64
+
+// newHistory returns the history of a new run of the node n0.
+func newHistory(path string, keys int) *History { return newRun("n0", path, keys) }
+
+func newRun(node, path string, keys int) *History {
+	began := monday.Add(-2 * time.Hour)
+	self := RunID{node, uint64(began.UnixNano()) + starts.Add(1)}
+	return New(Config{Self: self, Path: path, Keys: keys, Recorder: usage.NewRecorder(monday, Capacity(keys).Customers), Log: quiet}, began)
+}
+
+func sourceOf(h *History) Source {
+	return AskBy(func(ctx context.Context, question []byte) ([]byte, error) { return h.Reply(ctx, question, room) })
+}
+
+// asEarlierRelease returns a source that ignores what releases without replicas do not read.
+func asEarlierRelease(h *History, format int) Source {
+	return func(ctx context.Context, q Question) (Answer, error) {
+		q.Format, q.Runs, q.Sync, q.CatalogFrom, q.CatalogTo = format, nil, nil, 0, 0
+		if format < 2 {
+			q.Parts = 0
+		}
+		return h.Answer(ctx, q, room)
+	}
+}
+
+// ask asks some histories as the nodes of one cluster.
+func ask(t *testing.T, now time.Time, q Query, nodes ...*History) Result {
+	t.Helper()
+	if err := q.Check(); err != nil {
+		t.Fatal(err)
+	}
+	sources := map[string]Source{}
+	for i, h := range nodes {
+		sources[fmt.Sprint("n", i)] = sourceOf(h)
+	}
+	return q.Ask(t.Context(), now, sources, nil)
+}
+
+// rows writes the rows of a result as "10:00 user=1 search 6/1/12".
+func rows(r Result, layout string) string {
+	var out []string
+	for _, p := range r.Periods {
+		for _, e := range p.Entries {
+			out = append(out, strings.TrimSpace(fmt.Sprintf("%s %s %s %d/%d/%d", p.From.Format(layout), e.Key, e.Rule.Rule, e.Allowed, e.Denied, e.Hits)))
+		}
+	}
+	return strings.Join(out, ", ")
+}
+
+// The same requests can be seen by minute, by hour, by day and as a total, of all nodes, and by rule.
+func TestUnits(t *testing.T) {
+	a, b := newHistory("", DayKeys), newHistory("", DayKeys)
+	morning := monday.Add(10 * time.Hour)
+	a.add(slice(morning, "user=1", search, 5))
+	a.add(slice(morning.Add(50*time.Second), "user=1", search, 1))
+	a.add(slice(morning.Add(time.Minute), "user=2", login, 3))
+	b.add(slice(morning.Add(61*time.Minute), "user=1", search, 7))
+	now := morning.Add(90 * time.Minute)
+	for _, x := range []struct {
+		name   string
+		q      Query
+		layout string
+		want   string
+	}{
+		{"total", Query{From: morning, To: now}, "15:04", "10:00 user=1 search 13/3/26, 10:00 user=2 login 3/1/6"},
+		{"total of an hour", Query{From: morning.Add(time.Hour), To: now}, "15:04", "11:00 user=1 search 7/1/14"},
+		{"by minute", Query{From: morning, To: now, Each: true}, "15:04", "10:00 user=1 search 6/2/12, 10:01 user=2 login 3/1/6, 11:01 user=1 search 7/1/14"},
+		{"by hour", Query{From: morning, To: now, Each: true, Unit: Hour}, "15:04", "10:00 user=1 search 6/2/12, 10:00 user=2 login 3/1/6, 11:00 user=1 search 7/1/14"},
+		{"by day", Query{From: morning, To: now, Each: true, Unit: Day}, "02", "01 user=1 search 13/3/26, 01 user=2 login 3/1/6"},
+		{"by rule", Query{From: morning, To: now, ByRule: true}, "15:04", "10:00  login 3/1/6, 10:00  search 13/3/26"},
+		{"one key", Query{From: morning, To: now, Key: "user=2"}, "15:04", "10:00 user=2 login 3/1/6"},
+		{"one rule", Query{From: morning, To: now, Rule: "search", Each: true, Unit: Hour}, "15:04", "10:00 user=1 search 6/2/12, 11:00 user=1 search 7/1/14"},
+		{"the busiest", Query{From: morning, To: now, Rows: 1}, "15:04", "10:00 user=1 search 13/3/26"},
+	} {
+		if got := rows(ask(t, now, x.q, a, b), x.layout); got != x.want {
+			t.Errorf("%s: %s\nwant %s", x.name, got, x.want)
+		}
+	}
+	r := ask(t, now, Query{From: morning, To: now, Rows: 1}, a, b)
+	if p := r.Periods[0]; p.Unseen != 4 || p.UnseenHits != 6 {
+		t.Errorf("the key that is left out had 4 requests and 6 hits, and not %d and %d", p.Unseen, p.UnseenHits)
+	}
+	if r.Nodes != 2 || len(r.InMemory) != 2 || !r.Begins.Equal(morning) {
+		t.Errorf("%+v", r)
+	}
+}
+
+// A request is taken back in the minute after its own, which has so many busier keys that a block has no room for all.
+func TestTakenBackAfterTheMinute(t *testing.T) {
+	h := newHistory("", DayKeys)
+	r := h.Recorder
+	now := monday.Add(2 * time.Minute)
+	answer := usage.Answer{Key: []byte("user=x"), Rule: search, Allowed: true, Hits: 5000}
+	check := func(when string) {
+		t.Helper()
+		for _, p := range ask(t, now.Add(time.Hour), Query{From: monday, To: now, Key: "user=x"}, h).Periods {
+			for _, e := range p.Entries {
+				if e.Counts != (usage.Counts{}) {
+					t.Errorf("%s: %+v", when, e)
+				}
+			}
+		}
+	}
+	r.Add(&answer)
+	h.Turn(monday.Add(time.Minute))
+	answer.Allowed, answer.Undone = false, true
+	r.Add(&answer)
+	check("in the present slice")
+	for i := range 3000 {
+		r.Add(&usage.Answer{Key: fmt.Append(nil, "user=", i), Rule: search, Allowed: true, Hits: 1})
+	}
+	h.Turn(now)
+	check("when the next minute has begun")
+}
+
+// A node that does not answer is named, and the others are counted.
+func TestSilentNode(t *testing.T) {
+	h := newHistory("", DayKeys)
+	h.add(slice(monday, "user=1", search, 5))
+	q := Query{From: monday, To: monday.Add(time.Hour)}
+	r := q.Ask(t.Context(), q.To, map[string]Source{
+		"here":   func(ctx context.Context, q Question) (Answer, error) { return h.Answer(ctx, q, room) },
+		"silent": func(context.Context, Question) (Answer, error) { return Answer{}, errors.New("no answer") },
+	}, nil)
+	if r.Nodes != 1 || fmt.Sprint(r.Absent) != "[silent (no response)]" || r.Complete || rows(r, "15") != "00 user=1 search 5/1/10" {
+		t.Errorf("%+v", r)
+	}
+}
+
+// Memory has the hour in which the last 7 days begin.
+func TestFirstHourInMemory(t *testing.T) {
+	h := newHistory("", DayKeys)
+	now := monday.AddDate(0, 0, 7).Add(11*time.Hour + 20*time.Minute)
+	h.add(slice(monday.Add(11*time.Hour+30*time.Minute), "user=1", search, 5))
+	h.add(slice(now, "user=2", login, 1))
+	r := ask(t, now.Add(time.Millisecond), Query{From: now.Add(-7 * day), To: now}, h)
+	if got := rows(r, ""); !strings.Contains(got, "user=1 search 5") || r.From.Hour() != 11 {
+		t.Errorf("since %v: %s", r.From, got)
+	}
+}
+
+// After a restart the history goes on, and a day that was interrupted is one day. What is too old goes.
+func TestDisk(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "n0.usage")
+	open := func() *History { return newHistory(path, DayKeys) }
+	save := func(h *History, now time.Time) {
+		t.Helper()
+		if err := h.Save(now); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h := open()
+	at := monday.Add(10 * time.Hour)
+	h.add(slice(at, "user=1", search, 5))
+	save(h, at) // the blocks are still open
+	h.add(slice(at.Add(10*time.Second), "user=1", search, 1))
+	save(h, at)
+	if err := h.Close(); err != nil {
+		t.Fatal(err)
+	}
+	h = open()
+	h.add(slice(at.Add(20*time.Second), "user=1", search, 2))
+	save(h, at)
+	now := at.Add(time.Minute)
+	const all = "user=1 search 8/3/16"
+	for _, u := range []Unit{Minute, Hour, Day} {
+		if got := rows(ask(t, now, Query{From: at, To: now, Each: true, Unit: u}, h), ""); got != all {
+			t.Errorf("by %v: %s, want %s", u, got, all)
+		}
+	}
+	for _, x := range []struct {
+		after              time.Duration
+		minute, hour, days bool // are they still there?
+	}{{day, true, true, true}, {3 * day, false, true, true}, {63 * day, false, false, true}, {800 * day, false, false, false}} {
+		later := at.Add(x.after)
+		h.add(slice(later, "user=2", login, 1))
+		save(h, later)
+		for u, want := range map[Unit]bool{Minute: x.minute, Hour: x.hour, Day: x.days} {
+			r := ask(t, later, Query{From: at, To: at.Add(u.Length()), Each: true, Unit: u}, h)
+			if got := strings.Contains(rows(r, ""), all); got != want {
+				t.Errorf("after %v, by %v: there: %v, want %v", x.after, u, got, want)
+			}
+		}
+	}
+	if r := ask(t, at.Add(800*day), Query{From: at, To: at.Add(800 * day)}, h); r.Begins == nil || r.Begins.Before(at.Add(60*day)) || len(r.InMemory) > 0 {
+		t.Errorf("%+v", r)
+	}
+	if err := h.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+// A file that is damaged is set aside, and a new one begins. A disk that takes nothing costs nothing that memory has, and is written as soon as it takes something.
+func TestBrokenDisk(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "n0.usage")
+	now := monday.Add(time.Minute)
+	q := Query{From: monday, To: now}
+	fill := func(damage func(file []byte) []byte) *History {
+		t.Helper()
+		h := newHistory(path, DayKeys)
+		h.add(slice(monday, "user=1", search, 5))
+		if err := errors.Join(h.Save(now), h.Close()); err != nil {
+			t.Fatal(err)
+		}
+		file, err := os.ReadFile(path)
+		if err == nil {
+			err = os.WriteFile(path, damage(file), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return newHistory(path, DayKeys)
+	}
+	for name, damage := range map[string]func([]byte) []byte{
+		"another file": func([]byte) []byte { return []byte(strings.Repeat("counts", 10_000)) },
+		"cut off":      func(f []byte) []byte { return f[:5000] },
+		"overwritten": func(f []byte) []byte {
+			for i := 8192; i < len(f); i++ {
+				f[i] ^= 0x55
+			}
+			return f
+		},
+	} {
+		h := fill(damage)
+		for range 2 { // some damage shows while the file is written
+			h.add(slice(monday, "user=2", search, 1))
+			_ = h.Save(now)
+		}
+		if err := h.Save(now); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if got := rows(ask(t, now, q, h), ""); got != "user=2 search 2/2/4" {
+			t.Errorf("%s: %s", name, got)
+		}
+		aside, err := filepath.Glob(path + ".damaged-*")
+		if err != nil || len(aside) != 1 {
+			t.Errorf("%s: set aside: %v, %v", name, aside, err)
+		}
+		if err := h.Close(); err != nil {
+			t.Error(err)
+		}
+		for _, f := range append(aside, path) {
+			os.Remove(f)
+		}
+	}
+
+	if err := os.Symlink("/dev/full", path); err != nil {
+		t.Fatal(err)
+	}
+	h := newHistory(path, DayKeys)
+	h.add(slice(monday, "user=1", search, 5))
+	if err := h.Save(now); !errors.Is(err, syscall.ENOSPC) || h.Stats().Failures != 1 {
+		t.Errorf("a full disk takes the history: %v", err)
+	}
+	r := ask(t, now, q, h)
+	if got := rows(r, ""); got != "user=1 search 5/1/10" || !strings.Contains(r.Failed["n0"], "no space") {
+		t.Errorf("without a disk: %s, %v", got, r.Failed)
+	}
+	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
+		t.Errorf("the full disk has %v, %v", files, err)
+	}
+	if err := errors.Join(h.Save(now), h.Close()); err != nil {
+		t.Fatal(err)
+	}
+	h = newHistory(path, DayKeys)
+	if err := h.Save(now); err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close()
+	if got := rows(ask(t, now, q, h), ""); got != "user=1 search 5/1/10" {
+		t.Errorf("from the disk: %s", got)
+	}
+}
+
+// The file does not grow beyond its bound. Hours make room before the days that are billed.
+func TestFileIsBounded(t *testing.T) {
+	h := newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys)
+	defer h.Close()
+	h.disk.max = 2 << 20
+	rng := rand.New(rand.NewPCG(1, 1))
+	keys := make([]string, 1500)
+	for i := range keys {
+		keys[i] = fmt.Sprintf("user=%x%x", rng.Uint64(), rng.Uint64())
+	}
+	const hours = 4 * 24
+	for i := range hours {
+		s := slice(monday.Add(time.Duration(i)*time.Hour), "user=1", search, 1)
+		for _, key := range keys {
+			s.Entries = append(s.Entries, usage.Entry{Key: key, Rule: search, Counts: usage.Counts{Denied: 1}})
+		}
+		h.add(s)
+		_ = h.Save(s.Ends) // a file that is full of gaps refuses a block, until more were dropped
+	}
+	now := monday.Add(hours * time.Hour)
+	h.Maintain(now)
+	if err := h.Save(now); err != nil || h.disk.size() > h.disk.max {
+		t.Errorf("Save = %v with a file of %d bytes, want nil and at most %d", err, h.disk.size(), h.disk.max)
+	}
+	q := Query{From: monday, To: now, Key: "user=1"}
+	if r := ask(t, now, q, h); rows(r, "") != "user=1 search 96/96/192" || !r.Complete {
+		t.Errorf("the days have %q and the gaps %v, want all 96 requests", rows(r, ""), r.Gaps)
+	}
+	q.Each, q.Unit = true, Hour
+	if r := ask(t, now, q, h); r.Complete || !strings.Contains(r.Gaps[0].Reason, "no longer kept") {
+		t.Errorf("the hours have the gaps %v, want one for those that were dropped", r.Gaps)
+	}
+}
+
+// An answer that is too long for one message comes in parts, and nothing is lost by that.
+func TestLongAnswers(t *testing.T) {
+	h := newHistory("", DayKeys)
+	const hours, keys = 30, 300
+	for i := range hours {
+		s := &usage.Slice{Begins: monday.Add(time.Duration(i) * time.Hour), Ends: monday.Add(time.Duration(i)*time.Hour + usage.SliceTime)}
+		for k := range keys {
+			s.Entries = append(s.Entries, usage.Entry{Key: fmt.Sprintf("user=%x", k*7919*(i+1)), Rule: search, Counts: usage.Counts{Allowed: int64(i + k)}})
+		}
+		s.Rules = []usage.RuleTotal{{Rule: search}}
+		h.add(s)
+	}
+	now := monday.Add(hours * time.Hour)
+	q := Query{From: monday, To: now, Each: true, Unit: Hour}
+	questions := 0
+	r := q.Ask(t.Context(), now, map[string]Source{"n0": AskBy(func(ctx context.Context, question []byte) ([]byte, error) {
+		questions++
+		answer, err := h.Reply(ctx, question, 10_000)
+		if len(answer) > 10_000 {
+			t.Errorf("an answer has %d bytes", len(answer))
+		}
+		return answer, err
+	})}, nil)
+	n := 0
+	for _, p := range r.Periods {
+		n += len(p.Entries)
+	}
+	if len(r.Periods) != hours || n != hours*keys || questions < 4 {
+		t.Errorf("%d periods with %d entries, after %d questions", len(r.Periods), n, questions)
+	}
+	// One hour alone is too long for 1,000 bytes: the heaviest keys are there, and the error says what may be missing.
+	a, err := h.Answer(t.Context(), Question{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1}, 1000)
+	if err != nil || len(a.Periods) != 1 {
+		t.Fatal(err, a)
+	}
+	s, err := decode(a.Periods[0].Block, func(string, usage.Rule) bool { return true }, newBounds())
+	if err != nil || len(s.Entries) == 0 || len(s.Entries) >= keys || s.Unseen != s.Entries[len(s.Entries)-1].Allowed-1 {
+		t.Errorf("%d entries, %d unseen, %v", len(s.Entries), s.Unseen, err)
+	}
+}
+
+func TestCover(t *testing.T) {
+	at := func(text string) time.Time {
+		t.Helper()
+		m, err := time.Parse("02 15:04", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return monday.AddDate(0, 0, m.Day()-1).Add(time.Duration(m.Hour())*time.Hour + time.Duration(m.Minute())*time.Minute)
+	}
+	now := at("20 17:45")
+	for _, x := range []struct{ from, to, want string }{
+		{"20 17:15", "20 17:45", "minute 20 17:15-20 17:45"},
+		{"20 16:30", "20 17:45", "minute 20 16:30-20 17:00, hour 20 17:00-20 18:00"},
+		{"19 17:45", "20 17:45", "hour 19 17:00-20 00:00, day 20 00:00-21 00:00"},
+		{"13 17:45", "20 17:45", "hour 13 17:00-14 00:00, day 14 00:00-21 00:00"},
+		{"13 17:44", "20 17:44", "hour 13 17:00-14 00:00, day 14 00:00-21 00:00"}, // the last 7 days, asked a moment ago
+		{"01 17:45", "20 17:45", "day 01 00:00-21 00:00"},
+		{"15 06:00", "16 12:30", "hour 15 06:00-16 13:00"},
+		{"01 00:00", "11 00:00", "day 01 00:00-11 00:00"},
+	} {
+		var got []string
+		for _, s := range Cover(at(x.from), at(x.to), now) {
+			got = append(got, fmt.Sprintf("%v %s-%s", s.Unit, s.From.Format("02 15:04"), s.To.Format("02 15:04")))
+		}
+		if got := strings.Join(got, ", "); got != x.want {
+			t.Errorf("%s to %s: %s\nwant %s", x.from, x.to, got, x.want)
+		}
+	}
+}
+
+// Blocks say what they were made of. Bytes that are no block are refused.
+func TestBlock(t *testing.T) {
+	s := usage.Sums{Unseen: 3, UnseenHits: 9, Rules: []usage.RuleTotal{{Rule: login, Counts: usage.Counts{Allowed: 1}}, {Rule: search, Counts: usage.Counts{Allowed: 1 << 40, Denied: -1, Hits: 7}}},
+		Entries: []usage.Entry{{Key: "k\x00\"é", Rule: search, Counts: usage.Counts{Allowed: 5, Denied: 6, Hits: 7}, Error: 8, HitsError: 9}}}
+	block := encode(&s, blockFormat)
+	everything := func(string, usage.Rule) bool { return true }
+	if got, err := decode(block, everything, newBounds()); err != nil || !reflect.DeepEqual(got, s) {
+		t.Errorf("%+v, %v\nwant %+v", got, err, s)
+	}
+	for i := range block {
+		bad := append([]byte(nil), block...)
+		bad[i] ^= 0x10
+		if got, err := decode(bad, everything, newBounds()); err == nil && !reflect.DeepEqual(got, s) {
+			t.Errorf("with byte %d changed it is read as %+v", i, got)
+		}
+		if _, err := decode(block[:i], everything, newBounds()); err == nil {
+			t.Errorf("%d bytes of %d are a block", i, len(block))
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package history
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+)
+
+// Maintain sums the units that have ended, and drops the blocks that are too old or do
+// not fit. It can take seconds. Only one goroutine calls it.
+func (h *History) Maintain(now time.Time) {
+	for i, u := range levels[1:] {
+		h.rollUp(levels[i], u, now)
+	}
+	if !h.reading.TryLock() {
+		return // a query may hang on the disk; the next call drops the blocks
+	}
+	defer h.reading.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.dropOld(now)
+	h.dropToFit(true)
+}
+
+// abandonedAfter is how long after a run has gone it is assumed not to return from a partition.
+const abandonedAfter = 2 * day
+
+// summableUntil returns before which time this node may sum the blocks of a run: its own run's up
+// to now, and all of a run that is over.
+func (h *History) summableUntil(id RunID, now time.Time) int64 {
+	r := h.runs[id]
+	switch {
+	case r == nil || r.Silent || id.isLegacy():
+		return 0
+	case r.Ended || (r.GoneAt != 0 && r.GoneAt < now.Add(-abandonedAfter).Unix()):
+		return math.MaxInt64
+	case id == h.Self:
+		return r.Through
+	}
+	return 0
+}
+
+// rollUp makes the blocks of a unit from blocks of the finer one. It skips days of which this node
+// lacks a part, because the sum would hide the complete blocks of a replica.
+func (h *History) rollUp(finer, u Unit, now time.Time) {
+	h.reading.RLock()
+	defer h.reading.RUnlock()
+	h.mu.Lock()
+	children := map[blockID][]block{}
+	for id := range h.blocks {
+		if id.Unit == finer && id.Start < u.startOf(h.summableUntil(id.Run, now)) && !h.isCovered(id, Day) {
+			children[id.parent(u)] = nil
+		}
+	}
+	heldByDay := map[int64]map[runDay]int{}
+	for parent := range children {
+		day := Day.startOf(parent.Start)
+		if heldByDay[day] == nil {
+			heldByDay[day], _ = h.slicesByDay(Day, day, day+1)
+		}
+		if heldByDay[day][runDay{parent.Run, day}] < h.runs[parent.Run].Slices[day] {
+			delete(children, parent)
+			continue
+		}
+		children[parent] = h.cover(u, parent.Start, parent.Start+1, func(r RunID) bool { return r == parent.Run })
+	}
+	h.mu.Unlock()
+	everything := selection{func(int) bool { return true }, func(string, usage.Rule) bool { return true }, Capacity(h.Keys)}
+	for parent, blocks := range children {
+		sums, err := h.sum(blocks, everything)
+		if err != nil {
+			continue // queries go on reading the finer blocks, and report the error
+		}
+		slices := 0
+		for _, b := range blocks {
+			slices += b.slices
+		}
+		data := pack(&sums.Sums, slices)
+		h.mu.Lock()
+		h.put(parent, data, slices)
+		h.mu.Unlock()
+	}
+}
+
+// A summed is the result of adding up blocks.
+type summed struct {
+	usage.Sums
+	dropped bool // it had no room for all entries
+}
+
+// sum adds up blocks. With an error, it lacks those that cannot be read. The caller holds h.reading.
+func (h *History) sum(blocks []block, sel selection) (result summed, err error) {
+	var unreadable error
+	readErr := h.read(blocks, func(data [][]byte) {
+		var contents []content
+		for _, stored := range data {
+			if stored == nil {
+				continue
+			}
+			c, err := unpack(stored)
+			if err != nil {
+				unreadable = err
+				continue
+			}
+			contents = append(contents, c)
+		}
+		result.Sums, result.dropped, err = sel.sum(contents)
+	})
+	return result, cmp.Or(readErr, unreadable, err)
+}

@@ -1,0 +1,151 @@
+package history
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+)
+
+// A stored block is split by key into shards, so that one key or one part of all keys can be read
+// without the rest:
+//
+//	shardedMagic, slices, entries, shards, then for each shard its length and its bytes
+//
+// The numbers are varints. Each shard is encoded as block.go says, and has the totals of all rules.
+// A block of an earlier release is a single shard without this header.
+const (
+	shardedMagic = 0xb3 // no zlib stream begins with it
+	shardCount   = maxParts
+	// unshardedEntries is the most entries of a block that has a single shard.
+	unshardedEntries = 2000
+)
+
+// A content is a stored block whose shards are still compressed.
+type content struct {
+	slices  int // how many slices of the recorder it sums
+	entries int
+	shards  [][]byte
+}
+
+func shardOf(key string) int { return int(crc32.ChecksumIEEE([]byte(key)) % shardCount) }
+
+// split returns the sums of each shard.
+func split(s *usage.Sums) []usage.Sums {
+	shards := make([]usage.Sums, shardCount)
+	for i := range shards {
+		shards[i] = *s
+		shards[i].Entries = make([]usage.Entry, 0, len(s.Entries)/shardCount*5/4)
+	}
+	for _, e := range s.Entries {
+		shard := &shards[shardOf(e.Key)]
+		shard.Entries = append(shard.Entries, e)
+	}
+	return shards
+}
+
+// pack returns the stored form of the sums of so many slices.
+func pack(s *usage.Sums, slices int) []byte {
+	shards := []usage.Sums{*s}
+	if len(s.Entries) > unshardedEntries {
+		shards = split(s)
+	}
+	data := []byte{shardedMagic}
+	for _, n := range []int{slices, len(s.Entries), len(shards)} {
+		data = binary.AppendUvarint(data, uint64(n))
+	}
+	for i := range shards {
+		encoded := encode(&shards[i], blockFormat)
+		data = append(binary.AppendUvarint(data, uint64(len(encoded))), encoded...)
+	}
+	return data
+}
+
+var errHeader = errors.New("read usage history block: invalid header")
+
+// unpack reads the header of a stored block. The shards point into data.
+func unpack(data []byte) (content, error) {
+	if len(data) == 0 || data[0] != shardedMagic {
+		return content{slices: 1, entries: len(data) / 16, shards: [][]byte{data}}, nil
+	}
+	data = data[1:]
+	isValid := true
+	number := func() int {
+		n, length := binary.Uvarint(data)
+		if length <= 0 || n > maxBlock {
+			isValid = false
+			return 0
+		}
+		data = data[length:]
+		return int(n)
+	}
+	c := content{slices: number(), entries: number()}
+	shards := number()
+	if shards != 1 && shards != shardCount {
+		return c, errHeader
+	}
+	for range shards {
+		length := number()
+		if !isValid || length > len(data) {
+			return c, errHeader
+		}
+		c.shards, data = append(c.shards, data[:length]), data[length:]
+	}
+	return c, nil
+}
+
+// A selection says which entries of blocks are added up.
+type selection struct {
+	hasShard func(shard int) bool
+	// hasEntry is nil if only the totals of rules are wanted.
+	hasEntry func(key string, r usage.Rule) bool
+	capacity usage.Capacity
+}
+
+// sum adds up blocks one shard at a time, which bounds the memory that it needs beyond its result.
+// It reports whether entries were dropped. With an error, the sums lack the shards that it is about.
+func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err error) {
+	add := func(to *usage.Total, shard []byte) {
+		s, failed := decode(shard, sel.hasEntry, newBounds())
+		if failed != nil {
+			err = failed
+			return
+		}
+		to.Add(&s)
+	}
+	var sharded []content
+	small := usage.NewTotalFor(sel.capacity)
+	for _, b := range blocks {
+		if len(b.shards) == 1 {
+			add(small, b.shards[0])
+		} else {
+			sharded = append(sharded, b)
+		}
+	}
+	sums, dropped = small.All(), small.HasDropped()
+	if len(sharded) == 0 {
+		return sums, dropped, err
+	}
+	var wanted []int
+	for shard := range shardCount {
+		if sel.hasShard(shard) {
+			wanted = append(wanted, shard)
+		}
+	}
+	share := usage.Capacity{Addresses: sel.capacity.Addresses/len(wanted) + 1, Customers: sel.capacity.Customers/len(wanted) + 1}
+	smallShards := split(&sums)
+	sums = usage.Sums{}
+	for _, shard := range wanted {
+		total := usage.NewTotalFor(share)
+		total.Add(&smallShards[shard])
+		for _, b := range sharded {
+			add(total, b.shards[shard])
+		}
+		s := total.All()
+		sums.Join(&s)
+		sums.Rules = s.Rules
+		dropped = dropped || total.HasDropped()
+	}
+	return sums, dropped, err
+}

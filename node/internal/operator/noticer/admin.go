@@ -1,0 +1,50 @@
+package noticer
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/webhook"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+const (
+	// testMost is how long all tests may take, so that the operator gets an answer. testsAtOnce bounds the connections.
+	testMost    = 8 * time.Second
+	testsAtOnce = 32
+)
+
+// Test sends a message to each webhook of the policies, once.
+func (n *Noticer) Test(ctx context.Context) []admin.NoticeTest {
+	ctx, cancel := context.WithTimeout(ctx, testMost)
+	defer cancel()
+	var tests []admin.NoticeTest
+	var hooks []policy.Notification
+	for _, p := range n.c.Policies.All() {
+		for _, to := range p.Notify() {
+			tests = append(tests, admin.NoticeTest{Policy: p.Name, Webhook: webhook.Host(to.URL), Signed: to.SecretFile != ""})
+			hooks = append(hooks, to)
+		}
+	}
+	wait.All(len(tests), testsAtOnce, func(i int) {
+		t, began := &tests[i], time.Now()
+		m := webhook.Message{ID: fmt.Sprintf("msg_test_%016x", rand.Uint64()), Body: notices.TestBody(began, t.Policy, n.c.Self.Name)}
+		if err := n.sender.Send(ctx, hooks[i].URL, hooks[i].SecretFile, m); err != nil {
+			t.Error = err.Error()
+		}
+		t.MS = time.Since(began).Milliseconds()
+	})
+	return tests
+}
+
+// Counts returns the counters of each policy.
+func (n *Noticer) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.Counts()
+}

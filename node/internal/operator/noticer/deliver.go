@@ -1,0 +1,98 @@
+package noticer
+
+import (
+	"errors"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/webhook"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// checkSecrets warns of files that cannot be used, before the first notice needs them.
+func (n *Noticer) checkSecrets(all []*policy.Policy) {
+	for _, p := range all {
+		for _, to := range p.Notify() {
+			if to.SecretFile == "" {
+				continue
+			}
+			if _, err := webhook.Secrets(to.SecretFile); err != nil {
+				n.c.Log.Warn("cannot sign webhook events", "policy", p.Name, "webhook", webhook.Host(to.URL), "error", err,
+					"hint", "the policy's events are not sent until its secret_file is fixed")
+			}
+		}
+	}
+}
+
+// deliver sends a notice once.
+func (n *Noticer) deliver(d notices.Delivery) {
+	result, why := notices.Stranger, "no policy on this node has this webhook"
+	busy := &webhook.BusyError{}
+	if to := n.find(&d); to != nil {
+		err := n.sender.Send(n.sending, to.URL, to.SecretFile, webhook.Message{ID: d.ID.String(), Body: d.Body()})
+		switch {
+		case err == nil:
+			result = notices.Delivered
+		case err == webhook.ErrGone:
+			result, why = notices.Ended, err.Error()
+		default:
+			result, why = notices.Failed, err.Error()
+			errors.As(err, &busy)
+		}
+	}
+	n.mu.Lock()
+	givenUp, changed := n.machine.Sent(time.Now(), &d, result, busy.For)
+	n.mu.Unlock()
+	log := n.c.Log.With("policy", d.Policy, "webhook", n.hostOf(&d))
+	switch {
+	case result == notices.Ended:
+		log.Warn("webhook disabled after 410 Gone", "hint", "reload the policies (SIGHUP) to enable it again")
+	case !changed || n.sending.Err() != nil:
+	case result == notices.Failed:
+		log.Warn("webhook delivery failing", "error", why, "hint", "events are retried")
+	default:
+		log.Info("webhook delivery recovered")
+	}
+	if givenUp {
+		n.giveUp(&d, why)
+	}
+	n.stepSoon()
+}
+
+// find returns the webhook of a notice; nil: the policy has it no more, or not yet.
+func (n *Noticer) find(d *notices.Delivery) *policy.Notification {
+	for _, p := range n.c.Policies.All() {
+		if p.Name != d.Policy {
+			continue
+		}
+		for i, to := range p.Notify() {
+			if notices.TargetOf(to.URL) == d.Target {
+				return &p.Notify()[i]
+			}
+		}
+	}
+	return nil
+}
+
+// hostOf returns as much of a notice's webhook as may be shown.
+func (n *Noticer) hostOf(d *notices.Delivery) string {
+	if to := n.find(d); to != nil {
+		return webhook.Host(to.URL)
+	}
+	return "?"
+}
+
+// giveUp writes down a notice that could not be delivered.
+func (n *Noticer) giveUp(d *notices.Delivery, why string) {
+	log := n.c.Log.With("policy", d.Policy, "webhook", n.hostOf(d), "why", why)
+	if n.undelivered == nil {
+		log.Error("webhook event dropped", "key", d.Key, "at", d.Mark,
+			"hint", "set --data to keep undelivered events")
+		return
+	}
+	if err := n.undelivered.Add(time.Now(), n.hostOf(d), why, webhook.Message{ID: d.ID.String(), Body: d.Body()}); err != nil {
+		log.Error("webhook event dropped", "key", d.Key, "at", d.Mark, "error", err)
+		return
+	}
+	n.sayGivenUp.Do(func() { log.Warn("undelivered webhook events written to file", "file", n.undelivered.Path()) })
+}

@@ -1,0 +1,58 @@
+package noticer
+
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/operator/notices"
+)
+
+const (
+	// missingAfter is how long a member is dead before the webhooks hear of it. A restart takes less.
+	missingAfter = 10 * time.Second
+	// unreadyAfter is how long a node is not ready before they hear of it.
+	unreadyAfter = time.Minute
+)
+
+// missing is the cause of the fault that a member does not answer.
+const missing = "missing"
+
+// faults notices what is wrong with this node, and which members are missing. It is pure. The zero value has seen nothing.
+type faults struct {
+	live  map[string]uint64       // start IDs of members that this node has seen alive, by name
+	since map[[2]string]time.Time // when a fault was first seen, by node and cause
+}
+
+// look returns all faults that have lasted for so long that people want to know. Each names its node, the run of the node, the cause and a text.
+func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle) (list []notices.Notice) {
+	live, since := map[string]uint64{}, map[[2]string]time.Time{}
+	add := func(x notices.Notice, after time.Duration) {
+		of := [2]string{x.Key, x.Rule}
+		if since[of] = f.since[of]; since[of].IsZero() {
+			since[of] = now
+		}
+		if now.Sub(since[of]) >= after {
+			list = append(list, x)
+		}
+	}
+	for _, m := range v.Members {
+		startID, seen := f.live[m.Name]
+		switch {
+		case m.Name == v.Self:
+		case m.Live():
+			live[m.Name] = m.StartID
+		case m.State == members.Dead && seen: // it said no goodbye, and nobody has given it up
+			live[m.Name] = startID
+			add(notices.Notice{Key: m.Name, Case: startID, Rule: missing, Text: "the node stopped responding without a graceful shutdown"}, missingAfter)
+		}
+	}
+	self, _ := v.Get(v.Self)
+	for _, o := range obstacles {
+		if o.Cause != node.CauseLeaving {
+			add(notices.Notice{Key: v.Self, Case: self.StartID, Rule: string(o.Cause), Text: o.Text}, unreadyAfter)
+		}
+	}
+	f.live, f.since = live, since
+	return list
+}

@@ -1,0 +1,56 @@
+package noticer
+
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
+)
+
+// With Config.Data a node keeps on disk which notices wait and which were delivered. Without that, a cluster that is stopped whole would forget the first, and send the
+// second again.
+
+// saveNoticesEvery is how often that is written at most.
+const saveNoticesEvery = time.Second
+
+// restore reads what the node knew before it was stopped.
+func (n *Noticer) restore(path string) {
+	n.path = path
+	saved, err := notices.Read(path)
+	if err != nil {
+		aside, failed := datafile.SetAside(path, "damaged", time.Now())
+		n.c.Log.Warn("cannot read pending webhook events", "error", err, "file", aside, "renamed", failed == nil,
+			"hint", "the node starts without them and moves the file aside")
+		return
+	}
+	if saved.Format == 0 {
+		return // there is no file yet
+	}
+	n.machine.Restore(time.Now(), saved)
+	if len(saved.Waiting) > 0 {
+		n.c.Log.Info("loaded pending webhook events", "notices", len(saved.Waiting), "file", path)
+	}
+}
+
+// Saved returns what the node is to know after a restart.
+func (n *Noticer) Saved(now time.Time) notices.Saved {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.Save(now)
+}
+
+// save writes what has changed since the last time.
+func (n *Noticer) save(now time.Time, _ bool) error {
+	n.mu.Lock()
+	changes := n.machine.Changes()
+	n.mu.Unlock()
+	if changes == n.written {
+		return nil
+	}
+	saved := n.Saved(now)
+	err := saved.Write(n.path)
+	if err == nil {
+		n.written = changes
+	}
+	return err
+}

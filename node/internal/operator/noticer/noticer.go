@@ -1,0 +1,341 @@
+// Package noticer tells webhooks of what happens to keys and nodes. Package notices decides which member does what. This one has the clock, the sockets and the file.
+//
+//	sightings.go  compares the answers to checks with the marks of webhooks
+//	faults.go     notices what is wrong with nodes
+//	noticer.go    the loop: it asks other members, and looks whether keys have room again
+//	deliver.go    sends a notice, or gives it up
+//	file.go       keeps notices over a restart
+//	admin.go      what operators ask for: tests and counters
+//
+// Like package admin it stands on top of package node, which does not know of it.
+package noticer
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/policyset"
+	"github.com/stint-limiter/stint/node/internal/operator/webhook"
+	"github.com/stint-limiter/stint/node/internal/sys/saver"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+const (
+	// noticeEvery is how often the noticer looks at what was seen.
+	noticeEvery = 250 * time.Millisecond
+	// faultsEvery is how often it looks for faults.
+	faultsEvery = time.Second
+	// handOverMost is how long a node that stops waits for the answers of webhooks, and for members that take its notices. It is never more than a quarter of the
+	// time that is left: counts are more important.
+	handOverMost = 2 * time.Second
+)
+
+// A Config says for which node a Noticer works.
+type Config struct {
+	Self     notices.Member
+	Data     string // the directory for its files; "": it has none
+	Private  bool   // webhooks may have private addresses
+	Policies *policyset.Set
+	// Ending returns a sentence if the node's certificate ends soon, or "".
+	Ending func(now time.Time) string
+	Log    *slog.Logger
+}
+
+// A Node is what a Noticer needs of a node.Node.
+type Node interface {
+	transport.Checker
+	Ask(ctx context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error)
+	Obstacles() []node.Obstacle
+}
+
+// A Noticer sends the notices of one node.
+type Noticer struct {
+	c           Config
+	node        Node
+	view        func() *members.View
+	sender      *webhook.Sender
+	undelivered *webhook.Undelivered // nil: there is no directory for it
+	sayGivenUp  rate.Sometimes       // for the log, which names the file of undelivered notices
+	path        string               // of the file of notices; "": they are not saved
+	saver       *saver.Saver         // nil until start, and without a path
+	written     uint64               // the changes of the machine that are in the file; only the saver uses it
+
+	watch atomic.Pointer[Watcher]
+
+	// Only run uses these.
+	known []*policy.Policy // that watch was made of
+	seen  *members.View    // that the machine knows
+
+	mu      sync.Mutex // protects the following fields
+	machine *notices.Machine
+	faults  faults
+
+	again   chan struct{} // has a value when a step is due at once
+	tasks   sync.WaitGroup
+	sending context.Context // of tasks
+	cancel  context.CancelFunc
+	ended   chan struct{}
+	running sync.WaitGroup
+}
+
+// New reads the notices that were saved. Nothing is sent before Start.
+func New(c Config) *Noticer {
+	n := &Noticer{
+		c: c, sender: webhook.NewSender(c.Private),
+		machine:    notices.New(c.Self, rand.New(rand.NewPCG(c.Self.StartID, rand.Uint64()))),
+		sayGivenUp: rate.Sometimes{Interval: time.Minute}, again: make(chan struct{}, 1), ended: make(chan struct{}),
+	}
+	n.sending, n.cancel = context.WithCancel(context.Background())
+	if c.Data != "" {
+		n.undelivered = webhook.NewUndelivered(c.Data, c.Self.Name)
+		n.restore(notices.Path(c.Data, c.Self.Name))
+	}
+	return n
+}
+
+// Start begins to look. view has the members.
+func (n *Noticer) Start(of Node, view func() *members.View) {
+	n.node, n.view = of, view
+	n.follow()
+	n.running.Go(n.run)
+	if n.path != "" {
+		n.saver = saver.Start("notices", saveNoticesEvery, n.save, n.c.Log)
+	}
+}
+
+// Watcher returns what is to see the answers to checks. Nil: no policy has webhooks for its keys.
+func (n *Noticer) Watcher() *Watcher { return n.watch.Load() }
+
+func (n *Noticer) run() {
+	tick := time.NewTicker(noticeEvery)
+	defer tick.Stop()
+	var looked time.Time
+	for {
+		select {
+		case <-n.ended:
+			return
+		case <-tick.C:
+		case <-n.again:
+		}
+		now := time.Now()
+		n.follow()
+		if now.Sub(looked) >= faultsEvery {
+			looked = now
+			n.lookForFaults(now)
+		}
+		n.takeIn(now, n.watch.Load())
+		n.step()
+	}
+}
+
+// follow takes in which policies and members there are now.
+func (n *Noticer) follow() {
+	if all := n.c.Policies.All(); !slices.Equal(all, n.known) || n.known == nil {
+		n.known = slices.Clone(all)
+		n.takeIn(time.Now(), n.watch.Swap(newWatcher(all)))
+		n.checkSecrets(all)
+		n.mu.Lock()
+		n.machine.Reopen()
+		n.mu.Unlock()
+	}
+	v := n.view()
+	if v == n.seen {
+		return
+	}
+	n.seen = v
+	var others []notices.Member
+	for _, m := range v.Members {
+		if m.Name != v.Self && m.Live() && !m.Leaving && !m.Unreached {
+			others = append(others, notices.Member{Name: m.Name, StartID: m.StartID})
+		}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.machine.SetMembers(time.Now(), others)
+}
+
+// takeIn makes notices of what a watcher has seen.
+func (n *Noticer) takeIn(now time.Time, w *Watcher) {
+	if w == nil {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, p := range w.policies {
+		n.machine.Count(p.name, "dropped", p.dropped.Swap(0))
+	}
+	for _, s := range w.take() {
+		for _, notice := range s.notices() {
+			n.machine.Add(now, notice)
+		}
+	}
+}
+
+func (n *Noticer) lookForFaults(now time.Time) {
+	obstacles := n.node.Obstacles()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	list := n.faults.look(now, n.seen, obstacles)
+	if text := n.c.Ending(now); text != "" {
+		list = append(list, notices.Notice{Key: n.c.Self.Name, Case: n.c.Self.StartID, Rule: "certificate", Text: text})
+	}
+	for _, p := range n.known {
+		for _, to := range p.Notify() {
+			if !to.NodeFault {
+				continue
+			}
+			for _, f := range list {
+				f.Policy, f.Target, f.Mark, f.Seen = p.Name, notices.TargetOf(to.URL), policy.MarkNodeFault, now.UnixMilli()
+				f.Window, f.Until = sliding(day, now)
+				n.machine.Add(now, f)
+			}
+		}
+	}
+}
+
+// MissingSince returns when a member stopped answering, or zero.
+func (n *Noticer) MissingSince(member string) time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.faults.since[[2]string{member, missing}]
+}
+
+// step does what the machine says.
+func (n *Noticer) step() {
+	n.mu.Lock()
+	work := n.machine.Step(time.Now())
+	n.mu.Unlock()
+	for _, a := range work.Asks {
+		n.tasks.Go(func() { n.ask(a) })
+	}
+	for _, d := range work.Sends {
+		n.tasks.Go(func() { n.deliver(d) })
+	}
+	if len(work.Peeks) > 0 {
+		n.tasks.Go(func() { n.peek(work.Peeks) })
+	}
+	for _, g := range work.GivenUp {
+		n.giveUp(&g.Delivery, g.Why)
+	}
+}
+
+// stepSoon makes run call step.
+func (n *Noticer) stepSoon() {
+	select {
+	case n.again <- struct{}{}:
+	default:
+	}
+}
+
+// ask asks another member.
+func (n *Noticer) ask(a notices.Ask) {
+	reply := &notices.Reply{}
+	if err := peerjson.Asker(n.node.Ask).Ask(n.sending, a.To, peer.QueryNotices, a.Question, reply, notices.MaxValues); err != nil {
+		reply = nil
+		n.c.Log.Debug("cannot replicate webhook events", "member", a.To, "error", err)
+	}
+	n.mu.Lock()
+	n.machine.Heard(time.Now(), &a, reply)
+	n.mu.Unlock()
+	if reply != nil {
+		n.stepSoon()
+	}
+}
+
+// Answer answers another member.
+func (n *Noticer) Answer(_ peer.Member, q *notices.Question) (notices.Reply, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	reply := n.machine.Answer(time.Now(), q)
+	if len(q.Notices) > 0 {
+		n.stepSoon()
+	}
+	return reply, nil
+}
+
+// peek looks whether keys have room again.
+func (n *Noticer) peek(list []notices.Delivery) {
+	now := time.Now()
+	used, room := n.room(list)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for i := range list {
+		n.machine.Peeked(now, &list[i], used[i], room[i])
+	}
+}
+
+// room returns for each notice how much of the limit its key has used, and whether that is less than the lowest mark. It is false where nobody can say. It spends nothing.
+func (n *Noticer) room(list []notices.Delivery) (used []uint32, room []bool) {
+	r := transport.Request{Deadline: time.Now().Add(time.Second)}
+	var of []int // the notice of each check
+	for i := range list {
+		l, err := bucket.Parse(list[i].Limit)
+		if err != nil {
+			continue // the rule is blocked, or a newer release has other limits
+		}
+		of = append(of, i)
+		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{n.c.Policies.Limit(list[i].Policy, list[i].Rule, l)}})
+	}
+	n.node.Check(&r)
+	used, room = make([]uint32, len(list)), make([]bool, len(list))
+	for k, i := range of {
+		d := &r.Decisions[k]
+		used[i] = d.Limit - min(d.Remaining, d.Limit)
+		room[i] = d.By == 0 && d.Via != transport.ViaUnavailable && uint64(used[i])*100 < uint64(list[i].Below)*uint64(d.Limit)
+	}
+	return used, room
+}
+
+// Stop hands all notices to the other members. If there are none, they stay in the file until the next start.
+func (n *Noticer) Stop(leave context.Context) {
+	close(n.ended)
+	n.running.Wait()
+	n.takeIn(time.Now(), n.watch.Swap(nil))
+	most := handOverMost
+	if end, ok := leave.Deadline(); ok {
+		most = min(most, time.Until(end)/4)
+	}
+	ctx, cancel := context.WithTimeout(leave, most)
+	defer cancel()
+	n.mu.Lock()
+	n.machine.Leave(time.Now())
+	n.mu.Unlock()
+	var rest []notices.Delivery
+	wait.Until(ctx, noticeEvery/10, func() bool {
+		n.step()
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		var busy bool
+		rest, busy = n.machine.Rest()
+		return !busy
+	})
+	n.cancel()
+	n.tasks.Wait()
+	n.sender.Close()
+	if n.path == "" {
+		for _, d := range rest {
+			n.giveUp(&d, "the last node stopped")
+		}
+		return
+	}
+	n.saver.Stop(most)
+	if len(rest) > 0 {
+		n.c.Log.Info("saved pending webhook events", "notices", len(rest), "file", n.path,
+			"hint", "no other node has them; they are sent after the next start")
+	}
+}

@@ -1,0 +1,298 @@
+package noticer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/policyset"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const noticedPolicy = `
+name: shop
+attributes: { user: { header: X-User } }
+key: [user]
+rules: { all: { limits: [5/1m, 10/1d] } }
+`
+
+// StartNode starts a node alone, without policies. See node_test.go.
+var StartNode func(*testing.T) transport.Checker
+
+// lone is a node that is ready, and has nobody to ask.
+type lone struct{ transport.Checker }
+
+func (lone) Obstacles() []node.Obstacle { return nil }
+func (lone) Ask(context.Context, string, peer.QueryKind, []byte) ([]byte, error) {
+	return nil, errors.New("the node is alone")
+}
+
+// shop returns the policy, with more lines.
+func shop(t *testing.T, more string) *policyset.Set {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "shop.yaml")
+	if err := os.WriteFile(path, []byte(noticedPolicy+more), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	set, err := policyset.New([]string{path}, nil, nil, nil, false, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return set
+}
+
+// watching returns the watcher of a policy that has a webhook for these marks. A watcher sends nothing.
+func watching(t *testing.T, marks string) *Watcher {
+	t.Helper()
+	return newWatcher(shop(t, "notify: [{ url: 'http://127.0.0.1:1', at: ["+marks+"] }]").All())
+}
+
+// shopCheck returns a request of a user, as the policy makes it.
+func shopCheck(t *testing.T, user string) *transport.Request {
+	t.Helper()
+	var limits []transport.Limit
+	for _, text := range []string{"5/1m", "10/1d"} {
+		l, err := bucket.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		limits = append(limits, transport.NewLimit("shop", "all", l))
+	}
+	return &transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{{Key: []byte("user=" + user), Hits: 1, Limits: limits}}}
+}
+
+func marks(w *Watcher) (all []string) {
+	for _, s := range w.take() {
+		for _, n := range s.notices() {
+			all = append(all, n.Limit+" "+n.Mark)
+		}
+	}
+	return all
+}
+
+// A webhook hears whom a rule in the shadow would deny: once a day, however often it would.
+func TestShadowNamesItsVictims(t *testing.T) {
+	w := watching(t, "denied, would-deny")
+	now := time.Unix(1_800_000_000, 0)
+	w.now = func() time.Time { return now }
+	checker := StartNode(t)
+	victim, calm := shopCheck(t, "42"), shopCheck(t, "7")
+	for _, r := range []*transport.Request{victim, calm} {
+		for i := range r.Checks[0].Limits {
+			r.Checks[0].Limits[i].Shadow = true
+		}
+	}
+	w.Check(checker, calm)
+	ids := map[notices.ID]string{}
+	for range 20 {
+		w.Check(checker, victim)
+		now = now.Add(20 * time.Second) // so that it is noted again
+		for _, s := range w.take() {
+			for _, n := range s.notices() {
+				ids[n.ID()] = n.Key + " " + n.Limit + " " + n.Mark
+			}
+		}
+	}
+	if got := slices.Sorted(maps.Values(ids)); !slices.Equal(got, []string{"user=42 10/1d would-deny", "user=42 5/1m would-deny"}) {
+		t.Errorf("%q", got)
+	}
+}
+
+// The limit that decides hides the others, but their marks are noticed. What is below the marks, or was noted already, costs no memory.
+func TestMarksOfAllLimits(t *testing.T) {
+	w := watching(t, "30%, 90%, denied")
+	w.now = func() time.Time { return time.Unix(1_800_000_000, 0) }
+	checker := StartNode(t)
+	r := shopCheck(t, "42")
+	for i, want := range [][]string{nil, {"5/1m 30%"}, {"10/1d 30%"}, nil, {"5/1m 30%", "5/1m 90%"}, {"5/1m 30%", "5/1m 90%", "5/1m denied"}, nil} {
+		w.Check(checker, r)
+		if r.Checks[0].Each {
+			t.Fatal("the request was changed")
+		}
+		got := marks(w)
+		if len(got) != len(want) {
+			t.Fatalf("after request %d: %q, want %q", i+1, got, want)
+		}
+		for k := range want {
+			if got[k] != want[k] {
+				t.Errorf("after request %d: %q, want %q", i+1, got, want)
+			}
+		}
+	}
+	var changed asked
+	r.Decisions[0].Each = nil
+	if n := testing.AllocsPerRun(100, func() { w.look(r, &changed) }); n > 0 {
+		t.Errorf("a state that was noted takes %v allocations", n)
+	}
+	if newWatcher(shop(t, "").All()) != nil {
+		t.Error("policies without webhooks are watched")
+	}
+}
+
+// A flood of denied keys fills the list, and not the memory.
+func TestSightingsAreBounded(t *testing.T) {
+	w := watching(t, "80%, denied")
+	r := shopCheck(t, "42")
+	if w.compare(&r.Checks[0], 0, &bucket.State{}, false); len(w.take()) > 0 {
+		t.Error("a limit that was not looked at has reached a mark")
+	}
+	r.Decisions = []transport.Decision{{Outcome: bucket.Outcome{State: bucket.State{Limit: 5}}}}
+	var changed asked
+	for i := range 3 * maxSightings {
+		r.Checks[0].Key = []byte{byte(i), byte(i >> 8)}
+		w.look(r, &changed)
+	}
+	if n, dropped := len(w.take()), w.policies[0].dropped.Load(); n != maxSightings || dropped < maxSightings {
+		t.Errorf("%d are kept and %d dropped", n, dropped)
+	}
+}
+
+// A key has room again when it has used less than the lowest mark.
+func TestRoomAgain(t *testing.T) {
+	n := &Noticer{c: Config{Policies: shop(t, "")}, node: lone{StartNode(t)}}
+	for range 4 {
+		n.node.Check(shopCheck(t, "42"))
+	}
+	list := []notices.Delivery{{Notice: notices.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 80}}, {Notice: notices.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 90}}}
+	if used, room := n.room(list); used[1] != 4 || room[0] || !room[1] {
+		t.Errorf("with 4 of 5 used: %v, %v", used, room)
+	}
+	for _, limit := range []string{transport.Blocked, "5/1m of_a_later_release"} {
+		if _, room := n.room([]notices.Delivery{{Notice: notices.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); room[0] {
+			t.Errorf("there is room under the limit %q", limit)
+		}
+	}
+}
+
+func TestWindowsOfNotices(t *testing.T) {
+	at := time.Date(2026, 12, 19, 10, 20, 30, 0, time.UTC) // a Saturday
+	for text, want := range map[string]time.Time{
+		"5/1h":                 at.Add(time.Hour),
+		"5/1s":                 at.Add(time.Minute),
+		"5/1s fixed_window":    at.Add(time.Minute),
+		"5/1h fixed_window":    time.Date(2026, 12, 19, 11, 0, 0, 0, time.UTC),
+		"5/1w fixed_window":    time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC),
+		"5/month fixed_window": time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC),
+		"5/1m token_bucket":    at.Add(time.Minute),
+	} {
+		l, err := bucket.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		number, until := windowOf(l, at)
+		if !time.UnixMilli(until).Equal(want) {
+			t.Errorf("%s: until %v, want %v", text, time.UnixMilli(until).UTC(), want)
+		}
+		if next, _ := windowOf(l, want); next != number+1 {
+			t.Errorf("%s: window %d is followed by %d", text, number, next)
+		}
+	}
+}
+
+// A member that dies is missed after a while. One that says goodbye, that is back, or that was dead before this node came, is not.
+func TestFaults(t *testing.T) {
+	var f faults
+	now := time.Unix(1, 0)
+	view := func(states ...members.State) *members.View {
+		v := &members.View{Self: "a", Members: []members.Member{{Name: "a", StartID: 1}}}
+		for i, s := range states {
+			v.Members = append(v.Members, members.Member{Name: string(rune('b' + i)), StartID: uint64(10 + i), State: s})
+		}
+		return v
+	}
+	look := func(after time.Duration, v *members.View, obstacles ...node.Obstacle) (found string) {
+		now = now.Add(after)
+		for _, x := range f.look(now, v, obstacles) {
+			found += x.Key + " " + x.Rule + ";"
+		}
+		return found
+	}
+	look(0, view(members.Alive, members.Alive, members.Dead))
+	dead := view(members.Dead, members.Left, members.Dead)
+	if got := look(time.Second, dead) + look(missingAfter-time.Second, dead); got != "" {
+		t.Errorf("too early: %s", got)
+	}
+	if got := look(time.Second, dead); got != "b missing;" {
+		t.Errorf("found %q", got)
+	}
+	if got := look(time.Second, view(members.Alive)); got != "" {
+		t.Errorf("a member is back: %s", got)
+	}
+	if got := look(time.Second, dead) + look(missingAfter, &members.View{Self: "a"}); got != "" || len(f.live)+len(f.since) != 0 {
+		t.Errorf("a member that nobody lists any more is missing for ever: %q, %v", got, f)
+	}
+	seeds, leaving := node.Obstacle{Cause: node.CauseSeeds, Text: "x"}, node.Obstacle{Cause: node.CauseLeaving, Text: "y"}
+	look(0, view(members.Alive), seeds, leaving)
+	if got := look(unreadyAfter, view(members.Alive), seeds, leaving); got != "a seeds;" {
+		t.Errorf("not ready: %q", got)
+	}
+}
+
+// A webhook hears of a node that is missing.
+func TestNoticeOfAFault(t *testing.T) {
+	got := make(chan string, 10)
+	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		got <- string(body)
+	}))
+	defer hook.Close()
+	policies := shop(t, fmt.Sprintf("notify: [{ url: %q, at: node-fault }]", hook.URL))
+	n := New(Config{Self: notices.Member{Name: "a", StartID: 1}, Private: true, Policies: policies, Ending: func(time.Time) string { return "" }, Log: slog.New(slog.DiscardHandler)})
+	n.faults = faults{live: map[string]uint64{"b": 7}, since: map[[2]string]time.Time{{"b", missing}: time.Now().Add(-missingAfter)}}
+	view := &members.View{Self: "a", Members: []members.Member{{Name: "a"}, {Name: "b", StartID: 7, State: members.Dead}}}
+	n.Start(lone{StartNode(t)}, func() *members.View { return view })
+	defer n.Stop(t.Context())
+	select {
+	case body := <-got:
+		if !strings.Contains(body, `"type":"node.fault"`) || !strings.Contains(body, `"node":"b","cause":"missing"`) {
+			t.Errorf("the webhook got %s", body)
+		}
+	case <-time.After(time.Minute):
+		t.Error("the webhook got nothing")
+	}
+}
+
+// Two policies count one key: by a block, or by shared rules. The webhooks of each hear of it.
+func TestEachPolicyHearsOfAKey(t *testing.T) {
+	var files []policy.File
+	for _, name := range []string{"shop", "web"} {
+		files = append(files, policy.File{Name: name + ".yaml", Src: []byte("name: " + name + "\nkey: ip\nrules: { all: { limits: 5/1m, shared: true } }\nnotify: [{ url: 'http://127.0.0.1:1', at: [denied, blocked] }]")})
+	}
+	policies, problems := policy.ParseAll(time.Now(), files)
+	if problems.Err() {
+		t.Fatal(problems)
+	}
+	w := newWatcher(policies)
+	w.now = func() time.Time { return time.Unix(1_800_000_000, 0) }
+	for _, p := range policies {
+		c := p.Peeks()[0]
+		c.Key = []byte("ip=192.0.2.1")
+		w.Blocked(&c, c.Key, &steering.Record{Stamp: 7})
+		w.compare(&c, 0, &bucket.State{Limit: 5}, true)
+	}
+	if got, want := marks(w), []string{" blocked", "5/1m denied", " blocked", "5/1m denied"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

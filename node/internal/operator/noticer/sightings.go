@@ -1,0 +1,282 @@
+package noticer
+
+import (
+	"hash/maphash"
+	"math/bits"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// Each answer is compared with the marks of the policies' webhooks. This is on the way of each check, so it only notes what may need a notice. The rest is done
+// by the noticer, a few times a second.
+
+const (
+	maxSightings = 2000 // between two looks of the noticer
+	// sightEvery is how often the same state of a key is noted again. The notice may have been lost with a node.
+	sightEvery = 10 * time.Second
+	// recentSightings is the size of the table that knows what was noted already.
+	recentSightings = 1 << 14
+	// shortest is the shortest window for notices. A key that is always over a limit of 10/1s would get one each second.
+	shortest = time.Minute
+	day      = 24 * time.Hour
+)
+
+// A Watcher compares answers with the marks of some policies. It does not change, except for what it has noted.
+type Watcher struct {
+	policies []watched
+	percent  bool // a policy has a mark such as 80%
+	now      func() time.Time
+	seed     maphash.Seed
+	recent   [recentSightings]atomic.Uint64
+
+	full atomic.Bool
+	mu   sync.Mutex // protects seen
+	seen []sighting
+}
+
+// watched is a policy with webhooks for its keys.
+type watched struct {
+	name    string
+	salt    uint64 // makes what is noted of a key differ by policy
+	to      []policy.Notification
+	percent []int // of all webhooks, sorted
+	denied  bool
+	shadow  bool // a webhook wants to know whom a rule in the shadow would deny
+	blocked bool
+	dropped *atomic.Uint64 // sightings that found no room
+}
+
+// A sighting is a state of a key that may need notices.
+type sighting struct {
+	policy         *watched
+	notices.Notice // what all of them say
+	limit          bucket.Limit
+	denied, shadow bool
+	block          uint64 // the stamp of the operator's block; 0: none
+}
+
+// newWatcher returns nil if no policy has webhooks for its keys.
+func newWatcher(policies []*policy.Policy) *Watcher {
+	var watch []watched
+	percent := false
+	for _, p := range policies {
+		of := watched{name: p.Name, salt: rand.Uint64(), to: p.Notify(), dropped: new(atomic.Uint64)}
+		for _, to := range of.to {
+			of.percent = append(of.percent, to.Percent...)
+			of.denied, of.shadow, of.blocked = of.denied || to.Denied, of.shadow || to.WouldDeny, of.blocked || to.Blocked
+		}
+		slices.Sort(of.percent)
+		if len(of.percent) > 0 || of.denied || of.shadow || of.blocked {
+			percent = percent || len(of.percent) > 0
+			watch = append(watch, of)
+		}
+	}
+	if len(watch) == 0 {
+		return nil
+	}
+	return &Watcher{policies: watch, percent: percent, now: time.Now, seed: maphash.MakeSeed()}
+}
+
+func (w *Watcher) find(policy string) *watched {
+	for i := range w.policies {
+		if w.policies[i].name == policy {
+			return &w.policies[i]
+		}
+	}
+	return nil
+}
+
+// Check has a request decided, and compares the answers with the marks.
+func (w *Watcher) Check(by transport.Checker, r *transport.Request) {
+	var changed asked
+	if w.percent {
+		changed = w.askEach(r.Checks)
+	}
+	by.Check(r)
+	w.look(r, &changed)
+}
+
+// Look compares the answers of a request that is decided already.
+func (w *Watcher) Look(r *transport.Request) { w.look(r, &asked{}) }
+
+// asked has a bit for each check of a request.
+type asked [(transport.MaxChecks + 63) / 64]uint64
+
+// askEach asks for the states of all limits where a policy has a mark such as 80%. The state of the deciding limit is not enough: of 100/1m and 5000/1d
+// that is nearly always the first.
+func (w *Watcher) askEach(checks []transport.Check) (changed asked) {
+	for i := range checks[:min(len(checks), transport.MaxChecks)] {
+		c := &checks[i]
+		if len(c.Limits) < 2 || c.Each || c.Hits <= 0 {
+			continue
+		}
+		for k := range c.Limits {
+			if p := w.find(c.Limits[k].Policy); p != nil && len(p.percent) > 0 {
+				c.Each = true
+				changed[i/64] |= 1 << (i % 64)
+				break
+			}
+		}
+	}
+	return changed
+}
+
+// look compares the answers of a request with the marks. changed is what askEach has returned; the checks are then as they were.
+func (w *Watcher) look(r *transport.Request, changed *asked) {
+	for i := range r.Decisions[:min(len(r.Checks), len(r.Decisions))] {
+		c, d := &r.Checks[i], &r.Decisions[i]
+		if i < transport.MaxChecks && changed[i/64]&(1<<(i%64)) != 0 {
+			c.Each = false
+		}
+		if c.Hits <= 0 || r.Waits && !d.Allowed || c.Caller > 0 || r.Undo && c.Op == bucket.Ask {
+			continue
+		}
+		for shadowed := d.Shadowed; shadowed != 0; shadowed &= shadowed - 1 {
+			w.shadowed(c, &c.Limits[bits.TrailingZeros64(shadowed)])
+		}
+		if d.By < 0 || d.By >= len(c.Limits) || d.Via == transport.ViaUnavailable || d.Via == transport.ViaFull {
+			continue
+		}
+		if len(d.Each) != len(c.Limits) {
+			w.compare(c, d.By, &d.State, !d.Allowed)
+			continue
+		}
+		for k := range d.Each {
+			w.compare(c, k, &d.Each[k], !d.Allowed && k == d.By)
+		}
+	}
+}
+
+// compare notes the state of one limit if it has reached a mark.
+func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied bool) {
+	l := &c.Limits[limit]
+	p := w.find(l.Policy)
+	if p == nil || l.Shadow || s.Limit == 0 { // 0: the side of a split cluster has no share of another limit, and so looked at none
+		return
+	}
+	used := s.Limit - min(s.Remaining, s.Limit)
+	reached := 0 // how many marks
+	for reached < len(p.percent) && uint64(used)*100 >= uint64(p.percent[reached])*uint64(s.Limit) {
+		reached++
+	}
+	if denied = denied && p.denied; denied {
+		reached += 100
+	}
+	if reached > 0 {
+		w.note(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, sighting{policy: p, limit: l.Limit, denied: denied, Notice: notices.Notice{Limit: l.Text, Most: s.Limit, Used: used}})
+	}
+}
+
+// shadowed notes that a limit in the shadow would have denied a check.
+func (w *Watcher) shadowed(c *transport.Check, l *transport.Limit) {
+	if p := w.find(l.Policy); p != nil && p.shadow {
+		w.note(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, sighting{policy: p, shadow: true, Notice: notices.Notice{Limit: l.Text}})
+	}
+}
+
+// Blocked notes that an operator's block has denied a check.
+func (w *Watcher) Blocked(c *transport.Check, key []byte, b *steering.Record) {
+	for k := range c.Limits {
+		l := &c.Limits[k]
+		if k > 0 && c.Limits[k-1].Policy == l.Policy {
+			continue
+		}
+		if p := w.find(l.Policy); p != nil && p.blocked {
+			w.note(key, uint64(b.Stamp), l.Rule, sighting{policy: p, block: uint64(b.Stamp)})
+		}
+	}
+}
+
+// note keeps a sighting of a key, unless the same state was noted in the last seconds. If there is no room, it is dropped.
+func (w *Watcher) note(key []byte, state uint64, rule string, s sighting) {
+	now := w.now()
+	h := maphash.Bytes(w.seed, key) ^ s.policy.salt ^ state*0x9e3779b97f4a7c15
+	known := &w.recent[h%recentSightings]
+	tag := h + uint64(now.Unix())/uint64(sightEvery/time.Second)*0xbf58476d1ce4e5b9
+	if known.Load() == tag {
+		return
+	}
+	known.Store(tag)
+	if w.full.Load() {
+		s.policy.dropped.Add(1)
+		return
+	}
+	s.Policy, s.Rule, s.Key, s.Seen = s.policy.name, rule, string(key), now.UnixMilli()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.seen = append(w.seen, s); len(w.seen) >= maxSightings {
+		w.full.Store(true)
+	}
+}
+
+// take returns what was noted since the last call.
+func (w *Watcher) take() []sighting {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	seen := w.seen
+	w.seen = nil
+	w.full.Store(false)
+	return seen
+}
+
+// notices returns the notices that a sighting needs.
+func (s *sighting) notices() (list []notices.Notice) {
+	at := time.UnixMilli(s.Seen)
+	for _, to := range s.policy.to {
+		n := s.Notice
+		n.Target, n.Case = notices.TargetOf(to.URL), s.block
+		add := func(mark string) {
+			n.Mark = mark
+			list = append(list, n)
+		}
+		if s.block != 0 || s.shadow {
+			n.Window, n.Until = sliding(day, at)
+			if s.shadow && to.WouldDeny {
+				add(policy.MarkWouldDeny)
+			}
+			if s.block != 0 && to.Blocked {
+				add(policy.MarkBlocked)
+			}
+			continue
+		}
+		if n.Window, n.Until = windowOf(s.limit, at); to.Recovered {
+			n.Below = 100
+			if len(to.Percent) > 0 {
+				n.Below = to.Percent[0]
+			}
+		}
+		for _, p := range to.Percent {
+			if uint64(s.Used)*100 >= uint64(p)*uint64(s.Most) {
+				add(strconv.Itoa(p) + "%")
+			}
+		}
+		if s.denied && to.Denied {
+			add(policy.MarkDenied)
+		}
+	}
+	return list
+}
+
+// windowOf returns the number of the limit's window, and until when there is one notice.
+func windowOf(l bucket.Limit, at time.Time) (number, until int64) {
+	if l.Algorithm == bucket.FixedWindow && l.Window.Longest() >= shortest {
+		number, end := l.Aligned(at)
+		return number, end.UnixMilli()
+	}
+	return sliding(max(l.Window.Longest(), shortest), at)
+}
+
+// sliding is windowOf for a window that begins with the notice.
+func sliding(window time.Duration, at time.Time) (number, until int64) {
+	return at.UnixMilli() / window.Milliseconds(), at.Add(window).UnixMilli()
+}

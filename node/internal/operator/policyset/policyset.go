@@ -1,0 +1,207 @@
+// Package policyset has the policies in force on a node.
+package policyset
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// A Set is the policies in force: those that an operator has pushed to all nodes, or else those of the node's own files. Doors ask for them once a request; a
+// change swaps them whole.
+type Set struct {
+	paths   []string
+	hashKey []byte
+	log     *slog.Logger
+	// override gives checks the limits that operators have set for their keys.
+	override func(*transport.Check)
+	// blocks has the callers that operators have blocked. It may be nil.
+	blocks policy.Blocks
+	// seesAnswers says that the node has a door that sees the API's answers.
+	seesAnswers bool
+
+	now                   atomic.Pointer[[]*policy.Policy]
+	failed                atomic.Bool
+	ownBytes, pushedBytes atomic.Int64
+	state                 atomic.Pointer[steering.Running]
+
+	mu     sync.Mutex                // protects the following fields, and changes of now and state
+	budget Budget                    // nil: memory is not limited
+	own    []*policy.Policy          // of the node's files
+	pushed *steering.Record          // nil: the node's own files are to be in force
+	told   func([]peer.PolicyDigest) // the node's; nil: there is none yet
+}
+
+// A PolicyError says that policy files have mistakes.
+type PolicyError struct{ Problems policy.Problems }
+
+// mistakesNamed bounds the mistakes in an error. One mistake often causes others.
+const mistakesNamed = 3
+
+func (e *PolicyError) Error() string {
+	var texts []string
+	for _, p := range e.Problems[:min(len(e.Problems), mistakesNamed)] {
+		texts = append(texts, fmt.Sprintf("%s:%d:%d: %s", p.File, p.Line, p.Col, p.Message))
+	}
+	if more := len(e.Problems) - len(texts); more > 0 {
+		texts = append(texts, fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// New reads the policy files that a node is started with. A mistake in any refuses the start. Warnings are logged.
+func New(paths []string, hashKey []byte, override func(*transport.Check), blocks policy.Blocks, seesAnswers bool, log *slog.Logger) (*Set, error) {
+	s := &Set{paths: paths, hashKey: hashKey, override: override, blocks: blocks, seesAnswers: seesAnswers, log: log}
+	policies, problems := s.load()
+	if problems.Err() {
+		return nil, &PolicyError{problems.Of(policy.Error)}
+	}
+	s.setOwn(policies)
+	s.use(policies, 0)
+	return s, nil
+}
+
+// load reads the node's own files.
+func (s *Set) load() ([]*policy.Policy, policy.Problems) {
+	files, unread := policy.ReadFiles(s.paths...)
+	policies, problems := s.read(files, 0)
+	problems = append(unread, problems...)
+	if !problems.Err() {
+		if err := s.admit(bytesOf(policies) - bytesOf(s.own)); err != nil {
+			problems = append(problems, policy.Problem{File: files[0].Name, Message: err.Error()})
+		}
+	}
+	for _, p := range problems.Of(policy.Warning) {
+		s.log.Warn("policy", "file", p.File, "line", p.Line, "warning", p.Message, "hint", p.Hint)
+	}
+	return policies, problems
+}
+
+// Reload reads the files again. Where they have a mistake, every one is logged and the old policies stay in force. Pushed policies stay in force too.
+func (s *Set) Reload() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	policies, problems := s.load()
+	s.failed.Store(problems.Err())
+	for _, p := range problems.Of(policy.Error) {
+		s.log.Error("policy reload failed, keeping the active policies", "file", p.File, "line", p.Line, "column", p.Col, "error", p.Message, "hint", p.Hint)
+	}
+	if !problems.Err() {
+		s.setOwn(policies)
+	}
+	if s.pushed != nil || !problems.Err() {
+		s.apply() // what kept this node from using pushed ones may be repaired
+	}
+}
+
+// Failed reports whether the last Reload was refused.
+func (s *Set) Failed() bool { return s.failed.Load() }
+
+// Follow applies what operators have said last about all policies. latest returns that; it may be nil.
+func (s *Set) Follow(latest func() *steering.Record) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := latest() // under the lock, so that an earlier record never replaces a later one
+	if r != nil && r.Removed {
+		r = nil
+	}
+	if r == s.pushed {
+		return
+	}
+	s.pushed = r
+	s.apply()
+}
+
+// apply puts the policies in force that are to be. If the node cannot use pushed ones, it goes on with those that it has. s.mu is locked.
+func (s *Set) apply() {
+	if s.pushed == nil {
+		s.use(s.own, 0)
+		s.log.Info("local policies are active", "policies", s.Names())
+		return
+	}
+	policies, err := s.readPushed(s.pushed.Files, 0)
+	if err != nil {
+		was := s.Running()
+		was.Refused = fmt.Sprintf("push %d: %v", s.pushed.Push, err)
+		s.state.Store(&was)
+		s.log.Error("cannot apply pushed policies", "push", s.pushed.Push, "error", err, "policies", s.Names(),
+			"hint", "the previous policies stay active")
+		return
+	}
+	s.use(policies, s.pushed.Push)
+	s.log.Info("pushed policies are active", "push", s.pushed.Push, "policies", s.Names(),
+		"hint", "they replace this node's policy files; see stint policy pushed")
+}
+
+// use puts policies in force. push is their number, or 0 for those of the node's own files.
+func (s *Set) use(policies []*policy.Policy, push int64) {
+	s.now.Store(&policies)
+	if push > 0 {
+		s.pushedBytes.Store(bytesOf(policies))
+	} else {
+		s.pushedBytes.Store(0)
+	}
+	s.state.Store(&steering.Running{Push: push})
+	for _, p := range policies {
+		for _, t := range p.Tables() {
+			s.log.Info("table loaded", "policy", p.Name, "table", t.Name, "file", t.File, "rows", t.Rows)
+		}
+		if texts := p.WithoutAnswers(); len(texts) > 0 && !s.seesAnswers {
+			s.log.Info("rules depend on API responses", "policy", p.Name, "rules", strings.Join(texts, ". "),
+				"hint", "they need an integration that sees responses, such as stint proxy or the Go middleware; the rules attribute says what /v1/auth and /v1/check do instead")
+		}
+	}
+	if s.told != nil {
+		s.told(s.digests())
+	}
+}
+
+// Running says which policies are in force.
+func (s *Set) Running() steering.Running { return *s.state.Load() }
+
+// Tell tells the node which policies are in force, now and after each change, for the members to compare.
+func (s *Set) Tell(node func([]peer.PolicyDigest)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.told = node
+	node(s.digests())
+}
+
+func (s *Set) digests() []peer.PolicyDigest {
+	var list []peer.PolicyDigest
+	for _, p := range s.All() {
+		list = append(list, peer.PolicyDigest{Name: p.Name, Digest: p.Digest()})
+	}
+	return list
+}
+
+// All returns the policies in force.
+func (s *Set) All() []*policy.Policy { return *s.now.Load() }
+
+// Limit returns a limit that counts on the line of a policy's rule.
+func (s *Set) Limit(policyName, rule string, of bucket.Limit) transport.Limit {
+	l := transport.NewLimit(policyName, rule, of)
+	for _, p := range s.All() {
+		if p.Name == policyName && p.Shares(rule) {
+			l.Share()
+		}
+	}
+	return l
+}
+
+// Names returns the names of the policies in force.
+func (s *Set) Names() []string {
+	names := []string{}
+	for _, p := range s.All() {
+		names = append(names, p.Name)
+	}
+	return names
+}

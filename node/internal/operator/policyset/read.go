@@ -1,0 +1,125 @@
+package policyset
+
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// This file reads policies within the node's memory budget. Set.mu is locked meanwhile, so only one
+// new version is in memory beside the active one.
+
+// A Budget limits the memory of policies.
+type Budget interface {
+	// LoadRoom returns how many bytes reading may take for a moment.
+	LoadRoom() int64
+	// Admit returns an error if so many more bytes cannot be kept.
+	Admit(bytes int64) error
+	// CountRefusal records that reading needed more than LoadRoom.
+	CountRefusal()
+}
+
+// SetBudget limits all policies that are read from now on.
+func (s *Set) SetBudget(b Budget) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.budget = b
+}
+
+// Bytes estimates the memory of the local and the pushed policies.
+func (s *Set) Bytes() int64 { return s.ownBytes.Load() + s.pushedBytes.Load() }
+
+func bytesOf(policies []*policy.Policy) (bytes int64) {
+	for _, p := range policies {
+		bytes += p.Bytes()
+	}
+	return bytes
+}
+
+func (s *Set) setOwn(policies []*policy.Policy) {
+	s.own = policies
+	s.ownBytes.Store(bytesOf(policies))
+}
+
+func (s *Set) admit(bytes int64) error {
+	if s.budget == nil {
+		return nil
+	}
+	return s.budget.Admit(bytes)
+}
+
+// recordBytes estimates the memory of a record, which has its files both as text and encoded.
+func recordBytes(files steering.Files) int64 { return 2 * int64(files.Size()) }
+
+// loader returns a loader that leaves so many bytes of the budget untouched.
+func (s *Set) loader(reserved int64) *policy.Loader {
+	if s.budget == nil {
+		return &policy.Loader{}
+	}
+	return &policy.Loader{MaxBytes: max(s.budget.LoadRoom()-reserved, 1), Refused: s.budget.CountRefusal}
+}
+
+// read makes policies that this node can apply, from its own files or from pushed ones.
+func (s *Set) read(files []policy.File, reserved int64) ([]*policy.Policy, policy.Problems) {
+	policies, problems := s.loader(reserved).ParseAll(time.Now(), files)
+	for _, p := range policies {
+		p.SetHashKey(s.hashKey)
+		p.SetOverrides(s.override)
+		if s.blocks != nil {
+			p.SetBlocks(s.blocks)
+		}
+	}
+	return policies, problems
+}
+
+func policyFiles(files []steering.File) (list []policy.File) {
+	for _, f := range files {
+		list = append(list, policy.File{Name: f.Name, Src: f.Text})
+	}
+	return list
+}
+
+// readPushed is read for pushed files.
+func (s *Set) readPushed(files []steering.File, reserved int64) ([]*policy.Policy, error) {
+	policies, problems := s.read(policyFiles(files), reserved)
+	if problems.Err() {
+		return nil, &PolicyError{problems.Of(policy.Error)}
+	}
+	return policies, nil
+}
+
+// Try returns an error if this node could not apply the files.
+func (s *Set) Try(files []steering.File) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	policies, err := s.readPushed(files, recordBytes(files))
+	if err != nil {
+		return err
+	}
+	return s.admitPush(policies, files)
+}
+
+// admitPush returns an error if a push does not fit in the place of the active one.
+func (s *Set) admitPush(policies []*policy.Policy, files steering.Files) error {
+	growth := bytesOf(policies) + recordBytes(files)
+	if s.pushed != nil {
+		growth -= s.pushedBytes.Load() + recordBytes(s.pushed.Files)
+	}
+	return s.admit(growth)
+}
+
+// HashSecrets is like Try, and also returns the files with hashes in the place of the secrets in
+// their tables. inClear names the columns where that is not possible.
+func (s *Set) HashSecrets(files []steering.File) (hashed []steering.File, inClear []string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	result, problems := s.loader(recordBytes(files)).HashSecrets(time.Now(), policyFiles(files), s.hashKey)
+	if problems.Err() {
+		return nil, nil, &PolicyError{problems.Of(policy.Error)}
+	}
+	for _, f := range result.Files {
+		hashed = append(hashed, steering.File{Name: f.Name, Text: f.Src})
+	}
+	return hashed, result.InClear, s.admitPush(result.Policies, hashed)
+}

@@ -1,0 +1,168 @@
+package steering
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
+)
+
+// The table on disk: a head and then the records, each a line of JSON as it came. Later changes
+// may follow the records that the head counts.
+
+// A diskHead is the first line.
+type diskHead struct {
+	Format  int   `json:"stint_steering"` // 1
+	SavedMS int64 `json:"saved_ms"`
+	Records int   `json:"records"`
+}
+
+// Path returns the name of a node's file in a directory.
+func Path(dir, node string) string { return filepath.Join(dir, node+".steering") }
+
+// A journal has the records that have changed since the file was written.
+type journal struct {
+	// room is how many more records may be appended. With 0, the next save rewrites the file.
+	room    int
+	pending []json.RawMessage
+	// appended reports that the file has records beyond the count in its head.
+	appended bool
+}
+
+// leastToAppend is the size of a table below which its file is always rewritten.
+const leastToAppend = 1000
+
+func (j *journal) add(e *entry) {
+	if j.room == 0 || e.Kind == Policies { // the previous push should leave the disk
+		j.room, j.pending = 0, nil
+		return
+	}
+	j.room--
+	j.pending = append(j.pending, e.raw)
+}
+
+// Save writes all records. Only one goroutine at a time may call Save or SaveChanges.
+func (t *Table) Save(path string, now time.Time) error {
+	t.mu.Lock()
+	records := t.rawRecords()
+	t.journal = journal{}
+	if len(records) >= leastToAppend {
+		t.journal.room = len(records) / 4
+	}
+	t.mu.Unlock()
+	err := datafile.Replace(path, func(w io.Writer) error {
+		if err := json.NewEncoder(w).Encode(diskHead{1, now.UnixMilli(), len(records)}); err != nil {
+			return err
+		}
+		return writeLines(w, records)
+	})
+	if err != nil {
+		t.mu.Lock()
+		t.journal = journal{}
+		t.mu.Unlock()
+	}
+	return err
+}
+
+// rawRecords returns all records as they came. t.mu is locked.
+func (t *Table) rawRecords() []json.RawMessage {
+	list := make([]json.RawMessage, 0, len(t.all))
+	for _, e := range t.all {
+		list = append(list, e.raw)
+	}
+	return list
+}
+
+// SaveChanges appends the changed records to the file of a large table. If that is not possible,
+// it rewrites the file and returns true.
+func (t *Table) SaveChanges(path string, now time.Time) (rewritten bool, err error) {
+	t.mu.Lock()
+	changes := t.journal
+	t.journal.pending, t.journal.appended = nil, true
+	t.mu.Unlock()
+	if changes.room > 0 && appendLines(path, changes.pending) == nil {
+		return false, nil
+	}
+	return true, t.Save(path, now)
+}
+
+// HasAppended reports whether the file has appended records. Older releases do not read those.
+func (t *Table) HasAppended() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.journal.appended
+}
+
+func appendLines(path string, records []json.RawMessage) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(f)
+	return errors.Join(writeLines(w, records), w.Flush(), f.Sync(), f.Close())
+}
+
+func writeLines(w io.Writer, records []json.RawMessage) error {
+	for _, raw := range records {
+		if _, err := w.Write(raw); err != nil {
+			return err
+		}
+		if _, err := io.WriteString(w, "\n"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Load takes in what Save has written, and returns how many records that were. Without a file there are none.
+//
+// It takes in nothing of a file older than 90 days, and returns its records. Members may have forgotten by then which of them an operator has removed
+// since. They are for Merge if no member has run in the meantime.
+func (t *Table) Load(path string, now time.Time) (n int, old []json.RawMessage, err error) {
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil, nil
+	}
+	if err != nil {
+		return 0, nil, err
+	}
+	defer f.Close()
+	d := json.NewDecoder(f)
+	var head diskHead
+	if err := d.Decode(&head); err != nil || head.Format != 1 {
+		return 0, nil, fmt.Errorf("read overrides and blocks from %s: unrecognized format, possibly from a newer release (%v)", path, err)
+	}
+	var records []json.RawMessage
+	for range head.Records {
+		var raw json.RawMessage
+		if err := d.Decode(&raw); err != nil {
+			return 0, nil, fmt.Errorf("read overrides and blocks from %s: after %d of %d records: %w", path, len(records), head.Records, err)
+		}
+		records = append(records, raw)
+	}
+	for {
+		var raw json.RawMessage
+		if d.Decode(&raw) != nil { // a crash can cut off the last change
+			break
+		}
+		records = append(records, raw)
+	}
+	if now.Sub(time.UnixMilli(head.SavedMS)) > keepReplaced {
+		return 0, records, nil
+	}
+	for batch := range slices.Chunk(records, 1000) { // Merge copies what it returns
+		news, bad := t.Merge(now, batch)
+		n += len(news)
+		err = cmp.Or(err, bad)
+	}
+	return n, nil, err
+}

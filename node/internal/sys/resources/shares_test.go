@@ -1,0 +1,144 @@
+package resources
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+var (
+	everyPort = &Config{Open: func(string) bool { return true }}
+	fewPorts  = &Config{Open: func(port string) bool { return port != GRPC && port != RESP && port != API }}
+)
+
+func TestPlan(t *testing.T) {
+	for _, x := range []struct {
+		memory, files int64
+		c             *Config
+		want          string
+	}{
+		{256 << 20, 1 << 20, fewPorts, "checks connections 1000, checks messages 20 MiB, peers connections 256, peers messages 24 MiB, gossip connections 32, gossip messages 4 MiB, admin connections 128, admin requests 16, admin messages 7 MiB, lines 776191"},
+		{1 << 30, 1 << 20, fewPorts, "checks connections 5003, checks messages 44 MiB, peers connections 683, peers messages 46 MiB, gossip connections 49, gossip messages 10 MiB, admin connections 199, admin requests 42, admin messages 20 MiB, lines 5316085"},
+		{1 << 30, 1 << 20, everyPort, "checks connections 1355, checks messages 22 MiB, peers connections 293, peers messages 25 MiB, gossip connections 33, gossip messages 4 MiB, admin connections 134, admin requests 18, admin messages 8 MiB, grpc connections 465, grpc requests 648, grpc messages 10 MiB, resp connections 526, api connections 1862, api requests 931, api messages 31 MiB, lines 5315235"},
+		{0, 0, fewPorts, "checks connections 8192, checks messages 64 MiB, peers connections 1024, peers messages 64 MiB, gossip connections 64, gossip messages 16 MiB, admin connections 256, admin requests 64, admin messages 32 MiB, lines 8388608"},
+		{0, 1024, fewPorts, "checks connections 632, checks messages 64 MiB, peers connections 161, peers messages 64 MiB, gossip connections 20, gossip messages 16 MiB, admin connections 80, admin requests 64, admin messages 32 MiB, lines 8388608"},
+		{0, 1024, everyPort, "checks connections 449, checks messages 64 MiB, peers connections 115, peers messages 64 MiB, gossip connections 14, gossip messages 16 MiB, admin connections 57, admin requests 64, admin messages 32 MiB, grpc connections 28, grpc requests 8192, grpc messages 64 MiB, resp connections 57, api connections 115, api requests 57, api messages 256 MiB, lines 8388608"},
+		{100 << 20, 100, everyPort, "checks connections 25, checks messages 4 MiB, peers connections 6, peers messages 5 MiB, gossip connections 1, gossip messages 0 MiB, admin connections 3, admin requests 3, admin messages 1 MiB, grpc connections 1, grpc requests 56, grpc messages 1 MiB, resp connections 3, api connections 6, api requests 3, api messages 4 MiB, lines 181485"},
+	} {
+		got := show(planFor(x.memory, x.files, x.c))
+		if got != x.want {
+			t.Errorf("%d MiB, %d files:\n%s\nwant\n%s", x.memory>>20, x.files, got, x.want)
+		}
+	}
+}
+
+// show writes a plan as people read it: bytes as MiB.
+func show(p plan) string {
+	var out []string
+	for _, x := range portions {
+		if n, open := p.portions[[2]string{x.port, x.name}]; open {
+			out = append(out, fmt.Sprintf("%s %s %s", x.port, x.name, amount(x, n)))
+		}
+	}
+	return strings.Join(append(out, fmt.Sprintf("lines %d", p.lines)), ", ")
+}
+
+func amount(x portion, n int64) string {
+	if x.bytes == 1 {
+		return fmt.Sprintf("%d MiB", n>>20)
+	}
+	return fmt.Sprint(n)
+}
+
+// The ports never get more than there is, however little that is.
+func TestPlanStaysWithinItsLimits(t *testing.T) {
+	for memory := int64(80 << 20); memory < 8<<30; memory += memory / 7 {
+		for files := int64(64); files < 1<<17; files += files / 3 {
+			p := planFor(memory, files, everyPort)
+			taken, open := int64(programBytes)+int64(p.lines)*lineBytes, int64(0)
+			for _, x := range portions {
+				n := p.portions[[2]string{x.port, x.name}]
+				if n < 1 {
+					t.Fatalf("%d MiB, %d files: nothing for %s %s", memory>>20, files, x.port, x.name)
+				}
+				taken += n * x.bytes
+				open += n * x.files
+			}
+			if taken > memory+leastLines*lineBytes || open > files {
+				t.Fatalf("%d MiB, %d files: the plan takes %d MiB and %d files", memory>>20, files, taken>>20, open)
+			}
+		}
+	}
+}
+
+// The manual has the same numbers. With STINT_REFERENCE=write this test writes them (make reference).
+func TestPlanIsDocumented(t *testing.T) {
+	const path, mark, end = "../../../../docs/operating.md", "<!-- made by make reference: shares -->\n", "<!-- end -->"
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, _ := strings.Cut(string(page), mark)
+	_, after, found := strings.Cut(rest, end)
+	if !found {
+		t.Fatalf("%s has no place for the table", path)
+	}
+	table := "| port | resource | default budget | budget with 256 MiB |\n|---|---|---|---|\n"
+	usual, small := planFor(0, 0, everyPort), planFor(256<<20, 0, everyPort)
+	for _, x := range portions {
+		of := [2]string{x.port, x.name}
+		table += fmt.Sprintf("| `%s` | `%s` | %s | %s |\n", x.port, x.name, amount(x, usual.portions[of]), amount(x, small.portions[of]))
+	}
+	table += fmt.Sprintf("| `%s` | `%s` | %d MiB | %d MiB |\n", Admin, StateShare, usual.state>>20, small.state>>20)
+	switch want := before + mark + "\n" + table + "\n" + end + after; {
+	case want == string(page):
+	case os.Getenv("STINT_REFERENCE") == "write":
+		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	default:
+		t.Errorf("%s has other shares: run make reference", path)
+	}
+}
+
+// The port for other nodes has room for all members, as far as there are files and memory.
+func TestTheSharesFollowTheCluster(t *testing.T) {
+	for _, x := range []struct {
+		memory, files int64
+		members       int
+		grown         bool
+		connections   int64
+	}{
+		{0, 1 << 20, 3, false, 1024},
+		{0, 1 << 20, memberStep, false, 1024},
+		{0, 1 << 20, 340, true, 1536},
+		{0, 1 << 20, 1000, true, 4096},
+		{1 << 30, 1 << 20, 1000, true, 4096},
+		{0, 4096, 1000, true, 3092}, // of 3968 files, the ports would take at least 5256
+		{256 << 20, 1 << 20, 100, true, 512},
+	} {
+		c := *fewPorts
+		w := &Watch{cfg: &c, limit: x.memory, files: x.files}
+		w.share()
+		if grown := w.grow(x.members); grown != x.grown || w.grow(x.members) {
+			t.Errorf("%d members: grown %v", x.members, grown)
+		}
+		if n := w.plan.portions[[2]string{Peers, Connections}]; n != x.connections {
+			t.Errorf("%d MiB, %d files, %d members: %d connections, not %d", x.memory>>20, x.files, x.members, n, x.connections)
+		}
+	}
+}
+
+func TestStateBudgetIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/size-limits.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, mib := range []int64{256, 512} {
+		row := fmt.Sprintf("| %d MiB | %d MiB | %d MiB |", mib, planFor(mib<<20, 0, fewPorts).state>>20, planFor(mib<<20, 0, everyPort).state>>20)
+		if !strings.Contains(string(page), row) {
+			t.Errorf("size-limits.md lacks the row %s", row)
+		}
+	}
+}
