@@ -9,7 +9,7 @@ import (
 
 // Nearly all that a holder sends to a replica is changes of a partition with one history. They go from the table to bytes, and from bytes to the
 // table. All others take the general way, over Lines and Prepared: AddChanges and Apply find out which way to take. The general way takes two to three
-// times as long, which is a tenth of the CPU of a busy node (BenchmarkChanges in node/internal/cluster/mail).
+// times as long, which is a tenth of the CPU of a busy node (BenchmarkChanges in node/internal/cluster/control).
 //
 // The format, in little-endian words of 64 bits where nothing else is said:
 //   - the partition's count of changes; the epoch and the start ID of the history

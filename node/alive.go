@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -25,7 +25,7 @@ func (lp *loop) sayAlive(alive *hold.Alive) {
 	if lp.cfg.Said != nil {
 		alive.Said = lp.cfg.Said()
 	}
-	ping := &mail.Ping{}
+	ping := &control.Ping{}
 	lp.contacts.eachLink(func(c *contact, l *link) {
 		if c.goneAt != 0 && lp.lastTick-max(c.goneAt, c.triedAt) < lp.cfg.Timers.AnnounceEvery {
 			return // each try to reach a dead member costs a connection

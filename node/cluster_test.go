@@ -17,8 +17,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -221,7 +221,7 @@ func (o *testNode) seed() string { return o.gossip.Addr().String() }
 // pingPeers sends a heartbeat now. A starting node waits for one, and on loopback they are seconds apart.
 func (o *testNode) pingPeers() {
 	o.inLoop(testTimeout, func(lp *loop) {
-		lp.contacts.eachLink(func(_ *contact, l *link) { l.post(&mail.Ping{}) })
+		lp.contacts.eachLink(func(_ *contact, l *link) { l.post(&control.Ping{}) })
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -36,10 +36,10 @@ type link struct {
 	peer.Member
 	addr            string
 	pipe            *peer.Pipe
-	outbox          *mail.Outbox // messages for the pipe's next packet
-	packetsAccepted uint64       // the pipe's count when the loop last looked; only the loop touches it
-	answered        Answers      // what the member had answered in all when reportSlow last looked; only the loop touches it
-	misread         atomic.Bool  // this node and the member do not understand each other's messages
+	outbox          *control.Outbox // messages for the pipe's next packet
+	packetsAccepted uint64          // the pipe's count when the loop last looked; only the loop touches it
+	answered        Answers         // what the member had answered in all when reportSlow last looked; only the loop touches it
+	misread         atomic.Bool     // this node and the member do not understand each other's messages
 }
 
 // pipe returns nil if there is no link. The contact may be nil.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/ring"
 )
 
@@ -40,7 +40,7 @@ func (lp *loop) sendCopies(to string, m *hold.Copies) {
 	if m.Lines == nil {
 		m.Lines = new(bucket.Packed)
 	}
-	now, packed := lp.copies.at, mail.PackedIn(m)
+	now, packed := lp.copies.at, control.PackedIn(m)
 	packed.Reset(now)
 	room := max(copiesSize-lp.copies.exported, leastCopiesSize)
 	for k := range m.List {
@@ -71,21 +71,21 @@ func (lp *loop) sendCopies(to string, m *hold.Copies) {
 func (lp *loop) addChanges(m *hold.Copies, k int) (seq uint64) {
 	p := m.List[k].Partition()
 	if x := lp.copies.changes[p]; x.in != nil {
-		mail.PackedIn(m).AddBytes(mail.PackedIn(x.in).Bytes(x.k))
+		control.PackedIn(m).AddBytes(control.PackedIn(x.in).Bytes(x.k))
 		return x.in.List[x.k].Seq
 	}
 	lp.copies.changes[p] = exportedChanges{m, k}
-	return mail.PackedIn(m).AddChanges(lp.table.Partition(p))
+	return control.PackedIn(m).AddChanges(lp.table.Partition(p))
 }
 
 // handleCopies stores lines of other holders, and tells the machine. It stores changes of a copy that this node has at once. All others it only
 // prepares, because the machine decides what becomes of them.
-func (lp *loop) handleCopies(it *mail.Delivery, m *hold.Copies) {
+func (lp *loop) handleCopies(it *control.Delivery, m *hold.Copies) {
 	pauses := lp.figures.Pauses
 	if lp.tickIfDue(); lp.figures.Pauses != pauses {
 		return // the message waited during a pause
 	}
-	packed, now := mail.PackedIn(m), lp.clock.Now()
+	packed, now := control.PackedIn(m), lp.clock.Now()
 	for k := range m.List {
 		c := &m.List[k]
 		var pr *bucket.Prepared
@@ -103,9 +103,9 @@ func (lp *loop) handleCopies(it *mail.Delivery, m *hold.Copies) {
 }
 
 // prepareCopy returns the lines k of a message prepared, or nil if it has stored them.
-func (lp *loop) prepareCopy(it *mail.Delivery, m *hold.Copies, k int) (*bucket.Prepared, error) {
+func (lp *loop) prepareCopy(it *control.Delivery, m *hold.Copies, k int) (*bucket.Prepared, error) {
 	c, lines := &m.List[k], &lp.copies.lines
-	if err := mail.PackedIn(m).ReadInto(lines, k); err != nil {
+	if err := control.PackedIn(m).ReadInto(lines, k); err != nil {
 		return nil, err
 	}
 	if lines.Seq != c.Seq || c.Whole() && !lines.Whole {
@@ -138,8 +138,8 @@ func (lp *loop) storeCopies(m *hold.Copies) {
 func (lp *loop) resend(e hold.Unacknowledged) {
 	lines := new(bucket.Lines)
 	if e.Copies == nil {
-		lines = mail.LinesIn(e.Handoff)
-	} else if err := mail.PackedIn(e.Copies).ReadInto(lines, e.Index); err != nil {
+		lines = control.LinesIn(e.Handoff)
+	} else if err := control.PackedIn(e.Copies).ReadInto(lines, e.Index); err != nil {
 		return
 	}
 	if lines != nil {

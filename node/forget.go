@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
@@ -55,7 +55,7 @@ func (n *Node) Forget(name string) error {
 // forgetEverywhere gives up a run of a member, and tells all others.
 func (lp *loop) forgetEverywhere(name string, start uint64, why string) {
 	lp.forget(name, start, why)
-	msg := &mail.Forget{Name: name, StartID: start}
+	msg := &control.Forget{Name: name, StartID: start}
 	lp.contacts.eachLink(func(_ *contact, l *link) { l.post(msg) })
 }
 

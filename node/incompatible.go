@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -46,7 +46,7 @@ func (n *Node) mailFailed(with peer.Member, err error) {
 
 // unreadable reports whether the receiver could not read the packet. Another member's error comes as text.
 func unreadable(err error) bool {
-	return errors.Is(err, mail.ErrUnreadable) || errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), mail.ErrUnreadable.Error())
+	return errors.Is(err, control.ErrUnreadable) || errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), control.ErrUnreadable.Error())
 }
 
 // comparePatience warns of each member whose patience differs from this node's: once, and again if it changes. Their

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -20,7 +20,7 @@ func TestMailThatCannotBeRead(t *testing.T) {
 		garbage := []byte{1, 250}
 		send := func(m peer.Member) {
 			t.Helper()
-			eventually(t, "refused as unreadable", func() bool { return errors.Is(a.Mail(m, garbage), mail.ErrUnreadable) })
+			eventually(t, "refused as unreadable", func() bool { return errors.Is(a.Mail(m, garbage), control.ErrUnreadable) })
 		}
 		send(peer.Member{Name: "nobody", StartID: 1})
 		send(peer.Member{Name: "b", StartID: from.StartID + 1})
@@ -41,8 +41,8 @@ func TestMailThatCannotBeRead(t *testing.T) {
 func TestUnreadable(t *testing.T) {
 	// All releases answer with this text if they cannot read a message.
 	refused := fmt.Errorf("mail (urgent) to %q: %w: %s", "b", peer.ErrRefused, "deliver mail of \"a\": mail: cannot read packet: message kind 18 at byte 1 of 131: unknown kind of message")
-	full := fmt.Errorf("mail: %w: %s", peer.ErrRefused, mail.ErrInboxFull)
-	for err, want := range map[error]bool{refused: true, mail.ErrUnreadable: true, full: false, peer.ErrUnreachable: false, mail.ErrInboxFull: false} {
+	full := fmt.Errorf("mail: %w: %s", peer.ErrRefused, control.ErrInboxFull)
+	for err, want := range map[error]bool{refused: true, control.ErrUnreadable: true, full: false, peer.ErrUnreachable: false, control.ErrInboxFull: false} {
 		if got := unreadable(err); got != want {
 			t.Errorf("%v: %v, want %v", err, got, want)
 		}

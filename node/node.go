@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
@@ -45,8 +45,8 @@ type Node struct {
 	split    atomic.Pointer[split]     // nil while no member is missing
 	contacts contacts
 	server   *peer.Server // for other members
-	inbox    *mail.Inbox
-	mail     mail.Stats
+	inbox    *control.Inbox
+	mail     control.Stats
 	notices  *notices
 	leases   *lease.Cache    // what this node has borrowed, and denials of others. With Config.NoLeases it is closed
 	saver    *snapshot.Saver // nil without Config.Data
@@ -93,7 +93,7 @@ func New(cfg Config) (*Node, error) {
 		n.leases.Close()
 		loanTerm = 0 // this node lends nothing either
 	}
-	n.inbox = mail.NewInbox(ring.Partitions, &n.mail)
+	n.inbox = control.NewInbox(ring.Partitions, &n.mail)
 	lp := &loop{
 		Node:    n,
 		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LoanTerm: loanTerm, NoBackups: cfg.NoBackups, Copies: cfg.Copies}),
@@ -128,7 +128,7 @@ func New(cfg Config) (*Node, error) {
 
 // openLink opens the pipe to a member.
 func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
-	l := &link{Member: m, addr: addr, outbox: mail.NewOutbox(&lp.mail)}
+	l := &link{Member: m, addr: addr, outbox: control.NewOutbox(&lp.mail)}
 	t := &lp.cfg.Timers
 	var err error
 	l.pipe, err = lp.cfg.Pipe(peer.PipeConfig{

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -83,13 +83,13 @@ func (lp *loop) noteHungUp(m peer.Member) {
 	}
 }
 
-func (lp *loop) handleDelivery(it *mail.Delivery) {
+func (lp *loop) handleDelivery(it *control.Delivery) {
 	switch m := it.Message.(type) {
-	case *mail.Ping:
+	case *control.Ping:
 	case *hold.Alive:
 		lp.contacts.get(it.From).said.Store(&said{m.Said, time.Now()})
 		lp.deliver(it, true)
-	case *mail.Forget:
+	case *control.Forget:
 		lp.forget(m.Name, m.StartID, byOther)
 	case *hold.Copies:
 		lp.handleCopies(it, m)
@@ -97,7 +97,7 @@ func (lp *loop) handleDelivery(it *mail.Delivery) {
 		// The lines are prepared first, because that may fail. Once the machine has decided to store them, nothing may
 		// fail.
 		fit := false
-		if lines := mail.LinesIn(m); lines != nil {
+		if lines := control.LinesIn(m); lines != nil {
 			pr := new(bucket.Prepared)
 			err := lp.prepare(pr, it.From, m.Partition(), lines)
 			if fit = err == nil; !fit {
@@ -110,7 +110,7 @@ func (lp *loop) handleDelivery(it *mail.Delivery) {
 }
 
 // deliver tells the machine a message. Its effects store the lines in lp.prepared, or do not.
-func (lp *loop) deliver(it *mail.Delivery, linesFit bool) {
+func (lp *loop) deliver(it *control.Delivery, linesFit bool) {
 	lp.received = hold.Received{From: it.From, StartID: it.StartID, Message: it.Message, LinesFit: linesFit}
 	lp.step(&lp.received)
 	for _, lines := range lp.prepared {
@@ -125,7 +125,7 @@ func (l *link) post(m hold.Message) bool {
 	if !l.outbox.Put(m) {
 		return false
 	}
-	l.pipe.MailReady(mail.LaneOf(m))
+	l.pipe.MailReady(control.LaneOf(m))
 	return true
 }
 

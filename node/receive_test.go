@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/ring"
 )
 
@@ -31,7 +31,7 @@ func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
 					History: bucket.HistoryName{Epoch: h.Epoch, StartID: h.StartID}, Base: base, Seq: base.Seq, Leaving: true}
 				m.Lines = &bucket.Lines{Seq: base.Seq, Histories: []bucket.HistoryCopy{{Name: m.History}}}
 				time.Sleep(500 * time.Millisecond)
-				lp.handleDelivery(&mail.Delivery{From: h.Holder, StartID: h.StartID, Message: m})
+				lp.handleDelivery(&control.Delivery{From: h.Holder, StartID: h.StartID, Message: m})
 				now, state := lp.machine.Hold(p)
 				took <- fmt.Sprintf("%v %v", now == h, state)
 				return

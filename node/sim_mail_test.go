@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -56,11 +56,11 @@ func (s *sim) hangUp(x *simNode) {
 
 // hasClaim reports whether a packet has a hold.ClaimRequest.
 func hasClaim(from peer.Member, packet []byte) bool {
-	inbox := mail.NewInbox(ring.Partitions, new(mail.Stats))
+	inbox := control.NewInbox(ring.Partitions, new(control.Stats))
 	if inbox.Deliver(from, packet) != nil {
 		return false
 	}
-	return slices.ContainsFunc(inbox.Take(), func(d mail.Delivery) bool {
+	return slices.ContainsFunc(inbox.Take(), func(d control.Delivery) bool {
 		_, claim := d.Message.(*hold.ClaimRequest)
 		return claim
 	})

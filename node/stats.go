@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -110,7 +110,7 @@ type Stats struct {
 	Visible, Whole int
 
 	Table bucket.Stats
-	Mail  *mail.Stats
+	Mail  *control.Stats
 	// Snapshot is nil if the node keeps none.
 	Snapshot *snapshot.Stats
 	// Pipes has the pipe to each other member, by name.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/cluster/mail"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -113,7 +113,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 func collectMail(s *node.Stats, to scrape) {
 	kinds := map[string]map[string]uint64{}
 	lost := map[string]uint64{"full": 0, "inbox": s.Mail.InboxFull.Load(), "bad": s.Mail.Bad.Load(), "undelivered": 0}
-	for k := mail.Kind(1); k < mail.KindCount; k++ {
+	for k := control.Kind(1); k < control.KindCount; k++ {
 		kinds[k.String()] = map[string]uint64{"out": s.Mail.Out[k].Load(), "in": s.Mail.In[k].Load()}
 		lost["full"] += s.Mail.Full[k].Load()
 	}

@@ -1,6 +1,6 @@
 //go:build !race
 
-package mail
+package control
 
 import (
 	"testing"

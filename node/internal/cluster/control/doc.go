@@ -1,4 +1,4 @@
-// Package mail carries the messages between the state machines of nodes (package hold). A node has one Outbox for each other member, and one Inbox.
+// Package control carries the messages between the state machines of nodes (package hold). A node has one Outbox for each other member, and one Inbox.
 //
 //	this node's machine ─▶ Outbox.Put ─▶ Outbox.NextPacket ─▶ peer.Pipe ══▶ peer.Server ─▶ Inbox.Deliver ─▶ Inbox.Take ─▶ the other machine
 //
@@ -31,4 +31,4 @@
 //
 // It has no goroutine and no socket. Package transport/peer carries the packets, names their sender and checks them against the cluster's secret.
 // It does not know what messages mean, does not drop old ones, and repeats none.
-package mail
+package control

@@ -1,4 +1,4 @@
-package mail
+package control
 
 import (
 	"github.com/stint-limiter/stint/bucket"
