@@ -13,7 +13,7 @@ import (
 )
 
 // Members must have the same partitions, hash of keys, messages and timers. Here the node finds members that have
-// others. How members come to have the same overrides is in package steering (node/internal/operator/steering).
+// others. How members come to have the same overrides is in package steering (node/internal/operator/overrides).
 
 // ClusterID returns what both ends of a connection must have in common. Otherwise they would mean different lines by
 // the same name.

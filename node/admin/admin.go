@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/operator/history"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/openapi"
@@ -135,10 +135,10 @@ func (a *pages) routes() map[string]http.Handler {
 		"GET /v1/usage":        jsonPage(a.history),
 		"POST /v1/notify/test": jsonPage(a.testNotices),
 		"GET /v1/steering":     http.HandlerFunc(a.steeringList),
-		"PUT /v1/overrides":    a.say(steering.Override, false),
-		"DELETE /v1/overrides": a.say(steering.Override, true),
-		"PUT /v1/blocks":       a.say(steering.Block, false),
-		"DELETE /v1/blocks":    a.say(steering.Block, true),
+		"PUT /v1/overrides":    a.say(overrides.Override, false),
+		"DELETE /v1/overrides": a.say(overrides.Override, true),
+		"PUT /v1/blocks":       a.say(overrides.Block, false),
+		"DELETE /v1/blocks":    a.say(overrides.Block, true),
 		"PUT /v1/reset":        a.order(a.reset),
 		"PUT /v1/links":        a.order(a.link),
 		"DELETE /v1/links":     a.order(a.revoke),

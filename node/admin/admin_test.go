@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -173,7 +173,7 @@ func TestExplainWithoutUsage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := page(t)
 		asked := 0
-		h := Handler(whole(Config{Node: n, Usage: func(context.Context, []steering.Record) Usage { asked++; return Usage{} }}))
+		h := Handler(whole(Config{Node: n, Usage: func(context.Context, []overrides.Record) Usage { asked++; return Usage{} }}))
 		if code, body := get(h, "/v1/explain?key=a&usage=false"); code != 200 || !strings.Contains(body, `"holder":"a"`) || asked != 0 {
 			t.Errorf("%d %s, usage was asked for %d times", code, body, asked)
 		}

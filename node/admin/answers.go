@@ -3,7 +3,7 @@ package admin
 import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/operator/history"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
@@ -65,7 +65,7 @@ type MemberPolicies struct {
 	Count  *int   `json:"count,omitempty"` // left out: not known yet
 	Other  bool   `json:"other,omitempty"` // they differ from this node's
 	// Running says whether they were pushed. It is left out if the member has not said so.
-	*steering.Running
+	*overrides.Running
 }
 
 // A RefusedPeer is a peer that this node did not accept as a member.
@@ -149,7 +149,7 @@ type Explanation struct {
 }
 
 // A Record is what an operator has said: an override, a block, or pushed policies.
-type Record = steering.Record
+type Record = overrides.Record
 
 // Records are the overrides and blocks in force.
 type Records struct {

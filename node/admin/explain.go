@@ -10,7 +10,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 )
@@ -40,7 +40,7 @@ func (a *pages) explain(r *http.Request) (any, error) {
 	defer cancel()
 	whom := *a
 	if q.Get("usage") == "false" {
-		whom.Usage = func(context.Context, []steering.Record) (none Usage) { return none }
+		whom.Usage = func(context.Context, []overrides.Record) (none Usage) { return none }
 	}
 	s, _ := whom.whom(asking, key) // whom nobody can be, has spent nothing
 	if len(peeks) == 0 {
@@ -70,7 +70,7 @@ func (a *pages) explain(r *http.Request) (any, error) {
 	for _, k := range keysFor(append([]string{key, s.BlockedBy}, s.Keys...), peeks) {
 		said, _ := a.Steering.Find(k)
 		for _, r := range said {
-			if !slices.ContainsFunc(answer.Operators, func(o steering.Record) bool { return o.Stamp == r.Stamp && o.Key == r.Key && o.Kind == r.Kind }) {
+			if !slices.ContainsFunc(answer.Operators, func(o overrides.Record) bool { return o.Stamp == r.Stamp && o.Key == r.Key && o.Kind == r.Kind }) {
 				answer.Operators = append(answer.Operators, r)
 			}
 		}
@@ -100,7 +100,7 @@ const shownOfGroup = 20
 // denyBlocked says of limits that a blocked key is denied. key is that of the limits that name none.
 // A block of blockedBy, which may be "", denies under all limits.
 func (a *pages) denyBlocked(limits []node.LimitState, key, blockedBy string) {
-	now, blocks := time.Now(), map[string]*steering.Record{}
+	now, blocks := time.Now(), map[string]*overrides.Record{}
 	for i := range limits {
 		l := &limits[i]
 		of := cmp.Or(blockedBy, l.Key, key)

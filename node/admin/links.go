@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
 const (
@@ -54,7 +54,7 @@ func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
 	// The policies may have changed since the link was made, so its key may be exactly the text,
 	// whatever they make of that today. The text may be a secret, so only its hash is stored.
 	var keys []string
-	for _, r := range a.recordsToStore(s, steering.Revocation) {
+	for _, r := range a.recordsToStore(s, overrides.Revocation) {
 		if s.ofPolicy || len(s.reached) > 0 {
 			keys = append(keys, r.Key)
 		}
@@ -68,7 +68,7 @@ func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
 	}
 	answer := Revoked{Key: shown}
 	for _, key := range keys {
-		told, err := a.Steering.Put(steering.Record{Kind: steering.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLink).UnixMilli()})
+		told, err := a.Steering.Put(overrides.Record{Kind: overrides.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLink).UnixMilli()})
 		if err != nil {
 			return nil, err
 		}

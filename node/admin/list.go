@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
 // MaxPage is the most overrides and blocks on one page of /v1/steering.
@@ -55,7 +55,7 @@ func (a *pages) steeringList(w http.ResponseWriter, r *http.Request) {
 }
 
 // writeRecords writes records with commas between them, and separator before the first.
-func writeRecords(w io.Writer, records []steering.Record, separator string) error {
+func writeRecords(w io.Writer, records []overrides.Record, separator string) error {
 	for i := range records {
 		text, err := json.Marshal(&records[i])
 		if err != nil {

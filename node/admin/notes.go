@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -16,31 +16,31 @@ import (
 // This file words what the response to an order tells the operator.
 
 // note says what an operator may not expect: where a record has no effect, or what holds after a removal.
-func (a *pages) note(r *steering.Record, s *subject) string {
+func (a *pages) note(r *overrides.Record, s *subject) string {
 	if r.Removed {
-		if rest := a.overridesOf(r.Key); r.Kind == steering.Override && rest != "" {
+		if rest := a.overridesOf(r.Key); r.Kind == overrides.Override && rest != "" {
 			return "still active: " + rest
 		}
-		if _, by := a.Steering.Find(r.Key); r.Kind == steering.Block && by != nil {
+		if _, by := a.Steering.Find(r.Key); r.Kind == overrides.Block && by != nil {
 			return "still blocked by " + by.Key
 		}
 		return ""
 	}
-	if lifted := s.unlimited(r.Policy, r.Rule); lifted != "" && r.Kind == steering.Override {
+	if lifted := s.unlimited(r.Policy, r.Rule); lifted != "" && r.Kind == overrides.Override {
 		return fmt.Sprintf("no effect on rule %s: its policy makes this key unlimited", lifted)
 	}
 	if text := s.misread(); text != "" {
 		return text
 	}
 	rules := few(s.Own, func(c transport.Check) string { return strconv.Quote(c.Limits[0].Rule) })
-	if r.Kind == steering.Override && r.Rule == "" && !r.KeepOthers && len(rules) > 1 {
+	if r.Kind == overrides.Override && r.Rule == "" && !r.KeepOthers && len(rules) > 1 {
 		return "this override replaces the limits of the rules " + strings.Join(rules, ", ") + ". Specify one rule to leave the others unchanged"
 	}
 	if len(s.Own) == 0 && len(s.reached) == 0 && len(a.Rules()) > 0 {
-		if r.Kind == steering.Block && strings.HasPrefix(r.Key, "ip=") && !strings.Contains(r.Key, ",") {
+		if r.Kind == overrides.Block && strings.HasPrefix(r.Key, "ip=") && !strings.Contains(r.Key, ",") {
 			return "no rule counts by IP address, so the affected callers are unknown. Every request from there is denied"
 		}
-		if r.Kind == steering.Block && s.isUncounted() {
+		if r.Kind == overrides.Block && s.isUncounted() {
 			return "no rule counts by this key, so the affected callers are unknown. Every request that has it is denied"
 		}
 		return fmt.Sprintf("no rule counts by the key %q%s: only checks that specify this key are denied", r.Key, s.otherKeys())
@@ -56,8 +56,8 @@ func (t *Told) addNote(note string) {
 }
 
 // lifted names the limits that stop counting under an override, or returns "".
-func (s *subject) lifted(r *steering.Record) string {
-	if r.Kind != steering.Override || r.Removed {
+func (s *subject) lifted(r *overrides.Record) string {
+	if r.Kind != overrides.Override || r.Removed {
 		return ""
 	}
 	var override []bucket.Limit
@@ -137,16 +137,16 @@ func (s *subject) otherKeys() string {
 }
 
 // describe says what a record does, and who has set it.
-func describe(r *steering.Record) string {
+func describe(r *overrides.Record) string {
 	what := "the block"
 	switch {
-	case r.Kind == steering.Policies && r.Removed:
+	case r.Kind == overrides.Policies && r.Removed:
 		what = "the removal of pushed policies"
-	case r.Kind == steering.Policies:
+	case r.Kind == overrides.Policies:
 		what = fmt.Sprintf("push %d", r.Push)
 	case r.Removed:
 		what = "the removal"
-	case r.Kind == steering.Override:
+	case r.Kind == overrides.Override:
 		what = strings.Join(r.Limits, ", ")
 	}
 	if r.Author != "" {
@@ -162,7 +162,7 @@ func (a *pages) overridesOf(key string) string {
 	return strings.Join(few(list, func(r Record) string {
 		rules := "rule"
 		switch {
-		case r.Kind != steering.Override:
+		case r.Kind != overrides.Override:
 			return ""
 		case r.Rule == "":
 			rules = "all rules"

@@ -9,11 +9,11 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
 // MaxPolicies is the most bytes that pushed policy files may have together, with their names.
-const MaxPolicies = steering.MaxPolicies
+const MaxPolicies = overrides.MaxPolicies
 
 // maxPushBody is enough for MaxPolicies even if JSON escapes every character with a backslash.
 const maxPushBody = 2*MaxPolicies + 64<<10
@@ -33,12 +33,12 @@ func (a *pages) push(remove bool) jsonPage {
 		if err := readJSON(request, &p); err != nil {
 			return nil, err
 		}
-		r := steering.Record{Kind: steering.Policies, Key: steering.PoliciesKey, Reason: p.Reason, Author: cmp.Or(p.Author, access.Owner(request)), Removed: remove}
+		r := overrides.Record{Kind: overrides.Policies, Key: overrides.PoliciesKey, Reason: p.Reason, Author: cmp.Or(p.Author, access.Owner(request)), Removed: remove}
 		for _, f := range p.Files {
-			r.Files = append(r.Files, steering.File{Name: f.Name, Text: []byte(f.Text)})
+			r.Files = append(r.Files, overrides.File{Name: f.Name, Text: []byte(f.Text)})
 		}
-		var told steering.Told
-		var refused steering.RefusedError
+		var told overrides.Told
+		var refused overrides.RefusedError
 		var err error
 		switch {
 		case !remove:
@@ -51,7 +51,7 @@ func (a *pages) push(remove bool) jsonPage {
 		switch {
 		case errors.As(err, &refused):
 			return nil, problem(http.StatusConflict, err.Error())
-		case errors.Is(err, steering.ErrNone):
+		case errors.Is(err, overrides.ErrNone):
 			return nil, errors.New("the nodes already use their local policy files")
 		case err != nil:
 			return nil, err
@@ -83,11 +83,11 @@ func (a *pages) running(r *http.Request, page *Members) {
 		case m.Self:
 			self, p.Running = p, &own
 		case !p.Other && own.Refused == "":
-			p.Running = &steering.Running{Push: own.Push}
+			p.Running = &overrides.Running{Push: own.Push}
 		case pushed:
 			others = append(others, m.Name)
 		default:
-			p.Running = &steering.Running{}
+			p.Running = &overrides.Running{}
 		}
 	}
 	if len(others) == 0 {

@@ -13,51 +13,51 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // steered is a node that has used some policies, and hears what others use.
 type steered struct {
 	Steering
-	own    steering.Running
-	last   *steering.Record
-	others map[string]steering.Running
+	own    overrides.Running
+	last   *overrides.Record
+	others map[string]overrides.Running
 }
 
-func (s steered) Running() steering.Running  { return s.own }
-func (s steered) Policies() *steering.Record { return s.last }
+func (s steered) Running() overrides.Running  { return s.own }
+func (s steered) Policies() *overrides.Record { return s.last }
 
-func (steered) Find(string) ([]steering.Record, *steering.Record) { return nil, nil }
+func (steered) Find(string) ([]overrides.Record, *overrides.Record) { return nil, nil }
 
-func (s steered) RunningAt(_ context.Context, names []string) map[string]steering.Running {
-	asked := map[string]steering.Running{}
+func (s steered) RunningAt(_ context.Context, names []string) map[string]overrides.Running {
+	asked := map[string]overrides.Running{}
 	for _, name := range names {
 		asked[name] = s.others[name]
 	}
 	return asked
 }
 
-func (s steered) Put(steering.Record) (steering.Told, error) {
-	return steering.Told{Push: 4, Missed: []string{"n1"}}, nil
+func (s steered) Put(overrides.Record) (overrides.Told, error) {
+	return overrides.Told{Push: 4, Missed: []string{"n1"}}, nil
 }
 
 // The list of members says what each applies. A member that cannot use the last push shows, also if it applies the same as the node that was asked.
 func TestMembersShowTheirPush(t *testing.T) {
-	pushed := &steering.Record{Push: 4}
-	refused := steering.Running{Push: 3, Refused: "push 4: no"}
+	pushed := &overrides.Record{Push: 4}
+	refused := overrides.Running{Push: 3, Refused: "push 4: no"}
 	for name, c := range map[string]struct {
 		steered
-		want map[string]steering.Running // same has the digest of this node, and other has not
+		want map[string]overrides.Running // same has the digest of this node, and other has not
 	}{
-		"nothing was pushed":      {steered{}, map[string]steering.Running{"self": {}, "same": {}, "other": {}}},
-		"one member is behind":    {steered{own: steering.Running{Push: 4}, last: pushed, others: map[string]steering.Running{"other": refused}}, map[string]steering.Running{"self": {Push: 4}, "same": {Push: 4}, "other": refused}},
-		"two cannot use the push": {steered{own: refused, last: pushed, others: map[string]steering.Running{"same": refused, "other": {Push: 4}}}, map[string]steering.Running{"self": refused, "same": refused, "other": {Push: 4}}},
+		"nothing was pushed":      {steered{}, map[string]overrides.Running{"self": {}, "same": {}, "other": {}}},
+		"one member is behind":    {steered{own: overrides.Running{Push: 4}, last: pushed, others: map[string]overrides.Running{"other": refused}}, map[string]overrides.Running{"self": {Push: 4}, "same": {Push: 4}, "other": refused}},
+		"two cannot use the push": {steered{own: refused, last: pushed, others: map[string]overrides.Running{"same": refused, "other": {Push: 4}}}, map[string]overrides.Running{"self": refused, "same": refused, "other": {Push: 4}}},
 	} {
 		a := &pages{Config: Config{Steering: c.steered}}
 		rows := []Member{{Name: "self", Self: true, Policies: &MemberPolicies{}}, {Name: "same", Policies: &MemberPolicies{}}, {Name: "other", Policies: &MemberPolicies{Other: true}}, {Name: "silent"}}
 		a.running(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &Members{Members: rows})
-		got := map[string]steering.Running{}
+		got := map[string]overrides.Running{}
 		for _, row := range rows {
 			if row.Policies != nil && row.Policies.Running != nil {
 				got[row.Name] = *row.Policies.Running
@@ -81,7 +81,7 @@ func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 			{Policy: "api", Differ: []string{"late", "refuses"}}, {Policy: "shop", Lack: []string{"late"}},
 		},
 	}
-	a := &pages{Config: Config{Steering: steered{own: steering.Running{Push: 4}, others: map[string]steering.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
+	a := &pages{Config: Config{Steering: steered{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
 	a.running(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &page)
 	if p := page.Members[1].Policies; p.Other || p.Digest != "new" || *p.Count != 2 {
 		t.Errorf("late: %+v", p)
@@ -166,7 +166,7 @@ notify:
 	if err != nil {
 		t.Fatal(err)
 	}
-	pushed := &steering.Record{Push: 1, Files: []steering.File{{Name: "shop.yaml", Text: []byte(text)}}}
+	pushed := &overrides.Record{Push: 1, Files: []overrides.File{{Name: "shop.yaml", Text: []byte(text)}}}
 	h := Handler(whole(Config{Steering: steered{last: pushed}, Guard: access.NewGuard(all, nil)}))
 	for role, whole := range map[access.Role]bool{access.Read: false, access.Steer: true} {
 		r := httptest.NewRequest(http.MethodGet, "/v1/policies", nil)

@@ -12,7 +12,7 @@ import (
 	"weak"
 
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -20,7 +20,7 @@ import (
 // so that concurrent requests do not each hold a copy.
 func (a *pages) pushedPolicies(w http.ResponseWriter, request *http.Request) {
 	last := LastPush{Files: []PolicyFile{}}
-	var files steering.Files
+	var files overrides.Files
 	if r := a.Steering.Policies(); r != nil {
 		last.Since, last.Author, last.Reason = r.Stamp, r.Author, r.Reason
 		if !r.Removed {
@@ -69,15 +69,15 @@ func writeEscaped(w io.Writer, text []byte) error {
 // A redactedPush has the files of the last push as the read role sees them.
 type redactedPush struct {
 	mu     sync.Mutex
-	record weak.Pointer[steering.Record] // does not keep a replaced push in memory
-	files  steering.Files
+	record weak.Pointer[overrides.Record] // does not keep a replaced push in memory
+	files  overrides.Files
 }
 
 // hiddenTable replaces a table. Columns that no policy reads may have secrets too, and so may a
 // push that an older release has stored.
 const hiddenTable = "# not shown: use a token with the steer role to see tables\n"
 
-func (c *redactedPush) of(r *steering.Record) steering.Files {
+func (c *redactedPush) of(r *overrides.Record) overrides.Files {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.record.Value() == r {
@@ -88,13 +88,13 @@ func (c *redactedPush) of(r *steering.Record) steering.Files {
 		all = append(all, policy.File{Name: f.Name, Src: f.Text})
 	}
 	_, tables := policy.SplitFiles(all)
-	var files steering.Files
+	var files overrides.Files
 	for _, f := range r.Files {
 		text := hiddenTable
 		if !slices.ContainsFunc(tables, func(t policy.File) bool { return t.Name == f.Name }) {
 			text = hideURLs(f.Text)
 		}
-		files = append(files, steering.File{Name: f.Name, Text: []byte(text)})
+		files = append(files, overrides.File{Name: f.Name, Text: []byte(text)})
 	}
 	c.record, c.files = weak.Make(r), files
 	return files

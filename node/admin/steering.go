@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 )
@@ -20,26 +20,26 @@ import (
 // Steering has the overrides and blocks that operators have set, on all members.
 type Steering interface {
 	// Put stores a record and tells all members.
-	Put(r steering.Record) (steering.Told, error)
+	Put(r overrides.Record) (overrides.Told, error)
 	// Page returns at most limit active overrides and blocks that follow a cursor.
-	Page(after string, limit int) (steering.Page, error)
+	Page(after string, limit int) (overrides.Page, error)
 	// OfKey returns those that have exactly this key.
-	OfKey(key string) []steering.Record
+	OfKey(key string) []overrides.Record
 	// Find returns those that apply to a key, the most exact first, and the block that denies it. nil: it is not blocked.
-	Find(key string) (list []steering.Record, blocked *steering.Record)
+	Find(key string) (list []overrides.Record, blocked *overrides.Record)
 	// Reset returns what was spent. Each peek has a key and one limit. It returns those whose holder does not answer.
 	Reset(peeks []transport.Check) (missed []transport.Check)
 	// EndLockouts is like Reset, but leaves what was spent.
 	EndLockouts(peeks []transport.Check) (missed []transport.Check)
 
-	// PushPolicies makes the files of a record the policies of all members, or changes nothing. A steering.RefusedError names the members that cannot use them.
-	PushPolicies(ctx context.Context, r steering.Record) (steering.Told, error)
+	// PushPolicies makes the files of a record the policies of all members, or changes nothing. A overrides.RefusedError names the members that cannot use them.
+	PushPolicies(ctx context.Context, r overrides.Record) (overrides.Told, error)
 	// Policies returns the last push or its removal, or nil.
-	Policies() *steering.Record
+	Policies() *overrides.Record
 	// Running says which policies this node applies.
-	Running() steering.Running
+	Running() overrides.Running
 	// RunningAt asks other members for theirs. Those that do not answer at once are left out.
-	RunningAt(ctx context.Context, members []string) map[string]steering.Running
+	RunningAt(ctx context.Context, members []string) map[string]overrides.Running
 }
 
 // An Order is the body of a request that sets, removes or resets something.
@@ -103,7 +103,7 @@ func (a *pages) say(kind string, remove bool) jsonPage {
 		if remove {
 			return a.remove(kind, o, s)
 		}
-		if none := uncounted(""); errors.As(err, &none) && kind == steering.Block && s.isUncounted() {
+		if none := uncounted(""); errors.As(err, &none) && kind == overrides.Block && s.isUncounted() {
 			err = nil
 		} else if err == nil {
 			err = s.cannotReach(kind, o)
@@ -126,7 +126,7 @@ func (a *pages) set(kind string, o *Order, s *subject) (any, error) {
 		}
 	}
 	var raised []transport.Check
-	if kind == steering.Override {
+	if kind == overrides.Override {
 		notOwn := func(c transport.Check) bool {
 			return slices.ContainsFunc(s.Derived, func(d transport.Check) bool { return bytes.Equal(d.Key, c.Key) })
 		}
@@ -144,7 +144,7 @@ func (a *pages) set(kind string, o *Order, s *subject) (any, error) {
 // remove removes an override or a block. For a block, it also ends the subject's lockouts.
 func (a *pages) remove(kind string, o *Order, s *subject) (any, error) {
 	var lockouts lockoutResult
-	if kind == steering.Block {
+	if kind == overrides.Block {
 		inline, err := s.inlinePeeks(o)
 		if err != nil {
 			return nil, err
@@ -178,18 +178,18 @@ func (a *pages) remove(kind string, o *Order, s *subject) (any, error) {
 
 // asSecrets returns the keys that a text has if it is a secret. A record may have been stored under
 // one of them before any traffic showed what the text is.
-func (a *pages) asSecrets(text string) []steering.Record {
-	records := []steering.Record{{Key: a.Hash(text)}}
+func (a *pages) asSecrets(text string) []overrides.Record {
+	records := []overrides.Record{{Key: a.Hash(text)}}
 	for _, n := range a.Callers(text) {
 		if n.Secret {
-			records = append(records, steering.Record{Key: n.Keys[0]})
+			records = append(records, overrides.Record{Key: n.Keys[0]})
 		}
 	}
 	return records
 }
 
 // put stores the records of an order on all nodes.
-func (a *pages) put(records []steering.Record, o *Order, s *subject) (*Told, error) {
+func (a *pages) put(records []overrides.Record, o *Order, s *subject) (*Told, error) {
 	answer := &Told{Records: records}
 	for i := range records {
 		r := &records[i]
@@ -221,14 +221,14 @@ func (a *pages) put(records []steering.Record, o *Order, s *subject) (*Told, err
 	return answer, nil
 }
 
-// needsRevision reports whether older releases do not apply a record. See steering.Revision.
-func (s *subject) needsRevision(r *steering.Record) bool {
+// needsRevision reports whether older releases do not apply a record. See overrides.Revision.
+func (s *subject) needsRevision(r *overrides.Record) bool {
 	byOtherAttribute := s.isUncounted() && !strings.HasPrefix(r.Key, "ip=")
 	return r.KeepOthers || byOtherAttribute || len(s.PlainKeys) > 0 || s.unconfirmed != ""
 }
 
 // inForce returns the records in force that an operator wants to remove. They may have other keys today, if the policies have changed since.
-func (a *pages) inForce(kind string, o *Order, wanted []steering.Record) (list []steering.Record, err error) {
+func (a *pages) inForce(kind string, o *Order, wanted []overrides.Record) (list []overrides.Record, err error) {
 	keys := []string{o.Key}
 	for _, w := range wanted {
 		keys = append(keys, w.Key)
@@ -237,7 +237,7 @@ func (a *pages) inForce(kind string, o *Order, wanted []steering.Record) (list [
 	for _, key := range slices.Compact(keys) {
 		for _, r := range a.Steering.OfKey(key) {
 			if r.Kind == kind && r.Policy == o.Policy && r.Rule == o.Rule {
-				list = append(list, steering.Record{Kind: kind, Key: r.Key, Group: r.Group})
+				list = append(list, overrides.Record{Kind: kind, Key: r.Key, Group: r.Group})
 			}
 		}
 	}
@@ -246,10 +246,10 @@ func (a *pages) inForce(kind string, o *Order, wanted []steering.Record) (list [
 	}
 	err = fmt.Errorf("there is no such %s", kind)
 	for _, w := range wanted {
-		if rest := a.overridesOf(w.Key); kind == steering.Override && rest != "" {
+		if rest := a.overridesOf(w.Key); kind == overrides.Override && rest != "" {
 			return nil, fmt.Errorf("%w; the key has %s: specify the same policy and rule", err, rest)
 		}
-		if _, by := a.Steering.Find(w.Key); kind == steering.Block && by != nil {
+		if _, by := a.Steering.Find(w.Key); kind == overrides.Block && by != nil {
 			return nil, fmt.Errorf("%w; %s is blocked by %s", err, w.Key, by.Key)
 		}
 	}
@@ -263,7 +263,7 @@ func (s *subject) cannotReach(kind string, o *Order) error {
 		return nil
 	case slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy != "" && o.names(e.Policy, e.Rule.Rule) }):
 		return nil // of a program
-	case kind == steering.Block && (len(s.Own) == 0 || len(s.reached) > 0 || s.unlimited(o.Policy, o.Rule) != ""):
+	case kind == overrides.Block && (len(s.Own) == 0 || len(s.reached) > 0 || s.unlimited(o.Policy, o.Rule) != ""):
 		return nil // a block also denies callers that are exempt
 	}
 	return errors.New(s.noRule(o.Policy, o.Rule))

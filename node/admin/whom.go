@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
@@ -29,16 +29,16 @@ type subject struct {
 }
 
 // records returns a record of a kind for each of the subject's keys.
-func (s *subject) records(kind string) (list []steering.Record) {
+func (s *subject) records(kind string) (list []overrides.Record) {
 	for _, key := range s.Keys {
 		// An IPv6 caller is a network, and a check may name one address in it.
-		list = append(list, steering.Record{Kind: kind, Key: key, Group: s.Group || strings.HasPrefix(key, "ip=") && strings.Contains(key, "/")})
+		list = append(list, overrides.Record{Kind: kind, Key: key, Group: s.Group || strings.HasPrefix(key, "ip=") && strings.Contains(key, "/")})
 	}
 	return list
 }
 
 // recordsToStore is like records, but has a hash in place of a key that may be a secret.
-func (a *pages) recordsToStore(s *subject, kind string) []steering.Record {
+func (a *pages) recordsToStore(s *subject, kind string) []overrides.Record {
 	records := s.records(kind)
 	for i := range records {
 		records[i].Key = a.keyToStore(s, records[i].Key)
@@ -147,20 +147,20 @@ func isQuoted(text string) bool {
 
 // reach returns whom a text may name, with what they have asked in the last minute.
 func (a *pages) reach(ctx context.Context, text string, list []policy.Named) (found []subject, u Usage) {
-	var all []steering.Record
+	var all []overrides.Record
 	for _, n := range list {
 		f := subject{text: text, Named: n, ofPolicy: n.Attribute != ""}
 		found, all = append(found, f), append(all, f.spellings()...)
 	}
-	var asWritten []steering.Record
+	var asWritten []overrides.Record
 	if len(list) == 1 && text != list[0].Keys[0] {
-		asWritten = []steering.Record{{Key: text}} // a program may name a secret in clear
+		asWritten = []overrides.Record{{Key: text}} // a program may name a secret in clear
 	}
 	u = a.Usage(ctx, append(all, asWritten...))
 	for i := range found {
 		f := &found[i]
 		f.programs = u.Programs
-		applies := steering.Applies(append(f.spellings(), asWritten...))
+		applies := overrides.Applies(append(f.spellings(), asWritten...))
 		for _, e := range u.Entries {
 			if applies(e.Key) {
 				f.reached = append(f.reached, e)
@@ -171,10 +171,10 @@ func (a *pages) reach(ctx context.Context, text string, list []policy.Named) (fo
 }
 
 // spellings returns records that match the subject's keys in a usage report.
-func (s *subject) spellings() []steering.Record {
-	records := s.records(steering.Block)
+func (s *subject) spellings() []overrides.Record {
+	records := s.records(overrides.Block)
 	for _, key := range s.PlainKeys {
-		records = append(records, steering.Record{Kind: steering.Block, Key: key, Group: s.Group})
+		records = append(records, overrides.Record{Kind: overrides.Block, Key: key, Group: s.Group})
 	}
 	return records
 }
@@ -271,7 +271,7 @@ func sendsKeys(u *Usage) bool {
 // sendsLike reports whether checks of the last minute came with keys of the same attribute.
 func (a *pages) sendsLike(ctx context.Context, text string) bool {
 	name, _, _ := strings.Cut(text, "=")
-	return len(a.Usage(ctx, []steering.Record{{Key: strings.TrimSpace(name) + "=*", Group: true}}).Entries) > 0
+	return len(a.Usage(ctx, []overrides.Record{{Key: strings.TrimSpace(name) + "=*", Group: true}}).Entries) > 0
 }
 
 // misread says what to write in the place of a pattern of another language. "": the text is none, or somebody is called so.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -12,14 +12,14 @@ import (
 // records have only its hash, so the directory also looks for the key's other spellings. Checks and
 // the operator's views share it. It implements policy.Blocks.
 type directory struct {
-	table    *steering.Table
+	table    *overrides.Table
 	policies func() []*policy.Policy
 	hashKey  []byte
 }
 
 // ofRule returns the records for a key that a policy has written, or nil. keys are other names of
 // the same check, which come first.
-func (d *directory) ofRule(key []byte, keys ...[]byte) *steering.Said {
+func (d *directory) ofRule(key []byte, keys ...[]byte) *overrides.Said {
 	keys = append(append(make([][]byte, 0, 4), keys...), key)
 	for _, p := range d.policies() {
 		if hashed := p.HashedKey(key); hashed != nil {
@@ -30,7 +30,7 @@ func (d *directory) ofRule(key []byte, keys ...[]byte) *steering.Said {
 }
 
 // ofProgram is ofRule for a key that a program has written.
-func (d *directory) ofProgram(key []byte, keys ...[]byte) *steering.Said {
+func (d *directory) ofProgram(key []byte, keys ...[]byte) *overrides.Said {
 	keys = append(append(make([][]byte, 0, 4), keys...), key)
 	for _, p := range d.policies() {
 		for _, spelling := range p.KeysOf(key, 0) {
@@ -44,10 +44,10 @@ func (d *directory) ofProgram(key []byte, keys ...[]byte) *steering.Said {
 }
 
 // anyBlock stands for the blocks of an attribute in the answer to a probe.
-var anyBlock = &steering.Said{Block: &steering.Record{Kind: steering.Block}}
+var anyBlock = &overrides.Said{Block: &overrides.Record{Kind: overrides.Block}}
 
 // ofProbe answers a program that asks whether an attribute has blocks. See caller.BlockProbe.
-func (d *directory) ofProbe(attribute []byte) *steering.Said {
+func (d *directory) ofProbe(attribute []byte) *overrides.Said {
 	isSingle := func(names []string) bool { return len(names) == 1 }
 	if slices.ContainsFunc(d.table.BlockedAttributes()[string(attribute)], isSingle) {
 		return anyBlock

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -40,15 +40,15 @@ const (
 
 // A trial asks a member whether it can use some files. Without files it asks which policies the member applies.
 type trial struct {
-	Files steering.Files `json:"files,omitempty"`
+	Files overrides.Files `json:"files,omitempty"`
 }
 
 // A trialAnswer answers a trial.
 type trialAnswer struct {
-	steering.Running
+	overrides.Running
 	// No says why the member cannot use the files. "": it can.
 	No string `json:"no,omitempty"`
-	// Large says that the member reads pushes up to steering.MaxPolicies.
+	// Large says that the member reads pushes up to overrides.MaxPolicies.
 	Large bool `json:"large,omitempty"`
 }
 
@@ -75,7 +75,7 @@ type trialCache struct {
 // slowTrial is the time from which the result of a trial may have come too late for its sender.
 const slowTrial = 500 * time.Millisecond
 
-func (c *trialCache) result(files steering.Files, try func([]steering.File) error) error {
+func (c *trialCache) result(files overrides.Files, try func([]overrides.File) error) error {
 	h := sha256.New()
 	for _, f := range files {
 		fmt.Fprintf(h, "%q %d\n", f.Name, len(f.Text))
@@ -96,13 +96,13 @@ func (c *trialCache) result(files steering.Files, try func([]steering.File) erro
 }
 
 // PushPolicies makes the files of a record the policies of all nodes, or returns an error and changes nothing.
-func (s *steerer) PushPolicies(ctx context.Context, r steering.Record) (told steering.Told, err error) {
+func (s *steerer) PushPolicies(ctx context.Context, r overrides.Record) (told overrides.Told, err error) {
 	if err := r.Valid(); err != nil {
 		return told, err
 	}
 	var inClear []string
 	if r.Files, inClear, err = s.policies.HashSecrets(r.Files); err != nil {
-		return told, steering.RefusedError(s.node.Name() + ": " + err.Error())
+		return told, overrides.RefusedError(s.node.Name() + ": " + err.Error())
 	}
 	if err := r.Valid(); err != nil {
 		return told, fmt.Errorf("with each secret replaced by its hash, %w", err)
@@ -116,8 +116,8 @@ func (s *steerer) PushPolicies(ctx context.Context, r steering.Record) (told ste
 	return told, err
 }
 
-// tryAtOthers returns a steering.RefusedError if a live member cannot use some files.
-func (s *steerer) tryAtOthers(ctx context.Context, files steering.Files) error {
+// tryAtOthers returns a overrides.RefusedError if a live member cannot use some files.
+func (s *steerer) tryAtOthers(ctx context.Context, files overrides.Files) error {
 	others := s.others()
 	if len(others) == 0 {
 		return nil
@@ -142,7 +142,7 @@ func (s *steerer) tryAtOthers(ctx context.Context, files steering.Files) error {
 		}
 	})
 	if no = slices.DeleteFunc(no, func(s string) bool { return s == "" }); len(no) > 0 {
-		return steering.RefusedError(strings.Join(no[:min(len(no), 5)], "; "))
+		return overrides.RefusedError(strings.Join(no[:min(len(no), 5)], "; "))
 	}
 	return nil
 }
@@ -186,20 +186,20 @@ func refusedChecks(before, now []string) string {
 }
 
 // Policies returns what operators have said last about all policies: pushed files, or their removal. Nil: nothing.
-func (s *steerer) Policies() *steering.Record { return s.table.Policies() }
+func (s *steerer) Policies() *overrides.Record { return s.table.Policies() }
 
 // Running says which policies this node applies.
-func (s *steerer) Running() steering.Running { return s.policies.Running() }
+func (s *steerer) Running() overrides.Running { return s.policies.Running() }
 
 // RunningAt asks other members which policies they apply. Those that do not answer at once are left out.
-func (s *steerer) RunningAt(ctx context.Context, members []string) map[string]steering.Running {
+func (s *steerer) RunningAt(ctx context.Context, members []string) map[string]overrides.Running {
 	names := s.others()
 	members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return !slices.Contains(names, name) })
 	members = members[:min(len(members), runningMost)]
 	ctx, cancel := context.WithTimeout(ctx, runningTime)
 	defer cancel()
 	answers, errs := peerjson.AskAll[trialAnswer](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
-	running := map[string]steering.Running{}
+	running := map[string]overrides.Running{}
 	for i, a := range answers {
 		if errs[i] == nil {
 			running[members[i]] = a.Running

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-func shopFile(limit string) steering.File {
-	return steering.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
+func shopFile(limit string) overrides.File {
+	return overrides.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
 }
 
 // A push needs the word of every member that is there. One that has crashed cannot give it, and does not stop the push.
@@ -55,8 +55,8 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 						return []byte(c.answer), c.err
 					},
 				}
-				err := s.tryAtOthers(t.Context(), []steering.File{shopFile("5/1m")})
-				var refused steering.RefusedError
+				err := s.tryAtOthers(t.Context(), []overrides.File{shopFile("5/1m")})
+				var refused overrides.RefusedError
 				if (c.want != "") != errors.As(err, &refused) || !strings.Contains(string(refused), c.want) {
 					t.Errorf("got %v, want %q", err, c.want)
 				}
@@ -99,7 +99,7 @@ func TestWhoIsAskedForItsPolicies(t *testing.T) {
 		},
 	}
 	got := s.RunningAt(t.Context(), []string{"n1", "n2", "gone"})
-	if want := map[string]steering.Running{"n1": {Push: 3, Refused: "push 4: no"}}; !maps.Equal(got, want) {
+	if want := map[string]overrides.Running{"n1": {Push: 3, Refused: "push 4: no"}}; !maps.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

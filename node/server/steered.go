@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/operator/noticer"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
@@ -100,7 +100,7 @@ func (s steered) knownDenied(r *transport.Request) bool {
 }
 
 // said returns the overrides and blocks of a check's caller and of its whole key, or nil.
-func (s steered) said(c *transport.Check) *steering.Said {
+func (s steered) said(c *transport.Check) *overrides.Said {
 	if s.table.Empty() {
 		return nil
 	}
@@ -146,7 +146,7 @@ func (s steered) overrideOwn(checks []transport.Check) {
 
 // blocks returns the blocks in force, by check. Nil: none is blocked. Checks that give hits back are never blocked, nor those that
 // tell the cost of admitted work.
-func (s steered) blocks(checks []transport.Check) (blocks []*steering.Record) {
+func (s steered) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 	if s.table.Empty() {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (s steered) blocks(checks []transport.Check) (blocks []*steering.Record) {
 		}
 		if b := s.blockOf(&checks[i], s.said(&checks[i]), now); b != nil {
 			if blocks == nil {
-				blocks = make([]*steering.Record, len(checks))
+				blocks = make([]*overrides.Record, len(checks))
 			}
 			blocks[i] = b
 		}
@@ -167,7 +167,7 @@ func (s steered) blocks(checks []transport.Check) (blocks []*steering.Record) {
 
 // blockOf returns the block that denies a check, or nil. said has the records of the check's own
 // key. A block of any other key of the request denies it too.
-func (s steered) blockOf(c *transport.Check, said *steering.Said, now time.Time) *steering.Record {
+func (s steered) blockOf(c *transport.Check, said *overrides.Said, now time.Time) *overrides.Record {
 	if b := said.BlockAt(now); b != nil || len(c.Address) == 0 {
 		return b
 	}
@@ -192,7 +192,7 @@ func (s steered) override(c *transport.Check) {
 
 // replace replaces the limits of each rule that an override is for. Of the overrides that fit, the
 // most specific one counts.
-func replace(c *transport.Check, said *steering.Said, now time.Time) {
+func replace(c *transport.Check, said *overrides.Said, now time.Time) {
 	var limits []transport.Limit
 	replaced := false
 	for rest := c.Limits; len(rest) > 0; {
@@ -218,7 +218,7 @@ func ofRule(limits []transport.Limit) []transport.Limit {
 	return limits[:n]
 }
 
-func overrideOf(l *transport.Limit, said *steering.Said, now time.Time) *steering.Limits {
+func overrideOf(l *transport.Limit, said *overrides.Said, now time.Time) *overrides.Limits {
 	if l.Policy == "" {
 		return nil // it came with the request
 	}
@@ -229,7 +229,7 @@ func overrideOf(l *transport.Limit, said *steering.Said, now time.Time) *steerin
 const blockedRetry = time.Minute
 
 // deny returns the answer to a blocked check, and has webhooks hear of it. The answer names the first limit that may deny.
-func (s steered) deny(c *transport.Check, b *steering.Record) transport.Decision {
+func (s steered) deny(c *transport.Check, b *overrides.Record) transport.Decision {
 	if w := s.notices.Watcher(); w != nil {
 		w.Blocked(c, s.deniedKey(c), b)
 	}

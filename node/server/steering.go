@@ -14,9 +14,9 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -35,7 +35,7 @@ const (
 	hearMost = 3 * time.Second
 	// pushAtOnce bounds the members that are told at the same time.
 	pushAtOnce = 32
-	// saveAgain is when a table that has not changed is saved again. The date in the file must not grow old: see steering.Table.Load.
+	// saveAgain is when a table that has not changed is saved again. The date in the file must not grow old: see overrides.Table.Load.
 	saveAgain = 24 * time.Hour
 	// startedTogether is how much earlier than this node another one may have started if all were stopped.
 	startedTogether = 5 * time.Minute
@@ -43,7 +43,7 @@ const (
 
 // steerer keeps a node's table equal to those of others.
 type steerer struct {
-	table    *steering.Table
+	table    *overrides.Table
 	records  *directory
 	policies *policyset.Set
 	node     *node.Node
@@ -69,14 +69,14 @@ type steerer struct {
 
 func newSteerer(c *Config, startID uint64, log *slog.Logger) (*steerer, error) {
 	s := &steerer{log: log}
-	s.table = steering.NewTable(startID, func() {
+	s.table = overrides.NewTable(startID, func() {
 		s.unsaved.Store(true)
 		s.watchers.notify()
 	})
 	if c.Data == "" {
 		return s, nil
 	}
-	s.path = steering.Path(c.Data, c.Name)
+	s.path = overrides.Path(c.Data, c.Name)
 	now := time.Now()
 	n, old, err := s.table.Load(s.path, now)
 	if s.old = old; n > 0 || len(old) > 0 {
@@ -203,7 +203,7 @@ func (s *steerer) compare() (changed, differed bool, err error) {
 	with := others[rand.IntN(len(others))]
 	for {
 		taken := 0 // by the other member
-		news, differs, err := s.table.Compare(time.Now(), func(q steering.Question) (steering.Reply, error) {
+		news, differs, err := s.table.Compare(time.Now(), func(q overrides.Question) (overrides.Reply, error) {
 			r, err := s.ask(with, q)
 			taken += r.News
 			return r, err
@@ -217,19 +217,19 @@ func (s *steerer) compare() (changed, differed bool, err error) {
 	}
 }
 
-func (s *steerer) ask(member string, q steering.Question) (r steering.Reply, err error) {
+func (s *steerer) ask(member string, q overrides.Question) (r overrides.Reply, err error) {
 	return r, s.query.Ask(context.Background(), member, peer.QuerySteering, q, &r, peerjson.MaxValues)
 }
 
 // answer answers another member.
-func (s *steerer) answer(from peer.Member, q *steering.Question) (steering.Reply, error) {
+func (s *steerer) answer(from peer.Member, q *overrides.Question) (overrides.Reply, error) {
 	r, news, err := s.table.Answer(time.Now(), q)
 	s.tell(news, from.Name)
 	return r, err
 }
 
 // tell logs what was news, and applies pushed policies.
-func (s *steerer) tell(news []steering.Record, from string) {
+func (s *steerer) tell(news []overrides.Record, from string) {
 	if len(news) > 0 {
 		defer s.policies.Follow(s.table.Policies)
 	}
@@ -241,9 +241,9 @@ func (s *steerer) tell(news []steering.Record, from string) {
 	}
 }
 
-func (s *steerer) logRecord(r *steering.Record, more ...any) {
+func (s *steerer) logRecord(r *overrides.Record, more ...any) {
 	what, args := r.Kind, []any{"key", r.Key}
-	if r.Kind == steering.Policies {
+	if r.Kind == overrides.Policies {
 		args = []any{"push", r.Push, "files", len(r.Files)}
 	}
 	if r.Removed {
@@ -264,7 +264,7 @@ func (s *steerer) logRecord(r *steering.Record, more ...any) {
 }
 
 // Put takes in what an operator says, and tells all members. It returns once those that answer have it. The others hear of it by comparing.
-func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
+func (s *steerer) Put(r overrides.Record) (told overrides.Told, err error) {
 	raw, err := s.table.Put(time.Now(), r)
 	if err != nil {
 		return told, err
@@ -281,8 +281,8 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 	told.Refused = refusedChecks(before, s.policies.Names())
 	// A member that gossip takes for dead may only have stood still, and still answer its callers.
 	others := s.membersThat(func(m members.Member) bool { return m.Live() || m.State == members.Dead })
-	replies, errs := make([]steering.Reply, len(others)), make([]error, len(others))
-	wait.All(len(others), pushAtOnce, func(i int) { replies[i], errs[i] = s.ask(others[i], steering.Push(raw)) })
+	replies, errs := make([]overrides.Reply, len(others)), make([]error, len(others))
+	wait.All(len(others), pushAtOnce, func(i int) { replies[i], errs[i] = s.ask(others[i], overrides.Push(raw)) })
 	for i, err := range errs {
 		if err != nil {
 			told.Missed = append(told.Missed, others[i])
@@ -293,7 +293,7 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 		if !replies[i].Groups {
 			told.NoGroups = append(told.NoGroups, others[i])
 		}
-		if replies[i].Revision < steering.Revision {
+		if replies[i].Revision < overrides.Revision {
 			told.Outdated = append(told.Outdated, others[i])
 		}
 		news, err := s.table.Merge(time.Now(), replies[i].Records)
@@ -307,15 +307,15 @@ func (s *steerer) Put(r steering.Record) (told steering.Told, err error) {
 }
 
 // Page returns a page of the active overrides and blocks.
-func (s *steerer) Page(after string, limit int) (steering.Page, error) {
+func (s *steerer) Page(after string, limit int) (overrides.Page, error) {
 	return s.table.Page(time.Now(), after, limit)
 }
 
 // OfKey returns the active overrides and blocks that have exactly this key.
-func (s *steerer) OfKey(key string) []steering.Record { return s.table.OfKey(time.Now(), key) }
+func (s *steerer) OfKey(key string) []overrides.Record { return s.table.OfKey(time.Now(), key) }
 
 // Find returns what is said of a key and of its groups, the most exact first. blocked is the block that denies it, or nil.
-func (s *steerer) Find(key string) (list []steering.Record, blocked *steering.Record) {
+func (s *steerer) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
 	now := time.Now()
 	all := s.records.ofProgram([]byte(key))
 	for said := all; said != nil; said = said.Wider {

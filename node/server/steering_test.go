@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -29,7 +29,7 @@ func TestTheFileOfOverridesStaysYoung(t *testing.T) {
 	}
 	began := time.Now().Add(-100 * 24 * time.Hour)
 	s := open()
-	if _, err := s.table.Put(began, steering.Record{Kind: steering.Block, Key: "k"}); err != nil {
+	if _, err := s.table.Put(began, overrides.Record{Kind: overrides.Block, Key: "k"}); err != nil {
 		t.Fatal(err)
 	}
 	for day := range 100 {
@@ -50,13 +50,13 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Config{Name: "n0", Data: t.TempDir(), NoNetwork: true}
 		before := time.Now().Add(-400 * 24 * time.Hour)
-		table := steering.NewTable(1, func() {})
-		for _, r := range []steering.Record{{Kind: steering.Block, Key: "k"}, {Kind: steering.Override, Key: "k", Limits: []string{"7/1m"}}, {Kind: steering.Block, Key: "short", Expires: before.Add(time.Hour).UnixMilli()}} {
+		table := overrides.NewTable(1, func() {})
+		for _, r := range []overrides.Record{{Kind: overrides.Block, Key: "k"}, {Kind: overrides.Override, Key: "k", Limits: []string{"7/1m"}}, {Kind: overrides.Block, Key: "short", Expires: before.Add(time.Hour).UnixMilli()}} {
 			if _, err := table.Put(before, r); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := table.Save(steering.Path(c.Data, c.Name), before); err != nil {
+		if err := table.Save(overrides.Path(c.Data, c.Name), before); err != nil {
 			t.Fatal(err)
 		}
 		s := start(t, c)
@@ -71,11 +71,11 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 			records int
 		}{"with the others": {-time.Minute, 1}, "an hour after another one": {-time.Hour, 0}} {
 			now := time.Now()
-			raw, err := steering.NewTable(3, func() {}).Put(before, steering.Record{Kind: steering.Block, Key: "k"})
+			raw, err := overrides.NewTable(3, func() {}).Put(before, overrides.Record{Kind: overrides.Block, Key: "k"})
 			if err != nil {
 				t.Fatal(err)
 			}
-			o := &steerer{node: s.node, policies: s.policies, log: slog.New(slog.DiscardHandler), table: steering.NewTable(2, func() {}), old: []json.RawMessage{raw}}
+			o := &steerer{node: s.node, policies: s.policies, log: slog.New(slog.DiscardHandler), table: overrides.NewTable(2, func() {}), old: []json.RawMessage{raw}}
 			o.view = func() *members.View {
 				return &members.View{Self: "n0", Members: []members.Member{{Name: "n1", State: members.Alive, StartID: uint64(now.Add(x.started).UnixNano())}}}
 			}
@@ -97,7 +97,7 @@ func TestABlockedRequestAsksNoHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
 		defer s.Close()
-		if _, err := s.steerer.Put(steering.Record{Kind: steering.Block, Key: "user=7"}); err != nil {
+		if _, err := s.steerer.Put(overrides.Record{Kind: overrides.Block, Key: "user=7"}); err != nil {
 			t.Fatal(err)
 		}
 		limit, err := bucket.Parse("5/1m")
@@ -126,10 +126,10 @@ func TestABlockedAddressGetsNothing(t *testing.T) {
 		}
 		s := start(t, Config{NoNetwork: true, Policies: []string{file}})
 		defer s.Close()
-		if _, err := s.steerer.Put(steering.Record{Kind: steering.Block, Key: "ip=192.0.2.0/24", Group: true}); err != nil {
+		if _, err := s.steerer.Put(overrides.Record{Kind: overrides.Block, Key: "ip=192.0.2.0/24", Group: true}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.steerer.Put(steering.Record{Kind: steering.Override, Key: "user=7", Limits: []string{"9/1m"}}); err != nil {
+		if _, err := s.steerer.Put(overrides.Record{Kind: overrides.Override, Key: "user=7", Limits: []string{"9/1m"}}); err != nil {
 			t.Fatal(err)
 		}
 		for address, allowed := range map[string]bool{"192.0.2.9": false, "198.51.100.9": true} {
@@ -175,7 +175,7 @@ func TestOverridesKeepPlacesAndTheTimeZone(t *testing.T) {
 	for i := range c.Limits {
 		c.Limits[i].PolicyZone, _ = bucket.ParseTimeZone("Asia/Shanghai")
 	}
-	replace(&c, &steering.Said{Overrides: []steering.Limits{{Record: &steering.Record{Kind: steering.Override}, Limits: []bucket.Limit{to[0].Limit, to[1].Limit}}}}, time.Now())
+	replace(&c, &overrides.Said{Overrides: []overrides.Limits{{Record: &overrides.Record{Kind: overrides.Override}, Limits: []bucket.Limit{to[0].Limit, to[1].Limit}}}}, time.Now())
 	if len(c.Limits) != 3 || c.Limits[0].Text != "2 concurrent max=5m" || c.Limits[1].Text != "1000/1m" || c.Limits[2].Text != "9/1d fixed_window time_zone=Asia/Shanghai" {
 		t.Errorf("%+v", c.Limits)
 	}
@@ -218,9 +218,9 @@ func TestTheMostExactWordCountsForEverySpelling(t *testing.T) {
 		}
 		s := start(t, Config{NoNetwork: true, Policies: []string{file}})
 		defer s.Close()
-		for _, r := range []steering.Record{
-			{Kind: steering.Override, Key: "user=corp-*", Group: true, Limits: []string{"9/1m"}}, {Kind: steering.Block, Key: "user=corp-ann"},
-			{Kind: steering.Block, Key: "user=trial-*", Group: true}, {Kind: steering.Override, Key: "user=trial-bob", Limits: []string{"9/1m"}},
+		for _, r := range []overrides.Record{
+			{Kind: overrides.Override, Key: "user=corp-*", Group: true, Limits: []string{"9/1m"}}, {Kind: overrides.Block, Key: "user=corp-ann"},
+			{Kind: overrides.Block, Key: "user=trial-*", Group: true}, {Kind: overrides.Override, Key: "user=trial-bob", Limits: []string{"9/1m"}},
 		} {
 			if _, err := s.steerer.Put(r); err != nil {
 				t.Fatal(err)
@@ -239,7 +239,7 @@ func TestBlocksOfOthersAllocateNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
 		defer s.Close()
-		if _, err := s.steerer.Put(steering.Record{Kind: steering.Block, Key: "user=corp-*", Group: true}); err != nil {
+		if _, err := s.steerer.Put(overrides.Record{Kind: overrides.Block, Key: "user=corp-*", Group: true}); err != nil {
 			t.Fatal(err)
 		}
 		checks := []transport.Check{{Key: []byte("user=7"), Hits: 1, Limits: []transport.Limit{{Policy: "api"}}}}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/history"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -70,7 +70,7 @@ func TestOperatorDataOfCdada140Opens(t *testing.T) {
 		}
 		blocks := map[string]string{}
 		for _, r := range s.steerer.table.List(time.Now()) {
-			if r.Kind == steering.Block {
+			if r.Kind == overrides.Block {
 				blocks[r.Key] = r.Reason
 			}
 		}

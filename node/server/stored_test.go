@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/history"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
 // testdata/stored has what nodes of released versions left in --data. Each format opens whole, for ever: neither the files nor what these tests want may change.
@@ -95,15 +95,15 @@ func TestDataOfFormat2Opens(t *testing.T) {
 		if p := s.Policies(); len(p) != 1 || p[0].Name != "shop" {
 			t.Errorf("the pushed policy is not in force: %v", p)
 		}
-		said := map[string]steering.Record{}
+		said := map[string]overrides.Record{}
 		for _, r := range s.steerer.table.List(time.Now()) {
 			said[r.Key] = r
 		}
-		for key, want := range map[string]steering.Record{
-			"user=42": {Kind: steering.Override, Limits: []string{"10000/30d"}, Rule: "search", Reason: "launch day", Author: "ann"},
-			"user=43": {Kind: steering.Override, Limits: []string{"3/30d"}, Author: "ann"},
-			"user=13": {Kind: steering.Block, Reason: "guesses passwords", Author: "bob"},
-			"user=14": {Kind: steering.Block, Author: "bob"},
+		for key, want := range map[string]overrides.Record{
+			"user=42": {Kind: overrides.Override, Limits: []string{"10000/30d"}, Rule: "search", Reason: "launch day", Author: "ann"},
+			"user=43": {Kind: overrides.Override, Limits: []string{"3/30d"}, Author: "ann"},
+			"user=13": {Kind: overrides.Block, Reason: "guesses passwords", Author: "bob"},
+			"user=14": {Kind: overrides.Block, Author: "bob"},
 		} {
 			if got := said[key]; got.Kind != want.Kind || strings.Join(got.Limits, " ") != strings.Join(want.Limits, " ") || got.Rule != want.Rule || got.Reason != want.Reason || got.Author != want.Author {
 				t.Errorf("%s has %+v, want %+v", key, got, want)

@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -148,12 +148,12 @@ type nodeReport struct {
 }
 
 // answerUsage reports to another member. The question may have records: then only keys are reported to which one applies. A node of an older release reports all.
-func (s *Server) answerUsage(_ peer.Member, of *[]steering.Record) (nodeReport, error) {
+func (s *Server) answerUsage(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
 	return s.usageHere(*of), nil
 }
 
-func (s *Server) usageHere(of []steering.Record) nodeReport {
-	return nodeReport{s.checker.usage.Report(time.Now(), steering.Applies(of)), s.condition(), s.doors.programs()}
+func (s *Server) usageHere(of []overrides.Record) nodeReport {
+	return nodeReport{s.checker.usage.Report(time.Now(), overrides.Applies(of)), s.condition(), s.doors.programs()}
 }
 
 // Usage returns the cluster's traffic in the last minute, the status of each node, and the names of
@@ -162,7 +162,7 @@ func (s *Server) Usage(ctx context.Context) admin.Usage { return s.usageOf(ctx, 
 
 // usageOf returns what all nodes were asked in the last minute, how they are, and the names of nodes that have not reported. With records it has only keys to which
 // one of them applies.
-func (s *Server) usageOf(ctx context.Context, of []steering.Record) admin.Usage {
+func (s *Server) usageOf(ctx context.Context, of []overrides.Record) admin.Usage {
 	here := s.usageHere(of)
 	reports, programs := []usage.Report{here.Report}, here.Programs
 	conditions, copies := map[string]*admin.Condition{s.c.Name: here.Condition}, map[string]*node.CopyReport{s.c.Name: here.Condition.Copies}
@@ -183,7 +183,7 @@ func (s *Server) usageOf(ctx context.Context, of []steering.Record) admin.Usage 
 		}
 	}
 	u := admin.Usage{Report: usage.Merge(reports), Nodes: len(reports), Missing: missing, Conditions: conditions, Unsettled: s.node.Unsettled(copies), Programs: programs}
-	if applies := steering.Applies(of); applies != nil {
+	if applies := overrides.Applies(of); applies != nil {
 		u.Entries = slices.DeleteFunc(u.Entries, func(e usage.Entry) bool { return !applies(e.Key) })
 	}
 	return u

@@ -26,7 +26,7 @@ type QueryKind uint8
 // The kinds of queries. A number is never used again for another kind. Kind 1 was a handshake that no release sent.
 const (
 	QueryPolicies QueryKind = 2
-	QuerySteering QueryKind = 3 // JSON; see node/internal/operator/steering
+	QuerySteering QueryKind = 3 // JSON; see node/internal/operator/overrides
 	QueryUsage    QueryKind = 4 // JSON; see node/internal/operator/usage
 	QueryTrial    QueryKind = 5 // whether a member can run policies that an operator wants to push
 	QueryHistory  QueryKind = 6 // usage by minute, hour and day

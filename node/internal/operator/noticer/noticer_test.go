@@ -22,8 +22,8 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -289,7 +289,7 @@ func TestEachPolicyHearsOfAKey(t *testing.T) {
 	for _, p := range policies {
 		c := p.Peeks()[0]
 		c.Key = []byte("ip=192.0.2.1")
-		w.Blocked(&c, c.Key, &steering.Record{Stamp: 7})
+		w.Blocked(&c, c.Key, &overrides.Record{Stamp: 7})
 		w.compare(&c, 0, &bucket.State{Limit: 5}, true)
 	}
 	if got, want := marks(w), []string{" blocked", "5/1m denied", " blocked", "5/1m denied"}; !slices.Equal(got, want) {

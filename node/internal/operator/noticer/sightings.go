@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/notices"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -185,7 +185,7 @@ func (w *Watcher) shadowed(c *transport.Check, l *transport.Limit) {
 }
 
 // Blocked notes that an operator's block has denied a check.
-func (w *Watcher) Blocked(c *transport.Check, key []byte, b *steering.Record) {
+func (w *Watcher) Blocked(c *transport.Check, key []byte, b *overrides.Record) {
 	for k := range c.Limits {
 		l := &c.Limits[k]
 		if k > 0 && c.Limits[k-1].Policy == l.Policy {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -31,12 +31,12 @@ type Set struct {
 	now                   atomic.Pointer[[]*policy.Policy]
 	failed                atomic.Bool
 	ownBytes, pushedBytes atomic.Int64
-	state                 atomic.Pointer[steering.Running]
+	state                 atomic.Pointer[overrides.Running]
 
 	mu     sync.Mutex                // protects the following fields, and changes of now and state
 	budget Budget                    // nil: memory is not limited
 	own    []*policy.Policy          // of the node's files
-	pushed *steering.Record          // nil: the node's own files are to be in force
+	pushed *overrides.Record         // nil: the node's own files are to be in force
 	told   func([]peer.PolicyDigest) // the node's; nil: there is none yet
 }
 
@@ -106,7 +106,7 @@ func (s *Set) Reload() {
 func (s *Set) Failed() bool { return s.failed.Load() }
 
 // Follow applies what operators have said last about all policies. latest returns that; it may be nil.
-func (s *Set) Follow(latest func() *steering.Record) {
+func (s *Set) Follow(latest func() *overrides.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := latest() // under the lock, so that an earlier record never replaces a later one
@@ -149,7 +149,7 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 	} else {
 		s.pushedBytes.Store(0)
 	}
-	s.state.Store(&steering.Running{Push: push})
+	s.state.Store(&overrides.Running{Push: push})
 	for _, p := range policies {
 		for _, t := range p.Tables() {
 			s.log.Info("table loaded", "policy", p.Name, "table", t.Name, "file", t.File, "rows", t.Rows)
@@ -165,7 +165,7 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 }
 
 // Running says which policies are in force.
-func (s *Set) Running() steering.Running { return *s.state.Load() }
+func (s *Set) Running() overrides.Running { return *s.state.Load() }
 
 // Tell tells the node which policies are in force, now and after each change, for the members to compare.
 func (s *Set) Tell(node func([]peer.PolicyDigest)) {

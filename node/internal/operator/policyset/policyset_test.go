@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-func shopFile(limit string) steering.File {
-	return steering.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
+func shopFile(limit string) overrides.File {
+	return overrides.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
 }
 
 // The node hears which policies are in force when it is there, and after each reload that succeeds.
@@ -55,7 +55,7 @@ func TestPushedPoliciesAreInForce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	follow := func(r *steering.Record) { s.Follow(func() *steering.Record { return r }) }
+	follow := func(r *overrides.Record) { s.Follow(func() *overrides.Record { return r }) }
 	inForce := func(when, policy string, push int64, refused string) {
 		t.Helper()
 		r := s.Running()
@@ -63,19 +63,19 @@ func TestPushedPoliciesAreInForce(t *testing.T) {
 			t.Errorf("%s: %v of %+v, want %s of push %d, refused %q", when, names, r, policy, push, refused)
 		}
 	}
-	bad := steering.File{Name: "bad.yaml", Text: []byte("name: bad\nrulez: 5\n")}
+	bad := overrides.File{Name: "bad.yaml", Text: []byte("name: bad\nrulez: 5\n")}
 
 	follow(nil)
 	inForce("at first", "own", 0, "")
-	follow(&steering.Record{Push: 1, Files: []steering.File{bad}})
+	follow(&overrides.Record{Push: 1, Files: []overrides.File{bad}})
 	inForce("after a push that it cannot use", "own", 0, "unknown field")
-	follow(&steering.Record{Push: 2, Files: []steering.File{shopFile("5/1m")}})
+	follow(&overrides.Record{Push: 2, Files: []overrides.File{shopFile("5/1m")}})
 	inForce("after a push", "shop", 2, "")
 	write("name: newer\nkey: ip\nrules: { all: { limits: 5/1m } }\n")
 	s.Reload()
 	inForce("after a reload", "shop", 2, "")
-	follow(&steering.Record{Push: 3, Files: []steering.File{bad}})
+	follow(&overrides.Record{Push: 3, Files: []overrides.File{bad}})
 	inForce("after another push that it cannot use", "shop", 2, "push 3: bad.yaml")
-	follow(&steering.Record{Push: 3, Removed: true})
+	follow(&overrides.Record{Push: 3, Removed: true})
 	inForce("after the push was taken back", "newer", 0, "")
 }

@@ -3,7 +3,7 @@ package policyset
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -50,7 +50,7 @@ func (s *Set) admit(bytes int64) error {
 }
 
 // recordBytes estimates the memory of a record, which has its files both as text and encoded.
-func recordBytes(files steering.Files) int64 { return 2 * int64(files.Size()) }
+func recordBytes(files overrides.Files) int64 { return 2 * int64(files.Size()) }
 
 // loader returns a loader that leaves so many bytes of the budget untouched.
 func (s *Set) loader(reserved int64) *policy.Loader {
@@ -73,7 +73,7 @@ func (s *Set) read(files []policy.File, reserved int64) ([]*policy.Policy, polic
 	return policies, problems
 }
 
-func policyFiles(files []steering.File) (list []policy.File) {
+func policyFiles(files []overrides.File) (list []policy.File) {
 	for _, f := range files {
 		list = append(list, policy.File{Name: f.Name, Src: f.Text})
 	}
@@ -81,7 +81,7 @@ func policyFiles(files []steering.File) (list []policy.File) {
 }
 
 // readPushed is read for pushed files.
-func (s *Set) readPushed(files []steering.File, reserved int64) ([]*policy.Policy, error) {
+func (s *Set) readPushed(files []overrides.File, reserved int64) ([]*policy.Policy, error) {
 	policies, problems := s.read(policyFiles(files), reserved)
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(policy.Error)}
@@ -90,7 +90,7 @@ func (s *Set) readPushed(files []steering.File, reserved int64) ([]*policy.Polic
 }
 
 // Try returns an error if this node could not apply the files.
-func (s *Set) Try(files []steering.File) error {
+func (s *Set) Try(files []overrides.File) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	policies, err := s.readPushed(files, recordBytes(files))
@@ -101,7 +101,7 @@ func (s *Set) Try(files []steering.File) error {
 }
 
 // admitPush returns an error if a push does not fit in the place of the active one.
-func (s *Set) admitPush(policies []*policy.Policy, files steering.Files) error {
+func (s *Set) admitPush(policies []*policy.Policy, files overrides.Files) error {
 	growth := bytesOf(policies) + recordBytes(files)
 	if s.pushed != nil {
 		growth -= s.pushedBytes.Load() + recordBytes(s.pushed.Files)
@@ -111,7 +111,7 @@ func (s *Set) admitPush(policies []*policy.Policy, files steering.Files) error {
 
 // HashSecrets is like Try, and also returns the files with hashes in the place of the secrets in
 // their tables. inClear names the columns where that is not possible.
-func (s *Set) HashSecrets(files []steering.File) (hashed []steering.File, inClear []string, err error) {
+func (s *Set) HashSecrets(files []overrides.File) (hashed []overrides.File, inClear []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	result, problems := s.loader(recordBytes(files)).HashSecrets(time.Now(), policyFiles(files), s.hashKey)
@@ -119,7 +119,7 @@ func (s *Set) HashSecrets(files []steering.File) (hashed []steering.File, inClea
 		return nil, nil, &PolicyError{problems.Of(policy.Error)}
 	}
 	for _, f := range result.Files {
-		hashed = append(hashed, steering.File{Name: f.Name, Text: f.Src})
+		hashed = append(hashed, overrides.File{Name: f.Name, Text: f.Src})
 	}
 	return hashed, result.InClear, s.admitPush(result.Policies, hashed)
 }

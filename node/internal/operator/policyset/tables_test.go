@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/operator/steering"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
 // A table is read again with its policy. If it has a mistake, the one in force stays. Pushed with the policy, it means the same.
@@ -39,11 +39,11 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 	if first == second || digest() != second || !s.Failed() {
 		t.Errorf("digests %x, %x, then %x; refused: %v", first, second, digest(), s.Failed())
 	}
-	pushed, err := s.readPushed([]steering.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\nk1,pro\n")}}, 0)
+	pushed, err := s.readPushed([]overrides.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\nk1,pro\n")}}, 0)
 	if err != nil || pushed[0].Digest() != first {
 		t.Errorf("a push: %v", err)
 	}
-	if err = s.Try([]steering.File{{Name: "a.yaml", Text: []byte(policy)}}); err == nil {
+	if err = s.Try([]overrides.File{{Name: "a.yaml", Text: []byte(policy)}}); err == nil {
 		t.Error("a push without the table is accepted")
 	}
 }

@@ -1,4 +1,4 @@
-package steering
+package overrides
 
 import (
 	"maps"
