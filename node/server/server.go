@@ -14,9 +14,9 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/noticer"
-	"github.com/stint-limiter/stint/node/internal/operator/notices"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
@@ -166,7 +166,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	s.state.Track(s.steerer.table.Bytes, s.policies.Bytes)
 	s.steerer.table.SetBudget(s.state.Admit)
 	s.policies.SetBudget(s.state)
-	s.notices = noticer.New(noticer.Config{Self: notices.Member{Name: c.Name, StartID: self.StartID}, Data: c.Data, Private: c.NotifyPrivate,
+	s.notices = noticer.New(noticer.Config{Self: eventqueue.Member{Name: c.Name, StartID: self.StartID}, Data: c.Data, Private: c.NotifyPrivate,
 		Policies: s.policies, Ending: s.certificateEnding, Log: s.logger("notices")})
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {
@@ -220,7 +220,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	s.peers.HandleQuery(peer.QuerySteering, peerjson.Answers(peerjson.MaxValues, s.steerer.answer))
 	s.peers.HandleQuery(peer.QueryUsage, peerjson.Answers(peerjson.MaxValues, s.answerUsage))
 	s.peers.HandleQuery(peer.QueryTrial, peerjson.Answers(maxTrialValues, s.steerer.answerTrial))
-	s.peers.HandleQuery(peer.QueryNotices, peerjson.Answers(notices.MaxValues, s.notices.Answer))
+	s.peers.HandleQuery(peer.QueryNotices, peerjson.Answers(eventqueue.MaxValues, s.notices.Answer))
 	s.peers.HandleQuery(peer.QueryHistory, s.answerHistory)
 	return nil
 }

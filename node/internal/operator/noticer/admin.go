@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/operator/webhook"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -33,7 +33,7 @@ func (n *Noticer) Test(ctx context.Context) []admin.NoticeTest {
 	}
 	wait.All(len(tests), testsAtOnce, func(i int) {
 		t, began := &tests[i], time.Now()
-		m := webhook.Message{ID: fmt.Sprintf("msg_test_%016x", rand.Uint64()), Body: notices.TestBody(began, t.Policy, n.c.Self.Name)}
+		m := webhook.Message{ID: fmt.Sprintf("msg_test_%016x", rand.Uint64()), Body: eventqueue.TestBody(began, t.Policy, n.c.Self.Name)}
 		if err := n.sender.Send(ctx, hooks[i].URL, hooks[i].SecretFile, m); err != nil {
 			t.Error = err.Error()
 		}

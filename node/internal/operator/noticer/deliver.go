@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/operator/webhook"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -25,18 +25,18 @@ func (n *Noticer) checkSecrets(all []*policy.Policy) {
 }
 
 // deliver sends a notice once.
-func (n *Noticer) deliver(d notices.Delivery) {
-	result, why := notices.Stranger, "no policy on this node has this webhook"
+func (n *Noticer) deliver(d eventqueue.Delivery) {
+	result, why := eventqueue.Stranger, "no policy on this node has this webhook"
 	busy := &webhook.BusyError{}
 	if to := n.find(&d); to != nil {
 		err := n.sender.Send(n.sending, to.URL, to.SecretFile, webhook.Message{ID: d.ID.String(), Body: d.Body()})
 		switch {
 		case err == nil:
-			result = notices.Delivered
+			result = eventqueue.Delivered
 		case err == webhook.ErrGone:
-			result, why = notices.Ended, err.Error()
+			result, why = eventqueue.Ended, err.Error()
 		default:
-			result, why = notices.Failed, err.Error()
+			result, why = eventqueue.Failed, err.Error()
 			errors.As(err, &busy)
 		}
 	}
@@ -45,10 +45,10 @@ func (n *Noticer) deliver(d notices.Delivery) {
 	n.mu.Unlock()
 	log := n.c.Log.With("policy", d.Policy, "webhook", n.hostOf(&d))
 	switch {
-	case result == notices.Ended:
+	case result == eventqueue.Ended:
 		log.Warn("webhook disabled after 410 Gone", "hint", "reload the policies (SIGHUP) to enable it again")
 	case !changed || n.sending.Err() != nil:
-	case result == notices.Failed:
+	case result == eventqueue.Failed:
 		log.Warn("webhook delivery failing", "error", why, "hint", "events are retried")
 	default:
 		log.Info("webhook delivery recovered")
@@ -60,13 +60,13 @@ func (n *Noticer) deliver(d notices.Delivery) {
 }
 
 // find returns the webhook of a notice; nil: the policy has it no more, or not yet.
-func (n *Noticer) find(d *notices.Delivery) *policy.Notification {
+func (n *Noticer) find(d *eventqueue.Delivery) *policy.Notification {
 	for _, p := range n.c.Policies.All() {
 		if p.Name != d.Policy {
 			continue
 		}
 		for i, to := range p.Notify() {
-			if notices.TargetOf(to.URL) == d.Target {
+			if eventqueue.TargetOf(to.URL) == d.Target {
 				return &p.Notify()[i]
 			}
 		}
@@ -75,7 +75,7 @@ func (n *Noticer) find(d *notices.Delivery) *policy.Notification {
 }
 
 // hostOf returns as much of a notice's webhook as may be shown.
-func (n *Noticer) hostOf(d *notices.Delivery) string {
+func (n *Noticer) hostOf(d *eventqueue.Delivery) string {
 	if to := n.find(d); to != nil {
 		return webhook.Host(to.URL)
 	}
@@ -83,7 +83,7 @@ func (n *Noticer) hostOf(d *notices.Delivery) string {
 }
 
 // giveUp writes down a notice that could not be delivered.
-func (n *Noticer) giveUp(d *notices.Delivery, why string) {
+func (n *Noticer) giveUp(d *eventqueue.Delivery, why string) {
 	log := n.c.Log.With("policy", d.Policy, "webhook", n.hostOf(d), "why", why)
 	if n.undelivered == nil {
 		log.Error("webhook event dropped", "key", d.Key, "at", d.Mark,

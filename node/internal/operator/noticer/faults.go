@@ -5,7 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 )
 
 const (
@@ -25,9 +25,9 @@ type faults struct {
 }
 
 // look returns all faults that have lasted for so long that people want to know. Each names its node, the run of the node, the cause and a text.
-func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle) (list []notices.Notice) {
+func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle) (list []eventqueue.Notice) {
 	live, since := map[string]uint64{}, map[[2]string]time.Time{}
-	add := func(x notices.Notice, after time.Duration) {
+	add := func(x eventqueue.Notice, after time.Duration) {
 		of := [2]string{x.Key, x.Rule}
 		if since[of] = f.since[of]; since[of].IsZero() {
 			since[of] = now
@@ -44,13 +44,13 @@ func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle)
 			live[m.Name] = m.StartID
 		case m.State == members.Dead && seen: // it said no goodbye, and nobody has given it up
 			live[m.Name] = startID
-			add(notices.Notice{Key: m.Name, Case: startID, Rule: missing, Text: "the node stopped responding without a graceful shutdown"}, missingAfter)
+			add(eventqueue.Notice{Key: m.Name, Case: startID, Rule: missing, Text: "the node stopped responding without a graceful shutdown"}, missingAfter)
 		}
 	}
 	self, _ := v.Get(v.Self)
 	for _, o := range obstacles {
 		if o.Cause != node.CauseLeaving {
-			add(notices.Notice{Key: v.Self, Case: self.StartID, Rule: string(o.Cause), Text: o.Text}, unreadyAfter)
+			add(eventqueue.Notice{Key: v.Self, Case: self.StartID, Rule: string(o.Cause), Text: o.Text}, unreadyAfter)
 		}
 	}
 	f.live, f.since = live, since

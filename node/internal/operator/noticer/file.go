@@ -3,7 +3,7 @@ package noticer
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
@@ -16,7 +16,7 @@ const saveNoticesEvery = time.Second
 // restore reads what the node knew before it was stopped.
 func (n *Noticer) restore(path string) {
 	n.path = path
-	saved, err := notices.Read(path)
+	saved, err := eventqueue.Read(path)
 	if err != nil {
 		aside, failed := datafile.SetAside(path, "damaged", time.Now())
 		n.c.Log.Warn("cannot read pending webhook events", "error", err, "file", aside, "renamed", failed == nil,
@@ -33,7 +33,7 @@ func (n *Noticer) restore(path string) {
 }
 
 // Saved returns what the node is to know after a restart.
-func (n *Noticer) Saved(now time.Time) notices.Saved {
+func (n *Noticer) Saved(now time.Time) eventqueue.Saved {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.machine.Save(now)

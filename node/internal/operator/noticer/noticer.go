@@ -24,7 +24,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/node/internal/operator/webhook"
@@ -47,7 +47,7 @@ const (
 
 // A Config says for which node a Noticer works.
 type Config struct {
-	Self     notices.Member
+	Self     eventqueue.Member
 	Data     string // the directory for its files; "": it has none
 	Private  bool   // webhooks may have private addresses
 	Policies *policyset.Set
@@ -82,7 +82,7 @@ type Noticer struct {
 	seen  *members.View    // that the machine knows
 
 	mu      sync.Mutex // protects the following fields
-	machine *notices.Machine
+	machine *eventqueue.Machine
 	faults  faults
 
 	again   chan struct{} // has a value when a step is due at once
@@ -97,13 +97,13 @@ type Noticer struct {
 func New(c Config) *Noticer {
 	n := &Noticer{
 		c: c, sender: webhook.NewSender(c.Private),
-		machine:    notices.New(c.Self, rand.New(rand.NewPCG(c.Self.StartID, rand.Uint64()))),
+		machine:    eventqueue.New(c.Self, rand.New(rand.NewPCG(c.Self.StartID, rand.Uint64()))),
 		sayGivenUp: rate.Sometimes{Interval: time.Minute}, again: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	n.sending, n.cancel = context.WithCancel(context.Background())
 	if c.Data != "" {
 		n.undelivered = webhook.NewUndelivered(c.Data, c.Self.Name)
-		n.restore(notices.Path(c.Data, c.Self.Name))
+		n.restore(eventqueue.Path(c.Data, c.Self.Name))
 	}
 	return n
 }
@@ -158,10 +158,10 @@ func (n *Noticer) follow() {
 		return
 	}
 	n.seen = v
-	var others []notices.Member
+	var others []eventqueue.Member
 	for _, m := range v.Members {
 		if m.Name != v.Self && m.Live() && !m.Leaving && !m.Unreached {
-			others = append(others, notices.Member{Name: m.Name, StartID: m.StartID})
+			others = append(others, eventqueue.Member{Name: m.Name, StartID: m.StartID})
 		}
 	}
 	n.mu.Lock()
@@ -192,7 +192,7 @@ func (n *Noticer) lookForFaults(now time.Time) {
 	defer n.mu.Unlock()
 	list := n.faults.look(now, n.seen, obstacles)
 	if text := n.c.Ending(now); text != "" {
-		list = append(list, notices.Notice{Key: n.c.Self.Name, Case: n.c.Self.StartID, Rule: "certificate", Text: text})
+		list = append(list, eventqueue.Notice{Key: n.c.Self.Name, Case: n.c.Self.StartID, Rule: "certificate", Text: text})
 	}
 	for _, p := range n.known {
 		for _, to := range p.Notify() {
@@ -200,7 +200,7 @@ func (n *Noticer) lookForFaults(now time.Time) {
 				continue
 			}
 			for _, f := range list {
-				f.Policy, f.Target, f.Mark, f.Seen = p.Name, notices.TargetOf(to.URL), policy.MarkNodeFault, now.UnixMilli()
+				f.Policy, f.Target, f.Mark, f.Seen = p.Name, eventqueue.TargetOf(to.URL), policy.MarkNodeFault, now.UnixMilli()
 				f.Window, f.Until = sliding(day, now)
 				n.machine.Add(now, f)
 			}
@@ -243,9 +243,9 @@ func (n *Noticer) stepSoon() {
 }
 
 // ask asks another member.
-func (n *Noticer) ask(a notices.Ask) {
-	reply := &notices.Reply{}
-	if err := peerjson.Asker(n.node.Ask).Ask(n.sending, a.To, peer.QueryNotices, a.Question, reply, notices.MaxValues); err != nil {
+func (n *Noticer) ask(a eventqueue.Ask) {
+	reply := &eventqueue.Reply{}
+	if err := peerjson.Asker(n.node.Ask).Ask(n.sending, a.To, peer.QueryNotices, a.Question, reply, eventqueue.MaxValues); err != nil {
 		reply = nil
 		n.c.Log.Debug("cannot replicate webhook events", "member", a.To, "error", err)
 	}
@@ -258,7 +258,7 @@ func (n *Noticer) ask(a notices.Ask) {
 }
 
 // Answer answers another member.
-func (n *Noticer) Answer(_ peer.Member, q *notices.Question) (notices.Reply, error) {
+func (n *Noticer) Answer(_ peer.Member, q *eventqueue.Question) (eventqueue.Reply, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	reply := n.machine.Answer(time.Now(), q)
@@ -269,7 +269,7 @@ func (n *Noticer) Answer(_ peer.Member, q *notices.Question) (notices.Reply, err
 }
 
 // peek looks whether keys have room again.
-func (n *Noticer) peek(list []notices.Delivery) {
+func (n *Noticer) peek(list []eventqueue.Delivery) {
 	now := time.Now()
 	used, room := n.room(list)
 	n.mu.Lock()
@@ -280,7 +280,7 @@ func (n *Noticer) peek(list []notices.Delivery) {
 }
 
 // room returns for each notice how much of the limit its key has used, and whether that is less than the lowest mark. It is false where nobody can say. It spends nothing.
-func (n *Noticer) room(list []notices.Delivery) (used []uint32, room []bool) {
+func (n *Noticer) room(list []eventqueue.Delivery) (used []uint32, room []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
 	var of []int // the notice of each check
 	for i := range list {
@@ -315,7 +315,7 @@ func (n *Noticer) Stop(leave context.Context) {
 	n.mu.Lock()
 	n.machine.Leave(time.Now())
 	n.mu.Unlock()
-	var rest []notices.Delivery
+	var rest []eventqueue.Delivery
 	wait.Until(ctx, noticeEvery/10, func() bool {
 		n.step()
 		n.mu.Lock()

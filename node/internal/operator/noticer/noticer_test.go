@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/transport"
@@ -105,7 +105,7 @@ func TestShadowNamesItsVictims(t *testing.T) {
 		}
 	}
 	w.Check(checker, calm)
-	ids := map[notices.ID]string{}
+	ids := map[eventqueue.ID]string{}
 	for range 20 {
 		w.Check(checker, victim)
 		now = now.Add(20 * time.Second) // so that it is noted again
@@ -175,12 +175,12 @@ func TestRoomAgain(t *testing.T) {
 	for range 4 {
 		n.node.Check(shopCheck(t, "42"))
 	}
-	list := []notices.Delivery{{Notice: notices.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 80}}, {Notice: notices.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 90}}}
+	list := []eventqueue.Delivery{{Notice: eventqueue.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 80}}, {Notice: eventqueue.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 90}}}
 	if used, room := n.room(list); used[1] != 4 || room[0] || !room[1] {
 		t.Errorf("with 4 of 5 used: %v, %v", used, room)
 	}
 	for _, limit := range []string{transport.Blocked, "5/1m of_a_later_release"} {
-		if _, room := n.room([]notices.Delivery{{Notice: notices.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); room[0] {
+		if _, room := n.room([]eventqueue.Delivery{{Notice: eventqueue.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); room[0] {
 			t.Errorf("there is room under the limit %q", limit)
 		}
 	}
@@ -259,7 +259,7 @@ func TestNoticeOfAFault(t *testing.T) {
 	}))
 	defer hook.Close()
 	policies := shop(t, fmt.Sprintf("notify: [{ url: %q, at: node-fault }]", hook.URL))
-	n := New(Config{Self: notices.Member{Name: "a", StartID: 1}, Private: true, Policies: policies, Ending: func(time.Time) string { return "" }, Log: slog.New(slog.DiscardHandler)})
+	n := New(Config{Self: eventqueue.Member{Name: "a", StartID: 1}, Private: true, Policies: policies, Ending: func(time.Time) string { return "" }, Log: slog.New(slog.DiscardHandler)})
 	n.faults = faults{live: map[string]uint64{"b": 7}, since: map[[2]string]time.Time{{"b", missing}: time.Now().Add(-missingAfter)}}
 	view := &members.View{Self: "a", Members: []members.Member{{Name: "a"}, {Name: "b", StartID: 7, State: members.Dead}}}
 	n.Start(lone{StartNode(t)}, func() *members.View { return view })

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/notices"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -58,11 +58,11 @@ type watched struct {
 
 // A sighting is a state of a key that may need notices.
 type sighting struct {
-	policy         *watched
-	notices.Notice // what all of them say
-	limit          bucket.Limit
-	denied, shadow bool
-	block          uint64 // the stamp of the operator's block; 0: none
+	policy            *watched
+	eventqueue.Notice // what all of them say
+	limit             bucket.Limit
+	denied, shadow    bool
+	block             uint64 // the stamp of the operator's block; 0: none
 }
 
 // newWatcher returns nil if no policy has webhooks for its keys.
@@ -173,14 +173,14 @@ func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied
 		reached += 100
 	}
 	if reached > 0 {
-		w.note(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, sighting{policy: p, limit: l.Limit, denied: denied, Notice: notices.Notice{Limit: l.Text, Most: s.Limit, Used: used}})
+		w.note(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, sighting{policy: p, limit: l.Limit, denied: denied, Notice: eventqueue.Notice{Limit: l.Text, Most: s.Limit, Used: used}})
 	}
 }
 
 // shadowed notes that a limit in the shadow would have denied a check.
 func (w *Watcher) shadowed(c *transport.Check, l *transport.Limit) {
 	if p := w.find(l.Policy); p != nil && p.shadow {
-		w.note(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, sighting{policy: p, shadow: true, Notice: notices.Notice{Limit: l.Text}})
+		w.note(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, sighting{policy: p, shadow: true, Notice: eventqueue.Notice{Limit: l.Text}})
 	}
 }
 
@@ -230,11 +230,11 @@ func (w *Watcher) take() []sighting {
 }
 
 // notices returns the notices that a sighting needs.
-func (s *sighting) notices() (list []notices.Notice) {
+func (s *sighting) notices() (list []eventqueue.Notice) {
 	at := time.UnixMilli(s.Seen)
 	for _, to := range s.policy.to {
 		n := s.Notice
-		n.Target, n.Case = notices.TargetOf(to.URL), s.block
+		n.Target, n.Case = eventqueue.TargetOf(to.URL), s.block
 		add := func(mark string) {
 			n.Mark = mark
 			list = append(list, n)

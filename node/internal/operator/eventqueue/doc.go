@@ -1,4 +1,4 @@
-// Package notices decides which node delivers a notice, and when, so that a webhook gets it once.
+// Package eventqueue decides which node delivers a notice, and when, so that a webhook gets it once.
 //
 // There is no consensus. Each notice has an ID that all nodes compute alike. For each key, all members are ranked by a hash (rank.go). The first one
 // delivers:
@@ -19,4 +19,4 @@
 // not reach each other. Both copies have the same ID, so the webhook can drop the second one.
 //
 // [Machine] is pure: time and messages are arguments. Package noticer has the sockets.
-package notices
+package eventqueue

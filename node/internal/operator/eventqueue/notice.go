@@ -1,4 +1,4 @@
-package notices
+package eventqueue
 
 import (
 	"crypto/sha256"
