@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/operator/history"
-	"github.com/stint-limiter/stint/node/internal/operator/noticer"
+	"github.com/stint-limiter/stint/node/internal/operator/notify"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
@@ -49,7 +49,7 @@ type Server struct {
 	node      *node.Node
 	steerer   *steerer
 	records   *directory
-	notices   *noticer.Noticer
+	notices   *notify.Noticer
 	access    *accessSet
 	checker   steered // the node, and what operators say
 	historian *historian
@@ -166,7 +166,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	s.state.Track(s.steerer.table.Bytes, s.policies.Bytes)
 	s.steerer.table.SetBudget(s.state.Admit)
 	s.policies.SetBudget(s.state)
-	s.notices = noticer.New(noticer.Config{Self: eventqueue.Member{Name: c.Name, StartID: self.StartID}, Data: c.Data, Private: c.NotifyPrivate,
+	s.notices = notify.New(notify.Config{Self: eventqueue.Member{Name: c.Name, StartID: self.StartID}, Data: c.Data, Private: c.NotifyPrivate,
 		Policies: s.policies, Ending: s.certificateEnding, Log: s.logger("notices")})
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/operator/noticer"
+	"github.com/stint-limiter/stint/node/internal/operator/notify"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
@@ -20,7 +20,7 @@ type steered struct {
 	*directory
 	usage *usage.Recorder
 	// notices hears of answers that webhooks want to know of.
-	notices  *noticer.Noticer
+	notices  *notify.Noticer
 	denials  *denialLog
 	watchers *blockWatchers
 }

@@ -1,17 +1,17 @@
-package noticer_test
+package notify_test
 
 import (
 	"log/slog"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/operator/noticer"
+	"github.com/stint-limiter/stint/node/internal/operator/notify"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport"
 )
 
 // Package server imports this package, so the tests inside it get their node from here.
 func init() {
-	noticer.StartNode = func(t *testing.T) transport.Checker {
+	notify.StartNode = func(t *testing.T) transport.Checker {
 		s, err := server.Start(server.Config{NoNetwork: true, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-package noticer
+package notify
 
 import (
 	"time"

@@ -1,4 +1,4 @@
-// Package noticer tells webhooks of what happens to keys and nodes. Package notices decides which member does what. This one has the clock, the sockets and the file.
+// Package notify tells webhooks of what happens to keys and nodes. Package notices decides which member does what. This one has the clock, the sockets and the file.
 //
 //	sightings.go  compares the answers to checks with the marks of webhooks
 //	faults.go     notices what is wrong with nodes
@@ -8,7 +8,7 @@
 //	admin.go      what operators ask for: tests and counters
 //
 // Like package admin it stands on top of package node, which does not know of it.
-package noticer
+package notify
 
 import (
 	"context"
