@@ -11,8 +11,8 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/openapi"
@@ -62,9 +62,9 @@ type Config struct {
 	// Usage returns what callers have asked all nodes in the last minute. With records, only keys are reported to which one of them applies.
 	Usage func(context.Context, []Record) Usage
 	// History returns what they have asked before.
-	History func(context.Context, *history.Query) History
+	History func(context.Context, *usagehistory.Query) History
 	// HistoryStats returns the counters of the history on disk, or nil without one.
-	HistoryStats func() *history.Stats
+	HistoryStats func() *usagehistory.Stats
 	// Requests bounds the requests that run, and Messages the memory for their bodies. /livez and /readyz need nothing of it. nil: there is no bound.
 	Requests, Messages *budget.Share
 	// Shares returns how the ports use what each of them may use, for metrics.

@@ -2,9 +2,9 @@ package admin
 
 import (
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
 // This file has all that the pages answer. The port writes these types, and the commands of stint read them. An older release leaves fields out.
@@ -137,10 +137,10 @@ type Fault struct {
 }
 
 // A History is what callers have asked before the last minute.
-type History = history.Result
+type History = usagehistory.Result
 
 // A HistoryGap is usage that a History may lack.
-type HistoryGap = history.Gap
+type HistoryGap = usagehistory.Gap
 
 // An Explanation says how the next request of a caller would be answered, and why.
 type Explanation struct {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -34,8 +34,8 @@ func (a *pages) history(r *http.Request) (any, error) {
 	return a.History(r.Context(), q), nil
 }
 
-func (a *pages) readHistoryQuery(ctx context.Context, v url.Values, now time.Time) (*history.Query, error) {
-	q := &history.Query{Key: v.Get("key"), Policy: v.Get("policy"), Rule: v.Get("rule"), To: now}
+func (a *pages) readHistoryQuery(ctx context.Context, v url.Values, now time.Time) (*usagehistory.Query, error) {
+	q := &usagehistory.Query{Key: v.Get("key"), Policy: v.Get("policy"), Rule: v.Get("rule"), To: now}
 	var errs []error
 	read := func(name string, f func(text string) error) {
 		if text := v.Get(name); text != "" {
@@ -53,7 +53,7 @@ func (a *pages) readHistoryQuery(ctx context.Context, v url.Values, now time.Tim
 		}
 		return err
 	})
-	read("per", func(text string) (err error) { q.Unit, err = history.ParseUnit(text); q.Each = true; return err })
+	read("per", func(text string) (err error) { q.Unit, err = usagehistory.ParseUnit(text); q.Each = true; return err })
 	read("rows", func(text string) (err error) {
 		if q.Rows, err = strconv.Atoi(text); err != nil || q.Rows < 1 {
 			err = fmt.Errorf("%q: must be at least 1", text)

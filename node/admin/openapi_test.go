@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/openapi"
 	"github.com/stint-limiter/stint/transport/openapi/openapitest"
 )
@@ -18,7 +18,7 @@ func TestOpenAPIHasEachField(t *testing.T) {
 		"Push": reflect.TypeFor[Push](), "Pushed": reflect.TypeFor[Pushed](), "Policies": reflect.TypeFor[LastPush](),
 		"Members":     reflect.TypeFor[Members](),
 		"Top":         reflect.TypeFor[Usage](),
-		"Usage":       reflect.TypeFor[history.Result](),
+		"Usage":       reflect.TypeFor[usagehistory.Result](),
 		"Explanation": reflect.TypeFor[Explanation](),
 	} {
 		openapitest.Compare(t, name, schemas[name].Value, of)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -105,7 +105,7 @@ func origins(from map[string]int) string {
 // counters are what a node has counted since it started.
 type counters struct {
 	*node.Stats
-	history     *history.Stats // nil: the history is in memory alone
+	history     *usagehistory.Stats // nil: the history is in memory alone
 	logDropped  uint64
 	noticesLost uint64
 }

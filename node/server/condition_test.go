@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -32,7 +32,7 @@ func TestDescribeMove(t *testing.T) {
 
 // A node without a fault says nothing, and each kind of fault is named once.
 func TestFaultsSinceTheStart(t *testing.T) {
-	if got := (&counters{Stats: &node.Stats{Opened: 4093, HeldBecause: map[string]uint64{"copied": 4093}, Restarted: 4093, Snapshot: &snapshot.Stats{Saves: 9}}, history: &history.Stats{Saves: 9}}).faults(); len(got) != 0 {
+	if got := (&counters{Stats: &node.Stats{Opened: 4093, HeldBecause: map[string]uint64{"copied": 4093}, Restarted: 4093, Snapshot: &snapshot.Stats{Saves: 9}}, history: &usagehistory.Stats{Saves: 9}}).faults(); len(got) != 0 {
 		t.Errorf("nothing has happened: %+v", got)
 	}
 	s := node.Stats{
@@ -41,7 +41,7 @@ func TestFaultsSinceTheStart(t *testing.T) {
 	}
 	s.Decisions[transport.ViaUnavailable] = [2]uint64{1, 2}
 	s.Decisions[transport.ViaHolder] = [2]uint64{100, 100}
-	got := (&counters{Stats: &s, history: &history.Stats{Failures: 8}, logDropped: 1, noticesLost: 10}).faults()
+	got := (&counters{Stats: &s, history: &usagehistory.Stats{Failures: 8}, logDropped: 1, noticesLost: 10}).faults()
 	want := []struct {
 		cause string
 		count uint64

@@ -13,8 +13,8 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/proxy"
@@ -41,7 +41,7 @@ const (
 	DefaultLeaveTimeout = 10 * time.Second
 	DefaultIdleTimeout  = 75 * time.Minute
 	DefaultLogDenials   = 6
-	DefaultUsageKeys    = history.DayKeys
+	DefaultUsageKeys    = usagehistory.DayKeys
 )
 
 // A Config configures a node. The zero value is a single-node cluster on loopback. Most fields
@@ -247,8 +247,8 @@ func (c *Config) checkBounds() error {
 		return wrong("max-body %d: want 1 byte to 1GB", c.MaxBody)
 	case c.LogDenials < -1 || c.LogDenials > maxLogDenials:
 		return wrong("log-denials %d: want 0 to %d lines per minute", c.LogDenials, maxLogDenials)
-	case c.UsageKeys < history.DayKeys || c.UsageKeys > history.MaxDayKeys:
-		return wrong("usage-keys %d: want %d to %d", c.UsageKeys, history.DayKeys, history.MaxDayKeys)
+	case c.UsageKeys < usagehistory.DayKeys || c.UsageKeys > usagehistory.MaxDayKeys:
+		return wrong("usage-keys %d: want %d to %d", c.UsageKeys, usagehistory.DayKeys, usagehistory.MaxDayKeys)
 	case !(c.Patience >= minPatience && c.Patience <= maxPatience): // written so that it refuses NaN too
 		return wrong("patience %v: want %v to %v", c.Patience, minPatience, maxPatience)
 	case c.Copies < 0 || c.Copies > hold.MaxCopies:

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 )
 
@@ -18,9 +18,9 @@ const saveUsageEvery = 500 * time.Millisecond
 // A historian moves what the recorder has counted into the history, and from there to the disk and
 // to replicas. Each of these has its own goroutine, so that a slow one does not delay the others.
 type historian struct {
-	history    *history.History
-	replicator *history.Replicator
-	members    func() []history.Member
+	history    *usagehistory.History
+	replicator *usagehistory.Replicator
+	members    func() []usagehistory.Member
 	saver      *saver.Saver
 	log        *slog.Logger
 
@@ -32,16 +32,16 @@ func (s *Server) startHistorian() *historian {
 	c := &s.c
 	view := s.node.Gossip().View()
 	self, _ := view.Get(view.Self)
-	config := history.Config{Self: history.RunID{Node: c.Name, Start: self.StartID}, Keys: c.UsageKeys, Recorder: s.checker.usage, Log: s.logger("usage")}
+	config := usagehistory.Config{Self: usagehistory.RunID{Node: c.Name, Start: self.StartID}, Keys: c.UsageKeys, Recorder: s.checker.usage, Log: s.logger("usage")}
 	if c.Data != "" {
-		config.Path = history.Path(c.Data, c.Name)
+		config.Path = usagehistory.Path(c.Data, c.Name)
 	}
 	replicas := c.Copies
 	if c.NoBackups {
 		replicas = 0
 	}
-	h := &historian{history: history.New(config, time.Now()), members: s.historyMembers, log: config.Log}
-	h.replicator = history.NewReplicator(h.history, replicas)
+	h := &historian{history: usagehistory.New(config, time.Now()), members: s.historyMembers, log: config.Log}
+	h.replicator = usagehistory.NewReplicator(h.history, replicas)
 	if config.Path != "" {
 		h.saver = saver.Start("usage history", saveUsageEvery, h.save, h.log)
 	}

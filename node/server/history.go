@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -28,20 +28,20 @@ func (s *Server) answerHistory(_ peer.Member, question []byte) ([]byte, error) {
 
 // These are the types of the query and the result of [Server.History].
 type (
-	HistoryQuery  = history.Query
-	HistoryResult = history.Result
-	HistoryPeriod = history.ResultPeriod
-	HistoryRow    = history.Row
-	HistoryGap    = history.Gap
-	HistoryUnit   = history.Unit
+	HistoryQuery  = usagehistory.Query
+	HistoryResult = usagehistory.Result
+	HistoryPeriod = usagehistory.ResultPeriod
+	HistoryRow    = usagehistory.Row
+	HistoryGap    = usagehistory.Gap
+	HistoryUnit   = usagehistory.Unit
 )
 
 // The units of HistoryQuery.Unit.
 const (
-	HistoryMinute = history.Minute
-	HistoryHour   = history.Hour
-	HistoryDay    = history.Day
-	HistoryMonth  = history.Month
+	HistoryMinute = usagehistory.Minute
+	HistoryHour   = usagehistory.Hour
+	HistoryDay    = usagehistory.Day
+	HistoryMonth  = usagehistory.Month
 )
 
 // History queries the usage history of all members. If the query is invalid, the result's Failed
@@ -53,7 +53,7 @@ func (s *Server) History(ctx context.Context, q *HistoryQuery) HistoryResult {
 	q.DayKeys = s.c.UsageKeys
 	ctx, cancel := context.WithTimeout(ctx, historyTime)
 	defer cancel()
-	nodes := map[string]history.Source{s.c.Name: func(ctx context.Context, q history.Question) (history.Answer, error) {
+	nodes := map[string]usagehistory.Source{s.c.Name: func(ctx context.Context, q usagehistory.Question) (usagehistory.Answer, error) {
 		return s.historian.history.Answer(ctx, q, maxHistoryAnswer)
 	}}
 	for _, name := range s.steerer.others() {
@@ -68,19 +68,19 @@ func (s *Server) History(ctx context.Context, q *HistoryQuery) HistoryResult {
 	return q.Ask(ctx, time.Now(), nodes, absent)
 }
 
-func (s *Server) historySource(member string) history.Source {
-	return history.AskBy(func(ctx context.Context, question []byte) ([]byte, error) {
+func (s *Server) historySource(member string) usagehistory.Source {
+	return usagehistory.AskBy(func(ctx context.Context, question []byte) ([]byte, error) {
 		return s.node.Ask(ctx, member, peer.QueryHistory, question)
 	})
 }
 
 // historyMembers returns the members that have neither left nor been forgotten.
-func (s *Server) historyMembers() []history.Member {
-	var list []history.Member
+func (s *Server) historyMembers() []usagehistory.Member {
+	var list []usagehistory.Member
 	for _, m := range s.node.Gossip().View().Members {
 		if m.Live() || m.State == members.Dead {
-			list = append(list, history.Member{
-				RunID: history.RunID{Node: m.Name, Start: m.StartID},
+			list = append(list, usagehistory.Member{
+				RunID: usagehistory.RunID{Node: m.Name, Start: m.StartID},
 				Zone:  m.Zone, IsLive: m.Live(), IsLeaving: m.Leaving, Source: s.historySource(m.Name),
 			})
 		}

@@ -15,11 +15,11 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/notify"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/sys/certificate"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
@@ -130,7 +130,7 @@ func Start(c Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.policies.Tell(s.node.SetPolicies)
-	s.checker = steered{s.node, s.records, usage.NewRecorder(time.Now(), history.Capacity(c.UsageKeys).Customers), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage")), &s.steerer.watchers}
+	s.checker = steered{s.node, s.records, usage.NewRecorder(time.Now(), usagehistory.Capacity(c.UsageKeys).Customers), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage")), &s.steerer.watchers}
 	s.historian = s.startHistorian()
 	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
 	if c.GRPC {

@@ -10,8 +10,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -86,7 +86,7 @@ func TestOperatorDataOfCdada140Opens(t *testing.T) {
 func TestUsageOfCdada140Opens(t *testing.T) {
 	withDataOfCdada140(t, func(t *testing.T, s *Server) {
 		got := map[string][2]uint64{}
-		query := &history.Query{From: time.Now().Add(-time.Hour), To: time.Now(), Policy: "shop"}
+		query := &usagehistory.Query{From: time.Now().Add(-time.Hour), To: time.Now(), Policy: "shop"}
 		for _, period := range s.History(t.Context(), query).Periods {
 			for _, e := range period.Entries {
 				got[e.Key+" "+e.Rule.Rule] = [2]uint64{uint64(e.Allowed), uint64(e.Denied)}

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
 // testdata/stored has what nodes of released versions left in --data. Each format opens whole, for ever: neither the files nor what these tests want may change.
@@ -117,7 +117,7 @@ func TestDataOfFormat2Opens(t *testing.T) {
 
 		// Each node has the history of what it was asked itself.
 		got := map[string][2]uint64{}
-		for _, p := range s.History(t.Context(), &history.Query{From: time.Now().Add(-time.Hour), To: time.Now(), Policy: "shop"}).Periods {
+		for _, p := range s.History(t.Context(), &usagehistory.Query{From: time.Now().Add(-time.Hour), To: time.Now(), Policy: "shop"}).Periods {
 			for _, r := range p.Entries {
 				got[r.Key+" "+r.Rule.Rule] = [2]uint64{uint64(r.Allowed), uint64(r.Denied)}
 			}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
 // writeCSV writes one row for each rule and day.
@@ -24,7 +24,7 @@ func (p *Page) writeCSV(w io.Writer) error {
 				strconv.FormatInt(day.Denied, 10),
 				decimal(day.Hits, r.HitsPerUnit),
 				textCell(cmp.Or(r.Unit, "hits")),
-				strconv.FormatBool(!p.hasGap(day.From, day.From.Add(history.Day.Length()))),
+				strconv.FormatBool(!p.hasGap(day.From, day.From.Add(usagehistory.Day.Length()))),
 			})
 		}
 	}

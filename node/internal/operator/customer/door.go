@@ -12,7 +12,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -32,7 +32,7 @@ type Config struct {
 	// Labels returns the names that a policy wants a customer to see.
 	Labels func(policy, key string) policy.Labels
 	// History asks all nodes.
-	History func(context.Context, *history.Query) history.Result
+	History func(context.Context, *usagehistory.Query) usagehistory.Result
 	Log     *slog.Logger
 }
 

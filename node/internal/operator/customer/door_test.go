@@ -12,8 +12,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -41,12 +41,12 @@ func newWorld(secret string) *world {
 			return []Limit{{Rule: search, Limit: "1000/1h", Parsed: bucket.Limit{Count: 1000, Window: 3600_000}, Most: 1000, Used: 730, Left: 270}, {Rule: usage.Rule{Policy: "shop", Rule: "other-plan"}, Limit: "9/1h", Most: 9, Left: 9}, {Rule: trial, Shadow: true}}, false
 		},
 		Labels: func(string, string) policy.Labels { return policy.Labels{} },
-		History: func(_ context.Context, q *history.Query) history.Result {
+		History: func(_ context.Context, q *usagehistory.Query) usagehistory.Result {
 			w.asked, w.key = w.asked+1, q.Key
-			r := history.Result{}
+			r := usagehistory.Result{}
 			for i, at := int64(0), q.From; at.Before(q.To); i, at = i+1, at.Add(q.Unit.Length()) {
 				c := usage.Counts{Allowed: 900 + i*i%7*130, Denied: i * i % 5 * 40, Hits: 1234567}
-				r.Periods = append(r.Periods, history.ResultPeriod{From: at, Entries: []history.Row{{Key: q.Key, Rule: search, Counts: c}, {Key: q.Key, Rule: trial, Counts: c}}})
+				r.Periods = append(r.Periods, usagehistory.ResultPeriod{From: at, Entries: []usagehistory.Row{{Key: q.Key, Rule: search, Counts: c}, {Key: q.Key, Rule: trial, Counts: c}}})
 			}
 			return r
 		},

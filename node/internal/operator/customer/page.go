@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
 // A Page is what a customer sees. It has nothing of other customers, of operators or of nodes.
@@ -94,12 +94,12 @@ const (
 func (d *Door) read(ctx context.Context, key string, now time.Time) *past {
 	p := &past{read: now}
 	for _, x := range []struct {
-		unit history.Unit
+		unit usagehistory.Unit
 		n    int
 		of   func(*Rule) *[]Use
-	}{{history.Hour, 24, func(r *Rule) *[]Use { return &r.Hours }}, {history.Day, 30, func(r *Rule) *[]Use { return &r.Days }}} {
+	}{{usagehistory.Hour, 24, func(r *Rule) *[]Use { return &r.Hours }}, {usagehistory.Day, 30, func(r *Rule) *[]Use { return &r.Days }}} {
 		first := now.UTC().Truncate(x.unit.Length()).Add(-time.Duration(x.n-1) * x.unit.Length())
-		result := d.History(ctx, &history.Query{From: first, To: now, Each: true, Unit: x.unit, Key: key})
+		result := d.History(ctx, &usagehistory.Query{From: first, To: now, Each: true, Unit: x.unit, Key: key})
 		for _, gap := range result.Gaps {
 			p.gaps = append(p.gaps, Gap{gap.From, gap.To})
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/history"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -29,9 +29,9 @@ func newProvider(t *testing.T, gapStart time.Time) *world {
 		return policy.Labels{Provider: "Acme Maps", Customer: "Globex Inc.", Rules: map[string]policy.RuleLabel{search.Rule: label}}
 	}
 	complete := w.History
-	w.History = func(ctx context.Context, q *history.Query) history.Result {
+	w.History = func(ctx context.Context, q *usagehistory.Query) usagehistory.Result {
 		r := complete(ctx, q)
-		r.Gaps = []history.Gap{
+		r.Gaps = []usagehistory.Gap{
 			{Node: "node-7", From: gapStart.Add(5 * time.Minute), To: gapStart.Add(570 * time.Second), Reason: "node-7 failed"},
 			{Node: "node-8", From: gapStart, To: gapStart.Add(6 * time.Minute)},
 		}

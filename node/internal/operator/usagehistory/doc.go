@@ -1,4 +1,4 @@
-// Package history keeps what callers have asked, by minute, by hour and by day, so that it can be
+// Package usagehistory keeps what callers have asked, by minute, by hour and by day, so that it can be
 // billed.
 //
 // Each start of a node is a run, and counts the requests that it receives. Every five seconds its
@@ -14,4 +14,4 @@
 // adds up their answers (query.go).
 //
 // One goroutine writes new blocks to disk (save.go). Queries read the disk. Nothing else waits for it.
-package history
+package usagehistory
