@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/customer"
+	"github.com/stint-limiter/stint/node/internal/operator/portal"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -17,7 +17,7 @@ import (
 // openCustomers makes the page for customers, if there is to be one.
 func (s *Server) openCustomers() {
 	if s.c.CustomerPages != "" {
-		s.doors.customers = customer.New(customer.Config{Sealer: s.auth, Revocation: s.records.revocation, Epoch: s.linkEpoch, Limits: s.limitsOf, Labels: s.labelsOf, History: s.History, Log: s.logger("doors")})
+		s.doors.customers = portal.New(portal.Config{Sealer: s.auth, Revocation: s.records.revocation, Epoch: s.linkEpoch, Limits: s.limitsOf, Labels: s.labelsOf, History: s.History, Log: s.logger("doors")})
 	}
 }
 
@@ -50,13 +50,13 @@ func (s *Server) customerLink(key string, ends time.Time) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	l := customer.Link{Key: key, Ends: ends, Revocation: max(s.records.revocation(key), table.LinkEpoch()), InEpoch: true}
-	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.c.CustomerPages, "/"), customer.Path, l.Seal(s.auth)), nil
+	l := portal.Link{Key: key, Ends: ends, Revocation: max(s.records.revocation(key), table.LinkEpoch()), InEpoch: true}
+	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.c.CustomerPages, "/"), portal.Path, l.Seal(s.auth)), nil
 }
 
 // limitsOf returns how the limits of a key stand, and whether an operator has blocked it. Of shadow
 // limits it names only the rule.
-func (s *Server) limitsOf(key string) (limits []customer.Limit, blocked bool) {
+func (s *Server) limitsOf(key string) (limits []portal.Limit, blocked bool) {
 	_, block := s.steerer.Find(key)
 	blocked = block != nil
 	for _, n := range s.doors.callers(key) {
@@ -73,16 +73,16 @@ func (s *Server) limitsOf(key string) (limits []customer.Limit, blocked bool) {
 	return limits, blocked
 }
 
-func (s *Server) customerLimits(n *policy.Named) (limits []customer.Limit) {
+func (s *Server) customerLimits(n *policy.Named) (limits []portal.Limit) {
 	var peeks []transport.Check
 	for _, c := range n.Own {
 		l := &c.Limits[0]
 		rule := usage.Rule{Policy: l.Policy, Rule: l.Rule}
 		switch terms := n.Terms.Of(&c); {
 		case l.Shadow:
-			limits = append(limits, customer.Limit{Rule: rule, Shadow: true})
+			limits = append(limits, portal.Limit{Rule: rule, Shadow: true})
 		case l.Text == transport.Blocked:
-			limits = append(limits, customer.Limit{Rule: rule, Limit: l.Text, Conditional: terms.Conditional})
+			limits = append(limits, portal.Limit{Rule: rule, Limit: l.Text, Conditional: terms.Conditional})
 		case l.Count > 0:
 			c.Hits = terms.Cost
 			peeks = append(peeks, c)
@@ -95,7 +95,7 @@ func (s *Server) customerLimits(n *policy.Named) (limits []customer.Limit) {
 			continue
 		}
 		l, terms := &peeks[i].Limits[0], n.Terms.Of(&peeks[i])
-		limit := customer.Limit{
+		limit := portal.Limit{
 			Rule:        usage.Rule{Policy: l.Policy, Rule: l.Rule},
 			Limit:       l.Text,
 			Parsed:      l.Limit,

@@ -6,7 +6,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/operator/customer"
+	"github.com/stint-limiter/stint/node/internal/operator/portal"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/envoy"
 	"github.com/stint-limiter/stint/transport/envoyrls"
@@ -27,7 +27,7 @@ type doorSet struct {
 	guber *gubernator.Door // nil without Config.GRPC
 	envoy *envoy.Door      // nil without Config.GRPC
 
-	customers *customer.Door // nil without Config.CustomerPages
+	customers *portal.Door // nil without Config.CustomerPages
 }
 
 // newDoors makes the doors. missing says that another member has a policy which this node lacks.
@@ -43,7 +43,7 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 		maps.Copy(routes, d.guber.Routes())
 	}
 	if d.customers != nil {
-		routes[customer.Path] = d.customers.Handle
+		routes[portal.Path] = d.customers.Handle
 	}
 	return routes
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/stint-limiter/stint/node/access"
-	"github.com/stint-limiter/stint/node/internal/operator/customer"
+	"github.com/stint-limiter/stint/node/internal/operator/portal"
 	"github.com/stint-limiter/stint/transport/openapi"
 	"github.com/stint-limiter/stint/transport/openapi/openapitest"
 )
@@ -57,7 +57,7 @@ func TestOpenAPIDescribesTheNode(t *testing.T) {
 				for _, body := range bodies(t, operation) {
 					for _, token := range []string{admin, ""} {
 						r := request(t, method, "http://"+hostPort(DefaultBind, port)+path, operation, body)
-						if path == customer.Path {
+						if path == portal.Path {
 							r.URL.RawQuery += "&" + link[strings.Index(link, "?")+1:]
 						}
 						if token != "" {

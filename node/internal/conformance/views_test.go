@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/conformance/model"
 	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
-	"github.com/stint-limiter/stint/node/internal/operator/customer"
+	"github.com/stint-limiter/stint/node/internal/operator/portal"
 	"github.com/stint-limiter/stint/node/server"
 )
 
@@ -99,7 +99,7 @@ func (n *node) lookAtCustomerPage(p *model.Policy, want model.State) error {
 	if err := n.callAdmin(http.MethodPut, "/v1/links", map[string]any{"key": want.Caller.String()}, &link); err != nil {
 		return err
 	}
-	var got customer.Page
+	var got portal.Page
 	target := strings.TrimPrefix(link.URL, customerPages) + "&format=json"
 	if err := n.call(server.DefaultPort, http.MethodGet, target, nil, &got); err != nil {
 		return err
