@@ -9,11 +9,11 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
 // answer returns the gate's answer in Envoy's form.
-func answer(c *gate.Call) *auth.CheckResponse {
+func answer(c *admission.Call) *auth.CheckResponse {
 	out := &auth.CheckResponse{Status: &rpc.Status{}, DynamicMetadata: metadata(c)}
 	if c.Allowed {
 		out.HttpResponse = &auth.CheckResponse_OkResponse{OkResponse: &auth.OkHttpResponse{ResponseHeadersToAdd: options(c)}}
@@ -30,7 +30,7 @@ func answer(c *gate.Call) *auth.CheckResponse {
 }
 
 // options returns the policy's headers. They take the place of those that the API sends.
-func options(c *gate.Call) []*core.HeaderValueOption {
+func options(c *admission.Call) []*core.HeaderValueOption {
 	all := make([]*core.HeaderValueOption, len(c.Headers))
 	for i, h := range c.Headers {
 		all[i] = option(h.Name, h.Value)
@@ -43,7 +43,7 @@ func option(name, value string) *core.HeaderValueOption {
 }
 
 // metadata is for Envoy's access log: %DYNAMIC_METADATA(envoy.filters.http.ext_authz:rule)%.
-func metadata(c *gate.Call) *structpb.Struct {
+func metadata(c *admission.Call) *structpb.Struct {
 	fields := make(map[string]*structpb.Value, 3)
 	if c.Decision != nil {
 		fields["rule"] = structpb.NewStringValue(c.By.Rule)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -39,11 +39,11 @@ type Door struct {
 	// is considered missing. Set it before serving.
 	Missing func(policy string) bool
 
-	gate gate.Gate
+	gate admission.Gate
 }
 
 // New returns a Door. It panics if c.Checker is nil.
-func New(c Config) *Door { return &Door{gate: gate.Gate{Config: c.Filled()}} }
+func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}} }
 
 // Register registers the service with a gRPC server.
 func (d *Door) Register(r grpc.ServiceRegistrar) {
@@ -58,7 +58,7 @@ func (d *Door) MaxMessage() int64 {
 
 // Check implements envoy.service.auth.v3.Authorization.
 func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckResponse, error) {
-	c := gate.NewCall()
+	c := admission.NewCall()
 	defer c.Release()
 	name, err := read(in.GetAttributes(), &c.Request)
 	if err != nil {

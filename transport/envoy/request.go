@@ -12,7 +12,7 @@ import (
 	auth "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
 
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -41,7 +41,7 @@ func read(a *auth.AttributeContext, r *policy.Request) (name string, err error) 
 	r.Header = h.values
 	switch {
 	case len(in.Body)+len(in.RawBody) == 0:
-	case slices.Contains(h.values(gate.PartialBody), "true"):
+	case slices.Contains(h.values(admission.PartialBody), "true"):
 		r.Stream = policy.CutBody
 	case len(in.RawBody) > 0:
 		r.Stream = policy.WholeBody(in.RawBody)

@@ -7,13 +7,13 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // A call has the memory for one call, and the next one uses it again.
 type call struct {
-	gate   *gate.Gate
+	gate   *admission.Gate
 	lent   bool // another goroutine still uses the memory
 	unread bool // a part of the call could not be read
 
@@ -23,7 +23,7 @@ type call struct {
 	plans    []*policy.Plan   // by descriptor
 	first    []int            // by descriptor: its first check; one more for the end
 
-	round  gate.Round
+	round  admission.Round
 	all    policy.Plan // the checks of all plans
 	policy policy.Answer
 }

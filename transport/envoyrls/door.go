@@ -11,7 +11,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -32,11 +32,11 @@ type Door struct {
 	// considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
 
-	gate gate.Gate
+	gate admission.Gate
 }
 
 // New returns a Door. It panics if c.Checker is nil.
-func New(c Config) *Door { return &Door{gate: gate.Gate{Config: c.Filled()}} }
+func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}} }
 
 // Register registers the rate limit service with a gRPC server.
 func (d *Door) Register(r grpc.ServiceRegistrar) {

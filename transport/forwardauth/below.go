@@ -7,7 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -57,7 +57,7 @@ func (d *Door) below(ctx *fasthttp.RequestCtx, headOnly bool) error {
 		}
 		r.Method, r.Host, r.URI = string(h.Method()), string(h.Host()), string(target[slash:])
 		rest(ctx, r)
-		if r.Stream != nil && string(h.Peek(gate.PartialBody)) == "true" {
+		if r.Stream != nil && string(h.Peek(admission.PartialBody)) == "true" {
 			r.Stream = policy.CutBody
 		}
 		return nil

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -27,11 +27,11 @@ type Door struct {
 	// policy is considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
 
-	gate gate.Gate
+	gate admission.Gate
 }
 
 // New returns a Door. It panics if c.Checker is nil.
-func New(c Config) *Door { return &Door{gate: gate.Gate{Config: c.Filled()}} }
+func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}} }
 
 // Handle serves one request for [Path].
 func (d *Door) Handle(ctx *fasthttp.RequestCtx) { d.refuseBad(ctx, d.handle(ctx, false)) }
@@ -56,7 +56,7 @@ func (d *Door) handle(ctx *fasthttp.RequestCtx, headOnly bool) error {
 
 // decide answers a request that read describes.
 func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.RequestCtx, *policy.Request) error) error {
-	c := gate.NewCall()
+	c := admission.NewCall()
 	defer c.Release()
 	c.Timeout, c.Again = o.timeout, o.denial
 	if err := read(ctx, &c.Request); err != nil {
@@ -76,7 +76,7 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 }
 
 // answer writes the gate's answer.
-func answer(ctx *fasthttp.RequestCtx, o *options, c *gate.Call) {
+func answer(ctx *fasthttp.RequestCtx, o *options, c *admission.Call) {
 	status := c.Status
 	if c.Allowed {
 		status = fasthttp.StatusOK

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 )
 
@@ -24,9 +24,9 @@ type call struct {
 	message message // the request
 	items   []item
 	keys    []byte
-	round   gate.Round
+	round   admission.Round
 	drains  []int // indexes of items that were denied and take what is left
-	drain   gate.Round
+	drain   admission.Round
 }
 
 var calls = sync.Pool{New: func() any { return new(call) }}

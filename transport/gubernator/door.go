@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
 // Service is the name of the gRPC service.
@@ -27,7 +27,7 @@ type Door struct {
 	// member. Set it before serving. It must be safe for concurrent use.
 	Health func() Health
 
-	gate   gate.Gate
+	gate   admission.Gate
 	limits limitCache
 }
 
@@ -41,7 +41,7 @@ type Health struct {
 
 // New returns a Door. It panics if c.Checker is nil.
 func New(c Config) *Door {
-	return &Door{gate: gate.Gate{Config: c.Filled()}, limits: limitCache{seed: maphash.MakeSeed()}}
+	return &Door{gate: admission.Gate{Config: c.Filled()}, limits: limitCache{seed: maphash.MakeSeed()}}
 }
 
 // Register registers the service with a gRPC server.

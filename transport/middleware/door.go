@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -47,7 +47,7 @@ func With(c Config) func(http.Handler) http.Handler {
 	if len(c.Policies()) == 0 {
 		c.Log.Warn("no policy is loaded: requests are not limited")
 	}
-	l := &limiter{Gate: gate.Gate{Config: c, Settles: true}}
+	l := &limiter{Gate: admission.Gate{Config: c, Settles: true}}
 	l.late.checker = c.Checker
 	_, seesBlocks := c.Checker.(transport.BlockWatcher)
 	return func(next http.Handler) http.Handler {
@@ -56,7 +56,7 @@ func With(c Config) func(http.Handler) http.Handler {
 				return
 			}
 			body := l.bodyOf(w, r)
-			c := gate.NewCall()
+			c := admission.NewCall()
 			defer c.Release()
 			if body != nil {
 				defer body.release()
@@ -91,13 +91,13 @@ const WouldDeny = "Stint-Would-Deny"
 
 // A limiter is what a middleware needs for all requests.
 type limiter struct {
-	gate.Gate
+	admission.Gate
 	late settler
 }
 
 // ask lets the Checker decide a request. If the request is allowed, its answer has the policies' headers, and c.Work is what must be settled
 // at its end. Otherwise the request is answered.
-func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *gate.Call) {
+func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
 	c.Request = requestOf(r)
 	if body != nil {
 		c.Request.Stream, c.Request.BodyLimit, c.Unread = body, body.limit, body

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 )
 
@@ -46,7 +46,7 @@ type streamReporter interface {
 // A stream ends a request when its caller is blocked. The zero stream does nothing.
 type stream struct {
 	limiter *limiter
-	call    *gate.Call
+	call    *admission.Call
 	header  http.Header
 	w       http.ResponseWriter
 	unwatch func() // nil: the request is not watched
@@ -61,7 +61,7 @@ type stream struct {
 var streams = sync.Pool{New: func() any { return new(stream) }}
 
 // serveStream is serve for a Checker that reports blocks.
-func (l *limiter) serveStream(next http.Handler, w http.ResponseWriter, r *http.Request, c *gate.Call) {
+func (l *limiter) serveStream(next http.Handler, w http.ResponseWriter, r *http.Request, c *admission.Call) {
 	known := opensStream(r.Header)
 	reporter, reports := w.(streamReporter)
 	if !known && !reports {

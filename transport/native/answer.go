@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -43,7 +43,7 @@ type tally struct {
 }
 
 // count counts a request with so many checks, and returns its HTTP status.
-func (t *tally) count(n *gate.Counters, checks int) (status int) {
+func (t *tally) count(n *admission.Counters, checks int) (status int) {
 	n.Checks.AddAll(uint64(checks))
 	n.Allowed.AddAll(t.allowed)
 	for i, decisions := range t.via {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -19,9 +19,9 @@ type call struct {
 	came     time.Time        // when the request had arrived
 
 	// The request.
-	at      int        // index of the check that is being read, for errors; −1: none
-	items   []item     // one for each entry of the request's checks
-	round   gate.Round // the checks of all items
+	at      int             // index of the check that is being read, for errors; −1: none
+	items   []item          // one for each entry of the request's checks
+	round   admission.Round // the checks of all items
 	timeout time.Duration
 
 	texts [][]byte          // the limits of the check that is being read

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -29,14 +29,14 @@ type Door struct {
 	// policy is considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
 
-	gate         gate.Gate
+	gate         admission.Gate
 	limits       *transport.LimitCache
 	sayUncounted rate.Sometimes
 }
 
 // New returns a Door. It panics if c.Checker is nil.
 func New(c Config) *Door {
-	return &Door{gate: gate.Gate{Config: c.Filled()}, limits: transport.NewLimitCache(), sayUncounted: rate.Sometimes{Interval: time.Minute}}
+	return &Door{gate: admission.Gate{Config: c.Filled()}, limits: transport.NewLimitCache(), sayUncounted: rate.Sometimes{Interval: time.Minute}}
 }
 
 // Stats holds a Door's counters. They only increase. A check is one entry of a request's "checks"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
 // A batch is the commands that came together. All their checks are decided in one request: so a client that sends many commands at once costs little more than one that
@@ -16,7 +16,7 @@ type batch struct {
 	out  []byte   // all answers
 
 	// One for each CL.THROTTLE. Their answers are not known while the commands are read: places has where in said they belong.
-	round     gate.Round
+	round     admission.Round
 	throttles []throttle
 	places    []int
 

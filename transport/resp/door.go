@@ -5,12 +5,12 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
 // A Door executes commands. It holds the state that all connections share.
 type Door struct {
-	gate    gate.Gate
+	gate    admission.Gate
 	limits  *transport.LimitCache
 	guard   Guard         // nil: no client needs a token
 	forgets atomic.Uint64 // how often the guard's answers may have changed

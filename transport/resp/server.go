@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
@@ -47,7 +47,7 @@ type Server struct {
 func New(c Config) *Server {
 	share := cmp.Or(c.Connections, budget.NewShare("resp", "connections", 8192, c.Log))
 	return &Server{
-		door: Door{gate: gate.Gate{Config: door.Config{Checker: c.Checker, Log: c.Log}.Filled()}, limits: transport.NewLimitCache(), guard: c.Guard},
+		door: Door{gate: admission.Gate{Config: door.Config{Checker: c.Checker, Log: c.Log}.Filled()}, limits: transport.NewLimitCache(), guard: c.Guard},
 		idle: cmp.Or(c.IdleTimeout, 75*time.Minute), share: share, conns: budget.NewConns[*conn](share),
 	}
 }

@@ -1,4 +1,4 @@
-// Package gate is what all doors have in common. A door is its protocol, and nothing else: it reads what is asked, and writes the answer.
+// Package admission is what all doors have in common. A door is its protocol, and nothing else: it reads what is asked, and writes the answer.
 //
 //	policies → plans → Round → Checker → decisions → Answer
 //
@@ -11,4 +11,4 @@
 //
 // A door that only knows keys and limits, such as that for Redis clients, adds its checks to a Round. One that describes a request to an API calls
 // Gate.Answer. The gate knows no protocol.
-package gate
+package admission

@@ -1,4 +1,4 @@
-package gate_test
+package admission_test
 
 import (
 	"bufio"
@@ -11,12 +11,12 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/door/doortest"
-	"github.com/stint-limiter/stint/transport/internal/gate"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // A lineDoor speaks a protocol of lines. A client asks whether a request may pass, `GET /items 192.0.2.1`, and reads `yes` or `no`.
-type lineDoor struct{ gate gate.Gate }
+type lineDoor struct{ gate admission.Gate }
 
 // serve answers the clients of a listener, as many as have a part of the share.
 func (d *lineDoor) serve(l net.Listener, connections *budget.Share) error {
@@ -37,7 +37,7 @@ func (d *lineDoor) serve(l net.Listener, connections *budget.Share) error {
 
 // answer reads a request, has it decided, and writes the answer.
 func (d *lineDoor) answer(line string) string {
-	c := gate.NewCall()
+	c := admission.NewCall()
 	defer c.Release()
 	var client string
 	_, err := fmt.Sscan(line, &c.Request.Method, &c.Request.URI, &client)
@@ -65,7 +65,7 @@ func Example() {
 		panic(err)
 	}
 	defer l.Close()
-	go (&lineDoor{gate.Gate{Config: config.Filled()}}).serve(l, budget.NewShare("lines", "connections", 100, nil))
+	go (&lineDoor{admission.Gate{Config: config.Filled()}}).serve(l, budget.NewShare("lines", "connections", 100, nil))
 	c, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		panic(err)

@@ -1,4 +1,4 @@
-package gate_test
+package admission_test
 
 import (
 	"context"
