@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/report"
 )
 
-// Each door and each proxy starts and admits exactly what is due, and the table of proxies has all of them.
+// Each door and each proxy starts and admits exactly what is due, and the table of proxies has all
+// of them.
 func TestDoorsAndProxiesCount(t *testing.T) {
 	dir := t.TempDir()
 	binary, err := proc.BuildShared(t.Context())
@@ -32,14 +33,16 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 		if skipped {
 			t.Run(name, func(t *testing.T) { prereq.Missing(t, "%s", why) })
 		}
-		return skipped && (name == "caddy" || strings.HasPrefix(name, "stint-nginx")) // other programs, which may be absent
+		// other programs, which may be absent
+		return skipped && (name == "caddy" || strings.HasPrefix(name, "stint-nginx"))
 	})
 	if len(rep.Rows) != len(servers) {
 		t.Fatalf("%d rows of %d, skipped: %v", len(rep.Rows), len(servers), rep.Skipped)
 	}
 	for i, r := range rep.Rows {
-		hasty := r.Server == "stint-rls" || r.Server == "stint-ext-authz" // on a busy machine they answer before a node has decided
-		if r.Server != servers[i] || r.Median.Rate == 0 || r.Median.Failed > 0 && !hasty {
+		// on a busy machine they answer before a node has decided
+		hasty := r.Server == "stint-rls" || r.Server == "stint-ext-authz"
+		if r.Server != servers[i] || r.Median.Rate == 0 || (r.Median.Failed > 0 && !hasty) {
 			t.Errorf("%s: %+v, %s", servers[i], r.Median, r.Error)
 		}
 		if counts := strings.HasPrefix(r.Server, "stint"); counts != (r.Verdict != nil) {

@@ -25,7 +25,8 @@ const (
 	mostEmbedRounds = 10_000
 )
 
-// embedCommand runs the benchmarks of package embed, and has benchstat compare the limiters with the first of them.
+// embedCommand runs the benchmarks of package embed, and has benchstat compare the limiters with
+// the first of them.
 func embedCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	keys := f.Int("keys", 1_000_000, "how many `keys` the limiters have")
 	rounds := f.Int("rounds", 10, "how many `turns` each limiter has under each load")
@@ -51,7 +52,8 @@ func embedCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	fmt.Printf("%s\n\n%s", report.ThisMachine(ctx), benchstat(ctx, "-row", "/keys,/gomaxprocs", "-col", "/limiter", figures.Name()))
 }
 
-// benchstat compares benchmarks: ~ stands where a difference may be noise. Its version is pinned beside those of the linters.
+// benchstat compares benchmarks: ~ stands where a difference may be noise. Its version is pinned
+// beside those of the linters.
 func benchstat(ctx context.Context, args ...string) string {
 	tools := filepath.Join(try.Get(proc.ModuleRoot(ctx)), ".ci", "tools.mod")
 	return try.Get(proc.Go(ctx, "", nil, append([]string{"tool", "-modfile=" + tools, "benchstat"}, args...)...))

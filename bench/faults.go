@@ -72,7 +72,8 @@ type faultsReport struct {
 	Rows []*fault.Row `json:"rows"`
 }
 
-// faultsCommand runs the scenarios, one row each and run, and prints the table. It is an error when a row has failed.
+// faultsCommand runs the scenarios, one row each and run, and prints the table. It is an error when
+// a row has failed.
 func faultsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &faultOptions{}
 	o.flags(f)
@@ -92,7 +93,8 @@ func faultsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 		o.of.Old = try.Get(proc.Stint(ctx, g.Dir, o.old))
 	} else if slices.ContainsFunc(chosen, func(s fault.Scenario) bool { return s.Old }) {
 		var err error
-		if o.of.Old, err = proc.BuildReleased(ctx, g.Dir); errors.Is(err, proc.ErrNoRelease) {
+		o.of.Old, err = proc.BuildReleased(ctx, g.Dir)
+		if errors.Is(err, proc.ErrNoRelease) {
 			fmt.Fprintln(os.Stderr, "bench:", err) // those scenarios are skipped
 		} else {
 			try.To(err)
@@ -110,7 +112,8 @@ func faultsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	}
 }
 
-// runAll runs each scenario so many times, all of them once before any a second time. Runs of one scenario stand together in the rows.
+// runAll runs each scenario so many times, all of them once before any a second time. Runs of one
+// scenario stand together in the rows.
 func (o *faultOptions) runAll(ctx context.Context, chosen []fault.Scenario) []*fault.Row {
 	var planned time.Duration
 	for _, s := range chosen {

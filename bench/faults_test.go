@@ -13,14 +13,16 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Some of the scenarios with real processes, in their short form. `go run ./bench faults` has all of them.
+// Some of the scenarios with real processes, in their short form. `go run ./bench faults` has all
+// of them.
 func TestFaults(t *testing.T) {
 	binary, err := proc.BuildShared(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "x.json")
-	// A machine that runs tests may be busy with other things: patience is for that, and nothing is said of how quick a failover is.
+	// A machine that runs tests may be busy with other things: patience is for that, and nothing is
+	// said of how quick a failover is.
 	err = dispatch(t.Context(), []string{"faults", "--stint", binary, "--quick", "--flags", "--patience 3", "--json", file,
 		"--only", "join-leave,kill-idle,pause-1,unreached-member"})
 	b, e := os.ReadFile(file)
@@ -36,7 +38,8 @@ func TestFaults(t *testing.T) {
 	}
 	for _, r := range rep.Rows {
 		slow := func(why string) bool { return strings.HasPrefix(why, "slowest") }
-		if r.Why = slices.DeleteFunc(r.Why, slow); r.Wrong() {
+		r.Why = slices.DeleteFunc(r.Why, slow)
+		if r.Wrong() {
 			t.Errorf("%s: %s; %q", r.Scenario, r.Verdict(), r.Examples)
 		}
 	}

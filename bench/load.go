@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// loadCommand loads servers that already run. The servers' processor time is not known here, so it is not shown.
+// loadCommand loads servers that already run. The servers' processor time is not known here, so it
+// is not shown.
 func loadCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &options{}
 	o.flagsOf(f, "callers", "arrivals", "seed", "json")
@@ -102,7 +103,8 @@ type usageList struct {
 	UnseenHits uint64 `json:"unseen_hits"`
 }
 
-// compare prints what the list says beside what was sent. It returns of how many keys it says something wrong.
+// compare prints what the list says beside what was sent. It returns of how many keys it says
+// something wrong.
 func (said *usageList) compare(name string, s *load.Session) (wrong int) {
 	sent := func(key uint32) (allowed, denied, hits uint64) {
 		asked, admitted := s.Account.Of(key)

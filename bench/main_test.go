@@ -145,7 +145,8 @@ func TestGubernatorIsMeasuredWhereItIsNamed(t *testing.T) {
 		if err := f.Parse(strings.Fields(flags)); err != nil {
 			t.Fatal(err)
 		}
-		if o.check(f); o.servers != want {
+		o.check(f)
+		if o.servers != want {
 			t.Errorf("%s: %s, want %s", flags, o.servers, want)
 		}
 	}
@@ -158,7 +159,8 @@ func TestQuickIsForWhatWasNotSaid(t *testing.T) {
 	if err := f.Parse([]string{"--quick", "--rounds", "2"}); err != nil {
 		t.Fatal(err)
 	}
-	if o.check(f); o.rounds != 2 || o.duration != 500*time.Millisecond {
+	o.check(f)
+	if o.rounds != 2 || o.duration != 500*time.Millisecond {
 		t.Errorf("%+v", o)
 	}
 }
@@ -180,7 +182,8 @@ func TestFaultsAreChosen(t *testing.T) {
 	if err := f.Parse([]string{"--quick", "--only", "rolling,calm", "--flags", "--patience 2"}); err != nil {
 		t.Fatal(err)
 	}
-	if o.check(f); o.runs != 1 || len(o.of.Flags) != 2 {
+	o.check(f)
+	if o.runs != 1 || len(o.of.Flags) != 2 {
 		t.Errorf("%+v", o)
 	}
 	if some := o.chosen(); len(some) != 2 || some[0].Name != "rolling" {
@@ -196,7 +199,8 @@ func TestFaultsAreChosen(t *testing.T) {
 	}
 	f = new(flag.FlagSet)
 	o.flags(f)
-	if o.check(f); o.runs != 3 {
+	o.check(f)
+	if o.runs != 3 {
 		t.Errorf("%+v", o)
 	}
 }

@@ -22,8 +22,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// warm is how long a server gets load before the first measured round of a workload. In this time connections open, keys are
-// seen for the first time, and pools fill.
+// warm is how long a server gets load before the first measured round of a workload. In this time
+// connections open, keys are seen for the first time, and pools fill.
 const warm = 500 * time.Millisecond
 
 // A measurement runs a plan against groups of servers, one group after another.
@@ -35,7 +35,9 @@ type measurement struct {
 
 	prefix string // the group's name, if it has one
 	lab    *lab
-	closed map[loadID]float64 // requests per second in closed loop, by workload: of Stint, or of the group's first server if Stint is not in it
+	// requests per second in closed loop, by workload: of Stint, or of the group's first server if
+	// Stint is not in it
+	closed map[loadID]float64
 }
 
 func newMeasurement(ctx context.Context, o *options, command string, planned time.Duration) *measurement {
@@ -45,8 +47,8 @@ func newMeasurement(ctx context.Context, o *options, command string, planned tim
 	}
 }
 
-// A contest is one server under one workload. Its session stays open over all rounds. So it keeps its connections, its keys and
-// its account of admitted hits.
+// A contest is one server under one workload. Its session stays open over all rounds. So it keeps
+// its connections, its keys and its account of admitted hits.
 type contest struct {
 	*server
 	session *load.Session
@@ -65,10 +67,12 @@ func (m *measurement) group(ctx context.Context, x group) {
 	}
 	g := try.Get(proc.NewGroup())
 	defer try.Finally(g.Close)
-	if g.Keep = m.o.keep; g.Keep {
+	g.Keep = m.o.keep
+	if g.Keep {
 		fmt.Fprintln(os.Stderr, "logs in", g.Dir)
 	}
-	if m.prefix = ""; x.name != "" {
+	m.prefix = ""
+	if x.name != "" {
 		m.prefix = x.name + ": "
 	}
 	m.lab = &lab{Group: g, ctx: ctx, o: m.o, of: x, net: hosts}
@@ -82,7 +86,7 @@ func (m *measurement) group(ctx context.Context, x group) {
 		defer s.target.Close()
 		m.lab.servers = append(m.lab.servers, s)
 	}
-	if len(m.lab.servers) == 0 || x.name != "" && len(m.lab.servers) == 1 { // an echo alone says nothing
+	if len(m.lab.servers) == 0 || (x.name != "" && len(m.lab.servers) == 1) { // an echo alone says nothing
 		return
 	}
 	for _, it := range x.plan {
@@ -90,13 +94,14 @@ func (m *measurement) group(ctx context.Context, x group) {
 	}
 }
 
-// skip reports whether a server is left out because of an error, and notes why: the others are still measured. Any error of Stint and of the echo
-// ends the run, unless they are unable to do what is asked.
+// skip reports whether a server is left out because of an error, and notes why: the others are
+// still measured. Any error of Stint and of the echo ends the run, unless they are unable to do
+// what is asked.
 func (m *measurement) skip(ctx context.Context, server, what string, err error) bool {
 	try.To(ctx.Err())
 	var unable load.Unable
 	rival := !strings.HasPrefix(server, "stint") && !strings.HasPrefix(server, "echo")
-	if errors.As(err, &unable) || err != nil && rival && !errors.Is(err, errUsage) {
+	if errors.As(err, &unable) || (err != nil && rival && !errors.Is(err, errUsage)) {
 		m.rep.Skipped[what] = err.Error()
 		return true
 	}
@@ -111,7 +116,8 @@ func (m *measurement) item(ctx context.Context, it item) {
 	offered := it.rate
 	if it.percent > 0 {
 		// All servers get the same rate, because latencies can only be compared at the same load.
-		if offered = float64(int(m.closed[it.loadID] * it.percent / 100)); offered < 1 {
+		offered = float64(int(m.closed[it.loadID] * it.percent / 100))
+		if offered < 1 {
 			try.To(fmt.Errorf("%s: the closed loop was too slow to take a share of its rate", it.text))
 		}
 	}
@@ -120,7 +126,8 @@ func (m *measurement) item(ctx context.Context, it item) {
 	var contests []*contest
 	for i, s := range m.lab.servers {
 		m.progress.Step(warm, "%s: warming %s", name, s.name)
-		// Servers may lead to the same cluster, so each has keys of its own, which are of the same length.
+		// Servers may lead to the same cluster, so each has keys of its own, which are of the same
+		// length.
 		session, err := load.NewSession(s.target, w, fmt.Sprintf("%s/%s/%c/", m.run, it.text, 'a'+i), m.o.callers)
 		if err == nil {
 			defer session.Close()
@@ -164,9 +171,10 @@ func rowOf(contests []*contest, name string) *report.Row {
 	return nil
 }
 
-// round runs one measured round of one server. It reads the processor time right before the first request and right after the
-// last answer, so the time covers exactly the requests that are counted. It reads the number of allocations before and after that,
-// and subtracts those that the reading itself causes (server.scrape).
+// round runs one measured round of one server. It reads the processor time right before the first
+// request and right after the last answer, so the time covers exactly the requests that are
+// counted. It reads the number of allocations before and after that, and subtracts those that the
+// reading itself causes (server.scrape).
 func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 	allocated := c.metrics(ctx)[mallocs]
 	before := c.cpu()

@@ -21,8 +21,8 @@ import (
 const (
 	// With maxMemoryKeys keys, this process and the node fit into 24 GiB.
 	maxMemoryKeys = 50_000_000
-	// A probe sends probeRate checks a second, so it notices a pause of a millisecond. It has probeCallers callers, so it can send the next check
-	// on time even if answers are late.
+	// A probe sends probeRate checks a second, so it notices a pause of a millisecond. It has
+	// probeCallers callers, so it can send the next check on time even if answers are late.
 	probeRate, probeCallers = 1000, 32
 	// maxStep limits the length of a step, because a probe allocates a queue for all checks of a step.
 	maxStep = 10 * time.Minute
@@ -40,7 +40,8 @@ type memoryOptions struct {
 func (o *memoryOptions) flags(f *flag.FlagSet) {
 	f.IntVar(&o.keys, "keys", 5_000_000, "how many `keys` to fill the node with")
 	f.StringVar(&o.stintFlags, "stint-flags", "", "further `flags` for the node")
-	// Less than a node can do. If all cores were busy, the probes would measure how long they wait for a core, not for the node.
+	// Less than a node can do. If all cores were busy, the probes would measure how long they wait
+	// for a core, not for the node.
 	f.Float64Var(&o.rate, "rate", 100_000, "keys a second to fill and load it with, 100 a request")
 	f.DurationVar(&o.rest, "rest", 10*time.Second, "how long to leave the full node alone, but for the probes")
 	f.DurationVar(&o.load, "load", 10*time.Second, "how long to load it then")
@@ -77,7 +78,8 @@ type filling struct {
 	m        *report.Memory
 }
 
-// measure starts one node and an echo, fills the node, leaves it alone, loads it, and looks at it in each step.
+// measure starts one node and an echo, fills the node, leaves it alone, loads it, and looks at it
+// in each step.
 func (o *memoryOptions) measure(ctx context.Context, binary string) *report.Memory {
 	g := try.Get(proc.NewGroup())
 	defer try.Finally(g.Close)
@@ -111,13 +113,15 @@ func (o *memoryOptions) measure(ctx context.Context, binary string) *report.Memo
 	fl.step(ctx, "at rest", o.rest, rest(o.rest))
 	fl.step(ctx, "under load", o.load, func() float64 { return filler.Open(ctx, o.load, load.Arrivals{Rate: o.rate / memoryBatch}).Rate() })
 	fl.m.Sum()
-	if fl.m.Bad = fl.bad(filler.Verdict()); fl.m.Bad != "" {
+	fl.m.Bad = fl.bad(filler.Verdict())
+	if fl.m.Bad != "" {
 		fmt.Fprintf(os.Stderr, "the node's log ends\n%s", node.cluster.Tails(20))
 	}
 	return fl.m
 }
 
-// bad says what is wrong if hits were counted wrongly, a check failed, or the node has fewer lines than keys.
+// bad says what is wrong if hits were counted wrongly, a check failed, or the node has fewer lines
+// than keys.
 func (fl *filling) bad(v load.Verdict) string {
 	switch filled := fl.m.Steps[1]; {
 	case !v.Exact():
@@ -132,11 +136,12 @@ func (fl *filling) bad(v load.Verdict) string {
 	return ""
 }
 
-// step calls do while the probes send their checks. Then it records the latencies, and the node's memory and lines. do returns how many checks a
-// second it sent; 0: none.
+// step calls do while the probes send their checks. Then it records the latencies, and the node's
+// memory and lines. do returns how many checks a second it sent; 0: none.
 //
-// A probe's check is due each millisecond, and its latency counts from that time, even if it is sent later. So a pause of the server or of the
-// machine shows in the latency of every check that was due during the pause.
+// A probe's check is due each millisecond, and its latency counts from that time, even if it is
+// sent later. So a pause of the server or of the machine shows in the latency of every check that
+// was due during the pause.
 func (fl *filling) step(ctx context.Context, name string, takes time.Duration, do func() float64) {
 	fl.progress.Step(takes, "memory: %s", name)
 	probing, stop := context.WithCancel(ctx)
@@ -199,7 +204,8 @@ func handoffCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 			case err := <-ended:
 				try.To(err)
 				return
-			case <-time.After(50 * time.Millisecond): // only the node itself knows how long its partitions were frozen
+			// only the node itself knows how long its partitions were frozen
+			case <-time.After(50 * time.Millisecond):
 				h.look(ctx, joined)
 			}
 		}
@@ -214,7 +220,8 @@ type handoff struct {
 	seen map[string]map[string]float64
 }
 
-// step does something, and adds a line: how long it took, and what the nodes have handed over meanwhile.
+// step does something, and adds a line: how long it took, and what the nodes have handed over
+// meanwhile.
 func (h *handoff) step(ctx context.Context, what string, do func()) {
 	h.look(ctx, h.Running()...)
 	before, began := h.totals(), time.Now()

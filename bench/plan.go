@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// defaultPlan is what `run` measures: every workload one check at a time, the two where batches matter, and an open loop at a half and at
-	// four fifths of the first row's rate. At a half queues are short, and latency is the server's own.
+	// defaultPlan is what `run` measures: every workload one check at a time, the two where batches
+	// matter, and an open loop at a half and at four fifths of the first row's rate. At a half
+	// queues are short, and latency is the server's own.
 	defaultPlan = "uniform,zipf,hot,over,mixed,uniform/100,hot/100,uniform@50%,uniform@80%"
 
 	// fullPlan is that of `run --all`: besides, other batch sizes and numbers of keys, for the curves.
@@ -35,8 +36,8 @@ type loadID struct {
 
 func (it item) open() bool { return it.percent > 0 || it.rate > 0 }
 
-// parsePlan reads a list of items. The names of workloads are looked at later, by load.NewWorkload. An item in open loop at a
-// percentage needs the same workload in closed loop before it.
+// parsePlan reads a list of items. The names of workloads are looked at later, by load.NewWorkload.
+// An item in open loop at a percentage needs the same workload in closed loop before it.
 func parsePlan(text string) (plan []item) {
 	for t := range strings.SplitSeq(text, ",") {
 		it := parseItem(strings.TrimSpace(t))
@@ -63,7 +64,7 @@ func parseItem(text string) item {
 	} else {
 		it.percent = rate
 	}
-	refuse(it.batch < 1 || it.batch > 1000 || m[3] != "" && rate <= 0 || it.percent > 200 || it.rate > 10_000_000,
+	refuse(it.batch < 1 || it.batch > 1000 || (m[3] != "" && rate <= 0) || it.percent > 200 || it.rate > 10_000_000,
 		"workload %q: a request has 1 to 1000 checks, and an open loop up to 200%% or 10000000 requests a second", text)
 	return it
 }
@@ -80,7 +81,8 @@ type variant struct {
 // String names what is not as usual, "" if all is.
 func (v variant) String() string { return strings.Join(v.unlike(variant{nodes: v.nodes}), ", ") }
 
-// args are the flags of its nodes. What is on by default is not said, so that older binaries can be measured too.
+// args are the flags of its nodes. What is on by default is not said, so that older binaries can be
+// measured too.
 func (v variant) args() []string {
 	var a []string
 	for i, off := range v.off {
@@ -105,8 +107,9 @@ func (v variant) unlike(other variant) []string {
 	return s
 }
 
-// A group is those servers that are measured in turn: the rivals and one cluster. All groups have an echo of their own, to which they
-// are compared, so that it does not matter at which minute of the run each had its turn, and no idle cluster takes processor time from another.
+// A group is those servers that are measured in turn: the rivals and one cluster. All groups have
+// an echo of their own, to which they are compared, so that it does not matter at which minute of
+// the run each had its turn, and no idle cluster takes processor time from another.
 type group struct {
 	name    string // "" is the first
 	servers []string
@@ -114,8 +117,9 @@ type group struct {
 	plan    []item
 }
 
-// groups returns the first group, with all servers and the whole plan, and one more for each further value of --nodes, --backups and
-// --leases, in which one thing is different from the first; with --cross, one for each combination.
+// groups returns the first group, with all servers and the whole plan, and one more for each
+// further value of --nodes, --backups and --leases, in which one thing is different from the first;
+// with --cross, one for each combination.
 func (o *options) groups() []group {
 	variants, other := o.variants(), parsePlan(o.others)
 	groups := []group{{servers: strings.Split(o.servers, ","), variant: variants[0], plan: parsePlan(o.workloads)}}

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// envoyproxy/ratelimit counts correctly under the harness. The first run builds it, which takes minutes.
+// envoyproxy/ratelimit counts correctly under the harness. The first run builds it, which takes
+// minutes.
 func TestRatelimitCounts(t *testing.T) {
 	l := newLab(t)
 	redis := started(t, l, "redis")

@@ -50,10 +50,12 @@ func (l *lab) redisInOneZone(path string) *server {
 	return &server{nodes: 1, target: l.open(&load.Redis, addrs...), procs: []*proc.Process{p}, addr: near, counts: true}
 }
 
-// ratelimitVersion of envoyproxy/ratelimit, which has made no releases since 2020: what @latest was in November 2026.
+// ratelimitVersion of envoyproxy/ratelimit, which has made no releases since 2020: what @latest was
+// in November 2026.
 const ratelimitVersion = "v1.4.1-0.20260122083618-3fb702589d36"
 
-// ratelimit starts envoyproxy/ratelimit over the Redis that runs already; the processor time of both counts.
+// ratelimit starts envoyproxy/ratelimit over the Redis that runs already; the processor time of
+// both counts.
 func (l *lab) ratelimit() *server {
 	redis := l.find("redis")
 	if redis == nil {
@@ -79,7 +81,8 @@ func (l *lab) ratelimit() *server {
 
 func ratelimitBinary() string { return cached("ratelimit-"+ratelimitVersion, "service_cmd") }
 
-// cached returns the path of a rival's binary in the user's cache directory, or in the temporary one if there is none.
+// cached returns the path of a rival's binary in the user's cache directory, or in the temporary
+// one if there is none.
 func cached(dir, name string) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -88,7 +91,8 @@ func cached(dir, name string) string {
 	return filepath.Join(cache, "stint-bench", dir, name)
 }
 
-// buildOnce runs the go command in dir, unless the binary is there. `go install` puts it beside the others of its directory.
+// buildOnce runs the go command in dir, unless the binary is there. `go install` puts it beside the
+// others of its directory.
 func (l *lab) buildOnce(binary, dir string, args ...string) {
 	if _, err := os.Stat(binary); err == nil {
 		return
@@ -102,8 +106,9 @@ func (l *lab) buildOnce(binary, dir string, args ...string) {
 // gubernatorVersion is that of .ci/gubernator/go.mod.
 const gubernatorVersion = "v2.13.0"
 
-// gubernator starts a cluster of gubernator, which is asked by its own protocol. With --gubernator it returns the one that listens there:
-// that is nobody's child, so its processor time is not known.
+// gubernator starts a cluster of gubernator, which is asked by its own protocol. With --gubernator
+// it returns the one that listens there: that is nobody's child, so its processor time is not
+// known.
 func (l *lab) gubernator() *server {
 	s := &server{nodes: 1, counts: true}
 	addrs := []string{l.o.gubernator}
@@ -131,8 +136,8 @@ func (l *lab) gubernator() *server {
 	return s
 }
 
-// The proxies stand before a small API. The processor time of the API does not count, so what is shown is the proxy's, and that of the
-// nodes which it asks.
+// The proxies stand before a small API. The processor time of the API does not count, so what is
+// shown is the proxy's, and that of the nodes which it asks.
 
 // backend starts the API, which is also asked without a proxy.
 func (l *lab) backend() *server {
@@ -179,8 +184,9 @@ func (l *lab) stintProxy() *server {
 	return s
 }
 
-// nginx starts nginx before the API, with the configuration of docs/integrations/nginx.md. It asks the nodes of the cluster whose doors are open.
-// It keeps its connections to the API only if it is told to.
+// nginx starts nginx before the API, with the configuration of docs/integrations/nginx.md. It asks
+// the nodes of the cluster whose doors are open. It keeps its connections to the API only if it is
+// told to.
 func (l *lab) nginx(name string, keeps bool) *server {
 	s, api := l.shared(), l.api()
 	p, addr, err := l.StartNginx(l.ctx, name, api, s.cluster.Checks(), func(site string) string {

@@ -185,8 +185,9 @@ func readReports(f *flag.FlagSet, args []string, files int) (all []*report.Repor
 	return all
 }
 
-// show prints the report of a run, and writes its JSON to a file, if one is named. It fails if a count of Stint is not what was due. A rival's wrong
-// count is shown; it is not a failure of this run.
+// show prints the report of a run, and writes its JSON to a file, if one is named. It fails if a
+// count of Stint is not what was due. A rival's wrong count is shown; it is not a failure of this
+// run.
 func show(rep *report.Report, file string) {
 	try.To(rep.Print(os.Stdout))
 	if file != "" {

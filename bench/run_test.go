@@ -54,7 +54,8 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// The same with real nodes: counts, ways of answers, allocations, memory, plots, and a comparison of the run with itself.
+// The same with real nodes: counts, ways of answers, allocations, memory, plots, and a comparison
+// of the run with itself.
 func TestRunWithNodes(t *testing.T) {
 	dir := t.TempDir()
 	binary, err := proc.BuildShared(t.Context())
@@ -96,7 +97,8 @@ func TestRunWithNodes(t *testing.T) {
 	}
 
 	bench(t, "memory --stint-flags=--patience=20 --keys 20000 --rest 100ms --load 100ms --json "+file+" --stint "+binary)
-	if rep, err = report.ReadFile(file); err != nil {
+	rep, err = report.ReadFile(file)
+	if err != nil {
 		t.Fatal(err)
 	}
 	m := rep.Memory[0]
@@ -127,7 +129,8 @@ func bench(t *testing.T, line string) string {
 	return string(b)
 }
 
-// askOver has four callers ask for a key each, until they have asked for twice as much as the 100 hits of each key. On a busy machine that takes a while.
+// askOver has four callers ask for a key each, until they have asked for twice as much as the 100
+// hits of each key. On a busy machine that takes a while.
 func askOver(t *testing.T, target load.Target, batch int) (v load.Verdict) {
 	t.Helper()
 	w, err := load.NewWorkload("over", batch, 4, 1)

@@ -104,7 +104,8 @@ func (l *lab) open(speaks *load.Protocol, addrs ...string) load.Target {
 	return try.Get(speaks.Open(l.o.callers, addrs...))
 }
 
-// runsOn is the environment of a Go process that is to use no more processors at once; 0: as many as its runtime finds.
+// runsOn is the environment of a Go process that is to use no more processors at once; 0: as many
+// as its runtime finds.
 func runsOn(processors int) []string {
 	if processors == 0 {
 		return nil
@@ -112,8 +113,8 @@ func runsOn(processors int) []string {
 	return []string{"GOMAXPROCS=" + strconv.Itoa(processors)}
 }
 
-// echoes starts as many echoes as there are nodes, to be asked in turn: what it costs to answer from several processes, before any of
-// them asks another.
+// echoes starts as many echoes as there are nodes, to be asked in turn: what it costs to answer
+// from several processes, before any of them asks another.
 func (l *lab) echoes() *server {
 	all := &server{nodes: l.of.variant.nodes, gomaxprocs: l.o.processors}
 	var addrs []string
@@ -125,7 +126,8 @@ func (l *lab) echoes() *server {
 	return all
 }
 
-// cluster starts the cluster that c describes, with the flags of the variant and those of --stint-flags besides.
+// cluster starts the cluster that c describes, with the flags of the variant and those of
+// --stint-flags besides.
 func (l *lab) cluster(c proc.ClusterConfig) *server {
 	v := l.of.variant
 	c.Binary, c.Nodes, c.Port, c.Env = l.o.stint, v.nodes, l.o.port, runsOn(l.o.processors)
@@ -148,7 +150,8 @@ func (l *lab) cluster(c proc.ClusterConfig) *server {
 	return s
 }
 
-// needs fails with load.Unable if the binary lacks a flag, for --stint may name a released one (proc.Released).
+// needs fails with load.Unable if the binary lacks a flag, for --stint may name a released one
+// (proc.Released).
 func (l *lab) needs(flag string) {
 	help := strings.Fields(string(try.Get(exec.CommandContext(l.ctx, l.o.stint, "serve", "--help").CombinedOutput())))
 	if !slices.Contains(help, flag) {
@@ -167,8 +170,8 @@ func (s *server) metrics(ctx context.Context) map[string]float64 {
 	return s.cluster.Sum(ctx)
 }
 
-// cpu returns the processor time that the server's processes have used so far. A process that has ended is an
-// error: whatever was measured since is worth nothing.
+// cpu returns the processor time that the server's processes have used so far. A process that has
+// ended is an error: whatever was measured since is worth nothing.
 func (s *server) cpu() (sum time.Duration) {
 	for _, p := range s.procs {
 		if !p.Running() {
@@ -188,7 +191,8 @@ const (
 	proxyPlan = "uniform,uniform@1000"
 )
 
-// doorsCommand measures single checks through all doors, and then requests through proxies, with one node each. It is `run` with other servers.
+// doorsCommand measures single checks through all doors, and then requests through proxies, with
+// one node each. It is `run` with other servers.
 func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &options{}
 	o.flagsOf(f, "rounds", "callers", "port", "seed", "json", "keep-logs", "quick", "stint", "stint-flags", "nodes")
@@ -203,7 +207,8 @@ func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	})
 }
 
-// A door is a way to ask Stint's nodes. All doors of a run are open on the same cluster, so no idle cluster takes processor time from another.
+// A door is a way to ask Stint's nodes. All doors of a run are open on the same cluster, so no idle
+// cluster takes processor time from another.
 type door struct {
 	flag   string // that opens it, beside --policy
 	at     func(*proc.Node) string
@@ -230,8 +235,8 @@ func (l *lab) door(name string) *server {
 	return s
 }
 
-// shared returns a copy of the first server that a door leads to. If there is none yet it starts the cluster, with the doors of all servers
-// of the group.
+// shared returns a copy of the first server that a door leads to. If there is none yet it starts
+// the cluster, with the doors of all servers of the group.
 func (l *lab) shared() *server {
 	for _, s := range l.servers {
 		if _, ok := doors[s.name]; ok {

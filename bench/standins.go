@@ -19,10 +19,12 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// The echo is a server that always says yes. It shows what a check costs at least: any program that uses fasthttp and msgpack in
-// the usual way has this cost. So it decodes an echoRequest by reflection, as most programs do.
+// The echo is a server that always says yes. It shows what a check costs at least: any program that
+// uses fasthttp and msgpack in the usual way has this cost. So it decodes an echoRequest by
+// reflection, as most programs do.
 //
-// The decoder trusts the lengths in a request and allocates as much. So the echo must only listen on loopback.
+// The decoder trusts the lengths in a request and allocates as much. So the echo must only listen
+// on loopback.
 type echoRequest struct {
 	Checks []struct {
 		Key    string   `msgpack:"key"`
@@ -32,7 +34,8 @@ type echoRequest struct {
 	TimeoutMS int64 `msgpack:"timeout_ms"`
 }
 
-// echoDecision is as long as a decision of Stint, so that the load generator and the kernel have the same work.
+// echoDecision is as long as a decision of Stint, so that the load generator and the kernel have
+// the same work.
 var echoDecision = try.Get(msgpack.Marshal(&struct {
 	Allowed   bool   `msgpack:"allowed"`
 	Limit     uint32 `msgpack:"limit"`
@@ -72,7 +75,8 @@ func echoCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	serveUntil(ctx, *addr, echo)
 }
 
-// backendCommand is the command `bench backend`: a small API, which stands behind the proxies that are measured.
+// backendCommand is the command `bench backend`: a small API, which stands behind the proxies that
+// are measured.
 func backendCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	addr := f.String("addr", "127.0.0.1:7061", "listen at this `address`")
 	parse(f, args, 0)
@@ -103,7 +107,8 @@ func reverseProxyCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	u, err := url.Parse(*to)
 	refuse(err != nil, "--backend %s: %v", *to, err)
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, 1024 // by default it keeps two, and opens connections all the time
+	// by default it keeps two, and opens connections all the time
+	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, 1024
 	s := &http.Server{Addr: *addr, Handler: &httputil.ReverseProxy{Transport: transport, Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(u)
 		r.SetXForwarded()

@@ -2,9 +2,9 @@ package bucket
 
 // The three ways to use lines that arrived. All was checked by PrepareInto, so none of them can fail.
 
-// Replace drops everything and puts in the lines, which must be whole. The partition is then as the exported
-// one was, its own history and count of changes included, until SetHistory begins another history. Gate and
-// epoch stay.
+// Replace drops everything and puts in the lines, which must be whole. The partition is then as the
+// exported one was, its own history and count of changes included, until SetHistory begins another
+// history. Gate and epoch stay.
 func (p *Partition) Replace(pr *Prepared) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -33,9 +33,9 @@ func (p *Partition) replaceLocked(pr *Prepared) {
 	p.clearEvictHint()
 }
 
-// Apply puts changes into the histories with their names, line by line. It ignores changes that are older than
-// what is here. Applying changes twice is as applying them once. If the lines are whole, they replace what is
-// here.
+// Apply puts changes into the histories with their names, line by line. It ignores changes that are
+// older than what is here. Applying changes twice is as applying them once. If the lines are whole,
+// they replace what is here.
 func (p *Partition) Apply(pr *Prepared) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,9 +67,9 @@ func (p *Partition) Apply(pr *Prepared) {
 	p.clearEvictHint()
 }
 
-// applyLine puts in one line, or drops it if it has expired at now. It returns how many lines it added. If newer is
-// false, the changes are as old as what is here. Then it only adds missing lines: those of short windows, which
-// the export before left out.
+// applyLine puts in one line, or drops it if it has expired at now. It returns how many lines it
+// added. If newer is false, the changes are as old as what is here. Then it only adds missing
+// lines: those of short windows, which the export before left out.
 func (p *Partition) applyLine(h *history, l *line, now Instant, newer bool) int {
 	is, expired := h.find(l.id, l.family()), now >= l.expiry()
 	switch {
@@ -86,9 +86,9 @@ func (p *Partition) applyLine(h *history, l *line, now Instant, newer bool) int 
 	return 0
 }
 
-// Merge adds what another node has spent to a partition that has a history of its own. Histories with new names
-// are added. A copy of another history that is here replaces it if it is newer. If there are too many histories
-// then, the oldest are folded (fold.go).
+// Merge adds what another node has spent to a partition that has a history of its own. Histories
+// with new names are added. A copy of another history that is here replaces it if it is newer. If
+// there are too many histories then, the oldest are folded (fold.go).
 //
 // Merge ignores copies of the own history, late copies of past histories, and lines that are not whole.
 func (p *Partition) Merge(pr *Prepared) {

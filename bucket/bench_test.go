@@ -30,8 +30,8 @@ func BenchmarkTakeWarm(b *testing.B) {
 	}
 }
 
-// A caller that paces itself has hits in every slot, and spends into a new slot each time. One that does not is
-// mostly denied.
+// A caller that paces itself has hits in every slot, and spends into a new slot each time. One that
+// does not is mostly denied.
 func BenchmarkTakePaced(b *testing.B) {
 	for _, l := range []Limit{sliding(10, time.Minute), sliding(200, time.Minute), sliding(50000, time.Minute), sliding(1<<32-1, time.Minute)} {
 		for _, c := range []struct {
@@ -114,8 +114,8 @@ func uniformTable(keys int) *Table {
 	return uniform[keys]
 }
 
-// Keys all over the table: once as many as fit into the processor's caches, once more. With -cpu 1,2 it shows
-// how much two threads slow each other down.
+// Keys all over the table: once as many as fit into the processor's caches, once more. With -cpu
+// 1,2 it shows how much two threads slow each other down.
 func BenchmarkTakeUniform(b *testing.B) {
 	for _, keys := range []int{1 << 10, 1 << 20, 5_000_000} {
 		b.Run(strconv.Itoa(keys), func(b *testing.B) {
@@ -125,7 +125,8 @@ func BenchmarkTakeUniform(b *testing.B) {
 			b.RunParallel(func(pb *testing.PB) {
 				var out Outcome
 				w := [1]Want{uniformWant(0)}
-				for i := int(threads.Add(1)); pb.Next(); i = (i + 2*7919) % keys { // the two threads use different keys
+				// the two threads use different keys
+				for i := int(threads.Add(1)); pb.Next(); i = (i + 2*7919) % keys {
 					w[0].ID.Key = uint64(i) * 0x9e3779b97f4a7c15
 					tab.Partition(w[0].ID.Partition(uniformParts)).Take(noon, w[:], 1, &out)
 				}
@@ -136,8 +137,8 @@ func BenchmarkTakeUniform(b *testing.B) {
 	}
 }
 
-// The partition is as large as on average in a full table of the default size. Between two exports, half of its
-// keys are spent on.
+// The partition is as large as on average in a full table of the default size. Between two exports,
+// half of its keys are spent on.
 func BenchmarkCopy(b *testing.B) {
 	const keys = 2048
 	for _, l := range []Limit{sliding(10, time.Minute), sliding(200, time.Minute), sliding(1e9, time.Minute).with(TokenBucket, 1e9)} {
@@ -192,8 +193,8 @@ func BenchmarkCopy(b *testing.B) {
 	}
 }
 
-// The garbage collector stops the process twice a run. The stops must not be longer for more lines, because
-// lines have no pointers.
+// The garbage collector stops the process twice a run. The stops must not be longer for more lines,
+// because lines have no pointers.
 func BenchmarkCollect(b *testing.B) {
 	for _, keys := range []int{1 << 10, 10_000_000} {
 		b.Run(strconv.Itoa(keys), func(b *testing.B) {

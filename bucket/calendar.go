@@ -6,11 +6,14 @@ import (
 	"github.com/stint-limiter/stint/bucket/internal/zones"
 )
 
-// A Calendar says where the day, the week or the month lies that a limit with a TimeZone or a renewal day counts in. The node that is asked finds it out. So the holder
-// needs no time zones, and all nodes count in the same window, also if their tz databases differ: the first hit of a window decides when it ends.
+// A Calendar says where the day, the week or the month lies that a limit with a TimeZone or a
+// renewal day counts in. The node that is asked finds it out. So the holder needs no time zones,
+// and all nodes count in the same window, also if their tz databases differ: the first hit of a
+// window decides when it ends.
 //
-// It has 32 bits for the end of the window, in minutes since 1970, 16 bits for its length, and 16 bits for the length of the next one. The next one is
-// for a holder whose clock is a little ahead: at the end of a window it may be there already. 0 is the calendar in UTC.
+// It has 32 bits for the end of the window, in minutes since 1970, 16 bits for its length, and 16
+// bits for the length of the next one. The next one is for a holder whose clock is a little ahead:
+// at the end of a window it may be there already. 0 is the calendar in UTC.
 type Calendar uint64
 
 const minutesLong = Instant(time.Minute / time.Microsecond)
@@ -24,7 +27,8 @@ func (c Calendar) lengths() (this, next Instant) {
 	return Instant(c>>16&0xffff) * minutesLong, Instant(c&0xffff) * minutesLong
 }
 
-// around returns the window that t is in. Windows beyond those that c knows are as long as the nearest one.
+// around returns the window that t is in. Windows beyond those that c knows are as long as the
+// nearest one.
 func (c Calendar) around(t Instant) (start, end Instant) {
 	this, next := c.lengths()
 	end = Instant(c>>32) * minutesLong
@@ -43,7 +47,8 @@ func step(t, from, span Instant) (start, end Instant) {
 	return t - since, t - since + span
 }
 
-// Fits reports whether c can be the calendar of a limit. The shortest month has 28 days, and a zone that moves over the date line may make a day twice as long.
+// Fits reports whether c can be the calendar of a limit. The shortest month has 28 days, and a zone
+// that moves over the date line may make a day twice as long.
 func (c Calendar) Fits(l *Limit) bool {
 	this, next := c.lengths()
 	span := l.Window.micros()
@@ -58,7 +63,8 @@ func (w *Want) around(t Instant) (start, end Instant) {
 	return w.ID.Window().around(t)
 }
 
-// isOfCalendar reports whether the limit's windows are days, weeks or months, so that they can follow a time zone.
+// isOfCalendar reports whether the limit's windows are days, weeks or months, so that they can
+// follow a time zone.
 func (l *Limit) isOfCalendar() bool {
 	return l.Algorithm == FixedWindow && (l.Window == day || l.Window == week || l.Window == Month)
 }
@@ -135,8 +141,8 @@ func (w Window) calendar(now time.Time, renewsOn uint8) Calendar {
 	}
 }
 
-// firstAt returns the first instant at which clocks in a zone show a time, or a later one. wanted has that time, in UTC. Clocks may leave out midnight, or
-// show it twice.
+// firstAt returns the first instant at which clocks in a zone show a time, or a later one. wanted
+// has that time, in UTC. Clocks may leave out midnight, or show it twice.
 func firstAt(in *time.Location, wanted time.Time) time.Time {
 	ahead := func(t time.Time) time.Duration {
 		_, seconds := t.In(in).Zone()
@@ -150,13 +156,14 @@ func firstAt(in *time.Location, wanted time.Time) time.Time {
 	return t
 }
 
-// Aligned returns the aligned window that t is in: its number, which is one more than that of the window before, and its
-// end.
+// Aligned returns the aligned window that t is in: its number, which is one more than that of the
+// window before, and its end.
 func (l *Limit) Aligned(t time.Time) (number int64, end time.Time) {
 	at := Instant(t.UnixMicro())
 	_, offset := t.In(l.TimeZone.Location()).Zone()
 	start, next := l.Window.around(at + Instant(offset)*1e6) // as if the local time were UTC
-	if number = int64(start / l.Window.micros()); l.Window == Month {
+	number = int64(start / l.Window.micros())
+	if l.Window == Month {
 		y, m, _ := time.UnixMicro(int64(next)).UTC().Date()
 		number = int64(y)*12 + int64(m)
 	}

@@ -74,7 +74,8 @@ func TestAlignedNumbers(t *testing.T) {
 	}
 }
 
-// Around midnight two nodes whose clocks differ bring different calendars. The holder counts in one window all the same.
+// Around midnight two nodes whose clocks differ bring different calendars. The holder counts in one
+// window all the same.
 func TestCalendarsOfClocksThatDiffer(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for range histories(3000) {
@@ -91,7 +92,8 @@ func TestCalendarsOfClocksThatDiffer(t *testing.T) {
 	}
 }
 
-// A day of 25 hours is told to callers in full. Its count moves with the partition, and the line is not kept for another day after it.
+// A day of 25 hours is told to callers in full. Its count moves with the partition, and the line is
+// not kept for another day after it.
 func TestLongDay(t *testing.T) {
 	w := want(limitOf(t, "2/day fixed_window time_zone=Europe/Berlin"), "k")
 	begins := Instant(time.Date(2026, 10, 24, 22, 0, 0, 0, time.UTC).UnixMicro())
@@ -106,7 +108,8 @@ func TestLongDay(t *testing.T) {
 	if out := take(t, q, begins+25*hour-1, 1, w); out.Allowed {
 		t.Error("the day has ended too early")
 	}
-	if q.expire(begins + 26*hour); q.Len() != 0 {
+	q.expire(begins + 26*hour)
+	if q.Len() != 0 {
 		t.Error("the line is kept after the day")
 	}
 	allowed(t, q, begins+25*hour, 2, w)
@@ -131,7 +134,7 @@ func TestUnknownTimeZones(t *testing.T) {
 	for text, near := range map[string]string{"Asia/Shangai": "Asia/Shanghai", "shanghai": "Asia/Shanghai", "asia/shanghai": "Asia/Shanghai", "new york": "America/New_York",
 		"Europe/Berln": "Europe/Berlin", "GMT+8": "", "CST": "", "+08:00": "", "Local": "", "": "", "../etc/passwd": "", "Beijing": ""} {
 		_, err := ParseTimeZone(text)
-		if err == nil || near != "" && !strings.Contains(err.Error(), "did you mean "+near+"?") || near == "" && !strings.Contains(err.Error(), "use an IANA time zone name") {
+		if err == nil || (near != "" && !strings.Contains(err.Error(), "did you mean "+near+"?")) || (near == "" && !strings.Contains(err.Error(), "use an IANA time zone name")) {
 			t.Errorf("%q: %v; meant is %q", text, err, near)
 		}
 	}

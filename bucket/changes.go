@@ -5,27 +5,30 @@ import (
 	"time"
 )
 
-// A member that keeps a copy of a partition for a crash is sent the lines that changed, every few milliseconds.
+// A member that keeps a copy of a partition for a crash is sent the lines that changed, every few
+// milliseconds.
 //
-// Each line has a bit for that: it changed since it was last exported. To find these lines without looking at
-// all, the partition has a small map: a bit for each of 256 ranges of keys, set if a line in the range may have
-// changed. Lines are sorted by key, so those of a range lie together, and moving them does not touch the map.
+// Each line has a bit for that: it changed since it was last exported. To find these lines without
+// looking at all, the partition has a small map: a bit for each of 256 ranges of keys, set if a
+// line in the range may have changed. Lines are sorted by key, so those of a range lie together,
+// and moving them does not touch the map.
 //
-// Two sorts of lines take no part in this, do not raise Seq and are not copied for a crash: lines of windows
-// below BackupMinWindow, and lines of attempts.
+// Two sorts of lines take no part in this, do not raise Seq and are not copied for a crash: lines
+// of windows below BackupMinWindow, and lines of attempts.
 
-// BackupMinWindow is the shortest window whose lines are copied for a crash. A shorter one is nearly over
-// before anybody notices the crash, and its lines change so often that they would be most of what is sent. A
-// handoff brings them too.
+// BackupMinWindow is the shortest window whose lines are copied for a crash. A shorter one is
+// nearly over before anybody notices the crash, and its lines change so often that they would be
+// most of what is sent. A handoff brings them too.
 const BackupMinWindow = 5 * time.Second
 
-// shortLine separates the two sorts: ID.Line is below it exactly if the window is below BackupMinWindow.
+// shortLine separates the two sorts: ID.Line is below it exactly if the window is below
+// BackupMinWindow.
 const shortLine = uint64(BackupMinWindow/time.Millisecond) << restBits
 
 func (id ID) short() bool { return id.Line < shortLine }
 
-// keepChangedFor is how long an expired line is kept if a copy has yet to hear of its change. It is longer than
-// it takes to send changes again that were not acknowledged.
+// keepChangedFor is how long an expired line is kept if a copy has yet to hear of its change. It is
+// longer than it takes to send changes again that were not acknowledged.
 const keepChangedFor = Instant(5 * time.Second / time.Microsecond)
 
 // keyRangeBits: there are 256 ranges of keys, each with about eight lines in a table of 8 million.
@@ -79,8 +82,8 @@ func (p *Partition) mark(l *line) {
 	if l.kind() != token || len(p.others) == 0 {
 		return
 	}
-	// A token bucket refills its histories one after the other. Copies of its lines only add up if they are all
-	// exported at the same instant.
+	// A token bucket refills its histories one after the other. Copies of its lines only add up if
+	// they are all exported at the same instant.
 	var buf [maxHistories]*line
 	for _, m := range p.linesOf(l.id, tokenFamily, buf[:0]) {
 		m.clock |= changedMask
@@ -100,14 +103,15 @@ func (p *Partition) exportsChangesOf(l *line) bool {
 	return p.hasCopy && !l.id.short() && l.kind() != attempts
 }
 
-// hasUnsentChange reports whether an expired line must stay, because a copy has yet to hear of its change.
+// hasUnsentChange reports whether an expired line must stay, because a copy has yet to hear of its
+// change.
 func (p *Partition) hasUnsentChange(l *line, now Instant) bool {
 	return p.hasCopy && l.changed() && now < l.expiry()+keepChangedFor
 }
 
-// MarkChangedAgain is for exported lines that no member has acknowledged. They count as changed again, so the
-// next ExportChanges has them, and Seq rises. If the partition was shut meanwhile, it does nothing: the changes
-// are those of another holder.
+// MarkChangedAgain is for exported lines that no member has acknowledged. They count as changed
+// again, so the next ExportChanges has them, and Seq rises. If the partition was shut meanwhile, it
+// does nothing: the changes are those of another holder.
 func (p *Partition) MarkChangedAgain(ls *Lines) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,8 +142,8 @@ func (p *Partition) markRecordChanged(h *history, r *Record, at Instant) {
 	}
 	l := h.find(r.ID, r.family())
 	if l == nil {
-		// The line was removed meanwhile. An empty one takes its place until the copy has heard of that. If
-		// there is no room for it, the copy counts its hits for longer than necessary.
+		// The line was removed meanwhile. An empty one takes its place until the copy has heard of
+		// that. If there is no room for it, the copy counts its hits for longer than necessary.
 		if !p.hasCopy || p.lenLocked() >= MaxPartitionLines || !p.table.reserve(1) {
 			return
 		}

@@ -124,16 +124,19 @@ func TestCopyHearsOfRefundedLines(t *testing.T) {
 		p.table.Expire(noon+second, 1)
 		lost := p.ExportChanges(noon+second, false)
 		if swept {
-			if p.table.Expire(noon+second, 1); p.Len() != 0 {
+			p.table.Expire(noon+second, 1)
+			if p.Len() != 0 {
 				t.Fatalf("%d lines once it was said", p.Len())
 			}
 		}
 		p.MarkChangedAgain(lost)
 		q.Apply(prepare(t, q, noon+2*second, p.ExportChanges(noon+2*second, false)))
-		if allowed(t, q, noon+2*second, 0, w); q.Len() != 0 {
+		allowed(t, q, noon+2*second, 0, w)
+		if q.Len() != 0 {
 			t.Errorf("swept %v: the copy has %d lines still", swept, q.Len())
 		}
-		if p.table.Expire(noon+10*second, 1); p.Len() != 0 || p.table.Stats().Lines != 0 {
+		p.table.Expire(noon+10*second, 1)
+		if p.Len() != 0 || p.table.Stats().Lines != 0 {
 			t.Errorf("swept %v: %d lines stay, %d counted", swept, p.Len(), p.table.Stats().Lines)
 		}
 	}
@@ -146,13 +149,14 @@ func TestMarkChangedAgainWhenShut(t *testing.T) {
 	ls := p.ExportAll(noon, false)
 	p.SetState(Shut, 1)
 	seq := p.Seq()
-	if p.MarkChangedAgain(ls); p.Seq() != seq {
+	p.MarkChangedAgain(ls)
+	if p.Seq() != seq {
 		t.Errorf("the count of changes went from %d to %d", seq, p.Seq())
 	}
 }
 
-// A token bucket refills its histories in turn, and the order changes when one is written. So the lines of all
-// histories are exported together.
+// A token bucket refills its histories in turn, and the order changes when one is written. So the
+// lines of all histories are exported together.
 func TestTokenLinesTravelTogether(t *testing.T) {
 	p, q := openPartition(10), openPartition(10)
 	w := want(sliding(30, time.Minute).with(TokenBucket, 60), "k")
@@ -170,8 +174,8 @@ func TestTokenLinesTravelTogether(t *testing.T) {
 	}
 }
 
-// A line whose change is never exported does not stay long after it has expired, because nobody may ever ask
-// for the change.
+// A line whose change is never exported does not stay long after it has expired, because nobody may
+// ever ask for the change.
 func TestUnsentChangesExpire(t *testing.T) {
 	p := openPartition(10)
 	w := want(sliding(5, time.Minute), "k")
@@ -253,7 +257,7 @@ func TestKeyRanges(t *testing.T) {
 		}
 		n, before := 0, uint64(0)
 		m.each(func(first, last uint64) {
-			if n > 0 && first <= before || last < first {
+			if (n > 0 && first <= before) || last < first {
 				t.Fatalf("%x to %x after %x", first, last, before)
 			}
 			before = last

@@ -39,7 +39,8 @@ type Want struct {
 // like the zero Receipt.
 type Receipt uint64
 
-// epochBits is how many bits of the epoch a receipt carries. They show that a receipt is from another epoch.
+// epochBits is how many bits of the epoch a receipt carries. They show that a receipt is from
+// another epoch.
 const epochBits = 12
 
 func receipt(at Instant, epoch uint64) Receipt {
@@ -92,8 +93,8 @@ type State struct {
 	// Current is the number of hits that count now, or of running jobs. With CountDenied it
 	// includes the denied attempts in the window.
 	Current uint64
-	// Reset is the time until Remaining next grows; 0 if nothing is spent. It is never longer than the window,
-	// except for a token bucket whose burst was lowered below what is spent.
+	// Reset is the time until Remaining next grows; 0 if nothing is spent. It is never longer than
+	// the window, except for a token bucket whose burst was lowered below what is spent.
 	Reset time.Duration
 	// Retry is the time until the same check would be allowed; 0 if it was allowed or never will
 	// be. It never exceeds the window, except for a token bucket, where a high cost may take longer

@@ -81,8 +81,9 @@
 //
 // # Out of scope
 //
-// This package does not know which node holds a partition; package node/internal/cluster/hold does. It sees
-// hashes, not keys. It reports a full table and leaves the decision to its caller. It sends nothing.
+// This package does not know which node holds a partition; package node/internal/cluster/hold does.
+// It sees hashes, not keys. It reports a full table and leaves the decision to its caller. It sends
+// nothing.
 //
 // # Edge cases
 //

@@ -6,23 +6,23 @@ import (
 	"sync/atomic"
 )
 
-// A full table makes room for a new line by dropping another: an expired line if there is one, else a line of
-// attempts, else the line that expires first and does not deny. Memory pressure never drops a line that denies.
-// So a flood of new keys can reset a caller that is within its limit, which is counted (Stats.Evicted), but it
-// never lets one through that was denied.
+// A full table makes room for a new line by dropping another: an expired line if there is one, else
+// a line of attempts, else the line that expires first and does not deny. Memory pressure never
+// drops a line that denies. So a flood of new keys can reset a caller that is within its limit,
+// which is counted (Stats.Evicted), but it never lets one through that was denied.
 //
-// The search begins in the partition of the new line, and goes on through the others. It uses TryLock there:
-// two checks that search in each other's partitions would otherwise wait for each other for ever. It ends as
-// soon as it has seen evictSample lines and found something to drop.
+// The search begins in the partition of the new line, and goes on through the others. It uses
+// TryLock there: two checks that search in each other's partitions would otherwise wait for each
+// other for ever. It ends as soon as it has seen evictSample lines and found something to drop.
 //
-// If a whole partition has nothing to drop, it notes until when that is so: until its first line expires
-// (nothingToEvictUntil). After a round through all partitions the table notes the same. So a flood of new keys
-// against a table full of denying lines searches once, not once per key. Whoever adds a line or makes one stop
-// denying clears both hints.
+// If a whole partition has nothing to drop, it notes until when that is so: until its first line
+// expires (nothingToEvictUntil). After a round through all partitions the table notes the same. So
+// a flood of new keys against a table full of denying lines searches once, not once per key.
+// Whoever adds a line or makes one stop denying clears both hints.
 //
-// A single check looks at evictElsewhereLines lines of other partitions at most. If it finds nothing among
-// them, it is told that the table is full. The next check gets further, because the partitions that were
-// searched have their hints.
+// A single check looks at evictElsewhereLines lines of other partitions at most. If it finds
+// nothing among them, it is told that the table is full. The next check gets further, because the
+// partitions that were searched have their hints.
 
 // An evictState is what a table knows of lines that could be evicted.
 type evictState struct {
@@ -31,8 +31,9 @@ type evictState struct {
 	hint         atomic.Pointer[evictHint]
 }
 
-// An evictHint says that until an instant no partition has a line to drop. It is void if a partition has cleared its own
-// hint since the search began: the search may have passed that partition before.
+// An evictHint says that until an instant no partition has a line to drop. It is void if a
+// partition has cleared its own hint since the search began: the search may have passed that
+// partition before.
 type evictHint struct {
 	until        Instant
 	hintsCleared uint64 // when the search began
@@ -44,15 +45,15 @@ func (t *Table) nothingToEvict(now Instant) bool {
 	return h != nil && now < h.until && h.hintsCleared == t.evict.hintsCleared.Load()
 }
 
-// evictSample is how many lines are looked at if there are lines to drop. Of 64 lines, the one that expires
-// first is among the first thirtieth of all with probability 0.9.
+// evictSample is how many lines are looked at if there are lines to drop. Of 64 lines, the one that
+// expires first is among the first thirtieth of all with probability 0.9.
 const evictSample = 64
 
 // evictElsewhereLines is how many lines of other partitions one check looks at: about 50 µs.
 const evictElsewhereLines = 1 << 13
 
-// reserveEvicting reserves room for k new lines of this partition, and drops others if it must. It spares the
-// lines of wants. It returns false if there is no room.
+// reserveEvicting reserves room for k new lines of this partition, and drops others if it must. It
+// spares the lines of wants. It returns false if there is no room.
 func (p *Partition) reserveEvicting(now Instant, wants []Want, k int) bool {
 	if int64(k) > p.table.maxLines.Load() {
 		return false
@@ -80,7 +81,8 @@ func (p *Partition) reserveEvicting(now Instant, wants []Want, k int) bool {
 	return true
 }
 
-// clearEvictHint clears the hint that nothing can be evicted, because a line was added or stopped denying.
+// clearEvictHint clears the hint that nothing can be evicted, because a line was added or stopped
+// denying.
 func (p *Partition) clearEvictHint() {
 	if p.nothingToEvictUntil != 0 {
 		p.nothingToEvictUntil = 0
@@ -94,7 +96,9 @@ func (t *Table) evictElsewhere(now Instant, p *Partition) int {
 		return 0
 	}
 	cleared := t.evict.hintsCleared.Load()
-	firstExpiry, allSearched, linesLeft := Instant(math.MaxInt64), true, evictElsewhereLines
+	firstExpiry := Instant(math.MaxInt64)
+	allSearched := true
+	linesLeft := evictElsewhereLines
 	start := t.evict.cursor.Load()
 	for i := range uint64(len(t.partitions)) {
 		at := (start + i) % uint64(len(t.partitions))
@@ -111,7 +115,8 @@ func (t *Table) evictElsewhere(now Instant, p *Partition) int {
 				t.evict.cursor.Store(at)
 				return n
 			}
-			if linesLeft -= seen; linesLeft <= 0 {
+			linesLeft -= seen
+			if linesLeft <= 0 {
 				return 0
 			}
 		}
@@ -126,8 +131,8 @@ func (t *Table) evictElsewhere(now Instant, p *Partition) int {
 	return 0
 }
 
-// evict drops expired lines, or else the one line that can best be spared. It spares the lines of wants. It
-// returns how many lines it dropped and how many it looked at.
+// evict drops expired lines, or else the one line that can best be spared. It spares the lines of
+// wants. It returns how many lines it dropped and how many it looked at.
 func (p *Partition) evict(now Instant, wants []Want) (dropped, seen int) {
 	if now < p.nothingToEvictUntil || p.gate == Frozen || p.preparedCount > 0 {
 		return 0, 0 // a frozen partition must reach the next holder as it is
@@ -172,13 +177,14 @@ func (v *eviction) enough() bool {
 // scan looks through one table, from *cursor on.
 func (v *eviction) scan(t *lineTable, cursor *int) {
 	for c := 0; c < t.places() && !v.enough(); c++ {
-		if *cursor++; *cursor >= t.places() {
+		*cursor++
+		if *cursor >= t.places() {
 			*cursor = 0
 		}
 		i := *cursor
 		for l := t.at(i); !l.empty() && v.p.expired(l, v.now) && !v.isWanted(l); {
-			// remove moves the next line here. It may move the candidate too, but once something was dropped
-			// the candidate is not used.
+			// remove moves the next line here. It may move the candidate too, but once something
+			// was dropped the candidate is not used.
 			t.remove(i)
 			v.dropped++
 			v.seen++
@@ -216,12 +222,13 @@ func (v *eviction) isWanted(l *line) bool {
 	return false
 }
 
-// MakeRoomFor drops lines of other partitions, so that k lines can arrive in this one. This node is about to
-// hold it, so its lines are worth more than some that would only begin afresh. Lines that deny are never
-// dropped. The partitions for which first returns true lose lines first, then all do. It returns how many lines
-// it dropped.
+// MakeRoomFor drops lines of other partitions, so that k lines can arrive in this one. This node is
+// about to hold it, so its lines are worth more than some that would only begin afresh. Lines that
+// deny are never dropped. The partitions for which first returns true lose lines first, then all
+// do. It returns how many lines it dropped.
 //
-// The caller must not hold the lock of a partition. Partitions that are locked at the moment are passed over.
+// The caller must not hold the lock of a partition. Partitions that are locked at the moment are
+// passed over.
 func (p *Partition) MakeRoomFor(now Instant, k int, first func(partition int) bool) (dropped int) {
 	now = clamp(now)
 	t := p.table

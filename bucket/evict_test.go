@@ -59,8 +59,8 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 	}
 }
 
-// If every line denies, a new key finds no room, and finds that out without looking at each line again. When a
-// line stops denying or expires, there is room.
+// If every line denies, a new key finds no room, and finds that out without looking at each line
+// again. When a line stops denying or expires, there is room.
 func TestFullOfDenyingLines(t *testing.T) {
 	const parts, lines = 7, 700
 	tab := openTable(parts, lines)
@@ -112,8 +112,9 @@ func TestFullOfDenyingLines(t *testing.T) {
 	}
 }
 
-// No check looks through a whole large table. If it finds nothing among some thousands of lines, the table
-// counts as full. Later checks search further on, until one finds the line that can be dropped.
+// No check looks through a whole large table. If it finds nothing among some thousands of lines,
+// the table counts as full. Later checks search further on, until one finds the line that can be
+// dropped.
 func TestSearchForRoomIsBounded(t *testing.T) {
 	const parts, lines = 8, 4 * evictElsewhereLines
 	tab := openTable(parts, lines)
@@ -147,7 +148,9 @@ func TestSearchForRoomIsBounded(t *testing.T) {
 func TestLineThatExpiresFirstIsDropped(t *testing.T) {
 	tab := openTable(1, 3)
 	p := tab.Partition(0)
-	short, long, denying := want(sliding(5, time.Minute), "short"), want(sliding(5, time.Hour), "long"), want(sliding(1, time.Second), "denying")
+	short := want(sliding(5, time.Minute), "short")
+	long := want(sliding(5, time.Hour), "long")
+	denying := want(sliding(1, time.Second), "denying")
 	allowed(t, p, noon, 1, short)
 	allowed(t, p, noon, 1, long)
 	allowed(t, p, noon, 1, denying)
@@ -224,8 +227,8 @@ func TestClear(t *testing.T) {
 	allowed(t, p, noon, 1, w)
 }
 
-// If a refund finds nothing to give back, or COUNT was lowered below what is left, the line still denies and
-// must not be dropped.
+// If a refund finds nothing to give back, or COUNT was lowered below what is left, the line still
+// denies and must not be dropped.
 func TestRefundOfNothingKeepsTheLineDenying(t *testing.T) {
 	p := openPartition(3)
 	w := want(sliding(2, time.Hour), "k")
@@ -312,7 +315,8 @@ func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 	}
 }
 
-// A fixed window that came from another node ends a little after our boundary, because it was on its way. It is not kept for a further window.
+// A fixed window that came from another node ends a little after our boundary, because it was on
+// its way. It is not kept for a further window.
 func TestEndedWindowsMakeRoom(t *testing.T) {
 	const keys = 10
 	from, p := openPartition(keys), openPartition(keys)

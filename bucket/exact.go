@@ -4,17 +4,17 @@ import "math/bits"
 
 // A sliding window of COUNT up to 10 stores the time of each hit.
 //
-// A time takes four bytes: the hit's instant in units of 2^n µs, rounded up, modulo 2^32. The unit is chosen so
-// that the window is shorter than 2^31 units. So the distance to the last hit tells which instant a mark means;
-// the last hit's own instant is expiry less window, to the microsecond. The unit is 1 µs for windows up to 35
-// minutes, and 16 ms for 366 days.
+// A time takes four bytes: the hit's instant in units of 2^n µs, rounded up, modulo 2^32. The unit
+// is chosen so that the window is shorter than 2^31 units. So the distance to the last hit tells
+// which instant a mark means; the last hit's own instant is expiry less window, to the microsecond.
+// The unit is 1 µs for windows up to 35 minutes, and 16 ms for 366 days.
 //
 // The marks are sorted, oldest first; aux is their number.
 
 const (
 	maxExact = 10
-	// bias is added to instants before they are divided, so that those before 1970 round in the same direction.
-	// A test's clock may start at 0 and take over a line that is a window old.
+	// bias is added to instants before they are divided, so that those before 1970 round in the
+	// same direction. A test's clock may start at 0 and take over a line that is a window old.
 	bias = 1 << 46
 )
 

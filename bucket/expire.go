@@ -1,9 +1,9 @@
 package bucket
 
-// Expire drops expired lines from the next n partitions, in turn, and returns how many it dropped. Call it
-// regularly: it frees memory, and changes no answer, because an expired line counts nothing. It locks one
-// partition at a time, for one pass over its lines (about 2,000 in a table of 8 million). Partitions that are
-// mostly empty afterwards shrink.
+// Expire drops expired lines from the next n partitions, in turn, and returns how many it dropped.
+// Call it regularly: it frees memory, and changes no answer, because an expired line counts
+// nothing. It locks one partition at a time, for one pass over its lines (about 2,000 in a table of
+// 8 million). Partitions that are mostly empty afterwards shrink.
 func (t *Table) Expire(now Instant, n int) int {
 	now = clamp(now)
 	dropped := 0
@@ -37,14 +37,16 @@ func (p *Partition) expireIn(t *lineTable, now Instant) int {
 	return dropped
 }
 
-// SetMaxLines changes how many lines the table may have. If it has more, they stay until Trim drops them.
+// SetMaxLines changes how many lines the table may have. If it has more, they stay until Trim drops
+// them.
 func (t *Table) SetMaxLines(n int) { t.maxLines.Store(int64(max(1, n))) }
 
 // MaxLines returns how many lines the table may have.
 func (t *Table) MaxLines() int { return int(t.maxLines.Load()) }
 
-// Trim drops lines from the next n partitions, in turn, while the table has more than SetMaxLines allows. Every
-// partition loses the same share. Lines that deny stay. It returns how many lines it dropped.
+// Trim drops lines from the next n partitions, in turn, while the table has more than SetMaxLines
+// allows. Every partition loses the same share. Lines that deny stay. It returns how many lines it
+// dropped.
 func (t *Table) Trim(now Instant, n int) (dropped int) {
 	now = clamp(now)
 	for range min(n, len(t.partitions)) {
@@ -68,7 +70,8 @@ func (p *Partition) trim(now Instant, part float64) (dropped int) {
 	return dropped
 }
 
-// shrink frees the memory that a table no longer needs, if that is more than one part in `parts` of what it needs.
+// shrink frees the memory that a table no longer needs, if that is more than one part in `parts` of
+// what it needs.
 func (p *Partition) shrink(t *lineTable, parts int) {
 	before, size := t.bytes(), uint64(t.count+t.count/4+4)
 	switch need := placesFor(size); {

@@ -32,8 +32,8 @@ func TestExpire(t *testing.T) {
 	}
 }
 
-// A token bucket's line that would be expired by itself stays while the bucket still refills another history,
-// even if Expire moves the line.
+// A token bucket's line that would be expired by itself stays while the bucket still refills
+// another history, even if Expire moves the line.
 func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 	const keys = 200
 	p := openPartition(10 * keys)
@@ -54,13 +54,14 @@ func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 	for i := range keys {
 		denied(t, p, noon+45*second, 46, want(bucket, strconv.Itoa(i)))
 	}
-	if p.table.Expire(noon+60*second, 1); p.Len() != 0 {
+	p.table.Expire(noon+60*second, 1)
+	if p.Len() != 0 {
 		t.Fatalf("%d lines are left", p.Len())
 	}
 }
 
-// If the table may have fewer lines than before, Trim drops some of every partition, but none that denies, and
-// frees their memory.
+// If the table may have fewer lines than before, Trim drops some of every partition, but none that
+// denies, and frees their memory.
 func TestTrimKeepsDenyingLines(t *testing.T) {
 	const parts, lines, most = 8, 8000, 3000
 	tab := openTable(parts, lines)

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// MaxPartitionLines bounds the lines of one partition, in all histories, so that it fits into one message (4
-// MiB). That is 32 times the average in a table of the default size. Beyond it, checks that need a new line are
-// answered as if the table were full.
+// MaxPartitionLines bounds the lines of one partition, in all histories, so that it fits into one
+// message (4 MiB). That is 32 times the average in a table of the default size. Beyond it, checks
+// that need a new line are answered as if the table were full.
 const MaxPartitionLines = 1 << 16
 
-// Lines are the lines of a partition, or those that changed, ready to be sent or stored. They have no instants,
-// only durations as of the moment of the export.
+// Lines are the lines of a partition, or those that changed, ready to be sent or stored. They have
+// no instants, only durations as of the moment of the export.
 type Lines struct {
 	// Seq is the partition's count of changes at the export.
 	Seq uint64
-	// Whole: these are all lines of the partition. Otherwise they are those that changed since the export
-	// before.
+	// Whole: these are all lines of the partition. Otherwise they are those that changed since the
+	// export before.
 	Whole bool
 	// Histories are at most four, the own one first, each name once.
 	Histories []HistoryCopy
@@ -46,7 +46,8 @@ func (ls *Lines) Len() int {
 
 // DropExpired takes out the lines that count no more at some time after the export.
 func (ls *Lines) DropExpired(after time.Duration) {
-	// The lines of a token bucket in several histories refill one after the other (sum.go), so their times add up.
+	// The lines of a token bucket in several histories refill one after the other (sum.go), so
+	// their times add up.
 	refills := map[ID]Instant{}
 	for _, c := range ls.Histories {
 		for i := range c.Records {
@@ -61,11 +62,11 @@ func (ls *Lines) DropExpired(after time.Duration) {
 	}
 }
 
-// ExportAll exports all lines as they are at now, and begins a new round of changes: the next ExportChanges has
-// what changed after it.
+// ExportAll exports all lines as they are at now, and begins a new round of changes: the next
+// ExportChanges has what changed after it.
 //
-// Expired lines and lines of attempts are left out. Lines of windows below BackupMinWindow are only exported if
-// shortWindows is true.
+// Expired lines and lines of attempts are left out. Lines of windows below BackupMinWindow are only
+// exported if shortWindows is true.
 func (p *Partition) ExportAll(now Instant, shortWindows bool) *Lines {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,11 +81,11 @@ func (p *Partition) Snapshot(now Instant, shortWindows bool) *Lines {
 	return p.export(new(Lines), clamp(now), true, shortWindows, false)
 }
 
-// ExportChanges exports the lines that changed since the last ExportChanges or ExportAll. Lines that expired
-// since are among them, so that the copy drops them too.
+// ExportChanges exports the lines that changed since the last ExportChanges or ExportAll. Lines
+// that expired since are among them, so that the copy drops them too.
 //
-// If shortWindows is true, all lines of windows below BackupMinWindow come too; that is for the end of a handoff.
-// After histories were merged, everything is exported, and Lines.Whole is true.
+// If shortWindows is true, all lines of windows below BackupMinWindow come too; that is for the end
+// of a handoff. After histories were merged, everything is exported, and Lines.Whole is true.
 func (p *Partition) ExportChanges(now Instant, shortWindows bool) *Lines {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,13 +95,18 @@ func (p *Partition) ExportChanges(now Instant, shortWindows bool) *Lines {
 // changesLocked is ExportChanges, and uses the memory of ls.
 func (p *Partition) changesLocked(ls *Lines, now Instant, shortWindows bool) *Lines {
 	p.export(ls, now, p.exportAllNext, shortWindows, true)
-	p.changedRanges, p.exportAllNext, p.hasCopy = keyRanges{}, false, p.hasCopy || ls.Whole
+	p.changedRanges = keyRanges{}
+	p.exportAllNext = false
+	p.hasCopy = p.hasCopy || ls.Whole
 	return ls
 }
 
-// export exports all lines, or those that changed. The next export of changes does without them if unmark is true.
+// export exports all lines, or those that changed. The next export of changes does without them if
+// unmark is true.
 func (p *Partition) export(ls *Lines, now Instant, all, shortWindows, unmark bool) *Lines {
-	ls.Seq, ls.Whole, ls.at = p.own.seq, all, now
+	ls.Seq = p.own.seq
+	ls.Whole = all
+	ls.at = now
 	ls.Past, ls.Histories = append(ls.Past[:0], p.pastHistories...), ls.Histories[:0]
 	for h := range p.histories {
 		c := ls.add(h.name, h.seq)
@@ -114,7 +120,7 @@ func (p *Partition) export(ls *Lines, now Instant, all, shortWindows, unmark boo
 				if l.id.short() {
 					wanted = shortWindows
 				}
-				if !all && l.changed() || wanted && !l.empty() && l.kind() != attempts && !p.expired(l, now) {
+				if (!all && l.changed()) || (wanted && !l.empty() && l.kind() != attempts && !p.expired(l, now)) {
 					c.Records = append(c.Records, p.record(l, now))
 				}
 				if unmark {
@@ -160,6 +166,8 @@ func (ls *Lines) add(name HistoryName, seq uint64) *HistoryCopy {
 		ls.Histories = ls.Histories[:n+1]
 	}
 	c := &ls.Histories[n]
-	c.Name, c.Seq, c.Records = name, seq, c.Records[:0]
+	c.Name = name
+	c.Seq = seq
+	c.Records = c.Records[:0]
 	return c
 }

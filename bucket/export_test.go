@@ -31,7 +31,8 @@ type spentOn struct {
 func newPair(t testing.TB, seed uint64) *pair {
 	r := rand.New(rand.NewPCG(seed, 11))
 	p := &pair{t: t, r: r, holder: openPartition(1000), copy: openPartition(1000), now: noon, shift: Instant(r.Int64N(int64(5 * minute)))}
-	p.shift -= p.shift % minute // fixed windows end at the same time on both clocks, so that only the copy makes a difference
+	// fixed windows end at the same time on both clocks, so that only the copy makes a difference
+	p.shift -= p.shift % minute
 	p.holder.SetHistory(HistoryName{Epoch: 1, StartID: seed})
 	return p
 }
@@ -66,7 +67,8 @@ func (p *pair) step() {
 	case 0:
 		p.now += Instant(p.r.Int64N(int64(40 * second)))
 	case 1:
-		if p.now < p.asked+keepChangedFor { // otherwise an expired line may be removed before its change was exported
+		// otherwise an expired line may be removed before its change was exported
+		if p.now < p.asked+keepChangedFor {
 			p.holder.table.Expire(p.now, 1)
 		}
 		p.copy.table.Expire(p.now+p.shift, 1)
@@ -106,7 +108,9 @@ func (p *pair) deliver(c *Packed) {
 }
 
 func (p *pair) sendAll() {
-	p.lost, p.sent, p.asked = nil, nil, p.now
+	p.lost = nil
+	p.sent = nil
+	p.asked = p.now
 	p.copy.Replace(prepare(p.t, p.copy, p.now+p.shift, p.holder.ExportAll(p.now, false)))
 	p.note("whole")
 }
@@ -139,7 +143,8 @@ func (p *pair) sendChanges() {
 	p.deliver(c)
 }
 
-// compare checks that the copy gives the same answers as the holder, now and until everything has expired.
+// compare checks that the copy gives the same answers as the holder, now and until everything has
+// expired.
 func (p *pair) compare() {
 	p.t.Helper()
 	for _, k := range []string{"0", "1", "2", "3"} {
@@ -250,8 +255,8 @@ func dump(p *Partition) string {
 	return s
 }
 
-// Applying changes twice changes nothing, also some time later, and neither do changes that come after newer
-// ones.
+// Applying changes twice changes nothing, also some time later, and neither do changes that come
+// after newer ones.
 func TestLateAndRepeatedChanges(t *testing.T) {
 	for seed := range uint64(histories(300)) {
 		p := newPair(t, seed)

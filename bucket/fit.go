@@ -2,21 +2,25 @@ package bucket
 
 import "slices"
 
-// PrepareWhatFits is PrepareInto for a table that may be full. It gives room to lines that deny before all others:
+// PrepareWhatFits is PrepareInto for a table that may be full. It gives room to lines that deny
+// before all others:
 //
 //   - New lines that deny nothing are left out, as many as do not fit.
 //   - New lines that deny push out lines that deny nothing, of any partition.
 //
-// So it returns ErrFull only if the table is full of lines that deny. Stats.LeftOut counts what had no room.
+// So it returns ErrFull only if the table is full of lines that deny. Stats.LeftOut counts what had
+// no room.
 func (p *Partition) PrepareWhatFits(pr *Prepared, now Instant, ls *Lines) error {
 	return p.prepare(pr, now, ls, true)
 }
 
-// reserveNew reserves room for the lines of pr that the partition does not have. With whatFits it may leave some out.
+// reserveNew reserves room for the lines of pr that the partition does not have. With whatFits it
+// may leave some out.
 func (p *Partition) reserveNew(now Instant, pr *Prepared, whatFits bool) bool {
 	t := p.table
 	for range 100 { // checks may take the room first
-		if pr.reserved, _ = p.roomFor(pr); pr.reserved == 0 || t.reserve(pr.reserved) {
+		pr.reserved, _ = p.roomFor(pr)
+		if pr.reserved == 0 || t.reserve(pr.reserved) {
 			return true
 		}
 		if !whatFits {
@@ -37,13 +41,14 @@ func (p *Partition) reserveNew(now Instant, pr *Prepared, whatFits bool) bool {
 	return false
 }
 
-// leaveOut takes up to k lines out of pr that deny nothing and that the partition does not have. It returns how many.
+// leaveOut takes up to k lines out of pr that deny nothing and that the partition does not have. It
+// returns how many.
 func (p *Partition) leaveOut(pr *Prepared, k int) (n int) {
 	for i := range pr.histories {
 		c := &pr.histories[i]
 		h := p.historyNamed(c.name)
 		c.lines = slices.DeleteFunc(c.lines, func(l line) bool {
-			if n >= k || l.denying() || h != nil && h.find(l.id, l.family()) != nil {
+			if n >= k || l.denying() || (h != nil && h.find(l.id, l.family()) != nil) {
 				return false
 			}
 			n++

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Lines that arrive at a full table: those that deny push out others, and of the rest as many stay as there is room for.
+// Lines that arrive at a full table: those that deny push out others, and of the rest as many stay
+// as there is room for.
 func TestWhatDeniesFindsRoom(t *testing.T) {
 	const most, spent, begun = 20, 6, 8
 	for _, way := range []struct {

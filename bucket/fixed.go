@@ -2,18 +2,18 @@ package bucket
 
 import "time"
 
-// A fixed window is counted from its first hit to its aligned end. Windows are aligned to the Unix epoch in
-// UTC, one of seven days to Monday, and a month to the calendar. Those that follow a time zone have a Calendar. A
-// FirstHitWindow has the same line, but ends one window after its first hit. aux says which of them it is, so the
-// line can travel without its limit.
+// A fixed window is counted from its first hit to its aligned end. Windows are aligned to the Unix
+// epoch in UTC, one of seven days to Monday, and a month to the calendar. Those that follow a time
+// zone have a Calendar. A FirstHitWindow has the same line, but ends one window after its first
+// hit. aux says which of them it is, so the line can travel without its limit.
 //
 // The line stores when its window ends. It never ends sooner, whatever a new holder's clock says. So a
 // difference between two holders' clocks shifts a window, but never grants an extra one.
 //
-// An end that came from another node's clock may not be aligned to ours. If it lies in the second half of one
-// of our windows, the next window runs until the end of the one after. Otherwise the hits of three windows
-// could pass in little more than one. To know that, the line must live until our boundary, so its expiry is our
-// aligned end, and the window's own end is in the marks.
+// An end that came from another node's clock may not be aligned to ours. If it lies in the second
+// half of one of our windows, the next window runs until the end of the one after. Otherwise the
+// hits of three windows could pass in little more than one. To know that, the line must live until
+// our boundary, so its expiry is our aligned end, and the window's own end is in the marks.
 
 // The marks of a fixed window.
 const (
@@ -53,10 +53,11 @@ func (l *line) fixedUsed(now Instant) uint64 {
 func (l *line) fixedSpend(now Instant, w *Want, hits uint64) {
 	if now < l.fixedEnd() {
 		l.marks[fixedHits] = addSat(l.marks[fixedHits], hits)
-		// A request's checks are decided at the instant at which it began. Another request may have spent the
-		// window's first hit at a later instant meanwhile. The receipt names the earlier one. If the window
-		// began after it, the hit could not be refunded, so the beginning moves back. It does not move back
-		// into the window before: hits of that one would be refunded here.
+		// A request's checks are decided at the instant at which it began. Another request may have
+		// spent the window's first hit at a later instant meanwhile. The receipt names the earlier
+		// one. If the window began after it, the hit could not be refunded, so the beginning moves
+		// back. It does not move back into the window before: hits of that one would be refunded
+		// here.
 		if l.fixedStart() > now {
 			l.marks[fixedBegan] = uint64(max(now, l.fixedEarliest(w)))
 		}
@@ -82,7 +83,8 @@ func (l *line) fixedEarliest(w *Want) Instant {
 	return max(before, start)
 }
 
-// fixedNextEnd returns the end of the window that a hit at now would begin. The line's own window must be over.
+// fixedNextEnd returns the end of the window that a hit at now would begin. The line's own window
+// must be over.
 func (l *line) fixedNextEnd(now Instant, w *Want) Instant {
 	if w.Limit.Algorithm == FirstHitWindow {
 		return now + l.span()
@@ -103,7 +105,8 @@ func (l *line) fixedRefund(now, at Instant, hits uint64) bool {
 	if at < 0 || at >= l.fixedStart() {
 		l.marks[fixedHits] = subSat(l.marks[fixedHits], hits)
 	}
-	// With no hits left, an aligned window still says when it ends. One that began with a refunded hit has not begun.
+	// With no hits left, an aligned window still says when it ends. One that began with a refunded
+	// hit has not begun.
 	return l.marks[fixedHits] > 0 || l.aux() != firstHit
 }
 

@@ -5,21 +5,23 @@ import (
 	"slices"
 )
 
-// If a partition has too many histories, the two oldest of the others are folded into one, line by line. That
-// happens if it is claimed again and again within one window, or after a split.
+// If a partition has too many histories, the two oldest of the others are folded into one, line by
+// line. That happens if it is claimed again and again within one window, or after a split.
 //
 // Compared with the two lines apart, the folded line obeys these laws:
 //   - Nothing that counts leaves sooner.
-//   - A hit in a sliding window counts for at most one slot longer, of the folded line's kind. Ten hits and
-//     fewer stay exact.
-//   - Two fixed windows that ran at the same time become one, with the later end. Their ends differ only if
-//     the two holders' clocks did. If they did not run at the same time, the earlier one is over.
+//   - A hit in a sliding window counts for at most one slot longer, of the folded line's kind. Ten
+//     hits and fewer stay exact.
+//   - Two fixed windows that ran at the same time become one, with the later end. Their ends differ
+//     only if the two holders' clocks did. If they did not run at the same time, the earlier one is
+//     over.
 //   - A token bucket is exact, except for what the older line refilled until the later one was written.
 //     That is computed at the COUNT that the older one was last written under, as in a Record.
 //
-// The name of the result is computed from the two names, so nodes that fold the same histories agree on it. The
-// two names are remembered as past: a later copy of either contains what is already counted here, so it is
-// ignored. Hits that only that copy had are lost, which is the price of a fifth history.
+// The name of the result is computed from the two names, so nodes that fold the same histories
+// agree on it. The two names are remembered as past: a later copy of either contains what is
+// already counted here, so it is ignored. Hits that only that copy had are lost, which is the price
+// of a fifth history.
 
 // foldOldest folds the two others with the lowest names.
 func (p *Partition) foldOldest() {
@@ -53,8 +55,8 @@ func (p *Partition) foldOldest() {
 	to.name, to.seq = name, addSat(older.seq, newer.seq)
 	p.others = slices.DeleteFunc(p.others, func(h *history) bool { return h == from })
 	if twin != nil {
-		// Another node has folded the same two, and its result was merged here. Of two copies of a history the newer one
-		// counts. With both, no other node would take the partition.
+		// Another node has folded the same two, and its result was merged here. Of two copies of a
+		// history the newer one counts. With both, no other node would take the partition.
 		if twin.seq > to.seq {
 			twin = to
 		}
@@ -68,8 +70,8 @@ func (p *Partition) foldOldest() {
 	p.clearEvictHint()
 }
 
-// foldedName returns the name of two histories in one. Its epoch is that of the later one, and its start ID is
-// no node's.
+// foldedName returns the name of two histories in one. Its epoch is that of the later one, and its
+// start ID is no node's.
 func foldedName(a, b HistoryName) HistoryName {
 	x := (a.Epoch+1)*0x9e3779b97f4a7c15 ^ a.StartID
 	x = bits.RotateLeft64(x*0xbf58476d1ce4e5b9, 31) ^ (b.Epoch+1)*0x94d049bb133111eb ^ b.StartID
@@ -137,8 +139,8 @@ func (l *line) foldFixed(o *line) {
 	*l = later
 }
 
-// foldToken makes one line of two, written when the later one was. It has the later one's tokens, and so many
-// of the older one's that the bucket takes as long to refill as before.
+// foldToken makes one line of two, written when the later one was. It has the later one's tokens,
+// and so many of the older one's that the bucket takes as long to refill as before.
 func (p *Partition) foldToken(m, l *line) {
 	older, newer := *l, *m
 	if older.writtenAt() > newer.writtenAt() {
@@ -159,7 +161,8 @@ func (p *Partition) foldToken(m, l *line) {
 	if left > 0 {
 		span := uint64(newer.span())
 		whole, frac := portion(older.marks[tokenWhole], older.marks[tokenPart], left, refills, span)
-		if frac += newer.marks[tokenPart]; frac >= span {
+		frac += newer.marks[tokenPart]
+		if frac >= span {
 			whole, frac = whole+1, frac-span
 		}
 		newer.marks[tokenWhole], newer.marks[tokenPart] = min(addSat(newer.marks[tokenWhole], whole), maxMissing), frac

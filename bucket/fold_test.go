@@ -7,14 +7,16 @@ import (
 	"time"
 )
 
-// foldedAndNot returns a partition with random histories, and a copy of it in which the two oldest are folded.
+// foldedAndNot returns a partition with random histories, and a copy of it in which the two oldest
+// are folded.
 func foldedAndNot(t testing.TB, seed uint64, others int) (apart, together *Partition, now Instant) {
 	apart, now = openPartition(1000), noon+110*second
 	for n := range uint64(others) {
 		s := newSource(seed, HistoryName{Epoch: n + 1})
 		s.now = now - 40*second - Instant(s.r.Int64N(int64(40*second)))
 		for range 40 {
-			if s.spend(1); s.now > now-2*second {
+			s.spend(1)
+			if s.now > now-2*second {
 				break
 			}
 		}
@@ -46,7 +48,8 @@ func TestFoldedHistoriesCountTheSame(t *testing.T) {
 		for _, w := range lawWants {
 			span := w.ID.Window().micros()
 			late := coarsest(together, w) + 1
-			// Hits in slots leave at the end of a slot, and 39 slots are a few microseconds longer than the window.
+			// Hits in slots leave at the end of a slot, and 39 slots are a few microseconds longer
+			// than the window.
 			const round = 40
 			for at := now; at < now+2*span; at += span / 97 {
 				got, later := take(t, together, at, 0, w).Current, take(t, apart, at+round, 0, w).Current
@@ -78,8 +81,8 @@ func coarsest(p *Partition, w Want) Instant {
 	return wide
 }
 
-// Compared with a model that knows the time of every hit, folding never lets too many pass, whatever the kinds,
-// grids and clocks of the lines.
+// Compared with a model that knows the time of every hit, folding never lets too many pass,
+// whatever the kinds, grids and clocks of the lines.
 func TestFoldingIsNeverOver(t *testing.T) {
 	for seed := range uint64(histories(1000)) {
 		r := rand.New(rand.NewPCG(seed, 6))
@@ -150,8 +153,8 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	}
 }
 
-// If two members fold the same histories, both know the result as one history, and the copy with more in it is
-// the newer.
+// If two members fold the same histories, both know the result as one history, and the copy with
+// more in it is the newer.
 func TestEqualFoldsAreOneHistory(t *testing.T) {
 	w := want(sliding(100, time.Minute), "k")
 	member := func(hits ...uint32) *Partition {
@@ -181,8 +184,8 @@ func TestEqualFoldsAreOneHistory(t *testing.T) {
 	}
 }
 
-// A member has two histories, and merges a copy in which another member has folded them. When it folds them itself, it has one
-// history of that name, and others can read what it exports.
+// A member has two histories, and merges a copy in which another member has folded them. When it
+// folds them itself, it has one history of that name, and others can read what it exports.
 func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
 	w := want(sliding(100, time.Minute), "k")
 	p := openPartition(100)
@@ -264,7 +267,8 @@ func TestFoldedLinesDeny(t *testing.T) {
 			}
 			q.foldOldest()
 			for i := range 5 {
-				take(t, q, noon+second, 1, want(sliding(5, time.Minute), string(rune('a'+i)))) // expires later than the denying one
+				// expires later than the denying one
+				take(t, q, noon+second, 1, want(sliding(5, time.Minute), string(rune('a'+i))))
 			}
 			denied(t, q, noon+second, 1, want(sliding(count, time.Minute), "k"))
 		}
@@ -295,8 +299,8 @@ func TestEmptyHistoryIsForgotten(t *testing.T) {
 	}
 }
 
-// Without a receipt, or with one from before a claim, a refund takes the oldest hits, whichever history they
-// are in.
+// Without a receipt, or with one from before a claim, a refund takes the oldest hits, whichever
+// history they are in.
 func TestRefundAfterAClaim(t *testing.T) {
 	for _, l := range []Limit{sliding(10, time.Minute), sliding(100, time.Minute), sliding(100, time.Minute).with(FixedWindow, 0)} {
 		p := openPartition(10)

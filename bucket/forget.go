@@ -1,8 +1,8 @@
 package bucket
 
-// maxJobNotes is how many lines a partition may have before new marks and tickets drop old ones. Each id that callers send
-// leaves a mark for a minute, and perhaps a ticket for an hour. Without this limit, the ids of one busy key would push the lines
-// of other keys out of its partition.
+// maxJobNotes is how many lines a partition may have before new marks and tickets drop old ones.
+// Each id that callers send leaves a mark for a minute, and perhaps a ticket for an hour. Without
+// this limit, the ids of one busy key would push the lines of other keys out of its partition.
 const maxJobNotes = MaxPartitionLines / 2
 
 // noteJob is note for marks and tickets.
@@ -14,14 +14,16 @@ func (p *Partition) noteJob(now Instant, id ID, lasts Window, value uint64) (add
 	return added
 }
 
-// isOfJob reports whether the line is a mark or a ticket. The window does not say it alone, because a place or a value may have that of a
-// ticket. But their aux is firstHit. Places of earlier releases lack that, and are known by denying.
+// isOfJob reports whether the line is a mark or a ticket. The window does not say it alone, because
+// a place or a value may have that of a ticket. But their aux is firstHit. Places of earlier
+// releases lack that, and are known by denying.
 func (l *line) isOfJob() bool {
 	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Line == markID(0).Line || l.id.Window() == ticketWindow)
 }
 
-// forgetOldNote looks at the next lines of the largest history. It drops one that has expired, or else the oldest mark or ticket.
-// If most of the lines are of other kinds, it drops none: then it is not the jobs that fill the partition.
+// forgetOldNote looks at the next lines of the largest history. It drops one that has expired, or
+// else the oldest mark or ticket. If most of the lines are of other kinds, it drops none: then it
+// is not the jobs that fill the partition.
 func (p *Partition) forgetOldNote(now Instant) {
 	in := &p.own
 	for _, h := range p.others {
@@ -35,7 +37,8 @@ func (p *Partition) forgetOldNote(now Instant) {
 		if ofJobs+others == evictSample {
 			break
 		}
-		if p.evictCursor++; p.evictCursor >= in.places() {
+		p.evictCursor++
+		if p.evictCursor >= in.places() {
 			p.evictCursor = 0
 		}
 		switch l := in.at(p.evictCursor); {

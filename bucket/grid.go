@@ -5,21 +5,25 @@ import "math/bits"
 // phaseBits is how finely a phase is stored: aux has as many bits.
 const phaseBits = 7
 
-// A grid says how a line's slots lie in time, and in the five words of the line that have their hits (slots.go has the reasons):
+// A grid says how a line's slots lie in time, and in the five words of the line that have their
+// hits (slots.go has the reasons):
 //
 //	kind     slots   in a word
 //	slots1   40      8 of 8 bits
 //	slots2   20      4 of 16 bits
 //	slots4   10      2 of 32 bits
 //
-// Slots are numbered from the beginning of time, and slot s is at the place s modulo their number. `x & 3` and `x & 63` change nothing: they spare the
-// compiler a check of the shift.
-type grid struct { // 64 bits each, so that a grid stays in registers: with narrower fields, building it took a third of a check
+// Slots are numbered from the beginning of time, and slot s is at the place s modulo their number.
+// `x & 3` and `x & 63` change nothing: they spare the compiler a check of the shift.
+// 64 bits each, so that a grid stays in registers: with narrower fields, building it took a third
+// of a check
+type grid struct {
 	width, offset uint64 // µs
 	lanesLog      uint64 // log2 of how many slots are in a word: 3, 2 or 1
 }
 
-// gridOf returns the grid of a line. The window is one slot shorter than all slots, so that a hit at the end of a slot counts long enough.
+// gridOf returns the grid of a line. The window is one slot shorter than all slots, so that a hit
+// at the end of a slot counts long enough.
 func gridOf(k kind, span, aux uint64) grid {
 	var g grid
 	switch k { // with constants, because dividing by a variable costs several times as much
@@ -79,8 +83,8 @@ func (g grid) rotated(m *[5]uint64, s uint64) (to [5]uint64) {
 	return to
 }
 
-// sum returns the hits of all slots. It adds neighbours in lanes of twice their width, all lanes of a word at
-// once.
+// sum returns the hits of all slots. It adds neighbours in lanes of twice their width, all lanes of
+// a word at once.
 func (g grid) sum(m *[5]uint64) uint64 {
 	var t uint64
 	switch g.lanesLog { // one loop for all would be slower
@@ -118,7 +122,8 @@ func (g grid) addLanes(t uint64) uint64 {
 	return t
 }
 
-// clearPassed empties the slots after s, up to cur, which is not before s. Their places in the ring still hold hits that no longer count.
+// clearPassed empties the slots after s, up to cur, which is not before s. Their places in the ring
+// still hold hits that no longer count.
 func (g grid) clearPassed(m *[5]uint64, s, cur uint64) {
 	k := cur - s
 	if k >= g.slotCount() {
@@ -126,18 +131,21 @@ func (g grid) clearPassed(m *[5]uint64, s, cur uint64) {
 		return
 	}
 	w, shift := g.position(s + 1)
-	for count := g.lanes() - (s+1)&(g.lanes()-1); k > 0; count = g.lanes() { // the slots from there to the end of the word
+	// the slots from there to the end of the word
+	for count := g.lanes() - (s+1)&(g.lanes()-1); k > 0; count = g.lanes() {
 		count = min(count, k)
 		m[w] &^= ^uint64(0) >> (64 - count<<g.bitsLog()&127) << (shift & 63)
-		if w++; w == 5 {
+		w++
+		if w == 5 {
 			w = 0
 		}
 		k, shift = k-count, 0
 	}
 }
 
-// wait returns the instant at which `need` of the hits no longer count, at the latest when the line expires. It works without clearPassed: it looks from the
-// oldest slot on, and finds enough hits before it comes to those that no longer count.
+// wait returns the instant at which `need` of the hits no longer count, at the latest when the line
+// expires. It works without clearPassed: it looks from the oldest slot on, and finds enough hits
+// before it comes to those that no longer count.
 func (g grid) wait(m *[5]uint64, cur, need uint64, expiry Instant) Instant {
 	for s, n := g.oldest(m, cur-(g.slotCount()-1)); s <= cur; s, n = g.oldest(m, s+1) {
 		if n >= need {
@@ -162,7 +170,8 @@ func (g grid) oldest(m *[5]uint64, s uint64) (slot, hits uint64) {
 			return at + k, rest >> (k << g.bitsLog() & 63) & g.maxHits()
 		}
 		at += g.lanes()
-		if w++; w == 5 {
+		w++
+		if w == 5 {
 			w = 0
 		}
 		rest = m[w]

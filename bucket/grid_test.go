@@ -37,7 +37,8 @@ func (r ring) wait(g grid, cur, need uint64, fresh Instant) Instant {
 	return fresh
 }
 
-// randomRing returns a ring with hits in some or all of its slots, and the marks of a line with the same hits.
+// randomRing returns a ring with hits in some or all of its slots, and the marks of a line with the
+// same hits.
 func randomRing(r *rand.Rand, g grid) (ring, [5]uint64) {
 	to, m := make(ring, g.slotCount()), [5]uint64{}
 	filled, most := r.IntN(5), g.maxHits()>>r.Uint64N(64>>g.lanesLog)

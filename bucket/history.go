@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// A HistoryName names a history: the epoch and start ID of the node that claimed the partition and began it.
-// The name stays when the partition is handed over. The zero name is that of a partition that nobody has named
-// yet.
+// A HistoryName names a history: the epoch and start ID of the node that claimed the partition and
+// began it. The name stays when the partition is handed over. The zero name is that of a partition
+// that nobody has named yet.
 type HistoryName struct{ Epoch, StartID uint64 }
 
 func (n HistoryName) compare(o HistoryName) int {
@@ -16,14 +16,14 @@ func (n HistoryName) compare(o HistoryName) int {
 
 // A history is what was spent in a partition since a node claimed it.
 //
-// A partition has more than one after a split or a crash: two nodes held it at the same time, or the new holder
-// got an older copy late. Each history has its own line for a key. All of them count (sum.go), and only the own
-// one is written.
+// A partition has more than one after a split or a crash: two nodes held it at the same time, or
+// the new holder got an older copy late. Each history has its own line for a key. All of them count
+// (sum.go), and only the own one is written.
 type history struct {
 	lineTable
-	// seq orders the copies of this history: it rises with every change. For the own history it is also the
-	// partition's count of changes (Seq), which must never fall. So when another history becomes the own one,
-	// it goes on from the larger of the two.
+	// seq orders the copies of this history: it rises with every change. For the own history it is
+	// also the partition's count of changes (Seq), which must never fall. So when another history
+	// becomes the own one, it goes on from the larger of the two.
 	seq  uint64
 	name HistoryName // unique within the partition
 }
@@ -31,10 +31,10 @@ type history struct {
 // maxHistories is how many histories a partition may have: the own one, and three that count besides.
 const maxHistories = 4
 
-// SetHistory makes the named history the one that checks write to. After a handoff the partition has a copy of
-// it, and the history goes on. After a claim it has none, and a new history begins. The history that was
-// written before keeps counting. If there are too many now, the two oldest of the others are folded into one
-// (fold.go).
+// SetHistory makes the named history the one that checks write to. After a handoff the partition
+// has a copy of it, and the history goes on. After a claim it has none, and a new history begins.
+// The history that was written before keeps counting. If there are too many now, the two oldest of
+// the others are folded into one (fold.go).
 func (p *Partition) SetHistory(name HistoryName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,17 +57,19 @@ func (p *Partition) SetHistory(name HistoryName) {
 	p.exportAllNext = true
 }
 
-// A PastHistory is a history that a partition no longer has, because all its lines expired or because it was
-// folded into another one. If a copy of it arrives late, the copy is ignored unless its Seq is higher.
+// A PastHistory is a history that a partition no longer has, because all its lines expired or
+// because it was folded into another one. If a copy of it arrives late, the copy is ignored unless
+// its Seq is higher.
 type PastHistory struct {
 	Name HistoryName
-	// Seq is how far the history had come. For a folded one it is the largest number there is, so no copy is
-	// ever accepted: it would count what is already in the folded history once more.
+	// Seq is how far the history had come. For a folded one it is the largest number there is, so
+	// no copy is ever accepted: it would count what is already in the folded history once more.
 	Seq uint64
 }
 
-// maxPast bounds how many past histories are remembered. A copy comes late if it was on its way, or with a
-// member that was cut off. Four histories may be live at a time, so eight past ones reach back far enough.
+// maxPast bounds how many past histories are remembered. A copy comes late if it was on its way, or
+// with a member that was cut off. Four histories may be live at a time, so eight past ones reach
+// back far enough.
 const maxPast = 8
 
 // folded is PastHistory.Seq of a history that was folded.
@@ -115,8 +117,8 @@ func (p *Partition) rememberPast(h *history) {
 	p.addPast(PastHistory{h.name, h.seq})
 }
 
-// dropEmptyHistories removes the other histories that have no lines. Checks are faster if only one history is
-// left.
+// dropEmptyHistories removes the other histories that have no lines. Checks are faster if only one
+// history is left.
 func (p *Partition) dropEmptyHistories() {
 	p.others = slices.DeleteFunc(p.others, func(h *history) bool {
 		if h.count == 0 {
@@ -158,8 +160,8 @@ func (p *Partition) linesOf(id ID, f family, to []*line) []*line {
 	return to
 }
 
-// expired reports whether nothing spent on the line counts any more. The lines of a token bucket in several
-// histories refill one after the other (sum.go), so none of them is expired before all are.
+// expired reports whether nothing spent on the line counts any more. The lines of a token bucket in
+// several histories refill one after the other (sum.go), so none of them is expired before all are.
 func (p *Partition) expired(l *line, now Instant) bool {
 	if now < l.expiry() {
 		return false

@@ -6,12 +6,15 @@ import (
 	"github.com/dchest/siphash"
 )
 
-// An ID names one line: what a caller's key has spent under one limit. All limits on a key share ID.Key, so they meet in one partition. The COUNT of
-// COUNT/WINDOW and the burst are not part of the ID, so a raised limit works on the live line. Only hashes leave the node that was asked, never the key's own
-// bytes.
+// An ID names one line: what a caller's key has spent under one limit. All limits on a key share
+// ID.Key, so they meet in one partition. The COUNT of COUNT/WINDOW and the burst are not part of
+// the ID, so a raised limit works on the live line. Only hashes leave the node that was asked,
+// never the key's own bytes.
 type ID struct {
-	Key  uint64 // the first half of the key's hash
-	Line uint64 // the window (upper 36 bits), and 28 bits of hash: the rest of the key's hash, and the limit's scope
+	Key uint64 // the first half of the key's hash
+	// the window (upper 36 bits), and 28 bits of hash: the rest of the key's hash, and the limit's
+	// scope
+	Line uint64
 }
 
 // Partition returns which of n partitions has the line.
@@ -39,10 +42,12 @@ type KeyHash struct {
 // Partition returns which of n partitions has the key.
 func (k KeyHash) Partition(n int) int { return int(k.Key % uint64(n)) }
 
-// ID returns the ID of the line that a limit of this window and scope has for the key. Scope comes from [Limit.Scope].
+// ID returns the ID of the line that a limit of this window and scope has for the key. Scope comes
+// from [Limit.Scope].
 func (k KeyHash) ID(w Window, scope uint64) ID {
-	// The multiplication mixes both hashes before 28 bits are kept. Without it, two limits whose scopes agree in these bits would share a line for every key.
-	// So they do for one of 268 million keys.
+	// The multiplication mixes both hashes before 28 bits are kept. Without it, two limits whose
+	// scopes agree in these bits would share a line for every key. So they do for one of 268
+	// million keys.
 	x := (k.rest ^ scope) * 0x9e3779b97f4a7c15
 	return ID{k.Key, uint64(w)<<restBits | x>>(64-restBits)}
 }
@@ -50,7 +55,8 @@ func (k KeyHash) ID(w Window, scope uint64) ID {
 // NewJobID hashes a caller's job ID. The result is the same on every node.
 func NewJobID(id []byte) JobID { return JobID(notZero(siphash.Hash(0x7374696e74, 3, id))) }
 
-// Job returns the ID under which a job of this key is counted. Jobs of all keys in a partition are in one place, so two keys may use the same id.
+// Job returns the ID under which a job of this key is counted. Jobs of all keys in a partition are
+// in one place, so two keys may use the same id.
 func (k KeyHash) Job(id JobID) JobID {
 	if id == 0 {
 		return 0
@@ -60,8 +66,8 @@ func (k KeyHash) Job(id JobID) JobID {
 	return JobID(notZero(siphash.Hash(k.Key, k.rest, b[:])))
 }
 
-// Value returns what stands for a value that a limit counts under this key. value is the result of NewJobID, or 0: there is none. Two of 10,000 values are taken for one
-// in 1 of 100 cases.
+// Value returns what stands for a value that a limit counts under this key. value is the result of
+// NewJobID, or 0: there is none. Two of 10,000 values are taken for one in 1 of 100 cases.
 func (k KeyHash) Value(value JobID) uint32 {
 	if value == 0 {
 		return 0
@@ -92,7 +98,8 @@ func (h Hasher) Key(key []byte) KeyHash {
 	return KeyHash{a, b}
 }
 
-// Fingerprint returns a hash of the hash key. Peers compare it, and refuse each other if it differs. Nobody can find a random hash key from it.
+// Fingerprint returns a hash of the hash key. Peers compare it, and refuse each other if it
+// differs. Nobody can find a random hash key from it.
 func (h Hasher) Fingerprint() uint64 {
 	return siphash.Hash(h.k0, h.k1, []byte("fingerprint"))
 }

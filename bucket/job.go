@@ -91,8 +91,9 @@ func (j Job) Valid(hits int64) bool {
 
 const maxHits = 1<<32 - 1
 
-// Do decides a check of a job. Where it spends, it spends on all wants or none, as Take does. A check of a job that was
-// counted already spends nothing and is allowed; Outcome.Repeat says so. With 0 hits, Once and Charge only look.
+// Do decides a check of a job. Where it spends, it spends on all wants or none, as Take does. A
+// check of a job that was counted already spends nothing and is allowed; Outcome.Repeat says so.
+// With 0 hits, Once and Charge only look.
 //
 // Errors are those of Take, and ErrBadJob.
 func (p *Partition) Do(now Instant, wants []Want, job Job, hits int64, out *Outcome) error {
@@ -155,10 +156,12 @@ func (p *Partition) count(now Instant, wants []Want, job Job, hits int64, out *O
 	p.writeMark(now, job.ID, countedMark)
 }
 
-// knows reports whether a job was counted, so that a repeated check spends nothing. mark is what markOf says of it.
+// knows reports whether a job was counted, so that a repeated check spends nothing. mark is what
+// markOf says of it.
 //
-// The mark of a job lasts a minute, and its place may end sooner or later. Under a limit on what runs at once only the
-// place says that the job may run. So a job whose place has ended must take a new one.
+// The mark of a job lasts a minute, and its place may end sooner or later. Under a limit on what
+// runs at once only the place says that the job may run. So a job whose place has ended must take a
+// new one.
 func (p *Partition) knows(now Instant, wants []Want, job Job, mark uint64) bool {
 	if placeOf(wants) >= 0 {
 		return mark < endedMark && p.hasPlaces(now, wants, job.ID)
@@ -174,8 +177,8 @@ func (p *Partition) knows(now Instant, wants []Want, job Job, mark uint64) bool 
 	return false
 }
 
-// undo gives back what a job has spent under every want, and forgets the job. It does nothing for an unknown job, nor for
-// a settled one, whose hits were given back already.
+// undo gives back what a job has spent under every want, and forgets the job. It does nothing for
+// an unknown job, nor for a settled one, whose hits were given back already.
 func (p *Partition) undo(now Instant, wants []Want, job JobID, hits uint64, out *Outcome) {
 	if mark := p.markOf(now, job); mark >= endedMark {
 		p.tell(now, wants, out)

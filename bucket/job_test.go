@@ -27,8 +27,8 @@ func do(t testing.TB, p *Partition, now Instant, job Job, hits int64, wants ...W
 	return out
 }
 
-// A charge spends beyond the limit. The key waits until it is within its limit again: for a window at most, but a token bucket
-// refills all of it first.
+// A charge spends beyond the limit. The key waits until it is within its limit again: for a window
+// at most, but a token bucket refills all of it first.
 func TestChargeBeyondTheLimit(t *testing.T) {
 	for _, c := range []struct {
 		limit Limit
@@ -44,7 +44,8 @@ func TestChargeBeyondTheLimit(t *testing.T) {
 		if !out.Allowed || out.Remaining != 0 || out.Current != 10*uint64(c.limit.Count) || out.Reset != c.free {
 			t.Errorf("%v: %+v, want a reset of %v", c.limit, out, c.free)
 		}
-		if out = do(t, p, noon+second, Job{Charge, 1}, 10, w); !out.Repeat {
+		out = do(t, p, noon+second, Job{Charge, 1}, 10, w)
+		if !out.Repeat {
 			t.Errorf("%v: a charge counts twice: %+v", c.limit, out)
 		}
 		denied(t, p, noon.Add(c.free)-1, 1, w)
@@ -52,7 +53,8 @@ func TestChargeBeyondTheLimit(t *testing.T) {
 	}
 }
 
-// Charges of the largest size must not make a record that other nodes refuse: they would refuse the whole partition.
+// Charges of the largest size must not make a record that other nodes refuse: they would refuse the
+// whole partition.
 func TestHugeDebtsTravel(t *testing.T) {
 	for _, l := range []Limit{sliding(1, time.Hour), sliding(1, time.Hour).with(FixedWindow, 0), sliding(1, time.Hour).with(TokenBucket, 1)} {
 		p, w := openPartition(100), scoped(l, "k")
@@ -72,7 +74,8 @@ func TestHugeDebtsTravel(t *testing.T) {
 	}
 }
 
-// What is reserved and not used is free at the moment at which it would have been if it had never been reserved.
+// What is reserved and not used is free at the moment at which it would have been if it had never
+// been reserved.
 func TestSettlingFreesTheRightHits(t *testing.T) {
 	p, w := openPartition(10_000), scoped(sliding(100_000, time.Minute), "k")
 	passed := 0
@@ -101,7 +104,9 @@ func TestSettlingFreesTheRightHits(t *testing.T) {
 func TestRequestsBesideHits(t *testing.T) {
 	requests := sliding(3, time.Minute)
 	requests.Unit = Requests
-	p, a, b := openPartition(100), scoped(requests, "k"), scoped(sliding(1000, time.Minute), "k")
+	p := openPartition(100)
+	a := scoped(requests, "k")
+	b := scoped(sliding(1000, time.Minute), "k")
 	allowed(t, p, noon, 300, a, b)
 	do(t, p, noon, Job{Reserve, 1}, 300, a, b)
 	do(t, p, noon, Job{Settle, 1}, 0, a, b)
@@ -126,7 +131,8 @@ func TestRequestsBesideHits(t *testing.T) {
 	}
 }
 
-// From half of a partition on, new ids drop old ones, so that those of one key do not push out what others have spent.
+// From half of a partition on, new ids drop old ones, so that those of one key do not push out what
+// others have spent.
 func TestIDsLeaveRoom(t *testing.T) {
 	for op, step := range map[Op]Instant{Once: 10, Reserve: second / 100} {
 		p, w := openPartition(1_000_000), scoped(sliding(4_000_000_000, time.Hour), "k")
@@ -176,7 +182,8 @@ func TestBadJobs(t *testing.T) {
 	}
 }
 
-// The window of a place or a value has some bits of a hash. Under a limit of one hour it may be that of a ticket.
+// The window of a place or a value has some bits of a hash. Under a limit of one hour it may be
+// that of a ticket.
 func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
 	p, busy := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
 	places, values := scoped(placesLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<restBits)
@@ -192,13 +199,16 @@ func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
 	}
 }
 
-// The reservation is the first thing that its key spends, and the partition moves before it is settled. What was not used is free again.
+// The reservation is the first thing that its key spends, and the partition moves before it is
+// settled. What was not used is free again.
 func TestSettleAFirstReservationAfterAMove(t *testing.T) {
 	for text, most := range map[string]uint64{
 		"3600/1h": 800, "3600/1h fixed_window": 800, "3600/day fixed_window time_zone=Asia/Shanghai": 800,
 		"3600/1h token_bucket": 801, // and a second's refill
 	} {
-		p, q, w := openPartition(10), openPartition(10), scoped(mustParse(t, text), "k")
+		p := openPartition(10)
+		q := openPartition(10)
+		w := scoped(mustParse(t, text), "k")
 		now := noon + minute
 		w.Calendar = w.Limit.CalendarAt(now)
 		do(t, p, now, Job{Reserve, jobNumber(1)}, 3000, w)
@@ -209,10 +219,13 @@ func TestSettleAFirstReservationAfterAMove(t *testing.T) {
 	}
 }
 
-// A reservation of the window before gives nothing back, also if the next window began less than travelTime after it.
+// A reservation of the window before gives nothing back, also if the next window began less than
+// travelTime after it.
 func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
 	for _, text := range []string{"3600/1h fixed_window", "3600/1h first_hit_window"} {
-		p, q, w := openPartition(10), openPartition(10), scoped(mustParse(t, text), "k")
+		p := openPartition(10)
+		q := openPartition(10)
+		w := scoped(mustParse(t, text), "k")
 		allowed(t, p, noon, 1, w)
 		do(t, p, noon+hour-1, Job{Reserve, jobNumber(1)}, 3000, w)
 		allowed(t, p, noon+hour, 3000, w)
@@ -223,7 +236,8 @@ func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
 	}
 }
 
-// The ids of before a claim fill the partition. They are the oldest, so they go, and not those that come now.
+// The ids of before a claim fill the partition. They are the oldest, so they go, and not those that
+// come now.
 func TestYoungIDsStayAfterAClaim(t *testing.T) {
 	p, w := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
 	for i := range maxJobNotes {

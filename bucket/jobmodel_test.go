@@ -1,7 +1,8 @@
 package bucket
 
-// The dumb model of jobs: it keeps every hit and every place, and looks at all of them for each answer. A cluster may be
-// split. Then each side knows what was there before, and what came to it since.
+// The dumb model of jobs: it keeps every hit and every place, and looks at all of them for each
+// answer. A cluster may be split. Then each side knows what was there before, and what came to it
+// since.
 
 // A jobHit is what one check spent under one limit.
 type jobHit struct {
@@ -42,8 +43,9 @@ func (ns jobNotes) drop(job JobID, side uint8) {
 	}
 }
 
-// share makes known to both sides of a split what was there before. heal makes one side of two: of what was there before,
-// the first side's own state counts, and to that comes what the second side has alone.
+// share makes known to both sides of a split what was there before. heal makes one side of two: of
+// what was there before, the first side's own state counts, and to that comes what the second side
+// has alone.
 func (h *jobHit) share() { h.sides, h.born = 3*min(h.sides, 1), 3 }
 
 func (h *jobHit) heal() {
@@ -58,7 +60,8 @@ type jobLimit struct {
 	want   Want
 	hits   []jobHit
 	places jobNotes
-	// unclear is until when the real count may be higher than the model's: hits were given back after a move.
+	// unclear is until when the real count may be higher than the model's: hits were given back
+	// after a move.
 	unclear Instant
 	slack   Instant // how much longer a hit may count
 	healed  bool    // a split has ended; while it lasted, two token buckets refilled

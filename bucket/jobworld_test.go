@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// This file runs random checks of jobs on a partition that moves, is split and merged, and compares every answer with the model.
+// This file runs random checks of jobs on a partition that moves, is split and merged, and compares
+// every answer with the model.
 
 // A jobSide is the holder on one side of a split.
 type jobSide struct {
@@ -21,7 +22,8 @@ type jobWorld struct {
 	now    Instant
 	limits []*jobLimit
 	sides  []*jobSide
-	// What is known of jobs: that they were counted, that a settlement came, that it settled something, and that they have reserved hits.
+	// What is known of jobs: that they were counted, that a settlement came, that it settled
+	// something, and that they have reserved hits.
 	counted, ended, settled, tickets jobNotes
 	moves                            int
 	movedAt                          Instant
@@ -129,7 +131,7 @@ func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
 	case hasPlaces:
 		repeat = w.hasPlaces(s, job.ID)
 	default:
-		repeat = len(w.counted.of(w.now, job.ID, s.bit)) > 0 || job.Op == Reserve && len(w.tickets.of(w.now, job.ID, s.bit)) > 0
+		repeat = len(w.counted.of(w.now, job.ID, s.bit)) > 0 || (job.Op == Reserve && len(w.tickets.of(w.now, job.ID, s.bit)) > 0)
 	}
 	must, may := ended, ended
 	for _, l := range w.limits {
@@ -158,10 +160,10 @@ func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
 		return
 	case job.Op == Charge && !out.Allowed:
 		w.fail("a charge is denied")
-	case job.Op != Charge && (out.Allowed && must || !out.Allowed && !may):
+	case job.Op != Charge && ((out.Allowed && must) || (!out.Allowed && !may)):
 		w.fail("allowed %v; the model must deny %v, may %v", out.Allowed, must, may)
 	}
-	if !out.Allowed || hits == 0 && job.Op != Reserve {
+	if !out.Allowed || (hits == 0 && job.Op != Reserve) {
 		return
 	}
 	w.counted.add(w.now, minute, job.ID, s.bit)

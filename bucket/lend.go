@@ -2,21 +2,21 @@ package bucket
 
 import "time"
 
-// A holder can lend hits to another member: it spends them here in advance, and the member hands them out
-// without asking for each.
+// A holder can lend hits to another member: it spends them here in advance, and the member hands
+// them out without asking for each.
 //
-// The member may hand them out at any moment until the loan ends, and the holder does not learn when. So each
-// algorithm charges them in a way that is right for every moment:
+// The member may hand them out at any moment until the loan ends, and the holder does not learn
+// when. So each algorithm charges them in a way that is right for every moment:
 //   - A sliding window in slots charges them to the instant at which the loan ends. That is within the
 //     current slot, so they leave when it does. The line has then seen an instant that is less than a slot
 //     ahead. What is spent meanwhile goes into the same slot.
 //   - A fixed window charges them to itself, and the loan ends before the window does.
-//   - A token bucket that is nearly full would not refill what is handed out at the end of the loan. So the
-//     tokens that it refills during the loan count as spent too, unless at least as many are missing
-//     already.
+//   - A token bucket that is nearly full would not refill what is handed out at the end of the
+//     loan. So the tokens that it refills during the loan count as spent too, unless at least as
+//     many are missing already.
 //
-// Nothing is lent from a line that stores the time of each hit, because these times are not known. Nor if the
-// partition has several histories, or if COUNT is below LeaseMinCount.
+// Nothing is lent from a line that stores the time of each hit, because these times are not known.
+// Nor if the partition has several histories, or if COUNT is below LeaseMinCount.
 
 // LeaseMinCount is the smallest COUNT that is lent from. Below it, `remaining` is exact on every node.
 const LeaseMinCount = 1000
@@ -26,26 +26,28 @@ const (
 	minLoanTerm = Instant(5 * time.Millisecond / time.Microsecond)
 	// maxLoanTerm is what fits into a token bucket's line, and longer than hits should be out of sight.
 	maxLoanTerm = Instant(500 * time.Millisecond / time.Microsecond)
-	// tokenLoanShare: a token bucket lends for a twentieth of its window at most, because what it refills in
-	// that time may count as spent.
+	// tokenLoanShare: a token bucket lends for a twentieth of its window at most, because what it
+	// refills in that time may count as spent.
 	tokenLoanShare = 20
 )
 
-// Lend spends up to `hits` hits on every want, for another member to hand out within the term. The member
-// returns once what it did not hand out, by ReturnLoan with out.Receipt. Then exactly what was handed out stays
-// spent; of a token bucket, at most what it refills during the term more. What does not come back stays spent.
+// Lend spends up to `hits` hits on every want, for another member to hand out within the term. The
+// member returns once what it did not hand out, by ReturnLoan with out.Receipt. Then exactly what
+// was handed out stays spent; of a token bucket, at most what it refills during the term more. What
+// does not come back stays spent.
 //
-// The term is at most `most` and 500 ms, and at least 5 ms. It ends within the slot or window that the hits are
-// charged to.
+// The term is at most `most` and 500 ms, and at least 5 ms. It ends within the slot or window that
+// the hits are charged to.
 //
 // If nothing can be lent, granted is 0 and nothing is spent. That is so if
 //   - nothing is left, or a denied check waits for hits that are on loan (loans.go);
-//   - a want is a shadow, counts denied attempts or no hits, locks callers out, or has a COUNT below LeaseMinCount;
+//   - a want is a shadow, counts denied attempts or no hits, locks callers out, or has a COUNT
+//     below LeaseMinCount;
 //   - a line stores the time of each hit, or the partition has several histories;
 //   - the clock is behind the slot or window that the line has seen, or the term would be too short.
 //
-// out says how the limits stand afterwards; Allowed is true. During the term, a wait that callers are told may
-// be too short by the rest of the term. Errors are those of Take.
+// out says how the limits stand afterwards; Allowed is true. During the term, a wait that callers
+// are told may be too short by the rest of the term. Errors are those of Take.
 func (p *Partition) Lend(now Instant, wants []Want, hits uint32, most time.Duration, out *Outcome) (granted uint32, term time.Duration, err error) {
 	if err := p.lockToDecide(wants); err != nil {
 		return 0, 0, err
@@ -110,8 +112,8 @@ func (p *Partition) lendable(now Instant, wants []Want, ts []tally, n uint64, te
 	return n, term
 }
 
-// longestTerm returns for how long hits of the want may be lent: until the last microsecond of their slot or
-// window.
+// longestTerm returns for how long hits of the want may be lent: until the last microsecond of
+// their slot or window.
 func (t *tally) longestTerm(now Instant, w *Want) Instant {
 	l := t.own
 	switch w.Limit.Algorithm {

@@ -21,8 +21,8 @@ func lend(t testing.TB, p *Partition, now Instant, hits uint32, most time.Durati
 	return n, now.Add(term), out
 }
 
-// A lender runs random events: hits are spent and lent, and lent hits are handed out at any moment of the loan.
-// Its model knows when each hit was spent or handed out, and not when it was lent.
+// A lender runs random events: hits are spent and lent, and lent hits are handed out at any moment
+// of the loan. Its model knows when each hit was spent or handed out, and not when it was lent.
 type lender struct {
 	t     testing.TB
 	r     *rand.Rand
@@ -248,7 +248,8 @@ func (h *lender) step() {
 	}
 }
 
-// Lent hits may be handed out at any moment of the loan, and still no window or bucket ever exceeds its limit.
+// Lent hits may be handed out at any moment of the loan, and still no window or bucket ever exceeds
+// its limit.
 func TestLentHitsAreNeverOver(t *testing.T) {
 	lent := 0
 	for seed := range histories(6000) {
@@ -292,7 +293,7 @@ func TestUnusedHitsComeBack(t *testing.T) {
 					t.Errorf("%v: of %d and 300 lent, 200 of which came back, and 7, %d count, not %d to %d", l, before, out.Current, least, most)
 				}
 				out = refund(t, p, end, 7, other, w)
-				if l.Algorithm != TokenBucket && out.Current != least-7 || out.Current < least-7 {
+				if (l.Algorithm != TokenBucket && out.Current != least-7) || out.Current < least-7 {
 					t.Errorf("%v: after giving back 7, %d count, not %d", l, out.Current, least-7)
 				}
 			}
@@ -390,8 +391,8 @@ func TestWhenNothingIsLent(t *testing.T) {
 	}
 }
 
-// A bucket that is full when hits are lent does not refill those that are handed out at the end of the loan.
-// Together with what is spent meanwhile they stay within burst.
+// A bucket that is full when hits are lent does not refill those that are handed out at the end of
+// the loan. Together with what is spent meanwhile they stay within burst.
 func TestLoanFromAFullBucket(t *testing.T) {
 	l := sliding(1000, time.Second).with(TokenBucket, 1000)
 	p, w := openPartition(10), want(l, "k")
@@ -404,12 +405,13 @@ func TestLoanFromAFullBucket(t *testing.T) {
 	if out := take(t, p, end, 0, w); out.Current != uint64(got) {
 		t.Fatalf("%+v", out)
 	}
-	// Under a raised COUNT nothing refills before the loan ends, because all of it may be handed out at the end.
+	// Under a raised COUNT nothing refills before the loan ends, because all of it may be handed
+	// out at the end.
 	for _, when := range []Instant{end - 1, end, end + 10} {
 		p := openPartition(10)
 		got, end, _ := lend(t, p, now, 900, time.Second, w)
 		allowed(t, p, when, 1, want(sliding(1e6, time.Second).with(TokenBucket, 1e6), "k"))
-		if out := take(t, p, end, 0, w); when <= end && out.Current < uint64(got)+1 || out.Current < uint64(got)-9 {
+		if out := take(t, p, end, 0, w); (when <= end && out.Current < uint64(got)+1) || out.Current < uint64(got)-9 {
 			t.Errorf("%d µs after the end: of %d lent and one taken, %d count", when-end, got, out.Current)
 		}
 	}
@@ -452,9 +454,9 @@ func TestLendAllocatesNothing(t *testing.T) {
 	}
 }
 
-// The end of a window that came from another node is not aligned to this clock. Hits that were lent in it must
-// not be refunded to the next window, even if a check that was decided late has spent there at an earlier
-// instant.
+// The end of a window that came from another node is not aligned to this clock. Hits that were lent
+// in it must not be refunded to the next window, even if a check that was decided late has spent
+// there at an earlier instant.
 func TestUnusedHitsAndTheNextFixedWindow(t *testing.T) {
 	p, w := openPartition(10), want(sliding(1000, time.Second).with(FixedWindow, 0), "k")
 	allowed(t, p, noon, 1, w)

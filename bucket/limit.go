@@ -119,7 +119,7 @@ func (l Limit) Valid() bool {
 	if l.RenewsOn != 0 && !l.validRenewal() {
 		return false
 	}
-	return l.validWindow() && (l.Unit == Hits || l.validUnit()) && (!l.LocksOut() || l.Unit != Places && l.Lockout.valid()) && (l.TimeZone == 0 || l.isOfCalendar())
+	return l.validWindow() && (l.Unit == Hits || l.validUnit()) && (!l.LocksOut() || (l.Unit != Places && l.Lockout.valid())) && (l.TimeZone == 0 || l.isOfCalendar())
 }
 
 // validWindow is Valid for all but the unit. Every check calls it, so it is short enough to be inlined.
@@ -215,8 +215,8 @@ func (w Window) String() string {
 	}
 	best := ""
 	for i := range units {
-		// Try to begin with each unit. 90m and 1h30m mean the same; of equally short texts the one with larger
-		// units comes first, because it is read faster.
+		// Try to begin with each unit. 90m and 1h30m mean the same; of equally short texts the one
+		// with larger units comes first, because it is read faster.
 		s, rest := "", w
 		for _, v := range units[i:] {
 			if n := rest / v.ms; n > 0 {

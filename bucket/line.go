@@ -2,17 +2,18 @@ package bucket
 
 import "time"
 
-// A line is one bucket: what one key spent under one limit. It is as large as a cache line (64 bytes), so a
-// check loads one. It has no pointers, so the garbage collector never looks at the lines.
+// A line is one bucket: what one key spent under one limit. It is as large as a cache line (64
+// bytes), so a check loads one. It has no pointers, so the garbage collector never looks at the
+// lines.
 //
-// A line stores what was spent, never what is left. COUNT and burst come with each check, so a changed limit
-// works on the live line. The window and the kind are stored, so a line can expire and travel without its
-// limit.
+// A line stores what was spent, never what is left. COUNT and burst come with each check, so a
+// changed limit works on the live line. The window and the kind are stored, so a line can expire
+// and travel without its limit.
 type line struct {
 	id ID
 	// clock has five parts, from the top:
-	//   - 52 bits expiry: the instant in µs from which nothing spent here counts any more; the year 2112 is
-	//     the last
+	//   - 52 bits expiry: the instant in µs from which nothing spent here counts any more; the year
+	//     2112 is the last
 	//   - 7 bits aux: its meaning depends on the kind
 	//   - 1 bit changed: the line differs from what was last exported (changes.go)
 	//   - 1 bit denying: the line's limit is used up, so the line must not be evicted
@@ -49,8 +50,8 @@ const (
 	maxExpiry  Instant = 1<<52 - 1
 )
 
-// A family groups the kinds that can be converted into each other. Two limits may get equal IDs, as 28 bits of
-// hash can collide. Then the family tells their lines apart.
+// A family groups the kinds that can be converted into each other. Two limits may get equal IDs, as
+// 28 bits of hash can collide. Then the family tells their lines apart.
 type family uint8
 
 const (
@@ -93,7 +94,9 @@ func (l *line) end(now Instant) {
 	l.clear(l.kind())
 	l.setExpiry(now)
 	if l.kind() == token {
-		l.marks[tokenWritten] = uint64(now) // else it seems to have refilled since 1970, and other histories wait for as long (fullAgainAt)
+		// else it seems to have refilled since 1970, and other histories wait for as long
+		// (fullAgainAt)
+		l.marks[tokenWritten] = uint64(now)
 	}
 }
 
@@ -130,8 +133,8 @@ func slidingKind(hits uint64) kind {
 	return slots4
 }
 
-// used returns how many hits count at now. count is the limit's COUNT. An expired line counts none, whatever
-// its marks say, so it makes no difference when it is dropped.
+// used returns how many hits count at now. count is the limit's COUNT. An expired line counts none,
+// whatever its marks say, so it makes no difference when it is dropped.
 func (l *line) used(now Instant, count uint32) uint64 {
 	if now >= l.expiry() {
 		return 0
@@ -149,8 +152,8 @@ func (l *line) used(now Instant, count uint32) uint64 {
 	return 0
 }
 
-// waitUntil returns the instant at which `need` of the hits that count now no longer do. need is from 1 to
-// used.
+// waitUntil returns the instant at which `need` of the hits that count now no longer do. need is
+// from 1 to used.
 func (l *line) waitUntil(now Instant, count uint32, need uint64) Instant {
 	switch l.kind() {
 	case exact:
@@ -165,8 +168,8 @@ func (l *line) waitUntil(now Instant, count uint32, need uint64) Instant {
 	return now
 }
 
-// spend adds hits, spent at now. If the clock jumped back, they count as spent at the latest time that the line
-// has seen. Counters stop at their maximum.
+// spend adds hits, spent at now. If the clock jumped back, they count as spent at the latest time
+// that the line has seen. Counters stop at their maximum.
 func (l *line) spend(now Instant, w *Want, hits uint64) {
 	if now >= l.expiry() && l.kind() != fixed {
 		l.clear(w.Limit.kindFor())
@@ -183,11 +186,13 @@ func (l *line) spend(now Instant, w *Want, hits uint64) {
 	}
 }
 
-// refund takes out hits that were spent at `at`, or the oldest ones if at < 0, but never more than there are.
-// Hits that no longer count are not refunded. It reports whether the line still has something that counts.
+// refund takes out hits that were spent at `at`, or the oldest ones if at < 0, but never more than
+// there are. Hits that no longer count are not refunded. It reports whether the line still has
+// something that counts.
 func (l *line) refund(now, at Instant, count uint32, hits uint64) bool {
 	if now >= l.expiry() {
-		// Expire removes the line. Its marks stay until then: if the clock jumps back, they count again.
+		// Expire removes the line. Its marks stay until then: if the clock jumps back, they count
+		// again.
 		return true
 	}
 	switch l.kind() {

@@ -46,7 +46,8 @@ func TestLineTableAgainstMap(t *testing.T) {
 	}
 }
 
-// check returns an error unless all lines are sorted, at or behind their homes, and without gaps in between.
+// check returns an error unless all lines are sorted, at or behind their homes, and without gaps in
+// between.
 func (t *lineTable) check(n int) error {
 	if t.count != n {
 		return fmt.Errorf("%d lines, not %d", t.count, n)
@@ -63,12 +64,12 @@ func (t *lineTable) check(n int) error {
 		if home := t.home(l.id.Key); home > i || home <= gap {
 			return fmt.Errorf("line %v lies at %d; its home is %d, the last gap %d", l.id, i, home, gap)
 		}
-		if l.id.Key < last.Key || l.id.Key == last.Key && l.id.Line < last.Line {
+		if l.id.Key < last.Key || (l.id.Key == last.Key && l.id.Line < last.Line) {
 			return fmt.Errorf("line %v lies behind %v", l.id, last)
 		}
 		last = l.id
 	}
-	if n != 0 || t.places() > 0 && gap != t.places()-1 {
+	if n != 0 || (t.places() > 0 && gap != t.places()-1) {
 		return fmt.Errorf("%d lines are missing; the last gap is at %d of %d", n, gap, t.places())
 	}
 	return nil

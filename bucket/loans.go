@@ -5,27 +5,29 @@ import (
 	"time"
 )
 
-// Hits on loan count as spent (lend.go), but what the borrower does not hand out comes back when the loan ends.
-// Reserved hits count as spent, too (settle.go), but what the job does not use comes back when it is settled.
-// A check that is denied because of them may pass then. So a partition remembers both while they are out, and
-// tells a denied caller to come back when they may be back, if that is sooner.
+// Hits on loan count as spent (lend.go), but what the borrower does not hand out comes back when
+// the loan ends. Reserved hits count as spent, too (settle.go), but what the job does not use comes
+// back when it is settled. A check that is denied because of them may pass then. So a partition
+// remembers both while they are out, and tells a denied caller to come back when they may be back,
+// if that is sooner.
 //
-// How much will come back is not known, so the caller may be denied again. Until the moment that it was told,
-// nothing more is lent from the line. Otherwise the hits that it waits for would leave again before it comes.
+// How much will come back is not known, so the caller may be denied again. Until the moment that it
+// was told, nothing more is lent from the line. Otherwise the hits that it waits for would leave
+// again before it comes.
 //
 // Only the told wait depends on this. Whether a check is allowed depends on what is spent.
 
-// LoanReturnTime is how long after the end of a loan the rest of it is usually back. The borrower finds it with
-// its next tick and sends it.
+// LoanReturnTime is how long after the end of a loan the rest of it is usually back. The borrower
+// finds it with its next tick and sends it.
 const LoanReturnTime = 25 * time.Millisecond
 
 const (
 	loanReturn = Instant(LoanReturnTime / time.Microsecond)
-	// forgetLoanAfter is how long after its end a loan is still expected. Later, all of it was handed out or
-	// the rest is lost.
+	// forgetLoanAfter is how long after its end a loan is still expected. Later, all of it was
+	// handed out or the rest is lost.
 	forgetLoanAfter = Instant(400 * time.Millisecond / time.Microsecond)
-	// maxLoans bounds what a partition remembers of each kind. Beyond it the oldest are forgotten, and callers are
-	// told longer waits.
+	// maxLoans bounds what a partition remembers of each kind. Beyond it the oldest are forgotten,
+	// and callers are told longer waits.
 	maxLoans = 1024
 )
 
@@ -45,8 +47,8 @@ type loans struct {
 
 func (l *lineLoan) forgotten(now Instant) bool { return now >= l.ends+forgetLoanAfter }
 
-// stillCounts reports whether the lent hits still count on their line. Those that no longer do will not come
-// back.
+// stillCounts reports whether the lent hits still count on their line. Those that no longer do will
+// not come back.
 func (l *lineLoan) stillCounts(now Instant, on *line) bool {
 	switch {
 	case on == nil:
@@ -86,8 +88,8 @@ func (p *Partition) removeLoan(end Instant, wants []Want, unused uint64) {
 	}
 }
 
-// withoutLoan removes a loan of a line. Two of them may end at the same instant, that of their slot. Either will do
-// if it was large enough.
+// withoutLoan removes a loan of a line. Two of them may end at the same instant, that of their
+// slot. Either will do if it was large enough.
 func withoutLoan(all []lineLoan, of ID, end Instant, hits uint64) []lineLoan {
 	if k := slices.IndexFunc(all, func(l lineLoan) bool { return l.id == of && l.ends == end && l.hits >= hits }); k >= 0 {
 		return slices.Delete(all, k, k+1)
@@ -105,7 +107,8 @@ func (p *Partition) addReserved(now Instant, of ID, hits uint64) {
 	}
 	ls := p.loans
 	if len(ls.reserved) == maxLoans {
-		ls.reserved = slices.Delete(ls.reserved, 0, maxLoans/4) // a quarter at once, as each deletion moves the rest
+		// a quarter at once, as each deletion moves the rest
+		ls.reserved = slices.Delete(ls.reserved, 0, maxLoans/4)
 	}
 	ls.reserved = append(ls.reserved, lineLoan{of, hits, now})
 }
@@ -117,8 +120,8 @@ func (p *Partition) removeReserved(at Instant, of ID, hits uint64) {
 	}
 }
 
-// shortenWaits shortens Retry and Reset of a limit that denies or has nothing left, to the time at which its
-// loans may be back. n hits were asked for.
+// shortenWaits shortens Retry and Reset of a limit that denies or has nothing left, to the time at
+// which its loans may be back. n hits were asked for.
 func (p *Partition) shortenWaits(now Instant, w *Want, t *tally, n uint64, s *State) {
 	most := uint64(w.Limit.Most())
 	if s.Retry > 0 {
@@ -136,10 +139,11 @@ func (p *Partition) shortenWaits(now Instant, w *Want, t *tally, n uint64, s *St
 	}
 }
 
-// waitWithLoans returns how long it takes until `need` of the used hits no longer count, if all that is lent or
-// reserved comes back. Without such hits it takes `alone`.
+// waitWithLoans returns how long it takes until `need` of the used hits no longer count, if all
+// that is lent or reserved comes back. Without such hits it takes `alone`.
 //
-// Which loan brings back how much is not known, so the wait is until the last one is back. A job may end at any moment.
+// Which loan brings back how much is not known, so the wait is until the last one is back. A job
+// may end at any moment.
 func (p *Partition) waitWithLoans(now Instant, w *Want, t *tally, need uint64, alone time.Duration) time.Duration {
 	var back uint64
 	var ends Instant

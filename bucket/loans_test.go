@@ -17,8 +17,9 @@ func returnLoan(t testing.TB, p *Partition, now Instant, hits uint32, r Receipt,
 	}
 }
 
-// A check that is denied because of lent hits is told to come back when they are back, and passes then. That
-// holds for every algorithm, for one hit and for many, and for every way to decide a check.
+// A check that is denied because of lent hits is told to come back when they are back, and passes
+// then. That holds for every algorithm, for one hit and for many, and for every way to decide a
+// check.
 func TestDeniedCallersWaitForLoans(t *testing.T) {
 	hourly := sliding(1000, time.Hour)
 	for name, l := range map[string]Limit{
@@ -31,7 +32,8 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 			allowed(t, p, now, l.Most()-100, w)
 			got, end, loan := lend(t, p, now, 100, term, w)
 			now += 20_000
-			if left := l.Most() - uint32(take(t, p, now, 0, w).Current); left > 0 { // a token bucket lends one hit less
+			// a token bucket lends one hit less
+			if left := l.Most() - uint32(take(t, p, now, 0, w).Current); left > 0 {
 				allowed(t, p, now, left, w)
 			}
 			for _, out := range []Outcome{
@@ -54,8 +56,8 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 	}
 }
 
-// Of several limits that deny, the one with the longest wait decides. A loan only shortens the wait of its own
-// limit.
+// Of several limits that deny, the one with the longest wait decides. A loan only shortens the wait
+// of its own limit.
 func TestLoansAndSeveralLimits(t *testing.T) {
 	p := openPartition(10)
 	hourly, daily := want(sliding(1000, time.Hour), "k"), want(sliding(2000, 24*time.Hour), "k")
@@ -127,7 +129,8 @@ func TestRefundEndsNoLoan(t *testing.T) {
 	}
 }
 
-// A caller waits a few more times for a loan that is late, not for a whole window, and not every moment.
+// A caller waits a few more times for a loan that is late, not for a whole window, and not every
+// moment.
 func TestLateLoan(t *testing.T) {
 	p, w := openPartition(10), want(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
@@ -148,10 +151,12 @@ func TestLateLoan(t *testing.T) {
 	}
 }
 
-// While a denied check waits for lent hits, nothing more is lent. Otherwise a member that borrows again and
-// again could make it wait for ever.
+// While a denied check waits for lent hits, nothing more is lent. Otherwise a member that borrows
+// again and again could make it wait for ever.
 func TestNothingIsLentWhileACheckWaits(t *testing.T) {
-	p, w, other := openPartition(10), want(sliding(1000, time.Hour), "k"), want(sliding(1000, time.Hour), "other")
+	p := openPartition(10)
+	w := want(sliding(1000, time.Hour), "k")
+	other := want(sliding(1000, time.Hour), "other")
 	allowed(t, p, noon, 300, w)
 	got, end, loan := lend(t, p, noon, 50, term, w)
 	out := denied(t, p, noon, 700, w)
@@ -184,8 +189,8 @@ func TestLoansOfAnotherEpoch(t *testing.T) {
 	}
 }
 
-// If everything that is lent comes back in time and nothing else is spent, a check passes at the time it was
-// told. That is never later than without loans.
+// If everything that is lent comes back in time and nothing else is spent, a check passes at the
+// time it was told. That is never later than without loans.
 func TestWaitsAreTrueBesideLoans(t *testing.T) {
 	waited := 0
 	for seed := range histories(20_000) {
@@ -249,8 +254,8 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 	}
 }
 
-// A check that only running jobs deny is told to come back in a second, whatever its limit. Once a job is settled, its hits do not shorten
-// the wait any more.
+// A check that only running jobs deny is told to come back in a second, whatever its limit. Once a
+// job is settled, its hits do not shorten the wait any more.
 func TestDeniedCallersWaitForJobs(t *testing.T) {
 	hourly := sliding(1000, time.Hour)
 	for name, l := range map[string]Limit{

@@ -43,7 +43,8 @@ func (l Lockout) times() (n int) {
 	return n
 }
 
-// after returns how long a caller is out after so many offences that are not forgotten. Further ones cost as much as the last time says.
+// after returns how long a caller is out after so many offences that are not forgotten. Further
+// ones cost as much as the last time says.
 func (l Lockout) after(offences uint64) Window {
 	if n := min(uint64(l.times()), offences); n > 0 {
 		return l.at(int(n - 1))
@@ -51,8 +52,8 @@ func (l Lockout) after(offences uint64) Window {
 	return 0
 }
 
-// memory returns how long offences are remembered after a lockout is over: as long as the longest lockout. If there is only one time,
-// nothing grows, and nothing need be remembered.
+// memory returns how long offences are remembered after a lockout is over: as long as the longest
+// lockout. If there is only one time, nothing grows, and nothing need be remembered.
 func (l Lockout) memory() Window {
 	if n := l.times(); n > 1 {
 		return l.at(n - 1)
@@ -64,14 +65,15 @@ func (l Lockout) memory() Window {
 func (l Lockout) valid() bool {
 	n := l.times()
 	for i := range n {
-		if l.at(i) > longestLockout || i > 0 && l.at(i) <= l.at(i-1) {
+		if l.at(i) > longestLockout || (i > 0 && l.at(i) <= l.at(i-1)) {
 			return false
 		}
 	}
 	return l.bits()>>(12*n) == 0
 }
 
-// add returns the Lockout with one more time. False: there is no room, or the time is no whole number of units.
+// add returns the Lockout with one more time. False: there is no room, or the time is no whole
+// number of units.
 func (l Lockout) add(w Window) (Lockout, bool) {
 	n := l.times()
 	for unit := len(lockoutUnits) - 1; unit >= 0 && n < maxLockouts; unit-- {
@@ -137,7 +139,8 @@ func (p *parser) lockout(w word) (l Lockout) {
 			return l
 		}
 		before := l.after(maxLockouts)
-		if l, ok = l.add(longer); !ok || us%1e6 != 0 {
+		l, ok = l.add(longer)
+		if !ok || us%1e6 != 0 {
 			p.fail(part.at, len(text), "a lockout must be 1 to "+strconv.Itoa(mostLockout)+" seconds, minutes, hours or days", "")
 			return l
 		}

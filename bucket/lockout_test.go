@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// A lockoutWorld runs random checks on a limit with a lockout, and on the same limit without one, in one partition that moves, is split and
-// merged. The plain limit says whether a check exceeds the limit. The model says the rest: it is a list of offences.
+// A lockoutWorld runs random checks on a limit with a lockout, and on the same limit without one,
+// in one partition that moves, is split and merged. The plain limit says whether a check exceeds
+// the limit. The model says the rest: it is a list of offences.
 type lockoutWorld struct {
 	t           testing.TB
 	r           *rand.Rand
@@ -27,7 +28,8 @@ type lockoutSide struct {
 	offences []modelOffences
 }
 
-// modelOffences are what one history knows: how many offences, the latest one, and when they are forgotten.
+// modelOffences are what one history knows: how many offences, the latest one, and when they are
+// forgotten.
 type modelOffences struct {
 	n             int
 	latest, until Instant
@@ -156,7 +158,8 @@ func (w *lockoutWorld) times() (list []Instant) {
 
 // move hands the partition over, splits the cluster, or heals the split.
 func (w *lockoutWorld) move(s *lockoutSide) {
-	if w.moves++; w.moves > 3 {
+	w.moves++
+	if w.moves > 3 {
 		return // with more, histories are folded, and forget a little later
 	}
 	name := HistoryName{Epoch: uint64(w.moves)}
@@ -217,7 +220,8 @@ func lockouts(times ...Window) (l Lockout) {
 	return l
 }
 
-// Two sides of a split have locked a caller out. Their histories become one, and the longer lockout stays.
+// Two sides of a split have locked a caller out. Their histories become one, and the longer lockout
+// stays.
 func TestFoldOffences(t *testing.T) {
 	p, q := openPartition(50), openPartition(50)
 	w := want(mustParse(t, "1/1s lockout=1m/1h"), "k")
@@ -266,7 +270,8 @@ func TestPastLockoutsMakeRoom(t *testing.T) {
 	}
 }
 
-// A higher COUNT ends in the middle of a window, and the caller is over the limit without having been told. It is denied once before it is locked out.
+// A higher COUNT ends in the middle of a window, and the caller is over the limit without having
+// been told. It is denied once before it is locked out.
 func TestLoweredCountIsNoOffenceAtOnce(t *testing.T) {
 	for _, rest := range []string{"/1m", "/1m fixed_window", "/1m token_bucket"} {
 		p := openPartition(10)

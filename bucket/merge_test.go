@@ -86,8 +86,8 @@ func merge(t testing.TB, p *Partition, now Instant, cs ...*HistoryCopy) {
 	}
 }
 
-// Merging twice is as merging once. The newest copy of a history wins in whatever order they come. Histories of
-// different names add up in any order.
+// Merging twice is as merging once. The newest copy of a history wins in whatever order they come.
+// Histories of different names add up in any order.
 func TestMergeLaws(t *testing.T) {
 	for seed := range uint64(histories(600)) {
 		r := rand.New(rand.NewPCG(seed, 3))
@@ -138,21 +138,23 @@ func TestMergedHistoriesAddUp(t *testing.T) {
 		for i, w := range lawWants {
 			got := take(t, p, end, 0, w).Current
 			// Each history rounds a part of a token up, and the sum does so once.
-			if parts := uint64(0); got > least[i] || got < least[i] && (w.Limit.Algorithm != TokenBucket || got+2 < least[i]+parts) {
+			if parts := uint64(0); got > least[i] || (got < least[i] && (w.Limit.Algorithm != TokenBucket || got+2 < least[i]+parts)) {
 				t.Fatalf("seed %d: %v: %d used, the histories have %d", seed, w.Limit, got, least[i])
 			}
 		}
 	}
 }
 
-// Handing a line over k times, each time to another clock, makes it stricter by less than k/100 of a slot, and
-// never lets too many pass.
+// Handing a line over k times, each time to another clock, makes it stricter by less than k/100 of
+// a slot, and never lets too many pass.
 func TestManyHandoffsKeepThePhase(t *testing.T) {
 	const k = 50
 	for seed := range uint64(histories(300)) {
 		s := newSource(seed, HistoryName{Epoch: 1})
 		s.spend(30)
-		p, r, shift := s.p, s.r, Instant(0)
+		p := s.p
+		r := s.r
+		shift := Instant(0)
 		for range k {
 			next := Instant(r.Int64N(int64(hour)))
 			q := openPartition(1000)
@@ -285,7 +287,7 @@ func FuzzMerge(f *testing.F) {
 		}
 		for _, at := range []Instant{Instant(now), Instant(now) + 1, Instant(now) + 50000, Instant(now) - 50000, maxExpiry} {
 			out := take(t, p, at, 1, w)
-			if d := w.ID.Window().Longest(); w.Limit.Algorithm != TokenBucket && (out.Retry > d || out.Reset > d) || out.Retry < 0 || out.Reset < 0 {
+			if d := w.ID.Window().Longest(); (w.Limit.Algorithm != TokenBucket && (out.Retry > d || out.Reset > d)) || out.Retry < 0 || out.Reset < 0 {
 				t.Fatalf("%+v", out)
 			}
 			refund(t, p, at, 1, out.Receipt, w)
@@ -319,7 +321,10 @@ func FuzzTable(f *testing.F) {
 		deny := map[ID]Instant{} // which callers were denied, and when they may come back
 		now := noon
 		for len(b) >= 4 {
-			op, key, lim, n := b[0], b[1]%16, b[2]%5, uint32(b[3]%5)
+			op := b[0]
+			key := b[1] % 16
+			lim := b[2] % 5
+			n := uint32(b[3] % 5)
 			b = b[4:]
 			w := want(limits[lim], strconv.Itoa(int(key)))
 			p := tab.Partition(w.ID.Partition(parts))

@@ -11,8 +11,9 @@ var mixedLimits = []string{
 	"3/10s distinct", "2/10s distinct lockout=5s/20s", "2/10s fixed_window lockout=7s", "3 concurrent max=10s", "9/day fixed_window time_zone=Asia/Shanghai",
 }
 
-// All kinds of limits and checks meet in one partition, which is claimed and moved between clocks. Another node must take whatever it exports:
-// one record that it refuses costs the whole partition. Checks and exports read the clock before they lock, so their instants are not in order.
+// All kinds of limits and checks meet in one partition, which is claimed and moved between clocks.
+// Another node must take whatever it exports: one record that it refuses costs the whole partition.
+// Checks and exports read the clock before they lock, so their instants are not in order.
 func TestEveryExportIsTaken(t *testing.T) {
 	for seed := range seeds(1500) {
 		r := rand.New(rand.NewPCG(uint64(seed), 5))
@@ -52,20 +53,24 @@ func TestEveryExportIsTaken(t *testing.T) {
 				t.Fatalf("seed %d, %v, step %d: %d lines are counted, %d there", seed, some, step, n, p.Len())
 			}
 		}
-		if p.table.Expire(now+3*day.micros(), 1); p.Len() != 0 {
+		p.table.Expire(now+3*day.micros(), 1)
+		if p.Len() != 0 {
 			t.Fatalf("seed %d, %v: lines do not expire:\n%s", seed, some, dump(p))
 		}
 	}
 }
 
-// Whatever the checks were, a copy and the changes since count as the holder does, and lock out whom it does.
+// Whatever the checks were, a copy and the changes since count as the holder does, and lock out
+// whom it does.
 func TestCopyOfMixedChecks(t *testing.T) {
 	for seed := range seeds(1500) {
 		x := newPair(t, uint64(seed))
 		x.shift = 0 // the days of both clocks are the same
 		some := twoLimits(t, x.r)
 		if scoped(some[0], "k").ID == scoped(some[1], "k").ID {
-			some = some[:1] // a copy refills tokens at the COUNT that they were spent under, whatever another limit on the line says
+			// a copy refills tokens at the COUNT that they were spent under, whatever another limit
+			// on the line says
+			some = some[:1]
 		}
 		x.sendAll()
 		for step := range uint64(60) {
@@ -83,7 +88,8 @@ func TestCopyOfMixedChecks(t *testing.T) {
 			for _, l := range some {
 				w := scoped(l, "k")
 				w.Calendar = l.CalendarAt(x.now)
-				// A copy may count a hit a little longer, so it lies between the holder's count and the one of a moment before.
+				// A copy may count a hit a little longer, so it lies between the holder's count and
+				// the one of a moment before.
 				holder, copied := take(t, x.holder, x.now, 0, w), take(t, x.copy, x.now, 0, w)
 				before := take(t, x.holder, x.now-second/50, 0, w)
 				if copied.Current < holder.Current || copied.Current > max(before.Current, holder.Current)+1 || copied.LockedOut != holder.LockedOut {

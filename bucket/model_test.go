@@ -6,18 +6,20 @@ import (
 	"time"
 )
 
-// The dumb model: it keeps every hit's time and counts. There is one per line. Where the real thing is allowed to be
-// stricter (slots), the model says between what and what the count may be: `least` is the truth, which never may be
-// exceeded, and `most` is what a hit that stays one slot too long would make of it.
+// The dumb model: it keeps every hit's time and counts. There is one per line. Where the real thing
+// is allowed to be stricter (slots), the model says between what and what the count may be: `least`
+// is the truth, which never may be exceeded, and `most` is what a hit that stays one slot too long
+// would make of it.
 
-// A model is a simple limiter that stores the time of every hit. There is one for each line. Where a real line
-// may be stricter (slots), the model returns a range for its count: `least` is the truth, and `most` counts
-// each hit for one slot longer.
+// A model is a simple limiter that stores the time of every hit. There is one for each line. Where
+// a real line may be stricter (slots), the model returns a range for its count: `least` is the
+// truth, and `most` counts each hit for one slot longer.
 type model interface {
 	// used returns the least and the most that a line may count at now.
 	used(now Instant, l Limit) (least, most uint64)
 	spend(now Instant, l Limit, n uint64) Instant
-	// refund takes out n hits that were spent when the clock said `when` and that count as spent at `at`; -1: the oldest.
+	// refund takes out n hits that were spent when the clock said `when` and that count as spent at
+	// `at`; -1: the oldest.
 	refund(now, when, at Instant, l Limit, n uint64)
 }
 
@@ -31,13 +33,13 @@ func newModel(l Limit, strict Instant) model {
 	return &modelSliding{span: Instant(l.Window) * 1000, strict: strict}
 }
 
-// modelSliding has two lists, because a refund without a receipt takes the oldest hits: from one the oldest
-// that really count, from the other the oldest that may still be counted.
+// modelSliding has two lists, because a refund without a receipt takes the oldest hits: from one
+// the oldest that really count, from the other the oldest that may still be counted.
 type modelSliding struct {
 	span, strict Instant
 	truth, late  modelHits
-	// until is when nothing counts any more: one window after the last hit, whatever the slots. If the last hit
-	// was refunded, a line only knows the slot of the hit before, not its time.
+	// until is when nothing counts any more: one window after the last hit, whatever the slots. If
+	// the last hit was refunded, a line only knows the slot of the hit before, not its time.
 	until Instant
 }
 
@@ -66,11 +68,11 @@ func (d modelHits) newest(now Instant) Instant {
 	return now
 }
 
-// drop removes n hits: those spent at `at`, or the oldest after past if at < 0. It returns how many of the n it did not
-// find.
+// drop removes n hits: those spent at `at`, or the oldest after past if at < 0. It returns how many
+// of the n it did not find.
 func (d *modelHits) drop(at, past Instant, n uint64) uint64 {
 	for i := range *d {
-		if h := &(*d)[i]; h.receipt == at || at < 0 && h.at > past {
+		if h := &(*d)[i]; h.receipt == at || (at < 0 && h.at > past) {
 			k := min(n, h.count)
 			h.count -= k
 			n -= k
@@ -94,8 +96,8 @@ func (d *modelSliding) spend(now Instant, _ Limit, n uint64) Instant {
 	if now >= d.until {
 		d.late = nil
 	}
-	// If the clock jumped back, hits count as spent when the last one was. A refund may have taken that one, and only
-	// from the truth.
+	// If the clock jumped back, hits count as spent when the last one was. A refund may have taken
+	// that one, and only from the truth.
 	truth, late := d.truth.newest(now), d.late.newest(now)
 	d.until = late + d.span
 	d.truth = append(d.truth, modelHit{truth, late, n})
@@ -107,11 +109,12 @@ func (d *modelSliding) spend(now Instant, _ Limit, n uint64) Instant {
 
 func (d *modelSliding) refund(now, when, at Instant, _ Limit, n uint64) {
 	truth, late := d.truth.newest(now)-d.span, d.late.newest(now)-d.span
-	if at >= 0 && when <= late || now >= d.until {
+	if (at >= 0 && when <= late) || now >= d.until {
 		return
 	}
 	if left := d.truth.drop(at, truth, n); at < 0 {
-		d.truth.drop(-1, truth-d.strict, left) // they may have counted until now, and would count again if the clock jumps back
+		// they may have counted until now, and would count again if the clock jumps back
+		d.truth.drop(-1, truth-d.strict, left)
 	}
 	d.late.drop(at, late-d.strict, n)
 	d.until = min(d.until, d.late.newest(0)+d.span+d.strict)
@@ -120,7 +123,8 @@ func (d *modelSliding) refund(now, when, at Instant, _ Limit, n uint64) {
 	}
 }
 
-// modelFixed counts the hits of the window that the last hit was in: the calendar's, or one that a first hit began.
+// modelFixed counts the hits of the window that the last hit was in: the calendar's, or one that a
+// first hit began.
 type modelFixed struct {
 	w        Window
 	firstHit bool
@@ -210,9 +214,10 @@ func modelBoundary(w Window, now Instant, in *time.Location) Instant {
 	return Instant(t.UnixMicro())
 }
 
-// modelToken computes with any precision, in parts of a token: as many as the window has µs. spent is the most
-// that may be missing; it ignores refunds by receipt if something else was spent meanwhile. ideal has every
-// spending, to compute what would be missing if the refunded hits had never been spent.
+// modelToken computes with any precision, in parts of a token: as many as the window has µs. spent
+// is the most that may be missing; it ignores refunds by receipt if something else was spent
+// meanwhile. ideal has every spending, to compute what would be missing if the refunded hits had
+// never been spent.
 type modelToken struct {
 	span  int64
 	spent *big.Int
@@ -253,7 +258,8 @@ func (d *modelToken) never(now Instant, l Limit) *big.Int {
 	for _, x := range d.ideal {
 		level = drained(level, x.at-at, l.Count)
 		at = x.at
-		if level.Add(level, new(big.Int).Mul(big.NewInt(x.n), big.NewInt(d.span))); level.Sign() < 0 {
+		level.Add(level, new(big.Int).Mul(big.NewInt(x.n), big.NewInt(d.span)))
+		if level.Sign() < 0 {
 			level.SetInt64(0)
 		}
 	}
@@ -284,7 +290,9 @@ func (d *modelToken) write(now Instant, l Limit, level *big.Int) {
 
 func (d *modelToken) spend(now Instant, l Limit, n uint64) Instant {
 	if d.apart && d.never(now, l).Sign() == 0 {
-		d.ideal = nil // all was refunded, so the line may be gone. If the clock has jumped back since, hits count from now
+		// all was refunded, so the line may be gone. If the clock has jumped back since, hits count
+		// from now
+		d.ideal = nil
 	}
 	level, counts := d.level(now, l), now
 	if now < d.full {
@@ -310,13 +318,14 @@ func (d *modelToken) spend(now Instant, l Limit, n uint64) Instant {
 }
 
 func (d *modelToken) refund(now, when, at Instant, l Limit, n uint64) {
-	if now >= d.full || at >= 0 && when < d.from {
+	if now >= d.full || (at >= 0 && when < d.from) {
 		return
 	}
 	if at < 0 {
 		d.ideal = append(d.ideal, tokens{max(now, d.at), -int64(n)})
 	} else {
-		for i := range slices.Backward(d.ideal) { // of two at the same instant, the older one may be given back already
+		// of two at the same instant, the older one may be given back already
+		for i := range slices.Backward(d.ideal) {
 			if x := &d.ideal[i]; x.at == at && x.n == int64(n) {
 				x.n = 0
 				break

@@ -11,27 +11,32 @@ import "time"
 //
 // Other notes are the different values that a limit counts (value.go), and offences (offence.go).
 //
-// A note is a line like any other: it takes its room in the table, travels with its partition, and older releases can
-// keep it. It is laid out as a fixed window that begins when the note is written and is not aligned to a clock. So the
-// instant at which hits were reserved is exact, also after a handoff.
+// A note is a line like any other: it takes its room in the table, travels with its partition, and
+// older releases can keep it. It is laid out as a fixed window that begins when the note is written
+// and is not aligned to a clock. So the instant at which hits were reserved is exact, also after a
+// handoff.
 //
-// A place has ten more bits of the job's hash in its window. With 28 bits alone, two of 300 jobs at once had the same
-// line in one of 300 tries.
+// A place has ten more bits of the job's hash in its window. With 28 bits alone, two of 300 jobs at
+// once had the same line in one of 300 tries.
 
 const (
 	markWindow Window = 60 * 1000
 	markRest          = 0x3a7c9e1
-	// ticketWindow is a window that hardly any limit has, so that tickets can be told from the lines of limits.
+	// ticketWindow is a window that hardly any limit has, so that tickets can be told from the
+	// lines of limits.
 	ticketWindow Window = 60*60*1000 + 1
 
-	// The values of a mark. Compare them with >=: where a partition folds its histories, the values of a few marks add up.
+	// The values of a mark. Compare them with >=: where a partition folds its histories, the values
+	// of a few marks add up.
 	countedMark = 1       // the job has spent something
 	endedMark   = 1 << 16 // a settlement came, and found nothing to settle
 	settledMark = 1 << 32 // the cost of the job is known
 
-	// noteHold is the place in a note's marks that has the hold under which it was written. It does not travel.
+	// noteHold is the place in a note's marks that has the hold under which it was written. It does
+	// not travel.
 	noteHold = 4
-	// travelTime is how far apart the hits of a job and its ticket may have arrived, if they came in different messages.
+	// travelTime is how far apart the hits of a job and its ticket may have arrived, if they came
+	// in different messages.
 	travelTime = Instant(time.Second / time.Microsecond)
 )
 
@@ -57,8 +62,9 @@ func placeID(job JobID, w *Want) ID {
 // noteCounts reports whether a line is a note that still says something.
 func (l *line) noteCounts(now Instant) bool { return now < l.fixedEnd() }
 
-// notedAt returns when the note was written, for giving back hits that were spent at the same time. If the two may have
-// travelled apart, the hits may lie a little earlier. Then older ones must go, because newer ones count for longer.
+// notedAt returns when the note was written, for giving back hits that were spent at the same time.
+// If the two may have travelled apart, the hits may lie a little earlier. Then older ones must go,
+// because newer ones count for longer.
 func (p *Partition) notedAt(l *line) (at Instant, travelled bool) {
 	if l.marks[noteHold] == p.epoch+1 {
 		return l.fixedStart(), false
@@ -66,15 +72,16 @@ func (p *Partition) notedAt(l *line) (at Instant, travelled bool) {
 	return max(l.fixedStart()-travelTime, 0), true
 }
 
-// note writes a note into the own history, in place of those that other histories have. Its room must be reserved. It
-// returns the note, and whether it has used that room.
+// note writes a note into the own history, in place of those that other histories have. Its room
+// must be reserved. It returns the note, and whether it has used that room.
 func (p *Partition) note(now Instant, id ID, lasts Window, value uint64) (l *line, added bool) {
 	for _, h := range p.others {
 		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
 			p.dropLine(now, h, l)
 		}
 	}
-	if l = p.own.find(id, fixedFamily); l == nil {
+	l = p.own.find(id, fixedFamily)
+	if l == nil {
 		l = p.insert(id, fixed)
 		added = true
 	}
@@ -125,7 +132,8 @@ func (p *Partition) markOf(now Instant, job JobID) (value uint64) {
 	return value
 }
 
-// spends returns how many hits a want counts of a check that spends so many; Reserve may spend none yet.
+// spends returns how many hits a want counts of a check that spends so many; Reserve may spend none
+// yet.
 func (w *Want) spends(hits uint64) uint64 {
 	switch w.Limit.Unit {
 	case Requests:
@@ -161,7 +169,8 @@ func (p *Partition) writeTicket(now Instant, w *Want, job JobID, amount uint64) 
 	return p.noteJob(now, ticketID(job, w.ID), ticketWindow, amount)
 }
 
-// writeNotes writes the notes of a check that was just allowed, into the room that is reserved for them.
+// writeNotes writes the notes of a check that was just allowed, into the room that is reserved for
+// them.
 func (p *Partition) writeNotes(now Instant, wants []Want, ts []tally, job Job, hits uint64, room int) {
 	for i := range wants {
 		w, t := &wants[i], &ts[i]

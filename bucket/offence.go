@@ -1,20 +1,24 @@
 package bucket
 
-// Who exceeds a limit with a Lockout has committed an offence, and is denied until the lockout is over. Attempts during a lockout are no
-// offences, so a client that goes on asking is not out for ever. Nor is a check that asks for more than the limit ever allows, nor the
-// first denial after COUNT was lowered below what is spent, nor a denial that only open reservations cause.
+// Who exceeds a limit with a Lockout has committed an offence, and is denied until the lockout is
+// over. Attempts during a lockout are no offences, so a client that goes on asking is not out for
+// ever. Nor is a check that asks for more than the limit ever allows, nor the first denial after
+// COUNT was lowered below what is spent, nor a denial that only open reservations cause.
 //
 // The offences against a limit are a note (note.go) beside the limit's line:
 //
 //	ID.Key     | window        | rest of ID.Line          | value           | begins           | ends
 //	the line's | lockoutWindow | hash of the limit's line | how many so far | with the latest  | when they are forgotten
 //
-// The note says what a caller did, and not until when it is out. So a changed lockout holds for those who are out already.
+// The note says what a caller did, and not until when it is out. So a changed lockout holds for
+// those who are out already.
 //
-// While the lockout lasts, the note is not dropped for want of room. After it the note only remembers, and makes room for
-// others. A note that came from another node does not say when that is, and stays to its end.
+// While the lockout lasts, the note is not dropped for want of room. After it the note only
+// remembers, and makes room for others. A note that came from another node does not say when that
+// is, and stays to its end.
 
-// lockoutWindow is a window that hardly any limit has. Twice as long is the longest that a note may last: a lockout, and its memory.
+// lockoutWindow is a window that hardly any limit has. Twice as long is the longest that a note may
+// last: a lockout, and its memory.
 const lockoutWindow = MaxWindow - 1
 
 // lockoutEnds is the place in a note's marks that says when the lockout ends. It does not travel.
@@ -32,7 +36,8 @@ func lockoutID(limit ID) ID {
 	return ID{limit.Key, uint64(lockoutWindow)<<restBits | limit.Line*0x9e3779b97f4a7c15>>(64-restBits)}
 }
 
-// shadowMark keeps the offences against a shadow limit apart, so that nobody is locked out when the limit begins to be enforced.
+// shadowMark keeps the offences against a shadow limit apart, so that nobody is locked out when the
+// limit begins to be enforced.
 const shadowMark = 0x3c3c3c3
 
 // lockoutID returns the ID of the note with the offences against the want.
@@ -44,8 +49,8 @@ func (w *Want) lockoutID() ID {
 	return id
 }
 
-// offences returns how many offences against a limit are remembered, and when the latest was. After a split, two histories may know of the
-// same ones, so they do not add up.
+// offences returns how many offences against a limit are remembered, and when the latest was. After
+// a split, two histories may know of the same ones, so they do not add up.
 func (p *Partition) offences(now Instant, w *Want) (n uint64, latest Instant) {
 	p.eachNote(now, w.lockoutID(), func(_ *history, l *line) {
 		n, latest = max(n, l.marks[fixedHits]), max(latest, l.fixedStart())
@@ -62,15 +67,16 @@ func (p *Partition) lockedUntil(now Instant, w *Want) Instant {
 	return 0
 }
 
-// noteOffences locks the caller out under each want that the check has exceeded. If there is no room for a note, the want denies as one
-// without a lockout.
+// noteOffences locks the caller out under each want that the check has exceeded. If there is no
+// room for a note, the want denies as one without a lockout.
 func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, op Op, n uint64) {
 	for i := range wants {
 		w, t := &wants[i], &ts[i]
 		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) {
 			continue
 		}
-		if p.findLines(w, t); t.justLowered(w) {
+		p.findLines(w, t)
+		if t.justLowered(w) {
 			p.markDenying(t.own)
 			continue
 		}
@@ -97,14 +103,15 @@ func (p *Partition) noteOffences(now Instant, wants []Want, ts []tally, op Op, n
 	}
 }
 
-// justLowered reports whether the limit is used up although its line does not deny. Then COUNT was higher at the last check, and the caller
-// was last told that hits are left.
+// justLowered reports whether the limit is used up although its line does not deny. Then COUNT was
+// higher at the last check, and the caller was last told that hits are left.
 func (t *tally) justLowered(w *Want) bool {
 	return t.histories == 0 && t.own != nil && !t.own.denying() && t.used >= uint64(w.Limit.Most())
 }
 
-// lockedState changes the state of a limit for a caller that is locked out, and has asked for n. The caller must wait for both the
-// lockout and the limit. Otherwise its retry would be the next offence.
+// lockedState changes the state of a limit for a caller that is locked out, and has asked for n.
+// The caller must wait for both the lockout and the limit. Otherwise its retry would be the next
+// offence.
 func (t *tally) lockedState(now Instant, n uint64, s *State) {
 	if t.locked == 0 {
 		return

@@ -5,11 +5,13 @@ import (
 	"fmt"
 )
 
-// Packed has the lines of many partitions in one piece of memory. Every 50 ms a node sends and gets thousands of lines, most of them alone in
-// their partition. As Lines, each would take several places in memory.
+// Packed has the lines of many partitions in one piece of memory. Every 50 ms a node sends and gets
+// thousands of lines, most of them alone in their partition. As Lines, each would take several
+// places in memory.
 //
-// The lines of a partition are changes of one history (packedchanges.go), or Lines in the format of AppendLines. Four bytes before them say how
-// many lines there are, and in the highest bit, which format they have.
+// The lines of a partition are changes of one history (packedchanges.go), or Lines in the format of
+// AppendLines. Four bytes before them say how many lines there are, and in the highest bit, which
+// format they have.
 type Packed struct {
 	bytes []byte
 	ends  []uint32 // where the lines of each partition end
@@ -47,7 +49,8 @@ func (x *Packed) end(lines int) {
 	x.ends = append(x.ends, uint32(len(x.bytes)))
 }
 
-// AddBytes adds the lines of the next partition as Bytes has returned them. It does not check them: Read does.
+// AddBytes adds the lines of the next partition as Bytes has returned them. It does not check them:
+// Read does.
 func (x *Packed) AddBytes(b []byte) {
 	x.bytes = append(x.bytes, b...)
 	n := 0

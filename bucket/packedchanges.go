@@ -7,17 +7,20 @@ import (
 	"slices"
 )
 
-// Nearly all that a holder sends to a replica is changes of a partition with one history. They go from the table to bytes, and from bytes to the
-// table. All others take the general way, over Lines and Prepared: AddChanges and Apply find out which way to take. The general way takes two to three
-// times as long, which is a tenth of the CPU of a busy node (BenchmarkChanges in node/internal/cluster/control).
+// Nearly all that a holder sends to a replica is changes of a partition with one history. They go
+// from the table to bytes, and from bytes to the table. All others take the general way, over Lines
+// and Prepared: AddChanges and Apply find out which way to take. The general way takes two to three
+// times as long, which is a tenth of the CPU of a busy node (BenchmarkChanges in
+// node/internal/cluster/control).
 //
 // The format, in little-endian words of 64 bits where nothing else is said:
 //   - the partition's count of changes; the epoch and the start ID of the history
-//   - for each line, sorted by ID: a byte that says what follows; Key; Line, or only its lower half (32 bits) if the window is that of the line before;
-//     Clock; the marks that are not 0
+//   - for each line, sorted by ID: a byte that says what follows; Key; Line, or only its lower half
+//     (32 bits) if the window is that of the line before; Clock; the marks that are not 0
 //
-// These are the fields of a Record, with one exception. The slots of a sliding window mostly lie as they do in the holder's table (asStored). Then aux
-// is the phase of the holder's grid. The replica turns the slots to its own clock. To that end the message says when it was exported (Packed.At).
+// These are the fields of a Record, with one exception. The slots of a sliding window mostly lie as
+// they do in the holder's table (asStored). Then aux is the phase of the holder's grid. The replica
+// turns the slots to its own clock. To that end the message says when it was exported (Packed.At).
 
 const (
 	changesHead = packedHead + 24
@@ -29,7 +32,8 @@ const (
 	mostChange  = 1 + recordBytes
 )
 
-// AddChanges exports the changes of the next partition, as Partition.ExportChanges does, and adds them. It returns the partition's count of changes.
+// AddChanges exports the changes of the next partition, as Partition.ExportChanges does, and adds
+// them. It returns the partition's count of changes.
 func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -38,7 +42,9 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 		return p.own.seq
 	}
 	put := binary.LittleEndian.AppendUint64
-	begin, n, before := len(x.bytes), 0, Window(0)
+	begin := len(x.bytes)
+	n := 0
+	before := Window(0)
 	x.bytes = put(put(put(append(x.bytes, 0, 0, 0, 0), p.own.seq), p.own.name.Epoch), p.own.name.StartID)
 	p.own.eachChanged(&p.changedRanges, func(l *line) {
 		x.bytes = p.appendChange(x.bytes, l, x.at, before)
@@ -86,8 +92,8 @@ func (p *Partition) appendChange(dst []byte, l *line, now Instant, before Window
 	return dst[:len(dst)+n]
 }
 
-// readChange reads what appendChange wrote, and returns how many bytes that were: 0 if the bytes are no line. r must be the line before. stored says
-// that the slots lie as in the holder's table.
+// readChange reads what appendChange wrote, and returns how many bytes that were: 0 if the bytes
+// are no line. r must be the line before. stored says that the slots lie as in the holder's table.
 func (r *Record) readChange(b []byte) (size int, stored bool) {
 	head := b[0]
 	size = leastChange + 8*bits.OnesCount8(head&(sameWindow-1))
@@ -119,17 +125,27 @@ func (r *Record) readChange(b []byte) (size int, stored bool) {
 	return size, head&asStored != 0
 }
 
-// storedLine makes l the line as it is in the holder's table. It returns false for one that appendChange does not write in this way.
+// storedLine makes l the line as it is in the holder's table. It returns false for one that
+// appendChange does not write in this way.
 func (r *Record) storedLine(l *line, at Instant) bool {
-	k, w, left, phase := r.kind(), r.ID.Window(), r.left(), r.Clock>>recordAuxShift&0xff
-	l.id, l.clock, l.marks = r.ID, r.Clock&(denyingMask|kindMask)|phase<<auxShift, r.Marks
+	k := r.kind()
+	w := r.ID.Window()
+	left := r.left()
+	phase := r.Clock >> recordAuxShift & 0xff
+	l.id = r.ID
+	l.clock = r.Clock&(denyingMask|kindMask) | phase<<auxShift
+	l.marks = r.Marks
 	l.setExpiry(at + left)
 	return slots1 <= k && k <= slots4 && MinWindow <= w && w <= MaxWindow && 0 < left && left <= w.micros() && phase <= auxMask
 }
 
 // readChanges is ReadInto for changes of one history.
 func (x *Packed) readChanges(ls *Lines, b []byte) error {
-	ls.Seq, ls.Whole, ls.at, ls.Past, ls.Histories = 0, false, x.at, ls.Past[:0], ls.Histories[:0]
+	ls.Seq = 0
+	ls.Whole = false
+	ls.at = x.at
+	ls.Past = ls.Past[:0]
+	ls.Histories = ls.Histories[:0]
 	if len(b) < changesHead {
 		return fmt.Errorf("read changes from %d bytes: %w", len(b), ErrBadLines)
 	}
@@ -144,7 +160,8 @@ func (x *Packed) readChanges(ls *Lines, b []byte) error {
 		ok := size > 0
 		if stored {
 			var l line
-			if ok = r.storedLine(&l, x.at); ok {
+			ok = r.storedLine(&l, x.at)
+			if ok {
 				as = l.record(x.at)
 			}
 		}
@@ -162,10 +179,12 @@ func (x *Packed) readChanges(ls *Lines, b []byte) error {
 	return nil
 }
 
-// Apply puts the changes of partition k into p, as they are at now. They must make the count of changes that seq says.
+// Apply puts the changes of partition k into p, as they are at now. They must make the count of
+// changes that seq says.
 //
-// It returns false and changes nothing if these are not changes of p's own history, if there is no room, or if anything is wrong. Then the caller must
-// take the general way, which says why: ReadInto, Partition.PrepareInto and Partition.Apply.
+// It returns false and changes nothing if these are not changes of p's own history, if there is no
+// room, or if anything is wrong. Then the caller must take the general way, which says why:
+// ReadInto, Partition.PrepareInto and Partition.Apply.
 func (x *Packed) Apply(k int, p *Partition, seq uint64, now Instant) bool {
 	b, get := x.Bytes(k), binary.LittleEndian.Uint64
 	now = clamp(now)
@@ -180,7 +199,8 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now Instant) bool {
 		return false
 	}
 	if !p.table.reserve(room) {
-		if room = (&preparedHistory{lines: x.arrived}).missing(&p.own); !p.table.reserve(room) {
+		room = (&preparedHistory{lines: x.arrived}).missing(&p.own)
+		if !p.table.reserve(room) {
 			return false
 		}
 	}
@@ -200,7 +220,7 @@ func (x *Packed) readArrived(b []byte, now Instant) bool {
 	for len(b) > 0 {
 		before := r.ID
 		size, stored := r.readChange(b)
-		if size == 0 || len(x.arrived) == maxKeyLines || before.Key > r.ID.Key || before.Key == r.ID.Key && before.Line >= r.ID.Line {
+		if size == 0 || len(x.arrived) == maxKeyLines || before.Key > r.ID.Key || (before.Key == r.ID.Key && before.Line >= r.ID.Line) {
 			return false
 		}
 		b = b[size:]

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Whatever the bytes are: Packed.Apply stores no line that Prepare would refuse, and where it refuses, nothing has changed.
+// Whatever the bytes are: Packed.Apply stores no line that Prepare would refuse, and where it
+// refuses, nothing has changed.
 func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 9))
 	s := newSource(5, HistoryName{Epoch: 7, StartID: 1 << 60})
@@ -54,7 +55,8 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 		to.Replace(prepare(t, to, s.now, q.Snapshot(s.now, false)))
 		before := dump(to)
 		if bad.Apply(0, to, seq, s.now) {
-			if stored++; err != nil {
+			stored++
+			if err != nil {
 				t.Fatalf("changes were stored that the general way refuses: %v", err)
 			}
 		} else if refused++; dump(to) != before {
@@ -66,7 +68,8 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 	}
 }
 
-// A holder sends slots as they lie in its table. A replica that takes the general way counts them as the holder does, and leaves a part of a slot later at most.
+// A holder sends slots as they lie in its table. A replica that takes the general way counts them
+// as the holder does, and leaves a part of a slot later at most.
 func TestStoredSlotsTravel(t *testing.T) {
 	r := rand.New(rand.NewPCG(8, 1))
 	put := binary.LittleEndian.AppendUint64

@@ -117,7 +117,8 @@ func (p *parser) limit() (l Limit) {
 	l.Count = p.count(word{count, ws[0].at}, badCount, "a count of 0 denies everything")
 	span := word{window, ws[0].at + len(count) + 1}
 
-	// The window can only be read once the algorithm is known, because "day" and "month" are for fixed_window.
+	// The window can only be read once the algorithm is known, because "day" and "month" are for
+	// fixed_window.
 	var algorithm, burst, distinct, zone, renewal, extra word
 	for _, w := range ws[1:] {
 		switch isBurst := strings.HasPrefix(w.s, "burst="); {
@@ -162,7 +163,8 @@ func (p *parser) limit() (l Limit) {
 	return l
 }
 
-// blankAtSlash reports whether there is a blank between the slash and the count or window, and where the window ends.
+// blankAtSlash reports whether there is a blank between the slash and the count or window, and
+// where the window ends.
 func (p *parser) blankAtSlash(ws []word) (end int, ok bool) {
 	for i, w := range ws[:min(len(ws), 3)] {
 		if !strings.Contains(w.s, "/") {
@@ -265,8 +267,9 @@ func (p *parser) window(w word, calendar bool, count uint32) Window {
 	return Window(us / 1000)
 }
 
-// duration reads numbers with units, such as 1h30m, 1.5s or 2w, and returns µs. It is like time.ParseDuration,
-// with d and w. If the window is too long, it returns a µs more than the longest one.
+// duration reads numbers with units, such as 1h30m, 1.5s or 2w, and returns µs. It is like
+// time.ParseDuration, with d and w. If the window is too long, it returns a µs more than the
+// longest one.
 func (p *parser) duration(w word) (us int64, ok bool) {
 	tooLong := int64(MaxWindow)*1000 + 1
 	for rest := w; rest.s != ""; {
@@ -354,7 +357,8 @@ func fractionOf(digits string, unit int64) (int64, bool) {
 	for _, c := range digits {
 		n, scale = n*10+int64(c-'0'), scale*10
 	}
-	// A week is 6e11 µs, so the product could reach 1e21 and overflow. So divide first what can be divided.
+	// A week is 6e11 µs, so the product could reach 1e21 and overflow. So divide first what can be
+	// divided.
 	for scale > 1 && unit%10 == 0 {
 		unit, scale = unit/10, scale/10
 	}

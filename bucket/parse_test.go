@@ -195,7 +195,7 @@ func FuzzParse(f *testing.F) {
 		l, err := Parse(s)
 		if err != nil {
 			var e *ParseError
-			if !errors.As(err, &e) || e.At < 0 || e.Len < 1 || e.At > len(s) || e.At > 0 && e.Len > 1 && e.At+e.Len > len(s) || e.Msg == "" {
+			if !errors.As(err, &e) || e.At < 0 || e.Len < 1 || e.At > len(s) || (e.At > 0 && e.Len > 1 && e.At+e.Len > len(s)) || e.Msg == "" {
 				t.Fatalf("Parse(%q): %#v", s, err)
 			}
 			return

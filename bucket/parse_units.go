@@ -19,7 +19,8 @@ func (p *parser) places(ws []word) (l Limit) {
 		p.fail(ws[0].at, len(ws[0].s), "a concurrency limit has no window", placesForm)
 		return l
 	}
-	if l.Count = p.count(ws[0], "the count must be an integer from 1 to 1000", "a count of 0 denies everything"); l.Count > MaxPlaces {
+	l.Count = p.count(ws[0], "the count must be an integer from 1 to 1000", "a count of 0 denies everything")
+	if l.Count > MaxPlaces {
 		p.fail(ws[0].at, len(ws[0].s), "a concurrency limit must be at most 1000", "")
 	}
 	if len(ws) < 3 {
@@ -39,7 +40,8 @@ func (p *parser) places(ws []word) (l Limit) {
 		p.fail(ws[2].at, len(ws[2].s), "max= needs a duration", placesForm)
 		return l
 	}
-	if l.Window = p.window(span, false, l.Count); p.err == nil && (l.Window < MinPlaceWindow || l.Window > MaxPlaceWindow) {
+	l.Window = p.window(span, false, l.Count)
+	if p.err == nil && (l.Window < MinPlaceWindow || l.Window > MaxPlaceWindow) {
 		p.fail(span.at, len(span.s), "max must be from 5s to 1d; a longer job must renew its concurrency slot", "")
 	}
 	return l

@@ -10,8 +10,9 @@ var (
 	ErrNotHeld = errors.New("bucket: partition not held by this node")
 	// ErrFrozen: the partition is being handed over to another node. Ask again in a moment.
 	ErrFrozen = errors.New("bucket: partition frozen for a handoff")
-	// ErrBadWants: the caller should have checked the wants. There are none or more than MaxWants, they are of
-	// several keys, or a limit is not valid or not of its line's window. Nothing was spent.
+	// ErrBadWants: the caller should have checked the wants. There are none or more than MaxWants,
+	// they are of several keys, or a limit is not valid or not of its line's window. Nothing was
+	// spent.
 	ErrBadWants = errors.New("bucket: wants must be 1 to 64 valid limits on counters of one key; validate them first")
 )
 
@@ -24,31 +25,33 @@ const (
 	Frozen             // on its way to another node; Take returns ErrFrozen
 )
 
-// A Partition holds the lines of its keys. It is the unit that moves between nodes, and the unit of locking:
-// gate, epoch and lines are under one mutex, so after SetState has shut the gate nothing more is spent.
+// A Partition holds the lines of its keys. It is the unit that moves between nodes, and the unit of
+// locking: gate, epoch and lines are under one mutex, so after SetState has shut the gate nothing
+// more is spent.
 //
 //	        SetState        SetState
 //	Shut ───────────▶ Open ◀────────▶ Frozen        and from each back to Shut
 //
 // Package node/internal/cluster/hold decides which node holds a partition.
 //
-// The lines are in up to four histories (see history). The size is 256 bytes, so that no two partitions share a
-// cache line. The order of the fields matters: a check touches the first two cache lines, and the third if it
-// marks a line as changed.
+// The lines are in up to four histories (see history). The size is 256 bytes, so that no two
+// partitions share a cache line. The order of the fields matters: a check touches the first two
+// cache lines, and the third if it marks a line as changed.
 type Partition struct {
 	mu   sync.Mutex // protects following fields
 	gate Gate
-	// exportAllNext: the next ExportChanges must export everything, because changedRanges does not cover all
-	// changes.
+	// exportAllNext: the next ExportChanges must export everything, because changedRanges does not
+	// cover all changes.
 	exportAllNext bool
-	// hasCopy: another member has a copy of these lines, so expired lines stay until their last change was
-	// exported.
+	// hasCopy: another member has a copy of these lines, so expired lines stay until their last
+	// change was exported.
 	hasCopy bool
 	own     history    // the only history that checks write to
 	epoch   uint64     // the hold under which this node decides; receipts carry a part of it
 	others  []*history // count as well, but are not written; at most maxHistories-1 between calls
-	// nothingToEvictUntil: until this instant no line here can be evicted, because all of them deny. 0: not
-	// known. Whoever adds a line or makes one stop denying calls clearEvictHint. See evict.go.
+	// nothingToEvictUntil: until this instant no line here can be evicted, because all of them
+	// deny. 0: not known. Whoever adds a line or makes one stop denying calls clearEvictHint. See
+	// evict.go.
 	nothingToEvictUntil Instant
 
 	changedRanges keyRanges // ranges of keys that may have lines marked as changed
@@ -56,20 +59,24 @@ type Partition struct {
 	loans         *loans    // hits that were lent or reserved under this epoch, and may come back; nil: none
 	preparedCount int       // Prepareds that are not used yet; while there are any, nothing is evicted here
 
-	pastHistories      []PastHistory // histories that were here and must not be counted again, oldest first; at most maxPast
-	freedWhilePrepared int           // lines that left since preparedCount rose above 0; the table still counts them, as the Prepareds may need their room
-	evictCursor        int           // the place at which the next search for a line to evict goes on
-	tallyBuf           []tally       // scratch memory of a check with several wants
-	_                  [8]byte       // fills the cache line
+	// histories that were here and must not be counted again, oldest first; at most maxPast
+	pastHistories []PastHistory
+	// lines that left since preparedCount rose above 0; the table still counts them, as the
+	// Prepareds may need their room
+	freedWhilePrepared int
+	evictCursor        int     // the place at which the next search for a line to evict goes on
+	tallyBuf           []tally // scratch memory of a check with several wants
+	_                  [8]byte // fills the cache line
 }
 
-// SetState opens, freezes or shuts the partition, and sets its epoch. Take uses the same lock, so once SetState
-// has returned nothing is spent under the old state.
+// SetState opens, freezes or shuts the partition, and sets its epoch. Take uses the same lock, so
+// once SetState has returned nothing is spent under the old state.
 func (p *Partition) SetState(g Gate, epoch uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if epoch != p.epoch {
-		// What is left of these loans goes back to the node that made them under the old epoch, or to nobody.
+		// What is left of these loans goes back to the node that made them under the old epoch, or
+		// to nobody.
 		p.loans = nil
 	}
 	p.gate, p.epoch = g, epoch
@@ -97,8 +104,8 @@ func (p *Partition) lenLocked() int {
 	return n
 }
 
-// Clear drops every line and every history, and forgets past ones, as if the partition had never been here. It
-// returns how many lines there were. Gate, epoch and the count of changes stay.
+// Clear drops every line and every history, and forgets past ones, as if the partition had never
+// been here. It returns how many lines there were. Gate, epoch and the count of changes stay.
 func (p *Partition) Clear() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,9 +121,14 @@ func (p *Partition) clearLocked() int {
 		n += h.count
 		p.dropRow(h)
 	}
-	p.own, p.others, p.pastHistories = history{seq: p.own.seq}, nil, nil
+	p.own = history{seq: p.own.seq}
+	p.others = nil
+	p.pastHistories = nil
 	p.own.seq++
-	p.changedRanges, p.exportAllNext, p.hasCopy, p.loans = keyRanges{}, false, false, nil
+	p.changedRanges = keyRanges{}
+	p.exportAllNext = false
+	p.hasCopy = false
+	p.loans = nil
 	p.clearEvictHint()
 	return n
 }
@@ -127,7 +139,8 @@ func (p *Partition) dropRow(h *history) {
 	h.drop()
 }
 
-// lockToDecide locks the partition, if this node may decide these wants. After an error it is not locked.
+// lockToDecide locks the partition, if this node may decide these wants. After an error it is not
+// locked.
 func (p *Partition) lockToDecide(wants []Want) error {
 	if err := checkWants(wants); err != nil {
 		return err

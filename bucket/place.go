@@ -2,14 +2,16 @@ package bucket
 
 import "time"
 
-// A limit on what runs at once, such as "20 concurrent max=5m", has a place for each job that runs (note.go). Taken is
-// how many places count now. A job gives its place back when it is settled. If its caller has died, the place ends by
-// itself.
+// A limit on what runs at once, such as "20 concurrent max=5m", has a place for each job that runs
+// (note.go). Taken is how many places count now. A job gives its place back when it is settled. If
+// its caller has died, the place ends by itself.
 //
-// All places of a limit lie together, and each check counts them. A check that takes a place also removes those that have
-// ended, once copies have heard of them. Places always deny, so that a full table drops none.
+// All places of a limit lie together, and each check counts them. A check that takes a place also
+// removes those that have ended, once copies have heard of them. Places always deny, so that a full
+// table drops none.
 
-// jobRetry is how long a check is told to wait at most that only running jobs deny: one may end at any moment.
+// jobRetry is how long a check is told to wait at most that only running jobs deny: one may end at
+// any moment.
 const jobRetry = time.Second
 
 // placeOf returns the first want that denies a job without a place, or -1.
@@ -24,7 +26,9 @@ func placeOf(wants []Want) int {
 
 // countPlaces counts the places that jobs other than this one have.
 func (p *Partition) countPlaces(now Instant, w *Want, job JobID, t *tally) {
-	t.own, t.histories, t.slots.valid = nil, 0, false
+	t.own = nil
+	t.histories = 0
+	t.slots.valid = false
 	t.used, t.ends = 0, maxExpiry
 	key, own := placeKey(w.ID), ID{}
 	if job != 0 {
@@ -39,14 +43,15 @@ func (p *Partition) countPlaces(now Instant, w *Want, job JobID, t *tally) {
 			}
 		}
 		if h == &p.own && len(places) >= maxKeyLines && t.used < uint64(w.Limit.Count) {
-			// Thousands of places have ended, and are still here. They go when the copies have heard of them.
+			// Thousands of places have ended, and are still here. They go when the copies have
+			// heard of them.
 			t.used, t.ends = uint64(w.Limit.Count), min(t.ends, now+keepChangedFor)
 		}
 	}
 }
 
-// dropEndedPlaces removes the places of a limit that have ended. Otherwise 400 jobs a second would fill the lines that a
-// key may have.
+// dropEndedPlaces removes the places of a limit that have ended. Otherwise 400 jobs a second would
+// fill the lines that a key may have.
 func (p *Partition) dropEndedPlaces(now Instant, w *Want) {
 	key, dropped := placeKey(w.ID), 0
 	for i := p.own.search(ID{Key: key}); !p.own.at(i).empty() && p.own.at(i).id.Key == key; {
@@ -75,8 +80,8 @@ func (p *Partition) freePlaces(now Instant, w *Want, n int) {
 	}
 }
 
-// countedBefore reports whether a history before h has the same place. A job counts once, though a split or a renewal
-// may have left its place in several histories.
+// countedBefore reports whether a history before h has the same place. A job counts once, though a
+// split or a renewal may have left its place in several histories.
 func (p *Partition) countedBefore(now Instant, h *history, id ID) bool {
 	for o := range p.histories {
 		if o == h {
@@ -102,14 +107,15 @@ func (p *Partition) hasPlaces(now Instant, wants []Want, job JobID) bool {
 // takePlaces counts the places that a job is about to get, and the value that a check brings.
 func takePlaces(now Instant, wants []Want, ts []tally, op Op) {
 	for i := range wants {
-		if w, t := &wants[i], &ts[i]; t.fits && (w.Limit.Unit == Places && op == Reserve || w.Limit.Unit == Values) {
+		if w, t := &wants[i], &ts[i]; t.fits && ((w.Limit.Unit == Places && op == Reserve) || w.Limit.Unit == Values) {
 			t.used++
 			t.ends = min(t.ends, now+w.Limit.Window.micros())
 		}
 	}
 }
 
-// writePlace gives the job a place, or starts the time of its place again. It reports whether it has used room.
+// writePlace gives the job a place, or starts the time of its place again. It reports whether it
+// has used room.
 func (p *Partition) writePlace(now Instant, w *Want, job JobID) (added bool) {
 	l, added := p.note(now, placeID(job, w), w.Limit.Window, 1)
 	l.setAux(firstHit) // see isOfJob
@@ -118,8 +124,8 @@ func (p *Partition) writePlace(now Instant, w *Want, job JobID) (added bool) {
 	return added
 }
 
-// renew starts the time of a job's places again. It is denied for good if one of them has ended: another job may have
-// that place by now.
+// renew starts the time of a job's places again. It is denied for good if one of them has ended:
+// another job may have that place by now.
 func (p *Partition) renew(now Instant, wants []Want, job JobID, out *Outcome) {
 	room := 0 // for places that only another history has: the own one alone is written
 	for i := range wants {
@@ -157,7 +163,8 @@ func (t *tally) placeState(w *Want, now Instant, s *State) {
 		s.Reset = within(t.ends-now, w.Limit.Window.micros())
 	}
 	if !t.fits {
-		if s.Retry = within(t.ends-now, maxWait); w.Limit.Unit == Places {
+		s.Retry = within(t.ends-now, maxWait)
+		if w.Limit.Unit == Places {
 			s.Retry = min(s.Retry, jobRetry)
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Never more than 20 at once, and never fewer while callers ask, with random ends, renewals, and callers that die.
+// Never more than 20 at once, and never fewer while callers ask, with random ends, renewals, and
+// callers that die.
 func TestPlaces(t *testing.T) {
 	const most, lasts = 20, 30 * time.Second
 	p, w := openPartition(100_000), scoped(placesLimit(most, lasts), "k")
@@ -66,8 +67,8 @@ func TestResetFreesPlaces(t *testing.T) {
 	}
 }
 
-// A reservation that comes after its settlement gets no place, also if the settlement found nothing to settle, and after marks
-// were folded.
+// A reservation that comes after its settlement gets no place, also if the settlement found nothing
+// to settle, and after marks were folded.
 func TestALateReservationGetsNoPlace(t *testing.T) {
 	w := scoped(placesLimit(1, time.Hour), "k")
 	for _, reserved := range []bool{false, true} {
@@ -92,7 +93,8 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 		l.clear(fixed)
 		l.marks[fixedHits], l.marks[fixedEnds] = settledMark, uint64(noon+minute)
 	}
-	if a.foldFixed(&b); a.marks[fixedHits] < settledMark {
+	a.foldFixed(&b)
+	if a.marks[fixedHits] < settledMark {
 		t.Errorf("two settled marks in one say %x", a.marks[fixedHits])
 	}
 }
@@ -109,7 +111,9 @@ func TestRenewInAFullTable(t *testing.T) {
 
 // A shadow of a limit on what runs at once neither denies nor hides what the other limits count.
 func TestShadowPlaces(t *testing.T) {
-	p, shadow, hits := openPartition(100), scoped(placesLimit(1, time.Hour), "k"), scoped(sliding(100, time.Minute), "k")
+	p := openPartition(100)
+	shadow := scoped(placesLimit(1, time.Hour), "k")
+	hits := scoped(sliding(100, time.Minute), "k")
 	shadow.Shadow = true
 	for i := range 3 {
 		out := do(t, p, noon, Job{Reserve, jobNumber(i)}, 5, shadow, hits)

@@ -6,9 +6,9 @@ import (
 	"github.com/stint-limiter/stint/bucket/internal/prefetch"
 )
 
-// Finding a line in a large table takes a read from memory, and often another one for the partition. The decision
-// itself takes a tenth of that time. For a single check nothing can be done. For a batch the reads can overlap:
-// while the first line is loaded, so are the others.
+// Finding a line in a large table takes a read from memory, and often another one for the
+// partition. The decision itself takes a tenth of that time. For a single check nothing can be
+// done. For a batch the reads can overlap: while the first line is loaded, so are the others.
 
 // A Location says where a line will be searched for.
 type Location struct {
@@ -16,15 +16,16 @@ type Location struct {
 	Key       uint64
 }
 
-// MaxPrefetch is how many lines should be prefetched at once. With more, the first ones leave the processor's
-// cache before they are used.
+// MaxPrefetch is how many lines should be prefetched at once. With more, the first ones leave the
+// processor's cache before they are used.
 const MaxPrefetch = 16
 
-// Prefetch starts to load the lines at these locations into the processor's cache, and does not wait for them.
-// It only makes the next checks faster. It may be called from any goroutine.
+// Prefetch starts to load the lines at these locations into the processor's cache, and does not
+// wait for them. It only makes the next checks faster. It may be called from any goroutine.
 //
-// The second pass prefetches the lines, whose addresses depend on what the first pass has loaded. Reading a
-// partition's table needs its lock. If the lock is taken, the partition is in use, and probably in the cache.
+// The second pass prefetches the lines, whose addresses depend on what the first pass has loaded.
+// Reading a partition's table needs its lock. If the lock is taken, the partition is in use, and
+// probably in the cache.
 func (t *Table) Prefetch(places []Location) {
 	for i := range places {
 		t.partitions[places[i].Partition].prefetch()
@@ -37,8 +38,8 @@ func (t *Table) Prefetch(places []Location) {
 	}
 }
 
-// PrefetchAt starts to load the 64 bytes around p into the processor's cache, and does not wait for them. It is for other tables
-// that each check reads.
+// PrefetchAt starts to load the 64 bytes around p into the processor's cache, and does not wait for
+// them. It is for other tables that each check reads.
 func PrefetchAt(p unsafe.Pointer) { prefetch.Line(p) }
 
 const (

@@ -15,9 +15,9 @@ var (
 	ErrBadRecord = errors.New("bucket: invalid counter record; the sender may run an incompatible release")
 )
 
-// A Prepared holds lines that arrived. They are checked, and their room in the table is reserved, so that using
-// them cannot fail. Every Prepared must be used by Replace, Apply, Merge or Discard. Using it again does
-// nothing. It is for one goroutine.
+// A Prepared holds lines that arrived. They are checked, and their room in the table is reserved,
+// so that using them cannot fail. Every Prepared must be used by Replace, Apply, Merge or Discard.
+// Using it again does nothing. It is for one goroutine.
 type Prepared struct {
 	partition *Partition // nil: it was used
 	asOf      Instant    // when the lines were made
@@ -34,8 +34,10 @@ type preparedHistory struct {
 	lines []line // sorted by ID; of changes, those that have expired are to be dropped
 }
 
-// PrepareInto makes lines from what arrived, as they are at now, and reserves room for them. It reuses the memory of pr, which must be new or used. Use the
-// result with Replace or Apply if the partition is shut, and with Merge if it is not. Until then, lines that leave this partition make no room for others.
+// PrepareInto makes lines from what arrived, as they are at now, and reserves room for them. It
+// reuses the memory of pr, which must be new or used. Use the result with Replace or Apply if the
+// partition is shut, and with Merge if it is not. Until then, lines that leave this partition make
+// no room for others.
 //
 // Errors are ErrFull, ErrHistories and ErrBadRecord. After an error pr counts as used.
 func (p *Partition) PrepareInto(pr *Prepared, now Instant, ls *Lines) error {
@@ -62,15 +64,16 @@ func (p *Partition) prepare(pr *Prepared, now Instant, ls *Lines, whatFits bool)
 		}
 		x := pr.add(c)
 		var err error
-		if x.lines, err = c.list(x.lines, now, ls.Whole); err != nil {
+		x.lines, err = c.list(x.lines, now, ls.Whole)
+		if err != nil {
 			return err
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := pr.len(); !pr.whole && p.lenLocked()+n <= MaxPartitionLines && p.table.reserve(n) {
-		// Changes reserve room as if all of them were new lines. To find out which are would take as long as
-		// applying them, and that releases what was too much.
+		// Changes reserve room as if all of them were new lines. To find out which are would take
+		// as long as applying them, and that releases what was too much.
 		pr.partition, pr.reserved = p, n
 		p.preparedCount++
 		return nil
@@ -101,8 +104,9 @@ func (pr *Prepared) add(c *HistoryCopy) *preparedHistory {
 	return x
 }
 
-// list appends the lines as they are at now. If the copy is whole, it leaves out those that have expired. It
-// checks that the records are sorted, that none comes twice, and that no key has too many.
+// list appends the lines as they are at now. If the copy is whole, it leaves out those that have
+// expired. It checks that the records are sorted, that none comes twice, and that no key has too
+// many.
 func (c *HistoryCopy) list(list []line, now Instant, whole bool) ([]line, error) {
 	list = slices.Grow(list, len(c.Records))
 	run := 0 // lines of the current key
@@ -131,12 +135,12 @@ func (c *HistoryCopy) list(list []line, now Instant, whole bool) ([]line, error)
 	return list, nil
 }
 
-// roomFor returns how many lines the table will have more once pr is used, and how many the partition will
-// have. It does not know how pr will be used, so it returns the most of all ways.
+// roomFor returns how many lines the table will have more once pr is used, and how many the
+// partition will have. It does not know how pr will be used, so it returns the most of all ways.
 func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 	have, n := p.lenLocked(), pr.len()
 	credit := p.preparedCount == 0 // else another Prepared may count on the room of the lines that are here
-	if !pr.whole || p.gate == Shut && pr.seq == p.own.seq {
+	if !pr.whole || (p.gate == Shut && pr.seq == p.own.seq) {
 		// Apply adds lines one by one.
 		for _, c := range pr.histories {
 			more += c.missing(p.historyNamed(c.name))
@@ -190,18 +194,20 @@ func (pr *Prepared) markUsed(p *Partition) bool {
 	return ok
 }
 
-// finishPrepared corrects the table's count of lines: `put` lines came in, and pr had reserved room for more or fewer.
+// finishPrepared corrects the table's count of lines: `put` lines came in, and pr had reserved room
+// for more or fewer.
 func (p *Partition) finishPrepared(pr *Prepared, put int) {
 	d := put - pr.reserved
-	if p.preparedCount--; p.preparedCount == 0 {
+	p.preparedCount--
+	if p.preparedCount == 0 {
 		d -= p.freedWhilePrepared
 		p.freedWhilePrepared = 0
 	}
 	p.table.lines.Add(int64(d))
 }
 
-// release counts k lines fewer. While a Prepared waits, the table keeps counting them, because the Prepared may
-// need their room.
+// release counts k lines fewer. While a Prepared waits, the table keeps counting them, because the
+// Prepared may need their room.
 func (p *Partition) release(k int) {
 	if p.preparedCount > 0 {
 		p.freedWhilePrepared += k

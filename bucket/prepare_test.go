@@ -41,7 +41,8 @@ func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 		t.Fatalf("lines are dropped, and it makes no room: %+v, %d lines", out, p.Len())
 	}
 	// Lines that leave meanwhile make no room for others.
-	if tab.Expire(noon+2*hour, 2); p.Len() != 0 {
+	tab.Expire(noon+2*hour, 2)
+	if p.Len() != 0 {
 		t.Fatalf("%d lines", p.Len())
 	}
 	out := take(t, tab.Partition(1), noon+2*hour, 1, want(sliding(1, time.Hour), "x"))
@@ -134,7 +135,8 @@ func TestLinesOfAPartitionAreBounded(t *testing.T) {
 	}
 	again := want(lim, "1")
 	again.CountDenied = true
-	if denied(t, p, noon, 1, again); p.Len() != MaxPartitionLines {
+	denied(t, p, noon, 1, again)
+	if p.Len() != MaxPartitionLines {
 		t.Fatalf("%d lines, an attempt among them", p.Len())
 	}
 	ls := linesOf(t, 1, HistoryName{Epoch: 5})
@@ -211,7 +213,8 @@ func TestRoomIsCounted(t *testing.T) {
 							p.Refund(now, []Want{w}, 1, out.Receipt, &out)
 						}
 					}
-					if n := p.table.Stats().Lines; n > most+2*parts { // reserve counts lines for a moment before it refuses them
+					// reserve counts lines for a moment before it refuses them
+					if n := p.table.Stats().Lines; n > most+2*parts {
 						t.Errorf("%d lines are counted", n)
 					}
 				}

@@ -1,7 +1,8 @@
 package bucket
 
-// takeQuickly decides a check of one plain limit whose line exists, as decide would. In batches most of the time goes into such checks. It returns false, and
-// has changed nothing, if the check is not that plain.
+// takeQuickly decides a check of one plain limit whose line exists, as decide would. In batches
+// most of the time goes into such checks. It returns false, and has changed nothing, if the check
+// is not that plain.
 func (p *Partition) takeQuickly(now Instant, w *Want, n uint64, out *Outcome) bool {
 	if n == 0 || w.Limit.Unit != Hits || w.Limit.LocksOut() || w.Shadow || w.CountDenied || len(p.others) > 0 || len(out.Each) == 1 {
 		return false
@@ -30,14 +31,16 @@ func (p *Partition) takeQuickly(now Instant, w *Want, n uint64, out *Outcome) bo
 	return true
 }
 
-// takeSlots does the same on the line itself. It returns false, and has changed nothing, if more than one slot has passed or the line must change its kind.
+// takeSlots does the same on the line itself. It returns false, and has changed nothing, if more
+// than one slot has passed or the line must change its kind.
 func (p *Partition) takeSlots(now Instant, w *Want, l *line, n uint64, out *Outcome) bool {
 	span := w.ID.Window().micros()
 	g := gridOf(l.kind(), uint64(span), l.aux())
 	m, expiry := &l.marks, l.expiry()
 	last := expiry - span
 	cur := g.slot(max(now, last))
-	// The line has nearly always seen the current slot, or the one before it. Then only the slot whose place the current one takes has passed.
+	// The line has nearly always seen the current slot, or the one before it. Then only the slot
+	// whose place the current one takes has passed.
 	var used, there uint64
 	switch {
 	case last >= g.start(cur):
@@ -50,7 +53,8 @@ func (p *Partition) takeSlots(now Instant, w *Want, l *line, n uint64, out *Outc
 	most := uint64(w.Limit.Count)
 	fits := used+n <= most
 	if fits {
-		if there += n; there > g.maxHits() {
+		there += n
+		if there > g.maxHits() {
 			return false // COUNT was raised
 		}
 		g.setHits(m, cur, there)
@@ -58,7 +62,8 @@ func (p *Partition) takeSlots(now Instant, w *Want, l *line, n uint64, out *Outc
 			expiry = min(now+span, maxExpiry)
 			l.setExpiry(expiry)
 		}
-		if used += n; used >= most {
+		used += n
+		if used >= most {
 			l.setDenying()
 		} else {
 			l.clearDenying()

@@ -14,7 +14,7 @@ func (h *timeline) judge(ws []Want, n uint32, out Outcome) {
 		over := least+uint64(n) > uint64(w.Limit.Most())
 		strict := most+uint64(n) > uint64(w.Limit.Most())
 		if w.Shadow {
-			if s := out.Shadowed&(1<<i) != 0; s && !strict || !s && over {
+			if s := out.Shadowed&(1<<i) != 0; (s && !strict) || (!s && over) {
 				h.fail("shadow want %d: %v; used %d to %d", i, s, least, most)
 			}
 			continue
@@ -24,7 +24,7 @@ func (h *timeline) judge(ws []Want, n uint32, out Outcome) {
 		}
 		must, may = must || over, may || strict
 	}
-	if !out.Allowed && !may || out.Allowed && must {
+	if (!out.Allowed && !may) || (out.Allowed && must) {
 		h.fail("decided %v; the model must deny %v, may %v", out.Allowed, must, may)
 	}
 	if out.Full {
@@ -34,7 +34,7 @@ func (h *timeline) judge(ws []Want, n uint32, out Outcome) {
 		return
 	}
 	d := ws[out.By]
-	if d.Shadow || out.Never != (n > d.Limit.Most()) || out.Never && out.Retry != 0 || !out.Never && out.Retry <= 0 {
+	if d.Shadow || out.Never != (n > d.Limit.Most()) || (out.Never && out.Retry != 0) || (!out.Never && out.Retry <= 0) {
 		h.fail("decided by %d", out.By)
 	}
 	for i, s := range out.Each {
@@ -80,7 +80,8 @@ func (h *timeline) retry(before *Partition, ws []Want, n uint32, out Outcome) {
 		}
 	}
 	var o Outcome
-	if clone(before).Take(at-1, ws, n, &o); o.Allowed {
+	clone(before).Take(at-1, ws, n, &o)
+	if o.Allowed {
 		h.fail("allowed a moment before the retry")
 	}
 }
@@ -111,10 +112,12 @@ func (h *timeline) peek(ws []Want) {
 			continue
 		}
 		var o Outcome
-		if clone(before).Take(at, []Want{w}, 0, &o); o.By >= 0 && o.Remaining <= s.Remaining {
+		clone(before).Take(at, []Want{w}, 0, &o)
+		if o.By >= 0 && o.Remaining <= s.Remaining {
 			h.fail("want %d: remaining %d at its reset, no more than %d", i, o.Remaining, s.Remaining)
 		}
-		if clone(before).Take(at-1, []Want{w}, 0, &o); o.By >= 0 && o.Remaining > s.Remaining {
+		clone(before).Take(at-1, []Want{w}, 0, &o)
+		if o.By >= 0 && o.Remaining > s.Remaining {
 			h.fail("want %d: remaining grew before its reset", i)
 		}
 	}
@@ -126,14 +129,16 @@ func sameOutcome(a, b Outcome) bool {
 	return each && fmt.Sprint(a) == fmt.Sprint(b)
 }
 
-// checkWithoutEach makes the check again without Outcome.Each, which takes the quick way, and compares the answers and lines.
+// checkWithoutEach makes the check again without Outcome.Each, which takes the quick way, and
+// compares the answers and lines.
 func (h *timeline) checkWithoutEach(before *Partition, ws []Want, n uint32, out Outcome) {
 	other := clone(before)
 	var o Outcome
 	if err := other.Take(h.clock(), ws, n, &o); err != nil {
 		h.fail("%v", err)
 	}
-	if out.Each = nil; !sameOutcome(o, out) {
+	out.Each = nil
+	if !sameOutcome(o, out) {
 		h.fail("without Each: %+v", o)
 	}
 	if h.p.own.places() != other.own.places() {

@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/bucket/internal/offheap"
 )
 
-// A timeline runs random operations on one key with some limits. It runs them on a partition and on the model,
-// and compares every answer.
+// A timeline runs random operations on one key with some limits. It runs them on a partition and on
+// the model, and compares every answer.
 type timeline struct {
 	t      testing.TB
 	r      *rand.Rand
@@ -118,7 +118,8 @@ func (h *timeline) wants() []Want {
 		w := want(s.limits[h.r.IntN(len(s.limits))], "k")
 		w.Shadow = s.shadow
 		if w.Limit.TimeZone != 0 {
-			w.Calendar = w.Limit.CalendarAt(h.clock() + Instant(h.r.Int64N(int64(2*minute))) - minute) // by the clock of another node
+			// by the clock of another node
+			w.Calendar = w.Limit.CalendarAt(h.clock() + Instant(h.r.Int64N(int64(2*minute))) - minute)
 		}
 		ws = append(ws, w)
 	}
@@ -263,15 +264,16 @@ func (h *timeline) refund(ws []Want) {
 		}
 		h.taken = nil // their hits may no longer be there
 	}
-	if h.p.Take(h.clock(), ws, 0, &out); true {
+	h.p.Take(h.clock(), ws, 0, &out)
+	if true {
 		h.compare(ws, out.Each)
 	}
 }
 
 func (h *timeline) clock() Instant { return h.now + h.shift }
 
-// handOver hands the partition over to a node with another clock, or begins a new history as a claim does.
-// Neither changes anything for the model.
+// handOver hands the partition over to a node with another clock, or begins a new history as a
+// claim does. Neither changes anything for the model.
 func (h *timeline) handOver() {
 	if h.r.IntN(3) > 0 || !h.moving {
 		return

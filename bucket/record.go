@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// A Record is one line, ready to be sent: eight words of 64 bits. It has durations instead of instants, so the
-// clocks of two nodes need not agree.
+// A Record is one line, ready to be sent: eight words of 64 bits. It has durations instead of
+// instants, so the clocks of two nodes need not agree.
 type Record struct {
 	ID ID
-	// Clock has from the top: 52 bits, the time in µs from the export until the line expires; 8 bits aux; 1 bit
-	// denying; 3 bits kind. 0 µs says that the line counts no more.
+	// Clock has from the top: 52 bits, the time in µs from the export until the line expires; 8
+	// bits aux; 1 bit denying; 3 bits kind. 0 µs says that the line counts no more.
 	Clock uint64
 	// Marks depend on the kind:
-	//   - exact: aux marks. Each is how long before the last hit its own hit was, in the window's units,
-	//     rounded down. So no hit is older on arrival than it was.
-	//   - slots: the slots in order, that of the last hit at the end. aux says how far into its slot the
-	//     last hit was, in 256ths, rounded down. If hits are lent, the last hit is up to a slot ahead of
-	//     the export.
+	//   - exact: aux marks. Each is how long before the last hit its own hit was, in the window's
+	//     units, rounded down. So no hit is older on arrival than it was.
+	//   - slots: the slots in order, that of the last hit at the end. aux says how far into its
+	//     slot the last hit was, in 256ths, rounded down. If hits are lent, the last hit is up to a
+	//     slot ahead of the export.
 	//   - fixed: hits; µs until the window ends (negative: it has ended, but its end is remembered); µs
 	//     since it began. aux is firstHit, inZone or 0.
 	//   - token: whole tokens that are missing; the fraction; µs since the bucket was full. What was
@@ -68,8 +68,8 @@ func (l *line) record(now Instant) Record {
 		if now >= g.start(newest+1) {
 			g.clearPassed(&r.Marks, newest, g.slot(now))
 		} else if now < last-Instant(g.width) {
-			// The clock jumped back. (Less than a slot is no jump: if hits are lent, the line has seen an instant
-			// ahead.)
+			// The clock jumped back. (Less than a slot is no jump: if hits are lent, the line has
+			// seen an instant ahead.)
 			now = last
 		}
 		r.Marks = g.rotated(&r.Marks, newest+1)
@@ -82,13 +82,15 @@ func (l *line) record(now Instant) Record {
 	return r
 }
 
-// nearby cuts a time of a fixed window to two windows before or after the export. Nodes of the release before refuse a record with more, and with it
-// the whole partition. A line has more if it was folded, if it was just dropped (dropLine), or if the clock jumped back.
+// nearby cuts a time of a fixed window to two windows before or after the export. Nodes of the
+// release before refuse a record with more, and with it the whole partition. A line has more if it
+// was folded, if it was just dropped (dropLine), or if the clock jumped back.
 func (l *line) nearby(d Instant) Instant { return min(max(d, -2*l.span()), 2*l.span()) }
 
-// tokenRecord subtracts what was refilled. The bucket refills its histories one after the other (sum.go), each
-// for as long as its tokens take at the COUNT that its line was written under. So the copy says what is missing
-// of this history after its turn so far. Then copies of several histories add up to what is missing of all.
+// tokenRecord subtracts what was refilled. The bucket refills its histories one after the other
+// (sum.go), each for as long as its tokens take at the COUNT that its line was written under. So
+// the copy says what is missing of this history after its turn so far. Then copies of several
+// histories add up to what is missing of all.
 func (p *Partition) tokenRecord(l *line, now Instant, r *Record) {
 	var buf [maxHistories]*line
 	ls := p.linesOf(l.id, tokenFamily, buf[:0])
@@ -128,13 +130,15 @@ func portion(whole, frac uint64, a, b Instant, span uint64) (uint64, uint64) {
 	return whole, frac
 }
 
-// line returns the line of the record, with instants of this node's clock. It returns false for a record that
-// no export makes.
+// line returns the line of the record, with instants of this node's clock. It returns false for a
+// record that no export makes.
 func (r *Record) line(now Instant) (line, bool) {
 	l := line{id: r.ID, clock: r.Clock & (denyingMask | kindMask), marks: r.Marks}
-	left, aux, w := r.left(), r.Clock>>recordAuxShift&0xff, r.ID.Window()
+	left := r.left()
+	aux := r.Clock >> recordAuxShift & 0xff
+	w := r.ID.Window()
 	k := l.kind()
-	if w < MinWindow || w > MaxWindow && (w != Month || k != fixed) {
+	if w < MinWindow || (w > MaxWindow && (w != Month || k != fixed)) {
 		return l, false
 	}
 	span := w.micros()
@@ -186,8 +190,9 @@ func (l *line) exactFromRecord(last Instant, n uint64) bool {
 	return true
 }
 
-// slotsFromRecord lays the slots out on a grid of this node's clock. Each slot of the record becomes one of ours, which begins with it, or up to 1/128 of a
-// slot later: a phase is rounded up. If the last hit came before that, it counts as the first one of its slot.
+// slotsFromRecord lays the slots out on a grid of this node's clock. Each slot of the record
+// becomes one of ours, which begins with it, or up to 1/128 of a slot later: a phase is rounded up.
+// If the last hit came before that, it counts as the first one of its slot.
 func (l *line) slotsFromRecord(last Instant, into uint64) {
 	span := l.span()
 	width := gridOf(l.kind(), uint64(span), 0).width
@@ -198,17 +203,18 @@ func (l *line) slotsFromRecord(last Instant, into uint64) {
 		s, phase = s+1, 0
 	}
 	g := gridOf(l.kind(), uint64(span), phase)
-	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1 slots, which
-	// is (n-1)*(s+1) forward.
+	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
+	// slots, which is (n-1)*(s+1) forward.
 	l.marks = g.rotated(&l.marks, (g.slotCount()-1)*(s+1))
 	l.clock = l.clock&(denyingMask|kindMask) | phase<<auxShift
 	l.setExpiry(max(last, g.start(s)) + span)
 }
 
-// fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of our window, it keeps the
-// line until our own boundary (fixed.go).
+// fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of
+// our window, it keeps the line until our own boundary (fixed.go).
 func (l *line) fixedFromRecord(now Instant, aux uint64) {
-	until, since := l.nearby(Instant(l.marks[1])), l.nearby(Instant(l.marks[2])) // earlier releases have stored them uncut
+	// earlier releases have stored them uncut
+	until, since := l.nearby(Instant(l.marks[1])), l.nearby(Instant(l.marks[2]))
 	end := now + until
 	l.marks[fixedEnds], l.marks[fixedBegan] = uint64(end), uint64(now-since)
 	expiry := end

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// However the clocks of two nodes differ, slots that travel count as at their holder, and leave a part of a slot later at most.
+// However the clocks of two nodes differ, slots that travel count as at their holder, and leave a
+// part of a slot later at most.
 func TestSlotsTravel(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 7))
 	for range histories(40_000) {
@@ -20,7 +21,8 @@ func TestSlotsTravel(t *testing.T) {
 	}
 }
 
-// randomSlots returns a sliding window in slots, when it is sent, and by how much the other node's clock is ahead.
+// randomSlots returns a sliding window in slots, when it is sent, and by how much the other node's
+// clock is ahead.
 func randomSlots(r *rand.Rand) (l line, sent, ahead Instant) {
 	l = line{id: ID{Key: 1, Line: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(MinWindow)) << restBits}, clock: uint64(slots1) + r.Uint64N(3)}
 	l.setAux(r.Uint64N(auxMask + 1))
@@ -41,14 +43,17 @@ func checkTravelled(t *testing.T, l, here *line, sent, ahead Instant) {
 	width, last := Instant(l.grid().width), l.expiry()-l.span()
 	late := 3*width/256 + 2
 	for at := sent; at < l.expiry(); at += width/3 + 1 {
-		got, want, before := here.used(at+ahead, 0), l.used(at, 0), l.used(max(at-late, last), 0)
+		got := here.used(at+ahead, 0)
+		want := l.used(at, 0)
+		before := l.used(max(at-late, last), 0)
 		if got < want || got > before {
 			t.Fatalf("kind %d, span %d, %d after the last hit, %d ahead: %d hits count, %d at the holder, and %d a little before", l.kind(), l.span(), at-last, ahead, got, want, before)
 		}
 	}
 }
 
-// Windows that began with their first hits overlap, and are folded into one that is longer than two of them. Earlier releases have stored its beginning as it is.
+// Windows that began with their first hits overlap, and are folded into one that is longer than two
+// of them. Earlier releases have stored its beginning as it is.
 func TestStoredWindowThatBeganLongAgo(t *testing.T) {
 	p, w := openPartition(10), want(sliding(5, time.Hour).with(FirstHitWindow, 0), "k")
 	allowed(t, p, noon, 5, w)
@@ -60,7 +65,8 @@ func TestStoredWindowThatBeganLongAgo(t *testing.T) {
 	}
 }
 
-// An export reads the clock before it locks. A settlement may come between, and drop a ticket at a later instant.
+// An export reads the clock before it locks. A settlement may come between, and drop a ticket at a
+// later instant.
 func TestRecordOfADroppedNoteFitsTheReleaseBefore(t *testing.T) {
 	p, w := openPartition(10), scoped(sliding(5, time.Hour), "k")
 	do(t, p, noon, Job{Reserve, jobNumber(1)}, 1, w)

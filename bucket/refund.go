@@ -2,13 +2,14 @@ package bucket
 
 import "math"
 
-// Refund gives hits back, but never more than were spent. With a receipt it takes out the hits that this
-// receipt is for. Without one it takes out the oldest hits, beginning with those of other histories; of a token
-// bucket it takes only those of the own history. Hits that no longer count are not given back. Giving back the largest
-// number of hits without a receipt resets the limit: nothing counts any more in any history, a lockout ends, and offences are forgotten.
+// Refund gives hits back, but never more than were spent. With a receipt it takes out the hits that
+// this receipt is for. Without one it takes out the oldest hits, beginning with those of other
+// histories; of a token bucket it takes only those of the own history. Hits that no longer count
+// are not given back. Giving back the largest number of hits without a receipt resets the limit:
+// nothing counts any more in any history, a lockout ends, and offences are forgotten.
 //
-// out says how the limits stand afterwards; Allowed is true. A refund of 0 hits changes nothing. Errors are
-// those of Take.
+// out says how the limits stand afterwards; Allowed is true. A refund of 0 hits changes nothing.
+// Errors are those of Take.
 func (p *Partition) Refund(now Instant, wants []Want, hits uint32, r Receipt, out *Outcome) error {
 	return p.refund(now, wants, hits, r, false, out)
 }
@@ -60,7 +61,8 @@ func (p *Partition) refundAll(now Instant, wants []Want, hits uint64, r Receipt)
 		case hits == 0 || sameLineEarlier(wants, i):
 		case w.Limit.Unit == Places:
 			p.freePlaces(now, w, int(hits))
-		case w.Limit.Unit == Values && r != 0 && at < 0: // of another epoch: somebody else may have brought the value, too
+		// of another epoch: somebody else may have brought the value, too
+		case w.Limit.Unit == Values && r != 0 && at < 0:
 		case w.Limit.Unit == Values:
 			p.takeBackValue(now, at, w, 0)
 		default:
@@ -106,7 +108,8 @@ func (p *Partition) refundLocked(now, at Instant, w *Want, hits uint64) {
 			if at >= 0 {
 				hits = t.tokenRefundable(at, w.Limit.Count, hits)
 			}
-			t.writeTokenSum(0, w.Limit.Count, 0, hits) // as of the last spending, which the next refund counts from
+			// as of the last spending, which the next refund counts from
+			t.writeTokenSum(0, w.Limit.Count, 0, hits)
 		}
 		p.noteRefund(l)
 	default:

@@ -6,11 +6,14 @@ import (
 	"time"
 )
 
-// A reset forgets all that was spent: whatever the limit counts, whichever history has it, and also in the copy.
+// A reset forgets all that was spent: whatever the limit counts, whichever history has it, and also
+// in the copy.
 func TestResetForgetsAll(t *testing.T) {
 	for _, text := range []string{"6/1h", "60/1h", "6/1h fixed_window", "6/1h first_hit_window", "6/1h token_bucket", "6/1h requests", "6/1h token_bucket requests", "6/1h distinct"} {
 		for claims := range uint64(3) {
-			p, replica, w := openPartition(100), openPartition(100), scoped(mustParse(t, text), "k")
+			p := openPartition(100)
+			replica := openPartition(100)
+			w := scoped(mustParse(t, text), "k")
 			replica.SetState(Shut, 0)
 			for i := range uint32(6) {
 				allowed(t, p, noon, 1, withValue(w, i+1))
@@ -28,14 +31,16 @@ func TestResetForgetsAll(t *testing.T) {
 			if out := take(t, replica, noon+second, 0, w); out.Current != 1 {
 				t.Errorf("%s, %d claims: the copy counts %d, want the one hit since the reset", text, claims, out.Current)
 			}
-			if p.table.Expire(noon+3*hour, 1); p.Len() != 0 {
+			p.table.Expire(noon+3*hour, 1)
+			if p.Len() != 0 {
 				t.Errorf("%s, %d claims: %d lines do not expire", text, claims, p.Len())
 			}
 		}
 	}
 }
 
-// A request may cost the largest number of hits. If another rule denies it, they come back with a receipt, and that is no reset.
+// A request may cost the largest number of hits. If another rule denies it, they come back with a
+// receipt, and that is no reset.
 func TestLargestGiveBackWithAReceiptIsNoReset(t *testing.T) {
 	p, w := openPartition(100), scoped(mustParse(t, "5/1h distinct"), "k")
 	for i := range uint32(4) {
@@ -94,7 +99,8 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 	}
 }
 
-// After a claim a token bucket has a line in two histories. A refund is no spending, so the next refund gives back as much.
+// After a claim a token bucket has a line in two histories. A refund is no spending, so the next
+// refund gives back as much.
 func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
 	p, w := openPartition(10), want(sliding(60, time.Minute).with(TokenBucket, 1000), "k")
 	allowed(t, p, noon, 100, w)

@@ -2,14 +2,14 @@ package bucket
 
 import "time"
 
-// report fills in how the wants stand, and which of them decided; see Outcome.By. n is how many hits were asked
-// for.
+// report fills in how the wants stand, and which of them decided; see Outcome.By. n is how many
+// hits were asked for.
 func (p *Partition) report(now Instant, wants []Want, ts []tally, n uint64, out *Outcome) {
 	each := len(out.Each) == len(wants)
 	for i := range wants {
 		w, t := &wants[i], &ts[i]
-		// The state of a want that cannot decide is only computed if the caller wants it: finding its Reset
-		// takes as long as a whole check.
+		// The state of a want that cannot decide is only computed if the caller wants it: finding
+		// its Reset takes as long as a whole check.
 		candidate := !w.Shadow && t.fits == out.Allowed
 		if candidate && out.Allowed && out.By >= 0 && t.remaining(w) > out.Remaining {
 			candidate = false
@@ -36,12 +36,15 @@ func (p *Partition) report(now Instant, wants []Want, ts []tally, n uint64, out 
 		case out.By < 0:
 			better = true
 		case out.Allowed:
-			better = s.Remaining < out.Remaining || s.Remaining == out.Remaining && s.Reset > out.Reset
+			better = s.Remaining < out.Remaining || (s.Remaining == out.Remaining && s.Reset > out.Reset)
 		default:
 			better = !out.Never && (never || s.Retry > out.Retry)
 		}
 		if better {
-			out.By, out.Never, out.LockedOut, out.State = i, never && !t.fits, t.locked != 0 && !t.fits, s
+			out.By = i
+			out.Never = never && !t.fits
+			out.LockedOut = t.locked != 0 && !t.fits
+			out.State = s
 		}
 	}
 }
@@ -77,8 +80,9 @@ func (p *Partition) state(now Instant, w *Want, t *tally, n uint64, s *State) {
 	}
 }
 
-// within returns the time d as callers are told it: at least 1 µs, and not longer than the window. It would be
-// longer only if the clock jumped back, if hits are lent, or if a fixed window was made longer (fixed.go).
+// within returns the time d as callers are told it: at least 1 µs, and not longer than the window.
+// It would be longer only if the clock jumped back, if hits are lent, or if a fixed window was made
+// longer (fixed.go).
 func within(d, window Instant) time.Duration {
 	return time.Duration(min(max(d, 1), window)) * time.Microsecond
 }

@@ -6,11 +6,14 @@ import (
 	"testing"
 )
 
-// A partition's changes go to two copies. Copy a gets new memory in each round. Copy b always gets the same memory again, for the
-// exported changes, the lines that are read, and what is prepared from them. Both copies must stay the same.
+// A partition's changes go to two copies. Copy a gets new memory in each round. Copy b always gets
+// the same memory again, for the exported changes, the lines that are read, and what is prepared
+// from them. Both copies must stay the same.
 func TestReusedMemory(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	from, a, b := NewTable(Config{Partitions: 1}).Partition(0), NewTable(Config{Partitions: 1}).Partition(0), NewTable(Config{Partitions: 1}).Partition(0)
+	from := NewTable(Config{Partitions: 1}).Partition(0)
+	a := NewTable(Config{Partitions: 1}).Partition(0)
+	b := NewTable(Config{Partitions: 1}).Partition(0)
 	from.SetHistory(HistoryName{Epoch: 1, StartID: 1})
 	from.SetState(Open, 1)
 	limits := []Limit{{Count: 5, Window: 60_000}, {Count: 500, Window: 60_000}, {Count: 9, Window: 60_000, Algorithm: FixedWindow},
@@ -46,7 +49,8 @@ func TestReusedMemory(t *testing.T) {
 		if !bytes.Equal(AppendLines(nil, &read), packet) || !bytes.Equal(AppendLines(nil, fresh), packet) {
 			t.Fatalf("round %d: read other lines than were written", round)
 		}
-		if ready, err = a.Prepare(now, fresh); err != nil {
+		ready, err = a.Prepare(now, fresh)
+		if err != nil {
 			t.Fatal(err)
 		}
 		a.Apply(ready)
@@ -64,7 +68,8 @@ func TestReusedMemory(t *testing.T) {
 	}
 }
 
-// A Prepared that was not applied yet still reserves room in its partition. To use its memory again is a mistake of the caller.
+// A Prepared that was not applied yet still reserves room in its partition. To use its memory again
+// is a mistake of the caller.
 func TestWaitingPreparedCannotBeReused(t *testing.T) {
 	p := NewTable(Config{Partitions: 1}).Partition(0)
 	ready, err := p.Prepare(0, &Lines{})

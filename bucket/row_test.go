@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// The collector is told that lines lie outside its heap. So must those that arrive from another node or from a snapshot,
-// or the collector would run all the time.
+// The collector is told that lines lie outside its heap. So must those that arrive from another
+// node or from a snapshot, or the collector would run all the time.
 func TestLinesArriveOutsideTheHeap(t *testing.T) {
 	from := openPartition(1000)
 	from.SetHistory(HistoryName{1, 1})

@@ -46,7 +46,8 @@ func rss(t testing.TB) (now, most int64) {
 	return now, most
 }
 
-// cpu returns the processor time of this thread. On a busy machine the wall clock mostly shows what others do.
+// cpu returns the processor time of this thread. On a busy machine the wall clock mostly shows what
+// others do.
 func cpu() time.Duration {
 	var ts syscall.Timespec
 	const threadCPU = 3
@@ -65,7 +66,8 @@ func (l *longest) add(d time.Duration) {
 	if d > time.Millisecond {
 		l.over++
 	}
-	if l.top = append(l.top, d); len(l.top) > 1<<12 {
+	l.top = append(l.top, d)
+	if len(l.top) > 1<<12 {
 		l.sort()
 		l.top = l.top[:16]
 	}
@@ -82,10 +84,10 @@ func (l *longest) String() string {
 	return fmt.Sprintf("%s; %d of %d over 1 ms", s, l.over, l.all)
 }
 
-// TestRSS fills a table, lets half of it expire, and fills it again beyond its maximum. It prints the memory,
-// and the longest times for which a partition was locked. It checks only the number of lines and their
-// memory. The times depend on the machine, and include reading the clock, page faults and the garbage
-// collector.
+// TestRSS fills a table, lets half of it expire, and fills it again beyond its maximum. It prints
+// the memory, and the longest times for which a partition was locked. It checks only the number of
+// lines and their memory. The times depend on the machine, and include reading the clock, page
+// faults and the garbage collector.
 func TestRSS(t *testing.T) {
 	n := *rssKeys
 	collect := func() {}

@@ -10,7 +10,8 @@ var (
 	modelFirst = flag.Int("bucket.first", 0, "the first seed of these tests")
 )
 
-// seeds returns the seeds of a test against a model: so many, and those that once failed, unless -bucket.seeds says otherwise.
+// seeds returns the seeds of a test against a model: so many, and those that once failed, unless
+// -bucket.seeds says otherwise.
 func seeds(usual int, failed ...int) iter.Seq[int] {
 	n := *modelSeeds
 	if n == 0 {

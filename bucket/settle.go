@@ -1,16 +1,16 @@
 package bucket
 
-// A job that reserves hits does not know its cost yet. For each limit it leaves a ticket: how many hits are reserved,
-// and when. Settling compares the ticket with the true cost:
+// A job that reserves hits does not know its cost yet. For each limit it leaves a ticket: how many
+// hits are reserved, and when. Settling compares the ticket with the true cost:
 //
 //	cost below the reserved hits   the rest goes back, out of the moment at which it was reserved
 //	cost above                     the difference is spent now, whatever the limit says
 //
-// The moment matters. If the oldest hits left instead, newer ones would go on counting: a caller of 100000/1m that
-// reserves 4000 and uses 800 would get 39 calls a minute and not 102.
+// The moment matters. If the oldest hits left instead, newer ones would go on counting: a caller of
+// 100000/1m that reserves 4000 and uses 800 would get 39 calls a minute and not 102.
 //
-// The first settlement wins. It leaves a mark, also for an unknown job: a reservation that comes late, after its
-// settlement, then spends nothing.
+// The first settlement wins. It leaves a mark, also for an unknown job: a reservation that comes
+// late, after its settlement, then spends nothing.
 
 // settle settles a job under all wants, and ends its places.
 func (p *Partition) settle(now Instant, wants []Want, job JobID, cost int64, out *Outcome) {
@@ -79,11 +79,11 @@ func (p *Partition) countedAt(now Instant, job JobID) Instant {
 	return at
 }
 
-// settleTicket gives back what a job has reserved under one limit and not used. It returns what it has used beyond, and
-// whether there was a ticket.
+// settleTicket gives back what a job has reserved under one limit and not used. It returns what it
+// has used beyond, and whether there was a ticket.
 //
-// After a split there may be a ticket in several histories, each with hits of its own. They are reserved for the same
-// job, so its cost is taken from one after the other.
+// After a split there may be a ticket in several histories, each with hits of its own. They are
+// reserved for the same job, so its cost is taken from one after the other.
 func (p *Partition) settleTicket(now Instant, w *Want, job JobID, cost int64) (more uint64, found bool) {
 	left := uint64(max(cost, 0))
 	p.eachNote(now, ticketID(job, w.ID), func(h *history, l *line) {
@@ -104,8 +104,8 @@ func (p *Partition) settleTicket(now Instant, w *Want, job JobID, cost int64) (m
 	return left, true
 }
 
-// Reserved returns how many hits of a limit are reserved by jobs that are not settled yet. It looks at all lines of the
-// partition, so it is too slow for checks.
+// Reserved returns how many hits of a limit are reserved by jobs that are not settled yet. It looks
+// at all lines of the partition, so it is too slow for checks.
 func (p *Partition) Reserved(now Instant, w *Want) (hits uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -152,7 +152,8 @@ func (p *Partition) reservedAtLeast(now Instant, w *Want, t *tally, op Op, amoun
 	if reserved >= amount {
 		return true
 	}
-	// The list lacks what was reserved before a handoff. The slow search is rare: it mostly ends in a lockout.
+	// The list lacks what was reserved before a handoff. The slow search is rare: it mostly ends in
+	// a lockout.
 	reserved = 0
 	p.eachTicket(now, w, func(l *line) {
 		at, travelled := p.notedAt(l)
@@ -164,7 +165,8 @@ func (p *Partition) reservedAtLeast(now Instant, w *Want, t *tally, op Op, amoun
 	return reserved >= amount
 }
 
-// giveBack takes hits that were spent at an instant out of the history that they were spent in. at and travelled come from notedAt.
+// giveBack takes hits that were spent at an instant out of the history that they were spent in. at
+// and travelled come from notedAt.
 func (p *Partition) giveBack(now, at Instant, travelled bool, w *Want, hits uint64, h *history) {
 	l := h.find(w.ID, w.Limit.Algorithm.family())
 	if l == nil || hits == 0 {
@@ -173,7 +175,8 @@ func (p *Partition) giveBack(now, at Instant, travelled bool, w *Want, hits uint
 	if w.Limit.Algorithm == TokenBucket && len(p.others) > 0 {
 		var buf [maxHistories]*line
 		if len(p.linesOf(w.ID, tokenFamily, buf[:0])) > 1 {
-			// The lines refill one after the other, as one bucket. Only the own one can be written for all.
+			// The lines refill one after the other, as one bucket. Only the own one can be written
+			// for all.
 			p.refundLocked(now, at, w, hits)
 			return
 		}
@@ -184,15 +187,18 @@ func (p *Partition) giveBack(now, at Instant, travelled bool, w *Want, hits uint
 	p.refundLine(now, at, w, hits, h, l)
 }
 
-// asFirstHits is for hits whose instant is only known to lie within two travelTime from `at`. If the line began within that time, they seem to be from
-// before it, and nothing would come back. It returns the line's beginning instead, and the hits that surely count since then.
+// asFirstHits is for hits whose instant is only known to lie within two travelTime from `at`. If
+// the line began within that time, they seem to be from before it, and nothing would come back. It
+// returns the line's beginning instead, and the hits that surely count since then.
 //
-// A window that begins with its first hit gives nothing back: the hits may be the last ones of the window before.
+// A window that begins with its first hit gives nothing back: the hits may be the last ones of the
+// window before.
 func (l *line) asFirstHits(at Instant, w *Want, hits uint64) (Instant, uint64) {
 	mayBeFirst := func(began Instant) bool { return at < began && began <= at+2*travelTime }
 	switch w.Limit.Algorithm {
 	case FixedWindow:
-		start, end := w.around(l.fixedEnd() - l.span()/2) // only for the length: the line's end may be of another clock
+		// only for the length: the line's end may be of another clock
+		start, end := w.around(l.fixedEnd() - l.span()/2)
 		if mayBeFirst(l.fixedStart()) && at >= l.fixedEnd()-(end-start) {
 			return l.fixedStart(), hits
 		}
@@ -205,8 +211,8 @@ func (l *line) asFirstHits(at Instant, w *Want, hits uint64) (Instant, uint64) {
 	return at, hits
 }
 
-// charge spends the amounts of the tallies, whatever the limits say. If there is no room for a line, its amount is not
-// spent.
+// charge spends the amounts of the tallies, whatever the limits say. If there is no room for a
+// line, its amount is not spent.
 func (p *Partition) charge(now Instant, wants []Want, ts []tally) {
 	for i := range wants {
 		p.findLines(&wants[i], &ts[i])

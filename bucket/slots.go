@@ -1,21 +1,22 @@
 package bucket
 
-// A sliding window of COUNT above 10 counts its hits in slots of time: 40 slots of one byte, 20 of two or 10 of
-// four, whichever has room for COUNT.
+// A sliding window of COUNT above 10 counts its hits in slots of time: 40 slots of one byte, 20 of
+// two or 10 of four, whichever has room for COUNT.
 //
-// The n slots form a ring. Each is window/(n−1) long, rounded up, and a hit counts until n slots after its own
-// slot began. That is at least the window, so never too many hits pass, and at most one slot more. (Slots of
-// window/n would be too short: a hit at the end of a slot would leave after n−1 slots, and up to twice COUNT
-// could pass.) No hit counts after the line has expired, so Retry never exceeds the window.
+// The n slots form a ring. Each is window/(n−1) long, rounded up, and a hit counts until n slots
+// after its own slot began. That is at least the window, so never too many hits pass, and at most
+// one slot more. (Slots of window/n would be too short: a hit at the end of a slot would leave
+// after n−1 slots, and up to twice COUNT could pass.) No hit counts after the line has expired, so
+// Retry never exceeds the window.
 //
-// aux/128 is the phase of the grid: by how much of a slot the slots are shifted. It is 0 in a new line. A line
-// that came from another node keeps the phase that its slots had there, rounded up. So k moves make it stricter
-// by k/128 of a slot, not by k slots.
+// aux/128 is the phase of the grid: by how much of a slot the slots are shifted. It is 0 in a new
+// line. A line that came from another node keeps the phase that its slots had there, rounded up. So
+// k moves make it stricter by k/128 of a slot, not by k slots.
 
 func (l *line) grid() grid { return gridOf(l.kind(), uint64(l.span()), l.aux()) }
 
-// A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A check makes
-// it once, and uses it to count, to spend and to tell a wait.
+// A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A
+// check makes it once, and uses it to count, to spend and to tell a wait.
 type slotView struct {
 	grid    grid
 	marks   [5]uint64
@@ -147,12 +148,13 @@ func (l *line) hits(now Instant, buf *[40]hitsAt) []hitsAt {
 	return h
 }
 
-// convert changes a sliding line to kind k, or to a coarser one if its counts need that. aux is the new grid's
-// phase.
+// convert changes a sliding line to kind k, or to a coarser one if its counts need that. aux is the
+// new grid's phase.
 //
-// A line is converted when COUNT was raised while it was live, and when copies are added up. Kinds only become
-// coarser until the line expires. Every hit goes to the slot of the latest time at which it may have been
-// spent. So no hit leaves early, and none stays longer than one slot of the new kind.
+// A line is converted when COUNT was raised while it was live, and when copies are added up. Kinds
+// only become coarser until the line expires. Every hit goes to the slot of the latest time at
+// which it may have been spent. So no hit leaves early, and none stays longer than one slot of the
+// new kind.
 func (l *line) convert(k kind, aux uint64) {
 	var buf [40]hitsAt
 	last := l.expiry() - l.span()

@@ -1,9 +1,11 @@
 package bucket
 
-// A sliding window has a ring of slots (slots.go). Where the ring begins depends on the node's clock. So when a line goes from a holder's table into
-// that of a replica as it is, its ring must be turned.
+// A sliding window has a ring of slots (slots.go). Where the ring begins depends on the node's
+// clock. So when a line goes from a holder's table into that of a replica as it is, its ring must
+// be turned.
 
-// A slotTurn says how the slots of a line turn from the holder's clock to this node's. It is the same for most lines of one message.
+// A slotTurn says how the slots of a line turn from the holder's clock to this node's. It is the
+// same for most lines of one message.
 type slotTurn struct {
 	// These say which lines it is for.
 	window Window
@@ -17,8 +19,8 @@ type slotTurn struct {
 	late  uint64 // by how many µs each slot begins later because of that
 }
 
-// turnSlots makes a line of the holder's table one of this node's. It returns false if the last hit would fall into the slot before its own. That is
-// rare. Record.line can read such a line.
+// turnSlots makes a line of the holder's table one of this node's. It returns false if the last hit
+// would fall into the slot before its own. That is rare. Record.line can read such a line.
 func (l *line) turnSlots(t *slotTurn, ahead Instant) bool {
 	if layout := l.clock & (auxMask<<auxShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
 		*t = newSlotTurn(l, ahead)

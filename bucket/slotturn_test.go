@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// However the clocks differ, turned slots count what the holder's count, and let go of it a part of a slot later at most.
+// However the clocks differ, turned slots count what the holder's count, and let go of it a part of
+// a slot later at most.
 func TestTurnedSlotsCountAsTheHolders(t *testing.T) {
 	r := rand.New(rand.NewPCG(8, 1))
 	turned := 0

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// If a partition has several histories, checks are decided on their sum: what each of them spent counts, and
-// only the own one is written.
+// If a partition has several histories, checks are decided on their sum: what each of them spent
+// counts, and only the own one is written.
 //
-// The hits of windows simply add up. Tokens do not: if every history's bucket refilled for itself, two would
-// refill twice as fast. So the lines count as one bucket, which refills them one after the other, in the order
-// in which they were last written.
+// The hits of windows simply add up. Tokens do not: if every history's bucket refilled for itself,
+// two would refill twice as fast. So the lines count as one bucket, which refills them one after
+// the other, in the order in which they were last written.
 
 // usedInAll returns how many hits count at now, of all histories.
 func (t *tally) usedInAll(w *Want, now Instant) uint64 {
@@ -29,8 +29,8 @@ func (t *tally) usedInAll(w *Want, now Instant) uint64 {
 	return n
 }
 
-// waitInAll returns the instant at which `need` of the used hits no longer count. It searches for it by halves,
-// which is fast enough for a rare case.
+// waitInAll returns the instant at which `need` of the used hits no longer count. It searches for
+// it by halves, which is fast enough for a rare case.
 func (t *tally) waitInAll(w *Want, now Instant, need uint64) Instant {
 	ls := t.all[:t.histories]
 	var last Instant // by then all lines have expired
@@ -52,8 +52,8 @@ func (t *tally) waitInAll(w *Want, now Instant, need uint64) Instant {
 	return hi
 }
 
-// spendWithOthers spends the tally's amount on the own line. It makes up for a clock that is behind what the
-// other histories have seen.
+// spendWithOthers spends the tally's amount on the own line. It makes up for a clock that is behind
+// what the other histories have seen.
 func (t *tally) spendWithOthers(w *Want, now Instant) {
 	switch w.Limit.Algorithm {
 	case TokenBucket:
@@ -105,7 +105,8 @@ func unrefilled(ls []*line, now Instant, count uint32) (whole, frac uint64) {
 	}
 	for _, l := range ls {
 		refill(min(l.writtenAt(), now))
-		if whole, frac = addSat(whole, l.marks[tokenWhole]), frac+l.marks[tokenPart]; frac >= span {
+		whole, frac = addSat(whole, l.marks[tokenWhole]), frac+l.marks[tokenPart]
+		if frac >= span {
 			whole, frac = addSat(whole, 1), frac-span
 		}
 	}
@@ -113,8 +114,8 @@ func unrefilled(ls []*line, now Instant, count uint32) (whole, frac uint64) {
 	return whole, frac
 }
 
-// fullAgainAt returns when all lines of a token bucket will be refilled, each at the COUNT that it was written
-// under.
+// fullAgainAt returns when all lines of a token bucket will be refilled, each at the COUNT that it
+// was written under.
 func fullAgainAt(ls []*line) Instant {
 	sortByWrite(ls)
 	var end Instant
@@ -125,9 +126,10 @@ func fullAgainAt(ls []*line) Instant {
 	return min(end, maxExpiry)
 }
 
-// writeTokenSum writes the own line so that `spend` tokens more or `give` tokens fewer are missing in all, but
-// never fewer than none. The own line is then the last one written, so the bucket refills the others first.
-// That is why what is missing of them is subtracted as if they were alone.
+// writeTokenSum writes the own line so that `spend` tokens more or `give` tokens fewer are missing
+// in all, but never fewer than none. The own line is then the last one written, so the bucket
+// refills the others first. That is why what is missing of them is subtracted as if they were
+// alone.
 func (t *tally) writeTokenSum(now Instant, count uint32, spend, give uint64) {
 	ls := t.all[:t.histories]
 	for _, l := range ls {
@@ -155,7 +157,8 @@ func (t *tally) writeTokenSum(now Instant, count uint32, spend, give uint64) {
 	t.own.tokenWrite(now, whole, frac, count)
 }
 
-// tokenRefundable returns how many of the hits that were spent at `at` the bucket has not refilled since.
+// tokenRefundable returns how many of the hits that were spent at `at` the bucket has not refilled
+// since.
 func (t *tally) tokenRefundable(at Instant, count uint32, hits uint64) uint64 {
 	last := at
 	for _, l := range t.all[:t.histories] {

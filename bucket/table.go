@@ -8,15 +8,17 @@ type Table struct {
 	partitions []Partition  // fixed length; see Config.Partitions
 	maxLines   atomic.Int64 // bound on lines; only SetMaxLines changes it
 
-	// lines counts the lines that exist and those that are reserved for lines to come. It exceeds maxLines for a moment in reserve, and after SetMaxLines
-	// lowered that, until Trim is done. bytes is the memory of all lines, and of the room between them.
+	// lines counts the lines that exist and those that are reserved for lines to come. It exceeds
+	// maxLines for a moment in reserve, and after SetMaxLines lowered that, until Trim is done.
+	// bytes is the memory of all lines, and of the room between them.
 	lines, bytes atomic.Int64
 	// These only rise; see Stats.
 	expired, evicted, full atomic.Uint64
 	folded, forgotten      atomic.Uint64
 	leftOut                atomic.Uint64
 
-	expireCursor atomic.Uint64 // counts the partitions that Expire has visited, so the next call goes on from there
+	// counts the partitions that Expire has visited, so the next call goes on from there
+	expireCursor atomic.Uint64
 	trimCursor   atomic.Uint64 // the same for Trim
 	evict        evictState    // what is known of lines that could be evicted
 }
@@ -50,7 +52,8 @@ func NewTable(c Config) *Table {
 // Partition returns partition i, from 0.
 func (t *Table) Partition(i int) *Partition { return &t.partitions[i] }
 
-// Stats are a table's counters, for metrics. Lines, Max and Bytes are of this moment, the others only rise.
+// Stats are a table's counters, for metrics. Lines, Max and Bytes are of this moment, the others
+// only rise.
 type Stats struct {
 	Lines   int64  // lines, reserved ones included
 	Max     int64  // the most there may be; see SetMaxLines
@@ -59,7 +62,8 @@ type Stats struct {
 	Evicted uint64 // lines dropped before they expired, to make room
 	Full    uint64 // checks that found no room
 	LeftOut uint64 // lines that arrived from other nodes and found no room; see PrepareWhatFits
-	// Forgotten counts marks and tickets of jobs that were dropped early, because a partition had too many (forget.go).
+	// Forgotten counts marks and tickets of jobs that were dropped early, because a partition had
+	// too many (forget.go).
 	Forgotten uint64
 	Folded    uint64 // how often two histories became one because a partition had too many
 }

@@ -1,9 +1,11 @@
 package bucket
 
-// Take decides one check. If all wants allow it, it spends hits on every one of them, else on none. With 0 hits
-// it is a peek: it says whether one hit would be allowed and how the limits stand, and changes nothing.
+// Take decides one check. If all wants allow it, it spends hits on every one of them, else on none.
+// With 0 hits it is a peek: it says whether one hit would be allowed and how the limits stand, and
+// changes nothing.
 //
-// There are 1 to MaxWants wants, all with the same ID.Key. Errors are ErrNotHeld, ErrFrozen and ErrBadWants.
+// There are 1 to MaxWants wants, all with the same ID.Key. Errors are ErrNotHeld, ErrFrozen and
+// ErrBadWants.
 func (p *Partition) Take(now Instant, wants []Want, hits uint32, out *Outcome) error {
 	if err := p.lockToDecide(wants); err != nil {
 		return err
@@ -22,7 +24,8 @@ func (p *Partition) takeLocked(now Instant, wants []Want, hits uint32, out *Outc
 	p.decide(now, wants, Job{}, uint64(hits), out, p.tallies(len(wants)))
 }
 
-// decide counts what is used under every want, spends on all of them or none, and reports how they stand.
+// decide counts what is used under every want, spends on all of them or none, and reports how they
+// stand.
 func (p *Partition) decide(now Instant, wants []Want, job Job, hits uint64, out *Outcome, ts []tally) {
 	out.begin()
 	n := max(hits, 1)
@@ -33,7 +36,8 @@ func (p *Partition) decide(now Instant, wants []Want, job Job, hits uint64, out 
 	for i := range wants {
 		w, t := &wants[i], &ts[i]
 		p.tally(now, w, job.ID, t)
-		if t.fits = t.locked == 0 && t.used+w.amount(n) <= uint64(w.Limit.Most()) || job.Op == Charge; t.fits {
+		t.fits = (t.locked == 0 && t.used+w.amount(n) <= uint64(w.Limit.Most())) || job.Op == Charge
+		if t.fits {
 			t.amount = n
 			if w.Limit.Unit != Hits || job.Op == Reserve {
 				t.amount = w.spends(hits)
@@ -77,10 +81,15 @@ func (p *Partition) decide(now Instant, wants []Want, job Job, hits uint64, out 
 	p.writeNotes(now, wants, ts, job, hits, notes)
 }
 
-// begin overwrites all but Each. It does so field by field: one assignment of the whole Outcome took a tenth of
-// a check.
+// begin overwrites all but Each. It does so field by field: one assignment of the whole Outcome
+// took a tenth of a check.
 func (o *Outcome) begin() {
-	o.Allowed, o.Never, o.Full, o.Repeat, o.Settled, o.LockedOut = true, false, false, false, false, false
+	o.Allowed = true
+	o.Never = false
+	o.Full = false
+	o.Repeat = false
+	o.Settled = false
+	o.LockedOut = false
 	o.By = -1
 	o.State = State{}
 	o.Receipt, o.Shadowed = 0, 0
@@ -93,9 +102,9 @@ func (p *Partition) answerFull(out *Outcome, times uint32) {
 	p.table.full.Add(uint64(times))
 }
 
-// insertMissing makes the lines that the wants need and do not have: all of them, or none if the table is full.
-// A shadow want never denies, so if there is only room for the others, the shadow goes without a line. It also
-// reserves room for notes of a job.
+// insertMissing makes the lines that the wants need and do not have: all of them, or none if the
+// table is full. A shadow want never denies, so if there is only room for the others, the shadow
+// goes without a line. It also reserves room for notes of a job.
 func (p *Partition) insertMissing(now Instant, wants []Want, ts []tally, notes int) bool {
 	missing, needed := 0, 0
 	for i := range wants {
@@ -114,7 +123,7 @@ func (p *Partition) insertMissing(now Instant, wants []Want, ts []tally, notes i
 	}
 	room := missing
 	if !p.reserveEvicting(now, wants, missing+notes) {
-		if needed == missing || needed+notes > 0 && !p.reserveEvicting(now, wants, needed+notes) {
+		if needed == missing || (needed+notes > 0 && !p.reserveEvicting(now, wants, needed+notes)) {
 			return false
 		}
 		room = needed
@@ -139,7 +148,8 @@ func (p *Partition) insertMissing(now Instant, wants []Want, ts []tally, notes i
 	return true
 }
 
-// spend spends the amount of every tally. lentUntil is above 0 if another member hands the hits out until then.
+// spend spends the amount of every tally. lentUntil is above 0 if another member hands the hits out
+// until then.
 func (p *Partition) spend(now, lentUntil Instant, wants []Want, ts []tally) {
 	for i := range wants {
 		w, t := &wants[i], &ts[i]
@@ -147,7 +157,8 @@ func (p *Partition) spend(now, lentUntil Instant, wants []Want, ts []tally) {
 			continue
 		}
 		if spentEarlier(ts, i) {
-			if t.used += t.amount; t.used >= uint64(w.Limit.Most()) {
+			t.used += t.amount
+			if t.used >= uint64(w.Limit.Most()) {
 				p.markDenying(t.own)
 			}
 			t.slots.valid = false
@@ -177,7 +188,8 @@ func (p *Partition) spendTally(now Instant, w *Want, t *tally) {
 
 // noteSpent notes that the amount of a tally was spent on its line.
 func (p *Partition) noteSpent(w *Want, t *tally) {
-	if t.used += t.amount; t.used >= uint64(w.Limit.Most()) {
+	t.used += t.amount
+	if t.used >= uint64(w.Limit.Most()) {
 		t.own.setDenying()
 	} else {
 		t.own.clearDenying()
@@ -186,8 +198,9 @@ func (p *Partition) noteSpent(w *Want, t *tally) {
 	p.change(t.own)
 }
 
-// spentEarlier reports whether want i has the line of an earlier want, which was spent on already. Callers
-// should merge such wants. If they did not, the hits are counted once, and the strictest limit holds.
+// spentEarlier reports whether want i has the line of an earlier want, which was spent on already.
+// Callers should merge such wants. If they did not, the hits are counted once, and the strictest
+// limit holds.
 func spentEarlier(ts []tally, i int) bool {
 	for j := range i {
 		if ts[j].own == ts[i].own && ts[j].amount > 0 {
@@ -197,8 +210,8 @@ func spentEarlier(ts []tally, i int) bool {
 	return false
 }
 
-// noteDenial marks the lines that deny, so that they are not evicted, and counts the denied attempts of wants
-// that ask for it.
+// noteDenial marks the lines that deny, so that they are not evicted, and counts the denied
+// attempts of wants that ask for it.
 func (p *Partition) noteDenial(now Instant, wants []Want, ts []tally, n uint64) {
 	for i := range wants {
 		if w, t := &wants[i], &ts[i]; !t.fits && !w.Shadow {
@@ -232,8 +245,8 @@ func (p *Partition) keepLines(w *Want, t *tally) {
 	}
 }
 
-// countAttempt counts denied hits on the line beside the want's own. It evicts nothing for that: an attempt
-// that is not counted does no harm.
+// countAttempt counts denied hits on the line beside the want's own. It evicts nothing for that: an
+// attempt that is not counted does no harm.
 func (p *Partition) countAttempt(now Instant, w *Want, n uint64) {
 	l := p.own.find(w.ID.Attempts(), attemptsFamily)
 	if l == nil {

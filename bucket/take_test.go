@@ -266,8 +266,8 @@ func TestBadWants(t *testing.T) {
 	}
 }
 
-// Callers should merge wants of one line. If they do not, the strictest limit holds, and the hits are counted
-// once.
+// Callers should merge wants of one line. If they do not, the strictest limit holds, and the hits
+// are counted once.
 func TestTwoWantsOfOneLine(t *testing.T) {
 	p := openPartition(10)
 	ten, twenty := want(sliding(10, time.Minute), "k"), want(sliding(20, time.Minute), "k")
@@ -313,8 +313,9 @@ func TestMonthAndWeek(t *testing.T) {
 	}
 }
 
-// Two clocks that differ shift a fixed window, but never grant an extra one. A window that came from a clock 40
-// s behind ends 40 s into ours. The next one then runs until the end of the one after.
+// Two clocks that differ shift a fixed window, but never grant an extra one. A window that came
+// from a clock 40 s behind ends 40 s into ours. The next one then runs until the end of the one
+// after.
 func TestSkewedFixedWindow(t *testing.T) {
 	w := want(sliding(10, time.Minute).with(FixedWindow, 0), "k")
 	p := openPartition(10)
@@ -418,8 +419,8 @@ func TestAttemptsWithOtherWants(t *testing.T) {
 	}
 }
 
-// A first-hit window begins with a hit, not by the clock. It ends for all its hits at once, also on the node that the partition moves
-// to, and if the node that had it is gone.
+// A first-hit window begins with a hit, not by the clock. It ends for all its hits at once, also on
+// the node that the partition moves to, and if the node that had it is gone.
 func TestFirstHitWindow(t *testing.T) {
 	w := want(Limit{Count: 2, Window: 60_000, Algorithm: FirstHitWindow}, "k")
 	const began = noon + 59*second
@@ -447,8 +448,9 @@ func TestFirstHitWindow(t *testing.T) {
 	}
 }
 
-// A batch is decided at the instant at which it began. Its hit can be refunded even if another check has begun
-// the line at a later instant. A hit of the window before cannot be refunded from this one.
+// A batch is decided at the instant at which it began. Its hit can be refunded even if another
+// check has begun the line at a later instant. A hit of the window before cannot be refunded from
+// this one.
 func TestRefundOfAHitBeforeTheFirst(t *testing.T) {
 	w := want(Limit{Count: 2, Window: 60_000, Algorithm: FixedWindow}, "k")
 	p := openPartition(100)

@@ -2,9 +2,9 @@ package bucket
 
 import "slices"
 
-// TakeUpTo decides `times` equal checks of `hits` each, as so many calls of Take in a row would, and returns
-// how many were allowed. granted gets the answer of the last one that was allowed, denied that of the first one
-// that was denied. If there is none, it is left as it was.
+// TakeUpTo decides `times` equal checks of `hits` each, as so many calls of Take in a row would,
+// and returns how many were allowed. granted gets the answer of the last one that was allowed,
+// denied that of the first one that was denied. If there is none, it is left as it was.
 //
 // Only nodes of the release before this one send equal checks together.
 func (p *Partition) TakeUpTo(now Instant, wants []Want, hits, times uint32, granted, denied *Outcome) (allowed uint32, err error) {

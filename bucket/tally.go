@@ -2,8 +2,9 @@ package bucket
 
 import "time"
 
-// A tally is what a check finds out about one of its wants, a limit on its key, and what it then spends. After a split or a crash a partition has several histories
-// (doc.go), and the want may have a line in each.
+// A tally is what a check finds out about one of its wants, a limit on its key, and what it then
+// spends. After a split or a crash a partition has several histories (doc.go), and the want may
+// have a line in each.
 type tally struct {
 	own       *line               // the line to spend on; nil: there is none yet
 	all       [maxHistories]*line // the lines of all histories, if another one than the own has a line
@@ -13,10 +14,12 @@ type tally struct {
 	amount    uint64              // what to spend
 	ends      Instant             // when the first of the jobs or values that count will end
 	locked    Instant             // until when the caller is locked out (offence.go); 0: it is not
-	slots     slotView            // how the hits in own lie in time; valid only if own has slots and is the only line
+	// how the hits in own lie in time; valid only if own has slots and is the only line
+	slots slotView
 }
 
-// tallies returns n tallies for one check. They still have what an earlier check found out, until tally is called.
+// tallies returns n tallies for one check. They still have what an earlier check found out, until
+// tally is called.
 func (p *Partition) tallies(n int) []tally {
 	if len(p.tallyBuf) < n {
 		p.tallyBuf = make([]tally, n)
@@ -24,7 +27,8 @@ func (p *Partition) tallies(n int) []tally {
 	return p.tallyBuf[:n]
 }
 
-// tally counts what is used under a want. What the check itself has already counts for nothing: the place of its job, or its value.
+// tally counts what is used under a want. What the check itself has already counts for nothing: the
+// place of its job, or its value.
 func (p *Partition) tally(now Instant, w *Want, job JobID, t *tally) {
 	t.locked = 0
 	if w.Limit.LocksOut() {
@@ -87,7 +91,8 @@ func (t *tally) remaining(w *Want) uint32 {
 	return uint32(subSat(uint64(w.Limit.Most()), t.used))
 }
 
-// timeUntil returns how long it takes until `need` of the used hits no longer count. need is above 0, and at most t.used.
+// timeUntil returns how long it takes until `need` of the used hits no longer count. need is above
+// 0, and at most t.used.
 func (t *tally) timeUntil(w *Want, now Instant, need uint64) time.Duration {
 	var at Instant
 	switch {

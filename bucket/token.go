@@ -4,13 +4,13 @@ import "math/bits"
 
 // A token bucket holds up to burst tokens, and refills COUNT of them per window.
 //
-// The line stores the tokens that were spent and have not come back yet: a whole number and a fraction. The
-// fraction's denominator is the window in µs, because in t µs the bucket refills exactly t × COUNT of those
-// parts. So nothing is ever rounded, whatever COUNT a check brings. The time since the line was last written is
-// refilled at the COUNT of the check that comes next.
+// The line stores the tokens that were spent and have not come back yet: a whole number and a
+// fraction. The fraction's denominator is the window in µs, because in t µs the bucket refills
+// exactly t × COUNT of those parts. So nothing is ever rounded, whatever COUNT a check brings. The
+// time since the line was last written is refilled at the COUNT of the check that comes next.
 //
-// This is the generic cell rate algorithm (GCRA, ATM Forum TM 4.0), with tokens in place of the theoretical
-// arrival time.
+// This is the generic cell rate algorithm (GCRA, ATM Forum TM 4.0), with tokens in place of the
+// theoretical arrival time.
 
 // The marks of a token bucket. aux says until when hits are lent.
 const (
@@ -84,7 +84,8 @@ func (l *line) tokenUsed(now Instant, count uint32) uint64 {
 	return whole
 }
 
-// tokenWait returns the instant at which `need` tokens fewer are missing. A part of a token counts as one.
+// tokenWait returns the instant at which `need` tokens fewer are missing. A part of a token counts
+// as one.
 func (l *line) tokenWait(now Instant, count uint32, need uint64) Instant {
 	now = max(now, l.refillStart(count))
 	whole, frac := l.tokenSpent(now, count)
@@ -105,12 +106,12 @@ func (l *line) tokenSpend(now Instant, limit *Limit, hits uint64) {
 	l.tokenWrite(now, min(whole+hits, maxMissing), frac, limit.Count)
 }
 
-// maxMissing is the most tokens that a line notes as missing. Charges can exceed every limit, and PrepareInto refuses a
-// record of 2^40 tokens, with its whole partition.
+// maxMissing is the most tokens that a line notes as missing. Charges can exceed every limit, and
+// PrepareInto refuses a record of 2^40 tokens, with its whole partition.
 const maxMissing = 1<<40 - 1
 
-// tokenWrite sets the missing tokens as of now, and the expiry that follows. Until when hits are lent stays as
-// it is.
+// tokenWrite sets the missing tokens as of now, and the expiry that follows. Until when hits are
+// lent stays as it is.
 func (l *line) tokenWrite(now Instant, whole, frac uint64, count uint32) {
 	if l.aux() != 0 {
 		l.setLentUntil(l.lentUntil(), now)
@@ -124,10 +125,10 @@ const lentStep = 12
 
 // tokenLend spends hits that another member hands out until end; lend.go explains how they are charged.
 //
-// The line notes the end, because COUNT may be raised meanwhile. Then the time since the line was written would
-// refill faster than was assumed when the hits were lent. The bucket could be full again, and the line forget
-// hits that are still to be handed out. So under a COUNT above the one that the line was written under, nothing
-// refills until the end (refillStart).
+// The line notes the end, because COUNT may be raised meanwhile. Then the time since the line was
+// written would refill faster than was assumed when the hits were lent. The bucket could be full
+// again, and the line forget hits that are still to be handed out. So under a COUNT above the one
+// that the line was written under, nothing refills until the end (refillStart).
 func (l *line) tokenLend(now, end Instant, limit *Limit, hits uint64) {
 	if now >= l.expiry() {
 		l.clear(token)
@@ -138,7 +139,7 @@ func (l *line) tokenLend(now, end Instant, limit *Limit, hits uint64) {
 		l.marks[tokenNotFullSince] = uint64(now)
 	}
 	w, f := refillIn(max(end-now, 0), limit.Count, l.span())
-	if w > whole || w == whole && f > frac {
+	if w > whole || (w == whole && f > frac) {
 		whole, frac = w, f
 	}
 	found := whole - w
@@ -152,14 +153,14 @@ func (l *line) tokenLend(now, end Instant, limit *Limit, hits uint64) {
 	}
 }
 
-// lentUntil returns the end of the last loan. If nothing is lent, it is not after the time at which the line
-// was written.
+// lentUntil returns the end of the last loan. If nothing is lent, it is not after the time at which
+// the line was written.
 func (l *line) lentUntil() Instant {
 	return (l.writtenAt()>>lentStep + Instant(l.aux())) << lentStep
 }
 
-// setLentUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which the line is
-// written.
+// setLentUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which
+// the line is written.
 func (l *line) setLentUntil(until, at Instant) {
 	steps := Instant(0)
 	if until > at {
@@ -168,8 +169,8 @@ func (l *line) setLentUntil(until, at Instant) {
 	l.setAux(uint64(steps))
 }
 
-// refillStart returns the instant from which a check of this COUNT refills tokens. It is on the path of every
-// check, and short enough to be inlined.
+// refillStart returns the instant from which a check of this COUNT refills tokens. It is on the
+// path of every check, and short enough to be inlined.
 func (l *line) refillStart(count uint32) Instant {
 	if l.aux() != 0 {
 		return l.refillStartLent(count)
@@ -185,8 +186,8 @@ func (l *line) refillStartLent(count uint32) Instant {
 	return at
 }
 
-// tokenMissing packs two numbers. The low 22 bits are a number of tokens, the others a time in steps of 1,024
-// µs. See noteMissing.
+// tokenMissing packs two numbers. The low 22 bits are a number of tokens, the others a time in
+// steps of 1,024 µs. See noteMissing.
 const (
 	missingBits = 22
 	missingMask = 1<<missingBits - 1
@@ -195,10 +196,10 @@ const (
 
 // noteMissing notes how many tokens were missing when something is spent.
 //
-// A refund must not give back tokens that the bucket has refilled by itself. It did so if it would have been
-// full without the refunded hits. The line does not remember its whole past, but it knows the least number of
-// tokens that was missing at any spending since some time. If that is at least as large as the refund, the
-// bucket was never full without these hits, and all of them come back.
+// A refund must not give back tokens that the bucket has refilled by itself. It did so if it would
+// have been full without the refunded hits. The line does not remember its whole past, but it knows
+// the least number of tokens that was missing at any spending since some time. If that is at least
+// as large as the refund, the bucket was never full without these hits, and all of them come back.
 //
 // The time begins anew when hardly any tokens are missing.
 func (l *line) noteMissing(at Instant, whole uint64, limit *Limit) {
@@ -217,8 +218,8 @@ func (l *line) resetMissing(at Instant) {
 	l.marks[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
 }
 
-// tokenRefund gives back the tokens that are still missing because of these hits. Hits that were lent count as
-// spent when the loan ended; their receipt names that moment.
+// tokenRefund gives back the tokens that are still missing because of these hits. Hits that were
+// lent count as spent when the loan ended; their receipt names that moment.
 func (l *line) tokenRefund(now, at Instant, count uint32, hits uint64) bool {
 	if at >= 0 && at < l.notFullSince() {
 		return true // the bucket was full since, so they came back by themselves
@@ -227,10 +228,11 @@ func (l *line) tokenRefund(now, at Instant, count uint32, hits uint64) bool {
 	now = max(now, asOf)
 	whole, frac := l.tokenSpent(now, count)
 	back, part := l.tokenRefundable(now, at, count, hits)
-	if back > whole || back == whole && part >= frac {
+	if back > whole || (back == whole && part >= frac) {
 		return false
 	}
-	// The line stays written as of the same instant, because that must remain the time of the last spending.
+	// The line stays written as of the same instant, because that must remain the time of the last
+	// spending.
 	whole, frac = l.marks[tokenWhole]-back, l.marks[tokenPart]
 	if part > frac {
 		whole, frac = whole-1, frac+uint64(l.span())
@@ -239,12 +241,12 @@ func (l *line) tokenRefund(now, at Instant, count uint32, hits uint64) bool {
 	return true
 }
 
-// tokenRefundable returns how many of the hits are still missing. It takes the larger of two lower bounds: what
-// cannot have refilled in the time between `at` and the last spending, and what noteMissing knows. If at < 0
-// the hits count as the latest ones.
+// tokenRefundable returns how many of the hits are still missing. It takes the larger of two lower
+// bounds: what cannot have refilled in the time between `at` and the last spending, and what
+// noteMissing knows. If at < 0 the hits count as the latest ones.
 //
-// It also lowers the number of noteMissing: without these hits, as many tokens fewer would have been missing.
-// When the number is used up it begins anew.
+// It also lowers the number of noteMissing: without these hits, as many tokens fewer would have
+// been missing. When the number is used up it begins anew.
 func (l *line) tokenRefundable(now, at Instant, count uint32, hits uint64) (whole, frac uint64) {
 	last := max(l.refillStart(count), l.lentUntil())
 	if at < 0 {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Spend 10, refund 9 of them, spend 5: without the 9 the bucket would have been full when the 5 were spent. So
-// only one comes back.
+// Spend 10, refund 9 of them, spend 5: without the 9 the bucket would have been full when the 5
+// were spent. So only one comes back.
 func TestRefundWithoutRefilledTokens(t *testing.T) {
 	p, w := openPartition(10), want(sliding(60, time.Minute).with(TokenBucket, 60), "k")
 	r := allowed(t, p, noon, 10, w).Receipt
@@ -51,8 +51,8 @@ func TestRefundOfAllTokens(t *testing.T) {
 	}
 }
 
-// After refunds by receipt, at least as many tokens are missing as if the refunded ones had never been spent.
-// If the bucket was never nearly full, it is exactly as many.
+// After refunds by receipt, at least as many tokens are missing as if the refunded ones had never
+// been spent. If the bucket was never nearly full, it is exactly as many.
 func TestTokenRefundsAgainstModel(t *testing.T) {
 	whole := 0
 	for seed := range uint64(histories(6000)) {

@@ -2,8 +2,9 @@ package bucket
 
 import "slices"
 
-// A limit on different values, such as "5/1h distinct", has a note for each value that came within a window. The notes lie together and are laid
-// out as places are (place.go), with the value in place of the job. A value that comes again is not new, and its time begins again.
+// A limit on different values, such as "5/1h distinct", has a note for each value that came within
+// a window. The notes lie together and are laid out as places are (place.go), with the value in
+// place of the job. A value that comes again is not new, and its time begins again.
 //
 // The value of the note says who brought it first, so that exactly this can be taken back:
 //
@@ -16,7 +17,8 @@ const (
 	broughtAt    = 2
 )
 
-// These marks of a renewed note say what it was before, so that a request that is denied after all does not renew it. They do not travel.
+// These marks of a renewed note say what it was before, so that a request that is denied after all
+// does not renew it. They do not travel.
 const (
 	endedBefore   = 3 // when it would have ended; 0: the renewal cannot be taken back
 	broughtBefore = 4 // its value
@@ -58,8 +60,9 @@ func (p *Partition) keepValues(w *Want) {
 	}
 }
 
-// takeBackValue takes back the value of a check: it forgets a value that nobody else has brought, and undoes a renewal. at is when
-// the check was. -1: that is not known, and a check without a job takes the value back whoever has brought it.
+// takeBackValue takes back the value of a check: it forgets a value that nobody else has brought,
+// and undoes a renewal. at is when the check was. -1: that is not known, and a check without a job
+// takes the value back whoever has brought it.
 func (p *Partition) takeBackValue(now, at Instant, w *Want, job JobID) {
 	// broughtIt reports whether the check is the one that a note names, given when the note began.
 	broughtIt := func(by uint64, began Instant) bool {
@@ -77,7 +80,8 @@ func (p *Partition) takeBackValue(now, at Instant, w *Want, job JobID) {
 			p.dropLine(now, h, l)
 		case !renewed:
 		case job != 0 && l.marks[broughtBefore] == uint64(job):
-			l.marks[endedBefore], l.marks[broughtBefore] = uint64(l.fixedStart()), broughtAgain // only the renewal is left
+			// only the renewal is left
+			l.marks[endedBefore], l.marks[broughtBefore] = uint64(l.fixedStart()), broughtAgain
 		case l.fixedStart() != at:
 		case end <= now:
 			p.dropLine(now, h, l)
@@ -90,7 +94,8 @@ func (p *Partition) takeBackValue(now, at Instant, w *Want, job JobID) {
 	})
 }
 
-// roomForValueAt returns when a limit that has more than COUNT other values has room for the want's value. COUNT may have been lowered.
+// roomForValueAt returns when a limit that has more than COUNT other values has room for the want's
+// value. COUNT may have been lowered.
 func (p *Partition) roomForValueAt(now Instant, w *Want) Instant {
 	own := placeID(JobID(w.Value), w)
 	var ends []Instant

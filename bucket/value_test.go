@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A valueWorld runs random checks on a limit on different values, in a partition that moves, is split and merged. The model is a list of what each
-// history knows of each value.
+// A valueWorld runs random checks on a limit on different values, in a partition that moves, is
+// split and merged. The model is a list of what each history knows of each value.
 type valueWorld struct {
 	t     testing.TB
 	r     *rand.Rand
@@ -154,7 +154,8 @@ func (s *valueSide) merged(now Instant, value uint32) (all *modelValue) {
 	return all
 }
 
-// takeBack undoes one of the last checks. A value that no other check has brought is forgotten, and its latest renewal is undone.
+// takeBack undoes one of the last checks. A value that no other check has brought is forgotten, and
+// its latest renewal is undone.
 func (w *valueWorld) takeBack(s *valueSide) {
 	if len(s.last) == 0 {
 		return
@@ -194,15 +195,18 @@ func (w *valueWorld) takeBack(s *valueSide) {
 }
 
 func (w *valueWorld) move(s *valueSide) {
-	if w.moves++; w.moves > 3 {
+	w.moves++
+	if w.moves > 3 {
 		return
 	}
 	copyTo := func(p *Partition, from *valueSide, shift Instant) *Prepared {
 		return prepare(w.t, p, w.now+shift, from.p.ExportAll(w.now+from.shift, true))
 	}
 	for _, s := range w.sides {
-		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { _, ok := b.by.(Receipt); return ok }) // they name nothing at another node
-		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { return b.renewed })                   // what was before does not travel
+		// they name nothing at another node
+		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { _, ok := b.by.(Receipt); return ok })
+		// what was before does not travel
+		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { return b.renewed })
 		for i := range s.known {
 			if _, ok := s.known[i].by.(Receipt); ok {
 				s.known[i].by = nil
@@ -259,7 +263,8 @@ func withValue(w Want, value uint32) Want {
 	return w
 }
 
-// One phone that tries an old password again and again is one value. The sixth account is denied, until the first one is an hour old.
+// One phone that tries an old password again and again is one value. The sixth account is denied,
+// until the first one is an hour old.
 func TestDistinctValues(t *testing.T) {
 	p := openPartition(50)
 	w := want(mustParse(t, "5/1h distinct"), "203.0.113.9")
@@ -288,7 +293,8 @@ func TestDistinctValues(t *testing.T) {
 	}
 }
 
-// A charge brings a value whatever the limit says. The notes of one limit stay few enough for another node to take the partition.
+// A charge brings a value whatever the limit says. The notes of one limit stay few enough for
+// another node to take the partition.
 func TestChargedValuesAreBounded(t *testing.T) {
 	p, w := openPartition(2*maxKeyLines), scoped(mustParse(t, "5/1h distinct"), "k")
 	for i := range uint32(maxKeyLines + 10) {

@@ -8,7 +8,8 @@ import (
 
 // The format of Lines, on the wire and on disk. All numbers are little-endian words of 64 bits:
 //   - Seq
-//   - the number of histories (8 bits), of past histories (8 bits), and whether the lines are whole (1 bit)
+//   - the number of histories (8 bits), of past histories (8 bits), and whether the lines are whole
+//     (1 bit)
 //   - for each past history: epoch, start ID, Seq
 //   - for each history: epoch, start ID, Seq, number of records, and the records, eight words each
 
@@ -61,8 +62,9 @@ func (r *Record) read(b []byte) {
 	}
 }
 
-// ReadLines reads what AppendLines wrote, and returns the bytes behind it. It allocates no more than b is long,
-// and no more than MaxPartitionLines records. Its error is ErrBadLines. PrepareInto checks what the records say.
+// ReadLines reads what AppendLines wrote, and returns the bytes behind it. It allocates no more
+// than b is long, and no more than MaxPartitionLines records. Its error is ErrBadLines. PrepareInto
+// checks what the records say.
 func ReadLines(b []byte) (ls *Lines, rest []byte, err error) {
 	ls = new(Lines)
 	rest, err = ls.read(b)
@@ -80,7 +82,10 @@ func (ls *Lines) read(b []byte) (rest []byte, err error) {
 	if len(b) < linesHead {
 		return nil, fmt.Errorf("read counters from %d bytes: %w", len(b), ErrBadLines)
 	}
-	ls.Seq, ls.at, ls.Past, ls.Histories = get(b), 0, ls.Past[:0], ls.Histories[:0]
+	ls.Seq = get(b)
+	ls.at = 0
+	ls.Past = ls.Past[:0]
+	ls.Histories = ls.Histories[:0]
 	head := get(b[8:])
 	b = b[linesHead:]
 	histories, past := int(head&0xff), int(head>>8&0xff)

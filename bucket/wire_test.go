@@ -34,8 +34,8 @@ func TestWireFormat(t *testing.T) {
 	}
 }
 
-// A count on the wire makes ReadLines allocate no more than the bytes that follow, and never more than a
-// partition may have.
+// A count on the wire makes ReadLines allocate no more than the bytes that follow, and never more
+// than a partition may have.
 func TestReadLinesRefuses(t *testing.T) {
 	good := AppendLines(nil, someLines(t))
 	for n := range len(good) {
@@ -76,8 +76,8 @@ func TestReadLinesRefuses(t *testing.T) {
 	}
 }
 
-// What is read is written again as the same bytes. Whatever a partition does with it, its count of lines stays
-// right.
+// What is read is written again as the same bytes. Whatever a partition does with it, its count of
+// lines stays right.
 func FuzzReadLines(f *testing.F) {
 	f.Add(AppendLines(nil, someLines(f)))
 	f.Add(AppendLines(nil, &Lines{Seq: 9, Whole: true}))

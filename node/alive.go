@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// noteAsked notes that somebody asks for a decision. Thousands of goroutines call it, so it writes only once for each tick.
+// noteAsked notes that somebody asks for a decision. Thousands of goroutines call it, so it writes
+// only once for each tick.
 func (n *Node) noteAsked() {
 	if !n.asked.Load() {
 		n.asked.Store(true)
@@ -20,7 +21,8 @@ func (lp *loop) isIdle() bool {
 	return (lp.lastAsked == 0 || lp.lastTick-lp.lastAsked > idleAfter) && lp.Phase() == Serving
 }
 
-// sayAlive tells all members that this node is there. Each of them answers, so this node also learns whether they are.
+// sayAlive tells all members that this node is there. Each of them answers, so this node also
+// learns whether they are.
 func (lp *loop) sayAlive(alive *hold.Alive) {
 	if lp.cfg.Said != nil {
 		alive.Said = lp.cfg.Said()
@@ -39,13 +41,14 @@ func (lp *loop) sayAlive(alive *hold.Alive) {
 	})
 }
 
-// isOld reports whether this run of a member does not understand a hold.Alive, or is not known to. A member may have been started again with another
-// release.
+// isOld reports whether this run of a member does not understand a hold.Alive, or is not known to.
+// A member may have been started again with another release.
 func isOld(m members.Member, startID uint64) bool {
 	return !peer.SaysAlive(m.Wire) || m.StartID != startID
 }
 
-// SaysTheSame reports whether a member has lately said the same sum of what operators have said as Config.Said returns.
+// SaysTheSame reports whether a member has lately said the same sum of what operators have said as
+// Config.Said returns.
 func (n *Node) SaysTheSame(member string) bool {
 	said := n.contacts.get(member).said.Load()
 	return said != nil && time.Since(said.at) < idleAfter && said.sum == n.cfg.Said()

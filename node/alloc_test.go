@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Once its line exists, a check allocates nothing, whether this node decides it or forwards it. (With the race
-// detector, sync.Pool drops values at random.)
+// Once its line exists, a check allocates nothing, whether this node decides it or forwards it.
+// (With the race detector, sync.Pool drops values at random.)
 func TestChecksAllocateNothing(t *testing.T) {
 	nw := clusterOnLoopback()
 	a := nw.startNode(t, "a")

@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// apply does what the machine has decided, in order. The machine puts gates before routes. So a check that reads an old
-// route finds a closed gate, and goes to the new holder.
+// apply does what the machine has decided, in order. The machine puts gates before routes. So a
+// check that reads an old route finds a closed gate, and goes to the new holder.
 func (lp *loop) apply(effects []hold.Effect) {
 	for _, e := range effects {
 		switch e := e.(type) {
@@ -61,8 +61,8 @@ func (n *Node) isOpen(p int) bool {
 	return gate != bucket.Shut
 }
 
-// openGate returns the gate of a partition that this node may decide in. It is no longer open when the last snapshot is written: hits that come
-// after that would be forgotten.
+// openGate returns the gate of a partition that this node may decide in. It is no longer open when
+// the last snapshot is written: hits that come after that would be forgotten.
 func (lp *loop) openGate() bucket.Gate {
 	if lp.savesLast {
 		return bucket.Frozen
@@ -70,8 +70,8 @@ func (lp *loop) openGate() bucket.Gate {
 	return bucket.Open
 }
 
-// startHolding makes this node the holder. It sets the history before it opens the gate, so that the first check counts
-// in the right one.
+// startHolding makes this node the holder. It sets the history before it opens the gate, so that
+// the first check counts in the right one.
 func (lp *loop) startHolding(e hold.StartHolding) {
 	part := lp.table.Partition(e.Partition)
 	if e.Handoff != nil {
@@ -126,8 +126,8 @@ func (lp *loop) endFreeze(p int) time.Duration {
 	return d
 }
 
-// resumeAfterPause drops everything that waited during the pause: loans and messages. It is old, and neither this node
-// nor another member may act on it.
+// resumeAfterPause drops everything that waited during the pause: loans and messages. It is old,
+// and neither this node nor another member may act on it.
 func (lp *loop) resumeAfterPause(e hold.WasPaused) {
 	lp.figures.Pauses++
 	lp.figures.PausedFor += e.For

@@ -9,8 +9,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// BenchmarkCheck measures checks with three nodes in one process and 64 callers. The result includes the work of all
-// three nodes. There are 100,000 uniform keys, so two thirds of the checks are forwarded.
+// BenchmarkCheck measures checks with three nodes in one process and 64 callers. The result
+// includes the work of all three nodes. There are 100,000 uniform keys, so two thirds of the checks
+// are forwarded.
 func BenchmarkCheck(b *testing.B) {
 	for _, size := range []int{1, 100} {
 		b.Run(fmt.Sprint(size, "/request"), func(b *testing.B) {
@@ -36,7 +37,8 @@ func BenchmarkCheck(b *testing.B) {
 				for more := true; more; {
 					n := 0
 					for n < size && more {
-						if more = pb.Next(); more {
+						more = pb.Next()
+						if more {
 							x ^= x << 13
 							x ^= x >> 7
 							x ^= x << 17
@@ -61,8 +63,8 @@ func BenchmarkCheck(b *testing.B) {
 	}
 }
 
-// BenchmarkHot measures checks on one key, with 64 callers at a node that does not hold it: far below the limit, and
-// far above. Compare with -sim.leases=false.
+// BenchmarkHot measures checks on one key, with 64 callers at a node that does not hold it: far
+// below the limit, and far above. Compare with -sim.leases=false.
 func BenchmarkHot(b *testing.B) {
 	for _, text := range []string{"4000000000/1h", "5/1h"} {
 		b.Run(text, func(b *testing.B) {

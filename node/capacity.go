@@ -14,10 +14,12 @@ import (
 //   - Of copies for a crash, lines that deny nothing are left out.
 //   - The log says that lines are dropped or left out, or that they would be if a member left.
 
-// prepare prepares lines in the memory of pr. If the table is full, it makes room for a partition that this node is
-// home to, and for lines from a leaving member, which must go somewhere.
+// prepare prepares lines in the memory of pr. If the table is full, it makes room for a partition
+// that this node is home to, and for lines from a leaving member, which must go somewhere.
 func (lp *loop) prepare(pr *bucket.Prepared, from string, partition int, lines *bucket.Lines) error {
-	part, now, r := lp.table.Partition(partition), lp.clock.Now(), lp.ring.Load()
+	part := lp.table.Partition(partition)
+	now := lp.clock.Now()
+	r := lp.ring.Load()
 	if sender, _ := lp.view.Get(from); r != nil && (r.Home(partition) == lp.cfg.Name || sender.Leaving) {
 		if err := part.PrepareInto(pr, now, lines); !errors.Is(err, bucket.ErrFull) {
 			return err
@@ -27,8 +29,8 @@ func (lp *loop) prepare(pr *bucket.Prepared, from string, partition int, lines *
 	return part.PrepareWhatFits(pr, now, lines)
 }
 
-// SetMaxLines changes how many lines the node may keep. If there are too many, it drops lines within seconds, but none
-// that denies.
+// SetMaxLines changes how many lines the node may keep. If there are too many, it drops lines
+// within seconds, but none that denies.
 func (n *Node) SetMaxLines(lines int) { n.table.SetMaxLines(lines) }
 
 // LineBytes returns how much memory the lines take.
@@ -37,9 +39,9 @@ func (n *Node) LineBytes() int64 { return n.table.Stats().Bytes }
 // warnFullEvery is the time between two warnings that the table is full, or would be after a leave.
 const warnFullEvery = 10 * time.Minute
 
-// fillAfterLeave returns how full this table will be after one of the serving members has left, and the others have shared
-// its lines. 1 is full. Each line is on one member more than there are copies, if there are so many members. It returns 0
-// if this node is alone.
+// fillAfterLeave returns how full this table will be after one of the serving members has left, and
+// the others have shared its lines. 1 is full. Each line is on one member more than there are
+// copies, if there are so many members. It returns 0 if this node is alone.
 func fillAfterLeave(lines, most, serving, copies int) float64 {
 	if serving < 2 || most <= 0 {
 		return 0

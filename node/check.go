@@ -23,8 +23,9 @@ type workspace struct {
 	locations [bucket.MaxPrefetch]bucket.Location
 }
 
-// Check decides the checks of a request. This node decides those of its own partitions at once, and forwards the
-// others. It implements transport.Checker. A zero deadline stands for transport.DefaultTimeout.
+// Check decides the checks of a request. This node decides those of its own partitions at once, and
+// forwards the others. It implements transport.Checker. A zero deadline stands for
+// transport.DefaultTimeout.
 func (n *Node) Check(r *transport.Request) {
 	n.noteAsked()
 	now := n.pulse.instant()
@@ -38,7 +39,9 @@ func (n *Node) Check(r *transport.Request) {
 		}
 		c, key := &r.Checks[i], w.keys[i%bucket.MaxPrefetch]
 		p := key.Partition(ring.Partitions)
-		before, decided, loan := w.lastRemote(key), false, uint32(0)
+		before := w.lastRemote(key)
+		decided := false
+		loan := uint32(0)
 		if fresh && before < 0 { // checks on one key take effect in order
 			if rt := n.routes[p].Load(); rt.here() {
 				decided = n.decideHere(now, rt, c, key, p, w, &r.Decisions[i])
@@ -67,8 +70,8 @@ func (n *Node) Check(r *transport.Request) {
 	n.workspaces.Put(w)
 }
 
-// prefetchNext hashes the keys of the next checks. It prefetches the lines of those that this node holds, and for the others what
-// the lease cache counts.
+// prefetchNext hashes the keys of the next checks. It prefetches the lines of those that this node
+// holds, and for the others what the lease cache counts.
 func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 	locations := w.locations[:0]
 	for i := range checks {
@@ -85,7 +88,8 @@ func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 	}
 }
 
-// lastRemote returns the last check on the key that this node did not decide at once, as an index of remote. -1: there is none.
+// lastRemote returns the last check on the key that this node did not decide at once, as an index
+// of remote. -1: there is none.
 func (w *workspace) lastRemote(key bucket.KeyHash) int {
 	if w.remoteKeys[key.Key>>6%8]&(1<<(key.Key%64)) != 0 {
 		for k := len(w.remote) - 1; k >= 0; k-- {
@@ -97,7 +101,8 @@ func (w *workspace) lastRemote(key bucket.KeyHash) int {
 	return -1
 }
 
-// decideHere decides a check of a partition whose route leads here. It returns false if the gate is closed or frozen.
+// decideHere decides a check of a partition whose route leads here. It returns false if the gate is
+// closed or frozen.
 func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key bucket.KeyHash, partition int, w *workspace, d *transport.Decision) bool {
 	w.wants = appendWants(w.wants[:0], now, c, key)
 	part := n.table.Partition(partition)
@@ -109,7 +114,9 @@ func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key
 			return true
 		case splitNoShare:
 			s.denyNoShare(w.wants, &d.Outcome)
-			d.Holder, d.Epoch, d.Via = n.cfg.Name, rt.epoch, transport.ViaHolder
+			d.Holder = n.cfg.Name
+			d.Epoch = rt.epoch
+			d.Via = transport.ViaHolder
 			return true
 		}
 	}
@@ -136,8 +143,8 @@ func decideOne(part *bucket.Partition, now bucket.Instant, wants []bucket.Want, 
 	return part.Take(now, wants, uint32(hits), out)
 }
 
-// via returns ViaClaimed for one window after a claim that may have lost hits. After that, those hits would not count
-// any more.
+// via returns ViaClaimed for one window after a claim that may have lost hits. After that, those
+// hits would not count any more.
 func (rt *route) via(now bucket.Instant, wants []bucket.Want) transport.Via {
 	if rt.claimedAt != 0 {
 		for i := range wants {
@@ -149,7 +156,8 @@ func (rt *route) via(now bucket.Instant, wants []bucket.Want) transport.Via {
 	return transport.ViaHolder
 }
 
-// applyOnFull answers by on_full if the holder had no room for the check's line. Limits in the shadow deny nothing, whatever on_full says.
+// applyOnFull answers by on_full if the holder had no room for the check's line. Limits in the
+// shadow deny nothing, whatever on_full says.
 func (n *Node) applyOnFull(c *transport.Check, d *transport.Decision) {
 	if d.Full {
 		mayDeny := slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow })
@@ -185,8 +193,8 @@ func appendWants(to []bucket.Want, now bucket.Instant, c *transport.Check, key b
 	return to
 }
 
-// countsHits reports whether all wants count hits. Only such checks use the lease cache: a loan is a number of hits, and a place
-// may be free at any moment.
+// countsHits reports whether all wants count hits. Only such checks use the lease cache: a loan is
+// a number of hits, and a place may be free at any moment.
 func countsHits(wants []bucket.Want) bool {
 	for i := range wants {
 		if wants[i].Limit.Unit != bucket.Hits {

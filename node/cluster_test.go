@@ -218,7 +218,8 @@ func (o *testNode) kill() {
 
 func (o *testNode) seed() string { return o.gossip.Addr().String() }
 
-// pingPeers sends a heartbeat now. A starting node waits for one, and on loopback they are seconds apart.
+// pingPeers sends a heartbeat now. A starting node waits for one, and on loopback they are seconds
+// apart.
 func (o *testNode) pingPeers() {
 	o.inLoop(testTimeout, func(lp *loop) {
 		lp.contacts.eachLink(func(_ *contact, l *link) { l.post(&control.Ping{}) })
@@ -355,7 +356,8 @@ func TestForwardedLikeLocal(t *testing.T) {
 			t.Fatalf("%s: 4 hits: %+v", key, d)
 		}
 		receipt := d.Receipt
-		if d = ask(at(k+2), 4, key, limits...); d.Allowed || d.By != 1 || d.Retry <= 0 {
+		d = ask(at(k+2), 4, key, limits...)
+		if d.Allowed || d.By != 1 || d.Retry <= 0 {
 			t.Fatalf("%s: 4 more: %+v", key, d)
 		}
 		r := transport.Request{Deadline: time.Now().Add(testTimeout), Checks: []transport.Check{

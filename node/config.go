@@ -35,51 +35,61 @@ type Gossip interface {
 type Config struct {
 	// Name is unique among the members, and has 1 to 64 bytes.
 	Name string
-	// StartID names this run of the node. It must be higher than in all earlier runs: Unix nanoseconds are.
+	// StartID names this run of the node. It must be higher than in all earlier runs: Unix
+	// nanoseconds are.
 	StartID uint64
 	Gossip  Gossip
 	// First makes the node begin at once, without waiting for another member.
 	First bool
-	// JoinWait is how long the node calls its seeds before it begins alone, as one side of a split. Default: 15 s.
+	// JoinWait is how long the node calls its seeds before it begins alone, as one side of a split.
+	// Default: 15 s.
 	JoinWait time.Duration
 
-	// HashKey is the key that callers' keys are hashed with. Gossip must have the same Agreement. Default: the public constant.
+	// HashKey is the key that callers' keys are hashed with. Gossip must have the same Agreement.
+	// Default: the public constant.
 	HashKey *hashkey.Agreement
 	// MaxLines bounds the node's memory. Default: 8,388,608 lines.
 	MaxLines int
-	// FailureMode answers checks that nobody can decide, if they have no mode of their own. Default: Allow.
+	// FailureMode answers checks that nobody can decide, if they have no mode of their own.
+	// Default: Allow.
 	FailureMode transport.Mode
 	// OnFull answers checks whose line has no room. Default: Allow.
 	OnFull transport.Mode
-	// OnSplit says what may be granted during a split, for checks that do not say it. Default: SplitFull.
+	// OnSplit says what may be granted during a split, for checks that do not say it. Default:
+	// SplitFull.
 	OnSplit transport.OnSplit
 	// Timers must be the same on all nodes. Default: hold.Patience(1).
 	Timers hold.Timers
 	// NoLeases turns loans and remembered denials off. Then every check goes to its holder.
 	NoLeases bool
-	// NoBackups turns copies for a crash off. This saves half of the memory, but a crash forgets all that the node held.
+	// NoBackups turns copies for a crash off. This saves half of the memory, but a crash forgets
+	// all that the node held.
 	NoBackups bool
 	// Copies is how many other members have a copy of each partition for a crash: 1 or 2. Default: 1.
 	Copies int
 	// Data is a directory for snapshots, which outlive a restart of the whole cluster. "": none.
 	Data string
 
-	// Pipe opens a pipe to a member. The caller adds the cluster's secret. The node closes the pipe when the member has gone or restarted.
+	// Pipe opens a pipe to a member. The caller adds the cluster's secret. The node closes the pipe
+	// when the member has gone or restarted.
 	Pipe func(peer.PipeConfig) (*peer.Pipe, error)
-	// Server makes the server for other members. The caller adds the cluster's secret and what the port may use, and serves it. nil: nobody else is served.
+	// Server makes the server for other members. The caller adds the cluster's secret and what the
+	// port may use, and serves it. nil: nobody else is served.
 	Server func(peer.ServerConfig) (*peer.Server, error)
 
-	// Said returns a sum of what operators have said, as far as this node knows. Idle members compare it. nil: they do not.
+	// Said returns a sum of what operators have said, as far as this node knows. Idle members
+	// compare it. nil: they do not.
 	Said func() uint64
 
 	Clock *transport.Clock // default: a new one
 	Log   *slog.Logger     // default: slog.Default()
 
 	readClocks func() moment // nil: those of the machine
-	// charge is called when the loop has handled an event of the machine and its effects. Tests in fake time, where work takes no time, let some pass here.
-	// nil: it is not called.
+	// charge is called when the loop has handled an event of the machine and its effects. Tests in
+	// fake time, where work takes no time, let some pass here. nil: it is not called.
 	charge func(hold.Event, []hold.Effect)
-	// buildRing makes the ring that follows the present one, in tests in which hundreds of nodes share their rings. nil: each node builds its own.
+	// buildRing makes the ring that follows the present one, in tests in which hundreds of nodes
+	// share their rings. nil: each node builds its own.
 	buildRing func(now *ring.Ring, names []string, zones map[string]string) (*ring.Ring, error)
 }
 

@@ -11,21 +11,25 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A contact is what this node knows of a member beside gossip and beside what the machine knows (hold.Machine has the relays). It is the same when the
-// member restarts, so that routes can point to it.
+// A contact is what this node knows of a member beside gossip and beside what the machine knows
+// (hold.Machine has the relays). It is the same when the member restarts, so that routes can point
+// to it.
 type contact struct {
 	name string
 	link atomic.Pointer[link] // nil: the member left, or was never seen
 	said atomic.Pointer[said] // in its last hold.Alive; nil: it has sent none
-	// relayFound is a member that reaches this one, as a check has found. nil: the loop has heard of it.
+	// relayFound is a member that reaches this one, as a check has found. nil: the loop has heard
+	// of it.
 	relayFound atomic.Pointer[contact]
 
 	// Only the loop touches these.
 	forgotten bool // the member is given up, until it is back: see forget.go
-	// goneAt is when this node last heard the member although gossip calls it dead, or when gossip began to; 0: it is live.
+	// goneAt is when this node last heard the member although gossip calls it dead, or when gossip
+	// began to; 0: it is live.
 	goneAt  time.Duration
 	triedAt time.Duration // when this node last told it that it is there
-	// finished is the last run of the member that has ended its connections. ended is the last one that did so, and then nobody listened there: see forget.go.
+	// finished is the last run of the member that has ended its connections. ended is the last one
+	// that did so, and then nobody listened there: see forget.go.
 	finished, ended uint64
 	finishedAt      time.Duration
 	heardAt         time.Duration // when its last packet arrived
@@ -38,8 +42,9 @@ type link struct {
 	pipe            *peer.Pipe
 	outbox          *control.Outbox // messages for the pipe's next packet
 	packetsAccepted uint64          // the pipe's count when the loop last looked; only the loop touches it
-	answered        Answers         // what the member had answered in all when reportSlow last looked; only the loop touches it
-	misread         atomic.Bool     // this node and the member do not understand each other's messages
+	// what the member had answered in all when reportSlow last looked; only the loop touches it
+	answered Answers
+	misread  atomic.Bool // this node and the member do not understand each other's messages
 }
 
 // pipe returns nil if there is no link. The contact may be nil.
@@ -53,7 +58,8 @@ func (c *contact) pipe() *peer.Pipe {
 	return nil
 }
 
-// send puts a check into the member's pipe. Without a pipe the check is at once Unsent. The contact may be nil.
+// send puts a check into the member's pipe. Without a pipe the check is at once Unsent. The contact
+// may be nil.
 func (c *contact) send(pc *peer.Check) {
 	if pipe := c.pipe(); pipe != nil {
 		pipe.Send(pc)
@@ -62,8 +68,8 @@ func (c *contact) send(pc *peer.Check) {
 	}
 }
 
-// contacts has a contact for each name that this node has heard of lately. Any goroutine may read it. Only the loop opens
-// and closes links, and drops contacts.
+// contacts has a contact for each name that this node has heard of lately. Any goroutine may read
+// it. Only the loop opens and closes links, and drops contacts.
 type contacts struct {
 	openLink func(m peer.Member, addr string) (*link, error)
 	byName   sync.Map       // *contact by name
@@ -82,7 +88,8 @@ func (cs *contacts) get(name string) *contact {
 	return c.(*contact)
 }
 
-// find returns the link to this run of a member, or nil. Other than get, it makes no contact for a name that anybody may have invented.
+// find returns the link to this run of a member, or nil. Other than get, it makes no contact for a
+// name that anybody may have invented.
 func (cs *contacts) find(m peer.Member) *link {
 	if c, ok := cs.byName.Load(m.Name); ok {
 		if l := c.(*contact).link.Load(); l != nil && l.Member == m {
@@ -92,12 +99,12 @@ func (cs *contacts) find(m peer.Member) *link {
 	return nil
 }
 
-// connect opens a link to this run of a member, unless there is one to it or to a later run. It closes the link to an
-// earlier run: what is under way there fails, because that process is gone.
+// connect opens a link to this run of a member, unless there is one to it or to a later run. It
+// closes the link to an earlier run: what is under way there fails, because that process is gone.
 func (cs *contacts) connect(m peer.Member, addr string) error {
 	c := cs.get(m.Name)
 	old := c.link.Load()
-	if old != nil && (old.StartID > m.StartID || old.Member == m && old.addr == addr) {
+	if old != nil && (old.StartID > m.StartID || (old.Member == m && old.addr == addr)) {
 		return nil
 	}
 	next, err := cs.openLink(m, addr)
@@ -129,8 +136,9 @@ func (cs *contacts) eachLink(f func(c *contact, l *link)) {
 	})
 }
 
-// dropContacts drops the contacts of names that are no longer in use. Each pod has a new name, and the loop goes through all contacts many times a second.
-// A contact stays while a route has it: the next link to the member must be found there.
+// dropContacts drops the contacts of names that are no longer in use. Each pod has a new name, and
+// the loop goes through all contacts many times a second. A contact stays while a route has it: the
+// next link to the member must be found there.
 func (lp *loop) dropContacts() {
 	unused := map[*contact]bool{}
 	for _, c := range lp.contacts.byName.Range {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Each pod has a new name. A node keeps contacts only for those that gossip remembers, and for those that its routes lead to.
+// Each pod has a new name. A node keeps contacts only for those that gossip remembers, and for
+// those that its routes lead to.
 func TestContactsGoWithTheirMembers(t *testing.T) {
 	inSim(t, func(s *sim) {
 		x, holder := s.live()[0], s.live()[1]
@@ -20,7 +21,8 @@ func TestContactsGoWithTheirMembers(t *testing.T) {
 			t.Errorf("%d contacts for %d members", contacts, remembered)
 		}
 
-		// A route may name a holder before gossip does. The link that opens then must be that of the route's contact.
+		// A route may name a holder before gossip does. The link that opens then must be that of
+		// the route's contact.
 		early := x.contacts.get("early")
 		was := x.routes[0].Swap(&route{holder: early})
 		x.inLoop(time.Second, (*loop).dropContacts)

@@ -12,8 +12,10 @@ import (
 // The lines of a hold.Copies: exported here, and stored at the replica.
 
 const (
-	// copiesSize bounds the messages of one BackupDue together, in bytes: about 30,000 changed lines. Exporting or storing them takes a few
-	// milliseconds, so the loop's next tick is in time. The partition that goes beyond the bound is still sent. The others go with the next messages.
+	// copiesSize bounds the messages of one BackupDue together, in bytes: about 30,000 changed
+	// lines. Exporting or storing them takes a few milliseconds, so the loop's next tick is in
+	// time. The partition that goes beyond the bound is still sent. The others go with the next
+	// messages.
 	copiesSize = 1 << 20
 	// leastCopiesSize is what the message to each member may have, however much the others have.
 	leastCopiesSize = 64 << 10
@@ -25,7 +27,8 @@ type copies struct {
 	buffer   bucket.Prepared // for changes that are stored at once
 	exported int             // bytes for all members since the last BackupDue
 	at       bucket.Instant  // of the last BackupDue
-	// changes has, by partition, which changes the last BackupDue has exported. If there are two replicas, the other one gets the same.
+	// changes has, by partition, which changes the last BackupDue has exported. If there are two
+	// replicas, the other one gets the same.
 	changes [ring.Partitions]exportedChanges
 }
 
@@ -35,7 +38,8 @@ type exportedChanges struct {
 	k  int
 }
 
-// sendCopies exports the lines of a message, and sends it. If not all of them fit, Sent says how many did.
+// sendCopies exports the lines of a message, and sends it. If not all of them fit, Sent says how
+// many did.
 func (lp *loop) sendCopies(to string, m *hold.Copies) {
 	if m.Lines == nil {
 		m.Lines = new(bucket.Packed)
@@ -67,7 +71,8 @@ func (lp *loop) sendCopies(to string, m *hold.Copies) {
 	lp.post(to, m) // if the outbox is full, the message counts as lost
 }
 
-// addChanges adds the changes k to a message. If the message for another replica has them already, it copies them: an export takes the marks away.
+// addChanges adds the changes k to a message. If the message for another replica has them already,
+// it copies them: an export takes the marks away.
 func (lp *loop) addChanges(m *hold.Copies, k int) (seq uint64) {
 	p := m.List[k].Partition()
 	if x := lp.copies.changes[p]; x.in != nil {
@@ -78,11 +83,13 @@ func (lp *loop) addChanges(m *hold.Copies, k int) (seq uint64) {
 	return control.PackedIn(m).AddChanges(lp.table.Partition(p))
 }
 
-// handleCopies stores lines of other holders, and tells the machine. It stores changes of a copy that this node has at once. All others it only
-// prepares, because the machine decides what becomes of them.
+// handleCopies stores lines of other holders, and tells the machine. It stores changes of a copy
+// that this node has at once. All others it only prepares, because the machine decides what becomes
+// of them.
 func (lp *loop) handleCopies(it *control.Delivery, m *hold.Copies) {
 	pauses := lp.figures.Pauses
-	if lp.tickIfDue(); lp.figures.Pauses != pauses {
+	lp.tickIfDue()
+	if lp.figures.Pauses != pauses {
 		return // the message waited during a pause
 	}
 	packed, now := control.PackedIn(m), lp.clock.Now()
@@ -91,7 +98,8 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.Copies) {
 		var pr *bucket.Prepared
 		if !lp.machine.ExtendsCopy(it.From, it.StartID, c) || !packed.Apply(k, lp.table.Partition(c.Partition()), c.Seq, now) {
 			var err error
-			if pr, err = lp.prepareCopy(it, m, k); err != nil {
+			pr, err = lp.prepareCopy(it, m, k)
+			if err != nil {
 				lp.events.refused[it.From] = err
 			}
 			c.NoRoom = err != nil
@@ -108,7 +116,7 @@ func (lp *loop) prepareCopy(it *control.Delivery, m *hold.Copies, k int) (*bucke
 	if err := control.PackedIn(m).ReadInto(lines, k); err != nil {
 		return nil, err
 	}
-	if lines.Seq != c.Seq || c.Whole() && !lines.Whole {
+	if lines.Seq != c.Seq || (c.Whole() && !lines.Whole) {
 		return nil, fmt.Errorf("replica of partition %d: %w", c.Partition(), bucket.ErrBadLines)
 	}
 	if lines.Whole || !lp.machine.ExtendsCopy(it.From, it.StartID, c) {

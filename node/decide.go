@@ -18,7 +18,8 @@ func (n *Node) Now() bucket.Instant {
 // Prefetch prefetches the lines of the next entries. It implements peer.Decider.
 func (n *Node) Prefetch(locations []bucket.Location) { n.table.Prefetch(locations) }
 
-// Decide answers a check that another member has forwarded. It implements peer.Decider, and never blocks.
+// Decide answers a check that another member has forwarded. It implements peer.Decider, and never
+// blocks.
 //
 // The answer is TryAgain whenever this node is not sure who decides.
 func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Answer) {
@@ -35,10 +36,12 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Answer) {
 	a.Code = peer.TryAgain
 	switch rt.way {
 	case hold.WayForward:
-		// If this node has just asked the other members, and its route still leads to the holder, the holder is alive, and this node can relay.
+		// If this node has just asked the other members, and its route still leads to the holder,
+		// the holder is alive, and this node can relay.
 		newer := rt.epoch > e.Epoch
 		alive := newer || !e.HolderSilent || n.notices.checkFailed(int(e.Partition), e.Epoch)
-		// Else the sender knows a newer hold than this node does, or the route still names an earlier run of this node. The sender must wait.
+		// Else the sender knows a newer hold than this node does, or the route still names an
+		// earlier run of this node. The sender must wait.
 		if alive && rt.epoch >= e.Epoch && rt.holderName != n.cfg.Name {
 			a.Code, a.Holder = peer.Moved, rt.holderName
 		}
@@ -53,8 +56,8 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Answer) {
 	}
 }
 
-// decideEntry decides a check of a partition that this node holds. It returns false if this node cannot decide it now: the gate is frozen or closed,
-// or a split forbids it.
+// decideEntry decides a check of a partition that this node holds. It returns false if this node
+// cannot decide it now: the gate is frozen or closed, or a split forbids it.
 func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer.Answer) bool {
 	part := n.table.Partition(int(e.Partition))
 	a.Via = rt.via(now, e.Wants)
@@ -71,8 +74,8 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	var err error
 	switch {
 	case e.ReturnsLease && e.Epoch != rt.epoch:
-		// An earlier hold lent these hits, and this one may not know that they were spent. To return them could admit
-		// too many.
+		// An earlier hold lent these hits, and this one may not know that they were spent. To
+		// return them could admit too many.
 		a.Granted, a.Denied = 0, bucket.Outcome{By: -1, Each: a.Denied.Each}
 	case e.ReturnsLease:
 		if err = part.ReturnLoan(now, e.Wants, uint32(-e.Hits), e.Receipt, &a.Allowed); err == nil {
@@ -83,7 +86,8 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 		a.Granted, err = part.TakeUpTo(now, e.Wants, uint32(e.Hits), e.Times, &a.Allowed, &a.Denied)
 	default:
 		err = decideOne(part, now, e.Wants, e.Job, e.Hits, e.Receipt, &a.Allowed)
-		if a.Granted = 1; err == nil && !a.Allowed.Allowed {
+		a.Granted = 1
+		if err == nil && !a.Allowed.Allowed {
 			a.Granted, a.Denied = 0, a.Allowed
 		}
 	}
@@ -93,8 +97,9 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	return err == nil
 }
 
-// Relay passes entries on to their holders, for a member that cannot reach them: one check for each entry, also if it stands for many. It
-// implements peer.Decider, and blocks until all holders have answered, or until the checks' deadlines. The holders' answers are never relayed again.
+// Relay passes entries on to their holders, for a member that cannot reach them: one check for each
+// entry, also if it stands for many. It implements peer.Decider, and blocks until all holders have
+// answered, or until the checks' deadlines. The holders' answers are never relayed again.
 func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	call := peer.GetCall(len(batch))
 	defer call.Release()
@@ -102,7 +107,8 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 		e, a := batch[i].Entry, batch[i].Answer
 		rt := n.routes[e.Partition].Load()
 		if rt.way != hold.WayForward {
-			if n.Decide(now, e, a); a.Code == peer.TryAgain && rt.way == hold.WayThrough {
+			n.Decide(now, e, a)
+			if a.Code == peer.TryAgain && rt.way == hold.WayThrough {
 				a.Code = peer.Unsent // this node does not reach the holder either
 			}
 			continue
@@ -128,7 +134,8 @@ func (n *Node) finishRelayed(c *peer.Check, a *peer.Answer) {
 	case peer.TryAgain:
 		a.Code = peer.TryAgain
 	default:
-		if a.Code = peer.Failed; c.Code == peer.Unsent {
+		a.Code = peer.Failed
+		if c.Code == peer.Unsent {
 			a.Code = peer.TryAgain
 		}
 		n.notices.checkFailed(int(c.Partition), c.Epoch)

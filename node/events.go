@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// An eventSummary counts what happened to partitions in one second. So the log has a few lines, and not one for each
-// partition.
+// An eventSummary counts what happened to partitions in one second. So the log has a few lines, and
+// not one for each partition.
 type eventSummary struct {
 	claims  map[claimKey]int // partitions that this node began to hold
 	ended   map[endKey]int   // partitions that it no longer holds

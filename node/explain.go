@@ -21,18 +21,21 @@ type Explanation struct {
 	Holder    string `json:"holder"` // the member that decides, as far as this node knows
 	Here      bool   `json:"here"`   // this node is the holder
 	Epoch     uint64 `json:"epoch"`
-	Way       string `json:"way"`                  // what this node does with a check: wait, here, forward, through, failover
-	State     string `json:"state"`                // what this node has of the partition: none, held, copy, frozen, returning
-	Unsure    bool   `json:"unsure,omitempty"`     // this node was paused, and asks the others whether it is still the holder
+	// what this node does with a check: wait, here, forward, through, failover
+	Way string `json:"way"`
+	// what this node has of the partition: none, held, copy, frozen, returning
+	State string `json:"state"`
+	// this node was paused, and asks the others whether it is still the holder
+	Unsure    bool   `json:"unsure,omitempty"`
 	Backup    string `json:"backup"`               // the replica, as far as this node knows; "": there is none yet
 	Pending   bool   `json:"pending,omitempty"`    // this node is the holder, and its replica has no full copy yet
 	ClaimedMS int64  `json:"claimed_ms,omitempty"` // this node claimed the partition so long ago
 	Ring      string `json:"ring"`
 	// Leases is what this node may answer without asking the holder.
 	Leases []LeaseEntry `json:"purse,omitempty"`
-	// Limits has, for each limit asked for, the answer that the next request would get now. Nothing is spent. In a
-	// split, a limit follows the on_split of its own rule. A request that several rules count follows the strictest
-	// one.
+	// Limits has, for each limit asked for, the answer that the next request would get now. Nothing
+	// is spent. In a split, a limit follows the on_split of its own rule. A request that several
+	// rules count follows the strictest one.
 	Limits []LimitState `json:"limits,omitempty"`
 }
 
@@ -51,7 +54,8 @@ type LimitState struct {
 	Policy string `json:"policy,omitempty"`
 	Rule   string `json:"rule"`
 	Limit  string `json:"limit"`
-	// Key is the key that the rule counts, and Holder decides for it. They are left out if they are the explanation's own.
+	// Key is the key that the rule counts, and Holder decides for it. They are left out if they are
+	// the explanation's own.
 	Key       string `json:"key,omitempty"`
 	Holder    string `json:"holder,omitempty"`
 	Shadow    bool   `json:"shadow,omitempty"` // the rule never denies; Allowed says what it would do
@@ -72,15 +76,17 @@ type LimitState struct {
 	// DependsOn names the attribute that sets the limit, if the key does not say its value. Limit is
 	// then the highest possible one.
 	DependsOn string `json:"depends_on,omitempty"`
-	// CountsOnly: the holder runs an older release, which has no lockouts and no time zones, and counts each request instead of different values.
+	// CountsOnly: the holder runs an older release, which has no lockouts and no time zones, and
+	// counts each request instead of different values.
 	CountsOnly bool `json:"counts_only,omitempty"`
 
 	line reservedLine // where the key's hits are, see reserved.go
 }
 
-// Explain tells which member decides for a key, and peeks at the given limits. Each peek has one limit, and may have a
-// key of its own. Its Hits are the cost of a request. A limit with Count 0 is lifted by an override. Limits of policies that were never spent from are left
-// out; inline limits are always there.
+// Explain tells which member decides for a key, and peeks at the given limits. Each peek has one
+// limit, and may have a key of its own. Its Hits are the cost of a request. A limit with Count 0 is
+// lifted by an override. Limits of policies that were never spent from are left out; inline limits
+// are always there.
 func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 	hash := n.hasher.Load().Key(key)
 	p := hash.Partition(ring.Partitions)
@@ -90,7 +96,10 @@ func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 		e.Home, e.Ring = r.Home(p), r.ID().String()
 	}
 	if x, ok := n.explainPartition(p); ok {
-		e.State, e.Unsure, e.Backup, e.Pending = x.State.String(), x.Unsure, x.Replica, x.BackupPending
+		e.State = x.State.String()
+		e.Unsure = x.Unsure
+		e.Backup = x.Replica
+		e.Pending = x.BackupPending
 	}
 	e.Leases = n.explainLeases(hash.Key)
 	if rt.claimedAt != 0 {
@@ -155,7 +164,8 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 	return list
 }
 
-// CountsOnly reports whether a member runs an older release, which has no lockouts and no time zones, and counts no different values.
+// CountsOnly reports whether a member runs an older release, which has no lockouts and no time
+// zones, and counts no different values.
 func (n *Node) CountsOnly(member string) bool {
 	m, ok := n.cfg.Gossip.View().Get(member)
 	return ok && m.Live() && member != n.cfg.Name && peer.Plain(m.Wire)
@@ -175,7 +185,8 @@ func (n *Node) explainLeases(key uint64) []LeaseEntry {
 
 func millisUp(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
-// explainPartition asks the loop what the machine knows of a partition. It returns false if the loop does not answer.
+// explainPartition asks the loop what the machine knows of a partition. It returns false if the
+// loop does not answer.
 func (n *Node) explainPartition(p int) (hold.Explanation, bool) {
 	var x hold.Explanation
 	if !n.inLoop(loopPatience, func(lp *loop) { x = lp.machine.Explain(p) }) {

@@ -21,8 +21,8 @@ func (lp *loop) sendMessage(s *hold.Send) {
 	}
 }
 
-// sendHandoff sends the last changes of a partition with its handoff. If the machine repeats the handoff, the lines and
-// their Seq must be the same. Otherwise:
+// sendHandoff sends the last changes of a partition with its handoff. If the machine repeats the
+// handoff, the lines and their Seq must be the same. Otherwise:
 //
 //  1. The new holder takes the first message, and counts its changes from that Seq.
 //  2. This node has sent a higher Seq with the second message.
@@ -46,8 +46,8 @@ func (lp *loop) sendReturn(to string, m *hold.Return) {
 	}
 }
 
-// continueBackUp sends further full copies as soon as some have arrived. The machine sends only a few at a time, and a
-// new member needs all.
+// continueBackUp sends further full copies as soon as some have arrived. The machine sends only a
+// few at a time, and a new member needs all.
 func (lp *loop) continueBackUp() {
 	if lp.fullCopyAcked && lp.pulse.now()-lp.lastBackup >= lp.cfg.Timers.BackupEvery/fullCopiesPerBackup {
 		lp.backUp()

@@ -9,17 +9,20 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// A member that died counts as missing, because it may be on the other side of a split, and decide there. Then on_split applies. It is missing no longer once
-// it is forgotten:
+// A member that died counts as missing, because it may be on the other side of a split, and decide
+// there. Then on_split applies. It is missing no longer once it is forgotten:
 //
 //   - An operator says that it will not come back.
 //   - Its process has ended for certain, and it is not back after forgetAfter.
 //
-// A process has ended for certain if its connections were finished in order, and then its machine answered that nobody listens there. A cut network can do
-// neither. A firewall that refuses what it does not let through breaks connections off, and finishes none.
+// A process has ended for certain if its connections were finished in order, and then its machine
+// answered that nobody listens there. A cut network can do neither. A firewall that refuses what it
+// does not let through breaks connections off, and finishes none.
 //
-// Behind a proxy, such as the sidecar of a service mesh, no connection is refused: the proxy accepts it and hangs up. A proxy does that in a cut network too,
-// but there it finishes the member's connections only after a timeout. So hanging up counts if they were finished right after the member's last heartbeat.
+// Behind a proxy, such as the sidecar of a service mesh, no connection is refused: the proxy
+// accepts it and hangs up. A proxy does that in a cut network too, but there it finishes the
+// member's connections only after a timeout. So hanging up counts if they were finished right after
+// the member's last heartbeat.
 
 // forgetAfter is how long a process that has ended may take to start again.
 const forgetAfter = time.Minute
@@ -29,7 +32,8 @@ const (
 	byOther    = "removed by another node"
 )
 
-// forgetEnded gives up the members whose process has ended. Others may have lost their connections in the middle of a message, and cannot tell. So they are told.
+// forgetEnded gives up the members whose process has ended. Others may have lost their connections
+// in the middle of a message, and cannot tell. So they are told.
 func (lp *loop) forgetEnded() {
 	for _, m := range lp.view.Members {
 		if c := lp.contacts.get(m.Name); m.State == members.Dead && c.ended == m.StartID && !c.forgotten && lp.lastTick-c.goneAt > forgetAfter {
@@ -38,8 +42,8 @@ func (lp *loop) forgetEnded() {
 	}
 }
 
-// Forget gives up a dead member for good. Its partitions can be claimed, and it no longer counts as missing. This node
-// tells all members. Forget fails if the member is live or unknown.
+// Forget gives up a dead member for good. Its partitions can be claimed, and it no longer counts as
+// missing. This node tells all members. Forget fails if the member is live or unknown.
 func (n *Node) Forget(name string) error {
 	m, ok := n.cfg.Gossip.View().Get(name)
 	switch {
@@ -61,7 +65,7 @@ func (lp *loop) forgetEverywhere(name string, start uint64, why string) {
 
 // forget gives up this run of a member, unless the member is live or has restarted.
 func (lp *loop) forget(name string, start uint64, why string) {
-	if m, ok := lp.view.Get(name); name == lp.cfg.Name || ok && (m.Live() || m.StartID > start) {
+	if m, ok := lp.view.Get(name); name == lp.cfg.Name || (ok && (m.Live() || m.StartID > start)) {
 		return
 	}
 	if c := lp.contacts.get(name); !c.forgotten {

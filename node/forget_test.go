@@ -16,8 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Five of eight members die and never come back. Those whose process was killed are forgotten, and count as missing no longer. Those whose machine is silent may
-// be on the other side of a split, so they count until an operator forgets them. None of them costs a connection.
+// Five of eight members die and never come back. Those whose process was killed are forgotten, and
+// count as missing no longer. Those whose machine is silent may be on the other side of a split, so
+// they count until an operator forgets them. None of them costs a connection.
 func TestTheDeadAreForgotten(t *testing.T) {
 	for _, silent := range []bool{false, true} {
 		inBubble(t, func(t *testing.T) {
@@ -60,7 +61,8 @@ func TestTheDeadAreForgotten(t *testing.T) {
 	}
 }
 
-// comeAndGo has so many members join a node and leave again, ten at a time, each under a new name. They only gossip.
+// comeAndGo has so many members join a node and leave again, ten at a time, each under a new name.
+// They only gossip.
 func (s *sim) comeAndGo(x *simNode, count int) {
 	var visits sync.WaitGroup
 	for i := range count {
@@ -81,7 +83,8 @@ func (s *sim) comeAndGo(x *simNode, count int) {
 	time.Sleep(10 * time.Second)
 }
 
-// A machine is lost, and then more members leave than gossip remembers. The lost one is still missing, so an operator must be able to forget it.
+// A machine is lost, and then more members leave than gossip remembers. The lost one is still
+// missing, so an operator must be able to forget it.
 func TestAMissingMemberOutlastsThoseThatLeave(t *testing.T) {
 	inSim(t, func(s *sim) {
 		x, lost := s.live()[0], s.live()[2]

@@ -11,30 +11,33 @@ import (
 )
 
 const (
-	// maxMoves is how many Moved answers a check follows. If members disagree for longer, the check waits before it
-	// tries again.
+	// maxMoves is how many Moved answers a check follows. If members disagree for longer, the check
+	// waits before it tries again.
 	maxMoves = 3
-	// retryPause is the time between two tries if a member has answered TryAgain: half of the longest freeze of a
-	// handoff.
+	// retryPause is the time between two tries if a member has answered TryAgain: half of the
+	// longest freeze of a handoff.
 	retryPause = 5 * time.Millisecond
-	// minTimeForLoan is how much time a check needs to borrow hits as well. A loan that arrives after the deadline
-	// would stay spent, unused.
+	// minTimeForLoan is how much time a check needs to borrow hits as well. A loan that arrives
+	// after the deadline would stay spent, unused.
 	minTimeForLoan = 50 * time.Millisecond
 )
 
-// A forwardedCheck is a check on its way, with what its tries have shown so far. Each try sends it to one member:
+// A forwardedCheck is a check on its way, with what its tries have shown so far. Each try sends it
+// to one member:
 //
 //	holder ──no answer──► successor ──Moved: I reach the holder──► the route leads through the successor
 //	 ▲  │                  ▲  │  └─────no answer──► this node's own loop claims, or finds the holder
 //	 └──┘ Moved            └──┘ TryAgain
 type forwardedCheck struct {
-	index      int // in the request
-	partition  int
-	key        bucket.KeyHash
-	before     int         // the check before it on the same key, as an index of workspace.remote; -1: there is none
-	wantedLoan uint32      // hits to borrow with it; 0: forward decides that
-	peerCheck  *peer.Check // the check as members get it; belongs to the pipe from Send until the call's Wait returns
-	answered   bool        // the decision is set
+	index     int // in the request
+	partition int
+	key       bucket.KeyHash
+	// the check before it on the same key, as an index of workspace.remote; -1: there is none
+	before     int
+	wantedLoan uint32 // hits to borrow with it; 0: forward decides that
+	// the check as members get it; belongs to the pipe from Send until the call's Wait returns
+	peerCheck *peer.Check
+	answered  bool // the decision is set
 
 	// The present try.
 	sentAs   sendKind       // notSent: it waits
@@ -64,8 +67,8 @@ const (
 	toRelay     // with the request to pass it on to the holder
 )
 
-// forward sends checks to their holders, all at once, and waits for the answers. It tries again with the checks that
-// are not decided, until the deadline. Then failure_mode answers.
+// forward sends checks to their holders, all at once, and waits for the answers. It tries again
+// with the checks that are not decided, until the deadline. Then failure_mode answers.
 func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 	call := peer.GetCall(len(w.remote))
 	for k := range w.remote {
@@ -76,7 +79,11 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		if c.Each {
 			pc.Outcome.Each = call.NewStates(len(c.Limits))
 		}
-		pc.Partition, pc.Hits, pc.Receipt, pc.Deadline, pc.AllStates = uint16(f.partition), c.Hits, c.Receipt, r.Deadline, c.Each
+		pc.Partition = uint16(f.partition)
+		pc.Hits = c.Hits
+		pc.Receipt = c.Receipt
+		pc.Deadline = r.Deadline
+		pc.AllStates = c.Each
 		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), bucket.Job{Op: c.Op, ID: f.key.Job(c.Job)}
 		pc.KeepLateDenial = c.Hits > 0 && c.Op == bucket.Ask && (!c.Each || isOneRule(c.Limits))
 		if f.wantedLoan == 0 {
@@ -90,7 +97,9 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		now := n.pulse.instant()
 		for k := range w.remote {
 			if f := &w.remote[k]; !f.answered {
-				f.sentAs, f.route, f.retryNow = notSent, nil, false
+				f.sentAs = notSent
+				f.route = nil
+				f.retryNow = false
 				if rt := n.routes[f.partition].Load(); !w.mustWait(f, rt, first) {
 					f.route = rt
 					n.send(r, w, f, now)
@@ -129,8 +138,9 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 	call.Release()
 }
 
-// mustWait reports whether an earlier check on the same key must be decided first. In the first try two checks may go together: by the same route both
-// go through one pipe, which keeps their order. A route that leads here is different, because the partition's gate may open between the two.
+// mustWait reports whether an earlier check on the same key must be decided first. In the first try
+// two checks may go together: by the same route both go through one pipe, which keeps their order.
+// A route that leads here is different, because the partition's gate may open between the two.
 func (w *workspace) mustWait(f *forwardedCheck, rt *route, first bool) bool {
 	for k := f.before; k >= 0; k = w.remote[k].before {
 		if earlier := &w.remote[k]; !earlier.answered {
@@ -140,17 +150,19 @@ func (w *workspace) mustWait(f *forwardedCheck, rt *route, first bool) bool {
 	return false
 }
 
-// send sends the check to the member that should decide it now. If this node holds the partition by now, it decides the
-// check itself.
+// send sends the check to the member that should decide it now. If this node holds the partition by
+// now, it decides the check itself.
 func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now bucket.Instant) {
 	c, rt := &r.Checks[f.index], f.route
-	if s := n.split.Load(); s != nil && s.decidesNothing(n.onSplit(c.OnSplit)) || rt.way == hold.WayWait && n.cannotDecide.Load() {
+	if s := n.split.Load(); (s != nil && s.decidesNothing(n.onSplit(c.OnSplit))) || (rt.way == hold.WayWait && n.cannotDecide.Load()) {
 		n.answerUnavailable(c, &r.Decisions[f.index]) // no member on this side will decide before the deadline
 		f.answered = true
 		return
 	}
 	if rt.epoch > f.silentEpoch || f.holderIsBack(rt) {
-		f.silentEpoch, f.successorSilent, f.successorAskedAt = 0, false, time.Time{}
+		f.silentEpoch = 0
+		f.successorSilent = false
+		f.successorAskedAt = time.Time{}
 	}
 	f.peerCheck.Epoch = max(f.peerCheck.Epoch, rt.epoch)
 	f.askStart = n.leases.AskStart(now)
@@ -174,7 +186,8 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	}
 }
 
-// holderIsBack reports whether the holder that did not answer the check has responded to something since.
+// holderIsBack reports whether the holder that did not answer the check has responded to something
+// since.
 func (f *forwardedCheck) holderIsBack(rt *route) bool {
 	if f.silentSince.IsZero() || rt.way != hold.WayForward {
 		return false
@@ -183,16 +196,16 @@ func (f *forwardedCheck) holderIsBack(rt *route) bool {
 	return pipe != nil && pipe.LastHeard().After(f.silentSince)
 }
 
-// askSuccessor tells the successor that the holder is silent. If the successor is silent too, or if it is this node, it
-// tells this node's own loop.
+// askSuccessor tells the successor that the holder is silent. If the successor is silent too, or if
+// it is this node, it tells this node's own loop.
 func (n *Node) askSuccessor(f *forwardedCheck, to *contact) {
 	if to != nil && !f.successorSilent {
 		f.sendTo(to, toSuccessor)
 		return
 	}
 	if n.notices.checkFailed(f.partition, f.silentEpoch) && f.silentEpoch != 0 {
-		// The loop has asked the other members, and the route still leads to the same holder. So the holder is alive:
-		// try it again.
+		// The loop has asked the other members, and the route still leads to the same holder. So
+		// the holder is alive: try it again.
 		if rt := n.routes[f.partition].Load(); rt.way == hold.WayForward && rt.epoch >= f.silentEpoch {
 			f.silentEpoch, f.successorSilent = 0, false
 		}
@@ -202,7 +215,9 @@ func (n *Node) askSuccessor(f *forwardedCheck, to *contact) {
 // sendTo sends the check to a member.
 func (f *forwardedCheck) sendTo(to *contact, how sendKind) {
 	f.sentAs, f.sentTo = how, to
-	f.peerCheck.HolderSilent, f.peerCheck.Relay, f.peerCheck.LeaseWanted = how == toSuccessor, how == toRelay, 0
+	f.peerCheck.HolderSilent = how == toSuccessor
+	f.peerCheck.Relay = how == toRelay
+	f.peerCheck.LeaseWanted = 0
 	if how == toHolder {
 		f.peerCheck.LeaseWanted = f.wantedLoan
 	}
@@ -223,7 +238,10 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 			return
 		}
 		states := append(d.Each[:0], pc.Outcome.Each...)
-		d.Outcome, d.Via, d.Epoch, d.Holder = pc.Outcome, pc.Via, pc.HoldEpoch, pc.Holder
+		d.Outcome = pc.Outcome
+		d.Via = pc.Via
+		d.Epoch = pc.HoldEpoch
+		d.Holder = pc.Holder
 		d.Each = states
 		n.applyOnFull(c, d)
 	case peer.Moved:
@@ -231,8 +249,8 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 		n.handleMoved(f)
 	case peer.TryAgain:
 		if f.sentAs == toSuccessor {
-			// The successor may be unable to claim. If it still says TryAgain after the time of a round, this node's loop
-			// acts.
+			// The successor may be unable to claim. If it still says TryAgain after the time of a
+			// round, this node's loop acts.
 			if f.successorAskedAt.IsZero() {
 				f.successorAskedAt = time.Now()
 			} else if time.Since(f.successorAskedAt) > time.Duration(n.roundTimeout.Load()) {
@@ -240,9 +258,10 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 			}
 		}
 	case peer.Failed, peer.Unsent:
-		// The member may have counted the check, and its answer was lost. A check that is sent again may then count
-		// twice, which admits less. A refund that counts twice would admit more. So a refund is sent again only if it
-		// was never sent. A check for a job counts once in any case.
+		// The member may have counted the check, and its answer was lost. A check that is sent
+		// again may then count twice, which admits less. A refund that counts twice would admit
+		// more. So a refund is sent again only if it was never sent. A check for a job counts once
+		// in any case.
 		if pc.Code == peer.Failed && c.Hits < 0 && c.Job == 0 {
 			n.answerUnavailable(c, d)
 			f.answered = true
@@ -251,7 +270,9 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 		// The next try goes to another member.
 		switch f.sentAs {
 		case toHolder:
-			f.silentEpoch, f.successorSilent, f.retryNow = max(pc.Epoch, 1), false, true
+			f.silentEpoch = max(pc.Epoch, 1)
+			f.successorSilent = false
+			f.retryNow = true
 			f.silentSince = time.Now()
 		case toSuccessor:
 			f.successorSilent, f.retryNow = true, true
@@ -266,8 +287,9 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 	}
 }
 
-// handleMoved follows a Moved answer. It names another holder. Or it comes from the successor and names the silent
-// holder: then the successor reaches the holder, and the loop makes it the relay for all checks that the holder decides.
+// handleMoved follows a Moved answer. It names another holder. Or it comes from the successor and
+// names the silent holder: then the successor reaches the holder, and the loop makes it the relay
+// for all checks that the holder decides.
 func (n *Node) handleMoved(f *forwardedCheck) {
 	pc := f.peerCheck
 	if f.sentAs == toSuccessor && pc.HoldEpoch == f.silentEpoch && f.silentEpoch != 0 {
@@ -281,8 +303,11 @@ func (n *Node) handleMoved(f *forwardedCheck) {
 		return
 	}
 	f.moves++
-	// The epoch must not fall. Otherwise two members that name each other would send the check to and fro.
+	// The epoch must not fall. Otherwise two members that name each other would send the check to
+	// and fro.
 	if f.moves <= maxMoves && pc.HoldEpoch >= pc.Epoch && pc.Holder != n.cfg.Name && pc.HoldEpoch != f.silentEpoch {
-		f.movedTo, pc.Epoch, f.retryNow = n.contacts.get(pc.Holder), pc.HoldEpoch, true
+		f.movedTo = n.contacts.get(pc.Holder)
+		pc.Epoch = pc.HoldEpoch
+		f.retryNow = true
 	}
 }

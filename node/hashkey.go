@@ -8,8 +8,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// A node may learn only from other members which hash key its cluster has (package hashkey). Until then it decides nothing, and members with another key
-// refuse its connections. So the checks that it has hashed wait, and failure_mode answers them when the key changes.
+// A node may learn only from other members which hash key its cluster has (package hashkey). Until
+// then it decides nothing, and members with another key refuse its connections. So the checks that
+// it has hashed wait, and failure_mode answers them when the key changes.
 
 // followHashKey takes over the hash key of the view, before anything else of the view is used.
 func (lp *loop) followHashKey() {
@@ -26,7 +27,8 @@ func (lp *loop) followHashKey() {
 	}
 }
 
-// changeHashKey takes over another hash key. No check finds the lines that this node has under the old one, so they are dropped.
+// changeHashKey takes over another hash key. No check finds the lines that this node has under the
+// old one, so they are dropped.
 func (lp *loop) changeHashKey(k hashkey.Choice) {
 	lp.hashKey = k
 	lp.hasher.Store(&k.Hasher)
@@ -47,7 +49,8 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 	lp.leases.Drop()
 }
 
-// confirmHashKey tells gossip that this node and another one decide under one key, which then never changes.
+// confirmHashKey tells gossip that this node and another one decide under one key, which then never
+// changes.
 func (lp *loop) confirmHashKey() {
 	if lp.Phase() == Serving && slices.ContainsFunc(lp.view.Members, func(m members.Member) bool { return m.Name != lp.cfg.Name && m.Live() && m.Serving }) {
 		lp.cfg.HashKey.Confirm(lp.hashKey.Hasher)

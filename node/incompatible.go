@@ -12,11 +12,12 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Members must have the same partitions, hash of keys, messages and timers. Here the node finds members that have
-// others. How members come to have the same overrides is in package steering (node/internal/operator/overrides).
+// Members must have the same partitions, hash of keys, messages and timers. Here the node finds
+// members that have others. How members come to have the same overrides is in package steering
+// (node/internal/operator/overrides).
 
-// ClusterID returns what both ends of a connection must have in common. Otherwise they would mean different lines by
-// the same name.
+// ClusterID returns what both ends of a connection must have in common. Otherwise they would mean
+// different lines by the same name.
 func ClusterID(h bucket.Hasher) peer.ClusterID {
 	id := peer.ClusterID{Partitions: ring.Partitions, HashKey: h.Fingerprint()}
 	for _, word := range strings.Fields(ring.Constants()) {
@@ -28,8 +29,8 @@ func ClusterID(h bucket.Hasher) peer.ClusterID {
 	return id
 }
 
-// Misread reports whether this node and a member do not understand each other's messages. Gossip refuses members that speak other versions of
-// them, so this is a fault of a release.
+// Misread reports whether this node and a member do not understand each other's messages. Gossip
+// refuses members that speak other versions of them, so this is a fault of a release.
 func (n *Node) Misread(m members.Member) bool {
 	l := n.contacts.get(m.Name).link.Load()
 	return m.Live() && l != nil && l.StartID == m.StartID && l.misread.Load()
@@ -44,14 +45,16 @@ func (n *Node) mailFailed(with peer.Member, err error) {
 	}
 }
 
-// unreadable reports whether the receiver could not read the packet. Another member's error comes as text.
+// unreadable reports whether the receiver could not read the packet. Another member's error comes
+// as text.
 func unreadable(err error) bool {
-	return errors.Is(err, control.ErrUnreadable) || errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), control.ErrUnreadable.Error())
+	return errors.Is(err, control.ErrUnreadable) || (errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), control.ErrUnreadable.Error()))
 }
 
-// comparePatience warns of each member whose patience differs from this node's: once, and again if it changes. Their
-// timers do not fit together, and two members may decide for one partition (node/internal/cluster/hold/README.md, "Timers"). But such a
-// member may join. Otherwise no operator could change the patience of a running cluster.
+// comparePatience warns of each member whose patience differs from this node's: once, and again if
+// it changes. Their timers do not fit together, and two members may decide for one partition
+// (node/internal/cluster/hold/README.md, "Timers"). But such a member may join. Otherwise no
+// operator could change the patience of a running cluster.
 func (lp *loop) comparePatience() {
 	self, _ := lp.view.Get(lp.view.Self)
 	for _, m := range lp.view.OtherPatience() {

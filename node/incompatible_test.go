@@ -49,8 +49,8 @@ func TestUnreadable(t *testing.T) {
 	}
 }
 
-// Each member warns of every member with another patience: once, and of no other member. When the member is back with
-// the right patience, nothing is wrong any more.
+// Each member warns of every member with another patience: once, and of no other member. When the
+// member is back with the right patience, nothing is wrong any more.
 func TestOtherPatienceIsLogged(t *testing.T) {
 	const words = "peer has a different patience"
 	inBubble(t, func(t *testing.T) {

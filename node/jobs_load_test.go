@@ -14,15 +14,18 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Callers take places through all nodes. A third of them dies, and so does a node. There are never more than 20 at once, but for
-// places that the dead node had just given and not copied yet. After `max` all places that the dead had are free.
+// Callers take places through all nodes. A third of them dies, and so does a node. There are never
+// more than 20 at once, but for places that the dead node had just given and not copied yet. After
+// `max` all places that the dead had are free.
 func TestPlacesInACluster(t *testing.T) {
 	inSim(t, func(s *sim) {
 		const most = 20
 		l := limit(t, "20 concurrent max=10s")
 		r := rand.New(rand.NewPCG(3, 4))
 		var mu sync.Mutex // protects the following
-		running, top, began := map[string]time.Time{}, 0, 0
+		running := map[string]time.Time{}
+		top := 0
+		began := 0
 		end := time.Now().Add(35 * time.Second)
 		var callers sync.WaitGroup
 		for i := range 200 {
@@ -87,8 +90,8 @@ func TestPlacesInACluster(t *testing.T) {
 	})
 }
 
-// Callers estimate their costs wrong by up to a half. What they really spend in a window exceeds the limit by no more than what was
-// under-estimated and in flight.
+// Callers estimate their costs wrong by up to a half. What they really spend in a window exceeds
+// the limit by no more than what was under-estimated and in flight.
 func TestWrongEstimates(t *testing.T) {
 	inSim(t, func(s *sim) {
 		const most = 100_000

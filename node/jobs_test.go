@@ -16,7 +16,8 @@ func job(key string, op bucket.Op, id string, hits int64, limits ...transport.Li
 	return c
 }
 
-// A settlement is sent through one node after another. The holder crashes after the first. It counts once.
+// A settlement is sent through one node after another. The holder crashes after the first. It
+// counts once.
 func TestASettlementCountsOnce(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")

@@ -24,8 +24,9 @@ var (
 // maxStandstill is how long a loop may stand still.
 const maxStandstill = 20 * time.Millisecond
 
-// TestLarge runs large clusters of whole nodes: one joins, one leaves, some or all are restarted, one crashes, and the network is cut in two.
-// No loop may stand still for long, and no check may fail or wait for long.
+// TestLarge runs large clusters of whole nodes: one joins, one leaves, some or all are restarted,
+// one crashes, and the network is cut in two. No loop may stand still for long, and no check may
+// fail or wait for long.
 //
 //	go test -tags long ./node -run TestLarge -sim.members 100 -sim.restart 0 -timeout 0 -v
 //	go test -tags long ./node -run TestLarge -sim.members 300 -sim.restart 0 -sim.patience 3.5 -timeout 0 -v

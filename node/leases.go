@@ -12,14 +12,17 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Before a node forwards a check, it looks into its lease cache (package lease). The cache has hits that holders have
-// lent to this node, and denials that cannot have changed yet. The node uses it only if
+// Before a node forwards a check, it looks into its lease cache (package lease). The cache has hits
+// that holders have lent to this node, and denials that cannot have changed yet. The node uses it
+// only if
 //
-//   - the last tick is fresh, and no member is missing: otherwise another member may have claimed the partition;
-//   - no earlier check on the same key in the request is still on its way (workspace.lastRemote): that may be a refund, which
-//     this check must see.
+//   - the last tick is fresh, and no member is missing: otherwise another member may have claimed
+//     the partition;
+//   - no earlier check on the same key in the request is still on its way (workspace.lastRemote):
+//     that may be a refund, which this check must see.
 
-// mayLease reports whether the lease cache may have an answer to the check, or should get one. If so, w.wants has the check's wants.
+// mayLease reports whether the lease cache may have an answer to the check, or should get one. If
+// so, w.wants has the check's wants.
 func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key bucket.KeyHash, w *workspace) bool {
 	if c.Hits <= 0 || c.Op != bucket.Ask || !n.leases.Has(key.Key) || n.split.Load() != nil {
 		return false
@@ -28,8 +31,8 @@ func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key bucket.KeyHa
 	return countsHits(w.wants)
 }
 
-// answerFromLease answers a check of a partition that another member holds, if the lease cache can. If not, borrow is
-// how many hits to borrow with the check.
+// answerFromLease answers a check of a partition that another member holds, if the lease cache can.
+// If not, borrow is how many hits to borrow with the check.
 func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key bucket.KeyHash, w *workspace, d *transport.Decision) (answered bool, borrow uint32) {
 	if !n.mayLease(now, c, key, w) {
 		return false, 0
@@ -49,8 +52,8 @@ func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key bucke
 	return true, 0
 }
 
-// answerFromLoan answers a check that the holder has denied although this node still has a loan: the check was sent
-// only to renew it.
+// answerFromLoan answers a check that the holder has denied although this node still has a loan:
+// the check was sent only to renew it.
 func (n *Node) answerFromLoan(c *transport.Check, f *forwardedCheck, d *transport.Decision) bool {
 	if f.wantedLoan == 0 || f.peerCheck.Outcome.Allowed || n.split.Load() != nil {
 		return false
@@ -61,12 +64,15 @@ func (n *Node) answerFromLoan(c *transport.Check, f *forwardedCheck, d *transpor
 	if !n.pulse.isFresh(now) || !n.leases.AnswerFromLoan(now, f.peerCheck.Wants, uint32(c.Hits), &d.Outcome, &from) {
 		return false
 	}
-	d.Via, d.Holder, d.Epoch = transport.ViaLease, from.Holder, from.Epoch
+	d.Via = transport.ViaLease
+	d.Holder = from.Holder
+	d.Epoch = from.Epoch
 	return true
 }
 
-// Denied reports whether one of the checks is sure to be denied, without a message to another member. Nothing is spent.
-// The decisions of such checks are set, and the others say that they were not made. It implements transport.Denier.
+// Denied reports whether one of the checks is sure to be denied, without a message to another
+// member. Nothing is spent. The decisions of such checks are set, and the others say that they were
+// not made. It implements transport.Denier.
 func (n *Node) Denied(r *transport.Request) (denied bool) {
 	now, hasher := n.pulse.instant(), n.hasher.Load()
 	if !n.pulse.isFresh(now) {
@@ -95,7 +101,9 @@ func (n *Node) Denied(r *transport.Request) (denied bool) {
 		denied = true
 		d := &r.Decisions[i]
 		denial.Each = d.Each
-		d.Outcome, d.Holder, d.Epoch = denial, from.Holder, from.Epoch
+		d.Outcome = denial
+		d.Holder = from.Holder
+		d.Epoch = from.Epoch
 		n.stats.count(d)
 	}
 	return denied
@@ -129,7 +137,9 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 	case c.Op != bucket.Ask || !countsHits(pc.Wants):
 		return
 	}
-	o, from, known := &pc.Outcome, lease.HoldID{Holder: pc.Holder, Epoch: pc.HoldEpoch}, n.leases.Has(f.key.Key)
+	o := &pc.Outcome
+	from := lease.HoldID{Holder: pc.Holder, Epoch: pc.HoldEpoch}
+	known := n.leases.Has(f.key.Key)
 	if o.Allowed && known {
 		n.leases.AddLoanLeft(n.clock.Now(), pc.Wants, o)
 	}
@@ -150,13 +160,16 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 	}
 }
 
-// returnLateLoan has a loan returned that came when its check had expired. No time of it is left, as the zero AskStart says.
+// returnLateLoan has a loan returned that came when its check had expired. No time of it is left,
+// as the zero AskStart says.
 func (n *Node) returnLateLoan(wants []bucket.Want, l peer.Lease, from lease.HoldID) {
 	n.leases.AddLoan(lease.AskStart{}, n.clock.Now(), wants, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
 }
 
-// storeLateDenial caches a denial that came when its check had expired. Without it, a node whose callers wait less than a round trip would never deny
-// anything. The limits of the check are gone by now, so the check had to be of one rule: then the denial lasts if nothing is left (see isLasting).
+// storeLateDenial caches a denial that came when its check had expired. Without it, a node whose
+// callers wait less than a round trip would never deny anything. The limits of the check are gone
+// by now, so the check had to be of one rule: then the denial lasts if nothing is left (see
+// isLasting).
 func (n *Node) storeLateDenial(wants []bucket.Want, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
 	if denial.Remaining == 0 && countsHits(wants) && n.split.Load() == nil {
 		n.leases.AddDenial(n.leases.AskStart(n.clock.At(sentAt)), n.clock.Now(), wants, hits, denial, from)
@@ -173,8 +186,9 @@ func isOneRule(limits []transport.Limit) bool {
 	return true
 }
 
-// isLasting reports whether the numbers of a denial stay true whatever others spend. Two kinds of limits do not change: one with nothing left,
-// and the others of its rule, because they are only spent together with it.
+// isLasting reports whether the numbers of a denial stay true whatever others spend. Two kinds of
+// limits do not change: one with nothing left, and the others of its rule, because they are only
+// spent together with it.
 func isLasting(limits []transport.Limit, o *bucket.Outcome) bool {
 	if o.By < 0 {
 		return false
@@ -192,8 +206,8 @@ func isLasting(limits []transport.Limit, o *bucket.Outcome) bool {
 	return true
 }
 
-// mayBeOutlasted reports whether another rule of a denied check may come to deny it for longer. Requests that match only that rule
-// go on spending under it.
+// mayBeOutlasted reports whether another rule of a denied check may come to deny it for longer.
+// Requests that match only that rule go on spending under it.
 func mayBeOutlasted(c *transport.Check, o *bucket.Outcome) bool {
 	by := &c.Limits[o.By]
 	return !o.Never && slices.ContainsFunc(c.Limits, func(l transport.Limit) bool {
@@ -201,7 +215,8 @@ func mayBeOutlasted(c *transport.Check, o *bucket.Outcome) bool {
 	})
 }
 
-// sweepLeases returns the unused hits of ended loans. It runs with each tick. What it cannot return now, it finds again with a later one.
+// sweepLeases returns the unused hits of ended loans. It runs with each tick. What it cannot return
+// now, it finds again with a later one.
 func (n *Node) sweepLeases() {
 	if n.leases.Sweep(n.clock.Now()) {
 		select {
@@ -224,9 +239,10 @@ func (n *Node) closeLeases(ctx context.Context) {
 
 const maxReturnsPerCall = 512
 
-// returnUnused returns unused hits. If a message got no answer, the holder may have counted it or not. To send it again
-// could return the hits twice, and admit too many. So they stay spent. A message is sent again only if the holder has
-// surely not counted it. The caller has put an element into n.returning.
+// returnUnused returns unused hits. If a message got no answer, the holder may have counted it or
+// not. To send it again could return the hits twice, and admit too many. So they stay spent. A
+// message is sent again only if the holder has surely not counted it. The caller has put an element
+// into n.returning.
 func (n *Node) returnUnused(ctx context.Context) {
 	defer func() { <-n.returning }()
 	n.unused = n.leases.TakeUnused(n.unused)
@@ -242,7 +258,10 @@ func (n *Node) returnUnused(ctx context.Context) {
 			r, pc := &some[i], &call.Checks[i]
 			pc.Wants = append(call.NewWants(len(r.Wants()))[:0], r.Wants()...)
 			pc.Partition = uint16(pc.Wants[0].ID.Partition(ring.Partitions))
-			pc.Epoch, pc.Hits, pc.Receipt, pc.ReturnsLease = r.From.Epoch, -int64(r.Hits), r.Receipt, true
+			pc.Epoch = r.From.Epoch
+			pc.Hits = -int64(r.Hits)
+			pc.Receipt = r.Receipt
+			pc.ReturnsLease = true
 			pc.Deadline, pc.OnSplit = deadline, n.cfg.OnSplit
 			n.contacts.get(r.From.Holder).send(pc)
 		}
@@ -261,8 +280,8 @@ func (n *Node) returnUnused(ctx context.Context) {
 	}
 }
 
-// lend adds a loan to the answer, if the other member has asked for one. It spends the hits first. If the answer is
-// lost, they stay spent.
+// lend adds a loan to the answer, if the other member has asked for one. It spends the hits first.
+// If the answer is lost, they stay spent.
 func (n *Node) lend(now bucket.Instant, part *bucket.Partition, e *peer.Entry, a *peer.Answer) {
 	if a.Allowed.By < 0 {
 		return

@@ -11,14 +11,16 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A loan is valid until its end, even if the holder has crashed and another member has claimed the partition. Its
-// unused hits go back to the hold that has lent them, or are lost.
+// A loan is valid until its end, even if the holder has crashed and another member has claimed the
+// partition. Its unused hits go back to the hold that has lent them, or are lost.
 func TestLoanOutlivesItsHolder(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")
 		x, old := s.otherAndHolder("k")
 		p := s.hasher.Key([]byte("k")).Partition(ring.Partitions)
-		allowed, fromOld, claimed := uint64(0), 0, false
+		allowed := uint64(0)
+		fromOld := 0
+		claimed := false
 		ask := func() {
 			d := s.request(x, check("k", 1, l))[0]
 			if d.Allowed {
@@ -34,7 +36,8 @@ func TestLoanOutlivesItsHolder(t *testing.T) {
 			ask()
 		}
 		s.crash(old, false)
-		s.request(x, check("k", 100000, l)) // more than the loan has, so the partition is claimed while the loan lasts
+		// more than the loan has, so the partition is claimed while the loan lasts
+		s.request(x, check("k", 100000, l))
 		for range 5000 {
 			ask()
 		}
@@ -48,8 +51,8 @@ func TestLoanOutlivesItsHolder(t *testing.T) {
 	})
 }
 
-// Unused hits come back while the partition is frozen for a handoff. The holder refuses them then, and the node sends
-// them again.
+// Unused hits come back while the partition is frozen for a handoff. The holder refuses them then,
+// and the node sends them again.
 func TestUnusedHitsReturnAfterAFreeze(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")

@@ -16,8 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Everything at once, under windows that do not end during the test: several limits on a key, several hits, refunds,
-// peeks, batches. In the end, the holder counts exactly the admitted hits, and no limit is exceeded.
+// Everything at once, under windows that do not end during the test: several limits on a key,
+// several hits, refunds, peeks, batches. In the end, the holder counts exactly the admitted hits,
+// and no limit is exceeded.
 func TestLeasesAddUp(t *testing.T) {
 	inSim(t, func(s *sim) {
 		mixes := [][]transport.Limit{
@@ -93,9 +94,12 @@ func TestLeasesAddUp(t *testing.T) {
 			name := fmt.Sprint("mix", k)
 			d := s.request(nodes[k%len(nodes)], transport.Check{Key: []byte(name), Limits: limits, Each: true})[0]
 			for i, l := range limits {
-				got, refilled, kept := int64(d.Each[i].Current), int64(0), int64(0)
+				got := int64(d.Each[i].Current)
+				refilled := int64(0)
+				kept := int64(0)
 				if l.Algorithm == bucket.TokenBucket {
-					// A token bucket refills. So a refund may return a hit that was refilled already, and does not count.
+					// A token bucket refills. So a refund may return a hit that was refilled
+					// already, and does not count.
 					refilled = 1 + int64(float64(l.Count)*s.now().Seconds()/l.Window.Longest().Seconds())
 					kept = 1 + int64(float64(refunds[name])*float64(l.Count)*6/l.Window.Longest().Seconds())
 				}
@@ -130,7 +134,8 @@ func TestBorrowerLeavesOrCrashes(t *testing.T) {
 			if len(p) != 1 || p[0].Left == 0 || p[0].Limits[0] != l.Text {
 				t.Fatalf("nothing is lent at the moment: %+v", p)
 			}
-			has := x.Stats().Leases // this loan, and unused hits of the one before, which go back with the next tick
+			// this loan, and unused hits of the one before, which go back with the next tick
+			has := x.Stats().Leases
 			out := int64(has.Granted - has.Spent - has.Returned - has.Lost)
 			if crash {
 				s.crash(x, false)
@@ -153,8 +158,8 @@ func TestBorrowerLeavesOrCrashes(t *testing.T) {
 	}
 }
 
-// One node has borrowed hits, and another check needs them. It is denied. Every node must tell the caller to come back
-// when the loan has ended, not when the window has. Then the check is allowed.
+// One node has borrowed hits, and another check needs them. It is denied. Every node must tell the
+// caller to come back when the loan has ended, not when the window has. Then the check is allowed.
 func TestDenialWhileHitsAreLent(t *testing.T) {
 	for name, limits := range map[string][]string{
 		"sliding": {"1000/1h"}, "fixed": {"1000/1h fixed_window"}, "day": {"1000/day fixed_window"}, "token": {"1000/1h token_bucket"},

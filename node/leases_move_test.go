@@ -15,8 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// The partitions of hot keys change hands in order, also several at once. Before a partition moves, its holder gets all
-// loans back. So in the end exactly the limit was admitted.
+// The partitions of hot keys change hands in order, also several at once. Before a partition moves,
+// its holder gets all loans back. So in the end exactly the limit was admitted.
 func TestHandoffsLoseNothing(t *testing.T) {
 	seeds := uint64(1)
 	if long {
@@ -55,8 +55,9 @@ func TestHandoffsLoseNothing(t *testing.T) {
 			leased := 0
 			for _, k := range keys {
 				s.exhaust(k)
-				// A token bucket is rounded down by a fraction of a token when it moves, or when unused hits come back.
-				// Then the last hit is not allowed, and under these limits the fraction takes half an hour to refill.
+				// A token bucket is rounded down by a fraction of a token when it moves, or when
+				// unused hits come back. Then the last hit is not allowed, and under these limits
+				// the fraction takes half an hour to refill.
 				least := int64(k.limit.Count)
 				if k.limit.Algorithm == bucket.TokenBucket {
 					least--

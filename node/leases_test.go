@@ -65,8 +65,9 @@ func (s *sim) spent(x *simNode, key string, l transport.Limit) uint64 {
 	return s.request(x, check(key, 0, l))[0].Current
 }
 
-// A node remembers a denial for a second at most, and answers as the holder did. A refund at another node shows within
-// that second, and a refund at this node at once. The denial does not apply to a raised limit.
+// A node remembers a denial for a second at most, and answers as the holder did. A refund at
+// another node shows within that second, and a refund at this node at once. The denial does not
+// apply to a raised limit.
 func TestDeniedCache(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l, more := limit(t, "5/1h"), limit(t, "6/1h")
@@ -101,7 +102,8 @@ func TestDeniedCache(t *testing.T) {
 		s.request(holder, check("k", -2, l))
 		began := s.now()
 		for !s.request(x, check("k", 1, l))[0].Allowed {
-			if time.Sleep(10 * time.Millisecond); s.now()-began > time.Second {
+			time.Sleep(10 * time.Millisecond)
+			if s.now()-began > time.Second {
 				t.Fatal("a refund did not show within a second")
 			}
 		}
@@ -111,11 +113,14 @@ func TestDeniedCache(t *testing.T) {
 	})
 }
 
-// A node answers as the holder does, also where it has heard a denial before and others have spent since what was left then.
+// A node answers as the holder does, also where it has heard a denial before and others have spent
+// since what was left then.
 func TestRememberedDenialTellsWhatIsLeft(t *testing.T) {
 	inSim(t, func(s *sim) {
 		rule := func(name, text string) transport.Limit { return transport.NewLimit("api", name, limit(t, text).Limit) }
-		login, all, day := rule("login", "5/1h"), rule("all", "100/1h"), rule("login", "50/1d")
+		login := rule("login", "5/1h")
+		all := rule("all", "100/1h")
+		day := rule("login", "50/1d")
 		for _, story := range []struct {
 			name   string
 			limits []transport.Limit
@@ -167,7 +172,8 @@ func TestRefundShowsBesideALoan(t *testing.T) {
 			if now.Remaining < d.Remaining-900 {
 				break
 			}
-			if time.Sleep(5 * time.Millisecond); s.now()-began > time.Second {
+			time.Sleep(5 * time.Millisecond)
+			if s.now()-began > time.Second {
 				t.Fatalf("what others spent did not show within a second: %d left", now.Remaining)
 			}
 		}
@@ -178,7 +184,8 @@ func TestRefundShowsBesideALoan(t *testing.T) {
 			if now.Remaining > 1000 {
 				break
 			}
-			if time.Sleep(5 * time.Millisecond); s.now()-began > time.Second {
+			time.Sleep(5 * time.Millisecond)
+			if s.now()-began > time.Second {
 				t.Fatalf("a refund did not show within a second: %d left", now.Remaining)
 			}
 		}
@@ -230,7 +237,8 @@ func TestGroupIsDeniedWithoutSpending(t *testing.T) {
 	})
 }
 
-// A request that exceeds a limit with a lockout is an offence, also at a node that knows that another check of the request is denied.
+// A request that exceeds a limit with a lockout is an offence, also at a node that knows that
+// another check of the request is denied.
 func TestAKnownDenialHidesNoOffence(t *testing.T) {
 	inSim(t, func(s *sim) {
 		address, account := limit(t, "1/1h"), limit(t, "1/1m lockout=1h")
@@ -254,7 +262,8 @@ func TestAKnownDenialHidesNoOffence(t *testing.T) {
 	})
 }
 
-// Doors use the memory of decisions again, and show the states that they find in Each. No way of a check leaves those of an earlier caller there.
+// Doors use the memory of decisions again, and show the states that they find in Each. No way of a
+// check leaves those of an earlier caller there.
 func TestNoStatesOfAnEarlierRequest(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "5/1h")

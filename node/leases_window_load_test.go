@@ -12,9 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// With stable members, no window has more hits than the limit allows. This holds for every window that begins with a
-// check. It counts the checks that began and ended in the window. Nor does a window have much less: only what is lent
-// and not used, and one slot.
+// With stable members, no window has more hits than the limit allows. This holds for every window
+// that begins with a check. It counts the checks that began and ended in the window. Nor does a
+// window have much less: only what is lent and not used, and one slot.
 func TestLeasesKeepEveryWindow(t *testing.T) {
 	inSim(t, func(s *sim) {
 		const cycles = 4
@@ -64,8 +64,8 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 	})
 }
 
-// A node uses a loan in its last moment, while the bucket is always full. The holder has charged the loan to a slot of
-// the window. A hit after the end of that slot would be one too many.
+// A node uses a loan in its last moment, while the bucket is always full. The holder has charged
+// the loan to a slot of the window. A hit after the end of that slot would be one too many.
 func TestLoanInItsLastMoment(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "1000/1s")
@@ -74,7 +74,8 @@ func TestLoanInItsLastMoment(t *testing.T) {
 		ask := func(n *simNode, hits int64) {
 			h := allowedHit{from: s.now(), hits: hits}
 			d := s.request(n, check("k", hits, l))[0]
-			if h.to, h.via = s.now(), d.Via; d.Allowed {
+			h.to, h.via = s.now(), d.Via
+			if d.Allowed {
 				allowed = append(allowed, h)
 			}
 		}

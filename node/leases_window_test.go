@@ -17,8 +17,8 @@ type allowedHit struct {
 	via      transport.Via
 }
 
-// askEverywhere has callers at all nodes ask for a key, and returns what was allowed. In each cycle they are busy for
-// the first third. Cycle 0: they are always busy.
+// askEverywhere has callers at all nodes ask for a key, and returns what was allowed. In each cycle
+// they are busy for the first third. Cycle 0: they are always busy.
 func (s *sim) askEverywhere(key string, d, cycle time.Duration, most int64, limits ...transport.Limit) (allowed []allowedHit, checks int) {
 	const think = 500 * time.Microsecond
 	var mu sync.Mutex
@@ -84,7 +84,8 @@ func (s *sim) maxInFixedWindow(hits []allowedHit, w time.Duration) (most int64, 
 	for _, h := range hits {
 		from, to := s.begin.Add(h.from).UnixNano()/int64(w), s.begin.Add(h.to).UnixNano()/int64(w)
 		if from == to {
-			if windows[from] += h.hits; windows[from] > most {
+			windows[from] += h.hits
+			if windows[from] > most {
 				most, at = windows[from], h.from
 			}
 		}
@@ -92,7 +93,8 @@ func (s *sim) maxInFixedWindow(hits []allowedHit, w time.Duration) (most int64, 
 	return most, at
 }
 
-// hitsOverTokenBucket returns by how much the hits of some span exceed a full bucket and its refill in that span.
+// hitsOverTokenBucket returns by how much the hits of some span exceed a full bucket and its refill
+// in that span.
 func hitsOverTokenBucket(hits []allowedHit, rate, burst float64) (over float64, from, to time.Duration) {
 	slices.SortFunc(hits, func(a, b allowedHit) int { return int(a.to - b.to) })
 	for i := range hits {
@@ -101,7 +103,9 @@ func hitsOverTokenBucket(hits []allowedHit, rate, burst float64) (over float64, 
 			if h := hits[k]; h.from >= begin {
 				n += float64(h.hits)
 				if x := n - burst - rate*(h.to-begin).Seconds(); x > over {
-					over, from, to = x, begin, h.to
+					over = x
+					from = begin
+					to = h.to
 				}
 			}
 		}

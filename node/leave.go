@@ -7,9 +7,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// Leave returns all loans, hands over all partitions, and says goodbye to the members. If the context ends first,
-// partitions that are left are lost, except for their copies. Leave says goodbye even then, for which it may take
-// another 200 ms.
+// Leave returns all loans, hands over all partitions, and says goodbye to the members. If the
+// context ends first, partitions that are left are lost, except for their copies. Leave says
+// goodbye even then, for which it may take another 200 ms.
 //
 // The node still answers checks after Leave. Call Close then.
 func (n *Node) Leave(ctx context.Context) error {
@@ -27,7 +27,8 @@ func (n *Node) Leave(ctx context.Context) error {
 	if n.saver != nil {
 		n.saveLast(ctx)
 	}
-	// Others claim the partitions as soon as they hear the goodbye. Two would decide if this node still held them.
+	// Others claim the partitions as soon as they hear the goodbye. Two would decide if this node
+	// still held them.
 	n.inLoop(forever, func(lp *loop) { lp.step(hold.Quit{}) })
 	goodbye := time.Second
 	if d, ok := ctx.Deadline(); ok {
@@ -36,8 +37,8 @@ func (n *Node) Leave(ctx context.Context) error {
 	return n.cfg.Gossip.Leave(goodbye)
 }
 
-// handingTime keeps a quarter of the time for the last snapshot. The snapshot matters most if not everything could be
-// handed over.
+// handingTime keeps a quarter of the time for the last snapshot. The snapshot matters most if not
+// everything could be handed over.
 func (n *Node) handingTime(ctx context.Context) (context.Context, context.CancelFunc) {
 	d, ok := ctx.Deadline()
 	if n.saver == nil || !ok {

@@ -11,8 +11,9 @@ import (
 // goodbyeLeast is how long a leave may last beyond its context, to say goodbye.
 const goodbyeLeast = 200 * time.Millisecond
 
-// A node leaves while another member is dead, and gossip does not know it yet. The dead member never answers a handoff.
-// The leave must end in time all the same. And the third member must see a goodbye, not a crash.
+// A node leaves while another member is dead, and gossip does not know it yet. The dead member
+// never answers a handoff. The leave must end in time all the same. And the third member must see a
+// goodbye, not a crash.
 func TestLeaveBesideADeadPeer(t *testing.T) {
 	for _, c := range []struct {
 		bound time.Duration
@@ -36,7 +37,8 @@ func TestLeaveBesideADeadPeer(t *testing.T) {
 	}
 }
 
-// The last node of a cluster gives up its partitions when it says goodbye. The log must not say that another member has claimed them.
+// The last node of a cluster gives up its partitions when it says goodbye. The log must not say
+// that another member has claimed them.
 func TestGoodbyeIsNoClaim(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := startAlone(t, t.TempDir())

@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// links are a node's connections to other members. A test can cut them: then sent bytes vanish, and new connections do
-// not open. Gossip is not cut.
+// links are a node's connections to other members. A test can cut them: then sent bytes vanish, and
+// new connections do not open. Gossip is not cut.
 type links struct {
 	connect dialFunc
 
@@ -71,12 +71,14 @@ func cutLink(a, b *testNode, cut bool) {
 	b.links.set(a.ln.Addr().String(), cut)
 }
 
-// One of three links is down, and gossip has not noticed. The third node relays checks. No node claims partitions, and
-// no hit is lost.
+// One of three links is down, and gossip has not noticed. The third node relays checks. No node
+// claims partitions, and no hit is lost.
 func TestOneLinkDown(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		waitSettled(t, a, b, c)
 		l := spendThree(t, keyCount, a, b, c)
 		waitCopied(t, a, b, c)
@@ -95,7 +97,8 @@ func TestOneLinkDown(t *testing.T) {
 				}
 			}
 		}
-		// Each key had two hits left. Some hits may count twice, because the link was cut before the answer.
+		// Each key had two hits left. Some hits may count twice, because the link was cut before
+		// the answer.
 		if over > 2*keyCount || over < 2*keyCount-2 {
 			t.Errorf("%d hits admitted, %d were left", over, 2*keyCount)
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// longestWait decides the checks together at a node, and returns the longest wait of those that are denied.
+// longestWait decides the checks together at a node, and returns the longest wait of those that are
+// denied.
 func longestWait(at *simNode, checks ...transport.Check) (wait time.Duration) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second), Checks: checks}
 	transport.Together(at, &r)

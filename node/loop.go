@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// timerStep is the time between two steps of the machine while one of its timers is shorter than a tick.
+	// timerStep is the time between two steps of the machine while one of its timers is shorter
+	// than a tick.
 	timerStep = 2 * time.Millisecond
-	// Every sweepEvery the node drops expired lines of a few partitions. After sweepRound it has visited all. So no
-	// sweep takes long.
+	// Every sweepEvery the node drops expired lines of a few partitions. After sweepRound it has
+	// visited all. So no sweep takes long.
 	sweepEvery = 100 * time.Millisecond
 	sweepRound = 10 * time.Second
 	// keepExpired is how long an expired line stays. Without it a limit could be exceeded:
@@ -24,20 +25,21 @@ const (
 	//  2. At instant 2 the line expires, and the sweep drops it.
 	//  3. The check finds no line, and is allowed at instant 1.
 	keepExpired = time.Second
-	// trimPartitions is how many partitions lose lines for each one that is swept, after the table was made smaller.
-	// All are visited within a second.
+	// trimPartitions is how many partitions lose lines for each one that is swept, after the table
+	// was made smaller. All are visited within a second.
 	trimPartitions = 10
-	// logEvery is the time between two log summaries. All else that changes slowly is looked at with them.
+	// logEvery is the time between two log summaries. All else that changes slowly is looked at
+	// with them.
 	logEvery = time.Second
 	// ticksPerLook is how many ticks pass between two looks at which members are heard.
 	ticksPerLook = 3
-	// idleAfter is how long nobody asks before a node counts as idle. Then it says less often that it is there (node/internal/cluster/hold/alive.go), and looks
-	// less often for changes to copy.
+	// idleAfter is how long nobody asks before a node counts as idle. Then it says less often that
+	// it is there (node/internal/cluster/hold/alive.go), and looks less often for changes to copy.
 	idleAfter = 5 * time.Second
 )
 
-// A loop is the goroutine that owns the state machine. Only this goroutine touches the fields below. Other goroutines
-// use Node, and notices.runInLoop if they need the loop.
+// A loop is the goroutine that owns the state machine. Only this goroutine touches the fields
+// below. Other goroutines use Node, and notices.runInLoop if they need the loop.
 //
 // Times of type time.Duration are by pulse.now. There 0 means never, or not at the moment.
 type loop struct {
@@ -83,14 +85,19 @@ type loop struct {
 
 	// The message that the loop handles, see receive.go.
 	received hold.Received
-	prepared []*bucket.Prepared // its lines, ready to store. A hold.Copies has one for each entry of its list; nil: the lines are stored already, or cannot be
+	// its lines, ready to store. A hold.Copies has one for each entry of its list; nil: the lines
+	// are stored already, or cannot be
+	prepared []*bucket.Prepared
 	copies   copies
 
-	fullCopyAcked bool                           // a replica has a new full copy, or had no room for all changes: the machine may have more to send
+	// a replica has a new full copy, or had no room for all changes: the machine may have more to
+	// send
+	fullCopyAcked bool
 	frozenSince   [ring.Partitions]time.Duration // by partition; 0: not frozen
 }
 
-// run is the loop. It tells the machine one event at a time, and applies the effects before the next event.
+// run is the loop. It tells the machine one event at a time, and applies the effects before the
+// next event.
 //
 // It never waits for another member or for a check. It exports partitions in small portions.
 // Otherwise a tick would be late, and the node would look paused.
@@ -109,7 +116,8 @@ func (lp *loop) run() {
 	lp.updateView()
 	for {
 		if rests := lp.isIdle() && lp.machine.AtRest(); rests != resting {
-			if resting = rests; rests {
+			resting = rests
+			if rests {
 				backup.Reset(logEvery)
 			} else {
 				lp.backUp()
@@ -175,7 +183,8 @@ func (lp *loop) sumUp() {
 	lp.updateWarnings()
 }
 
-// sweep drops expired lines of some partitions. It runs beside the loop: with ten million lines it takes 5 ms.
+// sweep drops expired lines of some partitions. It runs beside the loop: with ten million lines it
+// takes 5 ms.
 func (n *Node) sweep() {
 	now := n.clock.Now().Add(-keepExpired)
 	for range ring.Partitions*int(sweepEvery)/int(sweepRound) + 1 {
@@ -185,8 +194,8 @@ func (n *Node) sweep() {
 	}
 }
 
-// tick tells the machine the time. It publishes the tick only after all effects are applied. So a check that sees the
-// fresh tick also sees its effects.
+// tick tells the machine the time. It publishes the tick only after all effects are applied. So a
+// check that sees the fresh tick also sees its effects.
 func (lp *loop) tick() {
 	began := lp.pulse.read()
 	lp.lastTick = lp.pulse.now()
@@ -202,8 +211,9 @@ func (lp *loop) tick() {
 	lp.updatePhase()
 }
 
-// step tells the machine one event. If a tick is due, it comes first: otherwise many events in a row would look like a
-// pause. If that tick finds a real pause, a message is dropped, because it is from before.
+// step tells the machine one event. If a tick is due, it comes first: otherwise many events in a
+// row would look like a pause. If that tick finds a real pause, a message is dropped, because it is
+// from before.
 func (lp *loop) step(e hold.Event) {
 	pauses := lp.figures.Pauses
 	lp.tickIfDue()

@@ -15,7 +15,8 @@ import (
 //
 //	view ──► links to members ──► ring ──► hold.ViewChanged ──► gossip what this node is
 //
-// Each step may end it early: the ring is built in another goroutine, and useRing calls updateView again.
+// Each step may end it early: the ring is built in another goroutine, and useRing calls updateView
+// again.
 func (lp *loop) updateView() {
 	lp.view = lp.cfg.Gossip.View()
 	lp.followHashKey()
@@ -39,7 +40,8 @@ func (lp *loop) updateView() {
 		return
 	}
 	if lp.Phase() == Starting && slices.Equal(r.Names(), names) && lp.reach.mayServe(lp.contactState()) {
-		if how := lp.starting.decide(lp.pulse.now(), lp.view, uint64(r.ID())); how != beginNot && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) { // else the next view has another hash key
+		// else the next view has another hash key
+		if how := lp.starting.decide(lp.pulse.now(), lp.view, uint64(r.ID())); how != beginNot && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
 			lp.beginServing(how)
 		}
 	}
@@ -62,8 +64,9 @@ type toldView struct {
 // repeatView is how often the machine may get a view that says the same again.
 const repeatView = time.Second
 
-// isNews reports whether the machine must be told. It looks at all partitions for each event. And after a change of the ring, each member gossips the new
-// ring's ID, which the machine does not use: in a cluster of 300 that makes hundreds of views.
+// isNews reports whether the machine must be told. It looks at all partitions for each event. And
+// after a change of the ring, each member gossips the new ring's ID, which the machine does not
+// use: in a cluster of 300 that makes hundreds of views.
 func (t *toldView) isNews(r *ring.Ring, e hold.ViewChanged, now time.Duration) bool {
 	return r != t.ring || e.Zone != t.Zone || e.MayHold != t.MayHold || e.Alone != t.Alone || now-t.at >= repeatView ||
 		!slices.Equal(e.Members, t.Members) || !maps.Equal(e.Left, t.Left)
@@ -94,8 +97,9 @@ func (lp *loop) viewChanged(r *ring.Ring) hold.ViewChanged {
 // keepLink is how long this node keeps the link to a member that is dead and silent.
 const keepLink = 30 * time.Second
 
-// updateLinks opens links to all members that may exist, and closes the others. It keeps links to members that have died lately: they may only be cut off.
-// When they are back, the first messages say which partitions they hold.
+// updateLinks opens links to all members that may exist, and closes the others. It keeps links to
+// members that have died lately: they may only be cut off. When they are back, the first messages
+// say which partitions they hold.
 func (lp *loop) updateLinks() {
 	keep := map[string]bool{}
 	for _, m := range lp.view.Members {
@@ -105,7 +109,7 @@ func (lp *loop) updateLinks() {
 		} else if c.goneAt == 0 {
 			c.goneAt = max(lp.lastTick, 1)
 		}
-		if m.Name == lp.cfg.Name || m.State == members.Left || c.forgotten || c.goneAt != 0 && lp.lastTick-c.goneAt > keepLink {
+		if m.Name == lp.cfg.Name || m.State == members.Left || c.forgotten || (c.goneAt != 0 && lp.lastTick-c.goneAt > keepLink) {
 			continue
 		}
 		keep[m.Name] = true
@@ -120,13 +124,13 @@ func (lp *loop) updateLinks() {
 	lp.contacts.closeAllBut(keep)
 }
 
-// ringMembers returns the members of the ring: all live ones that others reach, and that do not leave. Starting nodes
-// are among them. Their partitions wait at the present holders, and move only once. zones has the zones of those that
-// say one. out says that this node is not in the ring.
+// ringMembers returns the members of the ring: all live ones that others reach, and that do not
+// leave. Starting nodes are among them. Their partitions wait at the present holders, and move only
+// once. zones has the zones of those that say one. out says that this node is not in the ring.
 func ringMembers(v *members.View, self string, out bool) (names []string, zones map[string]string) {
 	zones = map[string]string{}
 	for _, m := range v.Members {
-		if m.Name == self && out || m.Name != self && (!m.Live() || m.Leaving || m.Unreached) {
+		if (m.Name == self && out) || (m.Name != self && (!m.Live() || m.Leaving || m.Unreached)) {
 			continue
 		}
 		names = append(names, m.Name)
@@ -137,8 +141,8 @@ func ringMembers(v *members.View, self string, out bool) (names []string, zones 
 	return names, zones
 }
 
-// buildRing builds a ring in another goroutine. With many members this takes longer than a tick, and the node would
-// look paused.
+// buildRing builds a ring in another goroutine. With many members this takes longer than a tick,
+// and the node would look paused.
 func (lp *loop) buildRing(names []string, zones map[string]string) {
 	if lp.buildingRing {
 		return // useRing calls updateView, which calls buildRing again if needed

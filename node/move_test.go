@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// Partitions that come within seconds are one move. Those that nobody held, and those that stay after a pause, do not move.
+// Partitions that come within seconds are one move. Those that nobody held, and those that stay
+// after a pause, do not move.
 func TestMovesAreCountedTogether(t *testing.T) {
 	now := time.Now()
 	last := new(Move)
@@ -25,7 +26,7 @@ func TestMovesAreCountedTogether(t *testing.T) {
 	} {
 		now = now.Add(x.after)
 		next := last.next(x.came, now)
-		if (next == nil) != (x.want == nil) || next != nil && (!maps.Equal(next.From, x.want) || next.At != now) {
+		if (next == nil) != (x.want == nil) || (next != nil && (!maps.Equal(next.From, x.want) || next.At != now)) {
 			t.Errorf("step %d: %+v, want %v", i, next, x.want)
 		}
 		if next != nil {

@@ -19,21 +19,24 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A Node is one member of the cluster. All its methods may be called from any goroutine. What only the loop may touch is in
-// type loop.
+// A Node is one member of the cluster. All its methods may be called from any goroutine. What only
+// the loop may touch is in type loop.
 type Node struct {
 	cfg    Config // complete and valid; never changes
 	log    *slog.Logger
 	clock  *transport.Clock
 	hasher atomic.Pointer[bucket.Hasher] // hashes keys, see hashkey.go
 	table  *bucket.Table                 // the lines of all partitions, held ones and copies
-	pulse  *pulse                        // says whether the loop is alive; without a fresh tick the node decides nothing
+	// says whether the loop is alive; without a fresh tick the node decides nothing
+	pulse *pulse
 
-	phase        atomic.Int32              // a Phase; only rises
-	homeReceived atomic.Bool               // the node holds the partitions that it is home to, or has waited long enough for them
-	asked        atomic.Bool               // a caller or a member has asked for a decision since the last tick
-	draining     atomic.Bool               // Drain was called: the node is not ready, but still decides
-	cannotDecide atomic.Bool               // the node still starts, and no member can decide for it: failure_mode answers at once
+	phase atomic.Int32 // a Phase; only rises
+	// the node holds the partitions that it is home to, or has waited long enough for them
+	homeReceived atomic.Bool
+	asked        atomic.Bool // a caller or a member has asked for a decision since the last tick
+	draining     atomic.Bool // Drain was called: the node is not ready, but still decides
+	// the node still starts, and no member can decide for it: failure_mode answers at once
+	cannotDecide atomic.Bool
 	roundTimeout atomic.Int64              // Timers.RoundTimeout, extended for the round-trip time
 	obstacles    obstacles                 // why the node is not ready
 	warnings     atomic.Pointer[[]Warning] // see warnings.go
@@ -48,8 +51,9 @@ type Node struct {
 	inbox    *control.Inbox
 	mail     control.Stats
 	notices  *notices
-	leases   *lease.Cache    // what this node has borrowed, and denials of others. With Config.NoLeases it is closed
-	saver    *snapshot.Saver // nil without Config.Data
+	// what this node has borrowed, and denials of others. With Config.NoLeases it is closed
+	leases *lease.Cache
+	saver  *snapshot.Saver // nil without Config.Data
 
 	returning chan struct{}  // has an element while unused hits are returned
 	unused    []lease.Unused // belongs to the goroutine that has put the element into returning
@@ -117,7 +121,8 @@ func New(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.server.HandleQuery(peer.QueryReserved, peerjson.Answers(2+8*maxReservedLines, n.answerReserved))
-	if n.saver = lp.newSaver(); n.saver != nil {
+	n.saver = lp.newSaver()
+	if n.saver != nil {
 		lp.restore()
 		n.background.Go(func() { n.saver.Run(n.stop) })
 	}
@@ -163,11 +168,12 @@ func (n *Node) Name() string { return n.cfg.Name }
 // Phase returns the phase of the node's life.
 func (n *Node) Phase() Phase { return Phase(n.phase.Load()) }
 
-// Drain makes the node unready, so that load balancers send callers to other nodes. The node still decides. Call Leave
-// when the doors are closed.
+// Drain makes the node unready, so that load balancers send callers to other nodes. The node still
+// decides. Call Leave when the doors are closed.
 func (n *Node) Drain() { n.draining.Store(true) }
 
-// Ring returns the ring in force, or nil before the first one. A ring never changes: a new one replaces it.
+// Ring returns the ring in force, or nil before the first one. A ring never changes: a new one
+// replaces it.
 func (n *Node) Ring() *ring.Ring { return n.ring.Load() }
 
 // Gossip returns the source of the node's membership.

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// notices is what other goroutines tell the loop: failed checks, at most one for each partition, and tasks.
+// notices is what other goroutines tell the loop: failed checks, at most one for each partition,
+// and tasks.
 type notices struct {
 	recent time.Duration // how long handled is worth something
 	wake   chan struct{} // has room for one value; wakes the loop
@@ -29,8 +30,9 @@ func newNotices(recent time.Duration) *notices {
 	return &notices{recent: recent, wake: make(chan struct{}, 1), failedChecks: map[int]uint64{}}
 }
 
-// checkFailed reports that the holder with this epoch did not answer. It returns true if the machine was told of the
-// same failure a moment ago. If the route still leads to this holder then, the holder is alive.
+// checkFailed reports that the holder with this epoch did not answer. It returns true if the
+// machine was told of the same failure a moment ago. If the route still leads to this holder then,
+// the holder is alive.
 func (t *notices) checkFailed(partition int, epoch uint64) (known bool) {
 	t.mu.Lock()
 	c := t.handled[partition]
@@ -41,7 +43,8 @@ func (t *notices) checkFailed(partition int, epoch uint64) (known bool) {
 	return known
 }
 
-// runInLoop has the loop run f, and does not wait. Use it for what happens rarely, and not for each check.
+// runInLoop has the loop run f, and does not wait. Use it for what happens rarely, and not for each
+// check.
 func (t *notices) runInLoop(f func(*loop)) {
 	t.mu.Lock()
 	t.tasks = append(t.tasks, f)
@@ -54,7 +57,8 @@ const (
 	forever      = time.Duration(math.MaxInt64) // the loop never stands still that long, but it may end
 )
 
-// inLoop has the loop run f, and waits for it. It returns false if the loop has ended, or has not run f in this time. Then it may still do so.
+// inLoop has the loop run f, and waits for it. It returns false if the loop has ended, or has not
+// run f in this time. Then it may still do so.
 func (n *Node) inLoop(patience time.Duration, f func(*loop)) bool {
 	done := make(chan struct{})
 	n.notices.runInLoop(func(lp *loop) {
@@ -70,7 +74,8 @@ func (n *Node) inLoop(patience time.Duration, f func(*loop)) bool {
 	return false
 }
 
-// take returns all failed checks and the oldest task, and removes them. Between two tasks the loop does other work, so that a tick is in time.
+// take returns all failed checks and the oldest task, and removes them. Between two tasks the loop
+// does other work, so that a tick is in time.
 func (t *notices) take() (failed map[int]uint64, task func(*loop)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Checks on one key in one request take effect in order, also while the partition's route changes all the time.
+// Checks on one key in one request take effect in order, also while the partition's route changes
+// all the time.
 func TestOrderWhileRoutesChange(t *testing.T) {
 	nw := onLoopback()
 	a := nw.startNode(t, "a")

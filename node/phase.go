@@ -22,17 +22,19 @@ const (
 // String returns the word for logs and admin pages.
 func (p Phase) String() string { return [...]string{"starting", "serving", "leaving", "closed"}[p] }
 
-// maxHomeWait bounds how long a serving node is unready because other members have not handed its partitions over yet.
+// maxHomeWait bounds how long a serving node is unready because other members have not handed its
+// partitions over yet.
 const maxHomeWait = 10 * time.Second
 
 // startCheckEvery is the time between two checks whether a starting node may serve.
 const startCheckEvery = 100 * time.Millisecond
 
-// cannotDecideAfter is how long checks wait for a starting node. A longer start may take minutes, so failure_mode then
-// answers at once.
+// cannotDecideAfter is how long checks wait for a starting node. A longer start may take minutes,
+// so failure_mode then answers at once.
 const cannotDecideAfter = 500 * time.Millisecond
 
-// updatePhase runs with each tick. It moves a starting, serving or leaving node on when its condition is met.
+// updatePhase runs with each tick. It moves a starting, serving or leaving node on when its
+// condition is met.
 func (lp *loop) updatePhase() {
 	switch lp.Phase() {
 	case Starting:
@@ -66,7 +68,8 @@ func (lp *loop) beginServing(how beginning) {
 	lp.phase.Store(int32(Serving))
 	lp.cannotDecide.Store(false)
 	lp.servingSince = time.Now()
-	if lp.beganAlone = how == beginAlone; lp.beganAlone {
+	lp.beganAlone = how == beginAlone
+	if lp.beganAlone {
 		lp.log.Warn("no seed reachable, serving alone", "on_split", lp.cfg.OnSplit.String(),
 			"hint", "the node acts as one side of a network partition")
 		lp.mayWarn(stillAlone, 0) // it has just said so
@@ -76,8 +79,8 @@ func (lp *loop) beginServing(how beginning) {
 	lp.log.Info("serving", "as", how.String())
 }
 
-// beginLeaving tells the other members that the node leaves, and has the machine hand over its partitions. A node that
-// still starts has nothing to hand over.
+// beginLeaving tells the other members that the node leaves, and has the machine hand over its
+// partitions. A node that still starts has nothing to hand over.
 func (lp *loop) beginLeaving() {
 	was := lp.Phase()
 	if was == Leaving {

@@ -12,18 +12,19 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// All members should have the same policies. The doors apply them; the node only compares them. Gossip carries a digest
-// of each member's policies. The node finds the differences (policydiff.go), and shows them in the log, in metrics and
-// in `stint members`.
+// All members should have the same policies. The doors apply them; the node only compares them.
+// Gossip carries a digest of each member's policies. The node finds the differences
+// (policydiff.go), and shows them in the log, in metrics and in `stint members`.
 
-// policyQuiet is how long the members' policies must stay the same before the log names differences. Nodes are reloaded
-// one after the other.
+// policyQuiet is how long the members' policies must stay the same before the log names
+// differences. Nodes are reloaded one after the other.
 const policyQuiet = 10 * time.Second
 
 // warnPoliciesEvery is the time between two log lines about the same difference.
 const warnPoliciesEvery = time.Hour
 
-// policies has this node's policies, and how they compare with other members'. Any goroutine may read it.
+// policies has this node's policies, and how they compare with other members'. Any goroutine may
+// read it.
 type policies struct {
 	own    atomic.Pointer[ownPolicies]  // nil until SetPolicies: nothing is compared
 	report atomic.Pointer[PolicyReport] // nil before the first comparison
@@ -66,11 +67,13 @@ func (n *Node) Policies() peer.Policies {
 	return peer.Policies{InForce: time.Since(own.since), List: own.List}
 }
 
-// PolicyReport returns how the members' policies compare with this node's. It is nil before the first comparison.
+// PolicyReport returns how the members' policies compare with this node's. It is nil before the
+// first comparison.
 func (n *Node) PolicyReport() *PolicyReport { return n.policies.report.Load() }
 
-// Missing reports whether other members have a policy that this node does not have. Doors call it if they do not find
-// the policy of a request. Then the request may be correct, and failure_mode answers it.
+// Missing reports whether other members have a policy that this node does not have. Doors call it
+// if they do not find the policy of a request. Then the request may be correct, and failure_mode
+// answers it.
 //
 // "" stands for a node's only policy. It is missing if this node has no policy and others have some.
 func (n *Node) Missing(policy string) bool {
@@ -78,15 +81,15 @@ func (n *Node) Missing(policy string) bool {
 	return r != nil && r.misses(policy)
 }
 
-// comparePolicies compares the policies in the present view, and updates the report, the obstacle and the log. It runs with each
-// view, and every second.
+// comparePolicies compares the policies in the present view, and updates the report, the obstacle
+// and the log. It runs with each view, and every second.
 func (lp *loop) comparePolicies() {
 	p, own := &lp.policyWatch, lp.policies.own.Load()
 	if own == nil || lp.Phase() >= Leaving {
 		return
 	}
 	now := time.Now()
-	p.start.over = p.start.over || lp.Ready() && !lp.beganAlone
+	p.start.over = p.start.over || (lp.Ready() && !lp.beganAlone)
 	r, ask := p.others.compare(now, lp.view, own, p.start.isWaiting())
 	for _, m := range ask {
 		lp.askPolicies(m)

@@ -14,8 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Gossip carries one digest of all policies of a member. Only if that differs from this node's, the node asks the
-// member for its list.
+// Gossip carries one digest of all policies of a member. Only if that differs from this node's, the
+// node asks the member for its list.
 
 // A PolicyReport says how the members' policies compare with this node's. It never changes.
 type PolicyReport struct {
@@ -42,8 +42,8 @@ func (r *PolicyReport) lacks() string {
 	return ""
 }
 
-// misses reports whether others have the policy and this node does not, or whether that is possible. "" stands for a
-// node's only policy.
+// misses reports whether others have the policy and this node does not, or whether that is
+// possible. "" stands for a node's only policy.
 func (r *PolicyReport) misses(policy string) bool {
 	if policy == "" {
 		return r.noneHere && (len(r.missing) > 0 || r.unknownAt != "")
@@ -96,7 +96,8 @@ type ownPolicies struct {
 	since         time.Time // when the node loaded them
 }
 
-// digestOf returns the digest of all policies of a node, sorted by name. It is 0 if there are none, and only then.
+// digestOf returns the digest of all policies of a node, sorted by name. It is 0 if there are none,
+// and only then.
 func digestOf(list []peer.PolicyDigest) uint64 {
 	if len(list) == 0 {
 		return 0
@@ -123,8 +124,9 @@ type theirPolicies struct {
 // A comparison has the members' policies, by name. It is pure: time, views and answers are arguments.
 type comparison map[string]*theirPolicies
 
-// compare takes in a view. It returns the report, and the members to ask for their list. With all, it also asks members
-// that have the same policies as this node, because that tells for how long they have had them.
+// compare takes in a view. It returns the report, and the members to ask for their list. With all,
+// it also asks members that have the same policies as this node, because that tells for how long
+// they have had them.
 func (c comparison) compare(now time.Time, v *members.View, own *ownPolicies, all bool) (r *PolicyReport, ask []members.Member) {
 	r = &PolicyReport{Members: map[string]MemberPolicies{v.Self: {Digest: own.digest, Count: len(own.List)}}, missing: map[string]bool{}, noneHere: own.digest == 0}
 	here, found := byName(own.List), map[string]*PolicyDifference{}
@@ -158,7 +160,7 @@ func (c comparison) compare(now time.Time, v *members.View, own *ownPolicies, al
 		switch {
 		case !differs:
 			row.Count = len(own.List)
-			r.settled = r.settled || t.known && now.Sub(t.since) >= policyWait
+			r.settled = r.settled || (t.known && now.Sub(t.since) >= policyWait)
 		case t.known:
 			addDifferences(found, m.Name, here, t.list)
 		default:
@@ -200,7 +202,8 @@ func (c comparison) update(now time.Time, m members.Member) {
 	}
 }
 
-// addAnswer takes in a member's list, unless it is of an earlier run or of policies that the member has replaced since.
+// addAnswer takes in a member's list, unless it is of an earlier run or of policies that the member
+// has replaced since.
 func (c comparison) addAnswer(now time.Time, m members.Member, there peer.Policies) {
 	if t := c[m.Name]; t != nil && t.start == m.StartID && t.digest == digestOf(there.List) {
 		t.known, t.list, t.since = true, byName(there.List), now.Add(-there.InForce)

@@ -78,7 +78,8 @@ func (w *policyWorld) update() string {
 			}
 		}
 		var news string
-		if obstacle, news = w.start.update(w.now, r); news != "" {
+		obstacle, news = w.start.update(w.now, r)
+		if news != "" {
 			w.log = append(w.log, news)
 		}
 		w.report = r
@@ -164,7 +165,8 @@ func TestStartWithoutAPolicy(t *testing.T) {
 	w.later(time.Second).isReady()
 }
 
-// A starting node is not ready until a member with other policies has said which. It does not wait for ever.
+// A starting node is not ready until a member with other policies has said which. It does not wait
+// for ever.
 func TestStartWaitsForPolicies(t *testing.T) {
 	w := newPolicyWorld(t, "api=1")
 	w.loadAt("a", "api=1 shop=1").silent = true
@@ -192,7 +194,8 @@ func TestNewPolicyKeepsNodesReady(t *testing.T) {
 	next.loadAt("a", "api=1")
 	next.isReady()
 
-	// An old node crashes meanwhile, and starts with the old files: the other old one has had them for long.
+	// An old node crashes meanwhile, and starts with the old files: the other old one has had them
+	// for long.
 	crashed := newPolicyWorld(t, "api=1")
 	crashed.loadAt("a", "api=1").since = crashed.now.Add(-time.Hour)
 	crashed.loadAt("b", "api=1 shop=1")
@@ -239,7 +242,9 @@ func TestMissingPolicy(t *testing.T) {
 	if !missing("shop") || w.report.Others != 0 || w.update() != "" {
 		t.Errorf("a has just died: %+v", w.report)
 	}
-	w.others["a"].State, w.others["a"].StartID, w.others["a"].RingID = members.Alive, 2, 0
+	w.others["a"].State = members.Alive
+	w.others["a"].StartID = 2
+	w.others["a"].RingID = 0
 	if !missing("shop") {
 		t.Error("a is back and has yet to say what it has")
 	}
@@ -251,7 +256,8 @@ func TestMissingPolicy(t *testing.T) {
 	missing("shop")
 	w.others["a"].State = members.Dead
 	missing("shop")
-	if w.later(keepPoliciesFor); missing("shop") {
+	w.later(keepPoliciesFor)
+	if missing("shop") {
 		t.Error("a has been gone for long")
 	}
 	// A member that has not answered yet may have any policy.
@@ -259,7 +265,8 @@ func TestMissingPolicy(t *testing.T) {
 	if !missing("bar") {
 		t.Error("b may have it")
 	}
-	if w.later(maxPoliciesWait); missing("bar") {
+	w.later(maxPoliciesWait)
+	if missing("bar") {
 		t.Error("b never says")
 	}
 }

@@ -5,20 +5,21 @@ import (
 	"time"
 )
 
-// A node that starts without a policy of the other members most likely has the wrong files. It would not limit callers
-// that name the policy. So it is not ready, and a rollout stops at it. But during a rollout nodes differ for good
-// reasons:
+// A node that starts without a policy of the other members most likely has the wrong files. It
+// would not limit callers that name the policy. So it is not ready, and a rollout stops at it. But
+// during a rollout nodes differ for good reasons:
 //
-//   - Only a starting node waits. A node that was ready stays ready, whatever other members load later. A reload that
-//     removes a policy does not make it unready either: nodes are reloaded one after the other, and all but the last
-//     would be unready. A node that began alone counts as starting until it has met the others.
-//   - The wait ends after policyWait. The operator may have removed the policy on purpose, or restarted an old node
-//     during a rollout.
-//   - The wait ends at once if another member has had exactly this node's policies for that long. So if a policy is
-//     removed, only the first node that starts without it waits.
+//   - Only a starting node waits. A node that was ready stays ready, whatever other members load
+//     later. A reload that removes a policy does not make it unready either: nodes are reloaded one
+//     after the other, and all but the last would be unready. A node that began alone counts as
+//     starting until it has met the others.
+//   - The wait ends after policyWait. The operator may have removed the policy on purpose, or
+//     restarted an old node during a rollout.
+//   - The wait ends at once if another member has had exactly this node's policies for that long.
+//     So if a policy is removed, only the first node that starts without it waits.
 
-// policyWait is how long a missing policy keeps a starting node unready. Tools and people need time to see that a
-// rollout has stopped.
+// policyWait is how long a missing policy keeps a starting node unready. Tools and people need time
+// to see that a rollout has stopped.
 const policyWait = 5 * time.Minute
 
 // policyStart decides whether a missing policy keeps this node unready, by the rules above. It is pure.
@@ -30,7 +31,8 @@ type policyStart struct {
 // isWaiting reports whether a missing policy keeps the node unready.
 func (s *policyStart) isWaiting() bool { return !s.over && !s.since.IsZero() }
 
-// update takes in a report. It returns the obstacle for the operator, and a text for the log. Both may be "".
+// update takes in a report. It returns the obstacle for the operator, and a text for the log. Both
+// may be "".
 func (s *policyStart) update(now time.Time, r *PolicyReport) (obstacle, news string) {
 	lacks := r.lacks()
 	switch {

@@ -8,15 +8,18 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A pulse shows whether the loop is alive. The loop publishes each tick here, after it has applied all effects.
+// A pulse shows whether the loop is alive. The loop publishes each tick here, after it has applied
+// all effects.
 //
-// A node may be paused: by SIGSTOP, a suspended machine, or a starved processor. Meanwhile others may claim its
-// partitions. So a check first looks at the last tick. If the tick is too old, the node decides nothing. The loop finds
-// the same, and asks the other members (node/internal/cluster/hold/README.md, "A paused node").
+// A node may be paused: by SIGSTOP, a suspended machine, or a starved processor. Meanwhile others
+// may claim its partitions. So a check first looks at the last tick. If the tick is too old, the
+// node decides nothing. The loop finds the same, and asks the other members
+// (node/internal/cluster/hold/README.md, "A paused node").
 //
-// The monotonic clock stands still while the machine is suspended, and the wall clock is put forward afterwards. So a
-// wall clock that leaps forward by more than maxAge counts as a pause. If an operator has set it, the node asks the
-// others in vain, which costs one round. If the wall clock stands still too, only the other members can tell.
+// The monotonic clock stands still while the machine is suspended, and the wall clock is put
+// forward afterwards. So a wall clock that leaps forward by more than maxAge counts as a pause. If
+// an operator has set it, the node asks the others in vain, which costs one round. If the wall
+// clock stands still too, only the other members can tell.
 type pulse struct {
 	clock  *transport.Clock
 	maxAge time.Duration // a tick that is older is not fresh
@@ -59,8 +62,8 @@ func (p *pulse) now() time.Duration {
 	return m.mono + p.suspended
 }
 
-// instantOf converts the loop's time to an instant. After a suspension the result is too late by its length, which is
-// the safe side.
+// instantOf converts the loop's time to an instant. After a suspension the result is too late by
+// its length, which is the safe side.
 func (p *pulse) instantOf(at time.Duration) bucket.Instant {
 	return p.clock.Now().Add(at - p.now())
 }
@@ -77,8 +80,8 @@ func (p *pulse) end() { p.tick.Store(0) }
 
 func (p *pulse) instantAt(m moment) bucket.Instant { return p.clock.At(p.start.Add(m.mono)) }
 
-// instant returns the present instant, for a request or a batch. If the machine was suspended since the last tick, it
-// takes that tick back. Then no check decides until the next one.
+// instant returns the present instant, for a request or a batch. If the machine was suspended since
+// the last tick, it takes that tick back. Then no check decides until the next one.
 func (p *pulse) instant() bucket.Instant {
 	m := p.read()
 	if last := p.tick.Load(); last != 0 && int64(m.wall)-p.tickWall.Load() > int64(p.maxAge) {
@@ -87,7 +90,8 @@ func (p *pulse) instant() bucket.Instant {
 	return p.instantAt(m)
 }
 
-// sinceTick returns the age of the last tick, or 0 before the first one. It does not count the time of suspensions.
+// sinceTick returns the age of the last tick, or 0 before the first one. It does not count the time
+// of suspensions.
 func (p *pulse) sinceTick() time.Duration {
 	if ticked := time.Duration(p.tickMono.Load()); ticked != 0 {
 		return p.read().mono - ticked

@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A pulseAt returns the pulse of a node that has just ticked, and a function that lets time pass by the two clocks.
+// A pulseAt returns the pulse of a node that has just ticked, and a function that lets time pass by
+// the two clocks.
 func pulseAt(gap time.Duration) (p *pulse, pass func(mono, wall time.Duration)) {
 	now := moment{mono: time.Hour, wall: time.Hour}
 	p = newPulse(transport.NewClock(), gap, func() moment { return now })

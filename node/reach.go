@@ -9,23 +9,24 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A node that the other members cannot reach must not hold partitions. node/internal/cluster/hold/README.md ("Silence is not absence") and
-// node/internal/cluster/hold/reach.go explain why. Such a node stays out of all rings, is not ready, and tells the operator
-// which address nobody reaches.
+// A node that the other members cannot reach must not hold partitions.
+// node/internal/cluster/hold/README.md ("Silence is not absence") and
+// node/internal/cluster/hold/reach.go explain why. Such a node stays out of all rings, is not
+// ready, and tells the operator which address nobody reaches.
 //
 //	starting ──messages pass both ways──► in the rings ──deaf for outAfter──► out of the rings
 //	                                           ▲────────hears for outAfter────────┘
 
 const (
-	// outAfter is how long a node must be deaf before it leaves the rings, and how long it must hear again before it is
-	// back. Each change moves all partitions that it is home to.
+	// outAfter is how long a node must be deaf before it leaves the rings, and how long it must
+	// hear again before it is back. Each change moves all partitions that it is home to.
 	outAfter = 5 * time.Second
 	// troubleAfter is how long something must be wrong before the node tells the operator.
 	troubleAfter = time.Second
 )
 
-// reach knows whether this node and the other members reach each other. Only the loop uses it. It is pure: time and
-// state are arguments.
+// reach knows whether this node and the other members reach each other. Only the loop uses it. It
+// is pure: time and state are arguments.
 type reach struct {
 	packetArrived bool    // a member's packet has arrived since this node started; never false again
 	outOfRings    bool    // this node was deaf for too long, and is in no ring
@@ -42,8 +43,9 @@ type contactState struct {
 	noGossip      bool // no gossip of the others arrives
 }
 
-// A trouble is what is wrong with the contact to other members, and what to look at. text fills in the names of the members [1], with the addresses of their
-// peers' ports [2], and this node's addresses for members [3] and for gossip [4].
+// A trouble is what is wrong with the contact to other members, and what to look at. text fills in
+// the names of the members [1], with the addresses of their peers' ports [2], and this node's
+// addresses for members [3] and for gossip [4].
 type trouble string
 
 const (
@@ -78,12 +80,12 @@ func (r *reach) update(now time.Duration, s contactState) trouble {
 
 // mayServe reports whether the contact to other members is good enough for a starting node to serve.
 func (r *reach) mayServe(s contactState) bool {
-	return !s.hasOthers || r.packetArrived && s.reachesOthers && !s.noGossip
+	return !s.hasOthers || (r.packetArrived && s.reachesOthers && !s.noGossip)
 }
 
 // mustStayOut reports whether the members must leave this node out of their rings.
 func (r *reach) mustStayOut(s contactState) bool {
-	return r.outOfRings || s.starting && s.hasOthers && (!r.packetArrived || s.noGossip)
+	return r.outOfRings || (s.starting && s.hasOthers && (!r.packetArrived || s.noGossip))
 }
 
 func (lp *loop) contactState() contactState {
@@ -93,7 +95,8 @@ func (lp *loop) contactState() contactState {
 	}
 }
 
-// checkReach finds out whether this node and the other members reach each other, and tells the operator if they do not.
+// checkReach finds out whether this node and the other members reach each other, and tells the
+// operator if they do not.
 func (lp *loop) checkReach() {
 	now := lp.pulse.now()
 	lp.contacts.eachLink(func(c *contact, l *link) {
@@ -132,7 +135,8 @@ func (t trouble) text(v *members.View) string {
 	return fmt.Sprintf(string(t), someOf(names, maxNamed, ", "), someOf(ports, maxNamed, ", "), self.PeerAddr, self.Addr)
 }
 
-// Ended notes that a member has closed its connections to this node. It is peer.ServerConfig.Disconnected.
+// Ended notes that a member has closed its connections to this node. It is
+// peer.ServerConfig.Disconnected.
 func (n *Node) Ended(m peer.Member, finished bool) {
 	n.notices.runInLoop(func(lp *loop) {
 		lp.machine.ConnectionsClosed(m.Name, m.StartID)

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A node that starts names the port that is closed, also when the members have given it up because of that.
+// A node that starts names the port that is closed, also when the members have given it up because
+// of that.
 func TestClosedPortsAreNamed(t *testing.T) {
 	for _, c := range []struct {
 		name          string

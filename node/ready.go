@@ -8,12 +8,14 @@ import (
 	"time"
 )
 
-// A Cause is a reason why a node is not ready. There are few fixed ones, so they can be labels of a metric.
+// A Cause is a reason why a node is not ready. There are few fixed ones, so they can be labels of a
+// metric.
 type Cause string
 
 // The causes. The file in brackets has the text for the operator.
 const (
-	// CauseStarting: the node does not serve yet, or waits for the partitions that it is home to (ready.go).
+	// CauseStarting: the node does not serve yet, or waits for the partitions that it is home to
+	// (ready.go).
 	CauseStarting Cause = "starting"
 	// CauseSeeds: no member has let this node in (seeds.go).
 	CauseSeeds Cause = "seeds"
@@ -21,7 +23,8 @@ const (
 	CauseUnreachable Cause = "unreachable"
 	// CausePolicies: other members have a policy that this node does not have (policystart.go).
 	CausePolicies Cause = "policies"
-	// CauseSteering: the node does not know yet what operators have said to the other members (server/server.go).
+	// CauseSteering: the node does not know yet what operators have said to the other members
+	// (server/server.go).
 	CauseSteering Cause = "steering"
 	// CauseLeaving: the node is about to stop (ready.go).
 	CauseLeaving Cause = "leaving"
@@ -36,17 +39,18 @@ type Obstacle struct {
 	Text  string `json:"text"`
 }
 
-// obstacles has the texts of the causes that apply now, except those that follow from the phase. Any goroutine may use it. The zero
-// value has none.
+// obstacles has the texts of the causes that apply now, except those that follow from the phase.
+// Any goroutine may use it. The zero value has none.
 type obstacles struct {
 	texts   sync.Map    // by Cause
 	opening atomic.Bool // see SetOpening
 }
 
-// set sets the text of a cause. "" means that the cause no longer applies. It reports whether the text has changed.
+// set sets the text of a cause. "" means that the cause no longer applies. It reports whether the
+// text has changed.
 func (o *obstacles) set(c Cause, text string) (changed bool) {
 	was, known := o.texts.Swap(c, text)
-	return known && was != text || !known && text != ""
+	return (known && was != text) || (!known && text != "")
 }
 
 // list returns the obstacles in the order of Causes.
@@ -59,11 +63,12 @@ func (o *obstacles) list() (list []Obstacle) {
 	return list
 }
 
-// Ready reports whether load balancers may send requests to this node. It never turns false because another member is
-// down.
+// Ready reports whether load balancers may send requests to this node. It never turns false because
+// another member is down.
 func (n *Node) Ready() bool { return len(n.Obstacles()) == 0 }
 
-// Obstacles returns why the node is not ready, for /readyz, `stint members` and a metric. A ready node has none.
+// Obstacles returns why the node is not ready, for /readyz, `stint members` and a metric. A ready
+// node has none.
 func (n *Node) Obstacles() []Obstacle {
 	list := n.obstaclesToOpen()
 	if len(list) == 0 && n.obstacles.opening.Load() {
@@ -96,11 +101,13 @@ func (n *Node) obstaclesToOpen() []Obstacle {
 	return list
 }
 
-// Stall returns how long the loop has stood still. A healthy one does so for some milliseconds at most. While the loop
-// stands still the node decides nothing, and other members take over its partitions.
+// Stall returns how long the loop has stood still. A healthy one does so for some milliseconds at
+// most. While the loop stands still the node decides nothing, and other members take over its
+// partitions.
 func (n *Node) Stall() time.Duration { return n.pulse.sinceTick() }
 
-// SetObstacle sets a cause that only code outside of this package knows. "" means that it no longer applies.
+// SetObstacle sets a cause that only code outside of this package knows. "" means that it no longer
+// applies.
 func (n *Node) SetObstacle(c Cause, text string) { n.obstacles.set(c, text) }
 
 // maxNamed is how many members a text names.

@@ -14,8 +14,8 @@ var errStandsStill = errors.New("this node's event loop is stalled")
 
 // Mail takes a packet from another member, and does not block. It is peer.ServerConfig.Mail.
 //
-// If the loop stands still, Mail refuses the packet. An accepted packet tells the sender that this node is alive and
-// will answer.
+// If the loop stands still, Mail refuses the packet. An accepted packet tells the sender that this
+// node is alive and will answer.
 func (n *Node) Mail(from peer.Member, packet []byte) error {
 	if !n.pulse.isFresh(n.pulse.instant()) {
 		return errStandsStill
@@ -38,9 +38,10 @@ func (lp *loop) handleMail() {
 			lp.machine.PacketArrived(it.From, lp.pulse.now())
 			lp.reach.packetArrived = true
 		}
-		if lp.handleDelivery(it); lp.figures.Pauses != pauses {
-			// The machine has found that this node was paused. The other messages are old, and the holders send their
-			// copies again.
+		lp.handleDelivery(it)
+		if lp.figures.Pauses != pauses {
+			// The machine has found that this node was paused. The other messages are old, and the
+			// holders send their copies again.
 			return
 		}
 	}
@@ -55,11 +56,13 @@ func (lp *loop) noteHeard(m peer.Member) {
 		c.finished, c.ended = 0, 0
 	}
 	if c.goneAt != 0 {
-		if c.goneAt = lp.lastTick; c.link.Load() == nil {
+		c.goneAt = lp.lastTick
+		if c.link.Load() == nil {
 			lp.updateLinks()
 		}
 	}
-	// Gossip may not have told yet that the member was started again. It is most likely at the same address.
+	// Gossip may not have told yet that the member was started again. It is most likely at the same
+	// address.
 	if l := c.link.Load(); l != nil && l.StartID < m.StartID {
 		if err := lp.contacts.connect(m, l.addr); err != nil {
 			lp.log.Error("cannot create connection to restarted peer", "member", m.Name, "error", err)
@@ -75,7 +78,8 @@ func (lp *loop) noteUnreachable(m peer.Member) {
 	lp.step(hold.Unreachable{Name: m.Name, StartID: m.StartID})
 }
 
-// noteHungUp notes that something accepts connections at the address of this run of a member, and closes them unanswered: see forget.go.
+// noteHungUp notes that something accepts connections at the address of this run of a member, and
+// closes them unanswered: see forget.go.
 func (lp *loop) noteHungUp(m peer.Member) {
 	c := lp.contacts.get(m.Name)
 	if c.finished == m.StartID && c.finishedAt-c.heardAt <= lp.cfg.Timers.AnnounceEvery {
@@ -94,13 +98,14 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	case *hold.Copies:
 		lp.handleCopies(it, m)
 	default:
-		// The lines are prepared first, because that may fail. Once the machine has decided to store them, nothing may
-		// fail.
+		// The lines are prepared first, because that may fail. Once the machine has decided to
+		// store them, nothing may fail.
 		fit := false
 		if lines := control.LinesIn(m); lines != nil {
 			pr := new(bucket.Prepared)
 			err := lp.prepare(pr, it.From, m.Partition(), lines)
-			if fit = err == nil; !fit {
+			fit = err == nil
+			if !fit {
 				lp.events.refused[it.From] = err
 			}
 			lp.prepared = append(lp.prepared, pr)

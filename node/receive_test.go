@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// A node has taken a Handoff from its inbox, and stands still before it handles it. Meanwhile the sender has claimed the partition back. So the node
-// must not take it when it wakes.
+// A node has taken a Handoff from its inbox, and stands still before it handles it. Meanwhile the
+// sender has claimed the partition back. So the node must not take it when it wakes.
 func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSim(t, "handoff", 1, false)

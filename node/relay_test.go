@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// relayed puts a folded entry to the holder through another member, and returns the answer and the entry.
+// relayed puts a folded entry to the holder through another member, and returns the answer and the
+// entry.
 func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.Limit, countDenied bool) (peer.Answer, *peer.Entry) {
 	t.Helper()
 	c := transport.Check{Key: []byte(key), Hits: 1, Limits: []transport.Limit{l}}
@@ -24,7 +25,8 @@ func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.
 	return a, e
 }
 
-// The relaying member asks once for all checks of an entry, and passes on what the holder says of the first one that was denied.
+// The relaying member asks once for all checks of an entry, and passes on what the holder says of
+// the first one that was denied.
 func TestFoldedChecksAreRelayedAsOne(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)

@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// This file finds out how many hits are reserved. Only the holder of a key knows that, so other nodes ask the holder when they
-// explain a key.
+// This file finds out how many hits are reserved. Only the holder of a key knows that, so other
+// nodes ask the holder when they explain a key.
 
 // A reservedLine is a line that a question is about.
 type reservedLine struct {
@@ -21,10 +21,12 @@ type reservedLine struct {
 	Limit string    `json:"limit"`
 }
 
-// maxReservedLines bounds the lines of one question. An explanation has no reserved hits for limits beyond.
+// maxReservedLines bounds the lines of one question. An explanation has no reserved hits for limits
+// beyond.
 const maxReservedLines = 1000
 
-// addReserved fills in LimitState.Reserved. A holder that does not answer, or that is too old to know the question, leaves it 0.
+// addReserved fills in LimitState.Reserved. A holder that does not answer, or that is too old to
+// know the question, leaves it 0.
 func (n *Node) addReserved(e *Explanation) {
 	byHolder := map[string][]*LimitState{}
 	for i := range e.Limits {

@@ -8,9 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// The holder and the replica of a partition crash at once, so that no member has a copy. The last node claims the
-// partition, and its hits are forgotten. The metric, the log and the answers say so. Partitions that the last node has
-// a copy of keep their hits.
+// The holder and the replica of a partition crash at once, so that no member has a copy. The last
+// node claims the partition, and its hits are forgotten. The metric, the log and the answers say
+// so. Partitions that the last node has a copy of keep their hits.
 func TestCrashWithoutACopy(t *testing.T) {
 	inSim(t, func(s *sim) {
 		nodes := s.live()

@@ -48,7 +48,8 @@ func (lp *loop) measureSilentMembers() {
 			return
 		}
 		lp.pipeUsers.Go(func() {
-			_ = l.pipe.MeasureRoundTrip(context.Background()) // reach.go and split.go report a member that is silent
+			// reach.go and split.go report a member that is silent
+			_ = l.pipe.MeasureRoundTrip(context.Background())
 		})
 	})
 }

@@ -5,9 +5,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A route says what this node does with the checks of a partition. It is hold.Route, with contacts in place of names. A
-// route never changes: the loop replaces it. A check that has read an old route meets a closed gate, here or at the
-// former holder.
+// A route says what this node does with the checks of a partition. It is hold.Route, with contacts
+// in place of names. A route never changes: the loop replaces it. A check that has read an old
+// route meets a closed gate, here or at the former holder.
 type route struct {
 	way        hold.Way
 	holder     *contact // nil: this node, or not known
@@ -16,7 +16,8 @@ type route struct {
 	askInstead *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
 	successor  *contact // for WayForward: the member that claims if the holder is silent; nil: this node
 	mayLend    bool     // for WayHere
-	// claimedAt is when this node claimed the partition without knowing for sure all that was spent. 0: it knows.
+	// claimedAt is when this node claimed the partition without knowing for sure all that was
+	// spent. 0: it knows.
 	claimedAt bucket.Instant
 }
 
@@ -47,11 +48,12 @@ func (lp *loop) updateRoute(p int) {
 	}
 }
 
-// routeCache makes partitions with equal routes share one value. So the routes of all partitions fit into the
-// processor's cache.
+// routeCache makes partitions with equal routes share one value. So the routes of all partitions
+// fit into the processor's cache.
 type routeCache map[route]*route
 
-// maxCachedRoutes is when the cache starts again, without old routes: twice as many as can be in use at once.
+// maxCachedRoutes is when the cache starts again, without old routes: twice as many as can be in
+// use at once.
 const maxCachedRoutes = 8192
 
 func (s routeCache) get(r route) *route {

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// firstReminder is how long a start may take before the log says what the node waits for. Normally members answer
-	// sooner.
+	// firstReminder is how long a start may take before the log says what the node waits for.
+	// Normally members answer sooner.
 	firstReminder = 500 * time.Millisecond
 	// repeatSeeds is the time between two log lines with the same text.
 	repeatSeeds = time.Minute
@@ -17,14 +17,15 @@ const (
 	maxReasons = 3
 )
 
-// stillAlone stands for all reasons once the node serves alone. So a new reason does not make the log repeat itself sooner.
+// stillAlone stands for all reasons once the node serves alone. So a new reason does not make the
+// log repeat itself sooner.
 const stillAlone = "still serving alone"
 
-// reportSeeds says why no seed has let this node in: at /readyz, in `stint members`, in a metric and in the log. The
-// loop calls it with each view, and at least once a second.
+// reportSeeds says why no seed has let this node in: at /readyz, in `stint members`, in a metric
+// and in the log. The loop calls it with each view, and at least once a second.
 func (lp *loop) reportSeeds() {
 	text, phase := "", lp.Phase()
-	if (phase == Starting || phase == Serving && lp.starting.mayBeAlone) && !lp.draining.Load() && !lp.starting.nobodyToJoin() {
+	if (phase == Starting || (phase == Serving && lp.starting.mayBeAlone)) && !lp.draining.Load() && !lp.starting.nobodyToJoin() {
 		text = seedTrouble(lp.view)
 	}
 	switch {

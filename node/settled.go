@@ -6,8 +6,10 @@ import (
 	"slices"
 )
 
-// May the next node die? A crash costs no more than the last moments while each count is on two nodes. After a crash, or after two nodes have lost
-// contact, some counts are on one node only, until it has sent copies to another one. A node can say that only for itself, so all of them are asked.
+// May the next node die? A crash costs no more than the last moments while each count is on two
+// nodes. After a crash, or after two nodes have lost contact, some counts are on one node only,
+// until it has sent copies to another one. A node can say that only for itself, so all of them are
+// asked.
 
 // A CopyReport is what a node says of the copies for a crash.
 type CopyReport struct {
@@ -33,8 +35,9 @@ func (n *Node) CopyReport() *CopyReport {
 	return r
 }
 
-// Unsettled returns why a crash of the next node might cost more than the last moments. Nothing: each count is on two nodes. reports has the reports of
-// this node and of those that have answered, by name. One is nil if the node's release does not report.
+// Unsettled returns why a crash of the next node might cost more than the last moments. Nothing:
+// each count is on two nodes. reports has the reports of this node and of those that have answered,
+// by name. One is nil if the node's release does not report.
 func (n *Node) Unsettled(reports map[string]*CopyReport) []string {
 	why := []string{}
 	for _, o := range n.Obstacles() { // this node may not know the others yet

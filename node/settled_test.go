@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Nodes die one after the other while callers go on, each as soon as the figures of the others say that it may. Each crash costs no more than the
-// first one: what was admitted in the last moments.
+// Nodes die one after the other while callers go on, each as soon as the figures of the others say
+// that it may. Each crash costs no more than the first one: what was admitted in the last moments.
 func TestNextNodeMayDie(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -13,8 +13,9 @@ import (
 const (
 	simKeys    = 30
 	simClients = 10
-	// simThink is the average time between two requests of a client. This makes some thousand checks a second, half of
-	// them on a few keys. So checks are under way whatever happens to a partition.
+	// simThink is the average time between two requests of a client. This makes some thousand
+	// checks a second, half of them on a few keys. So checks are under way whatever happens to a
+	// partition.
 	simThink = 10 * time.Millisecond
 )
 

@@ -22,9 +22,10 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/peernet"
 )
 
-// A sim is a cluster of whole nodes in one synctest bubble. It has real gossip over members.MemNet, and real pipes and
-// servers over peernet, in fake time. A seed decides what happens to it, and when. But synctest does not control the
-// order of goroutines. So a seed repeats the schedule, and often the result, but not each detail.
+// A sim is a cluster of whole nodes in one synctest bubble. It has real gossip over members.MemNet,
+// and real pipes and servers over peernet, in fake time. A seed decides what happens to it, and
+// when. But synctest does not control the order of goroutines. So a seed repeats the schedule, and
+// often the result, but not each detail.
 type sim struct {
 	t     *testing.T
 	class string
@@ -39,14 +40,15 @@ type sim struct {
 	hasher bucket.Hasher // of the cluster that began with the first secret
 	ledger *ledger
 
-	data        string // a directory for snapshots; "": none
-	noLeases    bool
-	patience    map[string]float64 // what nodes say of their timers, by name
-	large       *simLarge          // what the nodes of a large cluster share; nil: each node has its own, and work takes no time
-	zones       int                // how many zones there are; 0: nodes do not know theirs
-	copies      int                // Config.Copies
-	timers      hold.Timers        // Config.Timers
-	dropsClaims atomic.Bool        // nodes accept packets with claims, and drop them
+	data     string // a directory for snapshots; "": none
+	noLeases bool
+	patience map[string]float64 // what nodes say of their timers, by name
+	// what the nodes of a large cluster share; nil: each node has its own, and work takes no time
+	large       *simLarge
+	zones       int         // how many zones there are; 0: nodes do not know theirs
+	copies      int         // Config.Copies
+	timers      hold.Timers // Config.Timers
+	dropsClaims atomic.Bool // nodes accept packets with claims, and drop them
 	distance    simDistance
 	hot         bool     // some keys have large limits, and are asked for all the time
 	names       []string // of the hosts: first the members, then those that join later
@@ -93,7 +95,8 @@ func newSim(t *testing.T, class string, seed uint64, hot bool) *sim {
 	s.peers = peernet.New(rand.New(rand.NewPCG(seed, 2)))
 	s.peers.SetDelay(simDelay, 10*simDelay)
 	texts := simLimits
-	if s.hot = hot; hot {
+	s.hot = hot
+	if hot {
 		texts = simHotLimits
 	}
 	s.hasher = hashkey.Derive([]byte(s.secret)).Hasher()
@@ -154,7 +157,9 @@ func (s *sim) start(name string, first bool) *simNode {
 	hashKey := hashkey.FromSecret([]byte(s.secret), start)
 	var timing members.Timing
 	if s.large != nil {
-		timing.PushPull = time.Second // memberlist makes it longer with more members. Hundreds that start at once hear of each other sooner
+		// memberlist makes it longer with more members. Hundreds that start at once hear of each
+		// other sooner
+		timing.PushPull = time.Second
 	}
 	g, err := members.New(members.Config{Name: name, StartID: start, PeerPort: 7071, DataPort: 7070, Seeds: seeds,
 		Constants: ring.Constants(), HashKey: hashKey, Patience: s.patience[name], Wire: peer.WireVersions, Zone: s.zone(name), Log: log, Transport: transport, Timing: timing})
@@ -268,9 +273,10 @@ func (s *sim) crashCosting(x *simNode, silent, costsAll bool) {
 	}
 }
 
-// pause stops a node for a while, like SIGSTOP. The loop stands still, its packets wait, and callers do not use it. Two
-// things differ from a real SIGSTOP. A check under way may still be decided, as long as the last tick is fresh. And
-// gossip loses packets that a stopped process would read later.
+// pause stops a node for a while, like SIGSTOP. The loop stands still, its packets wait, and
+// callers do not use it. Two things differ from a real SIGSTOP. A check under way may still be
+// decided, as long as the last tick is fresh. And gossip loses packets that a stopped process would
+// read later.
 func (s *sim) pause(x *simNode, d time.Duration) {
 	if x.paused.Swap(true) {
 		return
@@ -298,7 +304,8 @@ func (s *sim) pause(x *simNode, d time.Duration) {
 	})
 }
 
-// suspend suspends the virtual machine of a node, with all its clocks. What others send it meanwhile does not arrive.
+// suspend suspends the virtual machine of a node, with all its clocks. What others send it
+// meanwhile does not arrive.
 func (s *sim) suspend(x *simNode, d time.Duration) {
 	s.logf("suspend %s for %v", x.name, d)
 	x.paused.Store(true)
@@ -388,7 +395,8 @@ func (s *sim) connected(a, b string) bool {
 	return !s.cut[[2]string{a, b}] && !s.cut[[2]string{b, a}]
 }
 
-// parts returns how many parts of the cluster do not reach each other. A relay helps over one hop, if it serves.
+// parts returns how many parts of the cluster do not reach each other. A relay helps over one hop,
+// if it serves.
 func (s *sim) parts() int {
 	nodes := s.live()
 	reach := func(a, b *simNode) bool {

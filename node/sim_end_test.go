@@ -10,15 +10,15 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A sim ends like this: all faults are repaired, and the cluster must settle. Then every key is counted, spent to its
-// last hit, and compared with the ledger.
+// A sim ends like this: all faults are repaired, and the cluster must settle. Then every key is
+// counted, spent to its last hit, and compared with the ledger.
 
-// maxSettleTime is how long the cluster may take to settle. Gossip needs time to suspect members, and to call lost ones
-// again. Then partitions move.
+// maxSettleTime is how long the cluster may take to settle. Gossip needs time to suspect members,
+// and to call lost ones again. Then partitions move.
 const maxSettleTime = 30 * time.Second
 
-// unsettled returns what is not settled yet, or "". All nodes must see exactly the live members, and every partition
-// must have a copy.
+// unsettled returns what is not settled yet, or "". All nodes must see exactly the live members,
+// and every partition must have a copy.
 func (s *sim) unsettled() string {
 	nodes := s.live()
 	starts := map[string]uint64{}
@@ -146,12 +146,15 @@ func (s *sim) checkLedger() {
 				s.errorf("UNANSWERED: %s at %s: via %v", k.name, x.name, d.Via)
 				return
 			}
-			// A token may have been refilled between two peeks. The earlier one has announced that in Reset.
+			// A token may have been refilled between two peeks. The earlier one has announced that
+			// in Reset.
 			back := int64(d.Current) == counted-1 && s.now()-asked >= reset
 			if j > 0 && int64(d.Current) != counted && !back {
 				s.errorf("TWO ANSWERS: %s has %d spent at %s, %d at %s", k.name, counted, nodes[0].name, d.Current, x.name)
 			}
-			counted, reset, asked = int64(d.Current), d.Reset, began
+			counted = int64(d.Current)
+			reset = d.Reset
+			asked = began
 		}
 		b := s.ledger.balance(k, s.now(), lost)
 		wrong := b.judge(counted, s.ledger.sides)
@@ -212,7 +215,8 @@ func (s *sim) report(k *simKey, b balance, wrong []string) {
 	}
 }
 
-// traceKey logs what every node has of a key's partition, and the answers around each change of its holder.
+// traceKey logs what every node has of a key's partition, and the answers around each change of its
+// holder.
 func (s *sim) traceKey(k *simKey) {
 	s.logf("%s under %s, in partition %d:", k.name, k.limit.Text, k.partition)
 	for _, x := range s.live() {
@@ -230,7 +234,8 @@ func (s *sim) traceKey(k *simKey) {
 		if near {
 			quiet = 0
 		}
-		if quiet++; quiet <= around {
+		quiet++
+		if quiet <= around {
 			s.logf("    %v to %v: %+d at %s: %s by %s, epoch %d", e.from, e.to, e.hits, e.asked, e.answer, e.holder, e.epoch)
 		}
 		last = *e

@@ -12,8 +12,9 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// Work takes no time in fake time. So these costs are charged to the loop of each node: it stands still for so long. They are the figures of benchmarks,
-// rounded up: BenchmarkCluster in node/internal/cluster/hold for 300 members, BenchmarkNext in ring, and BenchmarkCopy in bucket.
+// Work takes no time in fake time. So these costs are charged to the loop of each node: it stands
+// still for so long. They are the figures of benchmarks, rounded up: BenchmarkCluster in
+// node/internal/cluster/hold for 300 members, BenchmarkNext in ring, and BenchmarkCopy in bucket.
 const (
 	costOfEvent  = 2 * time.Microsecond
 	costOfEffect = time.Microsecond       // a message is posted, or a route changes
@@ -22,20 +23,24 @@ const (
 	costOfLine   = 300 * time.Nanosecond  // of a copy or a handoff
 	costOfMember = 5 * time.Millisecond   // that came to the ring or left it, beside the loop
 
-	// A node is charged for as many lines in each partition as with a million keys. What it sends at once is bounded (copiesSize).
+	// A node is charged for as many lines in each partition as with a million keys. What it sends
+	// at once is bounded (copiesSize).
 	chargedLines = 250
 	lineSize     = 35
 )
 
 // A simLarge is what the nodes of a large cluster share.
 type simLarge struct {
-	// While the cluster starts, no node builds a ring of fewer members, but one of a single member. Each node sees the others one after the other. With a
-	// ring for each view, the first seconds of 300 nodes would take hours of real time.
+	// While the cluster starts, no node builds a ring of fewer members, but one of a single member.
+	// Each node sees the others one after the other. With a ring for each view, the first seconds
+	// of 300 nodes would take hours of real time.
 	least atomic.Int64
 
-	mu      sync.Mutex    // protects the following fields
-	rings   []*ring.Ring  // the last ones
-	nearest []*ring.Ring  // the last one of each side of a split: a ring is quickly made from one with nearly the same members
+	mu    sync.Mutex   // protects the following fields
+	rings []*ring.Ring // the last ones
+	// the last one of each side of a split: a ring is quickly made from one with nearly the same
+	// members
+	nearest []*ring.Ring
 	filled  bool          // partitions have lines
 	longest time.Duration // that a loop came too late to its tick
 	node    string
@@ -66,7 +71,8 @@ func (l *simLarge) buildRing(now *ring.Ring, names []string, zones map[string]st
 			return r, nil
 		}
 	}
-	side, apart := -1, len(names)/4 // the sides of a split differ by more, and those who see a restart of some nodes by less
+	// the sides of a split differ by more, and those who see a restart of some nodes by less
+	side, apart := -1, len(names)/4
 	for i, r := range l.nearest {
 		if n := apartBy(r.Names(), names); n < apart {
 			side, apart = i, n
@@ -100,7 +106,8 @@ func apartBy(a, b []string) (n int) {
 	return n + len(a) + len(b)
 }
 
-// charge returns the node's Config.charge. It sleeps only for whole milliseconds, because each sleep is dear.
+// charge returns the node's Config.charge. It sleeps only for whole milliseconds, because each
+// sleep is dear.
 func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hold.Effect) {
 	var owed, most time.Duration
 	var ticked time.Time
@@ -125,7 +132,8 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 				cost += c
 			}
 		}
-		if owed += cost; cost > most {
+		owed += cost
+		if cost > most {
 			most, what = cost, describeEvent(e, effects, cost)
 		}
 		if owed >= time.Millisecond {
@@ -166,7 +174,9 @@ func (l *simLarge) note(late time.Duration, node, what string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if late > l.longest {
-		l.longest, l.node, l.what = late, node, what
+		l.longest = late
+		l.node = node
+		l.what = what
 	}
 }
 

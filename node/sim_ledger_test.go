@@ -13,8 +13,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A ledger has what callers asked and what they were told, by key, and the faults of the cluster. That is all that can
-// be known from outside. From it follows how much the guarantees excuse.
+// A ledger has what callers asked and what they were told, by key, and the faults of the cluster.
+// That is all that can be known from outside. From it follows how much the guarantees excuse.
 type ledger struct {
 	mu       sync.Mutex // protects following fields
 	keys     []*simKey
@@ -22,7 +22,8 @@ type ledger struct {
 	distance simDistance // lengthens lossWindow and faultEffect
 	// sides is 1, plus one for each part that splits have ever cut off.
 	sides int64
-	// splitAt is the time of the first split, and settledAt that of the last settle. In between, each side has a node that decides.
+	// splitAt is the time of the first split, and settledAt that of the last settle. In between,
+	// each side has a node that decides.
 	splitAt, settledAt time.Duration
 	// For the summary of many runs.
 	checks, failed, unreturned int
@@ -67,24 +68,27 @@ type simFault struct {
 	at   time.Duration
 	what string
 	name string // the member that is gone; "": no member is
-	// costsAll: the cluster had not settled after the fault before. So it may forget all that a key has spent.
+	// costsAll: the cluster had not settled after the fault before. So it may forget all that a key
+	// has spent.
 	costsAll bool
-	// comesBack: the member returns with all its lines. Limits may be exceeded meanwhile, but nothing is lost.
+	// comesBack: the member returns with all its lines. Limits may be exceeded meanwhile, but
+	// nothing is lost.
 	comesBack bool
 }
 
-// lossWindow is how far back a crash may forget admitted hits. It is 50 ms until the next backup, three round trips,
-// and the wait for a lost one.
+// lossWindow is how far back a crash may forget admitted hits. It is 50 ms until the next backup,
+// three round trips, and the wait for a lost one.
 const lossWindow = 150 * time.Millisecond
 
 // faultEffect is how long after a fault two holders may get the same hit, or a refund may be lost.
 const faultEffect = 1500 * time.Millisecond
 
-// maxParts is when a partition has so many histories that two of them become one. Later changes to these do not count.
-// There are four, and one from before the split.
+// maxParts is when a partition has so many histories that two of them become one. Later changes to
+// these do not count. There are four, and one from before the split.
 const maxParts = 4
 
-// simLimits are the limits of the keys. simHotLimits are those of a sim with hot keys, most of which are lent.
+// simLimits are the limits of the keys. simHotLimits are those of a sim with hot keys, most of
+// which are lent.
 var (
 	simLimits = []string{"5/1h", "10/1h", "40/1h", "200/1h fixed_window", "30/1h fixed_window", "25/1h token_bucket", "20/1h token_bucket burst=60",
 		"300/1h", "3000/1h", "20000/1h fixed_window"}
@@ -168,16 +172,18 @@ func (l *ledger) spansFault(e *simEntry) bool {
 type balance struct {
 	most     int64 // what the limit allows
 	admitted int64 // hits that callers got, without those that they refunded
-	// forgotten is how many of them crashes may have lost. excused also has hits that a paused node could not tell the
-	// others. With splits, admitted may be up to most × sides + excused.
+	// forgotten is how many of them crashes may have lost. excused also has hits that a paused node
+	// could not tell the others. With splits, admitted may be up to most × sides + excused.
 	forgotten, excused int64
-	// extra is how many hits may be counted beyond admitted: answers were lost, or two holders got the same hit.
+	// extra is how many hits may be counted beyond admitted: answers were lost, or two holders got
+	// the same hit.
 	extra int64
 	// refilled is how many hits a token bucket may have refilled.
 	refilled int64
 }
 
-// balance sums up a key at the time late. unreturned is how many lent hits were neither used nor returned.
+// balance sums up a key at the time late. unreturned is how many lent hits were neither used nor
+// returned.
 func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balance {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -186,7 +192,8 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 		s.extra = unreturned
 		for _, f := range l.faults {
 			if f.name != "" {
-				s.extra += s.most / 4 // its copy may not know that a loan was returned, and this is the largest loan
+				// its copy may not know that a loan was returned, and this is the largest loan
+				s.extra += s.most / 4
 			}
 		}
 	}
@@ -197,7 +204,8 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 	for i := range k.entries {
 		e := &k.entries[i]
 		if e.answer == simDenied && l.spansFault(e) {
-			// The holder may have spent the last hits for it and failed while responding. Then the next one denies it.
+			// The holder may have spent the last hits for it and failed while responding. Then the
+			// next one denies it.
 			s.extra += max(e.hits, 0)
 		}
 		if e.answer == simDenied || e.hits == 0 {
@@ -251,11 +259,12 @@ func (s *balance) excuse(f simFault, hits int64) {
 	}
 }
 
-// findTwoHolders returns two answers of this time if a holder decided after another one with a higher epoch. Then two members have
-// decided at the same time.
+// findTwoHolders returns two answers of this time if a holder decided after another one with a
+// higher epoch. Then two members have decided at the same time.
 func (k *simKey) findTwoHolders(from, to time.Duration) (was, is simEntry, found bool) {
 	decided := slices.DeleteFunc(slices.Clone(k.entries), func(e simEntry) bool {
-		return e.from < from || e.to > to || e.answer == simUnknown || e.via == transport.ViaLease || e.via == transport.ViaDeniedCache // these name an earlier holder
+		// these name an earlier holder
+		return e.from < from || e.to > to || e.answer == simUnknown || e.via == transport.ViaLease || e.via == transport.ViaDeniedCache
 	})
 	byEnd := slices.Clone(decided)
 	slices.SortFunc(byEnd, func(a, b simEntry) int { return cmp.Compare(a.to, b.to) })
@@ -274,7 +283,8 @@ func (k *simKey) findTwoHolders(from, to time.Duration) (was, is simEntry, found
 	return was, is, false
 }
 
-// judge returns what is wrong with a key. counted is how many hits its holder counts in the end; -1: not known.
+// judge returns what is wrong with a key. counted is how many hits its holder counts in the end;
+// -1: not known.
 func (s *balance) judge(counted, sides int64) (wrong []string) {
 	complain := func(is bool, format string, args ...any) {
 		if is {

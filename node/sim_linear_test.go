@@ -14,8 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Under a sliding window of an hour, a key must look like a counter to a short test: each check changes it at one
-// moment between call and answer.
+// Under a sliding window of an hour, a key must look like a counter to a short test: each check
+// changes it at one moment between call and answer.
 const counterLimit = 20
 
 type counterIn struct {
@@ -64,11 +64,12 @@ var counterModel = porcupine.Model{
 	},
 }
 
-// With stable members, a cluster behaves like one bucket on one machine. All answers, at all nodes, must have an order
-// in which a single counter would give the same ones.
+// With stable members, a cluster behaves like one bucket on one machine. All answers, at all nodes,
+// must have an order in which a single counter would give the same ones.
 //
-// Remembered denials are not part of this order. Each must repeat a holder's answer to the same node, at most a second
-// old. Limits from 1000 on are not tested here: holders lend their hits, and `remaining` has no such order.
+// Remembered denials are not part of this order. Each must repeat a holder's answer to the same
+// node, at most a second old. Limits from 1000 on are not tested here: holders lend their hits, and
+// `remaining` has no such order.
 func TestLinearizable(t *testing.T) {
 	nw := clusterOnLoopback()
 	nodes := nw.startThree(t)
@@ -88,7 +89,8 @@ func TestLinearizable(t *testing.T) {
 				switch r.IntN(10) {
 				case 0, 1:
 					in.hits = 0
-				case 2, 3, 4, 5: // refund about as much as is spent, so that callers reach the limit again and again
+				// refund about as much as is spent, so that callers reach the limit again and again
+				case 2, 3, 4, 5:
 					in.hits = -in.hits
 				}
 				call := time.Since(begin)

@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/peernet"
 )
 
-// simClasses are the kinds of faults. The tests of node/internal/cluster/hold have similar ones, without sockets and gossip.
+// simClasses are the kinds of faults. The tests of node/internal/cluster/hold have similar ones,
+// without sockets and gossip.
 var simClasses = []simClass{
 	{"calm", true, 100 * time.Millisecond, func(s *sim) { s.at(s.firstFaultAt(), func() {}) }},
 	{"delay", true, 0, func(s *sim) { // round trips to 50 ms, and a join in it
@@ -132,13 +133,17 @@ var simClasses = []simClass{
 		s.at(at+[]time.Duration{600 * time.Millisecond, 2500 * time.Millisecond, 9 * time.Second}[s.rng.IntN(3)], func() { s.firewall(name, peernet.Open) })
 	}},
 	{"shut", false, 0, func(s *sim) { // no member reaches one of them any more
-		at, name, how := s.firstFaultAt(), s.names[s.rng.IntN(s.first)], []peernet.Firewall{peernet.Refuses, peernet.Drops}[s.rng.IntN(2)]
+		at := s.firstFaultAt()
+		name := s.names[s.rng.IntN(s.first)]
+		how := []peernet.Firewall{peernet.Refuses, peernet.Drops}[s.rng.IntN(2)]
 		s.at(at, func() { s.firewall(name, how) })
 		s.at(at+[]time.Duration{600 * time.Millisecond, 2500 * time.Millisecond, 9 * time.Second}[s.rng.IntN(3)], func() { s.firewall(name, peernet.Open) })
 	}},
 	{"shutofpair", false, 0, func(s *sim) { // the same in a cluster of two, without a third member to ask
 		s.first = 2
-		at, name, how := s.firstFaultAt(), s.names[s.rng.IntN(s.first)], []peernet.Firewall{peernet.Refuses, peernet.Drops}[s.rng.IntN(2)]
+		at := s.firstFaultAt()
+		name := s.names[s.rng.IntN(s.first)]
+		how := []peernet.Firewall{peernet.Refuses, peernet.Drops}[s.rng.IntN(2)]
 		s.at(at, func() { s.firewall(name, how) })
 		s.at(at+[]time.Duration{600 * time.Millisecond, 2500 * time.Millisecond, 9 * time.Second}[s.rng.IntN(3)], func() { s.firewall(name, peernet.Open) })
 	}},
@@ -266,7 +271,8 @@ func (s *sim) crashOne(silent bool, back time.Duration) {
 	}
 }
 
-// crashAtOnce crashes several nodes. If the cluster had settled, that may cost no more than the crash of one.
+// crashAtOnce crashes several nodes. If the cluster had settled, that may cost no more than the
+// crash of one.
 func (s *sim) crashAtOnce(names ...string) {
 	costsAll, silent := s.unsettled() != "", s.rng.IntN(2) == 0
 	for _, name := range names {

@@ -13,14 +13,15 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// These tests cut a cluster into two sides, with callers on both. They check how much the sides admit together.
+// These tests cut a cluster into two sides, with callers on both. They check how much the sides
+// admit together.
 
-// splitLimits are short, so that many windows begin and end during the split. Callers always ask for more than they
-// allow.
+// splitLimits are short, so that many windows begin and end during the split. Callers always ask
+// for more than they allow.
 var splitLimits = []string{"40/1s", "9/2s fixed_window", "1500/2s", "50/7s", "60/6s fixed_window", "1500/5s"}
 
-// shortestMerged is the shortest window whose hits are copied and returned. Hits in shorter windows are not merged
-// after a split.
+// shortestMerged is the shortest window whose hits are copied and returned. Hits in shorter windows
+// are not merged after a split.
 const shortestMerged = 5 * time.Second
 
 // A splitHit is an allowed check, with its node.
@@ -29,8 +30,9 @@ type splitHit struct {
 	at *simNode
 }
 
-// splitRun cuts a cluster into two for some seconds. For each of splitLimits it returns what was allowed, from a second
-// after the cut on. larger has the nodes on the larger side, if there is one.
+// splitRun cuts a cluster into two for some seconds. For each of splitLimits it returns what was
+// allowed, from a second after the cut on. larger has the nodes on the larger side, if there is
+// one.
 func splitRun(s *sim, o transport.OnSplit) (allowed [][]splitHit, larger map[string]bool) {
 	s.boot()
 	nodes := s.live()
@@ -38,7 +40,7 @@ func splitRun(s *sim, o transport.OnSplit) (allowed [][]splitHit, larger map[str
 	k := 1 + s.rng.IntN(len(nodes)-1)
 	larger = map[string]bool{}
 	for i, x := range nodes {
-		larger[x.name] = i < k && 2*k > len(nodes) || i >= k && 2*(len(nodes)-k) > len(nodes)
+		larger[x.name] = (i < k && 2*k > len(nodes)) || (i >= k && 2*(len(nodes)-k) > len(nodes))
 	}
 	cut := s.now() + s.span(500*time.Millisecond, 1500*time.Millisecond)
 	heal := cut + s.span(9*time.Second, 13*time.Second)
@@ -111,8 +113,9 @@ func (s *sim) most(l transport.Limit, allowed []splitHit) (int64, time.Duration)
 	return maxInSlidingWindow(hits, l.Window.Longest())
 }
 
-// With on_split share, both sides together keep the limit in every window. The windows begin a second after the cut or
-// later, also during and after the repair. Windows that are too short to be merged count only during the split.
+// With on_split share, both sides together keep the limit in every window. The windows begin a
+// second after the cut or later, also during and after the repair. Windows that are too short to be
+// merged count only during the split.
 func TestSplitShareKeepsTheLimit(t *testing.T) {
 	inSplits(t, func(s *sim) {
 		allowed, larger := splitRun(s, transport.SplitShare)
@@ -127,8 +130,8 @@ func TestSplitShareKeepsTheLimit(t *testing.T) {
 	})
 }
 
-// With on_split deny, only the side with more than half of the members decides. It grants the whole limit. If both
-// sides are equal, neither decides.
+// With on_split deny, only the side with more than half of the members decides. It grants the whole
+// limit. If both sides are equal, neither decides.
 func TestSplitDenyIsOneSide(t *testing.T) {
 	inSplits(t, func(s *sim) {
 		allowed, larger := splitRun(s, transport.SplitDeny)

@@ -49,13 +49,15 @@ func (c simClass) hot() bool { return strings.HasPrefix(c.name, "hot") }
 //	go test ./node -run TestSim -sim.seeds 1000 -sim.class crash -sim.first 1 -timeout 0
 func TestSim(t *testing.T) { runClasses(t, simDistance{}, *simOnly, *simSeeds) }
 
-// TestSimAtDistance runs the classes with latency, jitter and packet loss, each with a tenth of the seeds.
-// Without the tag long it runs only those of quickAtDistance, unless -sim.class names others.
+// TestSimAtDistance runs the classes with latency, jitter and packet loss, each with a tenth of the
+// seeds. Without the tag long it runs only those of quickAtDistance, unless -sim.class names
+// others.
 func TestSimAtDistance(t *testing.T) {
 	for _, d := range simDistances {
 		classes := *simOnly
 		if classes == quickClasses {
-			if classes = quickAtDistance[d.name]; classes == "" {
+			classes = quickAtDistance[d.name]
+			if classes == "" {
 				continue
 			}
 		}
@@ -108,10 +110,11 @@ func (s *simSum) String() string {
 
 // inBubble runs f in fake time. With the race detector it uses one processor only.
 //
-// With two, the detector itself crashes in go1.26.8. Our reading of the runtime, not proven by a smaller program: all
-// timers of a bubble share one race context (runtime.(*timer).unlockAndRun). If two goroutines run timers on two
-// processors at once, both change the same shadow stack. One push is lost, and later its depth is -1 (SIGSEGV in
-// StackDepotBase::Put). One processor finds the same data races.
+// With two, the detector itself crashes in go1.26.8. Our reading of the runtime, not proven by a
+// smaller program: all timers of a bubble share one race context (runtime.(*timer).unlockAndRun).
+// If two goroutines run timers on two processors at once, both change the same shadow stack. One
+// push is lost, and later its depth is -1 (SIGSEGV in StackDepotBase::Put). One processor finds the
+// same data races.
 func inBubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	if raceDetector {
@@ -135,8 +138,8 @@ func runSim(t *testing.T, d simDistance, c simClass, seed uint64, sum *simSum) {
 	}
 	stop := s.clients()
 	s.play()
-	// In half of the runs the callers go on until all is well. In the others they stop, and then a node crashes. If its
-	// copy lacks hits, this shows only if callers do not spend more.
+	// In half of the runs the callers go on until all is well. In the others they stop, and then a
+	// node crashes. If its copy lacks hits, this shows only if callers do not spend more.
 	coda := s.rng.IntN(2) == 0
 	if coda {
 		time.Sleep(s.span(0, 100*time.Millisecond))
@@ -193,8 +196,8 @@ func (s *sim) checkLeased() {
 	}
 }
 
-// checkReturned checks that all loans are back after the callers have stopped. None may be lost if no node crashed, was
-// paused or was cut off.
+// checkReturned checks that all loans are back after the callers have stopped. None may be lost if
+// no node crashed, was paused or was cut off.
 func (s *sim) checkReturned() {
 	time.Sleep(2 * lease.Term)
 	if lost := s.unreturned(); lost != 0 {
@@ -231,7 +234,8 @@ func (s *sim) hasErrors() bool {
 	return s.errorCount > 0
 }
 
-// end stops everything, so that no goroutine is left in the bubble. It prints how to repeat a failed run.
+// end stops everything, so that no goroutine is left in the bubble. It prints how to repeat a
+// failed run.
 func (s *sim) end() {
 	s.heal()
 	for _, x := range s.live() {

@@ -7,13 +7,16 @@ import (
 	"time"
 )
 
-// A member that stands still for moments, again and again, makes the checks wait that it decides. It looks healthy to all others, and it may not notice
-// anything itself. So the nodes that ask it compare how often it answers late with how often the others do.
+// A member that stands still for moments, again and again, makes the checks wait that it decides.
+// It looks healthy to all others, and it may not notice anything itself. So the nodes that ask it
+// compare how often it answers late with how often the others do.
 
 const (
-	lateShare    = 0.05 // of a slow member's answers, at least so many come late
-	lateTimes    = 3    // so many times as often as those of the best member. Else this node is slow itself, or the network is
-	leastAnswers = 50   // from fewer answers nothing follows
+	lateShare = 0.05 // of a slow member's answers, at least so many come late
+	// so many times as often as those of the best member. Else this node is slow itself, or the
+	// network is
+	lateTimes    = 3
+	leastAnswers = 50 // from fewer answers nothing follows
 )
 
 // lateAfter is when an answer counts as late, beyond two round trips: 25 ms at patience 1.

@@ -62,8 +62,8 @@ func askNode(n *Node, key string, hits int64, l transport.Limit) transport.Decis
 	return ask(&testNode{Node: n}, hits, key, l)
 }
 
-// Counts survive a stop of all nodes, here of the only one. This works several times in a row, so restored lines are
-// saved again.
+// Counts survive a stop of all nodes, here of the only one. This works several times in a row, so
+// restored lines are saved again.
 func TestSnapshotOutlivesAStop(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -139,7 +139,8 @@ func TestDamagedSnapshot(t *testing.T) {
 	})
 }
 
-// A handoff may be refused while the last snapshot is written. The partition stays closed then, because the snapshot would lack its hits.
+// A handoff may be refused while the last snapshot is written. The partition stays closed then,
+// because the snapshot would lack its hits.
 func TestNothingIsSpentAfterTheLastSnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := startAlone(t, t.TempDir())
@@ -155,8 +156,9 @@ func TestNothingIsSpentAfterTheLastSnapshot(t *testing.T) {
 	})
 }
 
-// A node that leaves the others saves what it had, though they hold it by then. Without a snapshot it would not wait for them when the whole cluster starts
-// again, and would begin without their counts.
+// A node that leaves the others saves what it had, though they hold it by then. Without a snapshot
+// it would not wait for them when the whole cluster starts again, and would begin without their
+// counts.
 func TestSnapshotOfALeave(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSim(t, t.Name(), 1, false)
@@ -173,8 +175,8 @@ func TestSnapshotOfALeave(t *testing.T) {
 	})
 }
 
-// A leave that runs out of time still saves the snapshot, in the last quarter of its time. Here the other members are
-// dead, and cannot take the partitions.
+// A leave that runs out of time still saves the snapshot, in the last quarter of its time. Here the
+// other members are dead, and cannot take the partitions.
 func TestSnapshotOfAHurriedLeave(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSim(t, t.Name(), 1, true)

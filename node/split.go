@@ -9,12 +9,12 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A split says that members are missing. The whole cluster has the members from the time when none was missing. Members
-// that join during the split do not count.
+// A split says that members are missing. The whole cluster has the members from the time when none
+// was missing. Members that join during the split do not count.
 //
-// Gossip needs seconds to find a missing member. The pipes find it sooner: a member that has answered nothing for half
-// a second is missing. All members get messages from this node all the time (alive.go), so that idle pipes have
-// answers too.
+// Gossip needs seconds to find a missing member. The pipes find it sooner: a member that has
+// answered nothing for half a second is missing. All members get messages from this node all the
+// time (alive.go), so that idle pipes have answers too.
 type split struct {
 	visible int // members of the whole cluster that this node hears, with itself; below whole, unless whole is 0
 	whole   int // 0: not known. The node began alone, and has the address of no other member
@@ -32,8 +32,8 @@ func (s *split) decidesNothing(o transport.OnSplit) bool {
 }
 
 const (
-	// maxSilentAttempts is how long a member may be silent before it is missing, in Timers.CheckTimeout: 500 ms at
-	// patience 1.
+	// maxSilentAttempts is how long a member may be silent before it is missing, in
+	// Timers.CheckTimeout: 500 ms at patience 1.
 	maxSilentAttempts = 5
 )
 
@@ -68,7 +68,8 @@ func (s *split) lowerLimits(o transport.OnSplit, wants []bucket.Want) splitEffec
 			}
 			l.Count, wants[i].Lowered = max(s.share(l.Count), least), true
 			if l.Burst > 0 {
-				if l.Burst = max(s.share(l.Burst), least); l.Burst == 0 {
+				l.Burst = max(s.share(l.Burst), least)
+				if l.Burst == 0 {
 					l.Count = 0
 				}
 			}
@@ -84,8 +85,8 @@ func (s *split) share(count uint32) uint32 {
 	return uint32(uint64(count) * uint64(s.visible) / uint64(s.whole))
 }
 
-// denyNoShare denies a check because this side's share of a limit is 0. The caller may try again in a second: the split
-// may be over then.
+// denyNoShare denies a check because this side's share of a limit is 0. The caller may try again in
+// a second: the split may be over then.
 func (s *split) denyNoShare(wants []bucket.Want, o *bucket.Outcome) {
 	clear(o.Each)
 	*o = bucket.Outcome{By: slices.IndexFunc(wants, func(w bucket.Want) bool { return w.Limit.Count == 0 }), Each: o.Each}
@@ -100,7 +101,8 @@ type wholeCluster struct {
 	missing    []string        // those that findSplit missed last, sorted
 }
 
-// findSplit returns nil if no member is missing. heard returns when a member last answered anything, and whether it is given up: then it is not missing.
+// findSplit returns nil if no member is missing. heard returns when a member last answered
+// anything, and whether it is given up: then it is not missing.
 func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name string) (at time.Time, forgotten bool)) *split {
 	present, next := map[string]bool{c.self: true}, map[string]bool{c.self: true}
 	for _, m := range v.Members {
@@ -109,8 +111,9 @@ func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name
 		}
 		if at, _ := heard(m.Name); m.Name != c.self && m.Live() && now.Sub(at) <= c.maxSilence {
 			present[m.Name] = true
-			// A newcomer does not count yet. If the others do not reach it for long, they give it up, and would take it for a missing member that may decide.
-			if c.members[m.Name] || m.Serving && !m.Unreached {
+			// A newcomer does not count yet. If the others do not reach it for long, they give it
+			// up, and would take it for a missing member that may decide.
+			if c.members[m.Name] || (m.Serving && !m.Unreached) {
 				next[m.Name] = true
 			}
 		}
@@ -133,8 +136,8 @@ func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name
 	return nil
 }
 
-// splitAlone returns the split of a node that began alone. Its seeds stand for this many addresses of other members. If
-// there are none, the size of the cluster is not known.
+// splitAlone returns the split of a node that began alone. Its seeds stand for this many addresses
+// of other members. If there are none, the size of the cluster is not known.
 func splitAlone(addresses int) *split {
 	if addresses == 0 {
 		return &split{visible: 1}
@@ -142,11 +145,12 @@ func splitAlone(addresses int) *split {
 	return &split{visible: 1, whole: 1 + addresses}
 }
 
-// mergeTime is how long a side keeps to its share after it hears more members again, in Timers.AnnounceEvery. A
-// returned message that is merged starts the time again. After a split this happens:
+// mergeTime is how long a side keeps to its share after it hears more members again, in
+// Timers.AnnounceEvery. A returned message that is merged starts the time again. After a split this
+// happens:
 //
-//  1. Both sides hear each other at once. Each still has a holder for the same partition, which knows only the hits of
-//     its own side.
+//  1. Both sides hear each other at once. Each still has a holder for the same partition, which
+//     knows only the hits of its own side.
 //  2. Within AnnounceEvery the holders hear of each other, and the lower one steps down.
 //  3. It returns what was spent on its side.
 //
@@ -159,12 +163,12 @@ type healing struct {
 	lastMerge time.Duration // when returned lines were last merged; 0: never
 }
 
-// mayReplace reports whether split s may replace split was; nil means that no member is missing. Fewer members count at
-// once. More members count only after the time t.
+// mayReplace reports whether split s may replace split was; nil means that no member is missing.
+// Fewer members count at once. More members count only after the time t.
 func (h *healing) mayReplace(now, t time.Duration, s, was *split) bool {
 	more := was != nil && (s == nil || s.visible > was.visible)
 	heard := h.moreHeard.look(now, more)
-	return !more || heard >= t && (h.lastMerge == 0 || now-h.lastMerge >= t)
+	return !more || (heard >= t && (h.lastMerge == 0 || now-h.lastMerge >= t))
 }
 
 // updateSplit looks for missing members, and publishes the result in Node.split.
@@ -177,7 +181,8 @@ func (lp *loop) updateSplit() {
 		return at, c.forgotten
 	}
 	s, was := lp.wholeCluster.findSplit(time.Now(), lp.view, heard), lp.split.Load()
-	if lp.beganAlone = lp.beganAlone && len(lp.wholeCluster.members) == 1; lp.beganAlone {
+	lp.beganAlone = lp.beganAlone && len(lp.wholeCluster.members) == 1
+	if lp.beganAlone {
 		s = splitAlone(lp.view.OtherSeeds)
 	}
 	if !lp.healing.mayReplace(lp.pulse.now(), mergeTime*lp.cfg.Timers.AnnounceEvery, s, was) {

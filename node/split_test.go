@@ -63,16 +63,17 @@ func TestFindSplit(t *testing.T) {
 		if step.whole != 0 {
 			want = &split{step.visible, step.whole}
 		}
-		if (s == nil) != (want == nil) || s != nil && *s != *want {
+		if (s == nil) != (want == nil) || (s != nil && *s != *want) {
 			t.Errorf("%s: %+v, want %+v", step.what, s, want)
 		}
-		if s != nil && (len(c.missing) != s.whole-s.visible || step.what == "b falls silent too: d does not stand in for it" && !slices.Equal(c.missing, []string{"b", "c"})) {
+		if s != nil && (len(c.missing) != s.whole-s.visible || (step.what == "b falls silent too: d does not stand in for it" && !slices.Equal(c.missing, []string{"b", "c"}))) {
 			t.Errorf("%s: %v are missing", step.what, c.missing)
 		}
 	}
 }
 
-// A node that starts and is never reached by gossip goes away again. It has decided nothing, so nobody is missing. A member that starts again still is one.
+// A node that starts and is never reached by gossip goes away again. It has decided nothing, so
+// nobody is missing. A member that starts again still is one.
 func TestANewcomerIsNotMissing(t *testing.T) {
 	now := time.Unix(1000, 0)
 	c := wholeCluster{self: "a", maxSilence: time.Second}
@@ -83,7 +84,10 @@ func TestANewcomerIsNotMissing(t *testing.T) {
 		}
 		return s.whole - s.visible
 	}
-	starting, unreached, serving, dead := members.Member{Name: "b"}, members.Member{Name: "b", Serving: true, Unreached: true}, members.Member{Name: "b", Serving: true}, members.Member{Name: "b", State: members.Dead}
+	starting := members.Member{Name: "b"}
+	unreached := members.Member{Name: "b", Serving: true, Unreached: true}
+	serving := members.Member{Name: "b", Serving: true}
+	dead := members.Member{Name: "b", State: members.Dead}
 	for _, step := range []struct {
 		b    members.Member
 		want int
@@ -94,8 +98,8 @@ func TestANewcomerIsNotMissing(t *testing.T) {
 	}
 }
 
-// A side's share falls at once. It rises only after the other members are heard for a while, and no returned lines come
-// in any more.
+// A side's share falls at once. It rises only after the other members are heard for a while, and no
+// returned lines come in any more.
 func TestSplitEndsAfterMerge(t *testing.T) {
 	var h healing
 	two, three, whole := &split{2, 5}, &split{3, 5}, (*split)(nil)
@@ -180,12 +184,16 @@ func TestSplitSharesAddUp(t *testing.T) {
 func TestOnSplit(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		waitSettled(t, a, b, c)
 		cutLink(a, b, true)
 		cutLink(a, c, true)
 		eventually(t, "a hears nobody, b and c not a", func() bool {
-			x, y, z := a.split.Load(), b.split.Load(), c.split.Load()
+			x := a.split.Load()
+			y := b.split.Load()
+			z := c.split.Load()
 			return x != nil && x.visible == 1 && y != nil && y.visible == 2 && z != nil && z.visible == 2
 		})
 		l := limit(t, "9/1h")
@@ -195,7 +203,8 @@ func TestOnSplit(t *testing.T) {
 				r := transport.Request{Deadline: time.Now().Add(testTimeout), Checks: []transport.Check{
 					{Key: []byte(key), Limits: []transport.Limit{l}, Hits: 1, OnSplit: o, Unavailable: transport.Deny}}}
 				n.Check(&r)
-				if last = r.Decisions[0]; last.Allowed {
+				last = r.Decisions[0]
+				if last.Allowed {
 					admitted++
 				}
 			}
@@ -214,7 +223,8 @@ func TestOnSplit(t *testing.T) {
 			// An explanation follows on_split, too.
 			peek := []transport.Check{{Limits: []transport.Limit{limit(t, "9/1h")}, OnSplit: o}}
 			left := map[string]uint32{"full": 9, "share": 3, "deny": 0}[key]
-			eventually(t, key+" is explained", func() bool { // the fresh key's partition may have to be claimed first
+			// the fresh key's partition may have to be claimed first
+			eventually(t, key+" is explained", func() bool {
 				e := a.Explain([]byte("fresh "+key), peek)
 				return len(e.Limits) == 1 && e.Limits[0].Remaining == left && e.Limits[0].Allowed == (key != "deny")
 			})

@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	// agreeForCold is how long all rings must agree before a cluster begins in which no member holds anything. In this
-	// time, nodes that were started together hear of each other.
+	// agreeForCold is how long all rings must agree before a cluster begins in which no member
+	// holds anything. In this time, nodes that were started together hear of each other.
 	agreeForCold = time.Second
-	// maxAgreeWait is how long a node waits for the rings to agree. After that it joins a cluster that serves. If no
-	// member serves, the one with the lowest name begins.
+	// maxAgreeWait is how long a node waits for the rings to agree. After that it joins a cluster
+	// that serves. If no member serves, the one with the lowest name begins.
 	maxAgreeWait = 3 * time.Second
 )
 
 const (
 	// joinWait is the default of Config.JoinWait.
 	joinWait = 15 * time.Second
-	// noDNSWait is the same while DNS fails. The cluster may well run, so the node stays unready long enough to stop a
-	// rollout.
+	// noDNSWait is the same while DNS fails. The cluster may well run, so the node stays unready
+	// long enough to stop a rollout.
 	noDNSWait = 5 * time.Minute
 )
 
@@ -41,14 +41,14 @@ func (b beginning) String() string {
 	return [...]string{"waiting", "first", "joined", "cold", "alone"}[b]
 }
 
-// starting decides when a starting node may serve. The node holds nothing before a member has let it in, or before it is
-// sure that there is none. Otherwise a node that restarts within a second would take its partitions with empty counts,
-// while other members still have them.
+// starting decides when a starting node may serve. The node holds nothing before a member has let
+// it in, or before it is sure that there is none. Otherwise a node that restarts within a second
+// would take its partitions with empty counts, while other members still have them.
 //
-// If the whole cluster was stopped, each node waits for seeds that wait as well. Then the nodes begin once their rings
-// agree, or after three seconds the one with the lowest name does. If no seed answers, the node begins alone after a
-// while. A node that has restored a snapshot waits as long for the seeds that are still away: they may have the newest
-// counts of some partitions.
+// If the whole cluster was stopped, each node waits for seeds that wait as well. Then the nodes
+// begin once their rings agree, or after three seconds the one with the lowest name does. If no
+// seed answers, the node begins alone after a while. A node that has restored a snapshot waits as
+// long for the seeds that are still away: they may have the newest counts of some partitions.
 //
 // Time and view are arguments. Call decide now and then, even if the view stays the same.
 type starting struct {
@@ -69,7 +69,10 @@ func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beg
 	if s.nobodyToJoin() {
 		return beginFirst
 	}
-	others, agree, serving, lowest := 0, true, false, true
+	others := 0
+	agree := true
+	serving := false
+	lowest := true
 	for _, m := range v.Members {
 		if m.Name == s.self || !m.Live() {
 			continue
@@ -81,7 +84,8 @@ func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beg
 	}
 	wait := cmp.Or(s.wait, joinWait)
 	waited, agreed := s.hasOthers.look(now, others > 0), s.agreed.look(now, others > 0 && agree)
-	if s.mayBeAlone = s.seedsSilent(now, others == 0, v.Seeds, wait); s.mayBeAlone {
+	s.mayBeAlone = s.seedsSilent(now, others == 0, v.Seeds, wait)
+	if s.mayBeAlone {
 		return beginAlone
 	}
 	late := waited >= maxAgreeWait
@@ -90,15 +94,15 @@ func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beg
 	case serving && (agree || late):
 		return beginJoined
 	case !serving && s.restored && others < v.OtherSeeds && waited < wait:
-	case !serving && (agree && agreed >= agreeForCold || late && lowest):
+	case !serving && ((agree && agreed >= agreeForCold) || (late && lowest)):
 		return beginCold
 	}
 	return beginNot
 }
 
-// seedsSilent reports whether this node has been alone, and its seeds silent, for long enough. A seed that answers, but does not let
-// this node in, belongs to a cluster: the operator must correct that. If the node began beside it, both would admit the same
-// limits.
+// seedsSilent reports whether this node has been alone, and its seeds silent, for long enough. A
+// seed that answers, but does not let this node in, belongs to a cluster: the operator must correct
+// that. If the node began beside it, both would admit the same limits.
 func (s *starting) seedsSilent(now time.Duration, alone bool, seeds []members.Seed, wait time.Duration) bool {
 	answered := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State.Answered() })
 	noDNS := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State == members.SeedNoDNS })

@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// viewOf returns the view of node "b". Each word is another member: its name, its ring ID, and "+" if it serves.
+// viewOf returns the view of node "b". Each word is another member: its name, its ring ID, and "+"
+// if it serves.
 func viewOf(words ...string) *members.View {
 	v := &members.View{Self: "b", Members: []members.Member{{Name: "b", RingID: 1}}}
 	for _, w := range words {

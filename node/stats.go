@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// stats has the counters behind Stats that many goroutines raise. The loop counts all else, in loop.figures.
+// stats has the counters behind Stats that many goroutines raise. The loop counts all else, in
+// loop.figures.
 type stats struct {
 	decisions                                 [transport.Vias][2]atomic.Uint64
 	jobs                                      [bucket.Ops][jobResults]atomic.Uint64
@@ -57,39 +58,45 @@ func (s *stats) countJob(c *transport.Check, d *transport.Decision) {
 	s.jobs[c.Op][result].Add(1)
 }
 
-// Stats are a node's counters for metrics. Those that describe the present say so. All others only rise.
+// Stats are a node's counters for metrics. Those that describe the present say so. All others only
+// rise.
 type Stats struct {
-	// Decisions counts the checks that callers have sent to this node, by transport.Via: denied [0] and allowed [1].
+	// Decisions counts the checks that callers have sent to this node, by transport.Via: denied [0]
+	// and allowed [1].
 	Decisions [transport.Vias][2]uint64
-	// Jobs counts the checks of jobs that callers have sent to this node, by operation (bucket.Op) and result: allowed, denied,
-	// repeated, unavailable. JobHits has the hits of those that were allowed, by operation.
+	// Jobs counts the checks of jobs that callers have sent to this node, by operation (bucket.Op)
+	// and result: allowed, denied, repeated, unavailable. JobHits has the hits of those that were
+	// allowed, by operation.
 	Jobs             map[string]map[string]uint64
 	JobHits          map[string]uint64
 	Retried          uint64 // forwarded checks that were sent again
 	Moved            uint64 // `moved` answers from other members
 	Relayed          uint64 // checks that a relay passed on, because this node did not reach the holder
 	RelayedForOthers uint64 // checks that this node passed on as a relay
-	// FillAfterLeave is how full this node's table would be if a member left now: 1 is full. 0: there is no other member.
+	// FillAfterLeave is how full this node's table would be if a member left now: 1 is full. 0:
+	// there is no other member.
 	FillAfterLeave float64
 
-	// Loans counts the loans that this node has given, Lent their hits, and Returned the hits that came back unused.
+	// Loans counts the loans that this node has given, Lent their hits, and Returned the hits that
+	// came back unused.
 	Loans, Lent, Returned uint64
 	// Leases is what this node has borrowed, and which denials it remembers. Zero if Config.NoLeases.
 	Leases lease.Stats
 
 	Held   int64  // partitions that this node holds now
 	Opened uint64 // partitions that this node began to hold
-	// HeldBecause counts them by reason: began, handed, copied, reset. And those that it kept after a pause: resumed.
+	// HeldBecause counts them by reason: began, handed, copied, reset. And those that it kept after
+	// a pause: resumed.
 	HeldBecause map[string]uint64
 	// Restarted is how many of those copied had no known holder, because all members had stopped.
 	Restarted uint64
-	// Resets counts partitions whose hits are forgotten. crash: no member had a copy. hash-key: this node took over the hash key of
-	// other members. unknown: always 0, for those who watch it.
+	// Resets counts partitions whose hits are forgotten. crash: no member had a copy. hash-key:
+	// this node took over the hash key of other members. unknown: always 0, for those who watch it.
 	Resets     map[string]uint64
 	Released   uint64 // partitions that this node no longer holds
 	HandedOver uint64 // those of them that it handed over, and no other member claimed
-	// FreezeTime is how long partitions were frozen in all handoffs together. LongestFreeze is the longest freeze, for
-	// a handoff or after a pause.
+	// FreezeTime is how long partitions were frozen in all handoffs together. LongestFreeze is the
+	// longest freeze, for a handoff or after a pause.
 	FreezeTime, LongestFreeze time.Duration
 	Merges                    uint64        // messages with returned lines that were merged
 	LinesSent                 uint64        // lines in copies, handoffs and returns
@@ -98,7 +105,8 @@ type Stats struct {
 
 	// Counts has the partitions by state.
 	Counts hold.Counts
-	// Unheld is how many partitions have no holder now, as far as this node knows. It is 0 while the node starts.
+	// Unheld is how many partitions have no holder now, as far as this node knows. It is 0 while
+	// the node starts.
 	Unheld int
 	// Coming has the partitions of Counts.HomeNotHeld by their holder. "": this node knows none.
 	Coming map[string]int
@@ -115,7 +123,8 @@ type Stats struct {
 	Snapshot *snapshot.Stats
 	// Pipes has the pipe to each other member, by name.
 	Pipes map[string]Pipe
-	// Slow are the members that have answered late again and again in the last seconds. An answer is late after LateAfter.
+	// Slow are the members that have answered late again and again in the last seconds. An answer
+	// is late after LateAfter.
 	Slow      []Answers
 	LateAfter time.Duration
 }
@@ -127,7 +136,8 @@ type Pipe struct {
 	RoundTrip time.Duration // 0: not known yet
 }
 
-// newFigures returns what the loop counts, at the start. Metrics have all reasons and causes, also those that were never counted.
+// newFigures returns what the loop counts, at the start. Metrics have all reasons and causes, also
+// those that were never counted.
 func newFigures() Stats {
 	s := Stats{HeldBecause: map[string]uint64{}, Resets: map[string]uint64{"crash": 0, "unknown": 0, "hash-key": 0}}
 	for why := hold.ReasonBegan; why <= hold.ReasonResumed; why++ {
@@ -153,7 +163,8 @@ func (lp *loop) publishFigures() {
 	lp.published.Store(&s)
 }
 
-// Stats returns the present figures. If the loop stands still or has ended, its part is what it published last. It must not be called by the loop.
+// Stats returns the present figures. If the loop stands still or has ended, its part is what it
+// published last. It must not be called by the loop.
 func (n *Node) Stats() Stats {
 	n.inLoop(loopPatience, (*loop).publishFigures)
 	s := *n.published.Load()

@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// All clocks of a virtual machine may stand still while it is suspended. Then its node cannot know that others have claimed its partitions. They tell
-// it as soon as they hear of it again.
+// All clocks of a virtual machine may stand still while it is suspended. Then its node cannot know
+// that others have claimed its partitions. They tell it as soon as they hear of it again.
 func TestSuspendedWithAllClocks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSim(t, "suspended", 4, false)
@@ -36,7 +36,8 @@ func TestSuspendedWithAllClocks(t *testing.T) {
 	})
 }
 
-// heldTwice returns how many partitions have two nodes that decide, or would if they were not suspended.
+// heldTwice returns how many partitions have two nodes that decide, or would if they were not
+// suspended.
 func (s *sim) heldTwice() (n int) {
 	for p := range ring.Partitions {
 		holders := 0

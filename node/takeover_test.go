@@ -23,13 +23,14 @@ func spendThree(t *testing.T, keys int, nodes ...*testNode) transport.Limit {
 	return l
 }
 
-// checkRemembered peeks at all keys at every node. Each must have two hits left, and an answer from a holder.
+// checkRemembered peeks at all keys at every node. Each must have two hits left, and an answer from
+// a holder.
 func checkRemembered(t *testing.T, keys int, l transport.Limit, nodes ...*testNode) {
 	t.Helper()
 	for k := range keys {
 		for _, n := range nodes {
 			d := ask(n, 0, fmt.Sprint("key", k), l)
-			if d.Remaining != 2 || d.Via != transport.ViaHolder && d.Via != transport.ViaClaimed {
+			if d.Remaining != 2 || (d.Via != transport.ViaHolder && d.Via != transport.ViaClaimed) {
 				t.Fatalf("key %d at %s: %+v, want 2 remaining", k, n.Name(), d)
 			}
 		}
@@ -55,8 +56,9 @@ func waitCopied(t *testing.T, nodes ...*testNode) {
 	})
 }
 
-// countClaims returns a function that says how many partitions these nodes have claimed since, with a copy and without one. Earlier
-// claims do not count: on a busy machine, nodes that start may claim partitions from each other.
+// countClaims returns a function that says how many partitions these nodes have claimed since, with
+// a copy and without one. Earlier claims do not count: on a busy machine, nodes that start may
+// claim partitions from each other.
 func countClaims(nodes ...*testNode) func() (copied, reset uint64) {
 	all := func() (copied, reset uint64) {
 		for _, n := range nodes {
@@ -119,7 +121,9 @@ func TestJoinKeepsCounts(t *testing.T) {
 func TestLeaveKeepsCounts(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		l := spendThree(t, keyCount, a, b, c)
 		claims := countClaims(a, c)
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -141,7 +145,8 @@ func TestLeaveKeepsCounts(t *testing.T) {
 	})
 }
 
-// The last two members leave at the same time. They have no one to hand over to, and do not wait for each other.
+// The last two members leave at the same time. They have no one to hand over to, and do not wait
+// for each other.
 func TestAllLeaveAtOnce(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		a := nw.startNode(t, "a")
@@ -164,7 +169,9 @@ func TestAllLeaveAtOnce(t *testing.T) {
 func TestCrashKeepsWhatWasCopied(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		waitSettled(t, a, b, c)
 		l := spendThree(t, keyCount, a, b, c)
 		waitCopied(t, a, b, c)
@@ -184,12 +191,14 @@ func TestCrashKeepsWhatWasCopied(t *testing.T) {
 	})
 }
 
-// A member restarts before gossip misses it. That is a crash and a join: it starts empty, gets new connections, and
-// gets its partitions back.
+// A member restarts before gossip misses it. That is a crash and a join: it starts empty, gets new
+// connections, and gets its partitions back.
 func TestQuickRestartKeepsCounts(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		waitSettled(t, a, b, c)
 		l := spendThree(t, keyCount, a, b, c)
 		waitCopied(t, a, b, c)
@@ -204,12 +213,14 @@ func TestQuickRestartKeepsCounts(t *testing.T) {
 	})
 }
 
-// A node whose loop stood still decides nothing before it has asked the others. Nobody has claimed its partitions, so
-// it keeps them.
+// A node whose loop stood still decides nothing before it has asked the others. Nobody has claimed
+// its partitions, so it keeps them.
 func TestPausedNodeAsksFirst(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		waitSettled(t, a, b, c)
 		l := spendThree(t, keyCount, a, b, c)
 		waitCopied(t, a, b, c)

@@ -35,7 +35,8 @@ var WarningCauses = []WarningCause{WarnRoundTrip, WarnUDP, WarnNoHolder}
 const (
 	// tooFarAfter is how long the round trip must be too long before the node warns.
 	tooFarAfter = 2 * time.Second
-	// noHolderAfter is how long partitions must lack a holder before the node warns, in Timers.AnnounceEvery.
+	// noHolderAfter is how long partitions must lack a holder before the node warns, in
+	// Timers.AnnounceEvery.
 	noHolderAfter = 3
 	// repeatWarningEvery is how often the log repeats a warning that lasts.
 	repeatWarningEvery = 10 * time.Minute

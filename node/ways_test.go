@@ -21,7 +21,8 @@ func (s *sim) keyHeldBy(x *simNode, prefix string) string {
 	}
 }
 
-// cutUntilRelayed cuts the link between two nodes, and returns when the first one asks the second through a third.
+// cutUntilRelayed cuts the link between two nodes, and returns when the first one asks the second
+// through a third.
 func (s *sim) cutUntilRelayed(x, holder *simNode) {
 	s.t.Helper()
 	s.cutOneWay(x.name, holder.name)
@@ -88,7 +89,9 @@ func TestAllWaysAnswerTheSame(t *testing.T) {
 	}
 	inSim(t, func(s *sim) {
 		nodes := s.live()
-		holder, near, far := nodes[0], nodes[1], nodes[2]
+		holder := nodes[0]
+		near := nodes[1]
+		far := nodes[2]
 		s.cutUntilRelayed(far, holder)
 		for _, story := range stories {
 			for _, each := range []bool{false, true} {

@@ -8,8 +8,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A circle is the library's circle of members. It is kept from one ring to the next: the library sorts the whole circle for each member that it
-// adds, so a new circle of 1000 members takes seconds, and a change of one takes milliseconds.
+// A circle is the library's circle of members. It is kept from one ring to the next: the library
+// sorts the whole circle for each member that it adds, so a new circle of 1000 members takes
+// seconds, and a change of one takes milliseconds.
 type circle struct {
 	mu      sync.Mutex // protects the following fields
 	members *consistent.Consistent
@@ -45,7 +46,9 @@ func (c *circle) homes(names []string) []uint16 {
 func (c *circle) become(wanted map[string]uint16) {
 	gone := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { _, stays := wanted[name]; return stays })
 	if len(c.names)-len(gone) < len(wanted)/2 { // few are there already
-		c.members, c.names, gone = nil, nil, nil
+		c.members = nil
+		c.names = nil
+		gone = nil
 	}
 	var more []consistent.Member
 	for name := range wanted {

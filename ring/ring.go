@@ -10,8 +10,8 @@ import (
 // ErrNoMembers: a ring needs at least one member.
 var ErrNoMembers = errors.New("cannot build a ring without members")
 
-// A Ring is the table of homes for one set of members. It never changes. Its methods may be called from any
-// goroutine. They neither lock nor allocate.
+// A Ring is the table of homes for one set of members. It never changes. Its methods may be called
+// from any goroutine. They neither lock nor allocate.
 type Ring struct {
 	id         ID
 	names      []string          // sorted, each once
@@ -22,12 +22,12 @@ type Ring struct {
 	circle     *circle           // builds the table of homes
 }
 
-// New builds the ring of the named members. Their order does not matter, nor does a name that comes twice. The zones
-// of members, by name, decide about successors only. New returns an error if there are no names or more than
-// MaxMembers, or if a name does not have 1 to MaxName bytes.
+// New builds the ring of the named members. Their order does not matter, nor does a name that comes
+// twice. The zones of members, by name, decide about successors only. New returns an error if there
+// are no names or more than MaxMembers, or if a name does not have 1 to MaxName bytes.
 //
-// It takes about 1 ms for 3 members, 3 ms for 16, 30 ms for 64 and seconds for 1000. [Ring.Next] takes milliseconds.
-// Build a ring in the background, and then swap it in.
+// It takes about 1 ms for 3 members, 3 ms for 16, 30 ms for 64 and seconds for 1000. [Ring.Next]
+// takes milliseconds. Build a ring in the background, and then swap it in.
 func New(names []string, zones map[string]string) (*Ring, error) {
 	return new(circle).ring(names, zones)
 }
@@ -92,8 +92,8 @@ func (r *Ring) Home(p int) string { return r.names[r.homes[p]] }
 // HomeIndex returns the index in Names of partition p's home.
 func (r *Ring) HomeIndex(p int) int { return int(r.homes[p]) }
 
-// PartitionsOf returns the partitions whose home is the named member, in order. It is nil if the ring has no
-// such member.
+// PartitionsOf returns the partitions whose home is the named member, in order. It is nil if the
+// ring has no such member.
 func (r *Ring) PartitionsOf(name string) []int {
 	i := r.Index(name)
 	if i < 0 {

@@ -38,9 +38,10 @@ func checksum(r *Ring) uint64 {
 	return xxh3.Hash(b)
 }
 
-// These sums change if an upgrade of the library, of the hash or of a constant moves keys. Never adapt them to
-// make the test pass: nodes with the old and the new homes cannot work in one cluster. If the change is
-// intended, add a word to Constants, so that such nodes refuse each other.
+// These sums change if an upgrade of the library, of the hash or of a constant moves keys. Never
+// adapt them to make the test pass: nodes with the old and the new homes cannot work in one
+// cluster. If the change is intended, add a word to Constants, so that such nodes refuse each
+// other.
 func TestHomesNeverChange(t *testing.T) {
 	for _, c := range []struct {
 		names []string
@@ -111,8 +112,8 @@ func TestIDTellsNamesApart(t *testing.T) {
 	}
 }
 
-// People give their nodes names that differ by a digit or a dash. In versions of the library before v1.0.0 such
-// names collided.
+// People give their nodes names that differ by a digit or a dash. In versions of the library before
+// v1.0.0 such names collided.
 func TestSimilarNamesShareEvenly(t *testing.T) {
 	formats := []string{"node%d", "n%d", "n-%d", "%d", "1%d", "%d1", "10.0.0.%d:7072"}
 	for _, format := range formats {
@@ -206,13 +207,15 @@ func BenchmarkHome(b *testing.B) {
 		if r.Home(p) == "" {
 			b.Fatal("no home")
 		}
-		if p++; p == Partitions {
+		p++
+		if p == Partitions {
 			p = 0
 		}
 	}
 }
 
-// A ring that was made from another one is the same as a new one, whatever members came and left before.
+// A ring that was made from another one is the same as a new one, whatever members came and left
+// before.
 func TestNextIsNew(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	names := func() (all []string) {
@@ -237,7 +240,8 @@ func TestNextIsNew(t *testing.T) {
 				now = append(now, fmt.Sprint("m", i))
 			}
 		}
-		if r, err = r.Next(now, nil); err != nil {
+		r, err = r.Next(now, nil)
+		if err != nil {
 			t.Fatal(err)
 		}
 		fresh, err := New(now, nil)

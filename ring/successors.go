@@ -8,16 +8,17 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// The copies of a partition, for a crash, go to its successors. These should be the members that would be its home if
-// the home were gone. To know that exactly, one needs the ring without each of the members. Nearly the same, for the
-// price of one pass, are the homes of the partitions that come next on the circle. In a small cluster they are the same
-// for nine partitions in ten. The others move once more after a crash.
+// The copies of a partition, for a crash, go to its successors. These should be the members that
+// would be its home if the home were gone. To know that exactly, one needs the ring without each of
+// the members. Nearly the same, for the price of one pass, are the homes of the partitions that
+// come next on the circle. In a small cluster they are the same for nine partitions in ten. The
+// others move once more after a crash.
 
-// Successors returns the two members that should have copies of partition p while its home holds it. "" stands for a
-// member that does not exist.
+// Successors returns the two members that should have copies of partition p while its home holds
+// it. "" stands for a member that does not exist.
 //
-// The first one is in another zone than the home, if there is another zone. The second one is in a third zone, if
-// there is one.
+// The first one is in another zone than the home, if there is another zone. The second one is in a
+// third zone, if there is one.
 func (r *Ring) Successors(p int) [2]string {
 	var names [2]string
 	for k, i := range r.successors[p] {
@@ -31,7 +32,8 @@ func (r *Ring) Successors(p int) [2]string {
 // nobody stands for a successor that does not exist.
 const nobody = 1<<16 - 1
 
-// circular has the partitions in the order in which they lie on the circle. The library places them by the same hash.
+// circular has the partitions in the order in which they lie on the circle. The library places them
+// by the same hash.
 var circular = func() []uint16 {
 	order := make([]uint16, Partitions)
 	for p := range order {
@@ -58,14 +60,15 @@ func (r *Ring) findSuccessors() {
 		second := uint16(nobody)
 		if first != nobody && len(r.names) > 2 {
 			second = r.after(at, func(i uint16) bool {
-				return i != home && i != first && (len(numbers) < 3 || zoneOf[i] != zoneOf[home] && zoneOf[i] != zoneOf[first])
+				return i != home && i != first && (len(numbers) < 3 || (zoneOf[i] != zoneOf[home] && zoneOf[i] != zoneOf[first]))
 			})
 		}
 		r.successors[p] = [2]uint16{first, second}
 	}
 }
 
-// after returns the first member that fits, among the homes of the partitions after this place in circular.
+// after returns the first member that fits, among the homes of the partitions after this place in
+// circular.
 func (r *Ring) after(place int, fits func(member uint16) bool) uint16 {
 	for k := range circular {
 		if i := r.homes[circular[(place+k)%Partitions]]; fits(i) {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// After a crash nearly all partitions should have their new home where their copy is. Else they move once more.
+// After a crash nearly all partitions should have their new home where their copy is. Else they
+// move once more.
 func TestCrashMovesPartitionsToTheirSuccessor(t *testing.T) {
 	for n, least := range map[int]float64{2: 1, 3: .93, 5: .85, 12: .75} {
 		names := numbered(n, "n%d")
@@ -31,7 +32,7 @@ func TestSuccessorsShareEvenly(t *testing.T) {
 		copies := [2]map[string]int{{}, {}}
 		for p := range Partitions {
 			next := r.Successors(p)
-			if next[0] == r.Home(p) || next[1] == r.Home(p) || next[0] == next[1] && n > 1 {
+			if next[0] == r.Home(p) || next[1] == r.Home(p) || (next[0] == next[1] && n > 1) {
 				t.Fatalf("%d members: partition %d is at %s, then %v", n, p, r.Home(p), next)
 			}
 			copies[0][next[0]]++

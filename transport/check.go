@@ -120,7 +120,7 @@ type Check struct {
 }
 
 // GivesBack reports whether the check is a refund or undoes an earlier check.
-func (c *Check) GivesBack() bool { return c.Hits < 0 && c.Op <= bucket.Once || c.Op == bucket.Undo }
+func (c *Check) GivesBack() bool { return (c.Hits < 0 && c.Op <= bucket.Once) || c.Op == bucket.Undo }
 
 // Via identifies the source of a decision.
 type Via uint8

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// What a clock tells is what has passed, whatever became of the wall clock; and it knows how far that has gone from it.
+// What a clock tells is what has passed, whatever became of the wall clock; and it knows how far
+// that has gone from it.
 func TestAClockThatTheWallClockHasLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewClock()
@@ -31,12 +32,15 @@ func TestAClockThatTheWallClockHasLeft(t *testing.T) {
 	})
 }
 
-// People are told moments by the wall clock, wherever it was put. That moves nothing which a node decides by.
+// People are told moments by the wall clock, wherever it was put. That moves nothing which a node
+// decides by.
 func TestPeopleAreToldMomentsByTheWallClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wall := time.Date(2027, 3, 14, 9, 0, 0, 0, time.UTC)
 		c := NewClockBy(func() time.Time { return wall })
-		began, told, put := c.Now(), c.Wall(), time.Duration(0)
+		began := c.Now()
+		told := c.Wall()
+		put := time.Duration(0)
 		for _, by := range []time.Duration{0, time.Hour, -2 * time.Hour, 1500 * time.Millisecond} {
 			wall, put = wall.Add(by), put+by
 			if now := bucket.Instant(wall.UnixMicro()); told.Now() != now || told.At(wall) != now || told.Off() != 0 {

@@ -19,7 +19,7 @@ next:
 	for _, l := range limits {
 		for i := range out {
 			if o := &out[i]; SameLine(o, &l) {
-				if l.Count < o.Count || l.Count == o.Count && !o.LocksOut() {
+				if l.Count < o.Count || (l.Count == o.Count && !o.LocksOut()) {
 					o.Lockout = l.Lockout // nobody can exceed the greater limit, so its lockout never begins
 				}
 				o.Count = min(o.Count, l.Count)

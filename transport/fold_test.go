@@ -40,7 +40,8 @@ func TestFoldLimits(t *testing.T) {
 	}
 }
 
-// A folded list has no two limits on one line, folds to itself, and is no less strict than any limit that went in.
+// A folded list has no two limits on one line, folds to itself, and is no less strict than any
+// limit that went in.
 func TestFoldLimitsLaws(t *testing.T) {
 	pool := []string{"1/1s", "2/1s", "3/1s token_bucket", "4/1s token_bucket burst=9", "5/1m", "6/1m", "7/1m fixed_window", "8/1m fixed_window"}
 	rnd := rand.New(rand.NewPCG(1, 2))

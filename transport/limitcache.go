@@ -11,13 +11,14 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Applications send the same few limits with every check, as text. A LimitCache remembers what they mean, so that a
-// hot check parses, folds and hashes nothing.
+// Applications send the same few limits with every check, as text. A LimitCache remembers what they
+// mean, so that a hot check parses, folds and hashes nothing.
 //
-// It works like a processor's cache: a hash of the texts names a set of four slots, a new entry replaces one of them.
-// Reading takes no lock and writing is one store, so callers who send a new limit every time cost themselves a parse
-// each and the others at worst one now and then. A copy-on-write map would cost a copy of the map for each; a map
-// with a lock would make every check of the node pass through it.
+// It works like a processor's cache: a hash of the texts names a set of four slots, a new entry
+// replaces one of them. Reading takes no lock and writing is one store, so callers who send a new
+// limit every time cost themselves a parse each and the others at worst one now and then. A
+// copy-on-write map would cost a copy of the map for each; a map with a lock would make every check
+// of the node pass through it.
 
 const (
 	// LimitCacheSize is the maximum number of entries in a LimitCache. A node typically sees tens
@@ -27,8 +28,9 @@ const (
 	limitWays      = 4
 	// maxLimitText is the longest limit that can be right; bucket.Parse refuses longer ones too.
 	maxLimitText = 128
-	// maxCachedTexts is the room for the texts of one entry: 16 limits of an ordinary length. Longer lists are parsed
-	// each time, so an entry has at most this and 16 limits: the whole cache stays below 8 MiB.
+	// maxCachedTexts is the room for the texts of one entry: 16 limits of an ordinary length.
+	// Longer lists are parsed each time, so an entry has at most this and 16 limits: the whole
+	// cache stays below 8 MiB.
 	maxCachedTexts = 256
 )
 
@@ -84,8 +86,9 @@ func (c *LimitCache) Limits(texts [][]byte) ([]Limit, error) {
 	return limits, nil
 }
 
-// store puts an entry in an empty slot, else in the next in turn. Two callers may put the same entry in two slots, or one of them over the other's: each has its
-// own answer already, and both are right.
+// store puts an entry in an empty slot, else in the next in turn. Two callers may put the same
+// entry in two slots, or one of them over the other's: each has its own answer already, and both
+// are right.
 func (c *LimitCache) store(e *limitEntry) {
 	set := &c.slots[e.hash%limitSets]
 	victim := &set[c.turn.Add(1)%limitWays]
@@ -113,7 +116,9 @@ func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 	}
 	own := slices.Clone(limits)
 	for i := range own {
-		own[i].Policy, own[i].Rule, own[i].Shared = string(policy), string(rule), true
+		own[i].Policy = string(policy)
+		own[i].Rule = string(rule)
+		own[i].Shared = true
 	}
 	if !c.keepRule(string(policy)+"\x00"+string(rule), own) {
 		return limits
@@ -124,7 +129,8 @@ func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 	return own
 }
 
-// maxRules bounds the rules of programs, because a node keeps totals for each of them. The rest is counted as inline.
+// maxRules bounds the rules of programs, because a node keeps totals for each of them. The rest is
+// counted as inline.
 const maxRules = 1000
 
 func (c *LimitCache) keepRule(name string, limits []Limit) bool {
@@ -156,7 +162,8 @@ func (c *LimitCache) LimitsOf(texts []string) ([]Limit, error) {
 	var room [maxCachedTexts]byte
 	key, fits := room[:0], true
 	for _, t := range texts {
-		if fits = len(t) <= maxLimitText && len(key)+1+len(t) <= maxCachedTexts; !fits {
+		fits = len(t) <= maxLimitText && len(key)+1+len(t) <= maxCachedTexts
+		if !fits {
 			break
 		}
 		key = append(key, byte(len(t)))

@@ -33,7 +33,8 @@ func TestLimitCacheRemembers(t *testing.T) {
 	}
 	// The texts were the caller's: the cache must not have kept them.
 	copy(in[0], "999/9m")
-	if again, _ = c.Limits(bytesOf("100/1m", "1000/1h")); &first[0] != &again[0] {
+	again, _ = c.Limits(bytesOf("100/1m", "1000/1h"))
+	if &first[0] != &again[0] {
 		t.Error("forgotten when the caller used its memory again")
 	}
 	if first[0].Rule != Inline || first[0].Policy != "" || first[0].Text != "100/1m" {
@@ -63,7 +64,8 @@ func TestLimitCacheTellsListsApart(t *testing.T) {
 	}
 }
 
-// Strings and bytes share the entries. Lists that are too long for the cache are parsed each time, and are not taken for their beginning.
+// Strings and bytes share the entries. Lists that are too long for the cache are parsed each time,
+// and are not taken for their beginning.
 func TestLimitCacheOfStrings(t *testing.T) {
 	c := NewLimitCache()
 	long := []string{"100/1m", "1000/1h"}
@@ -172,7 +174,7 @@ func FuzzLimitCache(f *testing.F) {
 			want, wantErr := parseLimits(in)
 			for range 2 {
 				got, err := c.Limits(in)
-				if (err == nil) != (wantErr == nil) || err != nil && err.Error() != wantErr.Error() {
+				if (err == nil) != (wantErr == nil) || (err != nil && err.Error() != wantErr.Error()) {
 					t.Fatalf("%q: %v, parsed: %v", in, err, wantErr)
 				}
 				if !reflect.DeepEqual(got, want) {

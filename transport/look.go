@@ -14,7 +14,9 @@ func AppendLooks(to, checks []Check) []Check {
 	to = append(to, checks...)
 	for i := range to[from:] {
 		k := &to[from+i]
-		k.Op, k.Job, k.Hits = bucket.Ask, 0, 0
+		k.Op = bucket.Ask
+		k.Job = 0
+		k.Hits = 0
 		k.Refundable = bucket.RefundableHits
 	}
 	return to
@@ -32,7 +34,7 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 	var of []int
 	for i := range checks {
 		d := &decisions[i]
-		if checks[i].Hits <= 1 || d.By < 0 || d.Via == ViaUnavailable || d.Allowed && int64(d.Remaining) >= checks[i].Hits {
+		if checks[i].Hits <= 1 || d.By < 0 || d.Via == ViaUnavailable || (d.Allowed && int64(d.Remaining) >= checks[i].Hits) {
 			continue
 		}
 		k := checks[i]
@@ -45,7 +47,8 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 	}
 	c.Check(&again)
 	for n, i := range of {
-		// The second check ignores lockouts, so that it is no violation. A lockout may be the longer wait.
+		// The second check ignores lockouts, so that it is no violation. A lockout may be the
+		// longer wait.
 		peek, full := &decisions[i], &again.Decisions[n]
 		locked := !peek.Allowed && checks[i].Limits[peek.By].LocksOut()
 		waitsLonger := !full.Allowed && (full.Never || full.Retry > peek.Retry)
@@ -57,7 +60,8 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 		}
 	}
 	if back := AppendGiveBack(nil, again.Checks, again.Decisions); len(back) > 0 {
-		c.Check(&Request{Checks: back, Deadline: GiveBackBy(deadline)}) // without Undo: there is no record to take back
+		// without Undo: there is no record to take back
+		c.Check(&Request{Checks: back, Deadline: GiveBackBy(deadline)})
 	}
 }
 

@@ -25,8 +25,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// This file is a program that was written against the first release. It must go on compiling and passing as it is: other people have programs like it. Add to it
-// what a later release promises; change nothing.
+// This file is a program that was written against the first release. It must go on compiling and
+// passing as it is: other people have programs like it. Add to it what a later release promises;
+// change nothing.
 
 // A counter is a Checker of a user's own: it counts each key for ever.
 type counter struct {
@@ -41,7 +42,8 @@ func (c *counter) Check(r *transport.Request) {
 	for _, check := range r.Checks {
 		limit := check.Limits[0]
 		d := transport.Decision{Via: transport.ViaHolder, Holder: "counter"}
-		if d.Allowed = c.spent[string(check.Key)]+check.Hits <= int64(limit.Count); d.Allowed {
+		d.Allowed = c.spent[string(check.Key)]+check.Hits <= int64(limit.Count)
+		if d.Allowed {
 			c.spent[string(check.Key)] += check.Hits
 		} else {
 			d.Retry, d.Reset = 30*time.Second, 30*time.Second
@@ -145,7 +147,8 @@ func TestProgramOfTheFirstRelease(t *testing.T) {
 func TestTransportOfTheFirstRelease(t *testing.T) {
 	calls := 0
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			w.Header().Set("Retry-After", "0")
 			w.WriteHeader(http.StatusTooManyRequests)
 		}

@@ -79,8 +79,8 @@ type BlockWatcher interface {
 	WatchBlocks(changed func()) (stop func())
 }
 
-// deniable reports whether a denial of one of several checks makes the others pointless: not where one wants to know how all limits stand, or
-// where an attempt is counted.
+// deniable reports whether a denial of one of several checks makes the others pointless: not where
+// one wants to know how all limits stand, or where an attempt is counted.
 func deniable(checks []Check) bool {
 	for i := range checks {
 		if checks[i].Each || checks[i].Hits <= 0 || checks[i].Op != bucket.Ask {
@@ -95,7 +95,8 @@ func deniable(checks []Check) bool {
 	return true
 }
 
-// addLongerDenials sets the decisions of those checks that a Denier has not evaluated, and that a peek finds denied.
+// addLongerDenials sets the decisions of those checks that a Denier has not evaluated, and that a
+// peek finds denied.
 func addLongerDenials(c Checker, r *Request) {
 	var wait time.Duration
 	for i := range r.Decisions {
@@ -142,8 +143,8 @@ func (l *Limit) MayDenyFor(hits int64, wait time.Duration) bool {
 	return l.Window.Longest() >= wait
 }
 
-// giveBackTime is how long giving back may take at least: a round trip to any holder that answers, and little beside a
-// timeout.
+// giveBackTime is how long giving back may take at least: a round trip to any holder that answers,
+// and little beside a timeout.
 const giveBackTime = 100 * time.Millisecond
 
 // GiveBackBy returns the deadline for refunding a request that had the given deadline. The result
@@ -192,7 +193,8 @@ func Unrecord(c Checker, checks []Check, decisions []Decision) {
 	}
 }
 
-// appendUndo appends what undoes the allowed checks: what they have not spent on a line, or all the rest.
+// appendUndo appends what undoes the allowed checks: what they have not spent on a line, or all the
+// rest.
 func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []Check {
 	for i := range decisions {
 		d := &decisions[i]
@@ -213,7 +215,7 @@ func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []
 		switch {
 		case k.Op == bucket.Ask && k.Hits > 0:
 			k.Hits, k.Receipt = -k.Hits, d.Receipt
-		case !d.Repeat && (k.Op == bucket.Reserve || k.Op == bucket.Once && k.Hits > 0):
+		case !d.Repeat && (k.Op == bucket.Reserve || (k.Op == bucket.Once && k.Hits > 0)):
 			k.Op = bucket.Undo // a later check of the same job must count
 		default:
 			continue

@@ -71,7 +71,8 @@ func TestTogether(t *testing.T) {
 	}
 }
 
-// A holder that answers at the deadline, or never, leaves no time: what the others took goes back all the same.
+// A holder that answers at the deadline, or never, leaves no time: what the others took goes back
+// all the same.
 func TestGivingBackAfterTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{answers: [][]Decision{{decided(true, ViaHolder, 7), decided(false, ViaUnavailable, 0)}}}
@@ -88,8 +89,8 @@ func TestGivingBackAfterTheDeadline(t *testing.T) {
 	})
 }
 
-// A group of jobs is undone by their operation, so that a later check of the same job counts. What was counted before this request
-// stays.
+// A group of jobs is undone by their operation, so that a later check of the same job counts. What
+// was counted before this request stays.
 func TestTogetherUndoesJobs(t *testing.T) {
 	repeated := decided(true, ViaHolder, 0)
 	repeated.Repeat = true
@@ -121,7 +122,8 @@ func (d *denier) Denied(r *Request) bool {
 	return d.knows
 }
 
-// Where a denial is known beforehand nothing is taken, unless that would leave something untold or uncounted.
+// Where a denial is known beforehand nothing is taken, unless that would leave something untold or
+// uncounted.
 func TestTogetherIsDeniedFirst(t *testing.T) {
 	group := func(change func(c *Check)) []Check {
 		var checks []Check

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// What a door lets in is checked here, once, before anything is decided: a request with one bad check spends nothing.
+// What a door lets in is checked here, once, before anything is decided: a request with one bad
+// check spends nothing.
 
 // Valid returns an error if the check is invalid. A Checker may assume that its checks are valid.
 // Valid allocates only on error.

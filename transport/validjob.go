@@ -42,7 +42,7 @@ func (c *Check) ValidJob() error {
 		return fmt.Errorf("%v does not accept negative hits; hits is the cost of the job", c.Op)
 	case c.Op == bucket.Renew && places < 0:
 		return errors.New("renew requires a concurrency limit, such as 20 concurrent max=5m")
-	case places >= 0 && (c.Op == bucket.Charge || c.Op == bucket.Once && c.Hits != 0):
+	case places >= 0 && (c.Op == bucket.Charge || (c.Op == bucket.Once && c.Hits != 0)):
 		return fmt.Errorf("%s is a concurrency limit: use reserve to acquire a slot, renew to extend it and settle to release it", c.Limits[places].Text)
 	}
 	return nil

@@ -1,4 +1,5 @@
-// Package gubernator asks a node of Stint through gubernator's own client. The same requests go to gubernator, and the answers are compared.
+// Package gubernator asks a node of Stint through gubernator's own client. The same requests go to
+// gubernator, and the answers are compared.
 package gubernator
 
 import (
@@ -51,7 +52,8 @@ func limit(n int64) func(*gubernator.RateLimitReq) {
 	return func(r *gubernator.RateLimitReq) { r.Limit = n }
 }
 
-// The stories of one key each. Where own is set, docs/integrations/redis-gubernator.md names the difference.
+// The stories of one key each. Where own is set, docs/integrations/redis-gubernator.md names the
+// difference.
 var stories = map[string]struct {
 	request *gubernator.RateLimitReq
 	steps   []step
@@ -160,7 +162,8 @@ func TestAnswers(t *testing.T) {
 	theirs.SetPeers([]gubernator.PeerInfo{{GRPCAddress: conf.GRPCListenAddress}})
 	clients := map[string]gubernator.V1Client{}
 	for name, addr := range map[string]string{"stint": start(t), "gubernator": grpc} {
-		if clients[name], err = gubernator.DialV1Server(addr, nil); err != nil {
+		clients[name], err = gubernator.DialV1Server(addr, nil)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

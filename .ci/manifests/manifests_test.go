@@ -1,4 +1,5 @@
-// Package manifests checks docs/deploy/kubernetes.yaml as an API server would: every field must exist, and what refers to something must find it.
+// Package manifests checks docs/deploy/kubernetes.yaml as an API server would: every field must
+// exist, and what refers to something must find it.
 package manifests
 
 import (
@@ -36,7 +37,8 @@ type manifest struct {
 	labels    labels.Set
 }
 
-// decode reads one document into the type that its kind names. A field that the type does not have is an error.
+// decode reads one document into the type that its kind names. A field that the type does not have
+// is an error.
 func (m *manifest) decode(t *testing.T, doc []byte) {
 	t.Helper()
 	var meta metav1.TypeMeta
@@ -154,7 +156,8 @@ func TestReferences(t *testing.T) {
 	}
 }
 
-// Callers find both ports at the Service, under the numbers that the docs have. The one for gRPC is open, and proxies know that it speaks HTTP/2 without TLS.
+// Callers find both ports at the Service, under the numbers that the docs have. The one for gRPC is
+// open, and proxies know that it speaks HTTP/2 without TLS.
 func TestPortsForCallers(t *testing.T) {
 	m := read(t, "kubernetes.yaml")
 	at := slices.IndexFunc(m.services, func(s corev1.Service) bool { return s.Name == "stint" })
@@ -176,7 +179,8 @@ func TestPortsForCallers(t *testing.T) {
 	}
 }
 
-// The pod has no more rights than Kubernetes' "restricted" standard allows, a file system that it cannot write, and a secret that not everybody in it may read.
+// The pod has no more rights than Kubernetes' "restricted" standard allows, a file system that it
+// cannot write, and a secret that not everybody in it may read.
 func TestRights(t *testing.T) {
 	m := read(t, "kubernetes.yaml")
 	pod, own := m.pod.SecurityContext, m.container.SecurityContext
@@ -240,7 +244,8 @@ func TestWhoReachesWhichPort(t *testing.T) {
 	}
 }
 
-// admits reports whether a peer of a rule is a pod with these labels. namespace has the labels of its namespace; nil: it is that of the nodes.
+// admits reports whether a peer of a rule is a pod with these labels. namespace has the labels of
+// its namespace; nil: it is that of the nodes.
 func admits(t *testing.T, p networkingv1.NetworkPolicyPeer, namespace, pods map[string]string) bool {
 	t.Helper()
 	matches := func(s *metav1.LabelSelector, of map[string]string) bool {
@@ -265,7 +270,8 @@ func (m *manifest) env(name string) string {
 	return ""
 }
 
-// The policy of the ConfigMap is the one that has a file of its own, and is where the node looks for it.
+// The policy of the ConfigMap is the one that has a file of its own, and is where the node looks
+// for it.
 func TestPolicy(t *testing.T) {
 	m := read(t, "kubernetes.yaml")
 	want, err := os.ReadFile(docs + "policy.yaml")

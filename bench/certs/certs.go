@@ -39,8 +39,8 @@ func (a *Authority) Pool() *x509.CertPool {
 	return pool
 }
 
-// Sign makes a certificate for a caller, or for a server on this machine or at other addresses, which ends at a time. It writes NAME.pem and
-// NAME.key, in the place of older ones.
+// Sign makes a certificate for a caller, or for a server on this machine or at other addresses,
+// which ends at a time. It writes NAME.pem and NAME.key, in the place of older ones.
 func (a *Authority) Sign(name string, end time.Time, others ...net.IP) (cert, key string, err error) {
 	err = a.issue(&Authority{}, name, &x509.Certificate{
 		NotAfter: end, DNSNames: []string{"localhost"}, IPAddresses: append(others, net.IPv4(127, 0, 0, 1), net.IPv6loopback),

@@ -20,8 +20,9 @@ const keyBytes = 16
 
 func key(i int) string { return fmt.Sprintf("account:%08d", i) }
 
-// keys returns so many keys, one behind the other in memory, in an order of chance. A loop that reads them in turn has
-// each key in the processor's cache before it needs it, as a program has the key of a request that it has just read.
+// keys returns so many keys, one behind the other in memory, in an order of chance. A loop that
+// reads them in turn has each key in the processor's cache before it needs it, as a program has the
+// key of a request that it has just read.
 func keys(n int) string {
 	var all strings.Builder
 	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(n) {
@@ -53,7 +54,8 @@ func BenchmarkHit(b *testing.B) {
 								b.Error("a hit far below the limit was denied")
 								return
 							}
-							if at += keyBytes; at == len(all) {
+							at += keyBytes
+							if at == len(all) {
 								at = 0
 							}
 						}
@@ -64,8 +66,9 @@ func BenchmarkHit(b *testing.B) {
 	}
 }
 
-// filled returns a limiter from which one hit of each key was taken, and how many bytes of memory that takes for one key. The keys come in their order,
-// each in memory of its own, as requests bring them.
+// filled returns a limiter from which one hit of each key was taken, and how many bytes of memory
+// that takes for one key. The keys come in their order, each in memory of its own, as requests
+// bring them.
 func filled(t testing.TB, create func(keys int) (*limiter, error), n int) (*limiter, float64) {
 	t.Helper()
 	before := resident()

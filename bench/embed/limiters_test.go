@@ -53,7 +53,9 @@ func newTable(keys int) (*limiter, error) {
 	for i := range ring.Partitions {
 		t.Partition(i).SetState(bucket.Open, 1)
 	}
-	hasher, scope, clock := bucket.NewHasher(nil), limit.Scope("", "inline"), transport.NewClock()
+	hasher := bucket.NewHasher(nil)
+	scope := limit.Scope("", "inline")
+	clock := transport.NewClock()
 	take := func(key string) bool {
 		var out bucket.Outcome
 		h := hasher.Key([]byte(key))

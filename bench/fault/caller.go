@@ -41,7 +41,8 @@ func (c *caller) run(ctx context.Context) {
 	}
 }
 
-// choose returns one of the keys in use, the next node, and whether its connection ends with this check. A nil key: there is nothing to ask now.
+// choose returns one of the keys in use, the next node, and whether its connection ends with this
+// check. A nil key: there is nothing to ask now.
 func (c *caller) choose() (k *Key, to *target, last bool) {
 	l := c.load
 	l.mu.Lock()
@@ -68,7 +69,8 @@ func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Reco
 	if err == nil {
 		d, err = read(answer, to.proxy)
 	}
-	if r.Said, r.Via = load.Judge(d.Allowed, []byte(d.Via)); err != nil {
+	r.Said, r.Via = load.Judge(d.Allowed, []byte(d.Via))
+	if err != nil {
 		r.Said, r.Why = load.Failed, err.Error()
 	}
 	l.mu.Lock()
@@ -77,8 +79,8 @@ func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Reco
 	return r, d
 }
 
-// request returns a request for a check; last: the connection ends after it. A proxy gets the request that the check is about, and asks the
-// nodes for one hit.
+// request returns a request for a check; last: the connection ends after it. A proxy gets the
+// request that the check is about, and asks the nodes for one hit.
 func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 	if to.proxy {
 		return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: stint\r\nX-Caller: %s\r\nConnection: close\r\n\r\n", check.Attributes["path"], check.Attributes["caller"])
@@ -95,13 +97,13 @@ func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 		wire.Path, connection, len(body), body)
 }
 
-// read reads a node's answer to one check, or what became of a request that a proxy has asked about. One that passed without a limit on it
-// was not counted.
+// read reads a node's answer to one check, or what became of a request that a proxy has asked
+// about. One that passed without a limit on it was not counted.
 func read(answer *fasthttp.Response, proxied bool) (wire.Decision, error) {
 	status, body := answer.StatusCode(), answer.Body()
 	if proxied {
 		counted := len(answer.Header.Peek("X-RateLimit-Limit")) > 0
-		if status == http.StatusTooManyRequests || status == http.StatusOK && counted {
+		if status == http.StatusTooManyRequests || (status == http.StatusOK && counted) {
 			return wire.Decision{Allowed: status == http.StatusOK, Via: "proxy"}, nil
 		}
 		return wire.Decision{}, fmt.Errorf("the proxy answers %d, and has counted the request: %v", status, counted)
@@ -113,8 +115,8 @@ func read(answer *fasthttp.Response, proxied bool) (wire.Decision, error) {
 	return said.Decisions[0], nil
 }
 
-// exhaust asks for one key, beginning at the i-th node. A cluster whose nodes deny now and then only would be asked for
-// ever, so there is an end to it: the account then says what was admitted.
+// exhaust asks for one key, beginning at the i-th node. A cluster whose nodes deny now and then
+// only would be asked for ever, so there is an end to it: the account then says what was admitted.
 func (c *caller) exhaust(ctx context.Context, k *Key, up []*target, i int) {
 	denials := 0 // in a row; nodes are asked in turn, so that many are all nodes, twice
 	hits := uint32(1)

@@ -22,7 +22,8 @@ type fakeCluster struct {
 	asked int
 	after int           // so many checks, then closes enough
 	ready chan struct{} // closed after so many checks
-	// wrong, where it is set, returns the via of the answer to a check; "" is to close the connection without one.
+	// wrong, where it is set, returns the via of the answer to a check; "" is to close the
+	// connection without one.
 	wrong func(node int, key string) string
 }
 
@@ -55,7 +56,8 @@ func (f *fakeCluster) serve(w http.ResponseWriter, r *http.Request, node int) {
 func (f *fakeCluster) decide(c wire.Check, node int) (wire.Decision, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.asked++; f.asked == f.after {
+	f.asked++
+	if f.asked == f.after {
 		close(f.ready)
 	}
 	d := wire.Decision{Via: "holder"}
@@ -68,7 +70,8 @@ func (f *fakeCluster) decide(c wire.Check, node int) (wire.Decision, bool) {
 	}
 	text, _, _ := strings.Cut(c.Limits[0], "/")
 	count, _ := strconv.ParseUint(text, 10, 64)
-	if d.Allowed = f.spent[c.Key]+uint64(*c.Hits) <= count; d.Allowed {
+	d.Allowed = f.spent[c.Key]+uint64(*c.Hits) <= count
+	if d.Allowed {
 		f.spent[c.Key] += uint64(*c.Hits)
 	}
 	if f.spent[c.Key] < count {
@@ -77,7 +80,8 @@ func (f *fakeCluster) decide(c wire.Check, node int) (wire.Decision, bool) {
 	return d, true
 }
 
-// run loads all nodes until they were asked often enough, and pauses the load. The load is closed at the end.
+// run loads all nodes until they were asked often enough, and pauses the load. The load is closed
+// at the end.
 func (f *fakeCluster) run(t *testing.T, callers int) (*Load, []*Key) {
 	t.Helper()
 	l := NewLoad(callers, 0)

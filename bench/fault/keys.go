@@ -21,20 +21,21 @@ type Key struct {
 
 const (
 	few = 10 // a COUNT that keeps the time of each hit; it is reached in the first seconds
-	// Two that are never reached under load alone; the lines of the one count in bytes, of the other in more.
+	// Two that are never reached under load alone; the lines of the one count in bytes, of the
+	// other in more.
 	many, most = 5_000, 70_000
 	// lent is the least COUNT of a limit whose hits are lent.
 	lent = 1_000
 )
 
-// algorithms are what follows COUNT. The windows outlast any scenario: those aligned to the epoch end every 360 days, and a
-// token bucket of the largest COUNT gets a hit back in seven minutes.
+// algorithms are what follows COUNT. The windows outlast any scenario: those aligned to the epoch
+// end every 360 days, and a token bucket of the largest COUNT gets a hit back in seven minutes.
 var algorithms = [...]string{"/1h", "/360d fixed_window", "/366d token_bucket"}
 
 const kinds = 12
 
-// newKeys returns n keys whose names begin with prefix. A quarter of them reach their limit at once, a quarter
-// at about the hits that the caller names, and half not before Finish.
+// newKeys returns n keys whose names begin with prefix. A quarter of them reach their limit at
+// once, a quarter at about the hits that the caller names, and half not before Finish.
 func newKeys(prefix string, n int, mid uint32, at int) []*Key {
 	counts := [...]uint32{few, max(mid, few+1), many, most}
 	var keys []*Key

@@ -13,14 +13,15 @@ import (
 	"github.com/stint-limiter/stint/bench/load"
 )
 
-// usualWait is how long a node may take for one check, unless it is told otherwise. One that takes patient times as long is gone.
+// usualWait is how long a node may take for one check, unless it is told otherwise. One that takes
+// patient times as long is gone.
 const (
 	usualWait = time.Second
 	patient   = 4
 )
 
-// A Load asks all nodes that are up for all keys in use, and records every answer. Its methods are for the one
-// goroutine that tells the story; the callers are its own.
+// A Load asks all nodes that are up for all keys in use, and records every answer. Its methods are
+// for the one goroutine that tells the story; the callers are its own.
 type Load struct {
 	// Wait is how long a node may take for one check. It is set before the load begins.
 	Wait time.Duration
@@ -44,13 +45,15 @@ type Load struct {
 	records []Record  // read while the load is paused or closed
 }
 
-// A target is a node to ask, from one start to the next: connections to what it was before are of no use.
+// A target is a node to ask, from one start to the next: connections to what it was before are of
+// no use.
 type target struct {
 	name string
 	addr string
 	at   uint8 // its place among the targets
 	side int   // of a split
-	// proxy: it is none of the nodes, but asks them about each request. Keys are those of a policy then.
+	// proxy: it is none of the nodes, but asks them about each request. Keys are those of a policy
+	// then.
 	proxy bool
 }
 
@@ -62,7 +65,8 @@ type lapse struct {
 
 const forever = time.Duration(1<<63 - 1)
 
-// NewLoad returns a load of so many callers at so many checks a second in all; 0 is as fast as they can. It is paused.
+// NewLoad returns a load of so many callers at so many checks a second in all; 0 is as fast as they
+// can. It is paused.
 func NewLoad(callers int, perSecond int64) *Load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Load{zero: time.Now(), stop: stop, Wait: usualWait, pace: rate.NewLimiter(0, 1)}
@@ -115,7 +119,8 @@ func (l *Load) Brief() {
 
 // Rate changes how many checks a second there are in all; 0 is as many as callers can.
 func (l *Load) Rate(perSecond int64) {
-	if l.pace.SetLimit(rate.Limit(perSecond)); perSecond == 0 {
+	l.pace.SetLimit(rate.Limit(perSecond))
+	if perSecond == 0 {
 		l.pace.SetLimit(rate.Inf)
 	}
 }
@@ -143,7 +148,8 @@ func (l *Load) Up(name, addr string) *target {
 	return t
 }
 
-// Back has the callers ask this node again, over the connections that they have: it was stopped, and runs on.
+// Back has the callers ask this node again, over the connections that they have: it was stopped,
+// and runs on.
 func (l *Load) Back(name string) {
 	l.Avoid(name)
 	t := l.target(name)
@@ -164,14 +170,15 @@ func (l *Load) Avoid(name string) {
 	l.up = slices.DeleteFunc(l.up, func(t *target) bool { return t.name == name })
 }
 
-// Lose has the callers ask this node no more, and says that from now on it can answer nothing: it is about to be killed
-// or stopped.
+// Lose has the callers ask this node no more, and says that from now on it can answer nothing: it
+// is about to be killed or stopped.
 func (l *Load) Lose(name string) {
 	l.Avoid(name)
 	l.Excuse(name, l.Now(), forever)
 }
 
-// Excuse says that between two moments this node may fail to answer: it has only begun. Hits that it admits are counted all the same.
+// Excuse says that between two moments this node may fail to answer: it has only begun. Hits that
+// it admits are counted all the same.
 func (l *Load) Excuse(name string, from, till time.Duration) {
 	l.lapses = append(l.lapses, lapse{to: l.target(name).at, from: from, till: till})
 }
@@ -186,8 +193,8 @@ func (l *Load) target(name string) *target {
 	return nil
 }
 
-// Finish asks for every key until all nodes that are up deny it, twice, and records that, too. Most of what is left of a
-// large COUNT is taken in one check. The load is paused and stays so.
+// Finish asks for every key until all nodes that are up deny it, twice, and records that, too. Most
+// of what is left of a large COUNT is taken in one check. The load is paused and stays so.
 func (l *Load) Finish(ctx context.Context, keys []*Key) error {
 	if len(l.up) == 0 {
 		return errors.New("ask for the last hits: no node is up")

@@ -13,7 +13,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// The hosts of a Net are tried with this test binary, which says on HTTP what datagrams it has heard, and sends some.
+// The hosts of a Net are tried with this test binary, which says on HTTP what datagrams it has
+// heard, and sends some.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == "host" {
 		beHost(os.Args[2])

@@ -12,12 +12,15 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Some limits remember more than a count: lockouts, the values that came, and that an answer has forgiven the hits before it. One caller
-// at a time asks for a key of such a limit, so what each answer must be follows from those before it.
+// Some limits remember more than a count: lockouts, the values that came, and that an answer has
+// forgiven the hits before it. One caller at a time asks for a key of such a limit, so what each
+// answer must be follows from those before it.
 
 // A remembered is what nodes may know of a key. The zero one is a key that nobody has asked for.
 type remembered struct {
-	n         int           // of a lockout, offences; of different values, one bit each; of hits that can be forgiven, how many
+	// of a lockout, offences; of different values, one bit each; of hits that can be forgiven, how
+	// many
+	n         int
 	hit, last time.Duration // when the latest hit was admitted, and when the latest offence was
 	forgave   bool          // hits were forgiven since the cluster was split
 }
@@ -43,7 +46,8 @@ type memoryKind struct {
 	next        func(r *rand.Rand) ask
 	// decide returns the answer to a check at a time, and what is remembered after it.
 	decide func(m remembered, a ask, now time.Duration) (saying, remembered)
-	// merge returns what may be remembered when the two sides of a split meet, that with the holder first.
+	// merge returns what may be remembered when the two sides of a split meet, that with the holder
+	// first.
 	merge func(holder, other remembered) []remembered
 }
 
@@ -100,7 +104,8 @@ var memoryKinds = [...]*memoryKind{
 			}
 			return passes, remembered{n: m.n + 1, forgave: m.forgave}
 		},
-		// The other side adds what it has admitted since the split. If it has forgiven hits, these may be what the holder knows.
+		// The other side adds what it has admitted since the split. If it has forgiven hits, these
+		// may be what the holder knows.
 		merge: func(a, b remembered) (all []remembered) {
 			if b.forgave {
 				return []remembered{{n: b.n}, {n: a.n + b.n}}
@@ -114,9 +119,11 @@ var memoryKinds = [...]*memoryKind{
 }
 
 const (
-	// forgive is the number of hits that takes back all that were spent, as `outcomes: { clear: 200 }` does.
+	// forgive is the number of hits that takes back all that were spent, as `outcomes: { clear: 200
+	// }` does.
 	forgive = -(1<<32 - 1)
-	// stale is how long a node may still answer from a denial that it has heard, though the hits were forgiven or their count is on the other side of a split.
+	// stale is how long a node may still answer from a denial that it has heard, though the hits
+	// were forgiven or their count is on the other side of a split.
 	stale = 1200 * time.Millisecond
 	// early is by how much sooner a node may count a hit than the check began: it rounds times.
 	early = 100 * time.Millisecond
@@ -151,7 +158,8 @@ func newMemory(kind *memoryKind, begins time.Duration) *memory {
 	return &memory{memoryKind: kind, begins: begins, may: [2][]remembered{{{}}, nil}}
 }
 
-// heard compares an answer with the model, and keeps what may be remembered after it. The node decided at some time between two.
+// heard compares an answer with the model, and keeps what may be remembered after it. The node
+// decided at some time between two.
 func (m *memory) heard(side int, a ask, from, till time.Duration, got saying) {
 	var fits, all, before []remembered
 	least, most := isOut, passes
@@ -212,7 +220,8 @@ func appendNew(list []remembered, m remembered) []remembered {
 	return append(list, m)
 }
 
-// loses says that what was remembered since a moment may be forgotten. It reports whether that is anything.
+// loses says that what was remembered since a moment may be forgotten. It reports whether that is
+// anything.
 func (m *memory) loses(since time.Duration) bool {
 	before := len(m.may[0])
 	for _, was := range m.past {
@@ -223,7 +232,8 @@ func (m *memory) loses(since time.Duration) bool {
 	return len(m.may[0]) > before
 }
 
-// parts says that there are two sides from now on. Side `of` has the key's holder, and the other one may have its copy.
+// parts says that there are two sides from now on. Side `of` has the key's holder, and the other
+// one may have its copy.
 func (m *memory) parts(of int, copied bool) {
 	known := slices.Clone(m.may[0])
 	for i := range known {
@@ -277,7 +287,8 @@ func (c *caller) recall(k *Key, to *target) {
 	m.heard(to.side, a, r.Start, r.End, got)
 }
 
-// NewMemories makes n keys whose limits remember more than a count, of each kind as many. They come into use one after the other.
+// NewMemories makes n keys whose limits remember more than a count, of each kind as many. They come
+// into use one after the other.
 func (l *Load) NewMemories(prefix string, n int, within time.Duration) []*Key {
 	for i := range n {
 		m := newMemory(memoryKinds[i%len(memoryKinds)], l.Now()+within*time.Duration(i)/time.Duration(n))

@@ -19,14 +19,16 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// A Net is a number of hosts, each a network namespace with one address, on a switch, which is a namespace with a bridge
-// in it. This process has an address there, too, and reaches all. Any way from a host to another can be cut.
+// A Net is a number of hosts, each a network namespace with one address, on a switch, which is a
+// namespace with a bridge in it. This process has an address there, too, and reaches all. Any way
+// from a host to another can be cut.
 //
-// A way is cut by the host at its end, which drops what comes. The sender hears nothing of that, as with a switch that has failed. If it dropped
-// packets itself, the kernel would tell the program that sends them.
+// A way is cut by the host at its end, which drops what comes. The sender hears nothing of that, as
+// with a switch that has failed. If it dropped packets itself, the kernel would tell the program
+// that sends them.
 //
-// Names are of this process: stint-PID-…; those of a process that is gone are taken away by the next one's NewNet.
-// It is for one goroutine.
+// Names are of this process: stint-PID-…; those of a process that is gone are taken away by the
+// next one's NewNet. It is for one goroutine.
 type Net struct {
 	Hosts []Host
 
@@ -46,8 +48,8 @@ type Host struct {
 	wall Firewall
 }
 
-// A Firewall is what a host lets in and out: rules of nft, such as `tcp dport 7071 drop`. It never stands between the host and this process,
-// so the load and the admin pages reach every node.
+// A Firewall is what a host lets in and out: rules of nft, such as `tcp dport 7071 drop`. It never
+// stands between the host and this process, so the load and the admin pages reach every node.
 type Firewall struct {
 	In, Out []string
 }
@@ -58,7 +60,8 @@ var ErrNoNet = errors.New("no network namespaces here")
 // hostPort is the first port of every node: it is alone.
 const hostPort = 7070
 
-// NewNet makes a switch and so many hosts. Its error wraps ErrNoNet where this machine, or this user, has no namespaces.
+// NewNet makes a switch and so many hosts. Its error wraps ErrNoNet where this machine, or this
+// user, has no namespaces.
 func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 	for program, in := range map[string]string{"ip": "iproute2", "nft": "nftables"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -75,9 +78,11 @@ func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 		}
 	}()
 	defer try.Return(&err)
-	_ = sweep(ctx, func(pid, _ int) bool { return syscall.Kill(pid, 0) != nil }) // what processes that were killed have left behind
+	// what processes that were killed have left behind
+	_ = sweep(ctx, func(pid, _ int) bool { return syscall.Kill(pid, 0) != nil })
 	n.subnet = try.Get(freeSubnet(n.pid + 256*n.number))
-	// The switch is in a namespace of its own, where no firewall of this machine looks at what crosses a bridge.
+	// The switch is in a namespace of its own, where no firewall of this machine looks at what
+	// crosses a bridge.
 	if err := sh(ctx, `
 		ip netns add %[1]s
 		ip -n %[1]s link add br0 type bridge
@@ -110,7 +115,8 @@ func (n *Net) Places() (places []proc.Place) {
 	return places
 }
 
-// Cut cuts the ways from each of the hosts to each of the others, both named by their numbers; not the ways back.
+// Cut cuts the ways from each of the hosts to each of the others, both named by their numbers; not
+// the ways back.
 func (n *Net) Cut(ctx context.Context, from, to []int) error {
 	n.deafen(to, from)
 	return n.fitAll(ctx)
@@ -139,7 +145,8 @@ func (n *Net) Heal(ctx context.Context) error {
 	return n.fitAll(ctx)
 }
 
-// Fit puts a firewall on a host in place of the one that it has. The zero Firewall lets everything pass.
+// Fit puts a firewall on a host in place of the one that it has. The zero Firewall lets everything
+// pass.
 func (n *Net) Fit(ctx context.Context, host int, f Firewall) error {
 	n.Hosts[host].wall = f
 	return n.fit(ctx, host)
@@ -150,8 +157,8 @@ func (n *Net) fitAll(ctx context.Context) error {
 	return together(len(n.Hosts), func(i int) error { return n.fit(ctx, i) })
 }
 
-// fit tells a host what it has to drop. In one transaction: no packet meets half of it. The first line is there because only a table that
-// exists can be deleted.
+// fit tells a host what it has to drop. In one transaction: no packet meets half of it. The first
+// line is there because only a table that exists can be deleted.
 func (n *Net) fit(ctx context.Context, host int) error {
 	h := &n.Hosts[host]
 	if err := sh(ctx, `ip netns exec %s nft -f - <<'END'
@@ -182,8 +189,8 @@ func (n *Net) Close() error {
 		n.relay.stop()
 		n.relay = nil
 	}
-	// Links go with the namespace that they end in, but some time after; the next Net wants the name at once. There
-	// may be no such link yet.
+	// Links go with the namespace that they end in, but some time after; the next Net wants the
+	// name at once. There may be no such link yet.
 	_ = sh(ctx, "ip link delete %s", n.uplink())
 	n.Hosts = nil
 	return sweep(ctx, func(pid, number int) bool { return pid == n.pid && number == n.number })

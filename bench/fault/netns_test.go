@@ -56,8 +56,8 @@ func TestNetCutsOneWay(t *testing.T) {
 	heard := func(at int, what string) bool {
 		return page(t, "http://"+addr[at]+"/heard?what="+what) == "true"
 	}
-	// hears reports whether what one host sends arrives at another. That it does not can only be waited for; what a third
-	// host has sent after it and has arrived is a sign.
+	// hears reports whether what one host sends arrives at another. That it does not can only be
+	// waited for; what a third host has sent after it and has arrived is a sign.
 	sent := 0
 	hears := func(from, to int) bool {
 		sent++

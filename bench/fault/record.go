@@ -22,12 +22,14 @@ type Record struct {
 
 // These methods look at what was recorded. The load is paused or closed.
 
-// excused reports whether a check was at a node that could not answer: if it has failed, or was slow, that is why.
+// excused reports whether a check was at a node that could not answer: if it has failed, or was
+// slow, that is why.
 func (l *Load) excused(c Record) bool {
 	return slices.ContainsFunc(l.lapses, func(x lapse) bool { return x.to == c.Node && c.Start < x.till && x.from < c.End })
 }
 
-// InFlight counts the checks that had been sent and not been answered at some moment between two: a signal takes a moment to arrive.
+// InFlight counts the checks that had been sent and not been answered at some moment between two: a
+// signal takes a moment to arrive.
 func (l *Load) InFlight(from, till time.Duration) (n uint64) {
 	for _, c := range l.records {
 		if c.Start <= till && from < c.End {
@@ -37,7 +39,8 @@ func (l *Load) InFlight(from, till time.Duration) (n uint64) {
 	return n
 }
 
-// AdmittedOn counts the hits on some keys that were admitted in answers that came between two moments, or not yet.
+// AdmittedOn counts the hits on some keys that were admitted in answers that came between two
+// moments, or not yet.
 func (l *Load) AdmittedOn(keys map[int]bool, from, till time.Duration) (n uint64) {
 	for _, c := range l.records {
 		if c.Said == load.Admitted && keys[int(c.Key)] && from <= c.End && c.Start <= till {
@@ -83,7 +86,8 @@ func (l *Load) OverAt(keys []*Key, at time.Duration) uint64 {
 	return over
 }
 
-// An Account says what was admitted on some keys, all of which were asked for until they denied, and what was due.
+// An Account says what was admitted on some keys, all of which were asked for until they denied,
+// and what was due.
 type Account struct {
 	Asked    uint64 `json:"checks"`
 	Admitted uint64 `json:"admitted"`
@@ -92,12 +96,14 @@ type Account struct {
 	Under    uint64 `json:"under"` // hits missing to COUNT, but for checks that failed
 	// MostOver is the most hits that one key has over, as so many times its COUNT.
 	MostOver float64 `json:"most_over"`
-	// MostUnder is how many of them one key misses, MostUnderLent the same of the keys whose hits nodes lend each other.
+	// MostUnder is how many of them one key misses, MostUnderLent the same of the keys whose hits
+	// nodes lend each other.
 	MostUnder     uint64 `json:"most_under"`
 	MostUnderLent uint64 `json:"most_under_lent"`
 
-	Failed  uint64        `json:"failed"`     // checks, but for the lost ones
-	Lost    uint64        `json:"lost"`       // checks without an answer on their way to a node that was killed or stopped
+	Failed uint64 `json:"failed"` // checks, but for the lost ones
+	// checks without an answer on their way to a node that was killed or stopped
+	Lost    uint64        `json:"lost"`
 	Slowest time.Duration `json:"slowest_ns"` // but for checks at a node that was stopped
 
 	// Examples has keys with wrong counts, the first failures and the slowest check, in words.
@@ -178,7 +184,8 @@ func (l *Load) Account(keys []*Key) Account {
 	return a
 }
 
-// addMemory adds a key whose limit remembers more than a count. All its answers were judged when they came.
+// addMemory adds a key whose limit remembers more than a count. All its answers were judged when
+// they came.
 func (a *Account) addMemory(k *Key) {
 	m := &k.memory.account
 	a.Due += m.due

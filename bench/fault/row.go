@@ -24,7 +24,8 @@ type Row struct {
 	Nodes    int    `json:"nodes"`
 	Account
 	Bounds Bounds `json:"bounds"`
-	// Stalls is how often nodes have noticed that they stood still. If the story has stopped none of them, the machine was too busy.
+	// Stalls is how often nodes have noticed that they stood still. If the story has stopped none
+	// of them, the machine was too busy.
 	Stalls int `json:"stalls,omitempty"`
 	// Also has the other things that the scenario has checked, and found good.
 	Also []string `json:"also,omitempty"`
@@ -34,28 +35,32 @@ type Row struct {
 	Logs    string   `json:"logs,omitempty"`
 }
 
-// Bounds are the largest values that a row may have. Scenario.bounds has those at the beginning: Under is 1, Lent may be onLoan, and the
-// others are 0.
+// Bounds are the largest values that a row may have. Scenario.bounds has those at the beginning:
+// Under is 1, Lent may be onLoan, and the others are 0.
 type Bounds struct {
 	// Over is how many hits may be admitted beyond the limits, on all keys together.
 	Over uint64 `json:"over"`
-	// OverLimits replaces Over if it is not 0. It bounds the hits over the limit of each key, as a multiple of the key's COUNT.
+	// OverLimits replaces Over if it is not 0. It bounds the hits over the limit of each key, as a
+	// multiple of the key's COUNT.
 	OverLimits uint64 `json:"over_limits,omitempty"`
 	Failed     uint64 `json:"failed"`
 	// Unjudged says that Failed does not count, because no node was there to answer.
 	Unjudged bool `json:"failed_unjudged,omitempty"`
-	// Under is how many hits less than its limit a key may admit. When the holder changes, a hit may count twice.
+	// Under is how many hits less than its limit a key may admit. When the holder changes, a hit
+	// may count twice.
 	Under uint64 `json:"under_per_key"`
-	// Lent is added to Under for a key whose hits are lent, if a node dies, is paused or is cut off. The unused hits of its loans may then
-	// be lost, because only the hold that has granted a loan takes them back. It is 0 if members only join and leave: a partition waits for
-	// its loans before it moves.
+	// Lent is added to Under for a key whose hits are lent, if a node dies, is paused or is cut
+	// off. The unused hits of its loans may then be lost, because only the hold that has granted a
+	// loan takes them back. It is 0 if members only join and leave: a partition waits for its loans
+	// before it moves.
 	Lent uint64 `json:"lent_per_key,omitempty"`
 	// Slowest is the longest time of a check. 0: no bound.
 	Slowest time.Duration `json:"slowest_ns,omitempty"`
 }
 
-// onLoan is how many lent hits of one key may be lost. A loan is as large as what a node hands out in 200 ms: 8 hits of a quiet key, and 32
-// at the rates of these scenarios. Up to four nodes have a loan, and a partition may change its holder twice.
+// onLoan is how many lent hits of one key may be lost. A loan is as large as what a node hands out
+// in 200 ms: 8 hits of a quiet key, and 32 at the rates of these scenarios. Up to four nodes have a
+// loan, and a partition may change its holder twice.
 const onLoan = 64
 
 func (r *Row) Wrong() bool                     { return len(r.Why) > 0 }

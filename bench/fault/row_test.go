@@ -38,7 +38,8 @@ func TestRowIsJudgedByItsBounds(t *testing.T) {
 		}
 	}
 	r := &Row{}
-	if r.judge(); !r.Wrong() {
+	r.judge()
+	if !r.Wrong() {
 		t.Error("a row that has asked nothing has passed")
 	}
 }
@@ -94,7 +95,7 @@ func TestEveryScenarioIsOneOfAKind(t *testing.T) {
 func TestNothingOnLoanIsLostInOrder(t *testing.T) {
 	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "replace", "data", "upgrade", "rollback", "upgrade-data", "memory-join"}
 	for _, s := range Scenarios() {
-		nobodyGoes := slices.Contains(inOrder, s.Name) || strings.HasPrefix(s.Name, "unreached-") && s.Name != "unreached-member"
+		nobodyGoes := slices.Contains(inOrder, s.Name) || (strings.HasPrefix(s.Name, "unreached-") && s.Name != "unreached-member")
 		if b := s.bounds(); b.Under != 1 || (b.Lent == 0) != nobodyGoes {
 			t.Errorf("%s: %+v", s.Name, b)
 		}

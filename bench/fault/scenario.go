@@ -1,25 +1,27 @@
-// Package fault does to a cluster of real stint processes what networks, machines and operators do, while it is under
-// load, and counts what that has cost.
+// Package fault does to a cluster of real stint processes what networks, machines and operators do,
+// while it is under load, and counts what that has cost.
 //
-// A [Scenario] is one such story, written with the helpers of a [Stage]: a cluster, a [Load] on it, and, where links
-// are to be cut, a [Net] of network namespaces. Running it gives a [Row]: hits admitted and due, over and under, checks
-// that failed, the slowest, and what else the scenario asks about. A row has bounds; one that breaks them has failed.
+// A [Scenario] is one such story, written with the helpers of a [Stage]: a cluster, a [Load] on it,
+// and, where links are to be cut, a [Net] of network namespaces. Running it gives a [Row]: hits
+// admitted and due, over and under, checks that failed, the slowest, and what else the scenario
+// asks about. A row has bounds; one that breaks them has failed.
 //
 // How it counts:
 //
-//   - The windows of all limits outlast every scenario, so what is due on a key is its COUNT. At the end every key is
-//     asked for until all nodes deny it, twice ([Load.Finish]). So a hit that was lost shows as one admitted too many, and
-//     a hit that was counted twice as one too few.
-//   - Keys are of several kinds at once: ones that deny long before the fault (a line that denies never changes), ones
-//     that reach their limit during it, ones that are spent from throughout; under all three algorithms.
-//   - A check that was answered `unavailable`, or `full`, or not at all, has failed. It may have been spent unseen, so it
-//     excuses one hit too few, never one too many.
-//   - A check that was on its way to a node when that was killed or stopped cannot be answered by it. It is counted apart
-//     (lost), and the load asks that node no more until it is back. A node that leaves by SIGTERM has no such excuse: it
-//     answers what it was asked.
+//   - The windows of all limits outlast every scenario, so what is due on a key is its COUNT. At
+//     the end every key is asked for until all nodes deny it, twice ([Load.Finish]). So a hit that
+//     was lost shows as one admitted too many, and a hit that was counted twice as one too few.
+//   - Keys are of several kinds at once: ones that deny long before the fault (a line that denies
+//     never changes), ones that reach their limit during it, ones that are spent from throughout;
+//     under all three algorithms.
+//   - A check that was answered `unavailable`, or `full`, or not at all, has failed. It may have
+//     been spent unseen, so it excuses one hit too few, never one too many.
+//   - A check that was on its way to a node when that was killed or stopped cannot be answered by
+//     it. It is counted apart (lost), and the load asks that node no more until it is back. A node
+//     that leaves by SIGTERM has no such excuse: it answers what it was asked.
 //
-// What it does not do: failing disks, faults of clocks, more machines than one, deciding what is promised: docs/guarantees.md
-// does, and the scenarios quote it.
+// What it does not do: failing disks, faults of clocks, more machines than one, deciding what is
+// promised: docs/guarantees.md does, and the scenarios quote it.
 package fault
 
 import (
@@ -33,13 +35,16 @@ type Scenario struct {
 	Name  string
 	About string
 	Nodes int // at the beginning
-	// Cuts says that the story cuts links. This needs network namespaces. There is one for each node, and for those that join.
+	// Cuts says that the story cuts links. This needs network namespaces. There is one for each
+	// node, and for those that join.
 	Cuts bool
-	// Flags are flags of `stint serve` for each node. DIR in them stands for a directory that only this node has, and ZONE for one of two zones.
+	// Flags are flags of `stint serve` for each node. DIR in them stands for a directory that only
+	// this node has, and ZONE for one of two zones.
 	Flags []string
 	// Modes says that the runs differ in --on-split: first full, then share, then deny.
 	Modes bool
-	// Old says that the story needs Options.Old, the older build. With fromOld the first nodes are of that build.
+	// Old says that the story needs Options.Old, the older build. With fromOld the first nodes are
+	// of that build.
 	Old, fromOld bool
 	// prepare adds more flags, and makes what they are about, before the nodes start. It may be nil.
 	prepare func(s *Stage)
@@ -49,11 +54,13 @@ type Scenario struct {
 	bills bool
 	// Lasts is about how long the story takes.
 	Lasts Span
-	// Some keys reach their limit during the story, after so much time under load. Zero: in the middle of the story.
+	// Some keys reach their limit during the story, after so much time under load. Zero: in the
+	// middle of the story.
 	middle Span
 	// loses says that a node dies, is paused or is cut off, so hits that are on loan may be lost.
 	loses bool
-	// story makes things happen, and notes in the row what it finds. A step that fails ends it, as t.Fatal ends a test.
+	// story makes things happen, and notes in the row what it finds. A step that fails ends it, as
+	// t.Fatal ends a test.
 	story func(s *Stage)
 }
 
@@ -69,8 +76,9 @@ func (p Span) plus(d time.Duration) Span { return Span{p.Full + d, p.Quick + d} 
 // name is the part that a full run has in a scenario's name.
 func (p Span) name() string { return fmt.Sprintf("%.0f", p.Full.Seconds()) }
 
-// middle is when the keys of the middle kind would reach their limit in an undivided cluster, so that in this one both sides
-// reach it, or their shares of it, before they meet: the smaller one hears two checks in five.
+// middle is when the keys of the middle kind would reach their limit in an undivided cluster, so
+// that in this one both sides reach it, or their shares of it, before they meet: the smaller one
+// hears two checks in five.
 func middle(p Span) Span { return Span{p.Full / 4, p.Quick / 4}.plus(4 * time.Second) }
 
 // Scenarios returns all of them, in the order in which they run.
@@ -151,7 +159,8 @@ func Scenarios() (all []Scenario) {
 	add("two-kills", "a node is killed, and a minute later the one that has taken over from it, while all keys deny",
 		Scenario{Nodes: 4, loses: true, Lasts: span(100, 35), story: twoKills})
 
-	// Links that fail, members that stand still, and clusters that fall into two (stories_split.go, stories_crash.go).
+	// Links that fail, members that stand still, and clusters that fall into two (stories_split.go,
+	// stories_crash.go).
 	add("link", "the link between two of three is cut; the ring does not change",
 		Scenario{Nodes: 3, Cuts: true, loses: true, Lasts: span(30, 20), story: func(s *Stage) { link(s, s.Net.CutBoth) }})
 	add("link-one-way", "the same, and what the other sends does arrive",

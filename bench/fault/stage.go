@@ -18,8 +18,10 @@ import (
 
 // Options are the same for all scenarios of a run.
 type Options struct {
-	Binary  string // the path of stint
-	Old     string // the path of the older build, see proc.Released; "": there is none, and the scenarios that need it are skipped
+	Binary string // the path of stint
+	// the path of the older build, see proc.Released; "": there is none, and the scenarios that
+	// need it are skipped
+	Old     string
 	Keys    int
 	Callers int
 	Rate    int64    // checks per second; some scenarios ask as fast as they can instead
@@ -43,7 +45,8 @@ func (o Options) Of(p Span) time.Duration {
 
 var patienceFlag = regexp.MustCompile(`--patience[ =]([\d.]+)`)
 
-// patience returns the nodes' --patience, at least 1. The load waits longer for answers by the same factor.
+// patience returns the nodes' --patience, at least 1. The load waits longer for answers by the same
+// factor.
 func (o Options) patience() float64 {
 	p := 0.0
 	if m := patienceFlag.FindStringSubmatch(strings.Join(o.Flags, " ")); m != nil {
@@ -52,8 +55,8 @@ func (o Options) patience() float64 {
 	return max(p, 1)
 }
 
-// Run starts a cluster, runs the story with it, and returns the result. It only returns an error if ctx has ended. All other errors
-// are in the row.
+// Run starts a cluster, runs the story with it, and returns the result. It only returns an error if
+// ctx has ended. All other errors are in the row.
 func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 	if o.Step == nil {
 		o.Step = func(string) {}
@@ -68,7 +71,8 @@ func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 		s.row.fail("%v", err)
 	}
 	if s.Keep && s.group != nil {
-		if s.row.Logs = s.group.Dir; !s.row.Wrong() {
+		s.row.Logs = s.group.Dir
+		if !s.row.Wrong() {
 			s.row.Logs = ""
 			os.RemoveAll(s.group.Dir)
 		}
@@ -76,7 +80,8 @@ func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 	return s.row, ctx.Err()
 }
 
-// A Stage has all that a story works with: the cluster, the load, the network and the row. Only one goroutine may use it.
+// A Stage has all that a story works with: the cluster, the load, the network and the row. Only one
+// goroutine may use it.
 type Stage struct {
 	Options
 	Net  *Net
@@ -110,8 +115,9 @@ var modes = [...]string{"full", "share", "deny"}
 // longestWait is the longest timeout_ms that a node accepts.
 const longestWait = 10 * time.Second
 
-// play starts the cluster and the load, and runs the story. Then it spends what is left of all keys, and judges the row. If the story has
-// failed, the row still shows what was counted before. What was started ends in the opposite order.
+// play starts the cluster and the load, and runs the story. Then it spends what is left of all
+// keys, and judges the row. If the story has failed, the row still shows what was counted before.
+// What was started ends in the opposite order.
 func (s *Stage) play(c Scenario) {
 	if c.Old && s.Old == "" {
 		try.To(proc.ErrNoRelease)

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// These steps of a story stop, start and kill nodes. kill, stop and leave tell the load first, so that it sends the node no more checks.
+// These steps of a story stop, start and kill nodes. kill, stop and leave tell the load first, so
+// that it sends the node no more checks.
 
 func (s *Stage) sleep(d time.Duration) {
 	load.Sleep(s.ctx, d)
@@ -36,8 +37,9 @@ func (s *Stage) begin() {
 	s.settle()
 }
 
-// idle pauses the load until the replicas have all that was admitted. That takes half a second, unless a node has stood still: such a node drops the
-// copies that waited for it, and they come again up to a second later. The load stays paused.
+// idle pauses the load until the replicas have all that was admitted. That takes half a second,
+// unless a node has stood still: such a node drops the copies that waited for it, and they come
+// again up to a second later. The load stays paused.
 func (s *Stage) idle() {
 	s.Load.Pause()
 	s.sleep(500 * time.Millisecond)
@@ -83,7 +85,8 @@ func (s *Stage) stop(n *proc.Node) (from, till time.Duration) {
 	return from, s.Load.Now()
 }
 
-// leave stops nodes with SIGTERM, all at once, and waits until they have ended. The row has failed if a node had to be killed or ended with an error.
+// leave stops nodes with SIGTERM, all at once, and waits until they have ended. The row has failed
+// if a node had to be killed or ended with an error.
 func (s *Stage) leave(nodes ...*proc.Node) {
 	s.Step("until " + nodes[0].Name + " has left")
 	for _, n := range nodes {
@@ -94,7 +97,8 @@ func (s *Stage) leave(nodes ...*proc.Node) {
 	}
 }
 
-// restart starts a node again that has ended. Call serve after it: the load only asks nodes that are ready.
+// restart starts a node again that has ended. Call serve after it: the load only asks nodes that
+// are ready.
 func (s *Stage) restart(n *proc.Node) {
 	s.Step("starting " + n.Name)
 	try.To(s.cluster.Restart(n))
@@ -110,8 +114,8 @@ func (s *Stage) serve(nodes ...*proc.Node) time.Duration {
 	return time.Since(from)
 }
 
-// finish pauses the load, and then spends what is left of all keys. It first waits until no hits are on loan, because the holder denies
-// these, and the account would miss them.
+// finish pauses the load, and then spends what is left of all keys. It first waits until no hits
+// are on loan, because the holder denies these, and the account would miss them.
 func (s *Stage) finish() {
 	s.Step("until all keys deny")
 	s.Load.Pause()
@@ -127,13 +131,15 @@ func (s *Stage) fresh() {
 	s.later(func() { s.row.note(true, "%d over on keys from before the cut", s.Load.OverAt(old, forever)) })
 }
 
-// agree waits until all running nodes have the same ring, and each of them sees exactly the running nodes as alive.
+// agree waits until all running nodes have the same ring, and each of them sees exactly the running
+// nodes as alive.
 func (s *Stage) agree() {
 	s.Step("until all nodes agree")
 	try.To(s.cluster.Agree(s.ctx))
 }
 
-// within calls f until it succeeds or the time is over. It returns the last error of f, and ends the story if the run is over.
+// within calls f until it succeeds or the time is over. It returns the last error of f, and ends
+// the story if the run is over.
 func (s *Stage) within(d time.Duration, f func() error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, d)
 	defer cancel()
@@ -172,7 +178,8 @@ func together(n int, f func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-// agreeOnHolders returns an error if two nodes name different holders for a key. With epochs, they must name the same epoch too.
+// agreeOnHolders returns an error if two nodes name different holders for a key. With epochs, they
+// must name the same epoch too.
 func (s *Stage) agreeOnHolders(epochs bool) error {
 	nodes := s.cluster.Running()
 	views := make([][]explanation, len(nodes))
@@ -182,7 +189,7 @@ func (s *Stage) agreeOnHolders(epochs bool) error {
 	for k := range s.Keys {
 		for i := range nodes {
 			a, b := views[0][k], views[i][k]
-			if a.Holder == "" || a.Holder != b.Holder || epochs && a.Epoch != b.Epoch {
+			if a.Holder == "" || a.Holder != b.Holder || (epochs && a.Epoch != b.Epoch) {
 				return fmt.Errorf("%s says that %q holds %s at epoch %d, %s that %q does at %d",
 					nodes[0].Name, a.Holder, s.Keys[k].Name, a.Epoch, nodes[i].Name, b.Holder, b.Epoch)
 			}
@@ -191,7 +198,8 @@ func (s *Stage) agreeOnHolders(epochs bool) error {
 	return nil
 }
 
-// soon waits until f succeeds, and notes what holds then, and how long it took since a moment. The row has failed if that was longer than `most`.
+// soon waits until f succeeds, and notes what holds then, and how long it took since a moment. The
+// row has failed if that was longer than `most`.
 func (s *Stage) soon(what string, since, most time.Duration, f func() error) error {
 	s.Step("until " + what)
 	err := s.within(since+most+5*time.Second-s.Load.Now(), f)
@@ -209,7 +217,8 @@ func (s *Stage) holders(since, most time.Duration) {
 	s.soon("one holder each", since, most, func() error { return s.agreeOnHolders(true) })
 }
 
-// held returns the places (Key.At) of the keys that the node `by` holds. It asks the node `says` for them.
+// held returns the places (Key.At) of the keys that the node `by` holds. It asks the node `says`
+// for them.
 func (s *Stage) held(by, says *proc.Node) map[int]bool {
 	held := map[int]bool{}
 	for i, e := range try.Get(s.explain(says)) {
@@ -220,8 +229,8 @@ func (s *Stage) held(by, says *proc.Node) map[int]bool {
 	return held
 }
 
-// settle waits until each key has one holder, and each replica has a complete copy. If this takes too long, the row has failed, but the
-// story still goes on.
+// settle waits until each key has one holder, and each replica has a complete copy. If this takes
+// too long, the row has failed, but the story still goes on.
 func (s *Stage) settle() {
 	s.Step("until copies are whole")
 	if err := s.within(15*time.Second, func() error {
@@ -237,7 +246,8 @@ func (s *Stage) settle() {
 	}
 }
 
-// missNobody waits until no node misses a member. Before that, nodes act as one side of a split, and grant less with on_split share or deny.
+// missNobody waits until no node misses a member. Before that, nodes act as one side of a split,
+// and grant less with on_split share or deny.
 func (s *Stage) missNobody() {
 	s.Step("until nobody is missing")
 	try.To(s.within(proc.StartTimeout, func() error {
@@ -246,7 +256,9 @@ func (s *Stage) missNobody() {
 			if err != nil {
 				return err
 			}
-			values := map[float64]bool{} // the number of members that the node hears, and the number of all; they are equal if it misses none
+			// the number of members that the node hears, and the number of all; they are equal if
+			// it misses none
+			values := map[float64]bool{}
 			for name, v := range metrics {
 				if strings.HasPrefix(name, "stint_split_members{") {
 					values[v] = true

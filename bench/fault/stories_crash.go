@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// Members that crash. What they had admitted and not yet backed up is lost, and that is nothing after an idle moment.
+// Members that crash. What they had admitted and not yet backed up is lost, and that is nothing
+// after an idle moment.
 
 func killIdle(s *Stage) {
 	s.begin()
@@ -53,9 +54,10 @@ func quickRestart(s *Stage) {
 	s.rest(3, 2)
 }
 
-// unacknowledged returns how far back what a holder had admitted may be in no backup: changed lines go every 50 ms, and their
-// acknowledgement takes a moment. A higher --patience makes both longer. So does distance: a change waits for the acknowledgement of the
-// message before it. Nobody outside can see it more closely.
+// unacknowledged returns how far back what a holder had admitted may be in no backup: changed lines
+// go every 50 ms, and their acknowledgement takes a moment. A higher --patience makes both longer.
+// So does distance: a change waits for the acknowledgement of the message before it. Nobody outside
+// can see it more closely.
 func (s *Stage) unacknowledged() time.Duration {
 	return time.Duration(s.patience()*float64(100*time.Millisecond)) + 3*s.Distance.RTT
 }
@@ -134,7 +136,8 @@ func (s *Stage) most(all []explanation, name func(explanation) string) *proc.Nod
 	return best
 }
 
-// Members that stand still and go on as if nothing had been: SIGSTOP, a virtual machine that is moved, a machine that starves.
+// Members that stand still and go on as if nothing had been: SIGSTOP, a virtual machine that is
+// moved, a machine that starves.
 
 // stumble has nodes find themselves stopped with batches under way.
 func stumble(s *Stage) {
@@ -164,8 +167,9 @@ func pause(s *Stage, d time.Duration) {
 	s.Load.Back(n.Name) // callers do not know of the pause
 	s.row.Bounds.Failed = 3
 	s.later(func() {
-		// What it admits in its last moments, and has not copied yet, comes back with it; but until then another decides, without it:
-		// COUNT 10, 9 spent and copied; the tenth at n1, which stops 20 ms later; n0 claims with 9, and admits a tenth.
+		// What it admits in its last moments, and has not copied yet, comes back with it; but until
+		// then another decides, without it: COUNT 10, 9 spent and copied; the tenth at n1, which
+		// stops 20 ms later; n0 claims with 9, and admits a tenth.
 		flying, late := s.Load.InFlight(from, till), s.Load.AdmittedOn(held, from-s.unacknowledged(), till)
 		s.row.Bounds.Over = flying + late
 		s.row.Bounds.Under = max(1, flying)

@@ -61,9 +61,11 @@ func data(s *Stage) {
 	s.rest(3, 1)
 }
 
-// Deploys while callers go on asking the node that stops, as they do behind load balancers: those hear late that it is not ready, or never look.
+// Deploys while callers go on asking the node that stops, as they do behind load balancers: those
+// hear late that it is not ready, or never look.
 
-// hearing is how long after SIGTERM a load balancer still sends callers to a node: it looks at /readyz now and then.
+// hearing is how long after SIGTERM a load balancer still sends callers to a node: it looks at
+// /readyz now and then.
 const hearing = 2 * time.Second
 
 func rollingLate(s *Stage) {
@@ -77,7 +79,8 @@ func rollingLate(s *Stage) {
 	}, func(n *proc.Node) { s.serve(n) })
 }
 
-// nginxRate is how many requests a second go to nginx at most: each is three connections, whose ports cannot be used again at once.
+// nginxRate is how many requests a second go to nginx at most: each is three connections, whose
+// ports cannot be used again at once.
 const nginxRate = 300
 
 var nginxKeeps = regexp.MustCompile(` *keepalive .*\n`)

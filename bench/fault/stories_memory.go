@@ -10,13 +10,16 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Limits that remember more than a count, under each kind of fault: lockouts that grow, different values, and hits that are forgiven. In these rows, due is how many
-// checks had to be admitted, over is how many passed that had to be denied, and under is how many were denied that had to pass.
+// Limits that remember more than a count, under each kind of fault: lockouts that grow, different
+// values, and hits that are forgiven. In these rows, due is how many checks had to be admitted,
+// over is how many passed that had to be denied, and under is how many were denied that had to
+// pass.
 
 // errCountsOnly is why an older build of stint cannot play these scenarios.
 var errCountsOnly = errors.New("this build of stint knows no such limits")
 
-// comesIntoUse is how long it takes until all keys are asked for. So at the fault some are new, and others locked out for long.
+// comesIntoUse is how long it takes until all keys are asked for. So at the fault some are new, and
+// others locked out for long.
 const comesIntoUse = 8 * time.Second
 
 // newMemories makes the keys of these scenarios, unless the nodes do not know their limits.
@@ -93,15 +96,19 @@ func memorySplit(s *Stage) {
 	copied := 0
 	for i, k := range s.Keys {
 		of, has := side(where[i].Holder), side(where[i].Backup)
-		if k.memory.parts(of, has != of); has != of {
+		k.memory.parts(of, has != of)
+		if has != of {
 			copied++
 		} else {
-			k.memory.begins = s.Load.Now() + stale // the other side has nothing of this key, but may have heard a denial
+			// the other side has nothing of this key, but may have heard a denial
+			k.memory.begins = s.Load.Now() + stale
 		}
 	}
 	s.Load.target(name).side = 1
 	s.Step("two sides")
-	s.row.Bounds.Failed = 3 // hits that are given back just now: a node whose question has no answer does not ask again, because they could count twice
+	// hits that are given back just now: a node whose question has no answer does not ask again,
+	// because they could count twice
+	s.row.Bounds.Failed = 3
 	s.Load.Resume()
 	s.rest(12, 9)
 	s.Load.Pause()

@@ -31,8 +31,8 @@ func link(s *Stage, cut func(ctx context.Context, from, to []int) error) {
 	s.sleep(2 * time.Second)
 }
 
-// Clusters that fall into two: two nodes here, three there. Both sides go on, each with the whole limit (full) or with its
-// share; when they meet, what both have admitted is added up.
+// Clusters that fall into two: two nodes here, three there. Both sides go on, each with the whole
+// limit (full) or with its share; when they meet, what both have admitted is added up.
 
 func split(s *Stage, d time.Duration, share bool) {
 	s.begin()
@@ -70,18 +70,21 @@ func split(s *Stage, d time.Duration, share bool) {
 	s.sleep(3 * time.Second)
 }
 
-// In these scenarios a node starts, and no member that it should join (its seeds) answers. The node says so, and answers checks at once by
-// failure_mode. After 15 s it begins alone, as one side of a split.
+// In these scenarios a node starts, and no member that it should join (its seeds) answers. The node
+// says so, and answers checks at once by failure_mode. After 15 s it begins alone, as one side of a
+// split.
 
 const (
-	// aloneAfter is when a node must have begun alone: it calls its seeds for 15 s, and then needs some time to become ready.
+	// aloneAfter is when a node must have begun alone: it calls its seeds for 15 s, and then needs
+	// some time to become ready.
 	aloneAfter = 15*time.Second + reached
-	// atOnce is the longest median time that callers may wait for an answer from a node that cannot decide. It is far below the second that
-	// a check may take.
+	// atOnce is the longest median time that callers may wait for an answer from a node that cannot
+	// decide. It is far below the second that a check may take.
 	atOnce = 50 * time.Millisecond
 )
 
-// seedsAway kills one of three nodes, cuts its links, and starts it again. After d it heals the links. Then all nodes must agree on one ring.
+// seedsAway kills one of three nodes, cuts its links, and starts it again. After d it heals the
+// links. Then all nodes must agree on one ring.
 func seedsAway(s *Stage, d time.Duration) {
 	s.begin()
 	s.idle()
@@ -126,7 +129,8 @@ func seedsGone(s *Stage) {
 	began := s.Load.Now()
 	s.startAlone(n, other.Gossip())
 	s.beginsAlone(n, began)
-	// The node reaches one of two members: itself. That is no majority. So with `share` it grants half of each limit, and with `deny` nothing.
+	// The node reaches one of two members: itself. That is no majority. So with `share` it grants
+	// half of each limit, and with `deny` nothing.
 	for _, k := range s.Keys {
 		k.Count = map[string]uint32{"full": k.Count, "share": k.Count / 2, "deny": 0}[s.mode]
 	}
@@ -136,8 +140,8 @@ func seedsGone(s *Stage) {
 	s.sleep(5 * time.Second)
 }
 
-// oneName starts a second node with the name of the first one, while the two cannot reach each other. When they can, one of them must end
-// or stop being ready.
+// oneName starts a second node with the name of the first one, while the two cannot reach each
+// other. When they can, one of them must end or stop being ready.
 func oneName(s *Stage) {
 	s.sleep(time.Second)
 	s.finish()
@@ -182,8 +186,8 @@ func oneName(s *Stage) {
 	s.sleep(5 * time.Second)
 }
 
-// startAlone starts a node that reaches none of its seeds, and sends it checks at once. The node must name the address of its seed on its page and in
-// its log.
+// startAlone starts a node that reaches none of its seeds, and sends it checks at once. The node
+// must name the address of its seed on its page and in its log.
 func (s *Stage) startAlone(n *proc.Node, seed string) {
 	s.restart(n)
 	try.To(n.Listening(s.ctx, n.Checks()))
@@ -197,8 +201,9 @@ func (s *Stage) startAlone(n *proc.Node, seed string) {
 	})
 }
 
-// beginsAlone waits until a node is ready though no seed has answered it. started is when the node started, by the clock of the load. The
-// load excuses the checks that the node did not answer before.
+// beginsAlone waits until a node is ready though no seed has answered it. started is when the node
+// started, by the clock of the load. The load excuses the checks that the node did not answer
+// before.
 func (s *Stage) beginsAlone(n *proc.Node, started time.Duration) {
 	if err := s.soon("ready alone", started, aloneAfter, func() error { return n.Ready(s.ctx) }); err != nil {
 		s.undecided = len(s.cluster.Running()) == 1

@@ -11,8 +11,9 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// Newcomers that reach the others while the others do not reach them: a wrong --advertise, a firewall. All keys are spent before; the newcomer is
-// asked like every node, and may grant none of them again.
+// Newcomers that reach the others while the others do not reach them: a wrong --advertise, a
+// firewall. All keys are spent before; the newcomer is asked like every node, and may grant none of
+// them again.
 
 // A hindrance is why nobody reaches a newcomer.
 type hindrance struct {
@@ -24,7 +25,8 @@ type hindrance struct {
 	port   int // that nobody reaches, as its distance from the first of the family; 0: it is all of them
 	// halfway: messages reach the newcomer all the same, so it may become ready, and only has to warn.
 	halfway bool
-	// mute: the newcomer does not reach the others' peers' ports either, so it can only say that it cannot decide.
+	// mute: the newcomer does not reach the others' peers' ports either, so it can only say that it
+	// cannot decide.
 	mute bool
 }
 
@@ -96,7 +98,8 @@ func unreached(s *Stage, h hindrance) {
 	s.rest(3, 2)
 }
 
-// closedLater closes the peers' port of a member that serves. What it held is decided by others soon, and it lets go.
+// closedLater closes the peers' port of a member that serves. What it held is decided by others
+// soon, and it lets go.
 func closedLater(s *Stage) {
 	s.begin()
 	host := (1 + s.Run) % s.row.Nodes
@@ -118,7 +121,8 @@ type outsider struct {
 	halfway bool
 }
 
-// outside looks at such a node for a while. After grace it is not ready; in the end it has said why: on its page, in its log and by a metric.
+// outside looks at such a node for a while. After grace it is not ready; in the end it has said
+// why: on its page, in its log and by a metric.
 func (s *Stage) outside(o outsider, grace, d time.Duration) {
 	from := s.Load.Now()
 	ready, page := time.Duration(-1), ""
@@ -146,7 +150,8 @@ func (s *Stage) outside(o outsider, grace, d time.Duration) {
 	s.row.failIf(o.cause != "" && try.Get(o.Metrics(s.ctx))[why] != 1, "no %s in its metrics", why)
 }
 
-// whole notes whether the nodes that serve grant the whole of some keys while another is outside: who is no member takes no share of a limit.
+// whole notes whether the nodes that serve grant the whole of some keys while another is outside:
+// who is no member takes no share of a limit.
 func (s *Stage) whole(outside *proc.Node, keys []*Key) {
 	s.Load.Avoid(outside.Name)
 	s.finish()

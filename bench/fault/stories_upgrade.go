@@ -21,8 +21,9 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Clusters of two builds: the released one (proc.Released) and the one under test. Operators replace one node after the other, and have both for as
-// long as that takes, or go back. Each state of the mixture is looked at until every copy is whole.
+// Clusters of two builds: the released one (proc.Released) and the one under test. Operators
+// replace one node after the other, and have both for as long as that takes, or go back. Each state
+// of the mixture is looked at until every copy is whole.
 
 func upgrade(s *Stage) {
 	s.steer()
@@ -73,9 +74,11 @@ func killMixed(s *Stage) {
 	s.sleep(time.Second)
 }
 
-// What operators say besides limits: an override, a block, notices and secrets. The story looks whether all nodes go on obeying it.
+// What operators say besides limits: an override, a block, notices and secrets. The story looks
+// whether all nodes go on obeying it.
 
-// steered prepares nodes whose webhook hears of each key that was denied, and which have a secret, each in files of its own.
+// steered prepares nodes whose webhook hears of each key that was denied, and which have a secret,
+// each in files of its own.
 func steered(s *Stage) {
 	s.hook = newWebhook()
 	s.later(s.noticed)
@@ -147,7 +150,8 @@ func (s *Stage) steer() {
 	try.To(proc.Call(s.ctx, http.MethodPut, admin+"/v1/blocks", map[string]any{"key": "caller=" + banned}, nil))
 }
 
-// obeyed notes in the row if a node does not do what was said in steer, or does not understand the others.
+// obeyed notes in the row if a node does not do what was said in steer, or does not understand the
+// others.
 func (s *Stage) obeyed() {
 	of := func(caller string) map[string]string {
 		return map[string]string{"method": "GET", "path": "/0", "caller": caller}
@@ -172,7 +176,8 @@ func (s *Stage) writeSecrets(node, sends, accepts string) {
 	try.To(errors.Join(os.WriteFile(data+".secret", []byte(sends), 0o600), os.WriteFile(data+".accept", []byte(accepts), 0o600)))
 }
 
-// changeSecret changes the cluster's secret as docs/operating.md says, and then restarts a node, which joins with the new one.
+// changeSecret changes the cluster's secret as docs/operating.md says, and then restarts a node,
+// which joins with the new one.
 func (s *Stage) changeSecret() {
 	for i, round := range []struct{ what, sends, accepts string }{
 		{"accept the new secret", firstSecret, nextSecret},

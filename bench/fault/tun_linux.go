@@ -14,7 +14,8 @@ func openTun(name string) (fd int, err error) {
 		return 0, fmt.Errorf("name a tun device %q: %w", name, err)
 	}
 	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
-	if fd, err = unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err != nil {
+	fd, err = unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
 		return 0, fmt.Errorf("open /dev/net/tun: %w", err)
 	}
 	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err != nil {

@@ -10,7 +10,8 @@ import (
 type Reply uint8
 
 const (
-	// Failed: no answer, or `unavailable`, or `full`: nobody has decided. It counts as neither admitted nor denied.
+	// Failed: no answer, or `unavailable`, or `full`: nobody has decided. It counts as neither
+	// admitted nor denied.
 	Failed Reply = iota
 	Denied
 	Admitted
@@ -20,13 +21,15 @@ const (
 type Account struct {
 	terms []Terms // of key k: terms[k % len(terms)]
 	keys  []entry
-	// finished is what Finish has found: Bulk, Lent, and what limits beside the one that denies have counted wrong.
+	// finished is what Finish has found: Bulk, Lent, and what limits beside the one that denies
+	// have counted wrong.
 	finished Verdict
 }
 
 type entry struct{ asked, admitted, failed atomic.Uint64 }
 
-// NewAccount returns an empty account of so many keys, of which key k is asked for under terms[k % len(terms)].
+// NewAccount returns an empty account of so many keys, of which key k is asked for under terms[k %
+// len(terms)].
 func NewAccount(keys int, terms []Terms) *Account {
 	return &Account{terms: terms, keys: make([]entry, keys)}
 }
@@ -60,22 +63,26 @@ func (a *Account) missing(key uint32) uint64 {
 type Verdict struct {
 	Asked    uint64 `json:"asked"`
 	Admitted uint64 `json:"admitted"`
-	// Due is what one bucket on one machine would have admitted: Σ min(asked, COUNT). A check that failed may have been spent
-	// unseen, so where some did, admitted may be less by as many, and not more.
+	// Due is what one bucket on one machine would have admitted: Σ min(asked, COUNT). A check that
+	// failed may have been spent unseen, so where some did, admitted may be less by as many, and
+	// not more.
 	Due    uint64 `json:"due"`
 	Failed uint64 `json:"failed"`
-	// Bulk is the part of Admitted, and so of Due, that Finish has spent in few checks of many hits: a thousand million may be one check.
+	// Bulk is the part of Admitted, and so of Due, that Finish has spent in few checks of many
+	// hits: a thousand million may be one check.
 	Bulk  uint64 `json:"bulk"`
 	Over  uint64 `json:"over"`  // hits admitted beyond what was due, over the keys that had any
 	Under uint64 `json:"under"` // hits denied that were due, what failed aside
-	// Lent is the part of Admitted that was denied at first, while another node had it on loan, and admitted when it was asked for again
-	// after all loans had come back. It is 0 where no answer came from a lease.
+	// Lent is the part of Admitted that was denied at first, while another node had it on loan, and
+	// admitted when it was asked for again after all loans had come back. It is 0 where no answer
+	// came from a lease.
 	Lent uint64 `json:"denied_while_lent"`
-	// Lost are hits that were lent and neither handed out nor taken back, by the nodes' own account. They stay spent, so Under may be as much.
+	// Lost are hits that were lent and neither handed out nor taken back, by the nodes' own
+	// account. They stay spent, so Under may be as much.
 	Lost uint64 `json:"lost_on_loan"`
 	Bad  string `json:"bad,omitempty"`
-	// Refill: the server gives hits back evenly through the hour (GCRA), so that Due is a lower bound and Over is
-	// counted from what may have come back in the time since the first check.
+	// Refill: the server gives hits back evenly through the hour (GCRA), so that Due is a lower
+	// bound and Over is counted from what may have come back in the time since the first check.
 	Refill bool `json:"refill,omitempty"`
 }
 
@@ -91,8 +98,9 @@ func (v *Verdict) wrong(over, under uint64, format string, args ...any) {
 	}
 }
 
-// Verdict compares. It is for when no check is under way. The account has been open for so long; refills says that the server gives back hits of
-// every limit evenly through the hour, whatever its algorithm.
+// Verdict compares. It is for when no check is under way. The account has been open for so long;
+// refills says that the server gives back hits of every limit evenly through the hour, whatever its
+// algorithm.
 func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 	v := a.finished
 	v.Refill = refills
@@ -102,7 +110,9 @@ func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 		if refills {
 			back = uint64(float64(t.Count())*open.Hours()) + 1
 		}
-		asked, admitted, failed := e.asked.Load(), e.admitted.Load(), e.failed.Load()
+		asked := e.asked.Load()
+		admitted := e.admitted.Load()
+		failed := e.failed.Load()
 		due := t.due(asked)
 		most, least := min(asked, due+back), due-min(due, failed)
 		v.Asked += asked
@@ -117,12 +127,13 @@ func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 	return v
 }
 
-// Lending is how long after the last check every hit that was lent has come back, and every denial that was cached meanwhile is
-// forgotten: a loan lasts up to 200 ms and a denial up to a second.
+// Lending is how long after the last check every hit that was lent has come back, and every denial
+// that was cached meanwhile is forgotten: a loan lasts up to 200 ms and a denial up to a second.
 const Lending = 1500 * time.Millisecond
 
-// Finish brings up to 100 of the keys to their limit, unmeasured, so that in every workload some show whether it holds: all that is left
-// has to be admitted, and nothing after. It does nothing where the target cannot ask for many hits at once.
+// Finish brings up to 100 of the keys to their limit, unmeasured, so that in every workload some
+// show whether it holds: all that is left has to be admitted, and nothing after. It does nothing
+// where the target cannot ask for many hits at once.
 func (s *Session) Finish(ctx context.Context) {
 	if !s.spends {
 		return
@@ -140,11 +151,12 @@ func (s *Session) Finish(ctx context.Context) {
 	}
 }
 
-// settle waits until all loans have come back, and then asks once more for what was denied though it was due: now it has to be admitted.
-// Hits on loan to a node are spent, and another node denies what they would have allowed. Where nothing was lent nothing excuses that, and
-// nothing is asked again.
+// settle waits until all loans have come back, and then asks once more for what was denied though
+// it was due: now it has to be admitted. Hits on loan to a node are spent, and another node denies
+// what they would have allowed. Where nothing was lent nothing excuses that, and nothing is asked
+// again.
 func (s *Session) settle(ctx context.Context) {
-	if lent := s.seen[viaLease]+s.seen[viaDeniedCache] > 0 || s.Lends && s.seen == (Shares{}); !lent {
+	if lent := s.seen[viaLease]+s.seen[viaDeniedCache] > 0 || (s.Lends && s.seen == (Shares{})); !lent {
 		return
 	}
 	Sleep(ctx, Lending)
@@ -163,13 +175,14 @@ func (s *Session) spend(key uint32, hits uint64) uint64 {
 	return admitted
 }
 
-// take asks for so many hits of a key in one check, and, where there are less, for as many of them as there are: by halves. It returns how
-// many were admitted, and how many may have been.
+// take asks for so many hits of a key in one check, and, where there are less, for as many of them
+// as there are: by halves. It returns how many were admitted, and how many may have been.
 func (s *Session) take(key uint32, t *Terms, hits uint64) (admitted, failed uint64) {
 	var reply [1]Reply
 	for step := hits; step > 0 && hits > 0; {
 		step = min(step, hits)
-		_ = s.callers[0].Ask([]uint32{key}, &Terms{Limits: t.Limits, Hits: uint32(step), limits: t.limits}, reply[:], new(Shares)) // then it is Failed
+		// then it is Failed
+		_ = s.callers[0].Ask([]uint32{key}, &Terms{Limits: t.Limits, Hits: uint32(step), limits: t.limits}, reply[:], new(Shares))
 		switch reply[0] {
 		case Admitted:
 			admitted += step
@@ -183,9 +196,10 @@ func (s *Session) take(key uint32, t *Terms, hits uint64) (admitted, failed uint
 	return admitted, 0
 }
 
-// beside looks at the limits beside the one that denies: all or nothing, so each has counted what was admitted and not a hit of what was
-// denied. Exactly what is left of it must be admitted, and nothing after. Hits of the key that are missing already are missing here too,
-// and not counted again.
+// beside looks at the limits beside the one that denies: all or nothing, so each has counted what
+// was admitted and not a hit of what was denied. Exactly what is left of it must be admitted, and
+// nothing after. Hits of the key that are missing already are missing here too, and not counted
+// again.
 func (s *Session) beside(ctx context.Context, k uint32) {
 	t, e := s.Workload.TermsOf(k), &s.Account.keys[k]
 	for i, l := range t.limits[1:] {

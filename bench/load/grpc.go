@@ -20,7 +20,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// dialGRPC is for protocols over gRPC. All callers share one connection to each address, as clients of gRPC do.
+// dialGRPC is for protocols over gRPC. All callers share one connection to each address, as clients
+// of gRPC do.
 func dialGRPC(p *Protocol, _ int, addr string) (func() link, func() error, error) {
 	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(asIs{})))
 	if err != nil {
@@ -51,10 +52,12 @@ func (asIs) Unmarshal(b []byte, m any) error {
 	return nil
 }
 
-// Of two messages of protobuf, one behind the other, the lists are joined. So a request of several checks is the requests of each.
+// Of two messages of protobuf, one behind the other, the lists are joined. So a request of several
+// checks is the requests of each.
 
-// ExtAuthz asks whether a request may pass, as Envoy's filter ext_authz does. RLS asks as its filter ratelimit does. The limits are in
-// [Policy], and for envoyproxy/ratelimit in [RatelimitConfig].
+// ExtAuthz asks whether a request may pass, as Envoy's filter ext_authz does. RLS asks as its
+// filter ratelimit does. The limits are in [Policy], and for envoyproxy/ratelimit in
+// [RatelimitConfig].
 var (
 	ExtAuthz = Protocol{
 		name: "ext_authz", path: auth.Authorization_Check_FullMethodName, most: 1, plain: true, dial: dialGRPC, read: readCheck,
@@ -119,8 +122,8 @@ func readStatuses(_ int, answer []byte, replies []Reply, _ *Shares) error {
 	return nil
 }
 
-// RatelimitConfig returns the configuration that envoyproxy/ratelimit needs for all workloads that it can be asked for. Its limits are per
-// day, as windows of an hour may end during a run.
+// RatelimitConfig returns the configuration that envoyproxy/ratelimit needs for all workloads that
+// it can be asked for. Its limits are per day, as windows of an hour may end during a run.
 func RatelimitConfig() []byte {
 	var b strings.Builder
 	b.WriteString("domain: bench\ndescriptors:\n  - key: method\n    descriptors:\n")
@@ -133,8 +136,8 @@ func RatelimitConfig() []byte {
 	return []byte(b.String())
 }
 
-// Gubernator is gubernator's own protocol, which Stint speaks too. It gives all hits back at once, an hour after a key's first check, so
-// nothing comes back during a run.
+// Gubernator is gubernator's own protocol, which Stint speaks too. It gives all hits back at once,
+// an hour after a key's first check, so nothing comes back during a run.
 var Gubernator = Protocol{
 	name: "gubernator", path: "/pb.gubernator.V1/GetRateLimits", most: 1000, plain: true, spends: true, dial: dialGRPC, read: readResponses,
 	check: func(key string, t Terms) []byte {
@@ -149,12 +152,13 @@ var Gubernator = Protocol{
 	},
 }
 
-// readResponses looks at the field `responses` 1, and in each at `status` 1, which is 1 over the limit. An item that was not decided has an
-// `error` 5, or `metadata` 6 that says `via`.
+// readResponses looks at the field `responses` 1, and in each at `status` 1, which is 1 over the
+// limit. An item that was not decided has an `error` 5, or `metadata` 6 that says `via`.
 func readResponses(_ int, answer []byte, replies []Reply, _ *Shares) error {
 	n := 0
 	for _, one := range fields(answer) {
-		if n++; n > len(replies) {
+		n++
+		if n > len(replies) {
 			break
 		}
 		reply := Admitted
@@ -174,8 +178,8 @@ func readResponses(_ int, answer []byte, replies []Reply, _ *Shares) error {
 	return nil
 }
 
-// fields goes through the fields of a message of protobuf: their numbers, and their texts, or numbers as they are encoded. It ends where
-// the message is no longer one.
+// fields goes through the fields of a message of protobuf: their numbers, and their texts, or
+// numbers as they are encoded. It ends where the message is no longer one.
 func fields(b []byte) iter.Seq2[protowire.Number, []byte] {
 	return func(yield func(protowire.Number, []byte) bool) {
 		for len(b) > 0 {

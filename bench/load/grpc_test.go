@@ -39,7 +39,8 @@ func TestGRPCIsCountedRight(t *testing.T) {
 		}
 		for n := 0; n < 150; n += batch {
 			for _, c := range session.callers {
-				if c.ask(session.Account); c.Err != nil {
+				c.ask(session.Account)
+				if c.Err != nil {
 					t.Fatalf("batches of %d: %v", batch, c.Err)
 				}
 			}

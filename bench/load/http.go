@@ -19,9 +19,9 @@ import (
 // maxAnswer is the longest body that is read: 1000 decisions are about 100 KiB.
 const maxAnswer = 4 << 20
 
-// A Conn is one connection of HTTP/1.1, for one goroutine. The first request opens it, and so does the next one after a failure. Nothing is
-// sent twice: that would be a hit more. It is not fasthttp's client, which keeps a pool under a lock: that costs half as much as what is
-// measured.
+// A Conn is one connection of HTTP/1.1, for one goroutine. The first request opens it, and so does
+// the next one after a failure. Nothing is sent twice: that would be a hit more. It is not
+// fasthttp's client, which keeps a pool under a lock: that costs half as much as what is measured.
 type Conn struct {
 	Addr string
 	TLS  *tls.Config   // nil: none
@@ -142,8 +142,9 @@ func Judge(allowed bool, via []byte) (r Reply, at uint8) {
 // The names of two fields of a decision, as msgpack has them.
 var allowedField, viaField = []byte("\xa7allowed"), []byte("\xa3via")
 
-// readDecisions finds `allowed` and `via` of each decision by the encoded names of the fields. No value has these bytes in it: what Stint sends is
-// numbers, names from fixed lists, and the limit's text. To decode a whole answer would cost more than the server takes for it.
+// readDecisions finds `allowed` and `via` of each decision by the encoded names of the fields. No
+// value has these bytes in it: what Stint sends is numbers, names from fixed lists, and the limit's
+// text. To decode a whole answer would cost more than the server takes for it.
 func readDecisions(status int, body []byte, replies []Reply, via *Shares) error {
 	if status != http.StatusOK {
 		return fmt.Errorf("status %d: %.200s", status, body)
@@ -166,8 +167,9 @@ func readDecisions(status int, body []byte, replies []Reply, via *Shares) error 
 	return nil
 }
 
-// Auth asks as a proxy does, such as nginx with auth_request. API sends the request itself, to a proxy. The limits are in [Policy]: the
-// header X-Api-Key has the key, and the path says which limit applies.
+// Auth asks as a proxy does, such as nginx with auth_request. API sends the request itself, to a
+// proxy. The limits are in [Policy]: the header X-Api-Key has the key, and the path says which
+// limit applies.
 var (
 	Auth = Protocol{name: "/v1/auth", most: 1, plain: true, dial: dialHTTP, read: readStatus, check: func(key string, t Terms) []byte {
 		return get("/v1/auth?deny_status=403", key, "X-Original-Method: GET\r\nX-Original-URI: "+t.path()+"\r\nX-Forwarded-Host: api.example.com\r\nX-Forwarded-For: 203.0.113.9\r\n")

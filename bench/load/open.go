@@ -21,8 +21,9 @@ type Arrivals struct {
 	Sleep func(time.Duration)
 }
 
-// preciseSleep ends within some microseconds of its time. Go's own timers wait in epoll, whose grain is a millisecond when nothing else happens: too
-// coarse for requests that are due every 30 µs. It may end early.
+// preciseSleep ends within some microseconds of its time. Go's own timers wait in epoll, whose
+// grain is a millisecond when nothing else happens: too coarse for requests that are due every 30
+// µs. It may end early.
 func preciseSleep(d time.Duration) {
 	t := unix.NsecToTimeval(d.Nanoseconds())
 	unix.Select(0, nil, nil, nil, &t)
@@ -54,17 +55,20 @@ func (a Arrivals) gaps() func() time.Duration {
 // drain is how long after the last arrival callers may go on with what was due and not sent.
 const drain = 5 * time.Second
 
-// Open runs an open loop for d, or until ctx ends. Requests become due at the moments that arrivals say; the callers take
-// them in that order, and each request's latency runs from the moment it was due. The callers bound how many are
-// under way: if all of them wait for answers, what is due meanwhile is late, and its latency says so.
+// Open runs an open loop for d, or until ctx ends. Requests become due at the moments that arrivals
+// say; the callers take them in that order, and each request's latency runs from the moment it was
+// due. The callers bound how many are under way: if all of them wait for answers, what is due
+// meanwhile is late, and its latency says so.
 //
-// The sequence: one goroutine, the clock, sleeps until the next arrival and puts its moment into a queue that
-// has room for all of the stretch, so that it never waits for a caller; a caller takes a moment, sends, and enters the time from that moment
-// to the answer. When the stretch is over the clock closes the queue, and the callers go on until it is empty, or until
-// drain has passed; what is left then was never sent and is counted.
+// The sequence: one goroutine, the clock, sleeps until the next arrival and puts its moment into a
+// queue that has room for all of the stretch, so that it never waits for a caller; a caller takes a
+// moment, sends, and enters the time from that moment to the answer. When the stretch is over the
+// clock closes the queue, and the callers go on until it is empty, or until drain has passed; what
+// is left then was never sent and is counted.
 func (s *Session) Open(ctx context.Context, d time.Duration, a Arrivals) Stretch {
 	late := newLatency()
-	// Poisson arrivals may be more than Rate × d: by six times the standard deviation practically never.
+	// Poisson arrivals may be more than Rate × d: by six times the standard deviation practically
+	// never.
 	mean := a.Rate * d.Seconds()
 	queue := make(chan time.Time, int(mean+6*math.Sqrt(mean))+16)
 	start := time.Now()

@@ -10,16 +10,17 @@ import (
 
 // A Caller sends one request after another. It is for one goroutine.
 type Caller interface {
-	// Ask asks for each key, as many as the workload's batch, under its terms, and fills in the replies. Other terms are for one key, if the
-	// target Spends. It returns an error where there was no answer; replies then are Failed. A caller goes on after an error.
+	// Ask asks for each key, as many as the workload's batch, under its terms, and fills in the
+	// replies. Other terms are for one key, if the target Spends. It returns an error where there
+	// was no answer; replies then are Failed. A caller goes on after an error.
 	Ask(keys []uint32, other *Terms, replies []Reply, via *Shares) error
 	Close()
 }
 
 // A Target is a server, or several that are asked in turn.
 type Target interface {
-	// Caller returns the i-th caller of a workload; keys begin with prefix. The error is Unable where the server does not know what the
-	// workload asks for.
+	// Caller returns the i-th caller of a workload; keys begin with prefix. The error is Unable
+	// where the server does not know what the workload asks for.
 	Caller(i int, w *Workload, prefix string) (Caller, error)
 	// Refills says that the server gives hits back evenly through the hour, whatever the limit says.
 	Refills() bool
@@ -28,12 +29,14 @@ type Target interface {
 	Close()
 }
 
-// Unable is why a server is skipped, which is no failure: it is not there, or does not know what a workload is about.
+// Unable is why a server is skipped, which is no failure: it is not there, or does not know what a
+// workload is about.
 type Unable string
 
 func (u Unable) Error() string { return string(u) }
 
-// A Protocol is how a server is asked: how checks are written, how they get there, and how answers are read.
+// A Protocol is how a server is asked: how checks are written, how they get there, and how answers
+// are read.
 type Protocol struct {
 	name string
 	path string // of a POST, or the full name of a method of gRPC; "": each check is a whole request
@@ -44,11 +47,13 @@ type Protocol struct {
 	spends, refills bool
 	// TLS is for callers that speak TLS, over HTTP. nil: they do not.
 	TLS *tls.Config
-	// dial returns what opens a link of each caller to an address, and what ends all that these links share.
+	// dial returns what opens a link of each caller to an address, and what ends all that these
+	// links share.
 	dial func(p *Protocol, callers int, addr string) (open func() link, end func() error, err error)
 	// begin returns what a request of so many checks has before them. It may be nil.
 	begin func(checks int) []byte
-	// check encodes one check. In the key is blank, where its digits are to be. It may be nil for links that need no bytes.
+	// check encodes one check. In the key is blank, where its digits are to be. It may be nil for
+	// links that need no bytes.
 	check func(key string, t Terms) []byte
 	// read fills in the replies of an answer with this status of HTTP.
 	read func(status int, answer []byte, replies []Reply, via *Shares) error
@@ -153,7 +158,8 @@ func (f *form) fill(b []byte, keys []uint32) []byte {
 
 // A link leads to one address. It is for one goroutine.
 type link interface {
-	// ask sends a request for some keys, and fills in the replies. They are Failed where there was no answer.
+	// ask sends a request for some keys, and fills in the replies. They are Failed where there was
+	// no answer.
 	ask(f *form, keys []uint32, replies []Reply, via *Shares) error
 	Close()
 }
@@ -189,7 +195,8 @@ type linkCaller struct {
 	next   int
 }
 
-// pause is how long a caller rests after an error, so that a server that is gone is not dialed in a tight loop.
+// pause is how long a caller rests after an error, so that a server that is gone is not dialed in a
+// tight loop.
 const pause = 5 * time.Millisecond
 
 func (c *linkCaller) Ask(keys []uint32, other *Terms, replies []Reply, via *Shares) error {
@@ -198,7 +205,8 @@ func (c *linkCaller) Ask(keys []uint32, other *Terms, replies []Reply, via *Shar
 		f = c.form(f.prefix, 1, *other)
 	}
 	l := c.links[c.next]
-	if c.next++; c.next == len(c.links) {
+	c.next++
+	if c.next == len(c.links) {
 		c.next = 0
 	}
 	if err := l.ask(f, keys, replies, via); err != nil {

@@ -10,12 +10,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Redis is asked through redis_rate. Throttle asks Stint's nodes for CL.THROTTLE. Both refill: redis_rate is GCRA, and the limits of
-// CL.THROTTLE are token buckets.
+// Redis is asked through redis_rate. Throttle asks Stint's nodes for CL.THROTTLE. Both refill:
+// redis_rate is GCRA, and the limits of CL.THROTTLE are token buckets.
 var (
 	Redis = Protocol{name: "Redis", most: 1000, plain: true, refills: true, dial: redisCommand{
 		prepare: func(c *redis.Client) {
-			// A server that has not seen redis_rate's script refuses it in a pipeline. This check brings it there. If it fails, so do all others, and say why.
+			// A server that has not seen redis_rate's script refuses it in a pipeline. This check
+			// brings it there. If it fails, so do all others, and say why.
 			_, _ = redis_rate.NewLimiter(c).Allow(context.Background(), "script", redis_rate.PerHour(1))
 		},
 		add: func(p redis.Pipeliner, key string, count, hits uint32) {
@@ -33,11 +34,12 @@ var (
 		prepare: func(*redis.Client) {},
 		add: func(p redis.Pipeliner, key string, count, hits uint32) {
 			const hour = 3600
-			p.Do(context.Background(), "CL.THROTTLE", key, count-1, count, hour, hits) // as many hits at once as come back in an hour
+			// as many hits at once as come back in an hour
+			p.Do(context.Background(), "CL.THROTTLE", key, count-1, count, hour, hits)
 		},
 		read: func(n []any) Reply {
 			switch {
-			case len(n) != 5 || n[2] == int64(0) && n[4] == int64(0): // no node could decide
+			case len(n) != 5 || (n[2] == int64(0) && n[4] == int64(0)): // no node could decide
 				return Failed
 			case n[0] == int64(0):
 				return Admitted
@@ -47,8 +49,8 @@ var (
 	}.dial}
 )
 
-// later has redis_rate run its script in a pipeline. redis_rate reads an answer at once, so it gets one that nobody looks at: admitted,
-// remaining, retry and reset.
+// later has redis_rate run its script in a pipeline. redis_rate reads an answer at once, so it gets
+// one that nobody looks at: admitted, remaining, retry and reset.
 type later struct{ redis.Pipeliner }
 
 func (l later) EvalSha(ctx context.Context, sha string, keys []string, args ...any) *redis.Cmd {
@@ -56,8 +58,9 @@ func (l later) EvalSha(ctx context.Context, sha string, keys []string, args ...a
 	return redis.NewCmdResult([]any{int64(0), int64(0), "0", "0"}, nil)
 }
 
-// A redisCommand asks for a check through go-redis, as a Go program would ask: a command for each check, and those of one request in a
-// pipeline. It costs the generator more than HTTP does, so look at the server's time per check before its rate.
+// A redisCommand asks for a check through go-redis, as a Go program would ask: a command for each
+// check, and those of one request in a pipeline. It costs the generator more than HTTP does, so
+// look at the server's time per check before its rate.
 type redisCommand struct {
 	prepare func(c *redis.Client)
 	// add adds the command for a check to a pipeline.

@@ -1,25 +1,32 @@
 // Package load asks rate limiters many questions and keeps account of the answers.
 //
-// A [Workload] says which keys are asked for, under which limit, how many to a request. A [Session] is one workload
-// against one server: its callers with their connections, and an [Account] of what was asked and admitted for every
-// key, from the first check to the last. It is driven in stretches:
+// A [Workload] says which keys are asked for, under which limit, how many to a request. A [Session]
+// is one workload against one server: its callers with their connections, and an [Account] of what
+// was asked and admitted for every key, from the first check to the last. It is driven in
+// stretches:
 //
-//   - closed loop ([Session.Closed]): every caller sends its next request when it has the answer to the last. It
-//     finds the most that the server does, and is kind to a server that stalls: while it stalls nobody asks;
-//   - open loop ([Session.Open]): requests are due at moments that do not depend on the server, and a request's latency
-//     runs from the moment it was due, not from when a caller was free to send it. So a stall of a second is seen by all that were due in it, and
-//     there is no coordinated omission.
+//   - closed loop ([Session.Closed]): every caller sends its next request when it has the answer to
+//     the last. It finds the most that the server does, and is kind to a server that stalls: while
+//     it stalls nobody asks;
+//   - open loop ([Session.Open]): requests are due at moments that do not depend on the server, and
+//     a request's latency runs from the moment it was due, not from when a caller was free to send
+//     it. So a stall of a second is seen by all that were due in it, and there is no coordinated
+//     omission.
 //
-// At the end [Session.Finish] brings some keys to their limit, so that every workload shows whether the limit
-// holds, and [Account.Verdict] compares admitted with due, both ways: a limiter that admits too little fails too. All
-// limits here are per hour and more, so nothing that was spent comes back during a run, and due is a plain minimum. Where a key has several
-// limits, those that do not deny are looked at in the end: a denied check must have spent nothing in them.
+// At the end [Session.Finish] brings some keys to their limit, so that every workload shows whether
+// the limit holds, and [Account.Verdict] compares admitted with due, both ways: a limiter that
+// admits too little fails too. All limits here are per hour and more, so nothing that was spent
+// comes back during a run, and due is a plain minimum. Where a key has several limits, those that
+// do not deny are looked at in the end: a denied check must have spent nothing in them.
 //
-// Servers differ in their [Protocol], which opens connections to them: its own ones for HTTP, and those of Go clients for gRPC and Redis.
+// Servers differ in their [Protocol], which opens connections to them: its own ones for HTTP, and
+// those of Go clients for gRPC and Redis.
 //
-// The generator must cost less than what it measures. A protocol's own library encodes a request once, and then only the digits of its keys
-// change; answers are scanned for two fields; a connection of HTTP belongs to one caller, so there is no pool and no lock. Callers share
-// those of gRPC, as its clients do. What the generator costs all the same is measured and printed beside the server's.
+// The generator must cost less than what it measures. A protocol's own library encodes a request
+// once, and then only the digits of its keys change; answers are scanned for two fields; a
+// connection of HTTP belongs to one caller, so there is no pool and no lock. Callers share those of
+// gRPC, as its clients do. What the generator costs all the same is measured and printed beside the
+// server's.
 //
 // What it does not do: other hosts' clocks. Load is for loopback and for networks that you own.
 package load
@@ -36,12 +43,13 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// A Session is one workload against one server, from its first check to the verdict. Connections and the account last
-// as long as the session; stretches come one after another.
+// A Session is one workload against one server, from its first check to the verdict. Connections
+// and the account last as long as the session; stretches come one after another.
 type Session struct {
 	Workload *Workload
 	Account  *Account
-	// Lends says that the server's nodes lend each other hits. It is for servers whose answers do not say where they come from.
+	// Lends says that the server's nodes lend each other hits. It is for servers whose answers do
+	// not say where they come from.
 	Lends bool
 
 	opened  time.Time
@@ -60,7 +68,8 @@ type caller struct {
 	Stretch
 }
 
-// NewSession opens so many callers. Prefix begins every key; it must be new, for the account begins empty.
+// NewSession opens so many callers. Prefix begins every key; it must be new, for the account begins
+// empty.
 func NewSession(t Target, w *Workload, prefix string, callers int) (*Session, error) {
 	s := &Session{Workload: w, Account: NewAccount(w.Keys, w.Terms), opened: time.Now(), refills: t.Refills(), spends: t.Spends()}
 	for i := range callers {
@@ -94,11 +103,12 @@ type Stretch struct {
 	Err      error  // the first of those that failed without an answer
 	Via      Shares
 	Latency  *hdrhistogram.Histogram // of requests, in ns
-	// Late, in open loop, is by how much the generator itself was behind when it handed a request to its callers, in
-	// ns. It is part of Latency and not the server's doing.
+	// Late, in open loop, is by how much the generator itself was behind when it handed a request
+	// to its callers, in ns. It is part of Latency and not the server's doing.
 	Late *hdrhistogram.Histogram
-	// Unsent, in open loop, is how many requests were due and never sent, because every caller still waited for an
-	// answer. They are in Latency with the time that they had waited, and their checks in Failed.
+	// Unsent, in open loop, is how many requests were due and never sent, because every caller
+	// still waited for an answer. They are in Latency with the time that they had waited, and their
+	// checks in Failed.
 	Unsent uint64
 }
 
@@ -145,8 +155,9 @@ func (s *Session) stretch(part func(c *caller)) Stretch {
 	return t
 }
 
-// Closed runs a closed loop for d, or until ctx ends: every caller sends its next request when it has its answer.
-// Every caller sends at least one request, even if a busy machine starts it after d has passed.
+// Closed runs a closed loop for d, or until ctx ends: every caller sends its next request when it
+// has its answer. Every caller sends at least one request, even if a busy machine starts it after d
+// has passed.
 func (s *Session) Closed(ctx context.Context, d time.Duration) Stretch {
 	end := time.Now().Add(d)
 	return s.stretch(func(c *caller) {
@@ -182,8 +193,9 @@ func (c *caller) askFor(a *Account) {
 	}
 }
 
-// Warm runs a closed loop until the workload is what its name says: connections are open, keys were seen (each one, where their number was
-// asked for), and callers that are to be far over their limit are. It takes d, and for callers that are slow to get over up to ten times d.
+// Warm runs a closed loop until the workload is what its name says: connections are open, keys were
+// seen (each one, where their number was asked for), and callers that are to be far over their
+// limit are. It takes d, and for callers that are slow to get over up to ten times d.
 func (s *Session) Warm(ctx context.Context, d time.Duration) error {
 	if s.Workload.Fill {
 		if t := s.Fill(ctx, 0, nil); t.Failed > 0 {
@@ -201,8 +213,9 @@ func (s *Session) Warm(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// Fill asks for every key once, in their order, so many a second if rate is not 0, else as fast as all callers can; the last request goes on
-// with the first keys. Every hundred requests it says how many keys were asked for, unless say is nil; several goroutines may call it.
+// Fill asks for every key once, in their order, so many a second if rate is not 0, else as fast as
+// all callers can; the last request goes on with the first keys. Every hundred requests it says how
+// many keys were asked for, unless say is nil; several goroutines may call it.
 func (s *Session) Fill(ctx context.Context, rate float64, say func(keys int)) Stretch {
 	start := time.Now()
 	var next atomic.Int64

@@ -113,7 +113,8 @@ func (f *flaky) Caller(i int, w *Workload, prefix string) (Caller, error) {
 	return f.fakeLimiter.Caller(i, w, prefix)
 }
 
-// Hits that are out on loan are denied elsewhere. That is no wrong count if they come back, and is shown.
+// Hits that are out on loan are denied elsewhere. That is no wrong count if they come back, and is
+// shown.
 func TestFinishWaitsForLoans(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -180,7 +181,8 @@ func TestFillAtARate(t *testing.T) {
 	})
 }
 
-// Where some hits of a key are gone, Finish still brings it to its limit: exactly those are missing in the end.
+// Where some hits of a key are gone, Finish still brings it to its limit: exactly those are missing
+// in the end.
 func TestFinishFindsHowManyAreLost(t *testing.T) {
 	for _, lost := range []uint64{5, 1000, 999_999_000} {
 		synctest.Test(t, func(t *testing.T) {

@@ -13,8 +13,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Terms are what a key is asked for under: its limits, and the hits of each check. The first limit denies first. The others have room for
-// more than its COUNT, so none of them ever denies; what they have counted is looked at when all is over.
+// Terms are what a key is asked for under: its limits, and the hits of each check. The first limit
+// denies first. The others have room for more than its COUNT, so none of them ever denies; what
+// they have counted is looked at when all is over.
 type Terms struct {
 	Limits []string
 	Hits   uint32
@@ -37,11 +38,13 @@ func newTerms(hits uint32, limits ...string) Terms {
 // Count is the COUNT of the limit that denies first.
 func (t *Terms) Count() uint32 { return t.limits[0].Count }
 
-// due is how many of the hits that were asked for one bucket on one machine would have admitted: as many whole checks as COUNT has room
-// for. It does not depend on the order, as all checks on a key have the same hits, or a multiple of them that fits.
+// due is how many of the hits that were asked for one bucket on one machine would have admitted: as
+// many whole checks as COUNT has room for. It does not depend on the order, as all checks on a key
+// have the same hits, or a multiple of them that fits.
 func (t *Terms) due(asked uint64) uint64 { return min(asked, uint64(t.Count()/t.Hits*t.Hits)) }
 
-// back is how many hits a token bucket may have given back in the time since the first check. Nothing else comes back while a run lasts.
+// back is how many hits a token bucket may have given back in the time since the first check.
+// Nothing else comes back while a run lasts.
 func (t *Terms) back(since time.Duration) uint64 {
 	l := t.limits[0]
 	if l.Algorithm != bucket.TokenBucket {
@@ -56,7 +59,8 @@ const Keys = 100_000
 // maxKeys is as many as the digits of a key can tell apart.
 const maxKeys = 100_000_000
 
-// A Workload says which keys are asked for, and under which limits. It is made once and read by all callers.
+// A Workload says which keys are asked for, and under which limits. It is made once and read by all
+// callers.
 type Workload struct {
 	Name  string
 	Batch int     // checks of one request
@@ -66,17 +70,19 @@ type Workload struct {
 	// Fill: the number of keys was asked for by name, so each has its line before anything is measured.
 	Fill bool
 
-	// seq has the keys in the order in which they are asked for; every caller starts at another place of it and goes round. Drawing
-	// beforehand costs the generator nothing while it measures. nil: every caller has one key, its own.
+	// seq has the keys in the order in which they are asked for; every caller starts at another
+	// place of it and goes round. Drawing beforehand costs the generator nothing while it measures.
+	// nil: every caller has one key, its own.
 	seq []uint32
 }
 
-// seqLen is a compromise: long enough that 100,000 keys come 5 times each, short enough to stay in a cache. More keys have more.
+// seqLen is a compromise: long enough that 100,000 keys come 5 times each, short enough to stay in
+// a cache. More keys have more.
 const seqLen = 1 << 19
 
-// The workloads by name. Counts are chosen so that what is measured is what the name says: spread keys are mostly
-// admitted, zipf's head runs into its limit and its tail does not, the hot key never runs out before Finish, and
-// who is far over is so after the first moment.
+// The workloads by name. Counts are chosen so that what is measured is what the name says: spread
+// keys are mostly admitted, zipf's head runs into its limit and its tail does not, the hot key
+// never runs out before Finish, and who is far over is so after the first moment.
 var workloads = []Workload{
 	{Name: "uniform", Keys: Keys, Terms: []Terms{newTerms(1, "100000/1h")}, About: "every key is as likely as any other"},
 	{Name: "zipf", Keys: Keys, Terms: []Terms{newTerms(1, "1000/1h")}, About: "key k is asked for in proportion to 1/(k+1)^1.1: a few keys run over, most do not"},
@@ -100,8 +106,9 @@ func Help() string {
 	return b.String()
 }
 
-// NewWorkload returns the named workload with batch checks to a request, for so many callers. A name may say how many keys there are,
-// uniform:1000000 or uniform:1m. The same seed gives the same keys in the same order.
+// NewWorkload returns the named workload with batch checks to a request, for so many callers. A
+// name may say how many keys there are, uniform:1000000 or uniform:1m. The same seed gives the same
+// keys in the same order.
 func NewWorkload(name string, batch, callers int, seed uint64) (*Workload, error) {
 	base, number, numbered := strings.Cut(name, ":")
 	i := slices.IndexFunc(workloads, func(w Workload) bool { return w.Name == base })
@@ -116,7 +123,8 @@ func NewWorkload(name string, batch, callers int, seed uint64) (*Workload, error
 	w.Batch, w.Fill = batch, numbered
 	if numbered {
 		var err error
-		if w.Keys, err = parseKeys(number); err != nil || workloads[i].Keys == 0 {
+		w.Keys, err = parseKeys(number)
+		if err != nil || workloads[i].Keys == 0 {
 			return nil, fmt.Errorf("workload %s: it has no such number of keys: %w", name, cmp.Or(err, errors.New("they are its callers")))
 		}
 	}
@@ -156,7 +164,8 @@ func draw(name string, keys int, r *rand.Rand) []uint32 {
 
 func (w *Workload) TermsOf(key uint32) *Terms { return &w.Terms[int(key)%len(w.Terms)] }
 
-// Plain reports whether every check is one hit under one limit of Count per hour: all that some servers know.
+// Plain reports whether every check is one hit under one limit of Count per hour: all that some
+// servers know.
 func (w *Workload) Plain() bool {
 	return len(w.Terms) == 1 && len(w.Terms[0].Limits) == 1 && w.Terms[0].Hits == 1
 }
@@ -183,7 +192,8 @@ func (c *cursor) next(keys []uint32) {
 	}
 }
 
-// sample returns up to 100 keys that Finish brings to their limit: most of them are those that are asked for most, which have low numbers.
+// sample returns up to 100 keys that Finish brings to their limit: most of them are those that are
+// asked for most, which have low numbers.
 func (w *Workload) sample() []uint32 {
 	s := make([]uint32, min(w.Keys, 100))
 	for i := range s {

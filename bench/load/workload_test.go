@@ -30,8 +30,8 @@ func drawAll(t *testing.T, name string) (w *Workload, counts []int, total int) {
 
 func TestUniform(t *testing.T) {
 	_, counts, total := drawAll(t, "uniform")
-	// The sum of squared deviations over the expected count is chi-squared with keys−1 degrees of freedom: its mean is
-	// that number, its standard deviation √(2 × it).
+	// The sum of squared deviations over the expected count is chi-squared with keys−1 degrees of
+	// freedom: its mean is that number, its standard deviation √(2 × it).
 	want := float64(total) / float64(len(counts))
 	var chi float64
 	for _, n := range counts {
@@ -132,7 +132,8 @@ func TestNumberOfKeys(t *testing.T) {
 	}
 }
 
-// Finish can show that limits beside the first have counted right only if they have room for what the first admits.
+// Finish can show that limits beside the first have counted right only if they have room for what
+// the first admits.
 func TestTermsBesideNeverDeny(t *testing.T) {
 	for _, w := range workloads {
 		for _, terms := range w.Terms {

@@ -1,6 +1,7 @@
 package manual
 
-// AlertFaults says which alerts fire for a fault. The manual has it as a table. TestAlerts makes the faults, and fails if another alert fires.
+// AlertFaults says which alerts fire for a fault. The manual has it as a table. TestAlerts makes
+// the faults, and fails if another alert fires.
 var AlertFaults = []struct{ Fault, Alerts string }{ // the alerts with spaces between them
 	{"nodes join, leave and restart", ""},
 	{"a node is killed", "StintDown"},

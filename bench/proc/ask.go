@@ -21,8 +21,8 @@ import (
 // StartTimeout is how long a process has to become ready, a cluster to agree.
 const StartTimeout = 20 * time.Second
 
-// client keeps no connection: a node that is stopped must not wait for one, nor a leak test see one. It takes any certificate, because it
-// only asks nodes that this process has started.
+// client keeps no connection: a node that is stopped must not wait for one, nor a leak test see
+// one. It takes any certificate, because it only asks nodes that this process has started.
 var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
 // Get fetches a page of the admin port; a status other than 200 is an error that quotes the answer.
@@ -41,7 +41,8 @@ func Page(ctx context.Context, url string) (status int, body []byte, err error) 
 	return exchange(ctx, http.MethodGet, url, nil)
 }
 
-// Call sends JSON to a node, and reads the JSON of its answer. Nil: there is none, or nobody reads it. Any status but 200 is an error.
+// Call sends JSON to a node, and reads the JSON of its answer. Nil: there is none, or nobody reads
+// it. Any status but 200 is an error.
 func Call(ctx context.Context, method, url string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
@@ -96,7 +97,8 @@ func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
 	return values, err
 }
 
-// Sum adds up the metrics of all running nodes. It leaves out nodes that do not answer: they may be paused, or about to end.
+// Sum adds up the metrics of all running nodes. It leaves out nodes that do not answer: they may be
+// paused, or about to end.
 func (cl *Cluster) Sum(ctx context.Context) map[string]float64 {
 	sum := map[string]float64{}
 	for _, n := range cl.Running() {
@@ -127,8 +129,8 @@ func (n *Node) Ready(ctx context.Context) error {
 	return err
 }
 
-// Agree waits, at most StartTimeout, until every node that runs is ready, and all show the same ring and exactly
-// themselves alive. A node that ends meanwhile is an error at once.
+// Agree waits, at most StartTimeout, until every node that runs is ready, and all show the same
+// ring and exactly themselves alive. A node that ends meanwhile is an error at once.
 func (cl *Cluster) Agree(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
@@ -169,7 +171,8 @@ func (g *Group) Serve(ctx context.Context, s Spec, addr string) (*Process, error
 	return p, p.Listening(ctx, addr)
 }
 
-// Listening waits, at most StartTimeout, until something accepts connections at addr and the process still runs.
+// Listening waits, at most StartTimeout, until something accepts connections at addr and the
+// process still runs.
 func (p *Process) Listening(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
@@ -199,8 +202,8 @@ func (p *Process) Listening(ctx context.Context, addr string) error {
 // fatal is an error that waiting does not mend.
 type fatal struct{ error }
 
-// Until calls f every 20 ms until it succeeds, fails for good, or ctx ends; then it returns the last thing f said. There is no signal to
-// wait for: it is about other programs.
+// Until calls f every 20 ms until it succeeds, fails for good, or ctx ends; then it returns the
+// last thing f said. There is no signal to wait for: it is about other programs.
 func Until(ctx context.Context, f func() error) error {
 	t := time.NewTicker(20 * time.Millisecond)
 	defer t.Stop()

@@ -18,8 +18,8 @@ import (
 // Command is the package of the stint binary.
 const Command = "github.com/stint-limiter/stint/cmd/stint"
 
-// BuildStint builds the stint of the module around the working directory into a directory, which has to outlive every use. It returns the
-// binary's absolute path.
+// BuildStint builds the stint of the module around the working directory into a directory, which
+// has to outlive every use. It returns the binary's absolute path.
 func BuildStint(ctx context.Context, dir string) (path string, err error) {
 	defer try.Return(&err)
 	path = try.Get(filepath.Abs(filepath.Join(dir, "stint")))
@@ -60,7 +60,8 @@ func Stint(ctx context.Context, dir, named string) (string, error) {
 	return filepath.Abs(named)
 }
 
-// Go runs the go command in a directory ("": the working directory), with more variables. It returns what the command has printed.
+// Go runs the go command in a directory ("": the working directory), with more variables. It
+// returns what the command has printed.
 func Go(ctx context.Context, dir string, env []string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	// Static, as `make build` has it: the binary also runs in a container that holds nothing else.
@@ -83,14 +84,15 @@ func ModuleRoot(ctx context.Context) (string, error) {
 	return filepath.Dir(mod), nil
 }
 
-// Released is the commit whose nodes a cluster may still have: they and the nodes of today understand each other, and one can be
-// replaced by the other under load.
+// Released is the commit whose nodes a cluster may still have: they and the nodes of today
+// understand each other, and one can be replaced by the other under load.
 const Released = "cdada140"
 
 var ErrNoRelease = errors.New("no released build here")
 
-// BuildReleased builds the stint of Released below dir, from this clone's history, and returns the binary's path. Its error wraps ErrNoRelease
-// where there is no git, or the clone lacks the commit, as a shallow one does.
+// BuildReleased builds the stint of Released below dir, from this clone's history, and returns the
+// binary's path. Its error wraps ErrNoRelease where there is no git, or the clone lacks the commit,
+// as a shallow one does.
 func BuildReleased(ctx context.Context, dir string) (out string, err error) {
 	defer try.Return(&err)
 	root, dir := try.Get(ModuleRoot(ctx)), try.Get(filepath.Abs(dir))

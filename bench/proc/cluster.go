@@ -26,19 +26,21 @@ type ClusterConfig struct {
 
 	// ArgsOf returns further flags for one node. It may be nil.
 	ArgsOf func(name string) []string
-	// Places says where each node lives, in order, those that are added later too. Without it all are on loopback.
+	// Places says where each node lives, in order, those that are added later too. Without it all
+	// are on loopback.
 	Places []Place
 }
 
-// A Place is a host of its own for a node: an address that this process reaches, and the words before the command that
-// bring it there, such as `ip netns exec NAME`.
+// A Place is a host of its own for a node: an address that this process reaches, and the words
+// before the command that bring it there, such as `ip netns exec NAME`.
 type Place struct {
 	Host   string
 	Port   int // of checks; nobody else is there, so nobody looks whether it is free
 	Prefix []string
 }
 
-// A Cluster is a number of stint nodes on loopback. It is for one goroutine; the processes in it are not.
+// A Cluster is a number of stint nodes on loopback. It is for one goroutine; the processes in it
+// are not.
 type Cluster struct {
 	Nodes []*Node
 
@@ -53,7 +55,8 @@ type Node struct {
 	Host string
 	Port int // of checks; the family follows
 
-	// Binary and Args are this node's alone, from its next start on: another build, and further flags, which win over the cluster's.
+	// Binary and Args are this node's alone, from its next start on: another build, and further
+	// flags, which win over the cluster's.
 	Binary string // "": the cluster's
 	Args   []string
 
@@ -61,7 +64,8 @@ type Node struct {
 	tls    bool
 }
 
-// Checks, Peers, Gossip, Admin, GRPC and RESP return the node's addresses. The last two are open if its flags say so.
+// Checks, Peers, Gossip, Admin, GRPC and RESP return the node's addresses. The last two are open if
+// its flags say so.
 func (n *Node) Checks() string { return n.at(0) }
 func (n *Node) Peers() string  { return n.at(1) }
 func (n *Node) Gossip() string { return n.at(2) }
@@ -79,8 +83,9 @@ func (n *Node) AdminURL() string {
 
 func (n *Node) at(offset int) string { return net.JoinHostPort(n.Host, strconv.Itoa(n.Port+offset)) }
 
-// StartCluster starts c.Nodes nodes called n0, n1 and so on, the first with --first, and waits until they are a
-// cluster (see Agree). On an error what was started is ended again, and the ends of the logs are in the error.
+// StartCluster starts c.Nodes nodes called n0, n1 and so on, the first with --first, and waits
+// until they are a cluster (see Agree). On an error what was started is ended again, and the ends
+// of the logs are in the error.
 func (g *Group) StartCluster(ctx context.Context, c ClusterConfig) (*Cluster, error) {
 	if c.Nodes < 1 {
 		return nil, fmt.Errorf("start a cluster of %d nodes: it takes at least one", c.Nodes)
@@ -108,15 +113,19 @@ func (cl *Cluster) newNode() (_ *Node, err error) {
 	switch {
 	case at < len(cl.c.Places):
 		p := cl.c.Places[at]
-		n.Host, n.Port, n.prefix = p.Host, p.Port, p.Prefix
+		n.Host = p.Host
+		n.Port = p.Port
+		n.prefix = p.Prefix
 	case cl.c.Places != nil:
 		return nil, fmt.Errorf("place %s: there are %d places", n.Name, len(cl.c.Places))
 	case cl.c.Port != 0 && at < cl.c.Nodes:
-		if n.Port = cl.c.Port + 10*at; !familyFree(n.Port) {
+		n.Port = cl.c.Port + 10*at
+		if !familyFree(n.Port) {
 			return nil, fmt.Errorf("start a node on port %d: somebody listens on one of %[1]d to %d; choose another --port", n.Port, n.Port+family-1)
 		}
 	default:
-		if n.Port, err = FreePort(); err != nil {
+		n.Port, err = FreePort()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -124,7 +133,8 @@ func (cl *Cluster) newNode() (_ *Node, err error) {
 	return n, nil
 }
 
-// Add starts one more node, which joins the others, without waiting for it (see Agree). The flags are its own; see Node.Args.
+// Add starts one more node, which joins the others, without waiting for it (see Agree). The flags
+// are its own; see Node.Args.
 func (cl *Cluster) Add(flags ...string) (*Node, error) {
 	n, err := cl.newNode()
 	if err != nil {
@@ -138,8 +148,8 @@ func (cl *Cluster) Add(flags ...string) (*Node, error) {
 	return n, nil
 }
 
-// Restart starts a node that has ended again under its name and ports, without waiting for it. It never is
-// --first: the others are there.
+// Restart starts a node that has ended again under its name and ports, without waiting for it. It
+// never is --first: the others are there.
 func (cl *Cluster) Restart(n *Node) error {
 	if n.Running() {
 		return fmt.Errorf("restart %s: it still runs", n.Name)
@@ -238,13 +248,13 @@ func (cl *Cluster) Stop() error {
 const (
 	// family is how many ports a node has: checks, peers, gossip, admin, gRPC, RESP.
 	family = 6
-	// firstPort and families are the range of FreePorts: 12000 to 32000, below the ports that the kernel gives to clients. So no outgoing
-	// connection takes one.
+	// firstPort and families are the range of FreePorts: 12000 to 32000, below the ports that the
+	// kernel gives to clients. So no outgoing connection takes one.
 	firstPort, families = 12000, 2000
 )
 
-// tried counts the families that were tried. None comes again before all others have, so tests that run at the same time never get the same
-// one, although a node listens only some time later.
+// tried counts the families that were tried. None comes again before all others have, so tests that
+// run at the same time never get the same one, although a node listens only some time later.
 var tried atomic.Uint32
 
 func init() { tried.Store(rand.Uint32N(families)) } // other programs begin elsewhere
@@ -266,8 +276,8 @@ func reserve(base int) bool {
 	return true
 }
 
-// FreePorts returns n base ports, each the first of a family of six that nobody listens on, over TCP and UDP, on
-// loopback. Another program may take one meanwhile, so start soon.
+// FreePorts returns n base ports, each the first of a family of six that nobody listens on, over
+// TCP and UDP, on loopback. Another program may take one meanwhile, so start soon.
 func FreePorts(n int) (bases []int, err error) {
 	for range families {
 		if len(bases) == n {

@@ -18,8 +18,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// The children of these tests are this test binary, which does as its first argument says. So nothing depends on what
-// programs a machine has, nor on cmd/stint.
+// The children of these tests are this test binary, which does as its first argument says. So
+// nothing depends on what programs a machine has, nor on cmd/stint.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
@@ -53,7 +53,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// sit waits for a signal that ends the process. A plain select would not do: without C, the runtime sees that nothing can wake it, and ends the process.
+// sit waits for a signal that ends the process. A plain select would not do: without C, the runtime
+// sees that nothing can wake it, and ends the process.
 func sit() {
 	for {
 		time.Sleep(time.Hour)
@@ -75,8 +76,8 @@ func beParent() {
 	sit()
 }
 
-// beStint serves the two admin pages that Agree asks for, as a node whose members are itself and its seeds. The
-// environment says what is wrong with it.
+// beStint serves the two admin pages that Agree asks for, as a node whose members are itself and
+// its seeds. The environment says what is wrong with it.
 func beStint(args []string) {
 	flags := map[string]string{}
 	for i := 0; i+1 < len(args); i++ {

@@ -14,15 +14,18 @@ import (
 
 var ErrNoNginx = errors.New("no nginx on the PATH (Debian: apt install nginx)")
 
-// StartNginx starts nginx before the API at an address, with the configuration of docs/integrations/nginx.md, and returns the address that it
-// listens at. It asks these nodes. edit may change the configuration.
+// StartNginx starts nginx before the API at an address, with the configuration of
+// docs/integrations/nginx.md, and returns the address that it listens at. It asks these nodes. edit
+// may change the configuration.
 //
-// nginx is one process, so that its processor time is easy to read. What it takes for a request does not depend on that.
+// nginx is one process, so that its processor time is easy to read. What it takes for a request
+// does not depend on that.
 func (g *Group) StartNginx(ctx context.Context, name, api string, nodes []string, edit func(site string) string) (p *Process, addr string, err error) {
 	defer try.Return(&err)
 	path, err := exec.LookPath("nginx")
 	if err != nil {
-		if path, err = exec.LookPath("/usr/sbin/nginx"); err != nil { // which is not on the PATH of every user
+		path, err = exec.LookPath("/usr/sbin/nginx")
+		if err != nil { // which is not on the PATH of every user
 			return nil, "", ErrNoNginx
 		}
 	}

@@ -1,15 +1,18 @@
-// Package proc starts the programs that a measurement or a test from outside needs, and is sure to end them.
+// Package proc starts the programs that a measurement or a test from outside needs, and is sure to
+// end them.
 //
-// A [Group] owns processes. Each is a child that is ended by its own pid, never by a name: by [Process.Stop] (SIGTERM,
-// wait, then SIGKILL) or [Process.Kill], at the latest by [Group.Close], which also takes away the group's directory. On
-// Linux a child dies with its parent too, so that a panic or a kill -9 of the harness leaves nothing behind. Children
-// are in process groups of their own: Ctrl-C reaches the harness alone, and the harness decides who goes in which order.
+// A [Group] owns processes. Each is a child that is ended by its own pid, never by a name: by
+// [Process.Stop] (SIGTERM, wait, then SIGKILL) or [Process.Kill], at the latest by [Group.Close],
+// which also takes away the group's directory. On Linux a child dies with its parent too, so that a
+// panic or a kill -9 of the harness leaves nothing behind. Children are in process groups of their
+// own: Ctrl-C reaches the harness alone, and the harness decides who goes in which order.
 //
-// A [Cluster] is a number of stint nodes on loopback with port families that were free a moment ago. It is ready when
-// every node says so and all of them show the same ring and the same members.
+// A [Cluster] is a number of stint nodes on loopback with port families that were free a moment
+// ago. It is ready when every node says so and all of them show the same ring and the same members.
 //
-// Nothing here knows of testing.T: the commands of bench and the tests of cmd/stint use it alike. Output of a
-// process goes to a file in the group's directory; an error about a process quotes the end of it.
+// Nothing here knows of testing.T: the commands of bench and the tests of cmd/stint use it alike.
+// Output of a process goes to a file in the group's directory; an error about a process quotes the
+// end of it.
 package proc
 
 import (
@@ -28,11 +31,13 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// StopTimeout is how long a process has after SIGTERM before it is killed: `stint serve` takes 10 s to leave at most.
+// StopTimeout is how long a process has after SIGTERM before it is killed: `stint serve` takes 10 s
+// to leave at most.
 const StopTimeout = 12 * time.Second
 
-// Nodes of a harness have no load balancer before them, so they need not go on answering after SIGTERM: each test and measurement would end
-// seconds later. Every child inherits the variable. `--drain 5s` wins over it, and so does a variable that is set already.
+// Nodes of a harness have no load balancer before them, so they need not go on answering after
+// SIGTERM: each test and measurement would end seconds later. Every child inherits the variable.
+// `--drain 5s` wins over it, and so does a variable that is set already.
 func init() {
 	if os.Getenv("STINT_DRAIN") == "" {
 		os.Setenv("STINT_DRAIN", "0")
@@ -74,7 +79,8 @@ func (g *Group) Close() error {
 	return err
 }
 
-// stopAll ends processes, the last one first. All are told at once and waited for after: three nodes that leave take as long as one.
+// stopAll ends processes, the last one first. All are told at once and waited for after: three
+// nodes that leave take as long as one.
 func stopAll(procs []*Process) (err error) {
 	for i := len(procs) - 1; i >= 0; i-- {
 		procs[i].terminate()
@@ -122,8 +128,9 @@ func (g *Group) Start(s Spec) (*Process, error) {
 
 	started := make(chan error)
 	go func() {
-		// A child with a parent-death signal gets it when the *thread* that started it ends. So that thread is kept
-		// here until the child is gone, and ends with this goroutine: it is never unlocked.
+		// A child with a parent-death signal gets it when the *thread* that started it ends. So
+		// that thread is kept here until the child is gone, and ends with this goroutine: it is
+		// never unlocked.
 		runtime.LockOSThread()
 		err := cmd.Start()
 		log.Close()
@@ -160,8 +167,9 @@ func (p *Process) Err() error {
 	return p.err
 }
 
-// Stop sends SIGTERM, waits up to timeout, and kills what is left then. It returns an error where the process had to
-// be killed or ended with a status other than 0; a process that has ended before is no error, however it ended.
+// Stop sends SIGTERM, waits up to timeout, and kills what is left then. It returns an error where
+// the process had to be killed or ended with a status other than 0; a process that has ended before
+// is no error, however it ended.
 func (p *Process) Stop(timeout time.Duration) error {
 	if !p.Running() {
 		return nil
@@ -182,8 +190,8 @@ func (p *Process) Stop(timeout time.Duration) error {
 	return nil
 }
 
-// terminate tells the process to end, once, for many take a second SIGTERM as haste, and lets it run if it is paused, for it could not hear
-// otherwise.
+// terminate tells the process to end, once, for many take a second SIGTERM as haste, and lets it
+// run if it is paused, for it could not hear otherwise.
 func (p *Process) terminate() {
 	p.told.Do(func() { p.signal(syscall.SIGTERM) })
 	p.signal(syscall.SIGCONT)
@@ -197,7 +205,8 @@ func (p *Process) Kill() {
 func (p *Process) Pause() error  { return p.signal(syscall.SIGSTOP) }
 func (p *Process) Resume() error { return p.signal(syscall.SIGCONT) }
 
-// signal cannot hit a stranger whose process has the same id by now: os.Process knows when it was waited for.
+// signal cannot hit a stranger whose process has the same id by now: os.Process knows when it was
+// waited for.
 func (p *Process) signal(s syscall.Signal) error {
 	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("send %v to %s: %w", s, p.Name, err)
@@ -205,8 +214,9 @@ func (p *Process) signal(s syscall.Signal) error {
 	return nil
 }
 
-// CPU returns the processor time, user and system, that the process and all of its threads, the ended ones too, have
-// used since its start. Its grain is 10 ms: measure over stretches of a second and more. It needs Linux.
+// CPU returns the processor time, user and system, that the process and all of its threads, the
+// ended ones too, have used since its start. Its grain is 10 ms: measure over stretches of a second
+// and more. It needs Linux.
 func (p *Process) CPU() (time.Duration, error) {
 	stat, err := p.stat()
 	return time.Duration(stat.CPUTime() * float64(time.Second)), err

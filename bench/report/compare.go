@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// figures are those that are compared between two runs. They are ratios to the echo of the same round, so that two machines, or two days of one, can
-// be compared; allocations are plain numbers.
+// figures are those that are compared between two runs. They are ratios to the echo of the same
+// round, so that two machines, or two days of one, can be compared; allocations are plain numbers.
 var figures = []struct {
 	unit string
 	open bool // only in open loop
@@ -19,7 +19,8 @@ var figures = []struct {
 	{"allocations/check", false, func(r Round) float64 { return r.Allocs }},
 }
 
-// Benchmarks returns the figures as Go writes those of its benchmarks, with a line for each round, so that benchstat can compare two runs.
+// Benchmarks returns the figures as Go writes those of its benchmarks, with a line for each round,
+// so that benchstat can compare two runs.
 func (r *Report) Benchmarks() []byte {
 	var b bytes.Buffer
 	line := func(load, server, values string) {

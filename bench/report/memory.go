@@ -20,8 +20,9 @@ type Memory struct {
 	Bad          string  `json:"bad,omitempty"`
 }
 
-// A MemoryStep is one step of it. The stalls are latencies of single checks, one due each millisecond, at the node and at an echo beside it, in µs:
-// where the echo's are as long, it was the machine and not the node that stood still.
+// A MemoryStep is one step of it. The stalls are latencies of single checks, one due each
+// millisecond, at the node and at an echo beside it, in µs: where the echo's are as long, it was
+// the machine and not the node that stood still.
 type MemoryStep struct {
 	Name  string  `json:"name"`
 	Lines float64 `json:"lines"`     // as the node counts them

@@ -14,12 +14,13 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// WritePlots draws what the report has figures for into a directory, and returns the names of the pictures.
+// WritePlots draws what the report has figures for into a directory, and returns the names of the
+// pictures.
 func (r *Report) WritePlots(dir string) (names []string, err error) {
 	defer try.Return(&err)
 	try.To(os.MkdirAll(dir, 0o755))
 	for name, p := range r.pictures() {
-		if len(p.places) < 2 && p.lines || len(p.series) < 2 && p.compares {
+		if (len(p.places) < 2 && p.lines) || (len(p.series) < 2 && p.compares) {
 			continue // there is nothing to see
 		}
 		names = append(names, name+".svg")
@@ -40,7 +41,9 @@ func (r *Report) pictures() map[string]*picture {
 	}
 	for _, x := range r.Rows {
 		workload, _, numbered := strings.Cut(x.Workload, ":")
-		closed, first, m := x.Open == 0, x.Group == "", x.Median
+		closed := x.Open == 0
+		first := x.Group == ""
+		m := x.Median
 		if first && closed && !numbered {
 			size, batch := textIf(x.Batch > 1, "-%d", x.Batch), textIf(x.Batch > 1, ", %d a request", x.Batch)
 			of("throughput"+size, picture{title: "Checks per second" + batch}).add(x.Server, x.Workload, m.Rate)

@@ -29,7 +29,8 @@ func TestProxiesAreComparedWithinARound(t *testing.T) {
 		}
 	}
 	b.Reset()
-	if example().proxyTable(&b); b.Len() > 0 {
+	example().proxyTable(&b)
+	if b.Len() > 0 {
 		t.Errorf("a run without proxies has a table of them:\n%s", b.String())
 	}
 }

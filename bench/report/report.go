@@ -1,11 +1,13 @@
-// Package report holds what a run of bench has measured and shows it: a table for people, JSON for programs, a line of
-// progress meanwhile.
+// Package report holds what a run of bench has measured and shows it: a table for people, JSON for
+// programs, a line of progress meanwhile.
 //
-// Figures of a row are medians over its rounds. A ratio to the echo is made within each round first, whose two stretches lie
-// seconds apart, and the median is taken of the ratios: on a machine that others use too, a ratio of medians
-// would compare a quiet minute with a loud one. Percentiles of latency are of all rounds together.
+// Figures of a row are medians over its rounds. A ratio to the echo is made within each round
+// first, whose two stretches lie seconds apart, and the median is taken of the ratios: on a machine
+// that others use too, a ratio of medians would compare a quiet minute with a loud one. Percentiles
+// of latency are of all rounds together.
 //
-// [Report.Benchmarks] writes the rounds for benchstat, which compares two runs. [Report.WritePlots] draws pictures.
+// [Report.Benchmarks] writes the rounds for benchstat, which compares two runs. [Report.WritePlots]
+// draws pictures.
 //
 // What it does not do: judge whether a figure is good.
 package report
@@ -25,7 +27,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// A Report is one run. Its JSON is what `--json` writes; Version rises when a field changes its meaning.
+// A Report is one run. Its JSON is what `--json` writes; Version rises when a field changes its
+// meaning.
 type Report struct {
 	Version int       `json:"version"`
 	Started time.Time `json:"started"`
@@ -50,18 +53,20 @@ func New(ctx context.Context, command string, callers int, seed uint64) *Report 
 }
 
 type Row struct {
-	// Group names what all rows measured in turn with this one have in common, "" for the run's first group. Each group has an echo of its own.
+	// Group names what all rows measured in turn with this one have in common, "" for the run's
+	// first group. Each group has an echo of its own.
 	Group    string  `json:"group,omitempty"`
 	Workload string  `json:"workload"`          // uniform
 	Keys     int     `json:"keys"`              //
 	Batch    int     `json:"checks_a_request"`  //
 	Open     float64 `json:"offered,omitempty"` // open loop: requests due per second; 0 is a closed loop
-	Share    float64 `json:"share,omitempty"`   // open loop: what Open is of Stint's rate in closed loop, in %; 0: Open was asked for
-	Server   string  `json:"server"`            // echo, redis, stint
-	Nodes    int     `json:"nodes"`
-	Procs    int     `json:"gomaxprocs,omitempty"` // of each process, where it was set
-	Variant  string  `json:"variant,omitempty"`    // flags of a server that are not its defaults
-	Rounds   []Round `json:"rounds"`
+	// open loop: what Open is of Stint's rate in closed loop, in %; 0: Open was asked for
+	Share   float64 `json:"share,omitempty"`
+	Server  string  `json:"server"` // echo, redis, stint
+	Nodes   int     `json:"nodes"`
+	Procs   int     `json:"gomaxprocs,omitempty"` // of each process, where it was set
+	Variant string  `json:"variant,omitempty"`    // flags of a server that are not its defaults
+	Rounds  []Round `json:"rounds"`
 	// Latency is of all rounds, in µs.
 	Latency Latency `json:"latency_us"`
 	// Slow is the share of the requests that took SlowAfter or longer, in percent.
@@ -69,7 +74,8 @@ type Row struct {
 	// Verdict is nil for a server that counts nothing.
 	Verdict *load.Verdict `json:"verdict,omitempty"`
 	Median  Figures       `json:"median"`
-	// Wakes is how often a node found that it had been stopped, or starved, for longer than its timers allow.
+	// Wakes is how often a node found that it had been stopped, or starved, for longer than its
+	// timers allow.
 	Wakes uint64 `json:"wakes,omitempty"`
 	// Error is the first check that got no answer at all.
 	Error string `json:"error,omitempty"`
@@ -100,7 +106,8 @@ type Figures struct {
 	P99Of     float64 `json:"p99_to_echo,omitempty"`
 	RateRedis float64 `json:"rate_to_redis,omitempty"`
 	P99Redis  float64 `json:"p99_to_redis,omitempty"`
-	// Bytes is the IP traffic between zones for each check, with --rtt or --loss. That of an idle cluster counts for Redis too.
+	// Bytes is the IP traffic between zones for each check, with --rtt or --loss. That of an idle
+	// cluster counts for Redis too.
 	Bytes float64 `json:"bytes_between_zones_per_check,omitempty"`
 
 	Failed uint64 `json:"failed"` // checks, of all rounds together
@@ -124,7 +131,8 @@ func NewLatency(h *hdrhistogram.Histogram) Latency {
 	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: us(h.Max())}
 }
 
-// NewRound makes a round of a stretch and the processor time that the servers and the generator used in it.
+// NewRound makes a round of a stretch and the processor time that the servers and the generator
+// used in it.
 func NewRound(s load.Stretch, servers, own time.Duration) Round {
 	r := Round{
 		Seconds: s.Elapsed.Seconds(), Requests: s.Requests, Checks: s.Checks, Admitted: s.Admitted, Unsent: s.Unsent,
@@ -147,7 +155,8 @@ func NewRound(s load.Stretch, servers, own time.Duration) Round {
 
 func us(ns int64) float64 { return float64(ns) / 1e3 }
 
-// Sum fills in Median of a row, and the ratios of its rounds; echo and redis are the rows of the same workload and group, or nil.
+// Sum fills in Median of a row, and the ratios of its rounds; echo and redis are the rows of the
+// same workload and group, or nil.
 func (r *Row) Sum(echo, redis *Row) {
 	for i := range r.Rounds {
 		x := &r.Rounds[i]
@@ -190,7 +199,8 @@ func over(a, b float64) float64 {
 	return a / b
 }
 
-// median returns the middle of v, the mean of the two middle ones where their number is even, 0 of none.
+// median returns the middle of v, the mean of the two middle ones where their number is even, 0 of
+// none.
 func median(v []float64) float64 {
 	if len(v) == 0 {
 		return 0

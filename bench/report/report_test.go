@@ -82,7 +82,8 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// In the second round the machine is half as fast, for all servers. The ratios stay the same, because both numbers of a ratio are from one round.
+// In the second round the machine is half as fast, for all servers. The ratios stay the same,
+// because both numbers of a ratio are from one round.
 func TestRatiosAreMadeWithinARound(t *testing.T) {
 	m := example().Rows[2].Median
 	if m.Rate != 36_000 || math.Abs(m.RateOf-0.6) > 1e-9 || math.Abs(m.CPUOf-1.5) > 1e-9 || math.Abs(m.P99Of-1.4) > 1e-9 {

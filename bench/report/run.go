@@ -16,8 +16,9 @@ import (
 	"golang.org/x/term"
 )
 
-// A Progress says what is running, and how long it still takes from the present step on. On a terminal it is one line that is written
-// over; elsewhere, a line per step. Any goroutine may call Say.
+// A Progress says what is running, and how long it still takes from the present step on. On a
+// terminal it is one line that is written over; elsewhere, a line per step. Any goroutine may call
+// Say.
 type Progress struct {
 	w          io.Writer
 	terminal   bool
@@ -61,7 +62,8 @@ type Machine struct {
 	OS     string `json:"os"`
 	Go     string `json:"go"`
 	Commit string `json:"commit"`
-	// Load is the load average of the minute before the run: above a tenth of a core, others were at work too.
+	// Load is the load average of the minute before the run: above a tenth of a core, others were
+	// at work too.
 	Load string `json:"load_before"`
 }
 
@@ -89,7 +91,8 @@ func (m Machine) String() string {
 		m.Cores, known(m.CPU), m.OS, known(m.Kernel), m.Go, known(m.Commit), known(m.Load))
 }
 
-// commit asks git, for `go run` stamps nothing into what it builds. -dirty means that files differ from the commit.
+// commit asks git, for `go run` stamps nothing into what it builds. -dirty means that files differ
+// from the commit.
 func commit(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

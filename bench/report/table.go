@@ -37,7 +37,8 @@ func (r *Report) Heading() string {
 	return fmt.Sprintf("%s  %s\n%s\n", r.Started.Format(time.RFC3339), r.Command, r.Machine)
 }
 
-// Print writes the report as tables, with the machine above them and what was skipped or went wrong below.
+// Print writes the report as tables, with the machine above them and what was skipped or went wrong
+// below.
 func (r *Report) Print(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString(r.Heading())
@@ -131,7 +132,8 @@ func (x *Row) latencyCells() []string {
 	if v == nil {
 		return append(c, "–", "–", thousands(x.Median.Failed), "")
 	}
-	// Without what Finish has spent in bulk, which would hide the checks behind a number with twelve digits.
+	// Without what Finish has spent in bulk, which would hide the checks behind a number with
+	// twelve digits.
 	due, judged := textIf(v.Refill, "≥ ")+thousands(v.Due-min(v.Due, v.Bulk)), ""
 	switch {
 	case v.Over > 0:
@@ -186,7 +188,8 @@ func (t *Table) Add(cells ...any) {
 	*t = append(*t, line)
 }
 
-// Align returns the lines in columns two spaces apart: numbers to the right, and the named columns to the left, because they are texts.
+// Align returns the lines in columns two spaces apart: numbers to the right, and the named columns
+// to the left, because they are texts.
 func (t Table) Align(texts ...int) string {
 	width := map[int]int{}
 	for _, l := range t {
@@ -245,7 +248,8 @@ const (
 
 var proxies = columns("requests to an API", "through", "CPU|µs/request", "of nginx with Stint|×", "adds at p50|ms", "of a bare proxy|×", "")
 
-// proxied reports whether the row's requests went through a proxy to the API that was also asked directly.
+// proxied reports whether the row's requests went through a proxy to the API that was also asked
+// directly.
 func (r *Report) proxied(x *Row) bool {
 	return (x.Server == bareProxy || x.Server == caddy || x.Server == "stint-proxy" || strings.HasPrefix(x.Server, nginxProxy)) && r.beside(x, noProxy) != nil
 }
@@ -260,10 +264,12 @@ func (r *Report) beside(x *Row, server string) *Row {
 	return nil
 }
 
-// proxyCells compares round by round, and returns the medians. In a closed loop the callers themselves fill the queues, so latency says
-// nothing there.
+// proxyCells compares round by round, and returns the medians. In a closed loop the callers
+// themselves fill the queues, so latency says nothing there.
 func (r *Report) proxyCells(x *Row) []string {
-	direct, bare, nginx := r.beside(x, noProxy), r.beside(x, bareProxy), r.beside(x, nginxProxy)
+	direct := r.beside(x, noProxy)
+	bare := r.beside(x, bareProxy)
+	nginx := r.beside(x, nginxProxy)
 	var cpu, adds, of []float64
 	for i, round := range x.Rounds {
 		if n := nginx.round(i); n != nil {

@@ -1,7 +1,9 @@
-// Package try lets the steps of a command, or of a story, fail as those of a test do: the first one that fails ends it. What has to be done
-// all the same is deferred. So such a function reads as a list of its steps.
+// Package try lets the steps of a command, or of a story, fail as those of a test do: the first one
+// that fails ends it. What has to be done all the same is deferred. So such a function reads as a
+// list of its steps.
 //
-// It is for programs that run once. A library returns its errors: a function whose steps fail so begins with defer [Return].
+// It is for programs that run once. A library returns its errors: a function whose steps fail so
+// begins with defer [Return].
 package try
 
 import "errors"
@@ -39,7 +41,8 @@ func Catch(f func()) (err error) {
 	return nil
 }
 
-// Finally is for defer: it does what has to be done whether a step has failed or not. Its error does not hide that of the step.
+// Finally is for defer: it does what has to be done whether a step has failed or not. Its error
+// does not hide that of the step.
 func Finally(f func() error) {
 	r := recover()
 	err := f()

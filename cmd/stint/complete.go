@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// This file has a shell complete values. What stands for a value in the help says what it is: KEY, FILE, `allow|deny`.
+// This file has a shell complete values. What stands for a value in the help says what it is: KEY,
+// FILE, `allow|deny`.
 
 // completeWithin is how long a person who presses Tab waits for a node.
 const completeWithin = 500 * time.Millisecond
@@ -28,7 +29,7 @@ func completeArguments(cmd *cobra.Command) {
 	}
 	words := strings.Fields(cmd.Use)[1:]
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if more := strings.HasSuffix(cmd.Use, "..."); len(words) == 0 || len(args) >= len(words) && !more {
+		if more := strings.HasSuffix(cmd.Use, "..."); len(words) == 0 || (len(args) >= len(words) && !more) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return valuesFor(cmd, words[min(len(args), len(words)-1)])
@@ -48,7 +49,7 @@ func completeFlag(cmd *cobra.Command, f *pflag.Flag) {
 	if value == "NAME" && (f.Name == "rule" || f.Name == "policy") {
 		value = f.Name
 	}
-	if value == "" || value == "FILE" && f.Name != "policy" || value == "DIR" {
+	if value == "" || (value == "FILE" && f.Name != "policy") || value == "DIR" {
 		return // the shell completes names of files
 	}
 	_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -94,9 +95,11 @@ func valuesFor(cmd *cobra.Command, word string) (values []string, _ cobra.ShellC
 	return slices.Compact(values), cobra.ShellCompDirectiveNoFileComp
 }
 
-// askToComplete asks the node that the command would ask. If the node does not answer at once, there is nothing to complete.
+// askToComplete asks the node that the command would ask. If the node does not answer at once,
+// there is nothing to complete.
 func askToComplete(cmd *cobra.Command, page string, answer any) {
-	if cmd.Flag("admin") == nil || cmd.Root().PersistentPreRunE(cmd, nil) != nil { // which reads settings, the token and the files for TLS
+	// which reads settings, the token and the files for TLS
+	if cmd.Flag("admin") == nil || cmd.Root().PersistentPreRunE(cmd, nil) != nil {
 		return
 	}
 	_, _ = ask.JSON(completeWithin, http.MethodGet, page, nil, answer)

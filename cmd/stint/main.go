@@ -95,8 +95,9 @@ func newVersion() *cobra.Command {
 	}
 }
 
-// ownVersion returns the version of this program. `make build` sets it with a linker flag. `go build` and `go install` do not, so then it is the version of the
-// module. In a clone, Go makes that of the commit.
+// ownVersion returns the version of this program. `make build` sets it with a linker flag. `go
+// build` and `go install` do not, so then it is the version of the module. In a clone, Go makes
+// that of the commit.
 func ownVersion() string {
 	if info, ok := debug.ReadBuildInfo(); version == "dev" && ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
 		return info.Main.Version

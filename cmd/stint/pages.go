@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
 
-// With the tag pages this is another program. It writes what packages of Stint have besides the binary: the manual pages, and the completions for each shell.
+// With the tag pages this is another program. It writes what packages of Stint have besides the
+// binary: the manual pages, and the completions for each shell.
 //
 //	SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) go run -tags pages ./cmd/stint DIR
 func init() {

@@ -19,8 +19,9 @@ import (
 	"github.com/stint-limiter/stint/transport/openapi"
 )
 
-// The reference tables of the manual are made from the code. Each stands between two comments: <!-- made by make reference: NAME --> and <!-- end -->.
-// With STINT_REFERENCE=write this test writes them.
+// The reference tables of the manual are made from the code. Each stands between two comments: <!--
+// made by make reference: NAME --> and <!-- end -->. With STINT_REFERENCE=write this test writes
+// them.
 func TestReference(t *testing.T) {
 	root := manual.Root(t)
 	tables := referenceTables(t)
@@ -127,7 +128,9 @@ func routesTable(t *testing.T) string {
 	summaries["GET /{$}"] = "The dashboard, without its figures"
 	var rows []string
 	for _, route := range slices.Sorted(maps.Keys(access.Routes)) {
-		r, role, does := access.Routes[route], "none", summaries[route]
+		r := access.Routes[route]
+		role := "none"
+		does := summaries[route]
 		if !r.Open {
 			role = "`" + r.Needs.String() + "`"
 		}

@@ -61,7 +61,7 @@ func TestRoles(t *testing.T) {
 		for role, token := range made {
 			name, no := g.Allow(route, "", "x", http.Header{"Stint-Token": {token}}.Get)
 			want := regexp.MustCompile(`(^| )` + role + `( |$)`).MatchString(may)
-			if (no == nil) != want || no != nil && no.Status != http.StatusForbidden {
+			if (no == nil) != want || (no != nil && no.Status != http.StatusForbidden) {
 				t.Errorf("%s with the role %s: %v, want allowed %v", route, role, no, want)
 			}
 			if no == nil && !Routes[route].Open && name != "the-"+role {
@@ -71,7 +71,8 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// A token may come in each way that clients have. Behind a proxy, Authorization belongs to the proxy's client.
+// A token may come in each way that clients have. Behind a proxy, Authorization belongs to the
+// proxy's client.
 func TestWaysToSendAToken(t *testing.T) {
 	tokens, made := open(t, "admin")
 	g, token := NewGuard(tokens, nil), made["admin"]
@@ -93,7 +94,7 @@ func TestWaysToSendAToken(t *testing.T) {
 		{"/v1/check", "X", "", 401},
 	} {
 		_, no := g.Allow(c.route, http.MethodPost, "x", http.Header{c.name: {c.value}}.Get)
-		if no == nil && c.want != 0 || no != nil && no.Status != c.want {
+		if (no == nil && c.want != 0) || (no != nil && no.Status != c.want) {
 			t.Errorf("%s with %s: %v, want %d", c.route, c.name, no, c.want)
 		}
 		if no != nil && strings.Contains(no.Detail, token) {
@@ -108,8 +109,8 @@ func TestWaysToSendAToken(t *testing.T) {
 	}
 }
 
-// A file with a mistake is refused, and the message names the line. It has no text from the place of a token.
-// Windows saves texts with a byte order mark, or in UTF-16.
+// A file with a mistake is refused, and the message names the line. It has no text from the place
+// of a token. Windows saves texts with a byte order mark, or in UTF-16.
 func TestTokenFileOfWindows(t *testing.T) {
 	role, err := ParseRole("check")
 	if err != nil {
@@ -175,7 +176,8 @@ func TestReload(t *testing.T) {
 	}
 }
 
-// A page of another site cannot use a node through the browser of its reader. Programs may ask by any name.
+// A page of another site cannot use a node through the browser of its reader. Programs may ask by
+// any name.
 func TestBrowsers(t *testing.T) {
 	g := NewGuard(nil, NewHosts("n0", "Stint.internal."))
 	for _, c := range []struct {

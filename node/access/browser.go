@@ -8,16 +8,22 @@ import (
 	"strings"
 )
 
-// A page of any site can make the browser of its reader send requests to a node that only the reader reaches. There are two ways:
+// A page of any site can make the browser of its reader send requests to a node that only the
+// reader reaches. There are two ways:
 //
-//  1. The page sends a request to http://127.0.0.1:7070. The browser adds headers that say so: Sec-Fetch-Site, or Origin.
-//  2. The page is http://evil.example:7070, and its owner then lets this name lead to 127.0.0.1. The browser takes the page and the node for one site. But Host still
-//     has the name. So a browser must ask a node by its address, as localhost, or by a name that the node knows.
+//  1. The page sends a request to http://127.0.0.1:7070. The browser adds headers that say so:
+//     Sec-Fetch-Site, or Origin.
+//  2. The page is http://evil.example:7070, and its owner then lets this name lead to 127.0.0.1.
+//     The browser takes the page and the node for one site. But Host still has the name. So a
+//     browser must ask a node by its address, as localhost, or by a name that the node knows.
 //
-// Programs may ask by any name, such as that of a load balancer. They show by what they leave out: a browser sends Origin with each request that may change
-// something, and Accept-Language with all others. Node.js sends Accept-Language too, but together with a Sec-Fetch-Mode, which no page can set.
+// Programs may ask by any name, such as that of a load balancer. They show by what they leave out:
+// a browser sends Origin with each request that may change something, and Accept-Language with all
+// others. Node.js sends Accept-Language too, but together with a Sec-Fetch-Mode, which no page can
+// set.
 
-// Hosts are the names by which browsers may ask a node, in lower case. Addresses and localhost need no name here.
+// Hosts are the names by which browsers may ask a node, in lower case. Addresses and localhost need
+// no name here.
 type Hosts map[string]bool
 
 // NewHosts returns a set of names. Empty names are left out.

@@ -1,4 +1,5 @@
-// Package access decides who may use the ports of a node for callers and operators. The ports between nodes have the cluster's secret instead.
+// Package access decides who may use the ports of a node for callers and operators. The ports
+// between nodes have the cluster's secret instead.
 //
 //	role.go     what the owner of a token may do
 //	routes.go   the role that each route needs: the one table of this kind

@@ -15,8 +15,10 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// A token file has a line for each token: NAME ROLE sha256:HEX. HEX is the SHA-256 of the token. So a reader of the file cannot use the tokens: `stint token` makes
-// them at random, and nobody can guess them from their hashes. A name may have several lines, so that a new token can take the place of an old one without a pause.
+// A token file has a line for each token: NAME ROLE sha256:HEX. HEX is the SHA-256 of the token. So
+// a reader of the file cannot use the tokens: `stint token` makes them at random, and nobody can
+// guess them from their hashes. A name may have several lines, so that a new token can take the
+// place of an old one without a pause.
 
 const (
 	// maxFile is the largest file, in bytes: about 10,000 tokens.
@@ -36,7 +38,8 @@ type owner struct {
 	role Role
 }
 
-// readFile reads a token file. Its error names the line that is wrong, but never a text that may be a token.
+// readFile reads a token file. Its error names the line that is wrong, but never a text that may be
+// a token.
 func readFile(path string) (map[hash]owner, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -86,10 +89,12 @@ func parseLine(line string) (h hash, o owner, err error) {
 	} else {
 		copy(h[:], sum)
 	}
-	if o.role, err = ParseRole(fields[1]); err != nil {
+	o.role, err = ParseRole(fields[1])
+	if err != nil {
 		return h, o, fmt.Errorf("invalid role: %w", errRole)
 	}
-	if o.name = fields[0]; !validName(o.name) {
+	o.name = fields[0]
+	if !validName(o.name) {
 		return h, o, fmt.Errorf("invalid name: want at most %d bytes of printable text", maxName)
 	}
 	return h, o, nil

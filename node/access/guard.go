@@ -16,7 +16,8 @@ import (
 // TokenHeader is the header for a token. All routes accept it.
 const TokenHeader = "Stint-Token"
 
-// A Guard stands before the routes of one port, and refuses requests by their headers. So a refused request counts under no limit, and its body is not read.
+// A Guard stands before the routes of one port, and refuses requests by their headers. So a refused
+// request counts under no limit, and its body is not read.
 type Guard struct {
 	tokens  *Tokens
 	hosts   Hosts
@@ -39,8 +40,9 @@ func NewGuard(tokens *Tokens, hosts Hosts) *Guard { return &Guard{tokens: tokens
 // Refused returns how many requests were refused for one of the Causes.
 func (g *Guard) Refused(cause int) uint64 { return g.refused[cause].Load() }
 
-// Allow decides whether a request may use a route: one of Routes, or a path that a caller has asked for. It returns the name of the token's owner, or "" if no token
-// was needed. If the request may not pass, it returns the answer. header returns a header of the request.
+// Allow decides whether a request may use a route: one of Routes, or a path that a caller has asked
+// for. It returns the name of the token's owner, or "" if no token was needed. If the request may
+// not pass, it returns the answer. header returns a header of the request.
 func (g *Guard) Allow(route, method, host string, header func(name string) string) (name string, refusal *transport.Problem) {
 	r, known := Routes[route]
 	switch {
@@ -59,7 +61,8 @@ func (g *Guard) Allow(route, method, host string, header func(name string) strin
 	if g.tokens != nil {
 		return g.allowOwner(&r, header)
 	}
-	if from == ownPage && !g.hosts.has(host) { // browser.go says why. A page of another site has no token, so with tokens any name will do
+	// browser.go says why. A page of another site has no token, so with tokens any name will do
+	if from == ownPage && !g.hosts.has(host) {
 		return "", g.refuse(byBrowser, http.StatusForbidden,
 			fmt.Sprintf("host %.100q is not allowed for browser requests: use the node's IP address, or start it with --allowed-hosts or --token-file", host))
 	}
@@ -79,7 +82,8 @@ func (g *Guard) allowOwner(r *Route, header func(name string) string) (name stri
 	return g.ownerOf(token, r.Needs)
 }
 
-// AllowToken decides by a token alone, for a door that does not speak HTTP. The token "" is a caller that sent none. It returns nil if the owner may do what needs the role.
+// AllowToken decides by a token alone, for a door that does not speak HTTP. The token "" is a
+// caller that sent none. It returns nil if the owner may do what needs the role.
 func (g *Guard) AllowToken(token string, needs Role) *transport.Problem {
 	if g.tokens == nil {
 		return nil
@@ -136,8 +140,8 @@ func tokenOf(header func(name string) string, forwarded bool) string {
 	return ""
 }
 
-// Check is Allow for the port that answers rate limit checks. It returns nil if the request may pass. For programs, where no token is needed, it allocates nothing
-// and takes no lock.
+// Check is Allow for the port that answers rate limit checks. It returns nil if the request may
+// pass. For programs, where no token is needed, it allocates nothing and takes no lock.
 func (g *Guard) Check(path []byte, h *fasthttp.RequestHeader) *transport.Problem {
 	if g.tokens == nil && len(h.Peek("Sec-Fetch-Site")) == 0 && len(h.Peek("Origin")) == 0 {
 		return nil // a program: browsers send Origin with each POST, and no other method is a check
@@ -146,7 +150,8 @@ func (g *Guard) Check(path []byte, h *fasthttp.RequestHeader) *transport.Problem
 	return refusal
 }
 
-// Wrap puts the guard before a handler that is registered with the pattern route. refuse writes the answer to a request that may not pass.
+// Wrap puts the guard before a handler that is registered with the pattern route. refuse writes the
+// answer to a request that may not pass.
 func (g *Guard) Wrap(route string, next http.Handler, refuse func(http.ResponseWriter, *transport.Problem)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, refusal := g.Allow(route, r.Method, r.Host, r.Header.Get)

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// A Role says what the owner of a token may do. The roles are no ladder: a program that spends hits need not read what others spend, and Prometheus need not
-// spend. A token may have several roles.
+// A Role says what the owner of a token may do. The roles are no ladder: a program that spends hits
+// need not read what others spend, and Prometheus need not spend. A token may have several roles.
 type Role uint8
 
 const (

@@ -8,11 +8,13 @@ type Route struct {
 	Needs Role
 	// Open lets everybody pass: the route says nothing about callers, and changes nothing.
 	Open bool
-	// Forwarded says that a proxy passes on the headers of its own client. Then Authorization belongs to that client, and so do the headers by which a browser shows.
+	// Forwarded says that a proxy passes on the headers of its own client. Then Authorization
+	// belongs to that client, and so do the headers by which a browser shows.
 	Forwarded bool
 }
 
-// Routes has each route of the ports for callers and operators, by the pattern that it is registered with. A node refuses every request to a route that is not here.
+// Routes has each route of the ports for callers and operators, by the pattern that it is
+// registered with. A node refuses every request to a route that is not here.
 var Routes = map[string]Route{
 	// Port P, for checks.
 	"/v1/check":  {Needs: Check},

@@ -8,7 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// Tokens are the tokens of a file. Any goroutine may call the methods. A nil *Tokens stands for a node that asks nobody for a token.
+// Tokens are the tokens of a file. Any goroutine may call the methods. A nil *Tokens stands for a
+// node that asks nobody for a token.
 type Tokens struct {
 	path   string
 	all    atomic.Pointer[map[hash]owner]
@@ -38,7 +39,8 @@ func (t *Tokens) Failed() bool { return t != nil && t.failed.Load() }
 // Count returns the number of tokens.
 func (t *Tokens) Count() int { return len(*t.all.Load()) }
 
-// find returns the owner of a token. It looks for the token's hash. So the time that it takes tells nothing about the tokens that there are.
+// find returns the owner of a token. It looks for the token's hash. So the time that it takes tells
+// nothing about the tokens that there are.
 func (t *Tokens) find(token string) (o owner, known bool) {
 	o, known = (*t.all.Load())[sha256.Sum256([]byte(token))]
 	return o, known

@@ -16,8 +16,8 @@ type Access struct {
 	Guards map[string]*access.Guard
 }
 
-// WantCertificate refuses requests without a client certificate that the server's TLS settings have verified. Health pages are for everybody, because the probes of
-// Kubernetes have no certificate.
+// WantCertificate refuses requests without a client certificate that the server's TLS settings have
+// verified. Health pages are for everybody, because the probes of Kubernetes have no certificate.
 func WantCertificate(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		health := r.URL.Path == "/livez" || r.URL.Path == "/readyz"

@@ -41,7 +41,8 @@ type Config struct {
 	Rules func() []policy.RuleStats
 	// ReloadFailed reports whether the last reload of the policies was refused.
 	ReloadFailed func() bool
-	// Certificate returns when the TLS certificate ends, or zero if there is none, whether that is soon, and whether newer files for TLS were refused.
+	// Certificate returns when the TLS certificate ends, or zero if there is none, whether that is
+	// soon, and whether newer files for TLS were refused.
 	Certificate func() (end time.Time, soon, refused bool)
 	// Peers returns the counters of the port for other nodes.
 	Peers func() PeerStats
@@ -53,19 +54,22 @@ type Config struct {
 	Access *Access
 	// Steering has what operators say.
 	Steering Steering
-	// Link returns a link to the page that shows a customer's key until some time. The error says why there is none.
+	// Link returns a link to the page that shows a customer's key until some time. The error says
+	// why there is none.
 	Link func(key string, until time.Time) (string, error)
 	// Persistent reports that the node stores overrides, blocks and revocations on disk.
 	Persistent bool
 	// Notices has the notices of policies.
 	Notices Notices
-	// Usage returns what callers have asked all nodes in the last minute. With records, only keys are reported to which one of them applies.
+	// Usage returns what callers have asked all nodes in the last minute. With records, only keys
+	// are reported to which one of them applies.
 	Usage func(context.Context, []Record) Usage
 	// History returns what they have asked before.
 	History func(context.Context, *usagehistory.Query) History
 	// HistoryStats returns the counters of the history on disk, or nil without one.
 	HistoryStats func() *usagehistory.Stats
-	// Requests bounds the requests that run, and Messages the memory for their bodies. /livez and /readyz need nothing of it. nil: there is no bound.
+	// Requests bounds the requests that run, and Messages the memory for their bodies. /livez and
+	// /readyz need nothing of it. nil: there is no bound.
 	Requests, Messages *budget.Share
 	// Shares returns how the ports use what each of them may use, for metrics.
 	Shares  func() []budget.Stats
@@ -73,8 +77,8 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// NewServer returns an HTTP server of the admin pages, with timeouts and a limit on headers. The caller gives it a
-// listener.
+// NewServer returns an HTTP server of the admin pages, with timeouts and a limit on headers. The
+// caller gives it a listener.
 func NewServer(c Config) *http.Server {
 	return &http.Server{
 		Handler:           withinBudget(&c, Handler(c)),
@@ -101,7 +105,8 @@ func withinBudget(c *Config, next http.Handler) http.Handler {
 	})
 }
 
-// isProbe reports whether a request asks if the node is well. An orchestrator that asks may restart the node if there is no answer.
+// isProbe reports whether a request asks if the node is well. An orchestrator that asks may restart
+// the node if there is no answer.
 func isProbe(r *http.Request) bool {
 	return r.Method == http.MethodGet && (r.URL.Path == "/livez" || r.URL.Path == "/readyz")
 }
@@ -161,7 +166,8 @@ func (a *pages) logged(pattern string, page http.Handler) http.Handler {
 	})
 }
 
-// refuse answers a request that may not use a page. The browser of a person then asks for a password, which is the token.
+// refuse answers a request that may not use a page. The browser of a person then asks for a
+// password, which is the token.
 func refuse(w http.ResponseWriter, no *transport.Problem) {
 	if no.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Stint: enter a token as the password", charset="UTF-8"`)
@@ -181,7 +187,8 @@ func describeAPI(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(openapi.Admin)
 }
 
-// A jsonPage answers in JSON. An error of it is the caller's fault, unless it is a problem with another status.
+// A jsonPage answers in JSON. An error of it is the caller's fault, unless it is a problem with
+// another status.
 type jsonPage func(*http.Request) (any, error)
 
 func (page jsonPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -177,7 +177,8 @@ func TestExplainWithoutUsage(t *testing.T) {
 		if code, body := get(h, "/v1/explain?key=a&usage=false"); code != 200 || !strings.Contains(body, `"holder":"a"`) || asked != 0 {
 			t.Errorf("%d %s, usage was asked for %d times", code, body, asked)
 		}
-		if get(h, "/v1/explain?key=a"); asked == 0 {
+		get(h, "/v1/explain?key=a")
+		if asked == 0 {
 			t.Error("usage was not asked for")
 		}
 	})
@@ -216,8 +217,8 @@ func TestMetrics(t *testing.T) {
 	})
 }
 
-// Live members with another patience are counted, and /v1/members shows them. Members that have left, or do not tell
-// their patience, are not counted.
+// Live members with another patience are counted, and /v1/members shows them. Members that have
+// left, or do not tell their patience, are not counted.
 func TestOtherPatience(t *testing.T) {
 	gossip := lone{&members.View{Self: "a", Members: []members.Member{
 		{Name: "a", StartID: 1, Patience: 1}, {Name: "b", StartID: 1, Patience: 3}, {Name: "c", StartID: 1, Patience: 1},

@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
-// This file has all that the pages answer. The port writes these types, and the commands of stint read them. An older release leaves fields out.
+// This file has all that the pages answer. The port writes these types, and the commands of stint
+// read them. An older release leaves fields out.
 
 // Members is /v1/members.
 type Members struct {
@@ -50,11 +51,14 @@ type Member struct {
 	Policies *MemberPolicies `json:"policies,omitempty"`
 	// Misread: this node and the member do not understand each other's messages.
 	Misread bool `json:"misread,omitempty"`
-	// CountsOnly: the member runs an older release. Where it is the holder, limits have no lockouts and no time zones, and count each request instead of different values.
+	// CountsOnly: the member runs an older release. Where it is the holder, limits have no lockouts
+	// and no time zones, and count each request instead of different values.
 	CountsOnly bool `json:"counts_only,omitempty"`
-	// RoundTrip is the network round-trip time from this node, in microseconds. Left out if it is not known.
+	// RoundTrip is the network round-trip time from this node, in microseconds. Left out if it is
+	// not known.
 	RoundTrip int64 `json:"round_trip_us,omitempty"`
-	// SilentSince is when a member stopped answering, in Unix milliseconds, and Why says what is known of the cause.
+	// SilentSince is when a member stopped answering, in Unix milliseconds, and Why says what is
+	// known of the cause.
 	SilentSince int64  `json:"silent_since_ms,omitempty"`
 	Why         string `json:"why,omitempty"`
 }
@@ -85,9 +89,11 @@ type Usage struct {
 	usage.Report
 	Nodes   int      `json:"nodes"`             // nodes that have answered
 	Missing []string `json:"missing,omitempty"` // members that have not
-	// Conditions has the condition of each node, by name. It lacks nodes that have not answered, and those of older releases.
+	// Conditions has the condition of each node, by name. It lacks nodes that have not answered,
+	// and those of older releases.
 	Conditions map[string]*Condition `json:"conditions"`
-	// Unsettled has the reasons why no node should be taken away by force now. Empty: each count is on two nodes.
+	// Unsettled has the reasons why no node should be taken away by force now. Empty: each count is
+	// on two nodes.
 	Unsettled []string `json:"unsettled"`
 	// Networks are those from which several addresses have asked, the busiest first.
 	Networks []Network `json:"networks"`
@@ -98,14 +104,16 @@ type Usage struct {
 // An Entry is a busy key.
 type Entry = usage.Entry
 
-// A Program is a rule of a program that applies a policy itself, such as the Go middleware over a client. Its limits come with the requests.
+// A Program is a rule of a program that applies a policy itself, such as the Go middleware over a
+// client. Its limits come with the requests.
 type Program struct {
 	Policy string   `json:"policy"`
 	Rule   string   `json:"rule"`
 	Limits []string `json:"limits"`
 }
 
-// A Network is one from which several addresses have asked. Somebody who floods an API often has more than one.
+// A Network is one from which several addresses have asked. Somebody who floods an API often has
+// more than one.
 type Network struct {
 	Network   string `json:"network"`
 	Addresses int    `json:"addresses"`
@@ -115,9 +123,11 @@ type Network struct {
 	Blocked bool `json:"blocked,omitempty"`
 }
 
-// A Condition is what a node says of itself to people: which partitions move to it, and what is wrong there, or has gone wrong since it started.
+// A Condition is what a node says of itself to people: which partitions move to it, and what is
+// wrong there, or has gone wrong since it started.
 type Condition struct {
-	// Coming is how many partitions this node is to take over and does not hold yet. 0: no move is under way.
+	// Coming is how many partitions this node is to take over and does not hold yet. 0: no move is
+	// under way.
 	Coming int `json:"coming"`
 	// Move is a sentence about the move under way, or else about the last one. "": there was none.
 	Move   string  `json:"move,omitempty"`
@@ -145,7 +155,8 @@ type HistoryGap = usagehistory.Gap
 // An Explanation says how the next request of a caller would be answered, and why.
 type Explanation struct {
 	node.Explanation
-	Operators []Record `json:"operators,omitempty"` // what they have said of the keys by which this caller is counted
+	// what they have said of the keys by which this caller is counted
+	Operators []Record `json:"operators,omitempty"`
 }
 
 // A Record is what an operator has said: an override, a block, or pushed policies.
@@ -164,7 +175,8 @@ type Records struct {
 type Told struct {
 	Record  Record   `json:"record"`
 	Records []Record `json:"records,omitempty"` // all that were set: policies may write one caller differently
-	// Reached is how many callers of the last minute the key names. Nil: nobody knows, because no rule counts by it.
+	// Reached is how many callers of the last minute the key names. Nil: nobody knows, because no
+	// rule counts by it.
 	Reached *int     `json:"reached,omitempty"`
 	Missed  []string `json:"missed"`          // nodes that did not answer
 	Older   []string `json:"older,omitempty"` // nodes of a release that is too old

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// wantJSON refuses requests without JSON: a page of another site can make a browser send a request here, but not with this content type.
+// wantJSON refuses requests without JSON: a page of another site can make a browser send a request
+// here, but not with this content type.
 func wantJSON(r *http.Request) error {
 	if t, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || t != "application/json" {
 		return problem(http.StatusUnsupportedMediaType, "the request must have Content-Type: application/json")
@@ -27,7 +28,8 @@ func readJSON(r *http.Request, into any) error {
 	if err := wantJSON(r); err != nil {
 		return err
 	}
-	d := json.NewDecoder(transform.NewReader(r.Body, unicode.BOMOverride(transform.Nop))) // programs of Windows send a byte-order mark
+	// programs of Windows send a byte-order mark
+	d := json.NewDecoder(transform.NewReader(r.Body, unicode.BOMOverride(transform.Nop)))
 	d.DisallowUnknownFields()
 	err := d.Decode(into)
 	if err == nil {

@@ -15,10 +15,12 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// maxExplained bounds the limits of one explanation, because each is a check. One policy can have as many.
+// maxExplained bounds the limits of one explanation, because each is a check. One policy can have
+// as many.
 const maxExplained = 16_000
 
-// explainTime is how long an explanation waits for what the other members know of the caller. One that is down must not hold it up.
+// explainTime is how long an explanation waits for what the other members know of the caller. One
+// that is down must not hold it up.
 const explainTime = 250 * time.Millisecond
 
 func (a *pages) explain(r *http.Request) (any, error) {

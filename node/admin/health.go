@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// maxStall is how long the node's loop may stand still before /livez fails, which restarts the process. Even a badly
-// starved machine stands still for less.
+// maxStall is how long the node's loop may stand still before /livez fails, which restarts the
+// process. Even a badly starved machine stands still for less.
 const maxStall = 20 * time.Second
 
 func (a *pages) livez(w http.ResponseWriter, _ *http.Request) {
@@ -25,7 +25,8 @@ func (a *pages) livez(w http.ResponseWriter, _ *http.Request) {
 
 // readyz lists the causes, one a line. The first line is the node's phase.
 //
-// With ?verbose, a node that is ready lists below its "ok" what is wrong all the same. Without it there is no list, because a load balancer may compare the whole text.
+// With ?verbose, a node that is ready lists below its "ok" what is wrong all the same. Without it
+// there is no list, because a load balancer may compare the whole text.
 func (a *pages) readyz(w http.ResponseWriter, r *http.Request) {
 	obstacles := a.Node.Obstacles()
 	if len(obstacles) == 0 {
@@ -59,7 +60,8 @@ func (a *pages) writeWarnings(w io.Writer) {
 	}
 }
 
-// beganAlone returns a sentence if this node serves although it has met none of the members that it is to join. Else it returns "".
+// beganAlone returns a sentence if this node serves although it has met none of the members that it
+// is to join. Else it returns "".
 func (a *pages) beganAlone() string {
 	v := a.Node.Gossip().View()
 	if len(v.Members) > 1 || a.Node.Gossip().Alone() || !a.Node.Ready() {

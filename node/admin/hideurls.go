@@ -11,8 +11,9 @@ import (
 // anyURL finds URLs in texts and comments.
 var anyURL = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://\S+`)
 
-// hideURLs returns a policy file in which URLs have no more than their host. Those of webhooks are often secrets, and so are passwords and queries. The file is
-// written anew from what it means: an escape or a line break within a URL hides nothing from a program.
+// hideURLs returns a policy file in which URLs have no more than their host. Those of webhooks are
+// often secrets, and so are passwords and queries. The file is written anew from what it means: an
+// escape or a line break within a URL hides nothing from a program.
 func hideURLs(text []byte) string {
 	var file yaml.Node
 	if err := yaml.Unmarshal(text, &file); err != nil {

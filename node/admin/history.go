@@ -48,20 +48,23 @@ func (a *pages) readHistoryQuery(ctx context.Context, v url.Values, now time.Tim
 	q.From = q.To.Add(-defaultTime)
 	read("since", func(text string) (err error) { q.From, err = parseMoment(text, now); return err })
 	read("denied", func(text string) (err error) {
-		if q.Denied, err = strconv.ParseBool(text); err != nil {
+		q.Denied, err = strconv.ParseBool(text)
+		if err != nil {
 			err = fmt.Errorf("%q: must be true or false", text)
 		}
 		return err
 	})
 	read("per", func(text string) (err error) { q.Unit, err = usagehistory.ParseUnit(text); q.Each = true; return err })
 	read("rows", func(text string) (err error) {
-		if q.Rows, err = strconv.Atoi(text); err != nil || q.Rows < 1 {
+		q.Rows, err = strconv.Atoi(text)
+		if err != nil || q.Rows < 1 {
 			err = fmt.Errorf("%q: must be at least 1", text)
 		}
 		return err
 	})
 	read("by", func(text string) error {
-		if q.ByRule = text == "rule"; !q.ByRule && text != "key" {
+		q.ByRule = text == "rule"
+		if !q.ByRule && text != "key" {
 			return fmt.Errorf("%q: must be key or rule", text)
 		}
 		return nil
@@ -75,7 +78,8 @@ func (a *pages) readHistoryQuery(ctx context.Context, v url.Values, now time.Tim
 			return err
 		}
 		s, several := a.whom(ctx, text)
-		if q.Key = s.Keys[0]; s.Group {
+		q.Key = s.Keys[0]
+		if s.Group {
 			return fmt.Errorf("%s matches several callers, but usage is recorded per caller: specify a single caller", q.Key)
 		}
 		if len(s.Own) > 0 && len(s.Keys) > 1 {
@@ -98,7 +102,8 @@ func ParseDuration(text string) (time.Duration, error) {
 // maxAgo is longer than anything is kept.
 const maxAgo = 3650 * 24 * time.Hour
 
-// parseMoment reads how long ago something was (90m, 24h, 7d), a day (2027-03-01, which begins by UTC), or a moment (2027-03-01T12:00:00Z).
+// parseMoment reads how long ago something was (90m, 24h, 7d), a day (2027-03-01, which begins by
+// UTC), or a moment (2027-03-01T12:00:00Z).
 func parseMoment(text string, now time.Time) (time.Time, error) {
 	ago, err := ParseDuration(text)
 	t := now.Add(-ago)

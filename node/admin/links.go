@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// usualLink is how long a link to a customer's page lasts unless the operator says it, and maxLink is the most.
+	// usualLink is how long a link to a customer's page lasts unless the operator says it, and
+	// maxLink is the most.
 	usualLink, maxLink = 30 * 24 * time.Hour, 400 * 24 * time.Hour
 )
 
@@ -43,7 +44,8 @@ func (a *pages) link(o *Order, s *subject, err error) (any, error) {
 	return made, nil
 }
 
-// revoke ends all links of a customer, on all nodes. The record lasts as long as the oldest of them might.
+// revoke ends all links of a customer, on all nodes. The record lasts as long as the oldest of them
+// might.
 func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
 	if unclear := ambiguous(""); errors.As(err, &unclear) {
 		return nil, err

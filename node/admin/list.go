@@ -40,7 +40,8 @@ func (a *pages) steeringList(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(out, `{"records":[`)
 	err = writeRecords(out, page.Records, "")
 	for err == nil && !paged && page.Next != "" {
-		if page, err = a.Steering.Page(page.Next, limit); err == nil {
+		page, err = a.Steering.Page(page.Next, limit)
+		if err == nil {
 			err = writeRecords(out, page.Records, ",")
 		}
 	}

@@ -97,7 +97,8 @@ const (
 	maxResponseHead = 4 << 10
 )
 
-// explainSilence says of members that do not answer since when, and what a connection to them tells of the cause.
+// explainSilence says of members that do not answer since when, and what a connection to them tells
+// of the cause.
 func (a *pages) explainSilence(rows []Member) {
 	var calls sync.WaitGroup
 	n := 0
@@ -109,14 +110,16 @@ func (a *pages) explainSilence(rows []Member) {
 		if since := a.MissingSince(m.Name); !since.IsZero() {
 			m.SilentSince = since.UnixMilli()
 		}
-		if n++; n <= maxCalls {
+		n++
+		if n <= maxCalls {
 			calls.Go(func() { m.Why = whySilent(m.Peers) })
 		}
 	}
 	calls.Wait()
 }
 
-// whySilent calls the port for other nodes. Only its process can answer for a node, but the machine accepts or refuses the connection for it.
+// whySilent calls the port for other nodes. Only its process can answer for a node, but the machine
+// accepts or refuses the connection for it.
 func whySilent(address string) string {
 	c, err := net.DialTimeout("tcp", address, callTime)
 	switch {

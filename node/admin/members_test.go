@@ -26,7 +26,8 @@ func TestMembersShowTheirPolicies(t *testing.T) {
 	})
 }
 
-// A refused peer that has become a member, maybe with another build or other flags, is not listed any more.
+// A refused peer that has become a member, maybe with another build or other flags, is not listed
+// any more.
 func TestRefusedPeersThatAreMembersNow(t *testing.T) {
 	v := &members.View{
 		Members: []members.Member{{Name: "a"}, {Name: "b", State: members.Dead}},

@@ -12,7 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// metrics returns the /metrics page. Each page has its own registry, so that many nodes fit into one process.
+// metrics returns the /metrics page. Each page has its own registry, so that many nodes fit into
+// one process.
 func (a *pages) metrics() http.Handler {
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector{a})
@@ -43,7 +44,8 @@ type scrape struct {
 // about returns a scrape for metrics whose first labels have these values.
 func (s scrape) about(values ...string) scrape { return scrape{s.to, values} }
 
-// metric writes a number, a time, a bool or a histogram, or a map that has one of these for each value of the next label. The manual is made from the calls of metric.
+// metric writes a number, a time, a bool or a histogram, or a map that has one of these for each
+// value of the next label. The manual is made from the calls of metric.
 //
 // A metric whose name ends with _total is a counter, and any other one a gauge.
 func (s scrape) metric(name, help string, value any, labels ...string) {
@@ -78,7 +80,8 @@ func (s scrape) write(d *prometheus.Desc, kind prometheus.ValueType, value refle
 	s.to <- prometheus.MustNewConstMetric(d, kind, number, labels...)
 }
 
-// A histogram says how often something took up to some seconds, how often in all, and how long all together.
+// A histogram says how often something took up to some seconds, how often in all, and how long all
+// together.
 type histogram struct {
 	upTo    map[float64]uint64
 	all     uint64

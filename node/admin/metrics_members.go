@@ -6,11 +6,14 @@ import (
 	"github.com/stint-limiter/stint/node"
 )
 
-// collectMembers says what this node knows of the other members. Names are no labels here: with dead members they would become more and more.
+// collectMembers says what this node knows of the other members. Names are no labels here: with
+// dead members they would become more and more.
 func (a *pages) collectMembers(to scrape) {
 	v, ring := a.Node.Gossip().View(), a.Node.Ring()
 	states := map[string]int{"alive": 0, "suspect": 0, "left": 0, "dead": 0, "forgotten": 0}
-	otherRing, misread, otherPolicies := 0, 0, 0
+	otherRing := 0
+	misread := 0
+	otherPolicies := 0
 	for _, m := range v.Members {
 		states[m.State.String()]++
 		if ring != nil && m.Live() && m.RingID != uint64(ring.ID()) {
@@ -40,8 +43,8 @@ func (a *pages) collectMembers(to scrape) {
 	to.metric("members_refused", "Peers that this node has rejected since it started and that are not members now. Only the last 16 are tracked.", len(refused(v)))
 }
 
-// clockOff returns the greatest difference between this node's two clocks, or between them and the other members'
-// clocks.
+// clockOff returns the greatest difference between this node's two clocks, or between them and the
+// other members' clocks.
 func (a *pages) clockOff() time.Duration {
 	off := a.Node.Clock().Off()
 	if g, ok := a.Node.Gossip().(interface {

@@ -9,7 +9,8 @@ type DoorStats struct {
 	Door string // check, auth
 	// Answers counts requests by answer: ok, denied, bad, too-large, unavailable.
 	Answers map[string]uint64
-	// Unplanned counts requests that had too many keys or limits for their policy to be applied in full.
+	// Unplanned counts requests that had too many keys or limits for their policy to be applied in
+	// full.
 	Unplanned uint64
 }
 

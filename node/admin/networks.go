@@ -17,7 +17,8 @@ const (
 	bitsIPv4, bitsIPv6 = 24, 48
 )
 
-// networksOf returns the networks with the most requests. The entries are sorted, the busiest first. Several rules may have counted an address: its first entry counts.
+// networksOf returns the networks with the most requests. The entries are sorted, the busiest
+// first. Several rules may have counted an address: its first entry counts.
 func networksOf(entries []usage.Entry) []Network {
 	networks, seen := map[netip.Prefix]*Network{}, map[string]bool{}
 	for i := range entries {
@@ -37,7 +38,9 @@ func networksOf(entries []usage.Entry) []Network {
 			networks[of] = &Network{Network: of.String()}
 		}
 		n := networks[of]
-		n.Addresses, n.Allowed, n.Denied = n.Addresses+1, n.Allowed+e.Allowed, n.Denied+e.Denied
+		n.Addresses = n.Addresses + 1
+		n.Allowed = n.Allowed + e.Allowed
+		n.Denied = n.Denied + e.Denied
 	}
 	list := []Network{}
 	for _, n := range networks {

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// Twenty addresses that ask a little each are one network that asks much. An address that two rules count asks once.
+// Twenty addresses that ask a little each are one network that asks much. An address that two rules
+// count asks once.
 func TestNetworks(t *testing.T) {
 	var all []usage.Entry
 	add := func(key, rule string, allowed, denied int64) {

@@ -15,7 +15,8 @@ import (
 
 // This file words what the response to an order tells the operator.
 
-// note says what an operator may not expect: where a record has no effect, or what holds after a removal.
+// note says what an operator may not expect: where a record has no effect, or what holds after a
+// removal.
 func (a *pages) note(r *overrides.Record, s *subject) string {
 	if r.Removed {
 		if rest := a.overridesOf(r.Key); r.Kind == overrides.Override && rest != "" {
@@ -90,11 +91,12 @@ func (s *subject) lifted(r *overrides.Record) string {
 	return "this override lifts " + strings.Join(texts, ", ") + ". To keep other limits, set it again with --keep-others"
 }
 
-// unlimited names the rules whose policy lifts the limits of the subject. Nobody asks the node about such a key.
+// unlimited names the rules whose policy lifts the limits of the subject. Nobody asks the node
+// about such a key.
 func (s *subject) unlimited(policy, rule string) string {
 	return strings.Join(few(s.Own, func(c transport.Check) string {
 		l := &c.Limits[0]
-		if l.Count > 0 || policy != "" && policy != l.Policy || rule != "" && rule != l.Rule {
+		if l.Count > 0 || (policy != "" && policy != l.Policy) || (rule != "" && rule != l.Rule) {
 			return ""
 		}
 		return strconv.Quote(l.Rule)
@@ -171,7 +173,8 @@ func (a *pages) overridesOf(key string) string {
 	}), " and ")
 }
 
-// few returns the different texts about a list, without "". In place of those beyond the fifth it says "others": more are no help in a sentence.
+// few returns the different texts about a list, without "". In place of those beyond the fifth it
+// says "others": more are no help in a sentence.
 func few[T any](list []T, text func(T) string) (texts []string) {
 	for _, x := range list {
 		if t := text(x); t == "" || slices.Contains(texts, t) {

@@ -25,8 +25,8 @@ type Push struct {
 	Author string       `json:"author,omitempty" want:"a name, such as \"ann\""`
 }
 
-// push returns the page that makes policy files those of all members, or takes them back: then each member applies its own files again. The page answers 409 if a member
-// cannot use the files.
+// push returns the page that makes policy files those of all members, or takes them back: then each
+// member applies its own files again. The page answers 409 if a member cannot use the files.
 func (a *pages) push(remove bool) jsonPage {
 	return func(request *http.Request) (any, error) {
 		var p Push
@@ -68,13 +68,15 @@ func (a *pages) push(remove bool) jsonPage {
 	}
 }
 
-// running says which policies each member of a page applies. Members with the same digest as this node apply the same, unless this node could not use the last push: they
-// may have used it or not. Only the others are asked.
+// running says which policies each member of a page applies. Members with the same digest as this
+// node apply the same, unless this node could not use the last push: they may have used it or not.
+// Only the others are asked.
 //
-// For some seconds after a push, gossip still tells of the policies before. So members that apply the same push as this node are made equal here.
+// For some seconds after a push, gossip still tells of the policies before. So members that apply
+// the same push as this node are made equal here.
 func (a *pages) running(r *http.Request, page *Members) {
 	own, last := a.Steering.Running(), a.Steering.Policies()
-	pushed := last != nil && !last.Removed || own.Push > 0
+	pushed := (last != nil && !last.Removed) || own.Push > 0
 	var self *MemberPolicies
 	var others []string
 	for _, m := range page.Members {
@@ -102,7 +104,9 @@ func (a *pages) running(r *http.Request, page *Members) {
 			m.Policies.Running = &there
 		}
 		if equal(m.Name) {
-			m.Policies.Digest, m.Policies.Count, m.Policies.Other = self.Digest, self.Count, false
+			m.Policies.Digest = self.Digest
+			m.Policies.Count = self.Count
+			m.Policies.Other = false
 		}
 	}
 	unequal := func(names []string) []string { return slices.DeleteFunc(slices.Clone(names), equal) }

@@ -42,7 +42,8 @@ func (s steered) Put(overrides.Record) (overrides.Told, error) {
 	return overrides.Told{Push: 4, Missed: []string{"n1"}}, nil
 }
 
-// The list of members says what each applies. A member that cannot use the last push shows, also if it applies the same as the node that was asked.
+// The list of members says what each applies. A member that cannot use the last push shows, also if
+// it applies the same as the node that was asked.
 func TestMembersShowTheirPush(t *testing.T) {
 	pushed := &overrides.Record{Push: 4}
 	refused := overrides.Running{Push: 3, Refused: "push 4: no"}
@@ -69,7 +70,8 @@ func TestMembersShowTheirPush(t *testing.T) {
 	}
 }
 
-// Gossip tells late of a push. A member that applies the push of this node has the same policies; one that could not use it may differ.
+// Gossip tells late of a push. A member that applies the push of this node has the same policies;
+// one that could not use it may differ.
 func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 	one, two := 1, 2
 	of := func(digest string, count *int) *MemberPolicies {
@@ -132,7 +134,8 @@ func TestWrongBodies(t *testing.T) {
 	}
 }
 
-// Whoever may only read sees no webhook, however its URL is written. To push such a text again is refused.
+// Whoever may only read sees no webhook, however its URL is written. To push such a text again is
+// refused.
 func TestReadersSeeNoWebhooks(t *testing.T) {
 	text := `# before: https://hooks.example.com/services/T0/s3cret
 name: shop

@@ -22,7 +22,9 @@ func (a *pages) pushedPolicies(w http.ResponseWriter, request *http.Request) {
 	last := LastPush{Files: []PolicyFile{}}
 	var files overrides.Files
 	if r := a.Steering.Policies(); r != nil {
-		last.Since, last.Author, last.Reason = r.Stamp, r.Author, r.Reason
+		last.Since = r.Stamp
+		last.Author = r.Author
+		last.Reason = r.Reason
 		if !r.Removed {
 			last.Push = r.Push
 		}

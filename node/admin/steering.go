@@ -25,14 +25,17 @@ type Steering interface {
 	Page(after string, limit int) (overrides.Page, error)
 	// OfKey returns those that have exactly this key.
 	OfKey(key string) []overrides.Record
-	// Find returns those that apply to a key, the most exact first, and the block that denies it. nil: it is not blocked.
+	// Find returns those that apply to a key, the most exact first, and the block that denies it.
+	// nil: it is not blocked.
 	Find(key string) (list []overrides.Record, blocked *overrides.Record)
-	// Reset returns what was spent. Each peek has a key and one limit. It returns those whose holder does not answer.
+	// Reset returns what was spent. Each peek has a key and one limit. It returns those whose
+	// holder does not answer.
 	Reset(peeks []transport.Check) (missed []transport.Check)
 	// EndLockouts is like Reset, but leaves what was spent.
 	EndLockouts(peeks []transport.Check) (missed []transport.Check)
 
-	// PushPolicies makes the files of a record the policies of all members, or changes nothing. A overrides.RefusedError names the members that cannot use them.
+	// PushPolicies makes the files of a record the policies of all members, or changes nothing. A
+	// overrides.RefusedError names the members that cannot use them.
 	PushPolicies(ctx context.Context, r overrides.Record) (overrides.Told, error)
 	// Policies returns the last push or its removal, or nil.
 	Policies() *overrides.Record
@@ -48,10 +51,12 @@ type Order struct {
 	Policy string   `json:"policy,omitempty" want:"a policy name, such as \"shop\""`
 	Rule   string   `json:"rule,omitempty" want:"a rule name, such as \"search\""`
 	Limits []string `json:"limits,omitempty" want:"a list of limits, such as [\"1000/1m\"]"`
-	ForMS  int64    `json:"for_ms,omitempty" want:"a number of milliseconds, such as 3600000 for an hour"` // 0: without an end
+	// 0: without an end
+	ForMS int64 `json:"for_ms,omitempty" want:"a number of milliseconds, such as 3600000 for an hour"`
 	// KeepOthers makes an override replace only the limits with the same window and unit.
 	KeepOthers bool `json:"keep_others,omitempty" want:"true or false"`
-	// Groups says that the sender means a network or a star. It changes nothing: a node of a release without them refuses the order, and does not misread it.
+	// Groups says that the sender means a network or a star. It changes nothing: a node of a
+	// release without them refuses the order, and does not misread it.
 	Groups bool   `json:"groups,omitempty" want:"true or false"`
 	Reason string `json:"reason,omitempty" want:"a string, such as \"launch day\""`
 	Author string `json:"author,omitempty" want:"a name, such as \"ann\""`
@@ -85,7 +90,8 @@ func readOrder(r *http.Request) (o Order, err error) {
 	return o, nil
 }
 
-// order returns a page that reads an order, finds whom it names, and does it. The err that do gets says why the order's key names nobody, or several.
+// order returns a page that reads an order, finds whom it names, and does it. The err that do gets
+// says why the order's key names nobody, or several.
 func (a *pages) order(do func(o *Order, s *subject, err error) (any, error)) jsonPage {
 	return func(r *http.Request) (any, error) {
 		o, err := readOrder(r)
@@ -227,7 +233,8 @@ func (s *subject) needsRevision(r *overrides.Record) bool {
 	return r.KeepOthers || byOtherAttribute || len(s.PlainKeys) > 0 || s.unconfirmed != ""
 }
 
-// inForce returns the records in force that an operator wants to remove. They may have other keys today, if the policies have changed since.
+// inForce returns the records in force that an operator wants to remove. They may have other keys
+// today, if the policies have changed since.
 func (a *pages) inForce(kind string, o *Order, wanted []overrides.Record) (list []overrides.Record, err error) {
 	keys := []string{o.Key}
 	for _, w := range wanted {

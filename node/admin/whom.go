@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A subject is whom an operator names: a caller, or a group of callers. All pages read it by pages.whom.
+// A subject is whom an operator names: a caller, or a group of callers. All pages read it by
+// pages.whom.
 type subject struct {
 	text string // as the operator has written it
 	policy.Named
@@ -32,7 +33,7 @@ type subject struct {
 func (s *subject) records(kind string) (list []overrides.Record) {
 	for _, key := range s.Keys {
 		// An IPv6 caller is a network, and a check may name one address in it.
-		list = append(list, overrides.Record{Kind: kind, Key: key, Group: s.Group || strings.HasPrefix(key, "ip=") && strings.Contains(key, "/")})
+		list = append(list, overrides.Record{Kind: kind, Key: key, Group: s.Group || (strings.HasPrefix(key, "ip=") && strings.Contains(key, "/"))})
 	}
 	return list
 }
@@ -53,13 +54,15 @@ func (a *pages) keyToStore(s *subject, key string) string {
 	return key
 }
 
-// callers returns the callers of the last minute. Doors and programs may name one caller in several ways.
+// callers returns the callers of the last minute. Doors and programs may name one caller in several
+// ways.
 func (s *subject) callers() (keys []string) {
 	for i := range s.reached {
 		key := s.reached[i].Key
 		if at, ok := caller.Address([]byte(key)); ok {
 			at, _ = at.Addr().Prefix(min(at.Bits(), 64)) // one caller has a whole /64
-			if key = "ip=" + at.String(); at.Addr().Is4() {
+			key = "ip=" + at.String()
+			if at.Addr().Is4() {
 				key = "ip=" + at.Addr().String()
 			}
 		} else if (key == s.text || slices.Contains(s.PlainKeys, key)) && !s.Group {
@@ -72,7 +75,8 @@ func (s *subject) callers() (keys []string) {
 	return keys
 }
 
-// whom finds out whom a text names. An error says why nobody can be meant, or that several can; the subject has then all of them.
+// whom finds out whom a text names. An error says why nobody can be meant, or that several can; the
+// subject has then all of them.
 func (a *pages) whom(ctx context.Context, text string) (s subject, err error) {
 	text = withoutRule([]byte(strings.TrimSpace(text)))
 	list := a.Callers(text)
@@ -179,7 +183,8 @@ func (s *subject) spellings() []overrides.Record {
 	return records
 }
 
-// cannotBe returns an error if nobody can be the subject. known says that a policy has read its attributes.
+// cannotBe returns an error if nobody can be the subject. known says that a policy has read its
+// attributes.
 func (a *pages) cannotBe(ctx context.Context, s *subject, u *Usage, known bool) error {
 	if len(s.reached) > 0 {
 		return nil
@@ -218,7 +223,8 @@ func (u uncounted) Error() string { return string(u) }
 // notComma matches what people write in the place of the comma between two attributes.
 var notComma = regexp.MustCompile(`(?i)(?:\s+and\s+|[\s;&+|]+)([\w.-]+=)`)
 
-// withCommas returns a text such as `user=42 ip=203.0.113.9` with commas between its attributes. In quotes, all of it is a value.
+// withCommas returns a text such as `user=42 ip=203.0.113.9` with commas between its attributes. In
+// quotes, all of it is a value.
 func (a *pages) withCommas(text string) string {
 	if isQuoted(text) {
 		return text
@@ -274,7 +280,8 @@ func (a *pages) sendsLike(ctx context.Context, text string) bool {
 	return len(a.Usage(ctx, []overrides.Record{{Key: strings.TrimSpace(name) + "=*", Group: true}}).Entries) > 0
 }
 
-// misread says what to write in the place of a pattern of another language. "": the text is none, or somebody is called so.
+// misread says what to write in the place of a pattern of another language. "": the text is none,
+// or somebody is called so.
 func (s *subject) misread() string {
 	text := s.text
 	m := caller.FindMisread(text[strings.IndexByte(text, '=')+1:])
@@ -294,7 +301,8 @@ func (s *subject) misread() string {
 	return fmt.Sprintf("this matches a single caller whose name contains %s; %s", m.Mark, repair)
 }
 
-// peeks returns peeks at the limits that count the subject, also at those of programs. For a group these are its callers of the last minute, at most so many.
+// peeks returns peeks at the limits that count the subject, also at those of programs. For a group
+// these are its callers of the last minute, at most so many.
 func (a *pages) peeks(s *subject, most int) (list []transport.Check) {
 	keys := s.Keys
 	if s.Group {

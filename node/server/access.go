@@ -26,7 +26,8 @@ func (c *Config) newAccess() (*accessSet, error) {
 	s := &accessSet{guards: map[string]*access.Guard{}}
 	if c.TokenFile != "" {
 		var err error
-		if s.tokens, err = access.Open(c.TokenFile); err != nil {
+		s.tokens, err = access.Open(c.TokenFile)
+		if err != nil {
 			return nil, wrong("token-file: %w", err)
 		}
 	}
@@ -41,7 +42,8 @@ func (c *Config) newAccess() (*accessSet, error) {
 				"set --token-file on the nodes, or restrict the port to your own hosts"})
 		}
 	}
-	// The address that the other nodes are told does not matter, because a wildcard listens on all addresses.
+	// The address that the other nodes are told does not matter, because a wildcard listens on all
+	// addresses.
 	if c.isOpen(resources.Peers) && len(c.Secret) == 0 && !(net.ParseIP(c.PeersBind).IsLoopback() && net.ParseIP(c.GossipBind).IsLoopback()) {
 		text := fmt.Sprintf("any host that reaches %s and %s can join the cluster and change its counters", hostPort(c.PeersBind, c.Port+PeersOffset), hostPort(c.GossipBind, c.Port+GossipOffset))
 		s.open = append(s.open, openPort{text, "give all nodes the same --secret-file"})

@@ -41,7 +41,9 @@ func use(t *testing.T, s *Server, route, token, body string) (int, string) {
 	method, path, found := strings.Cut(route, " ")
 	port := s.c.Port + AdminOffset
 	if !found {
-		method, path, port = http.MethodPost, route, s.c.Port
+		method = http.MethodPost
+		path = route
+		port = s.c.Port
 	}
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+hostPort(DefaultBind, port)+strings.TrimSuffix(path, "{$}"), strings.NewReader(body))
 	if err != nil {
@@ -63,8 +65,8 @@ func use(t *testing.T, s *Server, route, token, body string) (int, string) {
 	return resp.StatusCode, string(answer)
 }
 
-// With a token file, no route of any port for callers and operators does anything without a token, or with one of another role. Each route is tried, those of
-// later days too.
+// With a token file, no route of any port for callers and operators does anything without a token,
+// or with one of another role. Each route is tried, those of later days too.
 func TestEveryRouteWantsAToken(t *testing.T) {
 	t.Parallel()
 	defer http.DefaultClient.CloseIdleConnections()
@@ -113,7 +115,8 @@ func TestEveryRouteWantsAToken(t *testing.T) {
 	}
 }
 
-// A token that was taken out of the file does not work any more, on open connections neither. The Go client keeps its connection, and the node knows its head.
+// A token that was taken out of the file does not work any more, on open connections neither. The
+// Go client keeps its connection, and the node knows its head.
 func TestTokenIsTakenAway(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
 	old := tokenFile(t, path, "check")["check"]

@@ -6,7 +6,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// An allowCall is the memory of one call of Allow. Calls share it through a pool, so that none allocates.
+// An allowCall is the memory of one call of Allow. Calls share it through a pool, so that none
+// allocates.
 type allowCall struct {
 	request  transport.Request
 	check    [1]transport.Check

@@ -48,14 +48,16 @@ func (s *Server) condition() *admin.Condition {
 	return &admin.Condition{Coming: stats.Counts.HomeNotHeld, Move: describeMove(s.c.Name, &stats, time.Now()), Faults: faults, Copies: s.node.CopyReport()}
 }
 
-// certificateStats returns when the certificate ends, whether that is soon, and whether newer files for TLS were refused: those of the certificate, or the
-// authorities of backends. Without a certificate the time is zero.
+// certificateStats returns when the certificate ends, whether that is soon, and whether newer files
+// for TLS were refused: those of the certificate, or the authorities of backends. Without a
+// certificate the time is zero.
 func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
 	end, soon = s.cert.End(time.Now())
-	return end, soon, s.cert.Failed() || s.proxy != nil && s.proxy.ReloadFailed()
+	return end, soon, s.cert.Failed() || (s.proxy != nil && s.proxy.ReloadFailed())
 }
 
-// certificateEnding returns a sentence about a certificate that has ended or soon will. "": there is time.
+// certificateEnding returns a sentence about a certificate that has ended or soon will. "": there
+// is time.
 func (s *Server) certificateEnding(now time.Time) string {
 	switch end, soon := s.cert.End(now); {
 	case !soon:
@@ -67,7 +69,8 @@ func (s *Server) certificateEnding(now time.Time) string {
 	}
 }
 
-// describeMove returns a sentence about the partitions that come to a node, or about those that came last. "": none has.
+// describeMove returns a sentence about the partitions that come to a node, or about those that
+// came last. "": none has.
 func describeMove(name string, s *node.Stats, now time.Time) string {
 	if n := s.Counts.HomeNotHeld; n > 0 {
 		return fmt.Sprintf("%s is taking over %s%s.", name, counted(n, "partition"), origins(s.Coming))
@@ -110,7 +113,8 @@ type counters struct {
 	noticesLost uint64
 }
 
-// faults returns a sentence or three for each kind of fault that has happened. There are as many kinds as causes below.
+// faults returns a sentence or three for each kind of fault that has happened. There are as many
+// kinds as causes below.
 func (c *counters) faults() []admin.Fault {
 	list := []admin.Fault{}
 	add := func(cause string, count uint64, text string) {

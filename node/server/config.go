@@ -29,7 +29,8 @@ const (
 	GRPCOffset   = 4 // only with Config.GRPC
 	RESPOffset   = 5 // only with Config.RESP
 
-	// maxPort leaves room for the other ports, also for those that are closed unless a Config asks for them.
+	// maxPort leaves room for the other ports, also for those that are closed unless a Config asks
+	// for them.
 	maxPort = 65535 - 5
 )
 
@@ -61,7 +62,8 @@ type Config struct {
 	// AdminBind is the IP address of the admin port. Without a TokenFile, anyone who can reach that
 	// port can use it. Default: 127.0.0.1.
 	AdminBind string
-	// Advertise is the address at which other members reach this node. Default: Bind, or the address from which this host connects to the members in Join.
+	// Advertise is the address at which other members reach this node. Default: Bind, or the
+	// address from which this host connects to the members in Join.
 	Advertise string
 	// GRPC opens the gRPC port, on ChecksBind.
 	GRPC bool
@@ -172,7 +174,8 @@ type Config struct {
 	LogDropped func() uint64
 }
 
-// With less than minPatience, ordinary delays of the scheduler look like faults. With more than maxPatience, a failover takes half a minute.
+// With less than minPatience, ordinary delays of the scheduler look like faults. With more than
+// maxPatience, a failover takes half a minute.
 const minPatience, maxPatience = 0.5, 100
 
 // maxBody is far more than any request whose fields somebody would limit by.
@@ -188,7 +191,8 @@ var ErrConfig = errors.New("invalid setting")
 // A PolicyError reports invalid policy files. Its Problems field lists every problem.
 type PolicyError = policyset.PolicyError
 
-// A markedError wraps an error such as ErrConfig that says what to do, but its text is only that of its cause.
+// A markedError wraps an error such as ErrConfig that says what to do, but its text is only that of
+// its cause.
 type markedError struct {
 	error
 	mark error
@@ -268,7 +272,7 @@ func (c *Config) checkCustomerPages() error {
 	if c.CustomerPages == "" {
 		return nil
 	}
-	if u, err := url.Parse(c.CustomerPages); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
+	if u, err := url.Parse(c.CustomerPages); err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
 		return wrong("customer-pages %q: want the URL at which customers reach the check port or the proxy, such as https://limits.example.com", c.CustomerPages)
 	}
 	if len(c.Secret) == 0 || c.ownSecret {
@@ -277,8 +281,9 @@ func (c *Config) checkCustomerPages() error {
 	return nil
 }
 
-// closeNodePorts sees to it that a node with tokens has a secret. Without one, everybody who reaches the ports for nodes could do without a token what others
-// need one for. A node that joins nobody gets a secret that nobody else knows.
+// closeNodePorts sees to it that a node with tokens has a secret. Without one, everybody who
+// reaches the ports for nodes could do without a token what others need one for. A node that joins
+// nobody gets a secret that nobody else knows.
 func (c *Config) closeNodePorts() error {
 	if c.TokenFile == "" || len(c.Secret) > 0 || c.NoNetwork {
 		return nil
@@ -290,8 +295,8 @@ func (c *Config) closeNodePorts() error {
 	return nil
 }
 
-// timers returns the timers of the node. Without a network no other node can take over while this one is paused. So it may be paused for long, and still go on
-// deciding.
+// timers returns the timers of the node. Without a network no other node can take over while this
+// one is paused. So it may be paused for long, and still go on deciding.
 func (c *Config) timers() hold.Timers {
 	if !c.NoNetwork {
 		return hold.Patience(c.Patience)

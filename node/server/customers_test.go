@@ -7,7 +7,8 @@ import (
 	"testing/synctest"
 )
 
-// A blocked rule is a limit of one hit that each request exceeds. The customer must not read that one is left.
+// A blocked rule is a limit of one hit that each request exceeds. The customer must not read that
+// one is left.
 func TestACustomerHasNothingLeftUnderABlockedRule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")

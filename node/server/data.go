@@ -10,12 +10,13 @@ import (
 const (
 	// lastMoments is what a node may take beyond LeaveTimeout until its process has ended.
 	lastMoments = time.Second
-	// diskPause is when the log first says that the disk under Config.Data has not answered yet. It says so again after twice the time, and so on.
+	// diskPause is when the log first says that the disk under Config.Data has not answered yet. It
+	// says so again after twice the time, and so on.
 	diskPause = 2 * time.Second
 )
 
-// reserveData makes the directory for snapshots, and refuses the start where counts that are stored there would be lost. It waits for as long as the disk
-// takes, and says so.
+// reserveData makes the directory for snapshots, and refuses the start where counts that are stored
+// there would be lost. It waits for as long as the disk takes, and says so.
 func (c *Config) reserveData() error {
 	reserved := make(chan error, 1)
 	go func() { reserved <- c.reserve() }()

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A denialLog writes a log line for a few of the denied checks, and says for how many denials each line stands.
+// A denialLog writes a log line for a few of the denied checks, and says for how many denials each
+// line stands.
 type denialLog struct {
 	log   *slog.Logger
 	pause time.Duration // between two lines

@@ -48,9 +48,11 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 	return routes
 }
 
-// openGRPC makes the doors that only the port for gRPC needs. Some of them also speak HTTP, on the port for checks.
+// openGRPC makes the doors that only the port for gRPC needs. Some of them also speak HTTP, on the
+// port for checks.
 func (d *doorSet) openGRPC(health func() gubernator.Health) {
-	d.envoy, d.guber = envoy.New(d.Config), gubernator.New(door.Config{Checker: d.Checker, Clock: d.Clock, Log: d.Log}) // without policies
+	// without policies
+	d.envoy, d.guber = envoy.New(d.Config), gubernator.New(door.Config{Checker: d.Checker, Clock: d.Clock, Log: d.Log})
 	d.envoy.Missing, d.guber.Health = d.check.Missing, health
 }
 
@@ -94,7 +96,8 @@ func (s *Server) doorStats() []admin.DoorStats {
 	return all
 }
 
-// ofRequests returns the counters of a door whose requests are allowed or denied, and ofBatches those of one whose requests have several checks.
+// ofRequests returns the counters of a door whose requests are allowed or denied, and ofBatches
+// those of one whose requests have several checks.
 func ofRequests(name string, s door.Stats) admin.DoorStats {
 	return admin.DoorStats{Door: name, Answers: map[string]uint64{"ok": s.Allowed, "denied": s.Denied, "bad": s.Bad, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
 }

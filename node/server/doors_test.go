@@ -25,13 +25,16 @@ func (in30s) Check(r *transport.Request) {
 	r.Decisions = r.Decisions[:0]
 	for range r.Checks {
 		var d transport.Decision
-		d.Allowed, d.Limit, d.Remaining, d.Reset = true, 5, 4, 30*time.Second
+		d.Allowed = true
+		d.Limit = 5
+		d.Remaining = 4
+		d.Reset = 30 * time.Second
 		r.Decisions = append(r.Decisions, d)
 	}
 }
 
-// A reset agrees with the answer's own Date, also after the wall clock was corrected while the node runs. The doors
-// have a wall clock of the test's own.
+// A reset agrees with the answer's own Date, also after the wall clock was corrected while the node
+// runs. The doors have a wall clock of the test's own.
 func TestResetsFollowACorrectedWallClock(t *testing.T) {
 	wall := time.Date(2027, 3, 14, 13, 5, 20, 0, time.UTC)
 	policies, err := policyset.New([]string{"testdata/resets.yaml"}, nil, nil, nil, false, slog.New(slog.DiscardHandler))

@@ -20,9 +20,11 @@ func (s *Server) openGRPC(l net.Listener) {
 		Connections: s.shares.Of(resources.GRPC, resources.Connections), Requests: s.shares.Of(resources.GRPC, resources.Requests), Messages: s.shares.Of(resources.GRPC, resources.Messages),
 		TLS: s.cert.Settings(resources.GRPC),
 	}
-	if s.access.tokens != nil { // without tokens there is nothing to refuse, because no page can make a browser speak gRPC
+	// without tokens there is nothing to refuse, because no page can make a browser speak gRPC
+	if s.access.tokens != nil {
 		c.Guard = func(method string, header func(string) string) *transport.Problem {
-			_, refusal := s.access.guards[resources.GRPC].Allow(path.Dir(method), "POST", "", header) // the route of a method is that of its service
+			// the route of a method is that of its service
+			_, refusal := s.access.guards[resources.GRPC].Allow(path.Dir(method), "POST", "", header)
 			return refusal
 		}
 	}
@@ -56,7 +58,8 @@ func (s *Server) healthForGubernator() gubernator.Health {
 	return h
 }
 
-// grpcAddress returns where a member answers callers that speak gRPC, by its address for checks. "": the address cannot be read.
+// grpcAddress returns where a member answers callers that speak gRPC, by its address for checks.
+// "": the address cannot be read.
 func grpcAddress(checks string) string {
 	host, text, err := net.SplitHostPort(checks)
 	port, bad := strconv.Atoi(text)

@@ -42,7 +42,8 @@ func health(client *grpc.ClientConn) (grpc_health_v1.HealthCheckResponse_Serving
 	return r.GetStatus(), err
 }
 
-// With a token file, no method of the port for gRPC does anything without a token, or with one of another role. Each method is tried, those of later days too.
+// With a token file, no method of the port for gRPC does anything without a token, or with one of
+// another role. Each method is tried, those of later days too.
 func TestEveryMethodWantsAToken(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens")
 	tokens := tokenFile(t, file, "check", "steer")
@@ -62,14 +63,15 @@ func TestEveryMethodWantsAToken(t *testing.T) {
 			{"authorization", "Bearer " + tokens["check"]}: codes.OK,
 		} {
 			got := status.Code(firstAnswer(metadata.AppendToOutgoingContext(t.Context(), header[0], header[1]), client, method))
-			if refused := got == codes.Unauthenticated || got == codes.PermissionDenied; refused != (want != codes.OK && !route.Open) || refused && got != want {
+			if refused := got == codes.Unauthenticated || got == codes.PermissionDenied; refused != (want != codes.OK && !route.Open) || (refused && got != want) {
 				t.Errorf("%s with %s: %v, want %v", method, header, got, want)
 			}
 		}
 	}
 }
 
-// firstAnswer sends an empty request to a method of any kind, and returns the error of the first answer.
+// firstAnswer sends an empty request to a method of any kind, and returns the error of the first
+// answer.
 func firstAnswer(ctx context.Context, client *grpc.ClientConn, method string) error {
 	ctx, cancel := context.WithCancel(ctx) // ends the stream
 	defer cancel()
@@ -82,7 +84,8 @@ func firstAnswer(ctx context.Context, client *grpc.ClientConn, method string) er
 	return stream.RecvMsg(&emptypb.Empty{})
 }
 
-// The port speaks TLS where the others do, and wants the same certificate from its callers. A node that stops says so.
+// The port speaks TLS where the others do, and wants the same certificate from its callers. A node
+// that stops says so.
 func TestGRPCOverTLS(t *testing.T) {
 	authority, err := certs.New(t.TempDir(), "ca")
 	if err != nil {

@@ -9,8 +9,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
 
-// agreeOnHashKey returns the hash key that the node starts with. It is that of the file if there is one. Else it is that of the counts under Config.Data, or it is made from
-// the secret, and the other nodes may have another one. Without a secret everybody could read what nodes say to each other, so the key is public.
+// agreeOnHashKey returns the hash key that the node starts with. It is that of the file if there is
+// one. Else it is that of the counts under Config.Data, or it is made from the secret, and the
+// other nodes may have another one. Without a secret everybody could read what nodes say to each
+// other, so the key is public.
 func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 	if len(c.HashKey) > 0 {
 		return hashkey.Fixed(bucket.NewHasher(c.HashKey))
@@ -30,8 +32,9 @@ func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 	return hashkey.FromSecret(c.Secret, startID)
 }
 
-// sayPublicHashKey says once what it means that the cluster can have no random hash key, if other machines reach the checks. With a secret the nodes agree on a key
-// later, and package node says so if it is public.
+// sayPublicHashKey says once what it means that the cluster can have no random hash key, if other
+// machines reach the checks. With a secret the nodes agree on a key later, and package node says so
+// if it is public.
 func (c *Config) sayPublicHashKey() {
 	if len(c.HashKey) > 0 || len(c.Secret) > 0 || net.ParseIP(c.ChecksBind).IsLoopback() {
 		return

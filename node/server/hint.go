@@ -9,8 +9,8 @@ import (
 // joinHintEvery is how often a node without --join looks whether it is still alone.
 const joinHintEvery = time.Second
 
-// hintToJoin warns once where others have joined a node that has nobody to --join itself: after a restart it would begin alone, and grant again what
-// is spent.
+// hintToJoin warns once where others have joined a node that has nobody to --join itself: after a
+// restart it would begin alone, and grant again what is spent.
 func (s *Server) hintToJoin(seeds []string) {
 	if len(seeds) > 0 || !wait.Until(s.running, joinHintEvery, s.hasCompany) {
 		return

@@ -13,9 +13,11 @@ import (
 const (
 	// maxHistoryAnswer is what earlier releases read, less the head of an answer.
 	maxHistoryAnswer = 1<<20 - 4096
-	// historyTime is how long all nodes together may take to answer a person. The admin port gives up after 30 s.
+	// historyTime is how long all nodes together may take to answer a person. The admin port gives
+	// up after 30 s.
 	historyTime = 25 * time.Second
-	// historyAnswerTime is how long this node may take to answer another one, which waits for two seconds.
+	// historyAnswerTime is how long this node may take to answer another one, which waits for two
+	// seconds.
 	historyAnswerTime = 1900 * time.Millisecond
 )
 

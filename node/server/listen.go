@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 )
 
-// A port is where callers, operators or other nodes reach this node. Gossip and the API of Config.Proxy have listeners of their own.
+// A port is where callers, operators or other nodes reach this node. Gossip and the API of
+// Config.Proxy have listeners of their own.
 type port struct {
 	name   string // as package resources has it
 	bind   string
@@ -38,8 +39,8 @@ func (c *Config) isOpen(name string) bool {
 	return !c.NoNetwork && !closed[name]
 }
 
-// checkBinds returns an error if the node cannot listen on the addresses, or the other nodes could not call it there. It turns localhost
-// and [::1] into addresses.
+// checkBinds returns an error if the node cannot listen on the addresses, or the other nodes could
+// not call it there. It turns localhost and [::1] into addresses.
 func (c *Config) checkBinds() error {
 	c.Advertise = strings.Trim(c.Advertise, "[]")
 	for _, a := range []struct {
@@ -49,7 +50,8 @@ func (c *Config) checkBinds() error {
 		{"bind", &c.Bind}, {"checks-bind", &c.ChecksBind}, {"peers-bind", &c.PeersBind}, {"gossip-bind", &c.GossipBind}, {"admin-bind", &c.AdminBind},
 	} {
 		given := *a.value
-		if *a.value = strings.Trim(given, "[]"); given == "localhost" {
+		*a.value = strings.Trim(given, "[]")
+		if given == "localhost" {
 			*a.value = DefaultBind
 		}
 		if net.ParseIP(*a.value) != nil {

@@ -29,7 +29,8 @@ func shopCheck(t *testing.T, user string) *transport.Request {
 	return &transport.Request{Deadline: time.Now().Add(time.Minute), Checks: []transport.Check{{Key: []byte("user=" + user), Hits: 1, Limits: limits}}}
 }
 
-// A request that waits for its place is not denied yet. When its time is up, a denial that the node remembers may answer it. The webhook hears of that one.
+// A request that waits for its place is not denied yet. When its time is up, a denial that the node
+// remembers may answer it. The webhook hears of that one.
 func TestNoticeOfARememberedDenial(t *testing.T) {
 	t.Parallel()
 	got := make(chan string, 1000)

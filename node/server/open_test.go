@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// A node without a secret warns if other machines reach its ports for nodes, whichever address it advertises.
+// A node without a secret warns if other machines reach its ports for nodes, whichever address it
+// advertises.
 func TestTheLogWarnsOfOpenPorts(t *testing.T) {
 	for _, x := range []struct {
 		bind, advertise, secret string
@@ -82,7 +83,7 @@ func TestAnAddressForEachPort(t *testing.T) {
 		{Config{PeersBind: "10.0.0.3", GossipBind: "10.0.0.3"}, ""},
 	} {
 		err := x.c.fill()
-		if (err == nil) != (x.want == "") || err != nil && !strings.Contains(err.Error(), x.want) {
+		if (err == nil) != (x.want == "") || (err != nil && !strings.Contains(err.Error(), x.want)) {
 			t.Errorf("%+v: %v, want %q", x.c, err, x.want)
 		}
 	}
@@ -106,7 +107,8 @@ func TestAddressesAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-// A member to join may be named without its gossip port. An IPv6 address has colons of its own, with brackets or without.
+// A member to join may be named without its gossip port. An IPv6 address has colons of its own,
+// with brackets or without.
 func TestMembersToJoin(t *testing.T) {
 	for join, want := range map[string]string{
 		"n1": "n1:7072", "n1:9": "n1:9", "10.0.0.2": "10.0.0.2:7072", "fd00::2": "[fd00::2]:7072", "[fd00::2]": "[fd00::2]:7072", "[fd00::2]:9": "[fd00::2]:9",

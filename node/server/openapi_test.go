@@ -23,7 +23,8 @@ import (
 	"github.com/stint-limiter/stint/transport/openapi/openapitest"
 )
 
-// A node answers every example of its OpenAPI documents, and each answer is as the document says: the status, the headers and every field. Each route is in a document.
+// A node answers every example of its OpenAPI documents, and each answer is as the document says:
+// the status, the headers and every field. Each route is in a document.
 func TestOpenAPIDescribesTheNode(t *testing.T) {
 	t.Parallel()
 	defer http.DefaultClient.CloseIdleConnections()
@@ -65,7 +66,7 @@ func TestOpenAPIDescribesTheNode(t *testing.T) {
 						}
 						status, text, err := send(r, operation)
 						open := operation.Security != nil && len(*operation.Security) == 0
-						good := status == http.StatusOK || path == "/v1/forget" && status == http.StatusConflict
+						good := status == http.StatusOK || (path == "/v1/forget" && status == http.StatusConflict)
 						if err != nil || good != (open || token != "") {
 							t.Errorf("%s %s %s with the token %.8q: %d %s %v", method, path, body, token, status, text, err)
 						}

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-// fillProxy sets the defaults of Config.Proxy, and returns an error if the proxy could not start. So the program learns of a port in use before the node has joined anybody.
+// fillProxy sets the defaults of Config.Proxy, and returns an error if the proxy could not start.
+// So the program learns of a port in use before the node has joined anybody.
 func (c *Config) fillProxy() error {
 	if c.Proxy == nil {
 		return nil
@@ -74,8 +75,9 @@ func (s *Server) openProxy() {
 // aNeighbour is an address that `private` trusts, and that no policy names by itself.
 var aNeighbour = netip.MustParseAddr("172.31.254.253")
 
-// warnOfTrust warns if clients that reach the API from a private network, or through a router that hides their address, can say where they come from. It
-// also warns if nobody can say which plan a client has.
+// warnOfTrust warns if clients that reach the API from a private network, or through a router that
+// hides their address, can say where they come from. It also warns if nobody can say which plan a
+// client has.
 func (s *Server) warnOfTrust(at net.Addr) {
 	tcp, ok := at.(*net.TCPAddr)
 	for _, p := range s.policies.All() {
@@ -91,7 +93,8 @@ func (s *Server) warnOfTrust(at net.Addr) {
 	}
 }
 
-// readyMost is how long the API waits for a node that has begun, but is not ready. Such a node can decide by asking others.
+// readyMost is how long the API waits for a node that has begun, but is not ready. Such a node can
+// decide by asking others.
 const readyMost = 5 * time.Second
 
 // canDecide waits until the node can decide. It returns false if the node is stopped before.
@@ -123,7 +126,8 @@ func (s *Server) proxyStats() *proxy.Stats {
 	return &stats
 }
 
-// backendFaults returns a fault while backends of the API are down. It says which, and why. s may be nil.
+// backendFaults returns a fault while backends of the API are down. It says which, and why. s may
+// be nil.
 func backendFaults(s *proxy.Stats) []admin.Fault {
 	if s == nil {
 		return nil

@@ -42,7 +42,8 @@ func TestBackendFaults(t *testing.T) {
 	}
 }
 
-// Reload reads the authorities of backends at once, and a metric says whether they can be used. A node without a certificate of its own has the metric, too.
+// Reload reads the authorities of backends at once, and a metric says whether they can be used. A
+// node without a certificate of its own has the metric, too.
 func TestAuthoritiesOfBackendsAreReloaded(t *testing.T) {
 	t.Parallel()
 	authority, err := certs.New(t.TempDir(), "ca")

@@ -23,10 +23,12 @@ import (
 //	stint policy push ─► a node ── can you use these files? ──► every other member      one that cannot: nothing changes anywhere
 //	                            ── the record with all files ─► every other member      each applies them before it answers
 //
-// A member that is away meets the record when it is back, as it hears of overrides and blocks. If it cannot use the files, it goes on with the policies that it has.
+// A member that is away meets the record when it is back, as it hears of overrides and blocks. If
+// it cannot use the files, it goes on with the policies that it has.
 
 const (
-	// trialMost is how long a member may be silent before a push is refused for it. After a crash, gossip takes 4 to 6 s to call the member dead.
+	// trialMost is how long a member may be silent before a push is refused for it. After a crash,
+	// gossip takes 4 to 6 s to call the member dead.
 	trialMost = 8 * time.Second
 	// trialAgain is the time between two questions to a silent member.
 	trialAgain = 200 * time.Millisecond
@@ -38,7 +40,8 @@ const (
 	maxTrialValues = 1000
 )
 
-// A trial asks a member whether it can use some files. Without files it asks which policies the member applies.
+// A trial asks a member whether it can use some files. Without files it asks which policies the
+// member applies.
 type trial struct {
 	Files overrides.Files `json:"files,omitempty"`
 }
@@ -95,13 +98,15 @@ func (c *trialCache) result(files overrides.Files, try func([]overrides.File) er
 	return err
 }
 
-// PushPolicies makes the files of a record the policies of all nodes, or returns an error and changes nothing.
+// PushPolicies makes the files of a record the policies of all nodes, or returns an error and
+// changes nothing.
 func (s *steerer) PushPolicies(ctx context.Context, r overrides.Record) (told overrides.Told, err error) {
 	if err := r.Valid(); err != nil {
 		return told, err
 	}
 	var inClear []string
-	if r.Files, inClear, err = s.policies.HashSecrets(r.Files); err != nil {
+	r.Files, inClear, err = s.policies.HashSecrets(r.Files)
+	if err != nil {
 		return told, overrides.RefusedError(s.node.Name() + ": " + err.Error())
 	}
 	if err := r.Valid(); err != nil {
@@ -141,7 +146,8 @@ func (s *steerer) tryAtOthers(ctx context.Context, files overrides.Files) error 
 			no[i] = others[i] + ": " + why
 		}
 	})
-	if no = slices.DeleteFunc(no, func(s string) bool { return s == "" }); len(no) > 0 {
+	no = slices.DeleteFunc(no, func(s string) bool { return s == "" })
+	if len(no) > 0 {
 		return overrides.RefusedError(strings.Join(no[:min(len(no), 5)], "; "))
 	}
 	return nil
@@ -165,7 +171,8 @@ func (s *steerer) tryAt(ctx context.Context, member string, question json.RawMes
 			return true
 		}
 		m, listed := s.view().Get(member)
-		return !listed || !m.Live() || errors.Is(err, syscall.ECONNREFUSED) // its process has ended, and gossip may not have noticed yet
+		// its process has ended, and gossip may not have noticed yet
+		return !listed || !m.Live() || errors.Is(err, syscall.ECONNREFUSED)
 	})
 	if !answered {
 		return "no response, so it may still enforce its old policies: repair or stop it, and push again"
@@ -185,13 +192,15 @@ func refusedChecks(before, now []string) string {
 	return "checks that name the policy " + strings.Join(gone, " or ") + " are now rejected"
 }
 
-// Policies returns what operators have said last about all policies: pushed files, or their removal. Nil: nothing.
+// Policies returns what operators have said last about all policies: pushed files, or their
+// removal. Nil: nothing.
 func (s *steerer) Policies() *overrides.Record { return s.table.Policies() }
 
 // Running says which policies this node applies.
 func (s *steerer) Running() overrides.Running { return s.policies.Running() }
 
-// RunningAt asks other members which policies they apply. Those that do not answer at once are left out.
+// RunningAt asks other members which policies they apply. Those that do not answer at once are left
+// out.
 func (s *steerer) RunningAt(ctx context.Context, members []string) map[string]overrides.Running {
 	names := s.others()
 	members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return !slices.Contains(names, name) })

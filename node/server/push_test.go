@@ -20,7 +20,8 @@ func shopFile(limit string) overrides.File {
 	return overrides.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
 }
 
-// A push needs the word of every member that is there. One that has crashed cannot give it, and does not stop the push.
+// A push needs the word of every member that is there. One that has crashed cannot give it, and
+// does not stop the push.
 func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 	for _, c := range []struct {
 		name   string

@@ -33,7 +33,9 @@ func (s *Server) SetSecrets(secret, accept []byte) error {
 		}
 	}
 	s.auth.SetSecrets(secret, accept)
-	s.c.Secret, s.c.AcceptSecret, s.c.ownSecret = secret, accept, false
+	s.c.Secret = secret
+	s.c.AcceptSecret = accept
+	s.c.ownSecret = false
 	s.log.Info("cluster secret changed", "secrets_accepted", s.secretsAccepted())
 	return nil
 }

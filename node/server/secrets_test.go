@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// The secret changes in three rounds. A node refuses to leave one out, because the others would refuse the node.
+// The secret changes in three rounds. A node refuses to leave one out, because the others would
+// refuse the node.
 func TestSecretChangesInRounds(t *testing.T) {
 	t.Parallel()
 	old, next := []byte("the secret before"), []byte("the secret to come")

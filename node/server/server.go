@@ -96,13 +96,16 @@ func Start(c Config) (_ *Server, err error) {
 	s.running, s.end = context.WithCancel(context.Background())
 	override := func(c *transport.Check) { s.checker.override(c) }
 	s.records = &directory{hashKey: c.HashKey} // startNode completes it
-	if s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.records, c.Proxy != nil, c.Log); err != nil {
+	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.records, c.Proxy != nil, c.Log)
+	if err != nil {
 		return nil, err
 	}
-	if s.access, err = c.newAccess(); err != nil {
+	s.access, err = c.newAccess()
+	if err != nil {
 		return nil, err
 	}
-	if s.cert, err = c.openCertificate(); err != nil {
+	s.cert, err = c.openCertificate()
+	if err != nil {
 		return nil, err
 	}
 	if c.Data != "" {
@@ -119,7 +122,8 @@ func Start(c Config) (_ *Server, err error) {
 	s.shares, s.state = watch.Shares, watch.State
 	var ports listeners
 	if !c.NoNetwork {
-		if ports, err = c.listen(); err != nil {
+		ports, err = c.listen()
+		if err != nil {
 			return nil, err
 		}
 		s.access.warn(c.Log)
@@ -154,7 +158,8 @@ func Start(c Config) (_ *Server, err error) {
 func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	c := &s.c
 	self := peer.Member{Name: c.Name, StartID: newStartID(c.Name, time.Now())}
-	if s.steerer, err = newSteerer(c, self.StartID, s.logger("steering")); err != nil {
+	s.steerer, err = newSteerer(c, self.StartID, s.logger("steering"))
+	if err != nil {
 		return err
 	}
 	hashKey := c.agreeOnHashKey(self.StartID)
@@ -272,8 +277,9 @@ const lookAgain = 5 * time.Millisecond
 // startMost is how long callers of a node that has just started wait for it to begin, times patience.
 const startMost = 500 * time.Millisecond
 
-// letItBegin waits until the node can decide, but not for long. Callers that come before wait in the port's queue. A load balancer that does not ask /readyz sends
-// them as soon as the port is open, and failure_mode would answer them all.
+// letItBegin waits until the node can decide, but not for long. Callers that come before wait in
+// the port's queue. A load balancer that does not ask /readyz sends them as soon as the port is
+// open, and failure_mode would answer them all.
 func (s *Server) letItBegin() {
 	ctx, cancel := context.WithTimeout(s.running, time.Duration(float64(startMost)*s.c.Patience))
 	defer cancel()

@@ -70,7 +70,8 @@ func freeFamily(t *testing.T) int {
 	return port
 }
 
-// Two nodes in one process are a cluster: they count together, and the program, the Go client and policies ask the same counts.
+// Two nodes in one process are a cluster: they count together, and the program, the Go client and
+// policies ask the same counts.
 func TestClusterInOneProgram(t *testing.T) {
 	t.Parallel()
 	ports := []int{freeFamily(t), freeFamily(t)}
@@ -159,7 +160,8 @@ func TestStartRefuses(t *testing.T) {
 		t.Error(err)
 	}
 	var p *PolicyError
-	if _, err = Start(Config{NoNetwork: true, Policies: []string{"testdata/none.yaml"}, Log: quiet}); !errors.As(err, &p) {
+	_, err = Start(Config{NoNetwork: true, Policies: []string{"testdata/none.yaml"}, Log: quiet})
+	if !errors.As(err, &p) {
 		t.Errorf("a policy file that is not there: %v", err)
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A shared rule and a program that names the same key and window spend the same hits. Other rules count by themselves.
+// A shared rule and a program that names the same key and window spend the same hits. Other rules
+// count by themselves.
 func TestSharedRule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "api.yaml")

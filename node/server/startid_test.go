@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// After the others have told a node of its later run, the next start has a later start ID still. Other errors and other nodes change nothing.
+// After the others have told a node of its later run, the next start has a later start ID still.
+// Other errors and other nodes change nothing.
 func TestStartIDsRise(t *testing.T) {
 	t.Cleanup(func() { laterStarts.Delete("startid-a") })
 	now := time.Unix(1000, 0)

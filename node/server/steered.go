@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// steered is the node as all doors ask it: without the checks that operators have blocked. It records how often each key is asked for.
+// steered is the node as all doors ask it: without the checks that operators have blocked. It
+// records how often each key is asked for.
 type steered struct {
 	*node.Node
 	*directory
@@ -66,7 +67,8 @@ func (s steered) decide(r *transport.Request) {
 	s.Node.Check(r)
 }
 
-// Denied is transport.Denier's. A block is a denial that needs no holder, so a blocked caller costs other keys nothing.
+// Denied is transport.Denier's. A block is a denial that needs no holder, so a blocked caller costs
+// other keys nothing.
 func (s steered) Denied(r *transport.Request) bool {
 	denied := s.knownDenied(r)
 	if denied {
@@ -117,7 +119,8 @@ func (s steered) said(c *transport.Check) *overrides.Said {
 	return s.ofRule(c.Key[c.Caller:], whole...)
 }
 
-// shownKey returns the key by which operators know the caller of a check. Names that a program puts in front of it are shown as those of a rule.
+// shownKey returns the key by which operators know the caller of a check. Names that a program puts
+// in front of it are shown as those of a rule.
 func shownKey(c *transport.Check) []byte {
 	if c.Limits[0].Policy == "" {
 		return c.Key
@@ -125,7 +128,8 @@ func shownKey(c *transport.Check) []byte {
 	return c.Key[c.Caller:]
 }
 
-// deniedKey returns the key by which operators know whom a denial is for. If another key of the request is blocked, it is that key.
+// deniedKey returns the key by which operators know whom a denial is for. If another key of the
+// request is blocked, it is that key.
 func (s steered) deniedKey(c *transport.Check) []byte {
 	if len(c.Address) > 0 {
 		if now := time.Now(); s.said(c).BlockAt(now) == nil && s.ofRule(c.Address).BlockAt(now) != nil {
@@ -135,7 +139,8 @@ func (s steered) deniedKey(c *transport.Check) []byte {
 	return shownKey(c)
 }
 
-// overrideOwn does for checks of programs that apply a policy themselves what SetOverrides does for those of this node's policies.
+// overrideOwn does for checks of programs that apply a policy themselves what SetOverrides does for
+// those of this node's policies.
 func (s steered) overrideOwn(checks []transport.Check) {
 	for i := range checks {
 		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
@@ -144,8 +149,8 @@ func (s steered) overrideOwn(checks []transport.Check) {
 	}
 }
 
-// blocks returns the blocks in force, by check. Nil: none is blocked. Checks that give hits back are never blocked, nor those that
-// tell the cost of admitted work.
+// blocks returns the blocks in force, by check. Nil: none is blocked. Checks that give hits back
+// are never blocked, nor those that tell the cost of admitted work.
 func (s steered) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 	if s.table.Empty() {
 		return nil
@@ -174,8 +179,9 @@ func (s steered) blockOf(c *transport.Check, said *overrides.Said, now time.Time
 	return s.ofRule(c.Address).BlockAt(now)
 }
 
-// override gives a check of a policy the limits that operators have set for its key. If the key is blocked and all its limits are in the shadow, the first steps out
-// of it: a block denies all the same.
+// override gives a check of a policy the limits that operators have set for its key. If the key is
+// blocked and all its limits are in the shadow, the first steps out of it: a block denies all the
+// same.
 func (s steered) override(c *transport.Check) {
 	if s.table.Empty() {
 		return
@@ -225,10 +231,12 @@ func overrideOf(l *transport.Limit, said *overrides.Said, now time.Time) *overri
 	return said.LimitsAt(l.Policy, l.Rule, now)
 }
 
-// blockedRetry is how long a blocked caller is told to wait at most. The block may be taken back before its time.
+// blockedRetry is how long a blocked caller is told to wait at most. The block may be taken back
+// before its time.
 const blockedRetry = time.Minute
 
-// deny returns the answer to a blocked check, and has webhooks hear of it. The answer names the first limit that may deny.
+// deny returns the answer to a blocked check, and has webhooks hear of it. The answer names the
+// first limit that may deny.
 func (s steered) deny(c *transport.Check, b *overrides.Record) transport.Decision {
 	if w := s.notices.Watcher(); w != nil {
 		w.Blocked(c, s.deniedKey(c), b)

@@ -22,22 +22,27 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// What operators say goes to all members at once. Whoever was away hears it by comparing: each node compares its table with that of one other member, chosen by chance,
-// once a second.
+// What operators say goes to all members at once. Whoever was away hears it by comparing: each node
+// compares its table with that of one other member, chosen by chance, once a second.
 
 const (
-	// compareEvery is how often a node compares its table with another one's, and how often it is saved at most.
+	// compareEvery is how often a node compares its table with another one's, and how often it is
+	// saved at most.
 	compareEvery = time.Second
-	// calmAfter is how many comparisons in a row may find tables that differ and change nothing. Then each next one waits twice as long, up to calmest.
+	// calmAfter is how many comparisons in a row may find tables that differ and change nothing.
+	// Then each next one waits twice as long, up to calmest.
 	calmAfter = 3
 	calmest   = time.Minute
-	// hearMost is how long a node that starts is unready at most because no other member has told it what operators said.
+	// hearMost is how long a node that starts is unready at most because no other member has told
+	// it what operators said.
 	hearMost = 3 * time.Second
 	// pushAtOnce bounds the members that are told at the same time.
 	pushAtOnce = 32
-	// saveAgain is when a table that has not changed is saved again. The date in the file must not grow old: see overrides.Table.Load.
+	// saveAgain is when a table that has not changed is saved again. The date in the file must not
+	// grow old: see overrides.Table.Load.
 	saveAgain = 24 * time.Hour
-	// startedTogether is how much earlier than this node another one may have started if all were stopped.
+	// startedTogether is how much earlier than this node another one may have started if all were
+	// stopped.
 	startedTogether = 5 * time.Minute
 )
 
@@ -63,7 +68,8 @@ type steerer struct {
 
 	saving sync.Mutex // protects the following fields, and the file
 	saved  time.Time  // when the file was written or read; zero: there is none
-	// old has the records of a file older than 90 days, until it is known whether the cluster went on without this node.
+	// old has the records of a file older than 90 days, until it is known whether the cluster went
+	// on without this node.
 	old []json.RawMessage
 }
 
@@ -79,7 +85,8 @@ func newSteerer(c *Config, startID uint64, log *slog.Logger) (*steerer, error) {
 	s.path = overrides.Path(c.Data, c.Name)
 	now := time.Now()
 	n, old, err := s.table.Load(s.path, now)
-	if s.old = old; n > 0 || len(old) > 0 {
+	s.old = old
+	if n > 0 || len(old) > 0 {
 		s.saved = now
 	}
 	if err != nil {
@@ -143,7 +150,8 @@ func (s *steerer) run(running context.Context) {
 	}
 }
 
-// hear reports whether this node knows what operators have said: it has compared its table with that of another member, or is alone.
+// hear reports whether this node knows what operators have said: it has compared its table with
+// that of another member, or is alone.
 func (s *steerer) hear() bool {
 	if len(s.others()) == 0 {
 		return s.node.Phase() != node.Starting
@@ -152,8 +160,9 @@ func (s *steerer) hear() bool {
 	return err == nil && (changed || !differed)
 }
 
-// begin is called when this node knows what the others know, is alone, or has waited for long enough. What an old file has counts if the whole cluster was
-// stopped: nobody can have removed anything since. Else the others have what is still in force.
+// begin is called when this node knows what the others know, is alone, or has waited for long
+// enough. What an old file has counts if the whole cluster was stopped: nobody can have removed
+// anything since. Else the others have what is still in force.
 func (s *steerer) begin(began time.Time) {
 	s.saving.Lock()
 	old := s.old
@@ -194,7 +203,8 @@ func (s *steerer) membersThat(is func(members.Member) bool) (names []string) {
 	return names
 }
 
-// compare makes the table equal to that of one other member, unless all say that theirs are equal already. One comparison moves what fits some messages, so there are more until nothing moves.
+// compare makes the table equal to that of one other member, unless all say that theirs are equal
+// already. One comparison moves what fits some messages, so there are more until nothing moves.
 func (s *steerer) compare() (changed, differed bool, err error) {
 	others := slices.DeleteFunc(s.others(), s.node.SaysTheSame)
 	if len(others) == 0 {
@@ -263,7 +273,8 @@ func (s *steerer) logRecord(r *overrides.Record, more ...any) {
 	s.log.Info("operator: "+what, append(args, more...)...)
 }
 
-// Put takes in what an operator says, and tells all members. It returns once those that answer have it. The others hear of it by comparing.
+// Put takes in what an operator says, and tells all members. It returns once those that answer have
+// it. The others hear of it by comparing.
 func (s *steerer) Put(r overrides.Record) (told overrides.Told, err error) {
 	raw, err := s.table.Put(time.Now(), r)
 	if err != nil {
@@ -314,7 +325,8 @@ func (s *steerer) Page(after string, limit int) (overrides.Page, error) {
 // OfKey returns the active overrides and blocks that have exactly this key.
 func (s *steerer) OfKey(key string) []overrides.Record { return s.table.OfKey(time.Now(), key) }
 
-// Find returns what is said of a key and of its groups, the most exact first. blocked is the block that denies it, or nil.
+// Find returns what is said of a key and of its groups, the most exact first. blocked is the block
+// that denies it, or nil.
 func (s *steerer) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
 	now := time.Now()
 	all := s.records.ofProgram([]byte(key))

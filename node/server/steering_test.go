@@ -17,7 +17,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A file that is older than 90 days is not read: removals that it does not have are forgotten. So a node that runs writes it again, though no operator says anything.
+// A file that is older than 90 days is not read: removals that it does not have are forgotten. So a
+// node that runs writes it again, though no operator says anything.
 func TestTheFileOfOverridesStaysYoung(t *testing.T) {
 	c := &Config{Name: "n0", Data: t.TempDir()}
 	open := func() *steerer {
@@ -45,7 +46,8 @@ func TestTheFileOfOverridesStaysYoung(t *testing.T) {
 	}
 }
 
-// What was set for good is there again, however long the whole cluster was stopped. If the cluster went on, its members know what was removed since.
+// What was set for good is there again, however long the whole cluster was stopped. If the cluster
+// went on, its members know what was removed since.
 func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Config{Name: "n0", Data: t.TempDir(), NoNetwork: true}
@@ -79,7 +81,8 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 			o.view = func() *members.View {
 				return &members.View{Self: "n0", Members: []members.Member{{Name: "n1", State: members.Alive, StartID: uint64(now.Add(x.started).UnixNano())}}}
 			}
-			if o.begin(now); len(o.table.List(time.Now())) != x.records {
+			o.begin(now)
+			if len(o.table.List(time.Now())) != x.records {
 				t.Errorf("a node that starts %s has %d records, want %d", how, len(o.table.List(time.Now())), x.records)
 			}
 		}
@@ -92,7 +95,8 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 	})
 }
 
-// A request that counts a caller by two keys takes nothing from one of them while the other one is blocked.
+// A request that counts a caller by two keys takes nothing from one of them while the other one is
+// blocked.
 func TestABlockedRequestAsksNoHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
@@ -117,7 +121,8 @@ func TestABlockedRequestAsksNoHolder(t *testing.T) {
 	})
 }
 
-// A block of an address also stops callers who are counted by something else, and those of rules in the shadow.
+// A block of an address also stops callers who are counted by something else, and those of rules in
+// the shadow.
 func TestABlockedAddressGetsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")
@@ -158,7 +163,8 @@ func TestABlockedAddressGetsNothing(t *testing.T) {
 	})
 }
 
-// An override says how much a key may spend. How much may run at once stays as the policy has it, and so does the time zone.
+// An override says how much a key may spend. How much may run at once stays as the policy has it,
+// and so does the time zone.
 func TestOverridesKeepPlacesAndTheTimeZone(t *testing.T) {
 	limits := func(texts ...string) (list []transport.Limit) {
 		for _, text := range texts {
@@ -197,7 +203,8 @@ func TestResetOfEveryUnit(t *testing.T) {
 				for i := range 8 {
 					r := transport.Request{Checks: []transport.Check{peek}, Deadline: time.Now().Add(time.Minute)}
 					r.Checks[0].Hits, r.Checks[0].Value = 1, bucket.JobID(1+8*round+i)
-					if s.Check(&r); r.Decisions[0].Allowed {
+					s.Check(&r)
+					if r.Decisions[0].Allowed {
 						passed++
 					}
 				}

@@ -18,12 +18,15 @@ import (
 //	          └──── drain ─────────┘
 //	└──────────────────────── LeaveTimeout ──────────────────────────────────────┘
 //
-// Load balancers go on sending callers for seconds after /readyz is red. So the port stays open meanwhile, and each answer tells its
-// caller to close the connection. The node keeps its partitions until the drain is over. If it handed them over before, all nodes that are stopped at the same
-// time would hand them to each other, and the callers of the last drain could find no holder.
+// Load balancers go on sending callers for seconds after /readyz is red. So the port stays open
+// meanwhile, and each answer tells its caller to close the connection. The node keeps its
+// partitions until the drain is over. If it handed them over before, all nodes that are stopped at
+// the same time would hand them to each other, and the callers of the last drain could find no
+// holder.
 
-// lastAnswers is how long kept connections get for a last answer when there is no drain. Without it a caller that sends a request just as its
-// idle connection is closed would not know whether the request was counted.
+// lastAnswers is how long kept connections get for a last answer when there is no drain. Without it
+// a caller that sends a request just as its idle connection is closed would not know whether the
+// request was counted.
 const lastAnswers = 500 * time.Millisecond
 
 // Close stops the node without draining. Use it when no load balancer sends requests to the node.
@@ -56,7 +59,9 @@ func (s *Server) Stop(drain time.Duration) error {
 	if !s.c.NoNetwork {
 		keep(s.peers.Shutdown(ctx))
 	}
-	s.steerer.saver.Stop(saver.LastWait) // until here this node has heard operators and members. The next process may read the files once the node is closed
+	// until here this node has heard operators and members. The next process may read the files
+	// once the node is closed
+	s.steerer.saver.Stop(saver.LastWait)
 	keep(s.node.Close())
 	if !s.c.NoNetwork {
 		keep(s.admin.Shutdown(ctx))
@@ -65,8 +70,10 @@ func (s *Server) Stop(drain time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// finishDoors answers callers until the drain is over, and finishes what is in flight. Until it returns this node decides what it holds, so that every check is answered as
-// ever. Then the others hear that the node leaves, and take its partitions over; what they ask is answered `moved` until they have. The pipes and gossip go last.
+// finishDoors answers callers until the drain is over, and finishes what is in flight. Until it
+// returns this node decides what it holds, so that every check is answered as ever. Then the others
+// hear that the node leaves, and take its partitions over; what they ask is answered `moved` until
+// they have. The pipes and gossip go last.
 func (s *Server) finishDoors(ctx context.Context, drain time.Duration, keep func(error)) {
 	// The doors get no more than a part of the time: a slow caller must not cost the goodbye.
 	ctx, cancel := context.WithTimeout(ctx, s.c.LeaveTimeout*6/10)
@@ -88,8 +95,8 @@ func (s *Server) finishDoors(ctx context.Context, drain time.Duration, keep func
 // which hits are lost. It returns nil if the snapshot was saved or none was needed.
 func (s *Server) Unsaved() error { return s.node.Unsaved() }
 
-// drainDoors serves callers for so long, and tells each to close its connection. Where that is no time at all, only callers with an open
-// connection are waited for, for a moment.
+// drainDoors serves callers for so long, and tells each to close its connection. Where that is no
+// time at all, only callers with an open connection are waited for, for a moment.
 func (s *Server) drainDoors(ctx context.Context, drain time.Duration) {
 	if drain > 0 {
 		ctx, cancel := context.WithTimeout(ctx, drain)

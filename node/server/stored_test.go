@@ -15,8 +15,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
-// testdata/stored has what nodes of released versions left in --data. Each format opens whole, for ever: neither the files nor what these tests want may change.
-// A new format gets a folder of its own.
+// testdata/stored has what nodes of released versions left in --data. Each format opens whole, for
+// ever: neither the files nor what these tests want may change. A new format gets a folder of its
+// own.
 
 // storedLimits were spent to the last hit, but for the key left.
 var storedLimits = map[string]string{
@@ -85,7 +86,8 @@ func TestSnapshotsOfFormat1Open(t *testing.T) {
 	})
 }
 
-// Format 2 has the cluster's hash key in it. Beside it lie overrides, blocks, a pushed policy, notices and the history of usage.
+// Format 2 has the cluster's hash key in it. Beside it lie overrides, blocks, a pushed policy,
+// notices and the history of usage.
 func TestDataOfFormat2Opens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openStored(t, "format2", Config{Secret: []byte("a secret of these tests alone")})

@@ -19,7 +19,8 @@ import (
 // usageTime is how long other nodes may take to report.
 const usageTime = time.Second
 
-// answerLists are for the answers of requests with many checks: the recorder takes many at once quicker.
+// answerLists are for the answers of requests with many checks: the recorder takes many at once
+// quicker.
 var answerLists = sync.Pool{New: func() any { return new([128]usage.Answer) }}
 
 // record takes the answers of a request into the usage.
@@ -34,7 +35,8 @@ func (s steered) record(r *transport.Request) {
 	answerLists.Put(many)
 }
 
-// recordIn records a request. It gathers answers in the memory of an empty list, which has no keys when recordIn returns.
+// recordIn records a request. It gathers answers in the memory of an empty list, which has no keys
+// when recordIn returns.
 func (s steered) recordIn(list []usage.Answer, r *transport.Request) {
 	for i := range min(len(r.Checks), len(r.Decisions)) {
 		c, d := &r.Checks[i], &r.Decisions[i]
@@ -70,7 +72,9 @@ func (s steered) recordIn(list []usage.Answer, r *transport.Request) {
 			}
 			a := usage.Answer{Key: key, Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Allowed: true, Undone: r.Undo, Hits: max(c.Hits, -c.Hits)}
 			if decides := by >= 0 && c.Limits[by].Rule == l.Rule && c.Limits[by].Policy == l.Policy; decides && !r.Undo {
-				a.Allowed, a.Limit, a.Remaining = d.Allowed, d.Limit, d.Remaining
+				a.Allowed = d.Allowed
+				a.Limit = d.Limit
+				a.Remaining = d.Remaining
 			} else if !d.Allowed && !r.Undo {
 				continue // another rule has denied it
 			}
@@ -124,16 +128,18 @@ func (s steered) Unrecord(checks []transport.Check) {
 	s.record(&transport.Request{Checks: checks, Decisions: make([]transport.Decision, len(checks)), Undo: true})
 }
 
-// RecordDenial records a request that a door has denied itself, because others wait for their place in front of it.
+// RecordDenial records a request that a door has denied itself, because others wait for their place
+// in front of it.
 func (s steered) RecordDenial(r *transport.Request) { s.record(r) }
 
-// decidedBy returns the limit that has decided a check, as an index into its limits. If failure_mode or on_full has denied the check, it is the first limit that may
-// deny. It is -1 if the check was not decided, and if it was allowed without a limit.
+// decidedBy returns the limit that has decided a check, as an index into its limits. If
+// failure_mode or on_full has denied the check, it is the first limit that may deny. It is -1 if
+// the check was not decided, and if it was allowed without a limit.
 func decidedBy(c *transport.Check, d *transport.Decision) int {
 	if d.By >= 0 && d.By < len(c.Limits) {
 		return d.By
 	}
-	if d.Allowed || d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull {
+	if d.Allowed || (d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull) {
 		return -1
 	}
 	return max(slices.IndexFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow }), 0)
@@ -147,7 +153,8 @@ type nodeReport struct {
 	Programs []admin.Program `json:"programs,omitempty"`
 }
 
-// answerUsage reports to another member. The question may have records: then only keys are reported to which one applies. A node of an older release reports all.
+// answerUsage reports to another member. The question may have records: then only keys are reported
+// to which one applies. A node of an older release reports all.
 func (s *Server) answerUsage(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
 	return s.usageHere(*of), nil
 }
@@ -160,8 +167,8 @@ func (s *Server) usageHere(of []overrides.Record) nodeReport {
 // the nodes that did not respond.
 func (s *Server) Usage(ctx context.Context) admin.Usage { return s.usageOf(ctx, nil) }
 
-// usageOf returns what all nodes were asked in the last minute, how they are, and the names of nodes that have not reported. With records it has only keys to which
-// one of them applies.
+// usageOf returns what all nodes were asked in the last minute, how they are, and the names of
+// nodes that have not reported. With records it has only keys to which one of them applies.
 func (s *Server) usageOf(ctx context.Context, of []overrides.Record) admin.Usage {
 	here := s.usageHere(of)
 	reports, programs := []usage.Report{here.Report}, here.Programs
@@ -178,7 +185,8 @@ func (s *Server) usageOf(ctx context.Context, of []overrides.Record) admin.Usage
 			continue
 		}
 		reports, programs = append(reports, r.Report), append(programs, r.Programs...)
-		if copies[name] = nil; r.Condition != nil {
+		copies[name] = nil
+		if r.Condition != nil {
 			conditions[name], copies[name] = r.Condition, r.Condition.Copies
 		}
 	}

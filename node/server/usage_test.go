@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// No node can decide. One rule of a request allows it then, and another one denies it. So the request is denied, and counts for the rule that has denied it, and for no other.
+// No node can decide. One rule of a request allows it then, and another one denies it. So the
+// request is denied, and counts for the rule that has denied it, and for no other.
 func TestUsageOfARequestThatNobodyDecides(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "api.yaml")
 	if err := os.WriteFile(file, []byte(`name: api
@@ -29,7 +30,8 @@ rules:
 `), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s, err := Start(Config{Name: "a", Port: freeFamily(t), Join: []string{hostPort(DefaultBind, freeFamily(t))}, JoinWait: time.Hour, Policies: []string{file}, Log: quiet}) // nobody is there to be joined
+	// nobody is there to be joined
+	s, err := Start(Config{Name: "a", Port: freeFamily(t), Join: []string{hostPort(DefaultBind, freeFamily(t))}, JoinWait: time.Hour, Policies: []string{file}, Log: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +52,8 @@ rules:
 	checkUsage(t, s, map[string]usage.Counts{"address": {}, "account": {Denied: 2}, "place": {}, "name": {Denied: 1}})
 }
 
-// nginx asks for a denial again to show its body. That counts nothing, and takes nothing back from the usage.
+// nginx asks for a denial again to show its body. That counts nothing, and takes nothing back from
+// the usage.
 func TestUsageOfADenialThatIsAskedForAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")
@@ -73,7 +76,8 @@ rules:
 	})
 }
 
-// A rule in the shadow denies nobody. The usage names whom it would deny, and how often. Its requests count as allowed.
+// A rule in the shadow denies nobody. The usage names whom it would deny, and how often. Its
+// requests count as allowed.
 func TestUsageNamesWhomAShadowWouldDeny(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")

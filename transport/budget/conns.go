@@ -57,14 +57,18 @@ type waiting[C Conn] struct {
 }
 
 const (
-	// endingPart says how many connections may be open that were told to end: one in so many of the share.
+	// endingPart says how many connections may be open that were told to end: one in so many of the
+	// share.
 	endingPart = 16
-	// lookEvery is the pause before the next look at all connections, if the last one has found few that wait.
+	// lookEvery is the pause before the next look at all connections, if the last one has found few
+	// that wait.
 	lookEvery = 100 * time.Millisecond
-	// leastTime is how long a connection may wait for its client before it ends for another one: a request may just be arriving. So a crowd that connects at the same moment
-	// as a good client does not push it out.
+	// leastTime is how long a connection may wait for its client before it ends for another one: a
+	// request may just be arriving. So a crowd that connects at the same moment as a good client
+	// does not push it out.
 	leastTime = 250 * time.Millisecond
-	// unreadTime is the same for a connection whose request has arrived, but the node had no time to read it yet.
+	// unreadTime is the same for a connection whose request has arrived, but the node had no time
+	// to read it yet.
 	unreadTime = time.Second
 	// busyTime is how long a new connection waits if the node is at work for all others.
 	busyTime = time.Second
@@ -99,7 +103,8 @@ func (s *Conns[C]) Accept(l net.Listener, open func(net.Conn) C, refuse func(net
 		case err != nil:
 			return c, err
 		}
-		if c = open(nc); s.addWithin(patience, c) {
+		c = open(nc)
+		if s.addWithin(patience, c) {
 			return c, nil
 		}
 		if refuse == nil {
@@ -144,13 +149,15 @@ func (s *Conns[C]) add(c C) (taken, soon bool) {
 	return false, s.fewEnding() && len(s.longest) > 0
 }
 
-// fewEnding reports whether another connection may be told to end. Each stays open for a moment. The caller holds s.mu.
+// fewEnding reports whether another connection may be told to end. Each stays open for a moment.
+// The caller holds s.mu.
 func (s *Conns[C]) fewEnding() bool {
 	most := s.share.most.Load()
 	return int64(len(s.open)) <= most+most/endingPart
 }
 
-// endLongest tells the connection to end that has waited for its client for longest. The caller holds s.mu, and gets its part of the share.
+// endLongest tells the connection to end that has waited for its client for longest. The caller
+// holds s.mu, and gets its part of the share.
 func (s *Conns[C]) endLongest() bool {
 	for {
 		for len(s.longest) > 0 {
@@ -159,14 +166,16 @@ func (s *Conns[C]) endLongest() bool {
 			if waited < leastTime {
 				return false
 			}
-			unread := waited < unreadTime && s.open[w.conn] && w.conn.Unread() // before Waits, which tells if the bytes are read meanwhile
+			// before Waits, which tells if the bytes are read meanwhile
+			unread := waited < unreadTime && s.open[w.conn] && w.conn.Unread()
 			stillWaits := s.open[w.conn] && w.conn.Waits() == w.since
 			if stillWaits && unread {
 				return false
 			}
 			s.longest = s.longest[1:]
 			if stillWaits {
-				if s.open[w.conn] = false; w.conn.End() {
+				s.open[w.conn] = false
+				if w.conn.End() {
 					delete(s.open, w.conn)
 				}
 				s.share.ended.Add(1)
@@ -176,7 +185,8 @@ func (s *Conns[C]) endLongest() bool {
 		if s.found < len(s.open)/endingPart && time.Since(s.looked) < lookEvery {
 			return false
 		}
-		if s.look(); s.found == 0 {
+		s.look()
+		if s.found == 0 {
 			return false
 		}
 	}
@@ -186,12 +196,14 @@ func (s *Conns[C]) endLongest() bool {
 func (s *Conns[C]) endSilent(least time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.look(); s.found > 0 && time.Since(time.Unix(0, s.longest[0].since)) > least && s.endLongest() {
+	s.look()
+	if s.found > 0 && time.Since(time.Unix(0, s.longest[0].since)) > least && s.endLongest() {
 		s.share.Give(1)
 	}
 }
 
-// look finds the connections that have waited for longest. Whatever waits later waits for less long, so their order stays right. The caller holds s.mu.
+// look finds the connections that have waited for longest. Whatever waits later waits for less
+// long, so their order stays right. The caller holds s.mu.
 func (s *Conns[C]) look() {
 	all := make([]waiting[C], 0, len(s.open))
 	for c, stays := range s.open {

@@ -68,7 +68,8 @@ func TestLongestWaitingEnds(t *testing.T) {
 		t.Errorf("the share: %+v; want 40 used, 2 ended", got)
 	}
 	// Those that were told to end are still open, so no more than these may be on their way out.
-	if callers(t, s, 1002); s.Add(&caller{}) {
+	callers(t, s, 1002)
+	if s.Add(&caller{}) {
 		t.Error("there is no bound on connections that were told to end")
 	}
 	for _, c := range s.All() {
@@ -137,7 +138,8 @@ func TestShutdown(t *testing.T) {
 	}
 }
 
-// Where the process may open no more files, the connection ends that has waited for longest, and the next one is taken.
+// Where the process may open no more files, the connection ends that has waited for longest, and
+// the next one is taken.
 func TestOutOfFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := budget.NewConns[*caller](nil)

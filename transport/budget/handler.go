@@ -48,7 +48,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // body returns how much memory the body of a request needs.
 func (h *Handler) body(r *http.Request) int64 {
 	switch n := r.ContentLength; {
-	case r.Body == nil || r.Body == http.NoBody || n >= 0 && n <= freeBody:
+	case r.Body == nil || r.Body == http.NoBody || (n >= 0 && n <= freeBody):
 		return 0
 	case n < 0:
 		return h.LongestBody
@@ -57,7 +57,8 @@ func (h *Handler) body(r *http.Request) int64 {
 	}
 }
 
-// Refuse answers 503. A client of HTTP/1 has to connect again, so that one that sends requests without pause does not keep the server busy, and its place from others.
+// Refuse answers 503. A client of HTTP/1 has to connect again, so that one that sends requests
+// without pause does not keep the server busy, and its place from others.
 func Refuse(w http.ResponseWriter, r *http.Request, why string) {
 	if r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close")
@@ -68,7 +69,8 @@ func Refuse(w http.ResponseWriter, r *http.Request, why string) {
 	}
 }
 
-// drop reads the rest of a refused request. If the server closed the connection while the client is still sending, the client would not see the answer.
+// drop reads the rest of a refused request. If the server closed the connection while the client is
+// still sending, the client would not see the answer.
 func drop(w http.ResponseWriter, r *http.Request) {
 	c := http.NewResponseController(w)
 	if c.Flush() == nil && c.SetReadDeadline(time.Now().Add(socket.LingerLast)) == nil {

@@ -145,7 +145,7 @@ func TestHandler(t *testing.T) {
 		}
 		for length, want := range map[int]int{100: 200, 9 << 10: 200, 11 << 10: 503, 1 << 20: 503} {
 			rest()
-			if status, text := upload(t, strings.TrimPrefix(addr, "http://"), length); status != want || want == 503 && !strings.Contains(text, "too many concurrent large requests") {
+			if status, text := upload(t, strings.TrimPrefix(addr, "http://"), length); status != want || (want == 503 && !strings.Contains(text, "too many concurrent large requests")) {
 				t.Errorf("a body of %d bytes: %d %s", length, status, text)
 			}
 		}

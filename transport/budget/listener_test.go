@@ -10,7 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A request that has arrived is read, also by a node that has no time for it at once, while others want the place of its connection.
+// A request that has arrived is read, also by a node that has no time for it at once, while others
+// want the place of its connection.
 func TestUnreadRequestKeepsItsConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		tcp := sockettest.Listen(t)
@@ -59,7 +60,8 @@ func TestUnreadRequestKeepsItsConnection(t *testing.T) {
 	})
 }
 
-// A connection does not end while the server is at work on what it has read. The next one waits for that.
+// A connection does not end while the server is at work on what it has read. The next one waits for
+// that.
 func TestWorkKeepsItsConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		tcp := sockettest.Listen(t)

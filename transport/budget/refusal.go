@@ -16,9 +16,11 @@ import (
 type Refusals chan struct{}
 
 const (
-	// mostRefusals limits the connections that are getting a 503 at the same time. Further ones are closed without an answer.
+	// mostRefusals limits the connections that are getting a 503 at the same time. Further ones are
+	// closed without an answer.
 	mostRefusals = 256
-	// refusalTime is how long the port waits for the request of a refused client, and then for each next byte.
+	// refusalTime is how long the port waits for the request of a refused client, and then for each
+	// next byte.
 	refusalTime = 250 * time.Millisecond
 )
 

@@ -23,7 +23,8 @@ func TestShare(t *testing.T) {
 			t.Errorf("Take(%d) = %v, and %d are used; want %v, %d", step.take, got, s.Stats().Used, step.want, step.used)
 		}
 	}
-	if s.Give(10); !s.Take(10) {
+	s.Give(10)
+	if !s.Take(10) {
 		t.Error("what was given back cannot be taken again")
 	}
 	if got, want := s.Stats(), (budget.Stats{Port: "checks", Share: "bodies", Used: 10, Most: 10, Refused: 3}); got != want {

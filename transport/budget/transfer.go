@@ -58,12 +58,15 @@ func (t *Transfer) Begin(share *Share, caller netip.Addr, interrupt func() bool)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.share, t.caller, t.interrupt = share, callerOf(caller), interrupt
-	t.waiting, t.lead, t.evicted = time.Time{}, maxLead, false
+	t.waiting = time.Time{}
+	t.lead = maxLead
+	t.evicted = false
 }
 
 // callerOf returns the address that stands for a caller. One IPv6 client has a whole /64.
 func callerOf(a netip.Addr) netip.Addr {
-	if a = a.Unmap(); !a.Is6() {
+	a = a.Unmap()
+	if !a.Is6() {
 		return a
 	}
 	network, _ := a.Prefix(64)

@@ -17,7 +17,7 @@ func ParseAddr(s string) netip.Addr {
 	}
 	if s != "" && s[0] == '[' {
 		i := strings.IndexByte(s, ']')
-		if i < 0 || i+1 < len(s) && !isPort(s[i+1:]) {
+		if i < 0 || (i+1 < len(s) && !isPort(s[i+1:])) {
 			return netip.Addr{}
 		}
 		s = s[1:i]
@@ -58,7 +58,8 @@ var nat64 = netip.MustParsePrefix("64:ff9b::/96")
 // PlainAddr returns the canonical form of an address. It removes the zone, and converts IPv4-mapped
 // and NAT64 addresses to IPv4.
 func PlainAddr(ip netip.Addr) netip.Addr {
-	if ip = ip.Unmap().WithZone(""); nat64.Contains(ip) {
+	ip = ip.Unmap().WithZone("")
+	if nat64.Contains(ip) {
 		b := ip.As16()
 		return netip.AddrFrom4([4]byte(b[12:]))
 	}
@@ -172,13 +173,15 @@ func NearNetwork(text string) (network string, near bool) {
 			return p.String(), true
 		}
 	}
-	if network = ofRange(text); network != "" {
+	network = ofRange(text)
+	if network != "" {
 		return network, true
 	}
-	return "", isURL || strings.Count(text, ".") >= 3 && text[0]-'0' < 10 && strings.Trim(text, "0123456789./:,;*- ") == ""
+	return "", isURL || (strings.Count(text, ".") >= 3 && text[0]-'0' < 10 && strings.Trim(text, "0123456789./:,;*- ") == "")
 }
 
-// ofRange returns the smallest network that has both ends of a range such as 203.0.113.1-203.0.113.9. It returns "" for other texts.
+// ofRange returns the smallest network that has both ends of a range such as
+// 203.0.113.1-203.0.113.9. It returns "" for other texts.
 func ofRange(text string) string {
 	from, to, _ := strings.Cut(text, "-")
 	a, b := ParseAddr(strings.TrimSpace(from)), ParseAddr(strings.TrimSpace(to))

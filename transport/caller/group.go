@@ -43,7 +43,8 @@ func ReadGroup(text string) (g Group) {
 		}
 		var plain string
 		var ok bool
-		if plain, rest, ok = Unquote(value); !ok {
+		plain, rest, ok = Unquote(value)
+		if !ok {
 			plain, rest, _ = strings.Cut(value, ",")
 		}
 		if network, ok := ParseNetwork(plain); ok && (name == "ip" || strings.Contains(plain, "/")) {
@@ -65,7 +66,7 @@ func (g Group) Has(key []byte) bool {
 			}
 			key = key[1:]
 		}
-		if !bytes.HasPrefix(key, p.name) || len(p.name) == 0 && bytes.IndexByte(key, '=') >= 0 {
+		if !bytes.HasPrefix(key, p.name) || (len(p.name) == 0 && bytes.IndexByte(key, '=') >= 0) {
 			return false
 		}
 		value := key[len(p.name):]
@@ -103,7 +104,8 @@ func cutValue(key []byte, whole bool) (value, rest []byte) {
 // Exactness returns the specificity of the group. A higher value is more specific.
 func (g Group) Exactness() (n int) {
 	for i := range g {
-		if n += g[i].value.Exactness(); len(g[i].value) == 1 {
+		n += g[i].value.Exactness()
+		if len(g[i].value) == 1 {
 			n += len(g) * 1000 // the value is given whole
 		}
 	}

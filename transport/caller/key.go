@@ -20,7 +20,7 @@ func AppendValue(dst, value []byte, asIs bool) []byte {
 		c := value[i]
 		if c >= utf8.RuneSelf {
 			r, n := utf8.DecodeRune(value[i:])
-			if r == utf8.RuneError && n == 1 || isInvisible(r) {
+			if (r == utf8.RuneError && n == 1) || isInvisible(r) {
 				for _, c := range value[i : i+n] {
 					dst = appendEscape(dst, c)
 				}
@@ -57,11 +57,12 @@ func isBare(value []byte) bool {
 	return len(value) > 0
 }
 
-// isInvisible reports whether the character would change how a log looks: C1 controls, marks that change the direction of
-// writing, separators and the byte order mark. The list is fixed here, because Unicode's list of printable characters grows with
-// each release, and a key must be the same on every node.
+// isInvisible reports whether the character would change how a log looks: C1 controls, marks that
+// change the direction of writing, separators and the byte order mark. The list is fixed here,
+// because Unicode's list of printable characters grows with each release, and a key must be the
+// same on every node.
 func isInvisible(r rune) bool {
-	return r < 0xa0 || r >= 0x200b && r <= 0x200f || r >= 0x2028 && r <= 0x202e || r >= 0x2060 && r <= 0x206f || r == 0xfeff || r == 0x061c
+	return r < 0xa0 || (r >= 0x200b && r <= 0x200f) || (r >= 0x2028 && r <= 0x202e) || (r >= 0x2060 && r <= 0x206f) || r == 0xfeff || r == 0x061c
 }
 
 // Unquote parses a value quoted by [AppendValue] at the start of s. The value must be followed by a

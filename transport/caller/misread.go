@@ -54,7 +54,8 @@ func FindMisread(value string) *Misread {
 // split returns the parts of a list, without the brackets around it.
 func split(s, separator string) (list []string) {
 	for part := range strings.SplitSeq(strings.Trim(s, "()[]{}"), separator) {
-		if part = strings.TrimSpace(part); part != "" {
+		part = strings.TrimSpace(part)
+		if part != "" {
 			list = append(list, part)
 		}
 	}
@@ -65,8 +66,8 @@ func split(s, separator string) (list []string) {
 func isRegexp(s string) bool {
 	inner := strings.Trim(s, "/")
 	between := len(s) > 2 && s[0] == '/' && s[len(s)-1] == '/'
-	return s[0] == '^' || len(s) > 1 && s[len(s)-1] == '$' || strings.HasPrefix(s, ".*") || strings.HasPrefix(s, ".+") ||
-		between && strings.ContainsAny(inner, `^$*+?|\[(`) || strings.Contains(s, `\d`) || strings.Contains(s, `\w`) || strings.Contains(s, "[a-z]") || strings.Contains(s, "[0-9]")
+	return s[0] == '^' || (len(s) > 1 && s[len(s)-1] == '$') || strings.HasPrefix(s, ".*") || strings.HasPrefix(s, ".+") ||
+		(between && strings.ContainsAny(inner, `^$*+?|\[(`)) || strings.Contains(s, `\d`) || strings.Contains(s, `\w`) || strings.Contains(s, "[a-z]") || strings.Contains(s, "[0-9]")
 }
 
 // ofRegexp returns what a simple regular expression says with stars.

@@ -8,8 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A program that applies a policy itself, as the Go middleware does over a client, asks nodes for one key under the limits of one rule. So that rules count for
-// themselves, it puts their names in front of the key:
+// A program that applies a policy itself, as the Go middleware does over a client, asks nodes for
+// one key under the limits of one rule. So that rules count for themselves, it puts their names in
+// front of the key:
 //
 //	\x01 policy \x1f rule \x1f key
 //

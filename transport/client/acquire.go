@@ -32,10 +32,12 @@ type Job struct {
 const (
 	// A job's place is renewed so many times before it would end.
 	renewals = 3
-	// settleTime is how long one try to settle a job may take, and settlePause the time between two tries.
+	// settleTime is how long one try to settle a job may take, and settlePause the time between two
+	// tries.
 	settleTime  = 2 * time.Second
 	settlePause = time.Second
-	// maxSettling limits the jobs that settleLater tries to settle at the same time. Each takes a goroutine.
+	// maxSettling limits the jobs that settleLater tries to settle at the same time. Each takes a
+	// goroutine.
 	maxSettling = 1000
 )
 
@@ -79,7 +81,8 @@ func (c *Client) acquire(ctx context.Context, check Check, wait bool, work func(
 		return err
 	}
 	job := &Job{Decision: d, Cost: AsReserved}
-	running, returned := context.WithCancel(context.WithoutCancel(ctx)) // the work may go on for a while after its ctx has ended
+	// the work may go on for a while after its ctx has ended
+	running, returned := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithCancelCause(ctx)
 	var renewing sync.WaitGroup
 	if lasts := placeTime(check.Limits); lasts > 0 && !since.IsZero() && d.Via != transport.ViaFull {
@@ -96,8 +99,9 @@ func (c *Client) acquire(ctx context.Context, check Check, wait bool, work func(
 	return work(ctx, job)
 }
 
-// reserve reserves what a job needs. If wait is set, it asks again until the limits allow that or ctx ends. since is when it sent
-// the check that was allowed. It is zero if no node could decide, and Config.OnError lets the work run.
+// reserve reserves what a job needs. If wait is set, it asks again until the limits allow that or
+// ctx ends. since is when it sent the check that was allowed. It is zero if no node could decide,
+// and Config.OnError lets the work run.
 func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decision, since time.Time, err error) {
 	denied := ErrDenied
 	for {
@@ -118,7 +122,8 @@ func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decisio
 			}
 			return d, since, nil
 		default:
-			if denied = ErrDenied; d.By != "" {
+			denied = ErrDenied
+			if d.By != "" {
 				denied = fmt.Errorf("%w under %s", ErrDenied, d.By)
 			}
 			if !wait || d.Never {
@@ -152,7 +157,8 @@ func placeTime(limits []string) time.Duration {
 	return least
 }
 
-// renew keeps the place that a job has had since a time, until ctx ends. If the place has ended, it cancels the work.
+// renew keeps the place that a job has had since a time, until ctx ends. If the place has ended, it
+// cancels the work.
 func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, check Check, since time.Time, lasts time.Duration) {
 	check.Op, check.Hits = Renew, 0
 	ends := since.Add(lasts)
@@ -178,7 +184,8 @@ func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, chec
 	}
 }
 
-// settlement returns the check that settles a job. A larger cost than a check can have counts as the largest.
+// settlement returns the check that settles a job. A larger cost than a check can have counts as
+// the largest.
 func settlement(check Check, cost int64) Check {
 	check.Op, check.Hits = Settle, min(max(cost, AsReserved), transport.MaxHits)
 	return check
@@ -192,8 +199,9 @@ func (c *Client) settled(settlement Check) bool {
 	return err == nil || errors.Is(err, ErrInvalid)
 }
 
-// settleLater tries for a minute to settle a job, beside the caller. After that the hits stay spent, and the place ends by itself.
-// The same holds for a job that comes while maxSettling others wait.
+// settleLater tries for a minute to settle a job, beside the caller. After that the hits stay
+// spent, and the place ends by itself. The same holds for a job that comes while maxSettling others
+// wait.
 func (c *Client) settleLater(settlement Check) {
 	if c.settling.Add(1) > maxSettling || !c.goUntilClose(func() {
 		defer c.settling.Add(-1)

@@ -174,7 +174,8 @@ func TestAcquireAgain(t *testing.T) {
 	})
 }
 
-// While no node answers, work may run without a place (Config.OnError). What is left to settle takes a bounded number of goroutines.
+// While no node answers, work may run without a place (Config.OnError). What is left to settle
+// takes a bounded number of goroutines.
 func TestAcquireInAnOutage(t *testing.T) {
 	inNetwork(t, Config{OnError: transport.Allow}, func(t *testing.T, nw *network, c *Client) {
 		for _, f := range nw.nodes {

@@ -12,11 +12,12 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// In steady state a check allocates nothing. The test asks over loopback, and counts the allocations of the whole process, the
-// server included.
+// In steady state a check allocates nothing. The test asks over loopback, and counts the
+// allocations of the whole process, the server included.
 func TestNothingIsAllocatedForACheck(t *testing.T) {
 	s := serveYes(t)
-	c, err := New(Config{Addrs: []string{s.addr}, Timeout: time.Minute, Attempt: time.Minute}) // so that a busy machine does not fail checks
+	// so that a busy machine does not fail checks
+	c, err := New(Config{Addrs: []string{s.addr}, Timeout: time.Minute, Attempt: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +39,8 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 		r.Checks = append(r.Checks, transport.Check{Key: []byte("account:42"), Hits: 1, Limits: []transport.Limit{limit("", transport.Inline, "100/1m")}})
 	}
 	per := testing.AllocsPerRun(200, func() {
-		if c.Check(&r); !r.Decisions[99].Allowed {
+		c.Check(&r)
+		if !r.Decisions[99].Allowed {
 			t.Fatal("denied")
 		}
 	})

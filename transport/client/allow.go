@@ -182,7 +182,8 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 				continue
 			}
 			d, e := c.finish(k, item, &k.decisions[i])
-			if out[item.index] = d; failed == nil {
+			out[item.index] = d
+			if failed == nil {
 				failed = e
 			}
 		}
@@ -242,7 +243,8 @@ func (c *Client) validate(k *call, check *Check) error {
 		return err
 	}
 	var err error
-	if k.limits, err = c.limitCache.LimitsOf(check.Limits); err != nil {
+	k.limits, err = c.limitCache.LimitsOf(check.Limits)
+	if err != nil {
 		return err
 	}
 	return validJob(check, k.limits)

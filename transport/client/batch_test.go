@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// While a request is in flight, the next checks gather. They go in one request when the first is answered.
+// While a request is in flight, the next checks gather. They go in one request when the first is
+// answered.
 func TestBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -168,7 +169,8 @@ func TestQueueFull(t *testing.T) {
 	})
 }
 
-// A node refuses a whole request because of one check. That check fails, and the client sends the others again.
+// A node refuses a whole request because of one check. That check fails, and the client sends the
+// others again.
 func TestOneBadCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")

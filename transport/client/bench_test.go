@@ -33,7 +33,9 @@ func (y yes) Check(r *transport.Request) {
 	for i := range r.Checks {
 		d := &r.Decisions[i]
 		*d = transport.Decision{Outcome: bucket.Outcome{Allowed: !no}}
-		d.Limit, d.Remaining, d.Reset = 100, 99, time.Minute
+		d.Limit = 100
+		d.Remaining = 99
+		d.Reset = time.Minute
 		if no {
 			d.Retry = time.Minute
 		}
@@ -80,7 +82,8 @@ var benchKey = func() (keys [benchKeys]string) {
 	return keys
 }()
 
-// each lets 64 callers do b.N checks. It reports the rate, and the CPU of the process: callers, client and server together.
+// each lets 64 callers do b.N checks. It reports the rate, and the CPU of the process: callers,
+// client and server together.
 func each(b *testing.B, caller func(i int) (check func(n int) error, end func())) {
 	b.Helper()
 	b.ReportAllocs()
@@ -141,9 +144,9 @@ func clientCallers(b *testing.B, addrs []string, conns int) {
 	b.ReportMetric(float64(st.Checks)/float64(max(st.Requests, 1)), "checks/request")
 }
 
-// BenchmarkOnePerRequest sends one check per HTTP request, over one connection per goroutine. It uses this package's own
-// connections, which is the cheapest way, and common HTTP clients. They write the request by hand as the client does, and search
-// the answer for one word.
+// BenchmarkOnePerRequest sends one check per HTTP request, over one connection per goroutine. It
+// uses this package's own connections, which is the cheapest way, and common HTTP clients. They
+// write the request by hand as the client does, and search the answer for one word.
 func BenchmarkOnePerRequest(b *testing.B) {
 	for _, with := range []string{"raw", "fasthttp", "nethttp"} {
 		b.Run(with, func(b *testing.B) {

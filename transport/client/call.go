@@ -11,20 +11,25 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A call has the checks of one caller, on their way to a node and back. They travel together, and the caller wakes once.
+// A call has the checks of one caller, on their way to a node and back. They travel together, and
+// the caller wakes once.
 //
 // # Which goroutine owns a call
 //
-// The caller owns it until it is pushed to a lane. Then the lane owns it. When done has a token, the caller owns it again.
+// The caller owns it until it is pushed to a lane. Then the lane owns it. When done has a token,
+// the caller owns it again.
 //
 // A caller whose time is over leaves the call behind. An example:
 //
 //  1. A lane sends a request with call A, whose deadline is in 20 ms. The node hangs.
-//  2. At the deadline A's caller swaps the state from waiting to abandoned. It returns the failure mode's decision, and never
-//     touches A again. A does not go back to the pool: the lane may still write to it.
-//  3. The answer arrives. The lane writes it into A. It cannot swap the state from waiting to answered, so it wakes no caller.
+//  2. At the deadline A's caller swaps the state from waiting to abandoned. It returns the failure
+//     mode's decision, and never touches A again. A does not go back to the pool: the lane may
+//     still write to it.
+//  3. The answer arrives. The lane writes it into A. It cannot swap the state from waiting to
+//     answered, so it wakes no caller.
 //
-// If the swap fails at step 2, the lane was faster. Then the answer is in A, or will be in a moment, and the caller takes it.
+// If the swap fails at step 2, the lane was faster. Then the answer is in A, or will be in a
+// moment, and the caller takes it.
 type call struct {
 	// The question.
 	buf      []byte // the checks one after another, in the form that they have in a request
@@ -42,7 +47,8 @@ type call struct {
 	decisions  []Decision // one for each item
 	err        error      // not nil: there are no decisions
 
-	// parent is the call that this one is a part of: it has the checks that one node could not decide (pass.go). Usually nil.
+	// parent is the call that this one is a part of: it has the checks that one node could not
+	// decide (pass.go). Usually nil.
 	parent *call
 
 	// The check that is being added.
@@ -104,18 +110,25 @@ func (c *Client) putCall(k *call) {
 func (k *call) reset() {
 	clear(k.items)
 	clear(k.decisions)
-	k.buf, k.items, k.decisions = k.buf[:0], k.items[:0], k.decisions[:0]
-	k.retried, k.answeredBy, k.err, k.limits = false, nil, nil, nil
+	k.buf = k.buf[:0]
+	k.items = k.items[:0]
+	k.decisions = k.decisions[:0]
+	k.retried = false
+	k.answeredBy = nil
+	k.err = nil
+	k.limits = nil
 	k.state.Store(waiting)
 }
 
-// addCheck appends a check with a valid key and valid limits. want says that the caller wants a receipt.
+// addCheck appends a check with a valid key and valid limits. want says that the caller wants a
+// receipt.
 func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf) *item {
 	item := item{from: len(k.buf), hits: hits, limits: limits, hash: maphash.Bytes(keySeed, key), job: job.isOwn(), once: job.countsOnce()}
 	k.buf, item.keyEnd, item.limitsEnd = appendCheck(k.buf, key, limits, hits, receipt, want, job)
 	item.to = len(k.buf)
 	if c.denied != nil {
-		if item.givesBack = hits < 0 || job.op == Settle; item.givesBack {
+		item.givesBack = hits < 0 || job.op == Settle
+		if item.givesBack {
 			c.denied.dropKey(item.hash, k.buf[item.from+1:item.keyEnd])
 		}
 		item.denialVersion = c.denied.version(item.hash)
@@ -129,7 +142,8 @@ func (k *call) addAttributes(check *Check, hits int64) {
 	item := item{from: len(k.buf), hits: hits}
 	k.buf = appendAttributes(k.buf, check, hits)
 	item.to = len(k.buf)
-	item.hash = maphash.Bytes(keySeed, k.buf[item.from:]) // only the node knows the key that the policy picks, so any lane will do
+	// only the node knows the key that the policy picks, so any lane will do
+	item.hash = maphash.Bytes(keySeed, k.buf[item.from:])
 	k.items = append(k.items, item)
 }
 
@@ -140,8 +154,8 @@ func (k *call) cut(n int) {
 	k.items = k.items[:n]
 }
 
-// answer returns the call to its caller, with decisions from a node or with an error. It returns false if the caller has left.
-// The lane must not use the call afterwards.
+// answer returns the call to its caller, with decisions from a node or with an error. It returns
+// false if the caller has left. The lane must not use the call afterwards.
 func (k *call) answer(n *node, err error) bool {
 	if k.parent != nil {
 		return k.parent.answerRest(k, n, err)
@@ -162,8 +176,9 @@ func (k *call) isAbandoned() bool {
 	return k.state.Load() == abandoned
 }
 
-// ask sends a call and waits for its answer, until the call's deadline or the end of ctx. After an error the call has no decisions.
-// If owned is false, the call is abandoned, and the caller must not use it again.
+// ask sends a call and waits for its answer, until the call's deadline or the end of ctx. After an
+// error the call has no decisions. If owned is false, the call is abandoned, and the caller must
+// not use it again.
 func (c *Client) ask(ctx context.Context, k *call, now int64) (owned bool, err error) {
 	n := len(k.items)
 	defer func() {

@@ -11,17 +11,20 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// A Client is a transport.Checker, so a door can work over it as over a node of its own. But a transport.Check can say more than the
-// nodes' HTTP API. So the client sends some checks in several parts:
+// A Client is a transport.Checker, so a door can work over it as over a node of its own. But a
+// transport.Check can say more than the nodes' HTTP API. So the client sends some checks in several
+// parts:
 //
-//   - Rules. The API counts all limits of a request under one rule, `inline`. A policy counts its limits under their own rules. So
-//     the client puts the rule's name into the key, and sends one part for each rule. The parts together are all or nothing:
-//     if one is denied, the client gives the hits of the others back (transport.Together does the same for several keys).
+//   - Rules. The API counts all limits of a request under one rule, `inline`. A policy counts its
+//     limits under their own rules. So the client puts the rule's name into the key, and sends one
+//     part for each rule. The parts together are all or nothing: if one is denied, the client gives
+//     the hits of the others back (transport.Together does the same for several keys).
 //   - Shadow limits. They are sent as parts whose answer denies nothing.
 //   - Check.Each. The client asks for the state of each limit by a peek right after the check.
 //
-// Some settings are lost, because the API has no words for them: denied attempts are never counted, on_split is that of the node, shadow
-// limits have no lockout, and every reservation is taken for an estimated cost (bucket.RefundableHits).
+// Some settings are lost, because the API has no words for them: denied attempts are never counted,
+// on_split is that of the node, shadow limits have no lockout, and every reservation is taken for
+// an estimated cost (bucket.RefundableHits).
 
 // A part says what an item has of a transport.Check.
 type part struct {
@@ -50,8 +53,9 @@ func (c *Client) Check(r *transport.Request) {
 		if !simple {
 			need = 2 * len(check.Limits)
 		}
-		// An earlier check with the same key may give its hits back. This check must not be sent before that.
-		if len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlain > maxChecks || len(held) > 0 && sharesKey(r, held, check) {
+		// An earlier check with the same key may give its hits back. This check must not be sent
+		// before that.
+		if len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlain > maxChecks || (len(held) > 0 && sharesKey(r, held, check)) {
 			k = c.askCall(r, k, deadline)
 			now = c.now()
 			held = held[:0]
@@ -90,20 +94,20 @@ const maxPlain = transport.MaxKey + transport.MaxLimits*(bucket.MaxLimitText+3) 
 
 // isSimple reports whether the API can express the check, so that it needs no parts.
 func isSimple(check *transport.Check) bool {
-	if len(check.Limits) > transport.MaxLimits || check.Each && len(check.Limits) > 1 {
+	if len(check.Limits) > transport.MaxLimits || (check.Each && len(check.Limits) > 1) {
 		return false
 	}
 	for i := range check.Limits {
 		l := &check.Limits[i]
-		if l.Policy != "" || l.Rule != transport.Inline || l.Shadow || check.Op == bucket.Undo && l.Unit == bucket.Requests {
+		if l.Policy != "" || l.Rule != transport.Inline || l.Shadow || (check.Op == bucket.Undo && l.Unit == bucket.Requests) {
 			return false
 		}
 	}
 	return true
 }
 
-// addParts adds a check in parts. Each part has the limits of one rule. If the client remembers a denial of one part, addParts
-// returns it and stops.
+// addParts adds a check in parts. Each part has the limits of one rule. If the client remembers a
+// denial of one part, addParts returns it and stops.
 func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Decision, is bool) {
 	var key []byte
 	for todo := uint64(1)<<len(check.Limits) - 1; todo != 0; {
@@ -158,8 +162,8 @@ func mayBeOutlasted(check *transport.Check, part uint64, d *Decision) bool {
 	return false
 }
 
-// withoutLockouts removes the lockouts from limits, in place. Nodes take a shadow limit for an enforced one, so its lockouts would
-// apply as soon as the rule is enforced.
+// withoutLockouts removes the lockouts from limits, in place. Nodes take a shadow limit for an
+// enforced one, so its lockouts would apply as soon as the rule is enforced.
 func withoutLockouts(limits []transport.Limit) []transport.Limit {
 	for i := range limits {
 		if l := &limits[i]; l.LocksOut() {
@@ -170,8 +174,9 @@ func withoutLockouts(limits []transport.Limit) []transport.Limit {
 	return limits
 }
 
-// addRequestsBack adds a check that gives back what a job has spent under limits on requests, or returns nil if there are none. A settlement
-// of 0 hits does not do that. The check has an id of its own, so that it counts, and counts once.
+// addRequestsBack adds a check that gives back what a job has spent under limits on requests, or
+// returns nil if there are none. A settlement of 0 hits does not do that. The check has an id of
+// its own, so that it counts, and counts once.
 func (c *Client) addRequestsBack(k *call, key []byte, limits []transport.Limit, job bucket.JobID) *item {
 	var requests []transport.Limit
 	for _, l := range limits {
@@ -187,7 +192,7 @@ func (c *Client) addRequestsBack(k *call, key []byte, limits []transport.Limit, 
 
 // appendRuleKey appends the key under which the limits of a rule are counted.
 func appendRuleKey(b []byte, l *transport.Limit, key []byte) []byte {
-	if l.Shared || l.Policy == "" && l.Rule == transport.Inline {
+	if l.Shared || (l.Policy == "" && l.Rule == transport.Inline) {
 		return append(b, key...)
 	}
 	return caller.AppendOfRule(b, l.Policy, l.Rule, key)
@@ -254,7 +259,9 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 				best = Decision{Allowed: true, Via: x.Via}
 			}
 		case !found || decides(&x, &best):
-			best, by, found = x, item.part.limits, true
+			best = x
+			by = item.part.limits
+			found = true
 		}
 	}
 	if n > 1 {
@@ -271,7 +278,8 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 		}
 	}
 	fillDecision(d, check, by, &best)
-	if d.Shadowed = shadowed; len(each) > 0 {
+	d.Shadowed = shadowed
+	if len(each) > 0 {
 		d.Each = each
 	}
 }
@@ -285,14 +293,15 @@ func decides(a, b *Decision) bool {
 	case undecided(a) != undecided(b):
 		return undecided(a)
 	case a.Allowed:
-		return a.Remaining < b.Remaining || a.Remaining == b.Remaining && a.Reset > b.Reset
+		return a.Remaining < b.Remaining || (a.Remaining == b.Remaining && a.Reset > b.Reset)
 	case a.Never != b.Never:
 		return a.Never
 	}
 	return a.Retry > b.Retry
 }
 
-// appendGiveBack appends the checks that undo the allowed parts of a denied check. Its parts are k.items[first:first+n].
+// appendGiveBack appends the checks that undo the allowed parts of a denied check. Its parts are
+// k.items[first:first+n].
 func (k *call) appendGiveBack(back []transport.Check, first, n int, check *transport.Check) []transport.Check {
 	for i := first; i < first+n; i++ {
 		if item := &k.items[i]; !item.part.peek {
@@ -310,10 +319,13 @@ func fillDecision(d *transport.Decision, check *transport.Check, by uint64, from
 	each := d.Each[:0]
 	*d = transport.Decision{Via: from.Via}
 	d.Each = each
-	d.Allowed, d.Never, d.Receipt = from.Allowed, from.Never, from.Receipt
+	d.Allowed = from.Allowed
+	d.Never = from.Never
+	d.Receipt = from.Receipt
 	d.Repeat, d.Settled = from.Repeat, from.Settled
 	d.Full = from.Via == transport.ViaFull
-	if d.By = indexOf(check, by, from.By); d.By >= 0 {
+	d.By = indexOf(check, by, from.By)
+	if d.By >= 0 {
 		d.State = state(from)
 	}
 	if check.Each && len(check.Limits) == 1 {
@@ -328,8 +340,9 @@ func state(d *Decision) bucket.State {
 	return bucket.State{Limit: d.Limit, Remaining: d.Remaining, Current: uint64(d.Limit - min(d.Remaining, d.Limit)), Reset: d.Reset, Retry: d.Retry}
 }
 
-// indexOf returns the index of the limit with this text, among those whose bit is set in of; 0: all. An operator may have set another limit for the
-// caller: then the first one stands for it. It returns -1 if no limit has decided.
+// indexOf returns the index of the limit with this text, among those whose bit is set in of; 0:
+// all. An operator may have set another limit for the caller: then the first one stands for it. It
+// returns -1 if no limit has decided.
 func indexOf(check *transport.Check, of uint64, text string) int {
 	for i := range check.Limits {
 		if l := &check.Limits[i]; (of == 0 || of&(1<<i) != 0) && l.Text == text {

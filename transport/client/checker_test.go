@@ -32,8 +32,8 @@ func post(d *native.Door, body string) string {
 	return fmt.Sprint(ctx.Response.StatusCode(), " ", string(ctx.Response.Body()))
 }
 
-// A door over a client gives the same answers as a door over a node, byte for byte. The requests are random, with limits and with
-// a policy.
+// A door over a client gives the same answers as a door over a node, byte for byte. The requests
+// are random, with limits and with a policy.
 func TestDoorOverAClient(t *testing.T) {
 	p := doortest.Policy(t, `
 name: shop
@@ -174,7 +174,8 @@ func TestPartOfASettlement(t *testing.T) {
 	})
 }
 
-// If no node can decide, the check's own mode answers it. A key that is too long together with its rule's name still counts.
+// If no node can decide, the check's own mode answers it. A key that is too long together with its
+// rule's name still counts.
 func TestCheckerModes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -214,7 +215,8 @@ func TestCheckerModes(t *testing.T) {
 	})
 }
 
-// A request that waits for its place asks several times. Under each rule it must count the time that it passes.
+// A request that waits for its place asks several times. Under each rule it must count the time
+// that it passes.
 func TestRequestThatHasWaitedCounts(t *testing.T) {
 	p := doortest.Policy(t, `
 name: shop
@@ -243,7 +245,8 @@ rules:
 	})
 }
 
-// decided has the client decide one check. The request may have the memory of an earlier one, as those of doors have.
+// decided has the client decide one check. The request may have the memory of an earlier one, as
+// those of doors have.
 func decided(c *Client, r *transport.Request, check transport.Check) transport.Decision {
 	r.Checks, r.Deadline = []transport.Check{check}, time.Now().Add(time.Second)
 	c.Check(r)
@@ -272,7 +275,8 @@ func TestDeniedReservationOfNoHits(t *testing.T) {
 	})
 }
 
-// A door gives nothing back for a job that was counted before. So it must hear of that, and of a settlement.
+// A door gives nothing back for a job that was counted before. So it must hear of that, and of a
+// settlement.
 func TestCheckerSaysRepeatAndSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -283,7 +287,8 @@ func TestCheckerSaysRepeatAndSettled(t *testing.T) {
 		if first, second := decided(c, &r, job), decided(c, &r, job); first.Repeat || !second.Repeat {
 			t.Errorf("the first time: %+v; the second: %+v", first, second)
 		}
-		if job.Op = bucket.Settle; !decided(c, &r, job).Settled {
+		job.Op = bucket.Settle
+		if !decided(c, &r, job).Settled {
 			t.Errorf("the settlement: %+v", r.Decisions[0])
 		}
 		c.Close()
@@ -291,7 +296,8 @@ func TestCheckerSaysRepeatAndSettled(t *testing.T) {
 	})
 }
 
-// A reservation that the client has sent again is no repeat to its caller: it has spent, and a door must be able to undo it.
+// A reservation that the client has sent again is no repeat to its caller: it has spent, and a door
+// must be able to undo it.
 func TestReservationThatWasSentAgainIsNoRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -310,7 +316,8 @@ func TestReservationThatWasSentAgainIsNoRepeat(t *testing.T) {
 	})
 }
 
-// A remembered denial has the state of its own limit, and not that of the caller who was decided in the same memory before.
+// A remembered denial has the state of its own limit, and not that of the caller who was decided in
+// the same memory before.
 func TestRememberedDenialHasItsOwnState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -329,7 +336,8 @@ func TestRememberedDenialHasItsOwnState(t *testing.T) {
 	})
 }
 
-// The values of attributes are what callers have sent, and nodes take any bytes there. An error would let such a caller through a program that ignores errors.
+// The values of attributes are what callers have sent, and nodes take any bytes there. An error
+// would let such a caller through a program that ignores errors.
 func TestAttributeThatIsNoText(t *testing.T) {
 	policies := doortest.Policies(t, "name: shop\nkey: [ip]\nrules: { all: { limits: 1/1m } }")
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
@@ -345,7 +353,8 @@ func TestAttributeThatIsNoText(t *testing.T) {
 	})
 }
 
-// Nodes know no limit that is called blocked. A rule with it must deny all the same, and leave the other rules of the request whole.
+// Nodes know no limit that is called blocked. A rule with it must deny all the same, and leave the
+// other rules of the request whole.
 func TestBlockedRule(t *testing.T) {
 	p := doortest.Policy(t, `
 name: shop

@@ -119,7 +119,8 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("create stint client: %w", err)
 	}
 	c := &Client{cfg: cfg, startedAt: time.Now(), limitCache: transport.NewLimitCache(), firstID: rand.Uint64()}
-	c.callPool.New = func() any { return newCall() } // no global pool: under synctest a call's channel only works in the bubble that made it
+	// no global pool: under synctest a call's channel only works in the bubble that made it
+	c.callPool.New = func() any { return newCall() }
 	if cfg.DeniedCache > 0 {
 		c.denied = newDenials(cfg.DeniedCache)
 	}
@@ -231,11 +232,12 @@ func (c *Client) goUntilClose(f func()) bool {
 	return !c.closed
 }
 
-// now returns the time in nanoseconds since the client was made. All int64 times in this package are of this kind.
+// now returns the time in nanoseconds since the client was made. All int64 times in this package
+// are of this kind.
 func (c *Client) now() int64 { return int64(time.Since(c.startedAt)) }
 
-// laneFor returns the lane of a key. All checks of one key use the same lane, so they stay in order, and a node can decide the
-// checks of one batch together.
+// laneFor returns the lane of a key. All checks of one key use the same lane, so they stay in
+// order, and a node can decide the checks of one batch together.
 func (c *Client) laneFor(hash uint64) *lane {
 	return c.lanes[hash%uint64(len(c.lanes))]
 }

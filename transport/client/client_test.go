@@ -91,7 +91,8 @@ func TestDo(t *testing.T) {
 	})
 }
 
-// The client refuses a bad check itself. A node would refuse the whole request, with the checks of others.
+// The client refuses a bad check itself. A node would refuse the whole request, with the checks of
+// others.
 func TestInvalid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -160,7 +161,8 @@ func TestClose(t *testing.T) {
 	})
 }
 
-// A node may answer that it could not decide. Then its failure mode holds, unless the client has one of its own.
+// A node may answer that it could not decide. Then its failure mode holds, unless the client has
+// one of its own.
 func TestUndecided(t *testing.T) {
 	for _, node := range []bool{true, false} {
 		for _, mode := range []transport.Mode{transport.ByDefault, transport.Allow, transport.Deny} {
@@ -168,7 +170,7 @@ func TestUndecided(t *testing.T) {
 				nw := newNetwork("n0:1")
 				nw.nodes["n0:1"].counter.Answer = cannotDecide(node)
 				c := made(t, nw, Config{Addrs: []string{"n0:1"}, OnError: mode})
-				want := node && mode == transport.ByDefault || mode == transport.Allow
+				want := (node && mode == transport.ByDefault) || mode == transport.Allow
 				d, err := c.Allow(context.Background(), "k", "10/1m")
 				if d.Allowed != want || d.Via != transport.ViaUnavailable || !errors.Is(err, ErrUndecided) || !strings.Contains(err.Error(), "n0:1") {
 					t.Errorf("node %v, client %v: %+v, %v", node, mode, d, err)

@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A call returns at its deadline, with the failure mode's decision and an error that names the node that was asked.
+// A call returns at its deadline, with the failure mode's decision and an error that names the node
+// that was asked.
 func TestDeadline(t *testing.T) {
 	for _, mode := range []transport.Mode{transport.ByDefault, transport.Allow, transport.Deny} {
 		synctest.Test(t, func(t *testing.T) {
@@ -36,7 +37,8 @@ func TestDeadline(t *testing.T) {
 			nw.close()
 		})
 	}
-	// Without a deadline in the context, Config.Timeout holds. Both requests tell the node how much time it has.
+	// Without a deadline in the context, Config.Timeout holds. Both requests tell the node how much
+	// time it has.
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
 		gate := make(chan struct{})
@@ -49,7 +51,8 @@ func TestDeadline(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		for addr, want := range map[string]string{"n0:1": "\xaatimeout_ms\xcd\x01\x13", "n1:1": "\xaatimeout_ms\xcd\x00\x57"} { // 275, 87
+		// 275, 87
+		for addr, want := range map[string]string{"n0:1": "\xaatimeout_ms\xcd\x01\x13", "n1:1": "\xaatimeout_ms\xcd\x00\x57"} {
 			if f := nw.nodes[addr]; f.requests() != 1 || !strings.HasSuffix(string(f.bodies[0]), want) {
 				t.Errorf("%s: %q", addr, f.bodies)
 			}

@@ -11,17 +11,18 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// This file reads answers in MessagePack. It allocates only the texts in a policy's decision, each no longer than its bytes. It skips unknown
-// fields, because a later server may send more.
+// This file reads answers in MessagePack. It allocates only the texts in a policy's decision, each
+// no longer than its bytes. It skips unknown fields, because a later server may send more.
 
 // Limits on an answer.
 const (
-	maxAnswerCheck  = 512      // bytes of a decision without a policy: the limit's text has at most 128, the rest below 150
+	// bytes of a decision without a policy: the limit's text has at most 128, the rest below 150
+	maxAnswerCheck  = 512
 	maxAnswerPolicy = 64 << 10 // bytes of a decision by a policy, which may have a body and headers
 	maxAnswer       = 8 << 20  // bytes of a whole answer
 
-	// maxWait is the longest time in an answer; longer ones are cut. A window has at most 366 days. Only a token bucket whose hits
-	// were spent for years ahead could name a longer time.
+	// maxWait is the longest time in an answer; longer ones are cut. A window has at most 366 days.
+	// Only a token bucket whose hits were spent for years ahead could name a longer time.
 	maxWait = 100 * 366 * 24 * time.Hour
 )
 
@@ -42,7 +43,8 @@ func answerSize(calls []*call) int {
 	return min(most, maxAnswer)
 }
 
-// readAnswer writes the decisions of an answer into the calls, in order. After an error it may have written some.
+// readAnswer writes the decisions of an answer into the calls, in order. After an error it may have
+// written some.
 func readAnswer(body []byte, calls []*call) error {
 	r := reader{msgpack.Reader{B: body}}
 	checks := 0
@@ -130,7 +132,8 @@ func (d *Decision) answer() *Answer {
 	return d.Answer
 }
 
-// limitText returns the text as a string. If it is one of the limits of the check, it returns that limit's string, to save memory.
+// limitText returns the text as a string. If it is one of the limits of the check, it returns that
+// limit's string, to save memory.
 func limitText(text []byte, limits []transport.Limit) string {
 	for i := range limits {
 		if limits[i].Text == string(text) {
@@ -140,7 +143,8 @@ func limitText(text []byte, limits []transport.Limit) string {
 	return string(text)
 }
 
-// parseVia returns the Via with this name. For an unknown name of a later server it returns ViaHolder: a node has decided.
+// parseVia returns the Via with this name. For an unknown name of a later server it returns
+// ViaHolder: a node has decided.
 func parseVia(word []byte) transport.Via {
 	for v := range transport.Via(transport.Vias) {
 		if string(word) == v.String() {

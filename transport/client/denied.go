@@ -8,31 +8,36 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Remembered denials. A denied check stays denied until its retry moment, unless hits are given back or the limit is raised. So
-// the client remembers a denial until then, but for at most a second, and a caller that keeps asking causes no requests. A denial
-// of h hits also answers checks of more hits.
+// Remembered denials. A denied check stays denied until its retry moment, unless hits are given
+// back or the limit is raised. So the client remembers a denial until then, but for at most a
+// second, and a caller that keeps asking causes no requests. A denial of h hits also answers checks
+// of more hits.
 //
-// The memory works like transport.LimitCache: the key's hash selects a set of four slots. So reading takes no lock, and the
-// memory is limited.
+// The memory works like transport.LimitCache: the key's hash selects a set of four slots. So
+// reading takes no lock, and the memory is limited.
 //
 // # Hits that are given back
 //
-// If hits are given back through this client, the key's denials are dropped at once. An older denial must not come in afterwards:
+// If hits are given back through this client, the key's denials are dropped at once. An older
+// denial must not come in afterwards:
 //
 //  1. A node denies the check of caller A. The answer is on its way over one connection.
-//  2. Caller B gives hits back over another connection, and gets its answer first. The client drops the key's denials.
-//  3. A's answer arrives. If the client remembered it now, the key would be denied for a second, though there is room.
+//  2. Caller B gives hits back over another connection, and gets its answer first. The client drops
+//     the key's denials.
+//  3. A's answer arrives. If the client remembered it now, the key would be denied for a second,
+//     though there is room.
 //
-// So each set has a version. It rises when a give-back begins and when it ends. A reads the version before it asks, and at step 3
-// finds a different one. A compares once more after it has stored the denial, because step 2 may happen between the comparison
-// and the store.
+// So each set has a version. It rises when a give-back begins and when it ends. A reads the version
+// before it asks, and at step 3 finds a different one. A compares once more after it has stored the
+// denial, because step 2 may happen between the comparison and the store.
 
 const (
 	slotsPerSet = 4
-	// maxDenied is the longest time for which a denial is remembered. It bounds how late a client notices a raised limit, or hits
-	// that were given back elsewhere.
+	// maxDenied is the longest time for which a denial is remembered. It bounds how late a client
+	// notices a raised limit, or hits that were given back elsewhere.
 	maxDenied = time.Second
-	// rounding is how much earlier than stated a denial may end, because an answer's times are rounded up to milliseconds.
+	// rounding is how much earlier than stated a denial may end, because an answer's times are
+	// rounded up to milliseconds.
 	rounding = time.Millisecond
 )
 

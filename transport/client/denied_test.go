@@ -24,7 +24,8 @@ func denying(retry time.Duration) (*network, *fake) {
 	return nw, f
 }
 
-// A caller that keeps asking causes one request until the retry moment, or one each second if that is later.
+// A caller that keeps asking causes one request until the retry moment, or one each second if that
+// is later.
 func TestDeniedUntilRetry(t *testing.T) {
 	for retry, stands := range map[time.Duration]time.Duration{
 		300 * time.Millisecond: 299 * time.Millisecond, // an answer's times are rounded up to milliseconds
@@ -61,7 +62,8 @@ func TestDeniedUntilRetry(t *testing.T) {
 	}
 }
 
-// A remembered denial answers checks of as many or more hits, and no check of fewer hits, other limits or other keys.
+// A remembered denial answers checks of as many or more hits, and no check of fewer hits, other
+// limits or other keys.
 func TestDeniedIsOnlyWhatWasDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw, _ := denying(time.Minute)

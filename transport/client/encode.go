@@ -16,16 +16,20 @@ import (
 //
 //	{"checks": [CHECK, …], "timeout_ms": N}
 //
-// Each caller writes its own checks, without a lock. A request is bodyHead, the bytes of the checks, and bodyTail.
+// Each caller writes its own checks, without a lock. A request is bodyHead, the bytes of the
+// checks, and bodyTail.
 
 const (
-	bodyHead  = "\x82\xa6checks\xdc\x00\x00" // the last two bytes are the number of checks
-	bodyTail  = "\xaatimeout_ms\xcd\x00\x00" // the last two bytes are the timeout
-	maxCheck  = 48 << 10                     // bytes of one check; 16 limits and the longest key take less than 3 KiB, attributes may take more
-	maxChecks = transport.MaxRequest - 256   // bytes of all checks in one request
+	bodyHead = "\x82\xa6checks\xdc\x00\x00" // the last two bytes are the number of checks
+	bodyTail = "\xaatimeout_ms\xcd\x00\x00" // the last two bytes are the timeout
+	// bytes of one check; 16 limits and the longest key take less than 3 KiB, attributes may take
+	// more
+	maxCheck  = 48 << 10
+	maxChecks = transport.MaxRequest - 256 // bytes of all checks in one request
 )
 
-// appendCheck appends a check with a key and limits. It returns the offsets in out at which the key and the limits end.
+// appendCheck appends a check with a key and limits. It returns the offsets in out at which the key
+// and the limits end.
 func appendCheck(b, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf) (out []byte, keyEnd, limitsEnd int) {
 	first := len(b)
 	b = append(b, "\x82\xa3key"...) // a map of two fields; appendField counts the others
@@ -36,7 +40,8 @@ func appendCheck(b, key []byte, limits []transport.Limit, hits int64, receipt bu
 	for i := range limits {
 		text := limits[i].Text
 		if text == transport.Blocked {
-			// The API has no such word. The limit behind it denies, because each request costs more than it ever allows.
+			// The API has no such word. The limit behind it denies, because each request costs more
+			// than it ever allows.
 			text = limits[i].Limit.String()
 		}
 		b = msgpack.AppendString(b, text)
@@ -64,7 +69,8 @@ func appendCheck(b, key []byte, limits []transport.Limit, hits int64, receipt bu
 	return b, keyEnd, limitsEnd
 }
 
-// appendField appends the name of a further field to the map that begins at b[first]. That byte has the number of fields.
+// appendField appends the name of a further field to the map that begins at b[first]. That byte has
+// the number of fields.
 func appendField(b []byte, first int, field string) []byte {
 	b[first]++
 	return append(b, field...)
@@ -89,7 +95,8 @@ func appendAttributes(b []byte, check *Check, hits int64) []byte {
 	return b
 }
 
-// validAttributes returns an error if a check for a policy is bad, as far as that shows without the policy.
+// validAttributes returns an error if a check for a policy is bad, as far as that shows without the
+// policy.
 func validAttributes(check *Check) error {
 	switch {
 	case check.Key != "" || len(check.Limits) > 0:

@@ -56,7 +56,8 @@ func (c *Client) errorDecision(err error) Decision {
 	return c.failureDecision()
 }
 
-// failure returns an Error with the present state of the nodes. asked is the node that has or had the check; nil: none.
+// failure returns an Error with the present state of the nodes. asked is the node that has or had
+// the check; nil: none.
 func (c *Client) failure(err error, asked *node) *Error {
 	var nodes []string
 	for _, n := range c.nodes {
@@ -67,8 +68,8 @@ func (c *Client) failure(err error, asked *node) *Error {
 	return &Error{Err: err, Nodes: strings.Join(nodes, "; ")}
 }
 
-// noNode returns the error while no node is up. It makes a new one only after the state of a node has changed, so that calls stay
-// cheap during an outage.
+// noNode returns the error while no node is up. It makes a new one only after the state of a node
+// has changed, so that calls stay cheap during an outage.
 func (c *Client) noNode() *Error {
 	if e := c.noNodeErr.Load(); e != nil {
 		return e

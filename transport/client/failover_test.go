@@ -91,7 +91,7 @@ func TestFailover(t *testing.T) {
 					}
 					within(t, takes, takes, func() {
 						d, err := c.Allow(context.Background(), "spend", "10/1m")
-						if d.Allowed != again || (err == nil) != again || err != nil && !strings.Contains(err.Error(), "n0:1") {
+						if d.Allowed != again || (err == nil) != again || (err != nil && !strings.Contains(err.Error(), "n0:1")) {
 							t.Errorf("%+v, %v", d, err)
 						}
 					})
@@ -118,7 +118,8 @@ func TestFailover(t *testing.T) {
 					}
 					c.Close()
 
-					// A check that gives hits back is sent again only if certainly no node has decided it.
+					// A check that gives hits back is sent again only if certainly no node has
+					// decided it.
 					c = fresh()
 					_, err := c.Do(context.Background(), Check{Key: "back", Limits: []string{"10/1m"}, Hits: -1})
 					if (err == nil) == x.maybe {
@@ -159,7 +160,8 @@ func TestRetryOnce(t *testing.T) {
 	})
 }
 
-// While no node is up, calls fail at once and send nothing. Probes at growing intervals find the nodes when they are back.
+// While no node is up, calls fail at once and send nothing. Probes at growing intervals find the
+// nodes when they are back.
 func TestOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -183,8 +185,8 @@ func TestOutage(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		// The pauses are 100, 200, 400, … ms, less up to half. That makes 4 to 12 dials in the first 6 s, and then one every 2.5
-		// to 5 s.
+		// The pauses are 100, 200, 400, … ms, less up to half. That makes 4 to 12 dials in the
+		// first 6 s, and then one every 2.5 to 5 s.
 		if n, _ := nw.nodes["n0:1"].seen(); n < 15 || n > 34 {
 			t.Errorf("%d dials in a minute", n)
 		}
@@ -201,7 +203,8 @@ func TestOutage(t *testing.T) {
 	})
 }
 
-// The pause after a failure doubles each time, up to a maximum. It is random, so that many clients do not come back together.
+// The pause after a failure doubles each time, up to a maximum. It is random, so that many clients
+// do not come back together.
 func TestNodeBackoff(t *testing.T) {
 	cfg := Config{Addrs: []string{"n0:1"}}
 	if err := cfg.fill(); err != nil {
@@ -213,7 +216,8 @@ func TestNodeBackoff(t *testing.T) {
 		seen := make(map[time.Duration]bool)
 		for range 50 {
 			d := cfg.backoff(fails)
-			if seen[d] = true; d < most/2 || d > most {
+			seen[d] = true
+			if d < most/2 || d > most {
 				t.Errorf("after %d failures: %v", fails, d)
 			}
 		}
@@ -238,7 +242,8 @@ func TestProbesThatHang(t *testing.T) {
 			allowed(t, c, "k", "1000/1m")
 			time.Sleep(100 * time.Millisecond)
 		}
-		if n := f.requests(); n != maxSlowInARow { // 75 ms are too short to find the node down after the first request
+		// 75 ms are too short to find the node down after the first request
+		if n := f.requests(); n != maxSlowInARow {
 			t.Errorf("%d requests at a node that hangs", n)
 		}
 		close(gate)
@@ -277,8 +282,8 @@ func TestFlapping(t *testing.T) {
 	})
 }
 
-// A node that answers with Connection: close is leaving. The client asks the others, and the leaving node only if there are no
-// others.
+// A node that answers with Connection: close is leaving. The client asks the others, and the
+// leaving node only if there are no others.
 func TestLeaving(t *testing.T) {
 	for _, addrs := range [][]string{{"n0:1", "n1:1"}, {"n0:1"}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -311,7 +316,8 @@ func TestLeaving(t *testing.T) {
 	}
 }
 
-// If a connection that was used before breaks, the node stays up, and the client asks it over a new one.
+// If a connection that was used before breaks, the node stays up, and the client asks it over a new
+// one.
 func TestReusedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -346,8 +352,8 @@ func TestReusedConnection(t *testing.T) {
 	})
 }
 
-// Over TCP the client sees that a node has closed an idle connection before it sends a request. So even a check that gives hits
-// back succeeds.
+// Over TCP the client sees that a node has closed an idle connection before it sends a request. So
+// even a check that gives hits back succeeds.
 func TestClosedWhileIdle(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -380,8 +386,8 @@ func TestClosedWhileIdle(t *testing.T) {
 	}
 }
 
-// Calls fail, leave and are answered late, all at the same time, while nodes come and go. No call is lost, and none gets the
-// answer of another.
+// Calls fail, leave and are answered late, all at the same time, while nodes come and go. No call
+// is lost, and none gets the answer of another.
 func TestChurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addrs := []string{"n0:1", "n1:1", "n2:1"}
@@ -405,7 +411,7 @@ func TestChurn(t *testing.T) {
 					ctx, cancel := context.WithTimeout(context.Background(), time.Duration(1+(g+i)%40)*time.Millisecond)
 					d, err := c.Allow(ctx, fmt.Sprint("k", g), limit)
 					cancel()
-					if err == nil && (d.Limit != uint32(100000+g) || d.By != limit) || err != nil && !d.Allowed {
+					if (err == nil && (d.Limit != uint32(100000+g) || d.By != limit)) || (err != nil && !d.Allowed) {
 						t.Errorf("%+v, %v", d, err)
 					}
 				}

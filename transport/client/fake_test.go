@@ -23,20 +23,21 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The second goroutine below begins with the first answer that fasthttp writes. That must not be inside a synctest bubble.
+	// The second goroutine below begins with the first answer that fasthttp writes. That must not
+	// be inside a synctest bubble.
 	var first fasthttp.Response
 	if err := first.Write(bufio.NewWriter(io.Discard)); err != nil {
 		panic(err)
 	}
-	// Two goroutines of fasthttp do not end in time: one notices only after seconds that its server has stopped, and one updates
-	// the Date header for ever.
+	// Two goroutines of fasthttp do not end in time: one notices only after seconds that its server
+	// has stopped, and one updates the Date header for ever.
 	goleak.VerifyTestMain(m,
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
 }
 
-// A network is a cluster in memory. Its connections are net.Pipes, which have deadlines and work under synctest. The native door
-// itself handles the requests.
+// A network is a cluster in memory. Its connections are net.Pipes, which have deadlines and work
+// under synctest. The native door itself handles the requests.
 type network struct {
 	wg sync.WaitGroup
 
@@ -59,10 +60,13 @@ type fake struct {
 	silent bool       // connecting hangs
 	dials  int
 	probes int
-	bodies [][]byte                                         // of all requests except probes
-	before func(request int)                                // called before a request is handled; the first one is 1
-	handle func(request int, ctx *fasthttp.RequestCtx) bool // called instead of the door; if it returns false, the door handles the request
-	after  func(request int) (hangUp bool)                  // called after a request was handled, before the answer is sent
+	bodies [][]byte // of all requests except probes
+	// called before a request is handled; the first one is 1
+	before func(request int)
+	// called instead of the door; if it returns false, the door handles the request
+	handle func(request int, ctx *fasthttp.RequestCtx) bool
+	// called after a request was handled, before the answer is sent
+	after func(request int) (hangUp bool)
 }
 
 // probeKey is in the body of each probe.
@@ -136,7 +140,10 @@ func (f *fake) serve(conn net.Conn) {
 		} else {
 			f.bodies = append(f.bodies, append([]byte(nil), ctx.Request.Body()...))
 		}
-		n, before, handle, after := len(f.bodies), f.before, f.handle, f.after
+		n := len(f.bodies)
+		before := f.before
+		handle := f.handle
+		after := f.after
 		f.mu.Unlock()
 		if before != nil && !probe {
 			before(n)
@@ -169,7 +176,8 @@ func (f *fake) set(change func(f *fake)) {
 	change(f)
 }
 
-// unable makes the node answer that it could not decide any check, probes included. late: it answers only when its time is over.
+// unable makes the node answer that it could not decide any check, probes included. late: it
+// answers only when its time is over.
 func (f *fake) unable(allow, late bool) {
 	counter := doortest.New()
 	counter.Answer = cannotDecide(allow)
@@ -252,7 +260,8 @@ func made(t testing.TB, nw *network, cfg Config) *Client {
 	return c
 }
 
-// allowed and denied ask for one hit. They fail the test if the answer is another one, or if there is an error.
+// allowed and denied ask for one hit. They fail the test if the answer is another one, or if there
+// is an error.
 func allowed(t testing.TB, c *Client, key string, limits ...string) Decision {
 	t.Helper()
 	d, err := c.Allow(context.Background(), key, limits...)

@@ -45,7 +45,8 @@ type jobOf struct {
 	value string
 }
 
-// isOwn reports whether the caller has made the check one of a job, or of a value. Such checks neither use nor leave remembered denials.
+// isOwn reports whether the caller has made the check one of a job, or of a value. Such checks
+// neither use nor leave remembered denials.
 func (j *jobOf) isOwn() bool { return j.op != Spend || j.id != "" || j.own || j.value != "" }
 
 // countsOnce reports whether the check may be sent again though a node may have decided it.
@@ -73,8 +74,8 @@ func (j *jobOf) append(b []byte, first int) []byte {
 
 // nextID returns an id that no other check of any client has.
 func (c *Client) nextID() uint64 {
-	// The product runs through all numbers before it comes back, so the ids of one client differ. Those of two clients are as
-	// far apart as random numbers.
+	// The product runs through all numbers before it comes back, so the ids of one client differ.
+	// Those of two clients are as far apart as random numbers.
 	return max(c.firstID+c.ids.Add(1)*0x9e3779b97f4a7c15, 1)
 }
 
@@ -84,14 +85,15 @@ func (c *Client) newID() string { return strconv.FormatUint(c.nextID(), 16) }
 // jobOf returns what a check says of its work.
 func (c *Client) jobOf(check *Check, hits int64) jobOf {
 	j := jobOf{op: check.Op, id: check.ID, value: check.Value}
-	if j.id == "" && hits > 0 && (j.op == Charge || j.op == Spend && c.cfg.Retry == RetryCounted) {
+	if j.id == "" && hits > 0 && (j.op == Charge || (j.op == Spend && c.cfg.Retry == RetryCounted)) {
 		j.auto = c.nextID()
 	}
 	return j
 }
 
-// jobOfCheck is jobOf for Client.Check. The API has no word for Undo. A settlement of 0 hits gives back what Reserve has spent, but
-// the job stays known for a minute. What Once has spent stays spent.
+// jobOfCheck is jobOf for Client.Check. The API has no word for Undo. A settlement of 0 hits gives
+// back what Reserve has spent, but the job stays known for a minute. What Once has spent stays
+// spent.
 func (c *Client) jobOfCheck(check *transport.Check) (jobOf, int64) {
 	switch {
 	case check.Op == bucket.Ask && check.Hits > 0 && c.cfg.Retry == RetryCounted:

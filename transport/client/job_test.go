@@ -46,7 +46,8 @@ func inNetwork(t *testing.T, cfg Config, f func(t *testing.T, nw *network, c *Cl
 
 const exports = "2 concurrent max=6s"
 
-// A node counts a check, and hangs up before it answers. With RetryCounted, and for charges, the hits count once.
+// A node counts a check, and hangs up before it answers. With RetryCounted, and for charges, the
+// hits count once.
 func TestRetriesCountOnce(t *testing.T) {
 	for _, x := range []struct {
 		retry Retry
@@ -74,7 +75,8 @@ func TestInvalidJobs(t *testing.T) {
 			{Op: bucket.Once, ID: "j"}, {Op: bucket.Undo, ID: "j"},
 			{Limits: []string{exports}}, {Limits: []string{exports}, ID: "j"}, {Limits: []string{exports}, ID: "j", Op: Charge},
 		} {
-			if check.Key = "k"; check.Limits == nil {
+			check.Key = "k"
+			if check.Limits == nil {
 				check.Limits = []string{"100/1h"}
 			}
 			if _, err := c.Do(context.Background(), check); !errors.Is(err, ErrInvalid) {

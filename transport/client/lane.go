@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A lane has a queue of calls, one connection, and at most one request in flight. Its goroutine repeats:
+// A lane has a queue of calls, one connection, and at most one request in flight. Its goroutine
+// repeats:
 //
 //	wait for a call ──▶ put the queued calls into one request ──▶ send it, to other nodes if needed ──▶ answer the calls
 type lane struct {
@@ -32,8 +33,10 @@ type lane struct {
 	startedAt   int64   // when they were taken from the queue
 	avoid       *node   // the node that has just failed them, though it is still up; nil: none
 	undecidedBy []*node // nodes that answered, but could not decide them
-	suspects    []*node // the nodes among these that had enough time; if another node decides one of the checks, they are unable
-	request     []byte  // memory for the bytes of a request
+	// the nodes among these that had enough time; if another node decides one of the checks, they
+	// are unable
+	suspects []*node
+	request  []byte // memory for the bytes of a request
 }
 
 // maxKeptRequest is the most memory that a lane keeps for its next request.
@@ -71,7 +74,8 @@ func (l *lane) push(k *call) error {
 func (l *lane) run() {
 	for l.takeRequest() {
 		l.sendUntilAnswered()
-		// Let the callers that have just been answered run first. Most of them ask again, and so get into the next request.
+		// Let the callers that have just been answered run first. Most of them ask again, and so
+		// get into the next request.
 		runtime.Gosched()
 	}
 	l.mu.Lock()
@@ -82,8 +86,8 @@ func (l *lane) run() {
 	l.closeLink()
 }
 
-// takeRequest waits for a call, and then moves as many calls from the queue to inFlight as fit into one request. It returns false
-// if the client is closed.
+// takeRequest waits for a call, and then moves as many calls from the queue to inFlight as fit into
+// one request. It returns false if the client is closed.
 func (l *lane) takeRequest() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,7 +101,9 @@ func (l *lane) takeRequest() bool {
 	if l.closed {
 		return false
 	}
-	n, checks, size := 0, 0, 0
+	n := 0
+	checks := 0
+	size := 0
 	for _, k := range l.queue {
 		checks += len(k.items)
 		size += len(k.buf)
@@ -118,7 +124,10 @@ func (l *lane) takeRequest() bool {
 //
 // It always ends, because each pass answers calls, rules out a node, or marks calls as retried.
 func (l *lane) sendUntilAnswered() {
-	l.startedAt, l.avoid, l.undecidedBy, l.suspects = l.c.now(), nil, l.undecidedBy[:0], l.suspects[:0]
+	l.startedAt = l.c.now()
+	l.avoid = nil
+	l.undecidedBy = l.undecidedBy[:0]
+	l.suspects = l.suspects[:0]
 	for {
 		l.dropExpired()
 		if len(l.inFlight) == 0 {
@@ -141,9 +150,9 @@ func (l *lane) sendUntilAnswered() {
 	}
 }
 
-// pickNode returns the node to ask, or nil if there is none. It takes the node in the best state. Among equals that is homeNode
-// or the next one in the list. It takes l.avoid only if there is no other. Checks that a node could not decide go only to nodes
-// that may be able to.
+// pickNode returns the node to ask, or nil if there is none. It takes the node in the best state.
+// Among equals that is homeNode or the next one in the list. It takes l.avoid only if there is no
+// other. Checks that a node could not decide go only to nodes that may be able to.
 func (l *lane) pickNode() *node {
 	c, worst := l.c, unable
 	if len(l.undecidedBy) > 0 {
@@ -171,7 +180,8 @@ func (l *lane) dropExpired() {
 	l.keepIf(func(k *call) bool { return k.deadline > now && !k.isAbandoned() })
 }
 
-// keepIf drops the calls for which f returns false. They must be answered already, or their callers must have stopped waiting.
+// keepIf drops the calls for which f returns false. They must be answered already, or their callers
+// must have stopped waiting.
 func (l *lane) keepIf(f func(*call) bool) {
 	rest := l.inFlight[:0]
 	for _, k := range l.inFlight {
@@ -191,7 +201,8 @@ func (l *lane) failAll(err error) {
 	})
 }
 
-// setLink gives the lane a connection. If the client is closed, it closes the connection and returns false.
+// setLink gives the lane a connection. If the client is closed, it closes the connection and
+// returns false.
 func (l *lane) setLink(ln *link) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -20,9 +20,10 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// A link is one HTTP connection to a node. It sends each request only once. If the connection breaks, the lane decides what to do,
-// because it knows which checks may be sent again. The package does not use fasthttp's client, which retries by itself and has a
-// pool under a lock. It only uses fasthttp to read answers.
+// A link is one HTTP connection to a node. It sends each request only once. If the connection
+// breaks, the lane decides what to do, because it knows which checks may be sent again. The package
+// does not use fasthttp's client, which retries by itself and has a pool under a lock. It only uses
+// fasthttp to read answers.
 type link struct {
 	node    *node
 	conn    net.Conn
@@ -35,11 +36,12 @@ type link struct {
 
 const headEnd = "\r\n\r\n"
 
-// A node closes an idle connection after two minutes, or after the time in its Keep-Alive header. The client closes it earlier,
-// so that it sends no request on a connection that is being closed.
+// A node closes an idle connection after two minutes, or after the time in its Keep-Alive header.
+// The client closes it earlier, so that it sends no request on a connection that is being closed.
 const (
 	defaultMaxIdle = 60 * time.Second
-	checkAfterIdle = 10 * time.Millisecond // after so long without a request, the client checks whether the node has closed it
+	// after so long without a request, the client checks whether the node has closed it
+	checkAfterIdle = 10 * time.Millisecond
 )
 
 // newHead returns the beginning of each request to a node, up to the value of Content-Length.
@@ -106,7 +108,8 @@ func (ln *link) exchange(request []byte, most int, until time.Time, now int64) (
 	return r, nil
 }
 
-// keepAlive returns the timeout in a header such as `Keep-Alive: timeout=5, max=100`, or 0 if it has none.
+// keepAlive returns the timeout in a header such as `Keep-Alive: timeout=5, max=100`, or 0 if it
+// has none.
 func keepAlive(header string) time.Duration {
 	for part := range strings.SplitSeq(header, ",") {
 		if name, value, _ := strings.Cut(part, "="); strings.EqualFold(strings.TrimSpace(name), "timeout") {
@@ -117,11 +120,12 @@ func keepAlive(header string) time.Duration {
 	return 0
 }
 
-// isOpen reports whether an idle connection is still open. If the node has closed it, the client learns that before it sends a request, and so knows
-// that no node has decided the request.
+// isOpen reports whether an idle connection is still open. If the node has closed it, the client
+// learns that before it sends a request, and so knows that no node has decided the request.
 func isOpen(conn net.Conn) bool {
 	if secure, ok := conn.(*tls.Conn); ok {
-		// What the node sends with TLS of itself comes before its first answer. So later bytes say that it has closed the connection.
+		// What the node sends with TLS of itself comes before its first answer. So later bytes say
+		// that it has closed the connection.
 		conn = secure.NetConn()
 	}
 	_, known := conn.(syscall.Conn)

@@ -15,7 +15,8 @@ import (
 //	unable   answers, but cannot decide                   if no node is up or leaving; its failure mode then answers
 //	down     does not answer                              if no other node answers, and it may be back (changeState)
 //
-// While a node is not up, a probe asks it at growing intervals (probe.go). Checks do not wait for the probe.
+// While a node is not up, a probe asks it at growing intervals (probe.go). Checks do not wait for
+// the probe.
 type node struct {
 	c    *Client
 	addr string // as in Config.Addrs
@@ -24,21 +25,26 @@ type node struct {
 	hostPort string
 	secure   bool // it speaks TLS
 
-	state         atomic.Int32          // up, leaving, unable or down; changes only under Client.healthMu
-	failures      atomic.Int32          // probes since the node last decided everything that it was asked; sets their interval
-	slowInARow    atomic.Int32          // short requests in a row that it did not decide in time
-	failedAt      atomic.Int64          // when it was last found unable or down
-	timedOutAfter atomic.Int64          // how long the client waited for the last request without an answer; 0: it has decided one since
-	undecidedErr  atomic.Pointer[Error] // the error for checks that it could not decide; nil: not made since a node changed
+	state atomic.Int32 // up, leaving, unable or down; changes only under Client.healthMu
+	// probes since the node last decided everything that it was asked; sets their interval
+	failures   atomic.Int32
+	slowInARow atomic.Int32 // short requests in a row that it did not decide in time
+	failedAt   atomic.Int64 // when it was last found unable or down
+	// how long the client waited for the last request without an answer; 0: it has decided one
+	// since
+	timedOutAfter atomic.Int64
+	// the error for checks that it could not decide; nil: not made since a node changed
+	undecidedErr atomic.Pointer[Error]
 
 	spareLink atomic.Pointer[link] // the connection of the last probe, for the next request; nil: none
 	wake      chan struct{}        // a signal ends the pause between two probes
 
 	// Client.healthMu protects these.
-	why            error  // why it is not up; nil: it is up
-	probing        bool   // a probe goroutine runs
-	undecidedCheck []byte // a check that it could not decide but another node could; the probe repeats it; nil: none
-	undecidedAt    int64  // when that was
+	why     error // why it is not up; nil: it is up
+	probing bool  // a probe goroutine runs
+	// a check that it could not decide but another node could; the probe repeats it; nil: none
+	undecidedCheck []byte
+	undecidedAt    int64 // when that was
 }
 
 const (
@@ -58,7 +64,8 @@ func newNode(c *Client, addr string) *node {
 	return &node{c: c, addr: addr, hostPort: hostPort, secure: secure, head: newHead(hostPort, c.cfg.Token), wake: make(chan struct{}, 1)}
 }
 
-// setState records the state that a request or a probe has shown. If the node is not up, it starts a probe.
+// setState records the state that a request or a probe has shown. If the node is not up, it starts
+// a probe.
 func (n *node) setState(state int32, why error) {
 	c := n.c
 	if state >= unable {
@@ -125,7 +132,8 @@ func (n *node) resetFailures() {
 func (c *Client) bestState() int32 {
 	best := down
 	for _, n := range c.nodes {
-		if best = min(best, n.state.Load()); best == up {
+		best = min(best, n.state.Load())
+		if best == up {
 			break
 		}
 	}
@@ -134,9 +142,10 @@ func (c *Client) bestState() int32 {
 
 // changeState sets a node's state. The caller holds c.healthMu.
 //
-// When the last node that decided fails, the client's knowledge of the others may be seconds old, and they may be back. So the client
-// probes them at once. If no node answers at all, calls ask them without waiting for the probes. Otherwise calls would fail
-// while a cluster is restarted node by node:
+// When the last node that decided fails, the client's knowledge of the others may be seconds old,
+// and they may be back. So the client probes them at once. If no node answers at all, calls ask
+// them without waiting for the probes. Otherwise calls would fail while a cluster is restarted node
+// by node:
 //
 //  1. Node a restarts. The client finds it down, and probes it every few seconds.
 //  2. Node a is back, but the client does not know that yet. Node b stops.
@@ -167,7 +176,8 @@ func (c *Client) changeState(n *node, state int32) {
 	}
 }
 
-// nodeToRetry returns a node that is down, but may be back: it last failed before all nodes were down, and before since.
+// nodeToRetry returns a node that is down, but may be back: it last failed before all nodes were
+// down, and before since.
 func (c *Client) nodeToRetry(home int, avoid *node, since int64) *node {
 	since = min(since, c.allDownAt.Load())
 	for i := range c.nodes {

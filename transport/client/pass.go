@@ -8,35 +8,39 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Passing on. A node answers that it could not decide a check if it has just started, reaches no other member, or is on the small
-// side of a split. Another node may be able to decide. So the client passes such checks on to the other nodes that are up, one
-// after the other, while there is time. If none of them can decide, a node's failure mode answers the caller.
+// Passing on. A node answers that it could not decide a check if it has just started, reaches no
+// other member, or is on the small side of a split. Another node may be able to decide. So the
+// client passes such checks on to the other nodes that are up, one after the other, while there is
+// time. If none of them can decide, a node's failure mode answers the caller.
 //
 //	callers ──call──▶ node a decides some checks ──the other checks──▶ node b decides them ──▶ callers
 //
 // # Can hits count twice?
 //
-// A node that could not decide has spent nothing, with one exception: it asked the key's holder, the holder spent the hits, and
-// its answer was lost. In this case the node waits for the answer until its time is over. So the rule depends on when the node
-// answered:
+// A node that could not decide has spent nothing, with one exception: it asked the key's holder,
+// the holder spent the hits, and its answer was lost. In this case the node waits for the answer
+// until its time is over. So the rule depends on when the node answered:
 //
 //	the node answered       a check that spends hits is passed on               a peek is passed on
 //	early                   as often as needed                                  as often as needed
 //	when its time was over  once, as it may count twice; never with RetryNever  as often as needed
 //
-// A check that gives hits back is never passed on. If it counted twice, more hits than the limit would be admitted. A check with an
-// ID counts once, so it is passed on as a peek is.
+// A check that gives hits back is never passed on. If it counted twice, more hits than the limit
+// would be admitted. A check with an ID counts once, so it is passed on as a peek is.
 //
 // # How many requests it takes
 //
-// A node that decided no check of a request is unable from then on (node.go), and the client passes no checks on to unable nodes.
-// So if no node can decide, each call takes one request, and not one for each node.
+// A node that decided no check of a request is unable from then on (node.go), and the client passes
+// no checks on to unable nodes. So if no node can decide, each call takes one request, and not one
+// for each node.
 //
-// A node may decide only some checks, because it reaches only some holders or lacks a policy. If another node then decides the
-// rest, the first node is unable, too. Its probe repeats one of the checks that it could not decide.
+// A node may decide only some checks, because it reaches only some holders or lacks a policy. If
+// another node then decides the rest, the first node is unable, too. Its probe repeats one of the
+// checks that it could not decide.
 
-// handleDecisions handles the decisions of a node. The callers get their answers. The checks that the node could not decide stay
-// in flight if another node may decide them. patience is how long the node had, and took is how long it needed.
+// handleDecisions handles the decisions of a node. The callers get their answers. The checks that
+// the node could not decide stay in flight if another node may decide them. patience is how long
+// the node had, and took is how long it needed.
 func (l *lane) handleDecisions(n *node, keep bool, patience, took time.Duration) {
 	c := l.c
 	all, open := 0, 0 // checks, and those without a decision
@@ -68,7 +72,8 @@ func (l *lane) handleDecisions(n *node, keep bool, patience, took time.Duration)
 		return
 	}
 	l.undecidedBy = append(l.undecidedBy, n)
-	if patience >= normalTime || n.slowInARow.Add(1) >= maxSlowInARow { // with less time, one such answer does not show that the node is unable
+	// with less time, one such answer does not show that the node is unable
+	if patience >= normalTime || n.slowInARow.Add(1) >= maxSlowInARow {
 		l.suspects = append(l.suspects, n)
 		if open == all {
 			state, why = unable, errUnable
@@ -82,8 +87,8 @@ func (l *lane) handleDecisions(n *node, keep bool, patience, took time.Duration)
 	l.passOn(n, took >= patience/2)
 }
 
-// decidedPeek returns a check in flight that has just been decided, changed into a peek. It returns nil if there is none that
-// asPeek can change.
+// decidedPeek returns a check in flight that has just been decided, changed into a peek. It returns
+// nil if there is none that asPeek can change.
 func (l *lane) decidedPeek() []byte {
 	for _, k := range l.inFlight {
 		for i := range k.items {
@@ -98,8 +103,8 @@ func (l *lane) decidedPeek() []byte {
 	return nil
 }
 
-// asPeek returns a copy of the check that spends nothing. It returns nil for a check with a receipt or several hits, which would
-// have to be written anew.
+// asPeek returns a copy of the check that spends nothing. It returns nil for a check with a receipt
+// or several hits, which would have to be written anew.
 func (item *item) asPeek(buf []byte) []byte {
 	if item.job {
 		return nil
@@ -108,15 +113,15 @@ func (item *item) asPeek(buf []byte) []byte {
 	switch {
 	case item.hits == 0:
 		return check
-	case item.hits != 1 || item.limits != nil && check[0] != 0x82: // 0x82 is a map with only key and limits
+	case item.hits != 1 || (item.limits != nil && check[0] != 0x82): // 0x82 is a map with only key and limits
 		return nil
 	}
 	check[0]++
 	return append(check, "\xa4hits\x00"...)
 }
 
-// passOn keeps the checks in flight that another node may still decide, and answers the other calls. late says that the node
-// answered when its time was nearly over.
+// passOn keeps the checks in flight that another node may still decide, and answers the other
+// calls. late says that the node answered when its time was nearly over.
 func (l *lane) passOn(n *node, late bool) {
 	flight := l.inFlight[:0]
 	for _, k := range l.inFlight {
@@ -131,13 +136,13 @@ func (l *lane) passOn(n *node, late bool) {
 	l.inFlight = flight
 }
 
-// undecidedRest returns a new call with the checks that the node has not decided and another node may decide, or nil if there are
-// none. The answer to the new call also answers k.
+// undecidedRest returns a new call with the checks that the node has not decided and another node
+// may decide, or nil if there are none. The answer to the new call also answers k.
 func (k *call) undecidedRest(n *node, late bool, retry Retry) *call {
 	var r *call
 	for i := range k.items {
 		old := &k.items[i]
-		if k.decisions[i].Via != transport.ViaUnavailable || !old.once && (old.hits < 0 || late && old.hits > 0 && (k.retried || retry == RetryNever)) {
+		if k.decisions[i].Via != transport.ViaUnavailable || (!old.once && (old.hits < 0 || (late && old.hits > 0 && (k.retried || retry == RetryNever)))) {
 			continue
 		}
 		if r == nil {
@@ -146,7 +151,7 @@ func (k *call) undecidedRest(n *node, late bool, retry Retry) *call {
 		from := len(r.buf)
 		r.buf = append(r.buf, k.buf[old.from:old.to]...)
 		r.items = append(r.items, item{index: i, from: from, to: len(r.buf), hits: old.hits, limits: old.limits, job: old.job, once: old.once})
-		r.retried = r.retried || late && old.hits > 0 && !old.once
+		r.retried = r.retried || (late && old.hits > 0 && !old.once)
 	}
 	if r != nil {
 		r.decisions = make([]Decision, len(r.items))
@@ -155,8 +160,8 @@ func (k *call) undecidedRest(n *node, late bool, retry Retry) *call {
 	return r
 }
 
-// answerRest copies the decisions for the rest r into the call, and answers the call. After an error the decisions of the first
-// node stay: the answer of its failure mode is better than none.
+// answerRest copies the decisions for the rest r into the call, and answers the call. After an
+// error the decisions of the first node stay: the answer of its failure mode is better than none.
 func (k *call) answerRest(r *call, n *node, err error) bool {
 	k.retried = true
 	if errors.Is(err, ErrClosed) {

@@ -17,7 +17,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// If a node cannot decide, the same call asks another node that can. When the first one can decide again, the client asks it again.
+// If a node cannot decide, the same call asks another node that can. When the first one can decide
+// again, the client asks it again.
 func TestUnableNode(t *testing.T) {
 	for _, x := range []struct {
 		name     string
@@ -47,7 +48,7 @@ func TestUnableNode(t *testing.T) {
 				c := made(t, nw, Config{Addrs: addrs, Retry: x.retry})
 				within(t, 0, x.takes, func() {
 					d, err := c.Allow(context.Background(), "k", "1000/1m")
-					if (err == nil) != x.first || err != nil && (!errors.Is(err, ErrUndecided) || d.Allowed != x.allow) {
+					if (err == nil) != x.first || (err != nil && (!errors.Is(err, ErrUndecided) || d.Allowed != x.allow)) {
 						t.Errorf("%+v, %v", d, err)
 					}
 				})
@@ -81,8 +82,8 @@ func TestUnableNode(t *testing.T) {
 	}
 }
 
-// If no node can decide, a call takes one request, and not one for each node. The client finds the first node that can decide
-// within a second.
+// If no node can decide, a call takes one request, and not one for each node. The client finds the
+// first node that can decide within a second.
 func TestNoNodeCanDecide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addrs := []string{"n0:1", "n1:1", "n2:1"}
@@ -115,8 +116,8 @@ func TestNoNodeCanDecide(t *testing.T) {
 	})
 }
 
-// A check that gives hits back is not passed on, because the node may have given them back. The next check goes to a node that
-// can decide.
+// A check that gives hits back is not passed on, because the node may have given them back. The
+// next check goes to a node that can decide.
 func TestUnableToGiveBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -136,8 +137,8 @@ func TestUnableToGiveBack(t *testing.T) {
 	})
 }
 
-// A node may decide only some keys. If another node can decide the others, the client leaves the first one, and all callers who
-// share a request get their answers.
+// A node may decide only some keys. If another node can decide the others, the client leaves the
+// first one, and all callers who share a request get their answers.
 func TestPartlyUnable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -148,7 +149,8 @@ func TestPartlyUnable(t *testing.T) {
 				<-gate
 			}
 		}
-		n0.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { // it does not reach the holder of the keys that begin with x
+		// it does not reach the holder of the keys that begin with x
+		n0.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
 			door.Handle(ctx)
 			return true
 		}
@@ -178,7 +180,8 @@ func TestPartlyUnable(t *testing.T) {
 	})
 }
 
-// The check of a caller with little time is passed on, too. But one late answer does not make the node unable.
+// The check of a caller with little time is passed on, too. But one late answer does not make the
+// node unable.
 func TestUnableWithLittleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -217,7 +220,8 @@ func TestUnableThenBroken(t *testing.T) {
 	}
 }
 
-// A node without a policy decides all other checks. The client leaves it while it lacks the policy, and tries it once a minute.
+// A node without a policy decides all other checks. The client leaves it while it lacks the policy,
+// and tries it once a minute.
 func TestMissingPolicy(t *testing.T) {
 	for _, limited := range []bool{true, false} { // a key that the node cannot decide has the same effect
 		synctest.Test(t, func(t *testing.T) {
@@ -253,7 +257,8 @@ func TestMissingPolicy(t *testing.T) {
 			n0.set(func(f *fake) { f.handle = n1.handle })
 			time.Sleep(5 * time.Second)
 			had := n1.requests()
-			if ask(); n1.requests() != had {
+			ask()
+			if n1.requests() != had {
 				t.Error("it is not asked though it could answer")
 			}
 			var spent int64

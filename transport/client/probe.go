@@ -23,7 +23,8 @@ const maxDoublings = 20
 func (n *node) probe() {
 	c := n.c
 	for {
-		// An answered probe does not reset failures. So the pause also grows for a node that answers probes but fails with checks.
+		// An answered probe does not reset failures. So the pause also grows for a node that
+		// answers probes but fails with checks.
 		wait := c.cfg.backoff(int(n.failures.Add(1)) - 1)
 		if c.bestState() == unable {
 			wait = min(wait, maxUnablePause)
@@ -65,7 +66,8 @@ func (n *node) stopIfUp() bool {
 	return !n.probing
 }
 
-// backoff returns how long to skip a node after its latest failure. fails is the number of failures before that.
+// backoff returns how long to skip a node after its latest failure. fails is the number of failures
+// before that.
 func (cfg *Config) backoff(fails int) time.Duration {
 	d := cfg.MaxBackoff
 	if fails < maxDoublings {
@@ -82,7 +84,8 @@ var probeKeys = func() (keys [8][]byte) {
 	return keys
 }()
 
-// sendProbe asks the node checks that spend nothing. It returns the state that the answer shows, and why the node is not up.
+// sendProbe asks the node checks that spend nothing. It returns the state that the answer shows,
+// and why the node is not up.
 func (n *node) sendProbe() (state int32, why error) {
 	c := n.c
 	now, patience := c.now(), c.cfg.Attempt
@@ -116,7 +119,8 @@ func (n *node) sendProbe() (state int32, why error) {
 	switch {
 	case err != nil:
 		return down, err
-	case r.status == http.StatusBadRequest && question != nil: // the policy of the repeated check may have been removed
+	// the policy of the repeated check may have been removed
+	case r.status == http.StatusBadRequest && question != nil:
 		n.markUnable(nil)
 		return unable, errUnable
 	case !r.hasDecisions():
@@ -141,8 +145,8 @@ func (n *node) sendProbe() (state int32, why error) {
 	return up, nil
 }
 
-// checkToRepeat returns the check that the node could not decide, or nil. After maxRepeatFor it drops the check, because by then
-// perhaps no node can decide it.
+// checkToRepeat returns the check that the node could not decide, or nil. After maxRepeatFor it
+// drops the check, because by then perhaps no node can decide it.
 func (n *node) checkToRepeat() []byte {
 	n.c.healthMu.Lock()
 	defer n.c.healthMu.Unlock()
@@ -152,8 +156,8 @@ func (n *node) checkToRepeat() []byte {
 	return n.undecidedCheck
 }
 
-// hasDecisions reports whether the answer has decisions. A 503 has some if the node could decide no check and its failure mode
-// denies.
+// hasDecisions reports whether the answer has decisions. A 503 has some if the node could decide no
+// check and its failure mode denies.
 func (r *reply) hasDecisions() bool {
-	return r.status == http.StatusOK || r.status == http.StatusServiceUnavailable && r.msgpack
+	return r.status == http.StatusOK || (r.status == http.StatusServiceUnavailable && r.msgpack)
 }

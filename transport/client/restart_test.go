@@ -10,8 +10,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// A cluster is restarted node by node. Each node stops as soon as the one before is back. No call fails, even if the client's
-// probes come late.
+// A cluster is restarted node by node. Each node stops as soon as the one before is back. No call
+// fails, even if the client's probes come late.
 func TestRollingRestart(t *testing.T) {
 	for _, drains := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -50,7 +50,8 @@ func TestRollingRestart(t *testing.T) {
 	}
 }
 
-// Some proxies close each connection after one answer. After an outage the client asks such a node again.
+// Some proxies close each connection after one answer. After an outage the client asks such a node
+// again.
 func TestConnectionCloseAfterAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -71,7 +72,8 @@ func TestConnectionCloseAfterAnOutage(t *testing.T) {
 	})
 }
 
-// If a host is gone, a call still gets its answer from another node, whatever the check is and however little time it has.
+// If a host is gone, a call still gets its answer from another node, whatever the check is and
+// however little time it has.
 func TestGoneHost(t *testing.T) {
 	for _, retry := range []Retry{RetryOnce, RetryNever} {
 		for _, hits := range []int64{1, -1} {
@@ -91,7 +93,8 @@ func TestGoneHost(t *testing.T) {
 	}
 }
 
-// If connecting takes longer than a caller waits, the client connects all the same, and later callers use the connection.
+// If connecting takes longer than a caller waits, the client connects all the same, and later
+// callers use the connection.
 func TestSlowToConnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -119,7 +122,8 @@ func TestSlowToConnect(t *testing.T) {
 	})
 }
 
-// A node may close idle connections early, and says so in a header. The client does not use a connection that is about to be closed.
+// A node may close idle connections early, and says so in a header. The client does not use a
+// connection that is about to be closed.
 func TestKeepAlive(t *testing.T) {
 	for header, idle := range map[string]time.Duration{
 		"timeout=8": 6 * time.Second, "max=100, Timeout = 20": 15 * time.Second, "timeout=3600": defaultMaxIdle, "timeout=-1": defaultMaxIdle, "timeout": defaultMaxIdle, "": defaultMaxIdle,
@@ -162,7 +166,8 @@ func TestSlowNode(t *testing.T) {
 			t.Errorf("%d requests to a node that is too slow", n)
 		}
 		f.set(func(f *fake) { f.handle = nil })
-		time.Sleep(c.cfg.Attempt + c.cfg.MaxBackoff) // a probe that is under way fails, and the next one may be this far off
+		// a probe that is under way fails, and the next one may be this far off
+		time.Sleep(c.cfg.Attempt + c.cfg.MaxBackoff)
 		allowed(t, c, "k", "1000/1m")
 		if n := f.requests(); n != 2 || nw.spent("k", "1000/1m") != 602 { // the first hit counted twice
 			t.Errorf("%d requests after it is quick again, %d spent", n, nw.spent("k", "1000/1m"))

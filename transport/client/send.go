@@ -15,31 +15,34 @@ import (
 
 // What a failure means for the node and for the checks of the request:
 //
-//   - The client could not connect, or could not send the whole request. The node has decided no check. It is down, and the
-//     checks go to another node.
-//   - The node says that it decided no check (a problem+json, or a 503 without decisions). The same follows.
-//   - The node says that one check is bad (400). No hits were spent. That check fails, and the others are sent again.
+//   - The client could not connect, or could not send the whole request. The node has decided no
+//     check. It is down, and the checks go to another node.
+//   - The node says that it decided no check (a problem+json, or a 503 without decisions). The same
+//     follows.
+//   - The node says that one check is bad (400). No hits were spent. That check fails, and the
+//     others are sent again.
 //   - The node answers that it cannot decide. pass.go has the rules.
-//   - The connection broke after the request was sent, the node took too long, or it answered another 5xx or something
-//     unreadable. It may have decided the checks. A check that gives hits back fails: if it counted twice, more hits than the
-//     limit would be admitted. A check that spends hits goes to another node once, if Config.Retry allows it. A peek goes to
-//     another node once. A check with an ID goes to other nodes until its time is over, because it counts once.
+//   - The connection broke after the request was sent, the node took too long, or it answered
+//     another 5xx or something unreadable. It may have decided the checks. A check that gives hits
+//     back fails: if it counted twice, more hits than the limit would be admitted. A check that
+//     spends hits goes to another node once, if Config.Retry allows it. A peek goes to another node
+//     once. A check with an ID goes to other nodes until its time is over, because it counts once.
 //
 // Two failures do not show that a node is down:
 //
-//   - A connection that was used before breaks. The node may have closed it while it was idle, or may have been restarted. The
-//     node stays up, and a new connection shows its state. But a check that may be sent only once more goes to another node, if
-//     there is one.
-//   - A caller gave the node only a few milliseconds, and the node did not answer. The check goes to another node. The node is
-//     down only after the third such request in a row.
+//   - A connection that was used before breaks. The node may have closed it while it was idle, or
+//     may have been restarted. The node stays up, and a new connection shows its state. But a check
+//     that may be sent only once more goes to another node, if there is one.
+//   - A caller gave the node only a few milliseconds, and the node did not answer. The check goes
+//     to another node. The node is down only after the third such request in a row.
 
 const (
 	normalTime    = 250 * time.Millisecond // a node of a healthy cluster always answers within this time
 	maxSlowInARow = 3
 )
 
-// connect returns a connection to a node: that of the lane, that of the last probe, or a new one. It returns nil if it cannot
-// connect.
+// connect returns a connection to a node: that of the lane, that of the last probe, or a new one.
+// It returns nil if it cannot connect.
 func (l *lane) connect(n *node, now int64, patience time.Duration) *link {
 	c := l.c
 	if ln := l.link; ln != nil {
@@ -55,7 +58,8 @@ func (l *lane) connect(n *node, now int64, patience time.Duration) *link {
 	}
 	if ln == nil {
 		var err error
-		if ln, err = c.dial(n, c.startedAt.Add(time.Duration(now)+patience)); err != nil {
+		ln, err = c.dial(n, c.startedAt.Add(time.Duration(now)+patience))
+		if err != nil {
 			if c.ctx.Err() == nil {
 				n.setState(down, err)
 			}
@@ -68,8 +72,8 @@ func (l *lane) connect(n *node, now int64, patience time.Duration) *link {
 	return ln
 }
 
-// sendTo sends the calls in flight to a node once, and handles the answer or the failure. Calls that are still in flight
-// afterwards must be sent again.
+// sendTo sends the calls in flight to a node once, and handles the answer or the failure. Calls
+// that are still in flight afterwards must be sent again.
 func (l *lane) sendTo(n *node) {
 	c := l.c
 	began := c.now()
@@ -148,8 +152,9 @@ func (e statusError) Error() string {
 	return s
 }
 
-// patience returns how long connecting may take, and the whole exchange. The limit is the latest deadline of the calls in flight.
-// A quarter of the time is kept back if another node could be asked afterwards. If connecting fails, that is always so.
+// patience returns how long connecting may take, and the whole exchange. The limit is the latest
+// deadline of the calls in flight. A quarter of the time is kept back if another node could be
+// asked afterwards. If connecting fails, that is always so.
 func (l *lane) patience(now int64) (connect, answer time.Duration) {
 	latest, again := now, false
 	for _, k := range l.inFlight {
@@ -170,8 +175,8 @@ func (l *lane) patience(now int64) (connect, answer time.Duration) {
 	return min(connect, answer, l.c.cfg.Attempt), min(answer, l.c.cfg.Attempt)
 }
 
-// mayRetry reports whether a call may be sent again, although a node may have decided it. Checks that count once may be sent again
-// until their time is over.
+// mayRetry reports whether a call may be sent again, although a node may have decided it. Checks
+// that count once may be sent again until their time is over.
 func (c *Client) mayRetry(k *call) bool {
 	once := false
 	for i := range k.items {
@@ -185,8 +190,9 @@ func (c *Client) mayRetry(k *call) bool {
 	return once || !k.retried
 }
 
-// writeRequest returns the HTTP request with all calls in flight. The timeout in it ends a little before the client stops
-// waiting. So the node can still answer what it knows by then, and does not count as failed.
+// writeRequest returns the HTTP request with all calls in flight. The timeout in it ends a little
+// before the client stops waiting. So the node can still answer what it knows by then, and does not
+// count as failed.
 func (l *lane) writeRequest(n *node, patience time.Duration) []byte {
 	patience -= min(patience/8, 25*time.Millisecond)
 	ms := min(max(patience/time.Millisecond, 1), transport.MaxTimeout/time.Millisecond)
@@ -231,8 +237,8 @@ func (l *lane) answerCall(k *call, n *node) {
 	}
 }
 
-// maybeDecided handles a request that a node may have decided before it failed. Calls that may be sent again stay in flight. The
-// others fail.
+// maybeDecided handles a request that a node may have decided before it failed. Calls that may be
+// sent again stay in flight. The others fail.
 func (l *lane) maybeDecided(n *node, err error) {
 	l.dropExpired()
 	var failure *Error
@@ -250,8 +256,8 @@ func (l *lane) maybeDecided(n *node, err error) {
 	})
 }
 
-// badRequest handles a request that the node refused. The call with the check that the node names fails, or all calls if it names
-// none.
+// badRequest handles a request that the node refused. The call with the check that the node names
+// fails, or all calls if it names none.
 func (l *lane) badRequest(n *node, r *reply) {
 	var problem struct {
 		Detail string `json:"detail"`
@@ -268,7 +274,8 @@ func (l *lane) badRequest(n *node, r *reply) {
 		return
 	}
 	at, found := *problem.Check, false
-	detail := strings.TrimPrefix(problem.Detail, fmt.Sprintf("checks[%d]: ", at)) // an index in the whole request, which means nothing to the caller
+	// an index in the whole request, which means nothing to the caller
+	detail := strings.TrimPrefix(problem.Detail, fmt.Sprintf("checks[%d]: ", at))
 	l.keepIf(func(k *call) bool {
 		n := len(k.items) // read before answer, because after that the caller owns the call
 		mine := !found && at < n

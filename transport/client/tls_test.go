@@ -57,7 +57,8 @@ func TestClosedWhileIdleWithTLS(t *testing.T) {
 	if err := <-served; err != nil {
 		t.Fatal(err)
 	}
-	for until := time.Now().Add(time.Minute); isOpen(k); time.Sleep(time.Millisecond) { // the end is on its way. A read would wait for it, but an idle client does not read
+	// the end is on its way. A read would wait for it, but an idle client does not read
+	for until := time.Now().Add(time.Minute); isOpen(k); time.Sleep(time.Millisecond) {
 		if time.Now().After(until) {
 			t.Fatal("a closed connection")
 		}

@@ -176,7 +176,8 @@ func TestDecodeEachWord(t *testing.T) {
 	}
 }
 
-// hasEachField fails for a field that none of the examples has. So a new word of package wire fails until the client knows it.
+// hasEachField fails for a field that none of the examples has. So a new word of package wire fails
+// until the client knows it.
 func hasEachField[T any](t *testing.T, examples ...T) {
 	t.Helper()
 	for field := range reflect.TypeFor[T]().Fields() {
@@ -186,7 +187,8 @@ func hasEachField[T any](t *testing.T, examples ...T) {
 	}
 }
 
-// Any bytes give an error or decisions. There is no panic, and no more memory is used than the bytes need.
+// Any bytes give an error or decisions. There is no panic, and no more memory is used than the
+// bytes need.
 func FuzzAnswer(f *testing.F) {
 	for _, v := range []any{
 		map[string]any{"decisions": []any{map[string]any{"allowed": true, "limit": 100, "remaining": 99, "reset_ms": 60000, "retry_ms": 0, "by": "100/1m", "via": "holder"}}},

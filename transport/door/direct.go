@@ -6,9 +6,10 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// HTTP says the same around each request of a client that keeps its connection: method, path, headers. A door that can answer by the body
-// alone (Direct) says so to the connection (Keeper) while it handles a request; further requests with the same head then come to it
-// without HTTP having been read again. httpserver's connections are Keepers; over others nothing changes.
+// HTTP says the same around each request of a client that keeps its connection: method, path,
+// headers. A door that can answer by the body alone (Direct) says so to the connection (Keeper)
+// while it handles a request; further requests with the same head then come to it without HTTP
+// having been read again. httpserver's connections are Keepers; over others nothing changes.
 
 // A Direct is a handler that can respond from the request body alone. It lets a keep-alive
 // connection skip HTTP parsing for requests whose headers repeat.

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// usualTimeout is how long Envoy waits by default. A later answer is none: Envoy then lets the request pass or denies it, whatever the
-	// policy says.
+	// usualTimeout is how long Envoy waits by default. A later answer is none: Envoy then lets the
+	// request pass or denies it, whatever the policy says.
 	usualTimeout = 200 * time.Millisecond
-	// giveBackTime is how long a denial may take after its decision: hits that were taken under other keys are given back, within 100 ms
-	// (transport.GiveBackBy). The rest is for the way.
+	// giveBackTime is how long a denial may take after its decision: hits that were taken under
+	// other keys are given back, within 100 ms (transport.GiveBackBy). The rest is for the way.
 	giveBackTime = 110 * time.Millisecond
 )
 

@@ -95,9 +95,13 @@ func ask(t *testing.T, client auth.AuthorizationClient, in *auth.CheckRequest) s
 	if err != nil {
 		return status.Code(err).String() + ": " + status.Convert(err).Message()
 	}
-	code, body, headers := 200, "", out.GetOkResponse().GetResponseHeadersToAdd()
+	code := 200
+	body := ""
+	headers := out.GetOkResponse().GetResponseHeadersToAdd()
 	if denied := out.GetDeniedResponse(); denied != nil {
-		code, body, headers = int(denied.Status.Code), denied.Body, denied.Headers
+		code = int(denied.Status.Code)
+		body = denied.Body
+		headers = denied.Headers
 	}
 	if (code == 200) != (out.Status.Code == int32(codes.OK)) {
 		t.Errorf("%d with the status %v", code, out.Status)
@@ -136,7 +140,8 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// The policy finds the caller in all that Envoy sends. Two requests of one caller have the same line, so the second one is denied or has less left.
+// The policy finds the caller in all that Envoy sends. Two requests of one caller have the same
+// line, so the second one is denied or has less left.
 func TestCallers(t *testing.T) {
 	body := func(in *auth.CheckRequest, text string, headers ...string) *auth.CheckRequest {
 		in.Attributes.Request.Http.Body = text
@@ -187,7 +192,8 @@ func TestCallers(t *testing.T) {
 	}
 }
 
-// A dirty codec sends two bytes that are not UTF-8 in place of each ~~, as a client may have it in its path and headers. Envoy passes them on.
+// A dirty codec sends two bytes that are not UTF-8 in place of each ~~, as a client may have it in
+// its path and headers. Envoy passes them on.
 type dirty struct{}
 
 func (dirty) Marshal(v any) ([]byte, error) {
@@ -261,7 +267,8 @@ func TestNoNodeCanDecide(t *testing.T) {
 	}
 }
 
-// Nodes get as much time as is left before Envoy gives up, and before a denial has given back what it took.
+// Nodes get as much time as is left before Envoy gives up, and before a denial has given back what
+// it took.
 func TestTimeToDecide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for timeout, want := range map[time.Duration]time.Duration{

@@ -19,7 +19,8 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// Envoy's own types accept the configurations of the page: each name is known, and each value is within its bounds.
+// Envoy's own types accept the configurations of the page: each name is known, and each value is
+// within its bounds.
 func TestConfigurationsOfThePage(t *testing.T) {
 	page, err := os.ReadFile("../../docs/integrations/envoy.md")
 	if err != nil {

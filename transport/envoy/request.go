@@ -28,7 +28,9 @@ func read(a *auth.AttributeContext, r *policy.Request) (name string, err error) 
 	if in.Method == "" {
 		return "", errors.New("attributes.request.http.method is missing")
 	}
-	r.Method, r.Host, r.URI = in.Method, in.Host, in.Path
+	r.Method = in.Method
+	r.Host = in.Host
+	r.URI = in.Path
 	switch {
 	case r.URI == "" || r.URI == "*": // CONNECT has no path, and OPTIONS may have a star
 		r.URI = "/"
@@ -70,7 +72,8 @@ func (b textBody) Open() io.Reader { return strings.NewReader(string(b)) }
 // Length lets policies tell a large body without reading it.
 func (b textBody) Length() int64 { return int64(len(b)) }
 
-// addressOf returns the address from which Envoy was called. It is never invalid, because rules that count by address would then be skipped.
+// addressOf returns the address from which Envoy was called. It is never invalid, because rules
+// that count by address would then be skipped.
 func addressOf(a *core.Address) netip.Addr {
 	if ip, err := netip.ParseAddr(a.GetSocketAddress().GetAddress()); err == nil {
 		return ip.Unmap()
@@ -81,8 +84,8 @@ func addressOf(a *core.Address) netip.Addr {
 	return netip.IPv4Unspecified() // all such requests count together
 }
 
-// headers are those of the client's request. Envoy sends them in one of two forms: a map in which values of the same name are joined, or a list
-// (encode_raw_headers).
+// headers are those of the client's request. Envoy sends them in one of two forms: a map in which
+// values of the same name are joined, or a list (encode_raw_headers).
 type headers struct {
 	*auth.AttributeContext_HttpRequest
 	peer netip.Addr
@@ -108,8 +111,9 @@ func (h headers) values(name string) (values []string) {
 	return values
 }
 
-// split appends the values that Envoy has joined with commas. It puts no space after the comma, and a single value mostly has one there. Without
-// this a client could send a header twice, and would be another caller for the policy than for the API, which reads one of the two.
+// split appends the values that Envoy has joined with commas. It puts no space after the comma, and
+// a single value mostly has one there. Without this a client could send a header twice, and would
+// be another caller for the policy than for the API, which reads one of the two.
 func split(values []string, joined string) []string {
 	from := 0
 	for i := range len(joined) - 1 {
@@ -120,8 +124,8 @@ func split(values []string, joined string) []string {
 	return append(values, joined[from:])
 }
 
-// withoutPeer removes the last address of X-Forwarded-For if it is the peer's. Envoy appends it before it asks (use_remote_address), and a
-// proxy must not count twice.
+// withoutPeer removes the last address of X-Forwarded-For if it is the peer's. Envoy appends it
+// before it asks (use_remote_address), and a proxy must not count twice.
 func (h headers) withoutPeer(values []string) []string {
 	if len(values) == 0 {
 		return nil

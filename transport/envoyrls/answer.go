@@ -94,17 +94,20 @@ func (c *call) writeStatus(s *descriptorStatus, i int, denied bool, now bucket.I
 	s.CurrentLimit, s.LimitRemaining = &s.limit, is.State.Remaining
 	if !is.Never {
 		reset := is.State.Reset
-		if reset == 0 && is.By.Algorithm == bucket.FixedWindow { // nothing is spent, but the window ends all the same
+		// nothing is spent, but the window ends all the same
+		if reset == 0 && is.By.Algorithm == bucket.FixedWindow {
 			at := time.UnixMicro(int64(now))
 			_, end := is.By.Aligned(at)
 			reset = end.Sub(at)
 		}
-		s.reset.Seconds = int64((reset + time.Second - 1) / time.Second) // Envoy leaves out what is less than a second
+		// Envoy leaves out what is less than a second
+		s.reset.Seconds = int64((reset + time.Second - 1) / time.Second)
 		s.DurationUntilReset = &s.reset
 	}
 }
 
-// writeUnit writes the window in the largest unit of which it is a multiple. A calendar month has the unit MONTH.
+// writeUnit writes the window in the largest unit of which it is a multiple. A calendar month has
+// the unit MONTH.
 func writeUnit(to *rls.RateLimitResponse_RateLimit, l *transport.Limit) {
 	if l.Window == bucket.Month {
 		to.Unit = rls.RateLimitResponse_RateLimit_MONTH
@@ -115,7 +118,8 @@ func writeUnit(to *rls.RateLimitResponse_RateLimit, l *transport.Limit) {
 	}
 	for i := range units {
 		if times := l.Window / units[i].window; times > 0 && l.Window%units[i].window == 0 {
-			if to.Unit = units[i].unit; times > 1 {
+			to.Unit = units[i].unit
+			if times > 1 {
 				to.UnitMultiplier = wrapperspb.UInt32(uint32(times))
 			}
 			return

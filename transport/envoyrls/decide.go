@@ -36,15 +36,23 @@ func (c *call) release() {
 	clear(c.requests)
 	clear(c.entries)
 	c.round.Reset()
-	c.gate, c.unread, c.all.Checks = nil, false, nil
-	c.requests, c.entries, c.hits, c.plans, c.first = c.requests[:0], c.entries[:0], c.hits[:0], c.plans[:0], c.first[:0]
+	c.gate = nil
+	c.unread = false
+	c.all.Checks = nil
+	c.requests = c.requests[:0]
+	c.entries = c.entries[:0]
+	c.hits = c.hits[:0]
+	c.plans = c.plans[:0]
+	c.first = c.first[:0]
 	calls.Put(c)
 }
 
 // reports reports whether descriptor i says what has been spent, and does not ask whether it may be.
 //
-// Envoy charges what an answer has cost when the answer has ended (apply_on_stream_done). It sends the same call as before a request, and ignores what it is told. Only the number of
-// hits tells the two apart: Envoy names one, or none, to ask, and the cost to charge. So what a call names above one is spent, whatever is left.
+// Envoy charges what an answer has cost when the answer has ended (apply_on_stream_done). It sends
+// the same call as before a request, and ignores what it is told. Only the number of hits tells the
+// two apart: Envoy names one, or none, to ask, and the cost to charge. So what a call names above
+// one is spent, whatever is left.
 func (c *call) reports(i int) bool { return c.hits[i] > 1 }
 
 // gather puts the checks of all plans into one request.
@@ -70,7 +78,8 @@ func (c *call) gather() {
 	c.all.RespondAs(c.plans[:len(c.requests)])
 }
 
-// decide spends the hits of all descriptors, or none except what the call reports. It returns whether the call is allowed.
+// decide spends the hits of all descriptors, or none except what the call reports. It returns
+// whether the call is allowed.
 func (c *call) decide() bool {
 	c.round.Decide(c.gate.Checker)
 	if transport.AllAllowed(c.round.Decisions) {
@@ -80,7 +89,8 @@ func (c *call) decide() bool {
 	return false
 }
 
-// afterDenial gives back what a denied call has asked for, and charges what it reports. The answer waits for it only until the deadline: Envoy would take a late one for a yes.
+// afterDenial gives back what a denied call has asked for, and charges what it reports. The answer
+// waits for it only until the deadline: Envoy would take a late one for a yes.
 func (c *call) afterDenial() {
 	back := transport.Request{Deadline: transport.GiveBackBy(c.round.Deadline), Undo: true}
 	charge := transport.Request{Deadline: back.Deadline}

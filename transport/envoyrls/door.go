@@ -57,7 +57,8 @@ func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*
 	return out, err
 }
 
-// deadline returns until when nodes may decide: a quarter of the caller's own time is left for the way back.
+// deadline returns until when nodes may decide: a quarter of the caller's own time is left for the
+// way back.
 func deadline(ctx context.Context, now time.Time) time.Time {
 	timeout := Timeout
 	if until, ok := ctx.Deadline(); ok {
@@ -66,7 +67,8 @@ func deadline(ctx context.Context, now time.Time) time.Time {
 	return now.Add(timeout)
 }
 
-// answer reads the call, asks its policy, and lets the Checker decide. If it returns an error, nothing was spent.
+// answer reads the call, asks its policy, and lets the Checker decide. If it returns an error,
+// nothing was spent.
 func (c *call) answer(in *rls.RateLimitRequest, missing func(policy string) bool) (*rls.RateLimitResponse, error) {
 	g := c.gate
 	if err := c.read(in); err != nil {

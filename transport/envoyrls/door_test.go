@@ -111,7 +111,8 @@ func TestHeadersAndBody(t *testing.T) {
 		for _, h := range r.ResponseHeadersToAdd {
 			got += h.Key + ": " + h.Value + " "
 		}
-		if got += string(r.RawBody); got != want {
+		got += string(r.RawBody)
+		if got != want {
 			t.Errorf("answer %d has %q, want %q", i+1, got, want)
 		}
 		if reset := r.Statuses[0].DurationUntilReset.AsDuration(); reset != 59*time.Second {
@@ -203,7 +204,8 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// Envoy lets a request pass if its call fails. So a caller must not be able to make it fail: what cannot be read of one descriptor leaves the others as they are.
+// Envoy lets a request pass if its call fails. So a caller must not be able to make it fail: what
+// cannot be read of one descriptor leaves the others as they are.
 func TestUnreadableParts(t *testing.T) {
 	w := newWorldOver(t, testnode.New(), messaging)
 	limited := descriptors(t, "to=7")[0]

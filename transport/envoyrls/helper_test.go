@@ -21,7 +21,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A world is a door on a real port, over a Checker that counts by hand, and a client made from Envoy's own description.
+// A world is a door on a real port, over a Checker that counts by hand, and a client made from
+// Envoy's own description.
 type world struct {
 	t       testing.TB
 	door    *Door
@@ -59,7 +60,8 @@ func newWorldOver(t testing.TB, checker transport.Checker, policies ...string) *
 	return w
 }
 
-// descriptors turns `a=1,b=2|c=3` into two descriptors. +5 at the end of one adds 5 hits, and -5 gives them back.
+// descriptors turns `a=1,b=2|c=3` into two descriptors. +5 at the end of one adds 5 hits, and -5
+// gives them back.
 func descriptors(t testing.TB, text string) (all []*ratelimit.RateLimitDescriptor) {
 	t.Helper()
 	for one := range strings.SplitSeq(text, "|") {
@@ -69,7 +71,9 @@ func descriptors(t testing.TB, text string) (all []*ratelimit.RateLimitDescripto
 			for _, c := range one[i+1:] {
 				n = n*10 + uint64(c-'0')
 			}
-			d.HitsAddend, d.IsNegativeHits, one = wrapperspb.UInt64(n), one[i] == '-', one[:i]
+			d.HitsAddend = wrapperspb.UInt64(n)
+			d.IsNegativeHits = one[i] == '-'
+			one = one[:i]
 		}
 		entries, err := policy.ParseDescriptor(one)
 		if err != nil {
@@ -89,8 +93,8 @@ func (w *world) send(r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	return w.client.ShouldRateLimit(ctx, r)
 }
 
-// ask sends one hit for each descriptor, and returns the answer in short: the code of the call, and for each descriptor its code, limit and
-// what is left.
+// ask sends one hit for each descriptor, and returns the answer in short: the code of the call, and
+// for each descriptor its code, limit and what is left.
 func (w *world) ask(domain, text string) string {
 	w.t.Helper()
 	out, err := w.send(&rls.RateLimitRequest{Domain: domain, Descriptors: descriptors(w.t, text)})

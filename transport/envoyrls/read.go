@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// The limits of one call. Envoy's configuration says how many descriptors and entries there are, so they are few.
+// The limits of one call. Envoy's configuration says how many descriptors and entries there are, so
+// they are few.
 const (
 	maxDescriptors = 100
 	maxEntries     = 64
@@ -25,8 +26,9 @@ const (
 
 // read fills in c.requests and c.hits. An error is for a call that Envoy never makes.
 //
-// Envoy lets a request pass if its call fails. Callers can decide what a descriptor has: it has no entries if a header is left out, and the bytes of a header need not be text. So nothing in a descriptor fails
-// the call. What cannot be read of one is left out, and the rest counts.
+// Envoy lets a request pass if its call fails. Callers can decide what a descriptor has: it has no
+// entries if a header is left out, and the bytes of a header need not be text. So nothing in a
+// descriptor fails the call. What cannot be read of one is left out, and the rest counts.
 func (c *call) read(in *rls.RateLimitRequest) error {
 	switch {
 	case in.Domain == "":
@@ -49,7 +51,8 @@ func (c *call) read(in *rls.RateLimitRequest) error {
 		}
 		r := policy.OfDescriptor(c.entries[from:len(c.entries):len(c.entries)])
 		var err error
-		if r.Limit, err = limitOf(d.GetLimit()); err != nil {
+		r.Limit, err = limitOf(d.GetLimit())
+		if err != nil {
 			c.unread = true
 			c.gate.Log.Debug("invalid limit override in descriptor; using the policy's limits", "domain", door.Quote(in.Domain), "descriptor", i, "error", err)
 		}
@@ -71,7 +74,8 @@ func hitsOf(in *rls.RateLimitRequest, d *ratelimit.RateLimitDescriptor) int64 {
 	return n
 }
 
-// units has the windows of Envoy's units. A month has 30 days there, and a year 365. Limits of descriptors know no week.
+// units has the windows of Envoy's units. A month has 30 days there, and a year 365. Limits of
+// descriptors know no week.
 var units = [...]struct {
 	window bucket.Window
 	typed  typev3.RateLimitUnit

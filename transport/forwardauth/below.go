@@ -11,16 +11,18 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Envoy's ext_authz, and Istio with it, asks over HTTP with its client's own request: the method, the host and the headers are the client's, and
-// the path follows a prefix. With the prefix /v1/auth, a client's POST /login?next=/ is POST /v1/auth/login?next=/ here. All that follows the
-// prefix is the client's. So what the operator has to say is in the prefix itself, in front of the first slash:
+// Envoy's ext_authz, and Istio with it, asks over HTTP with its client's own request: the method,
+// the host and the headers are the client's, and the path follows a prefix. With the prefix
+// /v1/auth, a client's POST /login?next=/ is POST /v1/auth/login?next=/ here. All that follows the
+// prefix is the client's. So what the operator has to say is in the prefix itself, in front of the
+// first slash:
 //
 //	/v1/auth;policy=shop;timeout_ms=200
 //
 // A client's path begins with a slash, so a client can add nothing there.
 
-// envoyTimeout is how long nodes may take. Envoy waits for 200 ms by default, and a denial may need 100 ms after the decision to give back what it
-// took under other keys.
+// envoyTimeout is how long nodes may take. Envoy waits for 200 ms by default, and a denial may need
+// 100 ms after the decision to give back what it took under other keys.
 const envoyTimeout = 90 * time.Millisecond
 
 // HandleBelow serves requests below [Path], as sent by Envoy's ext_authz filter over HTTP. The

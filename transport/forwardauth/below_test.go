@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// below sends a request as Envoy does: the client's own, with a prefix before its path. headers has one header per line.
+// below sends a request as Envoy does: the client's own, with a prefix before its path. headers has
+// one header per line.
 func below(t testing.TB, d *Door, line, body string, headers ...string) *fasthttp.Response {
 	t.Helper()
 	method, target, _ := strings.Cut(line, " ")
@@ -33,7 +34,8 @@ func below(t testing.TB, d *Door, line, body string, headers ...string) *fasthtt
 func TestEnvoy(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	from := "X-Forwarded-For: 192.0.2.1"
-	expect(t, below(t, d, "GET /v1/auth/assets?policy=x&denial=1", "", from), 200, "1", "", "") // the client's own query
+	// the client's own query
+	expect(t, below(t, d, "GET /v1/auth/assets?policy=x&denial=1", "", from), 200, "1", "", "")
 	expect(t, below(t, d, "DELETE /v1/auth/hosted", "", from), 200, "0", "", "")
 	expect(t, below(t, d, "GET /v1/auth;policy=shop;deny_status=403/assets", "", from), 403, "0", "59", slow)
 	expect(t, below(t, d, "GET /v1/auth/", "", from), 200, "", "", "")
@@ -49,7 +51,8 @@ func TestEnvoy(t *testing.T) {
 		expect(t, login(user, long), 200, "0", "", "")
 	}
 	expect(t, login("f", "}"), 429, "0", "59", `{"error":"slow down","rule":"login"}`)
-	expect(t, login("c", ""), 200, "0", "", "") // of these bodies Envoy sends the beginning, so all of them count together
+	// of these bodies Envoy sends the beginning, so all of them count together
+	expect(t, login("c", ""), 200, "0", "", "")
 	expect(t, login("d", ""), 429, "0", "59", `{"error":"slow down","rule":"login"}`)
 }
 

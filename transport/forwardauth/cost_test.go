@@ -18,7 +18,8 @@ headers: { X-Left: "${remaining}" }
 denied: { body: "${rule}" }
 `
 
-// A request takes what it costs under each rule, or nothing. Asking for the text of the denial takes nothing, too.
+// A request takes what it costs under each rule, or nothing. Asking for the text of the denial
+// takes nothing, too.
 func TestCosts(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, chat)})

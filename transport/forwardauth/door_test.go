@@ -78,7 +78,7 @@ func nginx(uri, from string) []string {
 // expect checks the status. It also checks the headers and the body, unless they are "-".
 func expect(t testing.TB, r *fasthttp.Response, status int, left, retry, body string) {
 	t.Helper()
-	if r.StatusCode() != status || left != "-" && string(r.Header.Peek("X-Left")) != left || retry != "-" && string(r.Header.Peek("Retry-After")) != retry || body != "-" && string(r.Body()) != body {
+	if r.StatusCode() != status || (left != "-" && string(r.Header.Peek("X-Left")) != left) || (retry != "-" && string(r.Header.Peek("Retry-After")) != retry) || (body != "-" && string(r.Body()) != body) {
 		t.Errorf("got %d X-Left %q Retry-After %q %s\nwant %d %q %q %s", r.StatusCode(), r.Header.Peek("X-Left"), r.Header.Peek("Retry-After"), r.Body(), status, left, retry, body)
 	}
 }
@@ -94,7 +94,8 @@ func refused(t testing.TB, r *fasthttp.Response, says string) {
 	}
 }
 
-// With two types, the application may take the body for another one than the door. So the login is not read as either of them.
+// With two types, the application may take the body for another one than the door. So the login is
+// not read as either of them.
 func TestTwoContentTypes(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for i, want := range []int{200, 429, 429} {
@@ -106,7 +107,8 @@ func TestTwoContentTypes(t *testing.T) {
 		if err := ctx.Request.Read(bufio.NewReader(strings.NewReader(head + body))); err != nil {
 			t.Fatal(err)
 		}
-		if d.Handle(&ctx); ctx.Response.StatusCode() != want {
+		d.Handle(&ctx)
+		if ctx.Response.StatusCode() != want {
 			t.Errorf("login %d: %d %s, want %d", i+1, ctx.Response.StatusCode(), ctx.Response.Body(), want)
 		}
 	}
@@ -243,7 +245,8 @@ func TestRefused(t *testing.T) {
 		t.Errorf("counted %+v", s)
 	}
 
-	// A header that is there twice with the same value is accepted. So are both kinds of headers if they agree.
+	// A header that is there twice with the same value is accepted. So are both kinds of headers if
+	// they agree.
 	expect(t, ask(t, d, "", "X-Forwarded-Method: GET", "X-Forwarded-Uri: /assets", "X-Forwarded-Uri: /assets", "X-Original-URI: /assets", "X-Forwarded-For: 192.0.2.1"), 200, "1", "", "")
 
 	refused(t, ask(t, New(Config{Checker: c}), "", a...), "no policy is loaded")
@@ -252,7 +255,8 @@ func TestRefused(t *testing.T) {
 	expect(t, ask(t, two, "?policy=bar", a...), 200, "1", "", "")
 }
 
-// If the cluster has a policy that this node lacks, failure_mode answers. The answer and the counters say so.
+// If the cluster has a policy that this node lacks, failure_mode answers. The answer and the
+// counters say so.
 func TestMissingPolicy(t *testing.T) {
 	missing := func(name string) bool { return name == "" || name == "bar" }
 	a := get("/assets", "192.0.2.1")
@@ -340,7 +344,8 @@ denied: { headers: { content-type: text/x }, body: "no" }
 	}
 }
 
-// If a request has more keys than a policy may count, failure_mode answers. If it allows, the keys in the plan still count.
+// If a request has more keys than a policy may count, failure_mode answers. If it allows, the keys
+// in the plan still count.
 func TestUnplanned(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("name: many\nattributes:\n")
@@ -429,13 +434,14 @@ func FuzzDoor(f *testing.F) {
 		ctx.Request.Header.Set("Content-Type", "application/json")
 		ctx.Request.SetBody(body)
 		d.Handle(&ctx)
-		if s := ctx.Response.StatusCode(); s != 200 && (s < 400 || s >= 600 || s == http.StatusInternalServerError && !strings.Contains(query, "deny_status")) {
+		if s := ctx.Response.StatusCode(); s != 200 && (s < 400 || s >= 600 || (s == http.StatusInternalServerError && !strings.Contains(query, "deny_status"))) {
 			t.Fatalf("answered %d %s", s, ctx.Response.Body())
 		}
 	})
 }
 
-// A proxy takes any 2xx for a yes. So a denial for gRPC callers has its status 200 only where the proxy shows it to the caller.
+// A proxy takes any 2xx for a yes. So a denial for gRPC callers has its status 200 only where the
+// proxy shows it to the caller.
 func TestDenialForGRPC(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, `
 name: rpc
@@ -461,7 +467,8 @@ denied: { status: 200, headers: { grpc-status: 8 }, cors: [https://app.example.c
 	}
 }
 
-// A body that the server did not read, because it is too long, counts as one that cannot be read: all of them together.
+// A body that the server did not read, because it is too long, counts as one that cannot be read:
+// all of them together.
 func TestBodiesThatAreTooLong(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for i, want := range []int{200, 429} {

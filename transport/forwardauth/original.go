@@ -17,23 +17,28 @@ import (
 func original(ctx *fasthttp.RequestCtx, r *policy.Request) error {
 	h := &ctx.Request.Header
 	var err error
-	if r.Method, err = agreed(h, "X-Forwarded-Method", "X-Original-Method"); err != nil {
+	r.Method, err = agreed(h, "X-Forwarded-Method", "X-Original-Method")
+	if err != nil {
 		return err
 	}
 	url, err := readURL(h)
 	if err != nil {
 		return err
 	}
-	if r.URI, err = agreed(h, "X-Forwarded-Uri", "X-Original-URI"); err != nil {
+	r.URI, err = agreed(h, "X-Forwarded-Uri", "X-Original-URI")
+	if err != nil {
 		return err
 	}
-	if r.URI, err = alike(r.URI, url.uri, "X-Forwarded-Uri or X-Original-URI", "X-Original-URL", sameText); err != nil {
+	r.URI, err = alike(r.URI, url.uri, "X-Forwarded-Uri or X-Original-URI", "X-Original-URL", sameText)
+	if err != nil {
 		return err
 	}
-	if r.Host, err = agreed(h, "X-Forwarded-Host", "X-Original-Host"); err != nil {
+	r.Host, err = agreed(h, "X-Forwarded-Host", "X-Original-Host")
+	if err != nil {
 		return err
 	}
-	if r.Host, err = alike(r.Host, url.host, "X-Forwarded-Host or X-Original-Host", "the host of X-Original-URL", sameHost); err != nil {
+	r.Host, err = alike(r.Host, url.host, "X-Forwarded-Host or X-Original-Host", "the host of X-Original-URL", sameHost)
+	if err != nil {
 		return err
 	}
 	switch {
@@ -75,7 +80,8 @@ func rest(ctx *fasthttp.RequestCtx, r *policy.Request) {
 	r.Peer = door.Peer(ctx)
 }
 
-// contentTypes returns every Content-Type of a request. fasthttp keeps the last one only, and the application may use another.
+// contentTypes returns every Content-Type of a request. fasthttp keeps the last one only, and the
+// application may use another.
 func contentTypes(h *fasthttp.RequestHeader) (values []string) {
 	for line := range bytes.Lines(h.RawHeaders()) {
 		name, value, _ := bytes.Cut(line, []byte(":"))
@@ -99,8 +105,9 @@ func agreed(h *fasthttp.RequestHeader, forwarded, orig string) (string, error) {
 	return alike(f, o, forwarded, orig, sameText)
 }
 
-// alike returns the value of the one or the other source. If both have one, the values must be the same. One is from the proxy
-// and the other from its client, and only the proxy's operator knows which.
+// alike returns the value of the one or the other source. If both have one, the values must be the
+// same. One is from the proxy and the other from its client, and only the proxy's operator knows
+// which.
 func alike(a, b, ofA, ofB string, same func(a, b string) bool) (string, error) {
 	switch {
 	case a == "":
@@ -113,7 +120,8 @@ func alike(a, b, ofA, ofB string, same func(a, b string) bool) (string, error) {
 
 func sameText(a, b string) bool { return a == b }
 
-// once returns the value of a header. If the header is there several times, all values must be the same.
+// once returns the value of a header. If the header is there several times, all values must be the
+// same.
 func once(h *fasthttp.RequestHeader, name string) (string, error) {
 	all := h.PeekAll(name)
 	if len(all) == 0 {

@@ -12,8 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// options are what the proxy's configuration has in the query. An operator writes it once. So a mistake in it is refused: if a
-// typo were ignored, the operator would only see a limit that never denies.
+// options are what the proxy's configuration has in the query. An operator writes it once. So a
+// mistake in it is refused: if a typo were ignored, the operator would only see a limit that never
+// denies.
 type options struct {
 	policy     string
 	denyStatus int // 0: the status of the policy

@@ -9,10 +9,12 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// X-Original-URL is the header in which ingress-nginx says what its client asked for. It has the scheme, the client's Host header
-// unchanged, and the path with its query, simply joined. url.Parse would read such a value wrongly. Example: a client sends the
-// host "x?" and asks for /login. The header is "http://x?/login", and url.Parse finds an empty path with a query. So readURL
-// splits the value as it was joined: the host ends at the first slash. It refuses a host that no normal client sends.
+// X-Original-URL is the header in which ingress-nginx says what its client asked for. It has the
+// scheme, the client's Host header unchanged, and the path with its query, simply joined. url.Parse
+// would read such a value wrongly. Example: a client sends the host "x?" and asks for /login. The
+// header is "http://x?/login", and url.Parse finds an empty path with a query. So readURL splits
+// the value as it was joined: the host ends at the first slash. It refuses a host that no normal
+// client sends.
 
 // An originalURL has the parts of X-Original-URL.
 type originalURL struct {

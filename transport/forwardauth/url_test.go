@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// ingress-nginx sends the whole URL and the method. With its auth-method annotation it also sends X-Original-URI.
+// ingress-nginx sends the whole URL and the method. With its auth-method annotation it also sends
+// X-Original-URI.
 func ingress(method, url string, more ...string) []string {
 	return append([]string{"X-Original-Method: " + method, "X-Original-URL: " + url, "X-Forwarded-For: 192.0.2.1", "X-Real-IP: 192.0.2.1",
 		"X-Auth-Request-Redirect: /", "X-Sent-From: nginx-ingress-controller", "Host: stint.default.svc.cluster.local"}, more...)
@@ -43,8 +44,8 @@ func TestIngressNginx(t *testing.T) {
 	}
 }
 
-// A client behind ingress-nginx chooses its Host header, and may send any header that the proxy does not set. It cannot choose
-// another rule that way.
+// A client behind ingress-nginx chooses its Host header, and may send any header that the proxy
+// does not set. It cannot choose another rule that way.
 func TestIngressNginxIsNotMisread(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
@@ -72,8 +73,8 @@ func TestIngressNginxIsNotMisread(t *testing.T) {
 	}
 }
 
-// For any host that a client names, the door reads the path as the client sent it, or refuses the request. nginx accepts no host
-// with a slash.
+// For any host that a client names, the door reads the path as the client sent it, or refuses the
+// request. nginx accepts no host with a slash.
 func FuzzOriginalURL(f *testing.F) {
 	f.Add("shop.example:443", "/assets?x=1")
 	f.Add("x?", "/assets")

@@ -49,7 +49,8 @@ func (h *health) List(context.Context, *grpc_health_v1.HealthListRequest) (*grpc
 	return &grpc_health_v1.HealthListResponse{Statuses: all}, nil
 }
 
-// Watch implements grpc.health.v1.Health. It sends the state now, and then each change, until the server ends.
+// Watch implements grpc.health.v1.Health. It sends the state now, and then each change, until the
+// server ends.
 func (h *health) Watch(r *grpc_health_v1.HealthCheckRequest, stream grpc.ServerStreamingServer[grpc_health_v1.HealthCheckResponse]) error {
 	known := h.has(r.Service)
 	look := time.NewTicker(watchEvery)

@@ -24,15 +24,19 @@ import (
 const (
 	// MaxHeader is the maximum size of a call's metadata.
 	MaxHeader = 16 << 10
-	// maxStreams is how many calls one connection may have under way. A proxy sends those of a whole worker thread over one connection.
+	// maxStreams is how many calls one connection may have under way. A proxy sends those of a
+	// whole worker thread over one connection.
 	maxStreams = 1024
-	// buffer is the size of a connection's buffers for reading and for writing. The one for writing is shared by idle connections.
+	// buffer is the size of a connection's buffers for reading and for writing. The one for writing
+	// is shared by idle connections.
 	buffer = 16 << 10
-	// window is how much a connection may send before the server has taken note of it, and streamWindow what a call may send before its message is read. Fixed windows
-	// save the pings by which gRPC would measure better ones.
+	// window is how much a connection may send before the server has taken note of it, and
+	// streamWindow what a call may send before its message is read. Fixed windows save the pings by
+	// which gRPC would measure better ones.
 	window, streamWindow = 4 << 20, 64 << 10
-	// workers is how many goroutines wait for calls. The stack of a goroutine that has handled a call is large enough for the next one. A new
-	// goroutine's stack has to grow several times in each call. If all workers are busy, a call gets a new goroutine.
+	// workers is how many goroutines wait for calls. The stack of a goroutine that has handled a
+	// call is large enough for the next one. A new goroutine's stack has to grow several times in
+	// each call. If all workers are busy, a call gets a new goroutine.
 	workers = 128
 )
 
@@ -100,7 +104,8 @@ func New(c Config) *Server {
 		grpc.MaxRecvMsgSize(transport.MaxRequest), grpc.MaxHeaderListSize(MaxHeader), grpc.MaxConcurrentStreams(maxStreams),
 		grpc.ConnectionTimeout(10 * time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: c.IdleTimeout, Time: 5 * time.Minute}),
-		// Envoy and others ask an idle connection for a sign of life as often as their operators like. By default gRPC ends such a connection.
+		// Envoy and others ask an idle connection for a sign of life as often as their operators
+		// like. By default gRPC ends such a connection.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.ReadBufferSize(buffer), grpc.WriteBufferSize(buffer),
 		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(window),

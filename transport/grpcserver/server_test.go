@@ -72,7 +72,8 @@ func dial(t *testing.T, address string) *grpc.ClientConn {
 	connect := sockettest.Dialer(t)
 	client, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return connect(ctx, "tcp", address) }),
-		// Without MinConnectTimeout, a connection that takes longer than the pause between two tries is given up.
+		// Without MinConnectTimeout, a connection that takes longer than the pause between two
+		// tries is given up.
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: time.Minute,
 			Backoff: backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1, MaxDelay: 10 * time.Millisecond}}))
 	if err != nil {
@@ -87,7 +88,8 @@ func say(ctx context.Context, client *grpc.ClientConn, text string) (string, err
 	return out.Value, err
 }
 
-// Whatever a caller does wrong, it gets an error of gRPC, and the next call on the same connection is answered.
+// Whatever a caller does wrong, it gets an error of gRPC, and the next call on the same connection
+// is answered.
 func TestBadCalls(t *testing.T) {
 	s, client := serve(t, Config{}, func(_ context.Context, text string) string {
 		if text == "panic" {
@@ -188,7 +190,8 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// A server that ends answers the calls that it has, and ends streams that would never end. It takes no more calls.
+// A server that ends answers the calls that it has, and ends streams that would never end. It takes
+// no more calls.
 func TestShutdown(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		arrived, answer := make(chan bool), make(chan bool)
@@ -263,7 +266,8 @@ func TestShutdownHasAnEnd(t *testing.T) {
 	})
 }
 
-// A new connection takes the place of the one that was silent for longest. Its caller notices nothing, because gRPC connects again.
+// A new connection takes the place of the one that was silent for longest. Its caller notices
+// nothing, because gRPC connects again.
 func TestTooManyConnections(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, client := serve(t, Config{Concurrency: 1}, func(_ context.Context, text string) string { return text })

@@ -23,17 +23,21 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// gRPC starts a goroutine for each call as soon as its headers are there. So a call takes its part of the port's shares before its message is read: one request, and
-// memory for as many bytes as the message announces.
+// gRPC starts a goroutine for each call as soon as its headers are there. So a call takes its part
+// of the port's shares before its message is read: one request, and memory for as many bytes as the
+// message announces.
 
 const (
-	// copies is how much memory a byte of a message takes while its call runs. Long messages are one long text, which is there twice while it is read.
+	// copies is how much memory a byte of a message takes while its call runs. Long messages are
+	// one long text, which is there twice while it is read.
 	copies, longCopies = 4, 2
 	// smallMessage needs no memory from Config.Messages: the request's own share has it.
 	smallMessage = 16 << 10
-	// readWait is how long a call waits for memory. Most messages arrive with their headers, and the memory is soon free.
+	// readWait is how long a call waits for memory. Most messages arrive with their headers, and
+	// the memory is soon free.
 	readWait = 20 * time.Millisecond
-	// maxTalks bounds the streams in which a caller may send several messages. Only reflection has them, which people use.
+	// maxTalks bounds the streams in which a caller may send several messages. Only reflection has
+	// them, which people use.
 	maxTalks = 4
 )
 
@@ -46,7 +50,8 @@ func MessageMemory(length int64) int64 {
 	return max(min(length*copies, transport.MaxRequest), length*longCopies)
 }
 
-// take takes a part of a share for a call. If there is none left, the connection that has been silent for longest ends, and so do its calls.
+// take takes a part of a share for a call. If there is none left, the connection that has been
+// silent for longest ends, and so do its calls.
 func (s *Server) take(taken bool) error {
 	if taken {
 		return nil
@@ -122,7 +127,8 @@ func (c *call) readPieces(in incoming, length int) (mem.BufferSlice, error) {
 	return data, nil
 }
 
-// incoming is what gRPC's own stream can do. gRPC itself would read a message of any allowed length without asking for memory.
+// incoming is what gRPC's own stream can do. gRPC itself would read a message of any allowed length
+// without asking for memory.
 type incoming interface {
 	ReadMessageHeader(head []byte) error
 	Read(n int) (mem.BufferSlice, error)

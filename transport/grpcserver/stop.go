@@ -24,7 +24,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		defer close(done)
 		s.grpc.GracefulStop()
 	}()
-	// A caller may keep a stream of the reflection service open for ever, and a caller that is gone answers no GOAWAY.
+	// A caller may keep a stream of the reflection service open for ever, and a caller that is gone
+	// answers no GOAWAY.
 	look := time.NewTicker(10 * time.Millisecond)
 	defer look.Stop()
 	for last := time.Now(); time.Since(last) < quiet; {

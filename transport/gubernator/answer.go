@@ -44,7 +44,7 @@ func (c *call) answer(it *item, now bucket.Instant) answer {
 		return a
 	}
 	a.remaining = int64(d.Remaining)
-	if it.behavior&reset != 0 && it.terms.algorithm == tokenBucket || a.over && d.Never && it.behavior&drain == 0 {
+	if (it.behavior&reset != 0 && it.terms.algorithm == tokenBucket) || (a.over && d.Never && it.behavior&drain == 0) {
 		return a // without a time: as in gubernator, or because the item will not pass later either
 	}
 	l := &c.round.Checks[it.check].Limits[0].Limit

@@ -41,16 +41,22 @@ func (c *call) release() {
 	clear(c.items)
 	c.round.Reset()
 	c.drain.Reset()
-	c.message.Bytes, c.items, c.keys, c.drains = c.message.Bytes[:0], c.items[:0], c.keys[:0], c.drains[:0]
+	c.message.Bytes = c.message.Bytes[:0]
+	c.items = c.items[:0]
+	c.keys = c.keys[:0]
+	c.drains = c.drains[:0]
 	calls.Put(c)
 }
 
-// decide reads the request and decides its items. The error is for the request as a whole: then nothing was spent.
+// decide reads the request and decides its items. The error is for the request as a whole: then
+// nothing was spent.
 func (c *call) decide(d *Door, deadline time.Time) (err error) {
-	if c.items, err = readItems(c.items[:0], c.message.Bytes); err != nil {
+	c.items, err = readItems(c.items[:0], c.message.Bytes)
+	if err != nil {
 		return err
 	}
-	// All keys together are shorter than the request. So the memory never moves while checks point into it.
+	// All keys together are shorter than the request. So the memory never moves while checks point
+	// into it.
 	if cap(c.keys) < len(c.message.Bytes) {
 		c.keys = make([]byte, 0, len(c.message.Bytes))
 	}
@@ -92,7 +98,8 @@ func (c *call) add(d *Door, it *item) error {
 		return err
 	}
 	var err error
-	if check.Limits, err = d.limits.limits(it.terms); err != nil {
+	check.Limits, err = d.limits.limits(it.terms)
+	if err != nil {
 		return err
 	}
 	if it.terms.limit == 0 {
@@ -102,7 +109,8 @@ func (c *call) add(d *Door, it *item) error {
 		all := check
 		all.Hits = -transport.MaxHits
 		c.round.Checks = append(c.round.Checks, all)
-		if it.terms.algorithm == tokenBucket || it.hits == 0 { // as in gubernator, a token bucket that is reset does not count the hits
+		// as in gubernator, a token bucket that is reset does not count the hits
+		if it.terms.algorithm == tokenBucket || it.hits == 0 {
 			it.check = len(c.round.Checks) - 1
 			return nil
 		}
@@ -115,7 +123,8 @@ func (c *call) add(d *Door, it *item) error {
 	return nil
 }
 
-// appendUTF8 appends a text that a caller of the program may have sent. All texts that look alike without their wrong bytes count together.
+// appendUTF8 appends a text that a caller of the program may have sent. All texts that look alike
+// without their wrong bytes count together.
 func appendUTF8(b, text []byte) []byte {
 	if !utf8.Valid(text) {
 		text = bytes.ToValidUTF8(text, []byte("\uFFFD"))
@@ -123,7 +132,8 @@ func appendUTF8(b, text []byte) []byte {
 	return append(b, text...)
 }
 
-// drainTries is how often a denied item tries to take what is left. It fails if others take hits at the same moment.
+// drainTries is how often a denied item tries to take what is left. It fails if others take hits at
+// the same moment.
 const drainTries = 3
 
 // drainAll takes what is left under the limits of denied items with the behavior DRAIN_OVER_LIMIT.
@@ -139,7 +149,8 @@ func (c *call) drainAll(d *Door) {
 				left = append(left, i)
 			}
 		}
-		if c.drains = left; len(left) == 0 {
+		c.drains = left
+		if len(left) == 0 {
 			return
 		}
 		c.drain.Deadline = transport.GiveBackBy(c.round.Deadline)

@@ -98,11 +98,13 @@ func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 	return &message{Bytes: out}, nil
 }
 
-// deadline returns until when a request is decided. A caller that waits for a shorter time gets its answer before that is over.
+// deadline returns until when a request is decided. A caller that waits for a shorter time gets its
+// answer before that is over.
 func deadline(ctx context.Context, now time.Time) time.Time {
 	by := now.Add(transport.DefaultTimeout)
 	if asked, ok := ctx.Deadline(); ok {
-		if asked = now.Add(asked.Sub(now) * 9 / 10); asked.Before(by) {
+		asked = now.Add(asked.Sub(now) * 9 / 10)
+		if asked.Before(by) {
 			return asked
 		}
 	}
@@ -119,7 +121,8 @@ func (d *Door) refuse(err error) codes.Code {
 	return codes.InvalidArgument
 }
 
-// healthCheck says how the node stands. A node that cannot decide answers with an error, as in gubernator.
+// healthCheck says how the node stands. A node that cannot decide answers with an error, as in
+// gubernator.
 func (d *Door) healthCheck(context.Context, *call) (*message, error) {
 	h := d.health()
 	if h.Problem != "" {

@@ -39,7 +39,8 @@ func serve(t *testing.T, checker transport.Checker) (*Door, *grpc.ClientConn) {
 	return d, c
 }
 
-// call sends the request that the JSON says, and returns the answer as JSON. The client has no code of the door, only its schema.
+// call sends the request that the JSON says, and returns the answer as JSON. The client has no code
+// of the door, only its schema.
 func callJSON(t *testing.T, c *grpc.ClientConn, method, request string) (string, error) {
 	t.Helper()
 	messages := schema().Messages()
@@ -150,7 +151,8 @@ func TestItems(t *testing.T) {
 	}
 }
 
-// Nodes cut the caller's name out of the key. Bytes that are not UTF-8 change the length of what stands in front of it.
+// Nodes cut the caller's name out of the key. Bytes that are not UTF-8 change the length of what
+// stands in front of it.
 func TestCallerBehindANameThatIsNoText(t *testing.T) {
 	for _, name := range []string{"login", "log\xffin", strings.Repeat("\xff", 40)} {
 		counter := doortest.New()

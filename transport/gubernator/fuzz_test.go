@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// FuzzRequest compares the reader with that of the protobuf library, which takes a little less: it refuses texts that are not UTF-8.
+// FuzzRequest compares the reader with that of the protobuf library, which takes a little less: it
+// refuses texts that are not UTF-8.
 func FuzzRequest(f *testing.F) {
 	f.Add([]byte(clientSent))
 	f.Add([]byte("\n\x04\n\x02ab"))

@@ -61,7 +61,8 @@ func (d *Door) route(verb, name string, handle handler) fasthttp.RequestHandler 
 	}
 }
 
-// writeJSON writes an answer as gubernator's gateway does: with all fields, and whole numbers of 64 bits as texts.
+// writeJSON writes an answer as gubernator's gateway does: with all fields, and whole numbers of 64
+// bits as texts.
 func writeJSON(ctx *fasthttp.RequestCtx, name string, answer []byte) error {
 	m := dynamicpb.NewMessage(schema().Messages().ByName(protoreflect.Name(name)))
 	if err := proto.Unmarshal(answer, m); err != nil {
@@ -82,7 +83,8 @@ func writeJSON(ctx *fasthttp.RequestCtx, name string, answer []byte) error {
 
 var requestType = schema().Messages().ByName("GetRateLimitsReq")
 
-// readJSON reads a request as gubernator's gateway does: fields in snake or camel case, numbers also as texts, and unknown fields are skipped.
+// readJSON reads a request as gubernator's gateway does: fields in snake or camel case, numbers
+// also as texts, and unknown fields are skipped.
 func (c *call) readJSON(body []byte) error {
 	if tooManyObjects(body) {
 		return errTooMany
@@ -101,8 +103,9 @@ func (c *call) readJSON(body []byte) error {
 	return nil
 }
 
-// tooManyObjects reports whether the JSON has more objects than a request of 1000 items can have, each with its metadata. Reading takes a
-// hundred times the memory of an empty object, so a request is looked at before.
+// tooManyObjects reports whether the JSON has more objects than a request of 1000 items can have,
+// each with its metadata. Reading takes a hundred times the memory of an empty object, so a request
+// is looked at before.
 func tooManyObjects(body []byte) bool {
 	objects, inText := 0, false
 	for i := 0; i < len(body); i++ {

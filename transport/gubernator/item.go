@@ -13,7 +13,9 @@ type item struct {
 	hits      int64
 	terms     terms
 	behavior  int32
-	createdAt int64 // when the caller made the request, in ms since 1970 by the caller's clock; 0: the caller does not say
+	// when the caller made the request, in ms since 1970 by the caller's clock; 0: the caller does
+	// not say
+	createdAt int64
 
 	check   int   // the index of the check whose decision answers the item; -1: there is none
 	refused error // why the item cannot be decided
@@ -42,8 +44,8 @@ const (
 // errTooMany is for a request with too many items. It is read no further.
 var errTooMany = errors.New("a request has at most 1000 items; send them in several requests")
 
-// readItems appends the items of a request. Unknown fields are skipped, and of a field that comes twice the last value counts, as everywhere
-// in protobuf.
+// readItems appends the items of a request. Unknown fields are skipped, and of a field that comes
+// twice the last value counts, as everywhere in protobuf.
 func readItems(items []item, b []byte) ([]item, error) {
 	for len(b) > 0 {
 		number, kind, n := protowire.ConsumeTag(b)
@@ -52,7 +54,8 @@ func readItems(items []item, b []byte) ([]item, error) {
 		}
 		b = b[n:]
 		if number != 1 || kind != protowire.BytesType {
-			if n = protowire.ConsumeFieldValue(number, kind, b); n < 0 {
+			n = protowire.ConsumeFieldValue(number, kind, b)
+			if n < 0 {
 				return items, protowire.ParseError(n)
 			}
 			b = b[n:]
@@ -85,12 +88,14 @@ func (it *item) read(b []byte) error {
 		switch kind {
 		case protowire.VarintType:
 			var v uint64
-			if v, n = protowire.ConsumeVarint(b); n >= 0 {
+			v, n = protowire.ConsumeVarint(b)
+			if n >= 0 {
 				it.setNumber(number, int64(v))
 			}
 		case protowire.BytesType:
 			var v []byte
-			if v, n = protowire.ConsumeBytes(b); n >= 0 {
+			v, n = protowire.ConsumeBytes(b)
+			if n >= 0 {
 				switch number {
 				case fieldName:
 					it.name = v

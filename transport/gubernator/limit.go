@@ -18,8 +18,8 @@ const (
 	leakyBucket = 1
 )
 
-// The bits of an item's behavior. Those that say how gubernator's nodes talk to each other (no batching, global, several regions) change
-// nothing here: Stint's nodes always count together.
+// The bits of an item's behavior. Those that say how gubernator's nodes talk to each other (no
+// batching, global, several regions) change nothing here: Stint's nodes always count together.
 const (
 	noBatching  = 1
 	global      = 2
@@ -30,7 +30,8 @@ const (
 	behaviors   = noBatching | global | calendar | reset | multiRegion | drain
 )
 
-// calendarWindows has the windows that a duration names together with the behavior DURATION_IS_GREGORIAN.
+// calendarWindows has the windows that a duration names together with the behavior
+// DURATION_IS_GREGORIAN.
 var calendarWindows = [...]time.Duration{time.Minute, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour}
 
 const (
@@ -84,8 +85,8 @@ func (t terms) parseCalendar(l *bucket.Limit) error {
 	return nil
 }
 
-// A limitCache remembers what terms mean, because programs send the same few with every request. It is as transport.LimitCache, which
-// knows limits by their text.
+// A limitCache remembers what terms mean, because programs send the same few with every request. It
+// is as transport.LimitCache, which knows limits by their text.
 type limitCache struct {
 	seed  maphash.Seed
 	slots [1024]atomic.Pointer[knownTerms]

@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// What gubernator's own code (v2.13.0) makes of messages. .ci/gubernator asks a node with that code, but takes minutes to build.
+// What gubernator's own code (v2.13.0) makes of messages. .ci/gubernator asks a node with that
+// code, but takes minutes to build.
 const (
 	clientSent = "\n\x14\n\x05login\x12\x03ann\x18\x01 \x05(\xe0\xd4\x03" +
 		"\n<\n\x04mail\x12\x02é\x18\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01 d(\x010\x018$@\xc8\x01J\x13\n\vtraceparent\x12\x0400-1P\xf0\xad\xfe\xbf\xa94"

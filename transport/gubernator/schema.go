@@ -63,7 +63,8 @@ var schema = sync.OnceValue(func() protoreflect.FileDescriptor {
 	return d
 })
 
-// publishSchema lets the gRPC library's reflection find the schema. If the program has gubernator's own package, its names are there already.
+// publishSchema lets the gRPC library's reflection find the schema. If the program has gubernator's
+// own package, its names are there already.
 var publishSchema = sync.OnceFunc(func() {
 	if _, err := protoregistry.GlobalFiles.FindDescriptorByName(Service); err != nil {
 		_ = protoregistry.GlobalFiles.RegisterFile(schema()) // without it only reflection fails

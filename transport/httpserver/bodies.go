@@ -13,9 +13,10 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// fasthttp allocates memory for a body as soon as the header has named its length. So a thousand connections that promise 1 MiB
-// each and send nothing would use a gigabyte. Therefore all bodies over smallBody share a budget. If it is used up, slow bodies are
-// evicted, or else the answer is 503. Single checks, and batches of a hundred, are smaller and need no budget.
+// fasthttp allocates memory for a body as soon as the header has named its length. So a thousand
+// connections that promise 1 MiB each and send nothing would use a gigabyte. Therefore all bodies
+// over smallBody share a budget. If it is used up, slow bodies are evicted, or else the answer is 503.
+// Single checks, and batches of a hundred, are smaller and need no budget.
 
 // smallBody is the largest body that needs no budget: about 150 checks.
 const smallBody = 16 << 10
@@ -31,7 +32,8 @@ type claim struct {
 	arriving bool               // the body is not complete yet
 	answered bool               // Config.Screen has written the response
 	refused  *transport.Problem // why the body is not read; nil: it is
-	// head is a copy of a head that names no length. fasthttp clears its own when such a body turns out to be too long.
+	// head is a copy of a head that names no length. fasthttp clears its own when such a body turns
+	// out to be too long.
 	head *fasthttp.RequestHeader
 }
 
@@ -50,7 +52,8 @@ func (s *Server) connFor(ctx *fasthttp.RequestCtx) *conn {
 	return &conn{Conn: ctx.Conn(), server: s}
 }
 
-// longest returns how long the body of a request may be. Below some routes it is that of a proxy's client.
+// longest returns how long the body of a request may be. Below some routes it is that of a proxy's
+// client.
 func (s *Server) longest(h *fasthttp.RequestHeader) int {
 	if h.ContentLength() > transport.MaxRequest && s.describesClient(h) {
 		return max(s.config.MaxBody, transport.MaxRequest)
@@ -58,7 +61,8 @@ func (s *Server) longest(h *fasthttp.RequestHeader) int {
 	return transport.MaxRequest
 }
 
-// describesClient reports whether a request is a proxy's question about one of its client, so that the body is the client's.
+// describesClient reports whether a request is a proxy's question about one of its client, so that
+// the body is the client's.
 func (s *Server) describesClient(h *fasthttp.RequestHeader) bool {
 	for route := range s.config.Below {
 		if bytes.HasPrefix(h.RequestURI(), []byte(route)) {
@@ -68,8 +72,8 @@ func (s *Server) describesClient(h *fasthttp.RequestHeader) bool {
 	return false
 }
 
-// large returns the bytes that a request must claim for its body, or 0 if it needs no claim. A body over the limit needs none,
-// because it is refused before memory is allocated.
+// large returns the bytes that a request must claim for its body, or 0 if it needs no claim. A body
+// over the limit needs none, because it is refused before memory is allocated.
 func (s *Server) large(h *fasthttp.RequestHeader) int {
 	n := h.ContentLength()
 	if n == -1 { // chunked, so the length is unknown
@@ -81,7 +85,8 @@ func (s *Server) large(h *fasthttp.RequestHeader) int {
 	return n
 }
 
-// room claims memory for a request whose header has arrived. If there is none left, the request may only have a small body.
+// room claims memory for a request whose header has arrived. If there is none left, the request may
+// only have a small body.
 func (s *Server) room(h *fasthttp.RequestHeader) (config fasthttp.RequestConfig) {
 	n := s.large(h)
 	if n == 0 {
@@ -155,7 +160,9 @@ func (c *claim) release() {
 	if c.held {
 		c.transfer.End()
 	}
-	c.held, c.arriving, c.answered = false, false, false
+	c.held = false
+	c.arriving = false
+	c.answered = false
 	c.refused, c.head = nil, nil
 }
 
@@ -170,8 +177,8 @@ func (s *Server) takeWork(ctx *fasthttp.RequestCtx, work int64) bool {
 // workWait is how long a request waits for the memory to decide it.
 const workWait = 20 * time.Millisecond
 
-// workOf returns how much memory it takes to decide the checks of a body, and to keep the answer until the client has read it. It is a multiple of the body. Single checks need
-// none that counts.
+// workOf returns how much memory it takes to decide the checks of a body, and to keep the answer
+// until the client has read it. It is a multiple of the body. Single checks need none that counts.
 func workOf(body int) int64 {
 	const free, times, most = 4 << 10, 12, 512 << 10
 	if body <= free {

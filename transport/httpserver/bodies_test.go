@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A proxy that asks may pass on the body of its client, which can be longer than any batch of checks. Of one that is too long even for that, the door gets
-// the announcement alone.
+// A proxy that asks may pass on the body of its client, which can be longer than any batch of
+// checks. Of one that is too long even for that, the door gets the announcement alone.
 func TestLongBodiesOfClients(t *testing.T) {
 	length := func(ctx *fasthttp.RequestCtx) {
 		fmt.Fprint(ctx, len(ctx.Request.Body()), " of ", ctx.Request.Header.ContentLength())

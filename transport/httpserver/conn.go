@@ -17,8 +17,10 @@ import (
 
 // A conn is the connection that fasthttp reads from and writes to. It adds to a net.Conn:
 //
-//   - It passes a deadline on when it is about to read or write. So it can change what fasthttp has asked for.
-//   - While it waits for the next request, it answers requests with a known head itself (repeat.go), and it can be told to end.
+//   - It passes a deadline on when it is about to read or write. So it can change what fasthttp has
+//     asked for.
+//   - While it waits for the next request, it answers requests with a known head itself
+//     (repeat.go), and it can be told to end.
 //   - It closes in stages, so that the last answer arrives (socket.Linger).
 //
 // All methods but Waits and End are called by the goroutine that serves the connection.
@@ -35,12 +37,14 @@ type conn struct {
 	known           known
 	forgets         uint64 // Server.forgets before the guard looked at the present request
 
-	last    atomic.Bool          // the next answer is the last one; if no request is on its way, the connection ends at once
-	lingers atomic.Bool          // the client has its last answer, and may still be sending
-	used    atomic.Int64         // Unix nanoseconds of the last request
-	claim   claim                // what the body of the present request has of the memory for bodies
-	work    int64                // what the present request has taken of it to be decided and answered
-	ctx     *fasthttp.RequestCtx // of the present request; fasthttp keeps its buffers for the connection's next one
+	// the next answer is the last one; if no request is on its way, the connection ends at once
+	last    atomic.Bool
+	lingers atomic.Bool  // the client has its last answer, and may still be sending
+	used    atomic.Int64 // Unix nanoseconds of the last request
+	claim   claim        // what the body of the present request has of the memory for bodies
+	work    int64        // what the present request has taken of it to be decided and answered
+	// of the present request; fasthttp keeps its buffers for the connection's next one
+	ctx *fasthttp.RequestCtx
 }
 
 // keptBuffer is how large a buffer a connection may keep while it waits for its next request.
@@ -80,7 +84,8 @@ func (s *Server) state(nc net.Conn, state fasthttp.ConnState) {
 	if c == nil || c.fresh {
 		return
 	}
-	if c.waiting = state == fasthttp.StateIdle; c.waiting {
+	c.waiting = state == fasthttp.StateIdle
+	if c.waiting {
 		if c.ctx != nil {
 			c.ctx.Request.ReleaseBody(keptBuffer)
 			c.ctx.Response.ReleaseBody(keptBuffer)
@@ -99,7 +104,8 @@ func (c *tlsConn) Handshake() error {
 	c.noTLS = err != nil
 	var plain tls.RecordHeaderError
 	if errors.As(err, &plain) && plain.Conn != nil && looksLikeHTTP(plain.RecordHeader[:]) {
-		// Without an answer the client would only see that the connection ends. The status tells clients that nothing was decided.
+		// Without an answer the client would only see that the connection ends. The status tells
+		// clients that nothing was decided.
 		p := transport.Problem{Status: fasthttp.StatusUpgradeRequired, Detail: "this port requires TLS: use https://", Check: -1}
 		body := p.AppendJSON(nil)
 		head := appendHead(nil, p.Status, time.Now(), transport.ProblemType, len(body), "Upgrade: TLS/1.2\r\nConnection: close\r\n")
@@ -127,16 +133,16 @@ func (c *tlsConn) ConnectionState() tls.ConnectionState {
 // Read is called by fasthttp.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.noTLS {
-		// fasthttp reads in spite of the failure. A handshake that took too long fails each read at once with a timeout, which await would take for its own
-		// and try again, without a pause.
+		// fasthttp reads in spite of the failure. A handshake that took too long fails each read at
+		// once with a timeout, which await would take for its own and try again, without a pause.
 		return 0, io.EOF
 	}
 	if !c.waiting {
 		return c.readOn(b)
 	}
 	if c.fresh {
-		// fasthttp starts the ReadTimeout of the first request here. But proxies open connections long before they need them, so
-		// the idle timeout holds until the first byte.
+		// fasthttp starts the ReadTimeout of the first request here. But proxies open connections
+		// long before they need them, so the idle timeout holds until the first byte.
 		_ = c.SetReadDeadline(time.Now().Add(c.server.config.IdleTimeout))
 	}
 	n, err := 0, error(nil)
@@ -152,7 +158,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// answerSent gives back the memory of a large request. Until its answer was sent, the client may have kept it there by not reading.
+// answerSent gives back the memory of a large request. Until its answer was sent, the client may
+// have kept it there by not reading.
 func (c *conn) answerSent() {
 	c.claim.release()
 	if c.work > 0 {
@@ -161,14 +168,16 @@ func (c *conn) answerSent() {
 	}
 }
 
-// restTime is how long a request may take to arrive if its connection was told to end. If it has already taken longer, it has lastLook.
+// restTime is how long a request may take to arrive if its connection was told to end. If it has
+// already taken longer, it has lastLook.
 const restTime = 500 * time.Millisecond
 
 // readOn reads the rest of a request.
 func (c *conn) readOn(b []byte) (int, error) {
 	for {
 		err := c.Conn.SetReadDeadline(c.readBy)
-		if c.last.Load() && !c.server.draining.Load() { // another connection has its place. As in await, this comes after the deadline
+		// another connection has its place. As in await, this comes after the deadline
+		if c.last.Load() && !c.server.draining.Load() {
 			arrives := time.Since(c.readBy.Add(-c.server.config.ReadTimeout))
 			if by := time.Now().Add(max(restTime-arrives, lastLook)); by.Before(c.readBy) {
 				c.readBy = by
@@ -192,14 +201,15 @@ func (c *conn) readOn(b []byte) (int, error) {
 	}
 }
 
-// await reads the first bytes of the next request. If none arrives in time, it returns io.EOF, and fasthttp closes the connection
-// without an answer.
+// await reads the first bytes of the next request. If none arrives in time, it returns io.EOF, and
+// fasthttp closes the connection without an answer.
 func (c *conn) await(b []byte) (int, error) {
 	for {
 		if err := c.waitUntil(c.readBy); err != nil {
 			return 0, err
 		}
-		// End sets last before it wakes this goroutine. So either last is true here, or End wakes the Read below.
+		// End sets last before it wakes this goroutine. So either last is true here, or End wakes
+		// the Read below.
 		last := c.last.Load()
 		if last {
 			if err := c.Conn.SetReadDeadline(time.Now().Add(lastLook)); err != nil {
@@ -226,7 +236,8 @@ func (c *conn) Waits() int64 { return c.used.Load() }
 // Unread implements budget.Conn. After End, the connection looks once more for a request.
 func (c *conn) Unread() bool { return false }
 
-// End makes the next answer the last one. If no request is on its way, the connection ends at once. Any goroutine may call End.
+// End makes the next answer the last one. If no request is on its way, the connection ends at once.
+// Any goroutine may call End.
 func (c *conn) End() (closed bool) {
 	c.last.Store(true)
 	if c.lingers.Load() && !c.server.draining.Load() {
@@ -240,7 +251,8 @@ func (c *conn) End() (closed bool) {
 	return false
 }
 
-// early reports whether err comes from a deadline that was only set to wake the reader, before the time for reading is over.
+// early reports whether err comes from a deadline that was only set to wake the reader, before the
+// time for reading is over.
 func (c *conn) early(err error) bool {
 	return socket.IsTimeout(err) && time.Now().Before(c.readBy)
 }
@@ -258,7 +270,8 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	// fasthttp sets the time for an answer only when it has one. A 100 Continue goes out before that, and so does the answer to what cannot be read.
+	// fasthttp sets the time for an answer only when it has one. A 100 Continue goes out before
+	// that, and so does the answer to what cannot be read.
 	c.readBy, c.writeBy = t, t.Add(c.server.config.WriteTimeout)
 	return nil
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// These tests are about what a request says about its connection, in the forms that clients and proxies use.
+// These tests are about what a request says about its connection, in the forms that clients and
+// proxies use.
 
 // dial connects to the server that served started. Reads on the connection fail after a while.
 func dial(t *testing.T, addr string) (sockettest.Conn, *bufio.Reader) {
@@ -40,8 +41,8 @@ func serving(t *testing.T, c Config) (*Server, string) {
 	return s, l.Addr().String()
 }
 
-// ended reports whether the server ends the connection after the answer. If nothing happens for a while, it counts as kept,
-// so the test must run under sockettest.Simulate.
+// ended reports whether the server ends the connection after the answer. If nothing happens for a
+// while, it counts as kept, so the test must run under sockettest.Simulate.
 func ended(t *testing.T, c net.Conn, in *bufio.Reader) bool {
 	t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(200 * time.Millisecond)); err != nil {
@@ -59,7 +60,8 @@ func ended(t *testing.T, c net.Conn, in *bufio.Reader) bool {
 	return false
 }
 
-// The options of Connection are a list. It may have several lines, and the case does not matter (RFC 9110, section 7.6.1).
+// The options of Connection are a list. It may have several lines, and the case does not matter
+// (RFC 9110, section 7.6.1).
 func TestConnectionOptions(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		_, addr := serving(t, Config{})
@@ -112,8 +114,8 @@ func TestConnectionOptions(t *testing.T) {
 	})
 }
 
-// A proxy in front may have seen the end of a body at another place. Then the connection ends, and the bytes after the body are
-// never read as a request (RFC 9112, sections 6.1 and 6.3).
+// A proxy in front may have seen the end of a body at another place. Then the connection ends, and
+// the bytes after the body are never read as a request (RFC 9112, sections 6.1 and 6.3).
 func TestDoubtfulLengthsEndTheConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		_, addr := serving(t, Config{})
@@ -150,7 +152,8 @@ func TestDoubtfulLengthsEndTheConnection(t *testing.T) {
 	})
 }
 
-// A client that waits for 100 Continue gets it, in whatever form it asks. It does not get it for a body that will be refused.
+// A client that waits for 100 Continue gets it, in whatever form it asks. It does not get it for a
+// body that will be refused.
 func TestExpect(t *testing.T) {
 	_, addr := serving(t, Config{})
 	for _, x := range []struct {
@@ -195,7 +198,8 @@ func TestExpect(t *testing.T) {
 	}
 }
 
-// A client may pause before it asks whether it may send a body: after it has connected, and after an answer.
+// A client may pause before it asks whether it may send a body: after it has connected, and after
+// an answer.
 func TestExpectAfterAPause(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		const most = 200 * time.Millisecond
@@ -237,7 +241,8 @@ func TestRefusalsArrive(t *testing.T) {
 			{"Content-Length: x\r\n", large, 400, "not an HTTP request"},
 		} {
 			room := smallBody + 1
-			if x.status == 413 && x.body[0] != ' ' { // a chunked body of unknown length needs memory for the largest request
+			// a chunked body of unknown length needs memory for the largest request
+			if x.status == 413 && x.body[0] != ' ' {
 				room = 64 << 20
 			}
 			_, addr := serving(t, Config{BodyMemory: room})
@@ -288,7 +293,8 @@ func TestLastAnswerArrives(t *testing.T) {
 	})
 }
 
-// If a client never closes its end, or never stops sending, the server closes the connection after a while.
+// If a client never closes its end, or never stops sending, the server closes the connection after
+// a while.
 func TestLingerIsBounded(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, addr := serving(t, Config{})

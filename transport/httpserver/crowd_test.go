@@ -56,8 +56,8 @@ func TestLongestIdleEnds(t *testing.T) {
 	})
 }
 
-// Connections that have to end for others still have requests under way. Then a new one gets a normal refusal, even if the client sends its request before it
-// reads.
+// Connections that have to end for others still have requests under way. Then a new one gets a
+// normal refusal, even if the client sends its request before it reads.
 func TestConnectionTooMany(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		running, finish := make(chan struct{}), make(chan struct{})
@@ -157,7 +157,8 @@ func TestKeepAlive(t *testing.T) {
 	for _, x := range []struct{ option, says string }{
 		{"", ""}, {"keep-alive", "timeout=90"}, {"Keep-Alive", "timeout=90"}, {"TE", ""}, {"close", ""},
 	} {
-		for _, body := range []string{"a", "b", "nobody", "long"} { // the requests with b and nobody have the known head
+		// the requests with b and nobody have the known head
+		for _, body := range []string{"a", "b", "nobody", "long"} {
 			raw := strings.Replace(twinPost(body), "\r\n", "\r\nConnection: "+x.option+"\r\n", 1)
 			if _, err := io.WriteString(c, raw); err != nil {
 				t.Fatal(err)
@@ -173,7 +174,8 @@ func TestKeepAlive(t *testing.T) {
 	}
 }
 
-// A connection without a first request counts as idle, and not as malformed, because proxies open connections early.
+// A connection without a first request counts as idle, and not as malformed, because proxies open
+// connections early.
 func TestOpenedBeforeItIsNeeded(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		const read = 50 * time.Millisecond
@@ -204,7 +206,8 @@ func TestOpenedBeforeItIsNeeded(t *testing.T) {
 	})
 }
 
-// Shutdown answers a request that has just arrived on an idle connection. This one arrived while no goroutine was reading.
+// Shutdown answers a request that has just arrived on an idle connection. This one arrived while no
+// goroutine was reading.
 func TestShutdownLooksOnceMore(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": new(twin).Handle}})
@@ -260,7 +263,8 @@ func TestConnectionsThatWereWaiting(t *testing.T) {
 	})
 }
 
-// After a process had no file descriptor left, the server accepts connections again as soon as there is one.
+// After a process had no file descriptor left, the server accepts connections again as soon as
+// there is one.
 func TestOutOfFiles(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": new(twin).Handle}})
@@ -384,7 +388,8 @@ func TestTLS(t *testing.T) {
 		t.Error(r.Status)
 	}
 	// A client without TLS is told, also if it sends more than the server reads.
-	if r, err = http.Post("http://"+l.Addr().String()+"/twin", "a/b", strings.NewReader(strings.Repeat(" ", 64<<10))); err != nil {
+	r, err = http.Post("http://"+l.Addr().String()+"/twin", "a/b", strings.NewReader(strings.Repeat(" ", 64<<10)))
+	if err != nil {
 		t.Fatal(err)
 	}
 	_ = r.Body.Close()

@@ -17,8 +17,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// Clients that call all the time lose no call while the server drains, whether they open a connection for each call or keep one.
-// A client that calls rarely, over a connection from before, gets its answer, too.
+// Clients that call all the time lose no call while the server drains, whether they open a
+// connection for each call or keep one. A client that calls rarely, over a connection from before,
+// gets its answer, too.
 func TestDrainLosesNoCall(t *testing.T) {
 	s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": new(still).Handle}})
 	seldom, served := overTCP(t, s)

@@ -15,9 +15,11 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// These tests are about requests with the known head that are answered within one read (socket.ReadEach).
+// These tests are about requests with the known head that are answered within one read
+// (socket.ReadEach).
 
-// overTCP lets the server serve one connection: over TCP, unless the test is simulated. The result of Serve comes through served.
+// overTCP lets the server serve one connection: over TCP, unless the test is simulated. The result
+// of Serve comes through served.
 func overTCP(t *testing.T, s *Server) (c sockettest.Conn, served chan error) {
 	t.Helper()
 	l := sockettest.Listen(t)
@@ -48,8 +50,8 @@ func shut(t *testing.T, s *Server, served chan error) {
 	}
 }
 
-// A client that does not wait for answers gets all of them, in order. Some requests go through fasthttp, and sometimes more
-// requests arrive than one read can hold.
+// A client that does not wait for answers gets all of them, in order. Some requests go through
+// fasthttp, and sometimes more requests arrive than one read can hold.
 func TestRequestsInARow(t *testing.T) {
 	for seed := range uint64(10) {
 		r := rand.New(rand.NewPCG(seed, 3))
@@ -88,8 +90,9 @@ func TestRequestsInARow(t *testing.T) {
 	}
 }
 
-// A client closes its half of the connection with its last request. The server closes the other half at once, and not only after
-// the idle timeout. That is so whether the client sent its requests together or one after the other.
+// A client closes its half of the connection with its last request. The server closes the other
+// half at once, and not only after the idle timeout. That is so whether the client sent its
+// requests together or one after the other.
 func TestHalfClosed(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 7, 8, 9, 10, 11, 20, 100} {
 		for _, together := range []bool{true, false} {
@@ -118,7 +121,8 @@ func TestHalfClosed(t *testing.T) {
 	}
 }
 
-// Shutdown closes an idle connection at once. Without Shutdown the server closes it after the idle timeout.
+// Shutdown closes an idle connection at once. Without Shutdown the server closes it after the idle
+// timeout.
 func TestIdleAfterRepeats(t *testing.T) {
 	repeatThenWait := func(t *testing.T, idle time.Duration, then func(*Server)) {
 		s, c := onTCP(t, idle)
@@ -134,7 +138,8 @@ func TestIdleAfterRepeats(t *testing.T) {
 			t.Errorf("read on the idle connection: %v, want EOF", err)
 		}
 	}
-	repeatThenWait(t, time.Hour, func(s *Server) { _ = s.Shutdown(context.Background()) }) // the cleanup checks the result
+	// the cleanup checks the result
+	repeatThenWait(t, time.Hour, func(s *Server) { _ = s.Shutdown(context.Background()) })
 	sockettest.Simulate(t, func(t *testing.T) { repeatThenWait(t, 500*time.Millisecond, func(*Server) {}) })
 }
 

@@ -19,8 +19,8 @@ import (
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	c := s.connFor(ctx)
 	c.claim.arrived()
-	// A panic in one request must not end the process, with its other connections and its partitions. fasthttp does not recover by
-	// itself.
+	// A panic in one request must not end the process, with its other connections and its
+	// partitions. fasthttp does not recover by itself.
 	defer func() {
 		if p := recover(); p != nil {
 			door.Refuse(ctx, s.bug(ctx.Path(), p))
@@ -64,7 +64,8 @@ func (s *Server) route(path []byte, h *fasthttp.RequestHeader) (name []byte, to 
 	return path, s.config.Routes[string(path)]
 }
 
-// refusal returns the answer to a request that has no route or that the guard refuses, and nil for others.
+// refusal returns the answer to a request that has no route or that the guard refuses, and nil for
+// others.
 func (s *Server) refusal(name []byte, to fasthttp.RequestHandler, h *fasthttp.RequestHeader) *transport.Problem {
 	if to == nil {
 		s.notFound.Add(1)
@@ -123,7 +124,8 @@ func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 	case tooLarge:
 		p.Status = fasthttp.StatusRequestEntityTooLarge
 		most := s.longest(&ctx.Request.Header)
-		if p.Detail = fmt.Sprintf("the body exceeds %d bytes", most); most == transport.MaxRequest {
+		p.Detail = fmt.Sprintf("the body exceeds %d bytes", most)
+		if most == transport.MaxRequest {
 			p.Detail += "; send the checks in several requests"
 		}
 	case evicted:
@@ -138,7 +140,8 @@ func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 	refuse(ctx, &p)
 }
 
-// A logger gets the log lines of fasthttp. They are about odd connections, and any port scanner causes many.
+// A logger gets the log lines of fasthttp. They are about odd connections, and any port scanner
+// causes many.
 type logger struct{ log *slog.Logger }
 
 func (l logger) Printf(format string, args ...any) {
@@ -150,8 +153,8 @@ func (l logger) Printf(format string, args ...any) {
 	l.log.Debug("connection error", "error", strings.TrimSpace(fmt.Sprintf(format, args...)))
 }
 
-// withoutQuotes returns the text of an error up to the first quotation mark. fasthttp quotes what the client has sent, and a malformed line may have a
-// secret.
+// withoutQuotes returns the text of an error up to the first quotation mark. fasthttp quotes what
+// the client has sent, and a malformed line may have a secret.
 func withoutQuotes(err error) string {
 	text, _, quotes := strings.Cut(err.Error(), `"`)
 	if quotes {

@@ -8,8 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// This file reads what a request's head says about its connection. fasthttp accepts fewer forms than clients write. So the head
-// is read here once more, before the body, and the result is passed on in the form that fasthttp expects.
+// This file reads what a request's head says about its connection. fasthttp accepts fewer forms
+// than clients write. So the head is read here once more, before the body, and the result is passed
+// on in the form that fasthttp expects.
 
 // received is called by fasthttp when a head has arrived, before it reads the body.
 func (s *Server) received(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
@@ -33,8 +34,8 @@ func (s *Server) received(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 	return config
 }
 
-// refusalOfLarge is refusal for a request with a large body. So nobody reads the body of a request that is refused. Small bodies cost
-// nothing, and handle refuses their requests.
+// refusalOfLarge is refusal for a request with a large body. So nobody reads the body of a request
+// that is refused. Small bodies cost nothing, and handle refuses their requests.
 func (s *Server) refusalOfLarge(h *fasthttp.RequestHeader) *transport.Problem {
 	if s.config.Guard == nil {
 		return nil
@@ -56,14 +57,15 @@ type connection struct {
 	length  bool // there is a Content-Length
 }
 
-// doubtful reports whether a proxy in front may have seen the end of the body at another place than fasthttp. Then the bytes
-// after the body cannot be trusted, and the connection must end (RFC 9112, sections 6.1 and 6.3).
+// doubtful reports whether a proxy in front may have seen the end of the body at another place than
+// fasthttp. Then the bytes after the body cannot be trusted, and the connection must end (RFC 9112,
+// sections 6.1 and 6.3).
 func (c *connection) doubtful(h *fasthttp.RequestHeader) bool {
 	return c.codings > 0 && (c.codings > 1 || c.length || !h.IsHTTP11() || h.ContentLength() != -1)
 }
 
-// readConnection reads the lines of a head. fasthttp only finds the option "close" if it is alone, in lower case, in the last
-// Connection line.
+// readConnection reads the lines of a head. fasthttp only finds the option "close" if it is alone,
+// in lower case, in the last Connection line.
 func readConnection(raw []byte) (c connection) {
 	var options bool // the line before was a Connection line, which may continue in this one
 	for len(raw) > 0 {
@@ -73,7 +75,7 @@ func readConnection(raw []byte) (c connection) {
 			break
 		}
 		if line[0] == ' ' || line[0] == '\t' {
-			c.close = c.close || options && hasOption(line, "close")
+			c.close = c.close || (options && hasOption(line, "close"))
 			continue
 		}
 		if first := line[0] | 0x20; first != 'c' && first != 't' && first != 'e' {
@@ -113,7 +115,8 @@ func hasOption(list []byte, option string) bool {
 	return false
 }
 
-// wantsKeepAlive reports whether the client asks to keep the connection. Such clients read in the answer how long they may keep it.
+// wantsKeepAlive reports whether the client asks to keep the connection. Such clients read in the
+// answer how long they may keep it.
 func wantsKeepAlive(h *fasthttp.RequestHeader) bool {
 	return !h.ConnectionClose() && hasOption(h.Peek(fasthttp.HeaderConnection), "keep-alive")
 }

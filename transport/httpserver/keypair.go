@@ -33,7 +33,8 @@ func KeyPair(cert, key KeyFile) (tls.Certificate, error) {
 func (f KeyFile) repair() string {
 	for rest := f.Text; ; {
 		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
+		block, rest = pem.Decode(rest)
+		if block == nil {
 			break
 		}
 		if block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "" {
@@ -46,7 +47,8 @@ func (f KeyFile) repair() string {
 	if _, err := x509.ParseCertificate(f.Text); err == nil {
 		return fmt.Sprintf("is a DER certificate; convert it to PEM: openssl x509 -inform der -in %s -out cert.pem", f.Path)
 	}
-	if bytes.Contains(f.Text[:min(64, len(f.Text))], []byte("\x2a\x86\x48\x86\xf7\x0d\x01\x07")) { // PKCS #7, which PKCS #12 wraps its parts in
+	// PKCS #7, which PKCS #12 wraps its parts in
+	if bytes.Contains(f.Text[:min(64, len(f.Text))], []byte("\x2a\x86\x48\x86\xf7\x0d\x01\x07")) {
 		return fmt.Sprintf("is PKCS #12 (.pfx, .p12); convert it to PEM: openssl pkcs12 -in %s -nodes -out both.pem", f.Path)
 	}
 	return fmt.Sprintf("is a DER key; convert it to PEM: openssl pkey -inform der -in %s -out plain.key", f.Path)

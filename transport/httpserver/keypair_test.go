@@ -40,7 +40,7 @@ func TestKeyPair(t *testing.T) {
 		{append([]byte{0x30, 0x82, 9, 9, 2, 1, 3, 0x30, 0x82, 9, 9, 6, 9}, "\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01"...), plainKey, "openssl pkcs12 -in c.pem"},
 		{plainCert, []byte("nothing"), "failed to find any PEM data"},
 	} {
-		if _, err := KeyPair(KeyFile{"c.pem", c.cert}, KeyFile{"k.pem", c.key}); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if _, err := KeyPair(KeyFile{"c.pem", c.cert}, KeyFile{"k.pem", c.key}); (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%v, want %q", err, c.want)
 		}
 	}

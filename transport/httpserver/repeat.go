@@ -15,14 +15,16 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// Repeated heads. A client that keeps its connection sends the same head with each request, except for the digits of
-// Content-Length. fasthttp reads the first such head. If the door then says that it only needs the body (door.Keeper), the next
-// requests with the same head need no parser: the same bytes mean the same. The conn compares the bytes and answers the request
-// itself. This happens inside the Read with which fasthttp waits for the next request, so fasthttp only sees an idle connection.
-// In BenchmarkDoor/memory/1 of package native, such a request takes 0.3 µs, and one that fasthttp reads 1.6 µs. Over loopback that is a seventh of all.
+// Repeated heads. A client that keeps its connection sends the same head with each request, except
+// for the digits of Content-Length. fasthttp reads the first such head. If the door then says that
+// it only needs the body (door.Keeper), the next requests with the same head need no parser: the
+// same bytes mean the same. The conn compares the bytes and answers the request itself. This
+// happens inside the Read with which fasthttp waits for the next request, so fasthttp only sees an
+// idle connection. In BenchmarkDoor/memory/1 of package native, such a request takes 0.3 µs, and
+// one that fasthttp reads 1.6 µs. Over loopback that is a seventh of all.
 //
-// This file does not parse HTTP, on purpose. If two parsers read the same connection differently, an attacker can smuggle
-// requests. So every other request goes to fasthttp unchanged:
+// This file does not parse HTTP, on purpose. If two parsers read the same connection differently,
+// an attacker can smuggle requests. So every other request goes to fasthttp unchanged:
 //
 //   - its head differs from the known one, even by one byte;
 //   - its body has not arrived completely;
@@ -31,10 +33,11 @@ import (
 //   - the answers of the server's guard have changed.
 
 const (
-	// maxHead limits the head that a connection remembers. Longer heads have cookies and the like, which change.
+	// maxHead limits the head that a connection remembers. Longer heads have cookies and the like,
+	// which change.
 	maxHead = 1 << 10
-	// maxLearnt is how many heads a connection remembers without seeing one again. Then it stops, because the client changes each
-	// head.
+	// maxLearnt is how many heads a connection remembers without seeing one again. Then it stops,
+	// because the client changes each head.
 	maxLearnt = 8
 	// replyHead is the space for the head of an answer.
 	replyHead = 256
@@ -60,8 +63,8 @@ func (c *conn) Keep(h *fasthttp.RequestHeader, d door.Direct) {
 	}
 	k.learnt++
 	k.door = nil
-	// Only a plain request is remembered: its answer has a body, the client does not wait for 100 Continue or ask for another
-	// protocol, and the length of its body is known.
+	// Only a plain request is remembered: its answer has a body, the client does not wait for 100
+	// Continue or ask for another protocol, and the length of its body is known.
 	if !h.IsPost() || !h.IsHTTP11() || h.ConnectionUpgrade() || len(h.Peek(fasthttp.HeaderExpect)) > 0 || h.ContentLength() <= 0 {
 		return
 	}
@@ -101,7 +104,8 @@ func (k *known) learn(h *fasthttp.RequestHeader) bool {
 	return found
 }
 
-// number reads a number of at most five digits that does not begin with 0. end is the number of digits; 0: there is no such number.
+// number reads a number of at most five digits that does not begin with 0. end is the number of
+// digits; 0: there is no such number.
 func number(b []byte) (n, end int) {
 	for end < len(b) && b[end]-'0' < 10 {
 		if end == 5 {
@@ -116,8 +120,8 @@ func number(b []byte) (n, end int) {
 	return n, end
 }
 
-// match returns the body of the request at the beginning of b, and the length of head and body together. It returns 0 if the head
-// is not the known one, or the body is not complete.
+// match returns the body of the request at the beginning of b, and the length of head and body
+// together. It returns 0 if the head is not the known one, or the body is not complete.
 func (k *known) match(b []byte) (body []byte, used int) {
 	n := len(k.before)
 	if len(b) < n || string(b[:n]) != string(k.before) {
@@ -132,11 +136,13 @@ func (k *known) match(b []byte) (body []byte, used int) {
 	return b[head:used:used], used
 }
 
-// readRepeats waits for the next request that fasthttp must read. Until then it answers the requests with the known head.
+// readRepeats waits for the next request that fasthttp must read. Until then it answers the
+// requests with the known head.
 //
-// If a client sends several requests in quick succession, it probably waits for each answer before it sends the next request.
-// Then a read right after an answer would find nothing. So socket.ReadEach waits for the next request without such a read. But
-// this wait does not notice that a client has closed its half of the connection together with a request. So after silentFor
+// If a client sends several requests in quick succession, it probably waits for each answer before
+// it sends the next request. Then a read right after an answer would find nothing. So
+// socket.ReadEach waits for the next request without such a read. But this wait does not notice
+// that a client has closed its half of the connection together with a request. So after silentFor
 // without a request, await reads again, and finds the end.
 func (c *conn) readRepeats(b []byte) (int, error) {
 	for {
@@ -159,12 +165,14 @@ func (c *conn) readRepeats(b []byte) (int, error) {
 const (
 	// repeatsFirst is the number of reads before readEach takes over.
 	repeatsFirst = 8
-	// silentFor is longer than the pauses of a busy client, and short enough for a client that waits for the connection to end.
+	// silentFor is longer than the pauses of a busy client, and short enough for a client that
+	// waits for the connection to end.
 	silentFor = 50 * time.Millisecond
 )
 
-// readEach answers the requests with the known head as they arrive. It returns the bytes of the first other request. It returns
-// nothing if the client was silent for silentFor, or if the connection must end.
+// readEach answers the requests with the known head as they arrive. It returns the bytes of the
+// first other request. It returns nothing if the client was silent for silentFor, or if the
+// connection must end.
 func (c *conn) readEach(b []byte) (int, error) {
 	var rest []byte
 	var answering error
@@ -172,11 +180,12 @@ func (c *conn) readEach(b []byte) (int, error) {
 		return 0, err
 	}
 	err := socket.ReadEach(c.Conn, b, func(n int) bool {
-		if rest, answering = c.answerRepeats(b[:n]); answering == nil && len(rest) == 0 {
+		rest, answering = c.answerRepeats(b[:n])
+		if answering == nil && len(rest) == 0 {
 			answering = c.setSilence()
 		}
-		// conn.End sets last, and then a deadline that wakes this goroutine. setSilence may just have replaced that deadline, so
-		// look at last.
+		// conn.End sets last, and then a deadline that wakes this goroutine. setSilence may just
+		// have replaced that deadline, so look at last.
 		return answering == nil && len(rest) == 0 && !c.last.Load()
 	})
 	if answering != nil {
@@ -193,8 +202,8 @@ func (c *conn) setSilence() error {
 	return c.waitUntil(answered.Add(min(silentFor, c.server.config.IdleTimeout)))
 }
 
-// answerRepeats answers all requests with the known head at the beginning of b. It returns the rest of b, which fasthttp must
-// read. After an error the connection must end.
+// answerRepeats answers all requests with the known head at the beginning of b. It returns the rest
+// of b, which fasthttp must read. After an error the connection must end.
 func (c *conn) answerRepeats(b []byte) (rest []byte, err error) {
 	for len(b) > 0 {
 		used, err := c.answerRepeat(b)
@@ -209,8 +218,8 @@ func (c *conn) answerRepeats(b []byte) (rest []byte, err error) {
 	return b, nil
 }
 
-// answerRepeat answers the request at the beginning of b, and returns its length. It returns 0 if fasthttp must read the request.
-// After an error the connection must end.
+// answerRepeat answers the request at the beginning of b, and returns its length. It returns 0 if
+// fasthttp must read the request. After an error the connection must end.
 func (c *conn) answerRepeat(b []byte) (used int, err error) {
 	body, used := c.known.match(b)
 	if used == 0 || c.isLast() || c.known.forgets != c.server.forgets.Load() {
@@ -260,8 +269,9 @@ var replies = sync.Pool{New: func() any {
 	return &b
 }}
 
-// head writes the head in front of the body, which is answer[replyHead:], and returns both. They are the same bytes that fasthttp
-// would write. last says that the connection ends after this answer.
+// head writes the head in front of the body, which is answer[replyHead:], and returns both. They
+// are the same bytes that fasthttp would write. last says that the connection ends after this
+// answer.
 func (k *known) head(answer []byte, status int, at time.Time, keepAlive string, last bool) []byte {
 	length := len(answer) - replyHead
 	if !k.keepAlive {

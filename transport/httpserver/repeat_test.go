@@ -19,8 +19,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A twin is a door that can answer a request in two ways: through fasthttp (long) or from the body alone (short). The text of the
-// body says what happens.
+// A twin is a door that can answer a request in two ways: through fasthttp (long) or from the body
+// alone (short). The text of the body says what happens.
 type twin struct {
 	long, short int // how often each way was used
 	in, out     chan struct{}
@@ -76,7 +76,8 @@ func twinPost(body string) string {
 	return fmt.Sprintf("POST /twin HTTP/1.1\r\nHost: x\r\nContent-Type: a/b\r\ncontent-length:  %d\r\nAccept: */*\r\n\r\n%s", len(body), body)
 }
 
-// fasthttp reads the first request of a connection, and each later one with a new head. The answers are the same either way.
+// fasthttp reads the first request of a connection, and each later one with a new head. The answers
+// are the same either way.
 func TestRepeats(t *testing.T) {
 	w := new(twin)
 	_, l := started(t, Config{Routes: map[string]fasthttp.RequestHandler{"/twin": w.Handle}})
@@ -164,7 +165,8 @@ func TestPanicInARepeat(t *testing.T) {
 	}
 }
 
-// Drain or Shutdown begins while a request with the known head is answered. The answer still goes out, and says Connection: close.
+// Drain or Shutdown begins while a request with the known head is answered. The answer still goes
+// out, and says Connection: close.
 func TestEndOfRepeats(t *testing.T) {
 	for _, x := range []struct {
 		drain  bool
@@ -319,7 +321,8 @@ func TestServingAllocatesNothing(t *testing.T) {
 		for range 100 {
 			ask()
 		}
-		// Half an allocation allows for the garbage collector, which may empty a pool in between, and for fasthttp's date.
+		// Half an allocation allows for the garbage collector, which may empty a pool in between,
+		// and for fasthttp's date.
 		if n := testing.AllocsPerRun(1000, ask); n >= 0.5 && !raceEnabled {
 			t.Errorf("the %s way: %v allocations a request", x.way, n)
 		}

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// What is below a route belongs to a proxy's client. No path that the client chooses leads to another route, or past the guard.
+// What is below a route belongs to a proxy's client. No path that the client chooses leads to
+// another route, or past the guard.
 func TestBelowARoute(t *testing.T) {
 	says := func(text string) fasthttp.RequestHandler {
 		return func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString(text) }
@@ -29,7 +30,7 @@ func TestBelowARoute(t *testing.T) {
 		if want == "check" {
 			route = "/v1/check"
 		}
-		if want == "" && r.StatusCode != 404 || want != "" && (body != want || guarded != route) {
+		if (want == "" && r.StatusCode != 404) || (want != "" && (body != want || guarded != route)) {
 			t.Errorf("%s: %d %s, guarded as %s; want %s", target, r.StatusCode, body, guarded, want)
 		}
 	}

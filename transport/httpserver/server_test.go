@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 	// not start in a simulation.
 	_ = new(fasthttp.ResponseHeader).Header()
 	goleak.VerifyTestMain(m,
-		// Two goroutines of fasthttp do not end in time: one notices only after seconds that its server has stopped, and one
-		// updates the Date header for ever.
+		// Two goroutines of fasthttp do not end in time: one notices only after seconds that its
+		// server has stopped, and one updates the Date header for ever.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
 }
@@ -41,7 +41,9 @@ type yes struct{}
 func (yes) Check(r *transport.Request) {
 	r.Decisions = make([]transport.Decision, len(r.Checks))
 	for i := range r.Decisions {
-		r.Decisions[i].Allowed, r.Decisions[i].Limit, r.Decisions[i].Remaining = true, 10, 9
+		r.Decisions[i].Allowed = true
+		r.Decisions[i].Limit = 10
+		r.Decisions[i].Remaining = 9
 	}
 }
 
@@ -173,7 +175,8 @@ func TestRefused(t *testing.T) {
 		t.Errorf("Allow: %q", r.Header.Get("Allow"))
 	}
 
-	// Bodies that are too large, with and without a declared length, and the largest one that is accepted.
+	// Bodies that are too large, with and without a declared length, and the largest one that is
+	// accepted.
 	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 1048577\r\n\r\n{")
 	problem(t, r, body, 413, "the body exceeds 1048576 bytes")
 	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n{")
@@ -184,7 +187,8 @@ func TestRefused(t *testing.T) {
 	// A client that waits for 100 Continue need not send the body.
 	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 1048577\r\n\r\n")
 	problem(t, r, body, 413, "the body exceeds 1048576 bytes")
-	if r, body = say(t, l, post(good+strings.Repeat(" ", 1<<20-len(good)))); r.StatusCode != 200 {
+	r, body = say(t, l, post(good+strings.Repeat(" ", 1<<20-len(good))))
+	if r.StatusCode != 200 {
 		t.Errorf("1 MiB: %d %s", r.StatusCode, body)
 	}
 
@@ -208,9 +212,9 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// A client that does not finish its request is cut off after ReadTimeout. The deadline is set once, when a request may begin, so
-// single bytes now and then do not extend it.
-// A guard sees only headers. So a request that may not come in is refused before its large body has arrived.
+// A client that does not finish its request is cut off after ReadTimeout. The deadline is set once,
+// when a request may begin, so single bytes now and then do not extend it. A guard sees only
+// headers. So a request that may not come in is refused before its large body has arrived.
 func TestGuard(t *testing.T) {
 	_, l := started(t, Config{Guard: func(path []byte, h *fasthttp.RequestHeader) *transport.Problem {
 		if string(path) == "/v1/check" && string(h.Peek("X")) != "good" {
@@ -225,7 +229,8 @@ func TestGuard(t *testing.T) {
 		{"a client that asks before it sends", "POST /v1/check HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 500000\r\n\r\n"},
 	} {
 		r, body := say(t, l, c.request)
-		if problem(t, r, body, 401, "who are you?"); r.Header.Get("WWW-Authenticate") != "Bearer" {
+		problem(t, r, body, 401, "who are you?")
+		if r.Header.Get("WWW-Authenticate") != "Bearer" {
 			t.Errorf("%s: %s", c.what, r.Header)
 		}
 	}
@@ -234,7 +239,8 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-// A malformed line may have a secret. The log says what is wrong with the line, and does not have the line.
+// A malformed line may have a secret. The log says what is wrong with the line, and does not have
+// the line.
 func TestLogHasNoSecrets(t *testing.T) {
 	var lines bytes.Buffer
 	s, l := started(t, Config{Log: slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{Level: slog.LevelDebug}))})

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A client that connects to a port with TLS and says nothing is disconnected. The node does not go on reading from it.
+// A client that connects to a port with TLS and says nothing is disconnected. The node does not go
+// on reading from it.
 func TestSilentWithTLS(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		plain := sockettest.Listen(t)

@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// An answer passes on what a handler writes, and settles what its status decides. It keeps nothing back. Through Unwrap, http.ResponseController
-// finds all that the server's own writer can do.
+// An answer passes on what a handler writes, and settles what its status decides. It keeps nothing
+// back. Through Unwrap, http.ResponseController finds all that the server's own writer can do.
 type answer struct {
 	http.ResponseWriter
 	limiter *limiter
@@ -36,7 +36,8 @@ func (a *answer) WriteHeader(status int) {
 	}
 }
 
-// begin notes the status, if it is the first. The client gets the answer after that, so its next request does not meet what this one has reserved.
+// begin notes the status, if it is the first. The client gets the answer after that, so its next
+// request does not meet what this one has reserved.
 func (a *answer) begin(status int) {
 	if a.status == 0 {
 		a.status = status
@@ -52,7 +53,8 @@ func (a *answer) begin(status int) {
 	}
 }
 
-// finalStatus returns the status by which the request counts, once its handler has ended. returned is false if it panics.
+// finalStatus returns the status by which the request counts, once its handler has ended. returned
+// is false if it panics.
 func (a *answer) finalStatus(r *http.Request, returned bool) int {
 	codes := a.values(grpcstatus.Header)
 	switch {
@@ -138,8 +140,8 @@ func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, rw, err
 }
 
-// values returns all values of a header. If the answer has a trailer of that name, its values count, whether the handler has announced the
-// trailer or not.
+// values returns all values of a header. If the answer has a trailer of that name, its values
+// count, whether the handler has announced the trailer or not.
 func (a *answer) values(name string) []string {
 	if late := a.Header()[http.TrailerPrefix+name]; len(late) > 0 {
 		return late
@@ -147,13 +149,15 @@ func (a *answer) values(name string) []string {
 	return a.Header().Values(name)
 }
 
-// A client is a writer that knows what the client has not taken yet. The system may have megabytes of that.
+// A client is a writer that knows what the client has not taken yet. The system may have megabytes
+// of that.
 type client interface {
 	LimitUnsent()
 	Unsent() int64
 }
 
-// taken returns how many bytes of the body the client got. What a client that has gone did not take, it did not get.
+// taken returns how many bytes of the body the client got. What a client that has gone did not
+// take, it did not get.
 func (a *answer) taken(r *http.Request) int64 {
 	if r.Method == http.MethodHead {
 		return 0

@@ -12,10 +12,12 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Policies may need fields of a request's body before the handler gets the request. What they read is kept for the handler, in memory from door.Config.Bodies.
-// It is given back as the handler reads. If a policy needs only the beginning of a long body, it watches the rest, which streams.
+// Policies may need fields of a request's body before the handler gets the request. What they read
+// is kept for the handler, in memory from door.Config.Bodies. It is given back as the handler
+// reads. If a policy needs only the beginning of a long body, it watches the rest, which streams.
 
-// A body is the body of a request. It implements policy.WatchedStream for the policies, and then io.ReadCloser for the handler.
+// A body is the body of a request. It implements policy.WatchedStream for the policies, and then
+// io.ReadCloser for the handler.
 type body struct {
 	from   io.ReadCloser
 	length int64 // -1: not known
@@ -66,7 +68,8 @@ func (b *body) more() {
 		if b.length >= 0 {
 			size = min(size, b.length-b.size)
 		}
-		if b.full = !b.reserve(size); b.full {
+		b.full = !b.reserve(size)
+		if b.full {
 			b.err = errFull
 			return
 		}
@@ -176,7 +179,8 @@ func (b *body) Read(p []byte) (n int, err error) {
 	}
 	if len(b.held) > 0 {
 		n = copy(p, b.held[0])
-		if b.held[0] = b.held[0][n:]; len(b.held[0]) == 0 {
+		b.held[0] = b.held[0][n:]
+		if len(b.held[0]) == 0 {
 			b.held = b.held[1:]
 		}
 		b.transfer.Give(int64(n))
@@ -214,5 +218,6 @@ func (b *body) catchUp() {
 // Close closes what the server has sent.
 func (b *body) Close() error { return b.from.Close() }
 
-// release gives back the memory of what the handler has not read. The handler may have left the body to a goroutine that still reads.
+// release gives back the memory of what the handler has not read. The handler may have left the
+// body to a goroutine that still reads.
 func (b *body) release() { b.transfer.End() }

@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A site is a limited API in simulated time. Its responses have the status ?status= and take the time ?takes=.
+// A site is a limited API in simulated time. Its responses have the status ?status= and take the
+// time ?takes=.
 type site struct {
 	t       *testing.T
 	node    *testnode.Node

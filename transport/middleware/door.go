@@ -95,12 +95,14 @@ type limiter struct {
 	late settler
 }
 
-// ask lets the Checker decide a request. If the request is allowed, its answer has the policies' headers, and c.Work is what must be settled
-// at its end. Otherwise the request is answered.
+// ask lets the Checker decide a request. If the request is allowed, its answer has the policies'
+// headers, and c.Work is what must be settled at its end. Otherwise the request is answered.
 func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
 	c.Request = requestOf(r)
 	if body != nil {
-		c.Request.Stream, c.Request.BodyLimit, c.Unread = body, body.limit, body
+		c.Request.Stream = body
+		c.Request.BodyLimit = body.limit
+		c.Unread = body
 		body.request = &c.Request
 	}
 	policies := l.Policies()
@@ -108,7 +110,8 @@ func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *adm
 		c.Hold = func() <-chan struct{} { return hold(r, body) }
 	}
 	l.Ask(c, policies...)
-	if delete(r.Header, WouldDeny); len(c.WouldDeny) > 0 {
+	delete(r.Header, WouldDeny)
+	if len(c.WouldDeny) > 0 {
 		r.Header.Set(WouldDeny, strings.Join(c.WouldDeny, ", "))
 	}
 	if own, ok := w.(policyHeaders); ok {
@@ -134,12 +137,15 @@ func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *adm
 	}
 }
 
-// policyHeaders is a writer that sets the policy's headers itself: a proxy must keep them apart from those of the API's answer.
+// policyHeaders is a writer that sets the policy's headers itself: a proxy must keep them apart
+// from those of the API's answer.
 type policyHeaders interface {
-	// SetPolicyHeaders is called once for each request. Each header may replace an earlier one; they are valid only during the call. unplanned says that a policy
-	// could not be applied in full.
+	// SetPolicyHeaders is called once for each request. Each header may replace an earlier one;
+	// they are valid only during the call. unplanned says that a policy could not be applied in
+	// full.
 	SetPolicyHeaders(headers []policy.Header, unplanned bool)
-	// SetWaited says how a request got on that had to wait for its place: 0 for one that had not, or an index of WaitedWords.
+	// SetWaited says how a request got on that had to wait for its place: 0 for one that had not,
+	// or an index of WaitedWords.
 	SetWaited(how int)
 	// SetQuotaPage says that the answer is the policy's quota_page.
 	SetQuotaPage()

@@ -20,11 +20,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Each answer has the policy's headers, errors of the handler included. A denied request never reaches the handler.
+// Each answer has the policy's headers, errors of the handler included. A denied request never
+// reaches the handler.
 func TestLimits(t *testing.T) {
 	calls := 0
 	s := serve(t, newNode(), "{ all: { match: /api/, limits: 2/1m } }", func(w http.ResponseWriter, r *http.Request) {
-		if calls++; r.URL.Path == "/api/broken" {
+		calls++
+		if r.URL.Path == "/api/broken" {
 			http.Error(w, "broken", 500)
 		}
 	})
@@ -52,7 +54,8 @@ func TestSeveralPolicies(t *testing.T) {
 	want(t, s, "GET /", 429, "0")
 }
 
-// A knowing node has heard before that one of a request's keys is denied. So it does not ask for the others.
+// A knowing node has heard before that one of a request's keys is denied. So it does not ask for
+// the others.
 type knowing struct {
 	transport.Checker
 	denied string // the key
@@ -65,7 +68,10 @@ func (k *knowing) Denied(r *transport.Request) bool {
 		d := &r.Decisions[i]
 		d.Via, d.By = transport.ViaDeniedCache, -1
 		if string(r.Checks[i].Key) == k.denied {
-			known, d.By, d.Limit, d.Retry = true, 0, 5, time.Minute
+			known = true
+			d.By = 0
+			d.Limit = 5
+			d.Retry = time.Minute
 		}
 	}
 	return known
@@ -89,7 +95,7 @@ func TestKnownDenialOfSeveralPolicies(t *testing.T) {
 		}
 		body, _ := io.ReadAll(a.Body)
 		a.Body.Close()
-		if a.StatusCode != status || status == 429 && (a.Header.Get("Retry-After") != "60" || !strings.Contains(string(body), `"each"`)) {
+		if a.StatusCode != status || (status == 429 && (a.Header.Get("Retry-After") != "60" || !strings.Contains(string(body), `"each"`))) {
 			t.Errorf("user %s: %d %v %s", user, a.StatusCode, a.Header, body)
 		}
 	}
@@ -252,7 +258,8 @@ func TestRenewing(t *testing.T) {
 	})
 }
 
-// What no node could settle is settled when one answers again. A reservation that no node has decided keeps nobody waiting.
+// What no node could settle is settled when one answers again. A reservation that no node has
+// decided keeps nobody waiting.
 func TestSettlingLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
@@ -276,7 +283,8 @@ func TestSettlingLater(t *testing.T) {
 	})
 }
 
-// The handler gets the whole body, whatever a rule reads of it. A body that no rule needs is not read before the handler asks for it.
+// The handler gets the whole body, whatever a rule reads of it. A body that no rule needs is not
+// read before the handler asks for it.
 func TestBodies(t *testing.T) {
 	s := serve(t, newNode(), "{ login: { match: POST /login, key: [email], limits: 1/1m }, upload: { match: PUT /, limits: 5/1m } }", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/upload" {
@@ -308,7 +316,8 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// Of a body that is too long for policies, the handler still gets all. Its sender counts together with others of that kind.
+// Of a body that is too long for policies, the handler still gets all. Its sender counts together
+// with others of that kind.
 func TestBodiesOverTheLimit(t *testing.T) {
 	p := parsed(t, "{ login: { key: [email], limits: 99/1m } }")
 	s := httptest.NewServer(With(Config{Checker: newNode(), Policies: func() []*policy.Policy { return []*policy.Policy{p, p} }, MaxBody: 100_000})(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -30,7 +30,8 @@ func (l *limiter) bodyOf(w http.ResponseWriter, r *http.Request) *body {
 	return b
 }
 
-// peerOf returns the address that has sent a request. It is never invalid, because rules that count by address would then be skipped.
+// peerOf returns the address that has sent a request. It is never invalid, because rules that count
+// by address would then be skipped.
 func peerOf(r *http.Request) netip.Addr {
 	if peer, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		return peer.Addr()
@@ -44,8 +45,8 @@ func peerOf(r *http.Request) netip.Addr {
 	return netip.IPv4Unspecified() // all such requests count together
 }
 
-// withoutCompression returns the request for a handler whose answer must be readable. A reverse proxy would pass Accept-Encoding on, and a
-// client could hide what its request has cost.
+// withoutCompression returns the request for a handler whose answer must be readable. A reverse
+// proxy would pass Accept-Encoding on, and a client could hide what its request has cost.
 func withoutCompression(r *http.Request) *http.Request {
 	own := r.WithContext(r.Context()) // a copy, because an outer middleware may compress
 	own.Header = r.Header.Clone()

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// Other middlewares write the client's address without a port, or whatever a header says. A server may listen on a Unix socket. No such
-// request is without a limit.
+// Other middlewares write the client's address without a port, or whatever a header says. A server
+// may listen on a Unix socket. No such request is without a limit.
 func TestPeers(t *testing.T) {
 	h := New(newNode(), parsed(t, "{ all: { limits: 1/1m } }"))(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for i, peer := range []string{"192.0.2.7", "192.0.2.7:80", "2001:db8::1", "[2001:db8::2]:80", "unknown", "@"} {

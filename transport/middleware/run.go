@@ -54,24 +54,27 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 		l.settle(work, work.Settle(a.status, a.values))
 	}()
 	next.ServeHTTP(a, own)
-	r.MultipartForm, r.Pattern = own.MultipartForm, own.Pattern // for the server, which removes the form's files, and for outer middlewares
+	// for the server, which removes the form's files, and for outer middlewares
+	r.MultipartForm, r.Pattern = own.MultipartForm, own.Pattern
 	returned = true
 }
 
-// keepPlaces renews the places of a request until end is called. The handler gets the request `own`, whose context ends if a place is lost.
+// keepPlaces renews the places of a request until end is called. The handler gets the request
+// `own`, whose context ends if a place is lost.
 func (l *limiter) keepPlaces(r *http.Request, work *policy.Work) (own *http.Request, end func()) {
 	every := work.RenewEvery()
 	if every == 0 {
 		return r, func() {}
 	}
 	ctx, lose := context.WithCancelCause(r.Context())
-	running, ended := context.WithCancel(context.WithoutCancel(ctx)) // a handler may go on after its client has gone
+	// a handler may go on after its client has gone
+	running, ended := context.WithCancel(context.WithoutCancel(ctx))
 	go l.renew(running, lose, work, every)
 	return r.WithContext(ctx), func() { ended(); lose(nil) }
 }
 
-// renew renews the places of a request until running ends. If one is lost, it ends the request's context. It goes on with the others, because
-// the handler may go on, too.
+// renew renews the places of a request until running ends. If one is lost, it ends the request's
+// context. It goes on with the others, because the handler may go on, too.
 func (l *limiter) renew(running context.Context, lose context.CancelCauseFunc, work *policy.Work, every time.Duration) {
 	for pause := every; sleep.For(running, pause) == nil; {
 		r := transport.Request{Checks: work.Renewals(), Deadline: time.Now().Add(transport.DefaultTimeout)}
@@ -88,8 +91,8 @@ func (l *limiter) renew(running context.Context, lose context.CancelCauseFunc, w
 	}
 }
 
-// settle sends settlements before the server sends the answer, or ends it. So a client that sends one request after the other never meets what its
-// own last one has reserved.
+// settle sends settlements before the server sends the answer, or ends it. So a client that sends
+// one request after the other never meets what its own last one has reserved.
 func (l *limiter) settle(work *policy.Work, checks []transport.Check) {
 	if len(checks) == 0 {
 		return

@@ -27,7 +27,8 @@ func TestOnePlaceLost(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		for _, status := range []int{429, 200} {
 			w := httptest.NewRecorder()
-			if h.ServeHTTP(w, httptest.NewRequest("POST", "/", nil)); w.Code != status {
+			h.ServeHTTP(w, httptest.NewRequest("POST", "/", nil))
+			if w.Code != status {
 				t.Errorf("%d, want %d", w.Code, status)
 			}
 			time.Sleep(10 * time.Minute)

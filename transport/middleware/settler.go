@@ -8,13 +8,15 @@ import (
 )
 
 const (
-	// settleFor is how long a settlement is tried again. Nodes remember for a minute which settlements they have counted.
+	// settleFor is how long a settlement is tried again. Nodes remember for a minute which
+	// settlements they have counted.
 	settleFor = time.Minute
 	// maxLate bounds the settlements that wait while no node answers: a few MB.
 	maxLate = 10_000
 )
 
-// A settler sends settlements again that no node has answered. Each counts once, however often it is sent.
+// A settler sends settlements again that no node has answered. Each counts once, however often it
+// is sent.
 type settler struct {
 	checker transport.Checker
 

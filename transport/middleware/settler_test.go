@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// While no node answers, requests go on ending, also in the moment in which the settler asks for those before.
+// While no node answers, requests go on ending, also in the moment in which the settler asks for
+// those before.
 func TestSettlementsThatWaitAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nobody := doortest.New()

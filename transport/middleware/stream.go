@@ -69,7 +69,10 @@ func (l *limiter) serveStream(next http.Handler, w http.ResponseWriter, r *http.
 		return
 	}
 	s := streams.Get().(*stream)
-	s.limiter, s.call, s.header, s.w = l, c, r.Header, w
+	s.limiter = l
+	s.call = c
+	s.header = r.Header
+	s.w = w
 	defer s.end()
 	if known || (c.Work != nil && c.Work.CountsTokens()) { // those would be drained if only their connection ended
 		var ctx context.Context
@@ -160,7 +163,8 @@ func (u upgrader) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, rw, err
 }
 
-// WatchBlocks implements transport.BlockWatcher. Nodes do not tell a client of blocks, so it asks while there are any.
+// WatchBlocks implements transport.BlockWatcher. Nodes do not tell a client of blocks, so it asks
+// while there are any.
 func (b *remoteBlocks) WatchBlocks(changed func()) (stop func()) {
 	done := make(chan struct{})
 	start := time.AfterFunc(staleAfter, func() {

@@ -65,7 +65,8 @@ func TestABlockCancelsAStream(t *testing.T) {
 		r.Header.Set("Accept", "text/event-stream")
 		go h.ServeHTTP(httptest.NewRecorder(), r)
 		synctest.Wait()
-		if node.block("email=bob"); len(causes) > 0 {
+		node.block("email=bob")
+		if len(causes) > 0 {
 			t.Fatal("the block of another caller ended the stream")
 		}
 		node.block("email=ann")

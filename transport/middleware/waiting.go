@@ -16,12 +16,14 @@ var WaitedWords = [...]string{"", "passed", "denied", "left"}
 const (
 	// heldBody is the longest body that is read because a request waits.
 	heldBody = 8 << 10
-	// heldMost is how much of a body a policy may have read. What waits must not use up the memory for those who need not.
+	// heldMost is how much of a body a policy may have read. What waits must not use up the memory
+	// for those who need not.
 	heldMost = 64 << 10
 )
 
-// hold returns a channel that is closed when the client has gone, or nil if the request holds too much to wait. The server only notices that a client has gone once the
-// body is read, so a short one is read now. While a longer one is on its way, the request keeps its place in the line.
+// hold returns a channel that is closed when the client has gone, or nil if the request holds too
+// much to wait. The server only notices that a client has gone once the body is read, so a short
+// one is read now. While a longer one is on its way, the request keeps its place in the line.
 func hold(r *http.Request, body *body) <-chan struct{} {
 	if body != nil && body.buffered > heldMost {
 		return nil
@@ -40,7 +42,8 @@ func hold(r *http.Request, body *body) <-chan struct{} {
 	return make(chan struct{}) // the context cannot be canceled
 }
 
-// answersQuota answers a request for the page with the caller's quota. It asks nodes how the limits stand, and spends nothing.
+// answersQuota answers a request for the page with the caller's quota. It asks nodes how the limits
+// stand, and spends nothing.
 func (l *limiter) answersQuota(w http.ResponseWriter, r *http.Request) bool {
 	for _, p := range l.Policies() {
 		asks := requestOf(r)

@@ -61,7 +61,8 @@ func waiting(t *testing.T, rules string, test func(q *queue)) {
 	})
 }
 
-// Requests wait for their place in the order in which they came. Who could not get one in time is denied at once.
+// Requests wait for their place in the order in which they came. Who could not get one in time is
+// denied at once.
 func TestRequestsWaitInOrder(t *testing.T) {
 	waiting(t, "{ all: { limits: 1/1s token_bucket, delay: 2s } }", func(q *queue) {
 		for i := range 5 {
@@ -101,7 +102,8 @@ func TestClientLeavesTheLine(t *testing.T) {
 	})
 }
 
-// A request waits only if each limit that denies it lets it wait, and only until a running one has ended.
+// A request waits only if each limit that denies it lets it wait, and only until a running one has
+// ended.
 func TestWhatWaits(t *testing.T) {
 	waiting(t, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s }, quick: { match: /quick, limits: 1/1s token_bucket, delay: 2s }, strict: { match: /quick, limits: 1/1m } }", func(q *queue) {
 		q.send("GET /quick")
@@ -116,7 +118,8 @@ func TestWhatWaits(t *testing.T) {
 	})
 }
 
-// Who finds no room in the line is denied, also if a place is free just now: it is that of the first in the line.
+// Who finds no room in the line is denied, also if a place is free just now: it is that of the
+// first in the line.
 func TestNobodyOvertakesAFullLine(t *testing.T) {
 	waiting(t, "{ missing: { match: /slow/, limits: 1/1m, outcomes: 404, delay: 2s } }", func(q *queue) {
 		q.send("GET /slow/1")

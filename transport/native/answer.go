@@ -84,7 +84,8 @@ func (c *call) answer(json bool) int {
 		if it.policy == nil && !it.receipt && !it.job && !it.byMode {
 			var written bool
 			d := &c.round.Decisions[it.first]
-			if c.out, written = quickAnswer(c.out, d, limitOf(d, &c.round.Checks[it.first]), json); written {
+			c.out, written = quickAnswer(c.out, d, limitOf(d, &c.round.Checks[it.first]), json)
+			if written {
 				if d.Allowed {
 					t.allowed++
 				}
@@ -124,7 +125,9 @@ func (c *call) viewPlain(it *item, v *view) bool {
 		v.receipt = d.Receipt
 	}
 	if it.job && d.Via != transport.ViaUnavailable {
-		v.repeat, v.settled, v.settle = d.Repeat, d.Settled, k.Op == bucket.Settle
+		v.repeat = d.Repeat
+		v.settled = d.Settled
+		v.settle = k.Op == bucket.Settle
 	}
 	return d.Via == transport.ViaUnavailable
 }
@@ -140,7 +143,8 @@ func viewByMode(it *item) view {
 
 var retrySoon = []policy.Header{{Name: "Retry-After", Value: "1"}}
 
-// viewPlanned returns the view that the policy makes of the decisions on its checks. It also reports whether no node could decide.
+// viewPlanned returns the view that the policy makes of the decisions on its checks. It also
+// reports whether no node could decide.
 func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	v.render = it.render
 	checks, decisions := c.round.Checks[it.first:it.first+it.n], c.round.Decisions[it.first:it.first+it.n]
@@ -149,7 +153,10 @@ func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	if !it.plan.Looks && len(checks) > 0 && checks[0].Hits > 0 {
 		it.policy.Tally(it.plan, decisions, a)
 	}
-	v.allowed, v.status, v.headers, v.body = a.Allowed, a.Status, a.Headers, a.Body
+	v.allowed = a.Allowed
+	v.status = a.Status
+	v.headers = a.Headers
+	v.body = a.Body
 	if it.n == 0 {
 		return false // no rule matched
 	}
@@ -174,7 +181,9 @@ func (v *view) state(d *transport.Decision, by *transport.Limit) {
 		return
 	}
 	v.by = by
-	v.limit, v.remaining, v.current = d.Limit, d.Remaining, d.Current
+	v.limit = d.Limit
+	v.remaining = d.Remaining
+	v.current = d.Current
 	if by.Text == transport.Blocked {
 		v.limit, v.remaining = 0, 0
 	}
@@ -189,7 +198,8 @@ func limitOf(d *transport.Decision, k *transport.Check) *transport.Limit {
 	return &k.Limits[d.By]
 }
 
-// undecided returns the decision that counts if no limit of the plan decided: the first one that says what the whole plan says.
+// undecided returns the decision that counts if no limit of the plan decided: the first one that
+// says what the whole plan says.
 func undecided(decisions []transport.Decision, allowed bool) *transport.Decision {
 	for i := range decisions {
 		if decisions[i].Allowed == allowed {

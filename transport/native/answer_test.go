@@ -23,7 +23,8 @@ func TestGoldenJSON(t *testing.T) {
 	answered(t, d, `{"checks":[{"key":"account:42","limits":["100/1m","1000/1h"],"hits":1}]}`, 200,
 		`{"decisions":[{"allowed":true,"limit":100,"remaining":99,"reset_ms":59000,"retry_ms":0,"by":"100/1m","via":"holder"}]}`)
 
-	// Hits default to 1. The answer has the limit in its shortest form. 0 hits peek, and a negative number gives hits back.
+	// Hits default to 1. The answer has the limit in its shortest form. 0 hits peek, and a negative
+	// number gives hits back.
 	answered(t, d, `{"checks":[{"key":"k","limits":["2/60s"]},{"key":"k","limits":["2/1m"],"hits":0},{"key":"k","limits":["2/1m"],"hits":1},{"key":"k","limits":["2/1m"]},{"key":"k","limits":["2/1m"],"hits":-2}]}`, 200,
 		`{"decisions":[`+
 			`{"allowed":true,"limit":2,"remaining":1,"reset_ms":59000,"retry_ms":0,"by":"2/1m","via":"holder"},`+

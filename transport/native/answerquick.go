@@ -7,9 +7,10 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// The decision on a check with a key and limits nearly always has the same fields. This file writes them in one go. The bytes are
-// the same as those that appendDecision makes of viewPlain (TestQuickAnswer). BenchmarkCheck shows what that saves: of 18 µs for 100
-// checks in JSON 5, and of 10 µs in MessagePack 4.
+// The decision on a check with a key and limits nearly always has the same fields. This file writes
+// them in one go. The bytes are the same as those that appendDecision makes of viewPlain
+// (TestQuickAnswer). BenchmarkCheck shows what that saves: of 18 µs for 100 checks in JSON 5, and
+// of 10 µs in MessagePack 4.
 
 // These are the fixed parts of such a decision. Each has the texts that follow each other.
 const (
@@ -24,8 +25,8 @@ var quickVia = func() (out [transport.Vias]string) {
 	return out
 }()
 
-// quickAnswer writes the decision d of the limit by, for a check that asked for no receipt. If the decision has more fields, it
-// writes nothing and returns false.
+// quickAnswer writes the decision d of the limit by, for a check that asked for no receipt. If the
+// decision has more fields, it writes nothing and returns false.
 func quickAnswer(b []byte, d *transport.Decision, by *transport.Limit, json bool) ([]byte, bool) {
 	if d.Never || by == nil || int(d.Via) >= len(quickVia) {
 		return b, false

@@ -14,7 +14,8 @@ type writer struct {
 	fields int
 }
 
-// appendDecision writes a decision. Each field stands here once, for both formats. The comments of view say when a field is left out.
+// appendDecision writes a decision. Each field stands here once, for both formats. The comments of
+// view say when a field is left out.
 func appendDecision(b []byte, v *view, json bool) []byte {
 	w := writer{out: append(b, '{'), json: json}
 	w.boolean("allowed", v.allowed)
@@ -112,7 +113,8 @@ func (w *writer) begin(name string, bracket byte, n int) {
 }
 
 func (w *writer) boolean(name string, is bool) {
-	if w.name(name); w.json {
+	w.name(name)
+	if w.json {
 		w.out = strconv.AppendBool(w.out, is)
 	} else {
 		w.out = msgpack.AppendBool(w.out, is)
@@ -120,7 +122,8 @@ func (w *writer) boolean(name string, is bool) {
 }
 
 func (w *writer) number(name string, n uint64) {
-	if w.name(name); w.json {
+	w.name(name)
+	if w.json {
 		w.out = strconv.AppendUint(w.out, n, 10)
 	} else {
 		w.out = msgpack.AppendUint(w.out, n)

@@ -11,9 +11,10 @@ import (
 
 // A check with attributes describes a request. A policy makes one check per key of it.
 
-// readAttributes reads {"method":"POST","path":"/assets","ip":"192.0.2.1","token":"…"} into call.attrs. The policy ignores
-// attributes that it does not know. So an application can send all that it has, whatever the present policy needs. Null becomes
-// the empty text, which means absent to a policy.
+// readAttributes reads {"method":"POST","path":"/assets","ip":"192.0.2.1","token":"…"} into
+// call.attrs. The policy ignores attributes that it does not know. So an application can send all
+// that it has, whatever the present policy needs. Null becomes the empty text, which means absent
+// to a policy.
 func (c *call) readAttributes(s source) error {
 	if err := s.object(); err != nil {
 		return err
@@ -35,7 +36,8 @@ func (c *call) readAttributes(s source) error {
 		}
 		var text []byte
 		if !s.null() {
-			if text, err = s.value(); err != nil {
+			text, err = s.value()
+			if err != nil {
 				return fmt.Errorf("%s: %w", door.Quote(name), err)
 			}
 		}
@@ -43,8 +45,8 @@ func (c *call) readAttributes(s source) error {
 	}
 }
 
-// planItem asks the policy which checks call.attrs need, with hits on each, and adds them and the item to the call. It decides
-// nothing yet.
+// planItem asks the policy which checks call.attrs need, with hits on each, and adds them and the
+// item to the call. It decides nothing yet.
 func (c *call) planItem(it *item, name []byte, hits int64) error {
 	p, err := c.door.gate.Pick(c.policies, string(name), c.door.Missing)
 	if err != nil {
@@ -58,11 +60,13 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 	if c.attrs["path"] == "*" { // OPTIONS may have it
 		c.attrs["path"] = "/"
 	}
-	// No pattern matches such a path, so the request would silently have no limit. The application must send another path.
+	// No pattern matches such a path, so the request would silently have no limit. The application
+	// must send another path.
 	if path := c.attrs["path"]; path != "" && path[0] != '/' && !strings.Contains(path, "://") {
 		return fmt.Errorf(`attributes: path is %s; it must start with /`, door.Quote(path))
 	}
-	// A caller can write the beginning of such a list itself, and would get a new count for each request.
+	// A caller can write the beginning of such a list itself, and would get a new count for each
+	// request.
 	if ip := c.attrs["ip"]; policy.IsAddressList(ip) {
 		return fmt.Errorf("attributes: ip is %s, a list of addresses; send only the caller's address", door.Quote(ip))
 	}
@@ -86,7 +90,8 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 		it.plan.Protocol = policy.ProtocolOf(&r)
 	}
 	from, to := c.round.Add(it.plan, hits)
-	if it.first, it.n = from, to-from; it.n > 1 && hits > 0 {
+	it.first, it.n = from, to-from
+	if it.n > 1 && hits > 0 {
 		c.round.AllOrNothing(from)
 	}
 	if it.n == 0 && (r.Method == "" || r.URI == "" || c.attrs["ip"] == "") {

@@ -16,8 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// The policy of these tests counts a login by token (or address) and by e-mail. It counts other requests by token (or address),
-// and health checks not at all.
+// The policy of these tests counts a login by token (or address) and by e-mail. It counts other
+// requests by token (or address), and health checks not at all.
 const shop = `
 name: shop
 attributes:
@@ -108,7 +108,8 @@ func TestPick(t *testing.T) {
 	}
 }
 
-// If the cluster has a policy that this node lacks, failure_mode answers the checks that need it. The others are decided.
+// If the cluster has a policy that this node lacks, failure_mode answers the checks that need it.
+// The others are decided.
 func TestMissingPolicy(t *testing.T) {
 	missing := func(name string) bool { return name == "" || name == "bar" }
 	needs := func(name string) string {
@@ -167,7 +168,8 @@ func asset(token string) string {
 
 func request(items ...string) string { return `{"checks":[` + strings.Join(items, ",") + `]}` }
 
-// If one key denies, the hits of the other key go back to the slot that they came from. The whole request needs one batch for that.
+// If one key denies, the hits of the other key go back to the slot that they came from. The whole
+// request needs one batch for that.
 func TestGivenBack(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
@@ -201,7 +203,8 @@ func TestRounds(t *testing.T) {
 		t.Fatalf("two items on one e-mail took %d batches", len(c.Batches))
 	}
 	c.Batches = nil
-	// e denies four logins of t, and t gets its hits back. So all five hits of t are left for the assets.
+	// e denies four logins of t, and t gets its hits back. So all five hits of t are left for the
+	// assets.
 	post(t, d, request(login("t", "e"), login("t", "e"), login("t", "e"), login("t", "e")))
 	r := post(t, d, request(login("t", "e"), asset("t"), asset("t"), asset("t"), asset("t"), asset("t"), asset("t")))
 	if n := strings.Count(string(r.Body()), `"allowed":true`); n != 5 {
@@ -272,7 +275,8 @@ func TestAttributesUndecided(t *testing.T) {
 	}
 }
 
-// If a policy cannot be applied in full, failure_mode answers. If it allows, the keys in the plan still count.
+// If a policy cannot be applied in full, failure_mode answers. If it allows, the keys in the plan
+// still count.
 func TestUnplanned(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("name: many\nattributes:\n")
@@ -327,7 +331,8 @@ func TestPoliciesSwapped(t *testing.T) {
 	wg.Wait()
 }
 
-// What a caller has sent need not be text. It does not spoil the request, and counts as it does at the doors for proxies.
+// What a caller has sent need not be text. It does not spoil the request, and counts as it does at
+// the doors for proxies.
 func TestAttributesThatAreNotText(t *testing.T) {
 	p := doortest.Policy(t, "name: p\nattributes: { user: { header: X-User } }\nrules: { each: { key: [user], limits: 9/1m }, all: { match: OPTIONS /, key: [user], limits: 5/1m } }\n")
 	c := doortest.New()

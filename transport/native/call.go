@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A call has all memory for one request, and the next request uses it again. So in steady state a check with a key and limits
-// allocates nothing. From Get to Put only one goroutine uses it.
+// A call has all memory for one request, and the next request uses it again. So in steady state a
+// check with a key and limits allocates nothing. From Get to Put only one goroutine uses it.
 type call struct {
 	door     *Door
 	policies []*policy.Policy // those in force when the request arrived
@@ -39,8 +39,8 @@ type call struct {
 	mp     msgpackSource
 }
 
-// An item is one entry of the request's `checks`, and of the answer's `decisions`. It has one check of its own, or the checks
-// that a policy made of its attributes.
+// An item is one entry of the request's `checks`, and of the answer's `decisions`. It has one check
+// of its own, or the checks that a policy made of its attributes.
 type item struct {
 	policy  *policy.Policy // nil: the check names its key and limits
 	plan    *policy.Plan
@@ -66,8 +66,8 @@ func (d *Door) acquire(came time.Time) *call {
 	return c
 }
 
-// release clears what belongs to the request and the door. It keeps the memory, and the limits that were last read, which mean
-// the same to every door.
+// release clears what belongs to the request and the door. It keeps the memory, and the limits that
+// were last read, which mean the same to every door.
 func (c *call) release() {
 	clear(c.items)
 	c.round.Reset()
@@ -75,7 +75,9 @@ func (c *call) release() {
 	if len(c.attrs) > 0 {
 		clear(c.attrs)
 	}
-	c.door, c.policies, c.now = nil, nil, 0
+	c.door = nil
+	c.policies = nil
+	c.now = 0
 	c.items, c.texts = c.items[:0], c.texts[:0]
 	c.out = c.out[:0]
 	c.json, c.mp = jsonSource{}, msgpackSource{}

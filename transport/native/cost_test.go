@@ -6,7 +6,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// A check with attributes gives the cost under the name that the policy reads it by, and hits says how many such requests there are.
+// A check with attributes gives the cost under the name that the policy reads it by, and hits says
+// how many such requests there are.
 func TestCostsOfAttributes(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, `

@@ -126,12 +126,14 @@ func (d *Door) MediaType() string { return wire.TypeMsgpack }
 // byteOrderMark is what Windows programs write in front of UTF-8. No MessagePack map begins with it.
 var byteOrderMark = []byte("\uFEFF")
 
-// isUTF16 reports whether a body is JSON in UTF-16 or UTF-32. Such a body has a byte-order mark or a NUL beside its brace.
+// isUTF16 reports whether a body is JSON in UTF-16 or UTF-32. Such a body has a byte-order mark or
+// a NUL beside its brace.
 func isUTF16(body []byte) bool {
-	return len(body) >= 2 && (body[0] == 0xff && body[1] == 0xfe || body[0] == 0xfe && body[1] == 0xff || body[0] == '{' && body[1] == 0 || body[0] == 0 && (body[1] == '{' || body[1] == 0))
+	return len(body) >= 2 && ((body[0] == 0xff && body[1] == 0xfe) || (body[0] == 0xfe && body[1] == 0xff) || (body[0] == '{' && body[1] == 0) || (body[0] == 0 && (body[1] == '{' || body[1] == 0)))
 }
 
-// isJSON reports whether the body is JSON. JSON begins with white space or a brace, and a MessagePack map with neither.
+// isJSON reports whether the body is JSON. JSON begins with white space or a brace, and a
+// MessagePack map with neither.
 func isJSON(body []byte) bool {
 	for _, b := range body {
 		switch b {

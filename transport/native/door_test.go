@@ -106,12 +106,17 @@ func (still) Check(r *transport.Request) {
 	r.Decisions = r.Decisions[:len(r.Checks)]
 	for i := range r.Decisions {
 		d := &r.Decisions[i]
-		d.Allowed, d.By, d.Via = true, 0, transport.ViaHolder
-		d.Limit, d.Remaining, d.Reset = 100, 99, time.Minute
+		d.Allowed = true
+		d.By = 0
+		d.Via = transport.ViaHolder
+		d.Limit = 100
+		d.Remaining = 99
+		d.Reset = time.Minute
 	}
 }
 
-// warm returns a function that calls the door, and can be called again and again. It uses one context again, as a connection does.
+// warm returns a function that calls the door, and can be called again and again. It uses one
+// context again, as a connection does.
 func warm(d *Door, body string) func() {
 	ctx := new(fasthttp.RequestCtx)
 	ctx.Init(&fasthttp.Request{}, nil, nil)
@@ -128,7 +133,8 @@ func warm(d *Door, body string) func() {
 	return call
 }
 
-// Answer gives the same answer to a request in MessagePack as Handle. If it cannot answer, it leaves the body unchanged.
+// Answer gives the same answer to a request in MessagePack as Handle. If it cannot answer, it
+// leaves the body unchanged.
 func TestAnswer(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c})
@@ -141,7 +147,8 @@ func TestAnswer(t *testing.T) {
 	}
 	c.Answer = doortest.Nobody(false)
 	want = post(t, d, two)
-	if answer, status = d.Answer(nil, []byte(two), time.Now()); status != 503 || string(answer) != string(want.Body()) {
+	answer, status = d.Answer(nil, []byte(two), time.Now())
+	if status != 503 || string(answer) != string(want.Body()) {
 		t.Errorf("%d %q\nwant %q", status, answer, want.Body())
 	}
 	post(t, d, `{"checks":[`+good+`]}`)

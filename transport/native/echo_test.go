@@ -16,9 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
-// BenchmarkDoor measures what a request costs from the socket through the door to a Checker that answers at once, and back.
-// BenchmarkEcho measures the same for a server that only echoes (bench/echo.go: fasthttp, reflected msgpack, a fixed answer).
-// Compare the two within one run:
+// BenchmarkDoor measures what a request costs from the socket through the door to a Checker that
+// answers at once, and back. BenchmarkEcho measures the same for a server that only echoes
+// (bench/echo.go: fasthttp, reflected msgpack, a fixed answer). Compare the two within one run:
 //
 //	memory     the connection is in memory, so only the server's own code counts
 //	loopback   one caller waits for each answer over TCP; the kernel and the caller count, too
@@ -56,7 +56,8 @@ func echo(ctx *fasthttp.RequestCtx) {
 	ctx.Response.SetBodyRaw(b)
 }
 
-// benchRequest returns the request that package bench sends: so many checks, each with its own key, under one limit.
+// benchRequest returns the request that package bench sends: so many checks, each with its own key,
+// under one limit.
 func benchRequest(checks int) []byte {
 	body := binary.BigEndian.AppendUint16([]byte("\x81\xa6checks\xdc"), uint16(checks))
 	for i := range checks {
@@ -156,7 +157,8 @@ func (c *endless) Read(b []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n := copy(b, c.request[c.at:])
-	if c.at += n; c.at == len(c.request) {
+	c.at += n
+	if c.at == len(c.request) {
 		c.at = 0
 		c.times--
 	}

@@ -15,7 +15,8 @@ import (
 //	{"key":K,"limits":L,"id":"job-7","hits":812,"settle":true}    says the true cost, and ends a place
 //	{"key":K,"limits":L,"id":"job-7","renew":true}                keeps a place for longer
 //
-// Under a limit on different values it names the value: {"key":K,"limits":["5/1h distinct"],"value":"ann"}
+// Under a limit on different values it names the value: {"key":K,"limits":["5/1h
+// distinct"],"value":"ann"}
 
 // jobOps has the operations by their fields.
 var jobOps = map[fieldSet]bucket.Op{hasCharge: bucket.Charge, hasReserve: bucket.Reserve, hasSettle: bucket.Settle, hasRenew: bucket.Renew}
@@ -51,8 +52,8 @@ func readJob(s source, bit fieldSet, check *transport.Check) error {
 	return nil
 }
 
-// finishJob fills in what the fields together mean. A settlement without hits says that the estimate was right. Renewing spends
-// nothing.
+// finishJob fills in what the fields together mean. A settlement without hits says that the
+// estimate was right. Renewing spends nothing.
 func finishJob(has fieldSet, check *transport.Check) error {
 	switch {
 	case check.Op == bucket.Ask && check.Job != 0:

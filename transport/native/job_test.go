@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// What a check says of its job reaches the Checker, and the answer tells what became of it, in both formats.
+// What a check says of its job reaches the Checker, and the answer tells what became of it, in both
+// formats.
 func TestJobs(t *testing.T) {
 	id := bucket.NewJobID([]byte("job-7"))
 	for _, x := range []struct {
@@ -35,7 +36,9 @@ func TestJobs(t *testing.T) {
 		c := doortest.New()
 		c.Answer = func(_ *transport.Check, d *transport.Decision) {
 			d.Outcome = x.out
-			d.Allowed, d.By, d.Limit = true, 0, 2
+			d.Allowed = true
+			d.By = 0
+			d.Limit = 2
 		}
 		d := New(Config{Checker: c})
 		body := `{"checks":[{"key":"k","limits":["2/1m"],` + x.fields + `}]}`

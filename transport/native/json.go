@@ -7,9 +7,10 @@ import (
 	"unicode/utf8"
 )
 
-// A jsonSource reads JSON (RFC 8259) strictly. It refuses what encoding/json would change: bytes that are not UTF-8, and half
-// surrogate pairs, would become U+FFFD, and then two callers could share one key. It also refuses fractions and exponents where a
-// whole number is expected. (walk.go notices a field that is there twice.)
+// A jsonSource reads JSON (RFC 8259) strictly. It refuses what encoding/json would change: bytes
+// that are not UTF-8, and half surrogate pairs, would become U+FFFD, and then two callers could
+// share one key. It also refuses fractions and exponents where a whole number is expected. (walk.go
+// notices a field that is there twice.)
 //
 // It decodes escapes in place, in the body, because the plain text is never longer than its escapes.
 type jsonSource struct {
@@ -21,8 +22,8 @@ type jsonSource struct {
 
 func (s *jsonSource) reset(b []byte) { *s = jsonSource{b: b} }
 
-// next skips white space and returns the next byte, or 0 at the end. A NUL byte in the body is refused in any case, because JSON
-// has none outside strings.
+// next skips white space and returns the next byte, or 0 at the end. A NUL byte in the body is
+// refused in any case, because JSON has none outside strings.
 func (s *jsonSource) next() byte {
 	for s.i < len(s.b) {
 		switch c := s.b[s.i]; c {
@@ -124,7 +125,8 @@ func (s *jsonSource) checked(text []byte, high byte) ([]byte, error) {
 	return text, nil
 }
 
-// escaped continues reading a text at its first backslash, b[i]. It writes the plain text over the escaped one.
+// escaped continues reading a text at its first backslash, b[i]. It writes the plain text over the
+// escaped one.
 func (s *jsonSource) escaped(start, i int, high byte) ([]byte, error) {
 	b, w := s.b, i
 	for i < len(b) {
@@ -168,7 +170,8 @@ func (s *jsonSource) escaped(start, i int, high byte) ([]byte, error) {
 				i += n
 				continue
 			}
-			// It is written before the loop reads on. The longest rune has four bytes, and its escapes have twelve.
+			// It is written before the loop reads on. The longest rune has four bytes, and its
+			// escapes have twelve.
 			w += utf8.EncodeRune(b[w:w+utf8.RuneLen(r)], r)
 			i += n
 			continue
@@ -202,7 +205,8 @@ func (s *jsonSource) rune(i int) (rune, int, error) {
 	return 0, 0, fmt.Errorf("unpaired surrogate \\u%04x, at byte %d", r, i)
 }
 
-// bytesOfHalf returns the bytes that half of a surrogate pair stands for. Python writes a byte of a header that is not UTF-8 as one of \udc80 to \udcff.
+// bytesOfHalf returns the bytes that half of a surrogate pair stands for. Python writes a byte of a
+// header that is not UTF-8 as one of \udc80 to \udcff.
 func bytesOfHalf(r rune) []byte {
 	if 0xdc80 <= r && r <= 0xdcff {
 		return []byte{byte(r)}
@@ -314,7 +318,7 @@ func (s *jsonSource) wrong(due string) error {
 		is = "an array"
 	case c == '"':
 		is = "a string"
-	case c == '-' || c >= '0' && c <= '9':
+	case c == '-' || (c >= '0' && c <= '9'):
 		is = "a number"
 	case c == 't' || c == 'f':
 		is = "true or false"

@@ -42,7 +42,8 @@ func sorted(names []string) []string {
 	return slices.Compact(names)
 }
 
-// The schema of a decision has each field that the encoder can write, and no other. A view with all fields set shows them.
+// The schema of a decision has each field that the encoder can write, and no other. A view with all
+// fields set shows them.
 func TestOpenAPIHasEachFieldOfAnAnswer(t *testing.T) {
 	v := view{
 		allowed: true, by: &transport.Limit{Text: "100/1m"}, limit: 100, remaining: 1, reset: 1, retry: 1, via: "holder", policy: true, rule: "all", current: 1,
@@ -68,7 +69,8 @@ func TestOpenAPIHasEachFieldOfAnAnswer(t *testing.T) {
 	}
 }
 
-// The node accepts each request that the document allows, and refuses all others. Each answer is as the document says.
+// The node accepts each request that the document allows, and refuses all others. Each answer is as
+// the document says.
 func TestOpenAPIAgreesWithTheDoor(t *testing.T) {
 	schemas := openapitest.Load(t, openapi.Checks).Components.Schemas
 	d := New(Config{Checker: doortest.New(), Policies: set(doortest.Policy(t, shop))})

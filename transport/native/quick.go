@@ -9,9 +9,10 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// Nearly all checks in MessagePack look alike: a map of key, limits and perhaps hits, in short forms. This file reads such a
-// check in one go, without a call per value. It leaves everything else to walk.go, good or bad. So it refuses nothing, and has no
-// rules that walk.go lacks. FuzzQuick compares the two. Without it, BenchmarkCheck/msgpack/100 takes 10 µs, and not 5.
+// Nearly all checks in MessagePack look alike: a map of key, limits and perhaps hits, in short
+// forms. This file reads such a check in one go, without a call per value. It leaves everything
+// else to walk.go, good or bad. So it refuses nothing, and has no rules that walk.go lacks.
+// FuzzQuick compares the two. Without it, BenchmarkCheck/msgpack/100 takes 10 µs, and not 5.
 
 // maxMemo limits the bytes of the limits that a call remembers: four limits of normal length.
 const maxMemo = 64
@@ -30,11 +31,13 @@ func (c *call) quickCheck(s *msgpackSource) bool {
 	for ; fields > 0; fields-- {
 		switch {
 		case key == nil && len(b) > 4 && string(b[:4]) == "\xa3key":
-			if key, b = quickText(b[4:]); len(key) == 0 || !utf8.Valid(key) { // it cannot be too long, because MaxKey is 512
+			key, b = quickText(b[4:])
+			if len(key) == 0 || !utf8.Valid(key) { // it cannot be too long, because MaxKey is 512
 				return false
 			}
 		case limits == nil && len(b) > 7 && string(b[:7]) == "\xa6limits":
-			if limits, b = c.quickLimits(b[7:]); limits == nil {
+			limits, b = c.quickLimits(b[7:])
+			if limits == nil {
 				return false
 			}
 		case !counted && len(b) > 5 && string(b[:5]) == "\xa4hits":
@@ -44,7 +47,8 @@ func (c *call) quickCheck(s *msgpackSource) bool {
 				continue
 			}
 			wide := msgpack.Reader{B: b[5:]}
-			if hits = wide.Int(); wide.Err != nil || transport.ValidHits(hits) != nil {
+			hits = wide.Int()
+			if wide.Err != nil || transport.ValidHits(hits) != nil {
 				return false
 			}
 			b = wide.B
@@ -62,7 +66,8 @@ func (c *call) quickCheck(s *msgpackSource) bool {
 	return true
 }
 
-// quickText reads a text of less than 256 bytes, and does not look at the bytes. It returns nil if something else comes.
+// quickText reads a text of less than 256 bytes, and does not look at the bytes. It returns nil if
+// something else comes.
 func quickText(b []byte) (text, rest []byte) {
 	if len(b) == 0 {
 		return nil, nil
@@ -81,9 +86,10 @@ func quickText(b []byte) (text, rest []byte) {
 	return b[from:n:n], b[n:]
 }
 
-// quickLimits reads up to 15 limits, or returns nil if something else comes. An application sends the same limits with many
-// checks. So the call remembers the bytes of the last ones. A value in MessagePack says where it ends: if the body continues with
-// these bytes, it continues with these limits.
+// quickLimits reads up to 15 limits, or returns nil if something else comes. An application sends
+// the same limits with many checks. So the call remembers the bytes of the last ones. A value in
+// MessagePack says where it ends: if the body continues with these bytes, it continues with these
+// limits.
 func (c *call) quickLimits(b []byte) (limits []transport.Limit, rest []byte) {
 	if n := len(c.memo); n > 0 && len(b) >= n && string(b[:n]) == string(c.memo) {
 		return c.memoLimits, b[n:]
@@ -95,7 +101,8 @@ func (c *call) quickLimits(b []byte) (limits []transport.Limit, rest []byte) {
 	c.texts = c.texts[:0]
 	for range b[0] - 0x90 {
 		var text []byte
-		if text, rest = quickText(rest); text == nil {
+		text, rest = quickText(rest)
+		if text == nil {
 			return nil, nil
 		}
 		c.texts = append(c.texts, text)

@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// walked hides that a source is a msgpackSource. So the walk reads each value, and does not use quickCheck.
+// walked hides that a source is a msgpackSource. So the walk reads each value, and does not use
+// quickCheck.
 type walked struct{ *msgpackSource }
 
 // whole has everything that reading a request produces.
@@ -50,7 +51,8 @@ func readWhole(d *Door, body []byte, quick bool) whole {
 	return w
 }
 
-// For any body, the quick reader and the walk have the same result, or the same error about the same check.
+// For any body, the quick reader and the walk have the same result, or the same error about the
+// same check.
 func FuzzQuick(f *testing.F) {
 	for _, s := range jsonSeeds[:5] {
 		f.Add([]byte(toMsgpack(f, s)))
@@ -117,8 +119,8 @@ var quickSeeds = []struct {
 	{"\x82\xaaattributes\x80\xa4hits\x01", false},
 }
 
-// quickCheck reads the checks that it should read. Otherwise the test above would compare the walk with itself. It leaves all
-// other checks unread.
+// quickCheck reads the checks that it should read. Otherwise the test above would compare the walk
+// with itself. It leaves all other checks unread.
 func TestQuickCheck(t *testing.T) {
 	d := New(Config{Checker: doortest.New()})
 	for _, x := range quickSeeds {
@@ -148,7 +150,8 @@ func TestQuickCheck(t *testing.T) {
 	}
 }
 
-// The limits that a call remembers belong to their bytes, whoever sent them, and use no memory of an old request.
+// The limits that a call remembers belong to their bytes, whoever sent them, and use no memory of
+// an old request.
 func TestRememberedLimits(t *testing.T) {
 	c := New(Config{Checker: doortest.New()}).acquire(time.Now())
 	defer c.release()

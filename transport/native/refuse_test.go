@@ -43,7 +43,8 @@ func refused(t testing.TB, d *Door, body string, status, check int, says string)
 
 const good = `{"key":"k","limits":["2/1m"]}`
 
-// Every rule about a request, in both formats if MessagePack can express the mistake. No hits are ever spent.
+// Every rule about a request, in both formats if MessagePack can express the mistake. No hits are
+// ever spent.
 func TestRefused(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c})

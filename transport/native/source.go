@@ -6,16 +6,18 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// A source reads the values of a body one after another, in one format. So there is only one walk over a request for both formats
-// (walk.go), and both refuse the same things. It costs an indirect call per value, about two nanoseconds.
+// A source reads the values of a body one after another, in one format. So there is only one walk
+// over a request for both formats (walk.go), and both refuse the same things. It costs an indirect
+// call per value, about two nanoseconds.
 //
-// The texts that it returns are part of the body. It allocates only errors, whatever the body says: it accepts a count only if
-// enough bytes follow. It cannot skip a value, because unknown fields are refused. So the walk decides how deep a body nests, and
-// not the body.
+// The texts that it returns are part of the body. It allocates only errors, whatever the body says:
+// it accepts a count only if enough bytes follow. It cannot skip a value, because unknown fields
+// are refused. So the walk decides how deep a body nests, and not the body.
 type source interface {
 	// object begins an object.
 	object() error
-	// field returns the name of the next field. It returns false after the last one, and has then left the object.
+	// field returns the name of the next field. It returns false after the last one, and has then
+	// left the object.
 	field() (name []byte, more bool, err error)
 	// array begins an array. n is its length if the format says so, or else -1.
 	array() (n int, err error)

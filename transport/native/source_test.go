@@ -19,7 +19,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// A plainCheck has what the walk has read, in a form that can be compared with the result of a general decoder.
+// A plainCheck has what the walk has read, in a form that can be compared with the result of a
+// general decoder.
 type plainCheck struct {
 	key     string
 	limits  string
@@ -28,7 +29,8 @@ type plainCheck struct {
 	wants   bool
 }
 
-// readPlain reads a body with the door's own readers. It copies the body, because the JSON reader decodes escapes in place.
+// readPlain reads a body with the door's own readers. It copies the body, because the JSON reader
+// decodes escapes in place.
 func readPlain(d *Door, body []byte, json bool) (checks []plainCheck, timeout int64, err error) {
 	c := d.acquire(time.Now())
 	defer c.release()
@@ -49,8 +51,8 @@ func readPlain(d *Door, body []byte, json bool) (checks []plainCheck, timeout in
 	return checks, c.timeout.Milliseconds(), nil
 }
 
-// reference makes the same from the result of a general decoder, or returns the rule that the body breaks. It refuses attributes,
-// because the doors of these tests have no policy.
+// reference makes the same from the result of a general decoder, or returns the rule that the body
+// breaks. It refuses attributes, because the doors of these tests have no policy.
 func reference(body any) (checks []plainCheck, timeout int64, err error) {
 	timeout = 1000
 	bad := func(what string) ([]plainCheck, int64, error) { return nil, 0, fmt.Errorf("%s", what) }
@@ -87,16 +89,18 @@ func reference(body any) (checks []plainCheck, timeout int64, err error) {
 			switch k {
 			case "key", "limits", "hits", "receipt":
 			default:
-				if v != nil || k != "policy" && k != "attributes" && k != "render" {
+				if v != nil || (k != "policy" && k != "attributes" && k != "render") {
 					return bad("unknown or out of place: " + k)
 				}
 			}
 		}
-		if p.key, ok = m["key"].(string); !ok || len(p.key) == 0 || len(p.key) > 512 || !utf8.ValidString(p.key) {
+		p.key, ok = m["key"].(string)
+		if !ok || len(p.key) == 0 || len(p.key) > 512 || !utf8.ValidString(p.key) {
 			return bad("key")
 		}
 		if v := m["hits"]; v != nil {
-			if p.hits, ok = v.(int64); !ok || p.hits > 4294967295 || p.hits < -4294967295 {
+			p.hits, ok = v.(int64)
+			if !ok || p.hits > 4294967295 || p.hits < -4294967295 {
 				return bad("hits")
 			}
 		}
@@ -248,8 +252,8 @@ func FuzzJSON(f *testing.F) {
 			return
 		}
 		want, wantMS, refErr := reference(ints(v))
-		// The door is stricter on purpose: it refuses fields that appear twice, bytes that are not UTF-8, and half surrogate
-		// pairs (which encoding/json turns into U+FFFD).
+		// The door is stricter on purpose: it refuses fields that appear twice, bytes that are not
+		// UTF-8, and half surrogate pairs (which encoding/json turns into U+FFFD).
 		strict := twice(json.NewDecoder(bytes.NewReader(body))) || !utf8.Valid(body) || strings.Contains(fmt.Sprint(v), "\ufffd")
 		switch {
 		case err == nil && refErr != nil:
@@ -265,8 +269,8 @@ func FuzzJSON(f *testing.F) {
 	})
 }
 
-// The door reads MessagePack like the vmihailenco library. The test gives that library only bodies that the door has accepted,
-// because five bytes can make it allocate 34 GiB.
+// The door reads MessagePack like the vmihailenco library. The test gives that library only bodies
+// that the door has accepted, because five bytes can make it allocate 34 GiB.
 func FuzzMsgpack(f *testing.F) {
 	for _, s := range jsonSeeds[:4] {
 		f.Add([]byte(toMsgpack(f, s)))
@@ -301,8 +305,8 @@ func FuzzMsgpack(f *testing.F) {
 	})
 }
 
-// A request may only allocate this much, whatever its body says. A check has at least 20 bytes of body, and needs some hundred
-// bytes for its place in the batch, its decision and its answer.
+// A request may only allocate this much, whatever its body says. A check has at least 20 bytes of
+// body, and needs some hundred bytes for its place in the batch, its decision and its answer.
 func FuzzBudget(f *testing.F) {
 	for _, s := range jsonSeeds {
 		f.Add([]byte(s))

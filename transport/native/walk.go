@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// This file walks over a request. It has all rules for requests, once for both formats. It stops at the first mistake, and
-// call.at is then the index of the bad check.
+// This file walks over a request. It has all rules for requests, once for both formats. It stops at
+// the first mistake, and call.at is then the index of the bad check.
 
 // errTooMany is answered by 413, because the client can send the checks in several requests.
 var errTooMany = fmt.Errorf("checks: more than %d; send them in several requests", transport.MaxChecks)
@@ -120,7 +120,8 @@ func (c *call) read(s source) error {
 				if err != nil {
 					return fmt.Errorf("timeout_ms: %w", err)
 				}
-				if c.timeout, err = door.Timeout(ms); err != nil {
+				c.timeout, err = door.Timeout(ms)
+				if err != nil {
 					return err
 				}
 			}
@@ -232,7 +233,8 @@ func (c *call) readCheck(s source) error {
 	if err := transport.ValidHits(check.Hits); err != nil {
 		return err
 	}
-	if it.job = has&hasJob != 0; it.job {
+	it.job = has&hasJob != 0
+	if it.job {
 		if err := finishJob(has, &check); err != nil {
 			return err
 		}
@@ -246,7 +248,8 @@ func (c *call) readCheck(s source) error {
 		return transport.ValidKey(check.Key)
 	}
 	var err error
-	if check.Limits, err = c.door.limits.Limits(c.texts); err != nil {
+	check.Limits, err = c.door.limits.Limits(c.texts)
+	if err != nil {
 		return err
 	}
 	if err = check.ValidJob(); err != nil {
@@ -262,7 +265,8 @@ func (c *call) readCheck(s source) error {
 	return nil
 }
 
-// nameRule tells a check of a program that applies a policy itself from others: its limits are those of a rule, and its caller is only a part of the key.
+// nameRule tells a check of a program that applies a policy itself from others: its limits are
+// those of a rule, and its caller is only a part of the key.
 func (c *call) nameRule(check *transport.Check) {
 	if policy, rule, at := caller.CutRule(check.Key); at > 0 {
 		check.Caller, check.Limits = uint16(at), c.door.limits.OfRule(policy, rule, check.Limits)

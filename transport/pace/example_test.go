@@ -12,7 +12,8 @@ import (
 func ExampleTransport() {
 	asked := 0
 	someAPI := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if asked++; asked == 1 {
+		asked++
+		if asked == 1 {
 			w.Header().Set("Retry-After", "0")
 			w.WriteHeader(http.StatusTooManyRequests)
 		}

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// GitHub answers 403 as well as 429 if a limit is reached. A 403 for another reason is returned at once.
+// GitHub answers 403 as well as 429 if a limit is reached. A 403 for another reason is returned at
+// once.
 func TestForbiddenAsALimit(t *testing.T) {
 	const s = time.Second
 	for name, x := range map[string]struct {
@@ -25,7 +26,8 @@ func TestForbiddenAsALimit(t *testing.T) {
 		"forbidden, no limit":      {[]string{"X-RateLimit-Remaining: -1"}, -1},
 		"nonsense":                 {[]string{"Retry-After: never"}, -1},
 	} {
-		for _, method := range []string{"GET", "POST"} { // the API did not process the request, so any method is sent again
+		// the API did not process the request, so any method is sent again
+		for _, method := range []string{"GET", "POST"} {
 			synctest.Test(t, func(t *testing.T) {
 				a := &api{answer: func(n int, _ *http.Request) *http.Response {
 					if n == 1 {
@@ -69,7 +71,8 @@ func TestForbiddenHoldsOthers(t *testing.T) {
 	}
 }
 
-// If an answer describes several limits, the one that needs the slowest pace decides, even if another has fewer requests left.
+// If an answer describes several limits, the one that needs the slowest pace decides, even if
+// another has fewer requests left.
 func TestSlowDownForTheSlowest(t *testing.T) {
 	tr := &Transport{SlowDown: 0.2}
 	now := time.Now()
@@ -83,7 +86,8 @@ func TestSlowDownForTheSlowest(t *testing.T) {
 	}
 }
 
-// With the default MaxWait of a minute, a limit per minute is waited for, even with jitter and rounding to whole seconds.
+// With the default MaxWait of a minute, a limit per minute is waited for, even with jitter and
+// rounding to whole seconds.
 func TestAMinuteIsWaitedFor(t *testing.T) {
 	for _, header := range []string{"Retry-After: 60", "X-RateLimit-Reset: 61", "Retry-After: 62"} {
 		synctest.Test(t, func(t *testing.T) {

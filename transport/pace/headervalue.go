@@ -8,15 +8,17 @@ import (
 	"time"
 )
 
-// This file reads numbers, waits and times from the headers of APIs. APIs write them in many forms. A value in an unknown form is
-// Unknown. Fractions are rounded up, so that a caller does not come back too early.
+// This file reads numbers, waits and times from the headers of APIs. APIs write them in many forms.
+// A value in an unknown form is Unknown. Fractions are rounded up, so that a caller does not come
+// back too early.
 
 // maxReset is the longest wait that is taken from a header; longer ones are cut.
 const maxReset = 366 * 24 * time.Hour
 
-// epoch tells a time from a wait. A reset below epoch is a number of seconds from now. From epoch on it is a time in seconds
-// since 1970, from a thousand times epoch on in milliseconds, and then in microseconds and nanoseconds. Only a wait of 30 years,
-// or a clock before September 2001, would be read wrongly.
+// epoch tells a time from a wait. A reset below epoch is a number of seconds from now. From epoch
+// on it is a time in seconds since 1970, from a thousand times epoch on in milliseconds, and then
+// in microseconds and nanoseconds. Only a wait of 30 years, or a clock before September 2001, would
+// be read wrongly.
 const epoch = 1_000_000_000
 
 // dates are the forms of a time, beside those of HTTP. A time without a zone counts as UTC.
@@ -52,7 +54,8 @@ func readWait(s string, h http.Header, now time.Time) time.Duration {
 	}
 	s = unquote(s)
 	n, billionths, ok := number(s)
-	if _, unit, _ := strings.Cut(s, " "); unit != "" && unit[0] != 's' { // 30 seconds, but not the 22 of `22 Nov 2026 12:00:10 EST`
+	// 30 seconds, but not the 22 of `22 Nov 2026 12:00:10 EST`
+	if _, unit, _ := strings.Cut(s, " "); unit != "" && unit[0] != 's' {
 		return Unknown
 	}
 	if !ok {
@@ -77,7 +80,8 @@ func readWait(s string, h http.Header, now time.Time) time.Duration {
 	return until(at, h, now)
 }
 
-// until returns how long it is to a time, counted from the answer's Date header, or from now if there is none. It is never negative.
+// until returns how long it is to a time, counted from the answer's Date header, or from now if
+// there is none. It is never negative.
 func until(at time.Time, h http.Header, now time.Time) time.Duration {
 	if date, err := http.ParseTime(h.Get("Date")); err == nil {
 		now = date
@@ -106,8 +110,9 @@ func date(s string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// number reads the number at the beginning of a value such as `100`, `"100"`, `100;w=60` or `1616320000.5`. It accepts no sign
-// and no exponent. The fraction is returned in billionths, rounded up. A number that is too large becomes math.MaxInt64.
+// number reads the number at the beginning of a value such as `100`, `"100"`, `100;w=60` or
+// `1616320000.5`. It accepts no sign and no exponent. The fraction is returned in billionths,
+// rounded up. A number that is too large becomes math.MaxInt64.
 func number(s string) (whole, billionths int64, ok bool) {
 	s = unquote(s)
 	if end := strings.IndexAny(s, ",; \t"); end >= 0 {
@@ -119,7 +124,8 @@ func number(s string) (whole, billionths int64, ok bool) {
 	}
 	if before != "" {
 		var err error
-		if whole, err = strconv.ParseInt(before, 10, 64); err != nil {
+		whole, err = strconv.ParseInt(before, 10, 64)
+		if err != nil {
 			return math.MaxInt64, 0, true
 		}
 	}
@@ -155,7 +161,8 @@ func unquote(s string) string {
 	return b.String()
 }
 
-// split splits a value at each separator outside quotes, and trims the parts. It returns at least one part.
+// split splits a value at each separator outside quotes, and trims the parts. It returns at least
+// one part.
 func split(s string, sep byte) []string {
 	var parts []string
 	from, quoted := 0, false

@@ -9,14 +9,15 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sleep"
 )
 
-// A Transport slows down before an API denies its requests. The headers of an answer describe the API's limit. They decide when
-// the next requests to that API may go:
+// A Transport slows down before an API denies its requests. The headers of an answer describe the
+// API's limit. They decide when the next requests to that API may go:
 //
 //	remaining above SlowDown × limit      at once
 //	below                                 one every (time until the reset) ÷ (remaining + 1)
 //	0, or a Retry-After                   none until the reset, or the retry moment
 //
-// If the headers have no reset, most APIs count a rolling minute. Then the requests go at the rate of the limit: Window ÷ limit.
+// If the headers have no reset, most APIs count a rolling minute. Then the requests go at the rate
+// of the limit: Window ÷ limit.
 
 // maxPaces limits the keys of a Transport. A normal program calls only a few APIs.
 const maxPaces = 1024
@@ -45,8 +46,8 @@ func (t *Transport) waitTurn(ctx context.Context, req *http.Request) error {
 	return sleep.For(ctx, t.takeTurn(ctx, req, time.Now()))
 }
 
-// takeTurn reserves the next free time for a request, and returns how long it is until then. If that is too long, it returns 0
-// and reserves nothing.
+// takeTurn reserves the next free time for a request, and returns how long it is until then. If
+// that is too long, it returns 0 and reserves nothing.
 func (t *Transport) takeTurn(ctx context.Context, req *http.Request, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,7 +57,7 @@ func (t *Transport) takeTurn(ctx context.Context, req *http.Request, now time.Ti
 	}
 	wait := max(p.next.Sub(now), 0)
 	at := now.Add(wait)
-	if end, ok := ctx.Deadline(); t.tooLong(wait) || ok && !at.Before(end) {
+	if end, ok := ctx.Deadline(); t.tooLong(wait) || (ok && !at.Before(end)) {
 		return 0
 	}
 	if p.every > 0 && at.Before(p.until) {
@@ -111,7 +112,8 @@ func (t *Transport) applyLimit(p *pace, l RateLimit, now time.Time) (block time.
 	return 0
 }
 
-// paceLocked returns the pace of a key, and makes it if needed. It returns nil if there are too many. The caller holds the lock.
+// paceLocked returns the pace of a key, and makes it if needed. It returns nil if there are too
+// many. The caller holds the lock.
 func (t *Transport) paceLocked(key string, now time.Time) *pace {
 	p := t.paces[key]
 	if p != nil {

@@ -13,7 +13,8 @@ import (
 //	RateLimit: "burst";r=50;t=30                                (drafts 8 to 11: remaining, and seconds until the reset)
 //	RateLimit: limit=100, remaining=50, reset=30                (draft 7)
 //
-// Names may have quotes, and their case does not matter. Several lines form one list. Parts that cannot be read are skipped.
+// Names may have quotes, and their case does not matter. Several lines form one list. Parts that
+// cannot be read are skipped.
 
 // readQuotas returns the limits in the header RateLimit.
 func readQuotas(h http.Header) (limits []RateLimit) {
@@ -25,7 +26,8 @@ func readQuotas(h http.Header) (limits []RateLimit) {
 	draft7 := nothingKnown
 	for _, item := range items(lines) {
 		l := nothingKnown
-		if l.Remaining = item.least("a", "r"); l.Remaining == Unknown {
+		l.Remaining = item.least("a", "r")
+		if l.Remaining == Unknown {
 			item.readDraft7(&draft7)
 			continue
 		}

@@ -51,11 +51,12 @@ func RetryAfter(h http.Header, now time.Time) (wait time.Duration, ok bool) {
 	return wait, ok
 }
 
-// tighter returns the limit with fewer remaining requests, or, if they are equal, with the later reset. Both may describe the
-// same limit. So if the result has no Limit, it gets the one of the other.
+// tighter returns the limit with fewer remaining requests, or, if they are equal, with the later
+// reset. Both may describe the same limit. So if the result has no Limit, it gets the one of the
+// other.
 func tighter(a, b RateLimit) RateLimit {
 	switch {
-	case a.Remaining != b.Remaining && (a.Remaining == Unknown || b.Remaining != Unknown && b.Remaining < a.Remaining):
+	case a.Remaining != b.Remaining && (a.Remaining == Unknown || (b.Remaining != Unknown && b.Remaining < a.Remaining)):
 		return b
 	case a.Remaining != b.Remaining:
 		return a
@@ -91,8 +92,8 @@ func readRateLimits(h http.Header, now time.Time) []RateLimit {
 	return limits
 }
 
-// read appends the limits in these headers. If a gateway and the API behind it have both written a line of each header, the first
-// lines belong together, and the second lines.
+// read appends the limits in these headers. If a gateway and the API behind it have both written a
+// line of each header, the first lines belong together, and the second lines.
 func (n *headerNames) read(to []RateLimit, h http.Header, now time.Time) []RateLimit {
 	most, left := readCounts(h.Values(n.limit)), readCounts(h.Values(n.remaining))
 	resets := readWaits(h.Values(n.resetAfter), h, now) // more exact than reset, and needs no clock

@@ -51,7 +51,8 @@ func TestReadRateLimitAsItIsWritten(t *testing.T) {
 		{[]string{"X-Rate-Limit-Limit: 600", "X-Rate-Limit-Remaining: 0", fmt.Sprint("X-Rate-Limit-Reset: ", date.Unix()+40)}, RateLimit{600, 0, 40 * s}},
 		{[]string{"X-Rate-Limit-Remaining: 3", "X-RateLimit-Remaining: 7"}, RateLimit{Unknown, 3, Unknown}},
 
-		// Draft 12 of the IETF has a and w. There are also answers with both drafts, and names with and without quotes, in any case.
+		// Draft 12 of the IETF has a and w. There are also answers with both drafts, and names with
+		// and without quotes, in any case.
 		{[]string{`RateLimit: "default";a=0;w=5`}, RateLimit{Unknown, 0, 5 * s}},
 		{[]string{`RateLimit-Policy: Default;q=100;w=60`, `RateLimit: "default";a=0;w=5`}, RateLimit{100, 0, 5 * s}},
 		{[]string{`RateLimit-Policy: "default";q=100;w=60`, `RateLimit: DEFAULT ; a = 9 ; w = 5`}, RateLimit{100, 9, 5 * s}},
@@ -68,7 +69,8 @@ func TestReadRateLimitAsItIsWritten(t *testing.T) {
 		{[]string{`RateLimit: "burst;r=0`, `RateLimit: ;;=,`, `RateLimit: "daily";r=3;t=20`}, RateLimit{Unknown, 3, 20 * s}},
 		{[]string{`RateLimit: "burst";r=0;t=5, "daily";r=0;t=20`, `RateLimit: "hour";r=0;t=7`}, RateLimit{Unknown, 0, 20 * s}},
 		{[]string{`RateLimit: "a";r=-1;t=5`, `RateLimit: "b";r=x`, `RateLimit: "c"`}, none},
-		// A gateway and the API have each written a line. The first lines of all headers belong together.
+		// A gateway and the API have each written a line. The first lines of all headers belong
+		// together.
 		{[]string{"X-RateLimit-Limit: 5000", "X-RateLimit-Limit: 60", "X-RateLimit-Remaining: 4999", "X-RateLimit-Remaining: 2", "X-RateLimit-Reset: 3000", "X-RateLimit-Reset: 30"}, RateLimit{60, 2, 30 * s}},
 		{[]string{"X-RateLimit-Remaining: 42, 0", "X-RateLimit-Reset: 9"}, RateLimit{Unknown, 0, 9 * s}},
 		// A field that one header lacks may come from another.
@@ -145,7 +147,7 @@ func FuzzReadRateLimit(f *testing.F) {
 		if l.Limit < Unknown || l.Remaining < Unknown || l.Reset < Unknown || l.Reset > maxReset {
 			t.Errorf("%+v", l)
 		}
-		if d, ok := RetryAfter(h, now); d < 0 || d > maxReset || !ok && d != 0 {
+		if d, ok := RetryAfter(h, now); d < 0 || d > maxReset || (!ok && d != 0) {
 			t.Errorf("%v, %v", d, ok)
 		}
 		tr := &Transport{SlowDown: 1}

@@ -76,8 +76,8 @@ const (
 	defaultMaxWait    = time.Minute
 	defaultWindow     = time.Minute
 
-	// Before a request is sent again, the rest of the answer is read, so that the connection can be used again. These are the limits
-	// in bytes and time.
+	// Before a request is sent again, the rest of the answer is read, so that the connection can be
+	// used again. These are the limits in bytes and time.
 	maxDrain     = 64 << 10
 	maxDrainTime = time.Second
 )
@@ -118,8 +118,8 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// drain reads and ignores the rest of an answer, so that its connection can be used again. It stops after a while, because an API
-// may never end its answer.
+// drain reads and ignores the rest of an answer, so that its connection can be used again. It stops
+// after a while, because an API may never end its answer.
 func drain(body io.ReadCloser) {
 	if body == nil {
 		return
@@ -134,8 +134,8 @@ func drain(body io.ReadCloser) {
 // goTransport is Go's own http.DefaultTransport, even if the program replaces that later.
 var goTransport = http.DefaultTransport
 
-// base returns the RoundTripper that sends the requests. If the program has made t its http.DefaultTransport, t must not send
-// through itself.
+// base returns the RoundTripper that sends the requests. If the program has made t its
+// http.DefaultTransport, t must not send through itself.
 func (t *Transport) base() http.RoundTripper {
 	if t.Base != nil {
 		return t.Base
@@ -153,8 +153,8 @@ func (t *Transport) CloseIdleConnections() {
 	}
 }
 
-// refusal reports whether an answer asks for a later request, and the wait that it names, or 0. A 403 does so only with a
-// Retry-After, or with a limit that has no requests left.
+// refusal reports whether an answer asks for a later request, and the wait that it names, or 0. A
+// 403 does so only with a Retry-After, or with a limit that has no requests left.
 func refusal(resp *http.Response, now time.Time) (is bool, wait time.Duration) {
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusForbidden, http.StatusServiceUnavailable:
@@ -177,7 +177,8 @@ func refusal(resp *http.Response, now time.Time) (is bool, wait time.Duration) {
 	return true, max(l.Reset, 0)
 }
 
-// GitHub has secondary limits that no header describes. It asks for a wait of at least a minute, and bans programs that go on.
+// GitHub has secondary limits that no header describes. It asks for a wait of at least a minute,
+// and bans programs that go on.
 const (
 	secondaryWait = time.Minute
 	secondaryText = "secondary rate limit"
@@ -205,16 +206,18 @@ func (t *Transport) shouldRetry(req *http.Request, resp *http.Response, attempt 
 		return 0, false
 	}
 	refused, wait := refusal(resp, now)
-	if !refused || resp.StatusCode == http.StatusServiceUnavailable && !idempotent(req) || t.tooLong(wait) {
+	if !refused || (resp.StatusCode == http.StatusServiceUnavailable && !idempotent(req)) || t.tooLong(wait) {
 		return 0, false
 	}
 	backoff := t.backoff(attempt)
 	if wait > 0 {
-		// An API may name the same time to many callers. So that they do not all come at once, each waits a little longer.
+		// An API may name the same time to many callers. So that they do not all come at once, each
+		// waits a little longer.
 		wait += min(time.Duration(t.rand()*float64(wait/10)), time.Second)
 	}
 	// The wait is at least the backoff, even if the API says again and again to come back at once.
-	if wait = max(wait, backoff); backoff > t.maxWait() {
+	wait = max(wait, backoff)
+	if backoff > t.maxWait() {
 		return 0, false
 	}
 	if end, ok := req.Context().Deadline(); ok && !now.Add(wait).Before(end) {
@@ -225,8 +228,8 @@ func (t *Transport) shouldRetry(req *http.Request, resp *http.Response, attempt 
 
 func (t *Transport) maxWait() time.Duration { return orDefault(t.MaxWait, defaultMaxWait) }
 
-// tooLong reports whether a wait that an API names is longer than MaxWait. It allows a little more, because APIs name whole
-// seconds: the end of a window of a minute may seem to be 61 s away.
+// tooLong reports whether a wait that an API names is longer than MaxWait. It allows a little more,
+// because APIs name whole seconds: the end of a window of a minute may seem to be 61 s away.
 func (t *Transport) tooLong(wait time.Duration) bool {
 	most := t.maxWait()
 	return wait > most+min(most/10, time.Second)

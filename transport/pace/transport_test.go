@@ -86,7 +86,8 @@ func get(t testing.TB, tr http.RoundTripper, ctx context.Context) (*http.Respons
 	return tr.RoundTrip(req)
 }
 
-// today moves a bubble's clock, which begins in 2000, to a date that headers can have: an earlier one would look like a wait.
+// today moves a bubble's clock, which begins in 2000, to a date that headers can have: an earlier
+// one would look like a wait.
 func today() { time.Sleep(26 * 366 * 24 * time.Hour) }
 
 func same(a, b []time.Duration) bool { return fmt.Sprint(a) == fmt.Sprint(b) }
@@ -180,7 +181,8 @@ func TestRetryThenSuccess(t *testing.T) {
 	})
 }
 
-// GitHub names no wait for its secondary limits, and bans programs that come back within a minute. Its other 403 are no limits.
+// GitHub names no wait for its secondary limits, and bans programs that come back within a minute.
+// Its other 403 are no limits.
 func TestSecondaryLimits(t *testing.T) {
 	for _, c := range []struct {
 		status int
@@ -205,7 +207,7 @@ func TestSecondaryLimits(t *testing.T) {
 				t.Fatal(err)
 			}
 			text, _ := io.ReadAll(resp.Body)
-			if c.waits != (resp.StatusCode == 200) || c.waits && a.gaps()[0] < time.Minute || !c.waits && string(text) != c.text {
+			if c.waits != (resp.StatusCode == 200) || (c.waits && a.gaps()[0] < time.Minute) || (!c.waits && string(text) != c.text) {
 				t.Errorf("%d %s: %d %s after %v", c.status, c.text, resp.StatusCode, text, a.gaps())
 			}
 		})
@@ -247,7 +249,7 @@ func TestReplayable(t *testing.T) {
 				req.Header.Set("Idempotency-Key", "8a")
 			}
 			had := req.Body
-			if _, err := (&Transport{Base: a}).RoundTrip(req); err != nil || (len(a.at) == 4) != x.again || !x.again && len(a.at) != 1 {
+			if _, err := (&Transport{Base: a}).RoundTrip(req); err != nil || (len(a.at) == 4) != x.again || (!x.again && len(a.at) != 1) {
 				t.Errorf("%s %d: sent %d times, %v", x.method, x.status, len(a.at), err)
 			}
 			if req.Body != had {
@@ -313,7 +315,8 @@ func TestBackoff(t *testing.T) {
 	}
 }
 
-// With SlowDown the requests slow down before the limit is reached, and the remaining ones last until the reset.
+// With SlowDown the requests slow down before the limit is reached, and the remaining ones last
+// until the reset.
 func TestSlowDown(t *testing.T) {
 	const s = time.Second
 	for _, x := range []struct {
@@ -360,7 +363,8 @@ func TestSlowDown(t *testing.T) {
 					t.Errorf("%s: gap %d is %v", x.name, i, g)
 				}
 			}
-			// Requests to another API do not wait, nor does one whose context would end before its turn.
+			// Requests to another API do not wait, nor does one whose context would end before its
+			// turn.
 			within(t, 0, 0, func() {
 				req, _ := http.NewRequest("GET", "https://other.example.com/", nil)
 				if _, err := tr.RoundTrip(req); err != nil {
@@ -396,7 +400,8 @@ func TestSlowDownTogether(t *testing.T) {
 	})
 }
 
-// web3market has no reset in its headers, so the requests go at the rate of the limit. A Retry-After delays the other requests, too.
+// web3market has no reset in its headers, so the requests go at the rate of the limit. A
+// Retry-After delays the other requests, too.
 func TestSlowDownWithoutAReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &api{}

@@ -13,8 +13,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// This sends batches of checks to a server and back, in steady state. Some checks ask for all states, some want a lease, and some are
-// answered with Moved. Batches have many checks or one. It counts the allocations of the whole process, which has both ends.
+// This sends batches of checks to a server and back, in steady state. Some checks ask for all
+// states, some want a lease, and some are answered with Moved. Batches have many checks or one. It
+// counts the allocations of the whole process, which has both ends.
 func TestNothingIsAllocatedForACheck(t *testing.T) {
 	for _, secret := range []string{"", "sealed"} {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -43,7 +44,9 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 						key := uint64((at + i) % 200)
 						a.Wants = c.NewWants(1)
 						a.Wants[0] = bucket.Want{ID: bucket.ID{Key: key, Line: 60000<<28 | 5}, Limit: bucket.Limit{Count: 1000, Window: 60000}}
-						a.Partition, a.Hits, a.Deadline = uint16(key), 1, deadline
+						a.Partition = uint16(key)
+						a.Hits = 1
+						a.Deadline = deadline
 						if key%7 == 0 {
 							a.AllStates, a.Outcome.Each = true, c.NewStates(1)
 						}
@@ -64,8 +67,8 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 			for range 10 {
 				once()
 			}
-			// Less than a hundredth of an allocation for each check. The rest comes from the sweep's timer, and from garbage collections that empty
-			// the pools.
+			// Less than a hundredth of an allocation for each check. The rest comes from the
+			// sweep's timer, and from garbage collections that empty the pools.
 			if n := testing.AllocsPerRun(20, once); n > asks/100 {
 				t.Errorf("secret %q, %d in a batch: %v allocations for %d checks", secret, per, n, asks)
 			}
@@ -84,10 +87,15 @@ func (mixed) Now() bucket.Instant { return 0 }
 
 func (mixed) Decide(_ bucket.Instant, e *Entry, a *Answer) {
 	if e.Partition%10 == 3 {
-		a.Code, a.Holder, a.HoldEpoch = Moved, "n2", 5
+		a.Code = Moved
+		a.Holder = "n2"
+		a.HoldEpoch = 5
 		return
 	}
-	a.Code, a.Via, a.Granted, a.Lease = Decided, transport.ViaHolder, e.Times-e.Times/2, Lease{e.LeaseWanted, time.Second, 1}
+	a.Code = Decided
+	a.Via = transport.ViaHolder
+	a.Granted = e.Times - e.Times/2
+	a.Lease = Lease{e.LeaseWanted, time.Second, 1}
 	for _, o := range []*bucket.Outcome{&a.Allowed, &a.Denied} {
 		o.Limit, o.Remaining = 1000, 5
 		for i := range o.Each {

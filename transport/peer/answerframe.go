@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// The answer to a batch on the wire, little-endian, with the bytes of each field. The entries are in the order of the batch:
+// The answer to a batch on the wire, little-endian, with the bytes of each field. The entries are
+// in the order of the batch:
 //
 //	header   magic 4, status 1, lane 1, count of entries 2, answerer's start ID 8, sender's start ID 8, sequence 8
 //	entry    code 1, via 1, flags 1, length of the holder's name 1, granted 4, epoch of the hold 8, name, and if decided:
@@ -38,7 +39,8 @@ const (
 	byNone = 255
 )
 
-// A status is what a server says of a batch or a packet as a whole. With any status but statusDone nothing was decided now.
+// A status is what a server says of a batch or a packet as a whole. With any status but statusDone
+// nothing was decided now.
 type status uint8
 
 const (
@@ -49,7 +51,9 @@ const (
 	statusDiffers           // the sender has another ClusterID
 	statusBusy              // there is no room to remember another sender
 	statusRefused           // mail only: the node did not take it; a text behind the header says why
-	statusAgain             // this member was paused, and asks for the same bytes again. A member of wire version 6 does not understand it, and connects anew
+	// this member was paused, and asks for the same bytes again. A member of wire version 6 does
+	// not understand it, and connects anew
+	statusAgain
 	statusCount
 )
 
@@ -102,10 +106,13 @@ func readAnswerHeader(b []byte, h *answerHeader) ([]byte, error) {
 	return b, nil
 }
 
-// appendAnswer appends the answer to an entry. It makes harmless what a decider must not say: an impossible code becomes Failed, a name that is too
-// long becomes none, and a duration that is too long becomes the longest.
+// appendAnswer appends the answer to an entry. It makes harmless what a decider must not say: an
+// impossible code becomes Failed, a name that is too long becomes none, and a duration that is too
+// long becomes the longest.
 func appendAnswer(b []byte, e *Entry, a *Answer) []byte {
-	code, holder, granted := a.Code, a.Holder, min(a.Granted, e.Times)
+	code := a.Code
+	holder := a.Holder
+	granted := min(a.Granted, e.Times)
 	switch code {
 	case Decided, Moved, TryAgain, Unsent:
 	default:
@@ -120,7 +127,8 @@ func appendAnswer(b []byte, e *Entry, a *Answer) []byte {
 	var lease Lease
 	var flags byte
 	if code == Decided && e.LeaseWanted > 0 {
-		if lease = a.Lease.fit(e.LeaseWanted); lease.Hits > 0 {
+		lease = a.Lease.fit(e.LeaseWanted)
+		if lease.Hits > 0 {
 			flags |= flagLease
 		}
 	}
@@ -190,14 +198,15 @@ type expected struct {
 	leaseWanted uint32
 }
 
-// readAnswer reads the answer to one entry, and returns what follows it. The states go into Each of the outcomes, which must have capacity for
-// MaxWants. Each comes back as long as what was read. named is the last name that an answer had: it needs no new string if it comes again.
+// readAnswer reads the answer to one entry, and returns what follows it. The states go into Each of
+// the outcomes, which must have capacity for MaxWants. Each comes back as long as what was read.
+// named is the last name that an answer had: it needs no new string if it comes again.
 func readAnswer(b []byte, x expected, a *Answer, named *string) ([]byte, error) {
 	if len(b) < answerSize {
 		return nil, errShort
 	}
 	a.Code, a.Via = Code(b[0]), transport.Via(b[1])
-	if a.Code != Decided && a.Code != Moved && a.Code != TryAgain && a.Code != Failed && a.Code != Unsent || a.Via > transport.ViaUnavailable {
+	if (a.Code != Decided && a.Code != Moved && a.Code != TryAgain && a.Code != Failed && a.Code != Unsent) || a.Via > transport.ViaUnavailable {
 		return nil, errCode
 	}
 	lent := b[2] == flagLease
@@ -222,7 +231,7 @@ func readAnswer(b []byte, x expected, a *Answer, named *string) ([]byte, error) 
 		a.Holder = *named
 	}
 	b = b[n:]
-	if a.Granted > x.times || a.Code != Decided && a.Granted != 0 {
+	if a.Granted > x.times || (a.Code != Decided && a.Granted != 0) {
 		return nil, errGranted
 	}
 	a.Lease = Lease{}
@@ -234,18 +243,21 @@ func readAnswer(b []byte, x expected, a *Answer, named *string) ([]byte, error) 
 	}
 	var err error
 	if lent {
-		if b, err = readLease(b, x.leaseWanted, &a.Lease); err != nil {
+		b, err = readLease(b, x.leaseWanted, &a.Lease)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if a.Granted > 0 {
-		if b, err = readOutcome(b, x, &a.Allowed); err != nil {
+		b, err = readOutcome(b, x, &a.Allowed)
+		if err != nil {
 			return nil, err
 		}
 		a.Allowed.Allowed = true
 	}
 	if a.Granted < x.times {
-		if b, err = readOutcome(b, x, &a.Denied); err != nil {
+		b, err = readOutcome(b, x, &a.Denied)
+		if err != nil {
 			return nil, err
 		}
 		a.Denied.Allowed = false
@@ -260,9 +272,13 @@ func readOutcome(b []byte, x expected, o *bucket.Outcome) ([]byte, error) {
 	if b[0]&^(flagNever|flagFull|flagRepeat|flagSettled|flagLockedOut) != 0 || b[3] != 0 {
 		return nil, errFlags
 	}
-	o.Never, o.Full, o.Repeat, o.Settled = b[0]&flagNever != 0, b[0]&flagFull != 0, b[0]&flagRepeat != 0, b[0]&flagSettled != 0
+	o.Never = b[0]&flagNever != 0
+	o.Full = b[0]&flagFull != 0
+	o.Repeat = b[0]&flagRepeat != 0
+	o.Settled = b[0]&flagSettled != 0
 	o.LockedOut = b[0]&flagLockedOut != 0
-	if o.By = int(b[1]); b[1] == byNone {
+	o.By = int(b[1])
+	if b[1] == byNone {
 		o.By = -1
 	} else if o.By >= x.wants {
 		return nil, errBy

@@ -12,7 +12,8 @@ import (
 // macSize is the length of a MAC: HMAC-SHA256, cut to 128 bits.
 const macSize = 16
 
-// A domain is what a MAC is for. Each domain has a key of its own, so a message cannot be used as one of another kind, or in the other direction.
+// A domain is what a MAC is for. Each domain has a key of its own, so a message cannot be used as
+// one of another kind, or in the other direction.
 type domain uint8
 
 const (
@@ -32,17 +33,20 @@ func (d domain) answer() domain { return d + 1 }
 var domainNames = [domains]string{"ask " + BatchPath, "answer " + BatchPath, "ask " + QueryPath, "answer " + QueryPath,
 	"ask " + MailPath, "answer " + MailPath, "customer link"}
 
-// An Auth has the keys that are made from the cluster's secret. A guard signs and encrypts with them (guard.go). Without the secret,
-// nobody can send requests, answer them, or change them on their way. The MAC of an answer covers the MAC of its request, so an answer fits no other
+// An Auth has the keys that are made from the cluster's secret. A guard signs and encrypts with
+// them (guard.go). Without the secret, nobody can send requests, answer them, or change them on
+// their way. The MAC of an answer covers the MAC of its request, so an answer fits no other
 // request.
 //
-// An Auth does not keep a recorded request from being sent again, which does no harm. A batch has its start ID, lane and sequence in it. The server never
-// decides one batch twice, and refuses those for an earlier start of its own. The same holds for mail. Queries must bear to be repeated.
+// An Auth does not keep a recorded request from being sent again, which does no harm. A batch has
+// its start ID, lane and sequence in it. The server never decides one batch twice, and refuses
+// those for an earlier start of its own. The same holds for mail. Queries must bear to be repeated.
 //
-// It may accept a second secret beside the one that it signs with. So a cluster's secret is changed node by node, while the nodes go on understanding each
-// other.
+// It may accept a second secret beside the one that it signs with. So a cluster's secret is changed
+// node by node, while the nodes go on understanding each other.
 //
-// Many goroutines may use an Auth. A nil Auth signs nothing and accepts everything: the cluster has no secret.
+// Many goroutines may use an Auth. A nil Auth signs nothing and accepts everything: the cluster has
+// no secret.
 type Auth struct {
 	keys atomic.Pointer[[]*authKeys] // the first ones sign, and all are accepted; never empty
 
@@ -56,7 +60,8 @@ type authKeys struct {
 	hint  [hintSize]byte // says which secret a message is sealed with, and nothing about the secret
 }
 
-// NewAuth returns the Auth for a secret of any length. It returns nil for an empty one. accept is a second secret that is accepted too, or empty.
+// NewAuth returns the Auth for a secret of any length. It returns nil for an empty one. accept is a
+// second secret that is accepted too, or empty.
 func NewAuth(secret, accept []byte) *Auth {
 	if len(secret) == 0 {
 		return nil
@@ -75,7 +80,8 @@ func (a *Auth) SetSecrets(secret, accept []byte) {
 	a.keys.Store(&keys)
 }
 
-// Second returns how many messages were accepted for the second secret. A node that still sends with it makes this number rise.
+// Second returns how many messages were accepted for the second secret. A node that still sends
+// with it makes this number rise.
 func (a *Auth) Second() uint64 {
 	if a == nil {
 		return 0
@@ -92,13 +98,15 @@ func newAuthKeys(secret []byte) *authKeys {
 	}
 	for d := range k.macs {
 		k.macs[d] = derive("stint peer v1\x00" + domainNames[d])
-		k.seals[d], _ = chacha20poly1305.NewX(derive("stint peer v2\x00" + domainNames[d])) // only fails for a key of another length
+		// only fails for a key of another length
+		k.seals[d], _ = chacha20poly1305.NewX(derive("stint peer v2\x00" + domainNames[d]))
 	}
 	copy(k.hint[:], derive("stint peer v2 hint"))
 	return k
 }
 
-// SealLink returns a text that only OpenLink can read, on each node of the cluster. There must be a secret.
+// SealLink returns a text that only OpenLink can read, on each node of the cluster. There must be a
+// secret.
 func (a *Auth) SealLink(text []byte) []byte {
 	g := guard{a, true}
 	return g.protect(customerLink, nil, append(g.appendMark(nil), text...), nonceSize)
@@ -117,7 +125,8 @@ func (a *Auth) OpenLink(sealed []byte) (text []byte, ok bool) {
 	return nil, false
 }
 
-// mac returns the MAC of a frame. answers is empty or macSize long, so no length is needed between the two parts.
+// mac returns the MAC of a frame. answers is empty or macSize long, so no length is needed between
+// the two parts.
 func (k *authKeys) mac(d domain, answers, frame []byte) []byte {
 	h := hmac.New(sha256.New, k.macs[d])
 	h.Write(answers)

@@ -8,17 +8,20 @@ import (
 
 // A batch has the bytes of one request with checks, and knows which check belongs to which entry.
 //
-// Each check is an entry of its own, also if others are equal to it. Members of the release before this one send equal checks as one entry with a number of
-// times. That gained nothing any more: where a key is asked for often, the lease cache answers nearly all checks (BenchmarkHot in package node).
+// Each check is an entry of its own, also if others are equal to it. Members of the release before
+// this one send equal checks as one entry with a number of times. That gained nothing any more:
+// where a key is asked for often, the lease cache answers nearly all checks (BenchmarkHot in
+// package node).
 type batch struct {
-	template   *template // that buf begins with
-	buf        []byte    // the request: HTTP head, mark, frame. Once it is sealed, the frame cannot be read
-	entries    []batchEntry
-	lateWants  []bucket.Want // the limits of the checks whose answer is of use when the check is gone: a lease or a denial
-	madeAt     int64         // by Pipe.now
-	pauses     uint64        // Pipe.pauses at that time
-	maxEntries int           // at most MaxEntries (limits.go)
-	latest     int64         // the latest deadline of the checks, by Pipe.now
+	template *template // that buf begins with
+	buf      []byte    // the request: HTTP head, mark, frame. Once it is sealed, the frame cannot be read
+	entries  []batchEntry
+	// the limits of the checks whose answer is of use when the check is gone: a lease or a denial
+	lateWants  []bucket.Want
+	madeAt     int64  // by Pipe.now
+	pauses     uint64 // Pipe.pauses at that time
+	maxEntries int    // at most MaxEntries (limits.go)
+	latest     int64  // the latest deadline of the checks, by Pipe.now
 }
 
 // A batchEntry is what answering the check of an entry takes.
@@ -29,16 +32,22 @@ type batchEntry struct {
 	expected
 }
 
-// shortDeadline is the time left, in milliseconds, below which a check can expire in flight although the member is well.
+// shortDeadline is the time left, in milliseconds, below which a check can expire in flight
+// although the member is well.
 const shortDeadline = 500
 
 // begin begins a batch of at most most entries, in the memory of the last one.
 func (b *batch) begin(t *template, most int) {
-	b.template, b.buf, b.entries = t, append(b.buf[:0], t.bytes...), b.entries[:0]
-	b.lateWants, b.maxEntries, b.latest = b.lateWants[:0], most, 0
+	b.template = t
+	b.buf = append(b.buf[:0], t.bytes...)
+	b.entries = b.entries[:0]
+	b.lateWants = b.lateWants[:0]
+	b.maxEntries = most
+	b.latest = 0
 }
 
-// add puts the check at a place of the flight into the batch. False: the batch is full, and the check is not in it.
+// add puts the check at a place of the flight into the batch. False: the batch is full, and the
+// check is not in it.
 func (b *batch) add(a *Check, place int, deadline int64, left uint16) bool {
 	at := len(b.buf)
 	b.buf = appendEntry(b.buf, a, left)
@@ -67,7 +76,8 @@ func plainCheck(a *Check) *Check {
 	for i := range wants {
 		l := &wants[i].Limit
 		wants[i].Calendar = 0
-		if l.Lockout = (bucket.Lockout{}); l.Unit == bucket.Values {
+		l.Lockout = (bucket.Lockout{})
+		if l.Unit == bucket.Values {
 			l.Unit, wants[i].Value = bucket.Requests, 0
 		}
 	}

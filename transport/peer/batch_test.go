@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// This sends random checks on few keys in batches, and compares each answer with that to the same check decided alone.
+// This sends random checks on few keys in batches, and compares each answer with that to the same
+// check decided alone.
 func TestChecksOfABatchGetTheAnswersOfSingleOnes(t *testing.T) {
 	for seed := range uint64(150) {
 		synctest.Test(t, func(t *testing.T) {
@@ -51,7 +52,8 @@ var lockout = func() bucket.Lockout {
 	return l.Lockout
 }()
 
-// A member of an older release gets a check that it understands. The check itself stays as it is, for the next member that is asked.
+// A member of an older release gets a check that it understands. The check itself stays as it is,
+// for the next member that is asked.
 func TestAnOldMemberGetsThePlainLimit(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
@@ -138,7 +140,8 @@ func entriesOf(t *testing.T, asks ...*Check) []Entry {
 	for range b.entries {
 		var e Entry
 		var err error
-		if rest, err = readEntry(rest, &e, new([bucket.MaxWants]bucket.Want)); err != nil {
+		rest, err = readEntry(rest, &e, new([bucket.MaxWants]bucket.Want))
+		if err != nil {
 			t.Fatal(err)
 		}
 		got = append(got, e)

@@ -17,11 +17,13 @@ import (
 //	want    line 8, count 4, burst 4 (of a limit on different values: the value), algorithm 1, flags 1
 //	more    lockout 6, calendar 8, 0 3, flags 1: what else the want before has. It counts as a want here
 //
-// The flags of an entry: 1 all states are wanted, 2 the holder is silent, 4 relay it, 8 and 16 what to do on a split, 32 it returns a lease.
+// The flags of an entry: 1 all states are wanted, 2 the holder is silent, 4 relay it, 8 and 16 what
+// to do on a split, 32 it returns a lease.
 //
 // The window of a limit is not on the wire, because the ID of its line has it.
 //
-// Times is 1, except in batches of the release before this one: it folds equal checks into one entry. What may differ between these lies between times and hits.
+// Times is 1, except in batches of the release before this one: it folds equal checks into one
+// entry. What may differ between these lies between times and hits.
 const (
 	batchMagic = 'S' | 'p'<<8 | 'q'<<16 | frameVersion<<24
 	entrySize  = 44
@@ -68,7 +70,8 @@ func appendBatchHeader(b []byte, h *frameHeader) []byte {
 	return h.append(b, batchMagic, [4]byte{0, h.lane, byte(h.count), byte(h.count >> 8)})
 }
 
-// readBatchHeader reads the header of a batch, and returns what follows it. The count is checked against the bytes that are left.
+// readBatchHeader reads the header of a batch, and returns what follows it. The count is checked
+// against the bytes that are left.
 func readBatchHeader(b []byte, h *frameHeader) ([]byte, error) {
 	b, own, err := h.read(b, batchMagic)
 	if err != nil {
@@ -77,10 +80,12 @@ func readBatchHeader(b []byte, h *frameHeader) ([]byte, error) {
 	if own[0] != 0 {
 		return nil, errFlags
 	}
-	if h.lane = own[1]; h.lane >= MaxLanes {
+	h.lane = own[1]
+	if h.lane >= MaxLanes {
 		return nil, errLane
 	}
-	if h.count = int(binary.LittleEndian.Uint16(own[2:])); h.count < 1 || h.count > MaxEntries {
+	h.count = int(binary.LittleEndian.Uint16(own[2:]))
+	if h.count < 1 || h.count > MaxEntries {
 		return nil, errEntries
 	}
 	if h.count*(entrySize+wantSize) > len(b) {
@@ -133,8 +138,8 @@ func bit(set bool, flag byte) byte {
 	return 0
 }
 
-// readEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It checks lengths and flags. Question.valid checks
-// the rest.
+// readEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It
+// checks lengths and flags. Question.valid checks the rest.
 func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte, error) {
 	if len(b) < entrySize {
 		return nil, errShort
@@ -150,7 +155,9 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte,
 		return nil, errLeaseWanted
 	}
 	e.Partition = binary.LittleEndian.Uint16(b)
-	e.AllStates, e.HolderSilent, e.Relay = b[3]&flagAllStates != 0, b[3]&flagHolderSilent != 0, b[3]&flagRelay != 0
+	e.AllStates = b[3]&flagAllStates != 0
+	e.HolderSilent = b[3]&flagHolderSilent != 0
+	e.Relay = b[3]&flagRelay != 0
 	e.OnSplit = transport.OnSplit(b[3] & splitMask >> splitShift)
 	e.Times = binary.LittleEndian.Uint32(b[entryTimes:])
 	e.TimeLeft = time.Duration(binary.LittleEndian.Uint16(b[entryLeft:])) * time.Millisecond
@@ -193,10 +200,14 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte,
 			Algorithm: bucket.Algorithm(x[16]),
 			Unit:      bucket.Unit(x[17] & unitMask >> unitShift),
 		}
-		if w.Value = 0; w.Limit.Unit == bucket.Values {
+		w.Value = 0
+		if w.Limit.Unit == bucket.Values {
 			w.Value, w.Limit.Burst = w.Limit.Burst, 0
 		}
-		w.Shadow, w.CountDenied, w.Lowered, w.Calendar = x[17]&flagShadow != 0, x[17]&flagCountDenied != 0, false, 0
+		w.Shadow = x[17]&flagShadow != 0
+		w.CountDenied = x[17]&flagCountDenied != 0
+		w.Lowered = false
+		w.Calendar = 0
 		w.Refundable = refundable
 	}
 	return b, nil
@@ -220,7 +231,8 @@ func readPlaces(b []byte, places []bucket.Location) {
 // validBatch checks all entries of a batch, so that no hit is spent for a bad batch.
 func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[bucket.MaxWants]bucket.Want) (err error) {
 	for range h.count {
-		if b, err = readEntry(b, e, wants); err != nil {
+		b, err = readEntry(b, e, wants)
+		if err != nil {
 			return err
 		}
 		if e.Relay != (h.lane == relayLane) {

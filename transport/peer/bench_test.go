@@ -24,8 +24,8 @@ func (agreeable) Decide(_ bucket.Instant, e *Entry, a *Answer) {
 	a.Allowed.By, a.Allowed.Limit = 0, 1000
 }
 
-// This measures checks over TCP on loopback with 64 callers. A request has one check, or 33: of a request of 100 checks, a node forwards 33 to each
-// of two others.
+// This measures checks over TCP on loopback with 64 callers. A request has one check, or 33: of a
+// request of 100 checks, a node forwards 33 to each of two others.
 func BenchmarkLoopback(b *testing.B) {
 	for _, per := range []int{1, 33} {
 		for _, secret := range []string{"", "sealed"} {
@@ -67,7 +67,10 @@ func loopback(b *testing.B, callers, per int, secret string) {
 					key++
 					w := c.NewWants(1)
 					w[0] = bucket.Want{ID: bucket.ID{Key: key, Line: 60000<<28 | 5}, Limit: bucket.Limit{Count: 100, Window: 60000}}
-					a.Wants, a.Partition, a.Hits, a.Deadline = w, uint16(key%partitions), 1, deadline
+					a.Wants = w
+					a.Partition = uint16(key % partitions)
+					a.Hits = 1
+					a.Deadline = deadline
 					p.Send(a)
 				}
 				c.Wait()
@@ -83,7 +86,8 @@ func loopback(b *testing.B, callers, per int, secret string) {
 	}
 	wg.Wait()
 	b.StopTimer()
-	// This is CPU time, because the machine may have other work. It has both ends and the callers in it.
+	// This is CPU time, because the machine may have other work. It has both ends and the callers
+	// in it.
 	b.ReportMetric(float64(cpu()-before)/float64(b.N), "cpu-ns/check")
 	st := p.Stats()
 	b.ReportMetric(float64(st.Checks.Load())/float64(max(st.Batches.Load(), 1)), "checks/batch")
@@ -102,7 +106,8 @@ func cpu() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// This measures what protecting and opening a message costs: of a single check, of 33, and of a packet of mail.
+// This measures what protecting and opening a message costs: of a single check, of 33, and of a
+// packet of mail.
 func BenchmarkGuard(b *testing.B) {
 	auth := NewAuth([]byte("secret"), nil)
 	for _, size := range []int{104, 2100, 64 << 10} {
@@ -121,7 +126,8 @@ func BenchmarkGuard(b *testing.B) {
 	}
 }
 
-// This measures what each other member costs a node: memory for a connection to it and one from it, and processor time for a sign of life there and back.
+// This measures what each other member costs a node: memory for a connection to it and one from it,
+// and processor time for a sign of life there and back.
 func BenchmarkMember(b *testing.B) {
 	const members = 300
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -19,23 +19,26 @@ import (
 //	… read the answers; send some checks again, and Wait again …
 //	c.Release()
 //
-// One goroutine uses a call. The goroutines of the pipes answer its checks. In steady state neither a call nor a check allocates.
+// One goroutine uses a call. The goroutines of the pipes answer its checks. In steady state neither
+// a call nor a check allocates.
 //
 // # How the last answer wakes the caller
 //
-// Each answer subtracts 1 from pending. Wait adds the number of checks that were sent. So answers that come before Wait take pending below zero, and
-// wake nobody.
+// Each answer subtracts 1 from pending. Wait adds the number of checks that were sent. So answers
+// that come before Wait take pending below zero, and wake nobody.
 //
 //  1. The caller sends 3 checks. A pipe answers 1. pending is −1.
 //  2. The caller waits: pending is −1 + 3 = 2. That is not 0, so the caller sleeps.
-//  3. Pipes answer the other 2. The one that brings pending to 0 wakes the caller, and does not touch the call again.
+//  3. Pipes answer the other 2. The one that brings pending to 0 wakes the caller, and does not
+//     touch the call again.
 //
 // If all 3 had been answered before step 2, pending would be 0 there, and the caller would not sleep.
 //
 // # Why a call can be released while a batch in flight still points to it
 //
-// An expired check is answered at once, but its batch may hang for another 100 ms. That batch still points to the check, which may serve another caller
-// by then. So each sending of a check has a ticket, which works once: see lane.
+// An expired check is answered at once, but its batch may hang for another 100 ms. That batch still
+// points to the check, which may serve another caller by then. So each sending of a check has a
+// ticket, which works once: see lane.
 type Call struct {
 	Checks []Check // made[:n]
 
@@ -59,13 +62,15 @@ type usedLane struct {
 	lane *lane
 }
 
-// A call that has grown beyond these lengths is not kept. Else one request of the largest size would keep its memory for good.
+// A call that has grown beyond these lengths is not kept. Else one request of the largest size
+// would keep its memory for good.
 const (
 	keepChecks = 2048
 	keepWants  = 4096
 )
 
-// calls wait on a sync.Cond and not on a channel: a channel belongs to the synctest bubble that made it, and the pool outlives bubbles.
+// calls wait on a sync.Cond and not on a channel: a channel belongs to the synctest bubble that
+// made it, and the pool outlives bubbles.
 var calls = sync.Pool{New: func() any {
 	c := &Call{}
 	c.cond.L = &c.mu
@@ -105,7 +110,8 @@ func handOut[T any](from *[]T, n int) []T {
 	return part
 }
 
-// Flush makes idle pipes send the checks that they were given. Wait calls it, too. Call it earlier if there is other work to do before Wait.
+// Flush makes idle pipes send the checks that they were given. Wait calls it, too. Call it earlier
+// if there is other work to do before Wait.
 func (c *Call) Flush() {
 	for i, l := range c.idleLanes {
 		l.cond.Signal()
@@ -114,7 +120,8 @@ func (c *Call) Flush() {
 	c.idleLanes = c.idleLanes[:0]
 }
 
-// Wait returns once every check that was sent is answered: at the latest a few milliseconds after the latest deadline.
+// Wait returns once every check that was sent is answered: at the latest a few milliseconds after
+// the latest deadline.
 func (c *Call) Wait() {
 	c.Flush()
 	n := c.sent
@@ -142,7 +149,8 @@ func (c *Call) answered(n int) {
 	c.mu.Unlock()
 }
 
-// Release gives the call back to the pool. Call Wait first for all checks that were sent. Nothing of the call may be used afterwards.
+// Release gives the call back to the pool. Call Wait first for all checks that were sent. Nothing
+// of the call may be used afterwards.
 func (c *Call) Release() {
 	if c.sent != 0 {
 		panic("peer: Call.Release before Call.Wait")
@@ -158,11 +166,19 @@ func (c *Call) Release() {
 	calls.Put(c)
 }
 
-// reset empties the check field by field. It leaves the ticket alone: a late answer may look at it, so only atomic operations write it.
+// reset empties the check field by field. It leaves the ticket alone: a late answer may look at it,
+// so only atomic operations write it.
 func (a *Check) reset() {
-	a.Question, a.Deadline, a.Relayed = Question{}, time.Time{}, nil
+	a.Question = Question{}
+	a.Deadline = time.Time{}
+	a.Relayed = nil
 	a.KeepLateDenial = false
-	a.Code, a.Via, a.Holder, a.Outcome, a.HoldEpoch, a.Lease = Pending, 0, "", bucket.Outcome{}, 0, Lease{}
+	a.Code = Pending
+	a.Via = 0
+	a.Holder = ""
+	a.Outcome = bucket.Outcome{}
+	a.HoldEpoch = 0
+	a.Lease = Lease{}
 }
 
 func (c *Call) forgetLanes() {
@@ -170,7 +186,8 @@ func (c *Call) forgetLanes() {
 	c.usedLanes = c.usedLanes[:0]
 }
 
-// flushLater remembers an idle lane for Flush, once: so a request of a hundred checks wakes the lane once.
+// flushLater remembers an idle lane for Flush, once: so a request of a hundred checks wakes the
+// lane once.
 func (c *Call) flushLater(l *lane) {
 	for _, have := range c.idleLanes {
 		if have == l {

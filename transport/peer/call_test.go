@@ -29,7 +29,8 @@ func TestChecksAreDecidedAndAnswered(t *testing.T) {
 	c.Release()
 }
 
-// Answers come from many goroutines while the caller still sends, or waits. The caller wakes once, and only when all answers are there.
+// Answers come from many goroutines while the caller still sends, or waits. The caller wakes once,
+// and only when all answers are there.
 func TestACallWakesOnceWithTheLastAnswer(t *testing.T) {
 	c := GetCall(0)
 	defer c.Release()
@@ -51,7 +52,8 @@ func TestACallWakesOnceWithTheLastAnswer(t *testing.T) {
 	}
 }
 
-// The pool outlives the bubbles of synctest: a call that was made in one bubble must work in another one, and outside.
+// The pool outlives the bubbles of synctest: a call that was made in one bubble must work in
+// another one, and outside.
 func TestCallsOutliveBubbles(t *testing.T) {
 	for range 3 {
 		synctest.Test(t, func(t *testing.T) {
@@ -73,9 +75,14 @@ func TestACallStartsEmpty(t *testing.T) {
 	for i := range c.Checks {
 		a := fill(c, i, 7, -1, want(7, 10), want(7, 20))
 		a.AllStates, a.Receipt, a.Epoch, a.Outcome.Each = true, 5, 6, c.NewStates(2)
-		a.Code, a.Holder, a.HoldEpoch, a.Via = Moved, "n2", 9, 3
+		a.Code = Moved
+		a.Holder = "n2"
+		a.HoldEpoch = 9
+		a.Via = 3
 		a.Outcome.Remaining = 7
-		a.LeaseWanted, a.ReturnsLease, a.Lease = 8, true, Lease{1, 2, 3}
+		a.LeaseWanted = 8
+		a.ReturnsLease = true
+		a.Lease = Lease{1, 2, 3}
 	}
 	c.Release()
 	for range 100 { // one of them is likely that call; with -race the pool drops some on purpose
@@ -110,8 +117,8 @@ func TestWantsStayWhereTheyAre(t *testing.T) {
 	}
 }
 
-// While a batch is made, the lane reads the questions without the lock. If the sweep answered a check then, its caller could change the question at
-// the same time.
+// While a batch is made, the lane reads the questions without the lock. If the sweep answered a
+// check then, its caller could change the question at the same time.
 func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
 	p := &Pipe{made: time.Now(), stats: new(PipeStats)}
 	p.cfg.MaxQueue = 10
@@ -128,7 +135,7 @@ func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
 		l.mu.Unlock()
 		l.sweep()
 		l.mu.Lock()
-		if swept := a.ticket&1 == 0; swept == making || making && l.sweepAt == 0 {
+		if swept := a.ticket&1 == 0; swept == making || (making && l.sweepAt == 0) {
 			t.Errorf("making %v: swept %v, next sweep at %d", making, swept, l.sweepAt)
 		}
 		l.mu.Unlock()

@@ -11,14 +11,18 @@ import (
 type Code uint8
 
 const (
-	Pending  Code = iota // there is no answer yet
-	Decided              // the holder has decided; see Check.Outcome
-	Moved                // the member does not hold the partition: ask Check.Holder, whose epoch is at least Check.Epoch
-	TryAgain             // the partition is frozen, or the member is not sure that it holds it: ask the same member again in a moment
-	Expired              // the deadline passed; nothing was spent if the check was not sent yet
-	Failed               // the member did not answer, or could not tell: it may have decided, or not
-	Shed                 // the pipe's queue is full, or too long for the deadline; nothing was spent
-	Unsent               // surely no member has decided: no connection, open circuit, closed pipe, or refused unread
+	Pending Code = iota // there is no answer yet
+	Decided             // the holder has decided; see Check.Outcome
+	// the member does not hold the partition: ask Check.Holder, whose epoch is at least Check.Epoch
+	Moved
+	// the partition is frozen, or the member is not sure that it holds it: ask the same member
+	// again in a moment
+	TryAgain
+	Expired // the deadline passed; nothing was spent if the check was not sent yet
+	Failed  // the member did not answer, or could not tell: it may have decided, or not
+	Shed    // the pipe's queue is full, or too long for the deadline; nothing was spent
+	// surely no member has decided: no connection, open circuit, closed pipe, or refused unread
+	Unsent
 )
 
 // A Question is what a check asks. Check and Entry have it at the two ends of a pipe.
@@ -26,7 +30,8 @@ type Question struct {
 	Partition uint16
 	// Epoch is the epoch of the hold that the sender believes in.
 	Epoch uint64
-	// Wants has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until the check is answered.
+	// Wants has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until
+	// the check is answered.
 	Wants []bucket.Want
 	Hits  int64
 	// Receipt names the spending that a negative Hits gives back. 0: none. Only with Hits < 0.
@@ -35,32 +40,39 @@ type Question struct {
 	Job bucket.Job
 	// AllStates asks for the state of each want. The caller makes Outcome.Each as long as Wants.
 	AllStates bool
-	// HolderSilent says that the holder under Epoch did not answer this node. The check goes to the member that is to claim the partition.
+	// HolderSilent says that the holder under Epoch did not answer this node. The check goes to the
+	// member that is to claim the partition.
 	HolderSilent bool
-	// Relay asks the member to put the check to the holder, because this node cannot reach the holder. Such checks wait for two members, so
-	// they have a lane of their own.
+	// Relay asks the member to put the check to the holder, because this node cannot reach the
+	// holder. Such checks wait for two members, so they have a lane of their own.
 	Relay bool
 	// OnSplit says what to do while members are missing (transport.OnSplit).
 	OnSplit transport.OnSplit
-	// LeaseWanted is how many more hits the sender would like to get as a lease, at most MaxLease. 0: none. It is rounded up to a power of two on the
-	// wire. Only with Hits > 0, and not with Relay.
+	// LeaseWanted is how many more hits the sender would like to get as a lease, at most MaxLease.
+	// 0: none. It is rounded up to a power of two on the wire. Only with Hits > 0, and not with
+	// Relay.
 	LeaseWanted uint32
-	// ReturnsLease says that Hits are the unused hits of a lease, whose receipt is Receipt. Only the hold of Epoch takes them back: each later one was
-	// told that the whole lease is spent. Only with Hits < 0 and a Receipt, and not with Relay.
+	// ReturnsLease says that Hits are the unused hits of a lease, whose receipt is Receipt. Only
+	// the hold of Epoch takes them back: each later one was told that the whole lease is spent.
+	// Only with Hits < 0 and a Receipt, and not with Relay.
 	ReturnsLease bool
 }
 
-// A Check is one check on its way to the member that is believed to hold its partition. The node that received the check fills in the question and
-// hands it to a Pipe. The pipe fills in the answer.
+// A Check is one check on its way to the member that is believed to hold its partition. The node
+// that received the check fills in the question and hands it to a Pipe. The pipe fills in the
+// answer.
 //
-// Checks live in a Call. The caller may change the question before Send and after Call.Wait. Between the two, the pipe has the check.
+// Checks live in a Call. The caller may change the question before Send and after Call.Wait.
+// Between the two, the pipe has the check.
 type Check struct {
 	Question
 	Deadline time.Time
-	// Relayed is the entry that a relaying member puts to the holder with this check, and the place for the whole answer. The entry may stand for many
-	// equal checks. This one check asks for all of them, and leaves Outcome as it is. nil: the check is not relayed for a member.
+	// Relayed is the entry that a relaying member puts to the holder with this check, and the place
+	// for the whole answer. The entry may stand for many equal checks. This one check asks for all
+	// of them, and leaves Outcome as it is. nil: the check is not relayed for a member.
 	Relayed *RelayItem
-	// KeepLateDenial has PipeConfig.LateDenial called if the check expires in flight and the member denies it.
+	// KeepLateDenial has PipeConfig.LateDenial called if the check expires in flight and the member
+	// denies it.
 	KeepLateDenial bool
 
 	// The following are the answer.
@@ -75,7 +87,8 @@ type Check struct {
 	Lease Lease
 
 	call *Call // that the check belongs to, for good
-	// ticket is odd while a pipe has the check. It only rises. Whoever answers the check must raise it first (waiting.claim).
+	// ticket is odd while a pipe has the check. It only rises. Whoever answers the check must raise
+	// it first (waiting.claim).
 	ticket uint32
 }
 

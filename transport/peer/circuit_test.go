@@ -27,7 +27,8 @@ func TestDeliveredMailClosesTheCircuit(t *testing.T) {
 	})
 }
 
-// A batch hangs in a member that was stopped, and mail after it was answered. So the batch waits on. An answer that comes just as the batch goes out shows nothing.
+// A batch hangs in a member that was stopped, and mail after it was answered. So the batch waits
+// on. An answer that comes just as the batch goes out shows nothing.
 func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 	for _, after := range []time.Duration{0, BatchTimeout / 50, BatchTimeout / 2} {
 		heard := after > BatchTimeout/10
@@ -44,7 +45,8 @@ func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 			a := fill(c, 0, 7, 1, want(7, 10))
 			x.pipe.Send(a)
 			c.Flush()
-			if time.Sleep(after); after > 0 {
+			time.Sleep(after)
+			if after > 0 {
 				x.out.put(x.pipe, MailUrgent, "x")
 				x.in.got()
 			}

@@ -7,8 +7,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A ClusterID is what all members of a cluster must agree on. Members that differ in it would look for a key in different partitions, or find
-// different lines for it. Each batch and each packet of mail carries a hash of it, and a member refuses those with another hash.
+// A ClusterID is what all members of a cluster must agree on. Members that differ in it would look
+// for a key in different partitions, or find different lines for it. Each batch and each packet of
+// mail carries a hash of it, and a member refuses those with another hash.
 type ClusterID struct {
 	// Partitions is the number of partitions, 1 to 65536.
 	Partitions int

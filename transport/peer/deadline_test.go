@@ -37,7 +37,8 @@ func TestEachCheckIsAnsweredByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 				t.Errorf("check %d: code %d", i, c.Checks[i].Code)
 			}
 		}
-		// The call serves another caller while the batch is still in flight. The late answers must not touch it.
+		// The call serves another caller while the batch is still in flight. The late answers must
+		// not touch it.
 		c.Release()
 		again := GetCall(30)
 		for i := range again.Checks {
@@ -170,7 +171,8 @@ func TestAFullQueueSheds(t *testing.T) {
 		if x.pipe.Stats().Shed.Load() != 5 || d.total(7) != 10 {
 			t.Errorf("%d shed, %d spent", x.pipe.Stats().Shed.Load(), d.total(7))
 		}
-		// The shed checks may be sent again once the lane has removed what it answered. Callers wake before that.
+		// The shed checks may be sent again once the lane has removed what it answered. Callers
+		// wake before that.
 		synctest.Wait()
 		for i := 10; i < 15; i++ {
 			x.pipe.Send(&c.Checks[i])

@@ -162,7 +162,8 @@ func TestARefundDoesNotOvertakeAnExpiredCheck(t *testing.T) {
 		spend := fill(c, 0, 7, 3, want(7, 10))
 		spend.Deadline = time.Now().Add(20 * time.Millisecond)
 		x.pipe.Send(spend)
-		if c.Wait(); spend.Code != Expired {
+		c.Wait()
+		if spend.Code != Expired {
 			t.Fatalf("the check has code %d, want Expired", spend.Code)
 		}
 		ask(t, x.pipe, 7, -3, 10)

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A cut closes itself after it has carried a number of bytes one way. A request that was cut was never decided. An answer that was cut was decided.
+// A cut closes itself after it has carried a number of bytes one way. A request that was cut was
+// never decided. An answer that was cut was decided.
 type cut struct {
 	net.Conn
 	out, in *atomic.Int64 // bytes that may still go, -1: any number
@@ -44,8 +45,9 @@ func cutAfter(c net.Conn, out, in int64) net.Conn {
 	return x
 }
 
-// Callers send checks over connections that break at random bytes, in both directions. Each check is answered, and exactly the hits that were sent
-// are spent, though batches are sent again. Checks with Failed may have been spent or not. Checks with Unsent were not.
+// Callers send checks over connections that break at random bytes, in both directions. Each check
+// is answered, and exactly the hits that were sent are spent, though batches are sent again. Checks
+// with Failed may have been spent or not. Checks with Unsent were not.
 func TestEachHitCountsOnceWhateverBreaks(t *testing.T) {
 	for seed := range uint64(12) {
 		synctest.Test(t, func(t *testing.T) { breaking(t, seed) })
@@ -92,7 +94,8 @@ func breaking(t *testing.T, seed uint64) {
 					case a.Code == Decided && a.Outcome.Allowed:
 						spent.Add(a.Hits)
 					case a.Code == Failed:
-						// Eight connections in a row broke. The check may have been decided. This must be rare.
+						// Eight connections in a row broke. The check may have been decided. This
+						// must be rare.
 						failed.Add(a.Hits)
 					case a.Code == Unsent:
 						// Nothing was spent for it, as the sum below shows.
@@ -162,7 +165,8 @@ func TestAGiveBackIsNotRepeated(t *testing.T) {
 	})
 }
 
-// The connection breaks while a batch is being decided, so the batch is sent again. The second request waits for the first.
+// The connection breaks while a batch is being decided, so the batch is sent again. The second
+// request waits for the first.
 func TestARepeatWaitsForTheFirstToBeDecided(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()

@@ -59,7 +59,9 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 	defer c.Release()
 	for range 2000 {
 		a := randomAsk(c, 0, r)
-		a.Epoch, a.Receipt, a.Job = r.Uint64(), 0, bucket.Job{}
+		a.Epoch = r.Uint64()
+		a.Receipt = 0
+		a.Job = bucket.Job{}
 		a.HolderSilent, a.OnSplit = r.IntN(2) == 0, transport.OnSplit(r.IntN(4))
 		if a.Hits < 0 {
 			a.Receipt = bucket.Receipt(r.Uint64() | 1)
@@ -70,7 +72,10 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 		}
 		if r.IntN(4) == 0 {
 			a.Job = bucket.Job{Op: bucket.Op(1 + r.IntN(6)), ID: bucket.JobID(r.Uint64() | 1)}
-			a.Hits, a.Receipt, a.ReturnsLease, a.LeaseWanted = int64(r.Uint32()), 0, false, 0
+			a.Hits = int64(r.Uint32())
+			a.Receipt = 0
+			a.ReturnsLease = false
+			a.LeaseWanted = 0
 			a.Wants[0].Limit.Unit, a.Wants[0].Limit.Lockout = bucket.Unit(r.IntN(3)), bucket.Lockout{}
 		}
 		b := appendBatchHeader(nil, &frameHeader{lane: 1, count: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")})
@@ -142,7 +147,8 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 	}
 }
 
-// Impossible answers of a decider do not reach the wire. The sender would drop the whole batch for them.
+// Impossible answers of a decider do not reach the wire. The sender would drop the whole batch for
+// them.
 func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
 	e := Entry{Question: Question{Wants: make([]bucket.Want, 1)}, Times: 1}
 	for _, a := range []Answer{
@@ -170,7 +176,9 @@ func TestEachRuleOfAFrame(t *testing.T) {
 	token := want(7, 10)
 	token.Limit.Algorithm, token.Limit.Burst = bucket.TokenBucket, 20
 	month := want(7, 10)
-	month.ID.Line, month.Limit.Window, month.Limit.Algorithm = uint64(bucket.Month)<<28, bucket.Month, bucket.FixedWindow
+	month.ID.Line = uint64(bucket.Month) << 28
+	month.Limit.Window = bucket.Month
+	month.Limit.Algorithm = bucket.FixedWindow
 	monthly, err := bucket.Parse("10/month fixed_window time_zone=Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)
@@ -349,7 +357,7 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 					err = errTrail // as the lane says
 				}
 			}
-			if cut == 0 && err != x.err || cut == 1 && err == nil {
+			if (cut == 0 && err != x.err) || (cut == 1 && err == nil) {
 				t.Errorf("%s, %d cut off: %v, not %v", x.what, cut, err, x.err)
 			}
 		}
@@ -383,7 +391,8 @@ func FuzzBatch(f *testing.F) {
 		var err error
 		if n := spentBytes(func() {
 			var rest []byte
-			if rest, err = readBatchHeader(b, &h); err == nil {
+			rest, err = readBatchHeader(b, &h)
+			if err == nil {
 				err = validBatch(rest, &h, partitions, &e, &wants)
 			}
 		}); n > mostBytes(0) {
@@ -418,7 +427,9 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(body, uint8(2), uint32(3), false, uint8(0))
 	e.LeaseWanted, a.Lease = 64, Lease{50, time.Second, 7}
 	f.Add(appendAnswer(body[:answerHeadSize:answerHeadSize], &e, &a), uint8(2), uint32(3), false, leaseByte(64))
-	e.Times, e.AllStates, a.Granted = 1, true, 0
+	e.Times = 1
+	e.AllStates = true
+	a.Granted = 0
 	a.Denied.Each = make([]bucket.State, 2)
 	f.Add(appendAnswer(body[:answerHeadSize:answerHeadSize], &e, &a), uint8(2), uint32(1), true, leaseByte(64))
 	f.Add([]byte("Spa\x02"), uint8(1), uint32(1), true, uint8(0))

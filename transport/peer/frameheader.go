@@ -5,7 +5,8 @@ import (
 	"errors"
 )
 
-// A frameHeader is what batches and packets of mail begin with, little-endian, with the bytes of each field:
+// A frameHeader is what batches and packets of mail begin with, little-endian, with the bytes of
+// each field:
 //
 //	magic 4, the frame's own 4, cluster 8, sender's start ID 8, receiver's start ID 8, sequence 8, length of the sender's name 1, name
 type frameHeader struct {
@@ -18,8 +19,8 @@ type frameHeader struct {
 }
 
 const (
-	// frameVersion is the version of all frames: batches, their answers and mail. A frame of another version is refused unread, with status 400.
-	// Version 2 brought leases.
+	// frameVersion is the version of all frames: batches, their answers and mail. A frame of
+	// another version is refused unread, with status 400. Version 2 brought leases.
 	frameVersion  = 2
 	frameHeadSize = 41
 	// frameSequence is the place of the sequence, which is known last.

@@ -15,11 +15,12 @@ import (
 //	signed  /peer/v1/…  MAC 16, frame                        the same, from a member of the release before this one that does not know yet which release
 //	                                                         this node is of. Nobody else sends it
 //
-// The bytes before the frame are the mark of the message: each has another one. An answer is made for the mark of its request, so it fits no other
-// request. An answer has the form of its request.
+// The bytes before the frame are the mark of the message: each has another one. An answer is made
+// for the mark of its request, so it fits no other request. An answer has the form of its request.
 //
-// A frame is sealed with XChaCha20-Poly1305. The nonce begins with a hint that says which secret it was sealed with. The rest is random, so there is no
-// counter that a restart could set back. With 128 random bits, no two messages of a cluster get the same nonce.
+// A frame is sealed with XChaCha20-Poly1305. The nonce begins with a hint that says which secret it
+// was sealed with. The rest is random, so there is no counter that a restart could set back. With
+// 128 random bits, no two messages of a cluster get the same nonce.
 type guard struct {
 	auth   *Auth
 	sealed bool // only with auth
@@ -59,8 +60,9 @@ func (g guard) appendMark(b []byte) []byte {
 	return append(b, none[:g.markSize()]...)
 }
 
-// protect finishes a message. Its frame begins at `at`, and the room for the mark is before it. answers is the mark of the request that it answers, or
-// nil for a request. The message may get longer.
+// protect finishes a message. Its frame begins at `at`, and the room for the mark is before it.
+// answers is the mark of the request that it answers, or nil for a request. The message may get
+// longer.
 func (g guard) protect(d domain, answers, message []byte, at int) []byte {
 	if g.auth == nil {
 		return message
@@ -76,13 +78,15 @@ func (g guard) protect(d domain, answers, message []byte, at int) []byte {
 	return k.seals[d].Seal(message[:at], nonce, message[at:], answers)
 }
 
-// open returns the frame and the mark of a body, if a member has sent it. It decrypts a sealed frame in place.
+// open returns the frame and the mark of a body, if a member has sent it. It decrypts a sealed
+// frame in place.
 func (g guard) open(d domain, answers, body []byte) (frame, mark []byte, ok bool) {
 	n := g.markSize()
 	if len(body) < n {
 		return nil, nil, false
 	}
-	if mark, frame = body[:n], body[n:]; g.auth == nil {
+	mark, frame = body[:n], body[n:]
+	if g.auth == nil {
 		return frame, mark, true
 	}
 	for i, k := range *g.auth.keys.Load() {

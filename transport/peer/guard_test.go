@@ -55,7 +55,8 @@ func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	}
 }
 
-// With a secret, nothing readable goes over the wire. A member of the release before this one may sign its checks, queries and mail, and is answered so.
+// With a secret, nothing readable goes over the wire. A member of the release before this one may
+// sign its checks, queries and mail, and is answered so.
 func TestAPipeSeals(t *testing.T) {
 	for _, sealed := range []bool{false, true} {
 		testSealing(t, sealed)
@@ -109,7 +110,8 @@ func testSealing(t *testing.T, sealed bool) {
 			if a := ask(t, x.pipe, 0x00a7a6a5a4a3a2a1, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-round) {
 				t.Errorf("sealed %v: %+v", sealed, a)
 			}
-			if _, err := x.pipe.Query(t.Context(), testQuery, []byte("a question")); !errors.Is(err, ErrRefused) { // for its kind
+			// for its kind
+			if _, err := x.pipe.Query(t.Context(), testQuery, []byte("a question")); !errors.Is(err, ErrRefused) {
 				t.Errorf("sealed %v: %v", sealed, err)
 			}
 			synctest.Wait()

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// Members speak HTTP to each other. Both ends are written here, so a head has the same bytes each time, but for the digits of the length. Both ends also
-// understand heads that others have written.
+// Members speak HTTP to each other. Both ends are written here, so a head has the same bytes each
+// time, but for the digits of the length. Both ends also understand heads that others have written.
 const (
 	replyLine = "HTTP/1.1 200 OK\r\n"
 	headEnd   = "\r\n\r\n"
@@ -25,8 +25,9 @@ func beginMessage(b []byte, lines string, g guard) []byte {
 	return g.appendMark(append(append(b, lines...), "Content-Length: 0000000"+headEnd...))
 }
 
-// endMessage protects a message whose frame begins at `at`, and writes the length of the body into the head. answers is the mark of the request that the
-// message answers, or nil for a request. It returns the whole message and its mark.
+// endMessage protects a message whose frame begins at `at`, and writes the length of the body into
+// the head. answers is the mark of the request that the message answers, or nil for a request. It
+// returns the whole message and its mark.
 func endMessage(message []byte, at int, g guard, d domain, answers []byte) (whole, mark []byte) {
 	message = g.protect(d, answers, message, at)
 	body := at - g.markSize()
@@ -36,7 +37,8 @@ func endMessage(message []byte, at int, g guard, d domain, answers []byte) (whol
 	return message, message[body:at]
 }
 
-// readDigits reads a number. It returns -1 if there is none, and of a number that is far too large another one that is too large.
+// readDigits reads a number. It returns -1 if there is none, and of a number that is far too large
+// another one that is too large.
 func readDigits(b []byte) int {
 	n, err := strconv.ParseUint(string(b), 10, 31)
 	if errors.Is(err, strconv.ErrSyntax) {
@@ -70,7 +72,7 @@ func parseHead(b []byte) (h head, err error) {
 		switch {
 		case bytes.EqualFold(name, []byte("Content-Length")):
 			n := readDigits(value)
-			if n < 0 || h.length >= 0 && h.length != n {
+			if n < 0 || (h.length >= 0 && h.length != n) {
 				return h, errHead
 			}
 			h.length = n
@@ -92,10 +94,11 @@ func parseHead(b []byte) (h head, err error) {
 // parseReply reads the head of an answer.
 func parseReply(b []byte) (code int, h head, err error) {
 	h, err = parseHead(b)
-	if err != nil || len(h.line) < 12 || string(h.line[:7]) != "HTTP/1." || h.line[8] != ' ' || len(h.line) > 12 && h.line[12] != ' ' {
+	if err != nil || len(h.line) < 12 || string(h.line[:7]) != "HTTP/1." || h.line[8] != ' ' || (len(h.line) > 12 && h.line[12] != ' ') {
 		return 0, h, errHead
 	}
-	if code = readDigits(h.line[9:12]); code < 0 || code == http.StatusOK && h.length < 0 {
+	code = readDigits(h.line[9:12])
+	if code < 0 || (code == http.StatusOK && h.length < 0) {
 		return 0, h, errHead
 	}
 	return code, h, nil

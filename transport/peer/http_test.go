@@ -21,7 +21,8 @@ func both(body []byte) (own, other []byte) {
 	return own, other
 }
 
-// Requests of both forms go over one connection in any order, in pieces of any size. They are answered in their order.
+// Requests of both forms go over one connection in any order, in pieces of any size. They are
+// answered in their order.
 func TestABatchIsAnsweredHoweverItsRequestIsWritten(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
@@ -107,7 +108,8 @@ func TestTheLargestBatch(t *testing.T) {
 	})
 }
 
-// A client that begins a request in the form of a pipe and does not end it is disconnected as soon as any other.
+// A client that begins a request in the form of a pipe and does not end it is disconnected as soon
+// as any other.
 func TestARequestThatNeverEnds(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
@@ -176,7 +178,7 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 			if piece == 1 && x.what == "with more after it" {
 				keep = false // it has not come yet
 			}
-			if string(body) != x.body || keep != x.keep || (err == nil) != (x.err == "") || err != nil && !strings.Contains(err.Error(), x.err) {
+			if string(body) != x.body || keep != x.keep || (err == nil) != (x.err == "") || (err != nil && !strings.Contains(err.Error(), x.err)) {
 				t.Errorf("%s, in pieces of %d: %q, %v, %v", x.what, piece, body, keep, err)
 			}
 			client.Close()
@@ -202,7 +204,7 @@ func FuzzReply(f *testing.F) {
 		if err != nil {
 			return // it minds more than is of interest here
 		}
-		if resp.StatusCode != code || code == 200 && resp.ContentLength != int64(h.length) {
+		if resp.StatusCode != code || (code == 200 && resp.ContentLength != int64(h.length)) {
 			t.Fatalf("%q: %+v, net/http: %d, %d bytes", b, h, resp.StatusCode, resp.ContentLength)
 		}
 	})

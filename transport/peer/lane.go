@@ -19,15 +19,19 @@ import (
 //
 // # Who answers a check
 //
-// The lane's goroutine answers a check, or the lane's sweep (a timer) does if the deadline passes first. Each of them must swap the check's ticket
-// before it writes to the check. So only one of them can:
+// The lane's goroutine answers a check, or the lane's sweep (a timer) does if the deadline passes
+// first. Each of them must swap the check's ticket before it writes to the check. So only one of
+// them can:
 //
 //  1. The lane sends a batch with check A, which is due in 20 ms. The answer hangs.
-//  2. The sweep finds that A is late. It swaps A's ticket, writes Expired, and tells the call. The caller goes on, and may use A again.
-//  3. The answer comes. The lane cannot swap the old ticket. It counts a late answer, and does not touch A.
+//  2. The sweep finds that A is late. It swaps A's ticket, writes Expired, and tells the call. The
+//     caller goes on, and may use A again.
+//  3. The answer comes. The lane cannot swap the old ticket. It counts a late answer, and does not
+//     touch A.
 //
-// The lane reads questions only while it makes a batch, and does so without the lock. The sweep leaves the flight alone then (see making), and comes
-// back a few milliseconds later. So no question changes while the lane reads it.
+// The lane reads questions only while it makes a batch, and does so without the lock. The sweep
+// leaves the flight alone then (see making), and comes back a few milliseconds later. So no
+// question changes while the lane reads it.
 type lane struct {
 	requester // of batches
 
@@ -47,8 +51,9 @@ type lane struct {
 	making bool // the goroutine reads the questions of flight[done:], and does so without the lock
 	pace   pace
 
-	notBefore int64         // the queue waits until then, by Pipe.now: see chooseLane
-	abandoned chan struct{} // not nil while the batch in flight has an expired check; it is closed when the batch ends
+	notBefore int64 // the queue waits until then, by Pipe.now: see chooseLane
+	// not nil while the batch in flight has an expired check; it is closed when the batch ends
+	abandoned chan struct{}
 
 	sweepAt int64 // when the sweep comes, by Pipe.now; 0: it does not
 	timer   *time.Timer
@@ -60,10 +65,12 @@ type lane struct {
 	timedOut   bool          // it took longer, and was sent again
 	answerRoom Answer        // the answer to the entry at hand
 	stateRoom  [2][bucket.MaxWants]bucket.State
-	holder     string // the last one that an answer has named: mostly it is named again, and then needs no new string
+	// the last one that an answer has named: mostly it is named again, and then needs no new string
+	holder string
 }
 
-// A waiting is a check in a lane. It has all that the sweep needs, except the ticket that the check has now.
+// A waiting is a check in a lane. It has all that the sweep needs, except the ticket that the check
+// has now.
 type waiting struct {
 	check    *Check
 	call     *Call
@@ -77,7 +84,8 @@ const keepSlots = 2 * MaxEntries
 func newLane(p *Pipe, id uint8) *lane {
 	l := &lane{requester: p.newRequester(BatchPath, batchRequest, id, p.cfg.BatchTimeout, appendBatchHeader)}
 	if id == relayLane {
-		// How long the holder takes says nothing of how much the relaying member can do, so this lane has no pace.
+		// How long the holder takes says nothing of how much the relaying member can do, so this
+		// lane has no pace.
 		l.timeout *= 2
 		l.pace.maxEntries = MaxEntries
 	} else {
@@ -90,7 +98,8 @@ func newLane(p *Pipe, id uint8) *lane {
 	return l
 }
 
-// push queues a check. The ticket rises only if the check is queued, so a check that is refused stays as it was.
+// push queues a check. The ticket rises only if the check is queued, so a check that is refused
+// stays as it was.
 func (l *lane) push(a *Check, deadline int64) Code {
 	if atomic.LoadUint32(&a.ticket)&1 != 0 {
 		panic("peer: a check was sent again before it was answered")
@@ -113,8 +122,8 @@ func (l *lane) push(a *Check, deadline int64) Code {
 	l.mu.Unlock()
 	a.call.sent++
 	if idle {
-		// The goroutine sleeps, or was signalled and does not run yet. It looks at the queue before it sleeps again. A busy lane looks at the
-		// queue anyway.
+		// The goroutine sleeps, or was signalled and does not run yet. It looks at the queue before
+		// it sleeps again. A busy lane looks at the queue anyway.
 		a.call.flushLater(l)
 	}
 	return Pending
@@ -129,7 +138,8 @@ func (l *lane) close() {
 	l.conn.cut()
 }
 
-// claim gives the caller the right to answer the check. It returns true once. The caller must then write the answer, and tell the call.
+// claim gives the caller the right to answer the check. It returns true once. The caller must then
+// write the answer, and tell the call.
 func (s *waiting) claim() bool {
 	return atomic.CompareAndSwapUint32(&s.check.ticket, s.ticket, s.ticket+1)
 }
@@ -166,9 +176,10 @@ func (l *lane) run() {
 		l.done = sent
 		l.clearAbandoned()
 		l.mu.Unlock()
-		// Callers that were just answered are ready to run, and may send more checks. If they run first, those checks go with the next batch and not
-		// with the one after it. This makes batches half as large again under load, and a check a tenth cheaper. If nobody is ready to run, Gosched
-		// returns at once.
+		// Callers that were just answered are ready to run, and may send more checks. If they run
+		// first, those checks go with the next batch and not with the one after it. This makes
+		// batches half as large again under load, and a check a tenth cheaper. If nobody is ready
+		// to run, Gosched returns at once.
 		runtime.Gosched()
 	}
 	l.failAll()
@@ -212,8 +223,8 @@ func (l *lane) take() bool {
 	return true
 }
 
-// makeBatch makes a batch of the flight from done on, and returns where the batch ends in the flight. It answers checks that have expired, and leaves
-// them out.
+// makeBatch makes a batch of the flight from done on, and returns where the batch ends in the
+// flight. It answers checks that have expired, and leaves them out.
 func (l *lane) makeBatch() (end int) {
 	now := l.p.now()
 	b := &l.batch
@@ -242,7 +253,9 @@ func (l *lane) makeBatch() (end int) {
 		}
 	}
 	l.mu.Lock()
-	l.making, l.sent, l.pace.sentAt = false, end, now
+	l.making = false
+	l.sent = end
+	l.pace.sentAt = now
 	l.mu.Unlock()
 	if len(b.entries) > 0 {
 		binary.LittleEndian.PutUint16(b.buf[l.template.frameAt+6:], uint16(len(b.entries)))

@@ -2,7 +2,8 @@ package peer
 
 import "time"
 
-// answer gives the answers of a batch to its checks. An error means that the rest of the answer cannot be read. Checks that were answered stay so.
+// answer gives the answers of a batch to its checks. An error means that the rest of the answer
+// cannot be read. Checks that were answered stay so.
 func (l *lane) answer(body []byte) (err error) {
 	// Answers for one call mostly come in a row, and the call is told of them together.
 	var call *Call
@@ -11,7 +12,8 @@ func (l *lane) answer(body []byte) (err error) {
 	for i := range l.batch.entries {
 		e, got := &l.batch.entries[i], &l.answerRoom
 		got.Allowed.Each, got.Denied.Each = l.stateRoom[0][:0], l.stateRoom[1][:0]
-		if body, err = readAnswer(body, e.expected, got, &l.holder); err != nil {
+		body, err = readAnswer(body, e.expected, got, &l.holder)
+		if err != nil {
 			return err
 		}
 		if got.Code == Decided && got.Holder == "" { // a member that relays names the holder
@@ -27,7 +29,10 @@ func (l *lane) answer(body []byte) (err error) {
 			continue
 		}
 		a := s.check
-		a.Via, a.Holder, a.HoldEpoch, a.Lease = got.Via, got.Holder, got.HoldEpoch, got.Lease
+		a.Via = got.Via
+		a.Holder = got.Holder
+		a.HoldEpoch = got.HoldEpoch
+		a.Lease = got.Lease
 		switch {
 		case a.Relayed != nil:
 			a.Relayed.Answer.take(got)
@@ -69,7 +74,8 @@ func (l *lane) reportLate(e *batchEntry, got *Answer) {
 	}
 }
 
-// fail answers those checks with a code that have no answer yet. The lane's goroutine and the sweep call it.
+// fail answers those checks with a code that have no answer yet. The lane's goroutine and the sweep
+// call it.
 func (l *lane) fail(slots []waiting, code Code) {
 	count := &l.p.stats.Failed
 	if code == Expired {
@@ -91,5 +97,8 @@ func (l *lane) failAll() {
 	l.fail(l.flight[l.done:], Unsent)
 	l.fail(l.queue, Unsent)
 	clear(l.queue)
-	l.queue, l.done, l.sent, l.making = l.queue[:0], len(l.flight), len(l.flight), false
+	l.queue = l.queue[:0]
+	l.done = len(l.flight)
+	l.sent = len(l.flight)
+	l.making = false
 }

@@ -50,7 +50,8 @@ func (p *Pipe) laneFor(c *Call) *lane {
 	}
 	l := p.checks
 	if width := min(p.trips.lanes.Load(), p.lanes.limit.Load()); width > 1 {
-		if l = p.lanes.gathering.Load(); l == nil {
+		l = p.lanes.gathering.Load()
+		if l == nil {
 			l = p.chooseLane(int(width))
 		}
 	}
@@ -69,7 +70,9 @@ func (p *Pipe) chooseLane(width int) *lane {
 	busy, lastSentAt := 0, int64(0)
 	for _, l := range s.lanes[:min(width, len(s.lanes))] {
 		l.mu.Lock()
-		inFlight, queued, sentAt := l.done < len(l.flight), len(l.queue) > 0, l.pace.sentAt
+		inFlight := l.done < len(l.flight)
+		queued := len(l.queue) > 0
+		sentAt := l.pace.sentAt
 		if l.making {
 			sentAt = now
 		}
@@ -107,8 +110,9 @@ func (p *Pipe) chooseLane(width int) *lane {
 		s.scarcity += scarcityWeight
 	}
 	if busy > width/2 && s.scarcity > scarceFrom {
-		// More checks come in a round trip than there are lanes. If the rest left at once too, all would be
-		// in flight for a whole round trip. So they leave at even intervals until the first one is back.
+		// More checks come in a round trip than there are lanes. If the rest left at once too, all
+		// would be in flight for a whole round trip. So they leave at even intervals until the
+		// first one is back.
 		interval := rtt / int64(width)
 		if idle != nil {
 			interval = min(nextBackAt-lastSentAt, rtt) / int64(width-busy+1)

@@ -9,18 +9,20 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A Lease is hits that the holder has spent so that another node can hand them out. Hits 0: there is none.
+// A Lease is hits that the holder has spent so that another node can hand them out. Hits 0: there
+// is none.
 //
-// A check may want a lease (Check.LeaseWanted), and its answer may bring one (Check.Lease). Unused hits go back by a
-// check with ReturnsLease.
+// A check may want a lease (Check.LeaseWanted), and its answer may bring one (Check.Lease). Unused
+// hits go back by a check with ReturnsLease.
 //
-// A lease is lost if its answer does not arrive. Its hits stay spent then: no node hands them out, and none are handed out twice. A batch that is sent
-// again is answered from memory, and brings the same lease. If the check has expired meanwhile, PipeConfig.LateLease gets the lease. Relayed checks have
-// no leases.
+// A lease is lost if its answer does not arrive. Its hits stay spent then: no node hands them out,
+// and none are handed out twice. A batch that is sent again is answered from memory, and brings the
+// same lease. If the check has expired meanwhile, PipeConfig.LateLease gets the lease. Relayed
+// checks have no leases.
 type Lease struct {
 	Hits uint32
-	// TTL is how long the hits may be handed out, at most MaxLeaseTTL. The receiver counts it from before it sent the check, so the lease ends here
-	// no later than at the holder.
+	// TTL is how long the hits may be handed out, at most MaxLeaseTTL. The receiver counts it from
+	// before it sent the check, so the lease ends here no later than at the holder.
 	TTL time.Duration
 	// Receipt names the spending at the holder.
 	Receipt bucket.Receipt
@@ -38,7 +40,8 @@ var (
 	errLease       = errors.New("peer: lease is unrequested or out of range")
 )
 
-// leaseByte returns the byte that LeaseWanted travels as: 0 for none, else one more than the logarithm to base 2, rounded up.
+// leaseByte returns the byte that LeaseWanted travels as: 0 for none, else one more than the
+// logarithm to base 2, rounded up.
 func leaseByte(hits uint32) byte {
 	if hits == 0 {
 		return 0
@@ -54,8 +57,8 @@ func leaseHits(b byte) uint32 {
 	return 1 << (b - 1)
 }
 
-// fit makes a decider's lease one that the sender accepts. The TTL is rounded down, so that the lease does not end late. It returns the zero Lease if
-// nothing is left.
+// fit makes a decider's lease one that the sender accepts. The TTL is rounded down, so that the
+// lease does not end late. It returns the zero Lease if nothing is left.
 func (l Lease) fit(wanted uint32) Lease {
 	l.Hits = min(l.Hits, wanted)
 	l.TTL = min(l.TTL, MaxLeaseTTL).Truncate(time.Microsecond)

@@ -132,7 +132,8 @@ func TestALeaseGoesToTheCheckThatWantedIt(t *testing.T) {
 	})
 }
 
-// A check whose caller does not wait any more gets no lease. The node is told of the lease, so that the hits go back.
+// A check whose caller does not wait any more gets no lease. The node is told of the lease, so that
+// the hits go back.
 func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 	for _, late := range []int{0, 1, 2, 3} {
 		synctest.Test(t, func(t *testing.T) {
@@ -165,7 +166,7 @@ func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 			c.Wait()
 			for i := range c.Checks {
 				a := &c.Checks[i]
-				if has := a.Lease.Hits == 16; has != (i >= late) || !has && a.Lease != (Lease{}) || (a.Code == Decided) != (i >= late) {
+				if has := a.Lease.Hits == 16; has != (i >= late) || (!has && a.Lease != (Lease{})) || (a.Code == Decided) != (i >= late) {
 					t.Errorf("%d late, check %d: code %d, %+v", late, i, a.Code, a.Lease)
 				}
 			}
@@ -173,7 +174,7 @@ func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 			if late == 3 {
 				synctest.Wait() // nobody waited for that answer
 			}
-			if len(back) != late || late > 0 && back[late-1] != (Lease{16, 100 * time.Millisecond, bucket.Receipt(late)}) {
+			if len(back) != late || (late > 0 && back[late-1] != (Lease{16, 100 * time.Millisecond, bucket.Receipt(late)})) {
 				t.Errorf("%d late, told of %+v", late, back)
 			}
 			if s := x.pipe.Stats(); s.Leases.Load() != 3 || s.LeasesLost.Load() != uint64(late) {
@@ -211,7 +212,10 @@ func TestALeaseWhoseAnswerIsLostArrivesOnce(t *testing.T) {
 		}
 		// The unused hits go back.
 		back := &c.Checks[1]
-		back.Hits, back.Receipt, back.ReturnsLease, back.LeaseWanted = -60, 1, true, 0
+		back.Hits = -60
+		back.Receipt = 1
+		back.ReturnsLease = true
+		back.LeaseWanted = 0
 		x.pipe.Send(back)
 		c.Wait()
 		if back.Code != Decided || l.returned != 60 {

@@ -8,7 +8,8 @@ const (
 	MaxEntries = 4096
 	// MaxBatch bounds the bytes of a batch, and so what a connection makes the server hold.
 	MaxBatch = 256 << 10
-	// MaxAnswer bounds the bytes of the answer to a batch. No batch within the two limits above has a longer one.
+	// MaxAnswer bounds the bytes of the answer to a batch. No batch within the two limits above has
+	// a longer one.
 	MaxAnswer = 1 << 20
 	// maxResponse bounds the body of the response to a batch or a packet of mail.
 	maxResponse = MaxAnswer + maxGuard
@@ -22,8 +23,8 @@ const (
 	relayLane = MaxLanes - 1
 	// checkLanes is how many lanes there are for all other checks.
 	checkLanes = MaxLanes - 1
-	// MaxMail bounds a packet of mail. The lines of a partition with 100,000 lines fit. A packet is in memory as a whole, so larger ones have no
-	// advantage.
+	// MaxMail bounds a packet of mail. The lines of a partition with 100,000 lines fit. A packet is
+	// in memory as a whole, so larger ones have no advantage.
 	MaxMail = 8 << 20
 	// maxMailFrame bounds the body of a request with a packet.
 	maxMailFrame = MaxMail + frameHeadSize + MaxName + maxGuard
@@ -36,27 +37,33 @@ const (
 	maxHead = 4096
 	// maxSpan bounds the durations in an answer. The longest window is 366 days.
 	maxSpan = 367 * 24 * time.Hour
-	// MaxLease is the most hits that a check can get as a lease: the largest power of two that fits into the count of a limit.
+	// MaxLease is the most hits that a check can get as a lease: the largest power of two that fits
+	// into the count of a limit.
 	MaxLease = 1 << (maxLeaseByte - 1)
-	// MaxLeaseTTL bounds the TTL of a lease. Holders lend for about 100 ms. With a much longer TTL, hits would be handed out after the part of the
-	// window in which they were spent.
+	// MaxLeaseTTL bounds the TTL of a lease. Holders lend for about 100 ms. With a much longer TTL,
+	// hits would be handed out after the part of the window in which they were spent.
 	MaxLeaseTTL = time.Second
-	// maxLeft is the longest time left that an entry can name, in milliseconds: about 65 s. Callers wait 10 s at most.
+	// maxLeft is the longest time left that an entry can name, in milliseconds: about 65 s. Callers
+	// wait 10 s at most.
 	maxLeft = 1<<16 - 1
 )
 
 // Timers. Those of the state machine (package hold) are chosen to fit BatchTimeout and CircuitOpen.
 const (
-	// BatchTimeout is how long a batch waits for its answer, in addition to the round-trip time. Then its checks fail.
+	// BatchTimeout is how long a batch waits for its answer, in addition to the round-trip time.
+	// Then its checks fail.
 	BatchTimeout = 100 * time.Millisecond
-	// lastLookTime is how long send looks for an answer that did not come in time. The answer may have come while this process did not run.
+	// lastLookTime is how long send looks for an answer that did not come in time. The answer may
+	// have come while this process did not run.
 	lastLookTime = time.Millisecond
 	// CircuitOpen is how long checks fail at once after the member did not answer.
 	CircuitOpen = 300 * time.Millisecond
-	// MailTimeout is how long an urgent packet of mail waits for its answer. A bulk packet waits bulkAttempts times as long.
+	// MailTimeout is how long an urgent packet of mail waits for its answer. A bulk packet waits
+	// bulkAttempts times as long.
 	MailTimeout  = 100 * time.Millisecond
 	bulkAttempts = 20
-	// sweepGap is the least time between two sweeps of a lane. An expired check is answered at most so much after its deadline.
+	// sweepGap is the least time between two sweeps of a lane. An expired check is answered at most
+	// so much after its deadline.
 	sweepGap = 4 * time.Millisecond
 	// maxTries bounds how often a batch is sent, in case a member closes each connection at once.
 	maxTries = 8

@@ -15,8 +15,10 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A link is one HTTP connection to a peer. It sends each request once. Its user decides what to do when the connection breaks, because only the user
-// knows whether the request may be sent again. A general HTTP client sends some requests again by itself, and has a goroutine for idle connections.
+// A link is one HTTP connection to a peer. It sends each request once. Its user decides what to do
+// when the connection breaks, because only the user knows whether the request may be sent again. A
+// general HTTP client sends some requests again by itself, and has a goroutine for idle
+// connections.
 type link struct {
 	conn  net.Conn
 	buf   []byte // buf[:have] has been read of the answer
@@ -29,7 +31,8 @@ var (
 	errBroke   = errors.New("connection closed without a response")
 )
 
-// dial connects to the member. Its error wraps errConnect, and also ErrUnreachable if no process listens there.
+// dial connects to the member. Its error wraps errConnect, and also ErrUnreachable if no process
+// listens there.
 func (p *Pipe) dial(ctx context.Context, until time.Time) (*link, error) {
 	cfg, began := &p.cfg, time.Now()
 	ctx, cancel := context.WithDeadline(ctx, until)
@@ -50,9 +53,10 @@ func newLink(conn net.Conn) *link { return &link{conn: conn, buf: make([]byte, 1
 // smallRequest is the size up to which a request fits into the send buffer of any socket.
 const smallRequest = 8 << 10
 
-// begin sends a request, and waits for the answer until readBy. It returns the body of the answer, which is good until the next request, also if the
-// connection is closed. keep says that the connection can be used again. sent says that the request may have arrived whole. If it was sent and the error is
-// a timeout, await can go on waiting.
+// begin sends a request, and waits for the answer until readBy. It returns the body of the answer,
+// which is good until the next request, also if the connection is closed. keep says that the
+// connection can be used again. sent says that the request may have arrived whole. If it was sent
+// and the error is a timeout, await can go on waiting.
 func (k *link) begin(request []byte, most int, readBy, writeBy time.Time) (body []byte, keep, sent bool, err error) {
 	err = k.conn.SetDeadline(readBy)
 	if err == nil && len(request) > smallRequest {
@@ -72,20 +76,23 @@ func (k *link) begin(request []byte, most int, readBy, writeBy time.Time) (body 
 
 // await waits for the answer to the request that begin has sent.
 //
-// If it runs out of time, it looks once more for the answer. An answer that has arrived counts, also when it is read late:
+// If it runs out of time, it looks once more for the answer. An answer that has arrived counts,
+// also when it is read late:
 //
 //  1. n0 sends a batch. n1 decides it and answers within a millisecond.
 //  2. n0 gets no processor until the time of the answer is over.
-//  3. n0 runs again. Its timers fire first, so the read ends with a timeout, and the answer still lies in the socket.
+//  3. n0 runs again. Its timers fire first, so the read ends with a timeout, and the answer still
+//     lies in the socket.
 //
-// If that were a failure, the checks would go to another member, and hits would count twice. And if many nodes lack processor time, each would connect
-// anew to all others.
+// If that were a failure, the checks would go to another member, and hits would count twice. And if
+// many nodes lack processor time, each would connect anew to all others.
 func (k *link) await(most int, until time.Time) (body []byte, keep bool, err error) {
 	if time.Now().Before(until) {
 		if err := k.conn.SetReadDeadline(until); err != nil {
 			return nil, false, err
 		}
-		if body, keep, err = k.reply(nil, most); !socket.IsTimeout(err) {
+		body, keep, err = k.reply(nil, most)
+		if !socket.IsTimeout(err) {
 			return body, keep, err
 		}
 	}
@@ -95,12 +102,14 @@ func (k *link) await(most int, until time.Time) (body []byte, keep bool, err err
 	return k.reply(nil, most)
 }
 
-// reply reads until an answer is complete. The body may have at most most bytes. err is the error that the last read ended with. The buffer grows
-// with the bytes that have come, not with the length that the head names.
+// reply reads until an answer is complete. The body may have at most most bytes. err is the error
+// that the last read ended with. The buffer grows with the bytes that have come, not with the
+// length that the head names.
 func (k *link) reply(err error, most int) (body []byte, keep bool, _ error) {
 	at := -1
 	for {
-		if at = bytes.Index(k.buf[:min(k.have, maxHead)], []byte(headEnd)); at >= 0 {
+		at = bytes.Index(k.buf[:min(k.have, maxHead)], []byte(headEnd))
+		if at >= 0 {
 			break
 		}
 		if err != nil {
@@ -130,7 +139,8 @@ func (k *link) reply(err error, most int) (body []byte, keep bool, _ error) {
 			k.buf = append(k.buf, make([]byte, min(len(k.buf), to-k.have))...)
 		}
 		n, err := k.conn.Read(k.buf[k.have:])
-		if k.have += n; err != nil && k.have < to {
+		k.have += n
+		if err != nil && k.have < to {
 			return nil, false, err
 		}
 	}
@@ -139,22 +149,25 @@ func (k *link) reply(err error, most int) (body []byte, keep bool, _ error) {
 	return k.buf[from:to], h.keep && k.have == to, nil
 }
 
-// A linkSlot is where a goroutine keeps the link that it uses, so that others can close its connection. Only that goroutine writes link, and it may
-// read link without the lock. The link itself belongs to the goroutine, too: others do nothing but close it.
+// A linkSlot is where a goroutine keeps the link that it uses, so that others can close its
+// connection. Only that goroutine writes link, and it may read link without the lock. The link
+// itself belongs to the goroutine, too: others do nothing but close it.
 type linkSlot struct {
 	mu   sync.Mutex // protects link
 	link *link      // nil: there is no connection
 }
 
-// exchange sends a request once, and waits for the answer. It connects if it must, and closes a connection that cannot be used again. Whoever ends ctx
-// must call cut afterwards. Its errors wrap errConnect or errBroke, or are timeouts or an httpError.
+// exchange sends a request once, and waits for the answer. It connects if it must, and closes a
+// connection that cannot be used again. Whoever ends ctx must call cut afterwards. Its errors wrap
+// errConnect or errBroke, or are timeouts or an httpError.
 func (s *linkSlot) exchange(ctx context.Context, p *Pipe, request []byte, most int, until time.Time) (a attempt, sent bool) {
 	if s.link == nil {
 		k, err := p.dial(ctx, until)
 		if err != nil {
 			return attempt{err: err}, false
 		}
-		if s.swap(k); ctx.Err() != nil { // cut may have come before the link
+		s.swap(k)
+		if ctx.Err() != nil { // cut may have come before the link
 			s.drop()
 			return attempt{err: ctx.Err()}, false
 		}
@@ -197,9 +210,11 @@ func (s *linkSlot) cut() {
 	s.link.close()
 }
 
-// close closes the connection. If a request has no answer, the system forgets it with the connection. Else it would go on sending:
+// close closes the connection. If a request has no answer, the system forgets it with the
+// connection. Else it would go on sending:
 //
-//  1. The network between n0 and n1 is cut. n0 sends a batch that takes hits back, gets no answer, and gives up.
+//  1. The network between n0 and n1 is cut. n0 sends a batch that takes hits back, gets no answer,
+//     and gives up.
 //  2. The network is whole again after ten seconds, and n0's system sends the batch once more.
 //  3. n1 takes back hits that came after the batch, and more pass than the limit allows.
 func (k *link) close() {

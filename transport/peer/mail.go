@@ -10,15 +10,18 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// Mail is packets of bytes from one member to another, one way. This package does not know what is in them. Each packet is delivered once or not at
-// all. If it was not, or perhaps not, the sender is told (PipeConfig.Undelivered). No packet is sent again after that: only the writer of its messages knows
-// whether they are still worth saying.
+// Mail is packets of bytes from one member to another, one way. This package does not know what is
+// in them. Each packet is delivered once or not at all. If it was not, or perhaps not, the sender
+// is told (PipeConfig.Undelivered). No packet is sent again after that: only the writer of its
+// messages knows whether they are still worth saying.
 //
-// A pipe has two lanes of mail. Each has its own connection, its own goroutine and one packet in flight. The lane asks the node for the next packet
-// when the packet before has its answer, so messages that gather meanwhile go together. An open circuit does not stop mail: members find out by mail
-// which others are there.
+// A pipe has two lanes of mail. Each has its own connection, its own goroutine and one packet in
+// flight. The lane asks the node for the next packet when the packet before has its answer, so
+// messages that gather meanwhile go together. An open circuit does not stop mail: members find out
+// by mail which others are there.
 
-// A MailLane is one of the two lanes of mail. A packet in one lane does not wait for packets in the other.
+// A MailLane is one of the two lanes of mail. A packet in one lane does not wait for packets in the
+// other.
 type MailLane uint8
 
 const (
@@ -41,10 +44,11 @@ func (l MailLane) String() string {
 //	header  that of frames (frameheader.go) with lane 1, zero 3
 //	packet  as package mail writes it
 //
-// The answer is the header of a batch's answer with a count of 0. If its status is statusRefused, a text follows.
+// The answer is the header of a batch's answer with a count of 0. If its status is statusRefused, a
+// text follows.
 //
-// The sequences of a lane only rise, also from one pipe to the next (lanesMade). A packet with a lower sequence than the latest is refused: its
-// sender has given it up, or it is a recording.
+// The sequences of a lane only rise, also from one pipe to the next (lanesMade). A packet with a
+// lower sequence than the latest is refused: its sender has given it up, or it is a recording.
 const mailMagic = 'S' | 'p'<<8 | 'm'<<16 | frameVersion<<24
 
 // keepMail is the capacity up to which a lane keeps its buffer while no mail waits.
@@ -65,7 +69,8 @@ func readMailHeader(b []byte, h *frameHeader) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.lane = own[0]; h.lane >= uint8(mailLanes) {
+	h.lane = own[0]
+	if h.lane >= uint8(mailLanes) {
 		return nil, errMailLane
 	}
 	if own[1]|own[2]|own[3] != 0 {
@@ -94,12 +99,15 @@ func newMailLane(p *Pipe, id MailLane) *mailLane {
 	return l
 }
 
-// MailReady says that PipeConfig.NextMail has something to send in a lane. It never blocks, and costs next to nothing while the lane is busy. Put the
-// message where NextMail finds it first, and then call MailReady.
+// MailReady says that PipeConfig.NextMail has something to send in a lane. It never blocks, and
+// costs next to nothing while the lane is busy. Put the message where NextMail finds it first, and
+// then call MailReady.
 //
-// The node hears of a packet only if it was not delivered, or perhaps not. Then the error of Undelivered wraps ErrUnreachable if no process listens
-// there; ErrHungUp if only a proxy does; ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take the packet; context.DeadlineExceeded if it
-// did not answer in time; or ErrClosed if the pipe was closed.
+// The node hears of a packet only if it was not delivered, or perhaps not. Then the error of
+// Undelivered wraps ErrUnreachable if no process listens there; ErrHungUp if only a proxy does;
+// ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take
+// the packet; context.DeadlineExceeded if it did not answer in time; or ErrClosed if the pipe was
+// closed.
 func (p *Pipe) MailReady(lane MailLane) {
 	if int(lane) >= len(p.mail) {
 		return
@@ -156,7 +164,8 @@ func (l *mailLane) deliver(n int) error {
 	} else {
 		err = l.send(until, pauses)
 	}
-	paused := p.pauses.Load() != pauses || err == nil && time.Now().After(until) // nobody knows how old the answer is
+	// nobody knows how old the answer is
+	paused := p.pauses.Load() != pauses || (err == nil && time.Now().After(until))
 	switch {
 	case err == nil && !paused:
 		p.closeCircuit()
@@ -183,18 +192,21 @@ func (l *mailLane) noteTimeout(err error) {
 	if heard := l.p.lastHeard.Load(); heard != l.heardBefore {
 		l.heardBefore, l.timeouts = heard, 0
 	}
-	if l.timeouts++; l.timeouts >= silentAfter {
+	l.timeouts++
+	if l.timeouts >= silentAfter {
 		l.p.openCircuit(err)
 	}
 }
 
-// send sends the packet in the buffer over the lane's connection, and reads the answer. pauses is the value of Pipe.pauses from before the packet was
-// made.
+// send sends the packet in the buffer over the lane's connection, and reads the answer. pauses is
+// the value of Pipe.pauses from before the packet was made.
 //
-// A late packet is repeated as resend.go describes. The same bytes also go out a second time in two cases:
+// A late packet is repeated as resend.go describes. The same bytes also go out a second time in two
+// cases:
 //
-//   - The connection has ended without an answer. The server may have closed it while it was idle, or the member may have died before it read the
-//     packet. A new connection shows which. If the member has the packet already, it refuses it for its sequence.
+//   - The connection has ended without an answer. The server may have closed it while it was idle,
+//     or the member may have died before it read the packet. A new connection shows which. If the
+//     member has the packet already, it refuses it for its sequence.
 //   - The member was paused, and asks for the packet again.
 func (l *mailLane) send(until time.Time, pauses uint64) error {
 	l.buf = l.finish(l.buf)

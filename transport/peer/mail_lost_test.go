@@ -124,7 +124,8 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 	})
 }
 
-// A later start of a name ends the earlier one, for mail and for batches, whichever of the two came first.
+// A later start of a name ends the earlier one, for mail and for batches, whichever of the two came
+// first.
 func TestMailSupersedesEarlierStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
@@ -151,7 +152,8 @@ func TestMailSupersedesEarlierStarts(t *testing.T) {
 	})
 }
 
-// A packet that its sender gave up, and that arrives after the next one, is refused. So is a recorded packet.
+// A packet that its sender gave up, and that arrives after the next one, is refused. So is a
+// recorded packet.
 func TestStaleMailIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)

@@ -123,7 +123,8 @@ func (x *mailPair) serve(sc ServerConfig) {
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	if x.server, err = NewServer(sc); err != nil {
+	x.server, err = NewServer(sc)
+	if err != nil {
 		x.t.Fatal(err)
 	}
 	s, served := x.server, make(chan error, 1)
@@ -173,8 +174,8 @@ func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 	}
 }
 
-// Messages that come while a packet is in flight go together in the next one. The lanes do not wait for each other. A lane without mail does not go
-// on asking for a packet.
+// Messages that come while a packet is in flight go together in the next one. The lanes do not wait
+// for each other. A lane without mail does not go on asking for a packet.
 func TestMailGathersWhileAPacketIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
@@ -261,7 +262,8 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 	})
 }
 
-// A pipe may replace another one to the same start. Its mail is taken, because its sequences are above those of the first pipe.
+// A pipe may replace another one to the same start. Its mail is taken, because its sequences are
+// above those of the first pipe.
 func TestMailOfALaterPipeIsNotStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)

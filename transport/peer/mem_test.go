@@ -16,8 +16,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A network is in memory. It has one listener, and may hand out connections with faults. It uses net.Pipe, which has deadlines, and blocks in ways
-// that synctest understands.
+// A network is in memory. It has one listener, and may hand out connections with faults. It uses
+// net.Pipe, which has deadlines, and blocks in ways that synctest understands.
 type network struct {
 	conns chan net.Conn
 	done  chan struct{}
@@ -55,7 +55,8 @@ func (n *network) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	c := client
 	if fault != nil {
 		var err error
-		if c, err = fault(dial, client); err != nil {
+		c, err = fault(dial, client)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -138,8 +139,15 @@ func fill(c *Call, i int, key uint64, hits int64, wants ...bucket.Want) *Check {
 	a := &c.Checks[i]
 	a.Wants = append(c.NewWants(len(wants))[:0], wants...)
 	a.Partition = uint16(key % partitions)
-	a.Hits, a.AllStates, a.Receipt, a.Epoch = hits, false, 0, 0
-	a.HolderSilent, a.Relay, a.OnSplit, a.LeaseWanted, a.ReturnsLease = false, false, 0, 0, false
+	a.Hits = hits
+	a.AllStates = false
+	a.Receipt = 0
+	a.Epoch = 0
+	a.HolderSilent = false
+	a.Relay = false
+	a.OnSplit = 0
+	a.LeaseWanted = 0
+	a.ReturnsLease = false
 	a.Deadline = time.Now().Add(10 * time.Second)
 	return a
 }
@@ -151,7 +159,8 @@ func (onlyDecides) Prefetch([]bucket.Location)        {}
 func (onlyDecides) Relay(bucket.Instant, []RelayItem) {}
 func (onlyDecides) Policies() Policies                { return Policies{} }
 
-// counters is a simple decider. It keeps one number for each line: what was ever spent. Batches and repeating are compared with it.
+// counters is a simple decider. It keeps one number for each line: what was ever spent. Batches and
+// repeating are compared with it.
 type counters struct {
 	onlyDecides
 	mu     sync.Mutex
@@ -219,7 +228,9 @@ func (d *counters) Decide(_ bucket.Instant, e *Entry, a *Answer) {
 	for range e.Times {
 		d.log = append(d.log, e.Hits)
 	}
-	a.Code, a.Via, a.HoldEpoch = Decided, transport.ViaHolder, e.Epoch+1
+	a.Code = Decided
+	a.Via = transport.ViaHolder
+	a.HoldEpoch = e.Epoch + 1
 	denied := false
 	for range e.Times {
 		o := bucket.Outcome{Each: a.Allowed.Each}

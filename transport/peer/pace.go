@@ -2,46 +2,61 @@ package peer
 
 import "math"
 
-// A pace is what a lane knows of how fast its member answers. It says how large a batch should be, and whether a check could still be answered in
-// time. It belongs to the lane, under the lane's lock.
+// A pace is what a lane knows of how fast its member answers. It says how large a batch should be,
+// and whether a check could still be answered in time. It belongs to the lane, under the lane's
+// lock.
 //
 // # How large a batch may be
 //
-// Checks gather while a batch is in flight, so a slow member gets larger batches. If the member is slow because it lacks CPU, large batches make it
-// worse: a batch that takes longer than the timeout of a batch fails with all its checks, and opens the circuit. So a batch gets only as many entries
-// as the member answers in a quarter of that timeout. The time of an entry is taken from the best of the last batches, without the time of the way,
-// which is the shortest time that any batch took.
+// Checks gather while a batch is in flight, so a slow member gets larger batches. If the member is
+// slow because it lacks CPU, large batches make it worse: a batch that takes longer than the
+// timeout of a batch fails with all its checks, and opens the circuit. So a batch gets only as many
+// entries as the member answers in a quarter of that timeout. The time of an entry is taken from
+// the best of the last batches, without the time of the way, which is the shortest time that any
+// batch took.
 //
-// Why the best one: on a machine with too much to do, each batch waits for its turn, a small one as long as a large one. If the last batch set the
-// size, batches would become smaller and smaller, and be answered no sooner. For the same reason batches with few entries say nothing of the time of
-// an entry, and slow batches alone never make it longer. A batch that had no answer in time is believed at once.
+// Why the best one: on a machine with too much to do, each batch waits for its turn, a small one as
+// long as a large one. If the last batch set the size, batches would become smaller and smaller,
+// and be answered no sooner. For the same reason batches with few entries say nothing of the time
+// of an entry, and slow batches alone never make it longer. A batch that had no answer in time is
+// believed at once.
 //
 // # Which checks are shed
 //
-// A check waits for the rest of the batch in flight, for the batches that the checks ahead of it fill, and for its own batch. Each takes about as
-// long as the shorter one of the last two: one slow batch is an accident, two in a row are load. If the sum and a quarter of it go beyond the check's
-// deadline, the check is shed. Its caller hears at once what it would hear later, and the checks in the queue are answered in time.
+// A check waits for the rest of the batch in flight, for the batches that the checks ahead of it
+// fill, and for its own batch. Each takes about as long as the shorter one of the last two: one
+// slow batch is an accident, two in a row are load. If the sum and a quarter of it go beyond the
+// check's deadline, the check is shed. Its caller hears at once what it would hear later, and the
+// checks in the queue are answered in time.
 //
-// The last batch of a queue that was cut into several may have a single check, and be answered soon. It counts only if it took long. Else each such
-// batch would let in more checks than can be answered.
+// The last batch of a queue that was cut into several may have a single check, and be answered
+// soon. It counts only if it took long. Else each such batch would let in more checks than can be
+// answered.
 //
-// When the lane has nothing to send, the last two times are forgotten. So a check that finds the lane idle is always sent.
+// When the lane has nothing to send, the last two times are forgotten. So a check that finds the
+// lane idle is always sent.
 type pace struct {
-	targetTime int64    // the nanoseconds that the entries of a batch should take at most; 0: batches are not bounded, and no check is shed
-	maxEntries int      // the entries that a batch may have, leastBatch to MaxEntries
-	maxChecks  int      // the checks that such a batch has; fewer than maxEntries where they fill it with their bytes
-	shortest   int64    // the shortest time of any batch, in nanoseconds
-	lastTwo    [2]int64 // the times of the last two batches that count, the latest first; 0: there was none since the lane was idle
-	sentAt     int64    // when the batch in flight was made, by Pipe.now
-	// entryTime is the time of an entry in the best batch, in nanoseconds; 0: not known. Each quick batch makes it longer by a sixteenth, so that old
-	// batches are forgotten.
+	// the nanoseconds that the entries of a batch should take at most; 0: batches are not bounded,
+	// and no check is shed
+	targetTime int64
+	maxEntries int // the entries that a batch may have, leastBatch to MaxEntries
+	// the checks that such a batch has; fewer than maxEntries where they fill it with their bytes
+	maxChecks int
+	shortest  int64 // the shortest time of any batch, in nanoseconds
+	// the times of the last two batches that count, the latest first; 0: there was none since the
+	// lane was idle
+	lastTwo [2]int64
+	sentAt  int64 // when the batch in flight was made, by Pipe.now
+	// entryTime is the time of an entry in the best batch, in nanoseconds; 0: not known. Each quick
+	// batch makes it longer by a sixteenth, so that old batches are forgotten.
 	entryTime int64
 }
 
 const (
 	// firstBatch is how many entries a batch may have before it is known how long one takes.
 	firstBatch = 512
-	// leastBatch is how many entries a batch may always have: smaller batches cost the member more, not less.
+	// leastBatch is how many entries a batch may always have: smaller batches cost the member more,
+	// not less.
 	leastBatch = 64
 	// targetShare is how many times targetTime fits into the timeout of a batch.
 	targetShare = 4
@@ -51,8 +66,8 @@ func newPace(attempt int64) pace {
 	return pace{targetTime: attempt / targetShare, maxEntries: firstBatch, maxChecks: firstBatch, shortest: math.MaxInt64}
 }
 
-// answered learns from a batch that was answered, or whose time is over. full: there was more to send. cut: an earlier batch took the first part of
-// the same flight.
+// answered learns from a batch that was answered, or whose time is over. full: there was more to
+// send. cut: an earlier batch took the first part of the same flight.
 func (p *pace) answered(took int64, entries int, full, cut bool) {
 	if p.targetTime == 0 || entries == 0 {
 		return
@@ -75,18 +90,21 @@ func (p *pace) answered(took int64, entries int, full, cut bool) {
 		if p.entryTime > 0 {
 			p.entryTime += p.entryTime/16 + 1
 		}
-		if p.learn(each); full {
+		p.learn(each)
+		if full {
 			p.maxEntries = min(max(p.maxEntries, int(p.targetTime*int64(entries)/max(work, p.targetTime/2))), MaxEntries)
 		}
 	}
-	if p.maxChecks = entries; !byBytes {
+	p.maxChecks = entries
+	if !byBytes {
 		p.maxChecks = p.maxEntries
 	}
 }
 
 // learn learns the time of an entry.
 func (p *pace) learn(each int64) {
-	if each = max(each, 1); p.entryTime == 0 || each < p.entryTime {
+	each = max(each, 1)
+	if p.entryTime == 0 || each < p.entryTime {
 		p.entryTime = each
 	}
 }
@@ -94,7 +112,8 @@ func (p *pace) learn(each int64) {
 // idle is called when the lane has nothing to send.
 func (p *pace) idle() { p.lastTwo = [2]int64{} }
 
-// tooLate reports whether a check would be answered after its deadline. ahead checks wait in front of it, behind the batch in flight.
+// tooLate reports whether a check would be answered after its deadline. ahead checks wait in front
+// of it, behind the batch in flight.
 func (p *pace) tooLate(ahead int, deadline int64) bool {
 	each := min(p.lastTwo[0], p.lastTwo[1])
 	if each == 0 {

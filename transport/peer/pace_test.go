@@ -53,7 +53,7 @@ func (c *crowd) ask(within time.Duration) {
 		c.pipe.Send(a)
 		call.Wait()
 		c.codes[a.Code].Add(1)
-		if took := time.Since(began); took > within+sweepGap || a.Code == Shed && took != 0 {
+		if took := time.Since(began); took > within+sweepGap || (a.Code == Shed && took != 0) {
 			c.t.Errorf("code %d after %v of %v", a.Code, took, within)
 		}
 		call.Release()
@@ -71,8 +71,8 @@ func (c *crowd) steady(within, every, long time.Duration) {
 // take returns how many checks were answered since the last call, by code.
 func (c *crowd) take(code Code) int { return int(c.codes[code].Swap(0)) }
 
-// A member can answer 2000 checks a second, and gets 4000. Half of them are answered in time, and the others are shed at once. When it gets fewer
-// than it can answer, all are answered.
+// A member can answer 2000 checks a second, and gets 4000. Half of them are answered in time, and
+// the others are shed at once. When it gets fewer than it can answer, all are answered.
 func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSlow(0, 500*time.Microsecond)
@@ -81,10 +81,13 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 		c := &crowd{t: t, pipe: x.pipe}
 		const within = 200 * time.Millisecond
 		c.steady(within, time.Second/4000, 2*time.Second)
-		if c.wg.Wait(); c.codes[Shed].Load() == 0 {
+		c.wg.Wait()
+		if c.codes[Shed].Load() == 0 {
 			t.Error("nothing was shed: there was no overload")
 		}
-		decided, shed, expired := c.take(Decided), c.take(Shed), c.take(Expired)
+		decided := c.take(Decided)
+		shed := c.take(Shed)
+		expired := c.take(Expired)
 		t.Logf("of 8000: %d decided, %d shed, %d expired; %d batches", decided, shed, expired, x.pipe.Stats().Batches.Load())
 		if decided < 3600 || expired > decided/50 || decided+shed+expired != 8000 {
 			t.Errorf("of 8000 checks, 4000 of which could be answered: %d decided, %d shed, %d expired, %d failed", decided, shed, expired, c.take(Failed)+c.take(Unsent))
@@ -94,7 +97,8 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 		c.steady(within, time.Second/1000, 100*time.Millisecond)
 		c.codes[Shed].Store(0)
 		c.steady(within, time.Second/1000, time.Second)
-		if c.wg.Wait(); c.take(Shed) != 0 {
+		c.wg.Wait()
+		if c.take(Shed) != 0 {
 			t.Error("still shed when the load was gone")
 		}
 		// Large requests are answered if this is possible in time, though the member is slow.
@@ -149,7 +153,8 @@ func TestBurstsAreNotShed(t *testing.T) {
 			c.wg.Go(large)
 			time.Sleep(time.Duration(3+round%5) * time.Millisecond)
 			if round%50 == 49 {
-				// A batch is held up. The next one is on its way, with the checks that came meanwhile, when many checks come at once.
+				// A batch is held up. The next one is on its way, with the checks that came
+				// meanwhile, when many checks come at once.
 				d.batch.Store(int64(60 * time.Millisecond))
 				c.ask(time.Second)
 				time.Sleep(time.Microsecond)
@@ -261,10 +266,12 @@ func TestPace(t *testing.T) {
 	p.answered(ms, 2, false, false)
 	p.maxChecks = 64
 	late("after a small one, which was all there was", 64, 119*ms, false)
-	if p = (pace{maxEntries: MaxEntries}); p.tooLate(1e6, 0) {
+	p = (pace{maxEntries: MaxEntries})
+	if p.tooLate(1e6, 0) {
 		t.Error("a lane without a pace sheds")
 	}
-	if p.answered(100*ms, 9, true, false); p.maxEntries != MaxEntries {
+	p.answered(100*ms, 9, true, false)
+	if p.maxEntries != MaxEntries {
 		t.Error("a lane without a pace has one")
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A Member is one start of a member. Name has 1 to MaxName bytes. StartID is never 0, and rises with every start of that name.
+// A Member is one start of a member. Name has 1 to MaxName bytes. StartID is never 0, and rises
+// with every start of that name.
 type Member struct {
 	Name    string
 	StartID uint64
@@ -34,35 +35,41 @@ type PipeConfig struct {
 	// BatchTimeout and CircuitOpen default to the constants of these names.
 	BatchTimeout, CircuitOpen time.Duration
 
-	// LateLease is called with a lease whose check had expired when it came, so that the hits can go back. wants are the check's limits. They belong to
-	// the pipe. nil: the hits stay spent.
+	// LateLease is called with a lease whose check had expired when it came, so that the hits can
+	// go back. wants are the check's limits. They belong to the pipe. nil: the hits stay spent.
 	LateLease func(wants []bucket.Want, l Lease, epoch uint64)
-	// LateDenial is called with the denial of a check that had expired when it came, if the check had KeepLateDenial and a short deadline. The check was
-	// sent after sentAt. All memory belongs to the pipe. It may be nil.
+	// LateDenial is called with the denial of a check that had expired when it came, if the check
+	// had KeepLateDenial and a short deadline. The check was sent after sentAt. All memory belongs
+	// to the pipe. It may be nil.
 	LateDenial func(wants []bucket.Want, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time)
 
-	// NextMail returns dst with the next packet of a lane behind it, or dst as it is if there is nothing to send. One goroutine for each lane calls
-	// it, each time the packet before has its answer. So messages that gather meanwhile go together. Say with Pipe.MailReady that there is something
-	// to send. A packet has at most MaxMail bytes. nil: this pipe carries no mail.
+	// NextMail returns dst with the next packet of a lane behind it, or dst as it is if there is
+	// nothing to send. One goroutine for each lane calls it, each time the packet before has its
+	// answer. So messages that gather meanwhile go together. Say with Pipe.MailReady that there is
+	// something to send. A packet has at most MaxMail bytes. nil: this pipe carries no mail.
 	NextMail func(lane MailLane, dst []byte) []byte
-	// Undelivered is called when a packet was not delivered, or perhaps not. The packet is not sent again. Pipe.MailReady lists the errors. The lane
-	// waits until the function returns. It must not close the pipe. It may be nil.
+	// Undelivered is called when a packet was not delivered, or perhaps not. The packet is not sent
+	// again. Pipe.MailReady lists the errors. The lane waits until the function returns. It must
+	// not close the pipe. It may be nil.
 	Undelivered func(lane MailLane, err error)
-	// MailTimeout is how long an urgent packet waits for its answer. A bulk packet waits 20 times as long. The default is the constant of this name.
+	// MailTimeout is how long an urgent packet waits for its answer. A bulk packet waits 20 times
+	// as long. The default is the constant of this name.
 	MailTimeout time.Duration
-	// CarryMail delivers a packet in place of a connection, before until, and returns what Undelivered is to be told. Clusters of hundreds of nodes in one
-	// process use it: there, connections would take most of the work. nil: mail goes over connections.
+	// CarryMail delivers a packet in place of a connection, before until, and returns what
+	// Undelivered is to be told. Clusters of hundreds of nodes in one process use it: there,
+	// connections would take most of the work. nil: mail goes over connections.
 	CarryMail func(ctx context.Context, packet []byte, until time.Time) error
 
-	// Dial makes connections. nil is TCP. The error of a refused connection must wrap syscall.ECONNREFUSED.
+	// Dial makes connections. nil is TCP. The error of a refused connection must wrap
+	// syscall.ECONNREFUSED.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	Log  *slog.Logger // nil logs nothing
 
 	signs bool // for tests: the pipe signs its messages, and does not seal them
 }
 
-// A Pipe leads to one start of one member. Any goroutine may call its methods. When the member starts again, the pipe is of no more use: all its checks
-// fail, and the node makes a new pipe.
+// A Pipe leads to one start of one member. Any goroutine may call its methods. When the member
+// starts again, the pipe is of no more use: all its checks fail, and the node makes a new pipe.
 type Pipe struct {
 	cfg   PipeConfig
 	stats *PipeStats
@@ -80,15 +87,17 @@ type Pipe struct {
 	trips  roundTrips
 	spares spares
 
-	lanes   laneSet         // for all checks but those with Relay
-	checks  *lane           // the first of them. A pipe to a near member uses no other
-	relay   func() *lane    // returns the lane for checks with Relay. The first call makes it: most pipes never need one
+	lanes  laneSet // for all checks but those with Relay
+	checks *lane   // the first of them. A pipe to a near member uses no other
+	// returns the lane for checks with Relay. The first call makes it: most pipes never need one
+	relay   func() *lane
 	mail    []*mailLane     // by MailLane; never changes; empty if the pipe carries no mail
 	running sync.WaitGroup  // the goroutines of all lanes
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
 
-	queryTurn chan struct{}            // has room for one: full while a query is under way, and for good once the pipe is closed
+	// has room for one: full while a query is under way, and for good once the pipe is closed
+	queryTurn chan struct{}
 	queryConn atomic.Pointer[linkSlot] // the connection of the latest query
 
 	closing sync.Once
@@ -100,10 +109,11 @@ var (
 	ErrRestarted  = errors.New("member has restarted with a new start ID")
 	ErrSuperseded = errors.New("member has seen a newer start of this node's name: either two nodes have the same name, or this node's clock went back before it started")
 	ErrDiffers    = errors.New("member belongs to a cluster with different settings or a different hash key")
-	// ErrUnreachable says that the host answered, and refused the connection: no process listens there. A member that does not answer, or that the
-	// network does not reach, is another error.
+	// ErrUnreachable says that the host answered, and refused the connection: no process listens
+	// there. A member that does not answer, or that the network does not reach, is another error.
 	ErrUnreachable = errors.New("member is unreachable")
-	// ErrHungUp says that a new connection was accepted, and then closed or answered with a gateway error. A proxy does this when no process is behind it.
+	// ErrHungUp says that a new connection was accepted, and then closed or answered with a gateway
+	// error. A proxy does this when no process is behind it.
 	ErrHungUp = errors.New("connection accepted, but no node behind it")
 	errPaused = errors.New("this node stalled during the request")
 	errAgain  = errors.New("member stalled and requested a retry")
@@ -155,9 +165,10 @@ func (p *Pipe) startLane(id uint8) *lane {
 	return l
 }
 
-// Send hands a check to the pipe. It never blocks. When Call.Wait returns, the check has its answer, with any Code but Pending. Failed, Unsent and
-// Shed may already be its Code when Send returns. A check with any answer but Expired may be sent again, through any pipe, before the call is
-// released. After Failed, its hits may count twice.
+// Send hands a check to the pipe. It never blocks. When Call.Wait returns, the check has its
+// answer, with any Code but Pending. Failed, Unsent and Shed may already be its Code when Send
+// returns. A check with any answer but Expired may be sent again, through any pipe, before the call
+// is released. After Failed, its hits may count twice.
 func (p *Pipe) Send(a *Check) {
 	a.Code, a.Lease = Pending, Lease{}
 	if err := a.valid(p.cfg.Cluster.Partitions, a.times()); err != nil {
@@ -189,7 +200,8 @@ func (p *Pipe) Send(a *Check) {
 	}
 }
 
-// Speaks tells the pipe which versions of the wire the member speaks, as WireVersions has them. Until then it sends what every member understands.
+// Speaks tells the pipe which versions of the wire the member speaks, as WireVersions has them.
+// Until then it sends what every member understands.
 func (p *Pipe) Speaks(said uint8) {
 	p.remembers.Store(!Plain(said))
 	p.refundable.Store(knowsRefundable(said))
@@ -198,7 +210,8 @@ func (p *Pipe) Speaks(said uint8) {
 // Stats returns the pipe's counters.
 func (p *Pipe) Stats() *PipeStats { return p.stats }
 
-// LastHeard returns when the member last answered a batch, mail or a query. It is zero if the member never did.
+// LastHeard returns when the member last answered a batch, mail or a query. It is zero if the
+// member never did.
 func (p *Pipe) LastHeard() time.Time {
 	if at := p.lastHeard.Load(); at != 0 {
 		return p.made.Add(time.Duration(at))
@@ -209,8 +222,9 @@ func (p *Pipe) LastHeard() time.Time {
 // noteHeard notes that the member has answered, at a time by now().
 func (p *Pipe) noteHeard(at int64) { p.lastHeard.Store(max(at, 1)) }
 
-// Close ends the pipe. Checks without an answer fail. All connections are closed, and no goroutine is left when Close returns. The member may still
-// decide a batch that is in flight. Mail that NextMail was not called for stays where it is.
+// Close ends the pipe. Checks without an answer fail. All connections are closed, and no goroutine
+// is left when Close returns. The member may still decide a batch that is in flight. Mail that
+// NextMail was not called for stays where it is.
 func (p *Pipe) Close() {
 	p.closing.Do(func() {
 		p.cancel()
@@ -225,11 +239,13 @@ func (p *Pipe) Close() {
 	})
 }
 
-// WasPaused tells the pipe that this node did not run for a while. Answers may have waited meanwhile. The answer to a batch counts: the member spent the
-// hits while it held the partition. Mail in flight is undelivered, whatever its answer says. A query in flight fails. The circuit closes: this node was the
-// one that did not answer.
+// WasPaused tells the pipe that this node did not run for a while. Answers may have waited
+// meanwhile. The answer to a batch counts: the member spent the hits while it held the partition.
+// Mail in flight is undelivered, whatever its answer says. A query in flight fails. The circuit
+// closes: this node was the one that did not answer.
 //
-// The connections stay. If all nodes lack processor time, each pause would cost hundreds of new connections, and so bring about the next pause.
+// The connections stay. If all nodes lack processor time, each pause would cost hundreds of new
+// connections, and so bring about the next pause.
 func (p *Pipe) WasPaused() {
 	p.pauses.Add(1)
 	p.queryConn.Load().cut()

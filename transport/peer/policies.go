@@ -8,8 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// Policies are the policies that a member has. Members compare digests of their policies in gossip. Where the digests differ, a member asks the
-// other one for its Policies, and can tell the operator which policy differs.
+// Policies are the policies that a member has. Members compare digests of their policies in gossip.
+// Where the digests differ, a member asks the other one for its Policies, and can tell the operator
+// which policy differs.
 type Policies struct {
 	// InForce is how long the member has had them, in whole seconds.
 	InForce time.Duration
@@ -24,7 +25,8 @@ type PolicyDigest struct {
 }
 
 const (
-	// MaxPolicies bounds the policies in one answer. Each policy is a file that a person wrote, so no node has that many.
+	// MaxPolicies bounds the policies in one answer. Each policy is a file that a person wrote, so
+	// no node has that many.
 	MaxPolicies = 4096
 	// maxPolicyName is twice what a policy file allows.
 	maxPolicyName = 64
@@ -67,7 +69,9 @@ var errPolicies = errors.New("malformed policies")
 
 func readPolicies(b []byte) (p Policies, err error) {
 	r := msgpack.Reader{B: b}
-	fields, seconds, n := r.Array(), r.Uint(), r.Array()
+	fields := r.Array()
+	seconds := r.Uint()
+	n := r.Array()
 	p.InForce = time.Duration(min(seconds, uint64(maxSpan/time.Second))) * time.Second
 	if fields != 2 || n%2 != 0 || n > 2*MaxPolicies {
 		return Policies{}, errors.Join(errPolicies, r.Err)

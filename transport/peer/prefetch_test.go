@@ -28,7 +28,8 @@ func (x *expecting) Decide(now bucket.Instant, e *Entry, a *Answer) {
 	x.counters.Decide(now, e, a)
 }
 
-// The decider is told of all entries of a batch, in their order, a few at a time, and shortly before it decides them.
+// The decider is told of all entries of a batch, in their order, a few at a time, and shortly
+// before it decides them.
 func TestServerPrefetchesEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &expecting{counters: newCounters()}
@@ -45,7 +46,8 @@ func TestServerPrefetchesEntries(t *testing.T) {
 			}
 			checks = append(checks, fill(call, i, uint64(i), 1, wants...))
 		}
-		// In one batch: the pipe would cut them into batches as it has time, and an entry that is alone in its batch is not prefetched.
+		// In one batch: the pipe would cut them into batches as it has time, and an entry that is
+		// alone in its batch is not prefetched.
 		if status, _, _ := raw(t, x.net, post(BatchPath, batchTo(n1, 1, checks...))); status != 200 {
 			t.Fatalf("status %d", status)
 		}

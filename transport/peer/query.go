@@ -11,19 +11,22 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A query is a small question from one node to another, with one answer. It is for what operators ask and for what happens at most about once a
-// second, not for checks. A pipe sends one query at a time, each over a new connection.
+// A query is a small question from one node to another, with one answer. It is for what operators
+// ask and for what happens at most about once a second, not for checks. A pipe sends one query at a
+// time, each over a new connection.
 //
-// The body of a request is a MessagePack array [version, kind, sender's name, sender's start ID, receiver's start ID], and then the question.
-// The body of the response is an array [version, verdict, text], and then the answer if the verdict is good.
+// The body of a request is a MessagePack array [version, kind, sender's name, sender's start ID,
+// receiver's start ID], and then the question. The body of the response is an array [version,
+// verdict, text], and then the answer if the verdict is good.
 //
-// To add a query: give it a kind, raise the version of the wire (version.go), write its question and its answer, and register what answers it
-// with Server.HandleQuery.
+// To add a query: give it a kind, raise the version of the wire (version.go), write its question
+// and its answer, and register what answers it with Server.HandleQuery.
 
 // A QueryKind says what a query asks for.
 type QueryKind uint8
 
-// The kinds of queries. A number is never used again for another kind. Kind 1 was a handshake that no release sent.
+// The kinds of queries. A number is never used again for another kind. Kind 1 was a handshake that
+// no release sent.
 const (
 	QueryPolicies QueryKind = 2
 	QuerySteering QueryKind = 3 // JSON; see node/internal/operator/overrides
@@ -42,24 +45,28 @@ const (
 	verdictRestarted = 2 // the question was for an earlier start of the receiver
 
 	maxText = 1024 // bytes of the text of a refusal
-	// maxLargeQueries bounds the queries above smallBody that are answered at the same time. In memory one may take twenty times as much as on the wire.
+	// maxLargeQueries bounds the queries above smallBody that are answered at the same time. In
+	// memory one may take twenty times as much as on the wire.
 	maxLargeQueries = 4
 
 	// queryTimeout bounds each query, also where the context has a later deadline.
 	queryTimeout = 2 * time.Second
 )
 
-// ErrRefused is wrapped by the errors of queries and mail that the other member received and refused. The message has its reason.
+// ErrRefused is wrapped by the errors of queries and mail that the other member received and
+// refused. The message has its reason.
 var ErrRefused = errors.New("member refused")
 
-// errBadQuery is returned by a handler that cannot read the question: the server answers 400 and closes the connection.
+// errBadQuery is returned by a handler that cannot read the question: the server answers 400 and
+// closes the connection.
 var errBadQuery = errors.New("peer: malformed query")
 
 // A queryHandler answers the queries of one kind.
 type queryHandler func(from Member, question []byte) (answer []byte, err error)
 
-// HandleQuery registers the function that answers queries of one kind. It must be called before Serve. Many goroutines call the function
-// at once. The question is good until the function returns. The sender gets the text of an error, wrapped in ErrRefused.
+// HandleQuery registers the function that answers queries of one kind. It must be called before
+// Serve. Many goroutines call the function at once. The question is good until the function
+// returns. The sender gets the text of an error, wrapped in ErrRefused.
 func (s *Server) HandleQuery(kind QueryKind, answer func(from Member, question []byte) ([]byte, error)) {
 	if s.queries[kind] != nil {
 		panic(fmt.Sprintf("peer: the handler of queries of kind %d is registered twice", kind))
@@ -67,9 +74,10 @@ func (s *Server) HandleQuery(kind QueryKind, answer func(from Member, question [
 	s.queries[kind] = answer
 }
 
-// Query sends a question to the member and returns its answer. It waits until ctx ends, and at most two seconds. An open circuit does not
-// stop a query: a member whose batches hang may still answer it. The error wraps ErrRestarted if the member has another start ID than the
-// pipe, and ErrRefused if the member does not know the kind or its handler returned an error.
+// Query sends a question to the member and returns its answer. It waits until ctx ends, and at most
+// two seconds. An open circuit does not stop a query: a member whose batches hang may still answer
+// it. The error wraps ErrRestarted if the member has another start ID than the pipe, and ErrRefused
+// if the member does not know the kind or its handler returned an error.
 func (p *Pipe) Query(ctx context.Context, kind QueryKind, question []byte) ([]byte, error) {
 	answer, err := p.query(ctx, kind, question, false)
 	if err != nil {
@@ -129,8 +137,9 @@ func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte, measu
 	return answer, nil
 }
 
-// MeasureRoundTrip updates RoundTrip with a query. Batches and mail do so too, but only a query waits long enough for a member that is farther away
-// than their timeouts allow. It does not count for LastHeard, because such a member cannot decide checks.
+// MeasureRoundTrip updates RoundTrip with a query. Batches and mail do so too, but only a query
+// waits long enough for a member that is farther away than their timeouts allow. It does not count
+// for LastHeard, because such a member cannot decide checks.
 func (p *Pipe) MeasureRoundTrip(ctx context.Context) error {
 	_, err := p.query(ctx, QueryPolicies, []byte(policiesQuestion), true)
 	return err
@@ -152,7 +161,10 @@ func (p *Pipe) queryError(ctx context.Context, err error) error {
 // readQueryAnswer reads a response and returns the answer in it.
 func (p *Pipe) readQueryAnswer(body []byte) ([]byte, error) {
 	r := msgpack.Reader{B: body}
-	fields, version, verdict, text := r.Array(), r.Uint(), r.Uint(), r.Text()
+	fields := r.Array()
+	version := r.Uint()
+	verdict := r.Uint()
+	text := r.Text()
 	switch {
 	case r.Err != nil:
 		return nil, fmt.Errorf("read response: %w", r.Err)
@@ -195,7 +207,9 @@ func (s *Server) answerQuery(x *scratch, frame []byte) (status int) {
 // askHandler reads a query and asks its handler.
 func (s *Server) askHandler(frame []byte) ([]byte, error) {
 	r := msgpack.Reader{B: frame}
-	fields, version, kind := r.Array(), r.Uint(), r.Uint()
+	fields := r.Array()
+	version := r.Uint()
+	kind := r.Uint()
 	from := Member{string(r.Text()), r.Uint()}
 	target := r.Uint()
 	switch {

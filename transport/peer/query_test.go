@@ -146,7 +146,8 @@ func TestAfterABrokenConnectionTheNextQueryIsAnswered(t *testing.T) {
 	})
 }
 
-// A length is checked against the bytes that are left before anything is allocated for it, however high the limit is.
+// A length is checked against the bytes that are left before anything is allocated for it, however
+// high the limit is.
 func TestALyingLengthAllocatesNothing(t *testing.T) {
 	for what, b := range map[string][]byte{
 		"bytes":  {0xc6, 0x1f, 0xff, 0xff, 0xff, 1, 2, 3},
@@ -193,7 +194,8 @@ func FuzzQuery(f *testing.F) {
 	})
 }
 
-// Large questions wait for each other, because they may take far more memory than bytes. Small ones do not wait for them.
+// Large questions wait for each other, because they may take far more memory than bytes. Small ones
+// do not wait for them.
 func TestFewLargeQueriesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang, running := make(chan struct{}), atomic.Int32{}

@@ -6,19 +6,25 @@ import (
 	"time"
 )
 
-// recentBatches remembers the latest batch of each lane of each sender, and the answer to it. So a batch that is sent again does no harm.
+// recentBatches remembers the latest batch of each lane of each sender, and the answer to it. So a
+// batch that is sent again does no harm.
 //
-// A lane has one batch in flight. Its sequences only rise, also from one pipe to the next (lanesMade). So a batch with a sequence
+// A lane has one batch in flight. Its sequences only rise, also from one pipe to the next
+// (lanesMade). So a batch with a sequence
 //
-//   - above the latest is new, and is decided. If an earlier one is still being decided, its sender has given that one up.
+//   - above the latest is new, and is decided. If an earlier one is still being decided, its sender
+//     has given that one up.
 //   - equal to the latest is answered from memory, once it is decided.
 //   - below the latest is refused. Its sender has given it up, or it is a recording.
 //
-// An example of waiting for a decision: A batch arrives, and deciding it is slow because the machine lacks CPU. The sender's timeout is over, and it
-// sends the same bytes over a new connection. The second request waits here, and both get the same answer.
+// An example of waiting for a decision: A batch arrives, and deciding it is slow because the
+// machine lacks CPU. The sender's timeout is over, and it sends the same bytes over a new
+// connection. The second request waits here, and both get the same answer.
 //
-// A name has one start ID at a time, the highest that has come. Requests with a lower one are refused. An answer is forgotten when its sender has
-// been idle for idleAnswers, which is longer than any caller waits. The sequences stay, so that a recorded batch is not decided again a day later.
+// A name has one start ID at a time, the highest that has come. Requests with a lower one are
+// refused. An answer is forgotten when its sender has been idle for idleAnswers, which is longer
+// than any caller waits. The sequences stay, so that a recorded batch is not decided again a day
+// later.
 type recentBatches struct {
 	stats    *ServerStats
 	maxBytes int64 // of all remembered answers
@@ -31,7 +37,8 @@ type recentBatches struct {
 const (
 	// maxSenders bounds the senders that are remembered. Each takes about 1 kB beside its answers.
 	maxSenders = 4096
-	// maxRemembered bounds the bytes of all remembered answers. An answer beyond it is not kept. Its batch is refused if it comes again.
+	// maxRemembered bounds the bytes of all remembered answers. An answer beyond it is not kept.
+	// Its batch is refused if it comes again.
 	maxRemembered = 64 << 20
 	idleAnswers   = time.Minute
 	idleSender    = time.Hour // a sender that was idle for longer may be forgotten for a new one
@@ -57,8 +64,9 @@ func newRecentBatches(stats *ServerStats) *recentBatches {
 	return &recentBatches{stats: stats, maxBytes: maxRemembered, senders: make(map[string]*sender)}
 }
 
-// begin says what to do with a batch. If it returns a lane, the batch is to be decided, and then finish to be called. Else, with statusDone, it has
-// appended the remembered answer to dst. With any other status, the batch is refused.
+// begin says what to do with a batch. If it returns a lane, the batch is to be decided, and then
+// finish to be called. Else, with statusDone, it has appended the remembered answer to dst. With
+// any other status, the batch is refused.
 func (m *recentBatches) begin(h *frameHeader, now time.Time, dst []byte) (lane *laneHistory, answered []byte, st status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -68,7 +76,9 @@ func (m *recentBatches) begin(h *frameHeader, now time.Time, dst []byte) (lane *
 	}
 	l := &s.lanes[h.lane]
 	if h.sequence > l.sequence {
-		l.sequence, l.deciding, l.answer = h.sequence, true, l.answer[:0]
+		l.sequence = h.sequence
+		l.deciding = true
+		l.answer = l.answer[:0]
 		return l, dst, statusDone
 	}
 	for l.sequence == h.sequence && l.deciding {
@@ -149,12 +159,14 @@ func (m *recentBatches) sweepLocked(now time.Time) {
 	}
 }
 
-// forgetLocked forgets the answers to a sender. gone: the sender is forgotten, too, and no later answer is kept.
+// forgetLocked forgets the answers to a sender. gone: the sender is forgotten, too, and no later
+// answer is kept.
 func (m *recentBatches) forgetLocked(s *sender, gone bool) {
 	for i := range s.lanes {
 		l := &s.lanes[i]
 		m.stats.Remembered.Add(-int64(cap(l.answer)))
-		if l.answer = nil; gone {
+		l.answer = nil
+		if gone {
 			l.sequence = math.MaxUint64
 			l.decided.Broadcast()
 		}

@@ -25,7 +25,9 @@ func TestWhatIsRememberedOfASender(t *testing.T) {
 	stats := new(ServerStats)
 	m := newRecentBatches(stats)
 	now := time.Now()
-	stale, superseded, busy := fmt.Sprint("refused ", statusStale), fmt.Sprint("refused ", statusSuperseded), fmt.Sprint("refused ", statusBusy)
+	stale := fmt.Sprint("refused ", statusStale)
+	superseded := fmt.Sprint("refused ", statusSuperseded)
+	busy := fmt.Sprint("refused ", statusBusy)
 	step := func(what, name string, start uint64, lane uint8, sequence uint64, answer, expect string) {
 		t.Helper()
 		if got := remember(m, name, start, lane, sequence, now, answer); got != expect {
@@ -98,7 +100,8 @@ func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 	}
 }
 
-// A later batch of a lane does not wait for an earlier one that is still being decided. The answer to the later one is remembered.
+// A later batch of a lane does not wait for an earlier one that is still being decided. The answer
+// to the later one is remembered.
 func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRecentBatches(new(ServerStats))
@@ -129,8 +132,9 @@ func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 	})
 }
 
-// A node believed that a member was dead, and makes a new pipe when the member is back with the same start ID. What the member remembers of the old
-// pipe's batches must neither answer nor refuse those of the new one.
+// A node believed that a member was dead, and makes a new pipe when the member is back with the
+// same start ID. What the member remembers of the old pipe's batches must neither answer nor refuse
+// those of the new one.
 func TestANewPipeIsNotTakenForTheOldOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()

@@ -7,14 +7,17 @@ import (
 )
 
 const (
-	// relayedSize is how many bytes relaying takes at most for each byte of a batch: for the entries, their checks and their places in a lane.
+	// relayedSize is how many bytes relaying takes at most for each byte of a batch: for the
+	// entries, their checks and their places in a lane.
 	relayedSize = 20
-	// maxRelaying bounds the memory of all batches that are being relayed. Beyond it, members are told to try again.
+	// maxRelaying bounds the memory of all batches that are being relayed. Beyond it, members are
+	// told to try again.
 	maxRelaying = 16 << 20
 )
 
-// relay has the Decider relay all entries, and appends their answers to x.out. The Decider gets them together, so that they wait for their holders at
-// the same time. Relaying is rare, so the memory is made each time.
+// relay has the Decider relay all entries, and appends their answers to x.out. The Decider gets
+// them together, so that they wait for their holders at the same time. Relaying is rare, so the
+// memory is made each time.
 func (s *Server) relay(x *scratch, entries []byte, count int) {
 	size := int64(len(entries) * relayedSize)
 	full := s.relaying.Add(size) > maxRelaying

@@ -26,7 +26,12 @@ func (r *relayer) Relay(_ bucket.Instant, batch []RelayItem) {
 	for i, x := range batch {
 		r.seen = append(r.seen, *x.Entry)
 		a := &c.Checks[i]
-		a.Partition, a.Epoch, a.Wants, a.Hits, a.Receipt, a.AllStates = x.Partition, x.Epoch, x.Entry.Wants, x.Hits, x.Receipt, x.AllStates
+		a.Partition = x.Partition
+		a.Epoch = x.Epoch
+		a.Wants = x.Entry.Wants
+		a.Hits = x.Hits
+		a.Receipt = x.Receipt
+		a.AllStates = x.AllStates
 		a.Deadline, a.Relayed = time.Now().Add(x.TimeLeft), &batch[i]
 		r.to.Send(a)
 	}
@@ -112,7 +117,8 @@ func TestACheckIsRelayed(t *testing.T) {
 	})
 }
 
-// Members of the release before this one send equal checks as one entry. It is one entry on both ways, with one answer for all of them.
+// Members of the release before this one send equal checks as one entry. It is one entry on both
+// ways, with one answer for all of them.
 func TestAnEntryOfEqualChecksIsRelayedAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, holder, r := newChain(t)
@@ -142,12 +148,14 @@ func TestRelayingHasABound(t *testing.T) {
 		a := fill(c, 0, 7, 1, want(7, 10))
 		a.Relay = true
 		first.pipe.Send(a)
-		if c.Wait(); a.Code != TryAgain || r.batches != 0 || holder.total(7) != 0 {
+		c.Wait()
+		if a.Code != TryAgain || r.batches != 0 || holder.total(7) != 0 {
 			t.Errorf("code %d, %d relayed", a.Code, r.batches)
 		}
 		first.server.relaying.Store(0)
 		first.pipe.Send(a)
-		if c.Wait(); a.Code != Decided || first.server.relaying.Load() != 0 {
+		c.Wait()
+		if a.Code != Decided || first.server.relaying.Load() != 0 {
 			t.Errorf("code %d, %d bytes are still taken", a.Code, first.server.relaying.Load())
 		}
 		c.Release()
@@ -156,7 +164,8 @@ func TestRelayingHasABound(t *testing.T) {
 	})
 }
 
-// If the holder hangs, the relaying member is late. That must not delay what it decides itself, nor open the circuit.
+// If the holder hangs, the relaying member is late. That must not delay what it decides itself, nor
+// open the circuit.
 func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, holder, _ := newChain(t)
@@ -250,7 +259,8 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newPair(t, newCounters(), nil)
 		made := lanesMade.Load()
-		if ask(t, x.pipe, 7, 1, 10); lanesMade.Load() != made {
+		ask(t, x.pipe, 7, 1, 10)
+		if lanesMade.Load() != made {
 			t.Error("a lane that nobody needs")
 		}
 		c := GetCall(2)
@@ -265,7 +275,8 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 		}
 		x.close()
 		x.pipe.Send(a)
-		if c.Wait(); a.Code != Unsent {
+		c.Wait()
+		if a.Code != Unsent {
 			t.Errorf("code %d after Close", a.Code)
 		}
 		c.Release()
@@ -277,7 +288,8 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 		a := fill(c, 0, 7, 1, want(7, 10))
 		a.Relay = true
 		x.pipe.Send(a)
-		if c.Wait(); a.Code != Unsent {
+		c.Wait()
+		if a.Code != Unsent {
 			t.Errorf("code %d after Close", a.Code)
 		}
 		c.Release()

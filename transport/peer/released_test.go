@@ -15,8 +15,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A cluster is upgraded node by node, so old and new nodes talk to each other. testdata/released.txt has what the first release sent and
-// answered, byte by byte. This build must send the same request for the same checks, and answer the same request with the same bytes.
+// A cluster is upgraded node by node, so old and new nodes talk to each other.
+// testdata/released.txt has what the first release sent and answered, byte by byte. This build must
+// send the same request for the same checks, and answer the same request with the same bytes.
 func TestFramesAreThoseOfTheFirstRelease(t *testing.T) {
 	want, err := os.ReadFile("testdata/released.txt")
 	if err != nil {
@@ -45,7 +46,8 @@ func TestFramesAreThoseOfTheFirstRelease(t *testing.T) {
 	}
 }
 
-// exchangeEverything sends a packet of mail and one batch with checks of all sorts, and returns what went over each connection.
+// exchangeEverything sends a packet of mail and one batch with checks of all sorts, and returns
+// what went over each connection.
 func exchangeEverything(t *testing.T, secret string) []*recording {
 	var mu sync.Mutex
 	var all []*recording
@@ -78,7 +80,8 @@ func exchangeEverything(t *testing.T, secret string) []*recording {
 	shadow.Shadow, shadow.CountDenied = true, true
 	shadow.ID.Line++
 	equal := fill(c, 0, 7, 1, want(7, 2))
-	equal.Relayed = &RelayItem{&Entry{Times: 3}, new(Answer)} // three checks in one entry, as that release sends them
+	// three checks in one entry, as that release sends them
+	equal.Relayed = &RelayItem{&Entry{Times: 3}, new(Answer)}
 	for i, a := range []*Check{
 		equal, nil, nil,
 		fill(c, 3, 9, 2, tokens, shadow), fill(c, 4, 7, -1, want(7, 2)), fill(c, 5, 20, 1, want(20, 1)), fill(c, 6, 21, 1, want(21, 1)),

@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A requester is what a lane of checks and a lane of mail have in common. It sends one request at a time, and numbers them. All of it
-// but conn.cut belongs to the goroutine of the lane.
+// A requester is what a lane of checks and a lane of mail have in common. It sends one request at a
+// time, and numbers them. All of it but conn.cut belongs to the goroutine of the lane.
 type requester struct {
 	p        *Pipe
 	lane     uint8         // the lane's number on the wire
@@ -30,14 +30,17 @@ type template struct {
 	frameAt int // where the frame begins
 }
 
-// lanesMade counts the lanes that this process has made. The sequences of a lane begin above those of all lanes before it. Else:
+// lanesMade counts the lanes that this process has made. The sequences of a lane begin above those
+// of all lanes before it. Else:
 //
 //  1. n0 has sent batches 1 to 5000 to n1, believes that n1 is dead, and closes the pipe.
-//  2. n1 was only cut off, and is back with the same start ID. n0 makes another pipe, whose batches are 1, 2, …
-//  3. n1 remembers batch 5000 of this start of n0. It refuses 4999 batches as old, and answers the next one from memory: hits are allowed that were
-//     never spent.
+//  2. n1 was only cut off, and is back with the same start ID. n0 makes another pipe, whose batches
+//     are 1, 2, …
+//  3. n1 remembers batch 5000 of this start of n0. It refuses 4999 batches as old, and answers the
+//     next one from memory: hits are allowed that were never spent.
 //
-// There is room for 4 million lanes with 4 × 10^12 batches each, which is seven years at 20,000 batches a second.
+// There is room for 4 million lanes with 4 × 10^12 batches each, which is seven years at 20,000
+// batches a second.
 var lanesMade atomic.Uint64
 
 const sequenceBits = 42
@@ -48,7 +51,8 @@ func (p *Pipe) newRequester(path string, d domain, lane uint8, timeout time.Dura
 	return requester{p: p, lane: lane, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: lanesMade.Add(1) << sequenceBits}
 }
 
-// finish gives a request the next sequence, and protects it. From here on it is sent with these bytes, however often.
+// finish gives a request the next sequence, and protects it. From here on it is sent with these
+// bytes, however often.
 func (r *requester) finish(request []byte) []byte {
 	r.sequence++
 	binary.LittleEndian.PutUint64(request[r.template.frameAt+frameSequence:], r.sequence)
@@ -59,8 +63,9 @@ func (r *requester) finish(request []byte) []byte {
 // timeLimit returns how long the next request may take.
 func (r *requester) timeLimit() time.Duration { return r.timeout + r.p.travelTime(r.conn.link != nil) }
 
-// ask sends the latest request, and again over other connections if the answer is late (resend.go). It returns what follows the header of the answer,
-// which must have that count. The answer is good until the next request. sendings is how many times the request may have arrived whole.
+// ask sends the latest request, and again over other connections if the answer is late (resend.go).
+// It returns what follows the header of the answer, which must have that count. The answer is good
+// until the next request. sendings is how many times the request may have arrived whole.
 //
 // The errors are those of linkSlot.exchange and openAnswer.
 func (r *requester) ask(request []byte, count int, until time.Time) (answer []byte, sendings int, err error) {
@@ -86,7 +91,8 @@ func (r *requester) ask(request []byte, count int, until time.Time) (answer []by
 	return answer, sendings, err
 }
 
-// exchange returns the first response to a request. If it has taken a race, that one knows how often the request was sent, and the caller must end it.
+// exchange returns the first response to a request. If it has taken a race, that one knows how
+// often the request was sent, and the caller must end it.
 func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *race) {
 	p := r.p
 	pause := r.resendAfter(len(request))
@@ -120,8 +126,8 @@ func (r *requester) resendAfter(size int) time.Duration {
 		return 0
 	}
 	if r.domain == mailRequest {
-		// All members send mail to each other all the time. In one data centre, or in a large cluster, a
-		// busy moment would cost hundreds of new connections.
+		// All members send mail to each other all the time. In one data centre, or in a large
+		// cluster, a busy moment would cost hundreds of new connections.
 		if !p.trips.distant.Load() || p.lanes.limit.Load() == 1 || size > MaxBatch {
 			return 0
 		}
@@ -131,10 +137,12 @@ func (r *requester) resendAfter(size int) time.Duration {
 	return pause + time.Duration(size)*resendPerByte
 }
 
-// errStale is the answer to a request that the member has had before, and whose answer it does not have.
+// errStale is the answer to a request that the member has had before, and whose answer it does not
+// have.
 var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRefused)
 
-// openAnswer checks that an answer belongs to the latest request, and that the member has taken the request. Else the error says why not.
+// openAnswer checks that an answer belongs to the latest request, and that the member has taken the
+// request. Else the error says why not.
 func (r *requester) openAnswer(body []byte, count int) ([]byte, error) {
 	frame, _, ok := r.p.guard.open(r.domain.answer(), r.mark, body)
 	if !ok {

@@ -11,16 +11,19 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A pipe has a few connections, and sends one request after the other over each. So the server reads all requests itself, and answers the three kinds
-// in the same way. Mostly a request is one read, it is handled where it lies, and its answer is one write.
+// A pipe has a few connections, and sends one request after the other over each. So the server
+// reads all requests itself, and answers the three kinds in the same way. Mostly a request is one
+// read, it is handled where it lies, and its answer is one write.
 //
-// Any HTTP client may use the port. What is no request of a member gets a status that says why, and its connection ends.
+// Any HTTP client may use the port. What is no request of a member gets a status that says why, and
+// its connection ends.
 
 const (
 	readTimeout  = 5 * time.Second // for the rest of a request that has begun: peers are near
 	writeTimeout = 5 * time.Second
 	idleTimeout  = 5 * time.Minute // pipes connect again when they need to
-	// renewIdle and renewWrite make deadlines later than they need to be, so that they are not set for each request.
+	// renewIdle and renewWrite make deadlines later than they need to be, so that they are not set
+	// for each request.
 	renewIdle  = time.Minute
 	renewWrite = time.Second
 	// memberBuffer is the size of a member's buffer. A stranger has one for a head.
@@ -51,7 +54,8 @@ type requestReader struct {
 	answered              func()    // is called once an answer is written
 }
 
-// serveConn answers the requests of a connection. Errors of connections are not logged: the pipe at the other end logs those that matter.
+// serveConn answers the requests of a connection. Errors of connections are not logged: the pipe at
+// the other end logs those that matter.
 func (s *Server) serveConn(c *serverConn) {
 	s.stats.Conns.Add(1)
 	q := requestReader{s: s, c: c, buf: make([]byte, maxHead), now: time.Now(), answered: c.rest}
@@ -86,7 +90,8 @@ func (q *requestReader) serve() bool {
 	return err == nil && r.keep
 }
 
-// next reads the next request. A status that is not 200 says why it must be refused. An error means that the connection ended between two requests.
+// next reads the next request. A status that is not 200 says why it must be refused. An error means
+// that the connection ended between two requests.
 func (q *requestReader) next() (r request, status int, err error) {
 	q.to = copy(q.buf, q.buf[q.used:q.to])
 	q.used = 0
@@ -98,7 +103,8 @@ func (q *requestReader) next() (r request, status int, err error) {
 	}
 	at, begun := -1, false
 	for {
-		if at = bytes.Index(q.buf[:min(q.to, maxHead)], []byte(headEnd)); at >= 0 {
+		at = bytes.Index(q.buf[:min(q.to, maxHead)], []byte(headEnd))
+		if at >= 0 {
 			break
 		}
 		if q.to >= maxHead {
@@ -136,13 +142,14 @@ func (q *requestReader) next() (r request, status int, err error) {
 	q.now = time.Now()
 	r.old = q.c.mayBeOld.Load() && q.c.mayBeOld.Swap(false)
 	q.c.askedAgain = r.old
-	if q.s.stopping.Load() || r.old && r.domain == queryRequest { // also if the body has taken long
+	if q.s.stopping.Load() || (r.old && r.domain == queryRequest) { // also if the body has taken long
 		status = http.StatusServiceUnavailable
 	}
 	return r, status, nil
 }
 
-// body reads a body of n bytes: where it lies if the buffer has room for it, else into memory of its own.
+// body reads a body of n bytes: where it lies if the buffer has room for it, else into memory of
+// its own.
 func (q *requestReader) body(n int) (body []byte, status int) {
 	if q.used+n > len(q.buf) {
 		return q.largeBody(n)
@@ -214,7 +221,8 @@ func (q *requestReader) begin() {
 	_ = q.read(time.Now().Add(readTimeout)) // if the connection is closed, the next read says so
 }
 
-// idle sets the deadline by which the next request must begin. A stranger has little time for its first one.
+// idle sets the deadline by which the next request must begin. A stranger has little time for its
+// first one.
 func (q *requestReader) idle() error {
 	if !q.c.member.Load() {
 		return q.read(q.now.Add(readTimeout))
@@ -231,10 +239,12 @@ func (q *requestReader) read(until time.Time) error {
 	return q.c.SetReadDeadline(until)
 }
 
-// reply writes an answer. If wait is set and no more bytes have come, it also reads the next request: a pipe sends none before the last one has its answer.
+// reply writes an answer. If wait is set and no more bytes have come, it also reads the next
+// request: a pipe sends none before the last one has its answer.
 //
-// The first answer of a connection is written without waiting. A client may send a request and close its half of the connection with it, which a pipe
-// never does. The poller tells of both together, so the server would see the end only after idleTimeout.
+// The first answer of a connection is written without waiting. A client may send a request and
+// close its half of the connection with it, which a pipe never does. The poller tells of both
+// together, so the server would see the end only after idleTimeout.
 func (q *requestReader) reply(b []byte, wait bool) error {
 	if q.writeUntil.Sub(q.now) < writeTimeout {
 		q.writeUntil = q.now.Add(writeTimeout + renewWrite)
@@ -254,7 +264,9 @@ func (q *requestReader) reply(b []byte, wait bool) error {
 		return err
 	}
 	n, _, err := socket.Exchange(q.c.Conn, b, q.buf, q.answered)
-	q.used, q.to, q.full = 0, n, n == len(q.buf)
+	q.used = 0
+	q.to = n
+	q.full = n == len(q.buf)
 	if n > 0 {
 		return nil
 	}

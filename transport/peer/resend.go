@@ -72,7 +72,8 @@ func (p *Pipe) race(request []byte, k *link, sentAt time.Time, pause time.Durati
 			if a.err == nil {
 				return r, a
 			}
-			if pending--; a.first {
+			pending--
+			if a.first {
 				failed = a
 			}
 		case <-next.C:
@@ -82,7 +83,8 @@ func (p *Pipe) race(request []byte, k *link, sentAt time.Time, pause time.Durati
 			p.stats.Resends.Add(1)
 			r.start(func() attempt { return r.send(false) })
 			pending++
-			if resends++; resends < maxResends {
+			resends++
+			if resends < maxResends {
 				next.Reset(pause + p.travelTime(true))
 				pause *= 2
 			}
@@ -117,7 +119,8 @@ func (r *race) send(first bool) attempt {
 	k := r.p.spares.take()
 	if k == nil {
 		var err error
-		if k, err = r.p.dial(r.ctx, r.until); err != nil {
+		k, err = r.p.dial(r.ctx, r.until)
+		if err != nil {
 			return attempt{first: first, err: err}
 		}
 	}

@@ -30,7 +30,8 @@ func TestARestartedMemberFailsThePipeForGood(t *testing.T) {
 	})
 }
 
-// A batch may have arrived, and is refused when it is sent again. Whether the first one was decided is not known: the refusal does not say it.
+// A batch may have arrived, and is refused when it is sent again. Whether the first one was decided
+// is not known: the refusal does not say it.
 func TestARefusalOfARepeatLeavesTheFirstInDoubt(t *testing.T) {
 	for _, first := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -135,7 +136,8 @@ func TestShutdownWaitsForARequestThatHasBegun(t *testing.T) {
 		go func() { down <- x.server.Shutdown(t.Context()) }()
 		time.Sleep(time.Second)
 		go conn.Write(two[60:])
-		if resp, err = http.ReadResponse(br, nil); err != nil || resp.StatusCode != 503 {
+		resp, err = http.ReadResponse(br, nil)
+		if err != nil || resp.StatusCode != 503 {
 			t.Fatal(resp, err)
 		}
 		if err := <-down; err != nil || d.total(7) != 1 {

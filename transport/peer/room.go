@@ -6,24 +6,30 @@ import (
 	"time"
 )
 
-// Whoever reaches the port can send bytes before they are found to be no member's. So connections and the memory for large requests are limited, and
-// members come first.
+// Whoever reaches the port can send bytes before they are found to be no member's. So connections
+// and the memory for large requests are limited, and members come first.
 //
-//   - A connection is a stranger's until a good request has come over it. With a cluster secret, only a member can send one.
+//   - A connection is a stranger's until a good request has come over it. With a cluster secret,
+//     only a member can send one.
 //   - Memory is taken for bytes that have arrived, and not for a length that a head names.
-//   - If there is no room, the strangers that have taken it for longest are disconnected. Members are not.
+//   - If there is no room, the strangers that have taken it for longest are disconnected. Members
+//     are not.
 //
-// A new connection of a member is a stranger's, too, but for milliseconds only. The oldest strangers are others.
+// A new connection of a member is a stranger's, too, but for milliseconds only. The oldest
+// strangers are others.
 
 const (
-	// freeBytes is how much of a request is read before the connection takes a part of ServerConfig.Messages.
+	// freeBytes is how much of a request is read before the connection takes a part of
+	// ServerConfig.Messages.
 	freeBytes = 4 << 10
-	// leastSlow is how long a stranger may have memory before it has to give way. A member sends the largest packet in less time.
+	// leastSlow is how long a stranger may have memory before it has to give way. A member sends
+	// the largest packet in less time.
 	leastSlow = 500 * time.Millisecond
 )
 
-// takeMemory makes n bytes the connection's part of ServerConfig.Messages. For a moment it takes them beside the part that it had, because both are in
-// memory while the one is copied to the other. It returns false if there is no room.
+// takeMemory makes n bytes the connection's part of ServerConfig.Messages. For a moment it takes
+// them beside the part that it had, because both are in memory while the one is copied to the
+// other. It returns false if there is no room.
 func (s *Server) takeMemory(c *serverConn, n int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,7 +63,8 @@ func (s *Server) freeMemoryLocked(c *serverConn) {
 	c.memory = 0
 }
 
-// slowestStranger returns the stranger that has had memory for longest, but for c, or nil. s.mu is locked.
+// slowestStranger returns the stranger that has had memory for longest, but for c, or nil. s.mu is
+// locked.
 func (s *Server) slowestStranger(c *serverConn, now time.Time) (slowest *serverConn) {
 	for _, o := range s.conns.All() {
 		if o != c && !o.member.Load() && o.memory > 0 && now.Sub(o.memorySince) >= leastSlow && (slowest == nil || o.memorySince.Before(slowest.memorySince)) {
@@ -67,13 +74,15 @@ func (s *Server) slowestStranger(c *serverConn, now time.Time) (slowest *serverC
 	return slowest
 }
 
-// memberBodies has the memory of earlier requests of members. Copies for a crash and large batches come many times a second.
+// memberBodies has the memory of earlier requests of members. Copies for a crash and large batches
+// come many times a second.
 var memberBodies = sync.Pool{New: func() any {
 	b := make([]byte, 0, smallBody)
 	return &b
 }}
 
-// largeBody reads a body of n bytes into memory of its own, which doubles when it is full. The body is good until release.
+// largeBody reads a body of n bytes into memory of its own, which doubles when it is full. The body
+// is good until release.
 func (q *requestReader) largeBody(n int) (body []byte, status int) {
 	if q.c.member.Load() {
 		q.large = memberBodies.Get().(*[]byte)

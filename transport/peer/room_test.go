@@ -36,7 +36,8 @@ func TestALengthTakesNoMemory(t *testing.T) {
 	})
 }
 
-// Strangers that hold all the memory for large requests give way to members, also to those whose connection is new.
+// Strangers that hold all the memory for large requests give way to members, also to those whose
+// connection is new.
 func TestStrangersGiveWayToMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, func(pc *PipeConfig, sc *ServerConfig) {

@@ -43,9 +43,10 @@ type serverConn struct {
 
 	// The following belong to the goroutine.
 
-	askedAgain bool   // the latest request was old, and the server has asked for it again
-	finished   bool   // the other side has ended the connection between two requests, and did not break it off
-	from       Member // the member that sends mail over it; zero before its first packet, and for other connections
+	askedAgain bool // the latest request was old, and the server has asked for it again
+	finished   bool // the other side has ended the connection between two requests, and did not break it off
+	// the member that sends mail over it; zero before its first packet, and for other connections
+	from Member
 
 	// Server.mu protects the following fields.
 
@@ -75,7 +76,8 @@ func (c *serverConn) End() (closed bool) {
 	return false
 }
 
-// rest notes that the connection waits for its next request. In a shutdown there is none. End may have come while the connection was busy.
+// rest notes that the connection waits for its next request. In a shutdown there is none. End may
+// have come while the connection was busy.
 func (c *serverConn) rest() {
 	c.busy.Store(false)
 	if c.server.stopping.Load() {
@@ -86,20 +88,23 @@ func (c *serverConn) rest() {
 // wake ends the read that waits for a request. A request that has begun sets another deadline.
 func (c *serverConn) wake() { _ = c.SetReadDeadline(time.Unix(1, 0)) }
 
-// WasPaused tells the server that this node did not run for a while. A request that has waited in a connection is old. A member sends one request at a
-// time, and the next one after it has the answer. So only the next request of each connection may be old, and the server asks for it again (statusAgain).
-// A member that still waits for its answer sends it again.
+// WasPaused tells the server that this node did not run for a while. A request that has waited in a
+// connection is old. A member sends one request at a time, and the next one after it has the
+// answer. So only the next request of each connection may be old, and the server asks for it again
+// (statusAgain). A member that still waits for its answer sends it again.
 //
-// Once WasPaused has returned, no request from before is handled, except those whose handling has begun. WasPaused does not wait for these. It does not see
-// connections that the server has not accepted yet: the handlers must still look at the time.
+// Once WasPaused has returned, no request from before is handled, except those whose handling has
+// begun. WasPaused does not wait for these. It does not see connections that the server has not
+// accepted yet: the handlers must still look at the time.
 func (s *Server) WasPaused() {
 	for _, conn := range s.conns.All() {
 		conn.mayBeOld.Store(true)
 	}
 }
 
-// Shutdown stops taking connections and batches, answers the batches that it has begun, and returns when all connections are closed. If ctx ends
-// first, Shutdown closes them at once, and returns ctx's error.
+// Shutdown stops taking connections and batches, answers the batches that it has begun, and returns
+// when all connections are closed. If ctx ends first, Shutdown closes them at once, and returns
+// ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopping.Store(true)
 	err := s.conns.Shutdown(ctx)

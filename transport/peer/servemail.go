@@ -41,8 +41,9 @@ func (s *Server) addMailConn(c *serverConn, from Member) {
 	s.mailConns[from]++
 }
 
-// removeMailConn notes that a connection has ended. It tells the node if this was the member's last connection. A member of wire version 6 also closes it
-// when it is asked for mail again, which means nothing.
+// removeMailConn notes that a connection has ended. It tells the node if this was the member's last
+// connection. A member of wire version 6 also closes it when it is asked for mail again, which
+// means nothing.
 func (s *Server) removeMailConn(c *serverConn) {
 	if c.from.Name == "" {
 		return

@@ -8,7 +8,8 @@ import (
 	"testing/synctest"
 )
 
-// Large packets arrive whole. A packet that is too large is not sent. If another client sends one, it is refused before it is read.
+// Large packets arrive whole. A packet that is too large is not sent. If another client sends one,
+// it is refused before it is read.
 func TestPacketsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, func(pc *PipeConfig, sc *ServerConfig) {
@@ -81,14 +82,15 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 				t.Errorf("%s: %d bytes allocated", x.what, n)
 			}
 			st := p.server.Stats()
-			if p.server.cfg.Messages.Stats().Used != 0 || (st.Bad.Load() == 0) != (x.status == 200 && x.what == "good") && x.status != 200 {
+			if p.server.cfg.Messages.Stats().Used != 0 || ((st.Bad.Load() == 0) != (x.status == 200 && x.what == "good") && x.status != 200) {
 				t.Errorf("%s: %d bytes taken, %d counted as bad", x.what, p.server.cfg.Messages.Stats().Used, st.Bad.Load())
 			}
 		})
 	}
 }
 
-// Connections with large packets share a bounded memory. A sender for which there is none is told. Small packets need none of it.
+// Connections with large packets share a bounded memory. A sender for which there is none is told.
+// Small packets need none of it.
 func TestTheMemoryForMailIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
@@ -110,8 +112,8 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 		if room := x.server.cfg.Messages.Stats().Used; room != (64<<20)-MaxMail {
 			t.Errorf("%d bytes taken", room)
 		}
-		// The memory that is left is enough for the packet. It is not enough for the packet and half of it, which it takes for a moment when the
-		// buffer doubles.
+		// The memory that is left is enough for the packet. It is not enough for the packet and
+		// half of it, which it takes for a moment when the buffer doubles.
 		x.out.put(x.pipe, MailBulk, strings.Repeat("x", MaxMail))
 		if f := x.out.failures(); len(f) != 1 || !strings.Contains(f[0].Error(), "503") || x.server.Stats().NoRoom.Load() != 1 {
 			t.Errorf("no room: %v", f)

@@ -17,23 +17,28 @@ import (
 type ServerConfig struct {
 	Self    Member
 	Decider Decider
-	// Cluster is this member's ClusterID. The server refuses members with another one. Its Partitions bound the partitions of checks.
+	// Cluster is this member's ClusterID. The server refuses members with another one. Its
+	// Partitions bound the partitions of checks.
 	Cluster ClusterID
 	// Auth is nil where the cluster has no secret.
 	Auth *Auth
-	// Mail takes a packet of mail. The bytes are good until it returns. The goroutine of the packet's connection calls it, so several calls run at
-	// once. Packets of one lane of one sender begin in their order. They overlap only if Mail takes longer than the sender waits. An error means that
-	// the packet is lost. The sender gets its text. nil refuses all mail.
+	// Mail takes a packet of mail. The bytes are good until it returns. The goroutine of the
+	// packet's connection calls it, so several calls run at once. Packets of one lane of one sender
+	// begin in their order. They overlap only if Mail takes longer than the sender waits. An error
+	// means that the packet is lost. The sender gets its text. nil refuses all mail.
 	Mail func(from Member, packet []byte) error
-	// Disconnected is called when a member has closed its last connection for mail. A process that ends does so. finished says that the connection was not
-	// broken off, as a firewall would do it. It must not block. It may be nil.
+	// Disconnected is called when a member has closed its last connection for mail. A process that
+	// ends does so. finished says that the connection was not broken off, as a firewall would do
+	// it. It must not block. It may be nil.
 	Disconnected func(from Member, finished bool)
-	// Connections bounds the connections, and Messages the memory of large requests that are arriving. Default: 1024, and 64 MiB.
+	// Connections bounds the connections, and Messages the memory of large requests that are
+	// arriving. Default: 1024, and 64 MiB.
 	Connections, Messages *budget.Share
 	Log                   *slog.Logger // nil logs nothing
 }
 
-// A Server answers the pipes of other members. The goroutine of a connection decides the batches that come over it, with the entries in their order.
+// A Server answers the pipes of other members. The goroutine of a connection decides the batches
+// that come over it, with the entries in their order.
 //
 //	NewServer ──Serve──▶ serving ──Shutdown──▶ stopping: takes no connection and no batch, ──▶ stopped
 //	                                           answers what it has begun
@@ -85,13 +90,15 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// SetCluster replaces the ClusterID, because this member has taken over another hash key. The partitions must be the same.
+// SetCluster replaces the ClusterID, because this member has taken over another hash key. The
+// partitions must be the same.
 func (s *Server) SetCluster(c ClusterID) { s.clusterHash.Store(c.hash()) }
 
 // Stats returns the server's counters.
 func (s *Server) Stats() *ServerStats { return s.stats }
 
-// handle answers a request, and leaves the response in x.out. If the status is not 200, it has done nothing, and the request is to be refused.
+// handle answers a request, and leaves the response in x.out. If the status is not 200, it has done
+// nothing, and the request is to be refused.
 func (s *Server) handle(x *scratch, c *serverConn, r *request, now time.Time) (status int) {
 	frame, mark, ok := r.guard.open(r.domain, nil, r.body)
 	if !ok {

@@ -17,7 +17,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// raw sends bytes to a server. It returns the status and the body of the answer, and whether the server closes the connection.
+// raw sends bytes to a server. It returns the status and the body of the answer, and whether the
+// server closes the connection.
 func raw(t *testing.T, n *network, request []byte) (status int, body []byte, closed bool) {
 	t.Helper()
 	c, err := n.Dial(t.Context(), "")
@@ -97,8 +98,8 @@ func TestWhatTheServerRefuses(t *testing.T) {
 	}
 }
 
-// The same batch twice is decided once and answered with the same bytes, also over different connections. An older batch and a batch for an earlier
-// start are not decided.
+// The same batch twice is decided once and answered with the same bytes, also over different
+// connections. An older batch and a batch for an earlier start are not decided.
 func TestAReplayedBatchDecidesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
@@ -113,7 +114,8 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		for i := range 30 { // somebody else's, whose answers must not be remembered in the place of the first
 			other := batchTo(n1, uint64(1+i), fill(c, 0, 9, 1, want(9, 100)))
 			copy(other[frameHeadSize:], "m0")
-			if raw(t, x.net, post(BatchPath, other)); d.total(9) != int64(1+i) {
+			raw(t, x.net, post(BatchPath, other))
+			if d.total(9) != int64(1+i) {
 				t.Errorf("%d spent", d.total(9))
 			}
 		}
@@ -216,7 +218,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 	})
 }
 
-// The server gets random bytes, and good batches with random bytes in them, over TCP. It goes on, and does not grow.
+// The server gets random bytes, and good batches with random bytes in them, over TCP. It goes on,
+// and does not grow.
 func TestRandomBytesDoNoHarm(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

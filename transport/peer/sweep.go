@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// The sweep of a lane answers the checks whose deadline has passed, in the queue or in a batch that hangs. It is one timer for each lane. The timer
-// runs only while checks have no answer. The comment of lane says what the sweep may touch, and when.
+// The sweep of a lane answers the checks whose deadline has passed, in the queue or in a batch that
+// hangs. It is one timer for each lane. The timer runs only while checks have no answer. The
+// comment of lane says what the sweep may touch, and when.
 
-// arm sets the timer. In steady state it fires about once in the longest time that a caller waits: the check that it was set for is mostly answered
-// long before, and the sweep then sets it for the earliest deadline that is left.
+// arm sets the timer. In steady state it fires about once in the longest time that a caller waits:
+// the check that it was set for is mostly answered long before, and the sweep then sets it for the
+// earliest deadline that is left.
 func (l *lane) arm(at int64) {
 	l.sweepAt = max(at, l.p.now()+int64(sweepGap), 1)
 	l.timer.Reset(time.Duration(l.sweepAt - l.p.now()))

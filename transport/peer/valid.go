@@ -7,8 +7,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Errors of an entry. The same rules hold before a check gets into a batch, because one bad check would make the server refuse all others, and after
-// it is read from the wire. The errors are plain values, so that a bad frame allocates nothing.
+// Errors of an entry. The same rules hold before a check gets into a batch, because one bad check
+// would make the server refuse all others, and after it is read from the wire. The errors are plain
+// values, so that a bad frame allocates nothing.
 var (
 	errPartition = errors.New("peer: partition out of range, or not that of the key")
 	errWants     = errors.New("peer: an entry must have 1 to 64 limits, all on one key")
@@ -24,9 +25,13 @@ var (
 	errCalendar  = errors.New("peer: calendar does not match the limit")
 )
 
-// valid checks a question. partitions is the cluster's number of them, and times is how many equal checks ask it.
+// valid checks a question. partitions is the cluster's number of them, and times is how many equal
+// checks ask it.
 func (q *Question) valid(partitions int, times uint32) error {
-	wants, hits, r, job := q.Wants, q.Hits, q.Receipt, q.Job
+	wants := q.Wants
+	hits := q.Hits
+	r := q.Receipt
+	job := q.Job
 	if len(wants) < 1 || len(wants) > bucket.MaxWants {
 		return errWants
 	}
@@ -42,7 +47,7 @@ func (q *Question) valid(partitions int, times uint32) error {
 	if job != (bucket.Job{}) && (!job.Valid(hits) || r != 0 || times != 1) {
 		return errJob
 	}
-	if times < 1 || times > MaxTimes || times > 1 && (hits <= 0 || q.AllStates) {
+	if times < 1 || times > MaxTimes || (times > 1 && (hits <= 0 || q.AllStates)) {
 		return errTimes
 	}
 	if q.LeaseWanted > 0 && (hits <= 0 || r != 0 || job.Op != bucket.Ask || q.Relay) {

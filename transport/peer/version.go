@@ -2,7 +2,8 @@ package peer
 
 import "fmt"
 
-// Versions of the wire. The wire is everything that members send to each other's peers' port: batches, mail and queries.
+// Versions of the wire. The wire is everything that members send to each other's peers' port:
+// batches, mail and queries.
 //
 //	version | what a member of it understands
 //	--------+------------------------------------------------------------------------------------------
@@ -11,11 +12,13 @@ import "fmt"
 //	        | It sends a request again when it is asked to (statusAgain). A member of version 6 does so over a new connection
 //	      8 | also what the settlement of a reservation may refund (bucket.Refundable)
 //
-// Each member says in its gossip which versions it speaks, from the oldest to the newest. Two members use the newest version that both speak. If
-// there is none, each keeps the other one out, and names it in its log.
+// Each member says in its gossip which versions it speaks, from the oldest to the newest. Two
+// members use the newest version that both speak. If there is none, each keeps the other one out,
+// and names it in its log.
 //
-// To change the wire, raise newestWire, add a row above, and send what is new only to members whose common version has it. Raise oldestWire when the
-// code for a version is removed. Members that speak no newer version can then not be in one cluster with this build.
+// To change the wire, raise newestWire, add a row above, and send what is new only to members whose
+// common version has it. Raise oldestWire when the code for a version is removed. Members that
+// speak no newer version can then not be in one cluster with this build.
 const (
 	oldestWire = 6
 	newestWire = 8
@@ -28,37 +31,42 @@ const (
 	wireVersionRefundable = 8
 )
 
-// Plain reports whether a member that says this of its versions knows only the count of a limit. It decides as if the limit had no
-// lockout and no time zone, and counts each request where the limit is on different values.
+// Plain reports whether a member that says this of its versions knows only the count of a limit. It
+// decides as if the limit had no lockout and no time zone, and counts each request where the limit
+// is on different values.
 func Plain(said uint8) bool {
 	_, newest := versionRange(said)
 	return newest < wireVersionMemory
 }
 
-// knowsRefundable reports whether a member that says this of its versions understands bucket.Refundable.
+// knowsRefundable reports whether a member that says this of its versions understands
+// bucket.Refundable.
 func knowsRefundable(said uint8) bool {
 	_, newest := versionRange(said)
 	return newest >= wireVersionRefundable
 }
 
-// SaysAlive reports whether a member that says this of its versions sends and understands a hold.Alive and a hold.Confirm.
+// SaysAlive reports whether a member that says this of its versions sends and understands a
+// hold.Alive and a hold.Confirm.
 func SaysAlive(said uint8) bool {
 	_, newest := versionRange(said)
 	return newest >= wireVersionAlive
 }
 
-// WireVersions is what this build says of its versions. The lower five bits have the newest one. The upper three bits say how many older ones it
-// speaks.
+// WireVersions is what this build says of its versions. The lower five bits have the newest one.
+// The upper three bits say how many older ones it speaks.
 const WireVersions uint8 = newestWire | (newestWire-oldestWire)<<newestBits
 
 const newestBits = 5
 
-// CommonWireVersion returns the version that two members use with each other. here and there are what each says of its versions. The error is for the
-// operator of the member that said here. It begins with "it", which is the other member.
+// CommonWireVersion returns the version that two members use with each other. here and there are
+// what each says of its versions. The error is for the operator of the member that said here. It
+// begins with "it", which is the other member.
 func CommonWireVersion(here, there uint8) (version int, err error) {
 	oldest, newest := versionRange(here)
 	otherOldest, otherNewest := versionRange(there)
-	if version = min(newest, otherNewest); version < max(oldest, otherOldest) {
+	version = min(newest, otherNewest)
+	if version < max(oldest, otherOldest) {
 		return 0, fmt.Errorf("it supports peer protocol %s, and this node supports %s: upgrade all nodes to an intermediate release first", WireVersionsText(there), WireVersionsText(here))
 	}
 	return version, nil
@@ -73,7 +81,8 @@ func WireVersionsText(said uint8) string {
 	return fmt.Sprintf("versions %d to %d", oldest, newest)
 }
 
-// versionRange returns the versions that a member speaks. A member that says nothing speaks version 1 only.
+// versionRange returns the versions that a member speaks. A member that says nothing speaks version
+// 1 only.
 func versionRange(said uint8) (oldest, newest int) {
 	if said == 0 {
 		return 1, 1

@@ -72,7 +72,8 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 	})
 }
 
-// The answer to a batch is lost in a pause of this node. The same bytes go out again, and are answered from memory.
+// The answer to a batch is lost in a pause of this node. The same bytes go out again, and are
+// answered from memory.
 func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
@@ -125,8 +126,8 @@ func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 	})
 }
 
-// A process that got no processor finds that its timers are over before it finds what has come meanwhile. The answer counts, and the batch is not
-// sent again.
+// A process that got no processor finds that its timers are over before it finds what has come
+// meanwhile. The answer counts, and the batch is not sent again.
 func TestAnAnswerIsFoundLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starved bool
@@ -289,7 +290,8 @@ func TestAServerAnswersWhatItHadBegunBeforeAPause(t *testing.T) {
 	})
 }
 
-// After a pause, a server has the next request of each connection sent again, and handles it once. No connection is made for that.
+// After a pause, a server has the next request of each connection sent again, and handles it once.
+// No connection is made for that.
 func TestAServerAsksAgainAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
@@ -323,8 +325,8 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 	})
 }
 
-// A request that has arrived, and whose handling has not begun, is not handled after a pause. The pause of this connection lies between the
-// arrival of the last bytes and the handling.
+// A request that has arrived, and whose handling has not begun, is not handled after a pause. The
+// pause of this connection lies between the arrival of the last bytes and the handling.
 func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
@@ -372,7 +374,8 @@ func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 	}
 }
 
-// The connections of a lateListener call last when they have read n bytes, before they return the last of them.
+// The connections of a lateListener call last when they have read n bytes, before they return the
+// last of them.
 type lateListener struct {
 	net.Listener
 	n    int
@@ -392,7 +395,8 @@ type lateConn struct {
 
 func (c *lateConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if c.left -= n; c.left == 0 && n > 0 {
+	c.left -= n
+	if c.left == 0 && n > 0 {
 		c.last()
 	}
 	return n, err

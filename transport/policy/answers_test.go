@@ -116,7 +116,8 @@ func TestCORS(t *testing.T) {
 		}
 		got := render1(t, policy(c.denied), r, t0, deniedBy(0, 5, 9*time.Second))
 		_, got, _ = strings.Cut(got, "Retry-After: 9\n")
-		if got, _, _ = strings.Cut(got, "Content-Type:"); got != c.want {
+		got, _, _ = strings.Cut(got, "Content-Type:")
+		if got != c.want {
 			t.Errorf("%s from %q:\n%swant\n%s", c.denied, c.origin, got, c.want)
 		}
 		if got := render1(t, policy(c.denied), r, t0, allowedBy(0, 5, 4, 0)); got != "HTTP/1.1 200 OK\nX-Left: 4\n" {

@@ -100,7 +100,8 @@ func TestSources(t *testing.T) {
 	} {
 		uri, more := "/", []string{}
 		for _, m := range strings.Split(x.request, "|") {
-			if m = strings.TrimLeft(m, " "); strings.HasPrefix(m, "?") {
+			m = strings.TrimLeft(m, " ")
+			if strings.HasPrefix(m, "?") {
 				uri += m
 			} else {
 				more = append(more, m)
@@ -220,7 +221,8 @@ func TestKeyText(t *testing.T) {
 	}
 }
 
-// Two callers never have the same key, whatever their attributes are. And each key is valid for a check.
+// Two callers never have the same key, whatever their attributes are. And each key is valid for a
+// check.
 func FuzzKey(f *testing.F) {
 	f.Add("42", "7", "42,seller=7", "")
 	f.Add(`a"`, `b\`, "\x00", "\xff")

@@ -141,7 +141,8 @@ func (plan *Plan) isBlocked(parts callers.Key) (blocked bool) {
 			if m == nil {
 				continue
 			}
-			if plan.scratch, blocked = l.FindKey(plan.scratch[:0], parts, m, blocks); blocked {
+			plan.scratch, blocked = l.FindKey(plan.scratch[:0], parts, m, blocks)
+			if blocked {
 				return true
 			}
 		}

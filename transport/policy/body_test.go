@@ -28,7 +28,8 @@ func gzipped(text string) string {
 	return packed(func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }, text)
 }
 
-// multi writes a form as most clients do. The parts are `header|value`, and the header `email` stands for a field with that name.
+// multi writes a form as most clients do. The parts are `header|value`, and the header `email`
+// stands for a field with that name.
 func multi(parts ...string) string {
 	var b strings.Builder
 	for _, p := range parts {
@@ -41,7 +42,8 @@ func multi(parts ...string) string {
 	return b.String() + "--b0undary--\r\n"
 }
 
-// A body is read as applications read it. What an application may read in another way counts under email=?, and never not at all.
+// A body is read as applications read it. What an application may read in another way counts under
+// email=?, and never not at all.
 func TestBodies(t *testing.T) {
 	const (
 		form = "Content-Type: application/x-www-form-urlencoded"
@@ -169,13 +171,14 @@ func TestJSONPath(t *testing.T) {
 		`{"meta.key":"a","meta":{"key":"b"}}`:                        "k=?",
 		`{"meta":{"key":"b"},"meta":{"key":"a"}}`:                    "k=?",
 		`{"meta":{"key":"b","key":"a"}}`:                             "k=?",
-		`{"meta":{"key":"b"},"meta":{}}`:                             "k=?", // which one counts differs between applications
-		`{"meta":[{"key":"a"}]}`:                                     "k=?",
-		`{"meta":{"key":["a"]}}`:                                     "k=?",
-		`{"key":"a","meta":{"x":{"key":"a"}}}`:                       "",
-		`{"meta":{"key":null}}`:                                      "",
-		`{"meta":"key"}`:                                             "",
-		`{"meta":{}}`:                                                "",
+		// which one counts differs between applications
+		`{"meta":{"key":"b"},"meta":{}}`:       "k=?",
+		`{"meta":[{"key":"a"}]}`:               "k=?",
+		`{"meta":{"key":["a"]}}`:               "k=?",
+		`{"key":"a","meta":{"x":{"key":"a"}}}`: "",
+		`{"meta":{"key":null}}`:                "",
+		`{"meta":"key"}`:                       "",
+		`{"meta":{}}`:                          "",
 	} {
 		if got, _, _ := strings.Cut(plan1(t, p, ask(t, "POST /", "body "+body)), ": "); got != want {
 			t.Errorf("%s: counted by %q, want %q", body, got, want)

@@ -82,7 +82,8 @@ func TestPeeksOfACaller(t *testing.T) {
 			t.Errorf("%s:\n     %s\nwant %s", typed, got, want)
 		}
 	}
-	// A text that is no caller is taken as a key, such as a hash of a key that was too long. Every rule may have counted it.
+	// A text that is no caller is taken as a key, such as a hash of a key that was too long. Every
+	// rule may have counted it.
 	for _, typed := range []string{"account:42", "sha256:1ec1c26b50d5d3c5", "colour=red", "user"} {
 		if got := p.PeeksOf(typed, t0); len(got) != 7 || string(got[0].Key) != typed {
 			t.Errorf("%s: %s", typed, peeked(p, typed))
@@ -105,7 +106,8 @@ func TestKeysAreCallers(t *testing.T) {
 			t.Fatal(err)
 		}
 		for key := range strings.Lines(out.String()) {
-			if key = strings.TrimSuffix(key, "\n"); key[0] == '#' {
+			key = strings.TrimSuffix(key, "\n")
+			if key[0] == '#' {
 				continue
 			}
 			peeks := p.PeeksOf(key, t0)

@@ -15,15 +15,16 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 )
 
-// This file makes the checks of a plan, when it is known which rules apply. A check has one number of hits. So rules that count by
-// one key and have different costs are in different checks. These are sent together, and decided all or nothing (transport.Together).
+// This file makes the checks of a plan, when it is known which rules apply. A check has one number
+// of hits. So rules that count by one key and have different costs are in different checks. These
+// are sent together, and decided all or nothing (transport.Together).
 
 // Times multiplies the cost of every check by n. Zero turns the checks into peeks, and a negative n
 // into refunds.
 func (plan *Plan) Times(n int64) {
 	for i := range plan.Checks {
 		c := &plan.Checks[i]
-		if most := transport.MaxHits / c.Hits; c.Hits == 1 || -most <= n && n <= most {
+		if most := transport.MaxHits / c.Hits; c.Hits == 1 || (-most <= n && n <= most) {
 			c.Hits *= n
 		} else if c.Hits = transport.MaxHits; n < 0 {
 			c.Hits = -transport.MaxHits
@@ -31,9 +32,9 @@ func (plan *Plan) Times(n int64) {
 	}
 }
 
-// fit drops keys if there are too many. A caller must not escape a rule by sending more tokens and cookies than there is room
-// for. So it first drops the keys of shadow rules, which is no error, and then keys that the caller could have invented, the
-// last one first.
+// fit drops keys if there are too many. A caller must not escape a rule by sending more tokens and
+// cookies than there is room for. So it first drops the keys of shadow rules, which is no error,
+// and then keys that the caller could have invented, the last one first.
 func fit(keys []planned) (err error) {
 	n := 0
 	for i := range keys {
@@ -48,7 +49,9 @@ func fit(keys []planned) (err error) {
 	for _, madeUp := range [...]bool{true, false} {
 		for k := len(keys) - 1; k >= 0 && n > MaxKeys; k-- {
 			if key := &keys[k]; key.rules > 0 && key.madeUp == madeUp {
-				n, key.rules, err = n-1, 0, ErrKeys
+				n = n - 1
+				key.rules = 0
+				err = ErrKeys
 			}
 		}
 	}
@@ -69,7 +72,8 @@ func (plan *Plan) combine() error {
 	return err
 }
 
-// combineRules makes the checks for a key by which several rules count: one for each cost and way to settle it. It returns true if there are too many limits.
+// combineRules makes the checks for a key by which several rules count: one for each cost and way
+// to settle it. It returns true if there are too many limits.
 func (plan *Plan) combineRules(k int) (cut bool) {
 	plan.dropShadowsBeyondRoom(k)
 	limits := 0
@@ -88,7 +92,8 @@ func (plan *Plan) combineRules(k int) (cut bool) {
 		c := plan.policy.combinations.get(plan.scratch, func() *combination {
 			return combined(slices.DeleteFunc(slices.Clone(plan.applied), func(c contribution) bool { return !together(&c) }))
 		})
-		if limits += len(c.limits); limits > bucket.MaxWants {
+		limits += len(c.limits)
+		if limits > bucket.MaxWants {
 			return true
 		}
 		plan.check(&plan.keys[k], c, first)
@@ -97,7 +102,8 @@ func (plan *Plan) combineRules(k int) (cut bool) {
 	return cut
 }
 
-// dropShadowsBeyondRoom drops the shadow rules of a key whose limits do not fit beside those before them.
+// dropShadowsBeyondRoom drops the shadow rules of a key whose limits do not fit beside those before
+// them.
 func (plan *Plan) dropShadowsBeyondRoom(k int) {
 	limits := 0
 	for i := range plan.applied {
@@ -133,7 +139,8 @@ func (plan *Plan) check(key *planned, c *combination, like *contribution) {
 			last.Address, _ = plan.lookup.AppendKey(nil, &byAddress, nil, false)
 		}
 		blocked := hasBlocked(last.Limits)
-		if steer(last); blocked && !hasBlocked(last.Limits) {
+		steer(last)
+		if blocked && !hasBlocked(last.Limits) {
 			last.Hits = 1 // an operator lets this caller through
 		}
 	}
@@ -146,17 +153,20 @@ func hasBlocked(limits []transport.Limit) bool {
 	return slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.Text == Blocked })
 }
 
-// If several rules count a request under the same key, their limits go into one check, and must never change afterwards. Most
-// requests match one of a few combinations of rules, so each is made once and shared. With many overlapping patterns, callers
-// could cause very many by inventing paths. So beyond maxCombinations they are made for each request.
+// If several rules count a request under the same key, their limits go into one check, and must
+// never change afterwards. Most requests match one of a few combinations of rules, so each is made
+// once and shared. With many overlapping patterns, callers could cause very many by inventing
+// paths. So beyond maxCombinations they are made for each request.
 
 const maxCombinations = 1024 // with 16 limits of about 100 bytes each, at most 1.6 MB for a policy
 
 // A contribution is what one rule adds to the check of one key.
 type contribution struct {
-	rule         *rule
-	by           *callers.Alternative
-	override     int          // index of the override that applies in rule.exact; -1: the rule's own limits; -2-COUNT: one that came with the request
+	rule *rule
+	by   *callers.Alternative
+	// index of the override that applies in rule.exact; -1: the rule's own limits; -2-COUNT: one
+	// that came with the request
+	override     int
 	key          int          // index in Plan.keys
 	*combination              // of these limits alone
 	cost         uint32       // hits
@@ -167,7 +177,8 @@ type contribution struct {
 	dropped      bool  // it is of a shadow rule, and its key has too many limits
 }
 
-// goesWith reports whether two contributions for one key can be in one check: they have the same cost, settling and value.
+// goesWith reports whether two contributions for one key can be in one check: they have the same
+// cost, settling and value.
 func (c *contribution) goesWith(o *contribution) bool {
 	return c.cost == o.cost && c.settling == o.settling && c.value == o.value
 }
@@ -183,8 +194,10 @@ type combination struct {
 	limits  []transport.Limit
 	mode    transport.Mode
 	onSplit transport.OnSplit
-	places  error // why a door cannot apply all limits that does not see the API's answers; nil: it can, or need not
-	cut     bool  // there were more limits than a check may have, so some are missing
+	// why a door cannot apply all limits that does not see the API's answers; nil: it can, or need
+	// not
+	places error
+	cut    bool // there were more limits than a check may have, so some are missing
 }
 
 type combinations struct {
@@ -208,7 +221,8 @@ func (c *combinations) get(name []byte, fresh func() *combination) *combination 
 	return one
 }
 
-// alone returns the combination of one rule's limits. A shadow rule never denies, even if no node can decide.
+// alone returns the combination of one rule's limits. A shadow rule never denies, even if no node
+// can decide.
 func (r *rule) alone(limits []transport.Limit) *combination {
 	if r.shadow {
 		return &combination{limits: limits, mode: transport.Allow}
@@ -216,8 +230,8 @@ func (r *rule) alone(limits []transport.Limit) *combination {
 	return &combination{limits: limits, mode: r.mode, onSplit: r.onSplit}
 }
 
-// combined returns all limits in the order of the file. If no node can decide, the check is denied as soon as one rule says deny. While the cluster is split,
-// the strictest on_split counts.
+// combined returns all limits in the order of the file. If no node can decide, the check is denied
+// as soon as one rule says deny. While the cluster is split, the strictest on_split counts.
 func combined(of []contribution) *combination {
 	all := &combination{mode: transport.Allow}
 	for _, c := range of {
@@ -232,10 +246,12 @@ func combined(of []contribution) *combination {
 	return all
 }
 
-// key returns the index of an alternative's key in plan.keys, or -1 if a part is absent. With unclear, parts that cannot be read are allowed.
+// key returns the index of an alternative's key in plan.keys, or -1 if a part is absent. With
+// unclear, parts that cannot be read are allowed.
 func (plan *Plan) key(a *callers.Alternative, m *pattern.Pattern, unclear bool) int {
 	from, ok := len(plan.keyText), false
-	if plan.keyText, ok = plan.lookup.AppendKey(plan.keyText, a, m, unclear); !ok {
+	plan.keyText, ok = plan.lookup.AppendKey(plan.keyText, a, m, unclear)
+	if !ok {
 		return -1
 	}
 	text := slices.Clip(plan.keyText[from:])

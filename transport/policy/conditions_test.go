@@ -46,7 +46,8 @@ func TestConditions(t *testing.T) {
 		{"ip: { not: 192.0.2.0/24 }", map[string]bool{"": false, "from 203.0.113.9": true}},
 		{"token: ~", map[string]bool{"": true, "Authorization: Bearer x": false}},
 		{"plan: free, team: { not: red }", map[string]bool{"": false, "plan=free": true, "X-Team: red": false}},
-		// Of several values, the application may use any. So one is enough, and a second one is no way around the limit.
+		// Of several values, the application may use any. So one is enough, and a second one is no
+		// way around the limit.
 		{"plan: free", map[string]bool{"plan=pro&plan=free": true, "plan=free&plan=pro": true, "plan=free;plan=pro": true, "plan=pro&plan=team": false}},
 		{"plan: { not: pro }", map[string]bool{"plan=pro&plan=free": true, "plan=pro&plan=pro": false}},
 		{"plan: ~", map[string]bool{"plan=pro&plan=free": false}},
@@ -68,7 +69,8 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// Of the overrides that fit a caller, the most exact one counts. One that names a caller without a star comes before those with one.
+// Of the overrides that fit a caller, the most exact one counts. One that names a caller without a
+// star comes before those with one.
 func TestOverridesByStarAndNetwork(t *testing.T) {
 	p := parse1(t, `
 name: p
@@ -103,7 +105,8 @@ rules:
 	}
 }
 
-// What another language takes for a pattern is warned of, with what to write instead. That is read as it is meant.
+// What another language takes for a pattern is warned of, with what to write instead. That is read
+// as it is meant.
 func TestValuesOfOtherLanguages(t *testing.T) {
 	for value, want := range map[string]string{
 		"pro|team": "[pro, team]", "/^pro/": `"pro*"`, "^free": `"free*"`, "free$": `"*free"`, "^free$": "free", ".*bot.*": `"*bot*"`, "~* bot": `"*bot*"`,
@@ -123,7 +126,8 @@ func TestValuesOfOtherLanguages(t *testing.T) {
 			t.Errorf("%s: %q, want %q", value, got, want)
 		}
 		if want != "" && !strings.Contains(want, "ONE") {
-			if _, ps = ParseAt(time.Now(), "p.yaml", []byte(strings.Replace(conditioned, "%s", "plan: "+got, 1))); ps.Err() || strings.Contains(fmt.Sprint(ps), "compared literally") {
+			_, ps = ParseAt(time.Now(), "p.yaml", []byte(strings.Replace(conditioned, "%s", "plan: "+got, 1)))
+			if ps.Err() || strings.Contains(fmt.Sprint(ps), "compared literally") {
 				t.Errorf("%s: the repair %s is wrong: %v", value, got, ps)
 			}
 		}

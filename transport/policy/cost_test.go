@@ -107,7 +107,8 @@ func TestEachLimitHasItsOwnCost(t *testing.T) {
 	}
 }
 
-// Some applications take Rows for rows, and others ignore it. So it cannot make a request cheaper than one that says nothing.
+// Some applications take Rows for rows, and others ignore it. So it cannot make a request cheaper
+// than one that says nothing.
 func TestCostUnderAnotherName(t *testing.T) {
 	for _, c := range []struct {
 		kind, uri, body string
@@ -162,13 +163,15 @@ func TestTimes(t *testing.T) {
 		if err := p.Plan(ask(t, "GET /"), t0, &plan); err != nil {
 			t.Fatal(err)
 		}
-		if plan.Times(c.times); plan.Checks[0].Hits != c.one || plan.Checks[1].Hits != c.thousand {
+		plan.Times(c.times)
+		if plan.Checks[0].Hits != c.one || plan.Checks[1].Hits != c.thousand {
 			t.Errorf("%d times: %d and %d hits", c.times, plan.Checks[0].Hits, plan.Checks[1].Hits)
 		}
 	}
 }
 
-// A request with very many limits of different costs has no more checks than one with equal costs has limits.
+// A request with very many limits of different costs has no more checks than one with equal costs
+// has limits.
 func TestCostsAreBounded(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("name: p\nkey: [ip]\nrules:\n")

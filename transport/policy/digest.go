@@ -28,8 +28,8 @@ func (p *Policy) Digest() uint64 {
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-// meaning returns the policy as text in one fixed form: one line for each setting, and maps sorted by name. Lists keep their
-// order, because it matters for keys and sources.
+// meaning returns the policy as text in one fixed form: one line for each setting, and maps sorted
+// by name. Lists keep their order, because it matters for keys and sources.
 func (p *Policy) meaning() []byte {
 	var m meaning
 	m.line("policy", p.Name)
@@ -190,8 +190,9 @@ func (m *meaning) headers(what string, headers []answer.HeaderTemplate) {
 
 type meaning struct{ text []byte }
 
-// line appends a word and its values. The values are quoted, so that one value cannot look like two, or like the next line. They
-// are in ASCII, because each release of Go may print other characters.
+// line appends a word and its values. The values are quoted, so that one value cannot look like
+// two, or like the next line. They are in ASCII, because each release of Go may print other
+// characters.
 func (m *meaning) line(what string, values ...string) {
 	m.text = append(m.text, what...)
 	for _, v := range values {

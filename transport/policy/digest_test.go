@@ -39,7 +39,8 @@ rules:
     overrides: [{ key: { ip: 203.0.113.0/24, user: 42 }, limits: 1000/1s token_bucket, until: 2099-06-30 }, { key: { ip: 203.0.113.7 }, limits: unlimited }]
 `
 
-// If this number changes, every cluster reports a difference while it is upgraded. So think before you change it.
+// If this number changes, every cluster reports a difference while it is upgraded. So think before
+// you change it.
 const digestOfEverything = 0x4ae09499fc578874
 
 func TestDigestIsTheSameInEveryRelease(t *testing.T) {
@@ -66,7 +67,8 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 			t.Errorf("%s for %s makes a difference:\n%s", c[1], c[0], parse1(t, src).meaning())
 		}
 	}
-	// The order of rules and attributes makes no difference, and so neither do the internal numbers of attributes.
+	// The order of rules and attributes makes no difference, and so neither do the internal numbers
+	// of attributes.
 	head, rules, _ := strings.Cut(everything, "rules:\n")
 	all, login, _ := strings.Cut(rules, "  login:")
 	src := strings.Replace(head, "  plan: { header: X-Plan }\n", "", 1)
@@ -76,7 +78,8 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 	}
 }
 
-// If the value of any field changes, the digest changes. Each field of the format must be here, so that a new one is not forgotten.
+// If the value of any field changes, the digest changes. Each field of the format must be here, so
+// that a new one is not forgotten.
 func TestDigestHasEveryField(t *testing.T) {
 	changes := map[string][][2]string{
 		"name": {{"name: shop", "name: bar"}}, "ignore_case": {{"ignore_case: true", "ignore_case: false"}},

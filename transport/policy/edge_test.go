@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// At the edge, whoever invents headers passes at most as often as without them, whatever the policy says. A trusted proxy is believed.
+// At the edge, whoever invents headers passes at most as often as without them, whatever the policy
+// says. A trusted proxy is believed.
 func TestNobodyGetsMoreByInventedHeaders(t *testing.T) {
 	pick := func(of ...string) string { return of[rand.IntN(len(of))] }
 	invented := func() []string {

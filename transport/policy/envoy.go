@@ -31,15 +31,18 @@ func (plan *Plan) describe() *rule {
 	return rule
 }
 
-// ownLimit makes the plan for a descriptor that has a limit of its own. The limit counts as the rule does that it replaces: by the same key,
-// with the same algorithm. Without such a rule it is a fixed window for the whole descriptor, as in envoyproxy/ratelimit.
+// ownLimit makes the plan for a descriptor that has a limit of its own. The limit counts as the
+// rule does that it replaces: by the same key, with the same algorithm. Without such a rule it is a
+// fixed window for the whole descriptor, as in envoyproxy/ratelimit.
 func (plan *Plan) ownLimit(r *Request, now bucket.Instant) error {
 	l, own := &plan.lookup, r.Limit
 	own.Algorithm = bucket.FixedWindow
 	rule := plan.describe()
 	plan.described = nil
 	if rule == nil || rule.shadow { // the limit is enforced, so a shadow rule must not shape it
-		rule, l.Parts, l.Entries = plan.policy.byName[transport.Inline], nil, l.Entries[:0]
+		rule = plan.policy.byName[transport.Inline]
+		l.Parts = nil
+		l.Entries = l.Entries[:0]
 		for i := range r.Descriptor {
 			l.Entries = append(l.Entries, l.ReadEntry(r.Descriptor[i].Name, r.Descriptor[i].Value))
 		}
@@ -54,7 +57,9 @@ func (plan *Plan) ownLimit(r *Request, now bucket.Instant) error {
 	limit.CountDenied = plan.policy.countDenied
 	c.cost, c.settling = 1, nil
 	if own.Count == 0 {
-		limit.Count, limit.Text, c.cost = 1, Blocked, blockedCost.Hits
+		limit.Count = 1
+		limit.Text = Blocked
+		c.cost = blockedCost.Hits
 	}
 	plan.check(&plan.keys[c.key], rule.alone([]transport.Limit{limit}), &c)
 	return nil
@@ -107,7 +112,8 @@ func (p *Policy) PlanAll(requests []Request, now bucket.Instant, plans []*Plan) 
 	return worst
 }
 
-// The functions below read what is about Envoy's descriptors: the policy's `domain`, and a rule's `descriptor` and `replaces`.
+// The functions below read what is about Envoy's descriptors: the policy's `domain`, and a rule's
+// `descriptor` and `replaces`.
 //
 //	to_number                      an entry with this name and any value; each value has a count of its own
 //	message_type=marketing         this value
@@ -174,7 +180,8 @@ func readEnvoyName(d *reader, r *rule, key, val *yaml.Node) {
 func (d *reader) descriptors() {
 	named := map[string]*rule{}
 	for i, r := range d.p.rules {
-		if named[r.name] = r; len(r.descriptor) == 0 {
+		named[r.name] = r
+		if len(r.descriptor) == 0 {
 			continue
 		}
 		if at := d.p.who.AddDescriptor(r.descriptor, i); at > 0 {

@@ -13,8 +13,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file is about those who exceed a limit. With `delay` a door that holds the request lets it wait for its place, and does not refuse it. With
-// `lockout: [2m, 1h]` a caller is out for some time.
+// This file is about those who exceed a limit. With `delay` a door that holds the request lets it
+// wait for its place, and does not refuse it. With `lockout: [2m, 1h]` a caller is out for some
+// time.
 
 // MaxDelay is the longest delay a rule may set. It is bounded because a queued request holds a
 // connection open.
@@ -23,7 +24,8 @@ const MaxDelay = 30 * time.Second
 func readDelay(d *reader, r *rule, key, val *yaml.Node) {
 	s, ok := d.Text(val, "delay")
 	var err error
-	if r.delay, err = time.ParseDuration(s); ok && (err != nil || r.delay < time.Millisecond || r.delay > MaxDelay) {
+	r.delay, err = time.ParseDuration(s)
+	if ok && (err != nil || r.delay < time.Millisecond || r.delay > MaxDelay) {
 		d.Errorf(val, "delay: 2s", "delay: %s is not a duration from 1ms to %v", yamlfile.Quote(s), MaxDelay)
 	} else if ok && r.lockout != (bucket.Lockout{}) {
 		d.Errorf(key, "", "delay and lockout are mutually exclusive: a caller that is locked out cannot be queued")
@@ -45,7 +47,8 @@ type Wait struct {
 	Places int           // how many requests can be allowed within Most
 }
 
-// RunningPoll is how often a queued request asks for a concurrency slot, which may be released at any moment.
+// RunningPoll is how often a queued request asks for a concurrency slot, which may be released at
+// any moment.
 const RunningPoll = 50 * time.Millisecond
 
 // Wait returns how a denied request may be queued, given the decisions for the plan's checks. ok is

@@ -22,7 +22,8 @@ rules:
   rest: { match: otherwise, limits: 1/1h }
 `
 
-// What is exempt from the policy is counted by no rule. What is exempt from a rule is counted by the others.
+// What is exempt from the policy is counted by no rule. What is exempt from a rule is counted by
+// the others.
 func TestExempt(t *testing.T) {
 	p := parse1(t, exemptions)
 	all, key := "ip=192.0.2.1: all 10/1m", "X-API-Key: k"
@@ -73,7 +74,8 @@ rules:
 	wantPlan(t, p, ask(t, "GET /b"), "ip=192.0.2.1: rest 1/1m")
 }
 
-// A whole address block is free, with a token and without. This is the policy of an office that is never limited.
+// A whole address block is free, with a token and without. This is the policy of an office that is
+// never limited.
 func TestExemptRequestsAreNeverDenied(t *testing.T) {
 	p := parse1(t, exemptions)
 	s := newSession(t, p)

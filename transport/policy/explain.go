@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file explains a request: which rules match it, how each counts it and why, and what is sent. Secrets are shown as hashes.
+// This file explains a request: which rules match it, how each counts it and why, and what is sent.
+// Secrets are shown as hashes.
 
 // Explain writes whether and why each rule matches the sample request, followed by the resulting
 // checks and the response to the first such request.
@@ -96,7 +97,8 @@ func (plan *Plan) checksText() string {
 	return s.String()
 }
 
-// explainAnswer shows the answer, and how stint proxy counts the request if it does not believe its headers (package callers).
+// explainAnswer shows the answer, and how stint proxy counts the request if it does not believe its
+// headers (package callers).
 func (t *Trial) explainAnswer(r *Request, w io.Writer) error {
 	edge, atEdge := Plan{Job: t.Plan.Job}, *r
 	atEdge.Edge = true
@@ -178,7 +180,8 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 	if rule.delay > 0 {
 		limits += "; queues for up to " + rule.delay.String()
 	}
-	if why += "; " + limits; !rule.blocked {
+	why += "; " + limits
+	if !rule.blocked {
 		why += rule.cost.Explained(l, rule.limits, m)
 	}
 	return "yes: " + why + rule.outcomes.Explained(), true

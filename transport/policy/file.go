@@ -81,7 +81,9 @@ func (d *reader) read(src []byte) Problems {
 // policyFields is the top level of the format. Names are read before what refers to them.
 var policyFields = []yamlfile.Field[*reader, *Policy]{
 	yamlfile.TextKey("name", func(d *reader, p *Policy, val *yaml.Node, name string) {
-		p.Name, p.Line, d.policyNameAt = name, val.Line, val
+		p.Name = name
+		p.Line = val.Line
+		d.policyNameAt = val
 		d.named(val, "name")
 	}),
 	yamlfile.TextKey("domain", readDomain),
@@ -144,7 +146,8 @@ func (d *reader) manifest(root *yaml.Node) bool {
 	return true
 }
 
-// indented reports rules that stand beside `rules:` and not below it, and returns the policy with them in their place.
+// indented reports rules that stand beside `rules:` and not below it, and returns the policy with
+// them in their place.
 func (d *reader) indented(root *yaml.Node) *yaml.Node {
 	if rules := yamlfile.ValueOf(root, "rules"); rules == nil || !yamlfile.IsNull(rules) {
 		return root

@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 )
 
-// ready is what a policy needs besides what its file says: names are resolved, header lists combined, keys numbered. Only the combinations change later.
+// ready is what a policy needs besides what its file says: names are resolved, header lists
+// combined, keys numbered. Only the combinations change later.
 type ready struct {
 	answers answer.Sender
 	steer   func(*transport.Check) // set by SetOverrides; nil: not set
@@ -22,7 +23,8 @@ type ready struct {
 	ofRequests []*rule                // the rules without a descriptor that count
 	// enforced and shadows divide ofRequests.
 	enforced, shadows []*rule
-	// byName also has the rule that stands for limits that come with a request, if no rule is for its descriptor (transport.Inline).
+	// byName also has the rule that stands for limits that come with a request, if no rule is for
+	// its descriptor (transport.Inline).
 	byName       map[string]*rule
 	free         []callers.Exemption // from the whole policy
 	hasOtherwise bool
@@ -30,7 +32,8 @@ type ready struct {
 	combinations combinations
 }
 
-// allow returns the limits of a rule or an override for a door that does not see the API's answers, and for one that does.
+// allow returns the limits of a rule or an override for a door that does not see the API's answers,
+// and for one that does.
 func (r *rule) allow(limits []transport.Limit) [2]*combination {
 	without, fewer := cost.WithoutPlaces(limits)
 	blind := r.alone(without)
@@ -113,7 +116,8 @@ func (p *Policy) prepare(d *answer.Denied) {
 	p.answers.Cors = p.answers.Cors || len(d.Cors) > 0
 	ofEvery := func(h answer.HeaderTemplate) bool { return h.Value.EveryState }
 	p.answers.EveryState = p.answers.EveryState || d.Body.EveryState || slices.ContainsFunc(slices.Concat(p.answers.Headers, d.Sent), ofEvery)
-	named := func(h answer.HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Content-Type" } // the author has named or removed it
+	// the author has named or removed it
+	named := func(h answer.HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Content-Type" }
 	if !slices.ContainsFunc(d.Sent, named) && !slices.ContainsFunc(d.Headers, named) {
 		d.SentType = d.ContentType
 	}

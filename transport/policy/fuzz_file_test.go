@@ -34,8 +34,8 @@ func seeds(f *testing.F) {
 	}
 }
 
-// For any bytes, Parse returns, and keeps to its limits. Every problem is at a place in the file. A file that is a policy gives
-// the same policy when it is read again.
+// For any bytes, Parse returns, and keeps to its limits. Every problem is at a place in the file. A
+// file that is a policy gives the same policy when it is read again.
 func FuzzParse(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, src []byte) {
@@ -43,7 +43,8 @@ func FuzzParse(f *testing.F) {
 		runtime.ReadMemStats(&before)
 		p, ps := ParseAt(testDay, "f.yaml", src)
 		runtime.ReadMemStats(&after)
-		// A line without a mistake needs a few kilobytes. To find a YAML error, the file is read up to twenty times.
+		// A line without a mistake needs a few kilobytes. To find a YAML error, the file is read up
+		// to twenty times.
 		if spent := after.TotalAlloc - before.TotalAlloc; spent > 64<<20+uint64(len(src))*4096 {
 			t.Errorf("%d bytes allocated for %d", spent, len(src))
 		}
@@ -52,7 +53,7 @@ func FuzzParse(f *testing.F) {
 		}
 		page := yamlfile.NewPage(strings.TrimPrefix(string(src), "\ufeff"))
 		for i, pr := range ps {
-			if pr.Line < 0 || pr.Line > len(page.Lines) || pr.Line > 0 && (pr.Col < 1 || pr.Len < 1) || pr.Message == "" || !utf8.ValidString(pr.Source) {
+			if pr.Line < 0 || pr.Line > len(page.Lines) || (pr.Line > 0 && (pr.Col < 1 || pr.Len < 1)) || pr.Message == "" || !utf8.ValidString(pr.Source) {
 				t.Errorf("problem %d: %+v", i, pr)
 			}
 			if n := utf8.RuneCountInString(page.Line(pr.Line)); pr.Line > 0 && (pr.Col > n+1 || pr.Len > max(1, n-pr.Col+1)) {
@@ -66,7 +67,8 @@ func FuzzParse(f *testing.F) {
 			t.Error(err)
 		}
 		var b strings.Builder
-		if ps.WriteJSON(&b); !json.Valid([]byte(b.String())) {
+		ps.WriteJSON(&b)
+		if !json.Valid([]byte(b.String())) {
 			t.Errorf("not JSON: %s", b.String())
 		}
 		if p == nil {

@@ -73,7 +73,9 @@ func (plan *Plan) keepCertain() Head {
 	for i := range plan.keys {
 		plan.keys[i].rules, plan.keys[i].enforced = 0, false
 	}
-	plan.Checks, plan.settlings, plan.places = plan.Checks[:0], plan.settlings[:0], nil
+	plan.Checks = plan.Checks[:0]
+	plan.settlings = plan.settlings[:0]
+	plan.places = nil
 	all := plan.applied
 	plan.applied = all[:0]
 	for _, c := range all {

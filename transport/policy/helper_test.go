@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/local"
 )
 
-// t0 is the time of most tests. It is a whole second, so that rounding only shows where a test wants it.
+// t0 is the time of most tests. It is a whole second, so that rounding only shows where a test
+// wants it.
 const t0 = bucket.Instant(1612196901 * 1e6)
 
 func parse1(t testing.TB, src string) *Policy {
@@ -35,7 +36,8 @@ func example(t testing.TB, name string) *Policy {
 	return parse1(t, string(src))
 }
 
-// ask returns a request: `METHOD URI`, and then headers as `Name: value`. `from ADDRESS` is the peer, and `body TEXT` the body.
+// ask returns a request: `METHOD URI`, and then headers as `Name: value`. `from ADDRESS` is the
+// peer, and `body TEXT` the body.
 func ask(t testing.TB, line string, more ...string) *Request {
 	t.Helper()
 	method, uri, ok := strings.Cut(line, " ")
@@ -119,7 +121,9 @@ func deniedBy(by int, limit uint32, retry time.Duration) (d transport.Decision) 
 }
 
 func nobody(allowed bool) (d transport.Decision) {
-	d.Allowed, d.By, d.Via = allowed, -1, transport.ViaUnavailable
+	d.Allowed = allowed
+	d.By = -1
+	d.Via = transport.ViaUnavailable
 	return d
 }
 

@@ -60,14 +60,15 @@ const envoyConfig = `route_config:
                 limit: { rate_limit: { unit: DAY, requests_per_unit: 9 } }
 `
 
-// With Envoy's own configuration, the import makes a policy for requests. It has the same limits for each request as the policy for descriptors has for
-// what Envoy would send.
+// With Envoy's own configuration, the import makes a policy for requests. It has the same limits
+// for each request as the policy for descriptors has for what Envoy would send.
 func TestImportRoutes(t *testing.T) {
 	service := File{Name: "ratelimit.yaml", Src: []byte(serviceConfig)}
 	read := func(files ...File) *Policy {
 		out, ps := ImportEnvoy(files)
 		// No route reaches the limit for to*, because the one for total comes first.
-		if ps = slices.DeleteFunc(ps, func(p Problem) bool { return strings.Contains(p.Message, "generic_key=to*") }); ps.Count(Error)+ps.Count(Warning) > 0 {
+		ps = slices.DeleteFunc(ps, func(p Problem) bool { return strings.Contains(p.Message, "generic_key=to*") })
+		if ps.Count(Error)+ps.Count(Warning) > 0 {
 			t.Fatalf("%s", text(ps))
 		}
 		p, ps := ParseAt(testDay, "p.yaml", out)
@@ -139,7 +140,8 @@ func limitsOf(t *testing.T, p *Policy, r *Request) (list []string) {
 	return list
 }
 
-// A request that Envoy limits is limited by the imported policy, too. Where the import cannot follow Envoy it limits more, and says so.
+// A request that Envoy limits is limited by the imported policy, too. Where the import cannot
+// follow Envoy it limits more, and says so.
 func TestImportedRoutesFreeNothingThatEnvoyLimits(t *testing.T) {
 	const (
 		service = "domain: edge\ndescriptors: [{ key: remote_address, rate_limit: { unit: minute, requests_per_unit: 5 } }]\n"
@@ -163,7 +165,7 @@ func TestImportedRoutesFreeNothingThatEnvoyLimits(t *testing.T) {
 		{all("{ match: { prefix: / }, route: { rate_limits: [{ stage: 1, actions: [{ remote_address: {} }] }] } }"), "stage", []string{"/"}, nil},
 	} {
 		out, ps := ImportEnvoy([]File{{Name: "envoy.yaml", Src: []byte("virtual_hosts: [" + c.hosts + "]\n")}, {Name: "ratelimit.yaml", Src: []byte(service)}})
-		if warnings := ps.Of(Warning); ps.Err() || (c.warns == "") != (len(warnings) == 0) || c.warns != "" && !strings.Contains(warnings[0].Message, c.warns) {
+		if warnings := ps.Of(Warning); ps.Err() || (c.warns == "") != (len(warnings) == 0) || (c.warns != "" && !strings.Contains(warnings[0].Message, c.warns)) {
 			t.Errorf("%s\nwant a warning of %q, got: %s", c.hosts, c.warns, text(ps))
 			continue
 		}
@@ -176,7 +178,8 @@ func TestImportedRoutesFreeNothingThatEnvoyLimits(t *testing.T) {
 	}
 }
 
-// What Envoy does with a header that is missing, or with a kind of comparison that the import does not know, must not be lost in silence.
+// What Envoy does with a header that is missing, or with a kind of comparison that the import does
+// not know, must not be lost in silence.
 func TestImportNamesWhatItLeavesOutOfActions(t *testing.T) {
 	for field, action := range map[string]string{
 		"skip_if_absent": "request_headers: { header_name: x-a, descriptor_key: a, skip_if_absent: true }",

@@ -134,8 +134,9 @@ func (b *branch) yaml(w *strings.Builder, indent string) {
 	}
 }
 
-// find is the search of envoyproxy/ratelimit in its simplest form: a level for each entry, of the branches there the very value, else the first
-// pattern, else the name alone. It returns the branch and what is counted together.
+// find is the search of envoyproxy/ratelimit in its simplest form: a level for each entry, of the
+// branches there the very value, else the first pattern, else the name alone. It returns the branch
+// and what is counted together.
 func find(level []*branch, entries []Entry) (found *branch, counted string) {
 	for i, e := range entries {
 		var next *branch
@@ -172,13 +173,13 @@ func like(pattern, s string) bool {
 	case pattern == "":
 		return s == ""
 	case pattern[0] == '*':
-		return like(pattern[1:], s) || s != "" && like(pattern, s[1:])
+		return like(pattern[1:], s) || (s != "" && like(pattern, s[1:]))
 	}
 	return s != "" && s[0] == pattern[0] && like(pattern[1:], s[1:])
 }
 
-// For any configuration and any descriptor, the imported policy applies the limit that envoyproxy/ratelimit applies, and counts the same
-// descriptors together.
+// For any configuration and any descriptor, the imported policy applies the limit that
+// envoyproxy/ratelimit applies, and counts the same descriptors together.
 func TestImportKeepsTheMeaning(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		word := rapid.SampledFrom([]string{"x", "y", "xy", "xx", "yxy"})
@@ -243,7 +244,7 @@ func TestImportKeepsTheMeaning(t *testing.T) {
 					got += " shadow"
 				}
 				id, key := c.Limits[0].Rule+" "+counted, c.Limits[0].Rule+" "+string(c.Key)
-				if keys[id] != "" && keys[id] != key || keys[key] != "" && keys[key] != id {
+				if (keys[id] != "" && keys[id] != key) || (keys[key] != "" && keys[key] != id) {
 					t.Fatalf("%v: %s and %s are not one to one: %v\n%s", entries, id, key, keys, out)
 				}
 				keys[id], keys[key] = key, id

@@ -17,7 +17,8 @@ import (
 
 func (d *reader) limitsOrNone(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node, unlimited bool) {
 	list := d.Items(n, "limits")
-	if unlimited = len(list) == 1 && list[0].Kind == yaml.ScalarNode && list[0].Value == Unlimited; !unlimited {
+	unlimited = len(list) == 1 && list[0].Kind == yaml.ScalarNode && list[0].Value == Unlimited
+	if !unlimited {
 		limits, list = d.limits(n)
 	}
 	return limits, list, unlimited
@@ -31,7 +32,8 @@ var (
 	blockedCost  = cost.Cost{Hits: 2}
 )
 
-// allOrNothing returns the hint for a limit that would let nothing pass, or everything, or that counts too far, and "" for others.
+// allOrNothing returns the hint for a limit that would let nothing pass, or everything, or that
+// counts too far, and "" for others.
 func allOrNothing(limit string) string {
 	count, _, _ := strings.Cut(limit, "/")
 	switch word := strings.ToLower(limit); {
@@ -89,7 +91,8 @@ func (d *reader) limits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node
 func (r *rule) mark(limits []transport.Limit, countDenied bool) {
 	for i := range limits {
 		l := &limits[i]
-		if l.Shadow, l.CountDenied = r.shadow, countDenied; r.shared {
+		l.Shadow, l.CountDenied = r.shadow, countDenied
+		if r.shared {
 			l.Share()
 		}
 		if r.lockout != (bucket.Lockout{}) && !l.LocksOut() && !cost.IsPlaces(*l) {
@@ -99,7 +102,8 @@ func (r *rule) mark(limits []transport.Limit, countDenied bool) {
 	}
 }
 
-// sharedApart refuses two shared rules that count a caller on the same line: a request that both match would be charged twice.
+// sharedApart refuses two shared rules that count a caller on the same line: a request that both
+// match would be charged twice.
 func (d *reader) sharedApart() {
 	shared := slices.DeleteFunc(slices.Clone(d.p.rules), func(r *rule) bool { return !r.shared })
 	for i, r := range shared {
@@ -124,8 +128,9 @@ func (r *rule) everyLimit() []transport.Limit {
 	return all
 }
 
-// Of several overrides that are for one caller, the most exact one counts: corp-7 before corp-*, and 203.0.113.7 before 203.0.113.0/24. If none
-// is within another one, the first in the file counts, and one without a star before one with a star.
+// Of several overrides that are for one caller, the most exact one counts: corp-7 before corp-*,
+// and 203.0.113.7 before 203.0.113.0/24. If none is within another one, the first in the file
+// counts, and one without a star before one with a star.
 func mostExactFirst(list []override) []*override {
 	var out []*override
 	for _, withStar := range []bool{false, true} {
@@ -197,8 +202,8 @@ func readOverrideKey(d *reader, o *override, key, val *yaml.Node) {
 	}
 }
 
-// overrideKey warns of an override that no caller can have, and of one that every caller can have. It does not warn if the file
-// has errors, because a misspelt key would be missing.
+// overrideKey warns of an override that no caller can have, and of one that every caller can have.
+// It does not warn if the file has errors, because a misspelt key would be missing.
 func (d *reader) overrideKey(at *yaml.Node, o *override) {
 	if d.Problems.Err() {
 		return
@@ -215,7 +220,8 @@ func (d *reader) overrideKey(at *yaml.Node, o *override) {
 	} else if len(keys) > 0 && len(o.limits) == 0 && !held(keys[0]) && slices.ContainsFunc(o.match, func(c callers.Condition) bool { return c.Attribute == callers.IPAttribute }) {
 		d.At(Note, at, "to exempt every request from an address, use exempt: [{ ip: … }]", "this override only applies to callers without %s; all others are counted by that key", d.Callers.KeyText(keys[0]))
 	}
-	// Only a caller with the secret has its hash. And a value from the path says what is requested, not who requests it.
+	// Only a caller with the secret has its hash. And a value from the path says what is requested,
+	// not who requests it.
 	claimed := func(c *callers.Condition) bool {
 		a := &d.p.who.Attributes[c.Attribute]
 		return a.MadeUp && !a.Secret && !a.OfPath
@@ -241,7 +247,7 @@ func readOverrideLimits(d *reader, o *override, key, val *yaml.Node) {
 		}
 		known, other := len(d.rule.limits) == 0, "window"
 		windows := yamlfile.Join(d.rule.limits, ", ", func(of *transport.Limit) string {
-			known = known || of.Window == l.Window && of.Algorithm == l.Algorithm && of.Unit == l.Unit
+			known = known || (of.Window == l.Window && of.Algorithm == l.Algorithm && of.Unit == l.Unit)
 			if of.Window == l.Window {
 				other = "algorithm"
 			}

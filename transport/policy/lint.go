@@ -17,8 +17,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file finds what is allowed but probably a mistake (warnings), and what is worth knowing (notes). It only looks at files without errors, because
-// most warnings about half a policy would be wrong. lint_callers.go finds out how callers can evade a limit.
+// This file finds what is allowed but probably a mistake (warnings), and what is worth knowing
+// (notes). It only looks at files without errors, because most warnings about half a policy would
+// be wrong. lint_callers.go finds out how callers can evade a limit.
 
 func (d *reader) lint() {
 	d.attributes()
@@ -34,7 +35,8 @@ func (d *reader) lint() {
 	d.combinations()
 	d.timeZone()
 	isCurrent := func(use answer.ValueUse) bool { return use.Value == answer.ValueCurrent }
-	if i := slices.IndexFunc(d.sent.Uses, isCurrent); i >= 0 && !d.p.countDenied { // it is always the same as ${limit}
+	// it is always the same as ${limit}
+	if i := slices.IndexFunc(d.sent.Uses, isCurrent); i >= 0 && !d.p.countDenied {
 		use := d.sent.Uses[i]
 		d.Fault(use.In, "", yamlfile.Fault{Severity: Note, At: use.At, N: use.N, Msg: "${current} never exceeds ${limit}, because denied requests are not counted", Hint: "count_denied: true"})
 	}
@@ -42,7 +44,8 @@ func (d *reader) lint() {
 	d.uncovered()
 }
 
-// attributes warns of those that nothing uses, and of headers that have secrets but are not marked secret. Their values would be in keys, explanations and logs.
+// attributes warns of those that nothing uses, and of headers that have secrets but are not marked
+// secret. Their values would be in keys, explanations and logs.
 func (d *reader) attributes() {
 	for i, n := range d.Reader.NameAt {
 		if !d.Used[i] {
@@ -59,15 +62,17 @@ func (d *reader) attributes() {
 
 // uncovered notes that some requests may have no limit.
 func (d *reader) uncovered() {
-	ofRequests := func(r *rule) bool { return len(r.descriptor) == 0 } // Envoy's users know that a descriptor without a rule has no limit
+	// Envoy's users know that a descriptor without a rule has no limit
+	ofRequests := func(r *rule) bool { return len(r.descriptor) == 0 }
 	limitsAll := func(r *rule) bool { return len(r.when) == 0 && !r.shadow && (r.otherwise || coversAll(r)) }
 	if slices.ContainsFunc(d.p.rules, ofRequests) && !slices.ContainsFunc(d.p.rules, limitsAll) {
 		d.At(Note, d.rulesAt, "", "requests that match no rule are not limited (add a rule with `match: otherwise`)")
 	}
 }
 
-// otherValues notes an attribute that rules compare with several values, such as the plans of customers, while no rule is for another
-// value. A new plan, or one that is spelt differently, would have no limit.
+// otherValues notes an attribute that rules compare with several values, such as the plans of
+// customers, while no rule is for another value. A new plan, or one that is spelt differently,
+// would have no limit.
 func (d *reader) otherValues() {
 	for a := range d.p.who.Attributes {
 		if d.p.isNetwork(a) || d.p.who.Attributes[a].Secret {
@@ -104,10 +109,11 @@ func (d *reader) otherValues() {
 	}
 }
 
-// limitedAnyway reports whether a rule without a condition on attribute a limits the same requests at the same cost, or what no other rule matches.
+// limitedAnyway reports whether a rule without a condition on attribute a limits the same requests
+// at the same cost, or what no other rule matches.
 func (d *reader) limitedAnyway(r *rule, a int) bool {
 	return slices.ContainsFunc(d.p.rules, func(o *rule) bool {
-		return !o.shadow && o.condition(a) == nil && (covers(o, r) && o.cost.Text() == r.cost.Text() || o.otherwise && len(o.when) == 0) && slices.ContainsFunc(o.limits, func(l transport.Limit) bool { return !cost.IsPlaces(l) })
+		return !o.shadow && o.condition(a) == nil && ((covers(o, r) && o.cost.Text() == r.cost.Text()) || (o.otherwise && len(o.when) == 0)) && slices.ContainsFunc(o.limits, func(l transport.Limit) bool { return !cost.IsPlaces(l) })
 	})
 }
 
@@ -128,7 +134,8 @@ func coversAll(r *rule) bool {
 
 var everyPath, _ = pattern.Parse("/")
 
-// covers reports whether rule a applies to every request to which rule b applies. If it is not sure, it returns false.
+// covers reports whether rule a applies to every request to which rule b applies. If it is not
+// sure, it returns false.
 func covers(a, b *rule) bool {
 	if a == b {
 		return true
@@ -136,7 +143,7 @@ func covers(a, b *rule) bool {
 	if len(a.descriptor) > 0 || len(b.descriptor) > 0 {
 		return false
 	}
-	if a.otherwise || b.otherwise && len(a.patterns) > 0 {
+	if a.otherwise || (b.otherwise && len(a.patterns) > 0) {
 		return a.otherwise && b.otherwise && len(a.when) == 0
 	}
 	for _, c := range a.when { // b must have every condition of a
@@ -144,14 +151,15 @@ func covers(a, b *rule) bool {
 			return false
 		}
 	}
-	return coversAll(a) || len(b.patterns) > 0 && yamlfile.Every(b.patterns, func(q *pattern.Pattern) bool {
+	return coversAll(a) || (len(b.patterns) > 0 && yamlfile.Every(b.patterns, func(q *pattern.Pattern) bool {
 		return slices.ContainsFunc(a.patterns, func(p pattern.Pattern) bool { return p.Covers(q) })
-	})
+	}))
 }
 
 func sameKeys(a, b *rule) bool { return slices.EqualFunc(a.keys, b.keys, slices.Equal[callers.Key]) }
 
-// idle notes limits that can never be the first to deny. Another limit counts at least the same hits, and always denies earlier.
+// idle notes limits that can never be the first to deny. Another limit counts at least the same
+// hits, and always denies earlier.
 func (d *reader) idle() {
 	costs := yamlfile.TextsOf(d.p.rules, func(r **rule) string { return (*r).cost.Text() + (*r).outcomes.Explained() })
 	for i, r := range d.p.rules {
@@ -160,7 +168,8 @@ func (d *reader) idle() {
 		}
 		told := make([]bool, len(r.limits))
 		d.idleBeside(r, r, false, told)
-		for o, other := range d.p.rules { // a thousand rules make a million pairs, so the cheap comparisons come first
+		// a thousand rules make a million pairs, so the cheap comparisons come first
+		for o, other := range d.p.rules {
 			if o != i && !other.shadow && !other.blocked && other.quota == nil && len(other.overrides) == 0 && len(other.exempt) == 0 && costs[o] == costs[i] && sameKeys(other, r) && covers(other, r) {
 				d.idleBeside(r, other, o > i && covers(r, other), told)
 			}
@@ -168,14 +177,15 @@ func (d *reader) idle() {
 	}
 }
 
-// idleBeside notes the limits of r that are idle because of another rule, which counts all hits of r under the same key, or because of r itself. Of two
-// limits that are alike, only the second one is noted.
+// idleBeside notes the limits of r that are idle because of another rule, which counts all hits of
+// r under the same key, or because of r itself. Of two limits that are alike, only the second one
+// is noted.
 func (d *reader) idleBeside(r, other *rule, alikeAndFirst bool, told []bool) {
 	for j, l := range r.limits {
 		for k, by := range other.limits {
 			never, also := neverBefore(l.Limit, by.Limit)
 			alike, _ := neverBefore(by.Limit, l.Limit)
-			if told[j] || !never || alike && (alikeAndFirst || r == other && j <= k) {
+			if told[j] || !never || (alike && (alikeAndFirst || (r == other && j <= k))) {
 				continue
 			}
 			told[j] = true
@@ -188,8 +198,8 @@ func (d *reader) idleBeside(r, other *rule, alikeAndFirst bool, told []bool) {
 	}
 }
 
-// neverBefore reports whether limit l can never deny before limit `by`, which counts all hits of l. also is a text to add to the
-// note, which is mostly empty.
+// neverBefore reports whether limit l can never deny before limit `by`, which counts all hits of l.
+// also is a text to add to the note, which is mostly empty.
 func neverBefore(l, by bucket.Limit) (never bool, also string) {
 	same := l.Algorithm == by.Algorithm && l.Window == by.Window
 	switch {
@@ -202,7 +212,8 @@ func neverBefore(l, by bucket.Limit) (never bool, also string) {
 	case by.Window >= l.Window: // each window of l lies within one window of by
 		return l.Count >= by.Count, ""
 	}
-	// by allows its count once for each of its windows that fits into l's. The slots make a sliding window at most a ninth longer.
+	// by allows its count once for each of its windows that fits into l's. The slots make a sliding
+	// window at most a ninth longer.
 	window := l.Window
 	if l.Algorithm == bucket.SlidingWindow {
 		window += l.Window / 9
@@ -232,7 +243,8 @@ func (d *reader) picksExist() {
 	for _, use := range d.sent.Uses {
 		of, text := use.Of, use.In.Value[use.At:use.At+use.N]
 		switch {
-		case len(windows) == 0 || of == answer.Deciding: // the limits are wrong, and reported already; or none is named
+		// the limits are wrong, and reported already; or none is named
+		case len(windows) == 0 || of == answer.Deciding:
 		case of.Rule != "" && !slices.ContainsFunc(rules, of.Named):
 			hint := cmp.Or(yamlfile.DidYouMean(of.Rule, rules), "rules with limits: "+strings.Join(rules[:min(len(rules), 20)], ", "))
 			d.Fault(use.In, "", yamlfile.Fault{At: use.At, N: use.N, Msg: text + ": " + yamlfile.Quote(of.Rule) + " is neither a window nor a rule that can deny", Hint: hint})

@@ -11,9 +11,11 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file finds limits that callers could evade or share: those by addresses, and by keys that no gateway has verified.
+// This file finds limits that callers could evade or share: those by addresses, and by keys that no
+// gateway has verified.
 
-// withoutProxies warns if callers are counted by address and the file names no trusted proxy. With `[]` its author has decided that.
+// withoutProxies warns if callers are counted by address and the file names no trusted proxy. With
+// `[]` its author has decided that.
 func (d *reader) withoutProxies() {
 	for _, r := range d.p.rules {
 		i := slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.ContainsFunc(k, d.p.isNetwork) })
@@ -31,7 +33,8 @@ func (d *reader) withoutProxies() {
 	}
 }
 
-// chosenPlans tells of headers that say which limits a caller has. Without a gateway that sets them, callers choose their own. It warns if the file says that there is none.
+// chosenPlans tells of headers that say which limits a caller has. Without a gateway that sets
+// them, callers choose their own. It warns if the file says that there is none.
 func (d *reader) chosenPlans() {
 	var told []string
 	ip := &d.p.who.ClientIP
@@ -66,8 +69,9 @@ func (r *rule) keyWith(a int) int {
 	return slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.Contains(k, a) })
 }
 
-// evasions warns of keys that a caller can change with each request, and so get a new bucket each time. It does not warn if
-// another rule counts the same requests by something that the caller cannot change. It warns once for each attribute.
+// evasions warns of keys that a caller can change with each request, and so get a new bucket each
+// time. It does not warn if another rule counts the same requests by something that the caller
+// cannot change. It warns once for each attribute.
 func (d *reader) evasions() {
 	var told []int
 	for _, r := range d.p.rules {
@@ -92,7 +96,8 @@ func (d *reader) evasions() {
 	}
 }
 
-// lists reports whether the rule applies only to the values of an attribute that one of its conditions lists.
+// lists reports whether the rule applies only to the values of an attribute that one of its
+// conditions lists.
 func (r *rule) lists(a int) bool {
 	c := r.condition(a)
 	return c != nil && !c.Not && !slices.ContainsFunc(c.Values, func(v string) bool { return strings.Contains(v, "*") })
@@ -103,14 +108,16 @@ func (d *reader) sure(k callers.Key) callers.Key {
 	return slices.DeleteFunc(slices.Clone(k), d.p.madeUp)
 }
 
-// heldBy reports whether another rule counts all requests of r that have key k, under a key that no caller can invent.
+// heldBy reports whether another rule counts all requests of r that have key k, under a key that no
+// caller can invent.
 func (d *reader) heldBy(r *rule, k callers.Key) bool {
 	return slices.ContainsFunc(d.p.rules, func(other *rule) bool {
 		if other == r || other.shadow || !covers(other, r) {
 			return false
 		}
-		// The other rule uses the first of its keys whose parts are all present. The parts of k are present, and so is the
-		// address. The caller chooses which other parts are present. So every key up to that one must be sure.
+		// The other rule uses the first of its keys whose parts are all present. The parts of k are
+		// present, and so is the address. The caller chooses which other parts are present. So
+		// every key up to that one must be sure.
 		i := slices.IndexFunc(other.keys, func(o callers.Key) bool {
 			return len(d.sure(o)) < len(o) || callers.Subset(slices.DeleteFunc(slices.Clone(o), d.p.isNetwork), k)
 		})
@@ -124,7 +131,8 @@ func (d *reader) onlyInBody(a int) bool {
 	return len(places) > 0 && !slices.ContainsFunc(places, func(s request.Source) bool { return s.Kind != request.FromJSON && s.Kind != request.FromForm })
 }
 
-// atOtherDoors notes what doors cannot do that see less than stint proxy. Most forward-auth proxies do not send the request's body, and none sends the API's answer.
+// atOtherDoors notes what doors cannot do that see less than stint proxy. Most forward-auth proxies
+// do not send the request's body, and none sends the API's answer.
 func (d *reader) atOtherDoors() {
 	for _, r := range d.p.rules {
 		rule := yamlfile.Quote(r.name)
@@ -162,8 +170,9 @@ func (d *reader) atOtherDoors() {
 	}
 }
 
-// keysTogether warns if a rule's requests have too many keys when all attributes are present, so that each rule uses its first
-// key. It warns about one such rule, because the warnings for the others would mostly say the same.
+// keysTogether warns if a rule's requests have too many keys when all attributes are present, so
+// that each rule uses its first key. It warns about one such rule, because the warnings for the
+// others would mostly say the same.
 func (d *reader) keysTogether() {
 	for _, r := range d.p.rules {
 		var met, dropped []string
@@ -203,7 +212,8 @@ func (d *reader) unlimited(r *rule, seen map[string]*yaml.Node) {
 	}
 }
 
-// freedByClaim warns of exemptions that every caller can have. A caller can invent a value, and leave one out.
+// freedByClaim warns of exemptions that every caller can have. A caller can invent a value, and
+// leave one out.
 func (d *reader) freedByClaim() {
 	for at, when := range d.Exempt {
 		claimed := func(c *callers.Condition) bool {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A secret in clear is a mistake, but the command that prints its hash can read the file. The hash is that of a request.
+// A secret in clear is a mistake, but the command that prints its hash can read the file. The hash
+// is that of a request.
 func TestParseInClear(t *testing.T) {
 	const src = `
 name: keys

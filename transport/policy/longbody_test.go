@@ -62,7 +62,8 @@ rules:
 	}
 	u := &upload{text: strings.Repeat(" ", DefaultMaxBody) + `{"user":"a"}`}
 	r := ask(t, "POST /user", "Content-Type: application/json")
-	if r.Stream = u; !strings.HasPrefix(plan1(t, p, r), "user=?: ") {
+	r.Stream = u
+	if !strings.HasPrefix(plan1(t, p, r), "user=?: ") {
 		t.Errorf("beyond the limit: %s", plan1(t, p, r))
 	}
 }

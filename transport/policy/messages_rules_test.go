@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// These are the messages about rules, limits and overrides. messages_test.go has the test that runs them.
+// These are the messages about rules, limits and overrides. messages_test.go has the test that runs
+// them.
 
 func TestMessagesRules(t *testing.T) {
 	byID := "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { id: { path: id } }\nkey: [ip]\nrules:\n  all: { limits: 500/1m }\n"
@@ -198,7 +199,7 @@ func TestNothingMatchesEverything(t *testing.T) {
 		_, ps := Parse("a.yaml", []byte("name: a\nclient_ip: { trusted_proxies: [private] }\nkey: [ip]\nrules: { "+c.rules+" }\n"))
 		noted := false
 		for _, p := range ps {
-			noted = noted || p.Message == notCovered && p.Severity == Note && p.Line == 4 && p.Col == 1
+			noted = noted || (p.Message == notCovered && p.Severity == Note && p.Line == 4 && p.Col == 1)
 		}
 		if noted != c.noted || ps.Err() {
 			t.Errorf("%s: noted %v, want %v\n%s", c.rules, noted, c.noted, text(ps))

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Each message has the smallest policy that causes it. `want` has all problems of the policy as LINE:COL+LEN [SEVERITY:] MESSAGE
-// [| HINT], except the note that some requests match no rule.
+// Each message has the smallest policy that causes it. `want` has all problems of the policy as
+// LINE:COL+LEN [SEVERITY:] MESSAGE [| HINT], except the note that some requests match no rule.
 
 // top is the beginning of a policy. It has four lines, so the rules of a case begin on line 5.
 const top = `name: a

@@ -42,7 +42,7 @@ func (p *Policy) Notify() []Notification { return p.notify }
 
 var notifyFields = []yamlfile.Field[*reader, *Notification]{
 	yamlfile.TextKey("url", func(d *reader, to *Notification, val *yaml.Node, s string) {
-		if u, err := url.Parse(s); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		if u, err := url.Parse(s); err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 			d.Errorf(val, "url: https://hooks.example.com/limits", "url must be an http or https URL")
 		} else if strings.Contains(s, "…") {
 			d.Errorf(val, "", "url is redacted, as it is shown to tokens with the read role: use the full URL")
@@ -50,7 +50,8 @@ var notifyFields = []yamlfile.Field[*reader, *Notification]{
 		to.URL = s
 	}),
 	yamlfile.TextKey("secret_file", func(d *reader, to *Notification, val *yaml.Node, s string) {
-		if to.SecretFile = s; s == "" {
+		to.SecretFile = s
+		if s == "" {
 			d.Errorf(val, "", "secret_file: the file name is empty")
 		}
 	}),

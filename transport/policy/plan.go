@@ -48,10 +48,12 @@ type Plan struct {
 	// [ProtocolOf] the request. Otherwise the denial is the one that the policy writes.
 	Protocol Protocol
 
-	policy  *Policy
-	lookup  callers.Lookup
-	sees    int            // 1: the door sees the API's answers; it is the index of allowances
-	applied []contribution // one for each matching rule: first that of the descriptor, then the others in the order of the file, shadow rules last
+	policy *Policy
+	lookup callers.Lookup
+	sees   int // 1: the door sees the API's answers; it is the index of allowances
+	// one for each matching rule: first that of the descriptor, then the others in the order of the
+	// file, shadow rules last
+	applied []contribution
 	// described is the rule for the request's descriptor, or nil. With replaced, it does not count.
 	described *rule
 	replaced  bool
@@ -149,7 +151,8 @@ func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) ui
 			matched |= by
 		}
 	}
-	// If no rule matches one of the readings, `otherwise` applies, because the router may use that reading.
+	// If no rule matches one of the readings, `otherwise` applies, because the router may use that
+	// reading.
 	l.Matched = &l.Targets[0]
 	if otherwise && matched != 1<<len(l.Targets)-1 && l.ExemptBy(plan.policy.freeRest) == nil {
 		for _, rule := range rules {
@@ -177,12 +180,19 @@ func (plan *Plan) begin(p *Policy, r *Request, sees int) {
 	if p.answers.Cors {
 		plan.origin = answer.OriginOf(r)
 	}
-	plan.settlings, plan.places, plan.described, plan.Looks = plan.settlings[:0], nil, nil, false
-	plan.Checks, plan.applied, plan.keys, plan.keyText = plan.Checks[:0], plan.applied[:0], plan.keys[:0], plan.keyText[:0]
+	plan.settlings = plan.settlings[:0]
+	plan.places = nil
+	plan.described = nil
+	plan.Looks = false
+	plan.Checks = plan.Checks[:0]
+	plan.applied = plan.applied[:0]
+	plan.keys = plan.keys[:0]
+	plan.keyText = plan.keyText[:0]
 }
 
-// matchesAny reports for which readings of the path a rule other than `otherwise` applies. Bit i of `by` is reading i. l.Matched is the reading that pattern m
-// matched. A loose reading is preferred, because its values are shorter: /items/7;1 and /items/7;2 may both be 7.
+// matchesAny reports for which readings of the path a rule other than `otherwise` applies. Bit i of
+// `by` is reading i. l.Matched is the reading that pattern m matched. A loose reading is preferred,
+// because its values are shorter: /items/7;1 and /items/7;2 may both be 7.
 func (plan *Plan) matchesAny(rule *rule) (m *pattern.Pattern, by uint) {
 	l := &plan.lookup
 	matched := &l.Targets[0]
@@ -208,7 +218,8 @@ func (plan *Plan) apply(rule *rule, m *pattern.Pattern, now bucket.Instant) {
 		plan.add(c, m)
 	}
 	if ok && plan.keys[c.key].claimed {
-		if c, ok = plan.contribution(rule, m, now, false); ok {
+		c, ok = plan.contribution(rule, m, now, false)
+		if ok {
 			plan.add(c, m)
 		}
 	}
@@ -220,7 +231,8 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 	if len(c.limits) == 0 {
 		return
 	}
-	if c.cost = c.rule.cost.HitsOf(&plan.lookup, c.limits, m); c.limits[0].Text == Blocked {
+	c.cost = c.rule.cost.HitsOf(&plan.lookup, c.limits, m)
+	if c.limits[0].Text == Blocked {
 		c.cost = blockedCost.Hits
 	}
 	c.settling = c.settling.ForRequest(&plan.lookup, m)
@@ -231,8 +243,9 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 	plan.applied = append(plan.applied, c)
 }
 
-// contribution returns the key under which a rule counts the caller, and the limits, if no override removes them. ok: a key is complete. Keys of which a part
-// cannot be read come last. Without claims, only keys count that can be read, and that the caller has not invented.
+// contribution returns the key under which a rule counts the caller, and the limits, if no override
+// removes them. ok: a key is complete. Keys of which a part cannot be read come last. Without
+// claims, only keys count that can be read, and that the caller has not invented.
 func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instant, claims bool) (c contribution, ok bool) {
 	for i := range 2 * len(rule.alternatives) {
 		a, unclear := &rule.alternatives[i%len(rule.alternatives)], i >= len(rule.alternatives)
@@ -264,7 +277,8 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 	return c, false
 }
 
-// overrides reports whether an override is for this caller: the key that counts has all parts that it names, with the named values.
+// overrides reports whether an override is for this caller: the key that counts has all parts that
+// it names, with the named values.
 func (plan *Plan) overrides(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
 	return len(o.match) > 0 && yamlfile.Every(o.match, func(c *callers.Condition) bool {
 		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.ByClaim(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)

@@ -186,7 +186,8 @@ func TestTooMuchAtOnce(t *testing.T) {
 	}
 }
 
-// Callers can only cause a limited number of combinations of overlapping rules. Beyond that, the plans are still right.
+// Callers can only cause a limited number of combinations of overlapping rules. Beyond that, the
+// plans are still right.
 func TestCombinationsAreBounded(t *testing.T) {
 	const rules = 20
 	p := parse1(t, many(rules, func(i int) string { return fmt.Sprintf("a%d, ip", i) }))
@@ -343,7 +344,8 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
-// An operator lets a caller through one blocked rule. Another one that the request meets still blocks it.
+// An operator lets a caller through one blocked rule. Another one that the request meets still
+// blocks it.
 func TestAnOverrideOpensOnlyItsBlockedRule(t *testing.T) {
 	for opened, want := range map[string]bool{"a": false, "b": false, "a b": true} {
 		p := parse1(t, "name: p\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules: { a: { limits: blocked }, b: { limits: blocked } }\n")

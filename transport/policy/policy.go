@@ -117,13 +117,15 @@ func ParseAll(now time.Time, files []File) ([]*Policy, Problems) {
 func Load(now time.Time, paths ...string) ([]*Policy, Problems) {
 	files, unread := ReadFiles(paths...)
 	policies, ps := ParseAll(now, files)
-	if ps = append(unread, ps...); ps.Err() {
+	ps = append(unread, ps...)
+	if ps.Err() {
 		return nil, ps
 	}
 	return policies, ps
 }
 
-// policiesAndTables sorts files. A table is a file that another one names. All others must be policies, because a node that skips one lacks its limits.
+// policiesAndTables sorts files. A table is a file that another one names. All others must be
+// policies, because a node that skips one lacks its limits.
 func policiesAndTables(files []File) (policies, tables []File) {
 	var named []string
 	for _, f := range files {
@@ -186,7 +188,8 @@ func ReadFiles(paths ...string) (files []File, unread Problems) {
 	return WithTables(files), unread
 }
 
-// readFile reads at most one byte more than most. So a larger file is refused, whatever size the system reports.
+// readFile reads at most one byte more than most. So a larger file is refused, whatever size the
+// system reports.
 func readFile(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

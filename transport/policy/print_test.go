@@ -53,7 +53,8 @@ func TestJSONAndGitHub(t *testing.T) {
 	}
 }
 
-// Safety rule 6: if an author has written a secret in clear, no output repeats it, not even another problem of the same line.
+// Safety rule 6: if an author has written a secret in clear, no output repeats it, not even another
+// problem of the same line.
 func TestSecretsAreNotRepeated(t *testing.T) {
 	const secret = "s3cr3t-token"
 	for _, value := range []string{secret, `"` + secret + `"`, `'` + secret + `'`, "&anchor " + secret, `"s3cr3t\x2dtoken"`} {

@@ -17,8 +17,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file writes the page that a provider publishes about its rate limits. It tells what callers need to know, and nothing of
-// the inside: no shadow rule, no override, no exempt caller, and not which headers a gateway sets.
+// This file writes the page that a provider publishes about its rate limits. It tells what callers
+// need to know, and nothing of the inside: no shadow rule, no override, no exempt caller, and not
+// which headers a gateway sets.
 
 // WriteMarkdown writes the policy's public rate limit documentation as Markdown. It omits shadow
 // rules, overrides, exempt callers and gateway headers.
@@ -155,7 +156,7 @@ func windowWords(w bucket.Window) string {
 func (p *Policy) callerWords(r *rule) string {
 	if len(r.keys) == 0 {
 		several := slices.DeleteFunc(slices.Clone(r.descriptor), func(e callers.DescriptorPart) bool {
-			return e.Together || e.Value != "" && !strings.Contains(e.Value, "*")
+			return e.Together || (e.Value != "" && !strings.Contains(e.Value, "*"))
 		})
 		return yamlfile.Join(several, " and ", func(e *callers.DescriptorPart) string { return inWords(e.Name) })
 	}

@@ -13,10 +13,12 @@ import (
 
 // This file shows the answers of a policy on its public page: real ones, for a made-up caller.
 
-// exampleTime is the time of all examples. It is fixed, so that the same policy always gives the same page.
+// exampleTime is the time of all examples. It is fixed, so that the same policy always gives the
+// same page.
 var exampleTime = bucket.Instant(time.Date(2026, 1, 15, 12, 0, 0, 0, time.UTC).UnixMicro())
 
-// exampleAnswer returns an answer for an invented caller. If allowed, it has spent a quarter of each limit, and else all of the first one.
+// exampleAnswer returns an answer for an invented caller. If allowed, it has spent a quarter of
+// each limit, and else all of the first one.
 func (p *Policy) exampleAnswer(r *rule, allowed bool) *Answer {
 	plan := new(Plan)
 	var decisions []transport.Decision
@@ -42,13 +44,15 @@ func exampleDecision(r *rule, allowed bool) transport.Decision {
 			d.Each[i].Current++
 		}
 	}
-	if d.State = d.Each[0]; !allowed {
+	d.State = d.Each[0]
+	if !allowed {
 		d.Retry = d.Reset
 	}
 	return d
 }
 
-// exampleRules returns a rule, and others that may count the same request, if headers are about their limits.
+// exampleRules returns a rule, and others that may count the same request, if headers are about
+// their limits.
 func (p *Policy) exampleRules(r *rule) []*rule {
 	rules := []*rule{r}
 	has := func(r *rule, of answer.Pick) bool {
@@ -70,7 +74,8 @@ func (p *Policy) exampleRules(r *rule) []*rule {
 	return rules
 }
 
-// headerMeanings says what the headers mean whose value is a number of the decision: those of each answer, then those of denials.
+// headerMeanings says what the headers mean whose value is a number of the decision: those of each
+// answer, then those of denials.
 func (p *Policy) headerMeanings() (rows [][]string) {
 	for i, h := range slices.Concat(p.answers.Headers, p.denied.Headers) {
 		when := ""
@@ -107,7 +112,8 @@ func (p *Policy) meaningOf(h *answer.HeaderTemplate) string {
 	return text + pickWords(last)
 }
 
-// countsAmounts reports whether a limit that a value may be about counts what requests cost, such as tokens, and not requests.
+// countsAmounts reports whether a limit that a value may be about counts what requests cost, such
+// as tokens, and not requests.
 func (p *Policy) countsAmounts(of answer.Pick) bool {
 	return slices.ContainsFunc(p.publicRules(), func(r *rule) bool {
 		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return l.Unit == bucket.Hits && (of == answer.Deciding || of.Fits(&l)) })

@@ -40,7 +40,8 @@ rules:
 	}
 }
 
-// A limit on tokens does not say how many requests are left. And an example has spent at least the request that it answers.
+// A limit on tokens does not say how many requests are left. And an example has spent at least the
+// request that it answers.
 func TestPublicPageOfHeadersAboutCosts(t *testing.T) {
 	p := parse1(t, `name: chat
 key: [ip]

@@ -14,7 +14,8 @@ func markdownPage(t *testing.T, p *Policy) string {
 	return b.String()
 }
 
-// The page of each provider has the numbers, headers and answers of the page that they publish themselves.
+// The page of each provider has the numbers, headers and answers of the page that they publish
+// themselves.
 func TestPublicPageOfProviders(t *testing.T) {
 	for name, want := range map[string][]string{
 		"ipto": {

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// People write policies with a published page about rate limits beside them. These are what they copy from it.
+// People write policies with a published page about rate limits beside them. These are what they
+// copy from it.
 func TestMessagesPublished(t *testing.T) {
 	const count = "the count must be an integer from 1 to 4294967295"
 	const begin = top + "rules:\n" + rest
@@ -94,7 +95,8 @@ headers:
 	}
 }
 
-// A denied request spends nothing. So the headers must not say that it has spent something of the other rules.
+// A denied request spends nothing. So the headers must not say that it has spent something of the
+// other rules.
 func TestHeadersOfRulesThatGotTheirHitsBack(t *testing.T) {
 	p := parse1(t, `name: api
 attributes: { org: { header: X-Org } }
@@ -120,7 +122,8 @@ headers:
 	}
 }
 
-// Servers keep the Host header apart from the others, so a policy that counts by it would count nothing.
+// Servers keep the Host header apart from the others, so a policy that counts by it would count
+// nothing.
 func TestHostIsAHeader(t *testing.T) {
 	p := parse1(t, `name: api
 attributes: { shop: { header: Host } }

@@ -15,7 +15,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file is about `quota_page`: a path that the door answers itself, with how the caller stands. It costs nothing.
+// This file is about `quota_page`: a path that the door answers itself, with how the caller stands.
+// It costs nothing.
 
 func readQuotaPage(d *reader, p *Policy, val *yaml.Node, s string) {
 	if !strings.HasPrefix(s, "/") || strings.ContainsAny(s, "?#{} %*") {
@@ -68,7 +69,9 @@ func (p *Policy) quota(r *Request, now bucket.Instant) (checks []transport.Check
 			continue
 		}
 		peek := v.check
-		peek.Hits, peek.Value, peek.Each = 0, 0, true
+		peek.Hits = 0
+		peek.Value = 0
+		peek.Each = true
 		checks, terms = append(checks, peek), append(terms, v.Terms)
 	}
 	return checks, terms, plan.blockedKey() != nil

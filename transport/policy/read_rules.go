@@ -125,8 +125,9 @@ func (r *rule) keyAt(i int) *yaml.Node {
 	return r.at.keys[i]
 }
 
-// wildcards checks that the patterns have the wildcards that a rule uses. If the policy has a key for all rules, its wildcard may
-// be missing in some, as long as another key follows. If the rule itself names the key, it must be there.
+// wildcards checks that the patterns have the wildcards that a rule uses. If the policy has a key
+// for all rules, its wildcard may be missing in some, as long as another key follows. If the rule
+// itself names the key, it must be there.
 func (d *reader) wildcards(r *rule) {
 	check := func(what string, a int, at *yaml.Node) {
 		sources := d.p.who.Attributes[a].Sources
@@ -157,7 +158,8 @@ func (d *reader) wildcards(r *rule) {
 	}
 }
 
-// together checks all rules together: whether there is too much for one request, or, among rules without match, for every request.
+// together checks all rules together: whether there is too much for one request, or, among rules
+// without match, for every request.
 func (d *reader) together(key *yaml.Node) {
 	d.sharedApart()
 	patterns, limits := len(d.p.exempt), 0
@@ -167,7 +169,8 @@ func (d *reader) together(key *yaml.Node) {
 		if len(r.patterns) > 0 || r.otherwise || r.unlimited || len(r.when) > 0 || len(r.descriptor) > 0 {
 			continue
 		}
-		if limits += len(r.limits); len(r.keys) == 1 {
+		limits += len(r.limits)
+		if len(r.keys) == 1 {
 			lists = yamlfile.With(lists, d.Callers.KeyText(r.keys[0]))
 		}
 	}
@@ -186,7 +189,8 @@ func (d *reader) together(key *yaml.Node) {
 //
 //	limits: { from: quota, at_most: 10000/1m, else: 100/1m }
 //
-// `else` is the rule's own limit. It has the same window and algorithm, so hits go on counting when a caller gets another COUNT.
+// `else` is the rule's own limit. It has the same window and algorithm, so hits go on counting when
+// a caller gets another COUNT.
 type quota struct {
 	from int             // the attribute that has it
 	most transport.Limit // `at_most`
@@ -196,14 +200,16 @@ var quotaFields = []yamlfile.Field[*reader, *rule]{
 	yamlfile.MapKey("at_most", func(d *reader, r *rule, key, val *yaml.Node) { r.quota.most = d.oneLimit(r, val) }),
 	yamlfile.MapKey("else", func(d *reader, r *rule, key, val *yaml.Node) {
 		other, most := d.oneLimit(r, val), r.quota.most
-		if r.limits = []transport.Limit{other}; most.Count > 0 && (other.Window != most.Window || other.Scope != most.Scope) {
+		r.limits = []transport.Limit{other}
+		if most.Count > 0 && (other.Window != most.Window || other.Scope != most.Scope) {
 			d.Errorf(val, "", "else: %s must have the same window and algorithm as at_most: %s", other.Text, most.Text)
 		}
 	}),
 	yamlfile.MapKey("from", func(d *reader, r *rule, key, val *yaml.Node) {
 		a, found := d.Attribute(val, "limits")
 		d.p.who.Attributes[a].Compared = true
-		if r.quota.from = a; found && d.p.madeUp(a) {
+		r.quota.from = a
+		if found && d.p.madeUp(a) {
 			d.At(Warning, val, "take it from a header that your gateway sets", "any caller can spoof %s and get up to %s", val.Value, r.quota.most.Text)
 		}
 	}),
@@ -211,7 +217,8 @@ var quotaFields = []yamlfile.Field[*reader, *rule]{
 
 func (d *reader) oneLimit(r *rule, n *yaml.Node) transport.Limit {
 	limits, at := d.limits(n)
-	if r.at.limits = at; len(limits) == 0 {
+	r.at.limits = at
+	if len(limits) == 0 {
 		return transport.Limit{}
 	} else if len(limits) > 1 {
 		d.Errorf(n, "", "a limit taken from the request must be the rule's only limit: move the others to a separate rule")
@@ -243,7 +250,8 @@ func (d *reader) inheritOptions(other, most *transport.Limit) {
 	other.Text = other.Limit.String()
 }
 
-// bring gives a contribution the limit that comes with the request. A header that no gateway has sent can only lower it.
+// bring gives a contribution the limit that comes with the request. A header that no gateway has
+// sent can only lower it.
 func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	l, q := &plan.lookup, c.rule.quota
 	text, _, _ := l.Value(q.from, m)
@@ -251,10 +259,12 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 		return
 	}
 	count, ok := cost.ParseHits(text)
-	if !ok || (len(c.limits) == 0 && count > 0) { // an integration that cannot limit concurrency can still deny everything
+	// an integration that cannot limit concurrency can still deny everything
+	if !ok || (len(c.limits) == 0 && count > 0) {
 		return
 	}
-	if count = min(count, q.most.Count); l.IsClaim(&l.Attributes[q.from]) {
+	count = min(count, q.most.Count)
+	if l.IsClaim(&l.Attributes[q.from]) {
 		count = min(count, c.rule.limits[0].Count)
 	}
 	if count == 0 && plan.isLetThrough(c) {
@@ -265,7 +275,8 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	c.combination = plan.policy.combinations.get(plan.scratch, func() *combination { return c.rule.alone(c.rule.brought(count)) })
 }
 
-// isLetThrough reports whether an operator's override replaces the rate limit of a caller whose quota is 0.
+// isLetThrough reports whether an operator's override replaces the rate limit of a caller whose
+// quota is 0.
 func (plan *Plan) isLetThrough(c *contribution) bool {
 	if plan.policy.steer == nil || cost.IsPlaces(c.rule.limits[0]) {
 		return false
@@ -284,7 +295,8 @@ func (r *rule) brought(count uint32) []transport.Limit {
 	if l.Algorithm == bucket.TokenBucket {
 		l.Burst = uint32(max(uint64(most.Burst)*uint64(count)/uint64(most.Count), 1))
 	}
-	if l.Text = l.Limit.String(); count == 0 {
+	l.Text = l.Limit.String()
+	if count == 0 {
 		l.Text, l.Unit = Blocked, bucket.Hits // it denies because a request costs more hits than it allows
 	}
 	return []transport.Limit{l}
@@ -293,7 +305,8 @@ func (r *rule) brought(count uint32) []transport.Limit {
 // distinctWord stands in a limit before the attribute whose different values it counts.
 const distinctWord = "distinct"
 
-// cutDistinct takes the attribute out of a limit such as `5/1h distinct email`. attribute is "" if there is none.
+// cutDistinct takes the attribute out of a limit such as `5/1h distinct email`. attribute is "" if
+// there is none.
 func cutDistinct(limit string) (rest, attribute string) {
 	words := strings.Fields(limit)
 	at := slices.Index(words, distinctWord) + 1
@@ -303,7 +316,8 @@ func cutDistinct(limit string) (rest, attribute string) {
 	return strings.Join(slices.Delete(slices.Clone(words), at, at+1), " "), words[at]
 }
 
-// readDistinct finds the attribute whose different values a limit counts. A rule has one, because its limits are decided together.
+// readDistinct finds the attribute whose different values a limit counts. A rule has one, because
+// its limits are decided together.
 func (d *reader) readDistinct(item *yaml.Node, name string) bool {
 	if name == "" {
 		return d.Errorf(item, "5/1h distinct email", "distinct requires the attribute whose distinct values are counted")

@@ -40,7 +40,8 @@ func TestLockoutOfARule(t *testing.T) {
 	}
 }
 
-// A phone with an old password tries one account. Who tries a third one is denied, and may go on with the first two.
+// A phone with an old password tries one account. Who tries a third one is denied, and may go on
+// with the first two.
 func TestDifferentValues(t *testing.T) {
 	s := newSession(t, parse1(t, remembering))
 	try := func(email string) *Answer {
@@ -98,7 +99,8 @@ func TestMessagesRemembering(t *testing.T) {
 	})
 }
 
-// Who gets a higher limit is still locked out when exceeding it, and still counted by different accounts.
+// Who gets a higher limit is still locked out when exceeding it, and still counted by different
+// accounts.
 func TestOverridesKeepWhatALimitRemembers(t *testing.T) {
 	parse := func(text string) bucket.Limit {
 		l, err := bucket.Parse(text)

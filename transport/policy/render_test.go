@@ -248,7 +248,8 @@ headers: { RateLimit: "${ratelimit}", RateLimit-Policy: "${ratelimit_policy}" }
 	}
 }
 
-// Times are never early and never late by a second. On a denial the reset and the retry are the same number.
+// Times are never early and never late by a second. On a denial the reset and the retry are the
+// same number.
 func TestRenderRounding(t *testing.T) {
 	p := parse1(t, head+`
 rules: { r: { key: [ip], limits: 5/1m } }
@@ -336,7 +337,9 @@ func FuzzRender(f *testing.F) {
 	p := parse1(f, twoKeys)
 	f.Fuzz(func(t *testing.T, ok, never bool, by int, limit, remaining uint32, reset, retry int64, via uint8) {
 		d := transport.Decision{Via: transport.Via(via)}
-		d.Allowed, d.Never, d.By = ok, never, by
+		d.Allowed = ok
+		d.Never = never
+		d.By = by
 		d.State = bucket.State{Limit: limit, Remaining: remaining, Reset: time.Duration(reset), Retry: time.Duration(retry)}
 		var plan Plan
 		var a Answer

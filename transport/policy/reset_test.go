@@ -10,8 +10,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// An answer is rendered a moment after the decision, and maybe the clock of the deciding node differs a little. Still, the end of
-// a fixed window is exact to the second in every form, and the same as in `stint policy try`, where no time passes.
+// An answer is rendered a moment after the decision, and maybe the clock of the deciding node
+// differs a little. Still, the end of a fixed window is exact to the second in every form, and the
+// same as in `stint policy try`, where no time passes.
 func TestTheEndOfAFixedWindowIsToldExactly(t *testing.T) {
 	const form = "${reset_unix} ${reset_time}"
 	for _, x := range []struct{ limit, end string }{
@@ -38,7 +39,7 @@ denied: { body: "%s" }
 		for _, later := range []time.Duration{0, 30 * time.Microsecond, 3 * time.Millisecond, 400 * time.Millisecond, -20 * time.Millisecond} {
 			for _, d := range []transport.Decision{allowedBy(0, 5, 4, end.Sub(decided)), deniedBy(0, 5, end.Sub(decided))} {
 				got := render1(t, p, ask(t, "GET /"), bucket.Instant(decided.Add(later).UnixMicro()), d)
-				if !strings.Contains(got, "X: "+want+"\n") || !d.Allowed && !strings.HasSuffix(got, "\n\n"+want+"\n") {
+				if !strings.Contains(got, "X: "+want+"\n") || (!d.Allowed && !strings.HasSuffix(got, "\n\n"+want+"\n")) {
 					t.Errorf("%s, told %v after it was decided:\n%s\nwant %s", x.limit, later, got, want)
 				}
 			}
@@ -46,7 +47,8 @@ denied: { body: "%s" }
 	}
 }
 
-// Other limits, and fixed windows of a part of a second, do not end on a whole second. Their reset is rounded up, and never early.
+// Other limits, and fixed windows of a part of a second, do not end on a whole second. Their reset
+// is rounded up, and never early.
 func TestOtherResetsAreNeverEarly(t *testing.T) {
 	for _, limit := range []string{"5/1m", "5/1m token_bucket", "5/1500ms fixed_window"} {
 		p := parse1(t, head+"\nrules: { r: { key: [ip], limits: "+limit+" } }\nheaders: { X: \"${reset_unix}\" }\n")

@@ -45,14 +45,16 @@ rules:
 	wantPlan(t, p, ask(t, "GET /items/7%2Fpart"), `id="7/part": item 1/1m; ip=192.0.2.1: part 2/1m`)
 	wantPlan(t, p, ask(t, "GET /secret/..;/items/7"), "id=7: item 1/1m; "+rest) // `otherwise` cannot be evaded
 	wantPlan(t, p, ask(t, "GET /?a;b#c"), rest)
-	wantPlan(t, p, ask(t, "GET /secret/../items/7"), "id=7: item 1/1m; "+rest) // a router that does not resolve `..`
+	// a router that does not resolve `..`
+	wantPlan(t, p, ask(t, "GET /secret/../items/7"), "id=7: item 1/1m; "+rest)
 	wantPlan(t, p, ask(t, "GET /?seller=7#1"), "seller=7: rest 3/1m")
 	p = parse1(t, "name: p\nkey: [ip]\nrules:\n  hooks: { match: /hooks/, limits: 1/1m }\n  status: { match: /status, limits: 9/1m }\n")
 	wantPlan(t, p, ask(t, "POST /hooks/../status"), "ip=192.0.2.1: hooks 1/1m, status 9/1m")
 	wantPlan(t, p, ask(t, "POST /hooks%2F%2e.%2Fstatus"), "ip=192.0.2.1: hooks 1/1m, status 9/1m")
 }
 
-// 2. A value that is sent twice in different forms is absent, so a caller cannot get a new bucket for each request.
+//  2. A value that is sent twice in different forms is absent, so a caller cannot get a new bucket
+//     for each request.
 func TestSafety02TwiceIsAbsent(t *testing.T) {
 	p := example(t, "xola")
 	for i := range 50 {
@@ -69,7 +71,8 @@ func TestSafety02TwiceIsAbsent(t *testing.T) {
 	}
 }
 
-// 3. An empty value is absent. So is a value in a body that the door did not see, that cannot be parsed, or that is too large.
+//  3. An empty value is absent. So is a value in a body that the door did not see, that cannot be
+//     parsed, or that is too large.
 func TestSafety03EmptyIsAbsent(t *testing.T) {
 	p := example(t, "ipto")
 	large := `body {"email":"a@b.c","x":"` + strings.Repeat("x", MaxBody) + `"}`
@@ -87,7 +90,8 @@ func TestSafety03EmptyIsAbsent(t *testing.T) {
 	}
 }
 
-// 4. Callers can invent a key that no gateway has verified. `check` warns of it, and a rule with key [ip] limits it.
+//  4. Callers can invent a key that no gateway has verified. `check` warns of it, and a rule with
+//     key [ip] limits it.
 func TestSafety04MadeUpKeys(t *testing.T) {
 	src, _ := Example("ipto")
 	_, ps := Parse("ipto.yaml", src)
@@ -166,13 +170,14 @@ rules:
 		"{ limits: 1/1m, overrides: [{ key: { ip: 192.0.2.1, user: 42 }, limits: unlimited }] }":        "this override never applies",
 	} {
 		_, ps := Parse("p.yaml", []byte(head+"  x: "+rule+"\n"))
-		if got := text(ps); ps.Err() || want != "" && !strings.Contains(got, want) || want == "" && strings.Contains(got, "never applies") || want == "" && strings.Contains(got, "claim") {
+		if got := text(ps); ps.Err() || (want != "" && !strings.Contains(got, want)) || (want == "" && strings.Contains(got, "never applies")) || (want == "" && strings.Contains(got, "claim")) {
 			t.Errorf("%s: want %q in\n%s", rule, want, got)
 		}
 	}
 }
 
-// 5. A header names a caller by its whole value. Nothing is read from inside a token that no gateway has verified.
+//  5. A header names a caller by its whole value. Nothing is read from inside a token that no
+//     gateway has verified.
 func TestSafety05HeadersAsTheyCome(t *testing.T) {
 	p := parse1(t, "name: p\nattributes: { user: { header: X-User-Id } }\nrules: { r: { key: [user, ip], limits: 1/1m } }\n")
 	jwt := "eyJhbGciOiJub25lIn0.eyJzdWIiOiI0MiIsIlgtVXNlci1JZCI6IjQyIn0."
@@ -224,7 +229,7 @@ func TestSafety07KeysCannotBeForged(t *testing.T) {
 	p := parse1(t, "name: p\nattributes: { user: { header: X-User-Id }, seller: { query: seller } }\nrules: { r: { key: [user+seller, user], limits: 1/1m } }\n")
 	real := keyOf(t, p, ask(t, "GET /?seller=7", "X-User-Id: 42"))
 	for _, user := range []string{"42,seller=7", `42",seller="7`, `42\",seller=7`, "user=42,seller=7"} {
-		if got := keyOf(t, p, ask(t, "GET /", "X-User-Id: "+user)); got == real || strings.Count(got, "=") > 1 && !strings.Contains(got, `"`) {
+		if got := keyOf(t, p, ask(t, "GET /", "X-User-Id: "+user)); got == real || (strings.Count(got, "=") > 1 && !strings.Contains(got, `"`)) {
 			t.Errorf("user %q is %s", user, got)
 		}
 	}
@@ -287,7 +292,8 @@ func TestSafety09IdentityOfABucket(t *testing.T) {
 	}
 }
 
-// 10. All rules with the same key are in one check, and so in one Take. If one of them denies, no hits are spent.
+//  10. All rules with the same key are in one check, and so in one Take. If one of them denies, no
+//     hits are spent.
 func TestSafety10OneKeyOneTake(t *testing.T) {
 	p := example(t, "ipto")
 	r := ask(t, "POST /assets", "Authorization: Bearer t")

@@ -35,8 +35,9 @@ func names[D, T any](table []yamlfile.Field[D, T]) []string {
 	return list
 }
 
-// The schema, from which editors complete, has the same fields as the decoder. Each table of the decoder is a map of the schema,
-// and each map of the schema with its own fields is a table of the decoder.
+// The schema, from which editors complete, has the same fields as the decoder. Each table of the
+// decoder is a map of the schema, and each map of the schema with its own fields is a table of the
+// decoder.
 func TestSchemaIsTheDecoder(t *testing.T) {
 	root := policySchema(t)
 	want := map[string][]string{
@@ -87,7 +88,8 @@ func TestSchemaIsTheDecoder(t *testing.T) {
 	}
 }
 
-// The schema accepts every file that the check accepts. In the bad file it finds all mistakes that a schema can find.
+// The schema accepts every file that the check accepts. In the bad file it finds all mistakes that
+// a schema can find.
 func TestSchemaAndCheckAgree(t *testing.T) {
 	root := policySchema(t)
 	for _, name := range append(ExampleNames(), "init") {
@@ -282,7 +284,7 @@ func validate(root, s schema, v any, path string) (faults []string) {
 				n = float64(len(object))
 			}
 			if (isList || isObject) && isList == strings.HasSuffix(word, "Items") {
-				if strings.HasPrefix(word, "min") && n < arg.(float64) || strings.HasPrefix(word, "max") && n > arg.(float64) {
+				if (strings.HasPrefix(word, "min") && n < arg.(float64)) || (strings.HasPrefix(word, "max") && n > arg.(float64)) {
 					bad("%v of them; %s is %v", n, word, arg)
 				}
 			}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// These tests follow the pages of the four providers, sentence by sentence. Each statement about the server is a case here.
-// cmd/stint runs the same table against a real binary.
+// These tests follow the pages of the four providers, sentence by sentence. Each statement about
+// the server is a case here. cmd/stint runs the same table against a real binary.
 
 const bearer = "Authorization: Bearer abc"
 
@@ -78,7 +78,8 @@ func TestSeedWeb3Market(t *testing.T) {
 
 func TestSeedXola(t *testing.T) {
 	p := example(t, "xola")
-	// "The rate limits are calculated based on user and seller information": "the below comparison order"
+	// "The rate limits are calculated based on user and seller information": "the below comparison
+	// order"
 	for _, c := range []struct {
 		sentence string
 		Request  *Request
@@ -116,7 +117,8 @@ func TestSeedXola(t *testing.T) {
 			t.Errorf("an allowed call has no %s", h)
 		}
 	}
-	// The page's sample is 296 seconds before 16:33:17.579Z. The page rounds the Unix second down. Stint's times are never early.
+	// The page's sample is 296 seconds before 16:33:17.579Z. The page rounds the Unix second down.
+	// Stint's times are never early.
 	now := t0.Add(579 * time.Millisecond)
 	d := deniedBy(0, 900, 296*time.Second)
 	d.Current = 905
@@ -146,7 +148,9 @@ Content-Type: application/json
 func TestSeedIPTO(t *testing.T) {
 	p := example(t, "ipto")
 	global := "global 100/1m, global 1000/1h, global 10000/1d"
-	token, email, link := "token="+hashOf("", "abc"), "email="+hashOf("", "a@b.c"), "magic_link="+hashOf("", "L1")
+	token := "token=" + hashOf("", "abc")
+	email := "email=" + hashOf("", "a@b.c")
+	link := "magic_link=" + hashOf("", "L1")
 	for _, c := range []struct {
 		sentence, request string
 		want              string
@@ -180,14 +184,16 @@ func TestSeedIPTO(t *testing.T) {
 	if headerOf(a, "X-RateLimit-Limit") != "50" || headerOf(a, "X-RateLimit-Remaining") != "49" || headerOf(a, "X-RateLimit-Reset") != "1612196961" || len(a.Headers) != 3 {
 		t.Errorf("%s", httpText(a))
 	}
-	// "When you exceed a rate limit, you'll receive a 429 Too Many Requests response": detail and retry_after
+	// "When you exceed a rate limit, you'll receive a 429 Too Many Requests response": detail and
+	// retry_after
 	s = newSession(t, p)
 	a = s.admits(5, ask(t, "POST /balance/withdraw", bearer))
 	n := headerOf(a, "Retry-After")
 	if a.Status != 429 || string(a.Body) != "{\n  \"detail\": \"Rate limit exceeded\",\n  \"retry_after\": "+n+"\n}\n" || n != "3600" || headerOf(a, "Content-Type") != "application/json" {
 		t.Errorf("%s", httpText(a))
 	}
-	// Each e-mail address gets three links an hour, whoever asks. A denied request does not count for the token.
+	// Each e-mail address gets three links an hour, whoever asks. A denied request does not count
+	// for the token.
 	s = newSession(t, p)
 	for i := range 3 {
 		s.send(1, ask(t, "POST /auth/login", "from 192.0.2."+itoa(i+1), `body {"email":"a@b.c"}`))
@@ -216,7 +222,8 @@ func TestSeedLicenseAPI(t *testing.T) {
 	} {
 		wantPlan(t, p, c.Request, c.want)
 	}
-	// "Monitor Rate Limit Headers"; "you receive a 429"; "The message may vary depending on the endpoint"
+	// "Monitor Rate Limit Headers"; "you receive a 429"; "The message may vary depending on the
+	// endpoint"
 	s := newSession(t, p)
 	a := s.admits(10, ask(t, "POST /license-keys/activate", bearer))
 	if a.Status != 429 || headerOf(a, "Retry-After") != "60" || headerOf(a, "X-RateLimit-Limit") != "10" || headerOf(a, "X-RateLimit-Remaining") != "0" ||

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file shows the meaning of a policy file as a table: a file without errors may mean something else than its author wants.
+// This file shows the meaning of a policy file as a table: a file without errors may mean something
+// else than its author wants.
 
 // WriteCheck writes the output of `stint policy check` for one file: its errors and warnings and,
 // if there are no errors, its summary and notes. p may be nil, as returned by [Parse].
@@ -26,7 +27,8 @@ func WriteCheck(w io.Writer, p *Policy, ps Problems) error {
 	}
 	b := bufio.NewWriter(w)
 	for i, warnings := 0, ps.Of(Warning); i < len(warnings); i++ {
-		if warnings[i].Text(b); i+1 == len(warnings) {
+		warnings[i].Text(b)
+		if i+1 == len(warnings) {
 			b.WriteByte('\n')
 		}
 	}

@@ -49,8 +49,8 @@ func TestMistakesInTables(t *testing.T) {
 	}
 }
 
-// The digest of a policy changes with its table, so that nodes notice if they have different ones. A table in YAML means the same, and so does one with
-// the separators of a spreadsheet.
+// The digest of a policy changes with its table, so that nodes notice if they have different ones.
+// A table in YAML means the same, and so does one with the separators of a spreadsheet.
 func TestTablesCountForTheDigest(t *testing.T) {
 	one, _ := parseTable(withTable, "customers.csv", "api_key,plan\nk1,pro\nk2,free\n")
 	same, wrong := parseTable(strings.Replace(withTable, "customers.csv", "customers.yaml", 1), "customers.yaml", "- [plan, api_key]\n- [free, k2]\n- [pro, k1]\n")
@@ -92,7 +92,8 @@ func TestACustomerHasTheLimitsOfItsPlan(t *testing.T) {
 	}
 }
 
-// A row without a name, as a customer has that has no account yet, is for nobody. Nor does a row count for another attribute with the same text.
+// A row without a name, as a customer has that has no account yet, is for nobody. Nor does a row
+// count for another attribute with the same text.
 func TestNobodyHasTheRowOfAnother(t *testing.T) {
 	for caller, policy := range map[string]string{
 		"api_key=k2": strings.Replace(withTable, ", secret: true", "", 1),
@@ -138,7 +139,8 @@ func TestTablesAreTheFilesThatPoliciesName(t *testing.T) {
 	}
 }
 
-// A file that is given as a policy and is none is a mistake. If it were skipped, a node would start without its limits.
+// A file that is given as a policy and is none is a mistake. If it were skipped, a node would start
+// without its limits.
 func TestNoFileIsSkipped(t *testing.T) {
 	for _, f := range []File{
 		{Name: "list.yaml", Src: []byte("- name: a\n  key: [ip]\n  rules: { all: { limits: 5/1m } }\n")},
@@ -151,7 +153,8 @@ func TestNoFileIsSkipped(t *testing.T) {
 	}
 }
 
-// Only the beginning of a large file is read. Its customers behind that must not lose their plans in silence.
+// Only the beginning of a large file is read. Its customers behind that must not lose their plans
+// in silence.
 func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"a.yaml": withTable, "customers.csv": "api_key,plan,notes\nk1,pro," + strings.Repeat("x", 16<<20) + "\nk2,pro,\n"} {
@@ -165,7 +168,8 @@ func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	}
 }
 
-// A row is for its caller, however people write an address or a hash. A row that can be for nobody is a mistake, because it may be meant to block.
+// A row is for its caller, however people write an address or a hash. A row that can be for nobody
+// is a mistake, because it may be meant to block.
 func TestKeysOfTablesAreReadAsPeopleWriteThem(t *testing.T) {
 	byAddress := strings.Replace(withTable, "by: api_key", "by: ip", 1)
 	for _, c := range []struct{ policy, table, request, wrong string }{

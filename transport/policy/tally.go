@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 )
 
-// This file counts for each rule how its requests were answered, for metrics. They show what a shadow rule would have denied.
+// This file counts for each rule how its requests were answered, for metrics. They show what a
+// shadow rule would have denied.
 
 // RuleStats holds the statistics of one rule. They restart from zero when the policy is reloaded.
 type RuleStats struct {
@@ -53,7 +54,8 @@ func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *Answer) {
 	})
 }
 
-// eachRule calls f for each rule that has counted the request. shadowed: it would have denied, if it were not a shadow rule.
+// eachRule calls f for each rule that has counted the request. shadowed: it would have denied, if
+// it were not a shadow rule.
 func (plan *Plan) eachRule(decisions []transport.Decision, f func(rule string, shadowed bool)) {
 	for i := range decisions[:min(len(decisions), len(plan.Checks))] {
 		limits := plan.Checks[i].Limits

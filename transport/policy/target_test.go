@@ -2,7 +2,8 @@ package policy
 
 import "testing"
 
-// An application that honours X-HTTP-Method-Override takes a POST for a DELETE. Both count, because a header that it ignores must free nobody.
+// An application that honours X-HTTP-Method-Override takes a POST for a DELETE. Both count, because
+// a header that it ignores must free nobody.
 func TestMethodOverride(t *testing.T) {
 	const rules = `name: p
 client_ip: { trusted_proxies: [private] }

@@ -126,7 +126,9 @@ const maxTestStep = 10 * 366 * 24 * time.Hour
 
 var testStepFields = []yamlfile.Field[*testReader, *testStep]{
 	yamlfile.TextKey("request", func(d *testReader, s *testStep, val *yaml.Node, text string) {
-		s.label, s.Method, s.URL = text, http.MethodGet, text
+		s.label = text
+		s.Method = http.MethodGet
+		s.URL = text
 		if method, target, found := strings.Cut(text, " "); found {
 			s.Method, s.URL = strings.ToUpper(method), strings.TrimSpace(target)
 		}
@@ -137,13 +139,15 @@ var testStepFields = []yamlfile.Field[*testReader, *testStep]{
 	yamlfile.TextKey("descriptor", func(d *testReader, s *testStep, val *yaml.Node, text string) {
 		var err error
 		s.label = "descriptor " + text
-		if s.Descriptor, err = ParseDescriptor(text); err != nil {
+		s.Descriptor, err = ParseDescriptor(text)
+		if err != nil {
 			d.Errorf(val, "descriptor: path=/login,remote_address=203.0.113.9", "%v", err)
 		}
 	}),
 	yamlfile.TextKey("from", func(d *testReader, s *testStep, val *yaml.Node, text string) {
 		var err error
-		if s.From, err = netip.ParseAddr(text); err != nil {
+		s.From, err = netip.ParseAddr(text)
+		if err != nil {
 			d.Errorf(val, "from: 203.0.113.9", "from: %s is not an IP address", yamlfile.Quote(text))
 		}
 	}),

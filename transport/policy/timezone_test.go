@@ -17,7 +17,8 @@ rules:
   monthly: { match: /b, limits: [5/month fixed_window time_zone=Europe/Berlin, 100/1m] }
 `
 
-// A day in Shanghai begins at 16:00 UTC. The wait in the headers is right to the second, also on a day of 25 hours.
+// A day in Shanghai begins at 16:00 UTC. The wait in the headers is right to the second, also on a
+// day of 25 hours.
 func TestTimeZoneOfAPolicy(t *testing.T) {
 	p := parse1(t, inShanghai)
 	s := newSession(t, p)

@@ -19,7 +19,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 )
 
-// This file tries a policy: invented requests go through the same code as in a door, over buckets in memory.
+// This file tries a policy: invented requests go through the same code as in a door, over buckets
+// in memory.
 
 // TryOptions describes the sample requests for [Try], [Explain] and [Keys].
 type TryOptions struct {
@@ -88,7 +89,10 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 		return fmt.Errorf("cannot send %d requests at intervals of %v: the maximum is %d requests, at most 366 days apart", o.N, o.Every, MaxTry)
 	}
 	var first, delayed, last, denied tried // delayed is the first that waits, and last the last allowed one
-	start, a, sent, allowed := t.node.Now, &t.Answer, 0, 0
+	start := t.node.Now
+	a := &t.Answer
+	sent := 0
+	allowed := 0
 	if p.ShowsQuota(r) {
 		fmt.Fprintln(w, "# this is the quota_page: stint proxy and the Go middleware serve it directly, and it is not counted")
 		return t.showQuota(r, w)
@@ -212,8 +216,8 @@ type Trial struct {
 
 const (
 	trialPartitions = 1 << 10
-	// A trial drops the expired lines of one partition after so many requests. So a round through all partitions takes 131,072
-	// requests, and most lines of a busy trial still count.
+	// A trial drops the expired lines of one partition after so many requests. So a round through
+	// all partitions takes 131,072 requests, and most lines of a busy trial still count.
 	trialExpiresEvery = 1 << 7
 )
 
@@ -243,7 +247,8 @@ func (t *Trial) Ask(r *Request, now time.Time) error {
 	return err
 }
 
-// ask plans a request and decides it. sees: the door sees the API's answer. It never does for a descriptor, because Envoy's rate limit filter does not say it.
+// ask plans a request and decides it. sees: the door sees the API's answer. It never does for a
+// descriptor, because Envoy's rate limit filter does not say it.
 func (t *Trial) ask(r *Request, sees bool) error {
 	t.asked++
 	t.Plan.Job = 0

@@ -17,7 +17,8 @@ rules:
   calls: { match: GET /calls, key: [token], limits: 5/15m }
 `
 
-// A rule that has one key cannot be evaded by a value that the limiter cannot read. Requests without any value are not counted.
+// A rule that has one key cannot be evaded by a value that the limiter cannot read. Requests
+// without any value are not counted.
 func TestUnclearValuesCount(t *testing.T) {
 	p := parse1(t, loginPolicy)
 	large := `body {"email":"a@b.c","x":"` + strings.Repeat("x", MaxBody) + `"}`
@@ -57,7 +58,8 @@ func TestUnclearValuesCount(t *testing.T) {
 	}
 }
 
-// Whoever tries a password with two e-mail addresses is denied after the limit, whatever the first address is. A metric shows it, and the operator can ask for the key.
+// Whoever tries a password with two e-mail addresses is denied after the limit, whatever the first
+// address is. A metric shows it, and the operator can ask for the key.
 func TestUnclearLoginsAreLimited(t *testing.T) {
 	p := parse1(t, loginPolicy)
 	s := newSession(t, p)

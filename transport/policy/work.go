@@ -13,12 +13,14 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 )
 
-// A request whose cost is known when its answer is there, or that has a place, is a job for buckets: its checks reserve before the API
-// sees the request, and settle at the end. Both need a door that sees the answer. Such a door gives each plan a Job.
+// A request whose cost is known when its answer is there, or that has a place, is a job for
+// buckets: its checks reserve before the API sees the request, and settle at the end. Both need a
+// door that sees the answer. Such a door gives each plan a Job.
 //
 //	plan.Job = a random number → Policy.Plan → transport.Together → Plan.Work → the answer begins → Work.Answered → it ends → Work.Settle
 //
-// A Work keeps the checks as they were planned. So it settles exactly what was reserved, even if the policy was changed meanwhile.
+// A Work keeps the checks as they were planned. So it settles exactly what was reserved, even if
+// the policy was changed meanwhile.
 
 // A Work holds the reservations that one allowed request must settle: estimated costs and
 // concurrency slots. It is not safe for concurrent use.
@@ -159,7 +161,7 @@ func (w *Work) Answered(status int) []transport.Check {
 	for i := range w.tasks {
 		t := &w.tasks[i]
 		limits, _ := cost.WithoutPlaces(t.check.Limits)
-		if t.settling.Cost.Known() && t.settling.Outcomes.Count(status) || len(limits) == 0 {
+		if (t.settling.Cost.Known() && t.settling.Outcomes.Count(status)) || len(limits) == 0 {
 			continue
 		}
 		checks = t.settle(checks, limits, status, nil)
@@ -192,7 +194,10 @@ func (w *Work) Settle(status int, header func(name string) []string) []transport
 // settle appends what settles a task under some of its limits.
 func (t *task) settle(checks []transport.Check, limits []transport.Limit, status int, header func(name string) []string) []transport.Check {
 	c, counts := t.check, t.settling.Outcomes.Count(status)
-	if c.Op, c.Hits, c.Limits = bucket.Settle, bucket.AsReserved, limits; !counts {
+	c.Op = bucket.Settle
+	c.Hits = bucket.AsReserved
+	c.Limits = limits
+	if !counts {
 		c.Hits = 0
 	} else if t.answer != nil {
 		hits, reported := t.answer.Hits(status, header)
@@ -217,13 +222,17 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 				back.Limits = append(back.Limits, l)
 			}
 		}
-		if back.Op, back.Job, back.Hits = bucket.Once, jobAfter(back.Job, MaxKeys*bucket.MaxWants), -1; len(back.Limits) > 0 {
+		back.Op, back.Job, back.Hits = bucket.Once, jobAfter(back.Job, MaxKeys*bucket.MaxWants), -1
+		if len(back.Limits) > 0 {
 			checks = append(checks, back)
 		}
 	}
 	if t.settling.Outcomes.Clears(status) && t.known {
 		clear := t.check
-		clear.Op, clear.Job, clear.Value, clear.Hits = bucket.Ask, 0, 0, -transport.MaxHits
+		clear.Op = bucket.Ask
+		clear.Job = 0
+		clear.Value = 0
+		clear.Hits = -transport.MaxHits
 		clear.Refundable = bucket.RefundableHits
 		clear.Limits, _ = cost.WithoutPlaces(limits)
 		checks = append(checks, clear)
@@ -238,7 +247,8 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 	return checks
 }
 
-// jobAfter returns the n-th job after one. Two checks of a request may have the same key, and the ids of a key must differ.
+// jobAfter returns the n-th job after one. Two checks of a request may have the same key, and the
+// ids of a key must differ.
 func jobAfter(job bucket.JobID, n int) bucket.JobID {
 	const step = 0x9e3779b97f4a7c15 // odd, so the product runs through all numbers before it comes back
 	return max(job+bucket.JobID(n)*step, 1)

@@ -35,7 +35,8 @@ func (s *session) begin(r *Request) (running, *Answer) {
 	if err := s.p.Plan(r, s.m.Now, &trial.Plan); err != nil {
 		s.t.Fatal(err)
 	}
-	if trial.decide(); !trial.Answer.Allowed {
+	trial.decide()
+	if !trial.Answer.Allowed {
 		return running{s: s}, &trial.Answer
 	}
 	return running{trial.Plan.Work(trial.Decisions), s}, &trial.Answer
@@ -80,7 +81,8 @@ func (s *session) wantSpent(rule, want string) {
 	}
 }
 
-// Only failed logins count. But one that would exceed the limit is denied before the API sees it, also while others have no answer yet.
+// Only failed logins count. But one that would exceed the limit is denied before the API sees it,
+// also while others have no answer yet.
 func TestOnlyFailuresCount(t *testing.T) {
 	s := newSession(t, parse1(t, jobs))
 	login := ask(t, "POST /login")
@@ -107,7 +109,8 @@ func TestOnlyFailuresCount(t *testing.T) {
 	}
 }
 
-// The request says an estimate, and the answer what it has cost. An error of the API costs nothing, under any limit of the rule.
+// The request says an estimate, and the answer what it has cost. An error of the API costs nothing,
+// under any limit of the rule.
 func TestTheAnswerSaysTheCost(t *testing.T) {
 	for _, x := range []struct {
 		request, reserved string
@@ -174,7 +177,8 @@ func TestWhatRunsAtOnce(t *testing.T) {
 	}
 	s.wantSpent("exports", "2 concurrent max=30s 1")
 	r := transport.Request{Checks: second.Renewals()}
-	if s.m.Check(&r); r.Decisions[0].Allowed {
+	s.m.Check(&r)
+	if r.Decisions[0].Allowed {
 		t.Error("a place was renewed after its end")
 	}
 	if stats := s.p.RuleStats()[2]; stats.Running != 2 || stats.Reserved != 3 || stats.Settled != 1 {
@@ -182,7 +186,8 @@ func TestWhatRunsAtOnce(t *testing.T) {
 	}
 }
 
-// What the status decides is settled when the answer begins. A place, and a cost that the answer says later, are settled at the end.
+// What the status decides is settled when the answer begins. A place, and a cost that the answer
+// says later, are settled at the end.
 func TestTheAnswerBegins(t *testing.T) {
 	s := newSession(t, parse1(t, byIP+`
 rules:
@@ -220,7 +225,8 @@ rules:
 	}
 }
 
-// Only places are renewed. A client sends the limits of each rule by themselves, and nodes refuse to renew others.
+// Only places are renewed. A client sends the limits of each rule by themselves, and nodes refuse
+// to renew others.
 func TestRenewalsAreOfPlaces(t *testing.T) {
 	s := newSession(t, parse1(t, byIP+"\nrules: { exports: { limits: [50/1d, 2 concurrent max=30s] } }\n"))
 	r, _ := s.begin(ask(t, "GET /"))
@@ -248,7 +254,8 @@ func TestSettlingSurvivesAReload(t *testing.T) {
 	s.wantSpent("exports", "2 concurrent max=30s 0")
 }
 
-// Rules of one key that are settled differently, or cost different hits, have a check each, and each check an id of its own.
+// Rules of one key that are settled differently, or cost different hits, have a check each, and
+// each check an id of its own.
 func TestChecksOfOneKeyHaveDifferentIDs(t *testing.T) {
 	p := parse1(t, byIP+`
 rules:
@@ -281,7 +288,8 @@ rules:
 	}
 }
 
-// A door that does not see the answer counts estimates and every outcome. failure_mode answers for what runs at once.
+// A door that does not see the answer counts estimates and every outcome. failure_mode answers for
+// what runs at once.
 func TestDoorsWithoutAnswers(t *testing.T) {
 	for _, x := range []struct {
 		rule   string

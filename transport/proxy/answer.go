@@ -11,8 +11,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// An answer puts the policy's headers on what the client gets. They replace a backend's headers of the same name, because the client needs to know the limits in front of
-// the API, not those behind. They join the others only when the final status comes: httputil.ReverseProxy clears all headers after a status 1xx.
+// An answer puts the policy's headers on what the client gets. They replace a backend's headers of
+// the same name, because the client needs to know the limits in front of the API, not those behind.
+// They join the others only when the final status comes: httputil.ReverseProxy clears all headers
+// after a status 1xx.
 type answer struct {
 	http.ResponseWriter
 	proxy  *Proxy
@@ -29,10 +31,11 @@ type answer struct {
 	taking *pause  // until the client takes more of the answer; nil: it speaks HTTP/1, and giveUpAfter is enough
 }
 
-// takesHints reports whether a client may get a backend's status 1xx. HTTP/1.0 does not know it (RFC 9110, 15.2). And a client that expects a 100 gets it from http.Server, when a backend reads the
-// body. That happens on another goroutine, and only one may write.
+// takesHints reports whether a client may get a backend's status 1xx. HTTP/1.0 does not know it
+// (RFC 9110, 15.2). And a client that expects a 100 gets it from http.Server, when a backend reads
+// the body. That happens on another goroutine, and only one may write.
 func takesHints(r *http.Request) bool {
-	return r.ProtoMajor > 1 || r.ProtoAtLeast(1, 1) && r.Header["Expect"] == nil
+	return r.ProtoMajor > 1 || (r.ProtoAtLeast(1, 1) && r.Header["Expect"] == nil)
 }
 
 // SetPolicyHeaders is called by the middleware.
@@ -59,8 +62,8 @@ func (a *answer) OnStream(stream interface{ Watch() }) { a.stream = stream }
 // SetQuotaPage is called by the middleware.
 func (a *answer) SetQuotaPage() { a.quota = true }
 
-// finish puts the policy's headers into the header of the answer. They have the names that the policy gives them: people read X-RateLimit-Limit in the API's documentation,
-// and search for that.
+// finish puts the policy's headers into the header of the answer. They have the names that the
+// policy gives them: people read X-RateLimit-Limit in the API's documentation, and search for that.
 func (a *answer) finish() {
 	for canonical, own := range a.own {
 		delete(a.Header(), canonical)
@@ -95,7 +98,8 @@ func (a *answer) WriteHeader(status int) {
 		if _, has := a.Header()["Content-Type"]; !has && a.passed {
 			a.Header()["Content-Type"] = nil // else package http guesses one from the body
 		}
-		if status == http.StatusNoContent || status == http.StatusNotModified { // package http does this only over HTTP/1.1, and its clients over HTTP/2 wait for the body
+		// package http does this only over HTTP/1.1, and its clients over HTTP/2 wait for the body
+		if status == http.StatusNoContent || status == http.StatusNotModified {
 			delete(a.Header(), "Content-Length")
 		}
 		if length := a.Header()["Content-Length"]; len(length) == 1 {
@@ -118,12 +122,14 @@ func isStream(h http.Header) bool {
 	return len(kind) > 0 && slices.ContainsFunc(streamTypes, func(stream string) bool { return strings.HasPrefix(kind[0], stream) })
 }
 
-// Write flushes a part of a body that came alone, because the next part may take long. httputil.ReverseProxy does so only if the body's length is not known.
+// Write flushes a part of a body that came alone, because the next part may take long.
+// httputil.ReverseProxy does so only if the body's length is not known.
 func (a *answer) Write(b []byte) (int, error) {
 	a.taking.begin()
 	defer a.taking.end()
 	n, err := a.ResponseWriter.Write(b)
-	if a.left -= int64(n); a.left > 0 && n < bufferSize && err == nil {
+	a.left -= int64(n)
+	if a.left > 0 && n < bufferSize && err == nil {
 		err = http.NewResponseController(a.ResponseWriter).Flush()
 	}
 	return n, err
@@ -136,7 +142,8 @@ func (a *answer) FlushError() error {
 	return http.NewResponseController(a.ResponseWriter).Flush()
 }
 
-// Hijack is called when a backend has agreed to speak another protocol, such as websockets. httputil.ReverseProxy then adds the backend's headers to those that are there.
+// Hijack is called when a backend has agreed to speak another protocol, such as websockets.
+// httputil.ReverseProxy then adds the backend's headers to those that are there.
 func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	nc, rw, err := http.NewResponseController(a.ResponseWriter).Hijack()
 	if err == nil {
@@ -148,20 +155,22 @@ func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return nc, rw, err
 }
 
-// halves is a client's connection that can end in one direction while the other one goes on. http.Server would use that for HTTP, too, where conn.Close does more.
+// halves is a client's connection that can end in one direction while the other one goes on.
+// http.Server would use that for HTTP, too, where conn.Close does more.
 type halves struct{ *conn }
 
 func (h halves) CloseWrite() error { return h.Conn.(halfWriter).CloseWrite() }
 
-// LimitUnsent lets the system take little more than what is on its way. So a client that leaves early leaves while the answer is still written. Large answers then take more
-// processor time.
+// LimitUnsent lets the system take little more than what is on its way. So a client that leaves
+// early leaves while the answer is still written. Large answers then take more processor time.
 func (a *answer) LimitUnsent() {
 	if a.client != nil && a.client.tcp != nil {
 		limitUnsent(a.client.tcp)
 	}
 }
 
-// Unsent returns how many written bytes the client has not confirmed. Over HTTP/2 other answers may have a part in them, so there it is 0.
+// Unsent returns how many written bytes the client has not confirmed. Over HTTP/2 other answers may
+// have a part in them, so there it is 0.
 func (a *answer) Unsent() int64 {
 	if a.client == nil || a.taking != nil {
 		return 0
@@ -172,7 +181,8 @@ func (a *answer) Unsent() int64 {
 // Unwrap lets http.ResponseController find what the server's writer can do.
 func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-// answerBehind returns the answer to which w writes. The middleware may have put a writer of its own in front of it.
+// answerBehind returns the answer to which w writes. The middleware may have put a writer of its
+// own in front of it.
 func answerBehind(w http.ResponseWriter) *answer {
 	for {
 		if a, ok := w.(*answer); ok {
@@ -185,7 +195,8 @@ func answerBehind(w http.ResponseWriter) *answer {
 // switchKey is the key of the answer in the context of a request that wants another protocol.
 type switchKey struct{}
 
-// switching removes headers from the answer to such a request that are for this proxy, or that the policy has, too. httputil.ReverseProxy keeps them.
+// switching removes headers from the answer to such a request that are for this proxy, or that the
+// policy has, too. httputil.ReverseProxy keeps them.
 func switching(r *http.Response) error {
 	if r.StatusCode != http.StatusSwitchingProtocols {
 		return nil

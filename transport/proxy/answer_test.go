@@ -14,7 +14,8 @@ import (
 
 const all = "rules: { all: { limits: 3/1m } }"
 
-// Each answer has the policy's headers, as the policy writes them, once, also an error of the backend that has its own. A denied request never reaches the backend.
+// Each answer has the policy's headers, as the policy writes them, once, also an error of the
+// backend that has its own. A denied request never reaches the backend.
 func TestHeadersOnEveryAnswer(t *testing.T) {
 	calls := 0
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
@@ -110,7 +111,8 @@ func TestAnswersWithoutBody(t *testing.T) {
 	}
 }
 
-// Events reach the client one by one, and the last one says what the request has cost. Trailers come through in both directions.
+// Events reach the client one by one, and the last one says what the request has cost. Trailers
+// come through in both directions.
 func TestStreamsAndTrailers(t *testing.T) {
 	next := make(chan bool)
 	s := put(t, "rules: { tokens: { limits: 1000/1m, cost: { default: 100, answer: { json: usage.total_tokens } } } }", func(w http.ResponseWriter, r *http.Request) {
@@ -156,7 +158,8 @@ func TestStreamsAndTrailers(t *testing.T) {
 	}
 }
 
-// A websocket passes bytes in both directions. Other protocols are not agreed on, because requests in them would have no limits.
+// A websocket passes bytes in both directions. Other protocols are not agreed on, because requests
+// in them would have no limits.
 func TestUpgrades(t *testing.T) {
 	s := put(t, "rules: { sockets: { limits: 1 concurrent max=5m } }", func(w http.ResponseWriter, r *http.Request) {
 		to := r.Header.Get("Upgrade")
@@ -203,7 +206,8 @@ func TestUpgrades(t *testing.T) {
 	}
 }
 
-// A request with a body gets no other protocol. A backend may agree before it has read the body, and then two goroutines would read from the client.
+// A request with a body gets no other protocol. A backend may agree before it has read the body,
+// and then two goroutines would read from the client.
 func TestNoUpgradeWithABody(t *testing.T) {
 	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, r.Header["Upgrade"], r.Header["Connection"])
@@ -325,7 +329,8 @@ func TestClientGone(t *testing.T) {
 	}
 }
 
-// The client gets each part of an answer when the backend sends it, also if the length of the answer is known.
+// The client gets each part of an answer when the backend sends it, also if the length of the
+// answer is known.
 func TestPartsAreNotHeldBack(t *testing.T) {
 	next := make(chan bool)
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {

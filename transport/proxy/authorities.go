@@ -15,7 +15,8 @@ import (
 // authoritiesLook is how often the proxy looks at the file of Config.BackendCA.
 const authoritiesLook = 5 * time.Second
 
-// authorities are what the proxy trusts to sign the certificates of backends: those of the system, and those in a file. The proxy reads the file again when it changes. If the file cannot be used,
+// authorities are what the proxy trusts to sign the certificates of backends: those of the system,
+// and those in a file. The proxy reads the file again when it changes. If the file cannot be used,
 // the old ones stay in force.
 type authorities struct {
 	path     string // "": there is no file
@@ -36,7 +37,8 @@ func readAuthorities(path string) (*authorities, error) {
 	return a, err
 }
 
-// read reads the file, and returns the settings for new connections. found is the same if the file has not changed: it is the text, or says why there is none.
+// read reads the file, and returns the settings for new connections. found is the same if the file
+// has not changed: it is the text, or says why there is none.
 func (a *authorities) read() (settings *tls.Config, found []byte, err error) {
 	settings = &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.path == "" {
@@ -47,7 +49,8 @@ func (a *authorities) read() (settings *tls.Config, found []byte, err error) {
 		err = fmt.Errorf("backend-ca: %w", err)
 		return nil, []byte(err.Error()), err
 	}
-	if settings.RootCAs, err = x509.SystemCertPool(); err != nil { // the system has none
+	settings.RootCAs, err = x509.SystemCertPool()
+	if err != nil { // the system has none
 		settings.RootCAs = x509.NewCertPool()
 	}
 	if !settings.RootCAs.AppendCertsFromPEM(text) {
@@ -56,8 +59,9 @@ func (a *authorities) read() (settings *tls.Config, found []byte, err error) {
 	return settings, text, nil
 }
 
-// look reads the file, and uses it if it has changed. A look may find half of a new file, so one that cannot be used is only reported if the next look finds the same. now says
-// that an operator has asked for this look: then it is reported at once.
+// look reads the file, and uses it if it has changed. A look may find half of a new file, so one
+// that cannot be used is only reported if the next look finds the same. now says that an operator
+// has asked for this look: then it is reported at once.
 func (a *authorities) look(log *slog.Logger, now bool) (changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -71,7 +75,7 @@ func (a *authorities) look(log *slog.Logger, now bool) (changed bool) {
 		a.refused.Store(false)
 		log.Info("backend CA reloaded", "file", a.path)
 		return true
-	case now || a.doubt != nil && bytes.Equal(found, a.doubt):
+	case now || (a.doubt != nil && bytes.Equal(found, a.doubt)):
 		a.tried, a.doubt = found, nil
 		a.refused.Store(true)
 		log.Error("backend CA reload failed; keeping the previous CAs", "error", err)
@@ -81,7 +85,8 @@ func (a *authorities) look(log *slog.Logger, now bool) (changed bool) {
 	return false
 }
 
-// lookAtAuthorities reads the file of Config.BackendCA, if there is one. After a change it closes idle connections, because the old authorities have let them through.
+// lookAtAuthorities reads the file of Config.BackendCA, if there is one. After a change it closes
+// idle connections, because the old authorities have let them through.
 func (b *balancer) lookAtAuthorities(now bool) {
 	if a := b.dialer.authorities; a.path != "" && a.look(b.log, now) {
 		b.http2.CloseIdleConnections()

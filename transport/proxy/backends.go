@@ -34,7 +34,8 @@ type backend struct {
 	stats counters
 }
 
-// A balancer sends each request to the healthy backend with the fewest running requests. It is the http.RoundTripper of the reverse proxy.
+// A balancer sends each request to the healthy backend with the fewest running requests. It is the
+// http.RoundTripper of the reverse proxy.
 type balancer struct {
 	log      *slog.Logger
 	dialer   dialer
@@ -52,16 +53,21 @@ type balancer struct {
 }
 
 const (
-	// keptIdle is how long a connection to a backend is kept for another request. Node.js and others close theirs after 5 s.
+	// keptIdle is how long a connection to a backend is kept for another request. Node.js and
+	// others close theirs after 5 s.
 	keptIdle = 4 * time.Second
 	// keptConnections is how many idle connections are kept for each backend.
 	keptConnections = 1024
-	// lostTime is how long a connection over HTTP/1.1 may be dead before the proxy notices, once something is sent.
+	// lostTime is how long a connection over HTTP/1.1 may be dead before the proxy notices, once
+	// something is sent.
 	lostTime = 2 * time.Second
-	// silentTime is how long a connection over HTTP/2 may be silent until a ping is sent, and pingTime how long its answer may take. A backend may be busy with something else for a while.
+	// silentTime is how long a connection over HTTP/2 may be silent until a ping is sent, and
+	// pingTime how long its answer may take. A backend may be busy with something else for a while.
 	silentTime = time.Second
 	pingTime   = 3 * time.Second
-	// signTime is how long a backend counts as alive after an answer or a new connection. If it was silent for longer, the proxy connects anew before it sends a request that must not be sent twice.
+	// signTime is how long a backend counts as alive after an answer or a new connection. If it was
+	// silent for longer, the proxy connects anew before it sends a request that must not be sent
+	// twice.
 	signTime = 50 * time.Millisecond
 	// maxAnswerHeader bounds the headers of an answer.
 	maxAnswerHeader = 1 << 20
@@ -76,9 +82,11 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	}
 	b.dialer.makeRoom = b.makeRoom
 	b.once = &http.Transport{
-		DialContext:            b.dialer.connect,
-		DialTLSContext:         b.dialer.connectHTTP1,
-		MaxIdleConnsPerHost:    -1, // see link. DisableKeepAlives would tell the backend, which may then cut an upload off together with its answer.
+		DialContext:    b.dialer.connect,
+		DialTLSContext: b.dialer.connectHTTP1,
+		// see link. DisableKeepAlives would tell the backend, which may then cut an upload off
+		// together with its answer.
+		MaxIdleConnsPerHost:    -1,
 		ExpectContinueTimeout:  time.Second,
 		MaxResponseHeaderBytes: maxAnswerHeader,
 		DisableCompression:     true, // the client has said what it understands
@@ -91,7 +99,8 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	b.http2.Protocols.SetHTTP2(true)
 	b.http2.Protocols.SetUnencryptedHTTP2(true) // for gRPC
 	b.http2.DialContext = b.dialer.connectCleartextHTTP2
-	// Servers of gRPC end a connection after three pings while a stream is silent. So there the system itself has to notice that the other machine is gone.
+	// Servers of gRPC end a connection after three pings while a stream is silent. So there the
+	// system itself has to notice that the other machine is gone.
 	b.grpc = b.http2.Clone()
 	b.grpc.HTTP2 = nil
 	for i, address := range c.Backends {
@@ -117,7 +126,8 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	return b
 }
 
-// pick returns the healthy backend with the fewest running requests, or a backend that is down if no other is left. Those in tried are left out.
+// pick returns the healthy backend with the fewest running requests, or a backend that is down if
+// no other is left. Those in tried are left out.
 func (b *balancer) pick(tried []*backend) *backend {
 	var best *backend
 	from := int(b.next.Add(1) % uint64(len(b.backends)))
@@ -126,14 +136,15 @@ func (b *balancer) pick(tried []*backend) *backend {
 		if slices.Contains(tried, x) {
 			continue
 		}
-		if best == nil || best.isDown() && !x.isDown() || best.isDown() == x.isDown() && x.running.Load() < best.running.Load() {
+		if best == nil || (best.isDown() && !x.isDown()) || (best.isDown() == x.isDown() && x.running.Load() < best.running.Load()) {
 			best = x
 		}
 	}
 	return best
 }
 
-// RoundTrip sends a request to a backend. If that fails, another healthy backend may get it. If there is none, and the connection was dead, the same one gets it once more.
+// RoundTrip sends a request to a backend. If that fails, another healthy backend may get it. If
+// there is none, and the connection was dead, the same one gets it once more.
 func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := trackBody(r)
 	if err != nil {
@@ -186,11 +197,13 @@ func (b *balancer) try(to *backend, r *http.Request) (*http.Response, error) {
 	to.running.Add(1)
 	begun := time.Now()
 	answer, err := b.send(to, r)
-	if err == nil && (answer.StatusCode < 100 || answer.StatusCode > 999) { // package http panics when it writes such a status
+	// package http panics when it writes such a status
+	if err == nil && (answer.StatusCode < 100 || answer.StatusCode > 999) {
 		_ = answer.Body.Close()
 		err = fmt.Errorf("the backend responded with the invalid status %q", answer.Status)
 	}
-	if err == nil && answer.StatusCode == http.StatusSwitchingProtocols && !isAgreed(r.Header, answer.Header) { // httputil.ReverseProxy would not close it
+	// httputil.ReverseProxy would not close it
+	if err == nil && answer.StatusCode == http.StatusSwitchingProtocols && !isAgreed(r.Header, answer.Header) {
 		_ = answer.Body.Close()
 		err = errors.New("the backend switched to a protocol that the client did not request")
 	}
@@ -215,7 +228,8 @@ func isAgreed(asked, answered http.Header) bool {
 
 // send sends a request over HTTP/2 if the backend speaks that with TLS, or if the request is gRPC.
 func (b *balancer) send(to *backend, r *http.Request) (*http.Response, error) {
-	if r.Header["Upgrade"] == nil && (isGRPC(r) || to.url.Scheme == "https" && !to.http1.Load()) { // websockets begin with a header of HTTP/1.1
+	// websockets begin with a header of HTTP/1.1
+	if r.Header["Upgrade"] == nil && (isGRPC(r) || (to.url.Scheme == "https" && !to.http1.Load())) {
 		if !isRepeatable(r.Method) && !to.isAlive() {
 			if err := b.reach(r.Context(), to); err != nil {
 				return nil, err
@@ -244,7 +258,8 @@ func (b *balancer) over(t *http.Transport, r *http.Request) (*http.Response, err
 	if body, long := r.Body.(*trackedBody); long {
 		return b.upload(t, r, body)
 	}
-	ctx, giveUp := context.WithCancel(r.Context()) // it ends with the request's own, because the answer's body needs it
+	// it ends with the request's own, because the answer's body needs it
+	ctx, giveUp := context.WithCancel(r.Context())
 	late := time.AfterFunc(b.wait, giveUp)
 	answer, err := t.RoundTrip(r.WithContext(ctx))
 	if late.Stop() {
@@ -282,8 +297,9 @@ func (b *balancer) failed(to *backend, r *http.Request, err error) error {
 	return err
 }
 
-// mayRepeat reports whether another backend may get a request that has failed. The backend may have acted on the request if it was connected, so only a request that
-// changes nothing, or the same when it comes twice, is sent again. A slow request would be slow elsewhere, too.
+// mayRepeat reports whether another backend may get a request that has failed. The backend may have
+// acted on the request if it was connected, so only a request that changes nothing, or the same
+// when it comes twice, is sent again. A slow request would be slow elsewhere, too.
 func mayRepeat(r *http.Request, body *trackedBody, err error) bool {
 	if body != nil && !body.canRepeat() {
 		return false

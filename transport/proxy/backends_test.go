@@ -65,7 +65,8 @@ func TestAnotherBackendAnswers(t *testing.T) {
 	}
 }
 
-// A request that may change something is never sent twice, because the first backend may have acted on it.
+// A request that may change something is never sent twice, because the first backend may have acted
+// on it.
 func TestOnlyRepeatableRequestsAreRepeated(t *testing.T) {
 	s := put(t, plenty, broken(t), func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "ok") })
 	failed := 0
@@ -241,7 +242,8 @@ func TestWrongSettings(t *testing.T) {
 	}
 }
 
-// The system gives a connection up when the other machine is gone. That is no slow backend, so another one gets the request.
+// The system gives a connection up when the other machine is gone. That is no slow backend, so
+// another one gets the request.
 func TestAVanishedMachineIsNotSlow(t *testing.T) {
 	gone := &net.OpError{Op: "read", Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
 	if isLate(gone) || !isLate(&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}) {

@@ -7,7 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// A trackedBody is the body of a request. It stays open for another try; httputil.ReverseProxy closes it in the end. A short body is kept in memory. Of a longer one there can be another try
+// A trackedBody is the body of a request. It stays open for another try; httputil.ReverseProxy
+// closes it in the end. A short body is kept in memory. Of a longer one there can be another try
 // only if no backend has got its beginning.
 type trackedBody struct {
 	io.ReadCloser

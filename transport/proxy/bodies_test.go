@@ -34,7 +34,8 @@ func sumOf(body string) string {
 	return fmt.Sprintf("%d %x <nil>", len(body), sha256.Sum256([]byte(body)))
 }
 
-// A prompt of any length is counted by the fields beside it, wherever they stand, and the API gets the body as it was sent.
+// A prompt of any length is counted by the fields beside it, wherever they stand, and the API gets
+// the body as it was sent.
 func TestLongPrompts(t *testing.T) {
 	s := put(t, chats, echo)
 	prompt := `"messages":[{"role":"user","content":"` + strings.Repeat(`x \"y\" {\"user\":1} `, 3<<20/21) + `"}]`
@@ -82,7 +83,8 @@ func TestLongPrompts(t *testing.T) {
 	}
 }
 
-// A caller cannot send a name for the limiter at the beginning of a long body, and another one for the API behind it.
+// A caller cannot send a name for the limiter at the beginning of a long body, and another one for
+// the API behind it.
 func TestAFieldThatComesAgain(t *testing.T) {
 	got := make(chan string, 9)
 	s := put(t, chats, func(w http.ResponseWriter, r *http.Request) {
@@ -92,13 +94,14 @@ func TestAFieldThatComesAgain(t *testing.T) {
 	long := strings.Repeat("x", 1<<20)
 	for end, status := range map[string]int{`"user":"a"}`: 200, `"user":"real"}`: 400, `"USER":["real"]}`: 400, `"x":1}{"user":"real"}`: 400, `"x":1,}`: 400} {
 		a, text := s.send(t, "POST /v1/again", strings.NewReader(`{"user":"a","x":"`+long+`",`+end), "Content-Type", "application/json")
-		if whole := <-got; a.StatusCode != status || status == 400 && (whole != "false true" || !strings.Contains(text, "body contradicts the field")) {
+		if whole := <-got; a.StatusCode != status || (status == 400 && (whole != "false true" || !strings.Contains(text, "body contradicts the field"))) {
 			t.Errorf("%s: %d %s; the API got the end, and an error: %s", end, a.StatusCode, text, whole)
 		}
 	}
 }
 
-// A client that gives up in the middle of a body spends nothing, and its memory is free again. If bodies have no memory left, the answer says so at once.
+// A client that gives up in the middle of a body spends nothing, and its memory is free again. If
+// bodies have no memory left, the answer says so at once.
 func TestMemoryForBodies(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		share := budget.NewShare("api", "bodies", 1<<20, nil)

@@ -14,13 +14,15 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// clean makes a request what the API will get, before a policy, a log or anything else reads it. Then nobody can show the policy one request and the API another. It returns
-// the answer to a request that cannot be passed on.
+// clean makes a request what the API will get, before a policy, a log or anything else reads it.
+// Then nobody can show the policy one request and the API another. It returns the answer to a
+// request that cannot be passed on.
 //
 // Whatever it removes, a client could use to get round a limit:
 //   - What Connection names is for this proxy only. The API would not get it.
 //   - CGI, WSGI, PHP and Rack read X_Api_Key and X.Api.Key as X-Api-Key.
-//   - Only a trusted proxy may say where a request comes from, and for which path it was. Which headers an API believes, depends on its framework.
+//   - Only a trusted proxy may say where a request comes from, and for which path it was. Which
+//     headers an API believes, depends on its framework.
 func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	if r.RequestURI == "" { // the request was made by hand, as in a test
 		r.RequestURI = r.URL.RequestURI()
@@ -35,8 +37,10 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	keepEndToEnd(h)
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	if to := h["Upgrade"]; to != nil && (!r.ProtoAtLeast(1, 1) || hasBody || !strings.EqualFold(to[0], "websocket")) {
-		// HTTP/1.0 has no upgrades. A websocket begins with a request without a body: else one goroutine would still read the body while another reads what follows. And a client that
-		// spoke HTTP/2 with the API through a connection of its own (h2c) could send any number of requests that no policy sees.
+		// HTTP/1.0 has no upgrades. A websocket begins with a request without a body: else one
+		// goroutine would still read the body while another reads what follows. And a client that
+		// spoke HTTP/2 with the API through a connection of its own (h2c) could send any number of
+		// requests that no policy sees.
 		delete(h, "Upgrade")
 		delete(h, "Connection")
 	}
@@ -54,7 +58,8 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	return nil
 }
 
-// withoutHost returns the path and query of http://shop/items. Its host has replaced the header Host already (RFC 9112, 3.2.2).
+// withoutHost returns the path and query of http://shop/items. Its host has replaced the header
+// Host already (RFC 9112, 3.2.2).
 func withoutHost(url string) string {
 	_, rest, _ := strings.Cut(url, "://")
 	if at := strings.IndexAny(rest, "/?"); at >= 0 {
@@ -63,7 +68,8 @@ func withoutHost(url string) string {
 	return "/"
 }
 
-// refusal returns the answer to a request that a policy could read otherwise than the API, and nil for others.
+// refusal returns the answer to a request that a policy could read otherwise than the API, and nil
+// for others.
 func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 	problem := func(status int, why string) *transport.Problem {
 		return &transport.Problem{Status: status, Detail: why, Check: -1}
@@ -74,9 +80,10 @@ func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 		return problem(http.StatusMethodNotAllowed, "CONNECT is not allowed: this is not a forward proxy")
 	case !httpguts.ValidHeaderFieldName(r.Method): // a token, as a header's name
 		return problem(http.StatusBadRequest, "the method is not a valid HTTP token")
-	case r.URL.Opaque != "" || r.URL.Path != "" && r.URL.Path[0] != '/' || r.URL.Scheme != "" && r.URL.Host == "":
+	case r.URL.Opaque != "" || (r.URL.Path != "" && r.URL.Path[0] != '/') || (r.URL.Scheme != "" && r.URL.Host == ""):
 		return problem(http.StatusBadRequest, "the path does not begin with /")
-	case strings.Contains(r.RequestURI, " "): // HTTP/2 can carry it. In the request line of HTTP/1.1 the URL would end there.
+	// HTTP/2 can carry it. In the request line of HTTP/1.1 the URL would end there.
+	case strings.Contains(r.RequestURI, " "):
 		return problem(http.StatusBadRequest, "the URL contains a space; encode it as %20")
 	case strings.Contains(path, "%00"): // for programs in C the path ends there
 		return problem(http.StatusBadRequest, "the path contains a NUL byte (%00)")
@@ -91,7 +98,8 @@ func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 // ofConnection are headers that are about one connection even if Connection does not name them.
 var ofConnection = []string{"Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Http2-Settings"}
 
-// keepEndToEnd removes the headers of a request or an answer that are about one connection. An upgrade and `TE: trailers` stay, because the proxy can do both.
+// keepEndToEnd removes the headers of a request or an answer that are about one connection. An
+// upgrade and `TE: trailers` stay, because the proxy can do both.
 func keepEndToEnd(h http.Header) {
 	named, upgrade := h["Connection"], h["Upgrade"]
 	upgrades := len(upgrade) == 1 && httpguts.HeaderValuesContainsToken(named, "Upgrade")
@@ -112,10 +120,11 @@ func keepEndToEnd(h http.Header) {
 	}
 }
 
-// cleanNames removes the headers that the API could take for something that the policies have not seen, or must not believe.
+// cleanNames removes the headers that the API could take for something that the policies have not
+// seen, or must not believe.
 func cleanNames(h http.Header, policies []*policy.Policy, trusted bool) {
 	for name := range h {
-		if !isPlain(name) || !trusted && (isClaim(name) || slices.ContainsFunc(policies, func(p *policy.Policy) bool { return slices.Contains(p.ClientHeaders(), name) })) {
+		if !isPlain(name) || (!trusted && (isClaim(name) || slices.ContainsFunc(policies, func(p *policy.Policy) bool { return slices.Contains(p.ClientHeaders(), name) }))) {
 			delete(h, name)
 		}
 	}
@@ -128,10 +137,12 @@ func isPlain(name string) bool {
 			return false
 		}
 	}
-	return name != "Host" && !strings.HasPrefix(name, "Proxy") // CGI passes the header Proxy to programs as HTTP_PROXY, which is a setting of theirs
+	// CGI passes the header Proxy to programs as HTTP_PROXY, which is a setting of theirs
+	return name != "Host" && !strings.HasPrefix(name, "Proxy")
 }
 
-// isClaim reports whether a header says where a request comes from, or what it was before a proxy has changed it.
+// isClaim reports whether a header says where a request comes from, or what it was before a proxy
+// has changed it.
 func isClaim(name string) bool {
 	switch name {
 	case "Forwarded", "Forwarded-For", "Client-Ip", "True-Client-Ip", "Fastly-Client-Ip", "Wl-Proxy-Client-Ip", "Cf-Connecting-Ip", "Cf-Connecting-Ipv6", "Cf-Pseudo-Ipv4",
@@ -142,7 +153,8 @@ func isClaim(name string) bool {
 	return strings.HasPrefix(name, "X-Forwarded") || strings.HasPrefix(name, "X-Original-")
 }
 
-// cleanTrailer does the same for headers that come after the body. Some servers add them to the others, so none may have a name that a policy reads.
+// cleanTrailer does the same for headers that come after the body. Some servers add them to the
+// others, so none may have a name that a policy reads.
 func cleanTrailer(h http.Header, policies []*policy.Policy, trusted bool) {
 	cleanNames(h, policies, trusted)
 	delete(h, middleware.WouldDeny)

@@ -22,7 +22,8 @@ func names(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, r.Method, " ", r.RequestURI, " ", list, r.Header.Values("Authorization"))
 }
 
-// A caller cannot show the policy a key that the API does not get, or gets under another name. All these requests count by address.
+// A caller cannot show the policy a key that the API does not get, or gets under another name. All
+// these requests count by address.
 func TestThePolicySeesWhatTheAPIGets(t *testing.T) {
 	const policy = "attributes: { key: { header: X-Api-Key }, token: { bearer: Authorization } }\nrules: { all: { key: [key, token, ip], limits: 3/1h } }"
 	for name, head := range map[string]string{
@@ -40,7 +41,7 @@ func TestThePolicySeesWhatTheAPIGets(t *testing.T) {
 			for i := range 5 {
 				_, in := s.raw(t, "GET /a HTTP/1.1\r\nHost: a\r\n"+fmt.Sprintf(head, i)+"\r\n\r\n")
 				a, body := answerOf(t, in, "GET")
-				if i < 3 && (a.StatusCode != 200 || body != "GET /a [] []") || i >= 3 && a.StatusCode != 429 {
+				if (i < 3 && (a.StatusCode != 200 || body != "GET /a [] []")) || (i >= 3 && a.StatusCode != 429) {
 					t.Errorf("request %d: %d %s", i, a.StatusCode, body)
 				}
 			}
@@ -61,7 +62,8 @@ func TestClaimsOfClients(t *testing.T) {
 	}
 }
 
-// A framework may take the method from a header. The API gets the request as it came, and the policy counts it under both methods.
+// A framework may take the method from a header. The API gets the request as it came, and the
+// policy counts it under both methods.
 func TestMethodInAHeader(t *testing.T) {
 	s := put(t, "method_override: true\nrules: { deletions: { match: DELETE /, limits: 1/1h } }", names)
 	for i, want := range []string{"200 POST / [X-Http-Method-Override] []", "429"} {
@@ -101,7 +103,8 @@ func TestRequestsThatCannotBeWritten(t *testing.T) {
 		r := httptest.NewRequest("GET", "/", nil)
 		change(r)
 		w := httptest.NewRecorder()
-		if s.ServeHTTP(w, r); w.Code != 400 || !strings.Contains(w.Body.String(), want) {
+		s.ServeHTTP(w, r)
+		if w.Code != 400 || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%q: %d %s", want, w.Code, w.Body)
 		}
 	}
@@ -111,7 +114,9 @@ func TestRequestsThatCannotBeWritten(t *testing.T) {
 func TestLoop(t *testing.T) {
 	var inner *site
 	back := func(w http.ResponseWriter, r *http.Request) {
-		r.URL.Scheme, r.URL.Host, r.RequestURI = "http", inner.addr, ""
+		r.URL.Scheme = "http"
+		r.URL.Host = inner.addr
+		r.RequestURI = ""
 		a, err := http.DefaultTransport.RoundTrip(r)
 		if err != nil {
 			t.Error(err)

@@ -77,7 +77,7 @@ func (c *Config) Fill() error {
 	c.ClientTimeout = cmp.Or(c.ClientTimeout, DefaultClientTimeout)
 	c.MaxConnections = cmp.Or(c.MaxConnections, DefaultMaxConnections)
 	c.checkEvery = cmp.Or(c.checkEvery, usualCheck)
-	if host, port, err := net.SplitHostPort(c.Listen); err != nil || port == "" || host != "" && host != "localhost" && net.ParseIP(host) == nil {
+	if host, port, err := net.SplitHostPort(c.Listen); err != nil || port == "" || (host != "" && host != "localhost" && net.ParseIP(host) == nil) {
 		return fmt.Errorf("listen %q: want ADDRESS:PORT, such as 127.0.0.1:8080, or :8080 for all addresses of this machine", c.Listen)
 	}
 	for _, d := range []struct {
@@ -131,14 +131,15 @@ func nameOf(backend *url.URL) string {
 	return backend.Host
 }
 
-// isOwn reports whether a backend is the proxy's own port for clients. Each request would go round until no connection is left.
+// isOwn reports whether a backend is the proxy's own port for clients. Each request would go round
+// until no connection is left.
 func (c *Config) isOwn(backend *url.URL) bool {
 	host, port, _ := net.SplitHostPort(c.Listen)
 	if isSocket(backend) || port != backend.Port() || port == "0" {
 		return false
 	}
 	own, to := addressOf(host), addressOf(backend.Hostname())
-	return own.Equal(to) || own.IsUnspecified() && to.IsLoopback()
+	return own.Equal(to) || (own.IsUnspecified() && to.IsLoopback())
 }
 
 func addressOf(host string) net.IP {
@@ -153,7 +154,7 @@ func addressOf(host string) net.IP {
 
 func isPort(port string) bool {
 	n, err := strconv.ParseUint(port, 10, 16)
-	return port == "" || err == nil && n > 0
+	return port == "" || (err == nil && n > 0)
 }
 
 // parseBackend reads the address of a backend. Its errors say how to write one.
@@ -195,11 +196,12 @@ func parseBackend(address string) (*url.URL, error) {
 		return nil, wrong("credentials in the URL are not supported")
 	case u.Hostname() == "unix" && u.Path != "": // as nginx and Caddy write it
 		return nil, fmt.Errorf("backend %q: want unix: and the path of the socket, such as unix:/run/api.sock", address)
-	case u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.Fragment != "":
+	case (u.Path != "" && u.Path != "/") || u.RawQuery != "" || u.Fragment != "":
 		return nil, wrong("a path is not allowed, because the proxy forwards the client's path unchanged")
 	}
 	u.Path = ""
-	if u.Host, err = httpguts.PunycodeHostPort(u.Host); err != nil { // resolvers know bücher.example by this form only
+	u.Host, err = httpguts.PunycodeHostPort(u.Host)
+	if err != nil { // resolvers know bücher.example by this form only
 		return nil, wrong("the host name is invalid")
 	}
 	return u, nil

@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// conns are the connections of clients. For a new one beyond their share, the one ends that was idle for longest.
+// conns are the connections of clients. For a new one beyond their share, the one ends that was
+// idle for longest.
 type conns struct {
 	*budget.Conns[*conn]
 	refusals budget.Refusals
@@ -49,7 +50,8 @@ const (
 	discards              // the request is refused, and the server reads the rest of its body
 )
 
-// freshTime is how long a connection without a request counts as busy, because its first request may be on its way.
+// freshTime is how long a connection without a request counts as busy, because its first request
+// may be on its way.
 const freshTime = 200 * time.Millisecond
 
 // busy reports whether a request runs, or may be on its way.
@@ -86,7 +88,8 @@ func (c *conn) Unread() bool {
 // End implements budget.Conn.
 func (c *conn) End() bool { return c.Conn.Close() == nil }
 
-// Read reads nothing more after a late upload. Otherwise the server could take the rest of the upload for a request.
+// Read reads nothing more after a late upload. Otherwise the server could take the rest of the
+// upload for a request.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.late.Load() {
 		return 0, os.ErrDeadlineExceeded
@@ -101,7 +104,8 @@ func (c *conn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close closes the connection. The client of an early answer may still be sending its request, and would lose the answer if the connection closed at once.
+// Close closes the connection. The client of an early answer may still be sending its request, and
+// would lose the answer if the connection closed at once.
 func (c *conn) Close() error {
 	if c.from.onClose != nil {
 		c.from.onClose(c)
@@ -109,7 +113,8 @@ func (c *conn) Close() error {
 	if p := c.phase.Load(); c.wrote.Load() && (p == active || p == discards) {
 		c.since.Store(time.Now().UnixNano())
 		c.phase.Store(lingers)
-		socket.Linger(c.accepted, socket.LingerSilence) // http.Server may still read from c.Conn, which only one goroutine may do
+		// http.Server may still read from c.Conn, which only one goroutine may do
+		socket.Linger(c.accepted, socket.LingerSilence)
 	}
 	c.restIsOver()
 	c.from.Remove(c)

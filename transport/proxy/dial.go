@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A dialer connects to backends over TCP, TLS and Unix sockets. http.Transport knows a backend by a host and a port only.
+// A dialer connects to backends over TCP, TLS and Unix sockets. http.Transport knows a backend by a
+// host and a port only.
 type dialer struct {
 	most        time.Duration       // Config.ConnectTimeout, for the connection and for the TLS handshake
 	backends    map[string]*backend // by backend.address
@@ -101,7 +102,8 @@ func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, proto
 	return conn, nil
 }
 
-// A handshakeError says why there is no TLS with a backend, and what to do. The backend has not seen the request.
+// A handshakeError says why there is no TLS with a backend, and what to do. The backend has not
+// seen the request.
 type handshakeError struct {
 	address, host string
 	most          time.Duration

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// If there is no TLS with a backend, the log and the metrics say why, and what to do. The client learns nothing of it, and another backend may answer.
+// If there is no TLS with a backend, the log and the metrics say why, and what to do. The client
+// learns nothing of it, and another backend may answer.
 func TestTLSThatFails(t *testing.T) {
 	backend := func(t *testing.T) *httptest.Server {
 		s := unstartedBackend(t, nil)
@@ -114,7 +115,8 @@ func TestAuthoritiesAreReadAgain(t *testing.T) {
 	}
 }
 
-// A backend's name may have letters beyond ASCII. Short requests did not reach it: resolvers know such a name by its other form only.
+// A backend's name may have letters beyond ASCII. Short requests did not reach it: resolvers know
+// such a name by its other form only.
 func TestForeignLetters(t *testing.T) {
 	s := start(t, Config{Backends: []string{"http://bücher.example:3000"}}, plenty)
 	if got := s.Stats().Backends[0].Backend; got != "xn--bcher-kva.example:3000" {

@@ -41,7 +41,8 @@ func TestExamplesOfTheManual(t *testing.T) {
 				s.sent = append(s.sent, sent{m[1], content, passes})
 			}
 		}
-		if ran += len(s.sent); len(s.sent) > 0 {
+		ran += len(s.sent)
+		if len(s.sent) > 0 {
 			t.Run(title, s.run)
 		}
 	}

@@ -8,13 +8,15 @@ import (
 	"time"
 )
 
-// A situation is what operators ask for: a policy of a few lines, and how many requests of a kind pass under it.
+// A situation is what operators ask for: a policy of a few lines, and how many requests of a kind
+// pass under it.
 type situation struct {
 	name, rules string
 	sent        []sent
 }
 
-// sent has requests of one kind, all from one caller, and how many of them pass. Their headers stand before the body, a line each.
+// sent has requests of one kind, all from one caller, and how many of them pass. Their headers
+// stand before the body, a line each.
 type sent struct {
 	line, content string
 	passes        int

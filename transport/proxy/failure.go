@@ -16,8 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// statusClientGone is for requests whose client has gone before the answer. No client sees this status, but outcomes of rules do: an error of the API may cost nothing, and a
-// client must not get that by hanging up.
+// statusClientGone is for requests whose client has gone before the answer. No client sees this
+// status, but outcomes of rules do: an error of the API may cost nothing, and a client must not get
+// that by hanging up.
 const statusClientGone = 499
 
 // errNoAnswer wraps the error of a backend that has not begun to answer in time.
@@ -54,7 +55,8 @@ func setBlockedStatus(h http.Header, prefix string) {
 	h.Set(prefix+grpcstatus.MessageHeader, middleware.ErrBlocked.Error())
 }
 
-// endBlockedCall ends the gRPC stream of a blocked caller with a status, where httputil.ReverseProxy would reset it. It must be deferred.
+// endBlockedCall ends the gRPC stream of a blocked caller with a status, where
+// httputil.ReverseProxy would reset it. It must be deferred.
 func endBlockedCall(w http.ResponseWriter, r *http.Request) {
 	if !isBlocked(r) {
 		return
@@ -68,7 +70,8 @@ func endBlockedCall(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// problemOf returns what a client hears about an error. The client learns no addresses. The operator finds them in the log, by the words that the answer names.
+// problemOf returns what a client hears about an error. The client learns no addresses. The
+// operator finds them in the log, by the words that the answer names.
 func problemOf(r *http.Request, err error) *transport.Problem {
 	problem := func(status int, format string, args ...any) *transport.Problem {
 		return &transport.Problem{Status: status, Detail: fmt.Sprintf(format, args...), Check: -1}
@@ -95,14 +98,16 @@ func problemOf(r *http.Request, err error) *transport.Problem {
 	return problem(http.StatusBadGateway, "the API closed the connection without a complete response. Operators: search the proxy's log for %q", logFailed)
 }
 
-// notConnected reports whether an error is about the way to a backend, so that the backend has not seen the request.
+// notConnected reports whether an error is about the way to a backend, so that the backend has not
+// seen the request.
 func notConnected(err error) bool {
 	var op *net.OpError
 	var handshake *handshakeError
-	return errors.As(err, &handshake) || errors.As(err, &op) && op.Op == "dial"
+	return errors.As(err, &handshake) || (errors.As(err, &op) && op.Op == "dial")
 }
 
-// isLate reports whether a backend has not answered in time. ETIMEDOUT is something else: the system says that the other machine is gone.
+// isLate reports whether a backend has not answered in time. ETIMEDOUT is something else: the
+// system says that the other machine is gone.
 func isLate(err error) bool {
 	return socket.IsTimeout(err) && !errors.Is(err, syscall.ETIMEDOUT)
 }

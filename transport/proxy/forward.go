@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// rewrite makes the request for a backend. It has what clean has left, and what this proxy knows about the client.
+// rewrite makes the request for a backend. It has what clean has left, and what this proxy knows
+// about the client.
 func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	in, out := pr.In, pr.Out
 	sendAsIs(in.RequestURI, out.URL)
@@ -20,7 +21,8 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	if in.TLS != nil {
 		scheme = "https"
 	}
-	// The proxy before this one may write X-Forwarded-For or Forwarded. Applications prefer the one or the other, so a list that begins here would hide the client.
+	// The proxy before this one may write X-Forwarded-For or Forwarded. Applications prefer the one
+	// or the other, so a list that begins here would hide the client.
 	list, elements := in.Header["X-Forwarded-For"], in.Header["Forwarded"]
 	if len(elements) > 0 || len(list) == 0 {
 		out.Header["Forwarded"] = appended(elements, forwarded(peer, scheme, in.Host))
@@ -34,17 +36,22 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 }
 
 func keepOrSet(out, in http.Header, name, value string) {
-	if out[name] = in[name]; len(in[name]) == 0 {
+	out[name] = in[name]
+	if len(in[name]) == 0 {
 		out[name] = []string{value}
 	}
 }
 
-// sendAsIs has package http write a URL as the client has sent it. It would escape the path anew, and some APIs tell `|` from `%7C`.
+// sendAsIs has package http write a URL as the client has sent it. It would escape the path anew,
+// and some APIs tell `|` from `%7C`.
 func sendAsIs(uri string, u *url.URL) {
-	if _, query, has := strings.Cut(uri, "?"); strings.HasPrefix(uri, "//") { // package http would take the first part for a host
+	// package http would take the first part for a host
+	if _, query, has := strings.Cut(uri, "?"); strings.HasPrefix(uri, "//") {
 		u.RawQuery, u.ForceQuery = query, has
 	} else {
-		u.Opaque, u.RawQuery, u.ForceQuery = uri, "", false
+		u.Opaque = uri
+		u.RawQuery = ""
+		u.ForceQuery = false
 	}
 }
 

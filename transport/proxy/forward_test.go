@@ -18,7 +18,8 @@ func tell(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// A client cannot invent its address. A trusted proxy can say it, and this proxy appends to the list that the other one has begun.
+// A client cannot invent its address. A trusted proxy can say it, and this proxy appends to the
+// list that the other one has begun.
 func TestWhereARequestComesFrom(t *testing.T) {
 	claims := []string{"X-Forwarded-For", "203.0.113.9", "X-Forwarded-Host", "shop", "X-Forwarded-Proto", "https", "X-Real-IP", "203.0.113.9", "X-Forwarded-Prefix", "/a", "X-Client", "203.0.113.9"}
 	client := put(t, "client_ip: { trusted_proxies: [192.0.2.1], headers: [X-Client] }\n"+all, tell)
@@ -37,7 +38,8 @@ func TestWhereARequestComesFrom(t *testing.T) {
 	}
 }
 
-// The backend sees path and query as the client has sent them, so what the policy has matched is what the backend serves. Every form of /admin is denied.
+// The backend sees path and query as the client has sent them, so what the policy has matched is
+// what the backend serves. Every form of /admin is denied.
 func TestPathsReachTheBackendAsTheyCame(t *testing.T) {
 	s := put(t, "rules: { admin: { match: /admin/, limits: 1/1h } }", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RequestURI) })
 	s.send(t, "GET /admin/", nil)

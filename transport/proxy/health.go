@@ -13,14 +13,17 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A backend is down if it refuses a connection or there is no TLS with it, or if it fails two health checks in a row. Then the others get its requests, and the proxy looks every second whether it
-// is back. If all are down, each request tries one of them, because a wrong health check must not stop the API.
+// A backend is down if it refuses a connection or there is no TLS with it, or if it fails two
+// health checks in a row. Then the others get its requests, and the proxy looks every second
+// whether it is back. If all are down, each request tries one of them, because a wrong health check
+// must not stop the API.
 
 const (
 	usualCheck = time.Second
 	// checkMost is how long a backend may take for one check.
 	checkMost = 2 * time.Second
-	// failuresToDown is how many checks in a row must fail. One may fail because a backend is just busy.
+	// failuresToDown is how many checks in a row must fail. One may fail because a backend is just
+	// busy.
 	failuresToDown = 2
 	// failuresLogged is the shortest time between two lines about failed requests of one backend.
 	failuresLogged = time.Second
@@ -34,7 +37,8 @@ const (
 	logFailed = "backend failed"
 )
 
-// longestLogged bounds what the log repeats of a client or a backend: a path, or an error with the backend's own words.
+// longestLogged bounds what the log repeats of a client or a backend: a path, or an error with the
+// backend's own words.
 const longestLogged = 2000
 
 func forLog(text string) string {
@@ -65,7 +69,8 @@ func (h *health) answers(log *slog.Logger, host string) {
 	}
 }
 
-// markDown notes that a backend cannot be reached. The log repeats it from time to time, because the cause may have changed.
+// markDown notes that a backend cannot be reached. The log repeats it from time to time, because
+// the cause may have changed.
 func (b *balancer) markDown(x *backend, err error) {
 	why := forLog(err.Error())
 	x.why.Store(&why)
@@ -168,7 +173,8 @@ func (b *balancer) check(ctx context.Context, x *backend, path string) error {
 	return nil
 }
 
-// reach returns an error if the machine of a backend is gone. Servers log connections that end without a handshake, so that follows in the background.
+// reach returns an error if the machine of a backend is gone. Servers log connections that end
+// without a handshake, so that follows in the background.
 func (b *balancer) reach(ctx context.Context, x *backend) error {
 	c, err := b.dialer.connect(ctx, "tcp", x.address)
 	if err != nil {

@@ -24,7 +24,8 @@ func overHTTP2(t *testing.T) *http.Client {
 	return c
 }
 
-// HTTP/2 has no status 101, but package http passes one on. A client over HTTP/1.1 would take what follows for another protocol.
+// HTTP/2 has no status 101, but package http passes one on. A client over HTTP/1.1 would take what
+// follows for another protocol.
 func TestSwitchOverHTTP2(t *testing.T) {
 	backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusSwitchingProtocols)
@@ -36,7 +37,8 @@ func TestSwitchOverHTTP2(t *testing.T) {
 	}
 }
 
-// Package http reads any number as a status over HTTP/2, and panics when it writes one that has not three digits.
+// Package http reads any number as a status over HTTP/2, and panics when it writes one that has not
+// three digits.
 func TestStatusOutOfRange(t *testing.T) {
 	l := sockettest.Listen(t)
 	go func() {
@@ -57,7 +59,8 @@ func TestStatusOutOfRange(t *testing.T) {
 	}
 }
 
-// Servers of gRPC end a connection that brings several pings while its streams are silent, and a stream may be silent for ever.
+// Servers of gRPC end a connection that brings several pings while its streams are silent, and a
+// stream may be silent for ever.
 func TestNoPingsOverGRPC(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		l := sockettest.Listen(t)
@@ -82,7 +85,8 @@ func TestNoPingsOverGRPC(t *testing.T) {
 	})
 }
 
-// answerStatus answers each request on a connection with a status. If pinged is not nil, the answers do not end, and pinged is closed at the first ping.
+// answerStatus answers each request on a connection with a status. If pinged is not nil, the
+// answers do not end, and pinged is closed at the first ping.
 func answerStatus(c net.Conn, status string, pinged chan struct{}) {
 	defer c.Close()
 	if _, err := io.ReadFull(c, make([]byte, len(http2.ClientPreface))); err != nil {
@@ -103,7 +107,8 @@ func answerStatus(c net.Conn, status string, pinged chan struct{}) {
 	}
 }
 
-// A 304 may say how long the body would be. Over HTTP/2 the client of package http then waits for the body.
+// A 304 may say how long the body would be. Over HTTP/2 the client of package http then waits for
+// the body.
 func TestNotModifiedOverHTTP2(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		address, _ := talk(t, "HTTP/1.1 304 Not Modified\r\nContent-Length: 1234\r\nEtag: 7\r\n\r\n")

@@ -17,12 +17,17 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A link is a connection to a backend over HTTP/1.1 that carries one short request at a time, on the goroutine of that request. http.Transport has two more goroutines for each
-// connection, and takes more processor time: compare `reverseproxy` with `stint-proxy` in `go run ./bench doors`, which also limits.
+// A link is a connection to a backend over HTTP/1.1 that carries one short request at a time, on
+// the goroutine of that request. http.Transport has two more goroutines for each connection, and
+// takes more processor time: compare `reverseproxy` with `stint-proxy` in `go run ./bench doors`,
+// which also limits.
 //
-// Links are what the proxy keeps over HTTP/1.1, because it can see whether they are clean. A backend may send a body where HTTP has none, or more than its answer, or leave a request's body
-// unread. Then the next request gets a wrong answer, perhaps that for another client. So after each exchange in which this may happen, a link is only for the client connection that has had it
-// before. And it rests a moment before others get it, or after an answer without a body, so that all that a backend sends has come.
+// Links are what the proxy keeps over HTTP/1.1, because it can see whether they are clean. A
+// backend may send a body where HTTP has none, or more than its answer, or leave a request's body
+// unread. Then the next request gets a wrong answer, perhaps that for another client. So after each
+// exchange in which this may happen, a link is only for the client connection that has had it
+// before. And it rests a moment before others get it, or after an answer without a body, so that
+// all that a backend sends has come.
 type link struct {
 	net.Conn
 	raw  net.Conn // below TLS
@@ -107,7 +112,8 @@ func (l *link) roundTrip(r *http.Request, wait time.Duration) (*http.Response, e
 	}
 	l.empty = r.Method == http.MethodHead || answer.StatusCode == http.StatusNoContent || answer.StatusCode == http.StatusNotModified
 	l.own = l.own || l.empty || r.Body != nil
-	last := sent != nil || answer.Close || answer.StatusCode < 200 || r.Body != nil && answer.StatusCode >= 400 // a backend that refuses a request may not have read it
+	// a backend that refuses a request may not have read it
+	last := sent != nil || answer.Close || answer.StatusCode < 200 || (r.Body != nil && answer.StatusCode >= 400)
 	answer.Body = &linkBody{ReadCloser: answer.Body, link: l, stop: stop, last: last, ended: answer.Body == http.NoBody}
 	return answer, nil
 }
@@ -226,7 +232,7 @@ func (s *links) take(client *conn, most time.Duration) *link {
 		if idle >= most {
 			break
 		}
-		if (same || !l.own) && (same && !l.empty || idle >= restTime) {
+		if (same || !l.own) && ((same && !l.empty) || idle >= restTime) {
 			s.idle = slices.Delete(s.idle, i, i+1)
 			l.client = client
 			return l

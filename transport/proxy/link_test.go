@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// talk is a backend that answers each request on a connection with the next text, and closes the connection after the last one. It returns its address, and the requests.
+// talk is a backend that answers each request on a connection with the next text, and closes the
+// connection after the last one. It returns its address, and the requests.
 func talk(t *testing.T, texts ...string) (string, chan string) {
 	t.Helper()
 	l := sockettest.Listen(t)
@@ -55,7 +56,8 @@ func (s *site) idle() int {
 	return len(l.idle)
 }
 
-// Requests share a connection. If the backend has closed it meanwhile, a request gets another one, and arrives once.
+// Requests share a connection. If the backend has closed it meanwhile, a request gets another one,
+// and arrives once.
 func TestConnectionsAreKept(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		address, requests := talk(t, ok, ok)
@@ -79,7 +81,8 @@ func TestConnectionsAreKept(t *testing.T) {
 	})
 }
 
-// A backend may send a body after the answer to HEAD. Not even the same client gets that for the answer to its next request.
+// A backend may send a body after the answer to HEAD. Not even the same client gets that for the
+// answer to its next request.
 func TestBodyAfterHEAD(t *testing.T) {
 	address, _ := talk(t, "HTTP/1.1 200 OK\r\nContent-Length: 41\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad", ok)
 	s := put(t, plenty, address)
@@ -123,7 +126,8 @@ func TestConnectionsOfOneClient(t *testing.T) {
 	})
 }
 
-// The machine of a backend may have vanished since its last answer. A new connection shows that it is there, so a request gets one that must not be sent twice.
+// The machine of a backend may have vanished since its last answer. A new connection shows that it
+// is there, so a request gets one that must not be sent twice.
 func TestSilentBackend(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		address, requests := talk(t, ok, ok)
@@ -140,7 +144,8 @@ func TestSilentBackend(t *testing.T) {
 	})
 }
 
-// A backend may close a connection while a request is on its way. The request is sent again, with its body, if that may be.
+// A backend may close a connection while a request is on its way. The request is sent again, with
+// its body, if that may be.
 func TestConnectionThatCloses(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		address, requests := talk(t, ok, "") // the second request on each connection gets no answer
@@ -169,7 +174,8 @@ func TestConnectionThatCloses(t *testing.T) {
 	})
 }
 
-// A body may take longer than the time in which an answer must begin. It may also end with the connection, or be no answer at all.
+// A body may take longer than the time in which an answer must begin. It may also end with the
+// connection, or be no answer at all.
 func TestOddAnswers(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		slow := func(w http.ResponseWriter, r *http.Request) {
@@ -203,7 +209,8 @@ func TestOddAnswers(t *testing.T) {
 	})
 }
 
-// An answer that breaks off breaks the client's connection, so the client does not take a part for the whole.
+// An answer that breaks off breaks the client's connection, so the client does not take a part for
+// the whole.
 func TestBrokenAnswer(t *testing.T) {
 	address, _ := talk(t, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok")
 	s := put(t, plenty, address)
@@ -278,7 +285,8 @@ func TestNoTypeIsGuessed(t *testing.T) {
 	}
 }
 
-// A connection over HTTP/2 that dies without a word is replaced, and what was sent over it is sent again if it may be.
+// A connection over HTTP/2 that dies without a word is replaced, and what was sent over it is sent
+// again if it may be.
 func TestSilentConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto) })

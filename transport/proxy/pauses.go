@@ -8,16 +8,19 @@ import (
 	"time"
 )
 
-// The proxy waits for its clients: for the next part of an upload, and until a client takes more of its answer. Such a request holds a connection to a backend, too. So it ends if its client pauses
+// The proxy waits for its clients: for the next part of an upload, and until a client takes more of
+// its answer. Such a request holds a connection to a backend, too. So it ends if its client pauses
 // for longer than Config.ClientTimeout.
 //
-// A deadline ends what waits. It is set when the pause has been too long, and not before each read or write, because over HTTP/2 that would also end a request that waits for its backend. The
+// A deadline ends what waits. It is set when the pause has been too long, and not before each read
+// or write, because over HTTP/2 that would also end a request that waits for its backend. The
 // system itself ends a connection whose client takes nothing (giveUpAfter).
 
 // longAgo is a deadline that ends what waits.
 var longAgo = time.Unix(1, 0)
 
-// A pause is the time that the proxy waits for a client, or for a backend to take more of an upload. nil: it may take any time.
+// A pause is the time that the proxy waits for a client, or for a backend to take more of an
+// upload. nil: it may take any time.
 type pause struct {
 	most  time.Duration
 	timer *time.Timer
@@ -27,7 +30,8 @@ type pause struct {
 	stop func()
 }
 
-// newPause returns a pause that has not begun. If it takes too long, and nothing excuses it, stop ends what waits.
+// newPause returns a pause that has not begun. If it takes too long, and nothing excuses it, stop
+// ends what waits.
 func newPause(most time.Duration, stop func(), excused func() bool) *pause {
 	p := &pause{most: most, stop: stop}
 	p.timer = time.AfterFunc(most, func() {
@@ -59,7 +63,8 @@ func (p *pause) end() {
 	}
 }
 
-// forget ends a pause for ever: package http allows no deadline for a request whose handler has returned.
+// forget ends a pause for ever: package http allows no deadline for a request whose handler has
+// returned.
 func (p *pause) forget() {
 	if p != nil {
 		p.end()
@@ -100,7 +105,9 @@ func newUpload(r *http.Request, from *conn, most time.Duration, client *http.Res
 		_ = from.SetReadDeadline(longAgo) // also after the handler has returned
 	}
 	u.pause = newPause(most, u.abort, func() bool {
-		return from.heldBack.Load() > 0 // HTTP/2 lets a client send only so much that was not read, for all streams together. One that its backend holds back stops the others.
+		// HTTP/2 lets a client send only so much that was not read, for all streams together. One
+		// that its backend holds back stops the others.
+		return from.heldBack.Load() > 0
 	})
 	return u
 }
@@ -116,7 +123,7 @@ func (u *upload) Read(b []byte) (int, error) {
 	u.from.heldBack.Add(1)
 	u.end()
 	u.left -= int64(n)
-	if err != nil || u.hasLength && u.left == 0 {
+	if err != nil || (u.hasLength && u.left == 0) {
 		u.whole.Store(err == nil || err == io.EOF)
 		u.finish()
 	}
@@ -132,7 +139,8 @@ func (u *upload) finish() (first bool) {
 	return true
 }
 
-// answered notes that a backend has begun to answer. A body without a length may then be one half of a conversation, in which either side may be silent for long.
+// answered notes that a backend has begun to answer. A body without a length may then be one half
+// of a conversation, in which either side may be silent for long.
 func (u *upload) answered() {
 	if !u.hasLength {
 		u.free.Store(true)
@@ -148,17 +156,21 @@ func (u *upload) rest() {
 	}
 }
 
-// shortRest is how much of an upload the proxy still reads when a policy has denied it. The server of HTTP/1 reads as much.
+// shortRest is how much of an upload the proxy still reads when a policy has denied it. The server
+// of HTTP/1 reads as much.
 const shortRest = 256 << 10
 
 // connKey is the key of a request's *conn in its context.
 type connKey struct{}
 
-// follow ends a request whose client pauses for too long, until unfollow. It returns the request for the handlers.
+// follow ends a request whose client pauses for too long, until unfollow. It returns the request
+// for the handlers.
 func (a *answer) follow(r *http.Request, held *uploadShares) *http.Request {
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	from, _ := r.Context().Value(connKey{}).(*conn)
-	if a.client = from; from == nil || r.ProtoMajor == 1 && !hasBody { // there is no server, as in a test, or nothing to wait for but the connection
+	a.client = from
+	// there is no server, as in a test, or nothing to wait for but the connection
+	if from == nil || (r.ProtoMajor == 1 && !hasBody) {
 		return r
 	}
 	client := http.NewResponseController(a.ResponseWriter)
@@ -171,7 +183,9 @@ func (a *answer) follow(r *http.Request, held *uploadShares) *http.Request {
 			a.upload.shares, held.upload = held, a.upload
 		}
 		from.upload.Store(a.upload)
-		own := *r // the server looks at the body in its own request, to see whether the connection can have another one
+		// the server looks at the body in its own request, to see whether the connection can have
+		// another one
+		own := *r
 		own.Body = a.upload
 		r = &own
 	}
@@ -185,8 +199,9 @@ func (c *conn) restIsOver() {
 	}
 }
 
-// unfollow is called when the handlers have returned. The server still has to send the last part of the answer. That holds no connection to a backend, only the client's
-// own, which may also be idle for idleTime.
+// unfollow is called when the handlers have returned. The server still has to send the last part of
+// the answer. That holds no connection to a backend, only the client's own, which may also be idle
+// for idleTime.
 func (a *answer) unfollow(r *http.Request) {
 	if u := a.upload; u != nil && a.taking == nil {
 		u.rest()
@@ -194,8 +209,10 @@ func (a *answer) unfollow(r *http.Request) {
 			u.from.discarding()
 		}
 	} else if u != nil {
-		// Over HTTP/2 the server would reset the stream after the answer, and clients such as curl 7 may then lose the answer.
-		if !a.passed && u.hasLength && u.left <= shortRest && r.Header["Expect"] == nil { // a client that expects a status has not begun
+		// Over HTTP/2 the server would reset the stream after the answer, and clients such as curl
+		// 7 may then lose the answer.
+		// a client that expects a status has not begun
+		if !a.passed && u.hasLength && u.left <= shortRest && r.Header["Expect"] == nil {
 			_, _ = io.Copy(io.Discard, u)
 		}
 		u.finish()

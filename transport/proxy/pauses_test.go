@@ -17,7 +17,8 @@ import (
 
 const patience = 100 * time.Millisecond // the ClientTimeout of tests whose clients pause for ever
 
-// stalls starts a proxy with clients that may pause for a moment only. gone gets a value when the backend has lost a request.
+// stalls starts a proxy with clients that may pause for a moment only. gone gets a value when the
+// backend has lost a request.
 func stalls(t *testing.T, file string, h http.HandlerFunc) (s *site, gone chan bool) {
 	gone = make(chan bool, 9)
 	backend := serveBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -29,14 +30,16 @@ func stalls(t *testing.T, file string, h http.HandlerFunc) (s *site, gone chan b
 	return start(t, Config{Backends: []string{backend.URL}, ClientTimeout: patience}, file), gone
 }
 
-// A client that stops in the middle of an upload hears why its request has ended, and the backend's connection is free.
+// A client that stops in the middle of an upload hears why its request has ended, and the backend's
+// connection is free.
 func TestUploadThatStops(t *testing.T) {
 	json := "attributes: { email: { json: email } }\nrules: { all: { key: [email], limits: 1000/1m } }"
 	for name, c := range map[string]struct{ file, head, limit string }{
 		"long":               {plenty, "Content-Length: 100000\r\n", "1000"},
 		"short":              {plenty, "Content-Length: 100\r\n", "1000"},
 		"of no known length": {plenty, "Transfer-Encoding: chunked\r\n", "1000"},
-		"that a rule reads":  {json, "Content-Type: application/json\r\nContent-Length: 100000\r\n", ""}, // it counts for nobody
+		// it counts for nobody
+		"that a rule reads": {json, "Content-Type: application/json\r\nContent-Length: 100000\r\n", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sockettest.Simulate(t, func(t *testing.T) {
@@ -48,7 +51,8 @@ func TestUploadThatStops(t *testing.T) {
 				if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {
 					t.Errorf("the connection goes on: %q %v", rest, err)
 				}
-				if strings.HasPrefix(name, "long") || strings.HasPrefix(name, "of no") { // the others have not begun at the backend
+				// the others have not begun at the backend
+				if strings.HasPrefix(name, "long") || strings.HasPrefix(name, "of no") {
 					<-gone
 				}
 			})
@@ -64,7 +68,8 @@ func TestRestOfAnUpload(t *testing.T) {
 			w.WriteHeader(http.StatusForbidden)
 			http.NewResponseController(w).Flush()
 		})
-		for _, status := range []int{http.StatusForbidden, http.StatusTooManyRequests} { // of the API, and of the policy
+		// of the API, and of the policy
+		for _, status := range []int{http.StatusForbidden, http.StatusTooManyRequests} {
 			_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\nhello")
 			a, err := http.ReadResponse(in, nil)
 			if err != nil || a.StatusCode != status {
@@ -119,7 +124,8 @@ func (s *slowBody) Read(b []byte) (int, error) {
 	return copy(b, "x"), nil
 }
 
-// Over HTTP/2 a short upload that a policy denies is read before the answer ends, because some clients lose the answer otherwise.
+// Over HTTP/2 a short upload that a policy denies is read before the answer ends, because some
+// clients lose the answer otherwise.
 func TestDeniedUploadOverHTTP2(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := put(t, "rules: { all: { limits: 1/1m } }", func(w http.ResponseWriter, r *http.Request) {})
@@ -191,7 +197,8 @@ type deadlines struct{ http.ResponseWriter }
 
 func (deadlines) SetReadDeadline(time.Time) error { return nil }
 
-// Over HTTP/2 an upload that a backend does not read stops the client's other uploads. They are not late.
+// Over HTTP/2 an upload that a backend does not read stops the client's other uploads. They are not
+// late.
 func TestUploadBesideASlowBackend(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		var c conn
@@ -364,7 +371,8 @@ func TestWhatFollowsABrokenUploadIsNoRequest(t *testing.T) {
 	}
 }
 
-// The server may still read from a connection that it closes: after its answer it looks for the end of an upload that it has asked for.
+// The server may still read from a connection that it closes: after its answer it looks for the end
+// of an upload that it has asked for.
 func TestCloseWhileTheServerReads(t *testing.T) {
 	l := sockettest.Listen(t)
 	all := conns{Conns: budget.NewConns[*conn](budget.NewShare("proxy", "connections", 1, slog.New(slog.DiscardHandler))), refusals: budget.NewRefusals()}

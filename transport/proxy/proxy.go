@@ -116,7 +116,8 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	a := answerBehind(w)
 	a.passed = true
 	if r.ProtoMajor == 1 && r.Body != nil && r.Body != http.NoBody {
-		// The backend may answer before the upload has ended. Otherwise the server would first read the rest of the upload.
+		// The backend may answer before the upload has ended. Otherwise the server would first read
+		// the rest of the upload.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 	}
 	if r.Header["Upgrade"] != nil {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// atOnce sends requests that run at the same time, and returns when all of them are at the backend. end lets the backend answer them, and
-// returns their statuses.
+// atOnce sends requests that run at the same time, and returns when all of them are at the backend.
+// end lets the backend answer them, and returns their statuses.
 func (s *site) atOnce(t *testing.T, n int, line, body string, arrived chan chan bool) (end func() []int) {
 	t.Helper()
 	statuses, waiting := make(chan int, n), make([]chan bool, n)
@@ -46,7 +46,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// A rule that counts statuses knows how an answer counts when it begins. So streams and websockets that go on keep nobody out.
+// A rule that counts statuses knows how an answer counts when it begins. So streams and websockets
+// that go on keep nobody out.
 func TestStreamsReserveNothing(t *testing.T) {
 	ended := make(chan bool)
 	defer close(ended)
@@ -90,8 +91,8 @@ func TestStreamsReserveNothing(t *testing.T) {
 	}
 }
 
-// Whom only running requests keep out is told to come back in a second, not at the end of the window. Guesses sent at once are counted
-// before the API sees them.
+// Whom only running requests keep out is told to come back in a second, not at the end of the
+// window. Guesses sent at once are counted before the API sees them.
 func TestWaitForRunningRequests(t *testing.T) {
 	for _, x := range []struct{ rule, line, body, answer string }{
 		{"{ limits: 5/1d, outcomes: 401 }", "POST /login", "", ""},

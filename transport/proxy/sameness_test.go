@@ -18,8 +18,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A short request goes over a link, and others through http.Transport. Client and API must not notice which way it was, whatever the backend answers. And a backend that misbehaves harms
-// nobody but the client that has asked it for that.
+// A short request goes over a link, and others through http.Transport. Client and API must not
+// notice which way it was, whatever the backend answers. And a backend that misbehaves harms nobody
+// but the client that has asked it for that.
 func FuzzBothWays(f *testing.F) {
 	for seed := range uint64(200) {
 		f.Add(seed)
@@ -35,7 +36,8 @@ func compareBothWays(t *testing.T, seed uint64) {
 	const file = "rules: { all: { limits: 1000000/1m } }"
 	sites := []*site{put(t, file, address), put(t, file, address)}
 	sites[1].reverse.Transport = withoutLinks{sites[1].backends}
-	c := &http.Client{Transport: &http.Transport{DialContext: sockettest.Dialer(t), DisableKeepAlives: true, DisableCompression: true}, Timeout: 10 * time.Second} // each request is from another client
+	// each request is from another client
+	c := &http.Client{Transport: &http.Transport{DialContext: sockettest.Dialer(t), DisableKeepAlives: true, DisableCompression: true}, Timeout: 10 * time.Second}
 	var got, saw [2]string
 	for i, s := range sites {
 		b.forget()
@@ -112,7 +114,8 @@ func ask(t *testing.T, c *http.Client, addr string, seed uint64) string {
 	if err != nil {
 		return fmt.Sprint(interim, a.Status, " and a part of the body")
 	}
-	if len(text) == 0 && q.Method != http.MethodHead { // package http finds out that there is no body, or not in time
+	// package http finds out that there is no body, or not in time
+	if len(text) == 0 && q.Method != http.MethodHead {
 		a.Header.Del("Content-Length")
 	}
 	return fmt.Sprintln(interim, a.Status, a.Header, a.Trailer) + string(text)

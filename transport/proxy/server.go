@@ -14,8 +14,8 @@ import (
 const (
 	// headTime is how long a client may take for the head of a request. Then its connection ends.
 	headTime = 10 * time.Second
-	// idleTime is how long a client's connection is kept for its next request. Proxies and load balancers keep theirs for up to an hour, and must close first: a POST could
-	// be on its way.
+	// idleTime is how long a client's connection is kept for its next request. Proxies and load
+	// balancers keep theirs for up to an hour, and must close first: a POST could be on its way.
 	idleTime = 75 * time.Minute
 	// maxHead bounds the head of a request. A larger one gets a 431.
 	maxHead = 64 << 10

@@ -65,7 +65,8 @@ func TestClientsWithTLS(t *testing.T) {
 	certificate.Client().CloseIdleConnections()
 }
 
-// While it drains, the proxy answers new connections and kept ones, and each answer ends its connection. Shutdown lets streams finish, and then ends websockets.
+// While it drains, the proxy answers new connections and kept ones, and each answer ends its
+// connection. Shutdown lets streams finish, and then ends websockets.
 func TestStopping(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		begun, finish := make(chan bool), make(chan bool)

@@ -21,7 +21,8 @@ type Shares struct {
 	Messages *budget.Share
 }
 
-// window is how much a client may send over HTTP/2 before the backend takes it. Over HTTP/1 it waits in the system's buffers.
+// window is how much a client may send over HTTP/2 before the backend takes it. Over HTTP/1 it
+// waits in the system's buffers.
 const window = 256 << 10
 
 // uploadShares is what a request with a body holds of the budgets. nil: the request has no body.

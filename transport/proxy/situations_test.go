@@ -17,7 +17,8 @@ const behind = "client_ip: { trusted_proxies: [private] }\n"
 
 func nothing(http.ResponseWriter, *http.Request) {}
 
-// statuses sends requests, each with the headers that of returns for it, and returns the statuses of the answers.
+// statuses sends requests, each with the headers that of returns for it, and returns the statuses
+// of the answers.
 func (s *site) statuses(t *testing.T, n int, line string, of func(i int) []string) string {
 	t.Helper()
 	var all []string
@@ -68,7 +69,8 @@ func TestMillisecondsToWait(t *testing.T) {
 	}
 }
 
-// A key, its user, team and organisation have a limit each, and the address as well. Each of them denies when it is the smallest one.
+// A key, its user, team and organisation have a limit each, and the address as well. Each of them
+// denies when it is the smallest one.
 func TestFiveLevels(t *testing.T) {
 	const file = `attributes: { apikey: { header: X-Api-Key, secret: true }, user: { header: X-User }, team: { header: X-Team }, org: { header: X-Org } }
 rules:
@@ -104,7 +106,8 @@ rules:
 	}
 }
 
-// The gateway knows a customer's limit, and sends it. What is spent goes on counting when the limit changes, also beside another rule.
+// The gateway knows a customer's limit, and sends it. What is spent goes on counting when the limit
+// changes, also beside another rule.
 func TestLimitComesWithTheRequest(t *testing.T) {
 	const rules = `attributes: { customer: { header: X-Customer }, quota: { header: X-Quota } }
 rules:
@@ -132,7 +135,8 @@ func TestAPIHearsOfShadowRules(t *testing.T) {
 		heard <- fmt.Sprint(r.Header["Stint-Would-Deny"], r.Trailer["Stint-Would-Deny"])
 	})
 	for i, want := range []string{"[] []", "[new] []", "[new, newer] []"} {
-		if s.send(t, "GET /a", nil, "Stint-Would-Deny", "invented", "stint_would_deny", "invented"); <-heard != want {
+		s.send(t, "GET /a", nil, "Stint-Would-Deny", "invented", "stint_would_deny", "invented")
+		if <-heard != want {
 			t.Errorf("request %d: not %s", i+1, want)
 		}
 	}
@@ -142,7 +146,8 @@ func TestAPIHearsOfShadowRules(t *testing.T) {
 	}
 }
 
-// Bytes count that were sent: those of a stream, but none for a HEAD, and not those that a client has left behind.
+// Bytes count that were sent: those of a stream, but none for a HEAD, and not those that a client
+// has left behind.
 func TestBytesThatWereSent(t *testing.T) {
 	const most = 64_000 // KB that the system may hold for a client
 	s := put(t, "rules: { bytes: { limits: 100000/1h, cost: { default: 5, answer: { size: KB } } } }", func(w http.ResponseWriter, r *http.Request) {
@@ -179,7 +184,8 @@ func TestBytesThatWereSent(t *testing.T) {
 	}{{"GET /file", 300}, {"HEAD /file", 300}, {"GET /events", 304}, {"GET /same", 304}, {"GET /none", 304}} {
 		s.send(t, c.line, nil)
 		got := spent()
-		for tries := 0; got != c.sum && tries < 1000; tries++ { // an answer arrives before its estimate is given back
+		// an answer arrives before its estimate is given back
+		for tries := 0; got != c.sum && tries < 1000; tries++ {
 			time.Sleep(time.Millisecond)
 			got = spent()
 		}

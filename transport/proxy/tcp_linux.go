@@ -28,7 +28,8 @@ func limitUnsent(c *net.TCPConn) {
 	}
 }
 
-// giveUpAfter has a TCP connection fail when the other end has not confirmed anything for so long that was sent. Otherwise the system tries for a quarter of an hour.
+// giveUpAfter has a TCP connection fail when the other end has not confirmed anything for so long
+// that was sent. Otherwise the system tries for a quarter of an hour.
 func giveUpAfter(c *net.TCPConn, long time.Duration) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {

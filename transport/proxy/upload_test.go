@@ -54,7 +54,8 @@ func TestUploadsAreNotHeldBack(t *testing.T) {
 	}
 }
 
-// A client hears at once that its upload is refused, whether the backend or the policy refuses it, and need not send the rest. A client that sends all before it reads gets the answer, too.
+// A client hears at once that its upload is refused, whether the backend or the policy refuses it,
+// and need not send the rest. A client that sends all before it reads gets the answer, too.
 func TestEarlyAnswers(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
@@ -79,7 +80,8 @@ func TestEarlyAnswers(t *testing.T) {
 	})
 }
 
-// A backend that stops reading does not hold an upload for ever. The client hears that the API is late, and the log says why.
+// A backend that stops reading does not hold an upload for ever. The client hears that the API is
+// late, and the log says why.
 func TestUploadThatABackendDoesNotRead(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		stays := make(chan bool)

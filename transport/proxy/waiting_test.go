@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// The server notices that a client leaves while its request waits, also if the request has a body. It spends nothing, and the API does not get it.
+// The server notices that a client leaves while its request waits, also if the request has a body.
+// It spends nothing, and the API does not get it.
 func TestWaitingClientLeaves(t *testing.T) {
 	for _, body := range []string{"", "a=1"} {
 		t.Run("body="+body, func(t *testing.T) {

@@ -9,7 +9,8 @@ import (
 
 func (b *batch) line(text string) { b.said = append(append(b.said, text...), "\r\n"...) }
 
-// reply answers with a line. One that begins with - is an error: Redis's word for its kind follows. "": the answer is written already.
+// reply answers with a line. One that begins with - is an error: Redis's word for its kind follows.
+// "": the answer is written already.
 func (b *batch) reply(line string) {
 	if strings.HasPrefix(line, "-") {
 		b.bad++
@@ -35,7 +36,8 @@ func (b *batch) bulks(texts ...string) {
 // array begins an array of n elements.
 func (b *batch) array(n int) { b.head('*', int64(n)) }
 
-// pairs begins a map with n keys. Before RESP 3 it is an array in which each key is followed by its value.
+// pairs begins a map with n keys. Before RESP 3 it is an array in which each key is followed by its
+// value.
 func (b *batch) pairs(s *session, n int) {
 	if s.resp3 {
 		b.head('%', int64(n))

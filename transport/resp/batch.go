@@ -8,14 +8,16 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
-// A batch is the commands that came together. All their checks are decided in one request: so a client that sends many commands at once costs little more than one that
-// sends one. Its memory is used again.
+// A batch is the commands that came together. All their checks are decided in one request: so a
+// client that sends many commands at once costs little more than one that sends one. Its memory is
+// used again.
 type batch struct {
 	args [][]byte // of the command that is being read
 	said []byte   // the answers of all commands but CL.THROTTLE
 	out  []byte   // all answers
 
-	// One for each CL.THROTTLE. Their answers are not known while the commands are read: places has where in said they belong.
+	// One for each CL.THROTTLE. Their answers are not known while the commands are read: places has
+	// where in said they belong.
 	round     admission.Round
 	throttles []throttle
 	places    []int
@@ -41,14 +43,22 @@ func (b *batch) release() {
 func (b *batch) clear() {
 	b.round.Reset()
 	clear(b.args[:cap(b.args)])
-	b.args, b.said, b.out, b.throttles, b.places, b.bad = b.args[:0], b.said[:0], b.out[:0], b.throttles[:0], b.places[:0], 0
+	b.args = b.args[:0]
+	b.said = b.said[:0]
+	b.out = b.out[:0]
+	b.throttles = b.throttles[:0]
+	b.places = b.places[:0]
+	b.bad = 0
 }
 
-// portion is how many bytes of answers are written at once, and a little more. Most are shorter than their commands, but not those of COMMAND and INFO.
+// portion is how many bytes of answers are written at once, and a little more. Most are shorter
+// than their commands, but not those of COMMAND and INFO.
 const portion = 16 << 10
 
-// answer carries out the commands that are in the bytes of a client, and returns how many bytes they take. The rest is the beginning of a command. The answers
-// are in b.out. more says that there is a portion of them, and that answer must be called again for the rest. end says that the connection ends after the answers.
+// answer carries out the commands that are in the bytes of a client, and returns how many bytes
+// they take. The rest is the beginning of a command. The answers are in b.out. more says that there
+// is a portion of them, and that answer must be called again for the rest. end says that the
+// connection ends after the answers.
 func (b *batch) answer(s *session, in []byte) (used int, more, end bool) {
 	for !end && !more {
 		left, executing := in[used:], len(s.executing) > 0

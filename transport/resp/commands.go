@@ -15,7 +15,8 @@ func (b *batch) do(s *session, args [][]byte) (end bool) {
 	switch {
 	case name == "quit":
 		said, end = "+OK", true
-	case name == "post" || name == "host:": // the first line of a request that a web page made a browser send, or one of its headers
+	// the first line of a request that a web page made a browser send, or one of its headers
+	case name == "post" || name == "host:":
 		said, end = "-ERR Protocol error: "+errHTTP.Error(), true
 	case said == "" && !c.open:
 		said = s.allowed()
@@ -27,7 +28,8 @@ func (b *batch) do(s *session, args [][]byte) (end bool) {
 	return end
 }
 
-// nameOf returns the name of a command or a subcommand in lower case. That of CL.THROTTLE allocates nothing.
+// nameOf returns the name of a command or a subcommand in lower case. That of CL.THROTTLE allocates
+// nothing.
 func nameOf(arg []byte) string {
 	if is(arg, throttleName) {
 		return throttleName
@@ -41,13 +43,14 @@ func find(name string, args [][]byte) (c command, wrong string) {
 	switch {
 	case !known:
 		wrong = "-ERR unknown command " + door.Quote(args[0]) + unknownHint(name)
-	case len(args)-1 < c.least || c.most >= 0 && len(args)-1 > c.most:
+	case len(args)-1 < c.least || (c.most >= 0 && len(args)-1 > c.most):
 		wrong = "-ERR wrong number of arguments for '" + name + "' command"
 	}
 	return c, wrong
 }
 
-// A command is CL.THROTTLE, or one of those that clients send when they connect, or when they look whether the server is there.
+// A command is CL.THROTTLE, or one of those that clients send when they connect, or when they look
+// whether the server is there.
 type command struct {
 	least, most int  // how many arguments it has; most -1: any number
 	open        bool // it needs no token
@@ -93,7 +96,8 @@ func unknownHint(name string) string {
 }
 
 func (b *batch) auth(s *session, args [][]byte) string {
-	return cmp.Or(s.authenticate(args[len(args)-1]), "+OK") // the token names its owner, so a user's name before it says nothing
+	// the token names its owner, so a user's name before it says nothing
+	return cmp.Or(s.authenticate(args[len(args)-1]), "+OK")
 }
 
 // hello is HELLO [version [AUTH user token] [SETNAME name]].
@@ -143,7 +147,8 @@ func (b *batch) hello(s *session, args [][]byte) string {
 	return ""
 }
 
-// redisVersion is the version of Redis whose commands for connections this door has. Clients choose by it what they send.
+// redisVersion is the version of Redis whose commands for connections this door has. Clients choose
+// by it what they send.
 const redisVersion = "7.0.0"
 
 // ping is PING and ECHO.
@@ -162,7 +167,8 @@ func (b *batch) selectDB(_ *session, args [][]byte) string {
 	return "+OK"
 }
 
-// client is CLIENT SUBCOMMAND. What only describes the client or asks for nothing that this door has is answered OK.
+// client is CLIENT SUBCOMMAND. What only describes the client or asks for nothing that this door
+// has is answered OK.
 func (b *batch) client(s *session, args [][]byte) string {
 	switch sub := nameOf(args[0]); {
 	case sub == "id" && len(args) == 1:
@@ -183,7 +189,8 @@ func (b *batch) client(s *session, args [][]byte) string {
 	return ""
 }
 
-// info says what clients look for before they use a connection: that the server is no replica, and has loaded its data.
+// info says what clients look for before they use a connection: that the server is no replica, and
+// has loaded its data.
 func (b *batch) info(*session, [][]byte) string {
 	b.bulk("# Server\r\nredis_version:" + redisVersion + "\r\nredis_mode:standalone\r\nserver_name:stint\r\n\r\n# Persistence\r\nloading:0\r\n\r\n# Replication\r\nrole:master\r\nconnected_slaves:0\r\n")
 	return ""

@@ -12,11 +12,13 @@ import (
 )
 
 const (
-	// commandTime is how long a command may take from its first byte to its last, and a TLS handshake. A client has at least as long to read its answers.
+	// commandTime is how long a command may take from its first byte to its last, and a TLS
+	// handshake. A client has at least as long to read its answers.
 	commandTime = 10 * time.Second
 	// lastLook is how long a connection that is told to end waits for a command that may be on its way.
 	lastLook = 50 * time.Millisecond
-	// firstBuffer is the size of the buffer for clients that send one command at a time. It grows up to MaxCommand.
+	// firstBuffer is the size of the buffer for clients that send one command at a time. It grows
+	// up to MaxCommand.
 	firstBuffer = 1 << 10
 )
 
@@ -33,7 +35,8 @@ type conn struct {
 	used             atomic.Int64 // Unix nanoseconds of the last answer
 }
 
-// serve answers commands until the client ends the connection, breaks the protocol, or is idle for too long.
+// serve answers commands until the client ends the connection, breaks the protocol, or is idle for
+// too long.
 func (c *conn) serve() {
 	defer func() { // a panic must not end the process, with its other connections and its partitions
 		if p := recover(); p != nil {
@@ -61,7 +64,8 @@ func (c *conn) serve() {
 	}
 }
 
-// answer answers the commands that have arrived, a portion at a time. So what a client does not read waits at the client, and not here.
+// answer answers the commands that have arrived, a portion at a time. So what a client does not
+// read waits at the client, and not here.
 func (c *conn) answer() (end, sent bool) {
 	b := batches.Get().(*batch)
 	defer b.release()
@@ -73,13 +77,16 @@ func (c *conn) answer() (end, sent bool) {
 			return end, false
 		}
 		if used+len(b.out) > firstBuffer {
-			runtime.Gosched() // a client that sends many commands without pause would have its processor for 10 ms at a time
+			// a client that sends many commands without pause would have its processor for 10 ms at
+			// a time
+			runtime.Gosched()
 		}
 	}
 	return end, true
 }
 
-// read reads more bytes. It returns false if there are none: the client has closed the connection, or a deadline has passed.
+// read reads more bytes. It returns false if there are none: the client has closed the connection,
+// or a deadline has passed.
 func (c *conn) read() bool {
 	if len(c.in) == cap(c.in) {
 		c.in = append(make([]byte, 0, min(4*cap(c.in), MaxCommand)), c.in...)

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// command is COMMAND, by which clients learn where the key of a command is, and redis-cli which arguments to show.
+// command is COMMAND, by which clients learn where the key of a command is, and redis-cli which
+// arguments to show.
 func (b *batch) command(s *session, args [][]byte) string {
 	names, sub := slices.Sorted(maps.Keys(commands)), "info"
 	if len(args) > 0 {
@@ -44,9 +45,12 @@ func (b *batch) command(s *session, args [][]byte) string {
 	return ""
 }
 
-// describe writes name, number of arguments (negative: at least), flags, and the places of the first and last key and the step between them.
+// describe writes name, number of arguments (negative: at least), flags, and the places of the
+// first and last key and the step between them.
 func (b *batch) describe(name string) {
-	c, flag, key := commands[name], "fast", int64(0)
+	c := commands[name]
+	flag := "fast"
+	key := int64(0)
 	if name == throttleName {
 		flag, key = "write", 1
 	}

@@ -54,7 +54,8 @@ func array(args ...string) string {
 	return b.String()
 }
 
-// ask sends one command, its words with a blank between them, and returns the answer on one line: "[0 16 15 -1 2]" or "-ERR …".
+// ask sends one command, its words with a blank between them, and returns the answer on one line:
+// "[0 16 15 -1 2]" or "-ERR …".
 func ask(t testing.TB, s *session, command string) string {
 	t.Helper()
 	in := array(strings.Split(command, " ")...)

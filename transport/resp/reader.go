@@ -20,8 +20,9 @@ var (
 	errNotBinary = errors.New("expected * or an inline command; for TLS, start the node with --tls-cert")
 )
 
-// readCommand finds the first command in b. It returns how many bytes the command takes, and appends its arguments to args. They are parts of b. If the command
-// has not arrived in full, n is 0. An empty command has no arguments: Redis takes no notice of it.
+// readCommand finds the first command in b. It returns how many bytes the command takes, and
+// appends its arguments to args. They are parts of b. If the command has not arrived in full, n is 0.
+// An empty command has no arguments: Redis takes no notice of it.
 func readCommand(b []byte, args [][]byte) (n int, _ [][]byte, err error) {
 	if len(b) == 0 {
 		return 0, args, nil
@@ -54,7 +55,8 @@ func readCommand(b []byte, args [][]byte) (n int, _ [][]byte, err error) {
 		if size > MaxCommand-from-2 {
 			return 0, args, errTooLong
 		}
-		if at = from + size + 2; at > len(b) {
+		at = from + size + 2
+		if at > len(b) {
 			return 0, args, nil
 		}
 		if b[at-2] != '\r' || b[at-1] != '\n' {
@@ -65,8 +67,9 @@ func readCommand(b []byte, args [][]byte) (n int, _ [][]byte, err error) {
 	return at, args, nil
 }
 
-// readLength reads a number that begins at b[at] and ends with CRLF. It returns the index behind that, or 0 if the line has not arrived in full. Nothing that a client
-// sends has more than maxDigits.
+// readLength reads a number that begins at b[at] and ends with CRLF. It returns the index behind
+// that, or 0 if the line has not arrived in full. Nothing that a client sends has more than
+// maxDigits.
 func readLength(b []byte, at int, bad error) (value, next int, err error) {
 	const maxDigits = 9
 	i := at
@@ -91,7 +94,7 @@ func readLength(b []byte, at int, bad error) (value, next int, err error) {
 
 // readInline reads a command that a person or a health check types: words in a line.
 func readInline(b []byte, args [][]byte) (n int, _ [][]byte, err error) {
-	if b[0] != '\r' && b[0] != '\n' && b[0] < ' ' || b[0] >= 0x7f {
+	if (b[0] != '\r' && b[0] != '\n' && b[0] < ' ') || b[0] >= 0x7f {
 		return 0, args, errNotBinary
 	}
 	end := bytes.IndexByte(b, '\n')

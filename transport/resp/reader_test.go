@@ -48,13 +48,14 @@ func TestReadCommand(t *testing.T) {
 		if err != nil {
 			got = err.Error()
 		}
-		if n != c.n || got != c.err || n > 0 && string(bytes.Join(args, []byte("|"))) != c.args {
+		if n != c.n || got != c.err || (n > 0 && string(bytes.Join(args, []byte("|"))) != c.args) {
 			t.Errorf("%.40q: %d, %q, %q; want %d, %q, %q", c.in, n, args, got, c.n, c.args, c.err)
 		}
 	}
 }
 
-// A command that has just enough room is read, and the next byte is refused as soon as its length is known.
+// A command that has just enough room is read, and the next byte is refused as soon as its length
+// is known.
 func TestLongestCommand(t *testing.T) {
 	s := newSession(newCounts(), nil)
 	const around = len("*2\r\n$4\r\nECHO\r\n$12345\r\n\r\n")
@@ -70,7 +71,8 @@ func TestLongestCommand(t *testing.T) {
 	}
 }
 
-// Whatever a client sends, and in whatever pieces it comes: the answers are the same, are whole lines, and nothing is read twice.
+// Whatever a client sends, and in whatever pieces it comes: the answers are the same, are whole
+// lines, and nothing is read twice.
 func FuzzCommands(f *testing.F) {
 	for _, in := range []string{
 		array("CL.THROTTLE", "k", "1", "2", "3") + "PING\r\n" + array("HELLO", "3", "AUTH", "default", "t", "SETNAME", "n"),

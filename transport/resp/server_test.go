@@ -168,7 +168,8 @@ func TestAnswersWaitAtTheClient(t *testing.T) {
 	kept := strings.Repeat(array("INFO"), maxKept/len(array("INFO")))
 	say(s, "MULTI\r\n"+kept)
 	b.clear()
-	if _, more, _ = b.answer(s, []byte("EXEC\r\nPING\r\n")); !more || len(b.out) > portion+4<<10 {
+	_, more, _ = b.answer(s, []byte("EXEC\r\nPING\r\n"))
+	if !more || len(b.out) > portion+4<<10 {
 		t.Errorf("%d bytes of answers of a transaction at once; more: %v", len(b.out), more)
 	}
 	if rest, _, _ := say(s, "PING\r\n"); !strings.HasSuffix(rest, "loading:0\r\n\r\n# Replication\r\nrole:master\r\nconnected_slaves:0\r\n\r\n+PONG\r\n") {
@@ -230,7 +231,8 @@ func TestGoRedis(t *testing.T) {
 	}
 }
 
-// A client that sends many commands without pause lets the other goroutines of the process work after each portion of its answers.
+// A client that sends many commands without pause lets the other goroutines of the process work
+// after each portion of its answers.
 func TestManyCommandsLetOthersWork(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	var sink sink

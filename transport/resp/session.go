@@ -15,13 +15,15 @@ type session struct {
 	name  string // by CLIENT SETNAME
 
 	transaction *transaction // nil: no MULTI
-	executing   []byte       // the commands of a transaction whose EXEC has come; they are carried out before any other
+	// the commands of a transaction whose EXEC has come; they are carried out before any other
+	executing []byte
 
 	token     string // by AUTH or HELLO
 	allowedAt uint64 // Door.forgets+1 when the guard last let the token pass; 0: it did not
 }
 
-// allowed returns the answer to a client that may not ask, or "". The guard is asked once, and again when its answers may have changed.
+// allowed returns the answer to a client that may not ask, or "". The guard is asked once, and
+// again when its answers may have changed.
 func (s *session) allowed() string {
 	if s.door.guard == nil {
 		return ""
@@ -41,9 +43,11 @@ func (s *session) allowed() string {
 	return "-NOAUTH Authentication required: send AUTH with a token of this node"
 }
 
-// authenticate takes a token for the connection. It returns the answer if that is an error, or "". A wrong token changes nothing.
+// authenticate takes a token for the connection. It returns the answer if that is an error, or "".
+// A wrong token changes nothing.
 //
-// A node that needs no token accepts every one, as its other doors do. So all clients can send tokens before the nodes want them.
+// A node that needs no token accepts every one, as its other doors do. So all clients can send
+// tokens before the nodes want them.
 func (s *session) authenticate(token []byte) string {
 	if s.door.guard == nil {
 		return ""

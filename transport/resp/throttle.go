@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// CL.THROTTLE is the generic cell rate algorithm: max_burst+1 hits at once, then COUNT in PERIOD seconds, evenly. That is a token bucket that holds max_burst+1:
+// CL.THROTTLE is the generic cell rate algorithm: max_burst+1 hits at once, then COUNT in PERIOD
+// seconds, evenly. That is a token bucket that holds max_burst+1:
 //
 //	CL.THROTTLE user:42 15 30 60   is   {"key":"user:42","limits":["30/60s token_bucket burst=16"]}
 //
@@ -68,8 +69,9 @@ func (t *throttle) appendLimit(b []byte) []byte {
 	return strconv.AppendUint(b, t.maxBurst+1, 10)
 }
 
-// appendAnswer appends redis-cell's five numbers: 1 if the hits are denied, the limit, what remains, the seconds until the hits would be allowed (-1: they are, or never
-// will be), and the seconds until all is free again.
+// appendAnswer appends redis-cell's five numbers: 1 if the hits are denied, the limit, what
+// remains, the seconds until the hits would be allowed (-1: they are, or never will be), and the
+// seconds until all is free again.
 //
 // If no node could decide, nothing remains and all is free in 0 seconds. No decision says both.
 func (t *throttle) appendAnswer(b []byte, d *transport.Decision) []byte {
@@ -81,7 +83,9 @@ func (t *throttle) appendAnswer(b []byte, d *transport.Decision) []byte {
 			retry = max(seconds(d.Retry), 1)
 		}
 	}
-	limit, remaining, reset := t.maxBurst+1, uint64(0), int64(0)
+	limit := t.maxBurst + 1
+	remaining := uint64(0)
+	reset := int64(0)
 	if d.By >= 0 {
 		limit, remaining, reset = uint64(d.Limit), uint64(d.Remaining), t.untilFree(d)
 	}
@@ -94,7 +98,8 @@ func (t *throttle) appendAnswer(b []byte, d *transport.Decision) []byte {
 	return b
 }
 
-// untilFree returns in how many seconds the bucket is full again. A decision says when the next token comes back, and how many are missing.
+// untilFree returns in how many seconds the bucket is full again. A decision says when the next
+// token comes back, and how many are missing.
 func (t *throttle) untilFree(d *transport.Decision) int64 {
 	missing := min(d.Current, uint64(d.Limit))
 	if missing <= 1 {

@@ -44,7 +44,8 @@ func TestThrottleAnswersAsRedisCell(t *testing.T) {
 	}
 }
 
-// gcra is the generic cell rate algorithm as its text book has it. It computes in µs divided by count, so nothing is rounded.
+// gcra is the generic cell rate algorithm as its text book has it. It computes in µs divided by
+// count, so nothing is rounded.
 type gcra struct{ arrival int64 } // the theoretical arrival time
 
 func (g *gcra) ask(now int64, t *throttle) (answer [5]int64, nearly bool) {
@@ -86,7 +87,8 @@ func TestThrottleIsGCRA(t *testing.T) {
 			if r.IntN(3) > 0 {
 				c.Now += bucket.Instant(r.Int64N(int64(3 * 1e6 * x.period / x.count * (1 + x.maxBurst/4))))
 			}
-			if x.quantity = 1; r.IntN(3) == 0 {
+			x.quantity = 1
+			if r.IntN(3) == 0 {
 				x.quantity = r.Uint64N(x.maxBurst + 3)
 			}
 			command := fmt.Sprintf("CL.THROTTLE key:%d %d %d %d %d", key, x.maxBurst, x.count, x.period, x.quantity)
@@ -96,7 +98,8 @@ func TestThrottleIsGCRA(t *testing.T) {
 				denied += int(want[0])
 				continue
 			}
-			if want[4]--; !nearly || got != fmt.Sprint(want) {
+			want[4]--
+			if !nearly || got != fmt.Sprint(want) {
 				want[4]++
 				t.Fatalf("%s at %d: %s, want %v", command, c.Now, got, want)
 			}
@@ -117,7 +120,8 @@ func TestThrottleSharesTheLineOfItsText(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := transport.Request{Checks: []transport.Check{{Key: []byte("user:42"), Limits: limits, Hits: 1}}}
-	if c.Check(&r); r.Decisions[0].Allowed {
+	c.Check(&r)
+	if r.Decisions[0].Allowed {
 		t.Error("a JSON check with the same limit is allowed")
 	}
 }

@@ -1,7 +1,8 @@
 package resp
 
-// Python's client sends a pipeline as a transaction unless it is told otherwise: MULTI, the commands, EXEC. The door keeps the commands until EXEC, and then carries them
-// out one after the other. As in Redis, a denied command does not undo the others.
+// Python's client sends a pipeline as a transaction unless it is told otherwise: MULTI, the
+// commands, EXEC. The door keeps the commands until EXEC, and then carries them out one after the
+// other. As in Redis, a denied command does not undo the others.
 
 // maxKept is the most bytes of commands between MULTI and EXEC.
 const maxKept = 2 * MaxCommand
@@ -31,7 +32,8 @@ func (b *batch) multi(s *session, _ [][]byte) string {
 	return "+OK"
 }
 
-// keep keeps a command, as it came, until EXEC, and returns its answer. It refuses at once what cannot be carried out, and COMMAND: no client needs its long answers there.
+// keep keeps a command, as it came, until EXEC, and returns its answer. It refuses at once what
+// cannot be carried out, and COMMAND: no client needs its long answers there.
 func (t *transaction) keep(args [][]byte, command []byte) string {
 	name := nameOf(args[0])
 	_, wrong := find(name, args)

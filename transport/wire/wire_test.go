@@ -23,7 +23,8 @@ func TestOpenAPIHasEachField(t *testing.T) {
 	for _, kind := range check.OneOf {
 		maps.Copy(check.Properties, kind.Value.Properties)
 	}
-	schemas["Request"].Value.Required = append(schemas["Request"].Value.Required, "timeout_ms") // it is always sent from here
+	// it is always sent from here
+	schemas["Request"].Value.Required = append(schemas["Request"].Value.Required, "timeout_ms")
 	for name, of := range map[string]reflect.Type{"Request": reflect.TypeFor[Request](), "Answer": reflect.TypeFor[Answer]()} {
 		openapitest.Compare(t, name, schemas[name].Value, of)
 	}

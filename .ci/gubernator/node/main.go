@@ -1,5 +1,6 @@
-// Command node runs one node of gubernator that is told its peers: node GRPC HTTP PEER,PEER,… with addresses of the form HOST:PORT. bench
-// starts three of them. gubernator's own command can only find peers through services that a test does not have.
+// Command node runs one node of gubernator that is told its peers: node GRPC HTTP PEER,PEER,… with
+// addresses of the form HOST:PORT. bench starts three of them. gubernator's own command can only
+// find peers through services that a test does not have.
 package main
 
 import (

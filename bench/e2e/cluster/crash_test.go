@@ -13,8 +13,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Two of five nodes are killed at once while callers use up new keys. No key that was used up before the last copies went out is allowed again: each count
-// is on two other nodes, or on one in another zone.
+// Two of five nodes are killed at once while callers use up new keys. No key that was used up
+// before the last copies went out is allowed again: each count is on two other nodes, or on one in
+// another zone.
 func TestTwoNodesLostAtOnce(t *testing.T) {
 	t.Parallel()
 	for what, flags := range map[string]func(name string) []string{

@@ -13,8 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// Sixty keys under 25/1h, hammered from all three nodes at once over JSON and msgpack, singly and in batches: exactly 25 admitted
-// for each key, in 20 runs of 20.
+// Sixty keys under 25/1h, hammered from all three nodes at once over JSON and msgpack, singly and
+// in batches: exactly 25 admitted for each key, in 20 runs of 20.
 func TestExactlyTheLimitFromAllNodes(t *testing.T) {
 	const (
 		runs, nodes, keysPerRun, limit = 20, 3, 60, 25

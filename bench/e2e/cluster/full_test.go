@@ -13,8 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A cluster whose tables are full to three quarters has no room for the lines of a node that leaves. A deploy then forgets keys that may begin afresh,
-// and none that is denied.
+// A cluster whose tables are full to three quarters has no room for the lines of a node that
+// leaves. A deploy then forgets keys that may begin afresh, and none that is denied.
 func TestDeployOfAFullCluster(t *testing.T) {
 	t.Parallel()
 	const (

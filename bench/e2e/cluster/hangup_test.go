@@ -17,7 +17,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// SIGHUP during the start ends no node, whichever command runs it. The node reads its files again once it serves.
+// SIGHUP during the start ends no node, whichever command runs it. The node reads its files again
+// once it serves.
 func TestHangUpDuringTheStart(t *testing.T) {
 	t.Parallel()
 	for _, command := range [][]string{{"serve"}, {"proxy", "http://127.0.0.1:9"}} {

@@ -37,7 +37,8 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// A node that began alone is ready, and says that it is alone until its seed is there. Load balancers get the same answer all the time.
+// A node that began alone is ready, and says that it is alone until its seed is there. Load
+// balancers get the same answer all the time.
 func TestHealthOfANodeThatBeganAlone(t *testing.T) {
 	t.Parallel()
 	g, p := kit.NewGroup(t), kit.FreePorts(t, 2)

@@ -18,8 +18,9 @@ func spends(t *testing.T, n *proc.Node, ip string, hits int64) wire.Decision {
 	return kit.Decide(t, n, wire.Check{Attributes: map[string]string{"ip": ip}, Hits: &hits, Render: true})
 }
 
-// 300 single hits at a node that does not hold the key, then the other 700 at the one that does. Some of the 700 are on loan: the caller is told to come back in a
-// moment, not in an hour, and who does so is allowed.
+// 300 single hits at a node that does not hold the key, then the other 700 at the one that does.
+// Some of the 700 are on loan: the caller is told to come back in a moment, not in an hour, and who
+// does so is allowed.
 func TestARealDenialBesideALoan(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "p.yaml", "name: p\nrules: { all: { key: [ip], limits: 1000/1h } }\n"))

@@ -19,7 +19,8 @@ func TestWrongAddress(t *testing.T) {
 	others(t, c)
 }
 
-// A newcomer that tells the others the address of a member, as two hosts do whose unit files are the same.
+// A newcomer that tells the others the address of a member, as two hosts do whose unit files are
+// the same.
 func TestAddressOfAMember(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2)

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// Two nodes of one name that are started together, each to join the other: one ends and says what to do, and both together grant each key once.
+// Two nodes of one name that are started together, each to join the other: one ends and says what
+// to do, and both together grant each key once.
 func TestTwoStartWithOneName(t *testing.T) {
 	t.Parallel()
 	g, p := kit.NewGroup(t), kit.FreePorts(t, 2)

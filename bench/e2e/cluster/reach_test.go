@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The tests of reach_* start nodes that do not reach the others, or that the others do not reach. No key that is spent may be granted again.
-// bench/fault has the same with firewalls, under load.
+// The tests of reach_* start nodes that do not reach the others, or that the others do not reach.
+// No key that is spent may be granted again. bench/fault has the same with firewalls, under load.
 
 // reachLimit is spent by one hit.
 const reachLimit = "1/1h"
@@ -26,7 +26,8 @@ func manyKeys(prefix string) (keys []string) {
 	return keys
 }
 
-// granted asks a node once for each key, and returns how many hits it has admitted. What nobody could decide is not admitted: it is in unavailable.
+// granted asks a node once for each key, and returns how many hits it has admitted. What nobody
+// could decide is not admitted: it is in unavailable.
 func granted(t *testing.T, addr string, keys []string) (admitted, unavailable int) {
 	t.Helper()
 	got, err := kit.NewChecker(t, addr, false).Ask(keys, reachLimit)
@@ -74,7 +75,8 @@ func lone(t *testing.T, g *proc.Group, name, host string, port int, flags ...str
 	return n
 }
 
-// staysOut asks a node for keys that are spent, for some seconds. It grants none, is not ready, and names an address on its page.
+// staysOut asks a node for keys that are spent, for some seconds. It grants none, is not ready, and
+// names an address on its page.
 func staysOut(t *testing.T, n *proc.Node, keys []string, address string) {
 	t.Helper()
 	page, undecided := "", 0

@@ -10,7 +10,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// An operator gives up a member that crashed, through any node; one that is there, or that nobody knows, is not given up.
+// An operator gives up a member that crashed, through any node; one that is there, or that nobody
+// knows, is not given up.
 func TestForget(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3)

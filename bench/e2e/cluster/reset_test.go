@@ -31,7 +31,8 @@ headers: { X-RateLimit-Reset: "${reset_unix}", X-Reset-Time: "${reset_time}" }
 denied: { body: "${reset_unix} ${reset_time}" }
 `
 
-// A real node says when a window ends as `stint policy try` does: to the second, whichever node is asked, allowed and denied.
+// A real node says when a window ends as `stint policy try` does: to the second, whichever node is
+// asked, allowed and denied.
 func TestResetsOfARealNode(t *testing.T) {
 	t.Parallel()
 	path := kit.TempFile(t, "windows.yaml", everyWindow)
@@ -58,7 +59,7 @@ func TestResetsOfARealNode(t *testing.T) {
 					resp.Body.Close()
 					at, _ := strconv.ParseInt(resp.Header.Get("X-RateLimit-Reset"), 10, 64)
 					form := time.Unix(at, 0).UTC().Format("2006-01-02T15:04:05.000Z")
-					if got := resp.Header.Get("X-Reset-Time"); got != form || resp.StatusCode == 429 != (i >= 3) || i >= 3 && string(body) != fmt.Sprint(at, " ", form) {
+					if got := resp.Header.Get("X-Reset-Time"); got != form || resp.StatusCode == 429 != (i >= 3) || (i >= 3 && string(body) != fmt.Sprint(at, " ", form)) {
 						t.Fatalf("request %d: %s, reset %d, %s, %s", i+1, resp.Status, at, got, body)
 					}
 					told["node "+resp.Header.Get("X-RateLimit-Reset")] = true

@@ -18,9 +18,11 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// What goes wrong on an ordinary day holds up nothing: a log that nobody reads, few file descriptors, little memory.
+// What goes wrong on an ordinary day holds up nothing: a log that nobody reads, few file
+// descriptors, little memory.
 
-// inShell starts a node by a shell, which sets something up first. `"$@"` in the script stands for the node's command.
+// inShell starts a node by a shell, which sets something up first. `"$@"` in the script stands for
+// the node's command.
 func inShell(t *testing.T, script string, flags ...string) *proc.Node {
 	t.Helper()
 	port := kit.FreePorts(t, 1)[0]
@@ -135,8 +137,8 @@ func TestFewFileDescriptors(t *testing.T) {
 	ends(t, n)
 }
 
-// In a container the default of --max-lines fits its memory, also when the container gets less of it while the node runs. Keys that deny go on denying
-// under a flood of new ones.
+// In a container the default of --max-lines fits its memory, also when the container gets less of
+// it while the node runs. Keys that deny go on denying under a flood of new ones.
 func TestSmallContainer(t *testing.T) {
 	t.Parallel()
 	const small, fits = 96 << 20, 200_000
@@ -188,7 +190,8 @@ func flood(t *testing.T, n *proc.Node, keys int) {
 	}
 }
 
-// memoryGroup makes a control group and returns its directory and the file with its limit. It skips the test where that is not permitted.
+// memoryGroup makes a control group and returns its directory and the file with its limit. It skips
+// the test where that is not permitted.
 func memoryGroup(t *testing.T) (dir, limit string) {
 	t.Helper()
 	for _, g := range []struct{ mount, file string }{{"/sys/fs/cgroup/memory", "memory.limit_in_bytes"}, {"/sys/fs/cgroup", "memory.max"}} {

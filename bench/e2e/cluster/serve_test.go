@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The first minutes of a newcomer: a cluster of one, a check from the shell, a second node, the same count on both.
+// The first minutes of a newcomer: a cluster of one, a check from the shell, a second node, the
+// same count on both.
 func TestNewcomer(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 1)
@@ -62,7 +63,7 @@ func TestNameIsTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, code := kit.Stint(t, "serve", "--name", "n0", "--port", strconv.Itoa(ports[0]), "--join", c.Nodes[0].Gossip())
-	if code == kit.ExitOK || !strings.Contains(out, `"n0"`) && !strings.Contains(out, `\"n0\"`) || !strings.Contains(out, "--name") {
+	if code == kit.ExitOK || (!strings.Contains(out, `"n0"`) && !strings.Contains(out, `\"n0\"`)) || !strings.Contains(out, "--name") {
 		t.Errorf("status %d: %s", code, out)
 	}
 }
@@ -85,7 +86,8 @@ func TestPortIsTaken(t *testing.T) {
 	}
 }
 
-// SIGTERM under load: whatever was asked is answered, the node exits 0, says goodbye, and the rest goes on.
+// SIGTERM under load: whatever was asked is answered, the node exits 0, says goodbye, and the rest
+// goes on.
 func TestLeaveUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3)

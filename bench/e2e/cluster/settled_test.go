@@ -14,8 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Nodes are killed one after the other while callers go on, each as soon as `stint health --settled` says that it may. No key that was denied a second
-// ago is allowed again.
+// Nodes are killed one after the other while callers go on, each as soon as `stint health
+// --settled` says that it may. No key that was denied a second ago is allowed again.
 func TestKillWhenSettled(t *testing.T) {
 	t.Parallel()
 	const denied = 500 // for each node that is killed

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A shell completes what the cluster knows: keys and rules of the last minutes, and nodes to forget. A node that does not answer is not waited for.
+// A shell completes what the cluster knows: keys and rules of the last minutes, and nodes to
+// forget. A node that does not answer is not waited for.
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy))

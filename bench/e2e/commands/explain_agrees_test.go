@@ -28,7 +28,8 @@ rules:
   tokens: { key: [token], limits: 4/1m }
 `
 
-// An explanation says what a request of that caller would be told, however an operator names the caller and whichever node is asked.
+// An explanation says what a request of that caller would be told, however an operator names the
+// caller and whichever node is asked.
 func TestExplainAnswersAsACheck(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "api.yaml", explained))

@@ -10,7 +10,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// The command says what a caller has spent by each of its keys, and what operators have said of any of them.
+// The command says what a caller has spent by each of its keys, and what operators have said of any
+// of them.
 func TestExplainCommand(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "api.yaml", explained)).Nodes[0]

@@ -27,7 +27,7 @@ func TestNoAnswer(t *testing.T) {
 		{"check k 5/1m --addr " + n.Admin(), "is this a node's check port"},
 	} {
 		out, code := kit.Stint(t, strings.Fields(x.command)...)
-		if code != kit.ExitUnavailable && code != kit.ExitFailed || !strings.Contains(out, x.says) || strings.Count(out, "http://") != 1 {
+		if (code != kit.ExitUnavailable && code != kit.ExitFailed) || !strings.Contains(out, x.says) || strings.Count(out, "http://") != 1 {
 			t.Errorf("%s: status %d: %s", x.command, code, out)
 		}
 	}

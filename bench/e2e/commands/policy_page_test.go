@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The commands of docs/policy-commands.md that need no node print in a shell what the page says. The time of a reset differs.
+// The commands of docs/policy-commands.md that need no node print in a shell what the page says.
+// The time of a reset differs.
 func TestPolicyCommandsPage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A node denies some requests of a proxy. A replay of the proxy's log denies the same ones, by the same rules.
+// A node denies some requests of a proxy. A replay of the proxy's log denies the same ones, by the
+// same rules.
 func TestReplayDeniesAsANode(t *testing.T) {
 	t.Parallel()
 	api := kit.TempFile(t, "api.yaml", `

@@ -58,7 +58,8 @@ func TestReplayNamesWhatIsMissing(t *testing.T) {
 	}
 }
 
-// The host is in most logs, and counts as the header Host. A field with the name of an attribute may have it, and is proposed.
+// The host is in most logs, and counts as the header Host. A field with the name of an attribute
+// may have it, and is proposed.
 func TestReplayOfHosts(t *testing.T) {
 	t.Parallel()
 	api := kit.TempFile(t, "api.yaml", "name: p\nattributes:\n  shop: { header: Host }\n  team: { header: X-Team }\nkey: [shop+team, shop]\nrules:\n  all: { limits: 1/1m }\n")

@@ -31,7 +31,9 @@ func TestCtrlC(t *testing.T) {
 	defer cancel()
 	const drain = 20 * time.Second
 	cmd := exec.CommandContext(ctx, kit.Binary, "serve", "--port", strconv.Itoa(ports[0]), "--drain", drain.String(), "--leave-timeout", "50s")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = screen, screen, screen
+	cmd.Stdin = screen
+	cmd.Stdout = screen
+	cmd.Stderr = screen
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -51,7 +53,8 @@ func TestCtrlC(t *testing.T) {
 	}
 }
 
-// terminal returns both ends of a new terminal: what a person types goes into the first, and a program runs at the second.
+// terminal returns both ends of a new terminal: what a person types goes into the first, and a
+// program runs at the second.
 func terminal(t *testing.T) (keyboard, screen *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)

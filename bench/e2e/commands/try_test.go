@@ -10,7 +10,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A secret need not be an argument, which everybody on the machine can read: it may come from a file, or from standard input. Mistakes do not show it.
+// A secret need not be an argument, which everybody on the machine can read: it may come from a
+// file, or from standard input. Mistakes do not show it.
 func TestHeadersFromAFile(t *testing.T) {
 	t.Parallel()
 	example, _ := kit.Stint(t, "policy", "example", "ipto")

@@ -113,7 +113,8 @@ func (o *offer) commands() {
 	}
 }
 
-// flag adds a flag, the last of the words, if its command accepts it. --help keeps the command from running.
+// flag adds a flag, the last of the words, if its command accepts it. --help keeps the command from
+// running.
 func (o *offer) flag(words []string) {
 	out, code := o.run(slices.Insert(slices.Clone(words), len(words)-1, "--help")...)
 	switch {
@@ -176,7 +177,8 @@ func (o *offer) document(path, name string) {
 	o.names(doc, doc, name, nil)
 }
 
-// names walks through one node of a document. Refs are those that have led to it: a schema may contain itself.
+// names walks through one node of a document. Refs are those that have led to it: a schema may
+// contain itself.
 func (o *offer) names(doc map[string]any, node any, path string, refs []string) {
 	switch node := node.(type) {
 	case []any:

@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Clusters of the released build become clusters of this one, node by node under load, and nothing is forgotten.
+// Clusters of the released build become clusters of this one, node by node under load, and nothing
+// is forgotten.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	old, err := proc.BuildReleased(t.Context(), t.TempDir())
@@ -36,7 +37,11 @@ func play(t *testing.T, name string, o fault.Options) {
 	if i < 0 {
 		t.Fatalf("there is no scenario %s", name)
 	}
-	o.Binary, o.Quick, o.Keys, o.Callers, o.Rate = kit.Binary, true, 60, 8, 200
+	o.Binary = kit.Binary
+	o.Quick = true
+	o.Keys = 60
+	o.Callers = 8
+	o.Rate = 200
 	o.Flags = append(o.Flags, "--patience", "5")
 	row, err := fault.Run(t.Context(), all[i], o)
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Both compose files bring up three containers that answer alike: a key that is spent on one is denied on the others.
+// Both compose files bring up three containers that answer alike: a key that is spent on one is
+// denied on the others.
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)
@@ -85,7 +86,8 @@ func composed(t *testing.T, d *kit.Docker, compose []string, file string) {
 	}
 }
 
-// warnsOfNoSecret fails the test if a node of a recipe warns that it has no secret, or that everybody may read it.
+// warnsOfNoSecret fails the test if a node of a recipe warns that it has no secret, or that
+// everybody may read it.
 func warnsOfNoSecret(t *testing.T, log string) {
 	t.Helper()
 	for line := range strings.Lines(log) {

@@ -22,7 +22,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A node that is started without arguments is alone, and only callers reach it. With --join the same command makes a cluster.
+// A node that is started without arguments is alone, and only callers reach it. With --join the
+// same command makes a cluster.
 func TestImageWithoutArguments(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)
@@ -94,10 +95,12 @@ func TestImageHasLicences(t *testing.T) {
 	}
 }
 
-// authoritiesAlone names a variable that TestAuthorities sets when it runs once more: whether the system's authorities are the only ones.
+// authoritiesAlone names a variable that TestAuthorities sets when it runs once more: whether the
+// system's authorities are the only ones.
 const authoritiesAlone = "STINT_TEST_AUTHORITIES"
 
-// Where the system has no authorities, as in the image, the program trusts public ones. Where it has some, it trusts no others.
+// Where the system has no authorities, as in the image, the program trusts public ones. Where it
+// has some, it trusts no others.
 func TestAuthorities(t *testing.T) {
 	if want := os.Getenv(authoritiesAlone); want != "" {
 		pool, err := x509.SystemCertPool()

@@ -20,9 +20,10 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The pods of docs/deploy/kubernetes.yaml, run by docker in the way that Kubernetes would: the same image, arguments, variables, files and rights. They find
-// each other by one name that has the addresses of all, ready or not, as the headless Service gives it. They are restarted one after the other, with new
-// addresses, and forget nothing.
+// The pods of docs/deploy/kubernetes.yaml, run by docker in the way that Kubernetes would: the same
+// image, arguments, variables, files and rights. They find each other by one name that has the
+// addresses of all, ready or not, as the headless Service gives it. They are restarted one after
+// the other, with new addresses, and forget nothing.
 func TestPods(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)

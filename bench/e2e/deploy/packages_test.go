@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The packages have the program, the unit, the licences, a manual page for each command, and completions that shells can read. An upgrade keeps the settings.
+// The packages have the program, the unit, the licences, a manual page for each command, and
+// completions that shells can read. An upgrade keeps the settings.
 func TestPackages(t *testing.T) { // not beside others, because it compiles
 	root := manual.Root(t)
 	for arch, machine := range map[string]string{"amd64": "x86_64", "arm64": "aarch64"} {

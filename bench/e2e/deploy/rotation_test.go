@@ -59,7 +59,8 @@ func TestUnitRotatesTheSecret(t *testing.T) {
 		places := strings.NewReplacer("/etc/stint", etcs[i], "${CREDENTIALS_DIRECTORY}", credentialsOf(t, unit, etcs[i]), "${STATE_DIRECTORY}", t.TempDir())
 		args := append(strings.Fields(places.Replace(command)), "--name", n.Name, "--port", strconv.Itoa(n.Port), "--join", nodes[1-i].Gossip())
 		var err error
-		if n.Process, err = group.Start(proc.Spec{Name: n.Name, Path: kit.Binary, Args: args}); err != nil {
+		n.Process, err = group.Start(proc.Spec{Name: n.Name, Path: kit.Binary, Args: args})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

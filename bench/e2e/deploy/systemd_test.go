@@ -28,13 +28,15 @@ func TestSystemdUnit(t *testing.T) {
 	if out, err := exec.Command(analyze, "verify", unit).CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%v: %s", err, out)
 	}
-	// systemd counts the rights of a unit from 0, none, to 100. What is left of them is the network, and Go's system calls.
+	// systemd counts the rights of a unit from 0, none, to 100. What is left of them is the
+	// network, and Go's system calls.
 	if out, err := exec.Command(analyze, "security", "--offline=true", "--threshold=17", "--no-pager", unit).CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
 }
 
-// A node that could not start comes back as soon as it can, and reload needs no program that a minimal system lacks.
+// A node that could not start comes back as soon as it can, and reload needs no program that a
+// minimal system lacks.
 func TestUnitNeedsNobody(t *testing.T) {
 	unit := deployFile(t, "stint.service")
 	for _, line := range []string{"Restart=always", "StartLimitIntervalSec=0", "ExecReload=/bin/sh -c 'kill -HUP $MAINPID'"} {
@@ -44,7 +46,8 @@ func TestUnitNeedsNobody(t *testing.T) {
 	}
 }
 
-// Three hosts run the unit's command with the settings and the policy that lie beside it, and are a cluster.
+// Three hosts run the unit's command with the settings and the policy that lie beside it, and are a
+// cluster.
 func TestUnitCommand(t *testing.T) {
 	t.Parallel()
 	command := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(deployFile(t, "stint.service"))[1]

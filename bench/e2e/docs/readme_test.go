@@ -20,7 +20,8 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The README's first screen: its command puts its policy in front of an API, whose clients get its headers. The node gives its answer to its request.
+// The README's first screen: its command puts its policy in front of an API, whose clients get its
+// headers. The node gives its answer to its request.
 func TestReadmeFirstScreen(t *testing.T) {
 	t.Parallel()
 	readme := manual.Page(t, "README.md")
@@ -94,7 +95,8 @@ func TestReadmeFirstScreen(t *testing.T) {
 	}
 }
 
-// The nodes of docs/operating.md: a key is spent, each node is stopped and its command is run again, and the key is still denied at all.
+// The nodes of docs/operating.md: a key is spent, each node is stopped and its command is run
+// again, and the key is still denied at all.
 func TestManualStartsACluster(t *testing.T) {
 	t.Parallel()
 	commands := regexp.MustCompile(`(?m)^stint (serve --name .*)$`).FindAllStringSubmatch(manual.Page(t, "docs/operating.md"), -1)
@@ -116,7 +118,8 @@ func TestManualStartsACluster(t *testing.T) {
 	nodes := make([]*proc.Process, len(commands))
 	start := func(i int) {
 		t.Helper()
-		if nodes[i], err = g.Start(proc.Spec{Name: "n" + strconv.Itoa(i), Path: kit.Binary, Args: strings.Fields(free.Replace(commands[i][1]))}); err != nil {
+		nodes[i], err = g.Start(proc.Spec{Name: "n" + strconv.Itoa(i), Path: kit.Binary, Args: strings.Fields(free.Replace(commands[i][1]))})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -39,7 +39,9 @@ func TestTutorial(t *testing.T) {
 	compared := 0
 	blocks := regexp.MustCompile("(?m)^(.*)\n\n```(\\w*)\n((?s:.*?))^```")
 	for _, block := range blocks.FindAllStringSubmatch(page, -1) {
-		paragraph, language, text := block[1], block[2], block[3]
+		paragraph := block[1]
+		language := block[2]
+		text := block[3]
 		switch language {
 		case "sh":
 			for command := range strings.Lines(text) {

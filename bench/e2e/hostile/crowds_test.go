@@ -24,7 +24,8 @@ type way struct {
 	part int // one in so many strangers comes this way, because it holds many requests at once; 0: all
 }
 
-// A line connects a stranger. All lines together carry 1 Gbit/s, so that the crowd leaves processors to the node and to those who ask for its health.
+// A line connects a stranger. All lines together carry 1 Gbit/s, so that the crowd leaves
+// processors to the node and to those who ask for its health.
 type line struct {
 	net.Conn
 	ctx context.Context
@@ -56,14 +57,16 @@ func (l line) Write(b []byte) (sent int, err error) {
 		case <-time.After(wait):
 		}
 		n, err := l.Conn.Write(part)
-		if sent += n; err != nil {
+		sent += n
+		if err != nil {
 			return sent, err
 		}
 	}
 	return sent, nil
 }
 
-// speaks sends bytes, and then waits for the end. Without reads it sends them again and again, and reads nothing.
+// speaks sends bytes, and then waits for the end. Without reads it sends them again and again, and
+// reads nothing.
 func speaks(name, text string, reads bool) way {
 	sent := []byte(text) // once, and not for each stranger: a crowd of large bodies would stop the machine
 	return way{name: name, hold: func(ctx context.Context, addr string) {
@@ -87,7 +90,8 @@ func speaks(name, text string, reads bool) way {
 	}}
 }
 
-// streams sends many requests over one connection of HTTP/2. Those with POST have a body that never ends.
+// streams sends many requests over one connection of HTTP/2. Those with POST have a body that never
+// ends.
 func streams(method, path string, head []byte, headers ...string) way {
 	return way{name: "streams", part: 50, hold: func(ctx context.Context, addr string) {
 		t := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1, DialContext: func(_ context.Context, _, addr string) (net.Conn, error) { return dialLine(ctx, "tcp", addr) }}

@@ -18,8 +18,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Hostile gossip, over UDP and TCP: what memberlist reads before it knows who sent it, and what it would read without a
-// secret. The addresses in it are loopback's, as a node may be made to answer them.
+// Hostile gossip, over UDP and TCP: what memberlist reads before it knows who sent it, and what it
+// would read without a secret. The addresses in it are loopback's, as a node may be made to answer
+// them.
 
 // Types of memberlist's messages.
 const (
@@ -44,7 +45,8 @@ type gossipWeapon struct {
 	*arena
 	bomb []byte // 30 MiB of zeros, compressed
 
-	// heavy is held for what makes a node without a secret take hundreds of MiB: memberlist's caps are that high, and the machine is shared.
+	// heavy is held for what makes a node without a secret take hundreds of MiB: memberlist's caps
+	// are that high, and the machine is shared.
 	heavy sync.Mutex
 }
 
@@ -70,7 +72,8 @@ func message(kind byte, v any) []byte {
 
 type fields = map[string]any
 
-// packet is one of memberlist's messages, or what looks like it. None of them is a membership that a node would take.
+// packet is one of memberlist's messages, or what looks like it. None of them is a membership that
+// a node would take.
 func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
 	short := random(r, r.IntN(24))
 	name := pick(r, "mallory", "", strings.Repeat("n", 300), string(short))
@@ -82,7 +85,8 @@ func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
 	case 2:
 		return "ping", message(gossipPing, fields{"SeqNo": r.Uint32(), "Node": name})
 	case 3:
-		// The target is asked on behalf of the sender; addresses of other lengths than 4 and 16 are what lies here.
+		// The target is asked on behalf of the sender; addresses of other lengths than 4 and 16 are
+		// what lies here.
 		return "indirect ping", message(gossipIndirect, fields{"SeqNo": r.Uint32(), "Target": pick(r, []byte{127, 0, 0, 1}, nil, []byte{127}, make([]byte, 17)), "Port": 9, "Node": name, "Nack": r.IntN(2) == 0})
 	case 4:
 		return "answers nobody asked for", message(pick[byte](r, gossipAck, gossipNack), fields{"SeqNo": r.Uint32(), "Payload": short})
@@ -118,7 +122,7 @@ func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
 				break
 			}
 			c = append([]byte{gossipCompound, 1, byte(n >> 8), byte(n)}, c...)
-			if depth > 0 || len(c) > 4000 && r.IntN(2) == 0 {
+			if depth > 0 || (len(c) > 4000 && r.IntN(2) == 0) {
 				break
 			}
 		}

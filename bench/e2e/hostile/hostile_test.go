@@ -21,12 +21,14 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Truncated, oversized, lying and random bytes on every port of real nodes. Each port of both nodes of a cluster is
-// attacked for STINT_HOSTILE (3s; `make hostile`: 1m). The attacks are made from a seed: STINT_SEED replays them. The generators are in
-// http_test.go, peer_test.go and gossip_test.go, what must hold meanwhile in watch_test.go.
+// Truncated, oversized, lying and random bytes on every port of real nodes. Each port of both nodes
+// of a cluster is attacked for STINT_HOSTILE (3s; `make hostile`: 1m). The attacks are made from a
+// seed: STINT_SEED replays them. The generators are in http_test.go, peer_test.go and
+// gossip_test.go, what must hold meanwhile in watch_test.go.
 
 const (
-	// hostileConns are the connections per node that attack at once, hostileSlow those that trickle beside them.
+	// hostileConns are the connections per node that attack at once, hostileSlow those that trickle
+	// beside them.
 	hostileConns, hostileSlow = 6, 6
 	// hostileSecret is the cluster's secret, as the test must make frames with a good MAC, too.
 	hostileSecret = "a secret for hostile_test.go, and nothing else"
@@ -54,7 +56,8 @@ type shot struct {
 	bad bool
 	// want is the status that an answer must have; 0: any.
 	want int
-	// hold: the writing side stays open, so the server must wait for more; the test hangs up a moment later.
+	// hold: the writing side stays open, so the server must wait for more; the test hangs up a
+	// moment later.
 	hold bool
 }
 
@@ -115,7 +118,8 @@ type weapon interface {
 	fire(r *rand.Rand, at *proc.Node) // one shot, judged
 }
 
-// attack fires at a port of all nodes until the time is over. Every goroutine has its own stream of the seed.
+// attack fires at a port of all nodes until the time is over. Every goroutine has its own stream of
+// the seed.
 func (a *arena) attack(port string, w weapon, slow func(ctx context.Context, at *proc.Node, n int)) {
 	a.t.Logf("%s: %v from seed %d", port, a.duration, a.seed)
 	ctx, cancel := context.WithTimeout(context.Background(), a.duration)
@@ -162,7 +166,8 @@ func (a *arena) report() {
 	a.t.Log("\n" + strings.Join(lines, "\n"))
 }
 
-// need fails if one of the kinds of shots was never sent, or never answered as it must be at least once.
+// need fails if one of the kinds of shots was never sent, or never answered as it must be at least
+// once.
 func (a *arena) need(port string, whats ...string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -194,8 +199,9 @@ func TestHostileBytes(t *testing.T) {
 		a.crowd("gossip", (*proc.Node).Gossip, 64)
 		a.end()
 	})
-	// Without a secret who reaches the peers and gossip ports is a member if it says so, and may do what a member may. Bytes
-	// that are not what a member sends must not end the node all the same. The other two ports are the same with and without.
+	// Without a secret who reaches the peers and gossip ports is a member if it says so, and may do
+	// what a member may. Bytes that are not what a member sends must not end the node all the same.
+	// The other two ports are the same with and without.
 	t.Run("open", func(t *testing.T) {
 		t.Parallel()
 		a := newArena(t, "")

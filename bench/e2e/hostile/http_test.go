@@ -107,7 +107,8 @@ func (a *arena) sentinel(r *rand.Rand) string { return pick(r, a.sentinels...) }
 // fodder is a key that nobody looks at.
 func fodder(r *rand.Rand) string { return "fodder:" + itoa(r.IntN(5000)) }
 
-// badBody is well-formed HTTP with a body that is wrong in one way. Where it is wrong for certain, it asks for a sentinel's hit first.
+// badBody is well-formed HTTP with a body that is wrong in one way. Where it is wrong for certain,
+// it asks for a sentinel's hit first.
 func (w checksWeapon) badBody(r *rand.Rand) shot {
 	key := w.sentinel(r)
 	certain := func(what string, body []byte) shot {
@@ -280,7 +281,8 @@ func badAuth(r *rand.Rand) shot {
 	return one("forward-auth with hostile words", append(headBytes(pick(r, "GET", "POST", "OPTIONS", "DELETE"), "/v1/auth"+q, lines...), body...))
 }
 
-// tooLarge asks for 413 where nothing can be lost on the way: the head alone says that the body is too large.
+// tooLarge asks for 413 where nothing can be lost on the way: the head alone says that the body is
+// too large.
 func (a *arena) tooLarge() {
 	for _, n := range a.c.Nodes {
 		for size, want := range map[int]int{1<<20 + 1: 413, 1 << 30: 413} {
@@ -316,7 +318,8 @@ func (w adminWeapon) fire(r *rand.Rand, at *proc.Node) {
 			pick(r, "X: y", "Accept-Encoding: gzip, deflate, br, zstd, *;q=0", "Accept: "+strings.Repeat("application/openmetrics-text;q=0.1,", 200), "Upgrade: h2c"), "Connection: close"))
 	}
 	replies := w.send("admin", at.Admin(), s)
-	// /metrics serves four at a time and says 503 to the fifth; requests in a protocol of another version are 505.
+	// /metrics serves four at a time and says 503 to the fifth; requests in a protocol of another
+	// version are 505.
 	kept := replies[:0]
 	for _, p := range replies {
 		if p.status != 503 && p.status != 505 && p.status != 501 {

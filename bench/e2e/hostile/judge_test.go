@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// A judge asks nodes for their health. At the same moment it asks a server without Stint, and does not blame a node while that one is slow, too.
+// A judge asks nodes for their health. At the same moment it asks a server without Stint, and does
+// not blame a node while that one is slow, too.
 type judge struct {
 	t            *testing.T
 	control      string
@@ -26,7 +27,8 @@ func newJudge(t *testing.T) *judge {
 	return &judge{t: t, control: control.Listener.Addr().String()}
 }
 
-// sendsWithin is how long a new connection to a full port may take to send its request. If the machine stands still for longer, a probe finds it closed.
+// sendsWithin is how long a new connection to a full port may take to send its request. If the
+// machine stands still for longer, a probe finds it closed.
 const sendsWithin = 250 * time.Millisecond
 
 // ask fails the test if a page does not come within a second.

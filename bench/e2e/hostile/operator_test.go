@@ -24,7 +24,8 @@ import (
 
 var operatorClient = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
 
-// exchange returns the body of a response with status 200. Otherwise the error has the status and the body.
+// exchange returns the body of a response with status 200. Otherwise the error has the status and
+// the body.
 func exchange(method, url, body string) ([]byte, error) {
 	r, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {

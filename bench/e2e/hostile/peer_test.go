@@ -23,9 +23,10 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Hostile frames. They are made by hand after transport/peer/batchframe.go and query.go, and not with its writers: what
-// must be refused is what its writers cannot write. A good batch among them shows that the others are bad for the reason
-// that they mean to be. With a secret most carry a good MAC, for behind that the decoders begin.
+// Hostile frames. They are made by hand after transport/peer/batchframe.go and query.go, and not
+// with its writers: what must be refused is what its writers cannot write. A good batch among them
+// shows that the others are bad for the reason that they mean to be. With a secret most carry a
+// good MAC, for behind that the decoders begin.
 
 type peersWeapon struct {
 	*arena
@@ -187,7 +188,8 @@ func word(i byte, words ...string) string {
 	return fmt.Sprint(i)
 }
 
-// badBatch is a frame that no decoder may take: its first entry asks for a hit of a sentinel held there, or not.
+// badBatch is a frame that no decoder may take: its first entry asks for a hit of a sentinel held
+// there, or not.
 func (w *peersWeapon) badBatch(r *rand.Rand, at *proc.Node) shot {
 	good := w.entry(w.sentinel(r))
 	h := w.good(at, 1)

@@ -20,8 +20,8 @@ type reply struct {
 	body   []byte
 }
 
-// send fires a shot at a TCP address and reads whatever HTTP answers come, at most ten. It reads while it writes: a
-// server that has heard enough answers and hangs up before all is sent.
+// send fires a shot at a TCP address and reads whatever HTTP answers come, at most ten. It reads
+// while it writes: a server that has heard enough answers and hangs up before all is sent.
 func (a *arena) send(port, addr string, s shot) []reply {
 	a.count(port, "shot "+s.what, 1)
 	conn, err := net.DialTimeout("tcp", addr, 5*time.Second)

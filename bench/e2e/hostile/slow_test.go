@@ -35,14 +35,15 @@ func (a *arena) crowd(port string, addr func(*proc.Node) string, most int) {
 		}
 		conns = append(conns, c)
 	}
-	// A connection is taken a moment after it was made, and one beyond the bound closed then. Those that are taken stay until
-	// the port's time for a request is over: 2 s on the gossip port.
+	// A connection is taken a moment after it was made, and one beyond the bound closed then. Those
+	// that are taken stay until the port's time for a request is over: 2 s on the gossip port.
 	var turned atomic.Int32
 	var wg sync.WaitGroup
 	for _, c := range conns {
 		wg.Go(func() {
 			c.SetReadDeadline(time.Now().Add(time.Second))
-			if n, err := c.Read(make([]byte, 1)); n > 0 || !os.IsTimeout(err) { // the end, or an answer that nobody asked for
+			// the end, or an answer that nobody asked for
+			if n, err := c.Read(make([]byte, 1)); n > 0 || !os.IsTimeout(err) {
 				turned.Add(1)
 			}
 		})
@@ -65,7 +66,8 @@ func (a *arena) crowd(port string, addr func(*proc.Node) string, most int) {
 	}
 }
 
-// trickle is one slow client: it sends a byte now and then, and must be cut off within the port's time for a request.
+// trickle is one slow client: it sends a byte now and then, and must be cut off within the port's
+// time for a request.
 func (a *arena) trickle(port string, addr func(*proc.Node) string) func(context.Context, *proc.Node, int) {
 	const patience = 20 * time.Second // the longest read timeout is 10 s
 	return func(ctx context.Context, n *proc.Node, k int) {
@@ -77,7 +79,8 @@ func (a *arena) trickle(port string, addr func(*proc.Node) string) func(context.
 		}
 		var first []byte
 		if port == "gossip" {
-			// An encrypted stream that says it is 20 MiB long, and brings all but the end: what memberlist would keep until it times out.
+			// An encrypted stream that says it is 20 MiB long, and brings all but the end: what
+			// memberlist would keep until it times out.
 			first = append([]byte("\xf4\x05stint\x0a\x01\x40\x00\x00"), make([]byte, 19<<20)...)
 			text = strings.Repeat("x", 1000)
 		}

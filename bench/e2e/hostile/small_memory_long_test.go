@@ -8,8 +8,9 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A node in a small container, with a full table, a secret, a data directory and all ports, stays alive, decides rightly and answers health within a second, while
-// strangers hold each port in turn, each way by itself, and then all at once.
+// A node in a small container, with a full table, a secret, a data directory and all ports, stays
+// alive, decides rightly and answers health within a second, while strangers hold each port in
+// turn, each way by itself, and then all at once.
 func TestStrangersInSmallMemory(t *testing.T) {
 	d := kit.NewDocker(t)
 	for _, memory := range []string{"256m", "1g"} {

@@ -49,7 +49,8 @@ type smallNode struct {
 	pid        string
 }
 
-// newSmallNode starts a node in a container with so much memory. every says that it has all ports, and an API behind it.
+// newSmallNode starts a node in a container with so much memory. every says that it has all ports,
+// and an API behind it.
 func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *smallNode {
 	backend := slowAPI(t)
 	own := *d // the context of the others is too short for this test
@@ -279,7 +280,8 @@ func TestStreamsLeaveFiles(t *testing.T) {
 	defer all.Wait()
 	defer cancel()
 	refused := 0
-	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) { // as probes do
+	// as probes do
+	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		for _, page := range []string{n.Admin() + "/livez", n.Checks() + "/openapi.json"} {
 			if _, err := asProbe(page); err != nil {
 				t.Fatalf("%s: %v\n%s", page, err, n.Tail(9))

@@ -23,7 +23,8 @@ func (c *smallNode) readAtOnce(path string) []byte {
 	for i := range bodies {
 		all.Go(func() {
 			var err error
-			if bodies[i], err = exchange(http.MethodGet, "http://"+c.Admin()+path, ""); err != nil {
+			bodies[i], err = exchange(http.MethodGet, "http://"+c.Admin()+path, "")
+			if err != nil {
 				c.t.Errorf("GET %s: %v", path, err)
 			}
 		})

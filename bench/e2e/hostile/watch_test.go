@@ -19,18 +19,20 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// What must hold during and after an attack: the same processes, their memory, goroutines, files and logs within bounds, checks
-// that are right, and nothing spent by what was bad.
+// What must hold during and after an attack: the same processes, their memory, goroutines, files
+// and logs within bounds, checks that are right, and nothing spent by what was bad.
 
 const (
 	mib          = 1 << 20
 	hostileLines = 100_000
-	// logBound is how much a node may write in an attack, however long: what is said again and again is said once a minute.
+	// logBound is how much a node may write in an attack, however long: what is said again and
+	// again is said once a minute.
 	logBound = 128 << 10
 )
 
-// memoryBound is how much the resident memory of a node may grow under these attacks: caps, times what the test has open. The
-// collector lets the heap grow to twice what lives, so all of it counts twice; and as it gives memory back late, the ports add up.
+// memoryBound is how much the resident memory of a node may grow under these attacks: caps, times
+// what the test has open. The collector lets the heap grow to twice what lives, so all of it counts
+// twice; and as it gives memory back late, the ports add up.
 //
 //	lines    100,000 lines in a table that doubles: 2 × 64 B each                                12.2 MiB
 //	limits   the cache of limit texts                                                            8 MiB
@@ -41,7 +43,8 @@ const (
 //	gossip   12 streams × (2 MiB let in, a buffer that doubles), a crowd of 64 × 12 KiB          49 MiB
 const memoryBound = 2 * (13 + 8 + 37 + 56 + 6 + 49) * mib
 
-// With a crowd on the checks port, which a long run has, there are 8192 × (16 KiB in, 4 KiB out, 8 KiB stack and context) more: 224 MiB.
+// With a crowd on the checks port, which a long run has, there are 8192 × (16 KiB in, 4 KiB out, 8
+// KiB stack and context) more: 224 MiB.
 const checksCrowd, crowdBound = 8192, 2 * 224 * mib
 
 // usage is what a process uses.
@@ -249,7 +252,8 @@ func (a *arena) after(port string) {
 	}
 }
 
-// settled waits until the files of a node, and with all its goroutines, are back to what they were, and then looks at the rest.
+// settled waits until the files of a node, and with all its goroutines, are back to what they were,
+// and then looks at the rest.
 func (a *arena) settled(n *proc.Node, port string, all bool) {
 	a.t.Helper()
 	const slack = 24 // the other node's pipes and probes, idle connections of the watching client
@@ -257,7 +261,8 @@ func (a *arena) settled(n *proc.Node, port string, all bool) {
 	var u usage
 	var err error
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		if u, err = a.usage(n); err == nil && u.files <= was.files+slack && (!all || u.goroutines <= was.goroutines+slack) {
+		u, err = a.usage(n)
+		if err == nil && u.files <= was.files+slack && (!all || u.goroutines <= was.goroutines+slack) {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -266,7 +271,8 @@ func (a *arena) settled(n *proc.Node, port string, all bool) {
 		}
 	}
 	a.t.Logf("%s after %s: %v", n.Name, port, u)
-	// Without a secret a compressed packet may make memberlist hold 40 MiB and a state message 100 MiB: its own caps.
+	// Without a secret a compressed packet may make memberlist hold 40 MiB and a state message 100
+	// MiB: its own caps.
 	if grown := u.peak - was.rss; grown > a.bound && a.secret != "" {
 		a.fail("after %s: %s grew by %d MiB, more than %d", port, n.Name, grown/mib, a.bound/mib)
 	}
@@ -284,7 +290,8 @@ func (a *arena) settled(n *proc.Node, port string, all bool) {
 	}
 }
 
-// end looks at what takes a while: fasthttp keeps a goroutine for ten seconds after its connection has gone.
+// end looks at what takes a while: fasthttp keeps a goroutine for ten seconds after its connection
+// has gone.
 func (a *arena) end() {
 	for _, n := range a.c.Nodes {
 		a.settled(n, "all", true)

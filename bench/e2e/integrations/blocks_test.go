@@ -52,10 +52,12 @@ rules:
 `
 )
 
-// A sender is a customer: an address, and perhaps a name or an API key. named is what a program says that names the customer itself.
+// A sender is a customer: an address, and perhaps a name or an API key. named is what a program
+// says that names the customer itself.
 type sender struct{ ip, user, apikey, named string }
 
-// An operator blocks a customer as one knows it, through any node. Then every door denies, and the answer has said whom the block reaches.
+// An operator blocks a customer as one knows it, through any node. Then every door denies, and the
+// answer has said whom the block reaches.
 func TestABlockHoldsAtEachDoorHoweverItIsWritten(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -109,7 +111,8 @@ func TestABlockHoldsAtEachDoorHoweverItIsWritten(t *testing.T) {
 	}
 }
 
-// block blocks a customer by the admin API, and returns how many callers of the last minute that reaches.
+// block blocks a customer by the admin API, and returns how many callers of the last minute that
+// reaches.
 func block(t *testing.T, n *proc.Node, key string) (reached int) {
 	t.Helper()
 	said := admin.Told{Reached: &reached}

@@ -20,7 +20,8 @@ import (
 	"github.com/stint-limiter/stint/transport/native"
 )
 
-// The clients for Python and JavaScript read from a limit's text how long a place lasts. They must renew it however the time is written.
+// The clients for Python and JavaScript read from a limit's text how long a place lasts. They must
+// renew it however the time is written.
 func TestClientsRenewPlaces(t *testing.T) {
 	for _, program := range [][]string{
 		{"python3", "-B", "-c", `import stint, time; job = stint.Client([%q]).acquire("k", %q); time.sleep(60)`},

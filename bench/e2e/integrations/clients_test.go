@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The clients of docs/clients do what their page says, with real interpreters, at a real node. testdata/clients has the programs.
+// The clients of docs/clients do what their page says, with real interpreters, at a real node.
+// testdata/clients has the programs.
 func TestClients(t *testing.T) {
 	t.Parallel()
 	page := manual.Page(t, "docs/clients/README.md")

@@ -18,8 +18,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Three proxies are one cluster in front of an API. Requests over the limit wait at each of them and pass, no faster than the limit says. The quota page shows at
-// each proxy what was spent at all of them, and costs nothing.
+// Three proxies are one cluster in front of an API. Requests over the limit wait at each of them
+// and pass, no faster than the limit says. The quota page shows at each proxy what was spent at all
+// of them, and costs nothing.
 func TestDelayAndQuotaPageOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	var (

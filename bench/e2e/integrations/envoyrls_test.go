@@ -36,8 +36,9 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The page for Envoy does what it says over three nodes: the import, the check, Envoy's configuration, and the descriptors that follow from it. A key that is spent
-// through one node is denied through the others, and by /v1/check.
+// The page for Envoy does what it says over three nodes: the import, the check, Envoy's
+// configuration, and the descriptors that follow from it. A key that is spent through one node is
+// denied through the others, and by /v1/check.
 func TestEnvoyRateLimit(t *testing.T) {
 	t.Parallel()
 	page := manual.Section(t, "docs/integrations/envoy.md", "Envoy's rate limit filter")
@@ -83,8 +84,9 @@ func TestEnvoyRateLimit(t *testing.T) {
 	}
 }
 
-// envoyConfig reads Envoy's configuration, and the fields of its HttpConnectionManager that the page replaces, by Envoy's own definitions. It returns the limits of
-// the route, and checks that the filter asks for the policy of the page at the port of a node.
+// envoyConfig reads Envoy's configuration, and the fields of its HttpConnectionManager that the
+// page replaces, by Envoy's own definitions. It returns the limits of the route, and checks that
+// the filter asks for the policy of the page at the port of a node.
 func envoyConfig(t *testing.T, text, replaced string) []*route.RateLimit {
 	t.Helper()
 	read := func(text string, to proto.Message) {
@@ -147,7 +149,8 @@ func askRLS(t *testing.T, n *proc.Node, limits []*route.RateLimit, headers map[s
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	// Under load a node may need more than the door's second, and then failure_mode answers. That is no answer to this test.
+	// Under load a node may need more than the door's second, and then failure_mode answers. That
+	// is no answer to this test.
 	for range 50 {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		out, err := rls.NewRateLimitServiceClient(conn).ShouldRateLimit(ctx, r)

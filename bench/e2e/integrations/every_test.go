@@ -156,7 +156,8 @@ func byBody(url, body, yes string) func(context.Context, string) (bool, error) {
 	}
 }
 
-// byGubernator asks with a leaky bucket, which is a token bucket. gubernator puts a _ between the two parts of a key.
+// byGubernator asks with a leaky bucket, which is a token bucket. gubernator puts a _ between the
+// two parts of a key.
 func byGubernator(node string) func(context.Context, string) (bool, error) {
 	return func(ctx context.Context, user string) (bool, error) {
 		name, _ := strings.CutSuffix(user, "_1")
@@ -165,7 +166,8 @@ func byGubernator(node string) func(context.Context, string) (bool, error) {
 	}
 }
 
-// joinProxy starts `stint proxy` before a small API, as one more node of the cluster, and returns its address.
+// joinProxy starts `stint proxy` before a small API, as one more node of the cluster, and returns
+// its address.
 func joinProxy(t *testing.T, g *proc.Group, seed *proc.Node, file string) string {
 	api := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(api.Close)

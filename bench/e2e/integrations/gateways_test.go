@@ -27,7 +27,8 @@ import (
 
 // Gateways that are not installed. What they send is known from their own sources.
 
-// The plugin of docs/integrations/other-proxies.md runs in HAProxy, which has Lua too, with stand-ins for Kong's functions.
+// The plugin of docs/integrations/other-proxies.md runs in HAProxy, which has Lua too, with
+// stand-ins for Kong's functions.
 func TestKongRecipe(t *testing.T) {
 	t.Parallel()
 	haproxy := prereq.Program(t, "haproxy", "/usr/sbin/haproxy")

@@ -18,8 +18,8 @@ import (
 	"github.com/stint-limiter/stint/transport/client"
 )
 
-// TestClientOnARealCluster asks three real nodes from 64 goroutines, and compares the number of admitted hits exactly. Then it
-// kills one of the nodes.
+// TestClientOnARealCluster asks three real nodes from 64 goroutines, and compares the number of
+// admitted hits exactly. Then it kills one of the nodes.
 func TestClientOnARealCluster(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -52,7 +52,8 @@ func TestClientOnARealCluster(t *testing.T) {
 			t.Errorf("key %d: %d admitted of 250", i, n)
 		}
 	}
-	// One node dies. Every call still gets an answer that says where it came from, and soon all calls are decided.
+	// One node dies. Every call still gets an answer that says where it came from, and soon all
+	// calls are decided.
 	cl.Nodes[1].Kill()
 	for good := 0; good < 300; good++ {
 		if ctx.Err() != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The command for gubernator's clients in docs/integrations/redis-gubernator.md starts a node, and the page's examples get the answers that it shows. Times that run are left out.
+// The command for gubernator's clients in docs/integrations/redis-gubernator.md starts a node, and
+// the page's examples get the answers that it shows. Times that run are left out.
 func TestManualGubernator(t *testing.T) {
 	t.Parallel()
 	page := manual.Section(t, "docs/integrations/redis-gubernator.md", "gubernator clients")
@@ -34,7 +35,8 @@ func TestManualGubernator(t *testing.T) {
 	}
 }
 
-// What is spent through gubernator's API is denied through /v1/check, and the other way round, whichever node is asked.
+// What is spent through gubernator's API is denied through /v1/check, and the other way round,
+// whichever node is asked.
 func TestGubernatorCountsWithTheOthers(t *testing.T) {
 	t.Parallel()
 	cl, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 3, Args: []string{"--grpc"}})

@@ -18,7 +18,8 @@ import (
 
 // Clients as they are, and what they say about their connections, at a real node.
 
-// Python and Node send a whole body before they read. They read why a body of 3 MiB is refused, each time.
+// Python and Node send a whole body before they read. They read why a body of 3 MiB is refused,
+// each time.
 func TestClientsReadWhyABodyIsRefused(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]

@@ -73,7 +73,8 @@ func readIngress(t *testing.T, snippets bool) (in ingress) {
 	return in
 }
 
-// site puts the annotations together to what they mean to nginx: the question, with the headers that the controller sends, and the snippets in their places.
+// site puts the annotations together to what they mean to nginx: the question, with the headers
+// that the controller sends, and the snippets in their places.
 func (in ingress) site(t *testing.T) string {
 	t.Helper()
 	of := func(name string) string { return in.annotations["nginx.ingress.kubernetes.io/"+name] }
@@ -148,7 +149,8 @@ func TestIngressNginxRecipe(t *testing.T) {
 				t.Fatalf("request %d: %v, want %d", i+1, got, want)
 			}
 		}
-		// X-Original-URL is put together from the client's Host and path. No Host makes another path of it.
+		// X-Original-URL is put together from the client's Host and path. No Host makes another
+		// path of it.
 		for _, host := range []string{"x", "x?", "x#", "x/about?", "x/about#", "a@x", `x\about?`, "", "http://x/about?"} {
 			r, err := http.NewRequest(http.MethodPost, p.Url+"/activate", http.NoBody)
 			if err != nil {

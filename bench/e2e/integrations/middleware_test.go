@@ -75,7 +75,8 @@ func TestMiddlewareRecipe(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Body.Close(); r.StatusCode != 200 {
+		r.Body.Close()
+		if r.StatusCode != 200 {
 			t.Fatalf("a chat: %s", r.Status)
 		}
 	}
@@ -92,7 +93,8 @@ func TestMiddlewareRecipe(t *testing.T) {
 	var leaves []func()
 	for i, want := range []int{200, 200, 429} {
 		got, leave := begin()
-		if leaves = append(leaves, leave); got != want {
+		leaves = append(leaves, leave)
+		if got != want {
 			t.Fatalf("export %d: %d, want %d", i+1, got, want)
 		}
 	}

@@ -68,11 +68,13 @@ func TestCaddyRecipe(t *testing.T) {
 	kit.Recipe(t, kit.RecipeBlock(t, "other-proxies.md", "caddyfile", 0), "api.example.com {", "http://%s {", kit.RunCaddy(t, caddy)).Check(t, true)
 }
 
-// An nginx that has a login already passes requests on to the server with the limits. Each caller still has a limit of its own.
+// An nginx that has a login already passes requests on to the server with the limits. Each caller
+// still has a limit of its own.
 func TestNginxBehindALogin(t *testing.T) {
 	t.Parallel()
 	nginx := prereq.Program(t, "nginx", "/usr/sbin/nginx")
-	login := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // as oauth2-proxy answers
+	// as oauth2-proxy answers
+	login := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(map[bool]int{true: http.StatusAccepted, false: http.StatusUnauthorized}[r.Header.Get("Cookie") == "login=1"])
 	}))
 	t.Cleanup(login.Close)

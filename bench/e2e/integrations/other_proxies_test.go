@@ -18,7 +18,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The configurations of docs/integrations/other-proxies.md, run by the real programs in front of `stint proxy`.
+// The configurations of docs/integrations/other-proxies.md, run by the real programs in front of
+// `stint proxy`.
 func TestOtherProxies(t *testing.T) {
 	t.Parallel()
 	for _, of := range []struct {
@@ -84,14 +85,15 @@ func TestOtherProxies(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				r.Header.Set("X-Forwarded-For", fmt.Sprint("203.0.113.", i)) // what it invents makes it no other caller
+				// what it invents makes it no other caller
+				r.Header.Set("X-Forwarded-For", fmt.Sprint("203.0.113.", i))
 				answer, err := client.Do(r)
 				if err != nil {
 					t.Fatal(err)
 				}
 				body, _ := io.ReadAll(answer.Body)
 				answer.Body.Close()
-				if answer.StatusCode != want || answer.Header.Get("X-RateLimit-Remaining") != strconv.Itoa(max(1-i, 0)) || want == http.StatusOK && string(body) != "POST /a%2Fb?x=1 {}" {
+				if answer.StatusCode != want || answer.Header.Get("X-RateLimit-Remaining") != strconv.Itoa(max(1-i, 0)) || (want == http.StatusOK && string(body) != "POST /a%2Fb?x=1 {}") {
 					t.Errorf("request %d: %v %q, want %d\n%s", i+1, answer, body, want, front.Tail(10))
 				}
 			}

@@ -19,7 +19,8 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The commands for Redis clients in docs/integrations/redis-gubernator.md print what the page says, with the real redis-cli.
+// The commands for Redis clients in docs/integrations/redis-gubernator.md print what the page says,
+// with the real redis-cli.
 func TestRedisPage(t *testing.T) {
 	t.Parallel()
 	cli := prereq.Program(t, "redis-cli")
@@ -92,7 +93,7 @@ func TestTokensArePasswordsOfRedisClients(t *testing.T) {
 		client := redis.NewClient(&redis.Options{Addr: kit.Loopback(first + server.RESPOffset), Password: password, MaxRetries: -1})
 		defer client.Close()
 		err := client.Do(t.Context(), "CL.THROTTLE", "user:42", 0, 1, 3600).Err()
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if (want == "" && err != nil) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 			t.Errorf("with the token %.9q: %v, want %q", password, err, want)
 		}
 	}

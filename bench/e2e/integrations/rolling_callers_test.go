@@ -156,7 +156,8 @@ func askCheck(c *caller) (outcome, error) {
 	return outcome{a.Decisions[0].Allowed, a.Decisions[0].Via != "unavailable"}, nil
 }
 
-// askApplication calls the application; the proxy asks Stint. An allowed answer without the policy's headers is one that nobody decided.
+// askApplication calls the application; the proxy asks Stint. An allowed answer without the
+// policy's headers is one that nobody decided.
 func askApplication(c *caller) (outcome, error) {
 	req, err := http.NewRequest(http.MethodGet, "http://"+c.addr+"/", nil)
 	if err != nil {

@@ -30,8 +30,8 @@ type front struct {
 	process *proc.Process
 }
 
-// startFronts starts all that are installed before three nodes, which have the same ports at 127.0.0.1 to .3. The last two of the fronts ask Stint
-// about the requests of an application.
+// startFronts starts all that are installed before three nodes, which have the same ports at
+// 127.0.0.1 to .3. The last two of the fronts ask Stint about the requests of an application.
 func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 	t.Helper()
 	fronts := []*front{
@@ -45,7 +45,8 @@ func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 	for _, f := range fronts {
 		path, err := exec.LookPath(f.program)
 		if err != nil {
-			if path, err = exec.LookPath("/usr/sbin/" + f.program); err != nil {
+			path, err = exec.LookPath("/usr/sbin/" + f.program)
+			if err != nil {
 				f.missing = f.program + " is not installed (apt-get install " + f.program + ")"
 				continue
 			}
@@ -55,7 +56,8 @@ func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 			t.Fatal(err)
 		}
 		f.addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(own))
-		if f.process, err = g.Start(f.configure(t, path, port, app)); err != nil {
+		f.process, err = g.Start(f.configure(t, path, port, app))
+		if err != nil {
 			t.Fatal(err)
 		}
 		if err := f.process.Listening(context.Background(), f.addr); err != nil {
@@ -65,13 +67,15 @@ func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 	return fronts
 }
 
-// configure writes the page's configuration with the addresses of this test, and what a distribution has around it.
+// configure writes the page's configuration with the addresses of this test, and what a
+// distribution has around it.
 func (f *front) configure(t *testing.T, path string, port int, app string) proc.Spec {
 	t.Helper()
 	dir := t.TempDir()
 	language := map[string]string{"nginx": "nginx", "caddy": "caddyfile", "haproxy": "haproxy"}[f.program]
 	site := kit.RecipeBlock(t, filepath.Join("..", f.page), language, 0)
-	// The pages of the doors name one node, and say what to do with several. Here the proxies know two of the three: the harder case.
+	// The pages of the doors name one node, and say what to do with several. Here the proxies know
+	// two of the three: the harder case.
 	site = regexp.MustCompile(`(server )127\.0\.0\.1:7070([^;]*;)`).ReplaceAllString(site, "${1}10.0.0.1:7070$2 ${1}10.0.0.2:7070$2")
 	site = strings.Replace(site, "reverse_proxy 127.0.0.1:7070 {", "reverse_proxy 10.0.0.1:7070 10.0.0.2:7070 {\n\t\t\tlb_try_duration 1s\n\t\t\tfail_duration 1s", 1)
 	site = strings.NewReplacer(

@@ -13,9 +13,10 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Three nodes behind load balancers are restarted one after the other, while clients that keep their connections and clients that open one for
-// each call go on calling. Every call is decided, and no limit is exceeded. The proxies run the configurations of our pages, all at
-// once before one cluster.
+// Three nodes behind load balancers are restarted one after the other, while clients that keep
+// their connections and clients that open one for each call go on calling. Every call is decided,
+// and no limit is exceeded. The proxies run the configurations of our pages, all at once before one
+// cluster.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	base, err := proc.FreePort()

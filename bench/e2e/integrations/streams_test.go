@@ -37,7 +37,8 @@ attributes: { user: { header: X-User } }
 rules:
 `
 
-// streamingAPI echoes over an upgraded connection, and otherwise sends one event and stays silent. It reports each path whose request has ended.
+// streamingAPI echoes over an upgraded connection, and otherwise sends one event and stays silent.
+// It reports each path whose request has ended.
 func streamingAPI(t *testing.T) (url string, ended <-chan string) {
 	paths := make(chan string, 16)
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -147,7 +148,8 @@ func TestGRPCCallersBehindTheProxy(t *testing.T) {
 		if want != codes.OK {
 			request.Service = "unknown"
 		}
-		if _, err = caller.Check(ann, request); status.Code(err) != want {
+		_, err = caller.Check(ann, request)
+		if status.Code(err) != want {
 			t.Fatalf("call %d returned %v, want %v", i+1, err, want)
 		}
 	}

@@ -31,8 +31,10 @@ const (
 	hostsInAll
 )
 
-// A machine vanishes without a word: first that of a backend, then that of a `stint proxy`. Requests that begin later get their answers from the others, also those that must
-// not be sent twice. The balancers have the configurations of docs/integrations/proxy.md, and one passes on bytes.
+// A machine vanishes without a word: first that of a backend, then that of a `stint proxy`.
+// Requests that begin later get their answers from the others, also those that must not be sent
+// twice. The balancers have the configurations of docs/integrations/proxy.md, and one passes on
+// bytes.
 func TestMachinesThatVanish(t *testing.T) {
 	t.Parallel()
 	nginx, haproxy := prereq.Program(t, "nginx", "/usr/sbin/nginx"), prereq.Program(t, "haproxy", "/usr/sbin/haproxy")
@@ -203,9 +205,11 @@ func (w *wayToAPI) request(client *http.Client, method string) error {
 	return err
 }
 
-// onItsWay is longer than a backend counts as alive after an answer. So long, POSTs go there over a connection that is open already. If its machine vanishes in
-// this time, nobody can tell whether it has got the request: perhaps only the confirmation was lost. Another backend might then do the same once more. So
-// such a POST counts as under way, and gets a 502. A new connection for each POST would make this time shorter, but never end it.
+// onItsWay is longer than a backend counts as alive after an answer. So long, POSTs go there over a
+// connection that is open already. If its machine vanishes in this time, nobody can tell whether it
+// has got the request: perhaps only the confirmation was lost. Another backend might then do the
+// same once more. So such a POST counts as under way, and gets a 502. A new connection for each
+// POST would make this time shorter, but never end it.
 const onItsWay = 100 * time.Millisecond
 
 // judge looks at the requests that began after a machine was gone.
@@ -213,7 +217,8 @@ func (w *wayToAPI) judge(t *testing.T, what string, gone time.Time) {
 	var slowest time.Duration
 	n := 0
 	for _, r := range w.asked {
-		if r.begun.Before(gone) || r.kept && w.balancer == plainBalancer && what == "a proxy" { // the client's own connection leads to the proxy that is gone
+		// the client's own connection leads to the proxy that is gone
+		if r.begun.Before(gone) || (r.kept && w.balancer == plainBalancer && what == "a proxy") {
 			continue
 		}
 		if what == "a backend" && r.method == http.MethodPost && r.begun.Sub(gone) < onItsWay {

@@ -23,7 +23,8 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 )
 
-// alertTrials make the faults of alertFaults. Each starts nodes, has Prometheus watch them, and then does them harm.
+// alertTrials make the faults of alertFaults. Each starts nodes, has Prometheus watch them, and
+// then does them harm.
 var alertTrials = map[string]func(*watched){
 	"nodes join, leave and restart": func(w *watched) {
 		w.start(3)
@@ -136,13 +137,15 @@ var alertTrials = map[string]func(*watched){
 	},
 }
 
-// quickAlerts are the faults that every run of the tests makes. The others take longer, or a machine that does nothing else.
+// quickAlerts are the faults that every run of the tests makes. The others take longer, or a
+// machine that does nothing else.
 var quickAlerts = []string{
 	"a node is killed", "a network partition", "a node has the wrong cluster secret", "a caller floods the API", "more keys than fit in memory",
 	"more denied keys than fit in memory", "a policy file is invalid", "a token file is invalid", "a certificate expires soon",
 }
 
-// Real nodes have a fault, and a real Prometheus fires the alerts that are for it, and no others. `make long` tries all faults.
+// Real nodes have a fault, and a real Prometheus fires the alerts that are for it, and no others.
+// `make long` tries all faults.
 func TestAlerts(t *testing.T) { // not beside others, because nodes that stand still are a fault too
 	prereq.Program(t, "prometheus")
 	for _, f := range manual.AlertFaults {
@@ -165,8 +168,10 @@ func TestAlerts(t *testing.T) { // not beside others, because nodes that stand s
 	}
 }
 
-// The alerts of a trial wait shorter than those of the manual, by a factor. Where other nodes take over, that lasts some seconds in which no alert is due, so the factor is
-// smaller, and rates are of shorter windows. Until nodes are given up, a minute may pass. Other faults last, and nodes count some of them once a minute.
+// The alerts of a trial wait shorter than those of the manual, by a factor. Where other nodes take
+// over, that lasts some seconds in which no alert is due, so the factor is smaller, and rates are
+// of shorter windows. Until nodes are given up, a minute may pass. Other faults last, and nodes
+// count some of them once a minute.
 const givenUp, takeover, lasting = 4, 10, 60
 
 // starved are the alerts for nodes without processor time. Beside other tests they can fire, too.

@@ -18,8 +18,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A real Prometheus runs every query of the alert rules and of the Grafana dashboard against real nodes. All metrics in them exist, and no alert is due in a
-// healthy cluster.
+// A real Prometheus runs every query of the alert rules and of the Grafana dashboard against real
+// nodes. All metrics in them exist, and no alert is due in a healthy cluster.
 func TestPrometheusQueries(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "prometheus")
@@ -55,8 +55,10 @@ func TestPrometheusQueries(t *testing.T) {
 	if len(queries) < 10 {
 		t.Errorf("the dashboard has only %d queries", len(queries))
 	}
-	for _, name := range regexp.MustCompile(`[ (]stint_\w+`).FindAllString(rules, -1) { // not the names of what rules record
-		if !strings.Contains(manual.Page(t, "docs/metrics.md"), "`"+name[1:]) { // some metrics appear late, so the manual is asked
+	// not the names of what rules record
+	for _, name := range regexp.MustCompile(`[ (]stint_\w+`).FindAllString(rules, -1) {
+		// some metrics appear late, so the manual is asked
+		if !strings.Contains(manual.Page(t, "docs/metrics.md"), "`"+name[1:]) {
 			t.Errorf("rules: there is no metric %s", name)
 		}
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A customer's page works at every node, and so does its end. It shows the customer's own limits and use, and nothing of others.
+// A customer's page works at every node, and so does its end. It shows the customer's own limits
+// and use, and nothing of others.
 func TestCustomerPage(t *testing.T) {
 	t.Parallel()
 	secret := kit.TempFile(t, "secret", "a secret of the whole cluster\n")

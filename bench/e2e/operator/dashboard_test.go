@@ -18,7 +18,8 @@ import (
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 )
 
-// The dashboard shows the whole cluster in a real browser. What callers send is text on it, never markup.
+// The dashboard shows the whole cluster in a real browser. What callers send is text on it, never
+// markup.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
 	show := chromium(t)
@@ -51,7 +52,8 @@ func TestDashboard(t *testing.T) {
 	}
 }
 
-// The dashboard says which partitions move, and what has gone wrong at each node. A node that does not say it is not called sound.
+// The dashboard says which partitions move, and what has gone wrong at each node. A node that does
+// not say it is not called sound.
 func TestDashboardSaysWhatWentWrong(t *testing.T) {
 	t.Parallel()
 	show := chromium(t)
@@ -80,13 +82,15 @@ func TestDashboardSaysWhatWentWrong(t *testing.T) {
 
 const (
 	calmMembers = `{"ring":"52065a2e","members":[{"name":"n0","state":"alive","serving":true,"self":true}]}`
-	// useDashboard begins a script of somebody who uses the page. What it gives to report is in the page at the end.
+	// useDashboard begins a script of somebody who uses the page. What it gives to report is in the
+	// page at the end.
 	useDashboard = `const wait = ms => new Promise(r => setTimeout(r, ms)), report = text => { top.document.body.dataset.report = text; };
 		const rows = () => [...document.querySelectorAll("#top tr")].slice(1).map(r => r.innerText.replace(/\s+/g, " "));
 		addEventListener("load", async () => { while (!rows().length) await wait(50); `
 )
 
-// dashboardOver serves the dashboard over made-up answers, with one more script on it. It returns the page's URL.
+// dashboardOver serves the dashboard over made-up answers, with one more script on it. It returns
+// the page's URL.
 func dashboardOver(t *testing.T, script string, answer func(path string) string) string {
 	page, err := os.ReadFile("../../../node/admin/dashboard/index.html")
 	if err != nil {
@@ -136,7 +140,8 @@ func TestDashboardCountsNodesThatAreGivenUp(t *testing.T) {
 	}
 }
 
-// The first lines name a flood by many addresses of one network, with a button that blocks the network, and a node that is cut off, with its cause.
+// The first lines name a flood by many addresses of one network, with a button that blocks the
+// network, and a node that is cut off, with its cause.
 func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 	t.Parallel()
 	now := time.Now().UTC()
@@ -181,7 +186,8 @@ func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 	}
 }
 
-// The page is drawn anew every two seconds. Focus and selection stay, and rows do not move while somebody uses the list.
+// The page is drawn anew every two seconds. Focus and selection stay, and rows do not move while
+// somebody uses the list.
 func TestDashboardStandsStill(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int64
@@ -207,7 +213,8 @@ func TestDashboardStandsStill(t *testing.T) {
 func TestDashboardOnAPhone(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
-		"/phone":       `<!doctype html><body><iframe src="/" width="390" height="844" style="border: 0"></iframe>`, // a window of the browser is wider
+		// a window of the browser is wider
+		"/phone":       `<!doctype html><body><iframe src="/" width="390" height="844" style="border: 0"></iframe>`,
 		"/v1/steering": `{"records":[]}`, "/v1/members": calmMembers,
 		"/v1/top": topWith(`{"key":"customer=a-long-name-of-somebody,ip=203.0.113.255","policy":"shop","rule":"search-by-name-and-place","allowed":600000,"denied":600000,"limit":10000,"remaining":0}`),
 	}
@@ -220,7 +227,8 @@ func TestDashboardOnAPhone(t *testing.T) {
 	}
 }
 
-// A full bar means that all is left, a blocked key is called so, a rule in the shadow names whom it would deny, and the list says the same of a key as its panel.
+// A full bar means that all is left, a blocked key is called so, a rule in the shadow names whom it
+// would deny, and the list says the same of a key as its panel.
 func TestDashboardSaysWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
@@ -240,7 +248,8 @@ func TestDashboardSaysWhatIsLeft(t *testing.T) {
 	}
 }
 
-// chromium returns a function that loads a page in a real browser, and returns what its scripts have made of it.
+// chromium returns a function that loads a page in a real browser, and returns what its scripts
+// have made of it.
 func chromium(t *testing.T) (show func(url string) string) {
 	browser := prereq.Program(t, "chromium")
 	return func(url string) string {

@@ -31,7 +31,8 @@ func limits(t *testing.T, when string, nodes []*proc.Node, user string, want int
 	}
 }
 
-// An override that is set while one node is dead and another one joins becomes active on all, and ends at its time on all.
+// An override that is set while one node is dead and another one joins becomes active on all, and
+// ends at its time on all.
 func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	c.Nodes[2].Kill()
@@ -92,7 +93,8 @@ func override(n *proc.Node, user string, limit int) error {
 	return proc.Call(context.Background(), http.MethodPut, n.AdminURL()+"/v1/overrides", order, nil)
 }
 
-// Both sides of a split can be steered. When it heals, the newest word holds on all nodes, whichever side it comes from.
+// Both sides of a split can be steered. When it heals, the newest word holds on all nodes,
+// whichever side it comes from.
 func TestSteeringAfterASplit(t *testing.T) {
 	t.Parallel()
 	net, err := fault.NewNet(t.Context(), 3)
@@ -121,7 +123,8 @@ func TestSteeringAfterASplit(t *testing.T) {
 		var both sync.WaitGroup // each waits for members that do not answer
 		both.Go(func() { err = override(c.Nodes[0], now.here, now.limit) })
 		there := override(c.Nodes[2], now.there, now.limit)
-		if both.Wait(); errors.Join(err, there) != nil {
+		both.Wait()
+		if errors.Join(err, there) != nil {
 			t.Fatal(err, there)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// An operator lets one customer through, stops another one and clears a third one's count, each through one node, and all nodes obey at once.
+// An operator lets one customer through, stops another one and clears a third one's count, each
+// through one node, and all nodes obey at once.
 func TestSteering(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--patience=1", "--drain=0s")
@@ -54,7 +55,8 @@ func TestSteering(t *testing.T) {
 	if d := kit.CheckAsUser(t, c.Nodes[0], "7", "/search"); d.Allowed || d.RetryMS < 1000 {
 		t.Errorf("a blocked user: %+v", d)
 	}
-	kit.Expect(t, kit.ExitDenied, "denied", "check", "--addr="+c.Nodes[2].Checks(), "user=7", "100/1m") // limits that come with the request
+	// limits that come with the request
+	kit.Expect(t, kit.ExitDenied, "denied", "check", "--addr="+c.Nodes[2].Checks(), "user=7", "100/1m")
 
 	kit.Expect(t, kit.ExitOK, "user=42 has been reset", "reset", "user=42", "--rule=search", at(2))
 	time.Sleep(1100 * time.Millisecond) // remembered denials may be a second old

@@ -24,7 +24,8 @@ func policyFile(name, limit string) string {
 	return "name: " + name + "\nclient_ip: { trusted_proxies: [private] }\nkey: ip\nrules: { all: { limits: " + limit + " } }\n"
 }
 
-// withPolicies starts nodes that have the same policy files, and waits until they agree. The files are in dir, each named for its policy.
+// withPolicies starts nodes that have the same policy files, and waits until they agree. The files
+// are in dir, each named for its policy.
 func withPolicies(t *testing.T, nodes int, dir string, names ...string) *proc.Cluster {
 	t.Helper()
 	c, err := kit.NewGroup(t).StartCluster(context.Background(), proc.ClusterConfig{Binary: kit.Binary, Nodes: nodes, Args: []string{"--patience", "5"},
@@ -65,7 +66,8 @@ func policyDir(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-// auth asks a node as a proxy does. It returns the status and the header Stint-Via, which is "unavailable" if no node could decide.
+// auth asks a node as a proxy does. It returns the status and the header Stint-Via, which is
+// "unavailable" if no node could decide.
 func auth(t *testing.T, n *proc.Node, query string) (status int, via string) {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodGet, "http://"+n.Checks()+"/v1/auth"+query, nil)
@@ -84,8 +86,8 @@ func auth(t *testing.T, n *proc.Node, query string) (status int, via string) {
 	return resp.StatusCode, resp.Header.Get("Stint-Via")
 }
 
-// A node starts without a policy that the others have. It is not ready, says which policy is missing, and answers its callers by failure_mode. The other
-// nodes stay ready and go on deciding.
+// A node starts without a policy that the others have. It is not ready, says which policy is
+// missing, and answers its callers by failure_mode. The other nodes stay ready and go on deciding.
 func TestANodeWithoutThePolicy(t *testing.T) {
 	t.Parallel()
 	dir := policyDir(t, map[string]string{"shop": policyFile("shop", "50/1m")})
@@ -133,8 +135,8 @@ func TestANodeWithoutThePolicy(t *testing.T) {
 	}
 }
 
-// An operator adds a policy by restarting the nodes, and changes a limit by reloading the file. All nodes stay ready. The log names a difference between the
-// nodes once, and only if it lasts.
+// An operator adds a policy by restarting the nodes, and changes a limit by reloading the file. All
+// nodes stay ready. The log names a difference between the nodes once, and only if it lasts.
 func TestPoliciesAreRolledOut(t *testing.T) {
 	t.Parallel()
 	dir := policyDir(t, map[string]string{"shop": policyFile("shop", "50/1m"), "web": policyFile("web", "50/1m"), "next": policyFile("shop", "50/1m")})
@@ -153,10 +155,11 @@ func TestPoliciesAreRolledOut(t *testing.T) {
 		t.Errorf("the old node is no longer ready: %v", err)
 	}
 	const differs = "members have different policies"
-	kit.Within(t, 30*time.Second, func() error { // the log names a difference only after some time, because a rollout takes as long
+	// the log names a difference only after some time, because a rollout takes as long
+	kit.Within(t, 30*time.Second, func() error {
 		return kit.Unless(strings.Contains(old.Tail(50), differs), "the log of n0 does not name web")
 	})
-	if log := old.Tail(200); strings.Count(log, differs) != 1 || !strings.Contains(log, `policy=web`) && !strings.Contains(log, `"policy":"web"`) {
+	if log := old.Tail(200); strings.Count(log, differs) != 1 || (!strings.Contains(log, `policy=web`) && !strings.Contains(log, `"policy":"web"`)) {
 		t.Errorf("want one line, about web:\n%s", log)
 	}
 

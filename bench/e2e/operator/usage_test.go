@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// What callers have asked at several nodes is one history, from any node. It outlives a restart, and names nodes that are missing in it.
+// What callers have asked at several nodes is one history, from any node. It outlives a restart,
+// and names nodes that are missing in it.
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--drain=0s", "--log-denials=60")
@@ -75,7 +76,8 @@ func TestUsage(t *testing.T) {
 	kit.Expect(t, kit.ExitOK, "nodes not included: n0 (", "usage", address)
 }
 
-// A limit on trial names whom it would deny, how often and since when. A report for billing has all hits, also those of customers that it does not list.
+// A limit on trial names whom it would deny, how often and since when. A report for billing has all
+// hits, also those of customers that it does not list.
 func TestUsageNamesWhomAShadowRuleWouldDeny(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy+"  new: { match: /new, limits: 5/1h, shadow: true }\n"))

@@ -17,8 +17,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The webhook fails while customers are denied at all nodes. Meanwhile all nodes are restarted, and then one is killed. Each notice arrives once, also if it had arrived
-// before and the customer goes on.
+// The webhook fails while customers are denied at all nodes. Meanwhile all nodes are restarted, and
+// then one is killed. Each notice arrives once, also if it had arrived before and the customer goes
+// on.
 func TestNoticesOnce(t *testing.T) {
 	t.Parallel()
 	h := kit.NewWebhookReceiver(t)
@@ -50,7 +51,8 @@ rules: { search: { match: /search, limits: [4/1h, 1000/1d] } }
 	kit.Expect(t, kit.ExitOK, "blocked", "block", "user=blocked", "--admin="+c.Nodes[0].Admin())
 	kit.CheckAsUser(t, c.Nodes[1], "blocked", "/search")
 	want = append(want, "key.blocked user=blocked blocked")
-	time.Sleep(time.Second) // until other nodes know what the third one has seen; no metric tells that of each notice
+	// until other nodes know what the third one has seen; no metric tells that of each notice
+	time.Sleep(time.Second)
 	c.Nodes[2].Kill()
 	h.Fail(false)
 	h.Has(t, want...)

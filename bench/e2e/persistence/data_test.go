@@ -14,8 +14,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Nodes that keep snapshots (here all in one directory) go on counting after the whole cluster was stopped: when it was told
-// to, to the last hit; when it was killed, up to the last snapshot. They do so under another secret, though the hash key was made from the first one.
+// Nodes that keep snapshots (here all in one directory) go on counting after the whole cluster was
+// stopped: when it was told to, to the last hit; when it was killed, up to the last snapshot. They
+// do so under another secret, though the hash key was made from the first one.
 func TestDataOutlivesTheCluster(t *testing.T) {
 	t.Parallel()
 	dir, secret := t.TempDir(), kit.TempFile(t, "secret", "the secret that the cluster begins with")
@@ -95,7 +96,8 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	}
 }
 
-// A node that comes back to a cluster which went on without it brings nothing of before: neither once more, nor instead.
+// A node that comes back to a cluster which went on without it brings nothing of before: neither
+// once more, nor instead.
 func TestDataOfBeforeCountsForNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// ended tells a node to end, and returns how long it took and what its log says. The exit status tells whether the last snapshot was saved.
+// ended tells a node to end, and returns how long it took and what its log says. The exit status
+// tells whether the last snapshot was saved.
 func ended(t *testing.T, n *proc.Node) (time.Duration, string) {
 	t.Helper()
 	told := time.Now()
@@ -53,7 +54,8 @@ func TestDataOnAFullDisk(t *testing.T) {
 	again(t, c)
 	spent(t, n, 0, 7)
 
-	// The same where the volume has become read-only. The node has a file open, so the volume itself cannot be changed: its directory is mounted once more.
+	// The same where the volume has become read-only. The node has a file open, so the volume
+	// itself cannot be changed: its directory is mounted once more.
 	if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}

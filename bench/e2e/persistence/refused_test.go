@@ -71,7 +71,8 @@ func TestDataThatCannotBeRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// As an operator does who runs the node as somebody else from now on, and forgets the files in the directory.
+	// As an operator does who runs the node as somebody else from now on, and forgets the files in
+	// the directory.
 	program, err := os.ReadFile(kit.Binary)
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +99,8 @@ func TestDataThatCannotBeRead(t *testing.T) {
 	spent(t, n, 1, 6)
 }
 
-// A directory serves one node of a name. The one that is started again waits until the one before has ended; one that crashed is in nobody's way.
+// A directory serves one node of a name. The one that is started again waits until the one before
+// has ended; one that crashed is in nobody's way.
 func TestDataServesOneNode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

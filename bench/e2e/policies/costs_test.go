@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The examples of docs/limits.md, sent to a node one after the other, get the answers that the page shows. Times that run are left out.
+// The examples of docs/limits.md, sent to a node one after the other, get the answers that the page
+// shows. Times that run are left out.
 func TestManualCosts(t *testing.T) {
 	t.Parallel()
 	examples := regexp.MustCompile(`(?m)^\$ curl -s localhost:7070(\S+) -d '(.*)'\n(.*)$`).FindAllStringSubmatch(manual.Page(t, "docs/limits.md"), -1)

@@ -66,8 +66,8 @@ func (a *rememberedAPI) restart() {
 	a.listening()
 }
 
-// What limits remember beside a count is there again after all nodes were stopped, after two of three were, and after one was killed. Operators see it then, and can
-// take it back.
+// What limits remember beside a count is there again after all nodes were stopped, after two of
+// three were, and after one was killed. Operators see it then, and can take it back.
 func TestRememberingOutlivesStops(t *testing.T) {
 	t.Parallel()
 	a := startRemembered(t, rememberingPolicy, "--data", t.TempDir(), "--drain", "0s")
@@ -137,7 +137,8 @@ func TestRememberingOutlivesStops(t *testing.T) {
 	a.ask(429, "GET /login", "Answer: 401")
 }
 
-// A block is gone though the node that decides for the caller stands still. The operator hears that a lockout may go on, and ends it by saying it again.
+// A block is gone though the node that decides for the caller stands still. The operator hears that
+// a lockout may go on, and ends it by saying it again.
 func TestUnblockWhileTheHolderStandsStill(t *testing.T) {
 	t.Parallel()
 	const caller = "ip=203.0.113.9"
@@ -164,7 +165,8 @@ func TestUnblockWhileTheHolderStandsStill(t *testing.T) {
 	kit.Expect(t, kit.ExitOK, "is no longer blocked", "unblock", caller, "--admin", other.Admin())
 	kit.Expect(t, kit.ExitOK, "3      0          denied for", "explain", caller, "--admin", other.Admin())
 
-	// An override with a higher limit ends a lockout, too, and whoever exceeds that limit is out as the rule says.
+	// An override with a higher limit ends a lockout, too, and whoever exceeds that limit is out as
+	// the rule says.
 	a.ask(429, "GET /box")
 	kit.Expect(t, kit.ExitOK, "has 5/1h", "override", "set", caller, "5/1h", "--rule", "box", "--admin", other.Admin())
 	for range 2 {

@@ -24,7 +24,8 @@ type rememberedAPI struct {
 	turn   int
 }
 
-// startRemembered starts three proxies with a policy, in front of an API that answers with the status that a request names.
+// startRemembered starts three proxies with a policy, in front of an API that answers with the
+// status that a request names.
 func startRemembered(t *testing.T, policy string, flags ...string) *rememberedAPI {
 	t.Helper()
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -66,7 +67,8 @@ func (a *rememberedAPI) listening() {
 	}
 }
 
-// ask sends a request through the next proxy that runs, and checks its status. headers are such as "Answer: 401".
+// ask sends a request through the next proxy that runs, and checks its status. headers are such as
+// "Answer: 401".
 func (a *rememberedAPI) ask(status int, request string, headers ...string) *http.Response {
 	a.t.Helper()
 	nodes := a.Running()
@@ -105,7 +107,8 @@ func (a *rememberedAPI) holder(key string) *proc.Node {
 	return nil
 }
 
-// loseHolders kills the node that decides for a caller, and stops the one that decides then. check must hold after each.
+// loseHolders kills the node that decides for a caller, and stops the one that decides then. check
+// must hold after each.
 func (a *rememberedAPI) loseHolders(key string, check func()) {
 	a.t.Helper()
 	time.Sleep(time.Second) // what was admitted just before a crash may be forgotten
@@ -120,8 +123,9 @@ func (a *rememberedAPI) loseHolders(key string, check func()) {
 	check()
 }
 
-// Three proxies remember as one who was locked out, which accounts an address has tried, and that a right password forgives wrong ones. They still
-// do when the node is killed that decides for the caller, and when the next one leaves.
+// Three proxies remember as one who was locked out, which accounts an address has tried, and that a
+// right password forgives wrong ones. They still do when the node is killed that decides for the
+// caller, and when the next one leaves.
 func TestRememberingThroughProxies(t *testing.T) {
 	t.Parallel()
 	a := startRemembered(t, `

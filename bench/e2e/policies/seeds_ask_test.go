@@ -68,7 +68,8 @@ func (g *answered) String() string {
 	return b.String() + "\n" + string(g.body)
 }
 
-// number reads a header that is a whole number, as `int(response.headers.get('Retry-After'))` and parseInt do.
+// number reads a header that is a whole number, as `int(response.headers.get('Retry-After'))` and
+// parseInt do.
 func (g *answered) number(t *testing.T, name string) int64 {
 	t.Helper()
 	n, err := strconv.ParseInt(g.header.Get(name), 10, 64)
@@ -101,10 +102,10 @@ func (a *seedAsker) step(at int, s *step) {
 
 // judge holds an answer against its step and its page.
 //
-// Times are bounds, not guesses. A window of this case has seen no hit before the case began and none after the last answer that
-// allowed, and this answer was made between sent and received. So what is left of the window is at least window −
-// (received − began), and at most window − (sent − lastAllowed). A machine that stands still widens the bounds, and does not break
-// them.
+// Times are bounds, not guesses. A window of this case has seen no hit before the case began and
+// none after the last answer that allowed, and this answer was made between sent and received. So
+// what is left of the window is at least window − (received − began), and at most window − (sent −
+// lastAllowed). A machine that stands still widens the bounds, and does not break them.
 func (a *seedAsker) judge(s *step, i int, g *answered, left int, wrong func(string, ...any)) {
 	want := a.seed.allowed
 	if s.want != http.StatusOK {
@@ -238,7 +239,8 @@ func (a *seedAsker) do(req *http.Request) *answered {
 		a.t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if g.body, err = io.ReadAll(resp.Body); err != nil {
+	g.body, err = io.ReadAll(resp.Body)
+	if err != nil {
 		a.t.Fatal(err)
 	}
 	g.status, g.header, g.received = resp.StatusCode, resp.Header, time.Now()
@@ -296,8 +298,8 @@ func limitHeaders(h http.Header) []string {
 	return names
 }
 
-// compact takes the white space out of JSON; order and numbers stay as they are written. The values of a sample are put in
-// later, so ${…} outside of quotes is let through.
+// compact takes the white space out of JSON; order and numbers stay as they are written. The values
+// of a sample are put in later, so ${…} outside of quotes is let through.
 func compact(t *testing.T, text string) string {
 	t.Helper()
 	hidden := strings.NewReplacer(": ${retry}", `: "${retry}"`, ": ${current}", `: "${current}"`, ":${retry}", `:"${retry}"`).Replace(text)

@@ -9,16 +9,18 @@ import (
 	"time"
 )
 
-// What the pages say of time passing, on copies of the policies whose windows are short. These are the only places where
-// the test waits on the real clock: about 0.6 s, 1 s and at most 1.5 s, side by side. A machine that stands still for longer than
-// a window has not seen it full; then a fresh window is tried.
+// What the pages say of time passing, on copies of the policies whose windows are short. These are
+// the only places where the test waits on the real clock: about 0.6 s, 1 s and at most 1.5 s, side
+// by side. A machine that stands still for longer than a window has not seen it full; then a fresh
+// window is tried.
 
 const windowTries = 10
 
-// rolls shows that a window of Web3.Market rolls. Half the limit is spent at once and the rest 200 ms later; then a request every
-// 10 ms looks for room, and where it finds some, which is when the first half has left the window of half a second, as many as
-// that half are asked for at once. They are one too many until the second half has left too. A fixed window opens in full at
-// its end: wherever it began, there would be more than the limit within less than its length.
+// rolls shows that a window of Web3.Market rolls. Half the limit is spent at once and the rest 200
+// ms later; then a request every 10 ms looks for room, and where it finds some, which is when the
+// first half has left the window of half a second, as many as that half are asked for at once. They
+// are one too many until the second half has left too. A fixed window opens in full at its end:
+// wherever it began, there would be more than the limit within less than its length.
 func rolls(t *testing.T, a *seedAsker) {
 	const limit, window = 120, 500 * time.Millisecond
 	for try := range windowTries {
@@ -26,7 +28,8 @@ func rolls(t *testing.T, a *seedAsker) {
 		send := func(door string, hits int) (ok bool) {
 			s := &step{policy: "web3market-blink", door: door, ask: "GET /verify", from: string(rune('m' + try)), hits: hits}
 			g := a.ask(s, len(admitted)+len(denials))
-			if ok = g.status == http.StatusOK; !ok {
+			ok = g.status == http.StatusOK
+			if !ok {
 				denials = append(denials, hit{g, hits})
 				return ok
 			}
@@ -41,7 +44,8 @@ func rolls(t *testing.T, a *seedAsker) {
 		send("msgpack", limit/2)
 		full, open := false, false
 		for time.Since(began) < 2*window && !(full && open) {
-			time.Sleep(10 * time.Millisecond) // nobody tells when a hit leaves the window: that is what is looked for
+			// nobody tells when a hit leaves the window: that is what is looked for
+			time.Sleep(10 * time.Millisecond)
 			open = send("", 1)
 			full = full || !open
 		}
@@ -63,13 +67,15 @@ type hit struct {
 // rollsWithin holds what was admitted and denied against a window that rolls.
 func rollsWithin(t *testing.T, limit int, window time.Duration, admitted, denials []hit) {
 	t.Helper()
-	// A hit was counted after it was sent and before it was answered; a millisecond for what clocks round.
+	// A hit was counted after it was sent and before it was answered; a millisecond for what clocks
+	// round.
 	for i := limit; i < len(admitted); i++ {
 		if d := admitted[i].received.Sub(admitted[i-limit].sent); d < window-time.Millisecond {
 			t.Fatalf("%d hits within %v", limit+1, d)
 		}
 	}
-	// Nor is it stricter than a slot, of which there are at least ten: who is denied finds no room in the window.
+	// Nor is it stricter than a slot, of which there are at least ten: who is denied finds no room
+	// in the window.
 	for _, g := range denials {
 		full := g.n
 		for _, h := range admitted {
@@ -97,8 +103,9 @@ func opensAfterRetryAfter(t *testing.T, a *seedAsker) {
 	}
 }
 
-// opensAtReset waits until the moment that the body of Xola's denial calls resetTime, and finds the limit open.
-// That Retry-After and retryInSeconds are one number, and X-RateLimit-Reset and resetTime one moment, every denial is judged by.
+// opensAtReset waits until the moment that the body of Xola's denial calls resetTime, and finds the
+// limit open. That Retry-After and retryInSeconds are one number, and X-RateLimit-Reset and
+// resetTime one moment, every denial is judged by.
 func opensAtReset(t *testing.T, a *seedAsker) {
 	s := &step{policy: "xola-blink", ask: "GET /api?seller=s$", with: xolaCaller}
 	denied := untilDenied(t, a, s)

@@ -36,7 +36,9 @@ var seedIPTO = seed{
 				"{\n  \"detail\": \"Rate limit exceeded\",\n  \"retry_after\": 60\n}",
 				"retry_after = int(response.headers.get('Retry-After', 60))",
 			},
-			steps: []step{ // the body, word for word, with the number that Retry-After has too: judged at every denial
+			// the body, word for word, with the number that Retry-After has too: judged at every
+			// denial
+			steps: []step{
 				{n: 50, ask: "GET /search?q=x", with: tokenA, want: 200, limit: 50, window: time.Minute},
 				{n: 2, ask: "GET /search?q=y", with: tokenA, want: 429, limit: 50, window: time.Minute},
 				{n: 2, door: "json", ask: "GET /search", with: []string{"token: a$"}, want: 429, limit: 50, window: time.Minute},
@@ -80,7 +82,9 @@ var seedIPTO = seed{
 		},
 		{
 			says: []string{"Magic link requests31 hour per email"},
-			steps: []step{ // per e-mail, whoever asks over whichever door, and however it is written; without one per address
+			// per e-mail, whoever asks over whichever door, and however it is written; without one
+			// per address
+			steps: []step{
 				{door: "json", ask: "POST /auth/login", with: []string{"email: anna$@example.org"}, want: 200, limit: 3, left: 2, window: time.Hour},
 				{door: "msgpack", ask: "POST /auth/login", from: "b", with: []string{"email:  Anna$@Example.org "}, want: 200, limit: 3, left: 1, window: time.Hour},
 				{ask: "POST /auth/login", from: "c", with: []string{`body: {"email":"anna$@example.org"}`}, want: 200, limit: 3, left: 0, window: time.Hour},
@@ -129,8 +133,9 @@ var seedIPTO = seed{
 	},
 }
 
-// countsThreeWindows shows that the policy as it is counts a request in all three windows at once, although nobody can see two of
-// them from a door: the first is always the tightest. What is asked is the admin port of each node.
+// countsThreeWindows shows that the policy as it is counts a request in all three windows at once,
+// although nobody can see two of them from a door: the first is always the tightest. What is asked
+// is the admin port of each node.
 func countsThreeWindows(t *testing.T, a *seedAsker) {
 	for _, n := range a.nodes {
 		resp, err := a.client.Get("http://" + n.Admin() + "/v1/explain?key=ip=" + a.address('b'))
@@ -156,7 +161,8 @@ func countsThreeWindows(t *testing.T, a *seedAsker) {
 
 var tokenA = []string{"Authorization: Bearer a$"}
 
-// iptoEndpoints are the rows of the endpoint tables that count by the caller alone: its token, or its address.
+// iptoEndpoints are the rows of the endpoint tables that count by the caller alone: its token, or
+// its address.
 func iptoEndpoints() []seedCase {
 	var cases []seedCase
 	for _, e := range []struct {
@@ -187,7 +193,8 @@ func iptoEndpoints() []seedCase {
 		cases = append(cases, seedCase{says: []string{e.says}, steps: []step{
 			ask(e.limit, tokenA, "a|b|c", 200, 0),
 			ask(2, tokenA, "a|d", 429, 0),
-			// The endpoint's limit is its own, on top of the global one, which the denials cost nothing.
+			// The endpoint's limit is its own, on top of the global one, which the denials cost
+			// nothing.
 			{policy: policy, ask: "GET /profile", with: tokenA, want: 200, limit: global, left: global - e.limit - 1, window: time.Minute},
 			ask(2, []string{"Authorization: Bearer b$"}, "a", 200, e.limit-2),
 			// Without a token the address counts.

@@ -23,7 +23,9 @@ var seedLicenseAPI = seed{
 				"The originating IP address of the request.",
 				"This helps prevent abuse from specific sources while allowing legitimate distributed usage.",
 			},
-			steps: []step{ // an address has its limit with and without tokens, however many; another address has its own
+			// an address has its limit with and without tokens, however many; another address has
+			// its own
+			steps: []step{
 				{door: "json", ask: "GET /licenses", hits: 280, want: 200, limit: 300, left: 20, window: time.Minute},
 				{n: 10, ask: "GET /licenses|POST /orders", want: 200, limit: 300, left: 10, window: time.Minute},
 				{n: 10, ask: "GET /licenses|POST /orders", with: []string{"Authorization: Bearer a$|Bearer b$"}, want: 200, limit: 300, left: 0, window: time.Minute},

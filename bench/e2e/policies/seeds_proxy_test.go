@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The published pages hold before an API, too: what the cases of seeds_test.go ask, its clients ask through `stint proxy`.
+// The published pages hold before an API, too: what the cases of seeds_test.go ask, its clients ask
+// through `stint proxy`.
 func TestSeedsThroughProxy(t *testing.T) {
 	for _, s := range seeds {
 		t.Run(s.name, func(t *testing.T) {
@@ -55,7 +56,8 @@ func TestSampleClientsOfSeeds(t *testing.T) {
 		}
 		return from + code
 	}
-	// The sample for Python uses a package that may be missing. This is the part of it that the sample needs.
+	// The sample for Python uses a package that may be missing. This is the part of it that the
+	// sample needs.
 	const requests = `
 import sys, types, urllib.request, urllib.error
 def get(url, headers):

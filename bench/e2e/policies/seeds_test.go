@@ -13,10 +13,11 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// The published pages of four providers (testdata/seeds), sentence by sentence, against two real nodes that serve the policies
-// of `stint policy example`. Each page has two tables: what it says of the server, as cases that cite the sentences, and
-// what it says to people and clients, with the reason why there is nothing to ask a server. TestSeedPagesAreCovered
-// sees to it that no line is in neither.
+// The published pages of four providers (testdata/seeds), sentence by sentence, against two real
+// nodes that serve the policies of `stint policy example`. Each page has two tables: what it says
+// of the server, as cases that cite the sentences, and what it says to people and clients, with the
+// reason why there is nothing to ask a server. TestSeedPagesAreCovered sees to it that no line is
+// in neither.
 
 // A seed is a provider's page, and what it means.
 type seed struct {
@@ -29,8 +30,8 @@ type seed struct {
 	others  []aside
 }
 
-// A sample is a denial's body as the page shows it: the text between two others, in which what depends on the moment is
-// replaced by the names of values.
+// A sample is a denial's body as the page shows it: the text between two others, in which what
+// depends on the moment is replaced by the names of values.
 type sample struct {
 	after, until string
 	values       []string // old, new, old, new
@@ -41,11 +42,13 @@ type seedCase struct {
 	says  []string
 	steps []step
 	also  func(t *testing.T, a *seedAsker) // what a table cannot say
-	later *step                            // asked when all cases are done, at least a second after the last that was allowed
+	// asked when all cases are done, at least a second after the last that was allowed
+	later *step
 }
 
-// A step is one request, or some of the same kind: they go to the two nodes by turns, so that an answer is only right
-// if the nodes count together. In all texts $ is the case's number, so that no case spends another's hits.
+// A step is one request, or some of the same kind: they go to the two nodes by turns, so that an
+// answer is only right if the nodes count together. In all texts $ is the case's number, so that no
+// case spends another's hits.
 type step struct {
 	n      int      // how often; 0 is once
 	door   string   // forward-auth; or the native API, in "json" or "msgpack"
@@ -64,7 +67,8 @@ type step struct {
 	body    string        // of a denial, if not the page's
 }
 
-// An aside is what a page does not say of the server: whole lines or sentences of it, or all from one line to another.
+// An aside is what a page does not say of the server: whole lines or sentences of it, or all from
+// one line to another.
 type aside struct {
 	why      string
 	says     []string
@@ -73,7 +77,8 @@ type aside struct {
 
 var seeds = []*seed{&seedIPTO, &seedLicenseAPI, &seedWeb3Market, &seedXola}
 
-// Copies of the examples that bring far numbers near: what is replaced is there n times, no more and no less.
+// Copies of the examples that bring far numbers near: what is replaced is there n times, no more
+// and no less.
 var seedCopies = []struct {
 	name, of, old, new string
 	n                  int
@@ -132,7 +137,8 @@ func TestSeeds(t *testing.T) {
 			})
 		}
 	})
-	// What is left of a window must be less than all of it once time has passed. It has by now: there is next to nothing to wait.
+	// What is left of a window must be less than all of it once time has passed. It has by now:
+	// there is next to nothing to wait.
 	t.Run("later", func(t *testing.T) {
 		for _, a := range askers {
 			if a.later != nil && !a.lastAllowed.IsZero() {
@@ -184,7 +190,7 @@ func TestSeedPagesAreCovered(t *testing.T) {
 		page := s.page(t)
 		cited, others := make([]bool, len(page)), make([]bool, len(page))
 		for i, c := range s.cases {
-			if len(c.says) == 0 || len(c.steps) == 0 && c.also == nil {
+			if len(c.says) == 0 || (len(c.steps) == 0 && c.also == nil) {
 				t.Errorf("%s: case %d cites nothing or asks nothing", s.name, i)
 			}
 			for _, text := range c.says {
@@ -238,8 +244,8 @@ func TestSeedPagesAreCovered(t *testing.T) {
 // listMark is what a list puts before its items.
 var listMark = regexp.MustCompile(`^\s*(\d+\.|•|-)?\s+|^- `)
 
-// cite marks where the page says the text, and reports whether it does. What is short has to be a whole line of its own:
-// "1" and "Wallet" are in many others.
+// cite marks where the page says the text, and reports whether it does. What is short has to be a
+// whole line of its own: "1" and "Wallet" are in many others.
 func cite(page, text string, marked []bool) bool {
 	found := false
 	for from := 0; ; {

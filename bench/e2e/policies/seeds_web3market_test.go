@@ -52,7 +52,9 @@ var seedWeb3Market = seed{
 				"HTTP/1.1 200 OK\nX-RateLimit-Limit: 120\nX-RateLimit-Remaining: 87\nContent-Type: application/json",
 				"Check the X-RateLimit-Remaining header in API responses to understand your current consumption.",
 			},
-			steps: []step{ // the Content-Type of what is allowed is the API's own: these doors have no body to give
+			// the Content-Type of what is allowed is the API's own: these doors have no body to
+			// give
+			steps: []step{
 				{n: 33, ask: "GET /verify", want: 200, limit: 120, left: 87, window: time.Minute},
 				{n: 3, door: "json", ask: "GET /verify", want: 200, limit: 120, left: 84, window: time.Minute},
 				{n: 3, door: "msgpack", ask: "GET /verify", want: 200, limit: 120, left: 81, window: time.Minute},

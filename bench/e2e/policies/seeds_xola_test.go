@@ -14,7 +14,8 @@ var seedXola = seed{
 		`"retryInSeconds":296`, `"retryInSeconds":${retry}`}},
 	cases: []seedCase{
 		{
-			says: []string{"900 requests in an 30 minute window (averages out to 2 requests per second)."}, // one every two seconds: the page's slip
+			// one every two seconds: the page's slip
+			says: []string{"900 requests in an 30 minute window (averages out to 2 requests per second)."},
 			steps: []step{
 				{n: 900, ask: "GET /api/experiences?seller=s$|POST /api/orders?seller=s$", with: xolaCaller, want: 200, limit: 900, left: 0, window: 30 * time.Minute},
 				{n: 2, ask: "GET /api/experiences?seller=s$", with: xolaCaller, want: 429, limit: 900, window: 30 * time.Minute, current: 901},
@@ -71,7 +72,9 @@ var seedXola = seed{
   "retryInSeconds":296
 }`,
 			},
-			steps: []step{ // "current" goes on: the fifth that is denied is the page's 905, whichever node and door it came to
+			// "current" goes on: the fifth that is denied is the page's 905, whichever node and
+			// door it came to
+			steps: []step{
 				{door: "json", ask: "GET /api", with: []string{"user: u$", "seller: s$"}, hits: 899, want: 200, limit: 900, left: 1, window: 30 * time.Minute},
 				{ask: "GET /api?seller=s$", with: xolaCaller, want: 200, limit: 900, left: 0, window: 30 * time.Minute},
 				{n: 5, ask: "GET /api?seller=s$", with: xolaCaller, want: 429, limit: 900, window: 30 * time.Minute, current: 901},

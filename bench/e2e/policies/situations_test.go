@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A limit on trial denies nobody, and three proxies tell by each way whom it would deny. What is left of a quota is kept up to a bound, so a caller that asks seldom
-// may ask for more at once.
+// A limit on trial denies nobody, and three proxies tell by each way whom it would deny. What is
+// left of a quota is kept up to a bound, so a caller that asks seldom may ask for more at once.
 func TestTrialsAndQuotasThroughProxies(t *testing.T) {
 	t.Parallel()
 	h := kit.NewWebhookReceiver(t)

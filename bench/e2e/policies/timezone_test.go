@@ -12,8 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Three proxies count the searches of a day that begins at midnight in California. They tell callers to the second when it ends. They still do after the
-// whole cluster was stopped, and when the node is killed that decides.
+// Three proxies count the searches of a day that begins at midnight in California. They tell
+// callers to the second when it ends. They still do after the whole cluster was stopped, and when
+// the node is killed that decides.
 func TestDayInATimeZone(t *testing.T) {
 	t.Parallel()
 	example, _ := policy.Example("youtube")

@@ -20,14 +20,17 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The commands of docs/security.md print what the page says, in a shell. Then the token file changes while the node runs.
+// The commands of docs/security.md print what the page says, in a shell. Then the token file
+// changes while the node runs.
 func TestAccessPage(t *testing.T) {
 	t.Parallel()
 	port, err := proc.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, checks, admin := t.TempDir(), kit.Loopback(port), kit.Loopback(port+server.AdminOffset)
+	dir := t.TempDir()
+	checks := kit.Loopback(port)
+	admin := kit.Loopback(port + server.AdminOffset)
 	if err := os.Symlink(kit.Binary, filepath.Join(dir, "stint")); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +49,8 @@ func TestAccessPage(t *testing.T) {
 			ran++
 			if args, serves := strings.CutPrefix(command, "stint serve "); serves {
 				args := append(strings.Fields("serve "+strings.ReplaceAll(args, "tokens", filepath.Join(dir, "tokens"))), "--port", strconv.Itoa(port))
-				if node, err = kit.NewGroup(t).Start(proc.Spec{Name: "access", Path: kit.Binary, Args: args}); err != nil {
+				node, err = kit.NewGroup(t).Start(proc.Spec{Name: "access", Path: kit.Binary, Args: args})
+				if err != nil {
 					t.Fatal(err)
 				}
 				kit.BecomesHealthy(t, admin, node)
@@ -89,7 +93,8 @@ func TestAccessPage(t *testing.T) {
 	}
 }
 
-// A page of another site cannot spend hits or give up a member through an operator's browser. Nodes need no token for that.
+// A page of another site cannot spend hits or give up a member through an operator's browser. Nodes
+// need no token for that.
 func TestPagesOfOtherSites(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]
@@ -120,7 +125,8 @@ func TestPagesOfOtherSites(t *testing.T) {
 	}
 }
 
-// The lines of docs/security.md for proxies go into their recipes, and the node then knows the proxy. The clients of the proxy need no token, and theirs changes nothing.
+// The lines of docs/security.md for proxies go into their recipes, and the node then knows the
+// proxy. The clients of the proxy need no token, and theirs changes nothing.
 func TestProxiesSendAToken(t *testing.T) {
 	t.Parallel()
 	page := manual.Page(t, "docs/security.md")

@@ -237,7 +237,8 @@ func startPair(t *testing.T, args []string, readToken string) (nodes []*proc.Nod
 			own = append(own, "--join", nodes[0].Gossip())
 		}
 		var err error
-		if n.Process, err = group.Start(proc.Spec{Name: n.Name, Path: kit.Binary, Args: own}); err != nil {
+		n.Process, err = group.Start(proc.Spec{Name: n.Name, Path: kit.Binary, Args: own})
+		if err != nil {
 			t.Fatal(err)
 		}
 		kit.BecomesHealthy(t, n.Admin(), n.Process)

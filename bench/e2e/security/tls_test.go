@@ -47,7 +47,8 @@ func secureCluster(t *testing.T, authority *certs.Authority, n int, args ...stri
 	return c
 }
 
-// Three nodes with certificates count together, and the Go client, the commands and the health check ask them over TLS.
+// Three nodes with certificates count together, and the Go client, the commands and the health
+// check ask them over TLS.
 func TestClusterWithTLS(t *testing.T) {
 	t.Parallel()
 	authority := kit.NewCA(t, "ca")
@@ -169,12 +170,14 @@ func TestCallersWithCertificates(t *testing.T) {
 	}
 }
 
-// A node takes a new certificate without a restart, and keeps the old one if the new one is broken. A metric says when it ends.
+// A node takes a new certificate without a restart, and keeps the old one if the new one is broken.
+// A metric says when it ends.
 func TestCertificateIsRenewed(t *testing.T) {
 	t.Parallel()
 	authority := kit.NewCA(t, "ca")
 	n := secureCluster(t, authority, 1).Nodes[0]
-	keep := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Pool()}}} // its connection stays open
+	// its connection stays open
+	keep := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Pool()}}}
 	defer keep.CloseIdleConnections()
 	metric := func(name string) string {
 		_, page := kit.Fetch(t, keep, n.AdminURL()+"/metrics")
@@ -213,7 +216,8 @@ func TestCertificateIsRenewed(t *testing.T) {
 	}
 }
 
-// The commands for TLS of docs/security.md work, one after the other, as they stand. Only the ports are others.
+// The commands for TLS of docs/security.md work, one after the other, as they stand. Only the ports
+// are others.
 func TestPageOnTLS(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "openssl")
@@ -236,7 +240,8 @@ func TestPageOnTLS(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if node, err = g.Start(proc.Spec{Name: "node", Path: kit.Binary, Args: append(words[1:], "--port", strconv.Itoa(port), "--drain", "0s"), Dir: dir}); err != nil {
+			node, err = g.Start(proc.Spec{Name: "node", Path: kit.Binary, Args: append(words[1:], "--port", strconv.Itoa(port), "--drain", "0s"), Dir: dir})
+			if err != nil {
 				t.Fatal(err)
 			}
 			kit.BecomesHealthy(t, "127.0.0.1:"+admin, node)

@@ -1,12 +1,15 @@
 // Package offheap has long rows of memory that grow and shrink in place.
 //
-// A row that grows must neither leave garbage as large as itself nor stop its users for long. So a row of more than a page lies in a space: a range of
-// addresses that is longer than the row. The system gives a page its memory when something is first written there. So the row takes no more memory
-// than its length.
+// A row that grows must neither leave garbage as large as itself nor stop its users for long. So a
+// row of more than a page lies in a space: a range of addresses that is longer than the row. The
+// system gives a page its memory when something is first written there. So the row takes no more
+// memory than its length.
 //
-// When the row has filled its space, it moves to one that is four times as long. That copies it, once for each fourfold growth.
+// When the row has filled its space, it moves to one that is four times as long. That copies it,
+// once for each fourfold growth.
 //
-// Short rows lie on Go's heap, and so do all rows where the system reserves no addresses (space_other.go).
+// Short rows lie on Go's heap, and so do all rows where the system reserves no addresses
+// (space_other.go).
 package offheap
 
 import (
@@ -20,7 +23,8 @@ type Row[T any] struct {
 	space *space // where they lie; nil: on the heap
 }
 
-// pageBytes is the size of a page of memory. A row that is not longer is on the heap: it would waste a part of the page.
+// pageBytes is the size of a page of memory. A row that is not longer is on the heap: it would
+// waste a part of the page.
 const pageBytes = 4096
 
 func size[T any]() int {
@@ -55,7 +59,8 @@ func (r *Row[T]) Resize(n int) {
 	from, was := r.Items, r.space
 	r.Items, r.space = nil, nil
 	if bytes > pageBytes {
-		if r.space = reserve(bytes); r.space != nil {
+		r.space = reserve(bytes)
+		if r.space != nil {
 			all := r.space.bytes
 			r.Items = unsafe.Slice((*T)(unsafe.Pointer(&all[0])), len(all)/size[T]())[:n]
 		}

@@ -7,7 +7,8 @@ import (
 // An item is as long as a cache line.
 type item [8]uint64
 
-// A row that grows, shrinks and moves keeps its items, and new ones are zero, whatever was there before.
+// A row that grows, shrinks and moves keeps its items, and new ones are zero, whatever was there
+// before.
 func TestRowsBringNothingBack(t *testing.T) {
 	for range 3 {
 		var r Row[item]

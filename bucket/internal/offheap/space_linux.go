@@ -9,14 +9,16 @@ import (
 )
 
 const (
-	// leastSpace is how many bytes the shortest space has. Others have 4, 16, 64 or 256 times as many, up to 8 MiB.
+	// leastSpace is how many bytes the shortest space has. Others have 4, 16, 64 or 256 times as
+	// many, up to 8 MiB.
 	leastSpace = 32 << 10
 	spaceSizes = 5 // how many lengths there are
 	// reservation is how many bytes of addresses are reserved at once. They take no memory.
 	reservation = 64 << 20
 )
 
-// spaces has the spaces that are not in use. Their addresses stay reserved. Memory that a row no longer needs goes back to the system at once.
+// spaces has the spaces that are not in use. Their addresses stay reserved. Memory that a row no
+// longer needs goes back to the system at once.
 var spaces spaceList
 
 type spaceList struct {
@@ -69,7 +71,8 @@ func (s *spaceList) put(b []byte) {
 
 var systemPage = os.Getpagesize()
 
-// freeMemory sets a part of a space to 0, and returns its memory to the system. It can only do so for whole pages, and the part may begin or end inside of one.
+// freeMemory sets a part of a space to 0, and returns its memory to the system. It can only do so
+// for whole pages, and the part may begin or end inside of one.
 func freeMemory(b []byte) {
 	first := -int(uintptr(unsafe.Pointer(&b[0]))) & (systemPage - 1)
 	end := first + max(len(b)-first, 0)/systemPage*systemPage

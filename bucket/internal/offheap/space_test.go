@@ -28,7 +28,8 @@ func TestRowsLeaveNothingBehind(t *testing.T) {
 		runtime.GC()
 		var r Row[item]
 		r.Resize(20_000)
-		if others = append(others, r); &r.Items[0] == first {
+		others = append(others, r)
+		if &r.Items[0] == first {
 			return
 		}
 	}

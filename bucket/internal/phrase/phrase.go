@@ -1,4 +1,5 @@
-// Package phrase finds the limit that a text for humans means, such as "5,000 requests per hour", "500 RPM" or "100/minute".
+// Package phrase finds the limit that a text for humans means, such as "5,000 requests per hour",
+// "500 RPM" or "100/minute".
 package phrase
 
 import (
@@ -41,7 +42,8 @@ const Dashes = "-\u2010\u2011\u2012–—−•*"
 // betweenLimits is what stands between two limits. A comma between digits belongs to a number.
 var betweenLimits = regexp.MustCompile(`([^\d\s])\s*(?:[,;]| and )\s*(\d)`)
 
-// plainText returns a text without what keyboards and word processors add: wide letters, other slashes, and the dash or comma of a list.
+// plainText returns a text without what keyboards and word processors add: wide letters, other
+// slashes, and the dash or comma of a list.
 func plainText(s string) string {
 	s = strings.Map(func(r rune) rune {
 		switch {
@@ -55,7 +57,8 @@ func plainText(s string) string {
 	return strings.Trim(s, " \t,;")
 }
 
-// Meaning returns the limit that a text means, in the form for which valid returns true. "": it is not clear what the text means.
+// Meaning returns the limit that a text means, in the form for which valid returns true. "": it is
+// not clear what the text means.
 func Meaning(text string, valid func(limit string) bool) string {
 	text = plainText(text)
 	if item := strings.TrimLeft(text, Dashes); item != text && strings.HasPrefix(item, " ") {
@@ -67,7 +70,8 @@ func Meaning(text string, valid func(limit string) bool) string {
 	}
 	if parts := strings.Split(betweenLimits.ReplaceAllString(text, "$1, $2"), ", "); len(parts) > 1 {
 		for i, part := range parts {
-			if parts[i] = asLimit(part, valid); parts[i] == "" {
+			parts[i] = asLimit(part, valid)
+			if parts[i] == "" {
 				return ""
 			}
 		}
@@ -82,7 +86,8 @@ func asLimit(text string, valid func(string) bool) string {
 		return ""
 	}
 	window, rest := windowPhrase(rest)
-	if window = times(window, parts); window == "" {
+	window = times(window, parts)
+	if window == "" {
 		return ""
 	}
 	words := strings.Fields(strings.Replace(rest, "/", " per ", 1))
@@ -97,13 +102,15 @@ func asLimit(text string, valid func(string) bool) string {
 			words[i] = a
 		}
 	}
-	if text = strings.Join(append([]string{count + "/" + window}, words...), " "); !valid(text) {
+	text = strings.Join(append([]string{count + "/" + window}, words...), " ")
+	if !valid(text) {
 		return ""
 	}
 	return text
 }
 
-// countWord reads a number such as 5000, 5,000, 5 000, 30k, 1e3, 1.5m or 50+, and returns it with digits alone. Of 1.5 it returns 3, in 2 parts.
+// countWord reads a number such as 5000, 5,000, 5 000, 30k, 1e3, 1.5m or 50+, and returns it with
+// digits alone. Of 1.5 it returns 3, in 2 parts.
 func countWord(s string) (count string, parts uint64, rest string) {
 	end := 0
 	for end < len(s) && isDigit(s[end]) {
@@ -198,7 +205,8 @@ func windowPhrase(s string) (window, rest string) {
 		case word == "dozen" || word == "billion":
 			return "", s
 		case word == "per" || word == "a" || word == "an" || word == "every" || word == "each" || word == "in" || word == "within":
-			if window, rest = span(after); window != "" {
+			window, rest = span(after)
+			if window != "" {
 				return window, rest
 			}
 		case len(word) == 3 && word[1] == 'p' && strings.IndexByte("smhd", word[2]) >= 0: // rps, rpm, tpm, qps, …
@@ -215,7 +223,8 @@ var partWords = map[string]map[string]string{
 	"quarter": {"m": "15s", "h": "15m", "d": "6h"},
 }
 
-// span reads a window such as 15m, " 15 minutes", "one hour", "day", "half an hour" or "1 hour 30 minutes".
+// span reads a window such as 15m, " 15 minutes", "one hour", "day", "half an hour" or "1 hour 30
+// minutes".
 func span(s string) (window, rest string) {
 	if word, after := letters(s); partWords[word] != nil {
 		unit, after := letters(after)

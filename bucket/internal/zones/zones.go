@@ -39,7 +39,8 @@ func Find(name string) (number int, found bool) { return slices.BinarySearch(kno
 // Name returns the name of a zone.
 func Name(number int) string { return known().names[number] }
 
-// Near returns the name that differs from text in a few letters at one place, or "". The area may be missing.
+// Near returns the name that differs from text in a few letters at one place, or "". The area may
+// be missing.
 func Near(text string) (nearest string) {
 	text = strings.ToLower(strings.ReplaceAll(text, " ", "_"))
 	fewest := 3
@@ -57,7 +58,8 @@ func Near(text string) (nearest string) {
 	return nearest
 }
 
-// differing returns how many bytes of the longer text are between what both have at the beginning and at the end.
+// differing returns how many bytes of the longer text are between what both have at the beginning
+// and at the end.
 func differing(a, b string) int {
 	if len(a) > len(b) {
 		a, b = b, a

@@ -47,7 +47,9 @@ type api struct {
 func (a *api) newExchange(planned model.APIResponse) *exchange {
 	a.count++
 	e := &exchange{id: strconv.Itoa(a.count), planned: planned}
-	e.released, e.decided, e.done = make(chan struct{}), make(chan struct{}), make(chan struct{})
+	e.released = make(chan struct{})
+	e.decided = make(chan struct{})
+	e.done = make(chan struct{})
 	a.exchanges.Store(e.id, e)
 	return e
 }

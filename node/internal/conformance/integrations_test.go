@@ -118,7 +118,9 @@ func (n *node) sendToExtAuthz(r model.Request, request *http.Request) (model.Res
 	response := model.Response{Status: http.StatusOK, Headers: http.Header{}}
 	headers := out.GetOkResponse().GetResponseHeadersToAdd()
 	if denied := out.GetDeniedResponse(); denied != nil {
-		response.Status, response.Body, headers = int(denied.GetStatus().GetCode()), denied.Body, denied.Headers
+		response.Status = int(denied.GetStatus().GetCode())
+		response.Body = denied.Body
+		headers = denied.Headers
 	}
 	for _, option := range headers {
 		addEnvoyHeader(response.Headers, option.Header)

@@ -66,7 +66,9 @@ func responseOf(answer *policy.Answer) model.Response {
 // Time is free here, so clients obey waits of any length: lockouts escalate and months end.
 func TestReplayAgreesWithModel(t *testing.T) {
 	forEachScenario(t, func(s *scenario.Scenario, loaded *policy.Policy, now time.Time) error {
-		m, trial, log := model.New(&s.Policy), policy.NewTrial(loaded, 1<<12), replay.New(loaded)
+		m := model.New(&s.Policy)
+		trial := policy.NewTrial(loaded, 1<<12)
+		log := replay.New(loaded)
 		var denied uint64
 		send := func(send *scenario.Send) (model.Decision, error) {
 			logged := model.APIResponse{Status: send.Response.Status, Size: send.Response.Size}
@@ -136,7 +138,10 @@ func TestTryAgreesWithModel(t *testing.T) {
 		if len(sends) == 0 {
 			return nil
 		}
-		send, m, now, allowed := sends[0], model.New(&s.Policy), start, 0
+		send := sends[0]
+		m := model.New(&s.Policy)
+		now := start
+		allowed := 0
 		want := ""
 		for i := range requests {
 			if arrival := start.Add(time.Duration(i) * interval); arrival.After(now) {

@@ -20,7 +20,10 @@ func plainSend(headers ...model.Field) scenario.Send {
 // These scenarios once failed, and are too rare for a short run to generate.
 func TestRareScenarios(t *testing.T) {
 	per := func(count int64, window time.Duration) model.Limit { return model.Limit{Count: count, Window: window} }
-	plain, raised, crowd, looking := plainSend(), plainSend(model.Field{Name: "X-Quota", Value: "2"}), plainSend(), plainSend()
+	plain := plainSend()
+	raised := plainSend(model.Field{Name: "X-Quota", Value: "2"})
+	crowd := plainSend()
+	looking := plainSend()
 	crowd.InCrowd, looking.LooksFirst = true, true
 	lockout := []time.Duration{3 * time.Second}
 	cases := []struct {

@@ -85,7 +85,8 @@ func (r *run) cleanUp() {
 	for _, command := range r.commands {
 		for _, c := range r.clusters {
 			if verb, ok := undo[command.Verb]; ok {
-				_ = c.node(0).run(model.Command{Verb: verb, Key: command.Key, Rule: command.Rule}) // it may have ended
+				// it may have ended
+				_ = c.node(0).run(model.Command{Verb: verb, Key: command.Key, Rule: command.Rule})
 			}
 		}
 	}

@@ -102,7 +102,9 @@ func (c *Counter) decide(k *transport.Check, d *transport.Decision) {
 	if d.By >= 0 {
 		l := &k.Limits[d.By]
 		spent := c.Spent[Line{string(k.Key), l.Scope}]
-		d.Limit, d.Remaining, d.Current = l.Count, uint32(int64(l.Count)-spent), uint64(spent)
+		d.Limit = l.Count
+		d.Remaining = uint32(int64(l.Count) - spent)
+		d.Current = uint64(spent)
 		if spent > 0 {
 			d.Reset = 59*time.Second - 1 // rounded up to 59000 ms
 		}

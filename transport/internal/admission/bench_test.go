@@ -33,12 +33,17 @@ func (s still) Check(r *transport.Request) {
 	r.Decisions = r.Decisions[:len(r.Checks)]
 	for i := range r.Decisions {
 		d := &r.Decisions[i]
-		d.Allowed, d.By, d.Via = !s.denies || i > 0, 0, transport.ViaHolder
-		d.Limit, d.Remaining, d.Reset = 100, 99, time.Minute
+		d.Allowed = !s.denies || i > 0
+		d.By = 0
+		d.Via = transport.ViaHolder
+		d.Limit = 100
+		d.Remaining = 99
+		d.Reset = time.Minute
 	}
 }
 
-// BenchmarkDoors measures what a request under two keys costs at each door, without a port and without a node.
+// BenchmarkDoors measures what a request under two keys costs at each door, without a port and
+// without a node.
 func BenchmarkDoors(b *testing.B) {
 	p, problems := policy.Parse("api.yaml", []byte(`
 name: api

@@ -10,23 +10,27 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Call is one request and its answer. NewCall returns one with the memory of an earlier call. Release gives the memory back, and ends what
-// the answer has, except for its strings and Work.
+// A Call is one request and its answer. NewCall returns one with the memory of an earlier call.
+// Release gives the memory back, and ends what the answer has, except for its strings and Work.
 type Call struct {
 	// The door sets these before Gate.Ask.
 
 	Request policy.Request
-	Timeout time.Duration // what nodes may take to decide; it begins when the request is read. NewCall sets transport.DefaultTimeout
-	// Again asks for the denial that the request got a moment ago. It counts nothing, and the answer is always a denial. nginx's error_page
-	// needs it: it would show a 200 to a client whose own request never reached the backend.
+	// what nodes may take to decide; it begins when the request is read. NewCall sets
+	// transport.DefaultTimeout
+	Timeout time.Duration
+	// Again asks for the denial that the request got a moment ago. It counts nothing, and the
+	// answer is always a denial. nginx's error_page needs it: it would show a 200 to a client whose
+	// own request never reached the backend.
 	Again bool
 
-	// Unread says why the request's body cannot be read, after policies have tried to. Such a request is refused, and spends nothing. nil: the door has
-	// all of the body.
+	// Unread says why the request's body cannot be read, after policies have tried to. Such a
+	// request is refused, and spends nothing. nil: the door has all of the body.
 	Unread interface{ Unread() *transport.Problem }
 
-	// Hold is called when the request begins to wait for its place (`delay`). It returns a channel that is closed when the client has gone, or nil if this
-	// request cannot wait. nil: the door does not hold requests.
+	// Hold is called when the request begins to wait for its place (`delay`). It returns a channel
+	// that is closed when the client has gone, or nil if this request cannot wait. nil: the door
+	// does not hold requests.
 	Hold func() <-chan struct{}
 
 	Answer // Gate.Ask and Gate.Answer fill it in
@@ -36,20 +40,25 @@ type Call struct {
 	merged []policy.Header
 }
 
-// PartialBody is the header with which Envoy says that it has sent the beginning of a body only. Its value is then "true".
+// PartialBody is the header with which Envoy says that it has sent the beginning of a body only.
+// Its value is then "true".
 const PartialBody = "X-Envoy-Auth-Partial-Body"
 
 // An Answer is what the gate says to a request.
 type Answer struct {
 	Allowed bool
-	Status  int             // 200 if the request is allowed; also for a denial that gRPC callers read, so look at Allowed
-	Headers []policy.Header // to be set one after the other: a later one replaces an earlier one with the same name
+	// 200 if the request is allowed; also for a denial that gRPC callers read, so look at Allowed
+	Status int
+	// to be set one after the other: a later one replaces an earlier one with the same name
+	Headers []policy.Header
 	Body    []byte
-	// Problem is set for a denial for which no policy has headers and a body. The door writes it in its own form, with Retry-After 1.
+	// Problem is set for a denial for which no policy has headers and a body. The door writes it in
+	// its own form, with Retry-After 1.
 	Problem *transport.Problem
 	// Work is what the door must settle at the end of an allowed request. It may be nil.
 	Work *policy.Work
-	// Decision is the one that the headers are about, and By is its limit. Both are nil if no limit decided.
+	// Decision is the one that the headers are about, and By is its limit. Both are nil if no limit
+	// decided.
 	Decision *transport.Decision
 	By       *transport.Limit
 	// WouldDeny are the shadow rules that would have denied an allowed request.
@@ -81,7 +90,11 @@ func NewCall() *Call {
 
 // Release lets a later call use the memory of this one.
 func (c *Call) Release() {
-	c.Request, c.Again, c.Unread, c.Hold, c.Answer = policy.Request{}, false, nil, nil, Answer{}
+	c.Request = policy.Request{}
+	c.Again = false
+	c.Unread = nil
+	c.Hold = nil
+	c.Answer = Answer{}
 	c.round.Reset()
 	c.parts = c.parts[:0]
 	pool.Put(c)
@@ -154,13 +167,20 @@ func (c *Call) renderDenial(now bucket.Instant) {
 	if !c.Again {
 		longest.policy.Tally(&longest.plan, c.round.Decisions[longest.from:longest.to], a)
 	}
-	c.Allowed, c.Status, c.Headers, c.Body, c.Decision, c.By = false, a.Status, a.Headers, a.Body, a.Decision, a.By
+	c.Allowed = false
+	c.Status = a.Status
+	c.Headers = a.Headers
+	c.Body = a.Body
+	c.Decision = a.Decision
+	c.By = a.By
 }
 
-// isDenial reports whether a limit has denied the check. Others may not have been decided: no node could, or the denial made them pointless (transport.Denier).
+// isDenial reports whether a limit has denied the check. Others may not have been decided: no node
+// could, or the denial made them pointless (transport.Denier).
 func isDenial(d transport.Decision) bool { return !d.Allowed && d.By >= 0 }
 
-// unmatched answers a request that no limit decides. A denial that was made a moment ago stays one: the policy may have changed since.
+// unmatched answers a request that no limit decides. A denial that was made a moment ago stays one:
+// the policy may have changed since.
 func (c *Call) unmatched() {
 	c.Unmatched = true
 	if c.Again {
@@ -169,7 +189,9 @@ func (c *Call) unmatched() {
 }
 
 func (c *Call) refuse(p *transport.Problem) {
-	c.Allowed, c.Status, c.Problem = false, p.Status, p
+	c.Allowed = false
+	c.Status = p.Status
+	c.Problem = p
 }
 
 // undecided answers a request to which no policy can be applied.
@@ -185,8 +207,9 @@ func (c *Call) undecided(mode transport.Mode) {
 	}
 }
 
-// denyAgain makes the decisions those of a denial that was made a moment ago. If the limits have room again by now, the client is told to come
-// back at once, but the answer is still a denial. It returns false if no limit decided: no node could decide, or all rules are shadow rules.
+// denyAgain makes the decisions those of a denial that was made a moment ago. If the limits have
+// room again by now, the client is told to come back at once, but the answer is still a denial. It
+// returns false if no limit decided: no node could decide, or all rules are shadow rules.
 func (c *Call) denyAgain() bool {
 	decisions := c.round.Decisions
 	if !transport.AllAllowed(decisions) {

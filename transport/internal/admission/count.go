@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// Counters count what a door has answered: see door.Stats. A door changes them once for a call, and not for each check, because all cores share them.
+// Counters count what a door has answered: see door.Stats. A door changes them once for a call, and
+// not for each check, because all cores share them.
 type Counters struct {
 	OK, Allowed, Denied, Bad, TooLarge, Unavailable Counter
 	Unplanned, Missing, Unmatched, Rendered, Checks Counter

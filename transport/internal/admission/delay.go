@@ -8,10 +8,11 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// This file decides a request that may wait under a rule with `delay`. The request joins a line only if its forecast says that it
-// will pass in time. So what cannot pass delays nobody.
+// This file decides a request that may wait under a rule with `delay`. The request joins a line
+// only if its forecast says that it will pass in time. So what cannot pass delays nobody.
 
-// decideOrQueue fills in the decisions of a request, after it has waited if it must. It returns a problem if no decision answers it.
+// decideOrQueue fills in the decisions of a request, after it has waited if it must. It returns a
+// problem if no decision answers it.
 func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 	came := time.Now()
 	if !c.hasDelay() {
@@ -19,7 +20,8 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 		return nil
 	}
 	c.round.Waits = true
-	// Under a lockout a denied request must be asked only once, or it could be a violation the second time.
+	// Under a lockout a denied request must be asked only once, or it could be a violation the
+	// second time.
 	if !g.Lines.busy(c) && !slices.ContainsFunc(c.round.Checks, locksOut) {
 		if c.ask(g.Checker) {
 			return nil
@@ -106,7 +108,8 @@ func (g *Gate) wait(c *Call, p *place, turn *demand, gone <-chan struct{}) *tran
 	}
 }
 
-// sleep waits until a moment has come, at most for so long. It returns a problem if the request must end instead.
+// sleep waits until a moment has come, at most for so long. It returns a problem if the request
+// must end instead.
 func (g *Gate) sleep(c *Call, moment, gone <-chan struct{}, most time.Duration) *transport.Problem {
 	late := time.NewTimer(most)
 	defer late.Stop()
@@ -126,13 +129,15 @@ func (g *Gate) sleep(c *Call, moment, gone <-chan struct{}, most time.Duration) 
 	}
 }
 
-// tryTurn asks for the first request in a line. If it is denied, next says whether it may go on waiting.
+// tryTurn asks for the first request in a line. If it is denied, next says whether it may go on
+// waiting.
 func (c *Call) tryTurn(checker transport.Checker, came time.Time) (next policy.Turn, allowed bool) {
 	waited := func() time.Duration { return max(time.Since(came), 1) }
 	if slices.ContainsFunc(c.round.Checks, locksOut) { // to ask before its turn could be a violation
 		r := c.peek(checker)
 		transport.LookCosts(checker, r.Checks, r.Decisions, r.Deadline)
-		if next = c.turn(r.Decisions, waited()); next.MayWait() {
+		next = c.turn(r.Decisions, waited())
+		if next.MayWait() {
 			return next, false
 		}
 	}
@@ -163,7 +168,8 @@ func (c *Call) peek(checker transport.Checker) *transport.Request {
 	return r
 }
 
-// askFinally asks for a request that may not wait, or has waited in vain. Now its denial is one, so nodes record it.
+// askFinally asks for a request that may not wait, or has waited in vain. Now its denial is one, so
+// nodes record it.
 func (c *Call) askFinally(checker transport.Checker) (allowed bool) {
 	c.round.Waits = false
 	return c.ask(checker)
@@ -172,14 +178,16 @@ func (c *Call) askFinally(checker transport.Checker) (allowed bool) {
 func (c *Call) ask(checker transport.Checker) (allowed bool) {
 	c.round.Deadline = time.Now().Add(c.Timeout)
 	c.round.Decide(checker)
-	if allowed = transport.AllAllowed(c.round.Decisions); !allowed {
+	allowed = transport.AllAllowed(c.round.Decisions)
+	if !allowed {
 		c.newJobs()
 	}
 	return allowed
 }
 
-// newJobs gives the reservations of a denied request new ids. A client of nodes undoes a reservation by settling it. Under the same id, the next one would be a
-// repeat, and would spend nothing.
+// newJobs gives the reservations of a denied request new ids. A client of nodes undoes a
+// reservation by settling it. Under the same id, the next one would be a repeat, and would spend
+// nothing.
 func (c *Call) newJobs() {
 	for _, part := range c.parts {
 		for i := range part.plan.Checks {
@@ -191,7 +199,8 @@ func (c *Call) newJobs() {
 	}
 }
 
-// withoutCounting returns checks whose denials `count_denied` does not count: a request that waits is one attempt, however often it asks.
+// withoutCounting returns checks whose denials `count_denied` does not count: a request that waits
+// is one attempt, however often it asks.
 func withoutCounting(checks []transport.Check) []transport.Check {
 	counts := func(l transport.Limit) bool { return l.CountDenied }
 	if !slices.ContainsFunc(checks, func(k transport.Check) bool { return slices.ContainsFunc(k.Limits, counts) }) {
@@ -208,8 +217,9 @@ func withoutCounting(checks []transport.Check) []transport.Check {
 	return checks
 }
 
-// refuseBehind makes the decisions those of a denial by the limit with the longest wait, and spends nothing: what is left is for
-// the requests in front. It returns a problem if no node could tell how a limit stands.
+// refuseBehind makes the decisions those of a denial by the limit with the longest wait, and spends
+// nothing: what is left is for the requests in front. It returns a problem if no node could tell
+// how a limit stands.
 func (c *Call) refuseBehind(checker transport.Checker, f *forecast) *transport.Problem {
 	longest := f.longest()
 	if longest == nil {
@@ -217,7 +227,9 @@ func (c *Call) refuseBehind(checker transport.Checker, f *forecast) *transport.P
 	}
 	d := &f.peek.Decisions[longest.check]
 	if !d.Blocked {
-		d.Allowed, d.By, d.State = false, longest.index, longest.state
+		d.Allowed = false
+		d.By = longest.index
+		d.State = longest.state
 		d.Remaining, d.Retry = 0, max(longest.wait, d.Retry)
 		d.Reset = d.Retry
 	}

@@ -1,4 +1,5 @@
-// Package admission is what all doors have in common. A door is its protocol, and nothing else: it reads what is asked, and writes the answer.
+// Package admission is what all doors have in common. A door is its protocol, and nothing else: it
+// reads what is asked, and writes the answer.
 //
 //	policies → plans → Round → Checker → decisions → Answer
 //
@@ -9,6 +10,6 @@
 //	delay.go  lets a request wait under `delay`: line.go has the queues, and forecast.go says how long it would wait
 //	count.go  counts the answers
 //
-// A door that only knows keys and limits, such as that for Redis clients, adds its checks to a Round. One that describes a request to an API calls
-// Gate.Answer. The gate knows no protocol.
+// A door that only knows keys and limits, such as that for Redis clients, adds its checks to a
+// Round. One that describes a request to an API calls Gate.Answer. The gate knows no protocol.
 package admission

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A lineDoor speaks a protocol of lines. A client asks whether a request may pass, `GET /items 192.0.2.1`, and reads `yes` or `no`.
+// A lineDoor speaks a protocol of lines. A client asks whether a request may pass, `GET /items
+// 192.0.2.1`, and reads `yes` or `no`.
 type lineDoor struct{ gate admission.Gate }
 
 // serve answers the clients of a listener, as many as have a part of the share.

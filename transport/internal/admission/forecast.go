@@ -8,8 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A forecast says how long a request would wait under each of its limits, if the requests in front of it spend first and nobody
-// else does.
+// A forecast says how long a request would wait under each of its limits, if the requests in front
+// of it spend first and nobody else does.
 type forecast struct {
 	peek    *transport.Request
 	demands []demand
@@ -30,7 +30,8 @@ type demand struct {
 	predictable bool
 
 	wait time.Duration
-	// In a sliding window, wait is the time until it has room for `first`, and then `windows`. Only the holder knows that time exactly.
+	// In a sliding window, wait is the time until it has room for `first`, and then `windows`. Only
+	// the holder knows that time exactly.
 	first   uint64
 	windows time.Duration
 }
@@ -103,7 +104,8 @@ func (f *forecast) behind(lines map[string][]*place) {
 	}
 }
 
-// inTime reports whether a request that has waited so long gets its turn within each delay, and all other limits have room by then.
+// inTime reports whether a request that has waited so long gets its turn within each delay, and all
+// other limits have room by then.
 func (f *forecast) inTime(waited time.Duration) bool {
 	latest := f.turn.wait
 	if !f.turn.predictable {
@@ -121,10 +123,12 @@ func (f *forecast) inTime(waited time.Duration) bool {
 	return true
 }
 
-// sameTime is how far two waits may differ that end together. Different holders have reported them, at different times.
+// sameTime is how far two waits may differ that end together. Different holders have reported them,
+// at different times.
 const sameTime = 20 * time.Millisecond
 
-// longest returns the demand with the longest wait, and among equal ones the first that queues. nil: there is none.
+// longest returns the demand with the longest wait, and among equal ones the first that queues.
+// nil: there is none.
 func (f *forecast) longest() (longest *demand) {
 	for i := range f.demands {
 		d := &f.demands[i]
@@ -136,7 +140,8 @@ func (f *forecast) longest() (longest *demand) {
 	return longest
 }
 
-// behind works out the wait behind the requests in a line. In a sliding window it may be too short until refine.
+// behind works out the wait behind the requests in a line. In a sliding window it may be too short
+// until refine.
 func (d *demand) behind(line []*place) {
 	var amounts []uint64
 	for _, p := range line {
@@ -158,7 +163,8 @@ func (d *demand) behind(line []*place) {
 	case d.limit.Unit == bucket.Values:
 		d.wait = d.state.Retry
 	case !d.predictable:
-		d.wait, d.first = d.state.Retry, d.n // a refund may come at any moment, which the holder takes into account
+		// a refund may come at any moment, which the holder takes into account
+		d.wait, d.first = d.state.Retry, d.n
 	case d.limit.Algorithm == bucket.TokenBucket:
 		d.inTokenBucket(total)
 	case d.limit.Algorithm == bucket.SlidingWindow:
@@ -184,7 +190,8 @@ func (d *demand) inTokenBucket(total uint64) {
 	d.wait = d.state.Reset + times(float64(missing)/float64(d.limit.Count), d.limit.Window.Longest())
 }
 
-// inSlidingWindow goes back from the request: it passes one window after the last request that does not fit beside it and those between them.
+// inSlidingWindow goes back from the request: it passes one window after the last request that does
+// not fit beside it and those between them.
 func (d *demand) inSlidingWindow(amounts []uint64, total uint64) {
 	most, windows := uint64(d.state.Limit), 0
 	for last := len(amounts) - 1; total > most; windows++ {

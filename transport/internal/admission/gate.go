@@ -16,8 +16,8 @@ import (
 type Gate struct {
 	// Config has no empty fields (door.Config.Filled).
 	door.Config
-	// Settles says that the door sees the API's answer, and settles Call.Work with it. Otherwise estimates stay spent, and limits on what runs
-	// at once cannot be applied.
+	// Settles says that the door sees the API's answer, and settles Call.Work with it. Otherwise
+	// estimates stay spent, and limits on what runs at once cannot be applied.
 	Settles bool
 	// Count counts what the door answers.
 	Count Counters
@@ -32,12 +32,13 @@ var (
 	stopping    = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the server is shutting down; retry the request", Check: -1}
 )
 
-// Pick returns the policy with this name, or the only one if the name is "". missing says which policies the cluster has, and this node lacks; nil: none.
-// For such a policy, Pick returns neither a policy nor an error, and the gate's failure_mode answers.
+// Pick returns the policy with this name, or the only one if the name is "". missing says which
+// policies the cluster has, and this node lacks; nil: none. For such a policy, Pick returns neither
+// a policy nor an error, and the gate's failure_mode answers.
 func (g *Gate) Pick(policies []*policy.Policy, name string, missing func(policy string) bool) (*policy.Policy, error) {
 	p, err := door.Pick(policies, name)
 	// If several policies are loaded and the request names none, it is bad, whatever the cluster has.
-	if err == nil || name == "" && len(policies) > 0 || !g.Lacks(name, missing) {
+	if err == nil || (name == "" && len(policies) > 0) || !g.Lacks(name, missing) {
 		return p, err
 	}
 	return nil, nil
@@ -53,15 +54,18 @@ func (g *Gate) Lacks(name string, missing func(policy string) bool) bool {
 	return true
 }
 
-// InPart returns what answers a request to which a policy cannot be applied in full, because of err: it meets too many keys or limits, or a limit on
-// what runs at once. This is for the operator: the answer does not say more, because the policy may be secret. If the mode allows, the door must still
-// have the checks in the plan decided. Otherwise a client could send more headers, make the plan fail, and have no limit.
+// InPart returns what answers a request to which a policy cannot be applied in full, because of
+// err: it meets too many keys or limits, or a limit on what runs at once. This is for the operator:
+// the answer does not say more, because the policy may be secret. If the mode allows, the door must
+// still have the checks in the plan decided. Otherwise a client could send more headers, make the
+// plan fail, and have no limit.
 func (g *Gate) InPart(p *policy.Policy, err error) transport.Mode {
 	g.Log.Debug("policy applied only in part", "policy", p.Name, "error", err)
 	return policy.FailureMode(err, g.FailureMode)
 }
 
-// Answer decides c.Request by the policy with this name, fills in the answer, and counts it. See Pick. After an error, nothing was spent.
+// Answer decides c.Request by the policy with this name, fills in the answer, and counts it. See
+// Pick. After an error, nothing was spent.
 func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) error {
 	p, err := g.Pick(g.Policies(), name, missing)
 	if err != nil {
@@ -83,8 +87,9 @@ func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) er
 	return nil
 }
 
-// Ask decides c.Request by all of the policies, and fills in the answer. A request passes if all policies allow it. Otherwise it spends
-// nothing under any of them, and the one with the longest wait has the answer.
+// Ask decides c.Request by all of the policies, and fills in the answer. A request passes if all
+// policies allow it. Otherwise it spends nothing under any of them, and the one with the longest
+// wait has the answer.
 func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	c.Answer = Answer{Allowed: true, Status: http.StatusOK}
 	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)
@@ -158,5 +163,6 @@ func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head po
 	return head, nil
 }
 
-// newJob returns the id for a reservation. It is never from the client: a client that sends an old id would pay nothing.
+// newJob returns the id for a reservation. It is never from the client: a client that sends an old
+// id would pay nothing.
 func newJob() bucket.JobID { return bucket.JobID(max(rand.Uint64(), 1)) }

@@ -67,7 +67,9 @@ func (g *Gate) DeniesUnread(c *Call, name string) bool {
 	if err != nil || c.Again || readsSmallOnly {
 		return false
 	}
-	c.Request.Stream, c.Request.Edge, c.Request.BodyLimit = pendingBody{policy.CutBody}, g.Edge, g.MaxBody
+	c.Request.Stream = pendingBody{policy.CutBody}
+	c.Request.Edge = g.Edge
+	c.Request.BodyLimit = g.MaxBody
 	head, err := g.plan(c, []*policy.Policy{p}, true)
 	if err != nil || head == policy.HeadInsufficient || !g.deniesHead(c) {
 		return false

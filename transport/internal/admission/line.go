@@ -8,10 +8,12 @@ import (
 
 // This file has the queues of rules with `delay`.
 //
-// Who waits for the same limit of the same caller stands in one line. Only the first in it asks, so requests pass in the order in which they came. A new request
-// joins the end of the line, and does not ask before those in front of it.
+// Who waits for the same limit of the same caller stands in one line. Only the first in it asks, so
+// requests pass in the order in which they came. A new request joins the end of the line, and does
+// not ask before those in front of it.
 
-// These bound the requests that wait at a door, and those of one caller among them, because each holds a connection.
+// These bound the requests that wait at a door, and those of one caller among them, because each
+// holds a connection.
 const (
 	maxWaiting  = 4096
 	waitingPart = 4 // one in so many of door.Config.Requests may wait, so that others find room
@@ -56,8 +58,9 @@ type amount struct {
 	n       uint64
 }
 
-// join works out the request's forecast and puts it at the end of the line in which it waits longest. It returns nil if the
-// request cannot pass in time, or if there is no room among the most that may wait at the door.
+// join works out the request's forecast and puts it at the end of the line in which it waits
+// longest. It returns nil if the request cannot pass in time, or if there is no room among the most
+// that may wait at the door.
 func (l *Lines) join(f *forecast, came time.Time, most int) *place {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,7 +81,8 @@ func (l *Lines) join(f *forecast, came time.Time, most int) *place {
 	return p
 }
 
-// insert puts a request into a line by the time at which it came, but behind the first, which may be asking.
+// insert puts a request into a line by the time at which it came, but behind the first, which may
+// be asking.
 func (l *Lines) insert(p *place, name string) {
 	if l.of == nil {
 		l.of = map[string][]*place{}
@@ -98,7 +102,8 @@ func (l *Lines) insert(p *place, name string) {
 func (l *Lines) remove(p *place) {
 	line := l.of[p.line]
 	at := slices.Index(line, p)
-	if line = slices.Delete(line, at, at+1); len(line) == 0 {
+	line = slices.Delete(line, at, at+1)
+	if len(line) == 0 {
 		delete(l.of, p.line)
 		return
 	}

@@ -9,15 +9,16 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Round has the checks of one call at a door, and their decisions. All checks go to the Checker in one batch, and the hits that have to be
-// given back in a second one. The result must be the same as if they were decided one after the other. It would not be if a check counted a hit
-// that is given back later:
+// A Round has the checks of one call at a door, and their decisions. All checks go to the Checker
+// in one batch, and the hits that have to be given back in a second one. The result must be the
+// same as if they were decided one after the other. It would not be if a check counted a hit that
+// is given back later:
 //
 //	A: login, keys token and e-mail    token takes, e-mail denies → token gets its hit back
 //	B: asset, key token                in the same batch as A it would count A's hit, and may be denied for it
 //
-// So if a check has the key of a group before it, a new batch begins: A has its hits back before B is decided. Nearly all calls have no such
-// pair, and need one batch.
+// So if a check has the key of a group before it, a new batch begins: A has its hits back before B
+// is decided. Nearly all calls have no such pair, and need one batch.
 type Round struct {
 	Checks    []transport.Check
 	Decisions []transport.Decision // one for each of Checks
@@ -62,14 +63,17 @@ func (r *Round) Reset() {
 	clear(r.looks)
 	clear(r.back.Checks)
 	r.Checks, r.groups, r.looks, r.back.Checks = r.Checks[:0], r.groups[:0], r.looks[:0], r.back.Checks[:0]
-	r.batch.Checks, r.batch.Decisions, r.Waits = nil, nil, false
+	r.batch.Checks = nil
+	r.batch.Decisions = nil
+	r.Waits = false
 }
 
-// Add adds the checks of a plan, for so many requests: they are Checks[from:to]. 0: they only look, and their decisions will say whether a request
-// would pass that costs as much.
+// Add adds the checks of a plan, for so many requests: they are Checks[from:to]. 0: they only look,
+// and their decisions will say whether a request would pass that costs as much.
 func (r *Round) Add(plan *policy.Plan, requests int64) (from, to int) {
 	from = len(r.Checks)
-	if plan.Looks = requests == 0; plan.Looks {
+	plan.Looks = requests == 0
+	if plan.Looks {
 		r.Checks = transport.AppendLooks(r.Checks, plan.Checks)
 		r.looks = append(r.looks, look{from, plan})
 		return from, len(r.Checks)
@@ -81,13 +85,15 @@ func (r *Round) Add(plan *policy.Plan, requests int64) (from, to int) {
 	return from, len(r.Checks)
 }
 
-// AllOrNothing makes the checks from this one on a group: if one of them is denied, the others get their hits back.
+// AllOrNothing makes the checks from this one on a group: if one of them is denied, the others get
+// their hits back.
 func (r *Round) AllOrNothing(from int) { r.groups = append(r.groups, group{from, len(r.Checks)}) }
 
 // Decide fills in Decisions.
 func (r *Round) Decide(c transport.Checker) {
 	n := len(r.Checks)
-	if r.Decisions = slices.Grow(r.Decisions[:0], n)[:n]; n == 0 {
+	r.Decisions = slices.Grow(r.Decisions[:0], n)[:n]
+	if n == 0 {
 		return
 	}
 	from, begun, next := 0, 0, 0 // the next batch begins with Checks[from] and groups[begun]
@@ -122,7 +128,10 @@ func (r *Round) Decide(c transport.Checker) {
 // decide has Checks[from:to] decided in one batch, and gives back what its denied groups took.
 func (r *Round) decide(c transport.Checker, from, to int, groups []group) {
 	b := &r.batch
-	b.Checks, b.Decisions, b.Deadline, b.Waits = r.Checks[from:to], r.Decisions[from:to:to], r.Deadline, r.Waits
+	b.Checks = r.Checks[from:to]
+	b.Decisions = r.Decisions[from:to:to]
+	b.Deadline = r.Deadline
+	b.Waits = r.Waits
 	if r.Waits {
 		b.Checks = withoutCounting(b.Checks)
 	}
@@ -141,7 +150,8 @@ func (r *Round) decide(c transport.Checker, from, to int, groups []group) {
 			transport.Unrecord(c, r.Checks[g.from:g.to], d)
 		}
 	}
-	if r.back.Checks = back; len(back) > 0 {
+	r.back.Checks = back
+	if len(back) > 0 {
 		r.back.Deadline, r.back.Undo = transport.GiveBackBy(r.Deadline), true
 		c.Check(&r.back)
 	}
@@ -149,7 +159,8 @@ func (r *Round) decide(c transport.Checker, from, to int, groups []group) {
 
 var keySeed = maphash.MakeSeed()
 
-// keySum returns a number for a key. If two keys have the same number, the call only needs one more batch.
+// keySum returns a number for a key. If two keys have the same number, the call only needs one more
+// batch.
 func keySum(key []byte) uint64 { return maphash.Bytes(keySeed, key) }
 
 func (r *Round) hold(checks []transport.Check) {

@@ -14,7 +14,9 @@ import (
 func (g *Gate) WatchBlocks(c *Call, header func(name string) []string, blocked func()) (stop func()) {
 	watcher := g.Checker.(transport.BlockWatcher)
 	request := c.Request
-	request.Header, request.Stream, request.Body = header, nil, nil
+	request.Header = header
+	request.Stream = nil
+	request.Body = nil
 	// The body is gone by the time of a block, so the keys that came from it are kept.
 	checks := slices.Clone(c.round.Checks)
 	for i := range checks {

@@ -63,7 +63,8 @@ func HTTPStatus(status int, codes []string) int {
 	return httpStatuses[code]
 }
 
-// RetryDetails returns the value of grpc-status-details-bin: a google.rpc.Status with one google.rpc.RetryInfo.
+// RetryDetails returns the value of grpc-status-details-bin: a google.rpc.Status with one
+// google.rpc.RetryInfo.
 func RetryDetails(code int, message string, wait time.Duration) string {
 	number := func(b []byte, field protowire.Number, n int64) []byte {
 		return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(n))

@@ -34,11 +34,13 @@ func (h *Histogram) Sums() (upTo map[float64]uint64, all uint64, seconds float64
 	return upTo, all + h.counts[len(bounds)].Load(), time.Duration(h.nanoseconds.Load()).Seconds()
 }
 
-// Above returns how many times were longer than a bound, and how many were counted in all. The bound is the next one from most on.
+// Above returns how many times were longer than a bound, and how many were counted in all. The
+// bound is the next one from most on.
 func (h *Histogram) Above(most time.Duration) (above, all uint64) {
 	for i := range h.counts {
 		n := h.counts[i].Load()
-		if all += n; i > 0 && bounds[i-1] >= most {
+		all += n
+		if i > 0 && bounds[i-1] >= most {
 			above += n
 		}
 	}

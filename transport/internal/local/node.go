@@ -1,4 +1,5 @@
-// Package local decides checks with real buckets in one process. Policies are tried with it, and doors are tested.
+// Package local decides checks with real buckets in one process. Policies are tried with it, and
+// doors are tested.
 package local
 
 import (
@@ -6,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A Node is a whole cluster: a transport.Checker that holds all keys, and whose clock only moves when it is told to. One goroutine may use it.
+// A Node is a whole cluster: a transport.Checker that holds all keys, and whose clock only moves
+// when it is told to. One goroutine may use it.
 type Node struct {
 	Now   bucket.Instant
 	Table *bucket.Table
@@ -52,7 +54,9 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 		err = p.Take(n.Now, n.wants, uint32(c.Hits), &d.Outcome)
 	}
 	if err != nil || d.Full {
-		d.By, d.Via, d.Allowed = -1, transport.ViaUnavailable, c.Unavailable != transport.Deny
+		d.By = -1
+		d.Via = transport.ViaUnavailable
+		d.Allowed = c.Unavailable != transport.Deny
 	}
 	return d
 }

@@ -1,6 +1,8 @@
-// Package msgpack writes and reads MessagePack: for the native API, for its client, and for queries between nodes.
+// Package msgpack writes and reads MessagePack: for the native API, for its client, and for queries
+// between nodes.
 //
-// Each Append function appends one value to b in its shortest form and returns the longer slice. Nothing is allocated but by a full slice.
+// Each Append function appends one value to b in its shortest form and returns the longer slice.
+// Nothing is allocated but by a full slice.
 package msgpack
 
 import "encoding/binary"

@@ -9,7 +9,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Every length and number at an edge between two forms is written as another library writes it, and read back by that library.
+// Every length and number at an edge between two forms is written as another library writes it, and
+// read back by that library.
 func TestValuesAreWrittenAsAnotherLibraryWritesThem(t *testing.T) {
 	var b bytes.Buffer
 	enc := msgpack.NewEncoder(&b)

@@ -5,10 +5,12 @@ import (
 	"fmt"
 )
 
-// A Reader reads values from the front of B. The first error stays in Err, and from then on every method returns a zero value.
+// A Reader reads values from the front of B. The first error stays in Err, and from then on every
+// method returns a zero value.
 //
-// It accepts any width of a number or a length, and bin instead of str, because some libraries write byte strings. It accepts a length or a count only if
-// enough bytes follow, so a caller may allocate by it. It allocates nothing but errors.
+// It accepts any width of a number or a length, and bin instead of str, because some libraries
+// write byte strings. It accepts a length or a count only if enough bytes follow, so a caller may
+// allocate by it. It allocates nothing but errors.
 type Reader struct {
 	B   []byte // the bytes that are not read yet
 	Err error
@@ -36,14 +38,16 @@ func (r *Reader) Map() int { return r.begin("a map", " of %d fields", 0x80, 0xde
 // Array begins an array, and returns the number of its values.
 func (r *Reader) Array() int { return r.begin("an array", " of %d", 0x90, 0xdc, 1) }
 
-// begin begins a map or an array. The byte short has the number of its members, or the byte long comes before it. Each member has at least so many bytes.
+// begin begins a map or an array. The byte short has the number of its members, or the byte long
+// comes before it. Each member has at least so many bytes.
 func (r *Reader) begin(kind, size string, short, long byte, each uint64) int {
 	var n uint64
 	if len(r.B) > 0 && r.B[0]&0xf0 == short {
 		n = uint64(r.take(1)[0] & 0x0f)
 	} else {
 		var ok bool
-		if n, ok = r.length(long, 2); !ok {
+		n, ok = r.length(long, 2)
+		if !ok {
 			r.wrong(kind)
 			return 0
 		}
@@ -62,8 +66,10 @@ func (r *Reader) Text() []byte {
 		n = uint64(r.take(1)[0] & 0x1f)
 	} else {
 		ok := false
-		if n, ok = r.length(0xd9, 1); !ok {
-			if n, ok = r.length(0xc4, 1); !ok {
+		n, ok = r.length(0xd9, 1)
+		if !ok {
+			n, ok = r.length(0xc4, 1)
+			if !ok {
 				r.wrong("a string")
 				return nil
 			}
@@ -76,8 +82,8 @@ func (r *Reader) Text() []byte {
 	return r.take(int(n))
 }
 
-// length reads a length behind the type byte first, or behind one of the next types, whose lengths have twice the bytes each. It returns false if another value
-// comes next.
+// length reads a length behind the type byte first, or behind one of the next types, whose lengths
+// have twice the bytes each. It returns false if another value comes next.
 func (r *Reader) length(first byte, size int) (n uint64, ok bool) {
 	if len(r.B) == 0 || r.B[0] < first {
 		return 0, false
@@ -140,7 +146,8 @@ func (r *Reader) number() (n uint64, negative bool) {
 		r.wrong("an integer")
 		return 0, false
 	}
-	if n = bigEndian(r.take(1 + size)[1:]); t >= 0xd0 {
+	n = bigEndian(r.take(1 + size)[1:])
+	if t >= 0xd0 {
 		shift := 64 - 8*size
 		signed := int64(n<<shift) >> shift
 		return uint64(signed), signed < 0
@@ -226,7 +233,7 @@ func (r *Reader) next() (kind string, size int) {
 // wrong fails for a value of another kind than due, or for one that is cut off.
 func (r *Reader) wrong(due string) {
 	is, _ := r.next()
-	if is == "" || is == due || is == "a number" && due == "an integer" {
+	if is == "" || is == due || (is == "a number" && due == "an integer") {
 		r.Fail(ErrEnds)
 		return
 	}

@@ -57,12 +57,14 @@ func TestValuesOfAnotherLibraryAreRead(t *testing.T) {
 			t.Errorf("%.60v: %d bytes left, want 1", want, len(r.B))
 		}
 		skipped := Reader{B: append(b, 0xc3)}
-		if skipped.Skip(); skipped.Err != nil || len(skipped.B) != 1 {
+		skipped.Skip()
+		if skipped.Err != nil || len(skipped.B) != 1 {
 			t.Errorf("%.60v: skipped, %d bytes left, want 1: %v", want, len(skipped.B), skipped.Err)
 		}
 		for n := range min(len(b), 40) { // each beginning is refused
 			cut := Reader{B: b[:n:n]}
-			if cut.Skip(); cut.Err == nil {
+			cut.Skip()
+			if cut.Err == nil {
 				t.Errorf("%.60v: the first %d bytes are a value", want, n)
 			}
 		}
@@ -82,7 +84,7 @@ func FuzzReader(f *testing.F) {
 			func(r *Reader) int { r.Int(); return 0 }, func(r *Reader) int { r.Uint(); return 0 }, func(r *Reader) int { r.Skip(); return 0 },
 		} {
 			r := Reader{B: b}
-			if n := one(&r); n > len(b) || r.Err != nil && len(r.B) > 0 || r.Err == nil && len(r.B) >= len(b) {
+			if n := one(&r); n > len(b) || (r.Err != nil && len(r.B) > 0) || (r.Err == nil && len(r.B) >= len(b)) {
 				t.Fatalf("%x: %d, %d bytes left, %v", b, n, len(r.B), r.Err)
 			}
 		}

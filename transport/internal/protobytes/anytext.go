@@ -34,7 +34,8 @@ func read(b []byte, into proto.Message) error {
 // maxDepth is how deep messages may lie in each other. What is deeper is left out.
 const maxDepth = 100
 
-// readFields reads the fields of a message, its texts as they are. The library reads all that has no texts. A part that cannot be read is left out, and the rest counts.
+// readFields reads the fields of a message, its texts as they are. The library reads all that has
+// no texts. A part that cannot be read is left out, and the rest counts.
 func readFields(b []byte, m protoreflect.Message, depth int) error {
 	for depth > 0 && len(b) > 0 {
 		number, kind, tag := protowire.ConsumeTag(b)

@@ -1,7 +1,9 @@
 // Package protobytes reads protobuf messages of gRPC calls as their bytes.
 //
-// The gRPC library refuses a whole call if one of its texts is not UTF-8. Callers can put any bytes into a header, and proxies send headers on as they are. A proxy that gets an
-// error lets the request pass, so such a caller would have no limit. AnyText makes the doors of Envoy read these texts as they come.
+// The gRPC library refuses a whole call if one of its texts is not UTF-8. Callers can put any bytes
+// into a header, and proxies send headers on as they are. A proxy that gets an error lets the
+// request pass, so such a caller would have no limit. AnyText makes the doors of Envoy read these
+// texts as they come.
 package protobytes
 
 import (
@@ -10,8 +12,9 @@ import (
 	"google.golang.org/protobuf/runtime/protoiface"
 )
 
-// A Message is a protobuf message as its bytes. The gRPC library takes only types that implement proto.Message. This one implements as much
-// of it as reading and writing need: the library then copies the bytes, and looks at nothing in them.
+// A Message is a protobuf message as its bytes. The gRPC library takes only types that implement
+// proto.Message. This one implements as much of it as reading and writing need: the library then
+// copies the bytes, and looks at nothing in them.
 type Message struct {
 	protoreflect.Message // nil: the gRPC library asks for no single field
 	Bytes                []byte

@@ -11,7 +11,8 @@ import (
 	"unsafe"
 )
 
-// Direct returns the connection with direct reads and writes if it is a *net.TCPConn, else as it is. Any goroutine may call its methods.
+// Direct returns the connection with direct reads and writes if it is a *net.TCPConn, else as it
+// is. Any goroutine may call its methods.
 func Direct(c net.Conn) net.Conn {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
@@ -26,7 +27,8 @@ func Direct(c net.Conn) net.Conn {
 	return q
 }
 
-// tcp hides the methods of a TCPConn that would bypass Read and Write: io.Copy looks for ReadFrom and WriteTo.
+// tcp hides the methods of a TCPConn that would bypass Read and Write: io.Copy looks for ReadFrom
+// and WriteTo.
 type tcp struct{ net.Conn }
 
 // A directConn is a TCP connection with direct reads and writes.
@@ -41,14 +43,18 @@ type directConn struct {
 	wrote   func()                       // is called once everything is written; may be nil
 }
 
-// A transfer is a read or a write under way. It is part of the connection, so that no transfer allocates.
+// A transfer is a read or a write under way. It is part of the connection, so that no transfer
+// allocates.
 type transfer struct {
-	b   []byte                       // the bytes to write, or the room for what is read
-	n   int                          // how many bytes were written or read so far
-	err syscall.Errno                // how the transfer failed; 0: it did not
-	try func(fd uintptr) (done bool) // the method read or write: a method value that is made for each call is allocated
+	b   []byte        // the bytes to write, or the room for what is read
+	n   int           // how many bytes were written or read so far
+	err syscall.Errno // how the transfer failed; 0: it did not
+	// the method read or write: a method value that is made for each call is allocated
+	try func(fd uintptr) (done bool)
 
-	busy atomic.Bool // a goroutine has this transfer. Another one that reads or writes at the same time does so in the plain way
+	// a goroutine has this transfer. Another one that reads or writes at the same time does so in
+	// the plain way
+	busy atomic.Bool
 }
 
 // SyscallConn is for Quiet.
@@ -96,7 +102,8 @@ func (q *directConn) exchange(out, in []byte, wrote func()) (n int, sent bool, e
 	err = q.raw.Read(q.turn)
 	q.in.b, q.out.b, q.wrote = nil, nil, nil
 	if !q.written {
-		// The deadline has passed, there was an error, or the socket is full. Write deals with all of them.
+		// The deadline has passed, there was an error, or the socket is full. Write deals with all
+		// of them.
 		return plainExchange(q, out[q.out.n:], in, wrote)
 	}
 	n, err = q.in.result("read", err, q)
@@ -106,8 +113,9 @@ func (q *directConn) exchange(out, in []byte, wrote func()) (n int, sent bool, e
 	return n, true, err
 }
 
-// writeThenRead is called by the poller's wait. The first call writes, and returns false. So the wait goes on until bytes come after the write. What
-// came before, the poller has forgotten when the wait began.
+// writeThenRead is called by the poller's wait. The first call writes, and returns false. So the
+// wait goes on until bytes come after the write. What came before, the poller has forgotten when
+// the wait began.
 func (q *directConn) writeThenRead(fd uintptr) bool {
 	if q.written {
 		return q.in.read(fd)
@@ -131,7 +139,8 @@ func (q *directConn) readEach(b []byte, each func(n int) bool) error {
 				return false
 			}
 			n := q.in.n
-			if failed = q.in.err; n == 0 || !each(n) {
+			failed = q.in.err
+			if n == 0 || !each(n) {
 				return true
 			}
 			if n < len(b) {
@@ -140,7 +149,8 @@ func (q *directConn) readEach(b []byte, each func(n int) bool) error {
 		}
 	})
 	q.in.b, q.in.err = nil, failed
-	if _, err = q.in.result("read", err, q); err == nil && q.in.n == 0 {
+	_, err = q.in.result("read", err, q)
+	if err == nil && q.in.n == 0 {
 		err = io.EOF
 	}
 	return err

@@ -185,7 +185,8 @@ func blockedReaders() (n int) {
 	return n
 }
 
-// A server may still read from a connection while another goroutine closes it in stages. Each gets its own bytes.
+// A server may still read from a connection while another goroutine closes it in stages. Each gets
+// its own bytes.
 func TestTwoReaders(t *testing.T) {
 	x, y := pair(t)
 	c := Direct(x)

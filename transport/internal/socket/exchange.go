@@ -2,13 +2,16 @@ package socket
 
 import "net"
 
-// Exchange writes out, and then reads into in once, as Write and Read would. sent says that all of out was written. If wrote is not nil, it is called
-// between the two.
+// Exchange writes out, and then reads into in once, as Write and Read would. sent says that all of
+// out was written. If wrote is not nil, it is called between the two.
 //
-// Where the connection is direct, this takes a system call less: after the write it waits for an answer instead of looking for one first.
+// Where the connection is direct, this takes a system call less: after the write it waits for an
+// answer instead of looking for one first.
 //
-// Call it only if everything that came before has been read, and if the other end sends nothing more before it has got out. Other bytes may stay
-// unread until more bytes come, or until a deadline. out and in must not be empty. While it runs, no other goroutine may call it, Read or Write.
+// Call it only if everything that came before has been read, and if the other end sends nothing
+// more before it has got out. Other bytes may stay unread until more bytes come, or until a
+// deadline. out and in must not be empty. While it runs, no other goroutine may call it, Read or
+// Write.
 func Exchange(c net.Conn, out, in []byte, wrote func()) (n int, sent bool, err error) {
 	if q, ok := c.(exchanger); ok {
 		return q.exchange(out, in, wrote)
@@ -18,7 +21,8 @@ func Exchange(c net.Conn, out, in []byte, wrote func()) (n int, sent bool, err e
 
 func plainExchange(c net.Conn, out, in []byte, wrote func()) (n int, sent bool, err error) {
 	if len(out) > 0 {
-		if _, err = c.Write(out); err != nil {
+		_, err = c.Write(out)
+		if err != nil {
 			return 0, false, err
 		}
 	}
@@ -29,14 +33,18 @@ func plainExchange(c net.Conn, out, in []byte, wrote func()) (n int, sent bool, 
 	return n, true, err
 }
 
-// ReadEach reads into b and calls each with the number of bytes, again and again while each returns true. Then it returns nil. At the end of the
-// connection, or after an error, it returns the error of Read.
+// ReadEach reads into b and calls each with the number of bytes, again and again while each returns
+// true. Then it returns nil. At the end of the connection, or after an error, it returns the error
+// of Read.
 //
-// Where the connection is direct and a read does not fill b, it waits for more bytes without looking for them first. This is a system call less if
-// the other end sends only after it got an answer. Bytes that come meanwhile are not missed, also while each runs. There is one exception: an end of
-// the connection that came together with the last bytes is seen only when something else happens, or at a deadline.
+// Where the connection is direct and a read does not fill b, it waits for more bytes without
+// looking for them first. This is a system call less if the other end sends only after it got an
+// answer. Bytes that come meanwhile are not missed, also while each runs. There is one exception:
+// an end of the connection that came together with the last bytes is seen only when something else
+// happens, or at a deadline.
 //
-// each may write and set deadlines. It must not read from the connection or close it, because these would wait for each.
+// each may write and set deadlines. It must not read from the connection or close it, because these
+// would wait for each.
 func ReadEach(c net.Conn, b []byte, each func(n int) bool) error {
 	if q, ok := c.(exchanger); ok {
 		return q.readEach(b, each)

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// Everything that is sent is read in order, in pieces of all sizes, also if it comes while each runs. Then comes the end of the connection.
+// Everything that is sent is read in order, in pieces of all sizes, also if it comes while each
+// runs. Then comes the end of the connection.
 func TestReadEachMissesNothing(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 1))

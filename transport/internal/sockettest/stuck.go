@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Stuck returns a connection over which little arrives before CheckLost. What is sent waits in this machine's system, as it does while a network is cut.
+// Stuck returns a connection over which little arrives before CheckLost. What is sent waits in this
+// machine's system, as it does while a network is cut.
 func Stuck(t *testing.T, room int) (near net.Conn, far *Far) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -17,7 +18,8 @@ func Stuck(t *testing.T, room int) (near net.Conn, far *Far) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	if near, err = net.Dial("tcp", ln.Addr().String()); err != nil {
+	near, err = net.Dial("tcp", ln.Addr().String())
+	if err != nil {
 		t.Fatal(err)
 	}
 	conn, err := ln.Accept()

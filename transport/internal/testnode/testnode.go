@@ -27,7 +27,8 @@ func (n *Node) SetDown(down bool) {
 	n.down = down
 }
 
-// SetMaxLines says how many buckets the node has room for. Beyond them it answers as a node with on_full allow.
+// SetMaxLines says how many buckets the node has room for. Beyond them it answers as a node with
+// on_full allow.
 func (n *Node) SetMaxLines(most int) { n.node.Table.SetMaxLines(most) }
 
 // Check decides a request. It panics if a door sends a check that is not valid.

@@ -11,8 +11,8 @@ import (
 
 // Load returns a document. It fails the test if the document or one of its examples is wrong.
 //
-// Clients must bear fields that the document lacks, but tests must not: they show which fields the document lacks. So
-// the schemas that are returned forbid them.
+// Clients must bear fields that the document lacks, but tests must not: they show which fields the
+// document lacks. So the schemas that are returned forbid them.
 func Load(t testing.TB, document []byte) *openapi3.T {
 	t.Helper()
 	doc, err := openapi3.NewLoader().LoadFromData(document)

@@ -31,7 +31,8 @@ type segment struct {
 
 // sendLocked puts a segment on its way. On a dead stream, it only fills the sender's buffer.
 func (s *stream) sendLocked(g segment) {
-	if s.size += len(g.data); !s.dead {
+	s.size += len(g.data)
+	if !s.dead {
 		g.at = time.Now().Add(s.net.tripLocked() + s.net.lossLocked(retransmit+2*s.net.min))
 		s.queue = append(s.queue, g)
 	}
@@ -122,7 +123,8 @@ func (c *conn) mayLocked(what int, now time.Time) error {
 	return nil
 }
 
-// waitLocked waits for a change: of the network, of the other end, or because a deadline or the next segment comes.
+// waitLocked waits for a change: of the network, of the other end, or because a deadline or the
+// next segment comes.
 func (c *conn) waitLocked(now time.Time) {
 	times := [3]time.Time{c.until[reading], c.until[writing]}
 	if len(c.in.queue) > 0 {
@@ -161,7 +163,8 @@ func (c *conn) Read(b []byte) (int, error) {
 		}
 		k := copy(b, g.data)
 		c.in.size -= k
-		if g.data = g.data[k:]; len(g.data) == 0 {
+		g.data = g.data[k:]
+		if len(g.data) == 0 {
 			c.in.queue = c.in.queue[1:]
 		}
 		c.peer.changed.Broadcast()
@@ -194,7 +197,8 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// sendLocked sends bytes to the other end. If that end is closed, and its host is there, the answer is a reset.
+// sendLocked sends bytes to the other end. If that end is closed, and its host is there, the answer
+// is a reset.
 func (c *conn) sendLocked(b []byte) {
 	if !c.peer.closed || c.peer.hostLocked().gone {
 		c.out.sendLocked(segment{data: slices.Clone(b)})
@@ -205,8 +209,8 @@ func (c *conn) sendLocked(b []byte) {
 	}
 }
 
-// Close closes this end. The other end reads what is under way, and then the end of the stream. If this end has left bytes unread, the other end gets
-// a reset.
+// Close closes this end. The other end reads what is under way, and then the end of the stream. If
+// this end has left bytes unread, the other end gets a reset.
 func (c *conn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -217,7 +221,8 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// SetLinger with 0 seconds drops the bytes that are waiting to be retransmitted, as the Close that follows would.
+// SetLinger with 0 seconds drops the bytes that are waiting to be retransmitted, as the Close that
+// follows would.
 func (c *conn) SetLinger(seconds int) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -248,7 +253,8 @@ func (c *conn) closeLocked(end error) {
 	delete(c.hostLocked().conns, c)
 	c.timer.Stop()
 	if c.vanished {
-		// Bytes under way to other hosts have left and will arrive. Bytes under way to this host are never acknowledged.
+		// Bytes under way to other hosts have left and will arrive. Bytes under way to this host
+		// are never acknowledged.
 		c.in.dead = true
 	} else {
 		c.out.endLocked(end)

@@ -30,7 +30,8 @@ func (n *Net) SetLoss(share float64) {
 	n.loss = share
 }
 
-// Cut cuts a link in both directions. Packets that are sent over it, or are under way, do not arrive. Neither end is told.
+// Cut cuts a link in both directions. Packets that are sent over it, or are under way, do not
+// arrive. Neither end is told.
 func (n *Net) Cut(a, b string) {
 	n.CutOneWay(a, b)
 	n.CutOneWay(b, a)
@@ -52,7 +53,7 @@ func (n *Net) Heal() {
 	defer n.mu.Unlock()
 	for c := range n.connsLocked {
 		lost := slices.ContainsFunc(c.in.queue, c.in.lostLocked) || slices.ContainsFunc(c.out.queue, c.out.lostLocked)
-		if !lost || !c.dialed && !c.peer.closed { // else the other end decides
+		if !lost || (!c.dialed && !c.peer.closed) { // else the other end decides
 			continue
 		}
 		dies, again := n.rand.IntN(2) == 0, time.Now().Add(n.tripLocked()+time.Duration(n.rand.Int64N(int64(resend))))
@@ -72,7 +73,8 @@ func (n *Net) Heal() {
 	n.changedLocked()
 }
 
-// A Firewall says what happens to connections that other hosts open to a host. Connections that the host opens itself are not touched.
+// A Firewall says what happens to connections that other hosts open to a host. Connections that the
+// host opens itself are not touched.
 type Firewall uint8
 
 const (
@@ -100,8 +102,9 @@ func (n *Net) SetFirewall(host string, f Firewall) {
 	n.changedLocked()
 }
 
-// Pause stops a host as SIGSTOP stops a process. No read, write or accept of the host returns before Resume. Other hosts can still connect and send.
-// Deadlines pass, and so do the timers of the process, which this cannot stop.
+// Pause stops a host as SIGSTOP stops a process. No read, write or accept of the host returns
+// before Resume. Other hosts can still connect and send. Deadlines pass, and so do the timers of
+// the process, which this cannot stop.
 func (n *Net) Pause(host string) { n.pause(host, true) }
 
 // Resume ends a Pause.
@@ -114,10 +117,12 @@ func (n *Net) pause(host string, paused bool) {
 	n.changedLocked()
 }
 
-// Crash ends the host's process. Its listeners are closed, its connections end as with Close, and new ones are refused. The host may Listen again.
+// Crash ends the host's process. Its listeners are closed, its connections end as with Close, and
+// new ones are refused. The host may Listen again.
 func (n *Net) Crash(host string) { n.end(host, false) }
 
-// Vanish takes a host off the network. No other host is told, and dials to it get no answer. The host is back once it listens again.
+// Vanish takes a host off the network. No other host is told, and dials to it get no answer. The
+// host is back once it listens again.
 func (n *Net) Vanish(host string) { n.end(host, true) }
 
 func (n *Net) end(name string, silent bool) {

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// A Net is a network. A host is the part of an address before the port, or a whole address without a port. It exists from the first time that it is
-// named. Any goroutine may call the methods at any time.
+// A Net is a network. A host is the part of an address before the port, or a whole address without
+// a port. It exists from the first time that it is named. Any goroutine may call the methods at any
+// time.
 type Net struct {
 	mu       sync.Mutex // protects all fields, also those of connections and listeners
 	rand     *rand.Rand
@@ -92,7 +93,8 @@ func (n *Net) tripLocked() time.Duration {
 	return n.min + time.Duration(n.rand.Int64N(int64(max(n.max-n.min, 0))+1))
 }
 
-// lossLocked draws how long TCP takes to make up for the loss of a packet. Mostly none is lost, and it returns 0.
+// lossLocked draws how long TCP takes to make up for the loss of a packet. Mostly none is lost, and
+// it returns 0.
 func (n *Net) lossLocked(timeout time.Duration) (delay time.Duration) {
 	for n.loss > 0 && n.rand.Float64() < n.loss {
 		delay += timeout
@@ -107,8 +109,9 @@ type addr string
 func (a addr) Network() string { return "mem" }
 func (a addr) String() string  { return string(a) }
 
-// Dialer returns the function that a host dials with. A dial takes a round trip. If the other host is up and has no listener at the address, it
-// refuses (syscall.ECONNREFUSED). If packets get lost in either direction, the dial goes on until they arrive, or until the context ends.
+// Dialer returns the function that a host dials with. A dial takes a round trip. If the other host
+// is up and has no listener at the address, it refuses (syscall.ECONNREFUSED). If packets get lost
+// in either direction, the dial goes on until they arrive, or until the context ends.
 func (n *Net) Dialer(from string) func(ctx context.Context, address string) (net.Conn, error) {
 	from = hostOf(from)
 	return func(ctx context.Context, address string) (net.Conn, error) { return n.dial(ctx, from, address) }
@@ -172,7 +175,8 @@ func (n *Net) Listen(address string) (net.Listener, error) {
 	h.listeners[address] = l
 	if h.gone {
 		h.gone = false
-		// The host does not know its old connections. Their other ends learn it now if they have sent something, else when they send.
+		// The host does not know its old connections. Their other ends learn it now if they have
+		// sent something, else when they send.
 		for c := range n.connsLocked {
 			if c.peer.vanished && c.out.to == name && c.out.size > 0 {
 				c.in.endLocked(syscall.ECONNRESET)

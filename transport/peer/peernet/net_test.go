@@ -204,8 +204,8 @@ func TestDialsAreRefusedOrHeardByNobody(t *testing.T) {
 	})
 }
 
-// Many connections are cut and healed. Some go on, late and whole, and the others stay silent. None brings bytes while it is cut, and none brings a
-// part of them.
+// Many connections are cut and healed. Some go on, late and whole, and the others stay silent. None
+// brings bytes while it is cut, and none brings a part of them.
 func TestACutConnectionIsLateOrDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		late, dead := 0, 0
@@ -341,7 +341,8 @@ func TestAPausedHostIsLateAndLosesNothing(t *testing.T) {
 	})
 }
 
-// Many connections run at once under changing faults. No call hangs for ever. No bytes arrive that were not sent, or twice.
+// Many connections run at once under changing faults. No call hangs for ever. No bytes arrive that
+// were not sent, or twice.
 func TestFaultsAtRandom(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// readALB reads the access logs of AWS's application load balancer. Those of the classic one have no type.
+// readALB reads the access logs of AWS's application load balancer. Those of the classic one have
+// no type.
 //
 //	[TYPE] TIME BALANCER CLIENT:PORT TARGET:PORT 3 TIMERS STATUS TARGET'S STATUS RECEIVED SENT "REQUEST" "USER AGENT" …
 func (p *parser) readALB(line string, e *Entry) (err error) {
@@ -22,11 +23,13 @@ func (p *parser) readALB(line string, e *Entry) (err error) {
 	if len(f) < 14 {
 		return errShort
 	}
-	if e.Time, err = p.times.read(f[1], time.RFC3339Nano); err != nil {
+	e.Time, err = p.times.read(f[1], time.RFC3339Nano)
+	if err != nil {
 		return err
 	}
 	ok := false
-	if e.Client, ok = address(f[3]); !ok {
+	e.Client, ok = address(f[3])
+	if !ok {
 		return errClient
 	}
 	e.setStatus(f[8])

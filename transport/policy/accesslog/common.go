@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// readCommon reads the common and the combined log format, as nginx, Apache, Traefik and many others write them. A virtual host may
-// stand in front, and any fields may follow.
+// readCommon reads the common and the combined log format, as nginx, Apache, Traefik and many
+// others write them. A virtual host may stand in front, and any fields may follow.
 //
 //	[HOST] CLIENT IDENT USER [TIME] "REQUEST" STATUS SIZE ["REFERER" "USER AGENT" …]
 func (p *parser) readCommon(line string, e *Entry) (err error) {
@@ -21,7 +21,8 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 	if !ok {
 		return errShort
 	}
-	if e.Time, err = p.times.common(logged); err != nil {
+	e.Time, err = p.times.common(logged)
+	if err != nil {
 		return err
 	}
 	e.fields = append(e.fields, logged)
@@ -47,8 +48,8 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 	return nil
 }
 
-// readHead reads what stands in front of the time. If the second field is an address, the first one is a virtual host, which may be an
-// address too. A user's name may have spaces.
+// readHead reads what stands in front of the time. If the second field is an address, the first one
+// is a virtual host, which may be an address too. A user's name may have spaces.
 func (e *Entry) readHead(head string) error {
 	first, rest, _ := strings.Cut(head, " ")
 	if second, behind, ok := strings.Cut(rest, " "); ok && strings.Contains(behind, " ") {
@@ -62,7 +63,8 @@ func (e *Entry) readHead(head string) error {
 	if !ok {
 		return errUnknown
 	}
-	if e.Client, ok = address(first); !ok {
+	e.Client, ok = address(first)
+	if !ok {
 		return errClient
 	}
 	e.fields = append(e.fields, first, ident, user)

@@ -11,9 +11,11 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// This file turns a file as people have it into plain text: it unpacks gzip, and reads UTF-16, which Windows writes.
+// This file turns a file as people have it into plain text: it unpacks gzip, and reads UTF-16,
+// which Windows writes.
 
-// packed has the first bytes of files that are packed in a way that is not read here, and the program that unpacks them.
+// packed has the first bytes of files that are packed in a way that is not read here, and the
+// program that unpacks them.
 var packed = []struct{ magic, name, with string }{
 	{"\x28\xb5\x2f\xfd", "zstd", "zstdcat"},
 	{"\xfd7zXZ\x00", "xz", "xzcat"},
@@ -21,7 +23,8 @@ var packed = []struct{ magic, name, with string }{
 	{"PK\x03\x04", "ZIP archive", "unzip -p"},
 }
 
-// maxPacked is how often a log may be packed, one time inside the other. There are files that unpack to themselves without end.
+// maxPacked is how often a log may be packed, one time inside the other. There are files that
+// unpack to themselves without end.
 const maxPacked = 3
 
 // decode returns the text of a stream. The file's name does not matter, only its first bytes do.

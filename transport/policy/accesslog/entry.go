@@ -106,8 +106,8 @@ func (e *Entry) setStatus(s string) {
 // setSize reads how many bytes were sent, and leaves them out if it is no number.
 func (e *Entry) setSize(s string) { e.Size, _ = strconv.ParseInt(s, 10, 64) }
 
-// address reads an address as servers write it, with or without port and brackets. ok is false if the text is something else.
-// Nothing, and a Unix socket, is an invalid address.
+// address reads an address as servers write it, with or without port and brackets. ok is false if
+// the text is something else. Nothing, and a Unix socket, is an invalid address.
 func address(s string) (ip netip.Addr, ok bool) {
 	if isNothing(s) || s == "unix:" || s == "@" {
 		return netip.Addr{}, true

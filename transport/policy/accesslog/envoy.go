@@ -20,7 +20,8 @@ func (p *parser) readEnvoy(line string, e *Entry) (err error) {
 	if len(f) < 3 {
 		return errShort
 	}
-	if e.Time, err = p.times.read(f[0], time.RFC3339Nano); err != nil {
+	e.Time, err = p.times.read(f[0], time.RFC3339Nano)
+	if err != nil {
 		return err
 	}
 	if err := e.setRequest(f[1]); err != nil {
@@ -38,7 +39,8 @@ func (p *parser) readEnvoy(line string, e *Entry) (err error) {
 		return errShort
 	}
 	e.headers = append(e.headers, header{"User-Agent", f[list+1]}, header{"X-Request-Id", f[list+2]})
-	if e.Host = f[list+3]; isNothing(e.Host) {
+	e.Host = f[list+3]
+	if isNothing(e.Host) {
 		e.Host = ""
 	}
 	if istio && len(f) > 19 {

@@ -2,7 +2,8 @@ package accesslog
 
 import "strings"
 
-// cutField removes the first field from a line of text. Quotes and brackets keep a field together, and are removed.
+// cutField removes the first field from a line of text. Quotes and brackets keep a field together,
+// and are removed.
 func cutField(s string) (field, rest string, ok bool) {
 	s = strings.TrimLeft(s, " \t")
 	if s == "" {

@@ -8,7 +8,8 @@ import (
 	"github.com/valyala/fastjson"
 )
 
-// A format reads one line into an empty entry. Its errors have no text of the line in them, because that may be a secret.
+// A format reads one line into an empty entry. Its errors have no text of the line in them, because
+// that may be a secret.
 type format struct {
 	name string
 	read func(p *parser, line string, e *Entry) error
@@ -40,7 +41,8 @@ type Form struct {
 
 var (
 	errUnknown = errors.New("the line matches no known log format")
-	// Servers log what is not HTTP, and connections on which nothing was asked. No rate limiter sees them.
+	// Servers log what is not HTTP, and connections on which nothing was asked. No rate limiter
+	// sees them.
 	errNoRequest = errors.New("no request: the connection sent nothing, or did not speak HTTP")
 	errShort     = errors.New("the line is truncated")
 	errTime      = errors.New("the timestamp cannot be parsed")
@@ -85,7 +87,8 @@ func newParser(form Form) (*parser, error) {
 	return nil, fmt.Errorf("unknown format %q; use one of %s, or a custom format such as '$remote_addr [$time_local] \"$request\"'", name, strings.Join(Formats(), ", "))
 }
 
-// read reads a line in whatever format it has. If it has none, the error is that of the format that it looks like.
+// read reads a line in whatever format it has. If it has none, the error is that of the format that
+// it looks like.
 func (p *parser) read(line string, e *Entry) error {
 	if !p.exact {
 		line = withoutPrefix(line)

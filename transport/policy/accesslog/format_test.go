@@ -155,7 +155,7 @@ func TestFields(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, value := range want {
-			if got, ok := e.Field(name); ok != (value != "") || ok && got != value {
+			if got, ok := e.Field(name); ok != (value != "") || (ok && got != value) {
 				t.Errorf("field %s is %q, want %q", name, got, value)
 			}
 		}

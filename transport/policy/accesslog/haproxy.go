@@ -2,7 +2,8 @@ package accesslog
 
 import "strings"
 
-// readHAProxy reads the formats of HAProxy's `option httplog` and `option httpslog`. The time has no zone, and counts as UTC.
+// readHAProxy reads the formats of HAProxy's `option httplog` and `option httpslog`. The time has
+// no zone, and counts as UTC.
 //
 //	CLIENT:PORT [TIME] FRONTEND BACKEND/SERVER TIMERS STATUS … "REQUEST" …
 func (p *parser) readHAProxy(line string, e *Entry) (err error) {
@@ -10,14 +11,16 @@ func (p *parser) readHAProxy(line string, e *Entry) (err error) {
 	if !ok || strings.ContainsAny(client, ` "{`) || !hasCommonTime(rest) {
 		return errUnknown
 	}
-	if e.Client, ok = address(client); !ok {
+	e.Client, ok = address(client)
+	if !ok {
 		return errClient
 	}
 	e.fields = appendFields(e.fields, line)
 	if len(e.fields) < 6 {
 		return errShort
 	}
-	if e.Time, err = p.times.read(e.fields[1], "02/Jan/2006:15:04:05.000"); err != nil {
+	e.Time, err = p.times.read(e.fields[1], "02/Jan/2006:15:04:05.000")
+	if err != nil {
 		return err
 	}
 	e.setStatus(e.fields[5])

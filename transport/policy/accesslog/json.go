@@ -9,7 +9,8 @@ import (
 
 var errJSON = errors.New("the line is not a single JSON object")
 
-// readJSON reads an object with a request: from Caddy, Traefik, Envoy, nginx with a format of JSON, or an application.
+// readJSON reads an object with a request: from Caddy, Traefik, Envoy, nginx with a format of JSON,
+// or an application.
 func (p *parser) readJSON(line string, e *Entry) error {
 	if line[0] != '{' {
 		return errUnknown
@@ -42,13 +43,14 @@ func pick(o *fastjson.Value, of *part) *fastjson.Value {
 }
 
 func scalar(v *fastjson.Value) *fastjson.Value {
-	if v == nil || v.Type() != fastjson.TypeString && v.Type() != fastjson.TypeNumber {
+	if v == nil || (v.Type() != fastjson.TypeString && v.Type() != fastjson.TypeNumber) {
 		return nil
 	}
 	return v
 }
 
-// find returns a value by its name, or by names with dots between them. A name may have dots of its own.
+// find returns a value by its name, or by names with dots between them. A name may have dots of its
+// own.
 func find(o *fastjson.Value, name string) *fastjson.Value {
 	if v := o.Get(name); v != nil {
 		return v
@@ -81,8 +83,8 @@ func text(v *fastjson.Value) string {
 	return ""
 }
 
-// jsonHeader finds a request header. Caddy and others have an object with all of them. Traefik writes request_X-User, and nginx
-// http_x_user, because its variables are called so.
+// jsonHeader finds a request header. Caddy and others have an object with all of them. Traefik
+// writes request_X-User, and nginx http_x_user, because its variables are called so.
 func jsonHeader(o *fastjson.Value, name string) []string {
 	for _, place := range [...]string{"request.headers", "headers", "request_headers", "req.headers"} {
 		headers := find(o, place)

@@ -72,7 +72,8 @@ func (s *source) start(form Form) error {
 		return err
 	}
 	s.file = file
-	if s.reader, err = Open(s.Name, file, form); err != nil {
+	s.reader, err = Open(s.Name, file, form)
+	if err != nil {
 		return errors.Join(err, s.stop())
 	}
 	return nil

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// A part is a part of a request, with the names that servers and people give it, the surest first. A dot leads into an object.
+// A part is a part of a request, with the names that servers and people give it, the surest first.
+// A dot leads into an object.
 type part struct {
 	names []string
 	last  string // the name that the last line had. It is tried first
@@ -52,7 +53,8 @@ var (
 
 // readNamed fills in the entry from fields with names. get returns the first value of a part's names.
 func (p *parser) readNamed(e *Entry, get func(*part) string) (err error) {
-	if e.Time, err = p.times.any(get(&p.parts.time)); err != nil {
+	e.Time, err = p.times.any(get(&p.parts.time))
+	if err != nil {
 		return errNamedTime
 	}
 	e.Method = get(&p.parts.method)
@@ -72,14 +74,16 @@ func (p *parser) readNamed(e *Entry, get func(*part) string) (err error) {
 			e.URI += "?" + q
 		}
 	}
-	if e.Host = get(&p.parts.host); isNothing(e.Host) {
+	e.Host = get(&p.parts.host)
+	if isNothing(e.Host) {
 		e.Host = ""
 	}
 	client, ok := address(get(&p.parts.client))
 	if !ok {
 		return errClient
 	}
-	if e.Client = client; !client.IsValid() {
+	e.Client = client
+	if !client.IsValid() {
 		if list := e.Header("X-Forwarded-For"); list != nil {
 			e.setForwarded(strings.Join(list, ","))
 		}

@@ -60,7 +60,7 @@ func Open(name string, r io.Reader, form Form) (*Reader, error) {
 func (l *Reader) Next() (*Entry, error) {
 	for {
 		raw, err := l.text.ReadSlice(l.end)
-		if err != nil && len(raw) == 0 || err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
+		if (err != nil && len(raw) == 0) || (err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull)) {
 			if errors.Is(err, io.EOF) {
 				return nil, io.EOF
 			}
@@ -116,7 +116,8 @@ const shapeLen = 60
 func shapeOf(line string) string {
 	n := 0
 	return strings.Map(func(r rune) rune {
-		if n++; n > shapeLen {
+		n++
+		if n > shapeLen {
 			return -1
 		}
 		switch {

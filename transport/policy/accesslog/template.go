@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// A template is a format that the user gives in the words of the server's own configuration: nginx's log_format, or Apache's LogFormat.
+// A template is a format that the user gives in the words of the server's own configuration:
+// nginx's log_format, or Apache's LogFormat.
 type template struct {
 	names  []string // of the variables, as nginx calls them
 	before []string // the text before each variable, and at the end that behind the last one
@@ -29,7 +30,8 @@ var (
 	apacheLine = regexp.MustCompile(`(?s)^\s*(?:LogFormat|CustomLog\s+\S+)\s+"((?:[^"\\]|\\.)*)".*$`)
 )
 
-// withoutDirective returns the format of a whole line from the server's configuration, as people copy it, and of a part of one.
+// withoutDirective returns the format of a whole line from the server's configuration, as people
+// copy it, and of a part of one.
 func withoutDirective(s string) string {
 	if m := logFormat.FindStringSubmatch(s); m != nil {
 		whole := ""
@@ -72,7 +74,10 @@ func newTemplate(format string, known *parts) (*template, error) {
 		if before == "" && len(t.names) > 0 {
 			return nil, fmt.Errorf("format %q: two variables have no separator between them", format)
 		}
-		t.names, t.before, t.blanks, end = append(t.names, name), append(t.before, before), append(t.blanks, blanks), at[1]
+		t.names = append(t.names, name)
+		t.before = append(t.before, before)
+		t.blanks = append(t.blanks, blanks)
+		end = at[1]
 	}
 	t.before = append(t.before, format[end:])
 	has := func(p part) bool {

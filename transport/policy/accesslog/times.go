@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// A timeCache remembers the last time that was read, because most lines have the second of the line before.
+// A timeCache remembers the last time that was read, because most lines have the second of the line
+// before.
 type timeCache struct {
 	text string
 	time time.Time
@@ -31,8 +32,8 @@ func (c *timeCache) common(s string) (time.Time, error) {
 	return c.read(s, "02/Jan/2006:15:04:05 -0700", "02/Jan/2006:15:04:05.999999999 -0700")
 }
 
-// any reads a time of a JSON log: RFC 3339, with a space or without a zone too, the common log's, or a number. Without a zone it
-// counts as UTC.
+// any reads a time of a JSON log: RFC 3339, with a space or without a zone too, the common log's,
+// or a number. Without a zone it counts as UTC.
 func (c *timeCache) any(s string) (time.Time, error) {
 	if n, err := strconv.ParseFloat(s, 64); err == nil {
 		return fromNumber(s, n)
@@ -41,8 +42,8 @@ func (c *timeCache) any(s string) (time.Time, error) {
 		"2006-01-02T15:04:05.999999999", "2006-01-02 15:04:05.999999999", "02/Jan/2006:15:04:05 -0700")
 }
 
-// fromNumber reads seconds, milliseconds, microseconds or nanoseconds since 1970. Which of them is clear from the size, because a log
-// is from 2001 to 2100.
+// fromNumber reads seconds, milliseconds, microseconds or nanoseconds since 1970. Which of them is
+// clear from the size, because a log is from 2001 to 2100.
 func fromNumber(s string, n float64) (time.Time, error) {
 	if whole, err := strconv.ParseInt(s, 10, 64); err == nil {
 		switch {

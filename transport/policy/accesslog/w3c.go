@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// A w3c reads the extended log format of the W3C, as IIS, CloudFront and others write it. A line that begins with #Fields: names the fields of the lines behind it.
+// A w3c reads the extended log format of the W3C, as IIS, CloudFront and others write it. A line
+// that begins with #Fields: names the fields of the lines behind it.
 //
 //	#Fields: date time c-ip cs-method cs-uri-stem cs-uri-query sc-status cs(User-Agent)
 //	2026-12-20 10:00:05 203.0.113.9 GET /items q=1 200 curl/8
@@ -28,7 +29,8 @@ func newW3C(line string) (f format, ok bool) {
 }
 
 func (w *w3c) read(p *parser, line string, e *Entry) error {
-	// CloudFront has tabs between the fields. It escapes again what browsers have escaped. IIS has blanks, and writes those within a field as +.
+	// CloudFront has tabs between the fields. It escapes again what browsers have escaped. IIS has
+	// blanks, and writes those within a field as +.
 	tabs := strings.IndexByte(line, '\t') >= 0
 	if tabs {
 		e.fields = append(e.fields, strings.Split(line, "\t")...)
@@ -65,6 +67,8 @@ func unescapeURL(s string) string {
 // comment reads a line of comments: it may name the fields of the lines behind it.
 func (p *parser) comment(line string) {
 	if f, ok := newW3C(line); ok && !p.fixed {
-		p.formats, p.exact, p.last = []format{f}, true, 0
+		p.formats = []format{f}
+		p.exact = true
+		p.last = 0
 	}
 }

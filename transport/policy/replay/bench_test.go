@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/replay"
 )
 
-// BenchmarkReplay reads and replays one line of a log, of 20,000 callers under three limits. The figures that matter are time and
-// memory per line.
+// BenchmarkReplay reads and replays one line of a log, of 20,000 callers under three limits. The
+// figures that matter are time and memory per line.
 func BenchmarkReplay(b *testing.B) {
 	var log bytes.Buffer
 	random, at := rand.New(rand.NewPCG(1, 2)), time.Date(2026, 12, 20, 0, 0, 0, 0, time.UTC)

@@ -22,16 +22,19 @@ type caller struct {
 type limitSet uint64
 
 const (
-	// maxMemory bounds what a replay remembers of callers. The garbage collector needs up to as much again.
+	// maxMemory bounds what a replay remembers of callers. The garbage collector needs up to as
+	// much again.
 	maxMemory = 384 << 20
-	// callerSize is what a caller takes without its hits: the struct, its place in the map, and a key of ordinary length.
+	// callerSize is what a caller takes without its hits: the struct, its place in the map, and a
+	// key of ordinary length.
 	callerSize = 240
 	// keptDenied is how many callers a rule keeps outside of the sample, because they were denied most.
 	keptDenied = 10_000
 )
 
-// A sampling says of which callers a replay remembers the hits: at first of all, and of half as many each time the memory is used up.
-// The hash of the key decides, so a caller is in the sample with all its requests or with none.
+// A sampling says of which callers a replay remembers the hits: at first of all, and of half as
+// many each time the memory is used up. The hash of the key decides, so a caller is in the sample
+// with all its requests or with none.
 type sampling struct {
 	room, used int
 	halvings   uint // the sample is one caller in 2^halvings
@@ -42,8 +45,8 @@ func (s *sampling) part() uint64 { return 1 << s.halvings }
 
 func (s *sampling) has(key bucket.KeyHash) bool { return key.Key>>32&(s.part()-1) == 0 }
 
-// find returns the rule's record of a caller, and makes it if there is none. A caller outside of the sample has one only if it was
-// denied. find returns nil if there is none.
+// find returns the rule's record of a caller, and makes it if there is none. A caller outside of
+// the sample has one only if it was denied. find returns nil if there is none.
 func (s *sampling) find(of *rule, key bucket.KeyHash, denied bool) *caller {
 	c := of.callers[key]
 	if c == nil && (denied || s.has(key)) {
@@ -61,7 +64,8 @@ func (s *sampling) halve(rules []*rule) {
 	for _, of := range rules {
 		var others []uint64
 		for key, c := range of.callers {
-			if c.sampled = s.has(key); !c.sampled && c.denied > 0 {
+			c.sampled = s.has(key)
+			if !c.sampled && c.denied > 0 {
 				others = append(others, c.denied)
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// With little memory a sample of the callers stays. It tells how many there are and which limit they keep to, and no caller that is
-// denied much gets lost.
+// With little memory a sample of the callers stays. It tells how many there are and which limit
+// they keep to, and no caller that is denied much gets lost.
 func TestSample(t *testing.T) {
 	p, problems := policy.Parse("p.yaml", []byte("name: p\nkey: [ip]\nrules:\n  all: { limits: 20/1h }\n"))
 	if problems.Err() {

@@ -8,10 +8,12 @@ import (
 
 // A hits has the times at which one caller has spent hits, and how many each time.
 //
-// Each time takes a number: the time since the last one, and two bits. Most logs have whole seconds, so bit 0 says that the time is in
-// seconds and not in microseconds. Bit 1 says that another number follows, with the hits. Without it, one hit was spent.
+// Each time takes a number: the time since the last one, and two bits. Most logs have whole
+// seconds, so bit 0 says that the time is in seconds and not in microseconds. Bit 1 says that
+// another number follows, with the hits. Without it, one hit was spent.
 //
-// 0 hits are an attempt that did not count after all, because of the API's answer: it needed room for a hit, and gave it back.
+// 0 hits are an attempt that did not count after all, because of the API's answer: it needed room
+// for a hit, and gave it back.
 type hits struct {
 	total  uint64 // the most that a limit may need, with room for an attempt
 	last   bucket.Instant
@@ -28,7 +30,8 @@ const (
 
 const second = 1_000_000
 
-// add notes hits at a time that is not before the last one. It returns by how much the memory has grown.
+// add notes hits at a time that is not before the last one. It returns by how much the memory has
+// grown.
 func (h *hits) add(at bucket.Instant, n uint64) int {
 	since, before := uint64(at-h.last), cap(h.log)
 	v := since << flagBits
@@ -74,7 +77,8 @@ func (h *hits) all(yield func(at bucket.Instant, n uint64) bool) {
 			n, size = binary.Uvarint(log)
 			log = log[size:]
 		}
-		if at += since; !yield(at, n) {
+		at += since
+		if !yield(at, n) {
 			return
 		}
 	}

@@ -10,8 +10,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// This file finds the smallest limits that enough callers would have kept to. It knows nothing of how an algorithm counts: it tries
-// limits on real buckets, with the hits of each caller, and every limit that it returns was tried on all of them.
+// This file finds the smallest limits that enough callers would have kept to. It knows nothing of
+// how an algorithm counts: it tries limits on real buckets, with the hits of each caller, and every
+// limit that it returns was tried on all of them.
 
 // A proposer tries limits on the callers of one rule.
 type proposer struct {
@@ -23,8 +24,8 @@ type proposer struct {
 	wants     []bucket.Want
 }
 
-// propose returns limits with the rule's windows and algorithms, each as small as possible, so that at most `spare` of the callers
-// would have been denied by one of them.
+// propose returns limits with the rule's windows and algorithms, each as small as possible, so that
+// at most `spare` of the callers would have been denied by one of them.
 func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Limit {
 	table := bucket.NewTable(bucket.Config{Partitions: 1, MaxLines: bucket.MaxPartitionLines})
 	p := &proposer{callers: callers, limits: limits, partition: table.Partition(0)}
@@ -38,7 +39,8 @@ func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Li
 	if len(limits) == 1 || p.enough(found, spare) {
 		return found
 	}
-	// The limits deny different callers, which together are too many. If each of them denies only its share, they are not.
+	// The limits deny different callers, which together are too many. If each of them denies only
+	// its share, they are not.
 	few, many := spare/len(limits), spare
 	found = p.each(few)
 	for range maxRounds {
@@ -67,9 +69,10 @@ func (p *proposer) each(spare int) []bucket.Limit {
 	return found
 }
 
-// smallest finds the least COUNT between two: `low` denies too many callers, and `high` does not. What callers have used under a limit
-// says which one to try next. For windows that is nearly always the right one. A token bucket of a smaller COUNT refills more slowly,
-// so there it is only a lower bound.
+// smallest finds the least COUNT between two: `low` denies too many callers, and `high` does not.
+// What callers have used under a limit says which one to try next. For windows that is nearly
+// always the right one. A token bucket of a smaller COUNT refills more slowly, so there it is only
+// a lower bound.
 func (p *proposer) smallest(i, spare int) bucket.Limit {
 	of := p.limits[i].Limit
 	// No limit denies a caller that has fewer hits in the whole log.
@@ -88,7 +91,7 @@ func (p *proposer) smallest(i, spare int) bucket.Limit {
 			used = (used*uint64(of.Count) + uint64(of.Burst) - 1) / uint64(of.Burst)
 		}
 		switch {
-		case low+1 >= high || ok && used >= high:
+		case low+1 >= high || (ok && used >= high):
 			return withCount(of, high)
 		case ok:
 			next = max(used, low+1)
@@ -98,8 +101,8 @@ func (p *proposer) smallest(i, spare int) bucket.Limit {
 	}
 }
 
-// used returns the most hits that counted at a time under the limit, of all callers but the `spare` ones with the highest numbers. ok
-// is false if the limit denies more callers than those.
+// used returns the most hits that counted at a time under the limit, of all callers but the `spare`
+// ones with the highest numbers. ok is false if the limit denies more callers than those.
 func (p *proposer) used(i int, l bucket.Limit, spare int) (most uint64, ok bool) {
 	highest := make(numbers, 0, spare+1) // the lowest one of them is the result
 	for _, c := range p.callers {
@@ -143,7 +146,8 @@ func withCount(l bucket.Limit, count uint64) bucket.Limit {
 	return l
 }
 
-// enough reports whether at most `spare` callers would have been denied by one of the limits, which stand for those of the rule.
+// enough reports whether at most `spare` callers would have been denied by one of the limits, which
+// stand for those of the rule.
 func (p *proposer) enough(limits []bucket.Limit, spare int) bool {
 	least := uint64(math.MaxUint64)
 	for _, l := range limits {
@@ -154,7 +158,8 @@ func (p *proposer) enough(limits []bucket.Limit, spare int) bool {
 			return true // so has every caller behind it
 		}
 		if _, ok := p.keeps(c, p.all, limits); !ok {
-			if spare--; spare < 0 {
+			spare--
+			if spare < 0 {
 				return false
 			}
 		}
@@ -162,8 +167,8 @@ func (p *proposer) enough(limits []bucket.Limit, spare int) bool {
 	return true
 }
 
-// keeps tries limits on one caller. They stand for those of the rule with the given indexes. It returns the most hits that counted at a
-// time under the first one, and whether no hit was denied.
+// keeps tries limits on one caller. They stand for those of the rule with the given indexes. It
+// returns the most hits that counted at a time under the first one, and whether no hit was denied.
 func (p *proposer) keeps(c *caller, indexes []int, limits []bucket.Limit) (most uint64, ok bool) {
 	if p.partition.Len() > 64 { // a small table is fast
 		p.partition.Clear()

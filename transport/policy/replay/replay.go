@@ -41,7 +41,8 @@ type Replay struct {
 
 // A rule has what one rule has counted.
 type rule struct {
-	policy.Rule                        // without limits on what runs at once: a log does not say how long a request ran
+	// without limits on what runs at once: a log does not say how long a request ran
+	policy.Rule
 	places           []transport.Limit // those limits
 	requests, denied uint64
 	deniedBy         []uint64 // by limit
@@ -119,7 +120,8 @@ func (r *Replay) Add(now time.Time, request *policy.Request, status int) error {
 	return nil
 }
 
-// count notes what a rule did with the request: the limits from `from` to `to` of one check are the rule's.
+// count notes what a rule did with the request: the limits from `from` to `to` of one check are the
+// rule's.
 func (r *Replay) count(at bucket.Instant, key bucket.KeyHash, check, from, to int) {
 	c, d := &r.trial.Plan.Checks[check], &r.trial.Decisions[check]
 	of := r.byName[c.Limits[from].Rule]
@@ -130,7 +132,7 @@ func (r *Replay) count(at bucket.Instant, key bucket.KeyHash, check, from, to in
 		if isPlaces(c.Limits[at]) {
 			continue
 		}
-		if d.Shadowed&(1<<at) != 0 || !r.trial.Answer.Allowed && r.trial.Answer.By == &c.Limits[at] {
+		if d.Shadowed&(1<<at) != 0 || (!r.trial.Answer.Allowed && r.trial.Answer.By == &c.Limits[at]) {
 			denied |= 1 << i
 			if own {
 				of.deniedBy[i]++
@@ -149,7 +151,8 @@ func (r *Replay) count(at bucket.Instant, key bucket.KeyHash, check, from, to in
 	caller.requests++
 	caller.other = caller.other || !own
 	if denied != 0 {
-		if caller.denied++; caller.name == "" {
+		caller.denied++
+		if caller.name == "" {
 			caller.name = string(c.Key)
 		}
 		if own {

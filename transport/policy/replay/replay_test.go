@@ -65,15 +65,17 @@ func randomLog(random *rand.Rand, callers, lines int) []line {
 	return log
 }
 
-// The law of the proposals: a second replay with them lets as many callers through as was asked for. With a COUNT that is smaller by one,
-// a rule of one limit does not.
+// The law of the proposals: a second replay with them lets as many callers through as was asked
+// for. With a COUNT that is smaller by one, a rule of one limit does not.
 func TestProposedLimitsAreTheSmallest(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	pool := []string{"3/1s", "10/1m", "100/10m", "1000/1h", "70000/1d", "5/1m fixed_window", "40/month fixed_window", "2/10s token_bucket", "10/1m token_bucket burst=25"}
 	for round := range 18 {
 		log := randomLog(random, 20+random.IntN(300), 1500)
 		percentile := []float64{99, 95, 50, 100}[round%4]
-		one, two, three := pool[round%len(pool)], pool[random.IntN(len(pool))], pool[random.IntN(len(pool))]
+		one := pool[round%len(pool)]
+		two := pool[random.IntN(len(pool))]
+		three := pool[random.IntN(len(pool))]
 		if two == three {
 			three = "7/1m30s"
 		}
@@ -100,7 +102,8 @@ func TestProposedLimitsAreTheSmallest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if smaller.Count--; smaller.Count == 0 || smaller.Algorithm == bucket.TokenBucket {
+		smaller.Count--
+		if smaller.Count == 0 || smaller.Algorithm == bucket.TokenBucket {
 			continue
 		}
 		if r := run(t, "name: p\nkey: [ip]\nrules:\n  one: { limits: "+smaller.String()+" }\n", log, percentile).Rules[0]; enough(r) {
@@ -152,7 +155,8 @@ func TestOverridesAreNotProposed(t *testing.T) {
 	}
 }
 
-// With the status of the API's answer, a rule counts what it would count on a node. The limit that a caller needs has room for the attempt after the last one that counted.
+// With the status of the API's answer, a rule counts what it would count on a node. The limit that
+// a caller needs has room for the attempt after the last one that counted.
 func TestOutcomes(t *testing.T) {
 	r := replay.New(parse(t, "name: p\nkey: [ip]\nrules:\n  login: { limits: 2/1m, outcomes: 401 }\n"))
 	for i, status := range []int{200, 200, 200, 401, 200, 401, 200, 401} {
@@ -165,7 +169,8 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// A log does not say how long a request ran, so a limit on what runs at once is left out, and the others are tried.
+// A log does not say how long a request ran, so a limit on what runs at once is left out, and the
+// others are tried.
 func TestPlacesAreLeftOut(t *testing.T) {
 	for _, status := range []int{0, 200} {
 		r := replay.New(parse(t, "name: p\nkey: [ip]\nrules:\n  all: { limits: [1 concurrent max=5m, 2/1m] }\n"))
@@ -217,7 +222,8 @@ func TestBytes(t *testing.T) {
 	}
 }
 
-// A limit on different values must have room for the values that a caller has, however often it sends each.
+// A limit on different values must have room for the values that a caller has, however often it
+// sends each.
 func TestProposalForDifferentValues(t *testing.T) {
 	const text = "name: p\nattributes: { email: { query: email } }\nkey: [ip]\nrules:\n  accounts: { limits: 5/1h distinct email }\n"
 	for different, want := range map[int]string{3: "3/1h distinct", 8: "8/1h distinct", 1200: "1000/1h distinct"} {

@@ -51,9 +51,13 @@ func (a *Checker) Ask(keys []string, limit string) (*CheckResponse, error) {
 	for _, k := range keys {
 		req.Checks = append(req.Checks, check{k, []string{limit}})
 	}
-	marshal, unmarshal, kind := json.Marshal, json.Unmarshal, "application/json"
+	marshal := json.Marshal
+	unmarshal := json.Unmarshal
+	kind := "application/json"
 	if a.Msgpack {
-		marshal, unmarshal, kind = msgpack.Marshal, msgpack.Unmarshal, "application/msgpack"
+		marshal = msgpack.Marshal
+		unmarshal = msgpack.Unmarshal
+		kind = "application/msgpack"
 	}
 	body, err := marshal(req)
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// ContainerSecret writes a secret that the user of the image may read, and not every user of this machine.
+// ContainerSecret writes a secret that the user of the image may read, and not every user of this
+// machine.
 func ContainerSecret(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "secret")

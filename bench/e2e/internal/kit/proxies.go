@@ -37,7 +37,8 @@ func HaproxySpec(t *testing.T, path, dir, site string) proc.Spec {
 	return proc.Spec{Name: "haproxy", Path: path, Args: []string{"-db", "-f", filepath.Join(dir, "haproxy.cfg")}}
 }
 
-// StartProxy runs `stint proxy` in front of an API until the test ends. It returns the address for clients, and the node.
+// StartProxy runs `stint proxy` in front of an API until the test ends. It returns the address for
+// clients, and the node.
 func StartProxy(t *testing.T, api string, args ...string) (address string, node *proc.Node) {
 	t.Helper()
 	ports, err := proc.FreePorts(1)

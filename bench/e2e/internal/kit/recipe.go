@@ -20,8 +20,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// The recipes of docs/integrations, as they stand there, run by the real proxies before a real node: what is on the page is what is
-// tested. Only addresses are replaced.
+// The recipes of docs/integrations, as they stand there, run by the real proxies before a real
+// node: what is on the page is what is tested. Only addresses are replaced.
 
 // A Proxied is a recipe that runs.
 type Proxied struct {
@@ -55,16 +55,16 @@ func RunCaddy(t *testing.T, caddy string) func(dir, site string) proc.Spec {
 	}
 }
 
-// Check sends what a client of the web3market policy may send, and some things that it should not. headers says whether the
-// recipe carries headers on allowed answers.
+// Check sends what a client of the web3market policy may send, and some things that it should not.
+// headers says whether the recipe carries headers on allowed answers.
 func (p *Proxied) Check(t *testing.T, headers bool) {
 	t.Helper()
 	const limit = 30 // of POST /activate, per minute
 	p.Reached.own.Store(headers)
 	defer p.Reached.own.Store(false)
 	for i := range limit {
-		// A query with the door's own parameters in it, and headers that would choose another rule or address. None of
-		// them may reach the door as the client's word.
+		// A query with the door's own parameters in it, and headers that would choose another rule
+		// or address. None of them may reach the door as the client's word.
 		got := p.Get(t, http.MethodPost, "/activate?denial=1&policy=x&n="+strconv.Itoa(i),
 			"X-Forwarded-For", "198.51.100."+strconv.Itoa(i), "X-Forwarded-Uri", "/about", "X-Original-URI", "/about",
 			"X-Forwarded-Method", "GET", "X-Original-Method", "GET")
@@ -110,8 +110,9 @@ func (p *Proxied) Check(t *testing.T, headers bool) {
 	}
 }
 
-// Recipe starts an application, a node with the web3market policy and the proxy, which configure makes a directory and a
-// configuration for. listen is what of the recipe says where to listen, and with replaces it.
+// Recipe starts an application, a node with the web3market policy and the proxy, which configure
+// makes a directory and a configuration for. listen is what of the recipe says where to listen, and
+// with replaces it.
 func Recipe(t *testing.T, site, listen, with string, configure func(dir, site string) proc.Spec) *Proxied {
 	t.Helper()
 	p := &Proxied{Reached: &RequestsSeen{}}

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 )
 
-// Mount mounts a file system in a directory until the test is over, and skips the test where that is not permitted.
+// Mount mounts a file system in a directory until the test is over, and skips the test where that
+// is not permitted.
 func Mount(t *testing.T, kind, dir string, flags uintptr, options string) {
 	t.Helper()
 	if err := syscall.Mount("none", dir, kind, flags, options); err != nil {

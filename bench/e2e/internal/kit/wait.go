@@ -41,7 +41,8 @@ func BecomesReady(t *testing.T, n *proc.Node) {
 	Within(t, proc.StartTimeout, func() error { return n.Ready(t.Context()) })
 }
 
-// BecomesHealthy waits as an operator does, with stint health. So it needs no flags for a node with TLS or tokens.
+// BecomesHealthy waits as an operator does, with stint health. So it needs no flags for a node with
+// TLS or tokens.
 func BecomesHealthy(t *testing.T, admin string, node *proc.Process) {
 	t.Helper()
 	if out, code := Stint(t, "health", "--wait", "25s", "--admin", admin); code != ExitOK {

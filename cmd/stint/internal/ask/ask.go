@@ -1,4 +1,5 @@
-// Package ask is the one way in which a command asks a node: the flags that name the node, the token and TLS, and errors that say what to do. A process asks one node.
+// Package ask is the one way in which a command asks a node: the flags that name the node, the
+// token and TLS, and errors that say what to do. A process asks one node.
 package ask
 
 import (
@@ -27,7 +28,8 @@ const (
 	maxAnswer = 256 << 20 // 100,000 records of some hundred bytes fit
 )
 
-// JSON sends a question to a page of the node, and reads the answer. Either may be nil. It also returns the answer as it came.
+// JSON sends a question to a page of the node, and reads the answer. Either may be nil. It also
+// returns the answer as it came.
 func JSON(wait time.Duration, method, path string, question, answer any) ([]byte, error) {
 	status, text, err := Page(wait, method, path, question)
 	if err == nil && status != http.StatusOK {
@@ -61,8 +63,8 @@ func PrintJSON(w io.Writer, text []byte) error {
 	return err
 }
 
-// Page asks a node once, and returns whatever it answers. If a node on this machine wants TLS, Page uses it. So `stint health` needs no other flags when a node
-// gets a certificate.
+// Page asks a node once, and returns whatever it answers. If a node on this machine wants TLS, Page
+// uses it. So `stint health` needs no other flags when a node gets a certificate.
 func Page(wait time.Duration, method, path string, question any) (status int, answer []byte, err error) {
 	var body []byte
 	if question != nil {
@@ -82,7 +84,8 @@ func Page(wait time.Duration, method, path string, question any) (status int, an
 		}
 		req.Header.Set("Content-Type", "application/json")
 		if asked.token != "" {
-			req.Header.Set("Authorization", "Bearer "+asked.token) // a header that Go does not send on to another host
+			// a header that Go does not send on to another host
+			req.Header.Set("Authorization", "Bearer "+asked.token)
 		}
 		resp, err := client.Do(req)
 		if err != nil {
@@ -101,13 +104,15 @@ func Page(wait time.Duration, method, path string, question any) (status int, an
 	}
 }
 
-// wantsTLS reports whether a node did not read a request because it speaks TLS. Go's HTTP server, which admin is, says so in a text. The port for checks has a status for it.
+// wantsTLS reports whether a node did not read a request because it speaks TLS. Go's HTTP server,
+// which admin is, says so in a text. The port for checks has a status for it.
 func wantsTLS(status int, answer []byte) bool {
 	return status == http.StatusUpgradeRequired ||
-		status == http.StatusBadRequest && bytes.HasPrefix(answer, []byte("Client sent an HTTP request to an HTTPS server."))
+		(status == http.StatusBadRequest && bytes.HasPrefix(answer, []byte("Client sent an HTTP request to an HTTPS server.")))
 }
 
-// nodeURL returns the beginning of a node's URLs. The address is HOST, HOST:PORT or a URL. Without a port it is that of admin.
+// nodeURL returns the beginning of a node's URLs. The address is HOST, HOST:PORT or a URL. Without
+// a port it is that of admin.
 func nodeURL(addr string) string {
 	addr = cli.WithPort(strings.TrimSuffix(addr, "/"), server.DefaultPort+server.AdminOffset)
 	switch {

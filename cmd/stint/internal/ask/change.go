@@ -21,7 +21,8 @@ func ChangeFlags(cmd *cobra.Command, reason, author *string) {
 	cmd.Flags().StringVar(author, "author", "", "`NAME` Record this name as the author of the change. (default: the token's name, or else your user name)")
 }
 
-// AuthorOr returns the name of the operator for the log: that of --author, or of this system's user. With a token it may be "". The node then takes the token's name.
+// AuthorOr returns the name of the operator for the log: that of --author, or of this system's
+// user. With a token it may be "". The node then takes the token's name.
 func AuthorOr(given string) string {
 	if given != "" || asked.token != "" {
 		return given
@@ -35,7 +36,8 @@ func AuthorOr(given string) string {
 	return ""
 }
 
-// WriteNotes says what the operator may not expect of an order or a push, and names the nodes that do not follow yet.
+// WriteNotes says what the operator may not expect of an order or a push, and names the nodes that
+// do not follow yet.
 func WriteNotes(w io.Writer, note string, missed, older []string) {
 	if note != "" {
 		fmt.Fprintf(w, "note: %s\n", show.Plain(note))

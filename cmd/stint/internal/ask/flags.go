@@ -16,8 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
-// asked is the node that this process asks, as the flags of its command say, and what it shows to the node. The node's own file with all tokens is another one than that
-// of --token-from: --token-file of `stint serve`.
+// asked is the node that this process asks, as the flags of its command say, and what it shows to
+// the node. The node's own file with all tokens is another one than that of --token-from:
+// --token-file of `stint serve`.
 var asked struct {
 	address       string // HOST:PORT, or a URL
 	asJSON        bool   // print the answer as it came
@@ -67,7 +68,8 @@ func At(address string) { asked.address = address }
 
 // ReadCredentials reads the token, and the files for TLS. It comes before the first question.
 func ReadCredentials() (err error) {
-	if asked.token, err = readToken(); err != nil {
+	asked.token, err = readToken()
+	if err != nil {
 		return err
 	}
 	return settleTLS()
@@ -136,7 +138,8 @@ func settleTLS() error {
 		}
 	}
 	near := far.Clone()
-	near.TLSClientConfig.InsecureSkipVerify = asked.ca == "" // whoever can answer on this machine's loopback could do so without TLS too
+	// whoever can answer on this machine's loopback could do so without TLS too
+	near.TLSClientConfig.InsecureSkipVerify = asked.ca == ""
 	toNodes = &nodeTransport{far, near}
 	return nil
 }

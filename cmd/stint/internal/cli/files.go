@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// maxFile is more bytes than any file has that a flag names: settings, tokens, certificates, secrets, headers.
+// maxFile is more bytes than any file has that a flag names: settings, tokens, certificates,
+// secrets, headers.
 const maxFile = 16 << 20
 
 // ReadFile reads a file that a flag names. what begins its errors.
@@ -34,7 +35,8 @@ func ReadAll(what string, from io.Reader) ([]byte, error) {
 	return text, nil
 }
 
-// TextOrFile returns the text that a flag has, or for @FILE that of the file. @- is standard input. It returns nil for nothing.
+// TextOrFile returns the text that a flag has, or for @FILE that of the file. @- is standard input.
+// It returns nil for nothing.
 func TextOrFile(flag, value string) ([]byte, error) {
 	path, inFile := strings.CutPrefix(value, "@")
 	switch {

@@ -12,10 +12,12 @@ import (
 // leastSecret is the least length of a secret, in bytes.
 const leastSecret = 16
 
-// AcceptSecretFlag names a file that may be empty. So it can wait for the day on which the secret is changed.
+// AcceptSecretFlag names a file that may be empty. So it can wait for the day on which the secret
+// is changed.
 const AcceptSecretFlag = "accept-secret-file"
 
-// ReadKey reads a secret from a file, without the white space around it. It returns nil if there is no path.
+// ReadKey reads a secret from a file, without the white space around it. It returns nil if there is
+// no path.
 func ReadKey(flag, path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
@@ -34,7 +36,8 @@ func ReadKey(flag, path string) ([]byte, error) {
 	return b, nil
 }
 
-// asText returns a text without the byte order mark and the UTF-16 of Windows, so that it is the same key however an editor has saved it. A key of random bytes stays as it is.
+// asText returns a text without the byte order mark and the UTF-16 of Windows, so that it is the
+// same key however an editor has saved it. A key of random bytes stays as it is.
 func asText(b []byte) []byte {
 	text := policy.UTF8(b)
 	if bytes.ContainsFunc(bytes.TrimSpace(text), func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }) {

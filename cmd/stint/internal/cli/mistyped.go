@@ -11,10 +11,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Settings with a wrong name or a wrong value. A flag or a key of the settings file that nobody knows ends the command. A variable does not, because other
-// programs may have variables that begin with STINT_ too. A node logs it.
+// Settings with a wrong name or a wrong value. A flag or a key of the settings file that nobody
+// knows ends the command. A variable does not, because other programs may have variables that begin
+// with STINT_ too. A node logs it.
 
-// FlagError says what is wrong with a flag, in the words that Settle has for variables and for the settings file.
+// FlagError says what is wrong with a flag, in the words that Settle has for variables and for the
+// settings file.
 func FlagError(cmd *cobra.Command, err error) error {
 	var value *pflag.InvalidValueError
 	var unknown *pflag.NotExistError
@@ -48,16 +50,19 @@ func findStray(cmd *cobra.Command, environ []string) (stray []StrayVariable) {
 	return stray
 }
 
-// serviceLink matches the variables that Kubernetes sets for each Service whose name begins with stint, such as STINT_ADMIN_PORT_7073_TCP_ADDR.
+// serviceLink matches the variables that Kubernetes sets for each Service whose name begins with
+// stint, such as STINT_ADMIN_PORT_7073_TCP_ADDR.
 var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT)(_|$)|_PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?$`)
 
-// flagOf returns the flag that a variable would stand for, and whether it has the form of a setting's variable.
+// flagOf returns the flag that a variable would stand for, and whether it has the form of a
+// setting's variable.
 func flagOf(variable string) (flag string, ours bool) {
 	name, ours := strings.CutPrefix(variable, "STINT_")
 	return strings.ToLower(strings.ReplaceAll(name, "_", "-")), ours
 }
 
-// allFlagNames returns the flags of a command and of those below it. Several commands may have the same environment.
+// allFlagNames returns the flags of a command and of those below it. Several commands may have the
+// same environment.
 func allFlagNames(cmd *cobra.Command) map[string]bool {
 	all := map[string]bool{}
 	Each(cmd, func(c *cobra.Command) {
@@ -66,7 +71,8 @@ func allFlagNames(cmd *cobra.Command) map[string]bool {
 	return all
 }
 
-// didYouMean returns "; did you mean --port?", or "" if no flag of the command is near. Cobra finds near names of commands, so the flags pose as such.
+// didYouMean returns "; did you mean --port?", or "" if no flag of the command is near. Cobra finds
+// near names of commands, so the flags pose as such.
 func didYouMean(written func(flag string) string, name string, cmd *cobra.Command) string {
 	all := cobra.Command{SuggestionsMinimumDistance: 2}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

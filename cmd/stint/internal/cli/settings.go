@@ -14,9 +14,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Settle gives a value to the flags that were not on the command line: from the environment, or else from the settings file. It
-// ignores empty variables, because a compose file passes them on for settings that it leaves open. The defaults of a node are in
-// node/server/config.go.
+// Settle gives a value to the flags that were not on the command line: from the environment, or
+// else from the settings file. It ignores empty variables, because a compose file passes them on
+// for settings that it leaves open. The defaults of a node are in node/server/config.go.
 func Settle(cmd *cobra.Command) error {
 	fromFile := map[string]setting{}
 	path := cmd.Flag("config").Value.String()
@@ -25,7 +25,8 @@ func Settle(cmd *cobra.Command) error {
 	}
 	if path != "" {
 		var err error
-		if fromFile, err = readSettings(path); err != nil {
+		fromFile, err = readSettings(path)
+		if err != nil {
 			return err
 		}
 	}
@@ -38,9 +39,12 @@ func Settle(cmd *cobra.Command) error {
 		}
 		key := fmt.Sprintf("%s:%d: %s", path, s.line, f.Name)
 		from := key + ": "
-		// If Kubernetes has a Service called stint, each container of its namespace gets STINT_PORT=tcp://10.0.0.1:7070. That is not --port.
+		// If Kubernetes has a Service called stint, each container of its namespace gets
+		// STINT_PORT=tcp://10.0.0.1:7070. That is not --port.
 		if v := os.Getenv(envName(f.Name)); v != "" && (f.Name != "port" || !strings.Contains(v, "://")) {
-			from, s.values, given = envName(f.Name)+"=", []string{v}, true
+			from = envName(f.Name) + "="
+			s.values = []string{v}
+			given = true
 			annotate(f, environmentAnnotation, envName(f.Name))
 		} else if given {
 			annotate(f, fileAnnotation, key)
@@ -64,7 +68,8 @@ func Settle(cmd *cobra.Command) error {
 	return failed
 }
 
-// wanted returns an error that names the values a flag takes. The errors of package strconv name functions instead.
+// wanted returns an error that names the values a flag takes. The errors of package strconv name
+// functions instead.
 func wanted(f *pflag.Flag, err error) error {
 	values, known := map[string]string{
 		"bool": "true or false", "int": "an integer", "int64": "an integer", "uint": "a non-negative integer",

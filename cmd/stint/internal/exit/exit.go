@@ -15,7 +15,8 @@ const (
 	Unavailable Code = 3 // the node could not be asked
 )
 
-// With returns an error that ends the process with this code. With nil it is silent: the command has said already what there is to say.
+// With returns an error that ends the process with this code. With nil it is silent: the command
+// has said already what there is to say.
 func (c Code) With(err error) error { return &Error{c, err} }
 
 // Of returns how an error ends the process. One without a code of its own is wrong use.

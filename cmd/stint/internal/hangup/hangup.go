@@ -1,6 +1,8 @@
-// Package hangup takes SIGHUP from the first moments of the process on, else it would end a node that starts.
+// Package hangup takes SIGHUP from the first moments of the process on, else it would end a node
+// that starts.
 //
-// It is a package of its own because Go initializes packages one after the other, and this one, which needs few others, comes before most.
+// It is a package of its own because Go initializes packages one after the other, and this one,
+// which needs few others, comes before most.
 package hangup
 
 import (
@@ -9,7 +11,8 @@ import (
 	"syscall"
 )
 
-// C gets the signal. One that comes during the start waits until the node serves, and then has it read its files again.
+// C gets the signal. One that comes during the start waits until the node serves, and then has it
+// read its files again.
 var C = make(chan os.Signal, 1)
 
 func init() { signal.Notify(C, syscall.SIGHUP) }

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// A log that nobody reads must not hold up a node: a terminal after Ctrl-S, a log shipper that stands still, a full disk. So log lines go through a
-// Buffer. A goroutine of its own writes them. Where it cannot keep up, lines are dropped and counted; once it goes on, the log says how many.
+// A log that nobody reads must not hold up a node: a terminal after Ctrl-S, a log shipper that
+// stands still, a full disk. So log lines go through a Buffer. A goroutine of its own writes them.
+// Where it cannot keep up, lines are dropped and counted; once it goes on, the log says how many.
 
 const (
 	// maxLogLines and maxLogBytes bound what waits to be written.
@@ -33,7 +34,8 @@ type Buffer struct {
 	done chan struct{} // closed once that is written
 }
 
-// newLogBuffer starts to write to a writer. From now on a closed pipe is an error of a write and does not end the process.
+// newLogBuffer starts to write to a writer. From now on a closed pipe is an error of a write and
+// does not end the process.
 func newLogBuffer(to io.Writer, notice func(dropped uint64) []byte) *Buffer {
 	signal.Ignore(syscall.SIGPIPE)
 	b := &Buffer{to: to, notice: notice, lines: make(chan []byte, maxLogLines), end: make(chan struct{}), done: make(chan struct{})}
@@ -81,7 +83,8 @@ func (b *Buffer) run() {
 				return
 			}
 		}
-		// The line that was dropped last came after all that waited then, so this is a little early. It says how many are missing, not where.
+		// The line that was dropped last came after all that waited then, so this is a little
+		// early. It says how many are missing, not where.
 		tell()
 		b.waiting.Add(-int64(len(line)))
 		if _, err := b.to.Write(line); err != nil {

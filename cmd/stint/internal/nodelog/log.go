@@ -1,4 +1,5 @@
-// Package nodelog makes the log of a node. It never holds the node up (buffer.go), and trouble that lasts does not flood it (quota.go).
+// Package nodelog makes the log of a node. It never holds the node up (buffer.go), and trouble that
+// lasts does not flood it (quota.go).
 package nodelog
 
 import (

@@ -17,13 +17,15 @@ func TestLogHasReadableTimes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if log.Info("ready", "after", 1500*time.Millisecond); !strings.Contains(out.String(), "1.5s") {
+		log.Info("ready", "after", 1500*time.Millisecond)
+		if !strings.Contains(out.String(), "1.5s") {
 			t.Errorf("%s: %s", format, &out)
 		}
 	}
 }
 
-// A warning that repeats is written a few times a minute, whichever part of the node has it. Other lines are not affected.
+// A warning that repeats is written a few times a minute, whichever part of the node has it. Other
+// lines are not affected.
 func TestLogDoesNotRepeatItselfForEver(t *testing.T) {
 	var out bytes.Buffer
 	var h slog.Handler = quotaHandler{slog.NewTextHandler(&out, nil), &logQuota{}}

@@ -7,11 +7,14 @@ import (
 	"time"
 )
 
-// Trouble that lasts, such as a node without free file descriptors, repeats its log lines again and again. They would hide all others and fill the disk. So the log
-// has only a few warnings and errors a minute with the same message. The last of them says so, and the next one after that minute says how many were left out.
+// Trouble that lasts, such as a node without free file descriptors, repeats its log lines again and
+// again. They would hide all others and fill the disk. So the log has only a few warnings and
+// errors a minute with the same message. The last of them says so, and the next one after that
+// minute says how many were left out.
 
 const (
-	// sameMost is how many warnings and errors a minute have the same message. It is enough for one line for each node of a usual cluster.
+	// sameMost is how many warnings and errors a minute have the same message. It is enough for one
+	// line for each node of a usual cluster.
 	sameMost = 20
 	// sameMessages bounds the messages that are counted.
 	sameMessages = 1000

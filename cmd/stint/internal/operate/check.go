@@ -43,7 +43,8 @@ Exit status:
   stint check account:42 100000/1m --id job-7 --settle --hits 812`,
 		Args: cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if check.Key, check.Limits = args[0], args[1:]; cmd.Flags().Changed("hits") {
+			check.Key, check.Limits = args[0], args[1:]
+			if cmd.Flags().Changed("hits") {
 				check.Hits = &hits
 			}
 			question := wire.Request{Checks: []wire.Check{check}, Timeout: timeout.Milliseconds()}

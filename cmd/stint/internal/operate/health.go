@@ -52,7 +52,9 @@ Exit status:
 			if wait < 0 {
 				return fmt.Errorf("--wait %v: want 0 or more", wait)
 			}
-			word, page, poll := "ready", "/readyz?verbose", healthPoll
+			word := "ready"
+			page := "/readyz?verbose"
+			poll := healthPoll
 			if live {
 				word, page = "live", "/livez"
 			}
@@ -62,7 +64,9 @@ Exit status:
 				return err
 			}
 			if settled {
-				word, poll, once = "settled", settledPoll, askSettled
+				word = "settled"
+				poll = settledPoll
+				once = askSettled
 			}
 			if err := waitForHealth(once, wait, poll, os.Stderr); err != nil {
 				return exit.Failed.With(fmt.Errorf("not %s: %w", word, err))
@@ -82,7 +86,8 @@ Exit status:
 	return cmd
 }
 
-// waitForHealth asks until there is no error or the time is over, at least once. It returns the last reason, and writes each new one while it waits.
+// waitForHealth asks until there is no error or the time is over, at least once. It returns the
+// last reason, and writes each new one while it waits.
 func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Duration, progress io.Writer) error {
 	deadline := time.Now().Add(wait)
 	shown := ""

@@ -31,7 +31,8 @@ func newMembers() *cobra.Command {
 				return err
 			}
 			var top admin.Usage
-			if _, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top); err == nil { // an older release is without this page
+			// an older release is without this page
+			if _, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top); err == nil {
 				writeConditions(&top, cmd.OutOrStdout())
 			}
 			return nil
@@ -90,8 +91,8 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 	return nil
 }
 
-// writeDisagreements writes in what live members disagree with the node that was asked. It has a line for each metric behind the alert StintNodesDisagree, but
-// Misread, which is said above.
+// writeDisagreements writes in what live members disagree with the node that was asked. It has a
+// line for each metric behind the alert StintNodesDisagree, but Misread, which is said above.
 func writeDisagreements(v *admin.Members, w io.Writer) {
 	patience := 0.0
 	for _, m := range v.Members {
@@ -100,7 +101,7 @@ func writeDisagreements(v *admin.Members, w io.Writer) {
 		}
 	}
 	for _, m := range v.Members {
-		if m.Self || m.State != "alive" && m.State != "suspect" {
+		if m.Self || (m.State != "alive" && m.State != "suspect") {
 			continue
 		}
 		if m.Patience != patience && m.Patience > 0 && patience > 0 {
@@ -112,8 +113,9 @@ func writeDisagreements(v *admin.Members, w io.Writer) {
 	}
 }
 
-// writeConditions says whether the next node may be taken away by force. It writes a line for each node to which partitions move, and for each kind of fault that
-// lasts, or has happened since a node's start.
+// writeConditions says whether the next node may be taken away by force. It writes a line for each
+// node to which partitions move, and for each kind of fault that lasts, or has happened since a
+// node's start.
 func writeConditions(c *admin.Usage, w io.Writer) {
 	if c.Unsettled != nil && len(c.Unsettled) == 0 {
 		fmt.Fprintln(w, "settled: every counter is replicated")
@@ -159,14 +161,16 @@ func whereFrom(p *admin.MemberPolicies) string {
 	return fmt.Sprint("push ", p.Push)
 }
 
-// whichPolicies returns how many policies a member has and the beginning of their digest, "2 5f3a91c2", with a * if they are not those of the node that was asked.
+// whichPolicies returns how many policies a member has and the beginning of their digest, "2
+// 5f3a91c2", with a * if they are not those of the node that was asked.
 func whichPolicies(p *admin.MemberPolicies) string {
 	if p == nil {
 		return "?"
 	}
 	text := "none"
 	if p.Digest != "" {
-		if text = p.Digest[:min(len(p.Digest), 8)]; p.Count != nil {
+		text = p.Digest[:min(len(p.Digest), 8)]
+		if p.Count != nil {
 			text = fmt.Sprint(*p.Count, " ", text)
 		}
 	}

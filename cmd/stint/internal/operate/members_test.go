@@ -97,7 +97,8 @@ n0, now: The API has 1 backend down: a:1.
 		if err := json.Unmarshal([]byte(answer), &c); err != nil {
 			t.Fatal(err)
 		}
-		if writeConditions(&c, &b); b.String() != want {
+		writeConditions(&c, &b)
+		if b.String() != want {
 			t.Errorf("%s: %q, want %q", answer, b.String(), want)
 		}
 	}

@@ -28,7 +28,8 @@ type order struct {
 	lasting string
 }
 
-// command makes a command that sends the order for KEY, or for KEY and LIMITs. done says what holds then, with a place for the key as the node writes it.
+// command makes a command that sends the order for KEY, or for KEY and LIMITs. done says what holds
+// then, with a place for the key as the node writes it.
 func (o *order) command(cmd *cobra.Command, method, path, done string) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	withLimits := strings.HasSuffix(cmd.Use, " LIMIT...")
@@ -36,7 +37,8 @@ func (o *order) command(cmd *cobra.Command, method, path, done string) *cobra.Co
 		cmd.Args = cobra.MinimumNArgs(2)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if o.Key = args[0]; withLimits {
+		o.Key = args[0]
+		if withLimits {
 			o.Limits = args[1:]
 			done += strings.Join(o.Limits, ", ") + show.If(o.KeepOthers, " (others kept)")
 		}

@@ -54,7 +54,7 @@ A key has one row for each rule that counts it. The totals in the first line are
 				var page bytes.Buffer // written at once, so that the live table does not flicker
 				err := ask.Print(ask.ShortWait, "/v1/top", &page, func(u *admin.Usage, w io.Writer) error {
 					u.Entries = slices.DeleteFunc(u.Entries, func(e admin.Entry) bool {
-						return policy != "" && policy != e.Policy || rule != "" && rule != e.Rule.Rule
+						return (policy != "" && policy != e.Policy) || (rule != "" && rule != e.Rule.Rule)
 					})
 					slices.SortStableFunc(u.Entries, order)
 					return writeTop(u, w, rows)

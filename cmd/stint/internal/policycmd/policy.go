@@ -1,4 +1,5 @@
-// Package policycmd has the commands below `stint policy`. They read flags and files and print; package policy does the work.
+// Package policycmd has the commands below `stint policy`. They read flags and files and print;
+// package policy does the work.
 package policycmd
 
 import (
@@ -89,7 +90,7 @@ Exit status:
 
 // verdict fails if there are errors, and where the operator is strict also if there are warnings.
 func verdict(problems policy.Problems, strict bool) error {
-	if problems.Err() || strict && problems.Count(policy.Warning) > 0 {
+	if problems.Err() || (strict && problems.Count(policy.Warning) > 0) {
 		return exit.Failed.With(nil)
 	}
 	return nil
@@ -121,7 +122,8 @@ func readPolicyFiles(paths []string) (files []policy.File, unread policy.Problem
 	return policy.WithTables([]policy.File{{Name: "stdin", Src: policy.UTF8(src)}}), nil, nil
 }
 
-// onePolicy reads the policy that a command is about; its mistakes go to standard error. inClear: secrets may still stand in clear in the file.
+// onePolicy reads the policy that a command is about; its mistakes go to standard error. inClear:
+// secrets may still stand in clear in the file.
 func onePolicy(path, hashKeyFile string, inClear bool) (*policy.Policy, error) {
 	hashKey, err := cli.ReadKey("hash-key-file", hashKeyFile)
 	if err != nil {
@@ -136,7 +138,8 @@ func onePolicy(path, hashKeyFile string, inClear bool) (*policy.Policy, error) {
 		p, problems = policy.ParseFilesInClear(files[0], hashKey, files[1:]...)
 	} else if len(files) > 0 {
 		var all []*policy.Policy
-		if all, problems = policy.ParseAll(time.Now(), files); all != nil {
+		all, problems = policy.ParseAll(time.Now(), files)
+		if all != nil {
 			p = all[0]
 			p.SetHashKey(hashKey)
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
-// A progress shows on standard error how far a long command has come: in one line on a terminal, else in a new line now and then.
+// A progress shows on standard error how far a long command has come: in one line on a terminal,
+// else in a new line now and then.
 type progress struct {
 	w        io.Writer
 	every    time.Duration
@@ -34,7 +35,8 @@ func newProgress(w io.Writer) *progress {
 
 // count counts a request, and shows the progress if it is time.
 func (p *progress) count() {
-	if p.requests++; p.requests%4096 != 0 || time.Now().Before(p.next) {
+	p.requests++
+	if p.requests%4096 != 0 || time.Now().Before(p.next) {
 		return
 	}
 	p.next, p.shown = time.Now().Add(p.every), true
@@ -42,7 +44,8 @@ func (p *progress) count() {
 	p.say(fmt.Sprintf("%d requests", p.requests) + show.If(p.size > 0, done))
 }
 
-// say shows a text, on a terminal in the place of the last one. It does nothing in a command that is done before there is any progress to show.
+// say shows a text, on a terminal in the place of the last one. It does nothing in a command that
+// is done before there is any progress to show.
 func (p *progress) say(text string) {
 	switch {
 	case !p.shown:

@@ -63,7 +63,8 @@ Exit status:
 	return cmd
 }
 
-// readPush reads and checks files, and returns the names of their policies. It writes mistakes and warnings as `stint policy check` does.
+// readPush reads and checks files, and returns the names of their policies. It writes mistakes and
+// warnings as `stint policy check` does.
 func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err error) {
 	files, policies, problems, err := readPolicies(paths)
 	if err != nil {
@@ -94,7 +95,8 @@ func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err e
 	return names, nil
 }
 
-// sendPush sends a push or its removal, and says what holds now. done may have a place for the number of the push.
+// sendPush sends a push or its removal, and says what holds now. done may have a place for the
+// number of the push.
 func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for a node that has not responded yet") })
 	defer slow.Stop()

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/accesslog"
 )
 
-// logFields turns lines of a log into requests, and notes what the policy reads and the log does not have.
+// logFields turns lines of a log into requests, and notes what the policy reads and the log does
+// not have.
 type logFields struct {
 	sources    []policy.Source
 	attributes map[string]string // by attribute: the field of the log
@@ -61,7 +62,8 @@ func newLogFields(p *policy.Policy, mapped []string, host string) (*logFields, e
 	return f, nil
 }
 
-// requestOf returns the request of a line, as a node would have seen it. It is valid until the next call.
+// requestOf returns the request of a line, as a node would have seen it. It is valid until the next
+// call.
 func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 	f.entry = e
 	f.lines++
@@ -69,7 +71,10 @@ func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 		f.limited++
 	}
 	r := &f.request
-	r.Method, r.URI, r.Host, r.Peer = e.Method, e.URI, e.Host, e.Client
+	r.Method = e.Method
+	r.URI = e.URI
+	r.Host = e.Host
+	r.Peer = e.Client
 	if field, ok := f.headers["Host"]; ok { // a node has it apart from the other headers
 		value, found := e.Field(field)
 		r.Host, f.found[field] = value, found || f.found[field]
@@ -83,7 +88,8 @@ func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 		r.Attributes = make(map[string]string, len(f.attributes))
 		for name, field := range f.attributes {
 			value, ok := e.Field(field)
-			if f.found[field] = f.found[field] || ok; name == "ip" && policy.IsAddressList(value) {
+			f.found[field] = f.found[field] || ok
+			if name == "ip" && policy.IsAddressList(value) {
 				f.lists++ // a node refuses it, because callers write the beginning of such a list
 			} else if ok {
 				r.Attributes[name] = value
@@ -93,7 +99,8 @@ func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 	return r
 }
 
-// linesForNamesakes is how many lines are searched for fields with the names of attributes. What is rare does not matter.
+// linesForNamesakes is how many lines are searched for fields with the names of attributes. What is
+// rare does not matter.
 const linesForNamesakes = 1000
 
 func (f *logFields) findNamesakes() {
@@ -161,8 +168,8 @@ func (f *logFields) missing() (out notes) {
 	return out
 }
 
-// absent returns the sources of an attribute that no line had. If there was one of its headers, the others are probably not in use. A body
-// is in no log.
+// absent returns the sources of an attribute that no line had. If there was one of its headers, the
+// others are probably not in use. A body is in no log.
 func (f *logFields) absent(attribute string) []string {
 	var bodies, all []string
 	found := false

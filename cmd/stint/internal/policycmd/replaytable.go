@@ -28,7 +28,9 @@ func (r *replayed) write(w io.Writer) error {
 	fmt.Fprintf(w, "%s from %s to %s UTC, %d denied (%s)\n\n", show.Several(r.Requests, "request"), r.From.Format(secondLayout), r.To.Format(secondLayout), r.Denied, share(r.Denied, r.Requests))
 	t := show.NewTable("RULE", "LIMIT", "REQUESTS", "DENIED", "% DENIED", "CALLERS", "CALLERS DENIED", fmt.Sprintf("PROPOSED (P%v)", r.Percentile))
 	for _, of := range r.Rules {
-		name, requests, callers := of.Rule+show.If(of.Shadow, " (shadow)"), fmt.Sprint(of.Requests), fmt.Sprint(of.Callers)
+		name := of.Rule + show.If(of.Shadow, " (shadow)")
+		requests := fmt.Sprint(of.Requests)
+		callers := fmt.Sprint(of.Callers)
 		for _, l := range of.Limits {
 			t.Row(name, l.Limit, requests, l.Denied, share(l.Denied, of.Requests), callers, l.DeniedCallers, cmp.Or(l.Proposed, "-"))
 			name, requests, callers = "", "", "" // of the rule's other limits
@@ -134,7 +136,8 @@ func (all *unread) add(u *accesslog.Unread) {
 		*all = append(*all, unreadLines{Reason: u.Reason.Error()})
 	}
 	l := &(*all)[i]
-	if l.Lines++; len(l.Examples) < maxExamples {
+	l.Lines++
+	if len(l.Examples) < maxExamples {
 		l.Examples = append(l.Examples, fmt.Sprintf("%s:%d: %s", u.Log, u.Line, u.Shape))
 	}
 }

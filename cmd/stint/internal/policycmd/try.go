@@ -51,7 +51,8 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 
 const hashKeyUsage = "`FILE` Hash secret attributes with the cluster's hash key in this file."
 
-// args wants FILE, and then the request: at least `least` arguments in all. With --descriptor there is no URL.
+// args wants FILE, and then the request: at least `least` arguments in all. With --descriptor there
+// is no URL.
 func (f *tryFlags) args(least int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(f.descriptors) == 0 {
@@ -74,7 +75,8 @@ func (f *tryFlags) described() (policy.TryOptions, error) {
 		return o, errors.New("--descriptor cannot be combined with --from, --header, --data or --answer, because Envoy's rate limit filter sends only the descriptor")
 	}
 	var err error
-	if o.Descriptor, err = policy.ParseDescriptor(f.descriptors[0]); err != nil {
+	o.Descriptor, err = policy.ParseDescriptor(f.descriptors[0])
+	if err != nil {
 		return o, fmt.Errorf("--%w", err)
 	}
 	return o, nil
@@ -103,13 +105,16 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 		o.From = ip
 	}
 	var err error
-	if o.Header, err = headersOf("-H", f.headers); err != nil {
+	o.Header, err = headersOf("-H", f.headers)
+	if err != nil {
 		return o, err
 	}
-	if o.Body, err = cli.TextOrFile("-d", f.data); err != nil {
+	o.Body, err = cli.TextOrFile("-d", f.data)
+	if err != nil {
 		return o, err
 	}
-	if o.Answer, err = f.apiAnswer(); err != nil {
+	o.Answer, err = f.apiAnswer()
+	if err != nil {
 		return o, err
 	}
 	if o.Body != nil && o.Header.Get("Content-Type") == "" {
@@ -140,7 +145,8 @@ func (f *tryFlags) apiAnswer() (*policy.TryAnswer, error) {
 	return &policy.TryAnswer{Status: f.answer, Header: header, Body: body}, err
 }
 
-// headersOf reads the values of a flag: 'Name: value', or @FILE with a header on each line. No message has a header of a file: it may be a secret.
+// headersOf reads the values of a flag: 'Name: value', or @FILE with a header on each line. No
+// message has a header of a file: it may be a secret.
 func headersOf(flag string, values []string) (http.Header, error) {
 	headers := http.Header{}
 	for _, value := range values {

@@ -10,7 +10,8 @@ import (
 
 // readSecrets reads the files with the cluster's secrets.
 func (f *serveFlags) readSecrets() (secret, accept []byte, err error) {
-	if secret, err = f.readSecret("secret-file", f.secretFile); err != nil {
+	secret, err = f.readSecret("secret-file", f.secretFile)
+	if err != nil {
 		return nil, nil, err
 	}
 	accept, err = f.readSecret(cli.AcceptSecretFlag, f.acceptSecretFile)
@@ -30,7 +31,8 @@ func (f *serveFlags) reloadSecrets(s *server.Server) {
 	f.Secret, f.AcceptSecret = secret, accept // the node may have to start again
 }
 
-// readSecret reads the secret in the file that a flag names. It warns if every user of the machine may read the file.
+// readSecret reads the secret in the file that a flag names. It warns if every user of the machine
+// may read the file.
 func (f *serveFlags) readSecret(flag, path string) ([]byte, error) {
 	b, err := cli.ReadKey(flag, path)
 	if b != nil {
@@ -41,7 +43,8 @@ func (f *serveFlags) readSecret(flag, path string) ([]byte, error) {
 
 func (f *serveFlags) warnOfReaders(flag, path string) {
 	info, err := os.Stat(path)
-	if err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0 && runtime.GOOS != "windows" { // Windows does not say
+	// Windows does not say
+	if err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0 && runtime.GOOS != "windows" {
 		f.Log.Warn("secret file is world-readable", "setting", "--"+flag, "file", path, "hint", "chmod o-r "+path)
 	}
 }

@@ -1,4 +1,5 @@
-// Package serve has the commands that run a node, `stint serve` and `stint proxy`: their flags, the start, signals and the stop. Package server has the node.
+// Package serve has the commands that run a node, `stint serve` and `stint proxy`: their flags, the
+// start, signals and the stop. Package server has the node.
 package serve
 
 import (
@@ -86,7 +87,9 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 		return err
 	}
 	defer lines.Close(nodelog.LastLines)
-	f.Log, f.LogDropped, f.OwnsProcess = log, lines.Dropped, true
+	f.Log = log
+	f.LogDropped = lines.Dropped
+	f.OwnsProcess = true
 	for _, v := range cli.StrayVariables {
 		log.Warn("ignoring unknown environment variable", "variable", v.Name, "hint", "stint serve --help lists the settings"+v.Hint)
 	}
@@ -109,7 +112,8 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	}
 }
 
-// start starts the node. The start may take long if a disk does not answer. Then a signal ends it, and start returns neither a server nor an error.
+// start starts the node. The start may take long if a disk does not answer. Then a signal ends it,
+// and start returns neither a server nor an error.
 func (f *serveFlags) start(end chan os.Signal) (*server.Server, error) {
 	type result struct {
 		server *server.Server
@@ -138,7 +142,8 @@ func (f *serveFlags) start(end chan os.Signal) (*server.Server, error) {
 // lastMoments is how long a start may still take after a signal.
 const lastMoments = time.Second
 
-// startError gives an error its exit code. It prints the mistakes in policies as `stint policy check` does.
+// startError gives an error its exit code. It prints the mistakes in policies as `stint policy
+// check` does.
 func startError(err error) error {
 	var p *server.PolicyError
 	switch {
@@ -153,8 +158,9 @@ func startError(err error) error {
 	return exit.Failed.With(err)
 }
 
-// settleBind opens the ports for nodes if --checks-bind opens that for callers, --bind says nothing (given is false), and other nodes are to come: this one has
-// a secret, or joins some on other machines. So the image has one command for both, and a node that is alone has only callers.
+// settleBind opens the ports for nodes if --checks-bind opens that for callers, --bind says nothing
+// (given is false), and other nodes are to come: this one has a secret, or joins some on other
+// machines. So the image has one command for both, and a node that is alone has only callers.
 func (f *serveFlags) settleBind(given bool) {
 	elsewhere := func(join string) bool {
 		host, _, err := net.SplitHostPort(join)
@@ -163,7 +169,7 @@ func (f *serveFlags) settleBind(given bool) {
 		}
 		return host != "" && !cli.IsLoopback(host)
 	}
-	others := slices.ContainsFunc(f.Join, elsewhere) || len(f.Join) == 0 && f.secretFile != ""
+	others := slices.ContainsFunc(f.Join, elsewhere) || (len(f.Join) == 0 && f.secretFile != "")
 	if given || !net.ParseIP(f.ChecksBind).IsUnspecified() {
 		return
 	}
@@ -173,8 +179,8 @@ func (f *serveFlags) settleBind(given bool) {
 	f.alone = len(f.Join) == 0 && !others
 }
 
-// settle reads the files with secrets, and turns flags into settings of the node. It refuses 0 where the node would
-// use its default instead.
+// settle reads the files with secrets, and turns flags into settings of the node. It refuses 0
+// where the node would use its default instead.
 func (f *serveFlags) settle() (err error) {
 	if f.Port == 0 {
 		return errors.New("--port 0: want a fixed port, because the node also uses the next five")
@@ -187,7 +193,8 @@ func (f *serveFlags) settle() (err error) {
 			return fmt.Errorf("--%s \"\": want an IP address, such as 127.0.0.1 or 0.0.0.0", a.flag)
 		}
 	}
-	if f.Secret, f.AcceptSecret, err = f.readSecrets(); err != nil {
+	f.Secret, f.AcceptSecret, err = f.readSecrets()
+	if err != nil {
 		return err
 	}
 	if f.TLSCert != "" {

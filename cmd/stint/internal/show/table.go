@@ -36,7 +36,8 @@ func (t *Table) Row(cells ...any) {
 	t.rows = append(t.rows, row)
 }
 
-// KeepPlain makes WriteCSV leave the values of the last columns unencoded. They still cannot start a formula.
+// KeepPlain makes WriteCSV leave the values of the last columns unencoded. They still cannot start
+// a formula.
 func (t *Table) KeepPlain(columns int) { t.plain = columns }
 
 // WriteCSV writes the table as a file for a spreadsheet.
@@ -65,8 +66,9 @@ func (t *Table) Write(w io.Writer) error {
 	return t.writeIn(width, w)
 }
 
-// writeIn writes the table for a terminal of this width; 0: there is none. If the table is wider, its widest columns stand on lines of their own above the others. So a
-// long key is not broken, and can be copied.
+// writeIn writes the table for a terminal of this width; 0: there is none. If the table is wider,
+// its widest columns stand on lines of their own above the others. So a long key is not broken, and
+// can be copied.
 func (t *Table) writeIn(terminal int, w io.Writer) error {
 	widths := make([]int, len(t.rows[0]))
 	for _, row := range t.rows {

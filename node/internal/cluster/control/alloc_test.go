@@ -8,8 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// After a pause, a node asks about all its partitions at once. If each message took memory, the node would be late again, and ask again.
-// (With the race detector, sync.Pool drops values at random.)
+// After a pause, a node asks about all its partitions at once. If each message took memory, the
+// node would be late again, and ask again. (With the race detector, sync.Pool drops values at
+// random.)
 func TestMailForAllPartitionsTakesNoNewMemory(t *testing.T) {
 	all, o := allHolds(), NewOutbox(new(Stats))
 	var buf []byte

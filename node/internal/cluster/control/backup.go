@@ -5,9 +5,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// Members of the release before this one send a Backup for each partition to a member that has just started, until gossip tells them that it
-// understands hold.Copies. Here a Backup becomes a Copies of one partition, and the answer becomes one that they understand. No Backup is sent any
-// more. Once that release is no neighbour, this file and hold.Backup go.
+// Members of the release before this one send a Backup for each partition to a member that has just
+// started, until gossip tells them that it understands hold.Copies. Here a Backup becomes a Copies
+// of one partition, and the answer becomes one that they understand. No Backup is sent any more.
+// Once that release is no neighbour, this file and hold.Backup go.
 
 func readBackup(f *fields, x *hold.Copies) {
 	if f.mode != reading {
@@ -27,7 +28,8 @@ func readBackup(f *fields, x *hold.Copies) {
 	x.List = append(x.List[:0], hold.Copy{PartitionID: old.PartitionID, Epoch: old.Hold.Epoch, BaseEpoch: base.Epoch, BaseSeq: base.Seq, Seq: seq})
 	x.Sent = 1
 	packed := PackedIn(x)
-	if packed.Reset(0); lines != nil {
+	packed.Reset(0)
+	if lines != nil {
 		packed.Add(linesIn(lines))
 	} else {
 		packed.Add(&bucket.Lines{Seq: seq, Whole: true})

@@ -34,8 +34,8 @@ var backupMessages = []testMessage{
 	}},
 }
 
-// Members of the release before this one send a Backup to a member that has just started. It arrives as a Copies of one partition, and they
-// understand the answers.
+// Members of the release before this one send a Backup to a member that has just started. It
+// arrives as a Copies of one partition, and they understand the answers.
 func TestABackupIsACopies(t *testing.T) {
 	packets := releasedPackets(t)
 	for name, want := range map[string]struct {

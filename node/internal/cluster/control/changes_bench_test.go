@@ -9,11 +9,12 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// This carries changes of partitions from one table to another, as copies for a crash do every 50 ms, in one message.
-// It does not measure the spending, the state machines and the network.
+// This carries changes of partitions from one table to another, as copies for a crash do every 50
+// ms, in one message. It does not measure the spending, the state machines and the network.
 func BenchmarkChanges(b *testing.B) {
 	const held = 1364
-	for _, size := range []struct{ keys, changed int }{{24, 1}, {24, 4}, {24, 16}, {500, 1}, {500, 4}} { // of each partition; the larger tables do not fit into a cache
+	// of each partition; the larger tables do not fit into a cache
+	for _, size := range []struct{ keys, changed int }{{24, 1}, {24, 4}, {24, 16}, {500, 1}, {500, 4}} {
 		keys, changed := size.keys, size.changed
 		b.Run(fmt.Sprintf("lines=%d/changed=%d", keys, changed), func(b *testing.B) {
 			from, to := bucket.NewTable(bucket.Config{Partitions: partitions, MaxLines: 1 << 22}), bucket.NewTable(bucket.Config{Partitions: partitions, MaxLines: 1 << 22})

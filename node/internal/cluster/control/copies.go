@@ -7,8 +7,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// The message that brings lines of many partitions to a replica, and its answer. A node gets dozens of them a second, with thousands of lines. So
-// each one uses the memory of an earlier one, and its lines stay bytes until the loop stores them.
+// The message that brings lines of many partitions to a replica, and its answer. A node gets dozens
+// of them a second, with thousands of lines. So each one uses the memory of an earlier one, and its
+// lines stay bytes until the loop stores them.
 
 const (
 	// leastCopy and leastRefusal are the least numbers of bytes that an entry of the two lists takes.
@@ -29,7 +30,9 @@ func copiesFields(f *fields, x *hold.Copies) {
 			f.fail(errList)
 			return
 		}
-		x.Sent, x.List, x.Backup = int(n), append(x.List[:0], make([]hold.Copy, n)...), nil
+		x.Sent = int(n)
+		x.List = append(x.List[:0], make([]hold.Copy, n)...)
+		x.Backup = nil
 		lines.Reset(bucket.Instant(at))
 	}
 	for k := range x.List[:x.Sent] {
@@ -70,7 +73,8 @@ func PackedIn(x *hold.Copies) *bucket.Packed { return x.Lines.(*bucket.Packed) }
 // spareCopies has messages whose memory the next packets use.
 var spareCopies = sync.Pool{New: func() any { return &hold.Copies{Lines: new(bucket.Packed)} }}
 
-// RecycleCopies gives the memory of a message to the next packets. The caller must not use the message any more.
+// RecycleCopies gives the memory of a message to the next packets. The caller must not use the
+// message any more.
 func (in *Inbox) RecycleCopies(x *hold.Copies) {
 	if PackedIn(x).Capacity() <= keepPacked {
 		spareCopies.Put(x)

@@ -11,10 +11,12 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// fields goes through the fields of messages in their order on the wire. It writes them, reads them, or only adds up their size. So the list of the
-// fields exists once for each message (messages.go), and the form of a field exists once for each type.
+// fields goes through the fields of messages in their order on the wire. It writes them, reads
+// them, or only adds up their size. So the list of the fields exists once for each message
+// (messages.go), and the form of a field exists once for each type.
 //
-// A method changes the field only where it reads: the same message may be written for several members at once.
+// A method changes the field only where it reads: the same message may be written for several
+// members at once.
 type fields struct {
 	mode mode
 	b    []byte // writing: the packet so far; reading: what has not been read
@@ -56,7 +58,8 @@ func (f *fields) fail(err error) {
 // zeros is what next returns after an error. Nobody writes to it.
 var zeros [8]byte
 
-// next returns the next n bytes to read. They belong to the packet. If there are fewer, it returns at most 8 zeros.
+// next returns the next n bytes to read. They belong to the packet. If there are fewer, it returns
+// at most 8 zeros.
 func (f *fields) next(n uint64) []byte {
 	if n > uint64(len(f.b)) {
 		f.fail(errShort)
@@ -73,7 +76,8 @@ func (f *fields) partition(v *hold.PartitionID) {
 	case writing:
 		f.b = binary.LittleEndian.AppendUint16(f.b, uint16(*v))
 	case reading:
-		if *v = hold.PartitionID(binary.LittleEndian.Uint16(f.next(2))); int(*v) >= f.partitions {
+		*v = hold.PartitionID(binary.LittleEndian.Uint16(f.next(2)))
+		if int(*v) >= f.partitions {
 			f.fail(errPartition)
 		}
 	}
@@ -110,7 +114,8 @@ func (f *fields) number(v *uint64) {
 // duration is for nanoseconds. There are none below 0.
 func (f *fields) duration(v *time.Duration) {
 	n := uint64(max(*v, 0))
-	if f.number(&n); n > math.MaxInt64 {
+	f.number(&n)
+	if n > math.MaxInt64 {
 		f.fail(errNumber)
 	} else if f.mode == reading {
 		*v = time.Duration(n)
@@ -124,7 +129,8 @@ func (f *fields) bits(v *byte, known byte) {
 	case writing:
 		f.b = append(f.b, *v)
 	case reading:
-		if *v = f.next(1)[0]; *v&^known != 0 {
+		*v = f.next(1)[0]
+		if *v&^known != 0 {
 			f.fail(errFlag)
 		}
 	}
@@ -135,7 +141,8 @@ func (f *fields) flag(v *bool) {
 	if *v {
 		b = 1
 	}
-	if f.bits(&b, 1); f.mode == reading {
+	f.bits(&b, 1)
+	if f.mode == reading {
 		*v = b == 1
 	}
 }
@@ -147,13 +154,15 @@ func code[T ~uint8](f *fields, v *T, least, most T) {
 	case writing:
 		f.b = append(f.b, byte(*v))
 	case reading:
-		if *v = T(f.next(1)[0]); *v < least || *v > most {
+		*v = T(f.next(1)[0])
+		if *v < least || *v > most {
 			f.fail(errCode)
 		}
 	}
 }
 
-// name is for a member's name. It has at most peer.MaxName bytes: package members lets no longer one in.
+// name is for a member's name. It has at most peer.MaxName bytes: package members lets no longer
+// one in.
 func (f *fields) name(v *string) {
 	switch f.mode {
 	case writing:
@@ -229,7 +238,8 @@ func (f *fields) nameList(v *[]string, most int) {
 	}
 }
 
-// entries is for a list with at most one entry for each partition. An entry takes at least so many bytes.
+// entries is for a list with at most one entry for each partition. An entry takes at least so many
+// bytes.
 func entries[T any](f *fields, v *[]T, least int, entry func(*T)) {
 	n := uint64(len(*v))
 	f.number(&n)
@@ -251,7 +261,8 @@ const (
 	flagOther = 2 // the message's own flag
 )
 
-// lines is for the lines of a message. The byte before them also has room for a flag of the message itself; other is nil if it has none.
+// lines is for the lines of a message. The byte before them also has room for a flag of the message
+// itself; other is nil if it has none.
 func (f *fields) lines(v *hold.Lines, other *bool) {
 	lines := linesIn(*v)
 	known, flags := byte(flagLines), byte(0)
@@ -276,7 +287,8 @@ func (f *fields) lines(v *hold.Lines, other *bool) {
 			break
 		}
 		var err error
-		if lines, f.b, err = bucket.ReadLines(f.b); err != nil {
+		lines, f.b, err = bucket.ReadLines(f.b)
+		if err != nil {
 			f.fail(err)
 			return
 		}

@@ -14,11 +14,12 @@ import (
 var ErrInboxFull = errors.New("mail: inbox is full")
 
 const (
-	// maxIn bounds the mail that waits for the loop in each lane, in bytes, from all members together. All members may answer one HolderQuery about
-	// every partition at once.
+	// maxIn bounds the mail that waits for the loop in each lane, in bytes, from all members
+	// together. All members may answer one HolderQuery about every partition at once.
 	maxIn = 64 << 20
 
-	// takeItems and takeBytes bound what one Take returns, so that the loop looks at its clock in between.
+	// takeItems and takeBytes bound what one Take returns, so that the loop looks at its clock in
+	// between.
 	takeItems = 256
 	takeBytes = 256 << 10
 )
@@ -31,19 +32,22 @@ type Delivery struct {
 	size    int64 // about what it takes in memory
 }
 
-// An Inbox brings the mail of many connections to one loop. Any goroutine may call Deliver and Ready. Only the loop may call Take, RecycleCopies and Clear.
+// An Inbox brings the mail of many connections to one loop. Any goroutine may call Deliver and
+// Ready. Only the loop may call Take, RecycleCopies and Clear.
 type Inbox struct {
 	partitions int
 	stats      *Stats
 	ready      chan struct{} // has room for one: full if the loop is to call Take
-	// bytes has, by lane, the size in memory of the messages that wait or are being read. A message is charged when it is read, and not when its
-	// packet is queued. So many connections together cannot fill the memory before one packet is queued.
+	// bytes has, by lane, the size in memory of the messages that wait or are being read. A message
+	// is charged when it is read, and not when its packet is queued. So many connections together
+	// cannot fill the memory before one packet is queued.
 	bytes [2]atomic.Int64
 
 	mu      sync.Mutex    // protects arrived
 	arrived [2][]Delivery // by lane
 
-	// The following belong to the loop, which takes all that has arrived in a lane at once, and handles it piece by piece.
+	// The following belong to the loop, which takes all that has arrived in a lane at once, and
+	// handles it piece by piece.
 
 	lanes  [2][]Delivery // what is left of it
 	memory [2][]Delivery // all of it
@@ -58,8 +62,9 @@ func NewInbox(partitions int, stats *Stats) *Inbox {
 	return &Inbox{partitions: partitions, stats: stats, ready: make(chan struct{}, 1)}
 }
 
-// Deliver reads a packet of a member and queues all its messages. On an error it queues none of them. It works in the caller's goroutine,
-// and keeps nothing of the packet. The error wraps ErrUnreadable or ErrInboxFull.
+// Deliver reads a packet of a member and queues all its messages. On an error it queues none of
+// them. It works in the caller's goroutine, and keeps nothing of the packet. The error wraps
+// ErrUnreadable or ErrInboxFull.
 func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 	arrived := arrivals.Get().(*[2][]Delivery)
 	defer func() {
@@ -109,8 +114,9 @@ func (in *Inbox) wake() {
 	}
 }
 
-// Take returns some of the mail that waits: urgent mail if there is any, else bulk mail, or nil. The order within a lane is that of arrival. Ready
-// brings another value if there is more. The result is valid until the next call.
+// Take returns some of the mail that waits: urgent mail if there is any, else bulk mail, or nil.
+// The order within a lane is that of arrival. Ready brings another value if there is more. The
+// result is valid until the next call.
 func (in *Inbox) Take() []Delivery {
 	clear(in.taken) // so that messages that were handled need no memory while others wait behind them
 	in.mu.Lock()
@@ -144,7 +150,8 @@ func (in *Inbox) Take() []Delivery {
 	return in.taken
 }
 
-// Clear drops all mail that waits. A node that was stopped for a while does so, because its mail is old.
+// Clear drops all mail that waits. A node that was stopped for a while does so, because its mail is
+// old.
 func (in *Inbox) Clear() {
 	in.mu.Lock()
 	defer in.mu.Unlock()

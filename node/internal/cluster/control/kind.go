@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A Kind is the number that a message has in a packet. A number is never used again for another message.
+// A Kind is the number that a message has in a packet. A number is never used again for another
+// message.
 type Kind uint8
 
 // The kinds of messages. messages.go has their names and fields.
@@ -64,13 +65,15 @@ func init() {
 		codecs[k].make = func() hold.Message { return spareCopies.Get().(*hold.Copies) }
 	}
 	for k := range codecs {
-		if k := Kind(k); k > 0 && k != Backup && k != BackupAcks && k != BackupRefused { // these three have the types of Copies and CopiesReply
+		// these three have the types of Copies and CopiesReply
+		if k := Kind(k); k > 0 && k != Backup && k != BackupAcks && k != BackupRefused {
 			kinds[reflect.TypeOf(codecs[k].make())] = k
 		}
 	}
 }
 
-// KindOf returns the kind of a message. The message must be a pointer to a message of this package or of package hold.
+// KindOf returns the kind of a message. The message must be a pointer to a message of this package
+// or of package hold.
 func KindOf(m hold.Message) Kind {
 	if x, ok := m.(*hold.CopiesReply); ok && x.Backup != nil {
 		return kindForBackup(x)
@@ -90,8 +93,8 @@ func (k Kind) String() string {
 	return codecs[k].name
 }
 
-// lane returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent, though it has lines: nobody decides in its
-// partition until it has arrived.
+// lane returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent,
+// though it has lines: nobody decides in its partition until it has arrived.
 func (k Kind) lane() peer.MailLane {
 	if k == Copies || k == Backup || k == Return {
 		return peer.MailBulk
@@ -99,8 +102,9 @@ func (k Kind) lane() peer.MailLane {
 	return peer.MailUrgent
 }
 
-// onlyLatest reports whether only the latest message of the kind needs to be sent, for each partition that such messages are about. The sender has given an
-// older Copies up, and sends its lines again.
+// onlyLatest reports whether only the latest message of the kind needs to be sent, for each
+// partition that such messages are about. The sender has given an older Copies up, and sends its
+// lines again.
 func (k Kind) onlyLatest() bool {
 	return k == HolderInfo || k == Copies || k == Alives || k == Pings || k == HolderQuery || k == Confirm || k == Confirmed
 }

@@ -16,7 +16,8 @@ import (
 // A testMessage is what the tests know of one kind of message.
 type testMessage struct {
 	kind Kind
-	// released are messages whose bytes the first release has written to testdata/released.txt, under these names.
+	// released are messages whose bytes the first release has written to testdata/released.txt,
+	// under these names.
 	released map[string]hold.Message
 	// random makes a message of the kind, complete with its lines.
 	random func(r random, p hold.PartitionID) hold.Message
@@ -49,8 +50,8 @@ func releasedLines() *bucket.Lines {
 		}}}}
 }
 
-// A cluster is upgraded node by node, so old and new nodes must read each other's packets. Each message has the very bytes that the first release
-// wrote for it.
+// A cluster is upgraded node by node, so old and new nodes must read each other's packets. Each
+// message has the very bytes that the first release wrote for it.
 func TestMessagesHaveTheBytesOfTheFirstRelease(t *testing.T) {
 	packets := releasedPackets(t)
 	for _, x := range testMessages {
@@ -82,7 +83,8 @@ func releasedPackets(t *testing.T) map[string][]byte {
 	packets := map[string][]byte{}
 	for line := range strings.Lines(string(text)) {
 		if name, packet, ok := strings.Cut(strings.TrimSpace(line), ": "); ok {
-			if packets[name], err = hex.DecodeString(packet); err != nil {
+			packets[name], err = hex.DecodeString(packet)
+			if err != nil {
 				t.Fatal(name, err)
 			}
 		}

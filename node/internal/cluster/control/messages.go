@@ -5,8 +5,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A Ping is what members of the release before get and send in place of a hold.Alive. Its arrival shows that its sender can be heard. The node handles it
-// itself, and a Forget too: its state machine never sees them.
+// A Ping is what members of the release before get and send in place of a hold.Alive. Its arrival
+// shows that its sender can be heard. The node handles it itself, and a Forget too: its state
+// machine never sees them.
 type Ping struct{}
 
 // Partition returns 0: a Ping is about no partition.
@@ -21,13 +22,15 @@ type Forget struct {
 // Partition returns 0: a Forget is about no partition.
 func (Forget) Partition() int { return 0 }
 
-// maxStaleCopies bounds the members that a Nominate names. They have copies of one partition: two or three members, and more only after many
-// failures in a row. A member that is left out keeps its copy until the next DropCopy.
+// maxStaleCopies bounds the members that a Nominate names. They have copies of one partition: two
+// or three members, and more only after many failures in a row. A member that is left out keeps its
+// copy until the next DropCopy.
 const maxStaleCopies = 256
 
 // codecs has the name and the fields of each kind.
 var codecs = [KindCount]codec{
-	// A claim: a member whose holder does not answer asks the others whether it may take the partition over.
+	// A claim: a member whose holder does not answer asks the others whether it may take the
+	// partition over.
 	ClaimRequest: of("ask", func(f *fields, x *hold.ClaimRequest) {
 		f.partition(&x.PartitionID)
 		f.fixed(&x.Round)
@@ -92,7 +95,8 @@ var codecs = [KindCount]codec{
 	}),
 	HolderQuery: of("who", func(*fields, *hold.HolderQuery) {}),
 
-	// A partition moves: its holder hands it over, or brings what was spent to the member that has claimed it meanwhile.
+	// A partition moves: its holder hands it over, or brings what was spent to the member that has
+	// claimed it meanwhile.
 	Handoff: of("flip", func(f *fields, x *hold.Handoff) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.SenderHold)
@@ -147,7 +151,8 @@ var codecs = [KindCount]codec{
 	}),
 	Pings: of("ping", func(*fields, *Ping) {}),
 	Forgets: of("forget", func(f *fields, x *Forget) {
-		if f.name(&x.Name); x.Name == "" && f.mode == reading {
+		f.name(&x.Name)
+		if x.Name == "" && f.mode == reading {
 			f.fail(errName)
 		}
 		f.fixed(&x.StartID)

@@ -8,12 +8,14 @@ import (
 )
 
 const (
-	// urgentPacket and bulkPacket bound what is gathered into one packet, in bytes. An urgent packet is short, so that the next one is not late. A
-	// message that is longer than the limit goes alone. The longest is a hold.Copies. It has a little more than 5 MiB at most, and peer.MaxMail is 8 MiB.
+	// urgentPacket and bulkPacket bound what is gathered into one packet, in bytes. An urgent
+	// packet is short, so that the next one is not late. A message that is longer than the limit
+	// goes alone. The longest is a hold.Copies. It has a little more than 5 MiB at most, and
+	// peer.MaxMail is 8 MiB.
 	urgentPacket = 1 << 20
 	bulkPacket   = 4 << 20
-	// maxPackets bounds the mail that waits for one member in a lane, in packets: about 80,000 urgent messages, twenty for each partition, or a million
-	// lines.
+	// maxPackets bounds the mail that waits for one member in a lane, in packets: about 80,000
+	// urgent messages, twenty for each partition, or a million lines.
 	maxPackets = 16
 
 	// itemSize is about what a message takes in memory beside its lines and names.
@@ -27,7 +29,8 @@ func packetSize(lane peer.MailLane) int {
 	return urgentPacket
 }
 
-// An Outbox has the mail that waits for one member. Many goroutines may use it. Its zero value is of no use: see NewOutbox.
+// An Outbox has the mail that waits for one member. Many goroutines may use it. Its zero value is
+// of no use: see NewOutbox.
 type Outbox struct {
 	stats *Stats
 	lanes [2]outLane // by peer.MailLane
@@ -58,14 +61,15 @@ type subject struct {
 // NewOutbox returns an empty outbox.
 func NewOutbox(stats *Stats) *Outbox { return &Outbox{stats: stats} }
 
-// Put queues a message, which must be a pointer. Neither the message nor its lines may be changed from now on. The same message may go into many
-// outboxes.
+// Put queues a message, which must be a pointer. Neither the message nor its lines may be changed
+// from now on. The same message may go into many outboxes.
 //
-// Messages of one lane are sent in the order of the calls, with one exception. A message that says anew what an older one says, which still waits, takes
-// its place (Kind.onlyLatest).
+// Messages of one lane are sent in the order of the calls, with one exception. A message that says
+// anew what an older one says, which still waits, takes its place (Kind.onlyLatest).
 //
-// Put returns false if too much waits for this member. The message is dropped then, and the machine sends again what matters. Where the lines were
-// changes, the caller must mark them as changed again.
+// Put returns false if too much waits for this member. The message is dropped then, and the machine
+// sends again what matters. Where the lines were changes, the caller must mark them as changed
+// again.
 //
 // After Put, tell the pipe that there is mail in LaneOf(m).
 func (o *Outbox) Put(m hold.Message) bool {
@@ -98,14 +102,16 @@ func (o *Outbox) Put(m hold.Message) bool {
 	return true
 }
 
-// isOlder reports whether a message must not take the place of another one of its kind: they may be put in another order than they were made in.
+// isOlder reports whether a message must not take the place of another one of its kind: they may be
+// put in another order than they were made in.
 func isOlder(m, than hold.Message) bool {
 	info, ok := m.(*hold.HolderInfo)
 	return ok && info.Hold.Compare(than.(*hold.HolderInfo).Hold) < 0
 }
 
-// NextPacket appends to dst a packet of the oldest messages in a lane. It appends nothing if no message waits. Only one goroutine at a time may
-// call it for one lane: it is made for peer.PipeConfig.NextMail. The messages count as sent. If the packet is lost, they are lost.
+// NextPacket appends to dst a packet of the oldest messages in a lane. It appends nothing if no
+// message waits. Only one goroutine at a time may call it for one lane: it is made for
+// peer.PipeConfig.NextMail. The messages count as sent. If the packet is lost, they are lost.
 func (o *Outbox) NextPacket(lane peer.MailLane, dst []byte) []byte {
 	l := &o.lanes[lane]
 	messages := l.take(packetSize(lane))
@@ -120,20 +126,22 @@ func (o *Outbox) NextPacket(lane peer.MailLane, dst []byte) []byte {
 	dst = appendPacket(dst, messages)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if messages = reuse(messages); l.waiting == nil {
+	messages = reuse(messages)
+	if l.waiting == nil {
 		l.waiting = messages
 	}
 	return dst
 }
 
-// take takes the oldest messages: as many as fit into a packet of most bytes, and at least one. They are written afterwards without the lock, so that
-// Put does not wait for it.
+// take takes the oldest messages: as many as fit into a packet of most bytes, and at least one.
+// They are written afterwards without the lock, so that Put does not wait for it.
 func (l *outLane) take(most int) []outMessage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n, size := 0, 1
 	for i, m := range l.waiting {
-		if size += m.size; size > most && i > 0 {
+		size += m.size
+		if size > most && i > 0 {
 			break
 		}
 		l.bytes -= m.size + itemSize
@@ -142,18 +150,22 @@ func (l *outLane) take(most int) []outMessage {
 	}
 	l.taken += n
 	messages := l.waiting[:n]
-	if l.waiting = l.waiting[n:]; len(l.waiting) == 0 {
+	l.waiting = l.waiting[n:]
+	if len(l.waiting) == 0 {
 		l.waiting = nil // NextPacket gives the memory back
 	}
 	return messages
 }
 
-// keepQueue is the capacity, in elements, up to which the memory of a queue is used again: two for each partition.
+// keepQueue is the capacity, in elements, up to which the memory of a queue is used again: two for
+// each partition.
 const keepQueue = 8192
 
-// reuse returns an empty slice with the memory of a slice whose elements are no longer needed. A crowd's memory goes.
+// reuse returns an empty slice with the memory of a slice whose elements are no longer needed. A
+// crowd's memory goes.
 func reuse[T any](s []T) []T {
-	if clear(s); cap(s) > keepQueue {
+	clear(s)
+	if cap(s) > keepQueue {
 		return nil
 	}
 	return s[:0]
@@ -164,7 +176,9 @@ func (o *Outbox) Clear() {
 	for i := range o.lanes {
 		l := &o.lanes[i]
 		l.mu.Lock()
-		l.waiting, l.bytes, l.latest = nil, 0, nil
+		l.waiting = nil
+		l.bytes = 0
+		l.latest = nil
 		l.mu.Unlock()
 	}
 }

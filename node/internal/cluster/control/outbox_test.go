@@ -39,7 +39,7 @@ func put(t *testing.T, o *Outbox, messages ...hold.Message) {
 
 func same(t *testing.T, got []hold.Message, want ...hold.Message) {
 	t.Helper()
-	if len(got) != len(want) || len(want) > 0 && !reflect.DeepEqual(got, want) {
+	if len(got) != len(want) || (len(want) > 0 && !reflect.DeepEqual(got, want)) {
 		t.Fatalf("got %s\nwant %s", list(got), list(want))
 	}
 }
@@ -62,7 +62,9 @@ func holds(p hold.PartitionID, epoch uint64) *hold.HolderInfo {
 func TestMessagesGatherAndGoInOrder(t *testing.T) {
 	o := NewOutbox(new(Stats))
 	same(t, sent(t, o, peer.MailUrgent))
-	a, b, c := &hold.Release{PartitionID: 1, Epoch: 1}, holds(3, 1), &hold.Release{PartitionID: 1, Epoch: 2}
+	a := &hold.Release{PartitionID: 1, Epoch: 1}
+	b := holds(3, 1)
+	c := &hold.Release{PartitionID: 1, Epoch: 2}
 	put(t, o, a, b, c)
 	same(t, sent(t, o, peer.MailUrgent), a, b, c)
 	same(t, sent(t, o, peer.MailUrgent))
@@ -97,7 +99,8 @@ func TestANewerHolderInfoReplacesAnOlderOne(t *testing.T) {
 		t.Fatalf("%d replaced", n)
 	}
 
-	// Messages that were sent are not replaced, though their numbers may look as if they were in the queue.
+	// Messages that were sent are not replaced, though their numbers may look as if they were in
+	// the queue.
 	put(t, o, holds(9, 1), holds(8, 1), holds(7, 1))
 	same(t, sent(t, o, peer.MailUrgent), holds(9, 1), holds(8, 1), holds(7, 1))
 
@@ -209,7 +212,8 @@ func TestAFullOutboxRefuses(t *testing.T) {
 		}
 		n := 0
 		for o.Put(m) {
-			if n++; n > most/64_000 {
+			n++
+			if n > most/64_000 {
 				t.Fatalf("%d of 64,000 bytes each wait", n)
 			}
 		}
@@ -259,7 +263,8 @@ func count(m hold.Message) uint64 {
 	return m.(*hold.Return).Number
 }
 
-// Four goroutines put and two send. Each message arrives once, in the order of the goroutine that put it.
+// Four goroutines put and two send. Each message arrives once, in the order of the goroutine that
+// put it.
 func TestManyGoroutines(t *testing.T) {
 	const writers, each = 4, 5000
 	o := NewOutbox(new(Stats))
@@ -315,7 +320,8 @@ func TestManyGoroutines(t *testing.T) {
 	}
 }
 
-// A holder sends a Copies when it has given up the one before. Where that one still waits, a member that takes no mail costs no more memory.
+// A holder sends a Copies when it has given up the one before. Where that one still waits, a member
+// that takes no mail costs no more memory.
 func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	o := NewOutbox(new(Stats))
 	copies := func(number uint64, lines int) *hold.Copies {

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A packet is a version byte, and then messages up to its end. A message is its kind (1 byte) and its fields (messages.go):
+// A packet is a version byte, and then messages up to its end. A message is its kind (1 byte) and
+// its fields (messages.go):
 //
 //	start IDs, rounds       8 bytes, little-endian
 //	partitions              2 bytes, little-endian
@@ -17,7 +18,8 @@ import (
 //	names                   1 byte: 0 for no name; n for the n-th name that this packet has defined; or 255, the length (1 byte) and the bytes.
 //	                        That defines the next name, up to 254
 //
-// A packet has few names and many messages. That is why it is not MessagePack, which queries use (package peer): a known name takes one byte here.
+// A packet has few names and many messages. That is why it is not MessagePack, which queries use
+// (package peer): a known name takes one byte here.
 const (
 	packetVersion = 1
 
@@ -25,8 +27,8 @@ const (
 	maxNames = newName - 1
 )
 
-// ErrUnreadable is wrapped by the error of a packet that cannot be read. Its text goes back to the sender, which looks for it (package node): a node
-// of another release must find the same words.
+// ErrUnreadable is wrapped by the error of a packet that cannot be read. Its text goes back to the
+// sender, which looks for it (package node): a node of another release must find the same words.
 var ErrUnreadable = errors.New("mail: cannot read packet")
 
 var (
@@ -34,13 +36,18 @@ var (
 	errKind    = errors.New("unknown message type")
 )
 
-// spareFields has the memory of earlier packets. After a pause, a node writes and reads thousands of messages at once.
+// spareFields has the memory of earlier packets. After a pause, a node writes and reads thousands
+// of messages at once.
 var spareFields = sync.Pool{New: func() any { return &fields{index: map[string]byte{}} }}
 
 // withFields calls use with fields that begin at the given bytes.
 func withFields(how mode, b []byte, use func(f *fields)) {
 	f := spareFields.Get().(*fields)
-	f.mode, f.b, f.err, f.size, f.names = how, b, nil, 0, f.names[:0]
+	f.mode = how
+	f.b = b
+	f.err = nil
+	f.size = 0
+	f.names = f.names[:0]
 	clear(f.index)
 	use(f)
 	f.b = nil
@@ -69,8 +76,9 @@ func sizeOf(kind Kind, m hold.Message) (size int) {
 	return size
 }
 
-// readPacket reads a packet and calls take with each message and the size of its fields, until one call fails. The messages belong to take: nothing in
-// them points into the packet. Their partitions are below the given number.
+// readPacket reads a packet and calls take with each message and the size of its fields, until one
+// call fails. The messages belong to take: nothing in them points into the packet. Their partitions
+// are below the given number.
 func readPacket(b []byte, partitions int, take func(kind Kind, m hold.Message, size int) error) (err error) {
 	if len(b) == 0 || b[0] != packetVersion {
 		return fmt.Errorf("%w: %w; check that all members run the same release", ErrUnreadable, errVersion)
@@ -80,7 +88,9 @@ func readPacket(b []byte, partitions int, take func(kind Kind, m hold.Message, s
 		for len(f.b) > 0 && err == nil {
 			at, kind := len(b)-len(f.b), Kind(f.next(1)[0])
 			var m hold.Message
-			if f.size = 0; kind == 0 || kind >= KindCount || kind == BackupAcks || kind == BackupRefused { // this node has sent no Backup
+			f.size = 0
+			// this node has sent no Backup
+			if kind == 0 || kind >= KindCount || kind == BackupAcks || kind == BackupRefused {
 				f.fail(errKind)
 			} else {
 				m = codecs[kind].make()

@@ -12,7 +12,8 @@ type Stats struct {
 	Bad       atomic.Uint64            // packets that could not be read
 }
 
-// A tally counts the messages of one packet by kind, so that each shared counter is changed once a packet.
+// A tally counts the messages of one packet by kind, so that each shared counter is changed once a
+// packet.
 type tally [KindCount]uint64
 
 func (t *tally) addTo(kinds *[KindCount]atomic.Uint64) {

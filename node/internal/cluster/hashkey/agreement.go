@@ -7,15 +7,16 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// An Agreement has the hash key of this node, and replaces it while that forgets nothing, or the least. Its methods may be called
-// from any goroutine, and do not block.
+// An Agreement has the hash key of this node, and replaces it while that forgets nothing, or the
+// least. Its methods may be called from any goroutine, and do not block.
 //
 //	Derived, Stored ──Begin──► DerivedAlone, StoredAlone ──Confirm──► InForce
 //	     └──────────┴──Hear: the claim of a member beats this one──────┘
 //
-// Nodes that began while they could not reach the others may have another key. When they meet, one side takes the key of the
-// other, and what it has counted is forgotten. All nodes choose the same key, in whatever order they hear of each other, because
-// each takes the highest claim ([Claim.beats]).
+// Nodes that began while they could not reach the others may have another key. When they meet, one
+// side takes the key of the other, and what it has counted is forgotten. All nodes choose the same
+// key, in whatever order they hear of each other, because each takes the highest claim
+// ([Claim.beats]).
 type Agreement struct {
 	startID uint64
 
@@ -27,7 +28,8 @@ type Agreement struct {
 // A Choice is the key that a node should use now.
 type Choice struct {
 	Hasher bucket.Hasher
-	// Key is the key, if nodes may store it and tell it to others. Public: it is the public constant, or an operator has it in a file.
+	// Key is the key, if nodes may store it and tell it to others. Public: it is the public
+	// constant, or an operator has it in a file.
 	Key Key
 	// Agreed: the nodes find the key by themselves.
 	Agreed bool
@@ -46,10 +48,12 @@ func FromSecret(secret []byte, startID uint64) *Agreement {
 	return newAgreement(Derived, 0, Derive(secret), startID)
 }
 
-// FromPublic returns the Agreement of a node that begins with the public constant, because no other node has its secret.
+// FromPublic returns the Agreement of a node that begins with the public constant, because no other
+// node has its secret.
 func FromPublic(startID uint64) *Agreement { return newAgreement(Derived, 0, Public, startID) }
 
-// FromData returns the Agreement of a node that has counts from before, and the key under which they were stored at this time.
+// FromData returns the Agreement of a node that has counts from before, and the key under which
+// they were stored at this time.
 func FromData(k Key, stored time.Time, startID uint64) *Agreement {
 	return newAgreement(Stored, uint64(max(stored.UnixMicro(), 0)), k, startID)
 }
@@ -93,8 +97,8 @@ func (a *Agreement) Hear(c Claim) (changed bool) {
 	return true
 }
 
-// Begin says that this node is about to decide under the key of h. It returns false if another key has taken the place of that of h: then
-// the node must take over the new one first.
+// Begin says that this node is about to decide under the key of h. It returns false if another key
+// has taken the place of that of h: then the node must take over the new one first.
 func (a *Agreement) Begin(h bucket.Hasher) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -73,7 +73,7 @@ func TestMeeting(t *testing.T) {
 				t.Fatalf("they clash: want %v", clash)
 			}
 			meet(x.a, x.b)
-			if a, b := x.a.Choice().Hasher, x.b.Choice().Hasher; !clash && (a != x.want || b != x.want) || clash && a == b {
+			if a, b := x.a.Choice().Hasher, x.b.Choice().Hasher; (!clash && (a != x.want || b != x.want)) || (clash && a == b) {
 				t.Errorf("%+v and %+v, want the fingerprint %d", x.a.Claim(), x.b.Claim(), x.want.Fingerprint())
 			}
 		})

@@ -2,8 +2,8 @@ package hashkey
 
 import "cmp"
 
-// A Standing says how firmly a node has its hash key. If two nodes have different keys, the one with the lower standing takes
-// the other's key. The numbers are part of gossip.
+// A Standing says how firmly a node has its hash key. If two nodes have different keys, the one
+// with the lower standing takes the other's key. The numbers are part of gossip.
 type Standing uint8
 
 const (
@@ -12,7 +12,8 @@ const (
 	Stored                           // from --data; nothing is decided yet
 	StoredAlone                      // the same, and one node decides that has met no other one
 	InForce                          // several nodes decide under it. Of two such keys the older one stays
-	Configured                       // by a file, or there is no secret: it never changes, and is not told to others
+	// by a file, or there is no secret: it never changes, and is not told to others
+	Configured
 )
 
 // decides reports whether some node counts hits under the key.
@@ -21,8 +22,9 @@ func (s Standing) decides() bool { return s != Derived && s != Stored }
 // A Claim is what a node says about its hash key.
 type Claim struct {
 	Standing Standing
-	// Rank decides between nodes of one standing: the higher one keeps its key. For Stored it is when the counts were stored. If a
-	// node decides, it is the complement of the start ID of the first node that did.
+	// Rank decides between nodes of one standing: the higher one keeps its key. For Stored it is
+	// when the counts were stored. If a node decides, it is the complement of the start ID of the
+	// first node that did.
 	Rank uint64
 	// Key is the key. It is not set for Configured.
 	Key Key
@@ -38,13 +40,14 @@ func Read(standing Standing, rank uint64, key Key, fingerprint uint64) Claim {
 	return Claim{Standing: standing, Rank: rank, Key: key, Fingerprint: key.Hasher().Fingerprint()}
 }
 
-// Accepts reports whether a node with the claim o may be a member for one with c: it has the same key, or it decides nothing before it
-// has taken the key of c.
+// Accepts reports whether a node with the claim o may be a member for one with c: it has the same
+// key, or it decides nothing before it has taken the key of c.
 func (c Claim) Accepts(o Claim) bool {
-	return c.Fingerprint == o.Fingerprint || c.Standing == InForce && !o.Standing.decides()
+	return c.Fingerprint == o.Fingerprint || (c.Standing == InForce && !o.Standing.decides())
 }
 
-// beats reports whether a node with the claim o takes the key of c. Of any two claims with different keys, one beats the other.
+// beats reports whether a node with the claim o takes the key of c. Of any two claims with
+// different keys, one beats the other.
 func (c Claim) beats(o Claim) bool {
 	return cmp.Or(cmp.Compare(c.Standing, o.Standing), cmp.Compare(c.Rank, o.Rank), cmp.Compare(o.Fingerprint, c.Fingerprint)) > 0
 }

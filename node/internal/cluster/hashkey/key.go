@@ -1,12 +1,14 @@
 // Package hashkey lets all nodes of a cluster find the same hash key, without a file that names one.
 //
-// The hash key decides which partition and which lines a caller's key has. So all nodes need the same one, and it must not
-// change while the cluster lives: its counts could not be found. Callers must not know it.
+// The hash key decides which partition and which lines a caller's key has. So all nodes need the
+// same one, and it must not change while the cluster lives: its counts could not be found. Callers
+// must not know it.
 //
-// Nodes that start together for the first time have not talked yet. So each derives the key from the cluster's secret
-// ([Derive]). But a cluster may have another key: its secret has changed since it began, or it began with a release that
-// used a public constant. So nodes tell each other their keys with their gossip, which the secret encrypts, and an
-// [Agreement] says which key a node takes.
+// Nodes that start together for the first time have not talked yet. So each derives the key from
+// the cluster's secret ([Derive]). But a cluster may have another key: its secret has changed since
+// it began, or it began with a release that used a public constant. So nodes tell each other their
+// keys with their gossip, which the secret encrypts, and an [Agreement] says which key a node
+// takes.
 package hashkey
 
 import (
@@ -19,7 +21,8 @@ import (
 // A Key is a hash key that nodes find by themselves. The zero Key stands for the public constant.
 type Key [16]byte
 
-// Public is the public constant. Clusters without a secret have it, and clusters that began with the first release.
+// Public is the public constant. Clusters without a secret have it, and clusters that began with
+// the first release.
 var Public = Key{}
 
 // Derive returns the hash key of a cluster that begins with this secret.

@@ -2,21 +2,23 @@ package hold
 
 import "time"
 
-// Every member tells all others that it is there, once per Timers.CheckTimeout (reach.go has the reasons). Between idle members nothing else is
-// sent. So the message also has what is worth comparing, and says when the next one comes:
+// Every member tells all others that it is there, once per Timers.CheckTimeout (reach.go has the
+// reasons). Between idle members nothing else is sent. So the message also has what is worth
+// comparing, and says when the next one comes:
 //
 //	PaceBusy ──no checks come──▶ PaceIdle ──all others are idle too──▶ PaceSlow: only each slowPings-th message is sent
 //	    ▲                            │                                    │
 //	    └──────checks come───────────┴────────────────────────────────────┘
 //
-// A slow member is heard less often, so its silence proves something later. slack says by how much. Nobody has to wait for that while checks come:
-// the first one ends the slow pace of all members.
+// A slow member is heard less often, so its silence proves something later. slack says by how much.
+// Nobody has to wait for that while checks come: the first one ends the slow pace of all members.
 
 // An Alive says that its sender is there.
 type Alive struct {
 	aboutMany
 	Pace Pace
-	// Holds is the sum of holdHash for all partitions that the sender holds. Whoever finds another sum has missed an announcement.
+	// Holds is the sum of holdHash for all partitions that the sender holds. Whoever finds another
+	// sum has missed an announcement.
 	Holds uint64
 	// Said is a sum of what operators have said, as far as the sender knows. Node writes and reads it.
 	Said uint64
@@ -38,7 +40,8 @@ const (
 	toldSlow = 3
 )
 
-// Alive returns what to tell all members now, or nil if the next message is not due. Node asks with each tick.
+// Alive returns what to tell all members now, or nil if the next message is not due. Node asks with
+// each tick.
 func (m *Machine) Alive(now time.Duration) *Alive {
 	if now+m.timers.Tick/2 < m.aliveAt {
 		return nil
@@ -80,16 +83,17 @@ func (m *Machine) slack(member *peer) time.Duration {
 	return 0
 }
 
-// Slow returns how much longer than usual no answer may come from other members, because this node says so rarely that it is there.
+// Slow returns how much longer than usual no answer may come from other members, because this node
+// says so rarely that it is there.
 func (m *Machine) Slow() time.Duration {
-	if m.pace == PaceSlow || m.slowEndedAt > 0 && m.now-m.slowEndedAt < acceptingFor*m.timers.CheckTimeout {
+	if m.pace == PaceSlow || (m.slowEndedAt > 0 && m.now-m.slowEndedAt < acceptingFor*m.timers.CheckTimeout) {
 		return (slowPings - 1) * m.timers.CheckTimeout
 	}
 	return 0
 }
 
-// onAlive compares what the sender holds with what this node believes that it holds. If they differ twice in the same way, no announcement is on its
-// way any more: this node has missed one.
+// onAlive compares what the sender holds with what this node believes that it holds. If they differ
+// twice in the same way, no announcement is on its way any more: this node has missed one.
 func (m *Machine) onAlive(from Peer, msg *Alive) {
 	member := m.peers[from.Name]
 	member.pace = msg.Pace

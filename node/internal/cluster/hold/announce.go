@@ -2,17 +2,19 @@ package hold
 
 // Members tell each other who holds what.
 
-// maxAnnouncements is about how many announcements a node sends in one go. To post them takes some milliseconds.
+// maxAnnouncements is about how many announcements a node sends in one go. To post them takes some
+// milliseconds.
 const maxAnnouncements = 8 << 10
 
-// announceAll announces what this node holds to the members that may have missed something: all that it has got during a member's silence. Members of the
-// release before compare nothing. So they hear of everything, and with everySecond also if they were not silent. If many members come at once to a node that
-// holds much, some of them wait for the next ticks.
+// announceAll announces what this node holds to the members that may have missed something: all
+// that it has got during a member's silence. Members of the release before compare nothing. So they
+// hear of everything, and with everySecond also if they were not silent. If many members come at
+// once to a node that holds much, some of them wait for the next ticks.
 func (m *Machine) announceAll(everySecond bool) {
 	sent := 0
 	for _, name := range m.peerNames {
 		member := m.peers[name]
-		member.isBack = member.isBack || everySecond && member.Old
+		member.isBack = member.isBack || (everySecond && member.Old)
 		if !member.isBack || sent >= maxAnnouncements {
 			continue
 		}
@@ -41,16 +43,18 @@ func (m *Machine) announceTo(i int, names []string) {
 	}
 }
 
-// onHolderQuery answers for the partitions that this node holds, and for those whose holder cannot answer itself.
+// onHolderQuery answers for the partitions that this node holds, and for those whose holder cannot
+// answer itself.
 func (m *Machine) onHolderQuery(from Peer) {
 	for i := range m.partitions {
-		if p := &m.partitions[i]; p.holding() || p.hold.Known() && m.isGone(p.hold) {
+		if p := &m.partitions[i]; p.holding() || (p.hold.Known() && m.isGone(p.hold)) {
 			m.announceTo(i, []string{from.Name})
 		}
 	}
 }
 
-// onHolderInfo learns who holds a partition. If the sender believes in an older hold, it gets the newer one.
+// onHolderInfo learns who holds a partition. If the sender believes in an older hold, it gets the
+// newer one.
 func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 	i := info.Partition()
 	p := &m.partitions[i]

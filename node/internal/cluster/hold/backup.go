@@ -7,20 +7,25 @@ import (
 	"time"
 )
 
-// The holder sends what changed in its partitions to one or two other members each, the replicas. If the holder crashes, a replica claims
-// the partition. A new replica first gets all lines. The older copies stay until the new ones are complete.
+// The holder sends what changed in its partitions to one or two other members each, the replicas.
+// If the holder crashes, a replica claims the partition. A new replica first gets all lines. The
+// older copies stay until the new ones are complete.
 //
 // # Two replicas
 //
-// The table marks lines as changed, and an export takes the marks away. So one export goes to both replicas, and this must always hold:
+// The table marks lines as changed, and an export takes the marks away. So one export goes to both
+// replicas, and this must always hold:
 //
 //	What a replica lacks is marked in the table, or is under way to it.
 //
 // Three things keep it true:
 //
-//   - Changes wait until both replicas can get them. If one of them is late with an answer, the other one gets the changes alone.
-//   - Lines that only one replica was sent count as changed again: when it has stored them, or before the other one gets later changes (repay).
-//   - A whole copy for one replica takes away no marks if the other one follows the changes (Copy.Beside).
+//   - Changes wait until both replicas can get them. If one of them is late with an answer, the
+//     other one gets the changes alone.
+//   - Lines that only one replica was sent count as changed again: when it has stored them, or
+//     before the other one gets later changes (repay).
+//   - A whole copy for one replica takes away no marks if the other one follows the changes
+//     (Copy.Beside).
 
 // MaxCopies is the most members that have a copy of a partition for a crash.
 const MaxCopies = 2
@@ -34,16 +39,19 @@ type replication struct {
 	acked    Version // the replica has at least this version; valid if complete
 	inCopies uint64  // number of the Copies under way that has lines of this partition; 0: none has
 	place    int     // of these lines in its list
-	// lacksSince is since when the replica does not have all changes. It stays if another member becomes the replica. 0: this one has them.
+	// lacksSince is since when the replica does not have all changes. It stays if another member
+	// becomes the replica. 0: this one has them.
 	lacksSince time.Duration
 }
 
 const (
-	// The holder waits ackPatience × Timers.AckTimeout for the answer to a Copies, and ackPatienceWhole × Timers.AckTimeout if it has whole copies.
+	// The holder waits ackPatience × Timers.AckTimeout for the answer to a Copies, and
+	// ackPatienceWhole × Timers.AckTimeout if it has whole copies.
 	ackPatience      = 3
 	ackPatienceWhole = 10
-	// After maxMissedAcks missing answers in a row, another member becomes the replica. This one is avoided for Timers.RefusedPause, and for twice as long
-	// each time, at most maxDoublings times: each new try costs time in which no other member gets the changes.
+	// After maxMissedAcks missing answers in a row, another member becomes the replica. This one is
+	// avoided for Timers.RefusedPause, and for twice as long each time, at most maxDoublings times:
+	// each new try costs time in which no other member gets the changes.
 	maxMissedAcks = 2
 	maxDoublings  = 3
 )
@@ -58,7 +66,8 @@ func (m *Machine) backupDue(e BackupDue) {
 	}
 	m.backedUpAt = m.now
 	m.checkCopies()
-	// Not all changes may fit into a message. So each time another partition is the first, and all get their turn.
+	// Not all changes may fit into a message. So each time another partition is the first, and all
+	// get their turn.
 	m.backupFrom = (m.backupFrom + 997) % len(m.partitions)
 	for k := range m.partitions {
 		i := (m.backupFrom + k) % len(m.partitions)
@@ -73,7 +82,8 @@ func (m *Machine) backupDue(e BackupDue) {
 	m.sendCopies()
 }
 
-// backUp sends the replicas what they lack, up to the count of changes seq. If other members should be replicas, these get everything.
+// backUp sends the replicas what they lack, up to the count of changes seq. If other members should
+// be replicas, these get everything.
 func (m *Machine) backUp(i int, seq uint64) {
 	p := &m.partitions[i]
 	to := m.replicasFor(i)
@@ -92,7 +102,8 @@ func (m *Machine) backUp(i int, seq uint64) {
 	}
 	m.setReplicas(i, to, seq)
 	if first := p.replicas[0]; first.hasAll(seq) && !first.underWay() && !m.staysHere(i) {
-		if m.handOver(i); p.state != StateHeld {
+		m.handOver(i)
+		if p.state != StateHeld {
 			return
 		}
 	}
@@ -139,7 +150,8 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 	}
 }
 
-// mustWait reports whether changes must wait, because a replica has yet to answer the last Copies. If its answer is late, they need not.
+// mustWait reports whether changes must wait, because a replica has yet to answer the last Copies.
+// If its answer is late, they need not.
 func (m *Machine) mustWait(p *partition) bool {
 	for _, rep := range p.replicas {
 		if to := &rep.member.copies; rep.complete && to.sent != nil && to.startID == rep.startID && m.now-to.sentAt <= m.timers.AckTimeout {
@@ -152,7 +164,8 @@ func (m *Machine) mustWait(p *partition) bool {
 	return false
 }
 
-// repay marks the lines under way to a replica as changed again if another replica has not been sent them.
+// repay marks the lines under way to a replica as changed again if another replica has not been
+// sent them.
 func (m *Machine) repay(rep *replication) {
 	x := rep.linesUnderWay()
 	if x == nil || x.Beside { // then they are marked still
@@ -166,8 +179,8 @@ func (m *Machine) repay(rep *replication) {
 	}
 }
 
-// misses reports whether the replica neither has the changes up to seq nor will get them with the lines under way. One that waits for its whole
-// copy misses nothing.
+// misses reports whether the replica neither has the changes up to seq nor will get them with the
+// lines under way. One that waits for its whole copy misses nothing.
 func (rep *replication) misses(seq uint64) bool {
 	if x := rep.linesUnderWay(); x != nil {
 		return x.Seq < seq
@@ -181,8 +194,9 @@ func (rep *replication) hasAll(seq uint64) bool { return rep.complete && rep.ack
 // staysHere reports whether this node is the partition's home, so that nothing has to be handed over.
 func (m *Machine) staysHere(i int) bool { return m.home(i) == m.self.Name && !m.leaving }
 
-// sendLastChanges sends the latest changes to the replicas, though this node is deaf and cannot hear an acknowledgement. The
-// others will claim the partition. Then the replicas have all that was spent here.
+// sendLastChanges sends the latest changes to the replicas, though this node is deaf and cannot
+// hear an acknowledgement. The others will claim the partition. Then the replicas have all that was
+// spent here.
 func (m *Machine) sendLastChanges(i int, seq uint64) {
 	for _, rep := range m.partitions[i].replicas {
 		if !rep.hasAll(seq) && rep.startID == rep.member.StartID {
@@ -207,8 +221,8 @@ func (m *Machine) copyAnew(i int) {
 	}
 }
 
-// dropAllCopies deletes the copies of a node that keeps no backups. A copy that served a handoff is old soon, and after a crash a
-// claimer would take it for the newest.
+// dropAllCopies deletes the copies of a node that keeps no backups. A copy that served a handoff is
+// old soon, and after a crash a claimer would take it for the newest.
 func (m *Machine) dropAllCopies(i int) {
 	p := &m.partitions[i]
 	for _, rep := range p.replicas {
@@ -223,7 +237,8 @@ func (m *Machine) dropAllCopies(i int) {
 	}
 }
 
-// dropStaleCopies deletes the older copies, except those of members that have the current copy again. replica has the changes up to seq.
+// dropStaleCopies deletes the older copies, except those of members that have the current copy
+// again. replica has the changes up to seq.
 func (m *Machine) dropStaleCopies(i int, seq uint64, replica string) {
 	p := &m.partitions[i]
 	for _, o := range p.staleCopies {
@@ -237,7 +252,9 @@ func (m *Machine) dropStaleCopies(i int, seq uint64, replica string) {
 // backupStored notes that the replica has this version.
 func (m *Machine) backupStored(i int, rep *replication, v Version) {
 	p := &m.partitions[i]
-	rep.acked, rep.complete, rep.lacksSince = v, true, 0
+	rep.acked = v
+	rep.complete = true
+	rep.lacksSince = 0
 	first := p.replicas[slices.IndexFunc(p.replicas, func(rep *replication) bool { return rep.complete })]
 	drop := len(p.staleCopies) > 0 && len(p.replicas) >= m.copiesDue() && !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return !rep.complete })
 	if p.replica != first.to || drop {
@@ -255,15 +272,18 @@ func (m *Machine) backupStored(i int, rep *replication, v Version) {
 	}
 }
 
-// refused handles the replica's refusal to store what was sent. known is the highest hold that the replica knows.
+// refused handles the replica's refusal to store what was sent. known is the highest hold that the
+// replica knows.
 func (m *Machine) refused(i int, rep *replication, known Hold, why StoreResult) {
 	m.cancelBackup(rep)
 	switch {
 	case why == StoreNoBase:
 		rep.complete = false
-	case why == StoreNoRoom && !m.leaving && m.home(i) != rep.to: // else it makes room when it hears that it will hold the partition
+	// else it makes room when it hears that it will hold the partition
+	case why == StoreNoRoom && !m.leaving && m.home(i) != rep.to:
 		rep.member.fullUntil = m.now + 5*m.timers.RefusedPause
-	case why != StoreSuperseded || known.Compare(m.partitions[i].hold) <= 0: // else another member holds the partition
+	// else another member holds the partition
+	case why != StoreSuperseded || known.Compare(m.partitions[i].hold) <= 0:
 		m.avoid(rep.member, m.timers.RefusedPause/5)
 	}
 }

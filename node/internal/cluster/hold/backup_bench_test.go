@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// BenchmarkBackup measures the work of two machines for changes of one partition: the holder sends them, the replica stores and acknowledges them, and
-// the holder handles the acknowledgement.
+// BenchmarkBackup measures the work of two machines for changes of one partition: the holder sends
+// them, the replica stores and acknowledges them, and the holder handles the acknowledgement.
 func BenchmarkBackup(b *testing.B) {
 	const parts = 1364
 	now := time.Hour

@@ -1,6 +1,7 @@
 package hold
 
-// A partition changes its state here, and nowhere else. Each function sets everything that the new state needs, and ends what only the old one did.
+// A partition changes its state here, and nowhere else. Each function sets everything that the new
+// state needs, and ends what only the old one did.
 
 // leave ends the present state, and the round of this node.
 func (m *Machine) leave(i int) *partition {
@@ -12,7 +13,9 @@ func (m *Machine) leave(i int) *partition {
 		m.handoffs--
 	}
 	m.stopReturn(p)
-	p.holder, p.copied, p.pendingReturn = holder{}, copied{}, pendingReturn{}
+	p.holder = holder{}
+	p.copied = copied{}
+	p.pendingReturn = pendingReturn{}
 	m.noteRoute(i)
 	return p
 }
@@ -24,9 +27,15 @@ func (m *Machine) becomeHolder(i int, h Hold, x holder, start StartHolding) {
 		x.heldSince = m.now
 		m.noteReplaced(p.hold, h)
 	}
-	start.Partition, start.Hold, start.Previous, start.History = i, h, p.hold, x.history
+	start.Partition = i
+	start.Hold = h
+	start.Previous = p.hold
+	start.History = x.history
 	p.state, p.holder = StateHeld, x
-	p.hold, p.floor, p.promise, p.silentRounds = h, max(p.floor, h.Epoch), promise{}, 0
+	p.hold = h
+	p.floor = max(p.floor, h.Epoch)
+	p.promise = promise{}
+	p.silentRounds = 0
 	m.updateLending(i)
 	start.ClaimedAgo = m.claimedAgo(p)
 	m.emit(start)
@@ -35,7 +44,9 @@ func (m *Machine) becomeHolder(i int, h Hold, x holder, start StartHolding) {
 // becomeFrozen stops all spending until the receiver of a handoff has answered.
 func (m *Machine) becomeFrozen(i int, x *pendingHandoff) {
 	p := &m.partitions[i]
-	p.state, p.handoff, p.handoffDue = StateFrozen, x, false
+	p.state = StateFrozen
+	p.handoff = x
+	p.handoffDue = false
 	m.handoffs++
 	m.needTimers(i)
 	m.noteRoute(i)

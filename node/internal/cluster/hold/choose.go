@@ -7,12 +7,13 @@ import (
 
 // Which members to choose: for a round, for a copy, and to claim a partition.
 
-// votersFor returns the members to ask in a round: all that gossip lists, those heard lately, the target, and the replica.
+// votersFor returns the members to ask in a round: all that gossip lists, those heard lately, the
+// target, and the replica.
 func (m *Machine) votersFor(target Hold, replica string) []string {
 	var list []string
 	for _, name := range m.peerNames {
 		member := m.peers[name]
-		if member.StartID > m.gone[name] && (member.inGossip || member.heardAt > 0 && m.now-member.heardAt < heardLatelyTicks*m.timers.Tick) {
+		if member.StartID > m.gone[name] && (member.inGossip || (member.heardAt > 0 && m.now-member.heardAt < heardLatelyTicks*m.timers.Tick)) {
 			list = append(list, name)
 		}
 	}
@@ -33,14 +34,16 @@ func (m *Machine) mayAsk(name string) bool {
 	return name != "" && name != m.self.Name && m.gone[name] < max(m.startIDOf(name), 1)
 }
 
-// replicasFor returns the members that should have copies of a partition that this node holds, at most Config.Copies. The list is valid until the next call.
+// replicasFor returns the members that should have copies of a partition that this node holds, at
+// most Config.Copies. The list is valid until the next call.
 func (m *Machine) replicasFor(i int) []string {
 	to := m.replicaNames[:0]
 	first := m.replicaFor(i)
 	if first == "" {
 		return to
 	}
-	if to = append(to, first); m.cfg.Copies < 2 {
+	to = append(to, first)
+	if m.cfg.Copies < 2 {
 		return to
 	}
 	may := func(name string) bool { return name != first && m.mayKeepBackup(name) }
@@ -55,7 +58,7 @@ func (m *Machine) replicasFor(i int) []string {
 		}
 	}
 	// A complete copy is kept current until the first one is complete, or the partition is handed over.
-	if second == "" && !m.leaving || firstHas && m.staysHere(i) {
+	if (second == "" && !m.leaving) || (firstHas && m.staysHere(i)) {
 		second = m.bestFor(i, may)
 	}
 	if second != "" {
@@ -80,7 +83,8 @@ func (m *Machine) replicaFor(i int) string {
 	return m.bestFor(i, may)
 }
 
-// bestFor returns the member that should have a copy, among those that may allows, "" for none. Members in other zones come first.
+// bestFor returns the member that should have a copy, among those that may allows, "" for none.
+// Members in other zones come first.
 func (m *Machine) bestFor(i int, may func(string) bool) string {
 	if m.otherZones {
 		elsewhere := func(name string) bool { return may(name) && m.peers[name].Zone != m.self.Zone }
@@ -91,7 +95,8 @@ func (m *Machine) bestFor(i int, may func(string) bool) string {
 	return m.firstChoice(i, may)
 }
 
-// firstChoice returns the first successor of a partition that may allows, or else any other member, "" for none.
+// firstChoice returns the first successor of a partition that may allows, or else any other member,
+// "" for none.
 func (m *Machine) firstChoice(i int, may func(string) bool) string {
 	for _, name := range m.successors(i) {
 		if name != m.self.Name && may(name) {
@@ -106,19 +111,21 @@ func (m *Machine) mayReceive(name string) bool {
 	return m.canHold(name) && m.peers[name].avoidUntil <= m.now
 }
 
-// mayKeepBackup reports whether a member may be sent a copy for a crash. A member whose table is full may not.
+// mayKeepBackup reports whether a member may be sent a copy for a crash. A member whose table is
+// full may not.
 func (m *Machine) mayKeepBackup(name string) bool {
 	return m.mayReceive(name) && m.peers[name].fullUntil <= m.now
 }
 
-// successor returns the member that should claim a partition if its holder is silent. It may be this node. The replica comes first,
-// because then nobody has to be nominated. Next come the home and its successors. A member that starts or leaves cannot claim,
-// though it may be in the ring. If none of them can, successor chooses one that can; all nodes that see the same members choose
-// the same one.
+// successor returns the member that should claim a partition if its holder is silent. It may be
+// this node. The replica comes first, because then nobody has to be nominated. Next come the home
+// and its successors. A member that starts or leaves cannot claim, though it may be in the ring. If
+// none of them can, successor chooses one that can; all nodes that see the same members choose the
+// same one.
 func (m *Machine) successor(i int) string {
 	p := &m.partitions[i]
 	can := func(name string) bool {
-		return name != p.hold.Holder && (name == m.self.Name && m.mayHold && !m.leaving || m.canHold(name))
+		return name != p.hold.Holder && ((name == m.self.Name && m.mayHold && !m.leaving) || m.canHold(name))
 	}
 	if can(p.replica) && m.keeps(RuleAnnounceReplica) {
 		return p.replica
@@ -132,8 +139,9 @@ func (m *Machine) successor(i int) string {
 	return cmp.Or(choose(i, []string{m.self.Name, choose(i, m.able(), can)}, can), m.self.Name)
 }
 
-// able returns the other members that can hold partitions. It looks for them once for each event and once for its effects: to ask each member about each
-// partition would take longer than a tick while a cluster of 300 starts.
+// able returns the other members that can hold partitions. It looks for them once for each event
+// and once for its effects: to ask each member about each partition would take longer than a tick
+// while a cluster of 300 starts.
 func (m *Machine) able() []string {
 	if !m.ableKnown {
 		m.ableKnown, m.ableNames = true, m.ableNames[:0]
@@ -146,8 +154,8 @@ func (m *Machine) able() []string {
 	return m.ableNames
 }
 
-// choose returns one of the names that may allows, "" for none. Each partition has its own order of names (rendezvous hashing,
-// Thaler and Ravishankar 1998).
+// choose returns one of the names that may allows, "" for none. Each partition has its own order of
+// names (rendezvous hashing, Thaler and Ravishankar 1998).
 func choose(i int, names []string, may func(string) bool) string {
 	best, most := "", uint64(0)
 	for _, name := range names {
@@ -159,7 +167,8 @@ func choose(i int, names []string, may func(string) bool) string {
 			h = (h ^ uint64(c)) * 0x100000001b3
 		}
 		h ^= h >> 29
-		if h *= 0xbf58476d1ce4e5b9; best == "" || h > most {
+		h *= 0xbf58476d1ce4e5b9
+		if best == "" || h > most {
 			best, most = name, h
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A claim is how a partition gets a new holder when the old one does not answer. The claimer asks all members at once. This is one
-// round. README.md has the order in which the replies count.
+// A claim is how a partition gets a new holder when the old one does not answer. The claimer asks
+// all members at once. This is one round. README.md has the order in which the replies count.
 
 // A claim is a round that this node has begun.
 type claim struct {
@@ -20,12 +20,14 @@ type claim struct {
 
 // A voter is a member that was asked in a round.
 type voter struct {
-	name       string
-	silent     bool        // nobody listens there, so no reply will come
-	reply      *ClaimReply // nil: it has not replied
-	roundTrip  time.Duration
-	askAgainAt time.Duration // the voter was busy with another claimer, which may have given way by then; 0: do not ask again
-	askedAgain bool          // at most once in a round
+	name      string
+	silent    bool        // nobody listens there, so no reply will come
+	reply     *ClaimReply // nil: it has not replied
+	roundTrip time.Duration
+	// the voter was busy with another claimer, which may have given way by then; 0: do not ask
+	// again
+	askAgainAt time.Duration
+	askedAgain bool // at most once in a round
 }
 
 func (c *claim) voter(name string) *voter {
@@ -56,14 +58,16 @@ func (c *claim) markSilent(name string) {
 	}
 }
 
-// checkFailed begins a round, because a check could not get to the holder. Node repeats the event until somebody decides.
+// checkFailed begins a round, because a check could not get to the holder. Node repeats the event
+// until somebody decides.
 func (m *Machine) checkFailed(e CheckFailed) {
 	if e.Partition < 0 || e.Partition >= len(m.partitions) {
 		return
 	}
 	p := &m.partitions[e.Partition]
 	if m.relayTo(p.hold) != "" && e.Epoch >= p.hold.Epoch {
-		m.relayThrough(p.hold.Holder, "") // it does not reach the holder any more. The check goes to the successor next
+		// it does not reach the holder any more. The check goes to the successor next
+		m.relayThrough(p.hold.Holder, "")
 		p.foundHold = Hold{}
 		return
 	}
@@ -79,7 +83,7 @@ func (m *Machine) checkFailed(e CheckFailed) {
 // startClaim begins a round, if this node may begin one now.
 func (m *Machine) startClaim(i int) {
 	p := &m.partitions[i]
-	if p.claim != nil || !m.mayHold || p.state == StateHeld && !p.needsRound {
+	if p.claim != nil || !m.mayHold || (p.state == StateHeld && !p.needsRound) {
 		return
 	}
 	if m.deaf {
@@ -123,12 +127,13 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 	i := reply.Partition()
 	p := &m.partitions[i]
 	c := p.claim
-	p.unheld = p.unheld || !reply.Hold.Known() && m.peers[from.Name].Serving // also if it comes too late for its round
+	// also if it comes too late for its round
+	p.unheld = p.unheld || (!reply.Hold.Known() && m.peers[from.Name].Serving)
 	if c == nil || c.round != reply.Round {
 		if reply.Verdict == VerdictHold && from.Name == p.hold.Holder && from.StartID == p.hold.StartID {
-			// The round ended early, because a voter said that it reaches the holder. Now the holder's own reply shows
-			// that this node reaches it too. So no relay is needed. It could also do harm: two members that relay through
-			// each other get no answer.
+			// The round ended early, because a voter said that it reaches the holder. Now the
+			// holder's own reply shows that this node reaches it too. So no relay is needed. It
+			// could also do harm: two members that relay through each other get no answer.
 			m.relayThrough(from.Name, "")
 		}
 		return
@@ -143,7 +148,8 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 	v.reply, v.roundTrip = reply, m.now-c.sentAt
 	early := v.roundTrip < m.timers.RoundTimeout/2 // there is still time to ask somebody else
 	if early && reply.Verdict == VerdictBusy && reply.Claimer != "" && reply.Claimer != from.Name && !v.askedAgain {
-		// The other claimer may give way to this node. Then the voter is free, and can promise in this same round.
+		// The other claimer may give way to this node. Then the voter is free, and can promise in
+		// this same round.
 		v.askAgainAt = m.now + m.timers.Tick/4
 	}
 	if early && m.keeps(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.mayAsk(reply.Replica) {
@@ -153,7 +159,8 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 	m.endRoundIfSettled(i)
 }
 
-// runClaimTimers ends a round that took too long. It also asks a voter again whose other claimer has given way.
+// runClaimTimers ends a round that took too long. It also asks a voter again whose other claimer
+// has given way.
 func (m *Machine) runClaimTimers(i int) {
 	p := &m.partitions[i]
 	c := p.claim
@@ -195,8 +202,9 @@ func (m *Machine) waits(c *claim) bool {
 	return slices.ContainsFunc(c.voters, func(v voter) bool { return !v.silent && (v.reply == nil || v.askAgainAt != 0) }) || m.mayStillAnswer(c)
 }
 
-// findings returns what the replies to a round say, taken together: the highest hold of another member, whether its holder itself replied, a member that
-// reaches the target of the claim, and whether another member claims the partition.
+// findings returns what the replies to a round say, taken together: the highest hold of another
+// member, whether its holder itself replied, a member that reaches the target of the claim, and
+// whether another member claims the partition.
 func (m *Machine) findings(c *claim) (found Hold, fromHolder bool, relay string, busy bool) {
 	for _, v := range c.voters {
 		if v.reply == nil {
@@ -207,7 +215,7 @@ func (m *Machine) findings(c *claim) (found Hold, fromHolder bool, relay string,
 			if h.StartID != m.self.StartID && found.less(h) {
 				found, fromHolder = h, false
 			}
-			fromHolder = fromHolder || v.reply.Verdict == VerdictHold && h == found
+			fromHolder = fromHolder || (v.reply.Verdict == VerdictHold && h == found)
 		case VerdictReach:
 			relay = cmp.Or(relay, v.name)
 		case VerdictBusy:
@@ -231,7 +239,8 @@ func (m *Machine) endRound(i int) {
 		} // else this node may not reach the holder. The next round, against this hold, will find a relay
 		m.learnHold(i, found)
 	case relay != "" && p.handoff != nil:
-		// The receiver decides under the hold that this node offered. That proves that the handoff arrived.
+		// The receiver decides under the hold that this node offered. That proves that the handoff
+		// arrived.
 		h := p.handoff.msg.Hold
 		m.endClaim(i)
 		m.learnHold(i, h)

@@ -1,18 +1,22 @@
 package hold
 
-// A node that was paused must not decide before it knows whether others have claimed its partitions. It asks each member once, about all of them:
+// A node that was paused must not decide before it knows whether others have claimed its
+// partitions. It asks each member once, about all of them:
 //
 //	unsure ──Confirm to all──▶ nobody knows more ───────────────▶ held, as before
 //	  ▲                   └──▶ a member knows more of a partition ──▶ a round for this one (claim.go)
 //	  └──nobody replies in time──┘
 //
-// A round for each partition would find the same, with thousands of questions and a new epoch that all must hear of. Nodes that have too little processor
-// time are paused again and again, and so much work for each pause would starve them for ever.
+// A round for each partition would find the same, with thousands of questions and a new epoch that
+// all must hear of. Nodes that have too little processor time are paused again and again, and so
+// much work for each pause would starve them for ever.
 //
-// No promise is needed. The node is there: whoever claims one of its partitions from now on asks it, or asks a member that reaches it.
+// No promise is needed. The node is there: whoever claims one of its partitions from now on asks
+// it, or asks a member that reaches it.
 
-// confirm asks all members about the partitions of which this node is unsure, unless the question is under way. Members of the release before do not
-// understand it. Then there is a round for each partition.
+// confirm asks all members about the partitions of which this node is unsure, unless the question
+// is under way. Members of the release before do not understand it. Then there is a round for each
+// partition.
 func (m *Machine) confirm() {
 	if m.confirming != nil || m.deaf || m.now < m.confirmAt {
 		return
@@ -60,14 +64,15 @@ func (m *Machine) onConfirm(from Peer, msg *Confirm) {
 	m.send(from.Name, reply)
 }
 
-// knowsMore reports whether another member has the partition, or may get it, though the holder of h is there.
+// knowsMore reports whether another member has the partition, or may get it, though the holder of h
+// is there.
 func (m *Machine) knowsMore(i int, h Hold) bool {
 	m.learnHold(i, h)
 	p := &m.partitions[i]
 	if p.claim != nil && p.claim.target.StartID == h.StartID {
 		m.endClaim(i) // the target is alive
 	}
-	return p.hold != h || p.floor > h.Epoch || p.claim != nil || p.promise.until > m.now && p.promise.claimer.StartID != h.StartID
+	return p.hold != h || p.floor > h.Epoch || p.claim != nil || (p.promise.until > m.now && p.promise.claimer.StartID != h.StartID)
 }
 
 func (m *Machine) onConfirmed(from Peer, msg *Confirmed) {

@@ -2,9 +2,10 @@ package hold
 
 import "time"
 
-// The holder's side of Copies: what changed in all partitions with the same replica goes there in one message, every 50 ms. One answer
-// acknowledges it. Only one Copies is under way to a member. Until it is answered, later changes stay in the table, marked as changed.
-// So a slow member costs the holder no memory, and the next message has each line once, as it is then.
+// The holder's side of Copies: what changed in all partitions with the same replica goes there in
+// one message, every 50 ms. One answer acknowledges it. Only one Copies is under way to a member.
+// Until it is answered, later changes stay in the table, marked as changed. So a slow member costs
+// the holder no memory, and the next message has each line once, as it is then.
 
 // copiesTo is what the holder knows of the copies at one member.
 type copiesTo struct {
@@ -18,7 +19,8 @@ type copiesTo struct {
 	mostWhole int     // how many of them fit into a message; 0: not known yet
 }
 
-// linesUnderWay returns what was sent to the replica and is not acknowledged; nil: nothing, or the message had no room for it.
+// linesUnderWay returns what was sent to the replica and is not acknowledged; nil: nothing, or the
+// message had no room for it.
 func (rep *replication) linesUnderWay() *Copy {
 	if c := rep.member.copies.sent; c != nil && c.Number == rep.inCopies && rep.place < c.Sent {
 		return &c.List[rep.place]
@@ -35,8 +37,8 @@ func (rep *replication) missesAcks() bool {
 	return to.missed > 0 && to.startID == rep.startID
 }
 
-// addCopy adds a partition to the next Copies for its replica. If that member has yet to answer the last one, the partition waits. So does a whole copy if
-// the message has enough of them.
+// addCopy adds a partition to the next Copies for its replica. If that member has yet to answer the
+// last one, the partition waits. So does a whole copy if the message has enough of them.
 func (m *Machine) addCopy(i int, rep *replication) {
 	to := &rep.member.copies
 	if to.startID != rep.startID {
@@ -46,11 +48,14 @@ func (m *Machine) addCopy(i int, rep *replication) {
 		return
 	}
 	if to.next == nil {
-		if to.next, to.spare = to.spare, nil; to.next == nil {
+		to.next, to.spare = to.spare, nil
+		if to.next == nil {
 			to.next = &Copies{}
 		}
 		m.lastNumber++
-		to.next.Number, to.next.List, to.wholes = m.lastNumber, to.next.List[:0], to.wholes[:0]
+		to.next.Number = m.lastNumber
+		to.next.List = to.next.List[:0]
+		to.wholes = to.wholes[:0]
 		m.collecting = append(m.collecting, rep.member)
 	}
 	x := Copy{PartitionID: PartitionID(i), Epoch: m.partitions[i].hold.Epoch}
@@ -67,10 +72,11 @@ func (m *Machine) addCopy(i int, rep *replication) {
 	rep.inCopies = to.next.Number
 }
 
-// followsOther reports whether another replica of the partition than rep gets its changes. If both need a whole copy, the first one counts.
+// followsOther reports whether another replica of the partition than rep gets its changes. If both
+// need a whole copy, the first one counts.
 func (m *Machine) followsOther(i int, rep *replication) bool {
 	for k, o := range m.partitions[i].replicas {
-		if o != rep && (o.complete || k == 0 && o.underWay()) {
+		if o != rep && (o.complete || (k == 0 && o.underWay())) {
 			return true
 		}
 	}
@@ -87,7 +93,10 @@ func (m *Machine) sendCopies() {
 			m.replicaIn(c, c.List[k].PartitionID).place = k
 		}
 		c.Sent = len(c.List)
-		to.sent, to.startID, to.sentAt, to.next = c, member.StartID, m.now, nil
+		to.sent = c
+		to.startID = member.StartID
+		to.sentAt = m.now
+		to.next = nil
 		m.send(member.Name, c)
 	}
 	m.collecting = m.collecting[:0]
@@ -120,7 +129,9 @@ func (m *Machine) onCopiesReply(from Peer, reply *CopiesReply) {
 	if !inTime {
 		return
 	}
-	to.missed = 0 // also if it refuses everything: there may be nothing else to send, and handoffs wait for an answer
+	// also if it refuses everything: there may be nothing else to send, and handoffs wait for an
+	// answer
+	to.missed = 0
 	to.measure(c)
 	m.emit(CopiesStored{c})
 	for k := range c.List {
@@ -130,16 +141,19 @@ func (m *Machine) onCopiesReply(from Peer, reply *CopiesReply) {
 			continue
 		}
 		m.repay(rep)
-		if rep.inCopies = 0; k < c.Sent {
+		rep.inCopies = 0
+		if k < c.Sent {
 			m.backupStored(x.Partition(), rep, Version{x.Epoch, m.self.StartID, x.Seq})
 		}
 	}
-	if to.sent = nil; len(to.wholes) == 0 {
+	to.sent = nil
+	if len(to.wholes) == 0 {
 		to.spare = c
 	}
 }
 
-// checkCopies gives up each Copies that was not answered in time. A deaf node hears no answers. So it gives up all of them, and does not count them as missed.
+// checkCopies gives up each Copies that was not answered in time. A deaf node hears no answers. So
+// it gives up all of them, and does not count them as missed.
 func (m *Machine) checkCopies() {
 	for _, name := range m.peerNames {
 		member := m.peers[name]
@@ -163,12 +177,14 @@ func (m *Machine) copiesMissed(member *peer) {
 		return
 	}
 	m.loseCopies(member)
-	if to.missed++; len(to.wholes) > 0 || to.missed >= maxMissedAcks {
+	to.missed++
+	if len(to.wholes) > 0 || to.missed >= maxMissedAcks {
 		m.avoid(member, m.timers.RefusedPause<<min(to.missed-1, maxDoublings))
 	}
 }
 
-// loseCopies gives up the Copies under way to a member, if there is one. Its lines count as changed again.
+// loseCopies gives up the Copies under way to a member, if there is one. Its lines count as changed
+// again.
 func (m *Machine) loseCopies(member *peer) {
 	c := member.copies.sent
 	if c == nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A copier is the machine of member b, with eight partitions. If b is their home, it holds them, a is the replica of all, and c is the next choice.
-// The test plays a and c.
+// A copier is the machine of member b, with eight partitions. If b is their home, it holds them, a
+// is the replica of all, and c is the next choice. The test plays a and c.
 type copier struct {
 	t    *testing.T
 	m    *hold.Machine
@@ -79,8 +79,8 @@ func (x *copier) due() (c *hold.Copies, to string) {
 	return c, to
 }
 
-// expect checks what is sent: "a 3 0w" is the changes of partition 3 and the whole of partition 0, to member a. Each message begins with another partition,
-// so their order is not compared.
+// expect checks what is sent: "a 3 0w" is the changes of partition 3 and the whole of partition 0,
+// to member a. Each message begins with another partition, so their order is not compared.
 func (x *copier) expect(want string) *hold.Copies {
 	x.t.Helper()
 	c, got := x.due()
@@ -132,7 +132,8 @@ func TestCopiesHaveWhatChanged(t *testing.T) {
 	x.expect("")
 }
 
-// After a split the home may refuse all that it is sent, because it holds these partitions itself. It has answered all the same, so it gets the others.
+// After a split the home may refuse all that it is sent, because it holds these partitions itself.
+// It has answered all the same, so it gets the others.
 func TestAHomeThatRefusesCopiesIsHandedTheRest(t *testing.T) {
 	x := settled(t)
 	x.change(1)
@@ -153,7 +154,8 @@ func TestAHomeThatRefusesCopiesIsHandedTheRest(t *testing.T) {
 	}
 }
 
-// Not all changes have room in a message. Still no partition waits for ever, though all change all the time.
+// Not all changes have room in a message. Still no partition waits for ever, though all change all
+// the time.
 func TestCopiesThatDidNotFit(t *testing.T) {
 	x := settled(t)
 	sent := map[hold.PartitionID]int{}
@@ -208,19 +210,22 @@ func TestLagOfRefusedCopies(t *testing.T) {
 	}
 }
 
-// A message without an answer is lost: all its lines count as changed again. A late answer changes nothing.
+// A message without an answer is lost: all its lines count as changed again. A late answer changes
+// nothing.
 func TestLostCopies(t *testing.T) {
 	x := settled(t)
 	x.change(1, 2)
 	c := x.expect("a 1 2")
 	for len(x.lost) == 0 {
-		if x.now += 10 * ms; x.now > time.Hour+2*time.Second {
+		x.now += 10 * ms
+		if x.now > time.Hour+2*time.Second {
 			t.Fatal("never given up")
 		}
 		x.step(hold.Tick{})
 		x.step(hold.BackupDue{Seq: x.count})
 	}
-	if slices.Sort(x.lost); !slices.Equal(x.lost, []int{1, 2}) {
+	slices.Sort(x.lost)
+	if !slices.Equal(x.lost, []int{1, 2}) {
 		t.Fatalf("%v count as changed again", x.lost)
 	}
 	if behind, lag := x.m.BackupLag(x.count); behind != 2 || lag < 300*ms {
@@ -233,7 +238,8 @@ func TestLostCopies(t *testing.T) {
 	}
 }
 
-// A member that takes copies too late twice in a row is replaced. Meanwhile the holder has one message for it, and no more.
+// A member that takes copies too late twice in a row is replaced. Meanwhile the holder has one
+// message for it, and no more.
 func TestSlowReplicaIsReplaced(t *testing.T) {
 	x := settled(t)
 	messages := 0
@@ -301,7 +307,8 @@ type sized int
 
 func (s sized) Bytes(int) []byte { return make([]byte, s) }
 
-// A member stores a message in one go, and lets Handoffs wait. So it gets few whole copies at a time, and each partition gets its turn.
+// A member stores a message in one go, and lets Handoffs wait. So it gets few whole copies at a
+// time, and each partition gets its turn.
 func TestLargeWholeCopiesComeInSeveralMessages(t *testing.T) {
 	x := newCopier(t, "b")
 	c := x.expect(allWhole) // nobody knows yet how large they are
@@ -315,11 +322,12 @@ func TestLargeWholeCopiesComeInSeveralMessages(t *testing.T) {
 		if len(c.List) != 2 {
 			t.Fatalf("message %d has %d copies", i, len(c.List))
 		}
-		if c.Lines = sized(50_000); i == 1 { // these two come again
+		c.Lines = sized(50_000)
+		if i == 1 { // these two come again
 			refused = []hold.RefusedCopy{{PartitionID: c.List[0].PartitionID, Result: hold.StoreNoBase}, {PartitionID: c.List[1].PartitionID, Result: hold.StoreNoBase}}
 		}
 		for _, y := range c.List {
-			copied[y.PartitionID] = copied[y.PartitionID] || y.Whole() && i != 1
+			copied[y.PartitionID] = copied[y.PartitionID] || (y.Whole() && i != 1)
 		}
 		x.stored("a", c, refused...)
 	}
@@ -355,7 +363,8 @@ func TestRestartedMemberIsNotLate(t *testing.T) {
 	t.Errorf("it has a copy of everything, and is handed nothing: %+v", x.m.Explain(0))
 }
 
-// The first node of a large cluster holds all partitions, and all members hear of each new copy. The loop must not stand still meanwhile.
+// The first node of a large cluster holds all partitions, and all members hear of each new copy.
+// The loop must not stand still meanwhile.
 func TestCopiesOfTheFirstNodeOfMany(t *testing.T) {
 	const parts, members = 4093, 300
 	m, now := hold.New(hold.Config{Name: "b", StartID: 2, Partitions: parts, Timers: hold.Patience(1)}), time.Hour

@@ -17,15 +17,16 @@ func (m *Machine) onCopies(from Peer, c *Copies) {
 	m.send(from.Name, reply)
 }
 
-// ExtendsCopy reports whether the machine will store these changes for sure, if it gets them now: this node has the copy that they change.
-// from and startID name the sender.
+// ExtendsCopy reports whether the machine will store these changes for sure, if it gets them now:
+// this node has the copy that they change. from and startID name the sender.
 func (m *Machine) ExtendsCopy(from string, startID uint64, c *Copy) bool {
 	p := &m.partitions[c.PartitionID]
 	return m.mayHold && !m.hasQuit && !c.Whole() && p.state == StateCopy && p.hold == Hold{c.Epoch, startID, from} &&
 		p.hasCopyOf(Version{c.BaseEpoch, startID, c.BaseSeq}) && p.copyVersion.Compare(Version{c.Epoch, startID, c.Seq}) < 0
 }
 
-// takeCopy decides what becomes of lines from the partition's holder. number is that of their message. With StoreOK and Copy.Ignored, this node has them already.
+// takeCopy decides what becomes of lines from the partition's holder. number is that of their
+// message. With StoreOK and Copy.Ignored, this node has them already.
 func (m *Machine) takeCopy(from Peer, x *Copy, number uint64) StoreResult {
 	i := x.Partition()
 	p := &m.partitions[i]
@@ -52,7 +53,8 @@ func (m *Machine) takeCopy(from Peer, x *Copy, number uint64) StoreResult {
 	return StoreOK
 }
 
-// onDropCopy deletes a copy that the holder no longer needs. A leaving node keeps it for its last snapshot.
+// onDropCopy deletes a copy that the holder no longer needs. A leaving node keeps it for its last
+// snapshot.
 func (m *Machine) onDropCopy(msg *DropCopy) {
 	i := msg.Partition()
 	p := &m.partitions[i]
@@ -77,8 +79,9 @@ func (m *Machine) onDropCopy(msg *DropCopy) {
 // leftOverFor is how long a copy stays after its holder has handed the partition over.
 const leftOverFor = 10 // Timers.AnnounceEvery
 
-// noteLeftOver notes that nobody may need this node's copy any more. A holder with two replicas hands the partition over to one of them or to a third
-// member. The next holder may choose other replicas, and does not know of this copy. replica is the one that it announces.
+// noteLeftOver notes that nobody may need this node's copy any more. A holder with two replicas
+// hands the partition over to one of them or to a third member. The next holder may choose other
+// replicas, and does not know of this copy. replica is the one that it announces.
 func (m *Machine) noteLeftOver(p *partition, replica string) {
 	if p.state == StateCopy && !p.ownLines && p.copyVersion.Epoch != p.hold.Epoch && replica != "" && replica != m.self.Name {
 		p.leftAt = cmp.Or(p.leftAt, m.now)

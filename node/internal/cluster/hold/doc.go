@@ -1,14 +1,15 @@
 // Package hold decides which member holds which partition.
 //
-// The ring names the home of each partition: where it should live. But gossip is late, so for seconds two members may see
-// different rings. Package hold makes sure that at most one member decides at any time, the holder. Each change of hands
-// raises the partition's epoch.
+// The ring names the home of each partition: where it should live. But gossip is late, so for
+// seconds two members may see different rings. Package hold makes sure that at most one member
+// decides at any time, the holder. Each change of hands raises the partition's epoch.
 //
-// A Machine has what one node knows about all partitions. It is a pure state machine: Step takes an event and the time, and
-// returns effects. Package node carries the effects out. The machine has no clock, no goroutine and no I/O, so a test can
-// run a whole cluster of machines from one seed.
+// A Machine has what one node knows about all partitions. It is a pure state machine: Step takes an
+// event and the time, and returns effects. Package node carries the effects out. The machine has no
+// clock, no goroutine and no I/O, so a test can run a whole cluster of machines from one seed.
 //
-// README.md describes the protocol: the states of a partition, handoffs, the rounds of a claim. TESTING.md describes the tests, and the failures that each rule prevents.
+// README.md describes the protocol: the states of a partition, handoffs, the rounds of a claim.
+// TESTING.md describes the tests, and the failures that each rule prevents.
 //
 // # Where to find what
 //
@@ -29,6 +30,7 @@
 //
 // # What the package does not do
 //
-// It moves no lines: messages carry them, and node reads and writes them. It knows no ring and no addresses. It does not
-// decide when a node may begin, nor what a check is answered while nobody decides.
+// It moves no lines: messages carry them, and node reads and writes them. It knows no ring and no
+// addresses. It does not decide when a node may begin, nor what a check is answered while nobody
+// decides.
 package hold

@@ -6,13 +6,14 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// An Effect is something that node must do. Node carries effects out in order, and none of them can fail: the machine learns in an
-// event's fields what is possible before it decides. Send comes by the thousand, so it is a pointer.
+// An Effect is something that node must do. Node carries effects out in order, and none of them can
+// fail: the machine learns in an event's fields what is possible before it decides. Send comes by
+// the thousand, so it is a pointer.
 type Effect interface{ effect() }
 
-// Send sends a message to a member. Copies, Handoff and Return need lines: node reads them from the table when it sends the message,
-// and writes their Seq into the message. The machine keeps the message and reads Seq from there. Node sends a repeated Handoff with
-// the same lines as before.
+// Send sends a message to a member. Copies, Handoff and Return need lines: node reads them from the
+// table when it sends the message, and writes their Seq into the message. The machine keeps the
+// message and reads Seq from there. Node sends a repeated Handoff with the same lines as before.
 type Send struct {
 	To      string
 	Message Message
@@ -20,8 +21,9 @@ type Send struct {
 
 // StartHolding makes this node the holder: it decides the partition's checks from now on.
 //
-// With ResumeHistory, node goes on writing into the existing history of that name, after it has merged the lines that came with a
-// Handoff. Without it, node begins a new history, and what the copy has counts beside it.
+// With ResumeHistory, node goes on writing into the existing history of that name, after it has
+// merged the lines that came with a Handoff. Without it, node begins a new history, and what the
+// copy has counts beside it.
 type StartHolding struct {
 	Partition     int
 	Hold          Hold
@@ -31,8 +33,8 @@ type StartHolding struct {
 	Handoff       *Handoff // has the last lines of a handoff; nil after a claim
 	Reason        Reason
 	Previous      Hold // the hold that this one replaces
-	// ClaimedAgo says how long ago a part of the lines was claimed, 0 for never. Until a window has passed since then,
-	// answers may miss some hits.
+	// ClaimedAgo says how long ago a part of the lines was claimed, 0 for never. Until a window has
+	// passed since then, answers may miss some hits.
 	ClaimedAgo time.Duration
 }
 
@@ -57,23 +59,25 @@ type Freeze struct{ Partition int }
 // Thaw ends a freeze because the handoff was refused. This node decides as before.
 type Thaw struct{ Partition int }
 
-// StopHolding ends this node's hold. The lines stay in the table, as a copy or to be returned to the new holder.
+// StopHolding ends this node's hold. The lines stay in the table, as a copy or to be returned to
+// the new holder.
 type StopHolding struct {
 	Partition int
 	NewHold   Hold // of the next holder; this node's own hold if it quits
-	// HandedOver says that this node handed the partition over. Otherwise another member has claimed it.
+	// HandedOver says that this node handed the partition over. Otherwise another member has
+	// claimed it.
 	HandedOver bool
 }
 
-// StoreCopies stores the lines of the Copies that the machine is handling, except those with Copy.Ignored. A whole copy replaces what is
-// there. Changes are added to it.
+// StoreCopies stores the lines of the Copies that the machine is handling, except those with
+// Copy.Ignored. A whole copy replaces what is there. Changes are added to it.
 type StoreCopies struct{ Copies *Copies }
 
 // CopiesStored says that another member has what was sent in this Copies.
 type CopiesStored struct{ Copies *Copies }
 
-// MergeReturn merges the lines of the message that the machine is handling into a partition that this node holds, history by
-// history.
+// MergeReturn merges the lines of the message that the machine is handling into a partition that
+// this node holds, history by history.
 type MergeReturn struct {
 	Partition int
 	Return    *Return
@@ -85,7 +89,8 @@ type ClearLines struct{ Partition int }
 // RouteChanged says that Machine.Route may return another route for the partition.
 type RouteChanged struct{ Partition int }
 
-// Unacknowledged says that lines that were sent last may be lost. Node sends them again with the next ones.
+// Unacknowledged says that lines that were sent last may be lost. Node sends them again with the
+// next ones.
 type Unacknowledged struct {
 	Partition int
 	Copies    *Copies // has the lines, under this index of its list; nil: they are in Handoff
@@ -93,7 +98,8 @@ type Unacknowledged struct {
 	Handoff   *Handoff
 }
 
-// WasPaused says that this node was paused. Node drops all connections, because what waits in them is old.
+// WasPaused says that this node was paused. Node drops all connections, because what waits in them
+// is old.
 type WasPaused struct{ For time.Duration }
 
 func (*Send) effect()          {}

@@ -28,8 +28,8 @@ func (m *Machine) Explain(i int) Explanation {
 // Hold returns the newest known hold of a partition, and what this node has of it.
 func (m *Machine) Hold(i int) (Hold, State) { return m.partitions[i].hold, m.partitions[i].state }
 
-// CopyVersion returns the version of this node's lines of a partition, for a snapshot; zero if it has none. For a partition that
-// this node holds, Seq is 0: only node knows the count of changes.
+// CopyVersion returns the version of this node's lines of a partition, for a snapshot; zero if it
+// has none. For a partition that this node holds, Seq is 0: only node knows the count of changes.
 func (m *Machine) CopyVersion(i int) Version {
 	if p := &m.partitions[i]; p.holding() {
 		return Version{Epoch: p.hold.Epoch, StartID: p.hold.StartID}
@@ -41,8 +41,10 @@ func (m *Machine) CopyVersion(i int) Version {
 type Counts struct {
 	Held, Copies, Frozen, Returning int
 	Unsure                          int
-	// BackupPending is how many partitions have counts that fewer other members have than should, as far as this node knows. While a member is gone,
-	// this may also be a partition that the member held, or one whose copy it had. What was spent since the last BackupDue or two does not count.
+	// BackupPending is how many partitions have counts that fewer other members have than should,
+	// as far as this node knows. While a member is gone, this may also be a partition that the
+	// member held, or one whose copy it had. What was spent since the last BackupDue or two does
+	// not count.
 	BackupPending int
 	HomeNotHeld   int // this node is the home, but does not hold it
 }
@@ -106,8 +108,9 @@ func (m *Machine) homeNotHeld(i int) bool {
 	return !m.leaving && m.partitions[i].state != StateHeld && m.home(i) == m.self.Name
 }
 
-// BackupLag returns how many partitions have changes that no replica has, and for how long the oldest change has waited. seq returns the present
-// count of changes of a partition, as in BackupDue.
+// BackupLag returns how many partitions have changes that no replica has, and for how long the
+// oldest change has waited. seq returns the present count of changes of a partition, as in
+// BackupDue.
 func (m *Machine) BackupLag(seq func(partition int) uint64) (partitions int, oldest time.Duration) {
 	if len(m.peerNames) == 0 {
 		return 0, 0
@@ -122,7 +125,8 @@ func (m *Machine) BackupLag(seq func(partition int) uint64) (partitions int, old
 	return partitions, oldest
 }
 
-// copiesDue returns how many other members should have the lines of a partition that this node holds. There are no more copies than members for them.
+// copiesDue returns how many other members should have the lines of a partition that this node
+// holds. There are no more copies than members for them.
 func (m *Machine) copiesDue() (copies int) {
 	for _, name := range m.peerNames {
 		if m.canHold(name) && copies < m.cfg.Copies {
@@ -132,7 +136,8 @@ func (m *Machine) copiesDue() (copies int) {
 	return max(copies, 1)
 }
 
-// lacksCopies reports whether fewer other members than should are known to have this node's counts of the partition.
+// lacksCopies reports whether fewer other members than should are known to have this node's counts
+// of the partition.
 func (m *Machine) lacksCopies(p *partition, due int) bool {
 	if m.cfg.NoBackups || len(m.peerNames) == 0 {
 		return false

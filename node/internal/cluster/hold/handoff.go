@@ -2,8 +2,9 @@ package hold
 
 import "time"
 
-// A holder hands a partition over when its home is another member. First the receiver gets a complete copy, as any replica does.
-// Then the holder freezes the partition and sends the last changes together with the hold. The freeze lasts one round trip.
+// A holder hands a partition over when its home is another member. First the receiver gets a
+// complete copy, as any replica does. Then the holder freezes the partition and sends the last
+// changes together with the hold. The freeze lasts one round trip.
 
 // A pendingHandoff is a Handoff without an answer so far. The partition is frozen.
 type pendingHandoff struct {
@@ -12,11 +13,12 @@ type pendingHandoff struct {
 	sentAt    time.Duration // the last time
 }
 
-// maxHandoffs limits the handoffs under way, and so the number of frozen partitions. Machine.window raises it.
+// maxHandoffs limits the handoffs under way, and so the number of frozen partitions. Machine.window
+// raises it.
 const maxHandoffs = 64
 
-// handOver begins a handoff, if all is ready: the home has the complete copy, nothing is on its way there, and what this node lent
-// of the partition is back.
+// handOver begins a handoff, if all is ready: the home has the complete copy, nothing is on its way
+// there, and what this node lent of the partition is back.
 func (m *Machine) handOver(i int) {
 	p := &m.partitions[i]
 	p.handoffDue = false
@@ -50,8 +52,8 @@ func (m *Machine) handOver(i int) {
 	m.send(to, msg)
 }
 
-// runHandoffTimers repeats a Handoff, and begins a claim if no answer comes. The sender never simply goes on deciding: the receiver
-// may have got the Handoff, and decide.
+// runHandoffTimers repeats a Handoff, and begins a claim if no answer comes. The sender never
+// simply goes on deciding: the receiver may have got the Handoff, and decide.
 func (m *Machine) runHandoffTimers(i int) {
 	p := &m.partitions[i]
 	pending := p.handoff
@@ -84,8 +86,8 @@ func (m *Machine) onHandoff(from Peer, msg *Handoff, fits bool) {
 	}
 	h := msg.Hold
 	if sender := m.peers[from.Name]; msg.Leaving && !sender.Leaving && sender.StartID == from.StartID {
-		// Gossip may tell of the leave later. Until then the ring still names the sender as home, and it must not get the partition back: it may be
-		// gone before it refuses.
+		// Gossip may tell of the leave later. Until then the ring still names the sender as home,
+		// and it must not get the partition back: it may be gone before it refuses.
 		sender.Leaving = true
 	}
 	// The sender keeps its lines, so it is the first replica.
@@ -111,7 +113,7 @@ func (m *Machine) judgeHandoff(msg *Handoff, fits bool) StoreResult {
 		return StoreSuperseded
 	case !msg.Leaving && m.home(i) != m.self.Name && m.keeps(RuleHomeAgrees):
 		return StoreSuperseded
-	case m.keeps(RuleEpochFloor) && (h.Epoch < p.floor || p.promise.epoch == h.Epoch || p.claim != nil && p.claim.epoch == h.Epoch):
+	case m.keeps(RuleEpochFloor) && (h.Epoch < p.floor || p.promise.epoch == h.Epoch || (p.claim != nil && p.claim.epoch == h.Epoch)):
 		return StoreNotReady
 	case !p.hasCopyOf(msg.Base):
 		return StoreNoBase
@@ -140,8 +142,9 @@ func (m *Machine) onHandoffReply(from Peer, reply *HandoffReply) {
 	}
 	p.floor = max(p.floor, pending.msg.Hold.Epoch, reply.Floor)
 	if reply.Result == StoreNotReady {
-		// Only the epoch was too low: rounds that found nothing have raised the receiver's floor. While a link is down
-		// there is such a round every second. So try again at once, before the next one.
+		// Only the epoch was too low: rounds that found nothing have raised the receiver's floor.
+		// While a link is down there is such a round every second. So try again at once, before the
+		// next one.
 		p.refusedUntil = m.now + m.timers.Tick
 	} else {
 		p.refusedUntil = m.now + m.timers.RefusedPause

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// A Hold says that a member holds a partition since an epoch. A higher hold is newer: it replaced the lower one. A hold never
-// changes once a member has installed it.
+// A Hold says that a member holds a partition since an epoch. A higher hold is newer: it replaced
+// the lower one. A hold never changes once a member has installed it.
 type Hold struct {
 	Epoch   uint64
 	StartID uint64 // of the holder's process
@@ -31,8 +31,8 @@ func (h Hold) String() string {
 	return fmt.Sprintf("%d by %s", h.Epoch, h.Holder)
 }
 
-// A Version says how new a copy of a partition is. Copies made under a higher hold are newer. Under one hold, the copy with more
-// changes is newer. The zero Version means "no copy".
+// A Version says how new a copy of a partition is. Copies made under a higher hold are newer. Under
+// one hold, the copy with more changes is newer. The zero Version means "no copy".
 type Version struct {
 	Epoch, StartID uint64 // of the hold under which the copy was made
 	Seq            uint64 // the holder's count of changes; the next holder goes on counting from it

@@ -4,15 +4,17 @@ import "time"
 
 // What this node does when it learns that it may be wrong about who holds a partition.
 
-// learnHold takes note that another member has installed the hold h. If h is newer than this node's own hold, this node stops
-// deciding at once and returns what it has spent.
+// learnHold takes note that another member has installed the hold h. If h is newer than this node's
+// own hold, this node stops deciding at once and returns what it has spent.
 func (m *Machine) learnHold(i int, h Hold) {
 	p := &m.partitions[i]
 	if !h.Known() || h.Compare(p.hold) <= 0 {
 		return
 	}
 	m.noteReplaced(p.hold, h)
-	p.hold, p.floor, p.silentRounds = h, max(p.floor, h.Epoch), 0
+	p.hold = h
+	p.floor = max(p.floor, h.Epoch)
+	p.silentRounds = 0
 	m.noteRoute(i)
 	asked := p.promise.claimer.StartID == h.StartID
 	if asked {
@@ -35,15 +37,16 @@ func (m *Machine) learnHold(i int, h Hold) {
 		m.becomeReturning(i)
 	case p.state == StateReturning:
 		m.becomeReturning(i) // to another member
-	case p.state == StateCopy && m.keeps(RuleKeepReturnedCopy) && (p.ownLines || p.replica == m.self.Name && !asked):
-		// The new holder may lack lines that this node has. Either these lines were spent or restored here, and at most
-		// an earlier holder got them. Or this node was the replica, and the new holder claimed without asking it.
+	case p.state == StateCopy && m.keeps(RuleKeepReturnedCopy) && (p.ownLines || (p.replica == m.self.Name && !asked)):
+		// The new holder may lack lines that this node has. Either these lines were spent or
+		// restored here, and at most an earlier holder got them. Or this node was the replica, and
+		// the new holder claimed without asking it.
 		m.becomeReturning(i)
 	}
 }
 
-// restored takes lines from a snapshot for a copy. No holder sends changes to this copy, so the first member that holds the
-// partition must get it.
+// restored takes lines from a snapshot for a copy. No holder sends changes to this copy, so the
+// first member that holds the partition must get it.
 func (m *Machine) restored(e Restored) {
 	p := &m.partitions[e.Partition]
 	if p.state == StateNone && !p.hold.Known() {
@@ -52,8 +55,9 @@ func (m *Machine) restored(e Restored) {
 	}
 }
 
-// paused handles the end of a pause: this node was stopped for longer than Timers.MaxTickAge. A starting node has no hold that another member could have
-// claimed, and nobody hands it one. So it goes on with its connections.
+// paused handles the end of a pause: this node was stopped for longer than Timers.MaxTickAge. A
+// starting node has no hold that another member could have claimed, and nobody hands it one. So it
+// goes on with its connections.
 func (m *Machine) paused(late time.Duration) {
 	m.lastPauseAt = m.now
 	if !m.mayHold {
@@ -63,13 +67,16 @@ func (m *Machine) paused(late time.Duration) {
 	m.becomeUnsure()
 }
 
-// becomeUnsure is for a node that may have missed that others claimed its partitions: it was paused, or it is deaf. It decides
-// nothing until it has asked the others. Rounds and probes from before are void.
+// becomeUnsure is for a node that may have missed that others claimed its partitions: it was
+// paused, or it is deaf. It decides nothing until it has asked the others. Rounds and probes from
+// before are void.
 func (m *Machine) becomeUnsure() {
 	for _, name := range m.peerNames {
 		m.loseCopies(m.peers[name])
 	}
-	m.rounds, m.confirming, m.confirmAt = 0, nil, 0
+	m.rounds = 0
+	m.confirming = nil
+	m.confirmAt = 0
 	for i := range m.partitions {
 		p := &m.partitions[i]
 		if p.claim != nil {
@@ -81,7 +88,9 @@ func (m *Machine) becomeUnsure() {
 			if p.state == StateHeld && !p.unsure {
 				m.emit(Freeze{i})
 			}
-			p.unsure, p.needsRound, p.nextClaimAt = true, false, 0
+			p.unsure = true
+			p.needsRound = false
+			p.nextClaimAt = 0
 			m.needTimers(i)
 			m.noteRoute(i)
 			if p.state == StateFrozen {

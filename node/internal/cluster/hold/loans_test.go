@@ -18,7 +18,8 @@ func lender(t *testing.T) *bench {
 
 var loansBack = loanTerm + hold.Patience(1).LoanReturnTime
 
-// While another member is the home, the holder lends nothing. It hands the partition over when earlier loans are back.
+// While another member is the home, the holder lends nothing. It hands the partition over when
+// earlier loans are back.
 func TestHandoffWaitsForLoans(t *testing.T) {
 	b := lender(t)
 	b.bringTo("held")
@@ -77,7 +78,8 @@ func TestHomeChangesTwice(t *testing.T) {
 	}
 }
 
-// After a claim there are no loans that could come back to the new holder. If it is not the home, it need not wait.
+// After a claim there are no loans that could come back to the new holder. If it is not the home,
+// it need not wait.
 func TestNoWaitAfterClaim(t *testing.T) {
 	b := lender(t)
 	b.do(hold.CheckFailed{})
@@ -95,7 +97,8 @@ func TestNoWaitAfterClaim(t *testing.T) {
 	}
 }
 
-// A leaving node waits for its loans, even if nobody takes its partitions: the last snapshot must have the unused hits.
+// A leaving node waits for its loans, even if nobody takes its partitions: the last snapshot must
+// have the unused hits.
 func TestLeavingWaitsForLoans(t *testing.T) {
 	for _, alone := range []bool{false, true} {
 		b := lender(t)
@@ -111,10 +114,12 @@ func TestLeavingWaitsForLoans(t *testing.T) {
 		if b.m.Route(0).MayLend {
 			t.Error("a leaving node lends")
 		}
-		if b.wait(loansBack - ms); b.m.MayQuit() != alone {
+		b.wait(loansBack - ms)
+		if b.m.MayQuit() != alone {
 			t.Errorf("alone %v: left %v before its loans are back", alone, b.m.MayQuit())
 		}
-		if b.wait(20 * ms); !b.m.MayQuit() {
+		b.wait(20 * ms)
+		if !b.m.MayQuit() {
 			t.Error("never left")
 		}
 	}

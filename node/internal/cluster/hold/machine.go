@@ -19,8 +19,9 @@ type Config struct {
 	Disabled   Rules         // rules to leave out, for tests
 }
 
-// A Machine knows who holds each partition, as far as one node can know. It is not safe for concurrent use: node steps it from one
-// goroutine. Its clock is the time that Step is given, counted from any fixed moment.
+// A Machine knows who holds each partition, as far as one node can know. It is not safe for
+// concurrent use: node steps it from one goroutine. Its clock is the time that Step is given,
+// counted from any fixed moment.
 type Machine struct {
 	cfg        Config
 	timers     Timers        // cfg.Timers, extended for roundTrip
@@ -99,13 +100,18 @@ func New(cfg Config) *Machine {
 	}
 }
 
-// Step handles one event at the time now. It returns what node must do, in order. The effects are valid until the next Step.
+// Step handles one event at the time now. It returns what node must do, in order. The effects are
+// valid until the next Step.
 //
-// Step looks at the age of the last tick before it handles any event. If the tick is too old, this node was paused. A message that
-// waited in a buffer during the pause is as dangerous as a late check: see the "paused node" section of README.md.
+// Step looks at the age of the last tick before it handles any event. If the tick is too old, this
+// node was paused. A message that waited in a buffer during the pause is as dangerous as a late
+// check: see the "paused node" section of README.md.
 func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	m.now = max(m.now, now)
-	m.effects, m.routesNoted, m.ableKnown, m.returnsSent = m.effects[:0], m.routesNoted[:0], false, 0
+	m.effects = m.effects[:0]
+	m.routesNoted = m.routesNoted[:0]
+	m.ableKnown = false
+	m.returnsSent = 0
 	if _, view := e.(ViewChanged); m.hasQuit && !view {
 		return m.effects
 	}
@@ -191,7 +197,8 @@ func isRoutine(e Event) bool {
 	return false
 }
 
-// AtRest reports whether nothing has happened for a while, and no answer is due. Then it is enough to look at all partitions once a second.
+// AtRest reports whether nothing has happened for a while, and no answer is due. Then it is enough
+// to look at all partitions once a second.
 func (m *Machine) AtRest() bool {
 	return m.now-m.stirredAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peerNames, func(name string) bool { return m.peers[name].copies.sent != nil })
 }
@@ -205,8 +212,8 @@ func (m *Machine) send(to string, msg Message) {
 	}
 }
 
-// onMessage passes a message to its handler. While this node starts, it only answers claims and probes, and refuses what it is
-// given.
+// onMessage passes a message to its handler. While this node starts, it only answers claims and
+// probes, and refuses what it is given.
 func (m *Machine) onMessage(e *Received) {
 	if !m.heardFrom(e.From, e.StartID) {
 		return
@@ -268,8 +275,9 @@ func (m *Machine) onMessage(e *Received) {
 	}
 }
 
-// installed returns the hold that a message states as a fact: a member has installed it. The zero Hold: it states none. So each message is judged by the
-// sender's start (heardFrom) and by its hold here, before its handler sees it. Three kinds are missing:
+// installed returns the hold that a message states as a fact: a member has installed it. The zero
+// Hold: it states none. So each message is judged by the sender's start (heardFrom) and by its hold
+// here, before its handler sees it. Three kinds are missing:
 //
 //   - A Handoff only offers a hold.
 //   - What a ClaimReply says counts when its round ends.
@@ -277,7 +285,8 @@ func (m *Machine) onMessage(e *Received) {
 func (m *Machine) installed(msg Message) Hold {
 	switch msg := msg.(type) {
 	case *ClaimRequest:
-		// The target may be only an offer of the claimer. And this node knows best what it holds itself.
+		// The target may be only an offer of the claimer. And this node knows best what it holds
+		// itself.
 		if (!msg.InFlight || !m.keeps(RuleInFlightIsNoFact)) && msg.Target.StartID != m.self.StartID {
 			return msg.Target
 		}

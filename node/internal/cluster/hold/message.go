@@ -6,8 +6,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A Message goes from one member's machine to another's. It may come late, twice, out of order or never. Most messages
-// are about one partition. The connection says who sent it, by name and start ID.
+// A Message goes from one member's machine to another's. It may come late, twice, out of order or
+// never. Most messages are about one partition. The connection says who sent it, by name and start
+// ID.
 type Message interface{ Partition() int }
 
 // A PartitionID is the partition that a message is about.
@@ -16,7 +17,8 @@ type PartitionID uint16
 // Partition returns the number of the partition.
 func (p PartitionID) Partition() int { return int(p) }
 
-// aboutMany is in the messages that are about no partition or about a list of them. Their Partition is 0.
+// aboutMany is in the messages that are about no partition or about a list of them. Their Partition
+// is 0.
 type aboutMany struct{}
 
 func (aboutMany) Partition() int { return 0 }
@@ -24,12 +26,14 @@ func (aboutMany) Partition() int { return 0 }
 // Lines are the lines of a partition that travel with a message. The machine does not look into them.
 type Lines any
 
-// ClaimRequest asks every member before a claim: do you hold the partition, do you reach its holder, do you claim it too?
+// ClaimRequest asks every member before a claim: do you hold the partition, do you reach its
+// holder, do you claim it too?
 type ClaimRequest struct {
 	PartitionID
 	Round  uint64 // number of the round; the reply repeats it
 	Target Hold   // the hold that this claim would replace; the claimer's own hold after a pause
-	// InFlight says that Target is only the claimer's own Handoff, which got no answer. Nobody must take it for a fact.
+	// InFlight says that Target is only the claimer's own Handoff, which got no answer. Nobody must
+	// take it for a fact.
 	InFlight bool
 	Epoch    uint64 // that the claimer wants to hold the partition under
 }
@@ -77,19 +81,21 @@ type ClaimReply struct {
 	Hold    Hold    // the highest hold that the member knows
 	Floor   uint64  // the member's floor, as it was before the request
 	Copy    Version // of the member's copy; zero if it has none or holds the partition
-	Claimer string  // VerdictBusy: who claims the partition. VerdictPromise: the last holder, if it has told the member that it does not decide
-	Replica string  // the member with the holder's complete copy, as far as this one knows
+	// VerdictBusy: who claims the partition. VerdictPromise: the last holder, if it has told the
+	// member that it does not decide
+	Claimer string
+	Replica string // the member with the holder's complete copy, as far as this one knows
 }
 
-// Nominate comes from a claimer that won its round, but has an older copy than the receiver. The receiver claims in its place, under
-// the promises that the claimer got.
+// Nominate comes from a claimer that won its round, but has an older copy than the receiver. The
+// receiver claims in its place, under the promises that the claimer got.
 type Nominate struct {
 	PartitionID
 	Target Hold // as in the ClaimRequest
 	// PromisedEpoch is the epoch of the promise that the receiver gave. Epoch is the epoch to claim.
 	PromisedEpoch, Epoch uint64
-	// RoundTrip is the time between the claimer's request to this member and the reply. It tells the receiver how old
-	// the promises can be.
+	// RoundTrip is the time between the claimer's request to this member and the reply. It tells
+	// the receiver how old the promises can be.
 	RoundTrip time.Duration
 	// StaleCopies are all members that have a copy.
 	StaleCopies []string
@@ -101,7 +107,8 @@ type Release struct {
 	Epoch uint64 // of the ClaimRequest
 }
 
-// Probe asks the target of a claim: do you still decide, under this start ID and this hold or a later one?
+// Probe asks the target of a claim: do you still decide, under this start ID and this hold or a
+// later one?
 type Probe struct {
 	PartitionID
 	ID     uint64 // the reply repeats it
@@ -136,24 +143,28 @@ const (
 	StoreSuperseded             // the member knows a higher hold, or holds the partition itself
 	StoreNoBase                 // the member does not have what these are changes to: send everything
 	StoreNoRoom                 // the member's table is full
-	StoreNotReady               // the member starts or leaves; in a HandoffReply: only the epoch is too low, see Floor
+	// the member starts or leaves; in a HandoffReply: only the epoch is too low, see Floor
+	StoreNotReady
 )
 
 // Copies brings lines of many partitions from their holder to a replica.
 type Copies struct {
 	aboutMany
-	// Number rises with every Copies of a holder, and the answer repeats it. The counts of changes are not enough: an answer to an earlier message with
-	// the same counts does not say whether a copy was deleted meanwhile.
+	// Number rises with every Copies of a holder, and the answer repeats it. The counts of changes
+	// are not enough: an answer to an earlier message with the same counts does not say whether a
+	// copy was deleted meanwhile.
 	Number uint64
 	Backup *Backup // not nil: it came as a Backup. The answer repeats it
 	List   []Copy
-	// Sent says how many of List the holder sends: node writes it. The others did not fit, and come with the next Copies.
+	// Sent says how many of List the holder sends: node writes it. The others did not fit, and come
+	// with the next Copies.
 	Sent  int
 	Lines // of all partitions in List. Node may use the memory of earlier lines that it finds here
 }
 
-// A Backup is what members of the release before this one send in place of a Copies to a member that has just started: it brings lines of one
-// partition. Package mail makes a Copies of it, and turns the answer back.
+// A Backup is what members of the release before this one send in place of a Copies to a member
+// that has just started: it brings lines of one partition. Package mail makes a Copies of it, and
+// turns the answer back.
 type Backup struct {
 	PartitionID
 	Hold Hold // of the sender
@@ -162,14 +173,16 @@ type Backup struct {
 // A Copy says what the lines of one partition are: everything, or what changed.
 type Copy struct {
 	PartitionID
-	// NoRoom and Ignored are for the member that receives the lines. Node writes NoRoom if it cannot store them. The machine writes Ignored if it
-	// must not.
+	// NoRoom and Ignored are for the member that receives the lines. Node writes NoRoom if it
+	// cannot store them. The machine writes Ignored if it must not.
 	NoRoom, Ignored bool
-	// Beside is for node at the holder: another member follows the changes too. So the export of a whole copy must leave them marked.
+	// Beside is for node at the holder: another member follows the changes too. So the export of a
+	// whole copy must leave them marked.
 	Beside bool
 
 	Epoch uint64 // of the sender's hold
-	// The lines are the changes since the version with this epoch and Seq. Epoch 0: they are everything.
+	// The lines are the changes since the version with this epoch and Seq. Epoch 0: they are
+	// everything.
 	BaseEpoch, BaseSeq uint64
 	Seq                uint64 // the count of changes that the lines include; node writes it together with them
 }
@@ -197,13 +210,14 @@ type DropCopy struct {
 	PartitionID
 	Hold Hold
 	Seq  uint64 // the new replica has the changes up to here
-	// LastBackup is the number of the sender's last Copies. If the member's copy is from a later one, it has the copy
-	// again, and keeps it.
+	// LastBackup is the number of the sender's last Copies. If the member's copy is from a later
+	// one, it has the copy again, and keeps it.
 	LastBackup uint64
 	Replica    string
 }
 
-// Handoff hands a partition over to a member that has the whole copy already. It brings the last changes.
+// Handoff hands a partition over to a member that has the whole copy already. It brings the last
+// changes.
 type Handoff struct {
 	PartitionID
 	SenderHold Hold

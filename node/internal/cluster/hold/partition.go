@@ -7,15 +7,15 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A partition is what the machine knows of one partition. What only one state needs is in the struct of that state. It is zero in all others: the
-// become… functions (become.go) see to that.
+// A partition is what the machine knows of one partition. What only one state needs is in the
+// struct of that state. It is zero in all others: the become… functions (become.go) see to that.
 type partition struct {
 	state      State
 	routeNoted bool // the partition is in Machine.routesNoted
 
 	hold Hold // the highest hold known to be installed; it never gets lower
-	// floor is the highest epoch seen in any message. It is never below hold.Epoch. A handoff below it is refused, and
-	// a claim must go above it.
+	// floor is the highest epoch seen in any message. It is never below hold.Epoch. A handoff below
+	// it is refused, and a claim must go above it.
 	floor   uint64
 	replica string // the member that has the holder's complete copy, as far as this node knows
 	unheld  bool   // a serving member has said that it knows no holder
@@ -29,9 +29,10 @@ type partition struct {
 	released released
 
 	// This node as a claimer (claim.go).
-	claim        *claim        // this node's round, nil if there is none
-	nextClaimAt  time.Duration // no new round before
-	silentRounds int           // rounds in a row that were won, but without a word from a member that may have the newest copy
+	claim       *claim        // this node's round, nil if there is none
+	nextClaimAt time.Duration // no new round before
+	// rounds in a row that were won, but without a word from a member that may have the newest copy
+	silentRounds int
 	// A round found the holder foundHold alive. No new round begins against it until foundUntil.
 	foundHold  Hold
 	foundUntil time.Duration
@@ -39,13 +40,14 @@ type partition struct {
 
 // A holder is what a node knows of a partition that it holds.
 type holder struct {
-	unsure      bool               // it must ask the others before it decides: it was paused or deaf
-	needsRound  bool               // it is unsure, and a Confirm is not enough
-	history     bucket.HistoryName // that it writes into
-	heldSince   time.Duration      // when this node got the hold
-	claimedAt   time.Duration      // when a part of the lines was last claimed, 0: never. Some hits may be missing since then
-	replicas    []*replication     // at most Config.Copies. The first one gets the partition if it is handed over
-	staleCopies []string           // members with older copies, kept until the replicas have everything
+	unsure     bool               // it must ask the others before it decides: it was paused or deaf
+	needsRound bool               // it is unsure, and a Confirm is not enough
+	history    bucket.HistoryName // that it writes into
+	heldSince  time.Duration      // when this node got the hold
+	// when a part of the lines was last claimed, 0: never. Some hits may be missing since then
+	claimedAt   time.Duration
+	replicas    []*replication // at most Config.Copies. The first one gets the partition if it is handed over
+	staleCopies []string       // members with older copies, kept until the replicas have everything
 
 	mayLend      bool            // the partition is to stay here, so this node may lend hits of it
 	loansBackAt  time.Duration   // no handoff before: what this node lent is not back yet
@@ -62,10 +64,12 @@ type copied struct {
 	leftAt      time.Duration // when this node heard that the next holder has another replica; 0: it has not
 }
 
-// holding reports whether this node has the hold of the partition. It may still be unsure, or hand the partition over.
+// holding reports whether this node has the hold of the partition. It may still be unsure, or hand
+// the partition over.
 func (p *partition) holding() bool { return p.state == StateHeld || p.state == StateFrozen }
 
-// hasCopyOf reports whether this node's copy includes the version base, so that changes since then can be added.
+// hasCopyOf reports whether this node's copy includes the version base, so that changes since then
+// can be added.
 func (p *partition) hasCopyOf(base Version) bool {
 	return p.state == StateCopy && p.copyVersion.Epoch == base.Epoch && p.copyVersion.StartID == base.StartID && p.copyVersion.Seq >= base.Seq
 }
@@ -87,8 +91,8 @@ func (p *partition) needsTimers() bool {
 	return p.claim != nil || p.promise.probe != 0 || p.handoff != nil || p.handoffDue || p.unsure || p.state == StateReturning
 }
 
-// HasTimers reports whether something may have to happen before the next tick. While it does, node sends a RunTimers event every 2
-// ms.
+// HasTimers reports whether something may have to happen before the next tick. While it does, node
+// sends a RunTimers event every 2 ms.
 func (m *Machine) HasTimers() bool {
 	for _, set := range m.timersNeeded {
 		if set != 0 {

@@ -20,23 +20,25 @@ type peer struct {
 	askedAt          time.Duration // when this node last asked it what it holds; 0: never
 	// replacedAt is when this node last learned that a partition of the member was claimed; 0: never.
 	replacedAt time.Duration
-	// unreachedSince is when a round first found that nobody reaches the member though its packets arrive; 0: it was
-	// reached since.
+	// unreachedSince is when a round first found that nobody reaches the member though its packets
+	// arrive; 0: it was reached since.
 	unreachedSince time.Duration
 
-	// Checks for this member go through the member relay, because it reaches this one and this node does not. "": there is none. See reach.go.
+	// Checks for this member go through the member relay, because it reaches this one and this node
+	// does not. "": there is none. See reach.go.
 	relay      string
 	relaySince time.Duration
 
 	avoidUntil time.Duration // no backups and handoffs before
-	// fullUntil: the member's table was full. Until then it gets no copies for a crash, only what will be handed over.
+	// fullUntil: the member's table was full. Until then it gets no copies for a crash, only what
+	// will be handed over.
 	fullUntil time.Duration
 
 	copies copiesTo // the copies for a crash that this member has
 }
 
-// heardLatelyTicks is how many ticks a member is still asked in rounds after its last message, though gossip does not list it.
-// Gossip may learn of a new or returned member seconds later.
+// heardLatelyTicks is how many ticks a member is still asked in rounds after its last message,
+// though gossip does not list it. Gossip may learn of a new or returned member seconds later.
 const heardLatelyTicks = 100 // ticks
 
 func (m *Machine) heardLately(member *peer) bool {
@@ -75,7 +77,11 @@ func (m *Machine) silentSince(name string, t time.Duration) bool {
 
 func (m *Machine) viewChanged(e ViewChanged) {
 	first := !m.mayHold && e.MayHold
-	m.home, m.successors, m.mayHold, m.self.Zone, m.otherZones = e.Home, e.Successors, e.MayHold, e.Zone, false
+	m.home = e.Home
+	m.successors = e.Successors
+	m.mayHold = e.MayHold
+	m.self.Zone = e.Zone
+	m.otherZones = false
 	for _, member := range m.peers {
 		member.inGossip = false
 	}
@@ -87,7 +93,7 @@ func (m *Machine) viewChanged(e ViewChanged) {
 		}
 		if seen.StartID >= member.StartID {
 			// A Handoff may have told of the leave before gossip does.
-			seen.Leaving = seen.Leaving || seen.StartID == member.StartID && member.Leaving
+			seen.Leaving = seen.Leaving || (seen.StartID == member.StartID && member.Leaving)
 			member.Peer = seen
 		}
 		member.inGossip = true
@@ -105,7 +111,7 @@ func (m *Machine) viewChanged(e ViewChanged) {
 		}
 	}
 	slices.Sort(m.peerNames)
-	m.alone = (m.alone || first && e.Alone) && len(m.peerNames) == 0
+	m.alone = (m.alone || (first && e.Alone)) && len(m.peerNames) == 0
 	for _, name := range m.peerNames {
 		if member := m.peers[name]; m.mayHold && !m.hasQuit && member.askedAt == 0 {
 			member.askedAt = max(m.now, 1)
@@ -119,7 +125,8 @@ func (m *Machine) viewChanged(e ViewChanged) {
 	m.rebalance()
 }
 
-// heardFrom takes note of a message's sender. It returns false if the message is from an earlier start of that member.
+// heardFrom takes note of a message's sender. It returns false if the message is from an earlier
+// start of that member.
 func (m *Machine) heardFrom(name string, start uint64) bool {
 	if name == m.self.Name || name == "" {
 		return false
@@ -132,9 +139,13 @@ func (m *Machine) heardFrom(name string, start uint64) bool {
 		return true // a message from before its goodbye
 	}
 	if start > member.StartID {
-		// The member was started again, and gossip does not know yet. What the earlier start held can be claimed.
-		member.Peer = Peer{Name: name, StartID: start, Serving: member.Serving, Old: true} // until gossip says of which release it is
-		member.fullUntil, member.relay, member.pace = 0, "", PaceBusy
+		// The member was started again, and gossip does not know yet. What the earlier start held
+		// can be claimed.
+		// until gossip says of which release it is
+		member.Peer = Peer{Name: name, StartID: start, Serving: member.Serving, Old: true}
+		member.fullUntil = 0
+		member.relay = ""
+		member.pace = PaceBusy
 		for i := range m.partitions {
 			if m.partitions[i].hold.Holder == name {
 				m.noteRoute(i)
@@ -159,7 +170,7 @@ func (m *Machine) startIDOf(name string) uint64 {
 // present reports whether gossip lists the member.
 func (m *Machine) present(name string) bool {
 	member := m.peers[name]
-	return name == m.self.Name || member != nil && member.inGossip && member.StartID > m.gone[name]
+	return name == m.self.Name || (member != nil && member.inGossip && member.StartID > m.gone[name])
 }
 
 // canHold reports whether a member may be given copies and holds.
@@ -168,7 +179,8 @@ func (m *Machine) canHold(name string) bool {
 	return member != nil && member.inGossip && member.Serving && !member.Leaving && member.StartID > m.gone[name]
 }
 
-// isOver reports whether the holder's process has certainly ended: it said goodbye, or a later start of it is known.
+// isOver reports whether the holder's process has certainly ended: it said goodbye, or a later
+// start of it is known.
 func (m *Machine) isOver(h Hold) bool {
 	if !m.keeps(RuleStartID) {
 		return m.gone[h.Holder] >= h.StartID && h.Known()

@@ -1,22 +1,26 @@
 package hold
 
-// A round asks every member, and a node may have to begin one for each partition that it holds. On machines without enough processor time this ends in a
-// storm: nodes reply too late, so all ask again, and have even less time to reply. So a node asks as much as the others can answer. After a late reply it
-// has one round at a time, until one has its replies in time.
+// A round asks every member, and a node may have to begin one for each partition that it holds. On
+// machines without enough processor time this ends in a storm: nodes reply too late, so all ask
+// again, and have even less time to reply. So a node asks as much as the others can answer. After a
+// late reply it has one round at a time, until one has its replies in time.
 //
 // This holds for rounds that can wait. A check that finds no holder begins its round at once.
 
 const (
-	// leastQuestions is how many questions may be under way after replies came in time: one packet for each member in a large cluster, and most partitions in
-	// a small one. Each further reply allows one more.
+	// leastQuestions is how many questions may be under way after replies came in time: one packet
+	// for each member in a large cluster, and most partitions in a small one. Each further reply
+	// allows one more.
 	leastQuestions = 256
-	// maxQuestions is how many may be under way at all. A node that was paused asks about each partition that it holds. In a cluster of 40, one with all
-	// partitions would ask 160,000 questions at once. That takes longer than MaxTickAge, so it would take itself for paused again, for ever. So many take half
-	// a tick.
+	// maxQuestions is how many may be under way at all. A node that was paused asks about each
+	// partition that it holds. In a cluster of 40, one with all partitions would ask 160,000
+	// questions at once. That takes longer than MaxTickAge, so it would take itself for paused
+	// again, for ever. So many take half a tick.
 	maxQuestions = 12 << 10
 )
 
-// startRound begins a round that can wait, if not too many are under way. It is tried again with the next timers, or the next rebalance.
+// startRound begins a round that can wait, if not too many are under way. It is tried again with
+// the next timers, or the next rebalance.
 func (m *Machine) startRound(i int) {
 	if m.rounds > 0 && m.rounds*len(m.peerNames) >= m.questionsAllowed {
 		m.rebalanceAt = min(m.rebalanceAt, m.now+m.timers.Tick)
@@ -34,7 +38,8 @@ func (m *Machine) learnPace(c *claim) {
 	}
 }
 
-// someAreSlow reports whether a voter of the round is there, and has not replied. The silence of the claim's target proves nothing.
+// someAreSlow reports whether a voter of the round is there, and has not replied. The silence of
+// the claim's target proves nothing.
 func (m *Machine) someAreSlow(c *claim) bool {
 	for k := range c.voters {
 		v := &c.voters[k]

@@ -9,8 +9,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A node that holds everything in a cluster of 100 was paused. The others are of the release before, so there is a round for each partition. It asks about its partitions in portions: if one step took as long as a pause, the node would be
-// paused for ever.
+// A node that holds everything in a cluster of 100 was paused. The others are of the release
+// before, so there is a round for each partition. It asks about its partitions in portions: if one
+// step took as long as a pause, the node would be paused for ever.
 func TestQuestionsComeInPortions(t *testing.T) {
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
 	now := time.Hour
@@ -37,8 +38,8 @@ func TestQuestionsComeInPortions(t *testing.T) {
 	}
 }
 
-// All members are starved: they say that they are there, and reply to nothing. A node that was paused asks less and less. As soon as they reply, it soon holds
-// all of its partitions again.
+// All members are starved: they say that they are there, and reply to nothing. A node that was
+// paused asks less and less. As soon as they reply, it soon holds all of its partitions again.
 func TestQuestionsBackOff(t *testing.T) {
 	const others = 23
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})

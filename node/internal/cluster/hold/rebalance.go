@@ -1,8 +1,8 @@
 package hold
 
-// Which partitions should change hands because members came or went? The ring names the home of each partition. A holder hands its
-// partition over to the home, at most maxHandoffs at a time (handoff.go). If the holder is gone, the home or the successor claims the
-// partition.
+// Which partitions should change hands because members came or went? The ring names the home of
+// each partition. A holder hands its partition over to the home, at most maxHandoffs at a time
+// (handoff.go). If the holder is gone, the home or the successor claims the partition.
 
 // rebalance hands over what should be held elsewhere, and claims partitions whose holder is gone.
 func (m *Machine) rebalance() {
@@ -25,18 +25,19 @@ func (m *Machine) rebalance() {
 		case p.hold.StartID == m.self.StartID:
 			m.startRound(i) // this node does not hold the partition, though others think so
 		case m.isGone(p.hold), m.isBeingReplaced(p.hold):
-			// Both may claim, in case one of them sees other members than the rest. If both began at the same moments, each would take promises that the
-			// other one needs, for ever: so the home mostly waits.
-			if m.successor(i) == m.self.Name || m.home(i) == m.self.Name && m.rand.IntN(4) == 0 {
+			// Both may claim, in case one of them sees other members than the rest. If both began
+			// at the same moments, each would take promises that the other one needs, for ever: so
+			// the home mostly waits.
+			if m.successor(i) == m.self.Name || (m.home(i) == m.self.Name && m.rand.IntN(4) == 0) {
 				m.startRound(i)
 			}
 		}
 	}
 }
 
-// longSilence is how long a member must be silent, in Timers.CheckTimeout, before the claim of one of its
-// partitions leads to the claim of all, and before rounds stop waiting for its copies. After a shorter
-// stall it is likely to be back soon.
+// longSilence is how long a member must be silent, in Timers.CheckTimeout, before the claim of one
+// of its partitions leads to the claim of all, and before rounds stop waiting for its copies. After
+// a shorter stall it is likely to be back soon.
 const longSilence = 5
 
 // noteReplaced notes that a hold follows another one.
@@ -64,8 +65,8 @@ func (m *Machine) isLongSilent(member *peer) bool {
 	return last != 0 && m.now-last >= longSilence*m.timers.CheckTimeout+m.slack(member)
 }
 
-// MayQuit reports whether a leaving node is done. It has handed over everything, or nobody can take it. And it has got back what it
-// lent, so that the last snapshot has this too.
+// MayQuit reports whether a leaving node is done. It has handed over everything, or nobody can take
+// it. And it has got back what it lent, so that the last snapshot has this too.
 func (m *Machine) MayQuit() bool {
 	if m.now < m.mayQuitAt && len(m.peerNames) > 0 {
 		return false

@@ -11,8 +11,8 @@ import (
 
 // These tests play the members that may keep the copy of b's partition.
 
-// Changes must go to the member that has the lines they change. Members lose, refuse and acknowledge copies at random here, so another
-// member may become the replica at any moment.
+// Changes must go to the member that has the lines they change. Members lose, refuse and
+// acknowledge copies at random here, so another member may become the replica at any moment.
 func TestChangesGoToTheReplica(t *testing.T) {
 	changes, moves := 0, 0
 	for seed := range uint64(300) {
@@ -61,7 +61,8 @@ func TestChangesGoToTheReplica(t *testing.T) {
 	}
 }
 
-// A member that acknowledges too late is avoided, for longer each time. Each new try costs time in which no member has the latest changes.
+// A member that acknowledges too late is avoided, for longer each time. Each new try costs time in
+// which no member has the latest changes.
 func TestLateMemberIsAvoided(t *testing.T) {
 	b := newBench(t)
 	b.bringTo("held") // the home is a, so a is the first choice
@@ -85,7 +86,8 @@ func TestLateMemberIsAvoided(t *testing.T) {
 		var late uint64
 		for sent := ""; sent != "c"; b.wait(20 * ms) {
 			b.from("a", &hold.HolderInfo{Hold: hold.Hold{}}) // a is there
-			if sent = to(); sent == "a" {
+			sent = to()
+			if sent == "a" {
 				late = lastSent[*hold.Copies](b, "a").Number
 			}
 		}
@@ -105,7 +107,8 @@ func TestLateMemberIsAvoided(t *testing.T) {
 	}
 }
 
-// A member with a full table gets no copies for a crash. But it gets the partitions that it is the home of, at once, and makes room for them.
+// A member with a full table gets no copies for a crash. But it gets the partitions that it is the
+// home of, at once, and makes room for them.
 func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	b := newBench(t)
 	b.bringTo("held")
@@ -146,7 +149,8 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	lastSent[*hold.Handoff](b, full)
 }
 
-// A machine without backups makes copies only for handoffs, and deletes those that are no longer needed.
+// A machine without backups makes copies only for handoffs, and deletes those that are no longer
+// needed.
 func TestNoBackups(t *testing.T) {
 	b := newBench(t)
 	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, NoBackups: true})

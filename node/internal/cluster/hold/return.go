@@ -2,10 +2,12 @@ package hold
 
 import "time"
 
-// A node that stops holding a partition because another member claimed it has spent hits that the new holder does not know. It
-// returns its lines to the new holder. Lines are merged history by history, so nothing counts twice.
+// A node that stops holding a partition because another member claimed it has spent hits that the
+// new holder does not know. It returns its lines to the new holder. Lines are merged history by
+// history, so nothing counts twice.
 
-// A pendingReturn is the state of returning lines to the new holder. The node repeats the Return until the holder has merged it.
+// A pendingReturn is the state of returning lines to the new holder. The node repeats the Return
+// until the holder has merged it.
 type pendingReturn struct {
 	to     string // the member with a Return under way; "": none is
 	number uint64
@@ -13,11 +15,12 @@ type pendingReturn struct {
 	wait   time.Duration // between the last two; it doubles each time
 }
 
-// maxBulkTransfers limits the whole copies and returns under way to one member. More would only wait in queues, on both sides.
+// maxBulkTransfers limits the whole copies and returns under way to one member. More would only
+// wait in queues, on both sides.
 const maxBulkTransfers = 32
 
-// maxReturnsAtOnce limits the returns that one Step sends to all members together. Each has all lines of a partition, and node collects them before it does
-// anything else.
+// maxReturnsAtOnce limits the returns that one Step sends to all members together. Each has all
+// lines of a partition, and node collects them before it does anything else.
 const maxReturnsAtOnce = 32
 
 // sendReturn sends the lines to the holder, if it is time to send them again.
@@ -77,6 +80,7 @@ func (m *Machine) onReturnReply(from Peer, reply *ReturnReply) {
 		m.emit(ClearLines{i})
 		return
 	}
-	// The lines stay here as a copy until the holder sends a DropCopy. If it crashes before, they are not lost.
+	// The lines stay here as a copy until the holder sends a DropCopy. If it crashes before, they
+	// are not lost.
 	m.becomeCopy(i, copied{copyVersion: Version{Epoch: 1}, ownLines: true})
 }

@@ -6,8 +6,8 @@ import "time"
 type Route struct {
 	Way  Way
 	Hold Hold // the highest known hold
-	// To is the member to ask. WayForward: the holder. WayThrough: a member that reaches the holder. WayFailover: the
-	// member that will claim the partition, which may be this node.
+	// To is the member to ask. WayForward: the holder. WayThrough: a member that reaches the
+	// holder. WayFailover: the member that will claim the partition, which may be this node.
 	To        string
 	Successor string        // WayForward: the member that claims if the holder is silent; it may be this node
 	ClaimedAt time.Duration // WayHere: when a part of the lines was claimed, 0 for never
@@ -40,15 +40,19 @@ func (m *Machine) Route(i int) Route {
 			r.Way, r.To = WayThrough, to
 		}
 	case p.state == StateHeld && !p.unsure, p.state == StateFrozen && !p.unsure && !m.keeps(RuleFreeze):
-		r.Way, r.ClaimedAt, r.MayLend = WayHere, p.claimedAt, p.mayLend && m.cfg.LoanTerm > 0
+		r.Way = WayHere
+		r.ClaimedAt = p.claimedAt
+		r.MayLend = p.mayLend && m.cfg.LoanTerm > 0
 	case p.unsure || p.state == StateFrozen || p.claim != nil: // wait for the end of the round or the handoff
 	case !p.hold.Known() && !m.hasQuit:
 		r.Way, r.To = WayFailover, m.self.Name
 	case m.hasQuit && (!p.hold.Known() || p.hold.StartID == m.self.StartID):
-		if r.To = m.successor(i); r.To != m.self.Name {
+		r.To = m.successor(i)
+		if r.To != m.self.Name {
 			r.Way = WayFailover
 		}
-	case p.hold.StartID == m.self.StartID: // others think that this node holds the partition; rebalance begins a round
+	// others think that this node holds the partition; rebalance begins a round
+	case p.hold.StartID == m.self.StartID:
 	case m.isOver(p.hold):
 		r.Way, r.To = WayFailover, m.successor(i)
 	case m.relayTo(p.hold) != "":

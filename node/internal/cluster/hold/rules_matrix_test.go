@@ -25,8 +25,8 @@ func mustBreak(rule, class string) bool {
 	return false
 }
 
-// TestRulesMatrix prints which classes of fault schedules break without which rule. TESTING.md has its table.
-// It fails if a class that is listed in shown does not break.
+// TestRulesMatrix prints which classes of fault schedules break without which rule. TESTING.md has
+// its table. It fails if a class that is listed in shown does not break.
 func TestRulesMatrix(t *testing.T) {
 	for _, r := range ruleNames {
 		if *rulesOnly != "" && !slices.Contains(strings.Split(*rulesOnly, ","), r.name) {
@@ -37,13 +37,16 @@ func TestRulesMatrix(t *testing.T) {
 			if *worldClass != "" && !slices.Contains(strings.Split(*worldClass, ","), c.name) {
 				continue
 			}
-			bad, first, kinds := 0, "", map[string]int{}
+			bad := 0
+			first := ""
+			kinds := map[string]int{}
 			for seed := *worldFirst; seed < *worldFirst+uint64(*rulesSeeds); seed++ {
 				wrong := judge(c, plan(c, seed, r.rule))
 				if len(wrong) == 0 {
 					continue
 				}
-				if bad++; bad == 1 {
+				bad++
+				if bad == 1 {
 					first = fmt.Sprint(seed)
 				}
 				seen := map[string]bool{}

@@ -41,7 +41,8 @@ var ruleNames = []struct {
 	{"reach is no promise", hold.RuleReachIsNoPromise},
 }
 
-// shown lists the rules whose absence a class of fault schedules reveals: the class, and how many of its seeds are enough.
+// shown lists the rules whose absence a class of fault schedules reveals: the class, and how many
+// of its seeds are enough.
 var shown = []struct {
 	rule, class string
 	seeds       uint64
@@ -59,7 +60,8 @@ var shown = []struct {
 	{"presence", "closed", 6},
 }
 
-// TestRules turns each rule off and expects something to break: in a class of fault schedules here, or in a scenario of TestScenarios.
+// TestRules turns each rule off and expects something to break: in a class of fault schedules here,
+// or in a scenario of TestScenarios.
 func TestRules(t *testing.T) {
 	seen := map[string]bool{}
 	for _, x := range shown {

@@ -17,8 +17,9 @@ import (
 
 var scenarioTrace = flag.Bool("scenario.trace", false, "print each step of the scenarios")
 
-// TestScenarios plays the scenarios in testdata/scenarios. README.txt there explains their language. If a scenario says that it shows a rule, it
-// is also played without this rule, and must fail then.
+// TestScenarios plays the scenarios in testdata/scenarios. README.txt there explains their
+// language. If a scenario says that it shows a rule, it is also played without this rule, and must
+// fail then.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(files) == 0 {
@@ -94,9 +95,14 @@ func (p *play) failf(format string, args ...any) {
 // play runs the scenario without some rules, and returns the expectations that failed.
 func (s *scenario) play(off hold.Rules) []string {
 	w := newWorld(1, "scenario", off|s.off, s.base, s.later, 1)
-	w.scripted, w.old, w.limit = true, s.old, [2]int{s.limit, s.limit}
+	w.scripted = true
+	w.old = s.old
+	w.limit = [2]int{s.limit, s.limit}
 	w.copies = s.copies
-	w.net.least, w.net.most, w.net.slow, w.net.dropped = ms, ms, map[link]time.Duration{}, map[link]map[string]bool{}
+	w.net.least = ms
+	w.net.most = ms
+	w.net.slow = map[link]time.Duration{}
+	w.net.dropped = map[link]map[string]bool{}
 	w.setDistance(distance{rtt: s.rtt})
 	ring := slices.Concat(s.base, s.later)
 	if s.ring != nil {

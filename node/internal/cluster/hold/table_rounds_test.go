@@ -7,9 +7,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// This part of the table (TestTable) is about rounds: how member b answers the claim requests and probes of others, and what it does
-// when its own round finds something. The fields of a row are the event, b's state before, the event as code, what b then does, and its
-// state and route after it. "c: promise" means that b sends a promise to c. Type row and bringTo have the details.
+// This part of the table (TestTable) is about rounds: how member b answers the claim requests and
+// probes of others, and what it does when its own round finds something. The fields of a row are
+// the event, b's state before, the event as code, what b then does, and its state and route after
+// it. "c: promise" means that b sends a promise to c. Type row and bringTo have the details.
 
 // claimFor returns another member's request to claim the partition.
 func claimFor(target hold.Hold, epoch uint64) *hold.ClaimRequest {
@@ -172,7 +173,8 @@ var rounds = []row{
 	{"goodbye", "copy", func(b *bench) []string { return b.do(hold.Quit{}) }, "", "none, forward a"},
 }
 
-// A new cluster on a busy machine: the first rounds end without a holder, and each raises the epoch. Still nobody has ever held the partition.
+// A new cluster on a busy machine: the first rounds end without a holder, and each raises the
+// epoch. Still nobody has ever held the partition.
 func TestBeganAfterSeveralRounds(t *testing.T) {
 	b := newBench(t)
 	b.home = "b"
@@ -187,8 +189,10 @@ func TestBeganAfterSeveralRounds(t *testing.T) {
 	}
 }
 
-// The holder a is gone. Its replica c claims the partition, and b is the next home. Both look for such partitions every 100 ms, perhaps at the same moments.
-// Then each takes promises that the other one needs, so b must leave most of these moments to c. But c may see other members than b, and wait for ever.
+// The holder a is gone. Its replica c claims the partition, and b is the next home. Both look for
+// such partitions every 100 ms, perhaps at the same moments. Then each takes promises that the
+// other one needs, so b must leave most of these moments to c. But c may see other members than b,
+// and wait for ever.
 func TestTheHomeMostlyWaitsForTheReplica(t *testing.T) {
 	b := newBench(t)
 	b.from("a", &hold.HolderInfo{Hold: heldBy("a", 1), Replica: "c"})
@@ -211,8 +215,8 @@ func TestTheHomeMostlyWaitsForTheReplica(t *testing.T) {
 	}
 }
 
-// Member c has claimed the partition from b, and is gone before b has returned its lines. Nobody has a copy. So b, the home, claims the partition back,
-// also if no check comes.
+// Member c has claimed the partition from b, and is gone before b has returned its lines. Nobody
+// has a copy. So b, the home, claims the partition back, also if no check comes.
 func TestLinesGoBackToAHolderThatIsGone(t *testing.T) {
 	b := newBench(t)
 	b.bringTo("returning")

@@ -2,7 +2,8 @@ package hold_test
 
 import "github.com/stint-limiter/stint/node/internal/cluster/hold"
 
-// The rows of the state table: learning of holds and pauses, copies, handoffs. table_rounds_test.go has the rounds.
+// The rows of the state table: learning of holds and pauses, copies, handoffs. table_rounds_test.go
+// has the rounds.
 
 func nothing(b *bench) []string { return nil }
 

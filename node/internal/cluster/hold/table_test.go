@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A bench has one machine, that of member b. The test plays the members a and c. There is one partition, 0.
+// A bench has one machine, that of member b. The test plays the members a and c. There is one
+// partition, 0.
 type bench struct {
 	t       *testing.T
 	m       *hold.Machine
@@ -92,7 +93,8 @@ func lastSent[M hold.Message](b *bench, to string) M {
 	return none
 }
 
-// bringTo brings the machine into a state. What it holds, it holds under epoch 1. In the other states, a is the holder under epoch 1.
+// bringTo brings the machine into a state. What it holds, it holds under epoch 1. In the other
+// states, a is the holder under epoch 1.
 func (b *bench) bringTo(state string) {
 	b.t.Helper()
 	switch state {

@@ -7,10 +7,11 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A round is won when nobody holds the partition and nobody reaches its last holder. Then the member with the newest copy becomes
-// the holder.
+// A round is won when nobody holds the partition and nobody reaches its last holder. Then the
+// member with the newest copy becomes the holder.
 
-// winRound makes this node the holder if its copy is the newest. Else it nominates the member that has the newest one.
+// winRound makes this node the holder if its copy is the newest. Else it nominates the member that
+// has the newest one.
 func (m *Machine) winRound(i int) {
 	p := &m.partitions[i]
 	c := p.claim
@@ -30,9 +31,10 @@ func (m *Machine) winRound(i int) {
 			}
 		}
 	}
-	// A leaving node asks only to find a relay. It would have to give the partition away again, so another member claims it. If all leave, the snapshot of
-	// its last holder counts, and not what this node could begin without it.
-	if !m.mayWinDespiteSilence(p, c) || m.leaving && !p.holding() {
+	// A leaving node asks only to find a relay. It would have to give the partition away again, so
+	// another member claims it. If all leave, the snapshot of its last holder counts, and not what
+	// this node could begin without it.
+	if !m.mayWinDespiteSilence(p, c) || (m.leaving && !p.holding()) {
 		m.retryClaim(i, m.timers.ClaimRetry)
 		return
 	}
@@ -55,17 +57,21 @@ func (m *Machine) winRound(i int) {
 	m.startHolding(i, epoch, copies)
 }
 
-// A member that may have the newest copy gets so many rounds to answer before its copy counts as lost. On an overloaded machine it is more
-// likely slow than gone.
+// A member that may have the newest copy gets so many rounds to answer before its copy counts as
+// lost. On an overloaded machine it is more likely slow than gone.
 const (
-	// maxSilentRounds is for a member that may have crashed with the holder. A check then waits for half a second.
+	// maxSilentRounds is for a member that may have crashed with the holder. A check then waits for
+	// half a second.
 	maxSilentRounds = 2
-	// maxSlowRounds is for a member that is probably alive: it was heard lately, or the whole cluster is starting and all nodes are busy.
+	// maxSlowRounds is for a member that is probably alive: it was heard lately, or the whole
+	// cluster is starting and all nodes are busy.
 	maxSlowRounds = 5
 )
 
-// awaitCopy reports whether to ask again instead of claiming without the newest copy. That is so while a member that may have it has neither
-// replied nor refused: the announced replica, or any member if nobody knows a holder. The second replica is not announced, so it may be any member too.
+// awaitCopy reports whether to ask again instead of claiming without the newest copy. That is so
+// while a member that may have it has neither replied nor refused: the announced replica, or any
+// member if nobody knows a holder. The second replica is not announced, so it may be any member
+// too.
 func (m *Machine) awaitCopy(p *partition, c *claim) bool {
 	if !m.keeps(RuleAnnounceReplica) {
 		return false
@@ -80,7 +86,8 @@ func (m *Machine) awaitCopy(p *partition, c *claim) bool {
 		member := m.peers[v.name]
 		heardInRound := member != nil && member.packetArrivedAt > c.sentAt
 		switch {
-		case !begins && member != nil && m.isLongSilent(member): // it has had more time than the rounds would give it
+		// it has had more time than the rounds would give it
+		case !begins && member != nil && m.isLongSilent(member):
 		case begins, v.name == p.replica && heardInRound:
 			rounds = maxSlowRounds
 		case seeksSecond && m.hears(v.name, m.startIDOf(v.name)):
@@ -96,15 +103,17 @@ func (m *Machine) awaitCopy(p *partition, c *claim) bool {
 	return p.silentRounds < rounds
 }
 
-// foundCurrentCopy reports whether this node or a voter has a copy that was made under the hold that the round would replace.
+// foundCurrentCopy reports whether this node or a voter has a copy that was made under the hold
+// that the round would replace.
 func foundCurrentCopy(p *partition, c *claim) bool {
 	current := func(v Version) bool { return v.Epoch == c.target.Epoch && v.StartID == c.target.StartID }
 	return current(p.copyVersion) || slices.ContainsFunc(c.voters, func(v voter) bool { return v.reply != nil && current(v.reply.Copy) })
 }
 
-// onNominate makes this node the holder, in place of a claimer that has an older copy. The promises that the claimer got protect
-// this node too, as long as they last. So this node must know how old the oldest promise can be. It was made after the claimer sent
-// its requests. This node made its own promise at madeAt, and its request was on its way for at most
+// onNominate makes this node the holder, in place of a claimer that has an older copy. The promises
+// that the claimer got protect this node too, as long as they last. So this node must know how old
+// the oldest promise can be. It was made after the claimer sent its requests. This node made its
+// own promise at madeAt, and its request was on its way for at most
 //
 //	RoundTrip − (answeredAt − madeAt)
 //
@@ -117,7 +126,7 @@ func (m *Machine) onNominate(from Peer, msg *Nominate) {
 		return
 	}
 	onWay := max(msg.RoundTrip-(q.answeredAt-q.madeAt), 0)
-	if m.now-q.madeAt+onWay > m.timers.MaxClaimAge || p.state != StateCopy && p.state != StateReturning || p.claim != nil {
+	if m.now-q.madeAt+onWay > m.timers.MaxClaimAge || (p.state != StateCopy && p.state != StateReturning) || p.claim != nil {
 		return
 	}
 	p.promise = promise{}
@@ -133,9 +142,14 @@ func (m *Machine) startHolding(i int, epoch uint64, copies []string) {
 	if p.state == StateHeld {
 		// This node was unsure. The history continues, so the replica's copy is still good.
 		x := p.holder
-		x.unsure, x.needsRound, x.mayLend, x.loansBackAt = false, false, false, 0
+		x.unsure = false
+		x.needsRound = false
+		x.mayLend = false
+		x.loansBackAt = 0
 		for _, rep := range x.replicas[min(1, len(x.replicas)):] {
-			rep.acked.Seq = 0 // it gets the new epoch with a change, or it would take its copy for an old one: see noteLeftOver
+			// it gets the new epoch with a change, or it would take its copy for an old one: see
+			// noteLeftOver
+			rep.acked.Seq = 0
 		}
 		for _, o := range copies {
 			x.staleCopies = withName(x.staleCopies, o)
@@ -144,7 +158,8 @@ func (m *Machine) startHolding(i int, epoch uint64, copies []string) {
 	} else {
 		reason := ReasonClaimedWithCopy
 		switch {
-		case p.state == StateNone && !p.hold.Known(): // nor does any voter know of a holder, or the round would not be won
+		// nor does any voter know of a holder, or the round would not be won
+		case p.state == StateNone && !p.hold.Known():
 			reason = ReasonBegan
 		case p.state == StateNone:
 			reason = ReasonClaimedWithoutCopy

@@ -5,18 +5,21 @@ import (
 	"time"
 )
 
-// Timers are how long nodes wait for each other. They belong together: Check has the inequalities between them. Scale all of them with
-// Patience, and change none alone. The values in brackets are those of Patience(1).
+// Timers are how long nodes wait for each other. They belong together: Check has the inequalities
+// between them. Scale all of them with Patience, and change none alone. The values in brackets are
+// those of Patience(1).
 //
-// Another node takes over the partitions of a dead node after CheckTimeout + RoundTimeout, 230 ms. It takes less if the dead node's
-// machine refuses connections, and more if the members are far apart: see ForRoundTrip.
+// Another node takes over the partitions of a dead node after CheckTimeout + RoundTimeout, 230 ms.
+// It takes less if the dead node's machine refuses connections, and more if the members are far
+// apart: see ForRoundTrip.
 type Timers struct {
 	Tick       time.Duration // [20 ms] between two ticks
 	MaxTickAge time.Duration // [80 ms] a node with an older tick was paused: it asks before it decides again
 
 	CheckTimeout time.Duration // [100 ms] a check waits this long for the holder; members are pinged as often
 	CircuitOpen  time.Duration // [300 ms] after a failure, a member gets no checks for this long
-	RelayTime    time.Duration // [1 s] checks go through another member for this long before the direct way is tried
+	// [1 s] checks go through another member for this long before the direct way is tried
+	RelayTime time.Duration
 
 	ProbeTimeout time.Duration // [100 ms] a voter waits this long for the target of a claim
 	RoundTimeout time.Duration // [130 ms] a claimer waits this long for the voters
@@ -27,17 +30,20 @@ type Timers struct {
 
 	HandoffTimeout time.Duration // [130 ms] after this long without an answer, the sender of a Handoff claims
 	HandoffResend  time.Duration // [40 ms] between two sendings of the same Handoff
-	RefusedPause   time.Duration // [1 s] a member that refused a handoff is not offered the partition for this long
+	// [1 s] a member that refused a handoff is not offered the partition for this long
+	RefusedPause   time.Duration
 	RebalanceEvery time.Duration // [100 ms] between two searches for partitions to hand over or claim
 
-	BackupEvery    time.Duration // [50 ms] between two copies for a crash (BackupDue events)
-	AckTimeout     time.Duration // [100 ms] unit of the time that the holder waits for acknowledgements: see ackPatience
+	BackupEvery time.Duration // [50 ms] between two copies for a crash (BackupDue events)
+	// [100 ms] unit of the time that the holder waits for acknowledgements: see ackPatience
+	AckTimeout     time.Duration
 	AnnounceEvery  time.Duration // [1 s] between two announcements of what a member holds
 	LoanReturnTime time.Duration // [125 ms] after a loan ended, its unused hits are back within this time
 }
 
-// Patience returns the timers scaled by a factor. Use more than 1 for machines that stall for longer than 80 ms, or that are
-// more than 40 ms apart. Every failover takes longer by the same factor.
+// Patience returns the timers scaled by a factor. Use more than 1 for machines that stall for
+// longer than 80 ms, or that are more than 40 ms apart. Every failover takes longer by the same
+// factor.
 func Patience(factor float64) Timers {
 	ms := func(n float64) time.Duration { return time.Duration(n * factor * float64(time.Millisecond)) }
 	return Timers{

@@ -39,7 +39,8 @@ func TestCheckNamesWhatIsBroken(t *testing.T) {
 	}
 }
 
-// All factors that --patience accepts, 0.5 to 100, keep the inequalities. Rounding must not break the tight ones.
+// All factors that --patience accepts, 0.5 to 100, keep the inequalities. Rounding must not break
+// the tight ones.
 func TestPatienceKeepsTheInequalities(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for i := range 20_000 {

@@ -2,8 +2,9 @@ package hold
 
 import "time"
 
-// How a member answers another member's claim. A reply of VerdictPromise binds the voter: for Timers.PromiseTime it neither claims
-// the partition nor promises it to anybody else. So two claimers cannot win at once.
+// How a member answers another member's claim. A reply of VerdictPromise binds the voter: for
+// Timers.PromiseTime it neither claims the partition nor promises it to anybody else. So two
+// claimers cannot win at once.
 
 // A promise binds this node to one claimer. The zero promise binds it to nobody.
 type promise struct {
@@ -11,13 +12,15 @@ type promise struct {
 	request     *ClaimRequest // nil: this node has nominated the claimer
 	epoch       uint64        // that the claimer wants
 	floorBefore uint64        // this node's floor before the request, for the reply
-	probe       uint64        // number of the Probe that must end before the request is answered; 0: it was answered
-	madeAt      time.Duration // when the request came
-	answeredAt  time.Duration // later than madeAt if this node probed the target first
-	until       time.Duration
+	// number of the Probe that must end before the request is answered; 0: it was answered
+	probe      uint64
+	madeAt     time.Duration // when the request came
+	answeredAt time.Duration // later than madeAt if this node probed the target first
+	until      time.Duration
 }
 
-// A released names a round whose Release has overtaken its ClaimRequest. A promise to it would make all others wait.
+// A released names a round whose Release has overtaken its ClaimRequest. A promise to it would make
+// all others wait.
 type released struct{ startID, epoch uint64 }
 
 // onClaimRequest answers a claimer: at once, or after it has probed the target.
@@ -34,7 +37,7 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 	// Does this node know the holder?
 	ownHold := target.StartID == from.StartID // the claimer was paused, and asks about its own hold
 	switch {
-	case p.holding() && (p.hold.Compare(target) > 0 || p.hold == target && !ownHold):
+	case p.holding() && (p.hold.Compare(target) > 0 || (p.hold == target && !ownHold)):
 		reply(VerdictHold, "")
 		return
 	case target.less(p.hold):
@@ -89,8 +92,9 @@ func (m *Machine) replyToClaim(i int, to Peer, req *ClaimRequest, v Verdict, flo
 	m.send(to.Name, reply)
 }
 
-// tellNewerCopy tells the claimer that has this node's promise of a copy that came after the promise. The holder lives, but the claimer does not reach it. Without
-// this, the claimer could begin with an older copy.
+// tellNewerCopy tells the claimer that has this node's promise of a copy that came after the
+// promise. The holder lives, but the claimer does not reach it. Without this, the claimer could
+// begin with an older copy.
 func (m *Machine) tellNewerCopy(i int) {
 	p := &m.partitions[i]
 	if q := &p.promise; q.until > m.now && q.probe == 0 && q.request != nil {
@@ -98,7 +102,8 @@ func (m *Machine) tellNewerCopy(i int) {
 	}
 }
 
-// endProbe answers the ClaimRequest that waited for the probe. denied is the target, if it has replied that it does not decide.
+// endProbe answers the ClaimRequest that waited for the probe. denied is the target, if it has
+// replied that it does not decide.
 func (m *Machine) endProbe(i int, v Verdict, denied string) {
 	p := &m.partitions[i]
 	q := &p.promise
@@ -108,12 +113,14 @@ func (m *Machine) endProbe(i int, v Verdict, denied string) {
 	}
 	m.replyToClaim(i, q.claimer, q.request, v, q.floorBefore, denied)
 	if v != VerdictPromise && m.keeps(RuleReachIsNoPromise) {
-		// Otherwise tellNewerCopy would send a promise, and the claimer would win with it if this reply is lost.
+		// Otherwise tellNewerCopy would send a promise, and the claimer would win with it if this
+		// reply is lost.
 		p.promise = promise{}
 	}
 }
 
-// onProbe tells a voter whether this node still decides. If it does not, it also refuses any later handoff under an epoch that low.
+// onProbe tells a voter whether this node still decides. If it does not, it also refuses any later
+// handoff under an epoch that low.
 func (m *Machine) onProbe(from Peer, probe *Probe) {
 	i := probe.Partition()
 	p := &m.partitions[i]

@@ -4,19 +4,25 @@ import "cmp"
 
 // How many whole copies go into one Copies?
 //
-// A new member needs hundreds of them, and Handoffs come in between. It stores a message in one go, and handles no other mail meanwhile. Nobody
-// decides in a partition until its Handoff has been handled. So a partition is frozen for as long as the longest message takes: 10 ms and more for a
-// mebibyte of lines. On a busy machine the member's tick was late too. Then it took itself for paused, and all its partitions were frozen.
+// A new member needs hundreds of them, and Handoffs come in between. It stores a message in one go,
+// and handles no other mail meanwhile. Nobody decides in a partition until its Handoff has been
+// handled. So a partition is frozen for as long as the longest message takes: 10 ms and more for a
+// mebibyte of lines. On a busy machine the member's tick was late too. Then it took itself for
+// paused, and all its partitions were frozen.
 //
-// So a message has only a few whole copies. With even fewer, a join would take longer, because between two messages there is a round trip.
+// So a message has only a few whole copies. With even fewer, a join would take longer, because
+// between two messages there is a round trip.
 //
-// Empty copies are small, but not free: once a member has a whole copy, the holder announces this to all members. The first node of 300 holds all
-// partitions, and would announce 4,000 copies to each of them in one go.
+// Empty copies are small, but not free: once a member has a whole copy, the holder announces this
+// to all members. The first node of 300 holds all partitions, and would announce 4,000 copies to
+// each of them in one go.
 
 const (
-	// wholeCopiesSize is how many bytes of whole copies a message should have: about 4000 lines. One partition may have more.
+	// wholeCopiesSize is how many bytes of whole copies a message should have: about 4000 lines.
+	// One partition may have more.
 	wholeCopiesSize = 128 << 10
-	// firstWholeCopies is how many whole copies a message has while the holder does not know their size.
+	// firstWholeCopies is how many whole copies a message has while the holder does not know their
+	// size.
 	firstWholeCopies = 16
 )
 

@@ -6,7 +6,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A check is a caller's question. It finds its way to the holder as in package node, but in a simpler form.
+// A check is a caller's question. It finds its way to the holder as in package node, but in a
+// simpler form.
 type check struct {
 	id                uint64
 	node              *node
@@ -149,7 +150,9 @@ func (n *node) try(c *check) {
 	r := n.machine.Route(c.partition)
 	holderIsBack := r.Way == hold.WayForward && n.answeredAt[process{r.To, n.pipes[r.To]}] > c.silentAt
 	if r.Hold.Epoch > c.silent || holderIsBack {
-		c.silent, c.failoverAt, c.successorSilent = 0, 0, false
+		c.silent = 0
+		c.failoverAt = 0
+		c.successorSilent = false
 	}
 	c.epoch = max(c.epoch, r.Hold.Epoch)
 	switch {
@@ -179,7 +182,8 @@ func (n *node) try(c *check) {
 
 func (n *node) later(c *check) { n.after(n.w.between(5*ms, 10*ms), func() { n.try(c) }) }
 
-// failover tells the successor that the holder did not answer. If the successor is silent too, it tells this node's machine.
+// failover tells the successor that the holder did not answer. If the successor is silent too, it
+// tells this node's machine.
 func (n *node) failover(c *check, to string) {
 	if to != "" && to != n.name && !c.successorSilent {
 		if c.failoverAt == 0 {
@@ -189,9 +193,12 @@ func (n *node) failover(c *check, to string) {
 		return
 	}
 	if n.checkFailed(c.partition, c.silent) && c.silent != 0 {
-		// The machine has asked the others, and the route still leads to that holder. So the holder is alive: try it again.
+		// The machine has asked the others, and the route still leads to that holder. So the holder
+		// is alive: try it again.
 		if r := n.machine.Route(c.partition); r.Way == hold.WayForward && r.Hold.Epoch >= c.silent {
-			c.silent, c.failoverAt, c.successorSilent = 0, 0, false
+			c.silent = 0
+			c.failoverAt = 0
+			c.successorSilent = false
 		}
 	}
 	n.later(c)
@@ -203,8 +210,8 @@ type considered struct {
 	at    time.Duration
 }
 
-// checkFailed tells the machine of a failure. It reports whether the machine was told of the same failure a moment ago. Then the
-// machine has had time to ask the others.
+// checkFailed tells the machine of a failure. It reports whether the machine was told of the same
+// failure a moment ago. Then the machine has had time to ask the others.
 func (n *node) checkFailed(partition int, epoch uint64) (asked bool) {
 	c := &n.partitions[partition].considered
 	asked = c.at > 0 && c.epoch == epoch && n.w.now-c.at < n.w.timers.TrustHolder
@@ -230,9 +237,9 @@ func (n *node) put(c *check, to string, a *ask) {
 		case r.code == moved:
 			n.moved(c, a, r)
 		default:
-			// The successor had time for a round, and still nobody decides. Perhaps it reaches the holder only through another
-			// member.
-			c.successorSilent = c.successorSilent || a.failed && w.now-c.failoverAt >= n.machine.Timers().RoundTimeout
+			// The successor had time for a round, and still nobody decides. Perhaps it reaches the
+			// holder only through another member.
+			c.successorSilent = c.successorSilent || (a.failed && w.now-c.failoverAt >= n.machine.Timers().RoundTimeout)
 			n.later(c)
 		}
 	})
@@ -266,7 +273,9 @@ func (n *node) notAnswered(c *check, a *ask) {
 	case a.failed:
 		c.successorSilent = true
 	default:
-		c.silent, c.failoverAt, c.successorSilent = max(a.epoch, 1), 0, false
+		c.silent = max(a.epoch, 1)
+		c.failoverAt = 0
+		c.successorSilent = false
 		c.silentAt = n.w.now
 	}
 	n.try(c)

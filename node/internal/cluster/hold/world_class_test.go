@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A class is a kind of fault schedule, with the promises that hold for it. TESTING.md describes the classes.
+// A class is a kind of fault schedule, with the promises that hold for it. TESTING.md describes the
+// classes.
 type class struct {
 	name string
 	// promises of this kind
@@ -45,7 +46,8 @@ var classes = []class{
 		w.refuses, w.restartsNoticed = w.chance(.7), w.chance(.7)
 		w.later(at, func() { w.crash(w.mostlyHolder(), w.between(50*ms, 400*ms)) })
 	}},
-	// In 2 of 1,000 schedules the member that joined still hears the dead holder when the others ask it, and claims after them. Then a check waits for a second round.
+	// In 2 of 1,000 schedules the member that joined still hears the dead holder when the others
+	// ask it, and claims after them. Then a check waits for a second round.
 	{"join_kill", true, true, 400 * ms, func(w *world, at time.Duration) {
 		w.joins(at)
 		w.later(at+w.between(0, 1800*ms), func() { w.crash(w.holder(0), 0) })
@@ -164,7 +166,8 @@ var classes = []class{
 // whileIdle looks into classes, so it cannot be in its initialization.
 func init() { classes = append(classes, class{"idle", true, false, 1600 * ms, (*world).whileIdle}) }
 
-// whileIdle has the faults of another class happen while the nodes are slow to say that they are there, or end to be so.
+// whileIdle has the faults of another class happen while the nodes are slow to say that they are
+// there, or end to be so.
 func (w *world) whileIdle(at time.Duration) {
 	name := pick(w, "crash", "crash_rst", "restart", "pause1", "suspend", "link", "oneway", "closed", "split", "join_kill")
 	w.idleFor = pick(w, 100*ms, 700*ms, 2*time.Second, time.Hour)
@@ -221,7 +224,8 @@ func planAt(d distance, c class, seed uint64, off hold.Rules) *world {
 	w := newWorld(seed, c.name, off, names[:n], names[n:n+2], parts)
 	most := pick(w, 30, 100, 300, 1000)
 	w.limit, w.refuses, w.restartsNoticed = [2]int{most, max(3, most/10)}, w.chance(.6), w.chance(.6)
-	if w.copies = 1; c.name == "atonce" || seed%3 == 1 {
+	w.copies = 1
+	if c.name == "atonce" || seed%3 == 1 {
 		w.copies = 2
 	}
 	w.setDistance(d)

@@ -15,12 +15,12 @@ func (w *world) fault(format string, args ...any) {
 	w.tracef("FAULT %s", fmt.Sprintf(format, args...))
 }
 
-// excuse notes what a crash (forGood) or a pause of a node may cost: the hits that were spent there and that no other node has or
-// has acknowledged. All other hits must be found again.
+// excuse notes what a crash (forGood) or a pause of a node may cost: the hits that were spent there
+// and that no other node has or has acknowledged. All other hits must be found again.
 func (w *world) excuse(n *node, forGood bool) {
 	for p := range w.parts {
 		_, s := n.machine.Hold(p)
-		if s == hold.StateNone || s == hold.StateCopy && !w.nobodyHas(p) {
+		if s == hold.StateNone || (s == hold.StateCopy && !w.nobodyHas(p)) {
 			continue
 		}
 		for key := range w.keys {
@@ -29,7 +29,9 @@ func (w *world) excuse(n *node, forGood bool) {
 				if o != n && !o.paused && !o.gone && len(w.net.cut) == 0 {
 					best = max(best, mine.common(o.partitions[p].lines, key))
 					if n.holds(p) {
-						best = max(best, n.partitions[p].acked[process{o.name, o.start}][key]) // that node has acknowledged them, and must keep them until another node has them
+						// that node has acknowledged them, and must keep them until another node
+						// has them
+						best = max(best, n.partitions[p].acked[process{o.name, o.start}][key])
 					}
 				}
 			}
@@ -45,7 +47,8 @@ func (w *world) excuse(n *node, forGood bool) {
 	}
 }
 
-// nobodyHas reports whether the partition has no holder and no former holder. Then only copies are left.
+// nobodyHas reports whether the partition has no holder and no former holder. Then only copies are
+// left.
 func (w *world) nobodyHas(p int) bool {
 	for _, n := range w.alive() {
 		if _, s := n.machine.Hold(p); !n.paused && s != hold.StateNone && s != hold.StateCopy {
@@ -69,7 +72,8 @@ func (w *world) crash(name string, back time.Duration) {
 	}
 }
 
-// crashWithReplica kills a holder and the member with its first copy. That may forget what was spent since the last copies went out, and no more.
+// crashWithReplica kills a holder and the member with its first copy. That may forget what was
+// spent since the last copies went out, and no more.
 func (w *world) crashWithReplica() {
 	holder, late := w.holder(0), w.now-w.replicationLag()
 	replica := w.nodes[holder].machine.Explain(0).Replica
@@ -147,7 +151,8 @@ func (w *world) pause(name string, d time.Duration) {
 // knowsPause is how long others may take to tell a node that it was suspended.
 const knowsPause = 200 * ms
 
-// suspend suspends a node's virtual machine with all its clocks. Nothing that was sent meanwhile arrives.
+// suspend suspends a node's virtual machine with all its clocks. Nothing that was sent meanwhile
+// arrives.
 func (w *world) suspend(name string, d time.Duration) {
 	n := w.nodes[name]
 	if n == nil || !n.alive || n.paused {
@@ -188,7 +193,8 @@ func (w *world) cut(a, b string, both bool) {
 	w.excuseAgain()
 }
 
-// excuseAgain is for a cut right after a crash: the copy may be out of reach before anybody has claimed it.
+// excuseAgain is for a cut right after a crash: the copy may be out of reach before anybody has
+// claimed it.
 func (w *world) excuseAgain() {
 	for _, n := range w.all() {
 		if !n.alive && w.now-n.diedAt < time.Second {

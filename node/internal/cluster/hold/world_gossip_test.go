@@ -7,9 +7,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// Gossip in a world is as late and as wrong as SWIM. A node learns of a join after up to 1.5 s, of a death after 4 to 9 s, and of a
-// return after a cut up to 5 s later. Nodes learn at different times. A quick restart does not look like a death. Gossip never says
-// who holds what.
+// Gossip in a world is as late and as wrong as SWIM. A node learns of a join after up to 1.5 s, of
+// a death after 4 to 9 s, and of a return after a cut up to 5 s later. Nodes learn at different
+// times. A quick restart does not look like a death. Gossip never says who holds what.
 const gossipEvery = 200 * ms
 
 func (w *world) gossip() {
@@ -125,7 +125,7 @@ func (n *node) join() {
 	for name, s := range n.view {
 		alone, lowest = alone && !s.serving, lowest && n.name < name
 	}
-	if since := w.now - n.heardAt; n.heardAt > 0 && alone && (since > time.Second && w.agreeOnStart || since > 3*time.Second && lowest) {
+	if since := w.now - n.heardAt; n.heardAt > 0 && alone && ((since > time.Second && w.agreeOnStart) || (since > 3*time.Second && lowest)) {
 		w.tracef("%s%d goes first", n.name, n.start)
 		n.serve()
 		return
@@ -149,7 +149,7 @@ func (y *node) greet(n *node) {
 				if name == y.name {
 					s = &seen{y.start, !y.starting, y.leaving}
 				}
-				if s == nil || name == n.name || n.view[name] != nil && n.view[name].start >= s.start {
+				if s == nil || name == n.name || (n.view[name] != nil && n.view[name].start >= s.start) {
 					continue
 				}
 				c := *s

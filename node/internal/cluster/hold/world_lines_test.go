@@ -9,8 +9,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// lines are a node's counts of one partition: for each history, the hits on each key. They are a simple form of package bucket: no
-// window ends, nothing is full, and a newer copy of a history replaces an older one.
+// lines are a node's counts of one partition: for each history, the hits on each key. They are a
+// simple form of package bucket: no window ends, nothing is full, and a newer copy of a history
+// replaces an older one.
 type lines struct {
 	own   bucket.HistoryName
 	past  map[bucket.HistoryName]*past
@@ -35,7 +36,8 @@ type exported struct {
 	past []exportedPast // sorted by name
 }
 
-// exportedCopies are the lines of a Copies, by the index of its list. They are so large that a message has few whole ones.
+// exportedCopies are the lines of a Copies, by the index of its list. They are so large that a
+// message has few whole ones.
 type exportedCopies []*exported
 
 func (exportedCopies) Bytes(int) []byte { return largeCopy[:] }
@@ -141,7 +143,7 @@ func (l *lines) changes() *exported {
 func (l *lines) unacknowledged(x *exported) {
 	for _, h := range x.past {
 		for k := range h.keys {
-			l.dirty.keys[k] = l.dirty.keys[k] || h.keys[k] && h.name == l.own
+			l.dirty.keys[k] = l.dirty.keys[k] || (h.keys[k] && h.name == l.own)
 		}
 		l.dirty.others = l.dirty.others || h.name != l.own
 	}

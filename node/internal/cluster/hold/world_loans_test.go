@@ -9,8 +9,9 @@ import (
 // loanTerm is how long nodes lend hits: as long as in package lease.
 const loanTerm = 200 * ms
 
-// lend grants a loan together with an allowed ask, if the route allows lending. The term counts from when the ask was sent. After
-// it, with the borrower's next tick, the unused hits come back. They must find the hold that granted the loan.
+// lend grants a loan together with an allowed ask, if the route allows lending. The term counts
+// from when the ask was sent. After it, with the borrower's next tick, the unused hits come back.
+// They must find the hold that granted the loan.
 func (n *node) lend(a *ask, from string, start uint64, r hold.Route) {
 	w := n.w
 	if !r.MayLend || a.through {

@@ -36,7 +36,8 @@ func (t *network) knock(from *node, to string, gone func()) bool {
 	return !t.closed[to]
 }
 
-// send delivers a message to one start of a member. It calls gone if the sender learns that this start has ended.
+// send delivers a message to one start of a member. It calls gone if the sender learns that this
+// start has ended.
 func (t *network) send(from *node, to string, start uint64, deliver func(d *node), gone func()) {
 	w := t.w
 	if to == from.name || start == 0 {
@@ -58,7 +59,7 @@ func (t *network) send(from *node, to string, start uint64, deliver func(d *node
 func (t *network) travel(from, d *node, start uint64, deliver func(d *node), gone func()) {
 	w := t.w
 	if d == nil || !d.alive || d.start != start {
-		if back := d != nil && d.alive; (back && w.restartsNoticed || !back && w.refuses) && d != nil && t.up(d.name, from.name) {
+		if back := d != nil && d.alive; ((back && w.restartsNoticed) || (!back && w.refuses)) && d != nil && t.up(d.name, from.name) {
 			w.after(w.between(2*t.least, 2*t.most), func() { from.do("", gone) })
 		}
 		return
@@ -110,14 +111,16 @@ func (w *world) reach(from string) map[string]bool {
 	return seen
 }
 
-// healTime is how long two nodes may decide after a split has ended: until the newer holder has announced its hold.
+// healTime is how long two nodes may decide after a split has ended: until the newer holder has
+// announced its hold.
 const healTime = 1500 * ms
 
-// wasSplit reports whether the cluster is split, or was so until a moment ago: some nodes that serve reach each other neither directly nor through a
-// third one. Then each of them may find another one that decides.
+// wasSplit reports whether the cluster is split, or was so until a moment ago: some nodes that
+// serve reach each other neither directly nor through a third one. Then each of them may find
+// another one that decides.
 func (w *world) wasSplit() bool {
 	running := slices.DeleteFunc(w.alive(), func(n *node) bool { return n.paused || n.starting || n.gone })
-	linked := func(a, b *node) bool { return a == b || w.net.up(a.name, b.name) && w.net.up(b.name, a.name) }
+	linked := func(a, b *node) bool { return a == b || (w.net.up(a.name, b.name) && w.net.up(b.name, a.name)) }
 	for _, a := range running {
 		for _, b := range running {
 			if !w.scripted && !slices.ContainsFunc(running, func(by *node) bool { return linked(a, by) && linked(by, b) }) {
@@ -128,8 +131,8 @@ func (w *world) wasSplit() bool {
 	return w.now < w.splitUntil
 }
 
-// couldKnowBetter reports whether a node in reach knows a newer holder. Nobody does if all that knew it are dead or paused, or woke so lately that no
-// message of theirs has arrived.
+// couldKnowBetter reports whether a node in reach knows a newer holder. Nobody does if all that
+// knew it are dead or paused, or woke so lately that no message of theirs has arrived.
 func (n *node) couldKnowBetter(partition int) bool {
 	h, _ := n.machine.Hold(partition)
 	for name := range n.w.reach(n.name) {
@@ -177,8 +180,8 @@ func (n *node) packetFrom(from string) {
 	n.machine.PacketArrived(from, n.w.now+n.clockOffset)
 }
 
-// ping tells every member that this node is there, as package node does. It uses none of the world's random numbers, so that scenarios keep their
-// timing.
+// ping tells every member that this node is there, as package node does. It uses none of the
+// world's random numbers, so that scenarios keep their timing.
 func (n *node) ping() {
 	w := n.w
 	n.after(w.timers.CheckTimeout, n.ping)
@@ -216,8 +219,8 @@ func (w *world) received(c *hold.Copies) *hold.Copies {
 	return &hold.Copies{Number: c.Number, List: list, Sent: len(list), Lines: c.Lines}
 }
 
-// withLines adds the present lines to a message that needs them and has none. It returns a copy of the message, so that sender and
-// receiver share nothing.
+// withLines adds the present lines to a message that needs them and has none. It returns a copy of
+// the message, so that sender and receiver share nothing.
 func (n *node) withLines(m hold.Message) hold.Message {
 	l := n.partitions[m.Partition()].lines
 	switch m := m.(type) {
@@ -241,7 +244,8 @@ func (n *node) withLines(m hold.Message) hold.Message {
 				x = p.lines.changes()
 				p.shared = x
 			}
-			if c.Seq = x.seq; x != p.shared || p.sent[x.seq] == [2]int{} {
+			c.Seq = x.seq
+			if x != p.shared || p.sent[x.seq] == [2]int{} {
 				p.sent[x.seq] = p.lines.totals()
 			}
 			lines = append(lines, x)

@@ -318,7 +318,7 @@ func first(list []string) string {
 func (n *node) ring() []string {
 	var ring []string
 	for _, name := range n.w.names {
-		if s := n.view[name]; name == n.name && !n.leaving || s != nil && !s.leaving {
+		if s := n.view[name]; (name == n.name && !n.leaving) || (s != nil && !s.leaving) {
 			ring = append(ring, name)
 		}
 	}

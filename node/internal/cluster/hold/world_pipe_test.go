@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// send sends an ask to a member. It gives up after CheckTimeout. Then all asks to this member fail at once for a while.
+// send sends an ask to a member. It gives up after CheckTimeout. Then all asks to this member fail
+// at once for a while.
 func (n *node) send(to string, a *ask, done func(*reply)) {
 	w := n.w
 	a.to = process{to, n.pipes[to]}

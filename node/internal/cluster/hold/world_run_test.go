@@ -34,7 +34,8 @@ func TestWorld(t *testing.T) {
 	}
 }
 
-// TestWorldAtDistance runs every class with latency, jitter and packet loss, each with a fifth of the seeds.
+// TestWorldAtDistance runs every class with latency, jitter and packet loss, each with a fifth of
+// the seeds.
 func TestWorldAtDistance(t *testing.T) {
 	seeds := max(cmp.Or(*worldSeeds, ordinarySeeds)/5, 1)
 	for _, d := range distances {
@@ -49,7 +50,11 @@ func TestWorldAtDistance(t *testing.T) {
 // runClass runs the seeds of a class, and prints a row of the table.
 func runClass(t *testing.T, d distance, c class, seeds int) {
 	began := time.Now()
-	bad, checks, failed, claims, histories := 0, 0, 0, 0, 0
+	bad := 0
+	checks := 0
+	failed := 0
+	claims := 0
+	histories := 0
 	var longest, freeze time.Duration
 	for seed := *worldFirst; seed < *worldFirst+uint64(seeds); seed++ {
 		w := planAt(d, c, seed, 0)
@@ -58,7 +63,9 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 		}
 		wrong := judge(c, w)
 		checks, failed = checks+w.checks, failed+w.failures
-		longest, freeze, histories = max(longest, w.longestWait), max(freeze, w.longestFreeze), max(histories, w.histories)
+		longest = max(longest, w.longestWait)
+		freeze = max(freeze, w.longestFreeze)
+		histories = max(histories, w.histories)
 		claims += w.claims[hold.ReasonClaimedWithCopy] + w.claims[hold.ReasonClaimedWithoutCopy]
 		if len(wrong) > 0 {
 			bad++

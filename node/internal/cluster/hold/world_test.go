@@ -13,9 +13,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A world is a cluster of real Machines with one clock. Everything around a machine is as simple as possible: lines, gates, ticks,
-// connections, the way of a check, gossip. All faults come from one seed, so a run can be replayed step by step. The world knows all
-// hits that were spent and admitted, and compares them with the promises at the end: see judge.
+// A world is a cluster of real Machines with one clock. Everything around a machine is as simple as
+// possible: lines, gates, ticks, connections, the way of a check, gossip. All faults come from one
+// seed, so a run can be replayed step by step. The world knows all hits that were spent and
+// admitted, and compares them with the promises at the end: see judge.
 type world struct {
 	seed     uint64
 	class    string
@@ -53,13 +54,16 @@ type world struct {
 	faults      []time.Duration
 	lastFault   time.Duration // time of the last fault
 
-	old               bool          // all members are of the release before: they announce every second what they hold
-	idleFor           time.Duration // nodes believe for so long that nobody asks them, and then for as long the truth; 0: always the truth
-	quiet             bool          // callers have stopped
-	noRoom            float64       // share of the lines that find no room
-	scripted          bool          // a scenario decides the order of the ring, and what gossip says
-	agreeOnStart      bool          // nodes that start together agree within a second
-	withoutSeed       bool          // starting nodes do not wait for a seed
+	// all members are of the release before: they announce every second what they hold
+	old bool
+	// nodes believe for so long that nobody asks them, and then for as long the truth; 0: always
+	// the truth
+	idleFor           time.Duration
+	quiet             bool    // callers have stopped
+	noRoom            float64 // share of the lines that find no room
+	scripted          bool    // a scenario decides the order of the ring, and what gossip says
+	agreeOnStart      bool    // nodes that start together agree within a second
+	withoutSeed       bool    // starting nodes do not wait for a seed
 	lastAsk           uint64
 	checks, failures  int
 	failedChecks      []failure
@@ -170,8 +174,8 @@ func (w *world) between(least, most time.Duration) time.Duration {
 
 func (w *world) chance(p float64) bool { return p > 0 && w.rng.Float64() < p }
 
-// order sorts the members of a partition's ring: the first is the home. As with a consistent hash, other members sometimes change
-// the order.
+// order sorts the members of a partition's ring: the first is the home. As with a consistent hash,
+// other members sometimes change the order.
 func (w *world) order(partition int, names []string, rank map[string]float64) []string {
 	if rank == nil {
 		rank = w.rank[partition]
@@ -215,7 +219,7 @@ type queued struct {
 
 func (q queue) Len() int { return len(q) }
 func (q queue) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].n < q[j].n
+	return q[i].at < q[j].at || (q[i].at == q[j].at && q[i].n < q[j].n)
 }
 func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 func (q *queue) Push(x any)   { *q = append(*q, x.(queued)) }

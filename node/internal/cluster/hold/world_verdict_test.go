@@ -73,9 +73,11 @@ func judge(c class, w *world) (bad []string) {
 			if best < count && len(w.alive()) > 1 {
 				say("COPY of partition %d key %d has %d of %d", p, key, best, count)
 			}
-			spent, admitted, most := w.spent[p][key], w.admitted[p][key], w.limit[key]*w.sides+w.excusedOver[p][key]
+			spent := w.spent[p][key]
+			admitted := w.admitted[p][key]
+			most := w.limit[key]*w.sides + w.excusedOver[p][key]
 			// Callers could still use what is left of the limit.
-			if left := max(0, w.limit[key]-count); admitted > most || w.sides == 1 && admitted+left > most {
+			if left := max(0, w.limit[key]-count); admitted > most || (w.sides == 1 && admitted+left > most) {
 				say("OVER %d admitted and %d left, limit %d, excused %d", admitted, left, w.limit[key]*w.sides, w.excusedOver[p][key])
 			}
 			if spent-count > w.excusedLost[p][key] {

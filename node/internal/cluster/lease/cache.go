@@ -11,8 +11,8 @@ import (
 const (
 	// MinCount is the smallest COUNT that is lent from. Below it, `remaining` is exact on every node.
 	MinCount = bucket.LeaseMinCount
-	// MaxWants is how many limits a check may have to be answered from a Cache. It bounds memory: nobody has so
-	// many limits on one key.
+	// MaxWants is how many limits a check may have to be answered from a Cache. It bounds memory:
+	// nobody has so many limits on one key.
 	MaxWants = 8
 	// Entries is how many shapes a Cache has room for by default. They take 4 MB if all are in use.
 	Entries = 8192
@@ -20,21 +20,22 @@ const (
 	setEntries = 8 // entries of a set; Cache.tags has one byte for each
 )
 
-// A Cache holds the hits that other nodes have lent to this one, and the denials that it has heard from them.
-// Its methods may be called from many goroutines. Each locks one set for some tens of nanoseconds. Once the
-// entries exist, nothing is allocated.
+// A Cache holds the hits that other nodes have lent to this one, and the denials that it has heard
+// from them. Its methods may be called from many goroutines. Each locks one set for some tens of
+// nanoseconds. Once the entries exist, nothing is allocated.
 type Cache struct {
-	// hot says which shapes are asked for often. It is the first field, so that the counters of a key lie in one cache line.
+	// hot says which shapes are asked for often. It is the first field, so that the counters of a
+	// key lie in one cache line.
 	hot hotCounters
 
 	sets []atomic.Pointer[set] // by setOf(key); a set is nil until it is needed
-	// tags has a byte for each entry of a set: some bits of its key, or 0 if the entry is free. Has reads them
-	// without a lock.
+	// tags has a byte for each entry of a set: some bits of its key, or 0 if the entry is free. Has
+	// reads them without a lock.
 	tags []atomic.Uint64
 
 	closed atomic.Bool // Close was called: no loans are accepted any more
-	// dropCount is how often Drop was called. An answer to a request that was sent before the last Drop is not
-	// stored.
+	// dropCount is how often Drop was called. An answer to a request that was sent before the last
+	// Drop is not stored.
 	dropCount atomic.Uint32
 	stats     counters
 
@@ -48,7 +49,8 @@ type set struct {
 	entries [setEntries]entry
 }
 
-// An entry is what is known of one shape of check: the same limits on the same lines, in the same order.
+// An entry is what is known of one shape of check: the same limits on the same lines, in the same
+// order.
 type entry struct {
 	wants  []bucket.Want  // the shape; empty: the entry is free
 	usedAt bucket.Instant // the last check; a full set gives up the entry that was used longest ago
@@ -98,11 +100,11 @@ const (
 	FromDenial               // denied, as the holder did before
 )
 
-// Answer answers a check of hits > 0 from a loan or, if there is none, from a denial. It fills in out as
-// bucket.Partition.Take does, and the hold that the answer came from.
+// Answer answers a check of hits > 0 from a loan or, if there is none, from a denial. It fills in
+// out as bucket.Partition.Take does, and the hold that the answer came from.
 //
-// If it returns NoAnswer, the check goes to the holder, and should ask to borrow so many hits. That is above 0
-// if the loan is about to end and this check is to fetch the next one.
+// If it returns NoAnswer, the check goes to the holder, and should ask to borrow so many hits. That
+// is above 0 if the loan is about to end and this check is to fetch the next one.
 func (c *Cache) Answer(now bucket.Instant, wants []bucket.Want, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
@@ -117,8 +119,9 @@ func (c *Cache) Answer(now bucket.Instant, wants []bucket.Want, hits uint32, out
 		// The caller wants the states of all limits, and the loan came without them.
 		noStates := each && len(l.outcome.Each) != len(wants)
 		// If the holder is known to deny, there is nothing to borrow.
-		if noStates || !refused && (now >= l.renewFrom || l.left-hits < l.granted/renewShare) {
-			if borrow = e.loanWish(now, hits); borrow > 0 {
+		if noStates || (!refused && (now >= l.renewFrom || l.left-hits < l.granted/renewShare)) {
+			borrow = e.loanWish(now, hits)
+			if borrow > 0 {
 				e.demand.add(now, hits)
 				c.stats.asked.Add(1)
 			}
@@ -153,30 +156,30 @@ func (c *Cache) denyAgain(now bucket.Instant, e *entry, out *bucket.Outcome, fro
 	c.stats.denied.Add(1)
 }
 
-// AnswerFromLoan answers a check from a loan if that covers it. It is for a check that was to fetch the next
-// loan, and that the holder denied.
+// AnswerFromLoan answers a check from a loan if that covers it. It is for a check that was to fetch
+// the next loan, and that the holder denied.
 func (c *Cache) AnswerFromLoan(now bucket.Instant, wants []bucket.Want, hits uint32, out *bucket.Outcome, from *HoldID) bool {
 	s, e := c.lockKnown(wants)
 	if e == nil {
 		return false
 	}
 	defer s.mu.Unlock()
-	if e.loan.left < hits || now >= e.loan.ends || len(out.Each) == len(wants) && len(e.loan.outcome.Each) != len(wants) {
+	if e.loan.left < hits || now >= e.loan.ends || (len(out.Each) == len(wants) && len(e.loan.outcome.Each) != len(wants)) {
 		return false
 	}
 	c.spendLoan(now, e, hits, out, from)
 	return true
 }
 
-// AnswerFromDenial answers a check of hits > 0 if it is sure to be denied. Otherwise it returns false, and
-// spends nothing.
+// AnswerFromDenial answers a check of hits > 0 if it is sure to be denied. Otherwise it returns
+// false, and spends nothing.
 func (c *Cache) AnswerFromDenial(now bucket.Instant, wants []bucket.Want, hits uint32, out *bucket.Outcome, from *HoldID) bool {
 	s, e := c.lockKnown(wants)
 	if e == nil {
 		return false
 	}
 	defer s.mu.Unlock()
-	if !e.denial.covers(now, hits) || e.loan.left >= hits && now < e.loan.ends {
+	if !e.denial.covers(now, hits) || (e.loan.left >= hits && now < e.loan.ends) {
 		return false
 	}
 	c.denyAgain(now, e, out, from)
@@ -220,7 +223,8 @@ func (s *set) each(f func(*entry)) {
 	}
 }
 
-// lockKnown locks the set of a shape, and returns it with the shape's entry. If there is none, it returns nil and locks nothing.
+// lockKnown locks the set of a shape, and returns it with the shape's entry. If there is none, it
+// returns nil and locks nothing.
 func (c *Cache) lockKnown(wants []bucket.Want) (*set, *entry) {
 	s := c.sets[c.setOf(wants[0].ID.Key)].Load()
 	if s == nil {
@@ -258,8 +262,9 @@ func (c *Cache) lockEntry(now bucket.Instant, wants []bucket.Want) (*set, *entry
 	return s, e
 }
 
-// leastUseful returns the index of a free entry, or else of the one to give up: first one whose loan and denial
-// are over, then one with a denial, then one with a loan. Among equals it is the one that was used longest ago.
+// leastUseful returns the index of a free entry, or else of the one to give up: first one whose
+// loan and denial are over, then one with a denial, then one with a loan. Among equals it is the
+// one that was used longest ago.
 func (s *set) leastUseful(now bucket.Instant) int {
 	best, worth := 0, 4
 	for i := range s.entries {
@@ -273,7 +278,7 @@ func (s *set) leastUseful(now bucket.Instant) int {
 		case e.denial.hits > 0 && now < e.denial.until:
 			w = 2
 		}
-		if w < worth || w == worth && e.usedAt < s.entries[best].usedAt {
+		if w < worth || (w == worth && e.usedAt < s.entries[best].usedAt) {
 			best, worth = i, w
 		}
 	}
@@ -285,7 +290,7 @@ func (c *Cache) clearEntry(now bucket.Instant, k, i int, e *entry) {
 	if len(e.wants) == 0 {
 		return
 	}
-	if e.loan.left > 0 && now < e.loan.ends || e.denial.hits > 0 && now < e.denial.until {
+	if (e.loan.left > 0 && now < e.loan.ends) || (e.denial.hits > 0 && now < e.denial.until) {
 		c.stats.evicted.Add(1)
 	}
 	c.endLoan(e)
@@ -302,8 +307,8 @@ func (c *Cache) setTag(k, i int, tag uint64) {
 	c.tags[k].Store(c.tags[k].Load()&^(0xff<<shift) | tag<<shift)
 }
 
-// canRememberDenial reports whether a denial of such a check may be remembered. Every attempt must reach the
-// holder if attempts are counted, or if a limit is a shadow.
+// canRememberDenial reports whether a denial of such a check may be remembered. Every attempt must
+// reach the holder if attempts are counted, or if a limit is a shadow.
 func canRememberDenial(wants []bucket.Want) bool {
 	return len(wants) <= MaxWants && !slices.ContainsFunc(wants, func(w bucket.Want) bool { return w.Shadow || w.CountDenied })
 }

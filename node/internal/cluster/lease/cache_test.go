@@ -71,7 +71,7 @@ func (b *fixture) check(hits uint32, want Answer) bucket.Outcome {
 	if a != want {
 		b.Fatalf("%d hits: answer %d, want %d (%+v)", hits, a, want, o)
 	}
-	if a != NoAnswer && f != holder || a == FromLoan != o.Allowed {
+	if (a != NoAnswer && f != holder) || a == FromLoan != o.Allowed {
 		b.Fatalf("%d hits: %+v by %+v", hits, o, f)
 	}
 	return o
@@ -136,7 +136,8 @@ func TestUnusedHitsAreSentAgain(t *testing.T) {
 		}
 		b.PutBack(&b.wantUnused(100)[0])
 	}
-	if b.wantUnused(); b.Stats().Lost != 100 || b.Stats().Returned != 0 {
+	b.wantUnused()
+	if b.Stats().Lost != 100 || b.Stats().Returned != 0 {
 		t.Errorf("%+v", b.Stats())
 	}
 }
@@ -277,8 +278,8 @@ func TestShadowsAndCountedDenialsGoToTheHolder(t *testing.T) {
 	}
 }
 
-// Of several denials, the one of the fewest hits stays. If the holder allows as many, or hits are refunded, it
-// is forgotten.
+// Of several denials, the one of the fewest hits stays. If the holder allows as many, or hits are
+// refunded, it is forgotten.
 func TestDenialsReplaceEachOther(t *testing.T) {
 	b := newFixture(t)
 	deny := func(hits uint32) { b.AddDenial(b.AskStart(b.now), b.now, b.wants, hits, denied(time.Hour), holder) }
@@ -400,8 +401,8 @@ func TestDrop(t *testing.T) {
 	b.check(1, FromLoan)
 }
 
-// A full cache gives up denials before loans, and among loans the one that was used longest ago. What is left
-// of that is returned.
+// A full cache gives up denials before loans, and among loans the one that was used longest ago.
+// What is left of that is returned.
 func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 	b := newFixture(t)
 	b.Cache = New(1) // one set

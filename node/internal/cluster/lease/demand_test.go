@@ -172,7 +172,8 @@ func TestLoanSize(t *testing.T) {
 			t.Errorf("%+v: %d", c, got)
 		}
 	}
-	// What all members together can be lent at once, each asking again and again, leaves most of what is left.
+	// What all members together can be lent at once, each asking again and again, leaves most of
+	// what is left.
 	for members := 1; members < 50; members++ {
 		left := uint32(1_000_000)
 		for range members {

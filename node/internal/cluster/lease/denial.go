@@ -20,13 +20,13 @@ type denial struct {
 // covers reports whether a check of so many hits gets the same answer now.
 func (d *denial) covers(now bucket.Instant, hits uint32) bool { return d.hits == hits && now < d.until }
 
-// AddDenial remembers that the holder denied a check of hits > 0. The request was sent at `asked` or later, and
-// the answer came at now. Of several denials the one of the fewest hits stays: the wait for more hits is
-// longer, and only the holder knows it.
+// AddDenial remembers that the holder denied a check of hits > 0. The request was sent at `asked`
+// or later, and the answer came at now. Of several denials the one of the fewest hits stays: the
+// wait for more hits is longer, and only the holder knows it.
 //
 // The denial is good until something changes at the holder by itself: the same check would pass, or the
-// remaining of a limit grows. That time counts from asked, because the holder decided after it. Hits that
-// others spend change nothing. Hits that others give back show within DenialTerm.
+// remaining of a limit grows. That time counts from asked, because the holder decided after it.
+// Hits that others spend change nothing. Hits that others give back show within DenialTerm.
 func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, wants []bucket.Want, hits uint32, out *bucket.Outcome, from HoldID) {
 	if out.Allowed || out.Full || out.By < 0 || hits == 0 || c.closed.Load() || !canRememberDenial(wants) {
 		return
@@ -53,7 +53,7 @@ func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, wants []bucket.Wan
 	if c.dropCount.Load() != asked.dropCount {
 		return
 	}
-	if d.hits != 0 && now < d.until && (d.hits < hits || d.hits == hits && d.until >= end) {
+	if d.hits != 0 && now < d.until && (d.hits < hits || (d.hits == hits && d.until >= end)) {
 		return
 	}
 	if d.hits == 0 || now >= d.until {
@@ -72,7 +72,8 @@ func shortest(good time.Duration, s *bucket.State) time.Duration {
 	return good
 }
 
-// ClearDenial notes that the holder allowed so many hits. A denial of as many or fewer is no longer true.
+// ClearDenial notes that the holder allowed so many hits. A denial of as many or fewer is no longer
+// true.
 func (c *Cache) ClearDenial(wants []bucket.Want, hits uint32) {
 	s, e := c.lockKnown(wants)
 	if e == nil {

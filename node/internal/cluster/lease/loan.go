@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	// Term is how long a loan (a lease) lives at most, including the return of what is left. It is a hundred
-	// round trips long. No denied caller waits longer for hits that are on loan.
+	// Term is how long a loan (a lease) lives at most, including the return of what is left. It is
+	// a hundred round trips long. No denied caller waits longer for hits that are on loan.
 	Term = 200 * time.Millisecond
 	// A loan is renewed when less than one part in renewShare of its hits or of its time is left.
 	renewShare = 4
-	// askTimeout is how long a check that asks for a loan may be on its way before another one asks. It is
-	// longer than a round trip, and shorter than a loan, as the answer may be lost.
+	// askTimeout is how long a check that asks for a loan may be on its way before another one
+	// asks. It is longer than a round trip, and shorter than a loan, as the answer may be lost.
 	askTimeout = 50 * time.Millisecond
-	// refusedTime is how long no check asks for a loan after the holder refused one. The holder is near the
-	// limit then, or does not lend from this one.
+	// refusedTime is how long no check asks for a loan after the holder refused one. The holder is
+	// near the limit then, or does not lend from this one.
 	refusedTime = 50 * time.Millisecond
 )
 
@@ -31,7 +31,8 @@ type loan struct {
 	outcome         bucket.Outcome // the answer to the check that brought the loan
 }
 
-// tellAgain gives an answer that the holder has given a while ago: `used` more hits were spent since, and `passed` is the time.
+// tellAgain gives an answer that the holder has given a while ago: `used` more hits were spent
+// since, and `passed` is the time.
 func tellAgain(heard *bucket.Outcome, used uint32, passed time.Duration, out *bucket.Outcome) {
 	each := out.Each
 	*out = *heard
@@ -45,8 +46,8 @@ func tellAgain(heard *bucket.Outcome, used uint32, passed time.Duration, out *bu
 	}
 }
 
-// age brings a state up to date: `used` more hits were spent, and `passed` is the time since it was heard. The
-// holder made it a little earlier, so no wait comes out too short.
+// age brings a state up to date: `used` more hits were spent, and `passed` is the time since it was
+// heard. The holder made it a little earlier, so no wait comes out too short.
 func age(s *bucket.State, used uint32, passed time.Duration) {
 	s.Remaining -= min(s.Remaining, used)
 	s.Current += uint64(used)
@@ -58,9 +59,9 @@ func age(s *bucket.State, used uint32, passed time.Duration) {
 	}
 }
 
-// AddLoanLeft adds the hits that this node still has on loan to the Remaining that the holder has just told.
-// The holder counts them as spent. So `remaining` counts down evenly for a caller that stays with one node,
-// whether a loan or the holder answers.
+// AddLoanLeft adds the hits that this node still has on loan to the Remaining that the holder has
+// just told. The holder counts them as spent. So `remaining` counts down evenly for a caller that
+// stays with one node, whether a loan or the holder answers.
 func (c *Cache) AddLoanLeft(now bucket.Instant, wants []bucket.Want, out *bucket.Outcome) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
@@ -91,9 +92,9 @@ type Grant struct {
 	From    HoldID
 }
 
-// An AskStart is taken before a request is sent to the holder. Its answer counts from then on, and is ignored
-// if the cache was dropped since. That matters after the process was suspended: its clock may have stood still
-// too, so a loan from before would look young.
+// An AskStart is taken before a request is sent to the holder. Its answer counts from then on, and
+// is ignored if the cache was dropped since. That matters after the process was suspended: its
+// clock may have stood still too, so a loan from before would look young.
 type AskStart struct {
 	at        bucket.Instant // not after the request was sent
 	dropCount uint32
@@ -102,8 +103,8 @@ type AskStart struct {
 // AskStart must be called before the request is sent.
 func (c *Cache) AskStart(now bucket.Instant) AskStart { return AskStart{now, c.dropCount.Load()} }
 
-// AddLoan stores a loan. It came at now, with the answer `out` to a check of this shape. Its term counts from
-// asked. What is left of the entry's earlier loan will be returned.
+// AddLoan stores a loan. It came at now, with the answer `out` to a check of this shape. Its term
+// counts from asked. What is left of the entry's earlier loan will be returned.
 func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []bucket.Want, g Grant, out *bucket.Outcome) {
 	c.stats.loans.Add(1)
 	c.stats.granted.Add(uint64(g.Hits))
@@ -115,8 +116,8 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []bucket.Want,
 	s, e := c.lockEntry(now, wants)
 	defer s.mu.Unlock()
 	c.endLoan(e)
-	// Drop and Close first set their mark and then lock one set after the other. So either the mark is seen
-	// here, or they find the loan.
+	// Drop and Close first set their mark and then lock one set after the other. So either the mark
+	// is seen here, or they find the loan.
 	if c.dropCount.Load() != asked.dropCount {
 		c.stats.lost.Add(uint64(g.Hits))
 		return
@@ -127,7 +128,9 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []bucket.Want,
 	}
 	each := append(e.loan.outcome.Each[:0], out.Each...)
 	e.loan = loan{left: g.Hits, granted: g.Hits, heardAt: now, ends: ends, renewFrom: ends.Add(-min(g.Term, Term) / renewShare), from: g.From, receipt: g.Receipt, outcome: *out}
-	e.loan.outcome.Each, e.loan.outcome.Receipt, e.loan.outcome.Retry = each, g.Receipt, 0
+	e.loan.outcome.Each = each
+	e.loan.outcome.Receipt = g.Receipt
+	e.loan.outcome.Retry = 0
 	e.demand.askingUntil, e.demand.quietUntil = 0, 0
 	if e.denial.hits <= g.Hits {
 		// The holder lent so many hits, so it would no longer deny them.
@@ -136,8 +139,8 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []bucket.Want,
 	c.stats.live.Add(1)
 }
 
-// NoLoanCame notes that the holder answered a request for a loan without one. It does nothing if another answer
-// has brought a loan meanwhile.
+// NoLoanCame notes that the holder answered a request for a loan without one. It does nothing if
+// another answer has brought a loan meanwhile.
 func (c *Cache) NoLoanCame(now bucket.Instant, wants []bucket.Want) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
@@ -152,7 +155,8 @@ func (c *Cache) NoLoanCame(now bucket.Instant, wants []bucket.Want) {
 	}
 }
 
-// endLoan ends an entry's loan, if there is one. What is left of it will be returned. The set must be locked.
+// endLoan ends an entry's loan, if there is one. What is left of it will be returned. The set must
+// be locked.
 func (c *Cache) endLoan(e *entry) {
 	l := &e.loan
 	if l.granted == 0 {
@@ -179,15 +183,15 @@ func (c *Cache) Sweep(now bucket.Instant) bool {
 	return len(c.unused) > 0
 }
 
-// Close ends all loans, and accepts no more. What is left of them, and of those that still come, will be
-// returned.
+// Close ends all loans, and accepts no more. What is left of them, and of those that still come,
+// will be returned.
 func (c *Cache) Close() {
 	c.closed.Store(true)
 	c.eachEntry(c.endLoan)
 }
 
-// Drop forgets everything, and returns nothing: hits on loan stay spent. It is for a node that was suspended or
-// that misses members, because it does not know what has happened meanwhile.
+// Drop forgets everything, and returns nothing: hits on loan stay spent. It is for a node that was
+// suspended or that misses members, because it does not know what has happened meanwhile.
 func (c *Cache) Drop() {
 	c.dropCount.Add(1)
 	c.eachEntry(func(e *entry) {

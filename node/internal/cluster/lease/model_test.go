@@ -28,9 +28,10 @@ type modelDenial struct {
 	doubted     bool // allowed or given back since
 }
 
-// Random events are compared with a simple model that remembers everything. Each loan is only handed out to
-// checks of its shape, before it ends, and never more than it has. What is left is returned exactly once, and
-// not handed out afterwards. Each denial was heard, is still good, and tells no wait that is too short.
+// Random events are compared with a simple model that remembers everything. Each loan is only
+// handed out to checks of its shape, before it ends, and never more than it has. What is left is
+// returned exactly once, and not handed out afterwards. Each denial was heard, is still good, and
+// tells no wait that is too short.
 func TestCacheAgainstModel(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runModel(t, seed) })
@@ -99,7 +100,7 @@ func runModel(t *testing.T, seed uint64) {
 				ok := false
 				for _, d := range denials[i] {
 					// The holder decided between sent and heard.
-					ok = ok || d.hits == hits && now < d.until && !d.doubted && now.Add(o.Retry) >= d.heard.Add(d.retry)
+					ok = ok || (d.hits == hits && now < d.until && !d.doubted && now.Add(o.Retry) >= d.heard.Add(d.retry))
 				}
 				if !ok {
 					t.Fatalf("step %d: %d hits of shape %d at %d denied, by %+v", step, hits, i, now, denials[i])
@@ -117,7 +118,7 @@ func runModel(t *testing.T, seed uint64) {
 			}
 			p.AddLoan(p.AskStart(sent), now, wants, g, o)
 			for _, d := range denials[i] {
-				d.doubted = d.doubted || d.hits <= g.Hits && now < loans[receipt].ends && canBorrow(wants)
+				d.doubted = d.doubted || (d.hits <= g.Hits && now < loans[receipt].ends && canBorrow(wants))
 			}
 		case op < 16:
 			sent := now - bucket.Instant(r.Int64N(int64(30*ms)))
@@ -173,8 +174,8 @@ func runModel(t *testing.T, seed uint64) {
 	}
 }
 
-// If many goroutines use one cache, no hit is handed out twice: all that was granted is spent, returned or
-// lost.
+// If many goroutines use one cache, no hit is handed out twice: all that was granted is spent,
+// returned or lost.
 func TestConcurrentUse(t *testing.T) {
 	p := New(64)
 	const loans, hits, asked = 300, 50, 20_000

@@ -15,8 +15,8 @@ type counters struct {
 	entries, live                  atomic.Int64
 }
 
-// Stats are the counters of a Cache. Entries and Live are of this moment, the others only rise. Granted is the
-// sum of Spent, Returned, Lost, and what is still on loan or on its way back.
+// Stats are the counters of a Cache. Entries and Live are of this moment, the others only rise.
+// Granted is the sum of Spent, Returned, Lost, and what is still on loan or on its way back.
 type Stats struct {
 	Asked uint64 // checks that asked for a loan
 	Loans uint64 // loans that came
@@ -42,7 +42,8 @@ func (c *Cache) Stats() Stats {
 // An Explanation is what a Cache knows of one shape of check, for people.
 type Explanation struct {
 	Limits []bucket.Limit
-	// Left hits of Granted can still be handed out, for the time Ends. Granted is 0 if there is no loan.
+	// Left hits of Granted can still be handed out, for the time Ends. Granted is 0 if there is no
+	// loan.
 	Left, Granted uint32
 	Ends          time.Duration
 	Lender        HoldID

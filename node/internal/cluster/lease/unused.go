@@ -5,13 +5,14 @@ import "github.com/stint-limiter/stint/bucket"
 const (
 	// maxUnused is how many ended loans may wait to be returned. The hits of any more stay spent.
 	maxUnused = 4096
-	// maxTries is how often an Unused is sent, one tick apart, to a holder that cannot take it. That is as long as
-	// a partition may be frozen for a handoff.
+	// maxTries is how often an Unused is sent, one tick apart, to a holder that cannot take it.
+	// That is as long as a partition may be frozen for a handoff.
 	maxTries = 6
 )
 
-// An Unused is what is left of a loan that has ended. It must be returned once, and only to the hold that
-// granted it. Whoever takes it reports what became of it: CountReturned, CountLost or PutBack.
+// An Unused is what is left of a loan that has ended. It must be returned once, and only to the
+// hold that granted it. Whoever takes it reports what became of it: CountReturned, CountLost or
+// PutBack.
 type Unused struct {
 	Hits    uint32
 	Receipt bucket.Receipt
@@ -35,8 +36,8 @@ func (c *Cache) keepUnused(r Unused) {
 	c.unused = append(c.unused, r)
 }
 
-// TakeUnused takes everything that waits to be returned. buf is what the last call returned: its memory is used
-// again.
+// TakeUnused takes everything that waits to be returned. buf is what the last call returned: its
+// memory is used again.
 func (c *Cache) TakeUnused(buf []Unused) []Unused {
 	c.unusedMu.Lock()
 	defer c.unusedMu.Unlock()
@@ -45,9 +46,10 @@ func (c *Cache) TakeUnused(buf []Unused) []Unused {
 	return taken
 }
 
-// PutBack puts back something that the holder has certainly not taken: it was not sent, or the partition was
-// frozen. It is sent again with the next call of TakeUnused, but only maxTries times. If the holder may have
-// taken it, do not put it back: returning hits twice would let too many pass.
+// PutBack puts back something that the holder has certainly not taken: it was not sent, or the
+// partition was frozen. It is sent again with the next call of TakeUnused, but only maxTries times.
+// If the holder may have taken it, do not put it back: returning hits twice would let too many
+// pass.
 func (c *Cache) PutBack(r *Unused) {
 	r.tries++
 	c.keepUnused(*r)

@@ -13,11 +13,12 @@ import (
 	"time"
 )
 
-// The advertised address is the one that the others are told. A node that is bound to a wildcard has to choose one. It takes the
-// address from which this machine calls the seeds, because the seeds can reply to it. If no seed can be looked up yet, the
-// node guesses, and logs the guess.
+// The advertised address is the one that the others are told. A node that is bound to a wildcard
+// has to choose one. It takes the address from which this machine calls the seeds, because the
+// seeds can reply to it. If no seed can be looked up yet, the node guesses, and logs the guess.
 
-// namesTime limits the look-ups of all seeds for this purpose. The node does not gossip before they end.
+// namesTime limits the look-ups of all seeds for this purpose. The node does not gossip before they
+// end.
 const namesTime = 500 * time.Millisecond
 
 // findAdvertiseAddr returns the address that the others are told.
@@ -46,8 +47,9 @@ func (m *Members) findAdvertiseAddr() (netip.Addr, error) {
 	return a, nil
 }
 
-// chooseAddr returns the address for a node that is bound to a wildcard, and the reason for the log. The sources are the
-// addresses from which this machine calls the seeds, in the order of the seeds.
+// chooseAddr returns the address for a node that is bound to a wildcard, and the reason for the
+// log. The sources are the addresses from which this machine calls the seeds, in the order of the
+// seeds.
 func chooseAddr(bind netip.Addr, sources []netip.Addr, local []localAddr) (a netip.Addr, why string) {
 	fits := func(a netip.Addr) bool { return a.Is4() || bind.Is6() }
 	for _, a := range sources {
@@ -62,7 +64,9 @@ func chooseAddr(bind netip.Addr, sources []netip.Addr, local []localAddr) (a net
 			rank++
 		}
 		if fits(l.ip) && l.rank() > 0 && rank > best {
-			best, a, why = rank, l.ip, "it is the best local address, and no seed is routable yet"
+			best = rank
+			a = l.ip
+			why = "it is the best local address, and no seed is routable yet"
 		}
 	}
 	for _, s := range sources {
@@ -91,8 +95,8 @@ func (m *Members) seedSources() (sources []netip.Addr) {
 	return sources
 }
 
-// sourceAddr returns the address from which this machine would call another one, or no address. It connects a UDP socket, which
-// sends no packet.
+// sourceAddr returns the address from which this machine would call another one, or no address. It
+// connects a UDP socket, which sends no packet.
 func sourceAddr(to netip.AddrPort) netip.Addr {
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(to))
 	if err != nil {
@@ -102,8 +106,8 @@ func sourceAddr(to netip.AddrPort) netip.Addr {
 	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap().WithZone("")
 }
 
-// checkGuess warns if this node has guessed its address, and a seed that can be looked up now shows that the guess was wrong.
-// Memberlist cannot change the address of a running node.
+// checkGuess warns if this node has guessed its address, and a seed that can be looked up now shows
+// that the guess was wrong. Memberlist cannot change the address of a running node.
 func (m *Members) checkGuess(s *seed, addrs []netip.AddrPort) {
 	if !m.addrGuessed {
 		return

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// addrs parses addresses. A + after an address means that its interface has the default route, a = that it is a bridge.
+// addrs parses addresses. A + after an address means that its interface has the default route, a =
+// that it is a bridge.
 func addrs(words string) (ips []netip.Addr, local []localAddr) {
 	for w := range strings.FieldsSeq(words) {
 		ip := netip.MustParseAddr(strings.TrimRight(w, "+="))
@@ -20,7 +21,8 @@ func addrs(words string) (ips []netip.Addr, local []localAddr) {
 func TestChooseAddress(t *testing.T) {
 	const docker = " 172.17.0.1= "
 	for _, c := range []struct{ bind, sources, local, want string }{
-		// The address from which this machine calls the seeds comes first, whatever kind of address it is.
+		// The address from which this machine calls the seeds comes first, whatever kind of address
+		// it is.
 		{"0.0.0.0", "203.0.113.9", "127.0.0.1 203.0.113.9+" + docker, "203.0.113.9"},
 		{"0.0.0.0", "127.0.0.1 10.2.0.1", "10.1.0.1+ 10.2.0.1", "10.2.0.1"},
 		{"0.0.0.0", "fd00::1 10.2.0.1", "", "10.2.0.1"}, // bound to IPv4 only
@@ -58,14 +60,14 @@ func TestAdvertised(t *testing.T) {
 	} {
 		m := &Members{cfg: Config{AdvertiseAddr: c.advertise}, bindAddr: netip.MustParseAddr(c.bind)}
 		got, err := m.findAdvertiseAddr()
-		if c.want == "" && (err == nil || !strings.HasPrefix(err.Error(), "cannot advertise")) || c.want != "" && got.String() != c.want {
+		if (c.want == "" && (err == nil || !strings.HasPrefix(err.Error(), "cannot advertise"))) || (c.want != "" && got.String() != c.want) {
 			t.Errorf("bind %s, advertise %q: %v, %v, want %q", c.bind, c.advertise, got, err, c.want)
 		}
 	}
 }
 
-// A node that is bound to a wildcard advertises the address from which it calls its seeds. If DNS fails at the start, the node
-// guesses. Once DNS works, it warns if the guess was wrong.
+// A node that is bound to a wildcard advertises the address from which it calls its seeds. If DNS
+// fails at the start, the node guesses. Once DNS works, it warns if the guess was wrong.
 func TestAdvertisedBySeeds(t *testing.T) {
 	ip := netip.MustParseAddr
 	routes := func(to netip.AddrPort) netip.Addr {

@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// Close must not wait for a seed that accepts the connection and never answers, nor for one that does not accept it.
+// Close must not wait for a seed that accepts the connection and never answers, nor for one that
+// does not accept it.
 func TestCloseDuringACall(t *testing.T) {
 	mute, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -41,8 +42,8 @@ func TestCloseDuringACall(t *testing.T) {
 	}
 }
 
-// Seeds that are no gossip port, on real sockets: an HTTP server, such as the port for checks, a program that closes the
-// connection, and one that accepts none.
+// Seeds that are no gossip port, on real sockets: an HTTP server, such as the port for checks, a
+// program that closes the connection, and one that accepts none.
 func TestForeignSeed(t *testing.T) {
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
@@ -50,7 +51,8 @@ func TestForeignSeed(t *testing.T) {
 	patient := answering(t, func(c net.Conn) { // as the port for checks is
 		for in, line := bufio.NewReader(c), ""; line != "\r\n"; {
 			var err error
-			if line, err = in.ReadString('\n'); err != nil {
+			line, err = in.ReadString('\n')
+			if err != nil {
 				return
 			}
 		}
@@ -97,7 +99,8 @@ func answering(t *testing.T, f func(net.Conn)) string {
 	return l.Addr().String()
 }
 
-// fullListener returns an address of this machine that neither accepts nor refuses connections, so a call to it hangs.
+// fullListener returns an address of this machine that neither accepts nor refuses connections, so
+// a call to it hangs.
 func fullListener(t *testing.T) string {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)

@@ -6,18 +6,20 @@ import (
 	"time"
 )
 
-// maxCalls limits the calls under way. A call without an answer takes Timing.Dial. So 100 missing members are called within 14 s,
-// even if none answers.
+// maxCalls limits the calls under way. A call without an answer takes Timing.Dial. So 100 missing
+// members are called within 14 s, even if none answers.
 const maxCalls = 16
 
 // askAgainAfter is the pause before this node asks again whether the other side has let it in.
 const askAgainAfter = 10 * time.Millisecond
 
-// callLoop calls the seeds at once, and then the seeds and all missing members at intervals, as long as this node runs. Memberlist
-// itself forgets a member that was dead for half a minute, and never calls it again.
+// callLoop calls the seeds at once, and then the seeds and all missing members at intervals, as
+// long as this node runs. Memberlist itself forgets a member that was dead for half a minute, and
+// never calls it again.
 func (m *Members) callLoop() {
 	for {
-		// This comes before the calls: a node that learns of a rival by its first calls may learn a moment later that it was let in.
+		// This comes before the calls: a node that learns of a rival by its first calls may learn a
+		// moment later that it was let in.
 		if m.settleName() {
 			return // another member has this node's name, so none will let this node in
 		}
@@ -32,9 +34,10 @@ func (m *Members) callLoop() {
 	}
 }
 
-// callMissing starts a call to each seed and member that is missing. It returns when all seeds are looked up. Until another member has
-// let this node in, it also calls the live ones. Otherwise the node could wait a minute to learn that it is ignored: memberlist ignores a
-// new node without a word if its name belongs to another member, or to the node's own last run at another address.
+// callMissing starts a call to each seed and member that is missing. It returns when all seeds are
+// looked up. Until another member has let this node in, it also calls the live ones. Otherwise the
+// node could wait a minute to learn that it is ignored: memberlist ignores a new node without a
+// word if its name belongs to another member, or to the node's own last run at another address.
 func (m *Members) callMissing() {
 	callAll := !m.Seeded()
 	missing := func(a netip.AddrPort) bool { return m.isOther(a) && (callAll || m.table.memberAt(a) == "") }
@@ -76,12 +79,14 @@ func (m *Members) call(a netip.AddrPort) {
 		}
 		defer func() { <-m.callSlots }()
 		_, err := m.ml.Join([]string{a.String()})
-		// The other side answers before it has read this node's own list. So only its next answer shows whether it has let
-		// this node in, or the one after that, if it still knew this node's last run.
+		// The other side answers before it has read this node's own list. So only its next answer
+		// shows whether it has let this node in, or the one after that, if it still knew this
+		// node's last run.
 		for try := 0; err == nil && try < 3 && !m.Seeded() && m.sleep(askAgainAfter); try++ {
 			_, err = m.ml.Join([]string{a.String()})
 		}
-		// A missing member may be behind a seed as well, so the seeds learn the outcome whatever the reason for the call was.
+		// A missing member may be behind a seed as well, so the seeds learn the outcome whatever
+		// the reason for the call was.
 		if m.ctx.Err() == nil {
 			m.recordCall(a, m.callOutcome(a, trace, err))
 		}

@@ -18,9 +18,9 @@ import (
 // headTime is how long an HTTP server may take to refuse what is no HTTP.
 const headTime = 500 * time.Millisecond
 
-// A callTrace records what happened on the connection of one call. Memberlist returns the error of a call only as text, so the
-// cause is recorded here, below memberlist. A callTrace needs no lock, because memberlist dials, writes and reads on the
-// goroutine that called Join.
+// A callTrace records what happened on the connection of one call. Memberlist returns the error of
+// a call only as text, so the cause is recorded here, below memberlist. A callTrace needs no lock,
+// because memberlist dials, writes and reads on the goroutine that called Join.
 type callTrace struct {
 	dialErr   error // nil: the connection was opened
 	answered  bool  // the other side sent at least one byte
@@ -62,8 +62,9 @@ func (h *tracedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Close first finds out whether a port that has said nothing speaks HTTP. Such a server waits for the end of a head, which no gossip has. A member of the
-// cluster ignores what comes after a message.
+// Close first finds out whether a port that has said nothing speaks HTTP. Such a server waits for
+// the end of a head, which no gossip has. A member of the cluster ignores what comes after a
+// message.
 func (h *tracedConn) Close() error {
 	if !h.trace.answered && h.SetDeadline(time.Now().Add(headTime)) == nil {
 		if _, err := io.WriteString(h.Conn, "\r\n\r\n"); err == nil {
@@ -110,7 +111,8 @@ func refusal(state SeedState, format string, args ...any) error {
 	return fmt.Errorf("%s%s: %s", refusalPrefix, state, fmt.Sprintf(format, args...))
 }
 
-// readRefusal returns the cause, if a call to this address ended because this node keeps the other side out.
+// readRefusal returns the cause, if a call to this address ended because this node keeps the other
+// side out.
 func readRefusal(a netip.AddrPort, err error) (Seed, bool) {
 	_, text, _ := strings.Cut(err.Error(), a.String()+": ")
 	text, ok := strings.CutPrefix(text, refusalPrefix) // what the other side says has other words before it

@@ -8,11 +8,13 @@ import (
 	"time"
 )
 
-// Clocks. Some windows are whole minutes, days or months. Such a window ends by the clock of the node that counts it. That clock
-// runs on from the wall clock as it was when the node started, even if the wall clock is corrected later. So each member tells
-// both of its clocks in its replies to probes, and each member finds out how far its own clocks differ from the others.
+// Clocks. Some windows are whole minutes, days or months. Such a window ends by the clock of the
+// node that counts it. That clock runs on from the wall clock as it was when the node started, even
+// if the wall clock is corrected later. So each member tells both of its clocks in its replies to
+// probes, and each member finds out how far its own clocks differ from the others.
 
-// clockWarnAt is the smallest difference that is logged. A smaller one may come from a busy machine that reads a reply late.
+// clockWarnAt is the smallest difference that is logged. A smaller one may come from a busy machine
+// that reads a reply late.
 const clockWarnAt = time.Second
 
 // A probeReply is the payload of a member's reply to a probe. Later builds may append fields.
@@ -44,8 +46,9 @@ func closerToZero(a, b time.Duration) time.Duration {
 	return b
 }
 
-// ClockOff returns how far this node's wall clock, and its clock for windows (Config.Clock), are ahead of the median of the
-// other members' wall clocks. It returns 0, 0 until the clocks of more than half of the other members are known.
+// ClockOff returns how far this node's wall clock, and its clock for windows (Config.Clock), are
+// ahead of the median of the other members' wall clocks. It returns 0, 0 until the clocks of more
+// than half of the other members are known.
 func (m *Members) ClockOff() (wall, windows time.Duration) {
 	all, known := m.table.clocks()
 	if !known {
@@ -60,8 +63,8 @@ func (m *Members) ClockOff() (wall, windows time.Duration) {
 	return -median, time.Duration(m.cfg.Clock()-m.cfg.now().UnixMicro())*time.Microsecond - median
 }
 
-// recordClocks records the clocks in a reply. took is the time from the probe to the reply. It warns if this node's clocks differ from the
-// others, or else if this member's clocks do.
+// recordClocks records the clocks in a reply. took is the time from the probe to the reply. It
+// warns if this node's clocks differ from the others, or else if this member's clocks do.
 func (m *Members) recordClocks(name string, a probeReply, took time.Duration) {
 	mine := m.cfg.now().Add(-took / 2).UnixMicro()
 	m.table.addClocks(name, clockOffset{timeAhead(a.Wall, mine), timeAhead(a.Windows, mine)})
@@ -81,7 +84,8 @@ func (m *Members) recordClocks(name string, a probeReply, took time.Duration) {
 	}
 }
 
-// timeAhead returns how far one time in µs is after another, but at most a century: a reply from the network may have any value.
+// timeAhead returns how far one time in µs is after another, but at most a century: a reply from
+// the network may have any value.
 func timeAhead(there, here int64) time.Duration {
 	const most = 100 * 366 * 24 * int64(time.Hour/time.Microsecond)
 	return time.Duration(min(max(there, here-most), here+most)-here) * time.Microsecond
@@ -98,8 +102,9 @@ func (t *table) addClocks(name string, o clockOffset) {
 	}
 }
 
-// clocks returns the offsets of the other live members whose clocks were measured twice. Of the two measurements the one closer to 0 counts: a
-// reply that was read late gives a wrong difference, but two such replies in a row are rare. known is true if these are more than half of the members.
+// clocks returns the offsets of the other live members whose clocks were measured twice. Of the two
+// measurements the one closer to 0 counts: a reply that was read late gives a wrong difference, but
+// two such replies in a row are rare. known is true if these are more than half of the members.
 func (t *table) clocks() (all map[string]clockOffset, known bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -41,7 +41,7 @@ func TestClockOff(t *testing.T) {
 				}
 				log := w.log.String()
 				own, member := strings.Count(log, "local clock is skewed"), strings.Count(log, "peer clock is skewed")
-				if c.warn == "" && own+member > 0 || c.warn != "" && (own != 1 || member != 3 || !strings.Contains(log, "member=n9 "+c.warn)) {
+				if (c.warn == "" && own+member > 0) || (c.warn != "" && (own != 1 || member != 3 || !strings.Contains(log, "member=n9 "+c.warn))) {
 					t.Errorf("warned %d and %d times:\n%s", own, member, log)
 				}
 			})

@@ -16,55 +16,64 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// A Config describes this node, and names the members that it calls first. Name, StartID and BindAddr are required; a
-// Transport replaces BindAddr.
+// A Config describes this node, and names the members that it calls first. Name, StartID and
+// BindAddr are required; a Transport replaces BindAddr.
 type Config struct {
-	// Name is unique in the cluster. It has 1 to 64 letters, digits, dots, dashes and underscores, and begins with a letter or
-	// a digit.
+	// Name is unique in the cluster. It has 1 to 64 letters, digits, dots, dashes and underscores,
+	// and begins with a letter or a digit.
 	Name string
 	// StartID is different for each run of the node, and never 0.
 	StartID uint64
 
-	// BindAddr is an IP address or host name of this machine. The node listens there for gossip, on UDP and TCP.
+	// BindAddr is an IP address or host name of this machine. The node listens there for gossip, on
+	// UDP and TCP.
 	BindAddr string
 	BindPort uint16 // 0: any free port
-	// AdvertiseAddr is the address at which the other members reach this node, for gossip, requests between members and checks.
-	// Default: BindAddr; if that is a wildcard, the address from which this machine calls the seeds (advertise.go).
+	// AdvertiseAddr is the address at which the other members reach this node, for gossip, requests
+	// between members and checks. Default: BindAddr; if that is a wildcard, the address from which
+	// this machine calls the seeds (advertise.go).
 	AdvertiseAddr string
-	// PeerPort and DataPort are this node's ports for requests between members and for checks. Gossip passes them on.
+	// PeerPort and DataPort are this node's ports for requests between members and for checks.
+	// Gossip passes them on.
 	PeerPort, DataPort uint16
 
-	// Seeds are the members to call first, at most 64, each as HOST:GOSSIP-PORT. This node may be one of them. A host name stands for
-	// all of its addresses.
+	// Seeds are the members to call first, at most 64, each as HOST:GOSSIP-PORT. This node may be
+	// one of them. A host name stands for all of its addresses.
 	Seeds []string
-	// Secret encrypts and authenticates gossip. All members need the same one. If it is empty, every program that reaches
-	// the gossip port can join. AcceptSecret is accepted too; see Members.SetSecrets.
+	// Secret encrypts and authenticates gossip. All members need the same one. If it is empty,
+	// every program that reaches the gossip port can join. AcceptSecret is accepted too; see
+	// Members.SetSecrets.
 	Secret, AcceptSecret []byte
 
-	// Constants are the values that decide where a key lives, as words of the form name=value. A node with others is refused.
+	// Constants are the values that decide where a key lives, as words of the form name=value. A
+	// node with others is refused.
 	Constants string
-	// HashKey is this node's hash key. Gossip takes over another one if the members have it. Default: the public constant.
+	// HashKey is this node's hash key. Gossip takes over another one if the members have it.
+	// Default: the public constant.
 	HashKey *hashkey.Agreement
 	Version string // of this program, shown to people; cut to 64 bytes
-	// Patience is the factor of this node's timers; 0: unknown. Members with different factors are let in, and the others
-	// report the difference.
+	// Patience is the factor of this node's timers; 0: unknown. Members with different factors are
+	// let in, and the others report the difference.
 	Patience float64
-	// Zone is where this node is: a data centre, or a rack. "": unknown. The copies for a crash go to other zones. See
-	// ValidZone.
+	// Zone is where this node is: a data centre, or a rack. "": unknown. The copies for a crash go
+	// to other zones. See ValidZone.
 	Zone string
 	// TZData is the release of the tz database that this node uses, such as 2026f.
 	TZData string
-	// Wire has the versions of the requests between members that this node speaks (peer.WireVersions); 0: unknown. A node with
-	// no version in common is refused.
+	// Wire has the versions of the requests between members that this node speaks
+	// (peer.WireVersions); 0: unknown. A node with no version in common is refused.
 	Wire uint8
 
-	// Streams bounds the streams that others open, and Messages the memory for long messages that arrive over them. Default: no bound.
+	// Streams bounds the streams that others open, and Messages the memory for long messages that
+	// arrive over them. Default: no bound.
 	Streams, Messages *budget.Share
 
-	// Clock is the clock by which this node counts windows, in µs since 1970. The members compare it. Default: the wall clock.
+	// Clock is the clock by which this node counts windows, in µs since 1970. The members compare
+	// it. Default: the wall clock.
 	Clock func() int64
 
-	// Log must not block: memberlist's callbacks log, and while one blocks, no member is found dead. Default: none.
+	// Log must not block: memberlist's callbacks log, and while one blocks, no member is found
+	// dead. Default: none.
 	Log       *slog.Logger
 	Timing    Timing
 	Transport memberlist.NodeAwareTransport // default: UDP and TCP sockets. Tests use a network in memory (MemNet)
@@ -128,8 +137,9 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// ValidZone reports whether the text can be a node's zone: it is "", or has the form of a name and at most MaxZone bytes.
-func ValidZone(s string) bool { return s == "" || len(s) <= MaxZone && validName(s) }
+// ValidZone reports whether the text can be a node's zone: it is "", or has the form of a name and
+// at most MaxZone bytes.
+func ValidZone(s string) bool { return s == "" || (len(s) <= MaxZone && validName(s)) }
 
 // validName allows only names that are safe in logs, metrics and URLs. The ring takes at most 64 bytes.
 func validName(s string) bool {
@@ -138,8 +148,8 @@ func validName(s string) bool {
 	}
 	for i := range len(s) {
 		c := s[i]
-		alnum := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
-		if !alnum && (i == 0 || c != '.' && c != '-' && c != '_') {
+		alnum := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
+		if !alnum && (i == 0 || (c != '.' && c != '-' && c != '_')) {
 			return false
 		}
 	}
@@ -155,26 +165,39 @@ func (m *Members) memberlistConfig(t memberlist.NodeAwareTransport) *memberlist.
 	c.Transport = tracingTransport{t, &m.calls}
 	c.BindAddr, c.BindPort = m.bindAddr.String(), int(m.addr.Port())
 	c.AdvertiseAddr, c.AdvertisePort = m.addr.Addr().String(), int(m.addr.Port())
-	if c.Keyring = m.keyring; c.Keyring != nil {
+	c.Keyring = m.keyring
+	if c.Keyring != nil {
 		c.GossipVerifyIncoming, c.GossipVerifyOutgoing = true, true
 	}
 	c.ProbeInterval, c.ProbeTimeout = m.cfg.Timing.ProbeInterval, m.cfg.Timing.ProbeTimeout
-	c.SuspicionMult = 8 // a suspect is dead after this many probe intervals, in clusters above 10 members times log10 of their number
-	// By default a suspect gets six times as long until other members suspect it too. After several crashes at once nobody is left who could, and nodes
-	// with these names at new addresses would be kept out for half a minute. Clusters of three never waited for that.
+	// a suspect is dead after this many probe intervals, in clusters above 10 members times log10
+	// of their number
+	c.SuspicionMult = 8
+	// By default a suspect gets six times as long until other members suspect it too. After several
+	// crashes at once nobody is left who could, and nodes with these names at new addresses would
+	// be kept out for half a minute. Clusters of three never waited for that.
 	c.SuspicionMaxTimeoutMult = 1
-	// By default a node probes up to eight times less often while its probes fail, and so the last of several crashed members would be noticed late.
+	// By default a node probes up to eight times less often while its probes fail, and so the last
+	// of several crashed members would be noticed late.
 	c.AwarenessMaxMultiplier = 1
 	c.GossipInterval = m.cfg.Timing.GossipInterval
-	c.EnableCompression = false // nearly all packets are too small to gain by it, and it took a twentieth of an idle node's processor time
-	// Each packet with news goes to three random members. With memberlist's default of 4, one change of metadata in 300 did not
-	// reach a member of a cluster of five. It learned of the change half a minute later, from the full exchange, and until
-	// then gave a new member no partitions.
+	// nearly all packets are too small to gain by it, and it took a twentieth of an idle node's
+	// processor time
+	c.EnableCompression = false
+	// Each packet with news goes to three random members. With memberlist's default of 4, one
+	// change of metadata in 300 did not reach a member of a cluster of five. It learned of the
+	// change half a minute later, from the full exchange, and until then gave a new member no
+	// partitions.
 	c.RetransmitMult = 8
 	c.PushPullInterval = m.cfg.Timing.PushPull
 	c.TCPTimeout = m.cfg.Timing.Dial
 	c.DeadNodeReclaimTime = m.cfg.Timing.Reclaim
-	c.Delegate, c.Events, c.Alive, c.Merge, c.Conflict, c.Ping = d, d, d, d, d, d
+	c.Delegate = d
+	c.Events = d
+	c.Alive = d
+	c.Merge = d
+	c.Conflict = d
+	c.Ping = d
 	c.DisableTcpPingsForNode = d.probeUnanswered
 	c.LogOutput, c.Logger = nil, m.newMemberlistLog()
 	return c

@@ -14,8 +14,8 @@ import (
 	peers "github.com/stint-limiter/stint/transport/peer"
 )
 
-// A delegate has the callbacks of memberlist. Memberlist makes most of them under its own lock. So they write into the table,
-// signal a goroutine and return. They never block or call memberlist.
+// A delegate has the callbacks of memberlist. Memberlist makes most of them under its own lock. So
+// they write into the table, signal a goroutine and return. They never block or call memberlist.
 type delegate struct{ *Members }
 
 // NotifyJoin reports a new member, a dead one that is back, and at the start this node itself.
@@ -49,19 +49,20 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	signal(d.tableChanged)
 }
 
-// NotifyAlive gets each message that a member is alive, even an old or repeated one. If it returns an error, memberlist
-// ignores the message.
+// NotifyAlive gets each message that a member is alive, even an old or repeated one. If it returns
+// an error, memberlist ignores the message.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.cfg.Name {
-		// The message is about this run or an earlier run of this node. Memberlist must see it, to answer with a higher
-		// incarnation. If the address is another one, memberlist calls NotifyConflict.
+		// The message is about this run or an earlier run of this node. Memberlist must see it, to
+		// answer with a higher incarnation. If the address is another one, memberlist calls
+		// NotifyConflict.
 		return nil
 	}
 	return d.admit(n)
 }
 
-// NotifyMerge gets all members that the other side of a call knows. Both sides call it. If it returns an error, this side
-// takes nothing over.
+// NotifyMerge gets all members that the other side of a call knows. Both sides call it. If it
+// returns an error, this side takes nothing over.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	var refused error
 	for _, n := range nodes {
@@ -79,15 +80,16 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 				signal(d.tableChanged)
 			}
 		case there && err == nil && refused == nil:
-			// NotifyAlive refuses members with unreadable metadata. Here one of them would keep all others out.
+			// NotifyAlive refuses members with unreadable metadata. Here one of them would keep all
+			// others out.
 			refused = d.admit(n)
 		}
 	}
 	return refused
 }
 
-// admit returns an error if the node must not be a member. A member must agree with this node on everything that decides where
-// a key lives.
+// admit returns an error if the node must not be a member. A member must agree with this node on
+// everything that decides where a key lives.
 func (d delegate) admit(n *memberlist.Node) error {
 	m, err := decodeMeta(n.Meta)
 	_, wireErr := peers.CommonWireVersion(d.cfg.Wire, m.wire)
@@ -150,8 +152,9 @@ func explainConstants(here, there string) string {
 	return "the ring constants differ: " + strings.Join(parts, ", ") + "; run the same release of stint on both nodes"
 }
 
-// NotifyConflict reports that a live member's name has appeared at a second address. Memberlist keeps the first address. Mostly the member has crashed and is
-// back elsewhere. If it lives, the newcomer stops with an error (rival.go).
+// NotifyConflict reports that a live member's name has appeared at a second address. Memberlist
+// keeps the first address. Mostly the member has crashed and is back elsewhere. If it lives, the
+// newcomer stops with an error (rival.go).
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	m, err := decodeMeta(other.Meta)
 	addr := hostPort(other.Addr, other.Port)
@@ -166,8 +169,8 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 		"hint", "it is admitted once that member is gone")
 }
 
-// probeUnanswered marks a member as suspect. Memberlist calls it when a direct probe got no answer, to learn whether it should
-// not try TCP. Memberlist reports such a probe in no other way.
+// probeUnanswered marks a member as suspect. Memberlist calls it when a direct probe got no answer,
+// to learn whether it should not try TCP. Memberlist reports such a probe in no other way.
 func (d delegate) probeUnanswered(name string) (disable bool) {
 	if d.table.setAnswers(name, false) {
 		signal(d.tableChanged)
@@ -179,8 +182,8 @@ func (d delegate) probeUnanswered(name string) (disable bool) {
 func (d delegate) NotifyPingComplete(n *memberlist.Node, took time.Duration, payload []byte) {
 	a, ok := decodeProbeReply(payload)
 	if m, err := decodeMeta(n.Meta); !ok || err != nil || a.StartID != m.startID {
-		// The reply is from another node. If a member advertises this node's address as its own, replies for that member arrive
-		// here, and the numbers of the probes may be equal.
+		// The reply is from another node. If a member advertises this node's address as its own,
+		// replies for that member arrive here, and the numbers of the probes may be equal.
 		return
 	}
 	if d.table.setAnswers(n.Name, true) {

@@ -2,14 +2,17 @@ package members
 
 import "net/netip"
 
-// Disputed addresses: two members advertise the same address. Common causes are two hosts that both advertise the address of Docker's
-// bridge, and a pod that gets the address of one that has just crashed.
+// Disputed addresses: two members advertise the same address. Common causes are two hosts that both
+// advertise the address of Docker's bridge, and a pod that gets the address of one that has just
+// crashed.
 //
-// Only one of the two members answers at the address by its name. So the second one to advertise an address is disputed: views leave
-// it out until it answers there. If it does, the first one no longer answers, and gossip soon finds it dead. A member
-// that advertises this node's own address is disputed, too.
+// Only one of the two members answers at the address by its name. So the second one to advertise an
+// address is disputed: views leave it out until it answers there. If it does, the first one no
+// longer answers, and gossip soon finds it dead. A member that advertises this node's own address
+// is disputed, too.
 
-// memberAt returns the name of the live member with this address, or "". Members with a disputed address do not count.
+// memberAt returns the name of the live member with this address, or "". Members with a disputed
+// address do not count.
 func (t *table) memberAt(addr netip.AddrPort) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -31,7 +34,9 @@ func (t *table) memberAtOwnAddr() (name string, addr netip.AddrPort, ok bool) {
 	defer t.mu.Unlock()
 	for n, p := range t.peers {
 		if p.state.live() && t.isOwnAddr(p.addr) && (!ok || n < name) {
-			name, addr, ok = n, p.addr, true
+			name = n
+			addr = p.addr
+			ok = true
 		}
 	}
 	return name, addr, ok

@@ -39,7 +39,8 @@ func TestForget(t *testing.T) {
 		}
 		// The next run of n3 is a normal member, and can say goodbye.
 		again := w.start("n3", 3, nil, 0)
-		await(t, all[2], time.Minute, hasState("n3", Alive)) // if gossip misses n2, the next exchange of state tells it
+		// if gossip misses n2, the next exchange of state tells it
+		await(t, all[2], time.Minute, hasState("n3", Alive))
 		if err := again.Leave(time.Second); err != nil {
 			t.Error(err)
 		}
@@ -50,8 +51,8 @@ func TestForget(t *testing.T) {
 	})
 }
 
-// An operator may forget a member that is only on the other side of a split. After the split it comes back with the same start
-// ID, because its side still calls this one.
+// An operator may forget a member that is only on the other side of a split. After the split it
+// comes back with the same start ID, because its side still calls this one.
 func TestForgottenMemberComesBack(t *testing.T) {
 	inWorld(t, func(w *world) {
 		all := w.cluster(4)

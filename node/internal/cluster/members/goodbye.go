@@ -8,12 +8,14 @@ import (
 	"time"
 )
 
-// Goodbyes. Memberlist knows whether a member left or crashed, but reports both as NotifyLeave. So a node that leaves first sends
-// a message to every member, each on its own connection, and only then lets memberlist leave. Some members may not get the
-// message. So members also tell each other in every exchange of state which runs have ended.
+// Goodbyes. Memberlist knows whether a member left or crashed, but reports both as NotifyLeave. So
+// a node that leaves first sends a message to every member, each on its own connection, and only
+// then lets memberlist leave. Some members may not get the message. So members also tell each other
+// in every exchange of state which runs have ended.
 //
-// A flag in the metadata would not be enough. Memberlist's news that a member leaves replaces all older news about this member
-// that still waits to be sent. So a member that did not have the flag by then would never get it.
+// A flag in the metadata would not be enough. Memberlist's news that a member leaves replaces all
+// older news about this member that still waits to be sent. So a member that did not have the flag
+// by then would never get it.
 
 // An endedRun is a run of a node that said goodbye, or that is dead and forgotten.
 type endedRun struct {
@@ -26,12 +28,13 @@ const (
 	endedRunsVersion = 2
 	// forgottenMark is a bit in the byte with the length of the name, which is at most 64.
 	forgottenMark = 0x80
-	// maxEndedRuns limits the runs in one message. If a table has more, each message has others of them.
+	// maxEndedRuns limits the runs in one message. If a table has more, each message has others of
+	// them.
 	maxEndedRuns = maxGone
 )
 
-// encodeEndedRuns writes the version, and then for each run the start ID, the length of the name with the mark, and the name. That
-// is at most 7,301 bytes.
+// encodeEndedRuns writes the version, and then for each run the start ID, the length of the name
+// with the mark, and the name. That is at most 7,301 bytes.
 func encodeEndedRuns(list []endedRun) []byte {
 	b := []byte{endedRunsVersion}
 	for _, run := range list[:min(len(list), maxEndedRuns)] {
@@ -68,7 +71,8 @@ func decodeEndedRuns(b []byte) ([]endedRun, error) {
 	return list, nil
 }
 
-// handleEndedRuns records the runs in a message. The message comes from the network, so it may contain anything.
+// handleEndedRuns records the runs in a message. The message comes from the network, so it may
+// contain anything.
 func (m *Members) handleEndedRuns(b []byte) {
 	list, err := decodeEndedRuns(b)
 	if err != nil {
@@ -86,10 +90,11 @@ func (m *Members) handleEndedRuns(b []byte) {
 
 // sayGoodbye tells the other members that this node leaves, and then lets memberlist leave.
 //
-// Memberlist may fail to send its own message. The sequence: it makes the message with incarnation 5. Before it records the
-// message, news arrives that this node is dead, and memberlist refutes that with incarnation 6. Now 5 is too old, nothing is
-// sent, and Leave waits in vain. So the wait is no longer than sending takes. If all members got the goodbye, the failure does
-// not matter: they know that this node left, and will notice that it answers no probes.
+// Memberlist may fail to send its own message. The sequence: it makes the message with incarnation 5.
+// Before it records the message, news arrives that this node is dead, and memberlist refutes that
+// with incarnation 6. Now 5 is too old, nothing is sent, and Leave waits in vain. So the wait is no
+// longer than sending takes. If all members got the goodbye, the failure does not matter: they know
+// that this node left, and will notice that it answers no probes.
 func (m *Members) sayGoodbye(timeout time.Duration) error {
 	start := time.Now()
 	missed := m.sendToAll(encodeEndedRuns([]endedRun{{name: m.cfg.Name, startID: m.cfg.StartID}}), timeout/2)
@@ -101,10 +106,12 @@ func (m *Members) sayGoodbye(timeout time.Duration) error {
 	return errors.Join(fmt.Errorf("left the cluster, but %d members were not notified and may treat it as a crash at first", missed), err)
 }
 
-// leaveIntervals is how many gossip intervals memberlist gets to send its message to some members. It needs two to four.
+// leaveIntervals is how many gossip intervals memberlist gets to send its message to some members.
+// It needs two to four.
 const leaveIntervals = 10
 
-// sendToAll sends a message to every live member. It returns how many did not get it within the timeout.
+// sendToAll sends a message to every live member. It returns how many did not get it within the
+// timeout.
 func (m *Members) sendToAll(msg []byte, timeout time.Duration) (missed int) {
 	members := m.table.liveAddrs()
 	slots, got := make(chan struct{}, maxCalls), make(chan bool, len(members))
@@ -130,12 +137,13 @@ func (m *Members) sendToAll(msg []byte, timeout time.Duration) (missed int) {
 	return missed
 }
 
-// setEnded records that a run said goodbye or is forgotten. It reports whether that changes the state of a member.
+// setEnded records that a run said goodbye or is forgotten. It reports whether that changes the
+// state of a member.
 //
-// A goodbye may arrive before this node has learned of the run. An example: n2 starts, and only n1 learns of it. n2 leaves, and
-// tells n0 directly. Then n1's gossip tells n0 that n2 is alive, and later that it is gone, and n0 would take it for dead.
-// So the goodbye of an unknown run is kept in earlyGoodbyes. If an earlier run of the same node is gone, the unknown run
-// replaces it at once.
+// A goodbye may arrive before this node has learned of the run. An example: n2 starts, and only n1
+// learns of it. n2 leaves, and tells n0 directly. Then n1's gossip tells n0 that n2 is alive, and
+// later that it is gone, and n0 would take it for dead. So the goodbye of an unknown run is kept in
+// earlyGoodbyes. If an earlier run of the same node is gone, the unknown run replaces it at once.
 func (t *table) setEnded(run endedRun) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -165,7 +173,8 @@ func (t *table) setEnded(run endedRun) bool {
 	return true
 }
 
-// endedRuns returns all runs that said goodbye or are forgotten, and those that have a later start ID than the live run of their node (laterstart.go).
+// endedRuns returns all runs that said goodbye or are forgotten, and those that have a later start
+// ID than the live run of their node (laterstart.go).
 func (t *table) endedRuns() []endedRun {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -193,14 +202,16 @@ func (t *table) liveAddrs() map[string]netip.AddrPort {
 	return all
 }
 
-// Forgetting. The members keep calling a member that died without a goodbye, and it may be on the other side of a split. An
-// operator who knows that it will not come back tells one node. The members tell each other, as with goodbyes.
+// Forgetting. The members keep calling a member that died without a goodbye, and it may be on the
+// other side of a split. An operator who knows that it will not come back tells one node. The
+// members tell each other, as with goodbyes.
 //
-// The operator may be wrong. So a node forgets only a member that is dead for it. And a forgotten member may come back, even with
-// the same start ID: after a split, the other side still calls this one.
+// The operator may be wrong. So a node forgets only a member that is dead for it. And a forgotten
+// member may come back, even with the same start ID: after a split, the other side still calls this
+// one.
 
-// Forget records that a dead member will not come back, so that it is no longer called. It reports false if nothing changed:
-// the member is live, has left, is forgotten already, or is unknown.
+// Forget records that a dead member will not come back, so that it is no longer called. It reports
+// false if nothing changed: the member is live, has left, is forgotten already, or is unknown.
 func (m *Members) Forget(name string) bool {
 	known, _ := m.View().Get(name)
 	if !m.table.setEnded(endedRun{name, known.StartID, true}) {

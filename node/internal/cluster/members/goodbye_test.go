@@ -60,12 +60,13 @@ func TestLeaveAloneIsQuick(t *testing.T) {
 	})
 }
 
-// The node that leaves cannot reach one member. That member first takes it for dead, and then learns of the goodbye from another.
+// The node that leaves cannot reach one member. That member first takes it for dead, and then
+// learns of the goodbye from another.
 func TestGoodbyeThroughAnotherMember(t *testing.T) {
 	inWorld(t, func(w *world) {
 		all := w.cluster(4)
 		w.net.Link(func(from, to netip.AddrPort) bool {
-			return !(from == at(3) && to == at(1) || from == at(1) && to == at(3))
+			return !((from == at(3) && to == at(1)) || (from == at(1) && to == at(3)))
 		})
 		began := time.Now()
 		if err := all[3].Leave(10 * time.Second); err == nil || !strings.Contains(err.Error(), "1 members") {
@@ -95,8 +96,9 @@ func TestLeaveInTime(t *testing.T) {
 	})
 }
 
-// Several nodes are restarted at once. One of them hears of another's next run, and then gossip that its last run has left. Memberlist applies that to the next
-// run, until this one objects. So what a member lists as left has said no goodbye.
+// Several nodes are restarted at once. One of them hears of another's next run, and then gossip
+// that its last run has left. Memberlist applies that to the next run, until this one objects. So
+// what a member lists as left has said no goodbye.
 func TestTheLastRunsGoodbyeIsNotTheNextOnes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		all := w.cluster(3)
@@ -111,7 +113,8 @@ func TestTheLastRunsGoodbyeIsNotTheNextOnes(t *testing.T) {
 	})
 }
 
-// A goodbye may arrive after the member was found dead. Then the member counts as left. A goodbye of another run changes nothing.
+// A goodbye may arrive after the member was found dead. Then the member counts as left. A goodbye
+// of another run changes nothing.
 func TestLateGoodbye(t *testing.T) {
 	tab := newTable("me")
 	tab.setLive("a", at(1), meta{startID: 7})
@@ -125,7 +128,8 @@ func TestLateGoodbye(t *testing.T) {
 	if tab.setEnded(endedRun{name: "a", startID: 7}) {
 		t.Error("the same goodbye reports a change twice")
 	}
-	tab.setLive("a", at(1), meta{startID: 7, Local: Local{RingID: 3}}) // an update that was sent before the goodbye
+	// an update that was sent before the goodbye
+	tab.setLive("a", at(1), meta{startID: 7, Local: Local{RingID: 3}})
 	if tab.peers["a"].state != Left {
 		t.Error("an update of the same run undid the goodbye")
 	}
@@ -173,7 +177,8 @@ func FuzzByes(f *testing.F) {
 	})
 }
 
-// A goodbye may arrive before this node has learned of the run. It is kept until then. A goodbye of an earlier run is ignored.
+// A goodbye may arrive before this node has learned of the run. It is kept until then. A goodbye of
+// an earlier run is ignored.
 func TestGoodbyeOfAnUnknownRun(t *testing.T) {
 	addr := netip.MustParseAddrPort("192.0.2.1:7072")
 	tb := newTable("n0")

@@ -12,8 +12,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Greetings show whether the members can reach a new member. That it joined does not show it, because it opened the connection
-// itself. So some members greet it at the address that it advertises: with a ping by UDP and a message by TCP.
+// Greetings show whether the members can reach a new member. That it joined does not show it,
+// because it opened the connection itself. So some members greet it at the address that it
+// advertises: with a ping by UDP and a message by TCP.
 //
 //   - Until one of them arrives, the new member's View has NoGossip.
 //   - If only one of them arrives, a port is closed, and both sides log which.
@@ -23,14 +24,14 @@ import (
 const (
 	// greetersPerMember is how many members greet each new member.
 	greetersPerMember = 3
-	// If a greeting did not arrive by both UDP and TCP, the next one follows after greetPause, and after a minute of failures
-	// after greetLongPause.
+	// If a greeting did not arrive by both UDP and TCP, the next one follows after greetPause, and
+	// after a minute of failures after greetLongPause.
 	greetPause     = time.Second
 	greetLongPause = 10 * time.Second
 	// greetWarnAfter is how long greetings fail before this node logs a warning.
 	greetWarnAfter = 5 * time.Second
-	// disputeWarnAfter is the same for a member that neither UDP nor TCP reaches. It must be shorter than the time after which
-	// gossip finds the member dead.
+	// disputeWarnAfter is the same for a member that neither UDP nor TCP reaches. It must be
+	// shorter than the time after which gossip finds the member dead.
 	disputeWarnAfter = 2 * time.Second
 )
 
@@ -58,8 +59,8 @@ func (m *Members) greetLoop() {
 	}
 }
 
-// greet sends greetings to a new member until one has arrived by UDP and one by TCP, or the member is gone. If they fail for a while,
-// it logs which port is closed, and tells the member.
+// greet sends greetings to a new member until one has arrived by UDP and one by TCP, or the member
+// is gone. If they fail for a while, it logs which port is closed, and tells the member.
 func (m *Members) greet(name string, to run) {
 	udp, tcp := false, false
 	for began, pause := time.Now(), greetPause; ; {
@@ -73,7 +74,7 @@ func (m *Members) greet(name string, to run) {
 			tcp = true
 		}
 		there, disputed := m.table.isThere(name, to)
-		if !there || udp && tcp || m.ctx.Err() != nil {
+		if !there || (udp && tcp) || m.ctx.Err() != nil {
 			return
 		}
 		failing := time.Since(began)
@@ -88,7 +89,8 @@ func (m *Members) greet(name string, to run) {
 		case udp && !tcp:
 			m.ml.SendBestEffort(asNode(name, to.addr), m.greetingMessage(greetNoTCP, to.startID))
 			m.warnPortClosed("TCP", name, to.addr)
-		case tcp && !udp && m.heardUDP.Load(): // if no UDP reaches this node, the reply may be lost, and not the ping
+		// if no UDP reaches this node, the reply may be lost, and not the ping
+		case tcp && !udp && m.heardUDP.Load():
 			m.ml.SendReliable(asNode(name, to.addr), m.greetingMessage(greetNoUDP, to.startID))
 			m.warnPortClosed("UDP", name, to.addr)
 		}
@@ -101,8 +103,8 @@ func (m *Members) greet(name string, to run) {
 	}
 }
 
-// ping reports whether the member with this name answers at this address. If the node closes, ping returns at once, though
-// memberlist still waits for the reply.
+// ping reports whether the member with this name answers at this address. If the node closes, ping
+// returns at once, though memberlist still waits for the reply.
 func (m *Members) ping(name string, addr netip.AddrPort) bool {
 	done := make(chan error, 1)
 	go func() {
@@ -123,7 +125,8 @@ func (m *Members) warnPortClosed(port, name string, addr netip.AddrPort) {
 		"hint", "check the address, and that the port is open for both TCP and UDP")
 }
 
-// refuseDisputed shows in the view that a member is left out, because another one answers at the address that it advertises.
+// refuseDisputed shows in the view that a member is left out, because another one answers at the
+// address that it advertises.
 func (m *Members) refuseDisputed(name string, addr netip.AddrPort) {
 	r := Refusal{Name: name, Addr: addr.String(), Why: fmt.Sprintf("it advertises %s, which is the address of %s: give it its own address with --advertise", addr, cmp.Or(m.table.memberAt(addr), m.cfg.Name))}
 	m.refuse(r)
@@ -143,8 +146,8 @@ func (m *Members) greetingMessage(kind byte, startID uint64) []byte {
 	return append(b, m.cfg.Name...)
 }
 
-// handleGreeting reports whether a message is a greeting, and acts on it if it is valid. The message comes from the network, so it
-// may contain anything.
+// handleGreeting reports whether a message is a greeting, and acts on it if it is valid. The
+// message comes from the network, so it may contain anything.
 func (m *Members) handleGreeting(b []byte) bool {
 	if len(b) == 0 || b[0] != greetVersion {
 		return false
@@ -184,8 +187,8 @@ type run struct {
 	startID uint64
 }
 
-// toGreet returns the new members that this node greets, by name, and each one once. This node greets its share of the new members, and
-// every member with a disputed address.
+// toGreet returns the new members that this node greets, by name, and each one once. This node
+// greets its share of the new members, and every member with a disputed address.
 func (t *table) toGreet() map[string]run {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -213,8 +216,9 @@ func (t *table) isThere(name string, r run) (there, disputed bool) {
 	return true, p.addrDisputed
 }
 
-// greets reports whether this node is one of those that greet a new member. Each member ranks all members by their names and
-// the new member's start ID, and the lowest greetersPerMember greet. So all members agree. The caller holds the lock.
+// greets reports whether this node is one of those that greet a new member. Each member ranks all
+// members by their names and the new member's start ID, and the lowest greetersPerMember greet. So
+// all members agree. The caller holds the lock.
 func (t *table) greets(newMember string, startID uint64) bool {
 	mine, before := xxh3.HashStringSeed(t.self, startID), 0
 	for name, p := range t.peers {

@@ -27,7 +27,8 @@ func advertises(i int) func(*Config) {
 	return func(c *Config) { c.Transport = wrongAddr{c.Transport, at(i)} }
 }
 
-// A new member learns whether the others reach it by UDP and by TCP. If one is closed, both sides log which.
+// A new member learns whether the others reach it by UDP and by TCP. If one is closed, both sides
+// log which.
 func TestGreetings(t *testing.T) {
 	for _, c := range []struct {
 		what     string
@@ -41,7 +42,7 @@ func TestGreetings(t *testing.T) {
 		t.Run(c.what, func(t *testing.T) {
 			inWorld(t, func(w *world) {
 				w.cluster(3)
-				w.net.Ports(func(_, to netip.AddrPort, tcp bool) bool { return to != at(9) || tcp && c.tcp || !tcp && c.udp })
+				w.net.Ports(func(_, to netip.AddrPort, tcp bool) bool { return to != at(9) || (tcp && c.tcp) || (!tcp && c.udp) })
 				m := w.start("n9", 9, nil, 0)
 				await(t, m, time.Second, func(v *View) bool { return live(v) == 4 && !v.NoGossip })
 				for range 2 {
@@ -64,7 +65,8 @@ func TestGreetings(t *testing.T) {
 	}
 }
 
-// A node that advertises a wrong address can join, because it calls the others. But their gossip does not reach it.
+// A node that advertises a wrong address can join, because it calls the others. But their gossip
+// does not reach it.
 func TestWrongAddress(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cluster(2)
@@ -162,7 +164,8 @@ func TestHandleGreeting(t *testing.T) {
 		if m.handleGreeting(encodeEndedRuns(nil)) || m.handleGreeting(nil) {
 			t.Error("a goodbye is taken for a greeting")
 		}
-		if m.handleGreeting(good); !m.heardTCP.Load() {
+		m.handleGreeting(good)
+		if !m.heardTCP.Load() {
 			t.Error("a greeting was ignored")
 		}
 	})

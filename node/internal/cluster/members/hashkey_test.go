@@ -16,12 +16,14 @@ func otherHashKey() *hashkey.Agreement {
 	return hashkey.Fixed(bucket.NewHasher([]byte("another hash key")))
 }
 
-// fromSecret gives a node the hash key of this secret. Gossip of the test has no secret: a cluster's may have changed.
+// fromSecret gives a node the hash key of this secret. Gossip of the test has no secret: a
+// cluster's may have changed.
 func fromSecret(secret string) func(*Config) {
 	return func(c *Config) { c.HashKey = hashkey.FromSecret([]byte(secret), c.StartID) }
 }
 
-// sharesHashKey waits until the node sees so many live members, and checks that it has the key of this secret.
+// sharesHashKey waits until the node sees so many live members, and checks that it has the key of
+// this secret.
 func sharesHashKey(t testing.TB, m *Members, members int, secret string) {
 	t.Helper()
 	want := hashkey.Derive([]byte(secret)).Hasher()
@@ -77,7 +79,8 @@ func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
 	})
 }
 
-// Several nodes that began together, while they could not reach the others, take the key of the older side.
+// Several nodes that began together, while they could not reach the others, take the key of the
+// older side.
 func TestTwoSidesTakeOneHashKey(t *testing.T) {
 	inWorld(t, func(w *world) {
 		older := []*Members{w.start("n0", 0, fromSecret("one"), 1), w.start("n1", 1, fromSecret("one"), 0)}

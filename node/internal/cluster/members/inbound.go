@@ -7,18 +7,23 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// Limits on inbound streams. Whoever reaches the port can open them, and a whole message has to arrive before its secret can be checked. Hence the port has shares of the
-// node's connections and memory, and each stream may send only so much.
+// Limits on inbound streams. Whoever reaches the port can open them, and a whole message has to
+// arrive before its secret can be checked. Hence the port has shares of the node's connections and
+// memory, and each stream may send only so much.
 //
-// A member whose stream is closed tries again: a node that joins after a second, an exchange of state at the next interval.
+// A member whose stream is closed tries again: a node that joins after a second, an exchange of
+// state at the next interval.
 
 const (
-	// maxStream limits the bytes of one stream. The state of 1000 live members, and of 1000 that died in the last half minute,
-	// is below 1 MiB: each has 100 bytes of field names, a name, an address and 256 bytes of metadata.
+	// maxStream limits the bytes of one stream. The state of 1000 live members, and of 1000 that
+	// died in the last half minute, is below 1 MiB: each has 100 bytes of field names, a name, an
+	// address and 256 bytes of metadata.
 	maxStream = 2 << 20
-	// freeStream is how much a stream may bring without a part of Config.Messages: the state of 50 members.
+	// freeStream is how much a stream may bring without a part of Config.Messages: the state of 50
+	// members.
 	freeStream = 24 << 10
-	// copies is how much memory a byte of a message takes while the message is decrypted, inflated and read.
+	// copies is how much memory a byte of a message takes while the message is decrypted, inflated
+	// and read.
 	copies = 8
 )
 
@@ -27,7 +32,8 @@ var (
 	errNoRoom        = errors.New("too many large gossip messages at once")
 )
 
-// An inbound is a stream that another node has opened. It takes memory for what has come, until it closes. Only one goroutine may use it.
+// An inbound is a stream that another node has opened. It takes memory for what has come, until it
+// closes. Only one goroutine may use it.
 type inbound struct {
 	net.Conn
 	messages *budget.Share
@@ -37,7 +43,8 @@ type inbound struct {
 
 func (c *inbound) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if c.came += n; c.came > freeStream {
+	c.came += n
+	if c.came > freeStream {
 		if !c.messages.Take(int64(n * copies)) {
 			return 0, errNoRoom
 		}

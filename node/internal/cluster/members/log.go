@@ -21,7 +21,8 @@ type recentLogs struct {
 	last map[string]time.Time
 }
 
-// seenLately reports whether the entry was logged within repeatAfter. If not, it notes that the entry is logged now.
+// seenLately reports whether the entry was logged within repeatAfter. If not, it notes that the
+// entry is logged now.
 func (r *recentLogs) seenLately(key string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -44,9 +45,10 @@ func (m *Members) logOnce(level slog.Level, key, text string, args ...any) {
 
 func (m *Members) warn(key, text string, args ...any) { m.logOnce(slog.LevelWarn, key, text, args...) }
 
-// memberlistLog receives memberlist's log lines, which look like "[LEVEL] memberlist: text". It logs errors as warnings, each
-// kind once a minute, because a bad packet can cause one each time. All other lines are logged as debug: most of
-// memberlist's warnings are about normal events, such as a quick restart.
+// memberlistLog receives memberlist's log lines, which look like "[LEVEL] memberlist: text". It
+// logs errors as warnings, each kind once a minute, because a bad packet can cause one each time.
+// All other lines are logged as debug: most of memberlist's warnings are about normal events, such
+// as a quick restart.
 type memberlistLog struct{ *Members }
 
 func (m *Members) newMemberlistLog() *log.Logger { return log.New(memberlistLog{m}, "", 0) }
@@ -66,7 +68,8 @@ func (w memberlistLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// lineKind returns the beginning of a line, up to the first name, number or address. Lines of one kind have the same one.
+// lineKind returns the beginning of a line, up to the first name, number or address. Lines of one
+// kind have the same one.
 func lineKind(text string) string {
 	if i := strings.IndexAny(text, ":'\"(0123456789"); i >= 0 {
 		text = text[:i]

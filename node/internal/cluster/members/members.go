@@ -38,7 +38,8 @@ type Members struct {
 
 	view    atomic.Pointer[View]   // never nil after New
 	applied atomic.Pointer[string] // this node's metadata as memberlist has it now; never nil after New
-	// answersOwnAddr: this node has called addr and answered itself, though addr is no address of this machine (NAT).
+	// answersOwnAddr: this node has called addr and answered itself, though addr is no address of
+	// this machine (NAT).
 	answersOwnAddr atomic.Bool
 
 	heardUDP, heardTCP atomic.Bool // gossip of other members has arrived at addr by this protocol (greet.go)
@@ -61,7 +62,8 @@ type Members struct {
 	closeOnce sync.Once
 }
 
-// New begins to listen and calls the seeds in the background. It fails if the Config is bad or the port is taken.
+// New begins to listen and calls the seeds in the background. It fails if the Config is bad or the
+// port is taken.
 func New(cfg Config) (*Members, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -80,7 +82,8 @@ func New(cfg Config) (*Members, error) {
 		},
 	}
 	var err error
-	if m.keyring, err = newKeyring(cfg.Secret, cfg.AcceptSecret); err != nil {
+	m.keyring, err = newKeyring(cfg.Secret, cfg.AcceptSecret)
+	if err != nil {
 		return nil, fmt.Errorf("cannot encrypt gossip: %w", err)
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -118,13 +121,15 @@ func (m *Members) begin(t memberlist.NodeAwareTransport) error {
 	}
 	m.addr = netip.AddrPortFrom(ip, m.addr.Port())
 	m.table.isOwnAddr = m.isOwnAddr
-	if m.ml, err = memberlist.Create(m.memberlistConfig(t)); err != nil {
+	m.ml, err = memberlist.Create(m.memberlistConfig(t))
+	if err != nil {
 		return fmt.Errorf("cannot start gossip on %s: %w", m.addr, err)
 	}
 	return nil
 }
 
-// listen opens the sockets, and sets bindAddr and addr. If bindAddr is a wildcard, addr is not known yet.
+// listen opens the sockets, and sets bindAddr and addr. If bindAddr is a wildcard, addr is not
+// known yet.
 func (m *Members) listen() (memberlist.NodeAwareTransport, error) {
 	if t := m.cfg.Transport; t != nil {
 		ip, port, err := t.FinalAdvertiseAddr("", 0)
@@ -133,7 +138,8 @@ func (m *Members) listen() (memberlist.NodeAwareTransport, error) {
 		return t, err
 	}
 	var err error
-	if m.bindAddr, err = hostAddr(m.cfg.BindAddr); err != nil {
+	m.bindAddr, err = hostAddr(m.cfg.BindAddr)
+	if err != nil {
 		return nil, fmt.Errorf("cannot bind gossip to %q: %w; use an IP address of this host", m.cfg.BindAddr, err)
 	}
 	m.localAddrs = machineAddrs()
@@ -158,12 +164,13 @@ func (m *Members) listen() (memberlist.NodeAwareTransport, error) {
 // View returns the current view. It never blocks.
 func (m *Members) View() *View { return m.view.Load() }
 
-// Changed gets a signal after a new view was published. One signal may stand for several views. Only one goroutine may
-// read it.
+// Changed gets a signal after a new view was published. One signal may stand for several views.
+// Only one goroutine may read it.
 func (m *Members) Changed() <-chan struct{} { return m.viewChanged }
 
-// Fatal returns at most one error: another member has this node's name, so this node cannot be a member. The caller
-// should report the error and stop the node. After a *LaterStartError it should start the node again.
+// Fatal returns at most one error: another member has this node's name, so this node cannot be a
+// member. The caller should report the error and stop the node. After a *LaterStartError it should
+// start the node again.
 func (m *Members) Fatal() <-chan error { return m.fatal }
 
 // Addr returns the gossip address that the others are told.
@@ -172,8 +179,8 @@ func (m *Members) Addr() netip.AddrPort { return m.addr }
 // Alone returns View.Alone.
 func (m *Members) Alone() bool { return m.View().Alone }
 
-// Seeded reports whether another member has let this node in since it started. Until then a view shows only this node: it
-// has reached no member yet, or the members keep it out.
+// Seeded reports whether another member has let this node in since it started. Until then a view
+// shows only this node: it has reached no member yet, or the members keep it out.
 func (m *Members) Seeded() bool { return m.table.joined() }
 
 // Close stops at once, without a goodbye. The other members see a crash.
@@ -181,7 +188,8 @@ func (m *Members) Close() error {
 	var err error
 	m.closeOnce.Do(func() {
 		m.cancel()
-		// Memberlist must stop first: it closes the transport, and so ends the calls that the goroutines wait for.
+		// Memberlist must stop first: it closes the transport, and so ends the calls that the
+		// goroutines wait for.
 		if err = m.ml.Shutdown(); err != nil {
 			err = fmt.Errorf("cannot stop gossip: %w", err)
 		}
@@ -190,9 +198,10 @@ func (m *Members) Close() error {
 	return err
 }
 
-// Leave says goodbye to the other members and closes. That takes some gossip intervals, and at most the timeout. If there is
-// no other member, it is quick. After an error some members may not have got the goodbye: they see a crash until
-// another member tells them. The membership is closed in any case.
+// Leave says goodbye to the other members and closes. That takes some gossip intervals, and at most
+// the timeout. If there is no other member, it is quick. After an error some members may not have
+// got the goodbye: they see a crash until another member tells them. The membership is closed in
+// any case.
 func (m *Members) Leave(timeout time.Duration) error {
 	m.leaveOnce.Do(func() {
 		if m.ctx.Err() == nil {

@@ -51,8 +51,8 @@ func TestSeedComesLater(t *testing.T) {
 	})
 }
 
-// A node that serves alone because it reached no member calls its seeds every second. The first node of a cluster calls them only
-// every 5 s.
+// A node that serves alone because it reached no member calls its seeds every second. The first
+// node of a cluster calls them only every 5 s.
 func TestAloneCallsOften(t *testing.T) {
 	for _, alone := range []bool{true, false} {
 		inWorld(t, func(w *world) {
@@ -151,8 +151,8 @@ func TestRestartElsewhere(t *testing.T) {
 	})
 }
 
-// After a split of minutes each side has found the other dead, and memberlist has forgotten it. The calls of this package heal
-// the split.
+// After a split of minutes each side has found the other dead, and memberlist has forgotten it. The
+// calls of this package heal the split.
 func TestHealAfterSplit(t *testing.T) {
 	inWorld(t, func(w *world) {
 		all := w.cluster(4)
@@ -205,7 +205,8 @@ func TestSetLocal(t *testing.T) {
 	})
 }
 
-// The others keep suspecting a node, and it refutes that with new incarnations. Its changed metadata reaches them all the same.
+// The others keep suspecting a node, and it refutes that with new incarnations. Its changed
+// metadata reaches them all the same.
 func TestSetLocalWhileAccused(t *testing.T) {
 	inWorld(t, func(w *world) {
 		all := w.cluster(3)

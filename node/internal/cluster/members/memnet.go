@@ -14,16 +14,16 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// MemNet is a gossip network in memory, for tests. It uses no sockets, so it works under testing/synctest, and a test can cut
-// links. The zero value is ready.
+// MemNet is a gossip network in memory, for tests. It uses no sockets, so it works under
+// testing/synctest, and a test can cut links. The zero value is ready.
 type MemNet struct {
 	mu    sync.Mutex
 	hosts map[netip.AddrPort]*memHost
 	link  func(from, to netip.AddrPort, tcp bool) bool // reports whether a link works; nil: all do
 }
 
-// Link sets which links work, for each direction; nil: all do. On a link that does not work, packets get lost and calls time
-// out. Streams that are already open go on.
+// Link sets which links work, for each direction; nil: all do. On a link that does not work,
+// packets get lost and calls time out. Streams that are already open go on.
 func (n *MemNet) Link(works func(from, to netip.AddrPort) bool) {
 	if works == nil {
 		n.Ports(nil)
@@ -55,7 +55,8 @@ func (n *MemNet) Listen(addr netip.AddrPort) (memberlist.NodeAwareTransport, err
 	return h, nil
 }
 
-// route returns the host that listens at an address, nil if there is none, and whether the link to it works.
+// route returns the host that listens at an address, nil if there is none, and whether the link to
+// it works.
 func (n *MemNet) route(from, to netip.AddrPort, tcp bool) (*memHost, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

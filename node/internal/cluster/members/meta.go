@@ -10,8 +10,9 @@ import (
 
 // A meta is the metadata that a member gossips about itself, beside its name and address.
 //
-// The format is a metaHead, two short texts, a metaTail and the zone. Zero always means unknown. Later builds may append fields, and a
-// reader ignores what it does not know. If old nodes must not ignore a change, the change needs a new version number.
+// The format is a metaHead, two short texts, a metaTail and the zone. Zero always means unknown.
+// Later builds may append fields, and a reader ignores what it does not know. If old nodes must not
+// ignore a change, the change needs a new version number.
 type meta struct {
 	startID            uint64
 	peerPort, dataPort uint16 // for requests from members, and for checks
@@ -34,8 +35,9 @@ type metaHead struct {
 	KeyFingerprint     uint64
 }
 
-// The hash key itself is in the metadata, because a node cannot derive it if the cluster's secret has changed. Gossip is encrypted if there
-// is a secret, and without one there is only the public key.
+// The hash key itself is in the metadata, because a node cannot derive it if the cluster's secret
+// has changed. Gossip is encrypted if there is a secret, and without one there is only the public
+// key.
 type metaTail struct {
 	Patience    uint32
 	Wire        uint8
@@ -54,13 +56,16 @@ const (
 	maxConstants = 160
 	maxVersion   = 64
 	maxTZData    = 5
-	// maxPad limits the zeros at the end. They make the metadata of most members differ in length, because memberlist's queue
-	// of outgoing news may lose one of two messages with the same length:
+	// maxPad limits the zeros at the end. They make the metadata of most members differ in length,
+	// because memberlist's queue of outgoing news may lose one of two messages with the same
+	// length:
 	//
-	//   - The queue numbers messages, and starts again at the first number whenever it is empty. It is also empty for a moment
-	//     while the last message is taken out and put back.
-	//   - So two messages of one length may get the same number, and one replaces the other before it was ever sent.
-	//   - The members then learn of the lost change, such as a new ring ID, only half a minute later, from the full exchange.
+	//   - The queue numbers messages, and starts again at the first number whenever it is empty. It
+	//     is also empty for a moment while the last message is taken out and put back.
+	//   - So two messages of one length may get the same number, and one replaces the other before
+	//     it was ever sent.
+	//   - The members then learn of the lost change, such as a new ring ID, only half a minute
+	//     later, from the full exchange.
 	maxPad = 127
 )
 
@@ -83,8 +88,8 @@ func (m meta) encode() []byte {
 	return append(b, make([]byte, m.pad())...)
 }
 
-// pad returns the number of zeros at the end, from 0 to maxPad. It mixes all bits of the start ID: some nodes' start IDs differ
-// only in the first bits, others only in the last.
+// pad returns the number of zeros at the end, from 0 to maxPad. It mixes all bits of the start ID:
+// some nodes' start IDs differ only in the first bits, others only in the last.
 func (m meta) pad() int { return int(m.startID * 0x9e3779b97f4a7c15 >> 57) }
 
 // decodeMeta reads what encode wrote. It keeps no reference to b, which belongs to memberlist.
@@ -100,7 +105,8 @@ func decodeMeta(b []byte) (meta, error) {
 	if err != nil || !ok || !ok2 {
 		return meta{}, errMeta
 	}
-	if n, err = binary.Decode(b, binary.BigEndian, &tail); err != nil {
+	n, err = binary.Decode(b, binary.BigEndian, &tail)
+	if err != nil {
 		return meta{}, errMeta
 	}
 	m := meta{
@@ -127,7 +133,8 @@ func appendText(b []byte, s string, most int) []byte {
 	return append(append(b, byte(len(s))), s...)
 }
 
-// cutText reads what appendText wrote, and returns what follows. The text must be printable, because pages and logs show it.
+// cutText reads what appendText wrote, and returns what follows. The text must be printable,
+// because pages and logs show it.
 func cutText(b []byte, most int) (s string, rest []byte, ok bool) {
 	if len(b) == 0 || int(b[0]) > min(most, len(b)-1) {
 		return "", nil, false

@@ -8,8 +8,9 @@ import (
 // isOwnAddr reports whether this node advertises this address, or listens there.
 func (m *Members) isOwnAddr(a netip.AddrPort) bool { return a == m.addr || m.listensAt(a) }
 
-// isOther reports whether a call to this address would reach another node, if any. It may, even if this node advertises the
-// address: an operator may have copied the address from another member's settings.
+// isOther reports whether a call to this address would reach another node, if any. It may, even if
+// this node advertises the address: an operator may have copied the address from another member's
+// settings.
 func (m *Members) isOther(a netip.AddrPort) bool {
 	return !m.listensAt(a) && (a != m.addr || !m.answersOwnAddr.Load())
 }
@@ -26,12 +27,13 @@ func (m *Members) listensAt(a netip.AddrPort) bool {
 	case m.bindAddr.IsUnspecified():
 		return ip.IsLoopback() || slices.ContainsFunc(m.localAddrs, func(l localAddr) bool { return l.ip == ip })
 	}
-	// A seed "localhost" also stands for ::1. A node that is bound to 127.0.0.1 does not listen there, but no other node is meant.
+	// A seed "localhost" also stands for ::1. A node that is bound to 127.0.0.1 does not listen
+	// there, but no other node is meant.
 	return m.bindAddr.IsLoopback() && m.cfg.Transport == nil && ip.Is6() && ip.IsLoopback()
 }
 
-// probeOwnAddr sets answersOwnAddr if the address that this node advertises is no address of this machine, but leads back to it. That
-// is so behind a NAT that lets a node call itself.
+// probeOwnAddr sets answersOwnAddr if the address that this node advertises is no address of this
+// machine, but leads back to it. That is so behind a NAT that lets a node call itself.
 func (m *Members) probeOwnAddr() {
 	if m.ping(m.cfg.Name, m.addr) {
 		m.answersOwnAddr.Store(true)

@@ -54,7 +54,8 @@ func TestSecret(t *testing.T) {
 	})
 }
 
-// A cluster's secret is changed node by node. No member loses another, and in the end only the new secret lets a node in.
+// A cluster's secret is changed node by node. No member loses another, and in the end only the new
+// secret lets a node in.
 func TestTheSecretIsChanged(t *testing.T) {
 	old, next := []byte("the old secret"), []byte("the new secret")
 	secret := func(s []byte) func(*Config) { return func(c *Config) { c.Secret = s } }
@@ -109,7 +110,10 @@ func (w *world) stray(name, label string, host int, meta []byte) *memberlist.Mem
 		w.Fatal(err)
 	}
 	c := memberlist.DefaultLANConfig()
-	c.Name, c.Label, c.Transport, c.Delegate = name, label, tr, stray{meta: meta}
+	c.Name = name
+	c.Label = label
+	c.Transport = tr
+	c.Delegate = stray{meta: meta}
 	c.LogOutput = &w.log
 	ml, err := memberlist.Create(c)
 	if err != nil {
@@ -142,7 +146,7 @@ func TestStrays(t *testing.T) {
 			if live(all[0].View()) != 2 || live(all[1].View()) != 2 {
 				t.Errorf("%s: let in: %v", c.what, all[0].View().Members)
 			}
-			if n := len(all[0].View().Refused); n > 1 || n == 0 && c.label == "stint" {
+			if n := len(all[0].View().Refused); n > 1 || (n == 0 && c.label == "stint") {
 				t.Errorf("%s: refusals shown: %v", c.what, all[0].View().Refused)
 			}
 		})
@@ -172,7 +176,8 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// Members that have no version of the requests between members in common refuse each other, and both say why.
+// Members that have no version of the requests between members in common refuse each other, and
+// both say why.
 func TestWire(t *testing.T) {
 	speaks := func(oldest, newest uint8) uint8 { return newest | (newest-oldest)<<5 } // see peer.WireVersions
 	for _, c := range []struct {

@@ -7,15 +7,19 @@ import (
 	"time"
 )
 
-// A rival is another node with this node's name, at another address. Exactly one of the two should stop:
+// A rival is another node with this node's name, at another address. Exactly one of the two should
+// stop:
 //
-//   - A settled node never stops. A node is settled if another member let it in, or if it serves. A node that serves only
-//     because it reached no member (Local.BeganAlone) is not settled, because there may be two of those.
-//   - If neither is settled, the one with the higher start ID stops at once. So exactly one stops if they call each other.
-//   - Often only one of them learns of the other. Example: both call n0, and n0 lets one in and ignores the other. So a node
-//     with a rival keeps pinging it, and stops if the rival is still there after rivalGiveUpAfter.
-//   - The rival may be this node's own last run at another address, which the others have not found dead yet. It answers no
-//     ping, and this node waits until the others find it dead.
+//   - A settled node never stops. A node is settled if another member let it in, or if it serves. A
+//     node that serves only because it reached no member (Local.BeganAlone) is not settled, because
+//     there may be two of those.
+//   - If neither is settled, the one with the higher start ID stops at once. So exactly one stops
+//     if they call each other.
+//   - Often only one of them learns of the other. Example: both call n0, and n0 lets one in and
+//     ignores the other. So a node with a rival keeps pinging it, and stops if the rival is still
+//     there after rivalGiveUpAfter.
+//   - The rival may be this node's own last run at another address, which the others have not found
+//     dead yet. It answers no ping, and this node waits until the others find it dead.
 type rival struct {
 	addr    netip.AddrPort
 	startID uint64
@@ -25,16 +29,19 @@ type rival struct {
 }
 
 const (
-	// rivalForgottenAfter: a rival that no member has reported and that has answered no ping for so long is gone.
+	// rivalForgottenAfter: a rival that no member has reported and that has answered no ping for so
+	// long is gone.
 	rivalForgottenAfter = 15 * time.Second
 	// rivalGiveUpAfter is how long a node with the lower start ID waits for its rival to stop.
 	rivalGiveUpAfter = 10 * time.Second
-	// ghostGiveUpAfter is how long this node waits if the rival does not answer it but the others report the rival as alive. Gossip
-	// finds a crashed member in less, so after this time the rival is alive.
+	// ghostGiveUpAfter is how long this node waits if the rival does not answer it but the others
+	// report the rival as alive. Gossip finds a crashed member in less, so after this time the
+	// rival is alive.
 	ghostGiveUpAfter = 45 * time.Second
 )
 
-// setRival records that a member reported this rival, or that the rival answered a ping. It returns what is known of it now.
+// setRival records that a member reported this rival, or that the rival answered a ping. It returns
+// what is known of it now.
 func (t *table) setRival(r rival, now time.Time) rival {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,7 +64,8 @@ func (t *table) currentRival(now time.Time) (rival, bool) {
 	return *t.rival, true
 }
 
-// settleName pings the rival, if there is one, and reports whether this node has to stop. If so, the error is sent to Fatal.
+// settleName pings the rival, if there is one, and reports whether this node has to stop. If so,
+// the error is sent to Fatal.
 func (m *Members) settleName() bool {
 	r, ok := m.table.currentRival(time.Now())
 	if !ok {
@@ -83,7 +91,8 @@ func (m *Members) settleName() bool {
 	case m.fatal <- fmt.Errorf("the name %q is in use by the member at %s: give this node a different --name", m.cfg.Name, r.addr):
 	default:
 	}
-	// The node may take a while to stop. It must no longer answer pings to its name, so that the rival can stay.
+	// The node may take a while to stop. It must no longer answer pings to its name, so that the
+	// rival can stay.
 	go m.Close()
 	return true
 }

@@ -38,8 +38,8 @@ func TestNameIsTaken(t *testing.T) {
 	})
 }
 
-// A node whose name is taken must stop even if its start ID is lower and no node serves yet: the others tell it of its rival, and
-// never tell the rival of it.
+// A node whose name is taken must stop even if its start ID is lower and no node serves yet: the
+// others tell it of its rival, and never tell the rival of it.
 func TestNameIsTakenByAnEarlierOne(t *testing.T) {
 	inWorld(t, func(w *world) {
 		all := w.cluster(2)
@@ -77,7 +77,8 @@ func TestNamesakesAlone(t *testing.T) {
 	})
 }
 
-// Two nodes with one name both serve alone, because they reached no member. When they meet, exactly one of them stops.
+// Two nodes with one name both serve alone, because they reached no member. When they meet, exactly
+// one of them stops.
 func TestNamesakesThatServeAlone(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.net.Link(func(from, to netip.AddrPort) bool { return from == to })
@@ -160,8 +161,8 @@ func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 	}
 }
 
-// Nodes that come back under their names at new addresses are let in as soon after several crashes at once as after one. From eight nodes on, memberlist waits
-// for members that confirm a suspicion.
+// Nodes that come back under their names at new addresses are let in as soon after several crashes
+// at once as after one. From eight nodes on, memberlist waits for members that confirm a suspicion.
 func TestCrashedNodesComeBackElsewhere(t *testing.T) {
 	for _, nodes := range []int{4, 9} {
 		one, most := comesBackElsewhere(t, nodes, 1), comesBackElsewhere(t, nodes, nodes-1)
@@ -171,7 +172,8 @@ func TestCrashedNodesComeBackElsewhere(t *testing.T) {
 	}
 }
 
-// comesBackElsewhere returns how long it takes until all see each other again, after some nodes of a cluster have crashed and started anew.
+// comesBackElsewhere returns how long it takes until all see each other again, after some nodes of
+// a cluster have crashed and started anew.
 func comesBackElsewhere(t *testing.T, nodes, crashes int) (took time.Duration) {
 	inWorld(t, func(w *world) {
 		all := w.cluster(nodes)
@@ -191,7 +193,7 @@ func comesBackElsewhere(t *testing.T, nodes, crashes int) (took time.Duration) {
 		}
 		took = time.Since(began)
 		// While most members are gone, the log may warn that they cannot be reached.
-		if log := w.log.String(); strings.Contains(log, "level=WARN") && nodes == 4 || strings.Contains(log, "--name") {
+		if log := w.log.String(); (strings.Contains(log, "level=WARN") && nodes == 4) || strings.Contains(log, "--name") {
 			t.Errorf("a node that came back is taken for a mistake:\n%s", log)
 		}
 	})

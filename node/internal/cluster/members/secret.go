@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// gossipKey derives the AES-256 key from the secret. The prefix makes it differ from the keys that other parts of Stint
-// derive from the same secret.
+// gossipKey derives the AES-256 key from the secret. The prefix makes it differ from the keys that
+// other parts of Stint derive from the same secret.
 func gossipKey(secret []byte) []byte {
 	key := sha256.Sum256(append([]byte("stint gossip key, version 1\x00"), secret...))
 	return key[:]
@@ -34,8 +34,8 @@ func newKeyring(secret, accept []byte) (*memberlist.Keyring, error) {
 	return memberlist.NewKeyring(keys, keys[0])
 }
 
-// SetSecrets replaces the secrets of a node that was started with one. Gossip is encrypted with the first. Gossip that is encrypted
-// with the second is accepted too; an empty one stands for none.
+// SetSecrets replaces the secrets of a node that was started with one. Gossip is encrypted with the
+// first. Gossip that is encrypted with the second is accepted too; an empty one stands for none.
 func (m *Members) SetSecrets(secret, accept []byte) error {
 	if m.keyring == nil || len(secret) == 0 {
 		return errors.New("cannot add or remove the secret while the node is running")

@@ -53,13 +53,13 @@ func (s *seed) setAddrs(ips ...netip.Addr) {
 	}
 }
 
-// lookUp returns the addresses of a seed. It asks DNS unless the known addresses are enough: they never change, or none of them is
-// missing. If DNS fails, the last known addresses stay.
+// lookUp returns the addresses of a seed. It asks DNS unless the known addresses are enough: they
+// never change, or none of them is missing. If DNS fails, the last known addresses stay.
 func (m *Members) lookUp(ctx context.Context, s *seed, missing func(netip.AddrPort) bool) []netip.AddrPort {
 	m.seedsMu.Lock()
 	addrs := s.addrs
 	m.seedsMu.Unlock()
-	if s.fixed && addrs != nil || len(addrs) > 0 && !slices.ContainsFunc(addrs, missing) {
+	if (s.fixed && addrs != nil) || (len(addrs) > 0 && !slices.ContainsFunc(addrs, missing)) {
 		return addrs
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
@@ -67,15 +67,16 @@ func (m *Members) lookUp(ctx context.Context, s *seed, missing func(netip.AddrPo
 	ips, err := m.cfg.resolve(ctx, s.host)
 	m.seedsMu.Lock()
 	defer m.seedsMu.Unlock()
-	if s.lookupFailure = explainLookup(s.host, err); s.lookupFailure.State != SeedNoDNS {
+	s.lookupFailure = explainLookup(s.host, err)
+	if s.lookupFailure.State != SeedNoDNS {
 		s.setAddrs(ips...)
 	}
 	signal(m.tableChanged)
 	return s.addrs
 }
 
-// explainLookup returns the outcome for an error of the resolver. It does not use the text of the error, which may have another
-// port number each time.
+// explainLookup returns the outcome for an error of the resolver. It does not use the text of the
+// error, which may have another port number each time.
 func explainLookup(host string, err error) Seed {
 	var d *net.DNSError
 	switch errors.As(err, &d); {
@@ -136,8 +137,8 @@ func (m *Members) seedState(s *seed) Seed {
 	return now
 }
 
-// seedWarnAfter is how long calls to a seed fail before a settled node logs a warning. While a node starts, package node logs
-// what it waits for.
+// seedWarnAfter is how long calls to a seed fail before a settled node logs a warning. While a node
+// starts, package node logs what it waits for.
 const seedWarnAfter = 8 * time.Second
 
 // recordCall records the outcome of a call for the seeds that have this address.

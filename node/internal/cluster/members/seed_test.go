@@ -61,7 +61,7 @@ func TestSeedStates(t *testing.T) {
 				if s := v.Seeds[0]; !strings.Contains(s.Why, c.why) {
 					t.Errorf("the text is %q, want %q in it", s.Why, c.why)
 				}
-				if got := v.Seeds[0].State.Answered(); got != (c.state >= SeedForeign) || got && m.Alone() {
+				if got := v.Seeds[0].State.Answered(); got != (c.state >= SeedForeign) || (got && m.Alone()) {
 					t.Errorf("answered: %v", got)
 				}
 			})
@@ -96,7 +96,8 @@ func TestSeedStateFollows(t *testing.T) {
 	})
 }
 
-// A seed that is this node's own address makes it alone. A name in DNS that has only this node's address does not.
+// A seed that is this node's own address makes it alone. A name in DNS that has only this node's
+// address does not.
 func TestAloneByAddress(t *testing.T) {
 	inWorld(t, func(w *world) {
 		only := names{"stint": {at(1).Addr()}, "localhost": {at(1).Addr()}}

@@ -2,7 +2,8 @@ package members
 
 import "fmt"
 
-// A SeedState says what happened when this node called a seed. If a seed has several addresses, the highest state counts.
+// A SeedState says what happened when this node called a seed. If a seed has several addresses, the
+// highest state counts.
 type SeedState uint8
 
 const (
@@ -34,8 +35,9 @@ var seedStateNames = [seedStateCount]string{
 // String returns the state in one word, for logs.
 func (s SeedState) String() string { return seedStateNames[s] }
 
-// Answered reports whether a program answered the call. If so, this node must not begin to serve alone: there may be a cluster.
-// Either the cluster lets the node in, or an operator has to correct a setting.
+// Answered reports whether a program answered the call. If so, this node must not begin to serve
+// alone: there may be a cluster. Either the cluster lets the node in, or an operator has to correct
+// a setting.
 func (s SeedState) Answered() bool { return s >= SeedForeign }
 
 // A Seed is one entry of Config.Seeds and the outcome of the last call to it.

@@ -7,10 +7,12 @@ type Local struct {
 	Serving bool   // it may hold partitions
 	Leaving bool   // it hands its partitions over, so the others leave it out of the ring
 	RingID  uint64 // of the ring that it uses
-	// Unreached: messages from the other members do not reach this node, so they leave it out of the ring.
+	// Unreached: messages from the other members do not reach this node, so they leave it out of
+	// the ring.
 	Unreached bool
-	// BeganAlone: this node began to serve without having met another member, as one side of a split. The caller need not reset it:
-	// once another member has let this node in, the package no longer gossips it.
+	// BeganAlone: this node began to serve without having met another member, as one side of a
+	// split. The caller need not reset it: once another member has let this node in, the package no
+	// longer gossips it.
 	BeganAlone bool
 	// Policies is the digest of the policies in force; 0: this node has none.
 	Policies uint64
@@ -21,11 +23,13 @@ func (l *Local) flags() [4]*bool {
 	return [...]*bool{&l.Serving, &l.Leaving, &l.Unreached, &l.BeganAlone}
 }
 
-// settled reports whether a node keeps its name if there is a rival: it serves, and did not begin alone.
+// settled reports whether a node keeps its name if there is a rival: it serves, and did not begin
+// alone.
 func (l Local) settled() bool { return l.Serving && !l.BeganAlone }
 
-// SetLocal changes what this node says about itself. This node's own view has it after Timing.Debounce, and gossip carries it
-// to the others. If changes follow each other quickly, only the last one is sent. SetLocal does not block.
+// SetLocal changes what this node says about itself. This node's own view has it after
+// Timing.Debounce, and gossip carries it to the others. If changes follow each other quickly, only
+// the last one is sent. SetLocal does not block.
 func (m *Members) SetLocal(l Local) {
 	m.mu.Lock()
 	m.self.Local = l
@@ -44,18 +48,22 @@ func (m *Members) selfMeta() []byte {
 	return self.encode()
 }
 
-// selfUpdatePause is the shortest time between two updates of this node's metadata. Gossip goes out only every 200 ms.
+// selfUpdatePause is the shortest time between two updates of this node's metadata. Gossip goes out
+// only every 200 ms.
 const selfUpdatePause = 50 * time.Millisecond
 
-// selfLoop passes changed metadata to memberlist. It has its own goroutine because memberlist's update blocks.
+// selfLoop passes changed metadata to memberlist. It has its own goroutine because memberlist's
+// update blocks.
 //
-// Memberlist may drop an update silently, so selfLoop checks whether the update took effect, and repeats it if not. The
-// sequence: the update takes incarnation 5. Before it gets the lock, news arrives that this node is dead, and
-// memberlist refutes that with incarnation 6. Then memberlist drops the update, because 5 is older than 6.
+// Memberlist may drop an update silently, so selfLoop checks whether the update took effect, and
+// repeats it if not. The sequence: the update takes incarnation 5. Before it gets the lock, news
+// arrives that this node is dead, and memberlist refutes that with incarnation 6. Then memberlist
+// drops the update, because 5 is older than 6.
 func (m *Members) selfLoop() {
 	for m.sleep(selfUpdatePause) {
 		if string(m.selfMeta()) != *m.applied.Load() {
-			// With a short timeout UpdateNode does not wait until the update was sent. It takes effect here at once all the same.
+			// With a short timeout UpdateNode does not wait until the update was sent. It takes
+			// effect here at once all the same.
 			m.ml.UpdateNode(time.Millisecond)
 			continue
 		}

@@ -66,7 +66,8 @@ func TestSockets(t *testing.T) {
 	await(t, n0, patience, hasState("n2", Dead))
 	await(t, n1, patience, hasState("n2", Dead))
 
-	// n2 is back at another port, and finds its seed by a host name. The seed "localhost" is n2 itself, so n2 does not call it.
+	// n2 is back at another port, and finds its seed by a host name. The seed "localhost" is n2
+	// itself, so n2 does not call it.
 	n2 = onLoopback(t, "n2", 5, func(c *Config) {
 		c.Seeds = []string{fmt.Sprint("localhost:", n0.Addr().Port()), "localhost"}
 	})

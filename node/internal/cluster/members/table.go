@@ -16,43 +16,51 @@ const (
 	maxMembers = 1000
 	// maxGone limits how many members that left or are forgotten stay in the table. People see them.
 	maxGone = 100
-	// maxDead is the same for dead members. They count as missing until they are back or forgotten, and only one in the table can be forgotten.
+	// maxDead is the same for dead members. They count as missing until they are back or forgotten,
+	// and only one in the table can be forgotten.
 	maxDead = maxMembers
 	// maxRefused limits the refusals that a view shows.
 	maxRefused = 16
 )
 
-// A table has what memberlist's callbacks reported. Views are made from it. The callbacks take its lock under memberlist's
-// lock, so nothing that may block is called while it is held.
+// A table has what memberlist's callbacks reported. Views are made from it. The callbacks take its
+// lock under memberlist's lock, so nothing that may block is called while it is held.
 type table struct {
 	self      string                    // this node's name; never changes
 	isOwnAddr func(netip.AddrPort) bool // reports whether an address is this node's; set once
 
-	mu         sync.Mutex       // protects the following fields
-	peers      map[string]*peer // all other members by name: live ones, and the last that have gone (maxGone, maxDead)
-	live       int              // peers that are not gone
-	departures uint64           // how many times a member has gone or was forgotten; numbers peer.departure
-	refusals   []Refusal        // the last ones, the oldest first, at most maxRefused
+	mu sync.Mutex // protects the following fields
+	// all other members by name: live ones, and the last that have gone (maxGone, maxDead)
+	peers      map[string]*peer
+	live       int       // peers that are not gone
+	departures uint64    // how many times a member has gone or was forgotten; numbers peer.departure
+	refusals   []Refusal // the last ones, the oldest first, at most maxRefused
 
 	listed atomic.Bool // another node's list of members had this run of this node; see joined
 	rival  *rival      // another node with this node's name; nil: none is known
 
-	// earlyGoodbyes has the start ID of each run that said goodbye before this node had learned of it, by name; at most maxGone.
+	// earlyGoodbyes has the start ID of each run that said goodbye before this node had learned of
+	// it, by name; at most maxGone.
 	earlyGoodbyes map[string]uint64
 }
 
-// A peer is what this node knows about another member. If the member comes back with a new start ID, the fields begin anew.
+// A peer is what this node knows about another member. If the member comes back with a new start
+// ID, the fields begin anew.
 type peer struct {
 	addr netip.AddrPort // for gossip
 	meta meta           // what the member says about itself
 
-	state       State
-	gone        bool   // memberlist reported that it is gone; one that said goodbye may still be there
-	departure   uint64 // table.departures when it went, or was forgotten; the lowest is removed first
-	wentAt      time.Time
-	latestStart uint64 // the highest start ID that it had before; above the present one if a member with its name was started twice
+	state     State
+	gone      bool   // memberlist reported that it is gone; one that said goodbye may still be there
+	departure uint64 // table.departures when it went, or was forgotten; the lowest is removed first
+	wentAt    time.Time
+	// the highest start ID that it had before; above the present one if a member with its name was
+	// started twice
+	latestStart uint64
 
-	addrDisputed bool          // another member or this node has the same address, and the member has not answered there yet (dispute.go)
+	// another member or this node has the same address, and the member has not answered there yet
+	// (dispute.go)
+	addrDisputed bool
 	clocks       []clockOffset // the last two measurements
 	noUDP        bool          // it is suspect, but answers over TCP (udp.go)
 	greeted      bool          // this node greets it, or leaves that to others (greet.go)
@@ -95,7 +103,7 @@ func (t *table) setLive(name string, addr netip.AddrPort, m meta) {
 	disputed := !sameAddr || was.addrDisputed
 	if disputed {
 		owner := t.memberAtLocked(addr)
-		disputed = t.isOwnAddr(addr) || owner != "" && owner != name
+		disputed = t.isOwnAddr(addr) || (owner != "" && owner != name)
 	}
 	*p = peer{addr: addr, addrDisputed: disputed, meta: m, latestStart: max(was.latestStart, was.meta.startID)}
 	if sameRun {
@@ -131,7 +139,8 @@ func (t *table) setGone(name string) {
 	t.keepLastLocked(maxGone, Left, Forgotten)
 }
 
-// keepLastLocked keeps so many of the members that have gone and have one of these states. It removes those that went first.
+// keepLastLocked keeps so many of the members that have gone and have one of these states. It
+// removes those that went first.
 func (t *table) keepLastLocked(most int, states ...State) {
 	var names []string
 	for name, p := range t.peers {
@@ -145,8 +154,9 @@ func (t *table) keepLastLocked(most int, states ...State) {
 	}
 }
 
-// setAnswers records whether a member answered a direct probe. It reports whether that changed anything: a member that does not answer is
-// suspect, and the address of one that answers is not disputed.
+// setAnswers records whether a member answered a direct probe. It reports whether that changed
+// anything: a member that does not answer is suspect, and the address of one that answers is not
+// disputed.
 func (t *table) setAnswers(name string, answers bool) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -154,7 +164,7 @@ func (t *table) setAnswers(name string, answers bool) (changed bool) {
 	if answers {
 		state = Alive
 	}
-	if p == nil || !p.state.live() || p.state == state && !(answers && p.addrDisputed) {
+	if p == nil || !p.state.live() || (p.state == state && !(answers && p.addrDisputed)) {
 		return false
 	}
 	p.state, p.addrDisputed = state, p.addrDisputed && !answers
@@ -176,8 +186,9 @@ func (t *table) addRefusal(r Refusal) bool {
 	return true
 }
 
-// joined reports whether another member has let this node in. The node must also have learned of another member, because the
-// list that has this node may be its own: it can call itself at an address that it does not know as its own.
+// joined reports whether another member has let this node in. The node must also have learned of
+// another member, because the list that has this node may be its own: it can call itself at an
+// address that it does not know as its own.
 func (t *table) joined() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -194,10 +205,12 @@ func (t *table) full(name string) bool {
 	return (p == nil || p.gone) && t.live+1 >= maxMembers // with this node
 }
 
-// snapshot returns the members and refusals for a view. Until another member has let this node in, it returns only self: a node that sees nobody waits to be let in.
-// One whose name is taken never is, so it does not begin to serve beside the member that has the name.
+// snapshot returns the members and refusals for a view. Until another member has let this node in,
+// it returns only self: a node that sees nobody waits to be let in. One whose name is taken never
+// is, so it does not begin to serve beside the member that has the name.
 //
-// Members with another hash key are left out, unless they decide nothing yet and are about to take this node's.
+// Members with another hash key are left out, unless they decide nothing yet and are about to take
+// this node's.
 func (t *table) snapshot(self Member, hashKey hashkey.Claim) ([]Member, []Refusal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -215,24 +228,27 @@ func (t *table) snapshot(self Member, hashKey hashkey.Claim) ([]Member, []Refusa
 }
 
 const (
-	// Members that died in the last callAllFor are all called. Of the others, most never come back. After a split one call is enough: gossip then brings back
-	// the others that it had cut off. So only callOld of them are called at a time, by chance.
+	// Members that died in the last callAllFor are all called. Of the others, most never come back.
+	// After a split one call is enough: gossip then brings back the others that it had cut off. So
+	// only callOld of them are called at a time, by chance.
 	callAllFor = time.Minute
 	callOld    = 3
 )
 
-// toCall returns the addresses of dead members to call now, and those of live members if liveToo says so. Members that left or were forgotten are not called.
+// toCall returns the addresses of dead members to call now, and those of live members if liveToo
+// says so. Members that left or were forgotten are not called.
 func (t *table) toCall(liveToo bool) []netip.AddrPort {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var list []netip.AddrPort
 	old := 0
 	for _, p := range t.peers { // in an order of chance
-		if p.addrDisputed || p.state != Dead && !(liveToo && p.state.live()) {
+		if p.addrDisputed || (p.state != Dead && !(liveToo && p.state.live())) {
 			continue
 		}
 		if p.state == Dead && time.Since(p.wentAt) > callAllFor {
-			if old++; old > callOld {
+			old++
+			if old > callOld {
 				continue
 			}
 		}

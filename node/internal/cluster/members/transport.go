@@ -11,8 +11,9 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// sockets is memberlist's own transport for UDP and TCP, with three changes. Outbound calls end with the context, so that Close does
-// not wait for a member that does not answer. Inbound streams are limited (inbound.go). All messages are checked (unfold.go).
+// sockets is memberlist's own transport for UDP and TCP, with three changes. Outbound calls end
+// with the context, so that Close does not wait for a member that does not answer. Inbound streams
+// are limited (inbound.go). All messages are checked (unfold.go).
 type sockets struct {
 	*memberlist.NetTransport
 	unfolder
@@ -26,8 +27,8 @@ type sockets struct {
 
 // newSockets returns the transport. The shares are those of Config.Streams and Config.Messages.
 //
-// The listeners end only after somebody has taken what they have. So Shutdown needs both goroutines, also if memberlist does not read. The
-// context must end before Shutdown.
+// The listeners end only after somebody has taken what they have. So Shutdown needs both
+// goroutines, also if memberlist does not read. The context must end before Shutdown.
 func newSockets(ctx context.Context, t *memberlist.NetTransport, u unfolder, streams, messages *budget.Share) *sockets {
 	s := &sockets{NetTransport: t, unfolder: u, ctx: ctx, streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), done: make(chan struct{})}
 	s.wg.Go(func() {

@@ -56,7 +56,8 @@ func (m *Members) checkUDP(name string, r run) {
 	}
 }
 
-// nextSuspect returns the suspect member whose name follows after, or else the first one. "": there is none.
+// nextSuspect returns the suspect member whose name follows after, or else the first one. "": there
+// is none.
 func (t *table) nextSuspect(after string) (name string, r run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -72,7 +73,8 @@ func (t *table) nextSuspect(after string) (name string, r run) {
 			next = name
 		}
 	}
-	if name = cmp.Or(next, first); name == "" {
+	name = cmp.Or(next, first)
+	if name == "" {
 		return "", run{}
 	}
 	return name, run{t.peers[name].addr, t.peers[name].meta.startID}

@@ -17,16 +17,20 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Memberlist takes memory for what a message says of itself, before the bytes are there: for as many members as the head of an exchange of state names,
-// for the length of a message, and up to 40 MiB for what it inflates. So 60 bytes could take 100 MB. An unfolder reads these numbers first. It stands
-// between memberlist and the sockets, for what others send and for what they answer.
+// Memberlist takes memory for what a message says of itself, before the bytes are there: for as
+// many members as the head of an exchange of state names, for the length of a message, and up to 40
+// MiB for what it inflates. So 60 bytes could take 100 MB. An unfolder reads these numbers first.
+// It stands between memberlist and the sockets, for what others send and for what they answer.
 
 const (
-	// maxStates bounds the members in an exchange of state, dead ones included. Clusters have up to 1000 members.
+	// maxStates bounds the members in an exchange of state, dead ones included. Clusters have up to
+	// 1000 members.
 	maxStates = 4096
-	// maxUserData bounds what Stint adds to an exchange, and its own messages. Each has 7,301 bytes at most.
+	// maxUserData bounds what Stint adds to an exchange, and its own messages. Each has 7,301 bytes
+	// at most.
 	maxUserData = 64 << 10
-	// maxPacket bounds an inflated packet. Nodes write packets of up to 1400 bytes, and then compress them.
+	// maxPacket bounds an inflated packet. Nodes write packets of up to 1400 bytes, and then
+	// compress them.
 	maxPacket = 64 << 10
 	// maxMessageHead is more than the type of a message and its numbers take.
 	maxMessageHead = 64
@@ -57,7 +61,8 @@ type unfolder struct {
 	keyring *memberlist.Keyring // nil: the cluster has no secret
 }
 
-// A checkedStream is a connection from which memberlist reads one message. Only one goroutine may read it.
+// A checkedStream is a connection from which memberlist reads one message. Only one goroutine may
+// read it.
 type checkedStream struct {
 	net.Conn
 	unfolder
@@ -66,7 +71,8 @@ type checkedStream struct {
 }
 
 func (c *checkedStream) Read(b []byte) (int, error) {
-	if c.message == nil && (c.err == nil || errors.Is(c.err, os.ErrDeadlineExceeded)) { // what was silent may still answer
+	// what was silent may still answer
+	if c.message == nil && (c.err == nil || errors.Is(c.err, os.ErrDeadlineExceeded)) {
 		c.message, c.err = c.stream(c.Conn)
 	}
 	if c.message != nil {
@@ -77,8 +83,9 @@ func (c *checkedStream) Read(b []byte) (int, error) {
 	return 0, c.err
 }
 
-// stream returns the message of a stream. A compressed message is inflated while memberlist reads it. With an error it returns the
-// label and the first byte. So memberlist answers a caller that has another secret, and the caller sees that it was answered.
+// stream returns the message of a stream. A compressed message is inflated while memberlist reads
+// it. With an error it returns the label and the first byte. So memberlist answers a caller that
+// has another secret, and the caller sees that it was answered.
 func (u unfolder) stream(from io.Reader) (io.Reader, error) {
 	in := bufio.NewReader(&limited{from, maxStream})
 	label, _ := in.Peek(len(labelHead))
@@ -151,7 +158,8 @@ func (u unfolder) open(b, data []byte) ([]byte, error) {
 	return nil, errSealed
 }
 
-// inflated returns a message that is not compressed any more, and whose head claims nothing that cannot be.
+// inflated returns a message that is not compressed any more, and whose head claims nothing that
+// cannot be.
 func inflated(in *bufio.Reader) (io.Reader, error) {
 	first, err := in.Peek(1)
 	if err != nil {
@@ -163,7 +171,8 @@ func inflated(in *bufio.Reader) (io.Reader, error) {
 			return nil, err
 		}
 		in = bufio.NewReader(&limited{inside, maxStream})
-		if first, err = in.Peek(1); err != nil {
+		first, err = in.Peek(1)
+		if err != nil {
 			return nil, err
 		}
 		if first[0] == compressMark { // memberlist would inflate it once more
@@ -178,7 +187,8 @@ func inflated(in *bufio.Reader) (io.Reader, error) {
 	return in, checkHead(head[1:])
 }
 
-// compressHead is the beginning of a compressed message: its type, and the map {Algo: 0, Buf: bytes} up to the bytes.
+// compressHead is the beginning of a compressed message: its type, and the map {Algo: 0, Buf:
+// bytes} up to the bytes.
 const compressHead = "\x09\x82\xa4Algo\x00\xa3Buf"
 
 // inflate returns a reader of what a compressed message inflates to.
@@ -194,7 +204,8 @@ func inflate(in *bufio.Reader) (io.Reader, error) {
 	return lzw.NewReader(io.LimitReader(in, int64(n)), lzw.LSB, 8), nil
 }
 
-// checkHead checks the map with which a message says how many members, and how many bytes it brings. b may go on behind it.
+// checkHead checks the map with which a message says how many members, and how many bytes it
+// brings. b may go on behind it.
 func checkHead(b []byte) error {
 	d := msgpack.NewDecoder(bytes.NewReader(b))
 	fields, err := d.DecodeMapLen()
@@ -211,7 +222,8 @@ func checkHead(b []byte) error {
 		default:
 			return errHead
 		}
-		if n, err = d.DecodeInt64(); n < 0 || n > most {
+		n, err = d.DecodeInt64()
+		if n < 0 || n > most {
 			return errHead
 		}
 	}
@@ -246,7 +258,8 @@ func (u unfolder) packet(b []byte) error {
 		if err != nil {
 			return err
 		}
-		if b, err = io.ReadAll(&limited{inside, maxPacket}); err != nil {
+		b, err = io.ReadAll(&limited{inside, maxPacket})
+		if err != nil {
 			return err
 		}
 	}

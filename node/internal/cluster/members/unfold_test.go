@@ -17,7 +17,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// gossipHead is the beginning of an exchange of state with so many members, and so many bytes of Stint's.
+// gossipHead is the beginning of an exchange of state with so many members, and so many bytes of
+// Stint's.
 func gossipHead(nodes, bytes int) []byte {
 	b, _ := msgpack.Marshal(struct {
 		Nodes, UserStateLen int
@@ -142,7 +143,8 @@ func TestPacketsInflateOnce(t *testing.T) {
 	}
 }
 
-// A node takes no memory for what the streams of strangers claim, and goes on serving members, with and without a secret.
+// A node takes no memory for what the streams of strangers claim, and goes on serving members, with
+// and without a secret.
 func TestStrangersClaimMuch(t *testing.T) {
 	for _, secret := range []string{"", "a secret"} {
 		t.Run(fmt.Sprintf("secret=%q", secret), func(t *testing.T) {

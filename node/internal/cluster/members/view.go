@@ -11,11 +11,14 @@ import (
 type State uint8
 
 const (
-	Alive     State = iota
-	Suspect         // it did not answer this node's last direct probe; it is dead in some seconds, unless it answers a member
-	Left            // it said goodbye
-	Dead            // it stopped answering without a goodbye
-	Forgotten       // it is dead, and given up, by an operator or because its process has ended: no member calls it
+	Alive State = iota
+	// it did not answer this node's last direct probe; it is dead in some seconds, unless it
+	// answers a member
+	Suspect
+	Left // it said goodbye
+	Dead // it stopped answering without a goodbye
+	// it is dead, and given up, by an operator or because its process has ended: no member calls it
+	Forgotten
 )
 
 func (s State) String() string {
@@ -26,7 +29,8 @@ func (s State) String() string {
 type Member struct {
 	Name    string
 	StartID uint64 // different for each run of the node
-	// The member listens here for gossip, for requests from members and for checks. Each is host:port with an IP address.
+	// The member listens here for gossip, for requests from members and for checks. Each is
+	// host:port with an IP address.
 	Addr, PeerAddr, DataAddr string
 	State                    State
 	Serving                  bool    // it may hold partitions; a node that is still starting may not
@@ -36,10 +40,13 @@ type Member struct {
 	Patience                 float64 // the factor of its timers, to a thousandth; 0: unknown
 	Zone                     string  // where it is; "": unknown
 	TZData                   string  // the release of its tz database; "": unknown
-	Unreached                bool    // messages from the other members do not reach it, or have not yet: it belongs in no ring
-	NoUDP                    bool    // gossip reaches it over TCP, but not over UDP
-	Wire                     uint8   // the versions of requests between members that it speaks, for peer.CommonWireVersion; 0: unknown
-	Policies                 uint64  // the digest of its policies; 0: none or unknown
+	// messages from the other members do not reach it, or have not yet: it belongs in no ring
+	Unreached bool
+	NoUDP     bool // gossip reaches it over TCP, but not over UDP
+	// the versions of requests between members that it speaks, for peer.CommonWireVersion; 0:
+	// unknown
+	Wire     uint8
+	Policies uint64 // the digest of its policies; 0: none or unknown
 }
 
 // Live reports whether the member counts as present: it is alive or suspect.
@@ -53,23 +60,30 @@ type Refusal struct {
 	Why        string
 }
 
-// A View is the membership at one moment. It never changes, so any goroutine may read it without a lock.
+// A View is the membership at one moment. It never changes, so any goroutine may read it without a
+// lock.
 type View struct {
-	Seq     uint64    // one more than that of the view before
-	Self    string    // the name of this node
-	Members []Member  // sorted by name; this node, the live members, the dead ones, and the last 100 that left or are forgotten
+	Seq  uint64 // one more than that of the view before
+	Self string // the name of this node
+	// sorted by name; this node, the live members, the dead ones, and the last 100 that left or are
+	// forgotten
+	Members []Member
 	Refused []Refusal // the last 16 refusals, the oldest first
 	Seeds   []Seed    // the state of each seed, in the order of Config.Seeds
-	// OtherSeeds is the number of addresses that all seeds together have ever had in DNS or in the configuration, without this
-	// node's own. 0: at least one seed never had an address, so the number is unknown.
+	// OtherSeeds is the number of addresses that all seeds together have ever had in DNS or in the
+	// configuration, without this node's own. 0: at least one seed never had an address, so the
+	// number is unknown.
 	OtherSeeds int
-	// Alone: this node has no other node to call. It has no seeds, or each seed is an address of this node. A host name in DNS never
-	// counts as this node alone, because each of two pods that start together may find only itself in DNS.
+	// Alone: this node has no other node to call. It has no seeds, or each seed is an address of
+	// this node. A host name in DNS never counts as this node alone, because each of two pods that
+	// start together may find only itself in DNS.
 	Alone bool
-	// NoGossip: there are other live members, but none of their gossip has arrived at this node's address. The members greet a
-	// new node within a moment. If nothing arrives, the address is wrong or the ports are closed.
+	// NoGossip: there are other live members, but none of their gossip has arrived at this node's
+	// address. The members greet a new node within a moment. If nothing arrives, the address is
+	// wrong or the ports are closed.
 	NoGossip bool
-	// HashKey is the hash key that this node should use now. All other members in the view have it, or take it before they decide.
+	// HashKey is the hash key that this node should use now. All other members in the view have it,
+	// or take it before they decide.
 	HashKey hashkey.Choice
 }
 
@@ -82,7 +96,8 @@ func (v *View) Get(name string) (Member, bool) {
 	return v.Members[i], true
 }
 
-// OtherPatience returns the live members whose timers are known to have another factor than this node's.
+// OtherPatience returns the live members whose timers are known to have another factor than this
+// node's.
 func (v *View) OtherPatience() []Member {
 	self, _ := v.Get(v.Self)
 	if self.Patience == 0 {

@@ -18,7 +18,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const testConstants = "partitions=4093 factor=100 load=1.1 hash=xxh3 library=consistent-1.0.0"
 
-// A world is a cluster in one synctest bubble. It runs the real memberlist with its real timers, over MemNet and in fake time.
+// A world is a cluster in one synctest bubble. It runs the real memberlist with its real timers,
+// over MemNet and in fake time.
 type world struct {
 	*testing.T
 	net   MemNet
@@ -28,7 +29,8 @@ type world struct {
 }
 
 func inWorld(t *testing.T, f func(w *world)) {
-	// With the race detector and two processors, go1.26.8 can crash in a bubble with many tickers: see inBubble in package node.
+	// With the race detector and two processors, go1.26.8 can crash in a bubble with many tickers:
+	// see inBubble in package node.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t}
@@ -36,7 +38,8 @@ func inWorld(t *testing.T, f func(w *world)) {
 			for _, stop := range w.stops {
 				stop()
 			}
-			time.Sleep(time.Minute) // lets memberlist's last probes end: after this function fake time stands still
+			// lets memberlist's last probes end: after this function fake time stands still
+			time.Sleep(time.Minute)
 		}()
 		f(w)
 		if t.Failed() && testing.Verbose() {

@@ -165,7 +165,8 @@ func TestMaxLinesIsLargeEnough(t *testing.T) {
 	}
 }
 
-// Whichever byte is wrong, only undamaged partitions are used, the file is renamed, and the loss is counted.
+// Whichever byte is wrong, only undamaged partitions are used, the file is renamed, and the loss is
+// counted.
 func TestAnyDamagedByte(t *testing.T) {
 	good, err := os.ReadFile(written(t, three...))
 	if err != nil {
@@ -197,7 +198,7 @@ func TestAnyDamagedByte(t *testing.T) {
 		if err := os.Remove(info.SetAside); err != nil {
 			t.Fatal(err)
 		}
-		if info.Used != len(ps) || info.Used > 3 || info.Header.Node != "" && info.Used < 3 && info.Used+info.Lost < 3 {
+		if info.Used != len(ps) || info.Used > 3 || (info.Header.Node != "" && info.Used < 3 && info.Used+info.Lost < 3) {
 			t.Fatalf("%s: used %d, lost %d", what, info.Used, info.Lost)
 		}
 		return info
@@ -327,7 +328,8 @@ func TestAge(t *testing.T) {
 	if err != nil || !info.ClockBack || info.Age != 0 || len(ps) != 3 || ages[0] != 0 || ages[2] != 0 {
 		t.Errorf("a clock that went back: %+v, ages %v, %v", info, ages, err)
 	}
-	if _, ps, _, err = all(path, ours, noon.Add(MaxAge)); err != nil || len(ps) != 3 {
+	_, ps, _, err = all(path, ours, noon.Add(MaxAge))
+	if err != nil || len(ps) != 3 {
 		t.Errorf("at the most: %d partitions, %v", len(ps), err)
 	}
 	info, ps, _, err = all(path, ours, noon.Add(MaxAge+time.Microsecond))
@@ -424,7 +426,7 @@ func FuzzRead(f *testing.F) {
 			last = p.Index
 			return nil
 		})
-		if err == nil && info.Lost > 0 || info.Used < 0 || info.Lost < 0 {
+		if (err == nil && info.Lost > 0) || info.Used < 0 || info.Lost < 0 {
 			t.Errorf("%+v, %v", info, err)
 		}
 	})

@@ -8,15 +8,15 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// finalReserve is how much of the time that a node has to end is left over by SaveFinal, but at most a quarter
-// of it.
+// finalReserve is how much of the time that a node has to end is left over by SaveFinal, but at
+// most a quarter of it.
 const finalReserve = 300 * time.Millisecond
 
-// SaveFinal freezes all partitions that this node holds, and saves the table. So the snapshot has everything
-// that was ever spent here. The Saver saves nothing after it.
+// SaveFinal freezes all partitions that this node holds, and saves the table. So the snapshot has
+// everything that was ever spent here. The Saver saves nothing after it.
 //
-// It returns shortly before the context's deadline at the latest. If the snapshot is not on disk by then, the
-// one before stays, and FinalSaveError says so.
+// It returns shortly before the context's deadline at the latest. If the snapshot is not on disk by
+// then, the one before stays, and FinalSaveError says so.
 func (s *Saver) SaveFinal(ctx context.Context) {
 	s.finalTurn <- struct{}{}
 	defer func() { <-s.finalTurn }()
@@ -56,8 +56,8 @@ func (s *Saver) SaveFinal(ctx context.Context) {
 	s.finalError.Store(&err)
 }
 
-// FinalSaveError returns why SaveFinal has not saved the table, and what is lost by that. It is nil if the
-// table was saved or there was nothing to save.
+// FinalSaveError returns why SaveFinal has not saved the table, and what is lost by that. It is nil
+// if the table was saved or there was nothing to save.
 func (s *Saver) FinalSaveError() error {
 	if err := s.finalError.Load(); err != nil {
 		return *err

@@ -40,7 +40,8 @@ func TestNothingIsSpentAfterTheFinalSave(t *testing.T) {
 		spenders.Go(func() {
 			var out bucket.Outcome
 			for !over.Load() && part.Take(now, []bucket.Want{{ID: ids[i], Limit: limit}}, 1, &out) == nil {
-				if spent[i]++; spent[i] == 1 {
+				spent[i]++
+				if spent[i] == 1 {
 					started <- struct{}{}
 				}
 				runtime.Gosched()
@@ -77,8 +78,8 @@ func (h *host) frozen(id bucket.ID, l bucket.Limit) {
 	}
 }
 
-// The final save ends before its context does. If it has not written everything by then, the old snapshot
-// stays.
+// The final save ends before its context does. If it has not written everything by then, the old
+// snapshot stays.
 func TestFinalSaveEndsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)

@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A Cluster is what a snapshot and its reader must agree on. Otherwise its partitions and lines mean something
-// else.
+// A Cluster is what a snapshot and its reader must agree on. Otherwise its partitions and lines
+// mean something else.
 type Cluster struct {
 	HashKey    uint64      // fingerprint of the hash key
 	Key        hashkey.Key // the hash key itself; Public: it is public, or an operator has it in a file
@@ -43,7 +43,8 @@ const (
 	headerFixed = 38 // size of magic and headerFields
 )
 
-// headerFields follow the magic. Behind them come the node's name, the constants, in version 2 the hash key, and the checksum of the header.
+// headerFields follow the magic. Behind them come the node's name, the constants, in version 2 the
+// hash key, and the checksum of the header.
 type headerFields struct {
 	Version, Size              uint16 // Size is that of the whole header
 	Count                      uint32 // of the partitions in the file
@@ -102,14 +103,15 @@ const (
 	partMagic    = "PART"
 	tailMagic    = "TAIL"
 	partHeadSize = 44 // size of partMagic and partitionFields
-	// MaxLines bounds the bytes of a partition's lines. It can have 65,536 lines of 64 bytes, and there are
-	// some bytes before them and before each history.
+	// MaxLines bounds the bytes of a partition's lines. It can have 65,536 lines of 64 bytes, and
+	// there are some bytes before them and before each history.
 	MaxLines = 4<<20 + 4096
 )
 
 // partitionFields follow partMagic. Behind them come the lines, and the checksum of the block.
 //
-// The last block has tailMagic, the count of partitions again (u32), and the checksum of all between the header and here.
+// The last block has tailMagic, the count of partitions again (u32), and the checksum of all
+// between the header and here.
 type partitionFields struct {
 	Index               uint32
 	Epoch, StartID, Seq uint64 // Partition.Version

@@ -12,9 +12,9 @@ import (
 
 // A lockedFile is a node's snapshot on disk, locked by this process.
 //
-// The lock is on the snapshot file itself. So no other process replaces this file, and this process replaces no
-// other. If there is no snapshot yet, an empty file is created and locked. The system drops the lock when the
-// process ends, however it ends.
+// The lock is on the snapshot file itself. So no other process replaces this file, and this process
+// replaces no other. If there is no snapshot yet, an empty file is created and locked. The system
+// drops the lock when the process ends, however it ends.
 //
 // It is for one goroutine at a time.
 type lockedFile struct {
@@ -28,8 +28,8 @@ type lockedFile struct {
 // acquireTries bounds how often acquire starts again because the file was replaced while it locked it.
 const acquireTries = 10
 
-// acquire locks the file at path, unless it is locked already, and creates the file and its directory if they are missing. The error
-// is an *InUseError if another process has the lock.
+// acquire locks the file at path, unless it is locked already, and creates the file and its
+// directory if they are missing. The error is an *InUseError if another process has the lock.
 func (p *lockedFile) acquire() error {
 	if p.isCurrent() {
 		return nil
@@ -46,7 +46,8 @@ func (p *lockedFile) acquire() error {
 		if err != nil {
 			return err
 		}
-		if p.lock = l; p.isCurrent() {
+		p.lock = l
+		if p.isCurrent() {
 			p.read = p.empty()
 			return nil
 		}
@@ -74,8 +75,9 @@ func ensureExists(path string) error {
 	return f.Close()
 }
 
-// lockFile locks a file until it is unlocked, or the process ends. It opens the file for reading: a volume cannot be made read-only while a file on it is
-// open for writing. File systems without locks are used without one.
+// lockFile locks a file until it is unlocked, or the process ends. It opens the file for reading: a
+// volume cannot be made read-only while a file on it is open for writing. File systems without
+// locks are used without one.
 func lockFile(path string) (*flock.Flock, error) {
 	l := flock.New(path, flock.SetFlag(os.O_RDONLY))
 	locked, err := l.TryLock()
@@ -106,9 +108,9 @@ func (p *lockedFile) isCurrent() bool {
 	if err != nil || missing != nil {
 		return false
 	}
-	// Some network file systems give a file a new number when it is looked up again. There, equal size and time
-	// mean the same file.
-	return os.SameFile(mine, there) || mine.Size() > 0 && mine.Size() == there.Size() && mine.ModTime().Equal(there.ModTime())
+	// Some network file systems give a file a new number when it is looked up again. There, equal
+	// size and time mean the same file.
+	return os.SameFile(mine, there) || (mine.Size() > 0 && mine.Size() == there.Size() && mine.ModTime().Equal(there.ModTime()))
 }
 
 func (p *lockedFile) empty() bool {
@@ -116,7 +118,8 @@ func (p *lockedFile) empty() bool {
 	return err == nil && st.Size() == 0
 }
 
-// adopt makes next the lock on the snapshot, if its file has been renamed to path. nil: there is no next file.
+// adopt makes next the lock on the snapshot, if its file has been renamed to path. nil: there is no
+// next file.
 func (p *lockedFile) adopt(next *flock.Flock) {
 	if next == nil {
 		return

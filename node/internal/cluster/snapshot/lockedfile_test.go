@@ -28,7 +28,7 @@ func TestOneNodePerSnapshot(t *testing.T) {
 		t.Helper()
 		_, err := reserve(t, h.dir)
 		used := (*InUseError)(nil)
-		if !errors.As(err, &used) || used.PID != 0 && used.PID != os.Getpid() {
+		if !errors.As(err, &used) || (used.PID != 0 && used.PID != os.Getpid()) {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
@@ -87,8 +87,8 @@ func TestNotAFile(t *testing.T) {
 	}
 }
 
-// The snapshot may be a symbolic link. If a crash left a link in the place of the unfinished snapshot, nothing
-// is written through it.
+// The snapshot may be a symbolic link. If a crash left a link in the place of the unfinished
+// snapshot, nothing is written through it.
 func TestSymlinks(t *testing.T) {
 	h := newHost(t)
 	h.hold(1)
@@ -138,8 +138,8 @@ func TestUnreadSnapshotIsRenamed(t *testing.T) {
 	h.remaining("k", "5/1h", 2)
 }
 
-// If the directory is removed, the next save creates it again and locks the new file, even if nothing was spent
-// since.
+// If the directory is removed, the next save creates it again and locks the new file, even if
+// nothing was spent since.
 func TestRemovedDirectory(t *testing.T) {
 	h := newHost(t)
 	h.dir = filepath.Join(h.dir, "a", "b")

@@ -24,8 +24,8 @@ func lockHolder(path string) int {
 //
 //	1: FLOCK  ADVISORY  WRITE 1717 fe:00:745853 0 EOF
 //
-// It compares only the inode, because file systems such as btrfs and overlay show callers another device. If
-// several processes have locked files with this inode, it returns 0.
+// It compares only the inode, because file systems such as btrfs and overlay show callers another
+// device. If several processes have locked files with this inode, it returns 0.
 func findHolder(locks []byte, inode uint64) (pid int) {
 	end := []byte(":" + strconv.FormatUint(inode, 10))
 	for line := range bytes.Lines(locks) {
@@ -34,7 +34,7 @@ func findHolder(locks []byte, inode uint64) (pid int) {
 			continue
 		}
 		n, err := strconv.Atoi(string(f[4]))
-		if err != nil || n <= 0 || pid != 0 && n != pid {
+		if err != nil || n <= 0 || (pid != 0 && n != pid) {
 			return 0
 		}
 		pid = n

@@ -27,7 +27,8 @@ type Info struct {
 	ClockBack bool
 	Used      int // partitions that were used
 	Lost      int // partitions that could not be used, as far as that is known
-	// SetAside is the new name of a damaged or foreign file; "" if there is none or it could not be renamed.
+	// SetAside is the new name of a damaged or foreign file; "" if there is none or it could not be
+	// renamed.
 	SetAside string
 }
 
@@ -93,7 +94,8 @@ type reader struct {
 	sum uint32 // checksum of what was read behind the header
 }
 
-// next returns the next n bytes. They are valid until the next call. The memory grows with the bytes that are there, whatever n says.
+// next returns the next n bytes. They are valid until the next call. The memory grows with the
+// bytes that are there, whatever n says.
 func (r *reader) next(n int) ([]byte, error) {
 	r.buf.Reset()
 	_, err := io.CopyN(&r.buf, r.in, int64(n))
@@ -114,8 +116,8 @@ func (r *reader) header() (h Header, count int, err error) {
 	if _, err := binary.Decode(b[len(magic):], binary.LittleEndian, &f); err != nil {
 		return h, 0, err
 	}
-	// The version is checked before the checksum, because another version may have another header. Only the
-	// magic never changes.
+	// The version is checked before the checksum, because another version may have another header.
+	// Only the magic never changes.
 	node, texts := int(f.NodeLength), int(f.NodeLength)+int(f.ConstantLength)
 	size := texts
 	switch f.Version {
@@ -129,7 +131,8 @@ func (r *reader) header() (h Header, count int, err error) {
 		return h, 0, damaged("invalid header length")
 	}
 	sum := checksum(b)
-	if b, err = r.next(size + 4); err != nil {
+	b, err = r.next(size + 4)
+	if err != nil {
 		return h, 0, damaged("truncated header")
 	}
 	if crc32.Update(sum, castagnoli, b[:size]) != binary.LittleEndian.Uint32(b[size:]) {
@@ -151,7 +154,8 @@ func read(in io.Reader, want Cluster, now time.Time, use func(*Partition, time.D
 	if err := h.foreign(want); err != nil {
 		return info, err
 	}
-	if info.Age = now.Sub(h.Written); info.Age < 0 {
+	info.Age = now.Sub(h.Written)
+	if info.Age < 0 {
 		info.Age, info.ClockBack = 0, true
 	}
 	if info.Age > MaxAge {
@@ -204,7 +208,8 @@ func (r *reader) partition(p *Partition) (end bool, err error) {
 		return false, damaged("invalid partition header")
 	}
 	size, sum := int(f.Size), checksum(b)
-	if b, err = r.next(size + 4); err != nil {
+	b, err = r.next(size + 4)
+	if err != nil {
 		return false, errCut
 	}
 	if crc32.Update(sum, castagnoli, b[:size]) != binary.LittleEndian.Uint32(b[size:]) {
@@ -224,7 +229,8 @@ func (r *reader) tail(count, used int) error {
 	if n != count || n != used {
 		return fmt.Errorf("%w: the header declares %d partitions and the trailer %d, but the file has %d", ErrDamaged, count, n, used)
 	}
-	if b, err = r.next(4); err != nil {
+	b, err = r.next(4)
+	if err != nil {
 		return errCut
 	}
 	if binary.LittleEndian.Uint32(b) != sum {

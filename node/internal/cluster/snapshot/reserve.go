@@ -13,8 +13,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// PrepareDir creates the directory for snapshots if it is missing, for its owner only. It also checks that
-// files can be written there.
+// PrepareDir creates the directory for snapshots if it is missing, for its owner only. It also
+// checks that files can be written there.
 func PrepareDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create snapshot directory: %w", err)
@@ -30,19 +30,19 @@ func PrepareDir(dir string) error {
 	return nil
 }
 
-// reserved has the files that Reserve has locked and that no Saver uses yet, by path. A lock belongs to the
-// whole process, so this is global too.
+// reserved has the files that Reserve has locked and that no Saver uses yet, by path. A lock
+// belongs to the whole process, so this is global too.
 var reserved sync.Map // string → *lockedFile
 
 // retryEvery is how often Reserve tries to lock a file that another process has locked.
 const retryEvery = 50 * time.Millisecond
 
-// Reserve locks the snapshot of a node, and makes sure that all of it can be read. The Saver of the same
-// directory and node takes the lock over. If Reserve returns an error, the node must not start: it would begin
-// without the counts that are stored.
+// Reserve locks the snapshot of a node, and makes sure that all of it can be read. The Saver of the
+// same directory and node takes the lock over. If Reserve returns an error, the node must not
+// start: it would begin without the counts that are stored.
 //
-// If another process has the lock, it may be about to end. So Reserve waits for it for a while, and calls
-// waiting once when it begins to wait.
+// If another process has the lock, it may be about to end. So Reserve waits for it for a while, and
+// calls waiting once when it begins to wait.
 func Reserve(dir, node string, wait time.Duration, waiting func(*InUseError)) error {
 	p := &lockedFile{path: Path(dir, node)}
 	began := time.Now()
@@ -65,15 +65,16 @@ func Reserve(dir, node string, wait time.Duration, waiting func(*InUseError)) er
 	return nil
 }
 
-// Release undoes Reserve, for a node that could not be started. Once the node has its Saver, it does nothing.
+// Release undoes Reserve, for a node that could not be started. Once the node has its Saver, it
+// does nothing.
 func Release(dir, node string) {
 	if p, ok := reserved.LoadAndDelete(Path(dir, node)); ok {
 		p.(*lockedFile).release()
 	}
 }
 
-// readAll reads the whole snapshot, so that a broken disk shows before the node has started. It first removes
-// an unfinished snapshot that a crash may have left.
+// readAll reads the whole snapshot, so that a broken disk shows before the node has started. It
+// first removes an unfinished snapshot that a crash may have left.
 func (p *lockedFile) readAll() error {
 	if err := os.Remove(p.path + datafile.New); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove incomplete snapshot: %w; remove it manually", err)
@@ -98,8 +99,8 @@ func reservedOrNew(dir, node string) *lockedFile {
 	return &lockedFile{path: path}
 }
 
-// An InUseError says that another process uses the snapshot: it runs a node of the same name with the same
-// directory.
+// An InUseError says that another process uses the snapshot: it runs a node of the same name with
+// the same directory.
 type InUseError struct {
 	Path string
 	PID  int // 0: not known, as the process runs on another host or in another container

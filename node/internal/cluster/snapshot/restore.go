@@ -10,9 +10,9 @@ import (
 
 var errLines = errors.New("trailing data after a partition's counters")
 
-// Restore puts the snapshot into the table, whose partitions must be shut and empty. It calls got for each
-// partition that it restored. If something is wrong with the snapshot, the log says so, and the node starts
-// without it.
+// Restore puts the snapshot into the table, whose partitions must be shut and empty. It calls got
+// for each partition that it restored. If something is wrong with the snapshot, the log says so,
+// and the node starts without it.
 func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 	path := s.file.path
 	log := s.cfg.Log.With("file", path)
@@ -72,8 +72,9 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 	}
 }
 
-// restore puts one partition's lines into the table. The lines are as they were `age` ago, so they are prepared
-// as of then. Lines that have expired since are left out, because they would need room.
+// restore puts one partition's lines into the table. The lines are as they were `age` ago, so they
+// are prepared as of then. Lines that have expired since are left out, because they would need
+// room.
 func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) error {
 	ls, rest, err := bucket.ReadLines(p.Lines)
 	if err != nil {

@@ -105,7 +105,8 @@ func TestBadLinesWithGoodChecksum(t *testing.T) {
 	good := 0
 	_, err := Read(path, h.saver.cfg.Cluster, h.wall, func(p *Partition, _ time.Duration) error {
 		q := *p
-		if q.Lines = bytes.Clone(p.Lines); len(ps) > 0 && good == 0 {
+		q.Lines = bytes.Clone(p.Lines)
+		if len(ps) > 0 && good == 0 {
 			q.Lines = append(q.Lines, 0)
 			good++
 		}
@@ -148,7 +149,8 @@ func TestOldForeignAndFromTheFuture(t *testing.T) {
 	h.says("foreign-2026")
 }
 
-// After a restart a token bucket has a line in two histories. They refill one after the other, so each counts for longer than it would alone.
+// After a restart a token bucket has a line in two histories. They refill one after the other, so
+// each counts for longer than it would alone.
 func TestTokensOfTwoHistoriesAreRestored(t *testing.T) {
 	const limit = "60/1h token_bucket"
 	h := newHost(t)

@@ -16,8 +16,8 @@ import (
 
 var errNotInTime = errors.New("timed out writing to disk")
 
-// save writes the table if it has changed, and returns how long that took. It gives up with errNotInTime as
-// soon as timeUp returns true. After the last save, no other one does anything.
+// save writes the table if it has changed, and returns how long that took. It gives up with
+// errNotInTime as soon as timeUp returns true. After the last save, no other one does anything.
 func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 	s.saveTurn <- struct{}{}
 	defer func() { <-s.saveTurn }()
@@ -50,7 +50,8 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 	}
 	took := s.cfg.Wall().Sub(begun)
 	if err != nil {
-		// SaveFinal reports errors of the last save itself. If time was up, the last save is about to follow.
+		// SaveFinal reports errors of the last save itself. If time was up, the last save is about
+		// to follow.
 		if !last && !errors.Is(err, errNotInTime) {
 			s.reportFailure(err)
 		}
@@ -77,8 +78,8 @@ func (s *Saver) reportFailure(err error) {
 	s.failing = true
 }
 
-// prepareReplace makes sure that the next snapshot replaces only a file that this process has read or written. If the file or its
-// directory was removed, it creates and locks the file again.
+// prepareReplace makes sure that the next snapshot replaces only a file that this process has read
+// or written. If the file or its directory was removed, it creates and locks the file again.
 func (s *Saver) prepareReplace(now time.Time) error {
 	f := s.file
 	if f.isCurrent() && f.read {
@@ -126,10 +127,12 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 	}
 	var next *flock.Flock
 	err = s.replace(s.file.path, func(out io.Writer) (err error) {
-		if size, err = write(out, Header{*cluster, s.cfg.Node, begun}, all, copyLines); err != nil {
+		size, err = write(out, Header{*cluster, s.cfg.Node, begun}, all, copyLines)
+		if err != nil {
 			return err
 		}
-		// When its time is up, a leaving node gives up its partitions. What was copied since then may be out of date.
+		// When its time is up, a leaving node gives up its partitions. What was copied since then
+		// may be out of date.
 		if timeUp() || s.cluster.Load() != cluster {
 			return errNotInTime
 		}

@@ -17,8 +17,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// A node that holds nothing, or does not know what it holds, leaves the snapshot as it is. If nothing has
-// changed, nothing is written.
+// A node that holds nothing, or does not know what it holds, leaves the snapshot as it is. If
+// nothing has changed, nothing is written.
 func TestOnlyChangesAreSaved(t *testing.T) {
 	h := newHost(t)
 	path := Path(h.dir, "n0")
@@ -51,8 +51,8 @@ func TestOnlyChangesAreSaved(t *testing.T) {
 	}
 }
 
-// A copy is saved with the version that it has. Of a partition that the node holds, the version includes the
-// last hit.
+// A copy is saved with the version that it has. Of a partition that the node holds, the version
+// includes the last hit.
 func TestSavedVersions(t *testing.T) {
 	h := newHost(t)
 	h.hold(6)

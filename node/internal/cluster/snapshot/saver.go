@@ -12,24 +12,27 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// A Saver saves the table of one node to disk. Call Restore when the node starts, Run while it lives, and
-// SaveFinal when it leaves. Its methods may be called from any goroutine.
+// A Saver saves the table of one node to disk. Call Restore when the node starts, Run while it
+// lives, and SaveFinal when it leaves. Its methods may be called from any goroutine.
 type Saver struct {
-	cfg         SaverConfig
-	cluster     atomic.Pointer[Cluster] // what the next snapshot is of; never nil
-	finalCalled atomic.Bool             // SaveFinal was called; a save that is running gives up, to make room for it
+	cfg     SaverConfig
+	cluster atomic.Pointer[Cluster] // what the next snapshot is of; never nil
+	// SaveFinal was called; a save that is running gives up, to make room for it
+	finalCalled atomic.Bool
 
 	replace func(path string, write func(io.Writer) error) error // datafile.Replace, except in tests
 
 	finalTurn  chan struct{}         // has an element while SaveFinal runs, so end waits for it
 	finalError atomic.Pointer[error] // why SaveFinal failed; nil: it did not
 
-	saveTurn chan struct{}  // has an element while a save runs; protects following fields
-	file     *lockedFile    // the snapshot on disk, and the right to replace it
-	saved    []hold.Version // what the file has of each partition, so that an unchanged table need not be written again; nil: this Saver did not write it
-	failing  bool           // the last save failed, and the log said so
-	ended    bool           // the final save was done or the Saver has ended: nothing is saved any more
-	buf      []byte         // memory for the lines of one partition
+	saveTurn chan struct{} // has an element while a save runs; protects following fields
+	file     *lockedFile   // the snapshot on disk, and the right to replace it
+	// what the file has of each partition, so that an unchanged table need not be written again;
+	// nil: this Saver did not write it
+	saved   []hold.Version
+	failing bool   // the last save failed, and the log said so
+	ended   bool   // the final save was done or the Saver has ended: nothing is saved any more
+	buf     []byte // memory for the lines of one partition
 
 	mu    sync.Mutex // protects stats
 	stats Stats
@@ -41,9 +44,9 @@ type SaverConfig struct {
 	Cluster   Cluster
 	Table     *bucket.Table
 	Now       func() bucket.Instant // the clock of the table's instants
-	// Versions returns for each partition the version of what the node has of it, as the holder or as a copy.
-	// It is zero if the node has nothing. For a partition that it holds, Seq is ignored. A nil slice says that
-	// nothing is known.
+	// Versions returns for each partition the version of what the node has of it, as the holder or
+	// as a copy. It is zero if the node has nothing. For a partition that it holds, Seq is ignored.
+	// A nil slice says that nothing is known.
 	Versions func() []hold.Version
 	Log      *slog.Logger
 	Wall     func() time.Time // default: time.Now
@@ -59,7 +62,8 @@ func NewSaver(cfg SaverConfig) *Saver {
 	return s
 }
 
-// SetCluster says that the table has the lines of another cluster from now on. A save that is under way gives up.
+// SetCluster says that the table has the lines of another cluster from now on. A save that is under
+// way gives up.
 func (s *Saver) SetCluster(c Cluster) { s.cluster.Store(&c) }
 
 // Stats are counters, for metrics.
@@ -88,8 +92,8 @@ func (s *Saver) count(f func(*Stats)) {
 func (s *Saver) countFailure() { s.count(func(c *Stats) { c.Failures++ }) }
 
 const (
-	// Every is how often the table is saved if it has changed. If all nodes of a cluster are killed at once,
-	// the cluster loses what was spent since.
+	// Every is how often the table is saved if it has changed. If all nodes of a cluster are killed
+	// at once, the cluster loses what was spent since.
 	Every = 10 * time.Second
 	// Saving takes at most one part in saveShare of the time, however large the table is.
 	saveShare = 10
@@ -99,9 +103,9 @@ const (
 	endTimeout = time.Second
 )
 
-// Run saves the table every ten seconds until stop is closed. Then it gives up a save that is running, waits
-// for SaveFinal if that is running, and unlocks the snapshot for another process. It does not wait for a disk
-// that does not answer.
+// Run saves the table every ten seconds until stop is closed. Then it gives up a save that is
+// running, waits for SaveFinal if that is running, and unlocks the snapshot for another process. It
+// does not wait for a disk that does not answer.
 func (s *Saver) Run(stop <-chan struct{}) {
 	timer := time.NewTimer(Every)
 	defer timer.Stop()
@@ -140,8 +144,8 @@ func (s *Saver) Run(stop <-chan struct{}) {
 	}
 }
 
-// end unlocks the snapshot. If a save hangs because the disk does not answer, it leaves that to the system,
-// which unlocks the file when the process ends.
+// end unlocks the snapshot. If a save hangs because the disk does not answer, it leaves that to the
+// system, which unlocks the file when the process ends.
 func (s *Saver) end() {
 	s.finalTurn <- struct{}{}
 	defer func() { <-s.finalTurn }()

@@ -91,7 +91,9 @@ func (m *Model) reset(c Command) {
 			continue
 		}
 		m.noteReset(counter)
-		counter.spends, counter.violations, counter.exhaustedSize = nil, 0, 0
+		counter.spends = nil
+		counter.violations = 0
+		counter.exhaustedSize = 0
 		counter.hasChangedSinceDenial = true
 	}
 }

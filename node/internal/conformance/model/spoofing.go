@@ -44,7 +44,10 @@ func (r reading) isSpoofableKey(name string) bool {
 
 // KnownToQuotaPage returns the parts of r from which the quota page can tell its caller.
 func (p *Policy) KnownToQuotaPage(r Request, via Integration) Request {
-	r.Query, r.JSON, r.Form, r.MalformedJSON = nil, nil, nil, false
+	r.Query = nil
+	r.JSON = nil
+	r.Form = nil
+	r.MalformedJSON = false
 	if p.ClientIP == nil {
 		return r
 	}

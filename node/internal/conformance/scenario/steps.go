@@ -83,7 +83,8 @@ func (g *generator) request() model.Request {
 		return r
 	}
 	add(&r.Headers, 10, model.MethodOverrideHeader, "DELETE")
-	if r.MalformedJSON = g.chance(8); r.MalformedJSON {
+	r.MalformedJSON = g.chance(8)
+	if r.MalformedJSON {
 		return r
 	}
 	body := pick(g, &r.JSON, &r.JSON, &r.Form)

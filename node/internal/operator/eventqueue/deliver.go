@@ -16,8 +16,9 @@ const (
 	Stranger         // no policy of this node has the webhook
 )
 
-// Sent takes in how a delivery ended. pause is how long the webhook wants to be left alone; 0: it did not say. Sent reports whether the notice is given up, and whether the webhook has
-// begun to fail, or takes notices again.
+// Sent takes in how a delivery ended. pause is how long the webhook wants to be left alone; 0: it
+// did not say. Sent reports whether the notice is given up, and whether the webhook has begun to
+// fail, or takes notices again.
 func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration) (givenUp, changed bool) {
 	t := m.targets[d.Target]
 	t.sending--
@@ -63,8 +64,8 @@ func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration
 	return false, changed
 }
 
-// endOf returns the ID of a notice that no webhook gets. When it is done, the webhook wants no more notices. So the members tell each other that a webhook has ended as they tell
-// what was delivered.
+// endOf returns the ID of a notice that no webhook gets. When it is done, the webhook wants no more
+// notices. So the members tell each other that a webhook has ended as they tell what was delivered.
 func endOf(target string) ID { return (&Notice{Target: target}).ID() }
 
 // forEver is until when a webhook has ended, unless Reopen is called.

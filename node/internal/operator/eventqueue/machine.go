@@ -15,8 +15,8 @@ const (
 	maxDone      = 100_000 // notices that are known to be delivered
 )
 
-// A Machine decides for one node what it does about notices (doc.go shows the messages between nodes). It has no clock and no network. It is not safe for
-// concurrent use.
+// A Machine decides for one node what it does about notices (doc.go shows the messages between
+// nodes). It has no clock and no network. It is not safe for concurrent use.
 type Machine struct {
 	self     Member
 	random   *rand.Rand
@@ -43,7 +43,8 @@ type waiting struct {
 	Delivery
 	next time.Time // when to do the next thing about it
 
-	// Another member must have a copy of the notice: the one that is to deliver it, or if that is this node, the second one.
+	// Another member must have a copy of the notice: the one that is to deliver it, or if that is
+	// this node, the second one.
 	asked  int       // how often this node has asked it to take the copy
 	holder Member    // it has the copy
 	yield  time.Time // it is about to deliver the notice, and this node does not before
@@ -52,7 +53,8 @@ type waiting struct {
 	sending bool
 	tries   int
 
-	// If the notice says that a key has room again, this node peeks at the key's count until that is so:
+	// If the notice says that a key has room again, this node peeks at the key's count until that
+	// is so:
 	peeking bool
 	pause   time.Duration // between two peeks
 }
@@ -83,7 +85,8 @@ func (m *Machine) SetMembers(now time.Time, others []Member) {
 	m.rank(now)
 }
 
-// rank finds out which members take notices now. New ones must hear what was delivered, and notices may be for another member to deliver.
+// rank finds out which members take notices now. New ones must hear what was delivered, and notices
+// may be for another member to deliver.
 func (m *Machine) rank(now time.Time) {
 	all := slices.DeleteFunc(slices.Clone(m.others), func(o Member) bool { return slices.Contains(m.stopping, o) })
 	if !m.leaving {
@@ -121,11 +124,12 @@ func (m *Machine) Leave(now time.Time) {
 	}
 }
 
-// Rest returns the notices that would be lost with this node, after Leave. busy is true while others may still take them.
+// Rest returns the notices that would be lost with this node, after Leave. busy is true while
+// others may still take them.
 func (m *Machine) Rest() (rest []Delivery, busy bool) {
 	for _, w := range m.waiting {
 		handed := slices.Contains(m.ranking.members, w.holder)
-		busy = busy || w.sending || !handed && len(m.ranking.members) > 0
+		busy = busy || w.sending || (!handed && len(m.ranking.members) > 0)
 		if !handed && w.deliverable() {
 			rest = append(rest, w.Delivery)
 		}
@@ -141,8 +145,10 @@ func (m *Machine) Add(now time.Time, n Notice) {
 	}
 }
 
-// doneUntil reports whether a notice was delivered, or comes too early after the one of the window before, which was delivered or waits. A window that slides
-// has no beginning, but the number in the ID changes at fixed times. So a key that stays near its limit could otherwise get two notices in a moment.
+// doneUntil reports whether a notice was delivered, or comes too early after the one of the window
+// before, which was delivered or waits. A window that slides has no beginning, but the number in
+// the ID changes at fixed times. So a key that stays near its limit could otherwise get two notices
+// in a moment.
 func (m *Machine) doneUntil(id ID, n *Notice) (until int64, known bool) {
 	before := ID{id.Subject, id.Window - 1}
 	until = max(m.done[id].until, m.done[before].until)
@@ -179,7 +185,8 @@ func (m *Machine) drop(id ID) {
 	m.target(w.Target).waiting[w.Mark == Recovered]--
 }
 
-// finish forbids notices with this ID for reasons that were seen before a time: one was delivered or given up, or it comes too early.
+// finish forbids notices with this ID for reasons that were seen before a time: one was delivered
+// or given up, or it comes too early.
 func (m *Machine) finish(now time.Time, id ID, until int64) {
 	w := m.waiting[id]
 	if w != nil && w.Seen >= until {
@@ -222,7 +229,8 @@ func (m *Machine) tellDone(o Member, id ID) {
 // maxCounts bounds the policies that are counted. Operators may push policies with ever new names.
 const maxCounts = 1000
 
-// Count counts notices of a policy by what became of them: sent, failed (a try), undelivered or dropped.
+// Count counts notices of a policy by what became of them: sent, failed (a try), undelivered or
+// dropped.
 func (m *Machine) Count(policy, result string, more uint64) {
 	if m.counts[policy] == nil && len(m.counts) >= maxCounts {
 		policy = "other"
@@ -233,7 +241,8 @@ func (m *Machine) Count(policy, result string, more uint64) {
 	m.counts[policy][result] += more
 }
 
-// Counts returns what Count has counted, by policy, and how many notices wait, without those for keys that have no room yet.
+// Counts returns what Count has counted, by policy, and how many notices wait, without those for
+// keys that have no room yet.
 func (m *Machine) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
 	results, waiting = map[string]map[string]uint64{}, map[string]int{}
 	for policy, counts := range m.counts {

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Nodes die and join, messages get lost, and the webhook fails for a minute. Each notice arrives once, whichever nodes have seen the reason.
+// Nodes die and join, messages get lost, and the webhook fails for a minute. Each notice arrives
+// once, whichever nodes have seen the reason.
 func TestEachNoticeOnce(t *testing.T) {
 	for seed := range uint64(15) {
 		w := newWorld(t, seed)
@@ -29,7 +30,9 @@ func TestEachNoticeOnce(t *testing.T) {
 						n, at := w.notice(key), w.live()[w.random.IntN(len(w.live()))]
 						seen[n.ID().String()] = true
 						at.Add(w.now, n)
-						w.in(3*time.Second, func() { // a node that dies before takes the notice along, until another one has a reason
+						// a node that dies before takes the notice along, until another one has a
+						// reason
+						w.in(3*time.Second, func() {
 							if at.alive {
 								want[n.ID().String()] = true
 							}
@@ -62,7 +65,8 @@ func TestEachNoticeOnce(t *testing.T) {
 	}
 }
 
-// A key that stays near its limit for some windows brings a notice for each window, and one when it has room again. Each comes once, though a node dies.
+// A key that stays near its limit for some windows brings a notice for each window, and one when it
+// has room again. Each comes once, though a node dies.
 func TestRecovered(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newWorld(t, seed)
@@ -97,7 +101,8 @@ func TestRecovered(t *testing.T) {
 	}
 }
 
-// A sliding window begins with its notice, not with a multiple of its length. So a key that is near its limit for long brings no two notices in a moment.
+// A sliding window begins with its notice, not with a multiple of its length. So a key that is near
+// its limit for long brings no two notices in a moment.
 func TestSlidingWindows(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.join("n0")
@@ -135,7 +140,8 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// Members that are about to stop get no notices, however often gossip still lists them. When they are gone, nobody waits to tell them something.
+// Members that are about to stop get no notices, however often gossip still lists them. When they
+// are gone, nobody waits to tell them something.
 func TestSeveralStop(t *testing.T) {
 	w := newWorld(t, 1)
 	m := New(Member{"a", 1}, w.random)
@@ -168,16 +174,20 @@ func TestDeliveredIsKeptLongEnough(t *testing.T) {
 	w.now = w.now.Add(59 * time.Minute)
 	m.forget(w.now)
 	n.Seen = w.now.UnixMilli()
-	if m.Add(w.now, n); len(m.waiting) != 0 {
+	m.Add(w.now, n)
+	if len(m.waiting) != 0 {
 		t.Error("the notice would be delivered again within its hour")
 	}
 }
 
-// A webhook that fails is asked less and less, and does not hold up another one. What is too old is given up.
+// A webhook that fails is asked less and less, and does not hold up another one. What is too old is
+// given up.
 func TestFailingWebhook(t *testing.T) {
 	w := newWorld(t, 1)
 	m := New(Member{"n0", 1}, w.random)
-	tries, given, delivered := 0, 0, 0
+	tries := 0
+	given := 0
+	delivered := 0
 	for key := range 2 * maxPerTarget {
 		n := w.notice(key)
 		m.Add(w.now, n)
@@ -217,7 +227,8 @@ func TestIDs(t *testing.T) {
 		func(n *Notice) { n.Policy, n.Target = "shop"+n.Target[:1], n.Target[1:] }, func(n *Notice) { n.Mark = "90%" }, func(n *Notice) { n.Case = 1 }, func(n *Notice) { n.Window++ },
 	} {
 		other := n
-		if change(&other); other.ID() == n.ID() {
+		change(&other)
+		if other.ID() == n.ID() {
 			t.Errorf("%+v has the same ID", other)
 		}
 	}
@@ -251,7 +262,8 @@ func TestLeaveTogether(t *testing.T) {
 	}
 }
 
-// All nodes are stopped while the webhook fails, and start again one after the other. Each notice arrives once, also if its reason lasts.
+// All nodes are stopped while the webhook fails, and start again one after the other. Each notice
+// arrives once, also if its reason lasts.
 func TestAllRestart(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newWorld(t, seed)
@@ -304,7 +316,8 @@ func TestAllRestart(t *testing.T) {
 	}
 }
 
-// A node that comes back after hours does not deliver again what the others have delivered and forgotten.
+// A node that comes back after hours does not deliver again what the others have delivered and
+// forgotten.
 func TestLateReturn(t *testing.T) {
 	w := newWorld(t, 1)
 	w.starts = uint64(w.now.UnixNano())
@@ -339,12 +352,15 @@ func TestLateReturn(t *testing.T) {
 	}
 }
 
-// A webhook hears when a key has room again and how much it has used then, not what the first notice said.
+// A webhook hears when a key has room again and how much it has used then, not what the first
+// notice said.
 func TestRecoveredBody(t *testing.T) {
 	w := newWorld(t, 1)
 	m := New(Member{"n0", 1}, w.random)
 	n := w.notice(1)
-	n.Mark, n.Most, n.Used = Recovered, 5, 4
+	n.Mark = Recovered
+	n.Most = 5
+	n.Used = 4
 	m.Add(w.now, n)
 	for range 10 {
 		w.now = w.now.Add(2 * time.Second)

@@ -18,7 +18,8 @@ type Notice struct {
 	Rule   string `json:"rule,omitempty"` // of a fault: its cause
 	Key    string `json:"key,omitempty"`  // of a fault: the node's name
 	Limit  string `json:"limit,omitempty"`
-	// Case tells notices apart that are otherwise equal: two blocks of one key, or two runs of one node.
+	// Case tells notices apart that are otherwise equal: two blocks of one key, or two runs of one
+	// node.
 	Case uint64 `json:"case,omitempty"`
 
 	// Window is the number of the limit's window. There is one notice for each.
@@ -26,7 +27,8 @@ type Notice struct {
 	// Seen is when a node saw the reason. Until Until there is no other notice of the same kind.
 	Seen  int64 `json:"seen"`
 	Until int64 `json:"until"`
-	// RoomSince is when a key was found to have room again. 0: it has none, or the notice is about something else.
+	// RoomSince is when a key was found to have room again. 0: it has none, or the notice is about
+	// something else.
 	RoomSince int64 `json:"room_since,omitempty"`
 
 	Most uint32 `json:"most,omitempty"` // hits that the limit allows
@@ -45,7 +47,8 @@ type ID struct {
 	Window  int64
 }
 
-// A Subject is a hash of all that a notice is about, without its window. The same node delivers the notices of all windows.
+// A Subject is a hash of all that a notice is about, without its window. The same node delivers the
+// notices of all windows.
 type Subject [16]byte
 
 // ID returns the notice's ID.
@@ -58,7 +61,8 @@ func (n *Notice) ID() ID {
 	return ID{Subject(sum[:16]), n.Window}
 }
 
-// TargetOf returns the name that nodes have for a URL. URLs may be secret or long, so nodes do not send them to each other.
+// TargetOf returns the name that nodes have for a URL. URLs may be secret or long, so nodes do not
+// send them to each other.
 func TargetOf(url string) string {
 	sum := sha256.Sum256([]byte(url))
 	return hex.EncodeToString(sum[:8])

@@ -6,7 +6,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A Member is one run of a node. A node that was restarted has forgotten everything, so it is another member.
+// A Member is one run of a node. A node that was restarted has forgotten everything, so it is
+// another member.
 type Member struct {
 	Name    string
 	StartID uint64
@@ -17,7 +18,8 @@ type pair struct{ first, second Member }
 
 func (p pair) has(m Member) bool { return p.first == m || p.second == m }
 
-// ranking ranks members. Each member has a score for each subject, so another member that comes or goes does not change their order.
+// ranking ranks members. Each member has a score for each subject, so another member that comes or
+// goes does not change their order.
 type ranking struct {
 	members []Member
 	hashes  []uint64 // of their names

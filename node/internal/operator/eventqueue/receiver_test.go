@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// sent has the machine do a step, answers each delivery, and returns how many there were and what was given up.
+// sent has the machine do a step, answers each delivery, and returns how many there were and what
+// was given up.
 func sent(w *world, m *Machine, r Result, pause time.Duration) (sends int, given []GivenUp) {
 	work := m.Step(w.now)
 	for _, d := range work.Sends {
@@ -102,7 +103,8 @@ func TestAllHearOfAReceiverThatHasEnded(t *testing.T) {
 	}
 }
 
-// All nodes were stopped for so long that a notice is too old. It is given up, and does not just vanish.
+// All nodes were stopped for so long that a notice is too old. It is given up, and does not just
+// vanish.
 func TestALongStop(t *testing.T) {
 	for _, stop := range []time.Duration{25 * time.Hour, 48 * time.Hour, 400 * 24 * time.Hour} {
 		w := newWorld(t, 1)
@@ -115,7 +117,8 @@ func TestALongStop(t *testing.T) {
 		var all []GivenUp
 		for range 100 {
 			n, given := sent(w, m, Delivered, 0)
-			if all = append(all, given...); n > 0 {
+			all = append(all, given...)
+			if n > 0 {
 				t.Errorf("delivered after %v", stop)
 			}
 			w.now = w.now.Add(time.Second)

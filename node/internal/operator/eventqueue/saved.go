@@ -28,7 +28,8 @@ func (m *Machine) Changes() uint64 { return m.changes }
 
 // Save returns what the node is to know after a restart.
 func (m *Machine) Save(now time.Time) Saved {
-	// Until the restored notices are taken back, nobody knows whether the cluster went on without them. So they keep their date.
+	// Until the restored notices are taken back, nobody knows whether the cluster went on without
+	// them. So they keep their date.
 	s := Saved{Format: 1, SavedMS: cmp.Or(m.restored.SavedMS, now.UnixMilli()), Waiting: slices.Clone(m.restored.Waiting)}
 	for _, w := range m.waiting {
 		s.Waiting = append(s.Waiting, w.Notice)
@@ -48,8 +49,8 @@ func (m *Machine) Restore(now time.Time, s Saved) {
 	m.settled = now.Add(restartTime)
 }
 
-// takeBack takes in the notices that were waiting when the node was stopped. If the cluster went on for long without this node, the others have delivered them, and may
-// have forgotten that.
+// takeBack takes in the notices that were waiting when the node was stopped. If the cluster went on
+// for long without this node, the others have delivered them, and may have forgotten that.
 func (m *Machine) takeBack(now time.Time) {
 	saved := time.UnixMilli(m.restored.SavedMS)
 	older := func(o Member) bool { return o.StartID < uint64(saved.UnixNano()) }

@@ -7,10 +7,12 @@ import (
 )
 
 const (
-	// maxBatch bounds the notices of each list in a question, and maxBatchDone the deliveries. A question is then smaller than peer.MaxQuery.
+	// maxBatch bounds the notices of each list in a question, and maxBatchDone the deliveries. A
+	// question is then smaller than peer.MaxQuery.
 	maxBatch     = 100
 	maxBatchDone = 2000
-	// MaxValues is more than the JSON of a question or an answer has: some 20 values for each notice, and 3 for each delivery.
+	// MaxValues is more than the JSON of a question or an answer has: some 20 values for each
+	// notice, and 3 for each delivery.
 	MaxValues = 20*2*maxBatch + 4*(2*maxBatch+maxBatchDone) + 100
 
 	maxSending = 4  // deliveries to one webhook at a time
@@ -127,7 +129,8 @@ func (m *Machine) hopeless(now time.Time, w *waiting) string {
 
 const tooOld = "the event expired"
 
-// mayDeliver reports whether this node is to deliver a notice now. If not, it gives the notice to the member that must have it before.
+// mayDeliver reports whether this node is to deliver a notice now. If not, it gives the notice to
+// the member that must have it before.
 func (m *Machine) mayDeliver(now time.Time, w *waiting) bool {
 	p := m.ranking.of(w.ID.Subject)
 	if p.first != m.self {
@@ -176,7 +179,8 @@ func (m *Machine) forget(now time.Time) {
 		if now.After(d.forget) {
 			delete(m.done, id)
 		}
-		if seen++; seen == 1000 {
+		seen++
+		if seen == 1000 {
 			break
 		}
 	}
@@ -187,7 +191,8 @@ func (m *Machine) forget(now time.Time) {
 	}
 }
 
-// ask returns the question that a member gets with this step. Nil: there is no such member, or it has yet to answer the last one.
+// ask returns the question that a member gets with this step. Nil: there is no such member, or it
+// has yet to answer the last one.
 func (m *Machine) ask(member string) *Ask {
 	a := m.asks[member]
 	if a == nil && member != "" {

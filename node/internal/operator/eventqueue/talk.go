@@ -9,7 +9,8 @@ import (
 type Question struct {
 	// Notices are for the other member to deliver.
 	Notices []Notice `json:"notices,omitempty"`
-	// Claims are notices that the sender is about to deliver, unless the answer says that they are done or busy.
+	// Claims are notices that the sender is about to deliver, unless the answer says that they are
+	// done or busy.
 	Claims []Notice `json:"claims,omitempty"`
 	// Done were delivered.
 	Done []Done `json:"done,omitempty"`
@@ -91,7 +92,8 @@ func (m *Machine) Heard(now time.Time, a *Ask, r *Reply) {
 		case slices.Contains(r.Busy, w.ID):
 			w.asked = 0 // it answers, so this node waits for it
 		default:
-			if w.holder = to; i < len(a.Claims) {
+			w.holder = to
+			if i < len(a.Claims) {
 				w.next = now
 			}
 		}

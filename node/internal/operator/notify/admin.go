@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// testMost is how long all tests may take, so that the operator gets an answer. testsAtOnce bounds the connections.
+	// testMost is how long all tests may take, so that the operator gets an answer. testsAtOnce
+	// bounds the connections.
 	testMost    = 8 * time.Second
 	testsAtOnce = 32
 )

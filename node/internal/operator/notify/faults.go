@@ -18,18 +18,21 @@ const (
 // missing is the cause of the fault that a member does not answer.
 const missing = "missing"
 
-// faults notices what is wrong with this node, and which members are missing. It is pure. The zero value has seen nothing.
+// faults notices what is wrong with this node, and which members are missing. It is pure. The zero
+// value has seen nothing.
 type faults struct {
 	live  map[string]uint64       // start IDs of members that this node has seen alive, by name
 	since map[[2]string]time.Time // when a fault was first seen, by node and cause
 }
 
-// look returns all faults that have lasted for so long that people want to know. Each names its node, the run of the node, the cause and a text.
+// look returns all faults that have lasted for so long that people want to know. Each names its
+// node, the run of the node, the cause and a text.
 func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle) (list []eventqueue.Notice) {
 	live, since := map[string]uint64{}, map[[2]string]time.Time{}
 	add := func(x eventqueue.Notice, after time.Duration) {
 		of := [2]string{x.Key, x.Rule}
-		if since[of] = f.since[of]; since[of].IsZero() {
+		since[of] = f.since[of]
+		if since[of].IsZero() {
 			since[of] = now
 		}
 		if now.Sub(since[of]) >= after {

@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// With Config.Data a node keeps on disk which notices wait and which were delivered. Without that, a cluster that is stopped whole would forget the first, and send the
-// second again.
+// With Config.Data a node keeps on disk which notices wait and which were delivered. Without that,
+// a cluster that is stopped whole would forget the first, and send the second again.
 
 // saveNoticesEvery is how often that is written at most.
 const saveNoticesEvery = time.Second

@@ -1,4 +1,5 @@
-// Package notify tells webhooks of what happens to keys and nodes. Package notices decides which member does what. This one has the clock, the sockets and the file.
+// Package notify tells webhooks of what happens to keys and nodes. Package notices decides which
+// member does what. This one has the clock, the sockets and the file.
 //
 //	sightings.go  compares the answers to checks with the marks of webhooks
 //	faults.go     notices what is wrong with nodes
@@ -40,8 +41,9 @@ const (
 	noticeEvery = 250 * time.Millisecond
 	// faultsEvery is how often it looks for faults.
 	faultsEvery = time.Second
-	// handOverMost is how long a node that stops waits for the answers of webhooks, and for members that take its notices. It is never more than a quarter of the
-	// time that is left: counts are more important.
+	// handOverMost is how long a node that stops waits for the answers of webhooks, and for members
+	// that take its notices. It is never more than a quarter of the time that is left: counts are
+	// more important.
 	handOverMost = 2 * time.Second
 )
 
@@ -279,7 +281,8 @@ func (n *Noticer) peek(list []eventqueue.Delivery) {
 	}
 }
 
-// room returns for each notice how much of the limit its key has used, and whether that is less than the lowest mark. It is false where nobody can say. It spends nothing.
+// room returns for each notice how much of the limit its key has used, and whether that is less
+// than the lowest mark. It is false where nobody can say. It spends nothing.
 func (n *Noticer) room(list []eventqueue.Delivery) (used []uint32, room []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
 	var of []int // the notice of each check
@@ -301,7 +304,8 @@ func (n *Noticer) room(list []eventqueue.Delivery) (used []uint32, room []bool) 
 	return used, room
 }
 
-// Stop hands all notices to the other members. If there are none, they stay in the file until the next start.
+// Stop hands all notices to the other members. If there are none, they stay in the file until the
+// next start.
 func (n *Noticer) Stop(leave context.Context) {
 	close(n.ended)
 	n.running.Wait()

@@ -120,7 +120,8 @@ func TestShadowNamesItsVictims(t *testing.T) {
 	}
 }
 
-// The limit that decides hides the others, but their marks are noticed. What is below the marks, or was noted already, costs no memory.
+// The limit that decides hides the others, but their marks are noticed. What is below the marks, or
+// was noted already, costs no memory.
 func TestMarksOfAllLimits(t *testing.T) {
 	w := watching(t, "30%, 90%, denied")
 	w.now = func() time.Time { return time.Unix(1_800_000_000, 0) }
@@ -155,7 +156,8 @@ func TestMarksOfAllLimits(t *testing.T) {
 func TestSightingsAreBounded(t *testing.T) {
 	w := watching(t, "80%, denied")
 	r := shopCheck(t, "42")
-	if w.compare(&r.Checks[0], 0, &bucket.State{}, false); len(w.take()) > 0 {
+	w.compare(&r.Checks[0], 0, &bucket.State{}, false)
+	if len(w.take()) > 0 {
 		t.Error("a limit that was not looked at has reached a mark")
 	}
 	r.Decisions = []transport.Decision{{Outcome: bucket.Outcome{State: bucket.State{Limit: 5}}}}
@@ -211,7 +213,8 @@ func TestWindowsOfNotices(t *testing.T) {
 	}
 }
 
-// A member that dies is missed after a while. One that says goodbye, that is back, or that was dead before this node came, is not.
+// A member that dies is missed after a while. One that says goodbye, that is back, or that was dead
+// before this node came, is not.
 func TestFaults(t *testing.T) {
 	var f faults
 	now := time.Unix(1, 0)

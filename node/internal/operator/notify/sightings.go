@@ -17,21 +17,25 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Each answer is compared with the marks of the policies' webhooks. This is on the way of each check, so it only notes what may need a notice. The rest is done
-// by the noticer, a few times a second.
+// Each answer is compared with the marks of the policies' webhooks. This is on the way of each
+// check, so it only notes what may need a notice. The rest is done by the noticer, a few times a
+// second.
 
 const (
 	maxSightings = 2000 // between two looks of the noticer
-	// sightEvery is how often the same state of a key is noted again. The notice may have been lost with a node.
+	// sightEvery is how often the same state of a key is noted again. The notice may have been lost
+	// with a node.
 	sightEvery = 10 * time.Second
 	// recentSightings is the size of the table that knows what was noted already.
 	recentSightings = 1 << 14
-	// shortest is the shortest window for notices. A key that is always over a limit of 10/1s would get one each second.
+	// shortest is the shortest window for notices. A key that is always over a limit of 10/1s would
+	// get one each second.
 	shortest = time.Minute
 	day      = 24 * time.Hour
 )
 
-// A Watcher compares answers with the marks of some policies. It does not change, except for what it has noted.
+// A Watcher compares answers with the marks of some policies. It does not change, except for what
+// it has noted.
 type Watcher struct {
 	policies []watched
 	percent  bool // a policy has a mark such as 80%
@@ -73,7 +77,9 @@ func newWatcher(policies []*policy.Policy) *Watcher {
 		of := watched{name: p.Name, salt: rand.Uint64(), to: p.Notify(), dropped: new(atomic.Uint64)}
 		for _, to := range of.to {
 			of.percent = append(of.percent, to.Percent...)
-			of.denied, of.shadow, of.blocked = of.denied || to.Denied, of.shadow || to.WouldDeny, of.blocked || to.Blocked
+			of.denied = of.denied || to.Denied
+			of.shadow = of.shadow || to.WouldDeny
+			of.blocked = of.blocked || to.Blocked
 		}
 		slices.Sort(of.percent)
 		if len(of.percent) > 0 || of.denied || of.shadow || of.blocked {
@@ -112,8 +118,8 @@ func (w *Watcher) Look(r *transport.Request) { w.look(r, &asked{}) }
 // asked has a bit for each check of a request.
 type asked [(transport.MaxChecks + 63) / 64]uint64
 
-// askEach asks for the states of all limits where a policy has a mark such as 80%. The state of the deciding limit is not enough: of 100/1m and 5000/1d
-// that is nearly always the first.
+// askEach asks for the states of all limits where a policy has a mark such as 80%. The state of the
+// deciding limit is not enough: of 100/1m and 5000/1d that is nearly always the first.
 func (w *Watcher) askEach(checks []transport.Check) (changed asked) {
 	for i := range checks[:min(len(checks), transport.MaxChecks)] {
 		c := &checks[i]
@@ -131,14 +137,15 @@ func (w *Watcher) askEach(checks []transport.Check) (changed asked) {
 	return changed
 }
 
-// look compares the answers of a request with the marks. changed is what askEach has returned; the checks are then as they were.
+// look compares the answers of a request with the marks. changed is what askEach has returned; the
+// checks are then as they were.
 func (w *Watcher) look(r *transport.Request, changed *asked) {
 	for i := range r.Decisions[:min(len(r.Checks), len(r.Decisions))] {
 		c, d := &r.Checks[i], &r.Decisions[i]
 		if i < transport.MaxChecks && changed[i/64]&(1<<(i%64)) != 0 {
 			c.Each = false
 		}
-		if c.Hits <= 0 || r.Waits && !d.Allowed || c.Caller > 0 || r.Undo && c.Op == bucket.Ask {
+		if c.Hits <= 0 || (r.Waits && !d.Allowed) || c.Caller > 0 || (r.Undo && c.Op == bucket.Ask) {
 			continue
 		}
 		for shadowed := d.Shadowed; shadowed != 0; shadowed &= shadowed - 1 {
@@ -161,7 +168,8 @@ func (w *Watcher) look(r *transport.Request, changed *asked) {
 func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied bool) {
 	l := &c.Limits[limit]
 	p := w.find(l.Policy)
-	if p == nil || l.Shadow || s.Limit == 0 { // 0: the side of a split cluster has no share of another limit, and so looked at none
+	// 0: the side of a split cluster has no share of another limit, and so looked at none
+	if p == nil || l.Shadow || s.Limit == 0 {
 		return
 	}
 	used := s.Limit - min(s.Remaining, s.Limit)
@@ -169,7 +177,8 @@ func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied
 	for reached < len(p.percent) && uint64(used)*100 >= uint64(p.percent[reached])*uint64(s.Limit) {
 		reached++
 	}
-	if denied = denied && p.denied; denied {
+	denied = denied && p.denied
+	if denied {
 		reached += 100
 	}
 	if reached > 0 {
@@ -197,7 +206,8 @@ func (w *Watcher) Blocked(c *transport.Check, key []byte, b *overrides.Record) {
 	}
 }
 
-// note keeps a sighting of a key, unless the same state was noted in the last seconds. If there is no room, it is dropped.
+// note keeps a sighting of a key, unless the same state was noted in the last seconds. If there is
+// no room, it is dropped.
 func (w *Watcher) note(key []byte, state uint64, rule string, s sighting) {
 	now := w.now()
 	h := maphash.Bytes(w.seed, key) ^ s.policy.salt ^ state*0x9e3779b97f4a7c15
@@ -214,7 +224,8 @@ func (w *Watcher) note(key []byte, state uint64, rule string, s sighting) {
 	s.Policy, s.Rule, s.Key, s.Seen = s.policy.name, rule, string(key), now.UnixMilli()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.seen = append(w.seen, s); len(w.seen) >= maxSightings {
+	w.seen = append(w.seen, s)
+	if len(w.seen) >= maxSightings {
 		w.full.Store(true)
 	}
 }
@@ -249,7 +260,8 @@ func (s *sighting) notices() (list []eventqueue.Notice) {
 			}
 			continue
 		}
-		if n.Window, n.Until = windowOf(s.limit, at); to.Recovered {
+		n.Window, n.Until = windowOf(s.limit, at)
+		if to.Recovered {
 			n.Below = 100
 			if len(to.Percent) > 0 {
 				n.Below = to.Percent[0]

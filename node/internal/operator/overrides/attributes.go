@@ -33,7 +33,8 @@ func namesOf(key string) string {
 			return ""
 		}
 		names = append(names, name)
-		if _, rest, ok = caller.Unquote(value); !ok {
+		_, rest, ok = caller.Unquote(value)
+		if !ok {
 			_, rest, _ = strings.Cut(value, ",")
 		}
 	}

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// How two members make their tables equal. The one that asks calls Compare, the other one answers with Answer. All is JSON:
+// How two members make their tables equal. The one that asks calls Compare, the other one answers
+// with Answer. All is JSON:
 //
 //	asks: sum of all records            answered: the same, or the sums of the 256 parts
 //	asks: versions in some parts        answered: records that the asker lacks, and the ids of those that the other one lacks
@@ -16,7 +17,8 @@ import (
 //
 // What does not fit a message comes with the next comparison.
 
-// maxMessage bounds the records in one message, unless there is only one. Pushed policies may be larger. Both fit peer.MaxQuery together with maxVersions ids.
+// maxMessage bounds the records in one message, unless there is only one. Pushed policies may be
+// larger. Both fit peer.MaxQuery together with maxVersions ids.
 const maxMessage = 512 << 10
 
 // A page has the records of one message.
@@ -147,8 +149,9 @@ func (t *Table) sumLocked() (sum uint64) {
 	return sum
 }
 
-// Compare makes this table and that of another member equal, as far as fits some messages. ask sends a question to that member. It returns the records that
-// were news here, and whether the tables differed.
+// Compare makes this table and that of another member equal, as far as fits some messages. ask
+// sends a question to that member. It returns the records that were news here, and whether the
+// tables differed.
 func (t *Table) Compare(now time.Time, ask func(Question) (Reply, error)) (news []Record, differed bool, err error) {
 	sum := t.Sum()
 	r, err := ask(Question{Sum: &sum})
@@ -164,7 +167,8 @@ func (t *Table) Compare(now time.Time, ask func(Question) (Reply, error)) (news 
 			return news, true, err
 		}
 		more, err := t.Merge(now, got.Records)
-		if news = append(news, more...); err != nil {
+		news = append(news, more...)
+		if err != nil {
 			return news, true, err
 		}
 		if give := t.records(got.Wanted); len(give) > 0 {

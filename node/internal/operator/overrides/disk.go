@@ -123,10 +123,12 @@ func writeLines(w io.Writer, records []json.RawMessage) error {
 	return nil
 }
 
-// Load takes in what Save has written, and returns how many records that were. Without a file there are none.
+// Load takes in what Save has written, and returns how many records that were. Without a file there
+// are none.
 //
-// It takes in nothing of a file older than 90 days, and returns its records. Members may have forgotten by then which of them an operator has removed
-// since. They are for Merge if no member has run in the meantime.
+// It takes in nothing of a file older than 90 days, and returns its records. Members may have
+// forgotten by then which of them an operator has removed since. They are for Merge if no member
+// has run in the meantime.
 func (t *Table) Load(path string, now time.Time) (n int, old []json.RawMessage, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// Find is for every check. So it reads an index that never changes, and takes no lock. A change makes the next index, which shares nearly all of the last one. A record has a
-// place in it:
+// Find is for every check. So it reads an index that never changes, and takes no lock. A change
+// makes the next index, which shares nearly all of the last one. A record has a place in it:
 //
 //	ip=203.0.113.7, ip=203.0.113.0/24   the bits of the network. So the place of a network is the beginning of those of its addresses
 //	user=corp-*                         a list, which Find compares with the key one by one
@@ -26,7 +26,8 @@ const (
 	ofStars   = 0xfe
 )
 
-// maxStars bounds the groups with a star, because each check of such an attribute is compared with all of them.
+// maxStars bounds the groups with a star, because each check of such an attribute is compared with
+// all of them.
 const maxStars = 256
 
 // An index has what is to be found. It never changes.
@@ -56,7 +57,8 @@ type Limits struct {
 	Limits []bucket.Limit
 }
 
-// BlockAt returns the block that is in force, or nil. The most exact word counts: an override for all rules frees one caller of a blocked network.
+// BlockAt returns the block that is in force, or nil. The most exact word counts: an override for
+// all rules frees one caller of a blocked network.
 func (s *Said) BlockAt(now time.Time) *Record {
 	for ; s != nil; s = s.Wider {
 		if s.Block != nil && s.Block.InForce(now) {
@@ -127,8 +129,8 @@ func appendNetworkPlace(b []byte, p netip.Prefix) []byte {
 // Empty reports whether there is nothing to find.
 func (t *Table) Empty() bool { return t.index.Load().places.Len() == 0 }
 
-// Find returns what operators have said of a caller and of its groups, the most exact first, or nil. keys are the ways to write the caller. Records in it may
-// be over by now.
+// Find returns what operators have said of a caller and of its groups, the most exact first, or
+// nil. keys are the ways to write the caller. Records in it may be over by now.
 func (t *Table) Find(keys ...[]byte) (said *Said) {
 	x := t.index.Load()
 	if x.places.Len() == 0 {
@@ -230,7 +232,8 @@ func (t *Table) said(place string) *Said {
 	return s
 }
 
-// Applies returns a function that reports whether one of the records applies to a key. It returns nil without records.
+// Applies returns a function that reports whether one of the records applies to a key. It returns
+// nil without records.
 func Applies(of []Record) func(key string) bool {
 	if len(of) == 0 {
 		return nil

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// A word about a network or a star is for all callers in it, however a check names them. The most exact word counts.
+// A word about a network or a star is for all callers in it, however a check names them. The most
+// exact word counts.
 func TestFindGroups(t *testing.T) {
 	x := newTable(1)
 	for _, r := range []Record{
@@ -80,7 +81,8 @@ func TestFindAllocatesNothing(t *testing.T) {
 	}
 }
 
-// Stars that are over leave room for others: nobody can list or remove them. Nor do they cost checks any time.
+// Stars that are over leave room for others: nobody can list or remove them. Nor do they cost
+// checks any time.
 func TestStarsThatAreOverMakeRoom(t *testing.T) {
 	x := newTable(1)
 	for i := range maxStars {
@@ -90,10 +92,12 @@ func TestStarsThatAreOverMakeRoom(t *testing.T) {
 	if n := len(x.index.Load().groups); n != 1 {
 		t.Errorf("checks are compared with %d stars", n)
 	}
-	if x.Forget(noon.Add(3 * time.Hour)); !x.Empty() || len(x.all) != maxStars+1 {
+	x.Forget(noon.Add(3 * time.Hour))
+	if !x.Empty() || len(x.all) != maxStars+1 {
 		t.Errorf("all are over: empty %v, %d records are kept", x.Empty(), len(x.all))
 	}
-	if x.Forget(noon); x.Find([]byte("user=7-a")).BlockAt(noon) == nil {
+	x.Forget(noon)
+	if x.Find([]byte("user=7-a")).BlockAt(noon) == nil {
 		t.Error("the clock was wrong and is put back, and the block is gone")
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"unicode"
 )
 
-// Pushed policies are one record with all their files. So members have all of them or none. The record takes the place of the one before, and its removal gives the
-// members their own files back.
+// Pushed policies are one record with all their files. So members have all of them or none. The
+// record takes the place of the one before, and its removal gives the members their own files back.
 
 // Bounds of pushed policies. MaxPolicies fit maxLargeRecord even if they cannot be compressed.
 const (
@@ -20,7 +20,8 @@ const (
 	MaxPolicies = 8 << 20
 	// Releases up to cdada140 read at most so many bytes of files, in a record of at most this size.
 	olderMaxPolicies, olderMaxRecord = 4 << 20, 1536 << 10
-	// plainText is the longest text that a record has as it is. Nodes of the neighbour release read no other, and push at most so much.
+	// plainText is the longest text that a record has as it is. Nodes of the neighbour release read
+	// no other, and push at most so much.
 	plainText   = 512 << 10
 	maxFiles    = 100
 	maxFileName = 64
@@ -95,11 +96,13 @@ func (files *Files) UnmarshalJSON(raw []byte) error {
 			if err != nil {
 				return err
 			}
-			if r.Text, err = io.ReadAll(io.LimitReader(text, int64(left)+1)); err != nil {
+			r.Text, err = io.ReadAll(io.LimitReader(text, int64(left)+1))
+			if err != nil {
 				return err
 			}
 		}
-		if left -= len(r.Text); left < 0 {
+		left -= len(r.Text)
+		if left < 0 {
 			return fmt.Errorf("the policy files exceed %d bytes in total", MaxPolicies)
 		}
 		*files = append(*files, File{r.Name, r.Text})
@@ -110,7 +113,8 @@ func (files *Files) UnmarshalJSON(raw []byte) error {
 // Running says which policies a member applies.
 type Running struct {
 	Push int64 `json:"push"` // the number of pushed ones; 0: those of its own files
-	// Refused says why the member cannot use those that were pushed last. "": it uses them, or there are none.
+	// Refused says why the member cannot use those that were pushed last. "": it uses them, or
+	// there are none.
 	Refused string `json:"refused,omitempty"`
 }
 
@@ -147,7 +151,8 @@ func (r *Record) validPolicies() error {
 	return nil
 }
 
-// validFileName accepts only what is a file's name on every system, because the files can be written to a directory again.
+// validFileName accepts only what is a file's name on every system, because the files can be
+// written to a directory again.
 func validFileName(name string) error {
 	if name == "" || len(name) > maxFileName || strings.HasPrefix(name, ".") ||
 		strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune(`/\:*?"<>|`, r) }) {

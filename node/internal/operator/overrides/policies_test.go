@@ -14,7 +14,8 @@ import (
 
 func pushOf(files ...File) Record { return Record{Kind: Policies, Key: PoliciesKey, Files: files} }
 
-// Pushes have numbers. Of two at the same time one wins everywhere, and the next one has a higher number than both.
+// Pushes have numbers. Of two at the same time one wins everywhere, and the next one has a higher
+// number than both.
 func TestPushesHaveNumbers(t *testing.T) {
 	x, y := newTable(1), newTable(2)
 	number := func(t1 *Table, want int64, removed bool) {
@@ -80,12 +81,14 @@ func TestPushRefuses(t *testing.T) {
 	}
 }
 
-// The largest push reaches a member that also lacks many other records, and a disk. compare fails if a message does not fit a query.
+// The largest push reaches a member that also lacks many other records, and a disk. compare fails
+// if a message does not fit a query.
 func TestTheLargestPush(t *testing.T) {
 	files := make([]File, maxFiles)
 	size := 0
 	for i := range files {
-		files[i].Name = fmt.Sprintf("%02d%s", i, strings.Repeat("&", maxFileName-2)) // takes six times as much in JSON
+		// takes six times as much in JSON
+		files[i].Name = fmt.Sprintf("%02d%s", i, strings.Repeat("&", maxFileName-2))
 		size += maxFileName
 	}
 	files[7].Text = bytes.Repeat([]byte{'<'}, MaxPolicies-size)

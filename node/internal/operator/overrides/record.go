@@ -28,12 +28,14 @@ const (
 	LinkEpoch = "link-epoch"
 )
 
-// A Record is one thing that an operator has said. What identifies it are Kind, Key, Policy and Rule: a later record of the same identity takes its place.
+// A Record is one thing that an operator has said. What identifies it are Kind, Key, Policy and
+// Rule: a later record of the same identity takes its place.
 type Record struct {
 	Kind string `json:"kind"`
 	// Key is written as `stint policy key` and /v1/explain write it: user=42.
 	Key string `json:"key"`
-	// Group says that Key names many callers: ip=203.0.113.0/24, user=corp-*. Members of a release without it take Key for that of one caller, whom nobody is.
+	// Group says that Key names many callers: ip=203.0.113.0/24, user=corp-*. Members of a release
+	// without it take Key for that of one caller, whom nobody is.
 	Group bool `json:"group,omitempty"`
 	// Policy and Rule say which rules an override is for. "": all that count by the key.
 	Policy string `json:"policy,omitempty"`
@@ -42,7 +44,8 @@ type Record struct {
 	Limits []string `json:"limits,omitempty"`
 	// KeepOthers says that an override replaces only the limits with the same window and unit.
 	KeepOthers bool `json:"keep_others,omitempty"`
-	// Push counts how often policies were pushed: 1, 2, 3. Their removal has the number of the last push.
+	// Push counts how often policies were pushed: 1, 2, 3. Their removal has the number of the last
+	// push.
 	Push int64 `json:"push,omitempty"`
 	// Files are pushed policies.
 	Files  Files  `json:"files,omitempty"`
@@ -52,11 +55,13 @@ type Record struct {
 	Expires int64 `json:"expires_ms,omitempty"`
 	// Removed says that the operator has taken an earlier record back.
 	Removed bool `json:"removed,omitempty"`
-	// Kept is until when members keep the record at least, in Unix milliseconds, though it has no effect any more. It replaces another record, and a member
-	// that was away may still have that one. 0: it replaces none.
+	// Kept is until when members keep the record at least, in Unix milliseconds, though it has no
+	// effect any more. It replaces another record, and a member that was away may still have that
+	// one. 0: it replaces none.
 	Kept int64 `json:"kept_ms,omitempty"`
 
-	// Stamp is when the record was made, in Unix milliseconds, or one more than the highest stamp that its node had seen.
+	// Stamp is when the record was made, in Unix milliseconds, or one more than the highest stamp
+	// that its node had seen.
 	Stamp int64 `json:"stamp,omitempty"`
 	// Node is the start ID of the node that the operator told.
 	Node uint64 `json:"node,omitempty"`
@@ -65,7 +70,8 @@ type Record struct {
 // Bounds of a record. Together they keep one under maxRecord.
 const (
 	maxRecord = 16 << 10 // of an override or a block
-	// maxLargeRecord is for pushed policies, and for kinds of a later release. A record must fit peer.MaxQuery.
+	// maxLargeRecord is for pushed policies, and for kinds of a later release. A record must fit
+	// peer.MaxQuery.
 	maxLargeRecord = MaxPolicies/3*4 + 256<<10
 
 	maxReason = 256
@@ -88,7 +94,8 @@ type Told struct {
 	Refused string
 	// InClear names the columns of pushed tables that have secrets and could not be hashed.
 	InClear []string
-	// Newer is in force instead: another operator has changed the same thing at the same time. Nil: there is none.
+	// Newer is in force instead: another operator has changed the same thing at the same time. Nil:
+	// there is none.
 	Newer *Record
 }
 
@@ -97,7 +104,8 @@ func (r *Record) InForce(now time.Time) bool {
 	return !r.Removed && (r.Expires == 0 || now.UnixMilli() < r.Expires)
 }
 
-// forgetAfter is when members may forget the record. If they forgot it earlier, a member that was away could bring back what it replaces.
+// forgetAfter is when members may forget the record. If they forgot it earlier, a member that was
+// away could bring back what it replaces.
 func (r *Record) forgetAfter() time.Time {
 	switch {
 	case r.Removed && r.Kept != 0:
@@ -110,8 +118,9 @@ func (r *Record) forgetAfter() time.Time {
 	return time.UnixMilli(maxStamp)
 }
 
-// keepReplaced is how long a member may be away and still offer what it has on disk. So a record that replaces another one is kept for as long, or until the other
-// one would be forgotten by itself.
+// keepReplaced is how long a member may be away and still offer what it has on disk. So a record
+// that replaces another one is kept for as long, or until the other one would be forgotten by
+// itself.
 const keepReplaced = 90 * 24 * time.Hour
 
 // Valid returns an error for the operator if the record cannot be meant.
@@ -145,7 +154,8 @@ func (r *Record) parseLimits() ([]bucket.Limit, error) {
 	limits := make([]bucket.Limit, len(r.Limits))
 	for i, text := range r.Limits {
 		var err error
-		if limits[i], err = bucket.Parse(text); err != nil {
+		limits[i], err = bucket.Parse(text)
+		if err != nil {
 			return nil, err
 		}
 		if limits[i].Unit == bucket.Places {
@@ -185,7 +195,8 @@ func newEntry(r *Record) (*entry, error) {
 	return readEntry(raw)
 }
 
-// readEntry reads a record that another member or a disk has. It is kept if this release does not know its kind.
+// readEntry reads a record that another member or a disk has. It is kept if this release does not
+// know its kind.
 func readEntry(raw []byte) (*entry, error) {
 	if len(raw) > maxLargeRecord {
 		return nil, fmt.Errorf("record of %d bytes; the maximum is %d", len(raw), maxLargeRecord)

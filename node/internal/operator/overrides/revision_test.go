@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// An older release would lift the other limits. It ignores an override with a limit that it cannot parse.
+// An older release would lift the other limits. It ignores an override with a limit that it cannot
+// parse.
 func TestOlderReleasesIgnoreAnOverrideThatKeepsOthers(t *testing.T) {
 	now := time.Now()
 	raw, err := NewTable(1, func() {}).Put(now, Record{Kind: Override, Key: "user=7", Limits: []string{"9/1m"}, KeepOthers: true})

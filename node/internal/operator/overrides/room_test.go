@@ -87,7 +87,8 @@ func TestPagesHaveEachRecordOnce(t *testing.T) {
 			t.Fatalf("Page(%q) has the total %d and the error %v, want %d and nil", after, page.Total, err, 20-len(got)/3)
 		}
 		got = append(got, page.Records...)
-		if after = page.Next; after == "" {
+		after = page.Next
+		if after == "" {
 			break
 		}
 		last := got[len(got)-1] // the cursor outlives its record

@@ -44,7 +44,8 @@ type Table struct {
 	index atomic.Pointer[index] // written under mu
 }
 
-// NewTable returns an empty table of a node with a start ID. It calls changed after each change; changed must not block.
+// NewTable returns an empty table of a node with a start ID. It calls changed after each change;
+// changed must not block.
 func NewTable(node uint64, changed func()) *Table {
 	t := &Table{node: node, changed: changed, all: map[uint64]*entry{}, at: map[string][]*entry{}, names: map[string]int{}}
 	t.listed = btree.NewG(32, listedBefore)
@@ -88,7 +89,8 @@ func (t *Table) Newer(than json.RawMessage) *Record {
 	return nil
 }
 
-// Merge takes in records of another member, or from disk, and returns those that were news. The error is that of the first one that cannot be read.
+// Merge takes in records of another member, or from disk, and returns those that were news. The
+// error is that of the first one that cannot be read.
 func (t *Table) Merge(now time.Time, raws []json.RawMessage) (news []Record, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -138,7 +140,8 @@ func (t *Table) remove(e *entry) {
 	t.touched = append(t.touched, e.place)
 	t.sums[e.id%parts] -= e.sum
 	rest := slices.DeleteFunc(t.at[e.place], func(o *entry) bool { return o == e })
-	if t.at[e.place] = rest; len(rest) == 0 {
+	t.at[e.place] = rest
+	if len(rest) == 0 {
 		delete(t.at, e.place)
 	}
 }
@@ -178,7 +181,8 @@ func (t *Table) get(kind, key string) *Record {
 	return nil
 }
 
-// Policies returns what operators have said last about all policies: the files that they have pushed, or the removal of these. Nil: nothing.
+// Policies returns what operators have said last about all policies: the files that they have
+// pushed, or the removal of these. Nil: nothing.
 func (t *Table) Policies() *Record { return t.get(Policies, PoliciesKey) }
 
 // Revocation returns the stamp of the revocation of a key's links. 0: there is none.

@@ -78,8 +78,9 @@ func fill(t testing.TB, x *Table, records int) {
 
 func text(t *Table, now time.Time) string { return fmt.Sprint(t.List(now)) }
 
-// Random writes at some nodes, removals among them, with clocks that differ by hours. Pieces are lost, and pairs compare by chance. In the end all are equal, and what
-// was said last of each key holds.
+// Random writes at some nodes, removals among them, with clocks that differ by hours. Pieces are
+// lost, and pairs compare by chance. In the end all are equal, and what was said last of each key
+// holds.
 func TestTablesConverge(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -266,7 +267,8 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// A member that was away for days still has a block for good. Meanwhile the others have replaced it by a short one, or removed it, and that is long over.
+// A member that was away for days still has a block for good. Meanwhile the others have replaced it
+// by a short one, or removed it, and that is long over.
 func TestWhatWasReplacedStaysAway(t *testing.T) {
 	for name, then := range map[string]Record{
 		"a shorter block":       {Kind: Block, Key: "a", Expires: noon.Add(time.Hour).UnixMilli()},
@@ -288,12 +290,14 @@ func TestWhatWasReplacedStaysAway(t *testing.T) {
 	x := newTable(1)
 	put(t, x, noon, Record{Kind: Block, Key: "a", Expires: noon.Add(time.Hour).UnixMilli()})
 	put(t, x, noon, Record{Kind: Block, Key: "a", Removed: true})
-	if x.Forget(noon.Add(26 * time.Hour)); len(x.rawRecords()) != 0 {
+	x.Forget(noon.Add(26 * time.Hour))
+	if len(x.rawRecords()) != 0 {
 		t.Error("the removal of a short block is kept for long")
 	}
 }
 
-// Two operators change one key at the same time. One of them loses, and hears of it from the first member that has both records.
+// Two operators change one key at the same time. One of them loses, and hears of it from the first
+// member that has both records.
 func TestALoserHearsOfIt(t *testing.T) {
 	x, y := newTable(1), newTable(2)
 	lost := put(t, x, noon, Record{Kind: Block, Key: "a"})
@@ -311,7 +315,7 @@ func TestALoserHearsOfIt(t *testing.T) {
 		if _, err := c.from.Merge(noon, r.Records); err != nil {
 			t.Fatal(err)
 		}
-		if newer := c.from.Newer(c.raw); (newer != nil) != c.newer || c.newer && newer.Author != "ann" {
+		if newer := c.from.Newer(c.raw); (newer != nil) != c.newer || (c.newer && newer.Author != "ann") {
 			t.Errorf("newer than %s: %+v", c.raw, newer)
 		}
 	}
@@ -331,7 +335,8 @@ func BenchmarkFind(b *testing.B) {
 	}
 }
 
-// BenchmarkFindAddress compares a check of an address without any record of one, with one block, and with networks.
+// BenchmarkFindAddress compares a check of an address without any record of one, with one block,
+// and with networks.
 func BenchmarkFindAddress(b *testing.B) {
 	key := []byte("ip=198.51.100.9")
 	for _, keys := range [][]string{{"user=42"}, {"ip=192.0.2.1"}, {"ip=192.0.2.0/24", "ip=10.0.0.0/8"}} {
@@ -348,7 +353,8 @@ func BenchmarkFindAddress(b *testing.B) {
 	}
 }
 
-// Merging refuses nothing, so a table may have more records than an operator can put into it. Its file opens whole.
+// Merging refuses nothing, so a table may have more records than an operator can put into it. Its
+// file opens whole.
 func TestAFileBeyondTheBoundOpensWhole(t *testing.T) {
 	const records = 2*MaxRecords + 1
 	var text strings.Builder

@@ -15,8 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Set is the policies in force: those that an operator has pushed to all nodes, or else those of the node's own files. Doors ask for them once a request; a
-// change swaps them whole.
+// A Set is the policies in force: those that an operator has pushed to all nodes, or else those of
+// the node's own files. Doors ask for them once a request; a change swaps them whole.
 type Set struct {
 	paths   []string
 	hashKey []byte
@@ -57,7 +57,8 @@ func (e *PolicyError) Error() string {
 	return strings.Join(texts, ", ")
 }
 
-// New reads the policy files that a node is started with. A mistake in any refuses the start. Warnings are logged.
+// New reads the policy files that a node is started with. A mistake in any refuses the start.
+// Warnings are logged.
 func New(paths []string, hashKey []byte, override func(*transport.Check), blocks policy.Blocks, seesAnswers bool, log *slog.Logger) (*Set, error) {
 	s := &Set{paths: paths, hashKey: hashKey, override: override, blocks: blocks, seesAnswers: seesAnswers, log: log}
 	policies, problems := s.load()
@@ -85,7 +86,8 @@ func (s *Set) load() ([]*policy.Policy, policy.Problems) {
 	return policies, problems
 }
 
-// Reload reads the files again. Where they have a mistake, every one is logged and the old policies stay in force. Pushed policies stay in force too.
+// Reload reads the files again. Where they have a mistake, every one is logged and the old policies
+// stay in force. Pushed policies stay in force too.
 func (s *Set) Reload() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,7 +122,8 @@ func (s *Set) Follow(latest func() *overrides.Record) {
 	s.apply()
 }
 
-// apply puts the policies in force that are to be. If the node cannot use pushed ones, it goes on with those that it has. s.mu is locked.
+// apply puts the policies in force that are to be. If the node cannot use pushed ones, it goes on
+// with those that it has. s.mu is locked.
 func (s *Set) apply() {
 	if s.pushed == nil {
 		s.use(s.own, 0)
@@ -167,7 +170,8 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 // Running says which policies are in force.
 func (s *Set) Running() overrides.Running { return *s.state.Load() }
 
-// Tell tells the node which policies are in force, now and after each change, for the members to compare.
+// Tell tells the node which policies are in force, now and after each change, for the members to
+// compare.
 func (s *Set) Tell(node func([]peer.PolicyDigest)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -41,7 +41,8 @@ func TestTheNodeHearsOfPolicies(t *testing.T) {
 	}
 }
 
-// Pushed policies are in force instead of the node's own files until they are taken back. If the node cannot use them, it goes on with those that it has.
+// Pushed policies are in force instead of the node's own files until they are taken back. If the
+// node cannot use them, it goes on with those that it has.
 func TestPushedPoliciesAreInForce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "own.yaml")
 	write := func(text string) {

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
-// A table is read again with its policy. If it has a mistake, the one in force stays. Pushed with the policy, it means the same.
+// A table is read again with its policy. If it has a mistake, the one in force stays. Pushed with
+// the policy, it means the same.
 func TestTablesAreReloadedAndPushed(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) {

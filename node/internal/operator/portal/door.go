@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Path is where the page is. The query has the link: ?link=…, and optionally &format=json or &format=csv.
+// Path is where the page is. The query has the link: ?link=…, and optionally &format=json or
+// &format=csv.
 const Path = "/v1/customer"
 
 // A Config says what a door shows.
@@ -24,8 +25,8 @@ type Config struct {
 	Sealer Sealer
 	// Revocation returns the stamp of the newest revocation of a key's links. 0: there was none.
 	Revocation func(key string) int64
-	// Epoch returns the stamp since which all revocations are known, or 0 if there is none. synchronized
-	// is false while a starting node may lack revocations that its peers have.
+	// Epoch returns the stamp since which all revocations are known, or 0 if there is none.
+	// synchronized is false while a starting node may lack revocations that its peers have.
 	Epoch func() (stamp int64, synchronized bool)
 	// Limits returns how the limits of a key stand now, and whether it is blocked.
 	Limits func(key string) (limits []Limit, blocked bool)
@@ -55,9 +56,11 @@ func (d *Door) Stats() map[string]uint64 {
 }
 
 const (
-	// waitMost is how long a request waits for those of others, and makeMost how long the nodes may take for their history.
+	// waitMost is how long a request waits for those of others, and makeMost how long the nodes may
+	// take for their history.
 	waitMost, makeMost = 5 * time.Second, 10 * time.Second
-	// noPage is the answer to each link that is not good. It does not say why, so nobody learns which customers there are.
+	// noPage is the answer to each link that is not good. It does not say why, so nobody learns
+	// which customers there are.
 	noPage  = "This link is invalid or has expired. Ask your API provider for a new one.\n"
 	tooBusy = "The server is busy. Try again in a few seconds.\n"
 )

@@ -66,7 +66,8 @@ func (w *world) get(link, more string) *fasthttp.Response {
 
 func link(key string) *Link { return &Link{Key: key, Ends: time.Now().Add(time.Hour)} }
 
-// A customer sees their limits and use as a page and as JSON. Their key is text. The history is not asked for each time.
+// A customer sees their limits and use as a page and as JSON. Their key is text. The history is not
+// asked for each time.
 func TestPage(t *testing.T) {
 	w := newWorld("a secret of the cluster")
 	const key = `user=<script>alert("x")</script>`
@@ -95,7 +96,8 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// A link that is guessed, changed, of another cluster, ended or revoked gets the same answer as any other, and asks nobody for anything.
+// A link that is guessed, changed, of another cluster, ended or revoked gets the same answer as any
+// other, and asks nobody for anything.
 func TestBadLinks(t *testing.T) {
 	w := newWorld("a secret of the cluster")
 	good := link("user=42").Seal(w.Sealer)
@@ -107,7 +109,8 @@ func TestBadLinks(t *testing.T) {
 	}
 	for i := range len(good) {
 		changed := []byte(good)
-		if changed[i]++; changed[i] != good[i] {
+		changed[i]++
+		if changed[i] != good[i] {
 			bad["changed at "+good[:i]] = string(changed)
 		}
 	}

@@ -16,7 +16,8 @@ type Sealer interface {
 type Link struct {
 	Key  string
 	Ends time.Time
-	// Revocation is the stamp of the newest revocation of the key's links that was known when the link was made. 0: there was none. A newer one ends the link.
+	// Revocation is the stamp of the newest revocation of the key's links that was known when the
+	// link was made. 0: there was none. A newer one ends the link.
 	Revocation int64
 	// InEpoch says that Revocation is also no older than the cluster's link epoch. Such a link ends
 	// when the cluster loses its revocations. Links of releases up to cdada140 do not have it.

@@ -34,7 +34,8 @@ func BenchmarkAdd(b *testing.B) {
 			for b.Loop() {
 				binary.LittleEndian.PutUint64(key[5:], order[i%len(order)])
 				r.Add(&Answer{Key: key, Rule: search, Allowed: true, Hits: 1})
-				if i++; i%perSlice == 0 {
+				i++
+				if i%perSlice == 0 {
 					r.Turn(noon)
 				}
 			}

@@ -71,7 +71,9 @@ func (s *Sums) bounds() [classes]Bound {
 
 func (s *Sums) setBounds(bounds [classes]Bound) {
 	all := bounds[addresses].max(bounds[customers])
-	s.Unseen, s.UnseenHits, s.UnseenCustomers = all.Requests, all.Hits, nil
+	s.Unseen = all.Requests
+	s.UnseenHits = all.Hits
+	s.UnseenCustomers = nil
 	if bounds[customers] != all {
 		s.UnseenCustomers = new(bounds[customers])
 	}

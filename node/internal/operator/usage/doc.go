@@ -1,7 +1,9 @@
-// Package usage counts how many requests each key makes under each rule: how many were allowed, how many were denied, and the hits that they cost.
+// Package usage counts how many requests each key makes under each rule: how many were allowed, how
+// many were denied, and the hits that they cost.
 //
-// There may be millions of keys. So memory keeps the heaviest ones, and each count states by how much it may be too low (Entry.Error). Counts of rules are exact.
-// Addresses and customers have separate shares of that memory (class.go).
+// There may be millions of keys. So memory keeps the heaviest ones, and each count states by how
+// much it may be too low (Entry.Error). Counts of rules are exact. Addresses and customers have
+// separate shares of that memory (class.go).
 //
 //	Recorder   counts what this node answers, in slices of five seconds
 //	Sums       are the counts of one slice, or of any other time

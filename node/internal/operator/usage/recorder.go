@@ -16,7 +16,8 @@ const (
 	// parts share the keys, so that callers rarely wait for each other.
 	partsPerClass = 8
 	parts         = partsPerClass * int(classes)
-	// perPart is how many keys a part keeps of addresses. A part of customers begins smaller, and grows.
+	// perPart is how many keys a part keeps of addresses. A part of customers begins smaller, and
+	// grows.
 	perPart        = 1024
 	firstCustomers = 128
 	// recentEntries bounds each of the slices that are kept for reports of the last minute.
@@ -32,7 +33,8 @@ type Answer struct {
 	WouldDeny bool
 	// Undone takes an answer back that was recorded as allowed, in this slice or the one before.
 	Undone bool
-	// Corrects says that this is no request: Hits are added to, or subtracted from, what earlier ones cost.
+	// Corrects says that this is no request: Hits are added to, or subtracted from, what earlier
+	// ones cost.
 	Corrects bool
 	// IsUnknown says of a correction that only a bound is known. Hits are added to the key's error.
 	IsUnknown        bool

@@ -18,11 +18,13 @@ type Report struct {
 	// Unseen is the most requests that a key can have had which has no entry.
 	Unseen     int64 `json:"unseen,omitempty"`
 	UnseenHits int64 `json:"unseen_hits,omitempty"`
-	// Rules are the totals of all rules since their nodes started, sorted by name. The difference of two reports is the load between them.
+	// Rules are the totals of all rules since their nodes started, sorted by name. The difference
+	// of two reports is the load between them.
 	Rules []RuleTotal `json:"rules"`
 }
 
-// Report returns the heaviest keys of the last minute: of those for which of returns true, or of all if it is nil.
+// Report returns the heaviest keys of the last minute: of those for which of returns true, or of
+// all if it is nil.
 func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -30,7 +32,8 @@ func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 	recent := NewTotal(0)
 	began := r.began
 	for i := range r.ended {
-		if s := &r.ended[i]; now.Sub(s.Begins) <= (recentSlices+1)*SliceTime+SliceTime/2 { // Turn may come a little late
+		// Turn may come a little late
+		if s := &r.ended[i]; now.Sub(s.Begins) <= (recentSlices+1)*SliceTime+SliceTime/2 {
 			recent.Add(&s.Sums)
 			if s.Begins.Before(began) {
 				began = s.Begins

@@ -8,11 +8,13 @@ import (
 const (
 	// calm is how long a key is not denied until its streak is over.
 	calm = 10 * time.Minute
-	// maxStreaks bounds the memory. A key for which there is no room is denied since the slice that says so.
+	// maxStreaks bounds the memory. A key for which there is no room is denied since the slice that
+	// says so.
 	maxStreaks = 20_000
 )
 
-// A streak is a time in which a key was denied again and again, or in which a rule in the shadow would have denied it.
+// A streak is a time in which a key was denied again and again, or in which a rule in the shadow
+// would have denied it.
 type streak struct{ begins, ends time.Time }
 
 type streaks map[entryID]streak
@@ -30,7 +32,8 @@ func (all streaks) mark(s *Slice) {
 		if !known {
 			k.begins = s.Begins
 		}
-		if k.ends = s.Ends; known || len(all) < maxStreaks {
+		k.ends = s.Ends
+		if known || len(all) < maxStreaks {
 			all[id] = k
 		}
 		e.Since = k.begins.UnixMilli()

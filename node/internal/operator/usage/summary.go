@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// cellsPerCounter weighs memory against errors: with twice as many cells, errors are about half as large.
+// cellsPerCounter weighs memory against errors: with twice as many cells, errors are about half as
+// large.
 const cellsPerCounter = 2
 
 // fewRules are compared quicker than looked up.
@@ -17,24 +18,31 @@ const fewRules = 8
 
 // A summary has the heaviest keys of one slice. It is for one goroutine at a time.
 //
-// Each key belongs to a cell. A heavy key has a counter. Of all other keys only their cell knows something: the most requests that any one of them can have had.
+// Each key belongs to a cell. A heavy key has a counter. Of all other keys only their cell knows
+// something: the most requests that any one of them can have had.
 //
-// A request of a key without a counter raises that bound by one. A key gets a counter once the bound of its cell is above `light`, and the counter may have missed as much
-// as the bound was. When all counters are taken, one that has had no more than light makes room, and its cell's bound rises to what it may have had. When none is so light,
-// light rises. So light is 0 until there are more keys than counters, and until then all counts are exact. After that a request of a rare key changes a cell, and no more.
+// A request of a key without a counter raises that bound by one. A key gets a counter once the
+// bound of its cell is above `light`, and the counter may have missed as much as the bound was.
+// When all counters are taken, one that has had no more than light makes room, and its cell's bound
+// rises to what it may have had. When none is so light, light rises. So light is 0 until there are
+// more keys than counters, and until then all counts are exact. After that a request of a rare key
+// changes a cell, and no more.
 //
-// This is Filtered Space-Saving (Homem and Carvalho 2010), except that light rises in steps. So equal keys do not take the counters from each other all the time.
+// This is Filtered Space-Saving (Homem and Carvalho 2010), except that light rises in steps. So
+// equal keys do not take the counters from each other all the time.
 type summary struct {
 	seed  maphash.Seed
 	cells []cell // a power of two
-	// extraHits is, for each cell, how many more hits than requests one of its keys without a counter can have had. Most requests cost one hit and do not touch it.
+	// extraHits is, for each cell, how many more hits than requests one of its keys without a
+	// counter can have had. Most requests cost one hit and do not touch it.
 	extraHits []int64
 	counters  []counter // up to its capacity
 	keys      [][]byte  // of the counters. Those behind the last counter keep their memory
 	light     uint32
 	capacity  int // to which counters may grow
 	hand      int // the counter that drop has looked at last
-	// takenBack is what was taken back during the next slice from keys that have a counter here, by the counter's place.
+	// takenBack is what was taken back during the next slice from keys that have a counter here, by
+	// the counter's place.
 	takenBack map[int]Counts
 
 	rules      []countedRule
@@ -46,7 +54,9 @@ type summary struct {
 type cell struct {
 	requests uint32 // the most that one of its keys without a counter can have had
 	first    uint16 // its newest counter, counted from 1. 0: it has none
-	marks    uint16 // has a bit for each of its counters (mark), so that most keys without one are known without a look at counters
+	// has a bit for each of its counters (mark), so that most keys without one are known without a
+	// look at counters
+	marks uint16
 }
 
 // A counter is what is counted of one key under one rule. It fills a cache line.
@@ -116,8 +126,9 @@ func (s *summary) add(hash uint64, a *Answer, before *summary) {
 	}
 }
 
-// prefetch loads what add will read into the processor's cache. of has a bit for each of the hashes that will be added. It takes all answers
-// to be of the last rule: for those of another one it loads the wrong places, which does no harm.
+// prefetch loads what add will read into the processor's cache. of has a bit for each of the hashes
+// that will be added. It takes all answers to be of the last rule: for those of another one it
+// loads the wrong places, which does no harm.
 func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 	if s.last >= len(s.rules) {
 		return
@@ -134,10 +145,13 @@ func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 	}
 }
 
-// undo takes an allowed answer back, of this slice or the one before. Its count must not stay, wherever it is.
+// undo takes an allowed answer back, of this slice or the one before. Its count must not stay,
+// wherever it is.
 //
-// If the key had a counter at the end of the slice before, the answer may be in that one. So it is noted there until this slice ends: a counter of this slice may be dropped,
-// and would forget it. Else the answer can only be in a counter of this slice. The bounds of cells stay: another key may have had as much.
+// If the key had a counter at the end of the slice before, the answer may be in that one. So it is
+// noted there until this slice ends: a counter of this slice may be dropped, and would forget it.
+// Else the answer can only be in a counter of this slice. The bounds of cells stay: another key may
+// have had as much.
 func (s *summary) undo(id uint64, hits int64, before *summary) {
 	answer := Counts{Allowed: 1, Hits: hits}
 	if i := before.find(id); i >= 0 {
@@ -238,7 +252,8 @@ func (s *summary) drop() int {
 	for {
 		lightest := uint32(math.MaxUint32)
 		for range s.counters {
-			if s.hand++; s.hand >= len(s.counters) {
+			s.hand++
+			if s.hand >= len(s.counters) {
 				s.hand = 0
 			}
 			c := &s.counters[s.hand]
@@ -304,5 +319,9 @@ func (s *summary) clear() {
 	clear(s.rules)
 	clear(s.rulePlaces)
 	clear(s.takenBack)
-	s.counters, s.rules, s.last, s.light, s.hand = s.counters[:0], s.rules[:0], 0, 0, 0
+	s.counters = s.counters[:0]
+	s.rules = s.rules[:0]
+	s.last = 0
+	s.light = 0
+	s.hand = 0
 }

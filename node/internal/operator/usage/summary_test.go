@@ -8,8 +8,9 @@ import (
 	"testing"
 )
 
-// Keys ask in many ways, and answers are taken back in the same slice or the next one. No count is too high, none is too low by more than its error says, and keys
-// without an entry have no more than is said of them.
+// Keys ask in many ways, and answers are taken back in the same slice or the next one. No count is
+// too high, none is too low by more than its error says, and keys without an entry have no more
+// than is said of them.
 func TestBounds(t *testing.T) {
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -25,7 +26,9 @@ func TestBounds(t *testing.T) {
 			turn int
 		}
 		var allowed []answer // in this slice and the one before
-		truth, total, short := counts{}, NewTotal(0), NewTotal(20)
+		truth := counts{}
+		total := NewTotal(0)
+		short := NewTotal(20)
 		r := newRecorder(noon, 32) // mostly there are more keys than counters
 		for turn := range 5 {
 			key, burst := uint64(0), 0
@@ -38,7 +41,8 @@ func TestBounds(t *testing.T) {
 					r.Add(&Answer{Key: []byte(a.key), Rule: search, Undone: true, Hits: a.hits})
 					continue
 				}
-				if burst--; burst < 0 {
+				burst--
+				if burst < 0 {
 					key = draw()
 					if rng.IntN(1000) == 0 {
 						burst = rng.IntN(500)
@@ -74,7 +78,8 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// Errors are small: of a million answers to a million keys, some much busier than most, the busiest thousand are nearly exact.
+// Errors are small: of a million answers to a million keys, some much busier than most, the busiest
+// thousand are nearly exact.
 func TestErrorsAreSmall(t *testing.T) {
 	const answers, busiest = 1_000_000, 1000
 	zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 1)), 1.1, 10, 1_000_000) // the smaller a key, the busier it is

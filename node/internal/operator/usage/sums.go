@@ -16,8 +16,10 @@ func (r Rule) Compare(other Rule) int {
 	return cmp.Or(cmp.Compare(r.Policy, other.Policy), cmp.Compare(r.Rule, other.Rule))
 }
 
-// Counts are numbers of requests, and the hits that the allowed ones cost. Those of a rule may be negative for a short time: a request that one key has denied is taken back
-// from the other keys that it asked for, and a new slice may have begun meanwhile. Those of a key are not (TakenBack), except in answers of older releases.
+// Counts are numbers of requests, and the hits that the allowed ones cost. Those of a rule may be
+// negative for a short time: a request that one key has denied is taken back from the other keys
+// that it asked for, and a new slice may have begun meanwhile. Those of a key are not (TakenBack),
+// except in answers of older releases.
 type Counts struct {
 	Allowed int64 `json:"allowed"`
 	Denied  int64 `json:"denied"`
@@ -63,7 +65,8 @@ type Entry struct {
 	Remaining uint32 `json:"remaining"`
 	// WouldDeny says how many of the allowed requests a rule in the shadow would have denied.
 	WouldDeny int64 `json:"would_deny,omitempty"`
-	// Since is when the key began to be denied, or would have by a rule in the shadow, in Unix milliseconds. 0: it is not denied.
+	// Since is when the key began to be denied, or would have by a rule in the shadow, in Unix
+	// milliseconds. 0: it is not denied.
 	Since int64 `json:"since_ms,omitempty"`
 	// Blocked says that an operator's block denies the key now. Only the answer for people has it.
 	Blocked bool `json:"blocked,omitempty"`
@@ -81,7 +84,8 @@ type TakenBack struct {
 
 // Sums are what was asked in some time.
 type Sums struct {
-	// TakenBack is to be subtracted from the time before. If that has no entry for the key, nothing needs to be.
+	// TakenBack is to be subtracted from the time before. If that has no entry for the key, nothing
+	// needs to be.
 	TakenBack []TakenBack
 	Entries   []Entry // the heaviest keys
 	// Unseen and UnseenHits are the most requests and hits that a key without an entry can have had.
@@ -91,7 +95,8 @@ type Sums struct {
 	Rules           []RuleTotal // of all keys
 }
 
-// KeepDenied keeps the entries of keys that were denied, or that a rule in the shadow would have denied: the n with the most such requests, sorted.
+// KeepDenied keeps the entries of keys that were denied, or that a rule in the shadow would have
+// denied: the n with the most such requests, sorted.
 func (s *Sums) KeepDenied(n int) {
 	s.Entries = slices.DeleteFunc(s.Entries, func(e Entry) bool { return e.Denied+e.WouldDeny <= 0 })
 	slices.SortStableFunc(s.Entries, func(a, b Entry) int { return cmp.Compare(b.Denied+b.WouldDeny, a.Denied+a.WouldDeny) })
@@ -190,8 +195,9 @@ func leaveOut(bounds *[classes]Bound, e *Entry) {
 	*bound = bound.max(Bound{requests, hits})
 }
 
-// trim drops entries that hardly say more than Unseen does, and keeps the `most` ones with the most requests in any case. Where all keys are equal, nearly all entries are
-// such ones, and they would only cost those time that add up slices.
+// trim drops entries that hardly say more than Unseen does, and keeps the `most` ones with the most
+// requests in any case. Where all keys are equal, nearly all entries are such ones, and they would
+// only cost those time that add up slices.
 func (s *Sums) trim(most int) {
 	if s.Unseen == 0 || len(s.Entries) <= most {
 		return

@@ -10,7 +10,8 @@ import (
 
 // A Total adds up the sums of several times, or of several nodes.
 //
-// A key without an entry in some of them may have had as many requests there as their Unseen says. So its Error grows by that.
+// A key without an entry in some of them may have had as many requests there as their Unseen says.
+// So its Error grows by that.
 type Total struct {
 	entries map[entryID]*addedEntry
 	rules   map[Rule]Counts
@@ -26,7 +27,8 @@ type entryID struct {
 	rule Rule
 }
 
-// idOf returns a key with its rule. Older releases have written the names of a program's rule into the key.
+// idOf returns a key with its rule. Older releases have written the names of a program's rule into
+// the key.
 func idOf(key string, rule Rule) entryID {
 	if policy, name, at := caller.CutRule([]byte(key)); at > 0 {
 		return entryID{key[at:], Rule{string(policy), string(name)}}
@@ -40,7 +42,8 @@ func HasRuleName(key string) bool { return idOf(key, Rule{}).key != key }
 // Is reports whether a key that was counted is this one, whichever node has counted it.
 func Is(counted, key string) bool { return counted == key || idOf(counted, Rule{}).key == key }
 
-// addedEntry is an Entry whose Error lacks what the key may have had in sums without it: that is Total.unseen - present.
+// addedEntry is an Entry whose Error lacks what the key may have had in sums without it: that is
+// Total.unseen - present.
 type addedEntry struct {
 	Entry
 	present Bound
@@ -86,7 +89,7 @@ func (t *Total) Add(s *Sums) {
 		a.Error += e.Error
 		a.HitsError += e.HitsError
 		a.WouldDeny += e.WouldDeny
-		if a.Since == 0 || e.Since != 0 && e.Since < a.Since {
+		if a.Since == 0 || (e.Since != 0 && e.Since < a.Since) {
 			a.Since = e.Since
 		}
 		a.present = a.present.plus(bounds[classOf(id.key)])
@@ -115,7 +118,8 @@ func (t *Total) entry(a *addedEntry) Entry {
 // what it can have had.
 func (t *Total) cut(class class, most int) {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(a *addedEntry) bool { return classOf(a.Key) != class })
-	slices.SortFunc(all, func(a, b *addedEntry) int { // by the most requests that each can have had. t.unseen is the same for all
+	// by the most requests that each can have had. t.unseen is the same for all
+	slices.SortFunc(all, func(a, b *addedEntry) int {
 		return cmp.Compare(b.Requests()+b.Error-b.present.Requests, a.Requests()+a.Error-a.present.Requests)
 	})
 	raised := t.unseen

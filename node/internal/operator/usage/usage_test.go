@@ -32,7 +32,8 @@ func (c counts) add(key string, allowed bool, hits int64) {
 	}
 }
 
-// check compares sums with the truth: each count is right within its error, and so is what is said of keys without an entry. It returns the most requests of such a key.
+// check compares sums with the truth: each count is right within its error, and so is what is said
+// of keys without an entry. It returns the most requests of such a key.
 func (c counts) check(t *testing.T, s *Sums) (missing int64) {
 	t.Helper()
 	found := map[string]bool{}
@@ -58,7 +59,8 @@ func (c counts) check(t *testing.T, s *Sums) (missing int64) {
 	return missing
 }
 
-// A million keys at three nodes, over some slices, added up in bounded memory: all that is stated is true, and the totals of rules are exact.
+// A million keys at three nodes, over some slices, added up in bounded memory: all that is stated
+// is true, and the totals of rules are exact.
 func TestMillionKeys(t *testing.T) {
 	const requests, nodes, turns = 200_000, 3, 4
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -72,7 +74,9 @@ func TestMillionKeys(t *testing.T) {
 				recorders[i] = NewRecorder(noon, 0)
 			}
 			for i := range requests {
-				key, allowed, hits := fmt.Sprint("user=", draw()), i%4 > 0, int64(1+rng.IntN(5)*rng.IntN(5))
+				key := fmt.Sprint("user=", draw())
+				allowed := i%4 > 0
+				hits := int64(1 + rng.IntN(5)*rng.IntN(5))
 				truth.add(key, allowed, hits)
 				recorders[i%nodes].Add(&Answer{Key: []byte(key), Rule: search, Allowed: allowed, Hits: hits})
 				if (i+1)%(requests/turns) == 0 {
@@ -112,7 +116,8 @@ func TestFewKeysAreExact(t *testing.T) {
 		r.Add(&Answer{Key: key, Rule: search, Allowed: true, Hits: 3, Limit: 9, Remaining: uint32(i)})
 		r.Add(&Answer{Key: key, Rule: login, Allowed: i%3 == 0, Hits: 1})
 	}
-	r.Add(&Answer{Key: []byte("user=7"), Rule: search, Undone: true, Hits: 3}) // another key of the request was denied
+	// another key of the request was denied
+	r.Add(&Answer{Key: []byte("user=7"), Rule: search, Undone: true, Hits: 3})
 	s := r.Turn(noon.Add(SliceTime))
 	if len(s.Entries) != 200 || s.Unseen != 0 {
 		t.Fatalf("%d entries, %d unseen", len(s.Entries), s.Unseen)
@@ -130,7 +135,8 @@ func TestFewKeysAreExact(t *testing.T) {
 	}
 }
 
-// The docs promise exact counts for up to 7,000 keys in ten seconds, however the keys fall into the parts of the recorder.
+// The docs promise exact counts for up to 7,000 keys in ten seconds, however the keys fall into the
+// parts of the recorder.
 func TestThousandsOfKeysAreExact(t *testing.T) {
 	const keys = 7000
 	for range 10 { // each recorder has hashes of its own
@@ -237,7 +243,8 @@ func TestSinceWhen(t *testing.T) {
 }
 
 func TestMerge(t *testing.T) {
-	// b may have had 1 more request before it was counted, and a up to 2 at the node that does not have it.
+	// b may have had 1 more request before it was counted, and a up to 2 at the node that does not
+	// have it.
 	one := Report{Rules: []RuleTotal{{search, Counts{4, 1, 4}}}, Seconds: 10, Allowed: 3, Denied: 1, Entries: []Entry{
 		{Key: "a", Counts: Counts{2, 1, 2}, Limit: 5, Remaining: 3}, {Key: "b", Counts: Counts{1, 0, 1}, Error: 1, HitsError: 4, WouldDeny: 1, Since: 60}}}
 	two := Report{Rules: []RuleTotal{{search, Counts{6, 2, 6}}}, Seconds: 20, Allowed: 4, Unseen: 2, UnseenHits: 7, Entries: []Entry{{Key: "b", Counts: Counts{4, 0, 4}, Limit: 9, Remaining: 1, WouldDeny: 2, Since: 50}}}
@@ -247,7 +254,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// A request may be taken back in the next slice. Once the first slice is too old, only the second one is in the report. It has the rule below zero.
+// A request may be taken back in the next slice. Once the first slice is too old, only the second
+// one is in the report. It has the rule below zero.
 func TestNoReportIsNegative(t *testing.T) {
 	r := NewRecorder(noon, 0)
 	r.Add(&Answer{Key: []byte("k"), Rule: search, Allowed: true, Hits: 1})

@@ -20,13 +20,15 @@ import (
 //	 [policy, rule, allowed, denied, hits, …],             for each rule
 //	 [key, rule, allowed, denied, hits, error, hits error, would deny, since, …]]   for each key; its rule is a place in the list above
 //
-// It is what nodes answer with, and a shard of a stored block. Format 2 has no bounds for customers, and format 1 also ends with the hits
-// error. Disks have these from earlier releases, and nodes of those releases are answered in them.
+// It is what nodes answer with, and a shard of a stored block. Format 2 has no bounds for
+// customers, and format 1 also ends with the hits error. Disks have these from earlier releases,
+// and nodes of those releases are answered in them.
 
 const (
 	blockFormat = 3
 	ruleFields  = 5
-	// maxInflated and maxTotals bound what is in the blocks of one answer together. It has at most some 60,000 keys of 512 bytes.
+	// maxInflated and maxTotals bound what is in the blocks of one answer together. It has at most
+	// some 60,000 keys of 512 bytes.
 	maxInflated = 64 << 20
 	maxTotals   = 200_000
 )
@@ -97,7 +99,8 @@ func compress(plain []byte) []byte {
 	return bytes.Clone(out.Bytes())
 }
 
-// decode reads a block, and takes what it unfolds to from the bounds. Of its keys it returns those that are wanted.
+// decode reads a block, and takes what it unfolds to from the bounds. Of its keys it returns those
+// that are wanted.
 func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *bounds) (s usage.Sums, err error) {
 	z, err := zlib.NewReader(bytes.NewReader(block))
 	if err != nil {
@@ -125,7 +128,8 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *boun
 		return n
 	}
 	total := func() {
-		if left.totals--; left.totals < 0 {
+		left.totals--
+		if left.totals < 0 {
 			fail(errRoom)
 		}
 	}
@@ -166,7 +170,8 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *boun
 			fail(errors.New("a key refers to an unknown rule"))
 			break
 		}
-		if e.Rule = s.Rules[place].Rule; wanted(e.Key, e.Rule) {
+		e.Rule = s.Rules[place].Rule
+		if wanted(e.Key, e.Rule) {
 			s.Entries = append(s.Entries, e)
 		}
 	}

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// MaxFile bounds the file of a node, for the default number of customers. When three quarters of it are full, the oldest blocks go before their time.
+	// MaxFile bounds the file of a node, for the default number of customers. When three quarters
+	// of it are full, the oldest blocks go before their time.
 	MaxFile = 384 << 20
 	// lockWait is how long a node waits for the process that has the file open. It may be about to end.
 	lockWait = 5 * time.Second
@@ -69,7 +70,7 @@ func (d *disk) open(now time.Time) error {
 
 func (d *disk) tryOpen() error {
 	st, err := os.Stat(d.path)
-	isNew := errors.Is(err, fs.ErrNotExist) || err == nil && !st.IsDir() && st.Size() == 0
+	isNew := errors.Is(err, fs.ErrNotExist) || (err == nil && !st.IsDir() && st.Size() == 0)
 	var db *bbolt.DB
 	err = guard(func() (err error) {
 		if !isNew {
@@ -77,8 +78,8 @@ func (d *disk) tryOpen() error {
 				return err
 			}
 		}
-		// The list of free pages is an array, bbolt's default: it fills the first gap that is large enough. The map that bbolt also
-		// offers fills any gap, and leaves many small ones.
+		// The list of free pages is an array, bbolt's default: it fills the first gap that is large
+		// enough. The map that bbolt also offers fills any gap, and leaves many small ones.
 		db, err = bbolt.Open(d.path, 0o600, &bbolt.Options{Timeout: lockWait, MaxSize: int(d.max)})
 		return err
 	})
@@ -120,7 +121,8 @@ func (d *disk) setAside(now time.Time, why error) error {
 	return nil
 }
 
-// guard calls f. Where the file is damaged, or the disk cannot read it, bbolt panics or its mapped memory faults. guard makes that an error.
+// guard calls f. Where the file is damaged, or the disk cannot read it, bbolt panics or its mapped
+// memory faults. guard makes that an error.
 func guard(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

@@ -186,7 +186,8 @@ func (h *History) read(blocks []block, f func(data [][]byte)) error {
 	data := make([][]byte, len(blocks))
 	var stored []blockID
 	for i, b := range blocks {
-		if data[i] = b.data; b.data == nil {
+		data[i] = b.data
+		if b.data == nil {
 			stored = append(stored, b.blockID)
 		}
 	}
@@ -198,7 +199,8 @@ func (h *History) read(blocks []block, f func(data [][]byte)) error {
 	err := h.disk.read(stored, func(found [][]byte) {
 		all := make([][]byte, len(data))
 		for i := range data {
-			if all[i] = data[i]; data[i] == nil {
+			all[i] = data[i]
+			if data[i] == nil {
 				all[i], found = found[0], found[1:]
 			}
 		}
@@ -222,7 +224,8 @@ func (h *History) begins() int64 {
 		}
 	}
 	begins := oldest[Day]
-	for u := Day; u > Minute; u-- { // the first hour of the first day, and the first minute of that hour, if they are still kept
+	// the first hour of the first day, and the first minute of that hour, if they are still kept
+	for u := Day; u > Minute; u-- {
 		if finer := oldest[u-1]; u.startOf(finer) == begins {
 			begins = finer
 		}

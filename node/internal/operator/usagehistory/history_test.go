@@ -27,7 +27,8 @@ var (
 
 const room = 1 << 20 // for an answer
 
-// slice returns some seconds in which a key had some allowed requests under a rule, of two hits each, and one that was denied.
+// slice returns some seconds in which a key had some allowed requests under a rule, of two hits
+// each, and one that was denied.
 func slice(begins time.Time, key string, rule usage.Rule, allowed int64) *usage.Slice {
 	c := usage.Counts{Allowed: allowed, Denied: 1, Hits: 2 * allowed}
 	return &usage.Slice{Begins: begins, Ends: begins.Add(usage.SliceTime), Sums: usage.Sums{
@@ -60,7 +61,11 @@ func sourceOf(h *History) Source {
 // asEarlierRelease returns a source that ignores what releases without replicas do not read.
 func asEarlierRelease(h *History, format int) Source {
 	return func(ctx context.Context, q Question) (Answer, error) {
-		q.Format, q.Runs, q.Sync, q.CatalogFrom, q.CatalogTo = format, nil, nil, 0, 0
+		q.Format = format
+		q.Runs = nil
+		q.Sync = nil
+		q.CatalogFrom = 0
+		q.CatalogTo = 0
 		if format < 2 {
 			q.Parts = 0
 		}
@@ -130,7 +135,8 @@ func TestUnits(t *testing.T) {
 	}
 }
 
-// A request is taken back in the minute after its own, which has so many busier keys that a block has no room for all.
+// A request is taken back in the minute after its own, which has so many busier keys that a block
+// has no room for all.
 func TestTakenBackAfterTheMinute(t *testing.T) {
 	h := newHistory("", DayKeys)
 	r := h.Recorder
@@ -235,7 +241,8 @@ func TestDisk(t *testing.T) {
 	}
 }
 
-// A file that is damaged is set aside, and a new one begins. A disk that takes nothing costs nothing that memory has, and is written as soon as it takes something.
+// A file that is damaged is set aside, and a new one begins. A disk that takes nothing costs
+// nothing that memory has, and is written as soon as it takes something.
 func TestBrokenDisk(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "n0.usage")
@@ -382,7 +389,8 @@ func TestLongAnswers(t *testing.T) {
 	if len(r.Periods) != hours || n != hours*keys || questions < 4 {
 		t.Errorf("%d periods with %d entries, after %d questions", len(r.Periods), n, questions)
 	}
-	// One hour alone is too long for 1,000 bytes: the heaviest keys are there, and the error says what may be missing.
+	// One hour alone is too long for 1,000 bytes: the heaviest keys are there, and the error says
+	// what may be missing.
 	a, err := h.Answer(t.Context(), Question{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1}, 1000)
 	if err != nil || len(a.Periods) != 1 {
 		t.Fatal(err, a)

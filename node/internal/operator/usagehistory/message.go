@@ -18,8 +18,9 @@ const (
 
 var errManyValues = errors.New("too many values")
 
-// read reads a question or an answer of another node. Package msgpack takes memory for each length that a message names, and follows lists in lists for as
-// long as they go on. So the values are counted first.
+// read reads a question or an answer of another node. Package msgpack takes memory for each length
+// that a message names, and follows lists in lists for as long as they go on. So the values are
+// counted first.
 func read(message []byte, into any) error {
 	left := maxValues
 	err := count(msgpack.NewDecoder(bytes.NewReader(message)), &left, maxNested)
@@ -34,7 +35,8 @@ func read(message []byte, into any) error {
 
 // count reads one value, with those in it.
 func count(d *msgpack.Decoder, left *int, nested int) error {
-	if *left--; *left < 0 || nested == 0 {
+	*left--
+	if *left < 0 || nested == 0 {
 		return errManyValues
 	}
 	code, err := d.PeekCode()

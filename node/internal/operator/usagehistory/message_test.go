@@ -55,7 +55,8 @@ func squeezed(text []byte) []byte {
 	return out.Bytes()
 }
 
-// A block has a few bytes for each megabyte that it may unfold to. So all blocks of an answer have one bound together.
+// A block has a few bytes for each megabyte that it may unfold to. So all blocks of an answer have
+// one bound together.
 func TestBlocksUnfoldToABound(t *testing.T) {
 	everything := func(string, usage.Rule) bool { return true }
 	head := []byte{0x95, 1, 0, 0, 0x95, 0xa1, 'p', 0xa1, 'r', 1, 1, 1} // one rule

@@ -49,7 +49,8 @@ type Result struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 	Per  string    `json:"per,omitempty"` // minute, hour, day or month; "" for one total
-	// Begins is when the history begins, on the node that has the longest. It is missing if there is none yet.
+	// Begins is when the history begins, on the node that has the longest. It is missing if there
+	// is none yet.
 	Begins *time.Time `json:"begins,omitempty"`
 	Nodes  int        `json:"nodes"`             // that have answered
 	Absent []string   `json:"missing,omitempty"` // members whose counts are missing
@@ -70,7 +71,8 @@ type ResultPeriod struct {
 	// Unseen and UnseenHits are the most requests and hits that a key without a row can have had.
 	Unseen     int64 `json:"unseen"`
 	UnseenHits int64 `json:"unseen_hits"`
-	// Unlisted is what all keys without a row have asked, by rule: with the rows it is all that the nodes have counted.
+	// Unlisted is what all keys without a row have asked, by rule: with the rows it is all that the
+	// nodes have counted.
 	Unlisted []usage.RuleTotal `json:"unlisted,omitempty"`
 }
 
@@ -99,7 +101,8 @@ func (q *Query) Check() error {
 	return nil
 }
 
-// stretches returns the query's time. Each stretch gets a total, or has units for which each node answers one by one. Its spans are what nodes are asked for at once.
+// stretches returns the query's time. Each stretch gets a total, or has units for which each node
+// answers one by one. Its spans are what nodes are asked for at once.
 func (q *Query) stretches(now time.Time) (list [][]Span) {
 	switch {
 	case !q.Each:
@@ -248,7 +251,8 @@ func (g *gathering) ask(ctx context.Context, s Span) {
 	}
 }
 
-// askOne asks one node. If its answer is too long for one message, it asks for each half of the time, and then for some of the keys at a time.
+// askOne asks one node. If its answer is too long for one message, it asks for each half of the
+// time, and then for some of the keys at a time.
 func (g *gathering) askOne(ctx context.Context, name string, source Source, s Span) error {
 	q := g.query
 	ask := Question{Format: blockFormat, Unit: s.Unit, From: s.From.Unix(), To: s.To.Unix(), Each: q.eachUnit(), ByRule: q.ByRule, Key: q.Key, Policy: q.Policy, Rule: q.Rule}
@@ -282,7 +286,8 @@ func (g *gathering) askOne(ctx context.Context, name string, source Source, s Sp
 			return fmt.Errorf("response from %s: %w", name, err)
 		}
 		failed = cmp.Or(failed, a.Failed)
-		if ask.Part++; ask.Part >= ask.Parts {
+		ask.Part++
+		if ask.Part >= ask.Parts {
 			a.Failed = failed
 			g.take(name, &a, sums, ask.Parts)
 			return nil
@@ -293,7 +298,8 @@ func (g *gathering) askOne(ctx context.Context, name string, source Source, s Sp
 // eachUnit reports whether nodes answer for each unit.
 func (q *Query) eachUnit() bool { return q.Each && q.Unit != Month }
 
-// read adds the periods of an answer to the sums of its node. The answers of one question have other keys each, and the same rules.
+// read adds the periods of an answer to the sums of its node. The answers of one question have
+// other keys each, and the same rules.
 func (g *gathering) read(a *Answer, s Span, sums map[int64]*usage.Sums) error {
 	all := newBounds() // of the whole answer
 	for _, p := range a.Periods {

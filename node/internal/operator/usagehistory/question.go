@@ -23,7 +23,8 @@ type Question struct {
 	ByRule   bool  // the totals of rules alone
 	// Key, Policy and Rule choose what is counted. "": all of them.
 	Key, Policy, Rule string
-	// Part of Parts chooses keys by their hash. With Parts, the node drops no key, and says ManyKeys instead.
+	// Part of Parts chooses keys by their hash. With Parts, the node drops no key, and says
+	// ManyKeys instead.
 	Part, Parts int
 	// Runs lists the runs to count, as JSON. An earlier release sends none, and gets this node's own.
 	Runs []byte
@@ -57,7 +58,8 @@ type Period struct {
 const (
 	// answering is how many questions a node answers at the same time.
 	answering = 2
-	// keysAtOnce bounds the keys of one period while it is added up. Lighter ones are dropped, and the errors say so.
+	// keysAtOnce bounds the keys of one period while it is added up. Lighter ones are dropped, and
+	// the errors say so.
 	keysAtOnce = 20_000
 	// maxParts is more than a month of the most keys needs.
 	maxParts = 64
@@ -270,7 +272,8 @@ func (h *History) Reply(ctx context.Context, question []byte, most int) ([]byte,
 	return msgpack.Marshal(&a)
 }
 
-// AskBy returns a Source that asks another node by a function that takes a question there, and returns the answer.
+// AskBy returns a Source that asks another node by a function that takes a question there, and
+// returns the answer.
 func AskBy(send func(ctx context.Context, question []byte) ([]byte, error)) Source {
 	return func(ctx context.Context, q Question) (a Answer, err error) {
 		question, err := msgpack.Marshal(&q)

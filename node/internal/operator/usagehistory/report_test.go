@@ -33,7 +33,8 @@ func hits(p *ResultPeriod) (listed, unlisted int64) {
 	return listed, unlisted
 }
 
-// A report by month has each customer once. With the hits of keys that are not listed, it has all that was counted.
+// A report by month has each customer once. With the hits of keys that are not listed, it has all
+// that was counted.
 func TestMonths(t *testing.T) {
 	a, b := newHistory("", DayKeys), newHistory("", DayKeys)
 	a.add(slice(monday.Add(-time.Hour), "user=1", search, 5))
@@ -100,7 +101,8 @@ func TestAddressesDoNotPushCustomersOut(t *testing.T) {
 	}
 }
 
-// Who was denied, and whom a rule in the shadow would have denied, is kept with the time when that began. Nodes of an earlier release are answered as they understand it.
+// Who was denied, and whom a rule in the shadow would have denied, is kept with the time when that
+// began. Nodes of an earlier release are answered as they understand it.
 func TestWhoWouldBeDenied(t *testing.T) {
 	h := newHistory("", DayKeys)
 	r := h.Recorder

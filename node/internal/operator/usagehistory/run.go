@@ -23,7 +23,8 @@ type run struct {
 	Ended bool `json:"ended,omitempty"`
 	// GoneAt is when a run that has not ended was found to be no member any more.
 	GoneAt int64 `json:"gone_at,omitempty"`
-	// LostFile is set if the run has found the node's file damaged, with all that it knew of earlier runs.
+	// LostFile is set if the run has found the node's file damaged, with all that it knew of
+	// earlier runs.
 	LostFile bool `json:"lost_file,omitempty"`
 	// Silent is set if the run is known only from gossip. Earlier releases do not tell of theirs.
 	Silent bool `json:"silent,omitempty"`

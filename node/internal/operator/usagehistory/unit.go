@@ -102,7 +102,8 @@ type Span struct {
 	From, To time.Time
 }
 
-// finest returns the finest unit that is kept for a time that began so long ago, on nodes without a disk too.
+// finest returns the finest unit that is kept for a time that began so long ago, on nodes without a
+// disk too.
 func finest(ago time.Duration) Unit {
 	for u := range Day {
 		if ago <= units[u].inMemory+late {
@@ -112,11 +113,13 @@ func finest(ago time.Duration) Unit {
 	return Day
 }
 
-// late is more than a question takes to get here. So one about the last 7 days is not about a little more.
+// late is more than a question takes to get here. So one about the last 7 days is not about a
+// little more.
 const late = time.Minute
 
-// Cover returns spans that make up the time between two moments, with as few units as possible. The time grows to whole units: to minutes if it begins in the last two
-// hours, to hours if it begins in the last seven days, else to days.
+// Cover returns spans that make up the time between two moments, with as few units as possible. The
+// time grows to whole units: to minutes if it begins in the last two hours, to hours if it begins
+// in the last seven days, else to days.
 func Cover(from, to, now time.Time) []Span {
 	fine := finest(now.Sub(from))
 	from = fine.begin(from)
@@ -124,8 +127,9 @@ func Cover(from, to, now time.Time) []Span {
 	var spans []Span
 	for from.Before(to) {
 		u := Day
-		// The present day may be used as well if the time goes on until now: nothing after now is in it.
-		for u > fine && (!u.begin(from).Equal(from) || from.Add(u.Length()).After(to) && now.After(to)) {
+		// The present day may be used as well if the time goes on until now: nothing after now is
+		// in it.
+		for u > fine && (!u.begin(from).Equal(from) || (from.Add(u.Length()).After(to) && now.After(to))) {
 			u--
 		}
 		next := from.Add(u.Length())

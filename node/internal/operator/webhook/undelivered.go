@@ -10,10 +10,12 @@ import (
 	"time"
 )
 
-// maxFile is how large a file of undelivered messages gets. Then it becomes FILE.1, in the place of an older one.
+// maxFile is how large a file of undelivered messages gets. Then it becomes FILE.1, in the place of
+// an older one.
 const maxFile = 8 << 20
 
-// An Undelivered file has the messages that could not be delivered, one a line. Many goroutines may use it.
+// An Undelivered file has the messages that could not be delivered, one a line. Many goroutines may
+// use it.
 type Undelivered struct {
 	path string
 	max  int64

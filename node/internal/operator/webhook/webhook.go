@@ -1,4 +1,5 @@
-// Package webhook sends messages to webhooks, signed by the Standard Webhooks scheme (https://www.standardwebhooks.com).
+// Package webhook sends messages to webhooks, signed by the Standard Webhooks scheme
+// (https://www.standardwebhooks.com).
 //
 // URLs of webhooks are often secrets, so no error and no log line has more than the host.
 package webhook
@@ -28,7 +29,8 @@ import (
 const (
 	// timeout bounds a request, with its answer.
 	timeout = 15 * time.Second
-	// maxAnswer bounds what is read of an answer. Only its status matters; the rest is read so that the connection can be used again.
+	// maxAnswer bounds what is read of an answer. Only its status matters; the rest is read so that
+	// the connection can be used again.
 	maxAnswer = 64 << 10
 	// maxSecrets bounds a file with secrets.
 	maxSecrets = 64 << 10
@@ -52,7 +54,8 @@ type Message struct {
 // A Sender sends messages. Many goroutines may use it.
 type Sender struct{ client http.Client }
 
-// NewSender returns a sender. Unless private is set it connects to no private, loopback, link-local or other special address, whatever names resolve to.
+// NewSender returns a sender. Unless private is set it connects to no private, loopback, link-local
+// or other special address, whatever names resolve to.
 func NewSender(private bool) *Sender {
 	dialer := net.Dialer{Timeout: timeout / 3}
 	if !private {
@@ -71,8 +74,9 @@ func NewSender(private bool) *Sender {
 
 var public = ssrf.New(ssrf.WithAnyPort())
 
-// guard refuses a connection to an address that is not public. It is called after the name was resolved, for each address. Where a network has no IPv4, names
-// resolve to addresses of its translator (NAT64), which are as public as the IPv4 address in them.
+// guard refuses a connection to an address that is not public. It is called after the name was
+// resolved, for each address. Where a network has no IPv4, names resolve to addresses of its
+// translator (NAT64), which are as public as the IPv4 address in them.
 func guard(network, address string, c syscall.RawConn) error {
 	err := public.Safe(network, address, c)
 	if to, bad := netip.ParseAddrPort(address); bad == nil && ssrf.IPv6NAT64Prefix.Contains(to.Addr()) {
@@ -88,8 +92,8 @@ func guard(network, address string, c syscall.RawConn) error {
 // Close closes idle connections.
 func (s *Sender) Close() { s.client.CloseIdleConnections() }
 
-// Send sends a message once. The message is signed with each secret in the file, so that secrets can be replaced one after the other. Without a file it is not
-// signed.
+// Send sends a message once. The message is signed with each secret in the file, so that secrets
+// can be replaced one after the other. Without a file it is not signed.
 func (s *Sender) Send(ctx context.Context, to, secretFile string, m Message) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(m.Body))
 	if err != nil {
@@ -186,7 +190,7 @@ func Host(to string) string {
 		return "?"
 	}
 	shown := u.Scheme + "://" + u.Host
-	if u.Path != "" && u.Path != "/" || u.RawQuery != "" {
+	if (u.Path != "" && u.Path != "/") || u.RawQuery != "" {
 		shown += "/…"
 	}
 	return shown

@@ -30,7 +30,8 @@ func secrets(t *testing.T, text string) string {
 	return path
 }
 
-// A receiver that knows the old or the new secret accepts a message, and one that knows neither does not.
+// A receiver that knows the old or the new secret accepts a message, and one that knows neither
+// does not.
 func TestSigned(t *testing.T) {
 	verified := map[string]error{}
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -84,7 +85,7 @@ func TestAnswers(t *testing.T) {
 	defer sender.Close()
 	for path, want := range map[string]string{"/ok": "", "/gone": "410", "/redirect": "redirects are not followed", "/hang-up": "EOF", "/s3cret": "500"} {
 		err := sender.Send(t.Context(), s.URL+path, "", Message{"msg_1", nil})
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), path)) {
+		if (want == "" && err != nil) || (want != "" && (err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), path))) {
 			t.Errorf("%s: %v, want %q", path, err, want)
 		}
 		if (path == "/gone") != errors.Is(err, ErrGone) {
@@ -109,7 +110,8 @@ func TestRetryAfter(t *testing.T) {
 			sender := NewSender(true)
 			err := sender.Send(t.Context(), s.URL, "", Message{"msg_1", nil})
 			busy := &BusyError{}
-			if errors.As(err, &busy); err == nil || busy.For != want || !strings.Contains(err.Error(), "responded with "+strconv.Itoa(status)) {
+			errors.As(err, &busy)
+			if err == nil || busy.For != want || !strings.Contains(err.Error(), "responded with "+strconv.Itoa(status)) {
 				t.Errorf("%d with %q: %v, %v", status, header, err, busy.For)
 			}
 			sender.Close()

@@ -9,9 +9,11 @@ import (
 	"syscall"
 )
 
-// A queueListener serves the connections that came just before it was closed. The kernel completes connections by itself and queues them, and
-// closing a socket resets those in its queue. Their callers are connected and have sent their requests, so they cannot know whether these were
-// counted. Therefore Close takes all connections from the queue, and Accept returns them before it fails.
+// A queueListener serves the connections that came just before it was closed. The kernel completes
+// connections by itself and queues them, and closing a socket resets those in its queue. Their
+// callers are connected and have sent their requests, so they cannot know whether these were
+// counted. Therefore Close takes all connections from the queue, and Accept returns them before it
+// fails.
 type queueListener struct {
 	*net.TCPListener
 
@@ -67,8 +69,8 @@ func (l *queueListener) Close() error {
 	return errors.Join(err, l.TCPListener.Close())
 }
 
-// emptyQueue takes all connections from a listening socket's queue, and has the kernel refuse new ones. It does both in a row: a connection that
-// comes in between is reset after all.
+// emptyQueue takes all connections from a listening socket's queue, and has the kernel refuse new
+// ones. It does both in a row: a connection that comes in between is reset after all.
 func emptyQueue(listening int) (fds []int) {
 	for {
 		fd, _, err := syscall.Accept4(listening, syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK)

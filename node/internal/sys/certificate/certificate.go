@@ -1,4 +1,5 @@
-// Package certificate has the TLS settings of a node's ports, and follows the files that they come from.
+// Package certificate has the TLS settings of a node's ports, and follows the files that they come
+// from.
 package certificate
 
 import (
@@ -20,19 +21,22 @@ import (
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
-// lookEvery is how often the node looks at the files of its certificate. Programs that renew certificates do so days before the old one ends.
+// lookEvery is how often the node looks at the files of its certificate. Programs that renew
+// certificates do so days before the old one ends.
 const lookEvery = 5 * time.Second
 
 const (
-	// A certificate is to be renewed when it ends in renewBefore, or when a sixth of its time is left. Programs that renew certificates by themselves do it earlier.
+	// A certificate is to be renewed when it ends in renewBefore, or when a sixth of its time is
+	// left. Programs that renew certificates by themselves do it earlier.
 	renewBefore = 14 * 24 * time.Hour
 	renewShare  = 6
 	// endingPause is how long the log does not say so again.
 	endingPause = 24 * time.Hour
 )
 
-// A Certificate is what the ports for checks, gRPC and admin speak TLS with: the node's certificate and its key, and the authorities that sign callers' certificates. The node
-// reads the files again when they change, and on Reload. If they cannot be used, the old certificate stays in force.
+// A Certificate is what the ports for checks, gRPC and admin speak TLS with: the node's certificate
+// and its key, and the authorities that sign callers' certificates. The node reads the files again
+// when they change, and on Reload. If they cannot be used, the old certificate stays in force.
 type Certificate struct {
 	cert, key, clientCA string // files
 	log                 *slog.Logger
@@ -52,7 +56,8 @@ type readCertificate struct {
 	ports      map[string]*tls.Config // by the port's name
 }
 
-// Open reads the files that a node is started with. Without a file for the key, the key is in that of the certificate. It returns nil if there is none.
+// Open reads the files that a node is started with. Without a file for the key, the key is in that
+// of the certificate. It returns nil if there is none.
 func Open(cert, key, clientCA string, log *slog.Logger) (*Certificate, error) {
 	if cert == "" {
 		for _, f := range []struct{ name, path string }{{"tls-key", key}, {"tls-client-ca", clientCA}} {
@@ -73,7 +78,8 @@ func Open(cert, key, clientCA string, log *slog.Logger) (*Certificate, error) {
 	return x, nil
 }
 
-// End returns when the certificate ends, and whether it has ended or soon will. Without a certificate the time is zero.
+// End returns when the certificate ends, and whether it has ended or soon will. Without a
+// certificate the time is zero.
 func (x *Certificate) End(now time.Time) (end time.Time, soon bool) {
 	if x == nil {
 		return end, false
@@ -85,7 +91,8 @@ func (x *Certificate) End(now time.Time) (end time.Time, soon bool) {
 // Failed reports whether the files cannot be used now. x may be nil.
 func (x *Certificate) Failed() bool { return x != nil && x.failed.Load() }
 
-// sayEnding logs once a day that the certificate soon ends, and then that it has ended: at once, and once a day.
+// sayEnding logs once a day that the certificate soon ends, and then that it has ended: at once,
+// and once a day.
 func (x *Certificate) sayEnding(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -108,14 +115,16 @@ func (x *Certificate) sayEnding(now time.Time) {
 	}
 }
 
-// read reads the files. found is the same if they have not changed: it has their bytes, or why there are none.
+// read reads the files. found is the same if they have not changed: it has their bytes, or why
+// there are none.
 func (x *Certificate) read() (c *readCertificate, found string, err error) {
 	var texts [3][]byte
 	for i, f := range []struct{ name, path string }{{"tls-cert", x.cert}, {"tls-key", x.key}, {"tls-client-ca", x.clientCA}} {
 		if f.path == "" {
 			continue
 		}
-		if texts[i], err = os.ReadFile(f.path); err != nil {
+		texts[i], err = os.ReadFile(f.path)
+		if err != nil {
 			err = fmt.Errorf("%s: %w", f.name, err)
 			return nil, err.Error(), err
 		}
@@ -138,7 +147,8 @@ func (x *Certificate) parse(cert, key, clientCA []byte) (*readCertificate, error
 		settings := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protocols, Certificates: []tls.Certificate{pair}}
 		switch {
 		case x.clientCA == "" || port == resources.API: // an API's clients need no certificate
-		case port == resources.Admin: // nor do health probes. admin.WantCertificate refuses all other pages without one
+		// nor do health probes. admin.WantCertificate refuses all other pages without one
+		case port == resources.Admin:
 			settings.ClientCAs, settings.ClientAuth = clients, tls.VerifyClientCertIfGiven
 		default:
 			settings.ClientCAs, settings.ClientAuth = clients, tls.RequireAndVerifyClientCert
@@ -160,8 +170,10 @@ func (x *Certificate) Follow(running context.Context) {
 // Reload reads the files because an operator asks for it.
 func (x *Certificate) Reload() { x.look(true) }
 
-// look reads the files, and uses them if they have changed. Certificate and key are two files, so a look may find a new certificate with an old key. Therefore a file
-// that cannot be used is only reported if the next look finds the same. now says that an operator has asked for this look: then it is reported at once.
+// look reads the files, and uses them if they have changed. Certificate and key are two files, so a
+// look may find a new certificate with an old key. Therefore a file that cannot be used is only
+// reported if the next look finds the same. now says that an operator has asked for this look: then
+// it is reported at once.
 func (x *Certificate) look(now bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -188,7 +200,8 @@ func (x *Certificate) look(now bool) {
 	}
 }
 
-// Listen returns a listener that speaks TLS, with the settings of a port. Without a certificate it returns l.
+// Listen returns a listener that speaks TLS, with the settings of a port. Without a certificate it
+// returns l.
 func (x *Certificate) Listen(l net.Listener, port string) net.Listener {
 	if x == nil {
 		return l
@@ -196,7 +209,8 @@ func (x *Certificate) Listen(l net.Listener, port string) net.Listener {
 	return httpserver.TLS(l, x.Settings(port))
 }
 
-// Settings returns the settings of a port. Each new connection gets those that are in force. Without a certificate it returns nil.
+// Settings returns the settings of a port. Each new connection gets those that are in force.
+// Without a certificate it returns nil.
 func (x *Certificate) Settings(port string) *tls.Config {
 	if x == nil {
 		return nil

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/bench/certs"
 )
 
-// The node takes a new certificate when both of its files have changed. Files that cannot be used leave the old one in force, and the log says so once.
+// The node takes a new certificate when both of its files have changed. Files that cannot be used
+// leave the old one in force, and the log says so once.
 func TestACertificateIsReadAgain(t *testing.T) {
 	authority, err := certs.New(t.TempDir(), "ca")
 	if err != nil {
@@ -92,7 +93,8 @@ func TestACertificateIsReadAgain(t *testing.T) {
 	want("a good one again", first, false, "certificate reloaded")
 }
 
-// People hear of the end two weeks before, once a day, and earlier than the programs that renew short certificates have failed to. When it has come, they hear so at once.
+// People hear of the end two weeks before, once a day, and earlier than the programs that renew
+// short certificates have failed to. When it has come, they hear so at once.
 func TestACertificateEndsSoon(t *testing.T) {
 	day := 24 * time.Hour
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -105,7 +107,8 @@ func TestACertificateEndsSoon(t *testing.T) {
 		c.now.Store(&readCertificate{begin: began, end: began.Add(x.lives)})
 		var first, ended time.Duration
 		for now := began; now.Before(began.Add(x.lives + 2*day)); now = now.Add(time.Hour) {
-			if c.sayEnding(now); first == 0 && log.Len() > 0 {
+			c.sayEnding(now)
+			if first == 0 && log.Len() > 0 {
 				first = began.Add(x.lives).Sub(now)
 			}
 			if ended == 0 && strings.Contains(log.String(), "has expired") {

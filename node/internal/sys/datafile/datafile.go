@@ -1,8 +1,9 @@
-// Package datafile replaces files of --data in one step: after a power cut there is the old file or the new one, and it is whole. It also sets aside
-// those that cannot be used.
+// Package datafile replaces files of --data in one step: after a power cut there is the old file or
+// the new one, and it is whole. It also sets aside those that cannot be used.
 //
-// It is no general library's work, because those do not sync the folder, and each kill during a write leaves a file of another name behind. Here the
-// next write takes the place of the unfinished one.
+// It is no general library's work, because those do not sync the folder, and each kill during a
+// write leaves a file of another name behind. Here the next write takes the place of the unfinished
+// one.
 package datafile
 
 import (
@@ -18,7 +19,8 @@ import (
 // New is what the name of a file ends with until it is complete.
 const New = ".new"
 
-// Replace writes a file, and then puts it at path. After an error the file before is still there, unless only the folder could not be synced.
+// Replace writes a file, and then puts it at path. After an error the file before is still there,
+// unless only the folder could not be synced.
 func Replace(path string, write func(io.Writer) error) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -45,7 +47,8 @@ func Replace(path string, write func(io.Writer) error) error {
 	return nil
 }
 
-// SetAside renames a file, so that it is neither in the way nor lost, and returns its new name. how says what is wrong with it.
+// SetAside renames a file, so that it is neither in the way nor lost, and returns its new name. how
+// says what is wrong with it.
 func SetAside(path, how string, now time.Time) (string, error) {
 	base := path + "." + how + "-" + now.UTC().Format("20060102T150405Z")
 	aside := base

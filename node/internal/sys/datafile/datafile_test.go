@@ -43,7 +43,9 @@ func TestReplace(t *testing.T) {
 
 // What is set aside takes the place of nothing that was set aside in the same second.
 func TestSetAside(t *testing.T) {
-	path, now, names := filepath.Join(t.TempDir(), "file"), time.Date(2026, 12, 22, 1, 2, 3, 0, time.UTC), []string{}
+	path := filepath.Join(t.TempDir(), "file")
+	now := time.Date(2026, 12, 22, 1, 2, 3, 0, time.UTC)
+	names := []string{}
 	for _, what := range []string{"one", "two", "three"} {
 		if err := Replace(path, text(what)); err != nil {
 			t.Fatal(err)

@@ -7,9 +7,11 @@ import (
 	"runtime/metrics"
 )
 
-// The garbage collector runs when the heap has doubled, unless told otherwise. That suits neither end of what a node is. Its lines lie beside the heap (bucket/internal/offheap),
-// so the heap is mostly small: the collector would run many times a second, for the few megabytes that requests leave behind. Where the heap is large, the process
-// would grow to twice what it needs. So how much may gather between two runs is set by room, and not as a part of the heap.
+// The garbage collector runs when the heap has doubled, unless told otherwise. That suits neither
+// end of what a node is. Its lines lie beside the heap (bucket/internal/offheap), so the heap is
+// mostly small: the collector would run many times a second, for the few megabytes that requests
+// leave behind. Where the heap is large, the process would grow to twice what it needs. So how much
+// may gather between two runs is set by room, and not as a part of the heap.
 
 const (
 	// leastRoom is what may gather where the heap is small: some 10,000 requests' worth.
@@ -23,7 +25,8 @@ const (
 	leastPercent = 2
 )
 
-// tuneCollector has the collector run when that much has gathered, from now on. It does nothing where the operator has set GOGC.
+// tuneCollector has the collector run when that much has gathered, from now on. It does nothing
+// where the operator has set GOGC.
 func tuneCollector() {
 	if os.Getenv("GOGC") != "" {
 		return
@@ -42,7 +45,8 @@ type collectorTuner struct {
 // A sentinel is garbage as soon as it is made, so that its finalizer is called after the next run.
 type sentinel struct{ _ *byte }
 
-// next sets GOGC for what lives now, and has itself called after the next run. The runtime calls finalizers one after the other.
+// next sets GOGC for what lives now, and has itself called after the next run. The runtime calls
+// finalizers one after the other.
 func (t *collectorTuner) next() {
 	metrics.Read(t.sample[:])
 	// Setting it stops the world for some microseconds.

@@ -4,7 +4,8 @@ package resources
 
 import "syscall"
 
-// openFiles returns how many files this process may open. Go has raised the soft limit to the hard one as the process began.
+// openFiles returns how many files this process may open. Go has raised the soft limit to the hard
+// one as the process began.
 func openFiles() int64 {
 	var l syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l) != nil {

@@ -11,36 +11,41 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// The table of lines may fill, and then it evicts or refuses. A process that outgrows its container is killed, and forgets everything. So the default of
-// --max-lines follows the memory that the process may use (shares.go).
+// The table of lines may fill, and then it evicts or refuses. A process that outgrows its container
+// is killed, and forgets everything. So the default of --max-lines follows the memory that the
+// process may use (shares.go).
 
 const (
 	// lineBytes is what a line takes in all: 64 bytes, and the free places of a table that grows.
 	lineBytes = 96
-	// linesPart is how much of what the ports leave the lines may have, in percent. A copy that arrives is built aside before it takes the place of the old one.
+	// linesPart is how much of what the ports leave the lines may have, in percent. A copy that
+	// arrives is built aside before it takes the place of the old one.
 	linesPart = 75
 	// usageKeyBytes is what a customer takes while its usage is recorded, summed and reported.
 	usageKeyBytes = 5 << 10
 	// leastLines is the smallest default.
 	leastLines = 1 << 16
-	// softPart is where the garbage collector begins to run more often, in percent of the memory that the process may use.
+	// softPart is where the garbage collector begins to run more often, in percent of the memory
+	// that the process may use.
 	softPart = 80
 )
 
 // A Config says what the node is that the process runs.
 type Config struct {
-	Open           func(port string) bool // reports whether the node has a port
-	MaxBody        int64                  // the longest body of a request that policies read
-	MaxLines       int                    // 0: as many as fit
-	OwnsProcess    bool                   // nothing else runs in the process, so the garbage collector is told of its limit
-	ExtraUsageKeys int                    // by how much --usage-keys exceeds its default
+	Open     func(port string) bool // reports whether the node has a port
+	MaxBody  int64                  // the longest body of a request that policies read
+	MaxLines int                    // 0: as many as fit
+	// nothing else runs in the process, so the garbage collector is told of its limit
+	OwnsProcess    bool
+	ExtraUsageKeys int // by how much --usage-keys exceeds its default
 	Log            *slog.Logger
 
 	members int   // of the cluster, rounded up; 0: they are few
 	state   int64 // bytes of policies, overrides and blocks, rounded down
 }
 
-// A Watch follows how much memory this process may use. The limit of a container can change while it runs.
+// A Watch follows how much memory this process may use. The limit of a container can change while
+// it runs.
 type Watch struct {
 	Shares Shares
 	State  *State
@@ -76,8 +81,8 @@ func (w *Watch) share() { w.plan = planFor(w.limit, w.files, w.cfg) }
 // ownLimit is what a node in this process has told the garbage collector, and no operator.
 var ownLimit atomic.Int64
 
-// look takes in how much the process may use now, and returns whether that has changed. It warns if that is less than a node needs, or less than --max-lines
-// asks for.
+// look takes in how much the process may use now, and returns whether that has changed. It warns if
+// that is less than a node needs, or less than --max-lines asks for.
 func (w *Watch) look(limit int64) bool {
 	if w.softSet {
 		limit = least(limit, debug.SetMemoryLimit(-1))
@@ -125,7 +130,8 @@ func (w *Watch) followState() bool {
 	return true
 }
 
-// limitHeap tells the garbage collector how much the heap may have beside so many bytes of lines, which the collector does not see.
+// limitHeap tells the garbage collector how much the heap may have beside so many bytes of lines,
+// which the collector does not see.
 func (w *Watch) limitHeap(lines int64) {
 	if !w.cfg.OwnsProcess || w.softSet || w.limit == 0 {
 		return
@@ -140,8 +146,9 @@ func (w *Watch) limitHeap(lines int64) {
 // MaxLines returns how many lines the node may keep: what was asked for, or what fits.
 func (w *Watch) MaxLines() int { return cmp.Or(w.cfg.MaxLines, w.plan.lines) }
 
-// Follow tells a node what it may use whenever the limit changes or the cluster has grown, until the node has ended. taken returns how much memory its lines
-// take, and members how many members the cluster has.
+// Follow tells a node what it may use whenever the limit changes or the cluster has grown, until
+// the node has ended. taken returns how much memory its lines take, and members how many members
+// the cluster has.
 func (w *Watch) Follow(setMaxLines func(int), taken func() int64, members func() int, ended <-chan struct{}) {
 	w.limitHeap(taken())
 	tick := time.NewTicker(memoryEvery)
@@ -165,7 +172,8 @@ func (w *Watch) Follow(setMaxLines func(int), taken func() int64, members func()
 	}
 }
 
-// processMemory returns the least of what the process's control group and the machine have; 0: nothing is known.
+// processMemory returns the least of what the process's control group and the machine have; 0:
+// nothing is known.
 func processMemory() (limit int64) {
 	for _, of := range []memlimit.Provider{memlimit.FromCgroup, memlimit.FromSystem} {
 		if n, err := of(); err == nil {

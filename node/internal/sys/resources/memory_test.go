@@ -30,7 +30,8 @@ func TestHeapHasWhatLinesLeave(t *testing.T) {
 	}
 }
 
-// A node that starts again in its process has as many lines as before: the limit that it told the collector is not an operator's.
+// A node that starts again in its process has as many lines as before: the limit that it told the
+// collector is not an operator's.
 func TestSecondStartHasTheSameLines(t *testing.T) {
 	before := debug.SetMemoryLimit(-1)
 	defer func() { debug.SetMemoryLimit(before); ownLimit.Store(0) }()

@@ -20,11 +20,14 @@ const (
 type portion struct {
 	port, name  string
 	least, most int64 // the port gets the least of it anyway, and more where there is memory and files
-	bytes       int64 // what one connection or request takes if its client wants to harm; 1: the portion itself is in bytes
-	files       int64 // what it takes of ulimit -n
+	// what one connection or request takes if its client wants to harm; 1: the portion itself is in
+	// bytes
+	bytes int64
+	files int64 // what it takes of ulimit -n
 }
 
-// portions are the rows of the table in docs/operating.md. Messages are the bodies that are still arriving, and answers that are not read yet.
+// portions are the rows of the table in docs/operating.md. Messages are the bodies that are still
+// arriving, and answers that are not read yet.
 var portions = []portion{
 	{Checks, Connections, 1000, 8192, 32 << 10, 1},
 	{Checks, Messages, 20 << 20, 64 << 20, 1, 0},
@@ -45,23 +48,28 @@ var portions = []portion{
 }
 
 const (
-	// programBytes is what a node needs beside its ports and lines: the program, and what gathers between two runs of the garbage collector.
+	// programBytes is what a node needs beside its ports and lines: the program, and what gathers
+	// between two runs of the garbage collector.
 	programBytes = 56 << 20
-	// Of the rest the ports get their least, but no more than mostForPorts of it, or usualForPorts if that is more. Both are in percent.
+	// Of the rest the ports get their least, but no more than mostForPorts of it, or usualForPorts
+	// if that is more. Both are in percent.
 	mostForPorts, usualForPorts = 80, 33
 	// leastBytes is what a node needs to work at all. With less it runs at the operator's own risk.
 	leastBytes = 78 << 20
-	// memberConnections is how many connections a member has to this node at most: for checks, for relays, and for two lanes of mail. The port for other nodes
-	// gets at least so many for each member.
+	// memberConnections is how many connections a member has to this node at most: for checks, for
+	// relays, and for two lanes of mail. The port for other nodes gets at least so many for each
+	// member.
 	memberConnections = 4
-	// memberStep is by how many members the shares follow a cluster that grows. They do not shrink with it.
+	// memberStep is by how many members the shares follow a cluster that grows. They do not shrink
+	// with it.
 	memberStep = 64
 	// statePart is how much of what the ports leave may go to policies, overrides and blocks, in
 	// percent. The lines lose only what these really take.
 	statePart = 60
 	// mostState is enough for the stated limits of all of them together.
 	mostState = 1 << 30
-	// keptFiles is how many files the node keeps for itself: snapshots, policies, and connections to other nodes.
+	// keptFiles is how many files the node keeps for itself: snapshots, policies, and connections
+	// to other nodes.
 	keptFiles = 128
 )
 
@@ -114,8 +122,9 @@ func planFor(memory, files int64, c *Config) plan {
 	return out
 }
 
-// divide shares out what there is of memory or files. cost says what one of a portion takes. Each portion gets its least, and all get the same part of what they want beyond. If
-// there is not even enough for the least, all get the same part of that.
+// divide shares out what there is of memory or files. cost says what one of a portion takes. Each
+// portion gets its least, and all get the same part of what they want beyond. If there is not even
+// enough for the least, all get the same part of that.
 func divide(limit, have int64, rows []portion, cost func(portion) int64) []int64 {
 	var least, most float64
 	for _, p := range rows {

@@ -9,7 +9,8 @@ import (
 // LastWait is how long a node that stops waits for its disk.
 const LastWait = time.Second
 
-// A Saver writes a file of --data again and again, at most a twentieth of the time. It has a goroutine of its own, because a disk may hang.
+// A Saver writes a file of --data again and again, at most a twentieth of the time. It has a
+// goroutine of its own, because a disk may hang.
 type Saver struct {
 	what  string // what is in the file, for the log
 	every time.Duration

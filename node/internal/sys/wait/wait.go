@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Until calls done again and again until it returns true. It returns false if the context ends before. It is for what the node has no signal for.
+// Until calls done again and again until it returns true. It returns false if the context ends
+// before. It is for what the node has no signal for.
 func Until(ctx context.Context, pause time.Duration, done func() bool) bool {
 	look := time.NewTicker(pause)
 	defer look.Stop()

@@ -40,7 +40,8 @@ func DefaultHeaders() []HeaderTemplate {
 	}
 }
 
-// DefaultDenied is the answer to a denied request if the policy has no `denied`. appendProblem writes its body.
+// DefaultDenied is the answer to a denied request if the policy has no `denied`. appendProblem
+// writes its body.
 func DefaultDenied() Denied {
 	return Denied{
 		Status:      http.StatusTooManyRequests,
@@ -81,7 +82,8 @@ type Reader struct {
 	Uses        []ValueUse // all values in templates
 }
 
-// A HeaderTemplate is one header of an answer. A removed one (`~`) removes the header of an outer level.
+// A HeaderTemplate is one header of an answer. A removed one (`~`) removes the header of an outer
+// level.
 type HeaderTemplate struct {
 	Name    string
 	Value   Template
@@ -107,7 +109,8 @@ type Denied struct {
 	Problem     bool   // the body is the default one: application/problem+json
 	Cors        []origin
 
-	// Sent has all headers of a denial, in order: those of the rule, of the policy, and of every answer.
+	// Sent has all headers of a denial, in order: those of the rule, of the policy, and of every
+	// answer.
 	Sent     []HeaderTemplate
 	SentType string // the Content-Type; "" if Sent has one, or if there is no body
 
@@ -130,8 +133,8 @@ func (d *Denied) BodyText() string {
 	return size
 }
 
-// A Template is a text with `${value}` in it. `$${` stands for `${`. No value has anything that the caller sent. So a template
-// can neither show a key nor be changed by a caller.
+// A Template is a text with `${value}` in it. `$${` stands for `${`. No value has anything that the
+// caller sent. So a template can neither show a key nor be changed by a caller.
 type Template struct {
 	Text       string
 	Parts      []Part
@@ -146,7 +149,8 @@ type Part struct {
 	At, N   int  // the place in the text of the template
 }
 
-// parseTemplate reads a text with ${value} in it. With mistakes, the template has only what could be read, without unknown values.
+// parseTemplate reads a text with ${value} in it. With mistakes, the template has only what could
+// be read, without unknown values.
 func parseTemplate(text string) (Template, []yamlfile.Fault) {
 	t := Template{Text: text}
 	var faults []yamlfile.Fault
@@ -186,7 +190,8 @@ func parseTemplate(text string) (Template, []yamlfile.Fault) {
 	return t, faults
 }
 
-// inTemplate matches `$${` and `${name}`. The name ends at the first character that no name has. So a brace of the JSON around it is not taken for the missing one.
+// inTemplate matches `$${` and `${name}`. The name ends at the first character that no name has. So
+// a brace of the JSON around it is not taken for the missing one.
 var inTemplate = regexp.MustCompile(`\$\$\{|\$\{(\w*)([^{}"'$<>\n\r,;]*)(\}?)`)
 
 // Uses reports whether the template has one of these values.
@@ -199,7 +204,8 @@ func (t *Template) dummy() string {
 	return yamlfile.Join(t.Parts, "", func(p *Part) string { return cmp.Or(p.Literal, values[p.Value].dummy) })
 }
 
-// inPlace returns the template with something of the same length for each `${…}`. So a mistake in its JSON has the same place in both.
+// inPlace returns the template with something of the same length for each `${…}`. So a mistake in
+// its JSON has the same place in both.
 func (t *Template) inPlace() string {
 	like := [...]string{kindInteger: "1", kindText: "x", kindField: `"`}
 	return yamlfile.Join(t.Parts, "", func(p *Part) string {
@@ -210,15 +216,16 @@ func (t *Template) inPlace() string {
 	})
 }
 
-// known reports whether the numbers have all values of the template. Only those of a certain limit may be missing.
+// known reports whether the numbers have all values of the template. Only those of a certain limit
+// may be missing.
 func (t *Template) known(n *numbers) bool {
-	return !t.EveryState || n.others != nil && yamlfile.Every(t.Parts, func(p *Part) bool {
+	return !t.EveryState || (n.others != nil && yamlfile.Every(t.Parts, func(p *Part) bool {
 		if p.Of == Deciding {
 			return true
 		}
 		_, ok := n.others.numbersOf(p.Of)
 		return ok
-	})
+	}))
 }
 
 // append appends the template with the numbers of a decision. They must be known.

@@ -17,7 +17,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file reads the body of a denial. A body that is meant to be JSON is checked with its values put in.
+// This file reads the body of a denial. A body that is meant to be JSON is checked with its values
+// put in.
 
 func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	if val.Kind != yaml.ScalarNode {
@@ -48,9 +49,10 @@ func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	if i := slices.IndexFunc(r.Headers, func(h HeaderTemplate) bool { return !h.Removed && strings.EqualFold(h.Name, "Content-Type") }); i >= 0 {
 		given = r.Headers[i].Value.Text
 	}
-	// A body that begins like an object or a list is meant to be JSON. It is checked, because clients may not report broken JSON.
+	// A body that begins like an object or a list is meant to be JSON. It is checked, because
+	// clients may not report broken JSON.
 	trimmed, kind := strings.TrimSpace(text), strings.ToLower(given)
-	meant := strings.Contains(kind, "json") || given == "" && trimmed != "" && (trimmed[0] == '{' || trimmed[0] == '[')
+	meant := strings.Contains(kind, "json") || (given == "" && trimmed != "" && (trimmed[0] == '{' || trimmed[0] == '['))
 	err := json.Unmarshal([]byte(r.Body.inPlace()), new(any))
 	if strings.HasPrefix(kind, "text/") && !strings.Contains(kind, "charset") && !yamlfile.IsASCII(text) {
 		d.At(yamlfile.Warning, key, "Content-Type: "+given+"; charset=utf-8", "many clients decode %s as Latin-1, which garbles the body's non-ASCII characters", given)
@@ -105,7 +107,8 @@ func jsonFault(err error, t *Template) yamlfile.Fault {
 	return f
 }
 
-// statusGRPC is the status of a denial for gRPC callers. They read the reason in the header grpc-status, and only with this status.
+// statusGRPC is the status of a denial for gRPC callers. They read the reason in the header
+// grpc-status, and only with this status.
 const statusGRPC = http.StatusOK
 
 // sense checks the value of a header that has a fixed meaning. It returns false after an error.
@@ -179,6 +182,8 @@ func (d *Reader) ReadDenied(r *Denied, val *yaml.Node) {
 	case own["body"] != nil:
 		d.Errorf(own["body"], "headers: { grpc-message: too many requests }", "a gRPC denial cannot have a body")
 	default:
-		r.Body, r.Problem, r.ContentType = Template{}, false, grpcType
+		r.Body = Template{}
+		r.Problem = false
+		r.ContentType = grpcType
 	}
 }

@@ -11,13 +11,15 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file has `denied.cors`: the web pages whose scripts may read a denial. The backend, which normally says so, never sees a denied
-// request. Without these headers a script learns of a denial only that the request has failed.
+// This file has `denied.cors`: the web pages whose scripts may read a denial. The backend, which
+// normally says so, never sees a denied request. Without these headers a script learns of a denial
+// only that the request has failed.
 //
-// An answer names the origin that asked, if it is in the list, and lets scripts read it that send cookies. `*` is every origin. Browsers
-// then refuse scripts that send cookies.
+// An answer names the origin that asked, if it is in the list, and lets scripts read it that send
+// cookies. `*` is every origin. Browsers then refuse scripts that send cookies.
 
-// An origin is a scheme and a host, as browsers send it: https://app.example.com. `https://*.example.com` stands for all subdomains.
+// An origin is a scheme and a host, as browsers send it: https://app.example.com.
+// `https://*.example.com` stands for all subdomains.
 type origin string
 
 const anyOrigin origin = "*"
@@ -47,7 +49,8 @@ func readCORS(d *Reader, r *Denied, key, val *yaml.Node) {
 	}
 }
 
-// checkOrigin returns why a browser never sends this origin, and the one that is meant, if that is clear. why is "" for a good one.
+// checkOrigin returns why a browser never sends this origin, and the one that is meant, if that is
+// clear. why is "" for a good one.
 func checkOrigin(s string) (repaired, why string) {
 	const example = "https://app.example.com"
 	switch {
@@ -63,14 +66,15 @@ func checkOrigin(s string) (repaired, why string) {
 	}
 	plain := strings.Replace(s, "://*.", "://", 1)
 	u, err := url.Parse(plain)
-	if err != nil || u.Host == "" || u.User != nil || !pattern.IsHost(u.Hostname()) && !strings.HasPrefix(u.Host, "[") {
+	if err != nil || u.Host == "" || u.User != nil || (!pattern.IsHost(u.Hostname()) && !strings.HasPrefix(u.Host, "[")) {
 		return example, "not a valid origin; write international domain names in Punycode (xn--…)"
 	}
 	host := strings.TrimSuffix(strings.ToLower(u.Host), map[string]string{"https": ":443", "http": ":80"}[u.Scheme])
 	if plain != s {
 		host = "*." + host
 	}
-	if repaired = u.Scheme + "://" + host; repaired != s {
+	repaired = u.Scheme + "://" + host
+	if repaired != s {
 		return repaired, "browsers send this origin in a different form"
 	}
 	return "", ""

@@ -9,10 +9,12 @@ import (
 
 // This file writes values that need the state of every limit, not only that of the deciding one.
 
-// appendField writes RateLimit or RateLimit-Policy in the form of draft-ietf-httpapi-ratelimit-headers: a list of all limits but
-// those in the shadow. After a lease or a remembered denial only the deciding limit's state is known, and RateLimit has only that.
+// appendField writes RateLimit or RateLimit-Policy in the form of
+// draft-ietf-httpapi-ratelimit-headers: a list of all limits but those in the shadow. After a lease
+// or a remembered denial only the deciding limit's state is known, and RateLimit has only that.
 //
-// Draft 12 renamed the parameter `r` to `a`, and `t` to `w`. Both are sent, because readers ignore what they do not know.
+// Draft 12 renamed the parameter `r` to `a`, and `t` to `w`. Both are sent, because readers ignore
+// what they do not know.
 func (d *Decided) appendField(b []byte, v Value) []byte {
 	from := len(b)
 	with := func(name string, n int64) { b = strconv.AppendInt(append(b, name...), n, 10) }
@@ -26,17 +28,20 @@ func (d *Decided) appendField(b []byte, v Value) []byte {
 		b = d.sender.appendQuotaName(b, l)
 		places := l.Unit == bucket.Places // they have no window
 		if v == ValueRateLimitPolicy {
-			if with(";q=", int64(l.Count)); places {
+			with(";q=", int64(l.Count))
+			if places {
 				b = append(b, `;qu="concurrent-requests"`...)
 			} else {
 				with(";w=", seconds(l.Window.Longest()))
 			}
 			return
 		}
-		if with(";a=", int64(state.Remaining)); !places {
+		with(";a=", int64(state.Remaining))
+		if !places {
 			with(";w=", seconds(state.Reset))
 		}
-		if with(";r=", int64(state.Remaining)); !places {
+		with(";r=", int64(state.Remaining))
+		if !places {
 			with(";t=", seconds(state.Reset))
 		}
 	})
@@ -56,8 +61,9 @@ func (d *Decided) eachLimit(f func(l *transport.Limit, state bucket.State, known
 	}
 }
 
-// numbersOf returns the numbers of the limit that a value is about, if it counted the request and its state is known. If several limits fit, the one with the fewest remaining hits
-// counts, because it is the next that may deny.
+// numbersOf returns the numbers of the limit that a value is about, if it counted the request and
+// its state is known. If several limits fit, the one with the fewest remaining hits counts, because
+// it is the next that may deny.
 func (d *Decided) numbersOf(picked Pick) (n numbers, ok bool) {
 	var least transport.Decision
 	var of *transport.Limit
@@ -73,8 +79,9 @@ func (d *Decided) numbersOf(picked Pick) (n numbers, ok bool) {
 	return n, of != nil
 }
 
-// StateOf returns the state of limit j of a check, if it is known. Without the states of all limits it is only known of the deciding one.
-// undone says that another check of the request was denied, so this one has got back what it took (transport.Together).
+// StateOf returns the state of limit j of a check, if it is known. Without the states of all limits
+// it is only known of the deciding one. undone says that another check of the request was denied,
+// so this one has got back what it took (transport.Together).
 func StateOf(c *transport.Check, d *transport.Decision, j int, undone bool) (state bucket.State, known bool) {
 	switch {
 	case d.Via == transport.ViaUnavailable || d.By < 0:

@@ -60,7 +60,9 @@ func isContentType(h HeaderTemplate) bool { return pattern.CanonicalHeader(h.Nam
 func (d *Denied) DeriveForms() {
 	plain, grpc := *d, *d
 	if d.replaced != nil && d.ContentType == grpcType {
-		plain.Body, plain.Problem, plain.ContentType = d.replaced.Body, d.replaced.Problem, d.replaced.ContentType
+		plain.Body = d.replaced.Body
+		plain.Problem = d.replaced.Problem
+		plain.ContentType = d.replaced.ContentType
 		plain.Sent = slices.DeleteFunc(slices.Clone(d.Sent), func(h HeaderTemplate) bool {
 			return isContentType(h) && grpcstatus.MediaType(h.Value.Text) != ""
 		})
@@ -73,7 +75,10 @@ func (d *Denied) DeriveForms() {
 	}
 	plain.Sent = slices.DeleteFunc(slices.Clone(plain.Sent), isGRPCHeader)
 
-	grpc.Status, grpc.Body, grpc.Problem, grpc.SentType = statusGRPC, Template{}, false, ""
+	grpc.Status = statusGRPC
+	grpc.Body = Template{}
+	grpc.Problem = false
+	grpc.SentType = ""
 	grpc.Sent = slices.DeleteFunc(slices.Clone(d.Sent), isContentType)
 	if !has(grpc.Sent, grpcstatus.Header) {
 		grpc.Sent = append(grpc.Sent, HeaderTemplate{Name: "grpc-status", Value: ownTemplate(grpcstatus.ResourceExhausted)})

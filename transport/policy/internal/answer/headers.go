@@ -12,14 +12,17 @@ import (
 )
 
 const (
-	// MaxTemplate limits the bytes of a denial's body before its values are filled in, because a denial must be cheap.
+	// MaxTemplate limits the bytes of a denial's body before its values are filled in, because a
+	// denial must be cheap.
 	MaxTemplate = 8 << 10
-	// maxHeaderValue limits the bytes of a header's value. Proxies refuse answers with more than 4 or 8 KiB of headers.
+	// maxHeaderValue limits the bytes of a header's value. Proxies refuse answers with more than 4
+	// or 8 KiB of headers.
 	maxHeaderValue = 1 << 10
 	MaxHeaders     = 32
 )
 
-// plainText is the type of a body that is not JSON. It is sent with its charset, because clients in the West take it for Latin-1 otherwise.
+// plainText is the type of a body that is not JSON. It is sent with its charset, because clients in
+// the West take it for Latin-1 otherwise.
 const plainText = "text/plain"
 
 // notOurs are headers that the HTTP server sets: they frame a message, or belong to one connection.
@@ -67,7 +70,7 @@ func (d *Reader) headerValue(n *yaml.Node, what string, h *HeaderTemplate) bool 
 	if !ok {
 		return false
 	}
-	if i := strings.IndexFunc(text, func(c rune) bool { return c < ' ' && c != '\t' || c == 0x7f }); i >= 0 {
+	if i := strings.IndexFunc(text, func(c rune) bool { return (c < ' ' && c != '\t') || c == 0x7f }); i >= 0 {
 		f := yamlfile.Fault{At: i, N: 1, Msg: "a control character is not allowed in a header"}
 		if text[i] == '\r' || text[i] == '\n' {
 			f.Msg = "a line break is not allowed in a header"
@@ -107,10 +110,12 @@ func (d *Reader) template(n *yaml.Node, text string) Template {
 	return t
 }
 
-// foreignValue matches a value as other template languages write it: $limit, {{ limit }}, {limit}, %limit% and <limit>.
+// foreignValue matches a value as other template languages write it: $limit, {{ limit }}, {limit},
+// %limit% and <limit>.
 var foreignValue = regexp.MustCompile(`\$[a-z_]+|\{\{ *[.$]?[a-z_]+ *\}\}|\{[a-z_]+\}|%[a-z_]+%|<[a-z_]+>`)
 
-// foreignValues warns of values that a template has as literal text, because callers would see their names.
+// foreignValues warns of values that a template has as literal text, because callers would see
+// their names.
 func (d *Reader) foreignValues(n *yaml.Node, t *Template) {
 	for _, p := range t.Parts {
 		if p.Literal == "" || p.N != len(p.Literal) {
@@ -147,7 +152,7 @@ func overlay(under, over []HeaderTemplate) []HeaderTemplate {
 
 func readStatus(d *Reader, r *Denied, val *yaml.Node, s string) {
 	n, err := strconv.Atoi(s)
-	if err != nil || (n < 400 || n > 599) && (n != statusGRPC || !has(r.Headers, "Grpc-Status")) {
+	if err != nil || ((n < 400 || n > 599) && (n != statusGRPC || !has(r.Headers, "Grpc-Status"))) {
 		hint := "429 is the standard status"
 		if n == statusGRPC {
 			hint += "; for gRPC clients add headers: { grpc-status: 8 }"
@@ -161,7 +166,8 @@ func readStatus(d *Reader, r *Denied, val *yaml.Node, s string) {
 	r.Status = n
 }
 
-// Lay combines headers with others. A header with the same name replaces the other one, and a removed one removes it.
+// Lay combines headers with others. A header with the same name replaces the other one, and a
+// removed one removes it.
 func Lay(under, over []HeaderTemplate) []HeaderTemplate {
 	return slices.DeleteFunc(overlay(under, over), func(h HeaderTemplate) bool { return h.Removed })
 }

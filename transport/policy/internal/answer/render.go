@@ -126,7 +126,8 @@ func Settle(checks []transport.Check, decisions []transport.Decision) settlement
 	return s
 }
 
-// preferRateLimit makes the tightest rate limit the deciding limit of an allowed check that a concurrency limit has decided.
+// preferRateLimit makes the tightest rate limit the deciding limit of an allowed check that a
+// concurrency limit has decided.
 func preferRateLimit(c *transport.Check, d *transport.Decision) {
 	if len(d.Each) != len(c.Limits) || !d.Allowed || d.By < 0 || d.By >= len(c.Limits) || c.Limits[d.By].Unit != bucket.Places {
 		return
@@ -141,8 +142,9 @@ func preferRateLimit(c *transport.Check, d *transport.Decision) {
 	}
 }
 
-// Outranks reports whether a is the response to a request for which another policy has the response b. Both must
-// allow the request, or both deny it. The choice is the same as among the limits of one policy.
+// Outranks reports whether a is the response to a request for which another policy has the response
+// b. Both must allow the request, or both deny it. The choice is the same as among the limits of
+// one policy.
 func (a *Answer) Outranks(b *Answer) bool {
 	switch {
 	case a.Decision == nil || b.Decision == nil:
@@ -153,7 +155,8 @@ func (a *Answer) Outranks(b *Answer) bool {
 	return longer(a.Decision, b.Decision)
 }
 
-// shownBefore reports whether admission d under limit l says more to the caller than another. What runs at once says least: it may have changed already.
+// shownBefore reports whether admission d under limit l says more to the caller than another. What
+// runs at once says least: it may have changed already.
 func shownBefore(l *transport.Limit, d *transport.Decision, otherLimit *transport.Limit, other *transport.Decision) bool {
 	if (l.Unit == bucket.Places) != (otherLimit.Unit == bucket.Places) {
 		return otherLimit.Unit == bucket.Places
@@ -161,7 +164,8 @@ func shownBefore(l *transport.Limit, d *transport.Decision, otherLimit *transpor
 	return tighter(&d.State, &other.State)
 }
 
-// longer reports whether denial d is shown rather than another. A block comes first, because other limits are not always checked beside it.
+// longer reports whether denial d is shown rather than another. A block comes first, because other
+// limits are not always checked beside it.
 func longer(d, than *transport.Decision) bool {
 	switch {
 	case d.Blocked != than.Blocked:
@@ -201,10 +205,12 @@ func count(d *transport.Decision, by *transport.Limit, now bucket.Instant) numbe
 
 func seconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }
 
-// resetSecond returns the Unix second at which a limit resets: the first second at or after now plus the reset.
+// resetSecond returns the Unix second at which a limit resets: the first second at or after now
+// plus the reset.
 //
-// A fixed window ends on a whole second. But the reset was computed a little before now, when the limit was decided, and maybe by
-// the clock of another node. So the sum may be a little beside a whole second, and the nearest second is the window's end.
+// A fixed window ends on a whole second. But the reset was computed a little before now, when the
+// limit was decided, and maybe by the clock of another node. So the sum may be a little beside a
+// whole second, and the nearest second is the window's end.
 func resetSecond(now bucket.Instant, reset time.Duration, by *transport.Limit, d *transport.Decision) int64 {
 	at := int64(now.Add(reset))
 	endsWithWindow := by.Algorithm == bucket.FixedWindow && !d.LockedOut && !d.Blocked
@@ -230,7 +236,7 @@ var waits = []Value{ValueRetryAfter, ValueRetryAfterMs, ValueRetryAfterDate}
 
 // header adds a header, unless a value in it is not known.
 func (a *Answer) header(h *HeaderTemplate, n *numbers) {
-	if n.never && (h.Value.Uses(waits...) || pattern.CanonicalHeader(h.Name) == "Retry-After") || !h.Value.known(n) {
+	if (n.never && (h.Value.Uses(waits...) || pattern.CanonicalHeader(h.Name) == "Retry-After")) || !h.Value.known(n) {
 		return
 	}
 	a.text = h.Value.append(a.text, n)
@@ -282,7 +288,8 @@ func (a *Answer) undecided(denied *Denied, n *numbers, p Protocol) {
 // grpcUnavailable tells gRPC callers what 503 tells others.
 var grpcUnavailable = HeaderTemplate{Name: "grpc-status", Value: ownTemplate(grpcstatus.Unavailable)}
 
-// appendQuotaName appends the name that the IETF fields and the default body have for a limit: its rule's, and the window if there are several.
+// appendQuotaName appends the name that the IETF fields and the default body have for a limit: its
+// rule's, and the window if there are several.
 func (p *Sender) appendQuotaName(b []byte, l *transport.Limit) []byte {
 	b = append(append(b, '"'), l.Rule...)
 	if p.Rules[l.Rule].Several {
@@ -299,7 +306,8 @@ func (p *Sender) appendQuotaName(b []byte, l *transport.Limit) []byte {
 	return append(b, '"')
 }
 
-// appendProblem appends the default body of a denial, as draft-ietf-httpapi-ratelimit-headers has it, with the limits that denied, one for each key.
+// appendProblem appends the default body of a denial, as draft-ietf-httpapi-ratelimit-headers has
+// it, with the limits that denied, one for each key.
 func (p *Sender) appendProblem(b []byte, of *Decided, status int, detail string) []byte {
 	b = append(b, `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded","title":"Request cannot be satisfied as assigned quota has been exceeded","status":`...)
 	b = strconv.AppendInt(b, int64(status), 10)

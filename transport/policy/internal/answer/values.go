@@ -76,7 +76,8 @@ func ValueNames() []string {
 	return names
 }
 
-// valueNamed returns the value that a text between `${` and `}` stands for, and the limit that it is about.
+// valueNamed returns the value that a text between `${` and `}` stands for, and the limit that it
+// is about.
 func valueNamed(text string) (v Value, of Pick, wrong *yamlfile.Fault) {
 	name, which, picked := strings.Cut(text, "/")
 	i := slices.Index(ValueNames(), name)
@@ -143,8 +144,9 @@ func (n *numbers) append(dst []byte, v Value) []byte {
 	return dst
 }
 
-// A Pick says which limit a value is about, if that is not the deciding one. `${remaining/1h}` is about the limit with this window,
-// `${remaining/tokens}` about that of the rule tokens, and `${remaining/tokens-*}` about all rules whose names begin so.
+// A Pick says which limit a value is about, if that is not the deciding one. `${remaining/1h}` is
+// about the limit with this window, `${remaining/tokens}` about that of the rule tokens, and
+// `${remaining/tokens-*}` about all rules whose names begin so.
 type Pick struct {
 	Window bucket.Window
 	Rule   string // "": the window counts
@@ -162,10 +164,11 @@ func (p Pick) Fits(l *transport.Limit) bool {
 
 func (p Pick) Named(rule string) bool {
 	beginning, star := strings.CutSuffix(p.Rule, "*")
-	return rule == p.Rule || star && strings.HasPrefix(rule, beginning)
+	return rule == p.Rule || (star && strings.HasPrefix(rule, beginning))
 }
 
-// readPick reads what follows the slash in `${remaining/1h}`. value is what stands before it. What looks like a window is one.
+// readPick reads what follows the slash in `${remaining/1h}`. value is what stands before it. What
+// looks like a window is one.
 func readPick(value, which string) (Pick, *yamlfile.Fault) {
 	if limit, err := bucket.Parse("1/" + which + " fixed_window"); err == nil {
 		return Pick{Window: limit.Window}, nil

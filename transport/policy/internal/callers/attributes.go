@@ -1,5 +1,6 @@
-// Package callers finds out who sends a request: the attributes that a policy names, the keys under which rules count, and the conditions on them. A person
-// names a caller in the same words (name.go).
+// Package callers finds out who sends a request: the attributes that a policy names, the keys under
+// which rules count, and the conditions on them. A person names a caller in the same words
+// (name.go).
 package callers
 
 import (
@@ -16,11 +17,12 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// This file reads attributes, which describe the caller of a request. The value of an attribute is that of its first source that
-// is present. It is read once for each request, and only if a matching rule needs it. An empty value counts as absent. So does a
-// value that was sent twice in different forms (package request), and a value in a body that the door did not see or that cannot be read
-// (body.go). If an attribute is absent, the next key in the rule's list counts. Its author lists the keys so that a later one is
-// never looser. If there is none, conditions.go decides.
+// This file reads attributes, which describe the caller of a request. The value of an attribute is
+// that of its first source that is present. It is read once for each request, and only if a
+// matching rule needs it. An empty value counts as absent. So does a value that was sent twice in
+// different forms (package request), and a value in a body that the door did not see or that cannot
+// be read (body.go). If an attribute is absent, the next key in the rule's list counts. Its author
+// lists the keys so that a later one is never looser. If there is none, conditions.go decides.
 
 // Config says how requests name who sends them.
 type Config struct {
@@ -67,7 +69,9 @@ type Lookup struct {
 }
 
 func (l *Lookup) Begin(p *Config, r *request.Request) {
-	l.Config, l.Request, l.Reader.Names = p, r, &p.Names
+	l.Config = p
+	l.Request = r
+	l.Reader.Names = &p.Names
 	l.ReadTargets(r, p.MethodOverride)
 	l.Readings = slices.Grow(l.Readings[:0], len(p.Attributes))[:len(p.Attributes)]
 	clear(l.Readings)
@@ -83,11 +87,11 @@ func (l *Lookup) End() {
 	l.Reader.End()
 }
 
-// Value returns an attribute's value, and whether it is present. m is the pattern of the rule that matched, or nil if the rule
-// has none. The text is valid until the next call.
+// Value returns an attribute's value, and whether it is present. m is the pattern of the rule that
+// matched, or nil if the rule has none. The text is valid until the next call.
 func (l *Lookup) Value(attribute int, m *pattern.Pattern) (text []byte, asIs, ok bool) {
 	v := &l.Readings[attribute]
-	if v.State == request.Unread || l.Attributes[attribute].OfPath && !v.named {
+	if v.State == request.Unread || (l.Attributes[attribute].OfPath && !v.named) {
 		*v = Reading{State: request.Absent}
 		l.ReadAttribute(v, &l.Attributes[attribute], m)
 		v.to = len(l.Text)
@@ -136,19 +140,22 @@ func (l *Lookup) ReadAttribute(v *Reading, a *Attribute, m *pattern.Pattern) {
 		if ok {
 			l.finish(v, s.Lower, s.Secret)
 			v.asIs = v.asIs || s.Kind == request.FromIP
-			if v.source = i; v.State == request.Present {
+			v.source = i
+			if v.State == request.Present {
 				return
 			}
 		}
 		l.Text = l.Text[:v.From]
 	}
-	if given, ok := l.Request.Given("ip"); ok && a.Name == "ip" { // any text is accepted, because the application decides what it counts
+	// any text is accepted, because the application decides what it counts
+	if given, ok := l.Request.Given("ip"); ok && a.Name == "ip" {
 		l.Text = append(l.Text, strings.TrimSpace(given)...)
 		l.finish(v, false, false)
 	}
 }
 
-// finish turns text[v.from:] into the attribute's value: it trims it, changes it to lower case or hashes it, or marks it absent.
+// finish turns text[v.from:] into the attribute's value: it trims it, changes it to lower case or
+// hashes it, or marks it absent.
 func (l *Lookup) finish(v *Reading, lower, secret bool) {
 	if lower {
 		l.Text = append(l.Text[:v.From], lowered(l.Text[v.From:])...)
@@ -164,7 +171,8 @@ func (l *Lookup) finish(v *Reading, lower, secret bool) {
 	}
 }
 
-// lowered trims a value and changes it to lower case. It writes é in one way, because that is one letter or a letter and an accent.
+// lowered trims a value and changes it to lower case. It writes é in one way, because that is one
+// letter or a letter and an accent.
 func lowered(b []byte) []byte {
 	b = bytes.TrimSpace(b)
 	for i, c := range b {
@@ -187,20 +195,26 @@ type Attribute struct {
 	Inner    bool // an expression or a table reads it
 	Compared bool // it chooses limits: a condition compares it, or it has a COUNT
 	OfPath   bool // a source depends on the pattern that matched
-	// MadeUp says that callers can invent the value: it comes from a part of the request that no gateway sets or checks. A plain header counts as set by a
-	// gateway, as Envoy's descriptors do, and a secret one as sent by the caller.
+	// MadeUp says that callers can invent the value: it comes from a part of the request that no
+	// gateway sets or checks. A plain header counts as set by a gateway, as Envoy's descriptors do,
+	// and a secret one as sent by the caller.
 	MadeUp bool
-	// OfGateway says that the value is in a header that a gateway sets, and nowhere else (conditions.go). An API verifies its keys itself.
+	// OfGateway says that the value is in a header that a gateway sets, and nowhere else
+	// (conditions.go). An API verifies its keys itself.
 	OfGateway bool
-	Secret    bool // one of its sources is secret; then values given by name, and values to compare with, are hashed, too
-	Lower     bool
-	Sizes     request.Sizes // of `ip`, and of attributes that are the client's network
+	// one of its sources is secret; then values given by name, and values to compare with, are
+	// hashed, too
+	Secret bool
+	Lower  bool
+	Sizes  request.Sizes // of `ip`, and of attributes that are the client's network
 }
 
-// IsNetwork reports whether the value is the client's address or network. It is always there, and no caller can invent it.
+// IsNetwork reports whether the value is the client's address or network. It is always there, and
+// no caller can invent it.
 func (a *Attribute) IsNetwork() bool { return a.Sizes != request.Sizes{} }
 
-// CountIPv6 makes the attribute ip, in which so many bits of an IPv6 address name a caller. It comes before those of the file.
+// CountIPv6 makes the attribute ip, in which so many bits of an IPv6 address name a caller. It
+// comes before those of the file.
 func (p *Config) CountIPv6(bits int) {
 	p.Attributes = []Attribute{p.NewAttribute("ip", []request.Source{{Kind: request.FromIP, Sizes: request.Sizes{IPv4: 32, IPv6: bits}}})}
 }
@@ -216,19 +230,23 @@ func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 		s, places := &sources[i], p.places(sources[i:i+1])
 		if s.Kind == request.FromTable { // a caller that sends the key of a row is that customer
 			by := &p.Attributes[s.Attribute]
-			a.OfPath, a.MadeUp, a.OfGateway = a.OfPath || by.OfPath, a.MadeUp || by.MadeUp && !by.Secret, a.OfGateway || by.OfGateway
+			a.OfPath = a.OfPath || by.OfPath
+			a.MadeUp = a.MadeUp || (by.MadeUp && !by.Secret)
+			a.OfGateway = a.OfGateway || by.OfGateway
 			places = nil
 			if by.Secret && p.secrets == nil {
 				p.secrets = new(secretIndexes)
 			}
 		}
 		for _, s := range places {
-			a.OfPath = a.OfPath || s.Kind == request.FromPath || s.Kind == request.FromRequest && isMadeUp(&s)
+			a.OfPath = a.OfPath || s.Kind == request.FromPath || (s.Kind == request.FromRequest && isMadeUp(&s))
 			a.MadeUp, a.OfGateway = a.MadeUp || isMadeUp(&s), a.OfGateway || isOfGateway(&s)
 		}
-		a.Secret, a.Lower, hasExpr = a.Secret || s.Secret, a.Lower || s.Lower, hasExpr || s.Kind == request.FromExpr
+		a.Secret = a.Secret || s.Secret
+		a.Lower = a.Lower || s.Lower
+		hasExpr = hasExpr || s.Kind == request.FromExpr
 		for _, other := range sources {
-			if s.Kind == request.FromJSON && other.Kind == request.FromForm || s.Kind == request.FromForm && other.Kind == request.FromJSON {
+			if (s.Kind == request.FromJSON && other.Kind == request.FromForm) || (s.Kind == request.FromForm && other.Kind == request.FromJSON) {
 				s.Rivals = append(s.Rivals, other)
 			}
 		}
@@ -251,18 +269,21 @@ func isOfGateway(s *request.Source) bool {
 	return s.Kind == request.FromHeader && !isMadeUp(s) && !slices.Contains(SecretHeaders, s.Name)
 }
 
-// GatewayHeader returns the header that a gateway sets, and by which callers could choose their own value.
+// GatewayHeader returns the header that a gateway sets, and by which callers could choose their own
+// value.
 func (a *Attribute) GatewayHeader() string {
 	return a.Places[slices.IndexFunc(a.Places, func(s request.Source) bool { return isOfGateway(&s) })].Name
 }
 
-// callersHeaders are headers that no gateway sets to name the caller. The caller writes them, or a part of them. Most say what the API is to do.
+// callersHeaders are headers that no gateway sets to name the caller. The caller writes them, or a
+// part of them. Most say what the API is to do.
 var callersHeaders = []string{"Accept", "Accept-Encoding", "Accept-Language", "Authorization", "Content-Encoding", "Content-Length", "Content-Type", "Cookie", "Forwarded", "Host",
 	"Origin", "Range", "Referer", "Upgrade", "User-Agent", "X-Forwarded-For"}
 
 var SecretHeaders = []string{"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Access-Token", "X-Api-Key", "X-Api-Token", "X-Auth-Token", "X-Session-Token"}
 
-// Origin returns where the value of an attribute was found, such as `form email`. It returns "" if there is only one place for it.
+// Origin returns where the value of an attribute was found, such as `form email`. It returns "" if
+// there is only one place for it.
 func (l *Lookup) Origin(attribute int) string {
 	if l.Attributes[attribute].IsNetwork() {
 		_, header := l.ClientIP.Find(l.Request)
@@ -279,7 +300,8 @@ func (l *Lookup) Origin(attribute int) string {
 	return request.SourceKinds[s.Kind] + " " + s.Name
 }
 
-// Shown returns the value of an attribute for people: plan=free, `plan is absent` or `plan cannot be read`.
+// Shown returns the value of an attribute for people: plan=free, `plan is absent` or `plan cannot
+// be read`.
 func (l *Lookup) Shown(attribute int, m *pattern.Pattern) string {
 	a := &l.Attributes[attribute]
 	if a.Computed {

@@ -28,7 +28,8 @@ type conditionNodes struct {
 	name *yaml.Node // the node with the attribute's name
 }
 
-// MeantCondition returns the map that is meant by `plan == pro`, by [{ plan: pro }] or by an address. It returns the sample for other values.
+// MeantCondition returns the map that is meant by `plan == pro`, by [{ plan: pro }] or by an
+// address. It returns the sample for other values.
 func MeantCondition(n *yaml.Node, sample string) string {
 	if p, ok := caller.ParseNetwork(n.Value); ok && p.Addr().Is4() {
 		return "{ ip: " + n.Value + " }"
@@ -37,7 +38,8 @@ func MeantCondition(n *yaml.Node, sample string) string {
 	if len(n.Content) == 1 && len(n.Content[0].Content) == 2 {
 		name, value = n.Content[0].Content[0].Value, n.Content[0].Content[1].Value
 	}
-	if name, value = strings.TrimSpace(name), strings.Trim(value, ` '"`); yamlfile.IsIdentifier(name) && yamlfile.IsIdentifier(value) {
+	name, value = strings.TrimSpace(name), strings.Trim(value, ` '"`)
+	if yamlfile.IsIdentifier(name) && yamlfile.IsIdentifier(value) {
 		return "{ " + name + ": " + value + " }"
 	}
 	return sample
@@ -67,7 +69,8 @@ func (d *Reader) Conditions(n *yaml.Node, what string) (list []Condition) {
 			d.Errorf(name, "write a list: "+before+": [ONE, ANOTHER]", "inside { }, a comma ends the value of %s", before)
 			return
 		case !found:
-			if d.Attribute(name, what); what == OverridesKey {
+			d.Attribute(name, what)
+			if what == OverridesKey {
 				d.Hide(values) // it may be a secret whose name is misspelt
 			}
 		case values.Kind != yaml.MappingNode:
@@ -79,7 +82,8 @@ func (d *Reader) Conditions(n *yaml.Node, what string) (list []Condition) {
 		default:
 			yamlfile.Fields(d, values, "a condition", NotFields, c)
 		}
-		if before = name.Value; len(c.Values) > 0 || c.Absent {
+		before = name.Value
+		if len(c.Values) > 0 || c.Absent {
 			list = append(list, c.Condition)
 			d.Callers.Attributes[a].Compared = d.Callers.Attributes[a].Compared || what != OverridesKey
 		}
@@ -90,7 +94,8 @@ func (d *Reader) Conditions(n *yaml.Node, what string) (list []Condition) {
 // wordsForIs are what other languages have in front of the values that an attribute may have.
 var wordsForIs = []string{"is", "eq", "equals", "equal", "==", "=", "in", "one_of", "any_of", "any", "exact", "value", "values"}
 
-// valuesAlone returns the values of a condition as they are written without a word in front. It hides secrets.
+// valuesAlone returns the values of a condition as they are written without a word in front. It
+// hides secrets.
 func (d *Reader) valuesAlone(attribute int, n *yaml.Node) string {
 	if a := &d.Callers.Attributes[attribute]; a.Secret || len(a.Sources) == 0 {
 		d.Hide(n)
@@ -120,10 +125,12 @@ func (d *Reader) conditionValues(c *conditionNodes, n *yaml.Node) {
 	}
 }
 
-// isAbsent reports whether a value is ~ or null. A value that was forgotten is a mistake, and does not mean that the attribute is absent.
+// isAbsent reports whether a value is ~ or null. A value that was forgotten is a mistake, and does
+// not mean that the attribute is absent.
 func isAbsent(n *yaml.Node) bool { return yamlfile.IsNull(n) && n.Value != "" }
 
-// attributeValue reads a value that is compared with a request's attribute. It returns the value in the form that the attribute has.
+// attributeValue reads a value that is compared with a request's attribute. It returns the value in
+// the form that the attribute has.
 func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 	of := &d.Callers.Attributes[a]
 	name, isText := of.Name, n.Kind == yaml.ScalarNode
@@ -181,7 +188,8 @@ func meant(m *caller.Misread) string {
 	return yamlfile.PlainList(m.Values)
 }
 
-// networkValue reads a value for the caller's address or network: an address, a CIDR, or a part of an address with a star.
+// networkValue reads a value for the caller's address or network: an address, a CIDR, or a part of
+// an address with a star.
 func (d *Reader) networkValue(n *yaml.Node, name string) (string, bool) {
 	p, ok := networkOfStar(n.Value)
 	if !ok && strings.Contains(n.Value, "*") {
@@ -228,7 +236,8 @@ func (d *Reader) Entry(n *yaml.Node, into *DescriptorPart) {
 		if has && !a.Secret {
 			into.Value = d.inCase(i, value)
 		} else if has && value != "*" && !isHashed(value) {
-			if d.Hide(n); d.InClear != nil {
+			d.Hide(n)
+			if d.InClear != nil {
 				into.Value = d.hashed(i, value)
 			} else {
 				d.Errorf(n, "", "descriptor: %s is secret: use its hash (stint policy key FILE -H …)", name)

@@ -11,8 +11,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file reads expressions; inputs.go gives them their values. A condition that is an expression is an attribute without a name, which is true or
-// false. So whatever holds for attributes that cannot be read, and for headers that anybody may send, holds for expressions.
+// This file reads expressions; inputs.go gives them their values. A condition that is an expression
+// is an attribute without a name, which is true or false. So whatever holds for attributes that
+// cannot be read, and for headers that anybody may send, holds for expressions.
 
 // sourceOf says which source reads each map of package expr.
 var sourceOf = map[string]request.SourceKind{"request.headers": request.FromHeader, "request.query": request.FromQuery, "request.cookies": request.FromCookie,
@@ -56,12 +57,15 @@ func (d *Reader) condition(n *yaml.Node) []Condition {
 	}
 	a := d.Callers.NewAttribute(strings.Join(strings.Fields(s.Name), " "), []request.Source{s})
 	a.Computed, a.Compared, a.MadeUp = true, true, yamlfile.Every(a.Places, isMadeUp)
-	d.Callers.Attributes, d.NameAt, d.Used = append(d.Callers.Attributes, a), append(d.NameAt, n), append(d.Used, true)
+	d.Callers.Attributes = append(d.Callers.Attributes, a)
+	d.NameAt = append(d.NameAt, n)
+	d.Used = append(d.Used, true)
 	last := len(d.Callers.Attributes) - 1
 	return []Condition{{Attribute: last, Values: []string{"true"}, Matchers: []Matcher{d.Callers.matcher(last, "true")}}}
 }
 
-// places returns the sources from which a value is read in the end: those that an expression names, and those of the attributes in it.
+// places returns the sources from which a value is read in the end: those that an expression names,
+// and those of the attributes in it.
 func (p *Config) places(sources []request.Source) (list []request.Source) {
 	for _, s := range sources {
 		switch s.Kind {
@@ -76,7 +80,8 @@ func (p *Config) places(sources []request.Source) (list []request.Source) {
 	return list
 }
 
-// compute returns the value of an expression, or of a table. unclear: it depends on something that cannot be read.
+// compute returns the value of an expression, or of a table. unclear: it depends on something that
+// cannot be read.
 func (l *Lookup) compute(a *Attribute, s *request.Source, m *pattern.Pattern) (out []byte, unclear bool) {
 	if s.Kind == request.FromTable {
 		return l.listed(s, m)

@@ -17,7 +17,8 @@ type Matcher struct {
 	net     netip.Prefix   // of a network: every address in it matches, too
 }
 
-// matcher returns the matcher for a value. The value is in lower case or hashed already, as its attribute needs.
+// matcher returns the matcher for a value. The value is in lower case or hashed already, as its
+// attribute needs.
 func (p *Config) matcher(attribute int, v string) Matcher {
 	if pattern := caller.ReadPattern(v); pattern != nil {
 		return Matcher{text: v, Pattern: pattern}
@@ -30,7 +31,8 @@ func (p *Config) matcher(attribute int, v string) Matcher {
 	return m
 }
 
-// A certainty says what holds if an attribute has several values, or one that cannot be read. The application may use any of them.
+// A certainty says what holds if an attribute has several values, or one that cannot be read. The
+// application may use any of them.
 type certainty bool
 
 const (
@@ -76,7 +78,8 @@ func (l *Lookup) AllHold(when []Condition, m *pattern.Pattern, sure certainty) b
 	return yamlfile.Every(when, func(c *Condition) bool { return l.Holds(c, m, sure) })
 }
 
-// Applies reports whether patterns and conditions hold for the present reading of the path, and which of the patterns does. Without any, conditions decide.
+// Applies reports whether patterns and conditions hold for the present reading of the path, and
+// which of the patterns does. Without any, conditions decide.
 func (l *Lookup) Applies(patterns []pattern.Pattern, when []Condition, sure certainty) (*pattern.Pattern, bool) {
 	if len(patterns) == 0 {
 		return nil, l.AllHold(when, nil, sure)
@@ -89,23 +92,30 @@ func (l *Lookup) Applies(patterns []pattern.Pattern, when []Condition, sure cert
 	return nil, false
 }
 
-// MaxSent is how many values of one attribute are compared. If a request has more, they count as unreadable. Otherwise a body full of
-// them would take as long as thousands of requests.
+// MaxSent is how many values of one attribute are compared. If a request has more, they count as
+// unreadable. Otherwise a body full of them would take as long as thousands of requests.
 const MaxSent = 16
 
-// eachSent calls f with each value that was sent for an attribute, in the form in which conditions have it. It returns false if a
-// value cannot be read. It is for attributes that are unclear: mostly a parameter or a header is there twice.
+// eachSent calls f with each value that was sent for an attribute, in the form in which conditions
+// have it. It returns false if a value cannot be read. It is for attributes that are unclear:
+// mostly a parameter or a header is there twice.
 func (l *Lookup) eachSent(a *Attribute, f func(text []byte)) bool {
-	readable, some, sent := true, false, 0
+	readable := true
+	some := false
+	sent := 0
 	for i := range a.Sources {
 		s := &a.Sources[i]
 		apart := l.Each(s, func(read func(dst []byte) ([]byte, bool)) bool {
-			if sent++; sent > MaxSent {
+			sent++
+			if sent > MaxSent {
 				readable = false
 				return false
 			}
-			v, end, ok := Reading{From: len(l.Text)}, len(l.Text), false
-			if l.Text, ok = read(l.Text); !ok {
+			v := Reading{From: len(l.Text)}
+			end := len(l.Text)
+			ok := false
+			l.Text, ok = read(l.Text)
+			if !ok {
 				readable = false
 			} else if l.finish(&v, s.Lower, s.Secret); v.State == request.Present {
 				some = true
@@ -114,7 +124,8 @@ func (l *Lookup) eachSent(a *Attribute, f func(text []byte)) bool {
 			l.Text = l.Text[:end]
 			return true
 		})
-		readable = readable && (apart || len(a.Sources) > 1 && !l.IsSent(s)) // if there is no other source, this one was sent
+		// if there is no other source, this one was sent
+		readable = readable && (apart || (len(a.Sources) > 1 && !l.IsSent(s)))
 	}
 	return readable && some
 }
@@ -128,8 +139,8 @@ type Condition struct {
 	Not       bool
 }
 
-// hasAsSent reports whether a condition has a whole Authorization header in the spelling of this client. A file may have the hash
-// of `token abc`, because a client sends that.
+// hasAsSent reports whether a condition has a whole Authorization header in the spelling of this
+// client. A file may have the hash of `token abc`, because a client sends that.
 func (l *Lookup) hasAsSent(c *Condition) bool {
 	if l.Request.Header == nil {
 		return false
@@ -146,12 +157,12 @@ func (l *Lookup) hasAsSent(c *Condition) bool {
 
 // Within reports whether c holds only where other does. If it is not sure, it returns false.
 func (c *Condition) Within(other *Condition) bool {
-	if c.Attribute != other.Attribute || c.Not || other.Not || c.Absent && !other.Absent {
+	if c.Attribute != other.Attribute || c.Not || other.Not || (c.Absent && !other.Absent) {
 		return false
 	}
 	return yamlfile.Every(c.Matchers, func(own *Matcher) bool {
 		return slices.ContainsFunc(other.Matchers, func(m Matcher) bool {
-			return m.Pattern.Fits([]byte(own.text)) || own.net.IsValid() && m.net.Bits() <= own.net.Bits() && m.net.Contains(own.net.Addr())
+			return m.Pattern.Fits([]byte(own.text)) || (own.net.IsValid() && m.net.Bits() <= own.net.Bits() && m.net.Contains(own.net.Addr()))
 		})
 	})
 }
@@ -188,16 +199,19 @@ func (c *Condition) AllValues() []string {
 	return c.Values
 }
 
-// At the edge, callers can invent a header that only a gateway may set, such as X-Plan. It is a claim if no trusted proxy has sent it. The law: a request
-// with a claim never gets more than it would get without that header. So the request counts in both ways:
+// At the edge, callers can invent a header that only a gateway may set, such as X-Plan. It is a
+// claim if no trusted proxy has sent it. The law: a request with a claim never gets more than it
+// would get without that header. So the request counts in both ways:
 //
-//   - A condition that limits holds if it holds with the claim or without it. One that frees must hold both ways (Holds).
-//   - `match: otherwise` also applies if the other rules match only because of a claim, or of a value that cannot be read (Policy.Plan).
+//   - A condition that limits holds if it holds with the claim or without it. One that frees must
+//     hold both ways (Holds).
+//   - `match: otherwise` also applies if the other rules match only because of a claim, or of a
+//     value that cannot be read (Policy.Plan).
 //   - The cost is the larger one of both (cost.HitsOf).
 //   - A rule that counts by a claim also counts by its next key without one (Plan.apply).
 //
-// A file without trusted_proxies does not say who stands in front, so its keys and overrides still believe the header. Otherwise all customers behind a
-// gateway would share one limit.
+// A file without trusted_proxies does not say who stands in front, so its keys and overrides still
+// believe the header. Otherwise all customers behind a gateway would share one limit.
 
 func (l *Lookup) IsClaim(a *Attribute) bool {
 	return l.Request.Edge && a.OfGateway && !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
@@ -207,16 +221,20 @@ func (l *Lookup) ByClaim(parts ...int) bool {
 	return l.Request.Edge && l.ClientIP.Named && !yamlfile.Every(parts, func(a *int) bool { return !l.IsClaim(&l.Attributes[*a]) })
 }
 
-// A caller can send a value that the limiter cannot read, but that the application may read: an e-mail address twice in one body, or in a body
-// over MaxBody. The attribute then counts as absent. If a rule has no other key, it would be skipped, and its limit would be no limit: a
-// login could be tried without end. So all such requests count together under a key with a question mark, such as email=?.
+// A caller can send a value that the limiter cannot read, but that the application may read: an
+// e-mail address twice in one body, or in a body over MaxBody. The attribute then counts as absent.
+// If a rule has no other key, it would be skipped, and its limit would be no limit: a login could
+// be tried without end. So all such requests count together under a key with a question mark, such
+// as email=?.
 //
 // What was not sent at all is absent and not unclear, and the rule is skipped.
 
-// unclearValue is the value of an attribute that cannot be read. A question mark that a caller sends has quotes in a key.
+// unclearValue is the value of an attribute that cannot be read. A question mark that a caller
+// sends has quotes in a key.
 var unclearValue = []byte("?")
 
-// IsUnclear reports whether a request has something for an attribute that has no value. It looks once: many rules may ask.
+// IsUnclear reports whether a request has something for an attribute that has no value. It looks
+// once: many rules may ask.
 func (l *Lookup) IsUnclear(attribute int) bool {
 	v, a := &l.Readings[attribute], &l.Attributes[attribute]
 	if v.sent == request.Unread {

@@ -9,14 +9,16 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file finds the rule for a descriptor: the list of names and values by which Envoy describes a request to a rate limit service.
+// This file finds the rule for a descriptor: the list of names and values by which Envoy describes
+// a request to a rate limit service.
 //
 //	[(message_type, marketing), (to_number, 2061234567)]    has the key  message_type=marketing,to_number=2061234567
 //
-// Of the rules with `descriptor`, at most one applies. It has as many entries as the descriptor, with the same names in the same order. The
-// rules are a tree, and the search goes down one entry after the other. At each it takes the most special branch: the very value, else the
-// first pattern with a * that fits, else a name without a value. It never comes back to try another branch. That is how
-// envoyproxy/ratelimit searches, so its files keep their meaning.
+// Of the rules with `descriptor`, at most one applies. It has as many entries as the descriptor,
+// with the same names in the same order. The rules are a tree, and the search goes down one entry
+// after the other. At each it takes the most special branch: the very value, else the first pattern
+// with a * that fits, else a name without a value. It never comes back to try another branch. That
+// is how envoyproxy/ratelimit searches, so its files keep their meaning.
 
 const MaxDescriptor = 16
 
@@ -39,12 +41,13 @@ func (p *DescriptorPart) Text() string {
 }
 
 type descriptorNode struct {
-	request.Entry                                   // that leads here
-	pattern       caller.Pattern                    // of its value, which may have no star
-	rule          int                               // 1 + the index of the one whose descriptor ends here; 0: none
-	names         []string                          // of the entries that may follow, in the order of the file
-	next          map[request.Entry]*descriptorNode // all that may follow; behind an entry without a value is what follows any other value
-	globs         []*descriptorNode                 // those with a star, in the order of the file
+	request.Entry                // that leads here
+	pattern       caller.Pattern // of its value, which may have no star
+	rule          int            // 1 + the index of the one whose descriptor ends here; 0: none
+	names         []string       // of the entries that may follow, in the order of the file
+	// all that may follow; behind an entry without a value is what follows any other value
+	next  map[request.Entry]*descriptorNode
+	globs []*descriptorNode // those with a star, in the order of the file
 }
 
 func (n *descriptorNode) branch(e request.Entry) *descriptorNode {
@@ -55,7 +58,8 @@ func (n *descriptorNode) branch(e request.Entry) *descriptorNode {
 		n.next = map[request.Entry]*descriptorNode{}
 	}
 	node, n.names = &descriptorNode{Entry: e, pattern: caller.NewPattern(e.Value)}, yamlfile.With(n.names, e.Name)
-	if n.next[e] = node; len(node.pattern) > 1 {
+	n.next[e] = node
+	if len(node.pattern) > 1 {
 		n.globs = append(n.globs, node)
 	}
 	return node
@@ -74,14 +78,16 @@ func (n *descriptorNode) follow(name string, value []byte) *descriptorNode {
 	return n.next[request.Entry{Name: name}]
 }
 
-// A readEntry is one entry of the request's descriptor. Its value is Lookup.Text[from:to], in the form that a key has.
+// A readEntry is one entry of the request's descriptor. Its value is Lookup.Text[from:to], in the
+// form that a key has.
 type readEntry struct {
 	name     string
 	from, to int
 	asIs     bool
 }
 
-// ByDescriptor returns 1 + the index of the rule with `descriptor` that applies, or 0. The entries are in l.Entries.
+// ByDescriptor returns 1 + the index of the rule with `descriptor` that applies, or 0. The entries
+// are in l.Entries.
 func (l *Lookup) ByDescriptor() int {
 	l.Entries = l.Entries[:0]
 	switch {
@@ -93,7 +99,8 @@ func (l *Lookup) ByDescriptor() int {
 	node := &l.descriptors
 	for i := range l.Request.Descriptor {
 		e := l.ReadEntry(l.Request.Descriptor[i].Name, l.Request.Descriptor[i].Value)
-		if node = node.follow(e.name, l.Text[e.from:e.to]); node == nil {
+		node = node.follow(e.name, l.Text[e.from:e.to])
+		if node == nil {
 			return 0
 		}
 		l.Entries = append(l.Entries, e)
@@ -104,7 +111,7 @@ func (l *Lookup) ByDescriptor() int {
 // ReadEntry reads a value, and changes it if an attribute says so.
 func (l *Lookup) ReadEntry(name, value string) readEntry {
 	for i := len(l.Attributes) - 1; i >= 0; i-- {
-		if a := &l.Attributes[i]; i != IPAttribute && !a.Secret && !a.Lower || !a.describedBy(name) || l.Hashed && isHashed(value) {
+		if a := &l.Attributes[i]; (i != IPAttribute && !a.Secret && !a.Lower) || !a.describedBy(name) || (l.Hashed && isHashed(value)) {
 			continue
 		}
 		_, asIs, _ := l.Value(i, nil)
@@ -115,7 +122,8 @@ func (l *Lookup) ReadEntry(name, value string) readEntry {
 	return readEntry{name, from, len(l.Text), l.Hashed && isHashed(value)}
 }
 
-// byAttributes is ByDescriptor for attributes, which have no order. A descriptor must have all of them that any descriptor of the policy names.
+// byAttributes is ByDescriptor for attributes, which have no order. A descriptor must have all of
+// them that any descriptor of the policy names.
 func (l *Lookup) byAttributes() int {
 	var given []readEntry
 	for _, name := range l.named {
@@ -144,7 +152,8 @@ func (l *Lookup) byAttributes() int {
 	return l.anyOrder(&l.descriptors, given)
 }
 
-// anyOrder finds the rule whose descriptor has all the entries, in whatever order. It visits each node of the tree once at most.
+// anyOrder finds the rule whose descriptor has all the entries, in whatever order. It visits each
+// node of the tree once at most.
 func (l *Lookup) anyOrder(node *descriptorNode, given []readEntry) int {
 	if len(given) == 0 {
 		return node.rule
@@ -177,7 +186,8 @@ func (l *Lookup) appendDescriptor(dst []byte, parts []DescriptorPart) []byte {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		if dst = append(dst, parts[i].InKey...); parts[i].Together {
+		dst = append(dst, parts[i].InKey...)
+		if parts[i].Together {
 			dst = caller.AppendValue(dst, []byte(cmp.Or(parts[i].Value, "*")), false)
 		} else {
 			dst = l.appendValue(dst, l.Text[e.from:e.to], e.asIs)
@@ -186,7 +196,8 @@ func (l *Lookup) appendDescriptor(dst []byte, parts []DescriptorPart) []byte {
 	return l.Hash.shorten(dst, from)
 }
 
-// EntryName returns the name of an entry and = as a key has them. Envoy's names can be any text, so one that could be misread is quoted.
+// EntryName returns the name of an entry and = as a key has them. Envoy's names can be any text, so
+// one that could be misread is quoted.
 func EntryName(name string) string {
 	return string(append(caller.AppendValue(nil, []byte(name), false), '='))
 }
@@ -195,7 +206,8 @@ func (a *Attribute) describedBy(entry string) bool {
 	return a.Name == entry || slices.ContainsFunc(a.Sources, func(s request.Source) bool { return s.Kind == request.FromDescriptor && s.Name == entry })
 }
 
-// AddDescriptor adds the descriptor of a rule. It returns 1 + the index of the rule that has it already, or 0.
+// AddDescriptor adds the descriptor of a rule. It returns 1 + the index of the rule that has it
+// already, or 0.
 func (p *Config) AddDescriptor(parts []DescriptorPart, rule int) (before int) {
 	node := &p.descriptors
 	for _, part := range parts {

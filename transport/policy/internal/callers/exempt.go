@@ -11,10 +11,12 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file finds requests that `exempt` or `limits: unlimited` frees from limits. An exemption must never be a way around a limit.
-// So every reading of the path must be exempt (package pattern), and conditions must certainly hold.
+// This file finds requests that `exempt` or `limits: unlimited` frees from limits. An exemption
+// must never be a way around a limit. So every reading of the path must be exempt (package
+// pattern), and conditions must certainly hold.
 
-// Text says why a request is exempt: `exempt by GET /healthz`, `exempt when plan is internal` or `exempt by rule status`.
+// Text says why a request is exempt: `exempt by GET /healthz`, `exempt when plan is internal` or
+// `exempt by rule status`.
 func (e *Exemption) Text(p *Config) string {
 	switch {
 	case e.Rule != "":
@@ -86,7 +88,8 @@ func (d *Reader) Exemptions(n *yaml.Node) (list []Exemption) {
 	return list
 }
 
-// An Exemption is an entry of `exempt`: a pattern, or conditions that must all hold. Or it is a rule with `limits: unlimited`.
+// An Exemption is an entry of `exempt`: a pattern, or conditions that must all hold. Or it is a
+// rule with `limits: unlimited`.
 type Exemption struct {
 	Patterns []pattern.Pattern
 	When     []Condition

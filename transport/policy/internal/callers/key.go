@@ -19,18 +19,21 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file writes the key of a caller, in the form that package caller has. Hashes have no quotes. They stand for secrets, and for values over MaxPart
-// bytes. The client's address is only in `ip`, a name that no attribute can have.
+// This file writes the key of a caller, in the form that package caller has. Hashes have no quotes.
+// They stand for secrets, and for values over MaxPart bytes. The client's address is only in `ip`,
+// a name that no attribute can have.
 
-const MaxPart = 128 // bytes of a value in clear; a longer one is probably a token that is not marked secret, or an attack
+// bytes of a value in clear; a longer one is probably a token that is not marked secret, or an
+// attack
+const MaxPart = 128
 
 // appendPart appends one pair. value must not be a part of dst. A hashed value needs no quotes.
 func appendPart(dst []byte, name string, value []byte, asIs bool) []byte {
 	return caller.AppendValue(append(append(dst, name...), '='), value, asIs)
 }
 
-// shorten replaces dst[from:], a key that is too long, by its hash. That happens with eight attributes full of control
-// characters. A hash without a name in front of it equals no other key.
+// shorten replaces dst[from:], a key that is too long, by its hash. That happens with eight
+// attributes full of control characters. A hash without a name in front of it equals no other key.
 func (h *secretHash) shorten(dst []byte, from int) []byte {
 	if len(dst)-from <= transport.MaxKey {
 		return dst
@@ -41,7 +44,8 @@ func (h *secretHash) shorten(dst []byte, from int) []byte {
 	return dst[:from+hashedLen]
 }
 
-// Keys reads a list such as `[user+seller, user, ip]`. The first key counts whose parts are all present.
+// Keys reads a list such as `[user+seller, user, ip]`. The first key counts whose parts are all
+// present.
 func (d *Reader) Keys(n *yaml.Node) (keys []Key, at []*yaml.Node) {
 	at = []*yaml.Node{}
 	for item, s := range d.Texts(n, "key", "key: [ip], or key: everyone for one counter shared by all callers") {
@@ -80,7 +84,8 @@ func (d *Reader) Keys(n *yaml.Node) (keys []Key, at []*yaml.Node) {
 }
 
 func (d *Reader) Attribute(n *yaml.Node, what string) (a int, found bool) {
-	if a, found = d.attribute(n.Value); !found {
+	a, found = d.attribute(n.Value)
+	if !found {
 		d.Errorf(n, d.instead(what, n.Value), "%s: unknown attribute %s", what, yamlfile.Quote(n.Value))
 	}
 	return a, found
@@ -121,7 +126,8 @@ func (d *Reader) instead(what, name string) string {
 	}
 }
 
-// likelySource returns the source that a word means, if it is the name of a header. Else it returns one to begin with.
+// likelySource returns the source that a word means, if it is the name of a header. Else it returns
+// one to begin with.
 func likelySource(word string) string {
 	switch {
 	case strings.HasPrefix(word, "ip/"):
@@ -152,7 +158,8 @@ func Subset(a, b Key) bool {
 	return yamlfile.Every(a, func(part *int) bool { return slices.Contains(b, *part) })
 }
 
-// A Key has the indexes of its attributes. Without any it is the same for all callers, and its text is Everyone.
+// A Key has the indexes of its attributes. Without any it is the same for all callers, and its text
+// is Everyone.
 type Key []int
 
 const Everyone = "everyone"
@@ -166,17 +173,19 @@ type Alternative struct {
 	MadeUp bool // callers can invent one of its parts
 }
 
-// Secrets are hashed at the door, before logs, other members and reports see them. They become `sha256:` and 16 hex digits. So
-// does a value that is too long for a key. An e-mail address can be guessed. So if the cluster has a hash key, the hash is
-// HMAC-SHA256 (RFC 2104) with this key, and without one plain SHA-256, as from `sha256sum`. 64 bits are enough to tell callers
-// apart, but too few to check guesses against many of them.
+// Secrets are hashed at the door, before logs, other members and reports see them. They become
+// `sha256:` and 16 hex digits. So does a value that is too long for a key. An e-mail address can be
+// guessed. So if the cluster has a hash key, the hash is HMAC-SHA256 (RFC 2104) with this key, and
+// without one plain SHA-256, as from `sha256sum`. 64 bits are enough to tell callers apart, but too
+// few to check guesses against many of them.
 
 const (
 	HashPrefix = "sha256:"
 	hashedLen  = len(HashPrefix) + 16
 )
 
-// A secretHash hashes with one key, or with none. The pool has hashes to use again, so that they allocate nothing.
+// A secretHash hashes with one key, or with none. The pool has hashes to use again, so that they
+// allocate nothing.
 type secretHash struct{ keyed *sync.Pool }
 
 func NewSecretHash(hashKey []byte) secretHash {
@@ -208,7 +217,8 @@ func (h *secretHash) append(dst []byte, from int) []byte {
 	return hex.AppendEncode(append(dst, HashPrefix...), sum[:8])
 }
 
-// AppendKey appends the key of an alternative, or nothing if a part is absent. With unclear, an unreadable part becomes a question mark.
+// AppendKey appends the key of an alternative, or nothing if a part is absent. With unclear, an
+// unreadable part becomes a question mark.
 func (l *Lookup) AppendKey(dst []byte, a *Alternative, m *pattern.Pattern, unclear bool) ([]byte, bool) {
 	if a.Whole {
 		return l.appendDescriptor(dst, l.Parts), true
@@ -220,7 +230,9 @@ func (l *Lookup) AppendKey(dst []byte, a *Alternative, m *pattern.Pattern, uncle
 	for i, attribute := range a.Parts {
 		text, asIs, ok := l.Value(attribute, m)
 		if !ok && unclear && l.IsUnclear(attribute) && !l.IsUnknown(attribute) {
-			text, asIs, ok = unclearValue, true, true
+			text = unclearValue
+			asIs = true
+			ok = true
 		}
 		if !ok {
 			return dst[:from], false
@@ -238,7 +250,9 @@ func (l *Lookup) appendValue(dst, value []byte, asIs bool) []byte {
 	if !asIs && len(value) > MaxPart {
 		end := len(l.Text)
 		hashed := l.Hash.append(append(l.Text, value...), end)
-		l.Text, value, asIs = hashed[:end], hashed[len(hashed)-hashedLen:], true
+		l.Text = hashed[:end]
+		value = hashed[len(hashed)-hashedLen:]
+		asIs = true
 	}
 	return caller.AppendValue(dst, value, asIs)
 }

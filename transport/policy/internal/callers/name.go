@@ -54,7 +54,8 @@ func (p *Config) cutName(s string) (attribute int, rest string, ok bool) {
 	return 0, "", false
 }
 
-// cutValue removes a value from the beginning. It is quoted as in a key, or ends before a comma that another attribute follows.
+// cutValue removes a value from the beginning. It is quoted as in a key, or ends before a comma
+// that another attribute follows.
 func (p *Config) cutValue(s string) (value, rest string, quoted bool) {
 	if value, rest, ok := caller.Unquote(s); ok {
 		return value, rest, true
@@ -87,15 +88,18 @@ func isHashed(value string) bool { return value != "" && shortHash(value) == val
 
 var hashes = regexp.MustCompile(`^` + HashPrefix + `[0-9a-f]{16}(?:[0-9a-f]{48})?$`)
 
-// shortHash returns the hash as a key has it, or "" for other texts. People also write all 64 digits, as sha256sum prints them, and capital letters.
+// shortHash returns the hash as a key has it, or "" for other texts. People also write all 64
+// digits, as sha256sum prints them, and capital letters.
 func shortHash(value string) string {
-	if value = strings.ToLower(strings.TrimSpace(value)); hashes.MatchString(value) {
+	value = strings.ToLower(strings.TrimSpace(value))
+	if hashes.MatchString(value) {
 		return value[:hashedLen]
 	}
 	return ""
 }
 
-// networkOfStar reads a part of an IPv6 address with a star: 2001:db8:5:*. Without ip= in front, it may also be a part of a device's number.
+// networkOfStar reads a part of an IPv6 address with a star: 2001:db8:5:*. Without ip= in front, it
+// may also be a part of a device's number.
 func networkOfStar(s string) (netip.Prefix, bool) {
 	if !strings.HasSuffix(s, ":*") {
 		return netip.Prefix{}, false
@@ -104,7 +108,8 @@ func networkOfStar(s string) (netip.Prefix, bool) {
 	return caller.ParseNetwork(network)
 }
 
-// networkOf reads an address or a network as people write them: 203.0.113.7, [2001:db8::1]:443, 203.0.113.0/24, 203.0.113.*.
+// networkOf reads an address or a network as people write them: 203.0.113.7, [2001:db8::1]:443,
+// 203.0.113.0/24, 203.0.113.*.
 func networkOf(s string) (netip.Prefix, bool) {
 	s = strings.TrimSpace(s)
 	if ip := caller.ParseAddr(s); ip.IsValid() {

@@ -63,7 +63,8 @@ func readTrusted(d *Reader, c *request.ClientIP, key, val *yaml.Node) {
 			hint, _ := caller.NearNetwork(s)
 			d.Errorf(n, cmp.Or(hint, yamlfile.DidYouMean(s, []string{"private"})), "trusted_proxies: %s is not an address, a CIDR or private", yamlfile.Quote(s))
 		default:
-			if c.Trusted = append(c.Trusted, prefix); prefix.Bits() == 0 {
+			c.Trusted = append(c.Trusted, prefix)
+			if prefix.Bits() == 0 {
 				d.At(yamlfile.Warning, n, "", "every address is a trusted proxy, so any caller can spoof its address")
 			}
 		}
@@ -76,12 +77,13 @@ func (d *Reader) ReadAttributes(val *yaml.Node) {
 		return
 	}
 	d.Entries(val, "attributes", "attribute ", func(name, from *yaml.Node) {
-		if !d.attributeName(name) && name.Value == "ip" { // the others are known below, so that no message calls them missing
+		// the others are known below, so that no message calls them missing
+		if !d.attributeName(name) && name.Value == "ip" {
 			return
 		}
 		var sources []request.Source
 		what, list := "attribute "+yamlfile.Quote(name.Value), []*yaml.Node(nil)
-		if yamlfile.IsNull(from) || from.Kind == yaml.SequenceNode && len(from.Content) == 0 {
+		if yamlfile.IsNull(from) || (from.Kind == yaml.SequenceNode && len(from.Content) == 0) {
 			d.Errorf(name, "", "%s has no source", what)
 		} else {
 			list = d.Items(from, what)
@@ -196,7 +198,8 @@ func (d *Reader) SourceName(s *request.Source, n *yaml.Node) bool {
 		four, six, _ := strings.Cut(s.Name, "/")
 		v4, _ := strconv.ParseUint(four, 10, 8)
 		v6, _ := strconv.ParseUint(six, 10, 8)
-		if s.Sizes = (request.Sizes{IPv4: int(v4), IPv6: int(v6)}); v4 < 1 || v4 > 32 || v6 < 1 || v6 > 128 {
+		s.Sizes = (request.Sizes{IPv4: int(v4), IPv6: int(v6)})
+		if v4 < 1 || v4 > 32 || v6 < 1 || v6 > 128 {
 			return d.Errorf(n, "ip: 24/48 groups IPv4 addresses by /24 and IPv6 addresses by /48", "ip: %s is not a pair of IPv4 and IPv6 prefix lengths", yamlfile.Quote(s.Name))
 		}
 	case s.Kind == request.FromPath && strings.ContainsAny(s.Name, "{}/."):
@@ -207,8 +210,8 @@ func (d *Reader) SourceName(s *request.Source, n *yaml.Node) bool {
 	return true
 }
 
-// PlainPath checks that the path of a field has only names. A field of a request may be called as it will, so there a path of another
-// language is a warning.
+// PlainPath checks that the path of a field has only names. A field of a request may be called as
+// it will, so there a path of another language is a warning.
 func PlainPath(d *yamlfile.Decoder, s yamlfile.Severity, n *yaml.Node, path string) bool {
 	if names := strings.Count(path, ".") + 1; names > maxFieldDepth {
 		return d.Errorf(n, "", "json %s is %d levels deep; the maximum is %d", yamlfile.Quote(path), names, maxFieldDepth)

@@ -74,7 +74,8 @@ func (d *Reader) ReadTables(val *yaml.Node, files []yamlfile.File) {
 		t := &tableFile{TableInfo: TableInfo{Name: name.Value}, at: val, reported: map[string]bool{}}
 		d.tables[name.Value] = t
 		var ok bool
-		if t.File, ok = d.Text(val, "tables"); !ok {
+		t.File, ok = d.Text(val, "tables")
+		if !ok {
 			return
 		}
 		path := filepath.Join(filepath.Dir(d.File), t.File)
@@ -84,7 +85,8 @@ func (d *Reader) ReadTables(val *yaml.Node, files []yamlfile.File) {
 			return
 		}
 		var err error
-		if t.content, err = table.Open(t.File, files[at].Src, d.Budget); err != nil {
+		t.content, err = table.Open(t.File, files[at].Src, d.Budget)
+		if err != nil {
 			d.unreadable(t, err)
 		}
 	})
@@ -112,7 +114,8 @@ func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string
 	}
 	by, column := fields["by"], fields["column"]
 	var ok bool
-	if s.Attribute, ok = d.attribute(by.Value); !ok {
+	s.Attribute, ok = d.attribute(by.Value)
+	if !ok {
 		return d.Errorf(by, d.instead("by", by.Value), "by: attribute %s is not defined before this one", yamlfile.Quote(by.Value))
 	}
 	d.Callers.Attributes[s.Attribute].Inner = true
@@ -125,10 +128,12 @@ func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string
 		return d.unreadable(file, err)
 	}
 	c := &tableColumn{Table: rows, d: d, file: file, at: at, attribute: len(d.Callers.Attributes), problems: map[string]int{}}
-	if c.key, ok = c.find(by); !ok {
+	c.key, ok = c.find(by)
+	if !ok {
 		return false
 	}
-	if c.value, ok = c.find(column); !ok {
+	c.value, ok = c.find(column)
+	if !ok {
 		return false
 	}
 	kept := c.keptBytes(d.Callers.Attributes[s.Attribute].Secret)

@@ -1,4 +1,5 @@
-// Package cost says what a request costs, which answers of the API count, and what the answer says about the cost.
+// Package cost says what a request costs, which answers of the API count, and what the answer says
+// about the cost.
 package cost
 
 import (
@@ -17,8 +18,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file finds out what a request costs under a rule. A caller must not lower its cost by a value that only the application
-// understands. So such a value costs the most that is possible.
+// This file finds out what a request costs under a rule. A caller must not lower its cost by a
+// value that only the application understands. So such a value costs the most that is possible.
 
 // A Cost is `cost` of a rule. The zero cost is one hit.
 type Cost struct {
@@ -110,7 +111,8 @@ func (c *Cost) ofPath(l *callers.Lookup) (highest uint32) {
 	return highest
 }
 
-// most returns the cost of a request whose cost cannot be read: `max`, or all that the smallest limit has.
+// most returns the cost of a request whose cost cannot be read: `max`, or all that the smallest
+// limit has.
 func (c *Cost) most(limits []transport.Limit) uint32 {
 	if c.Max > 0 {
 		return c.Max
@@ -266,7 +268,8 @@ func (c *Cost) publicEstimate() string {
 		return fmt.Sprintf("; a request costs %s, otherwise %d", of, c.HitsOrOne())
 	case c.From.Name == "":
 		return fmt.Sprintf("; a request costs %d", c.Hits)
-	case c.From.Kind == request.FromHeader || c.From.Kind == request.FromExpr: // the provider's gateway sets it, or it may name what a gateway sets
+	// the provider's gateway sets it, or it may name what a gateway sets
+	case c.From.Kind == request.FromHeader || c.From.Kind == request.FromExpr:
 		return "; some requests cost more than 1"
 	}
 	return fmt.Sprintf("; a request costs the value of its %s, or %d if that is absent", c.From.Name, c.HitsOrOne())
@@ -305,7 +308,8 @@ func (c *Cost) Explained(l *callers.Lookup, limits []transport.Limit, m *pattern
 	if c.Estimate() != "" {
 		s = fmt.Sprintf("; costs %d", c.HitsOf(l, limits, m))
 		if from := c.From; from.Name != "" {
-			if s += " from " + request.SourceKinds[from.Kind] + " " + from.Name; from.Expr != nil {
+			s += " from " + request.SourceKinds[from.Kind] + " " + from.Name
+			if from.Expr != nil {
 				s += " (" + l.ShownInputs(&from, m) + ")"
 			}
 		}

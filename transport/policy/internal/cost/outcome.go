@@ -38,7 +38,8 @@ func has(statuses []string, status int) bool {
 	return slices.Contains(statuses, strconv.Itoa(status)) || slices.Contains(statuses, strconv.Itoa(status/100)+"xx")
 }
 
-// An answerCost says where an answer has the true cost of its request. The zero answerCost is for requests that cost their estimate.
+// An answerCost says where an answer has the true cost of its request. The zero answerCost is for
+// requests that cost their estimate.
 type answerCost struct {
 	Header string
 	Fields []string // paths in a JSON body, such as usage.total_tokens. Their numbers are added
@@ -74,7 +75,8 @@ func (c *answerCost) text() string {
 	return "json " + yamlfile.Printable(strings.Join(c.Fields, " + "))
 }
 
-// A Settling says how a rule settles a request when its answer is known. Rules share equal ones, so that one check can have their limits.
+// A Settling says how a rule settles a request when its answer is known. Rules share equal ones, so
+// that one check can have their limits.
 type Settling struct {
 	Outcomes Outcomes
 	Cost     answerCost
@@ -100,7 +102,8 @@ func IsPlaces(l transport.Limit) bool { return l.Unit == bucket.Places }
 
 func HasPlaces(limits []transport.Limit) bool { return slices.ContainsFunc(limits, IsPlaces) }
 
-// WithoutPlaces returns the limits that a door can apply that does not hear when a request ends. fewer: some are left out.
+// WithoutPlaces returns the limits that a door can apply that does not hear when a request ends.
+// fewer: some are left out.
 func WithoutPlaces(limits []transport.Limit) (left []transport.Limit, fewer bool) {
 	if !HasPlaces(limits) {
 		return limits, false
@@ -126,7 +129,8 @@ func (o *Outcomes) Read(d *callers.Reader, val *yaml.Node) {
 	}
 	any := false
 	for status := 200; status <= 599; status++ {
-		if any = any || o.Count(status); o.Count(status) && o.Clears(status) {
+		any = any || o.Count(status)
+		if o.Count(status) && o.Clears(status) {
 			d.Errorf(val, "outcomes: { count: 401, clear: 200 }", "outcomes: status %d would both count and reset the counter", status)
 			break
 		}
@@ -241,7 +245,7 @@ func ParseHits(text []byte) (hits uint32, ok bool) {
 		return 0, false
 	}
 	f, err := strconv.ParseFloat(string(text), 64)
-	if err != nil && !math.IsInf(f, 1) || math.Signbit(f) {
+	if (err != nil && !math.IsInf(f, 1)) || math.Signbit(f) {
 		return 0, false
 	}
 	return uint32(min(math.Ceil(f), transport.MaxHits)), true

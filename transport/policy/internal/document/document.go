@@ -1,5 +1,6 @@
-// Package document writes a short document of headings, paragraphs, tables, lists and examples as Markdown or as an HTML page.
-// Text stays text in both: no character of it has a meaning in the output.
+// Package document writes a short document of headings, paragraphs, tables, lists and examples as
+// Markdown or as an HTML page. Text stays text in both: no character of it has a meaning in the
+// output.
 package document
 
 import (
@@ -75,7 +76,8 @@ var (
 // WriteHTML writes the document as a whole HTML page. It needs no other file.
 func (d *Document) WriteHTML(w io.Writer) error { return htmlPage.Execute(w, d) }
 
-// WriteMarkdown writes the document in the Markdown that GitHub, GitLab and most generators of sites read.
+// WriteMarkdown writes the document in the Markdown that GitHub, GitLab and most generators of
+// sites read.
 func (d *Document) WriteMarkdown(w io.Writer) error { return markdownPage.Execute(w, d) }
 
 // fenced returns code in a line of Markdown.

@@ -112,7 +112,8 @@ func (f field) peek() string {
 
 // text consumes and returns the scalar at a path, or "". A map or a list is left to be reported.
 func (f field) text(path string) string {
-	if f = f.get(path); f.exists() && f.node.Kind == yaml.ScalarNode {
+	f = f.get(path)
+	if f.exists() && f.node.Kind == yaml.ScalarNode {
 		f.consume()
 	}
 	return f.peek()

@@ -145,7 +145,9 @@ func (im *envoyImport) perRoute(f filter, levels []field) (config field, disable
 			entry.text("@type")
 			inner.text("@type")
 			if !found {
-				config, disabled, found = inner, off, true
+				config = inner
+				disabled = off
+				found = true
 			}
 		}
 	}

@@ -36,7 +36,8 @@ func headerCondition(m field) string {
 		m.is("present_match", "true")
 		return invertedIf(inverted != m.is("present_match", "false"), present)
 	}
-	if test = invertedIf(inverted, test); always || missingIsEmpty {
+	test = invertedIf(inverted, test)
+	if always || missingIsEmpty {
 		return test
 	}
 	return value + ` != "" && ` + test // a missing header matches no value, even with invert_match

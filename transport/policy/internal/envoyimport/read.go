@@ -24,13 +24,15 @@ import (
 //	      - key: to_number
 //	        rate_limit: { unit: day, requests_per_unit: 5 }
 //
-// Its descriptors are a tree, and each limit in it becomes a rule that has the whole way from the root. So does a leaf without a limit: it frees
-// what fits it. Rules with a descriptor are searched as that tree is (descriptor.go), so the same rule is found for each descriptor.
+// Its descriptors are a tree, and each limit in it becomes a rule that has the whole way from the
+// root. So does a leaf without a limit: it frees what fits it. Rules with a descriptor are searched
+// as that tree is (descriptor.go), so the same rule is found for each descriptor.
 //
 // If Envoy's own configuration is there too, the rules are for requests: filters.go, routes.go and
 // actions.go read it, fields.go reports what they leave, and requests.go makes the rules.
 
-// Envoy turns the configuration of one domain into a policy file, or nil if there is an error. The problems say what is not carried over.
+// Envoy turns the configuration of one domain into a policy file, or nil if there is an error. The
+// problems say what is not carried over.
 func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) ([]byte, yamlfile.Problems) {
 	im := &envoyImport{named: map[string][]string{}, first: map[string]string{}, taken: map[string]bool{}}
 	var all yamlfile.Problems
@@ -72,7 +74,8 @@ func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) (
 
 const unlimited = "unlimited"
 
-// maxDepth leaves room for the deepest descriptors, and for the matchers in a dump of Envoy's configuration.
+// maxDepth leaves room for the deepest descriptors, and for the matchers in a dump of Envoy's
+// configuration.
 const maxDepth = max(2*callers.MaxDescriptor+8, 48)
 
 type envoyImport struct {
@@ -160,7 +163,8 @@ var envoyDescriptorFields = []yamlfile.Field[*envoyImport, *envoyDescriptor]{
 	yamlfile.MapKey("descriptors", func(im *envoyImport, e *envoyDescriptor, key, val *yaml.Node) { e.next = val }),
 	yamlfile.FlagKey[*envoyImport]("shadow_mode", func(e *envoyDescriptor) *bool { return &e.shadow }),
 	yamlfile.MapKey("quota_mode", func(im *envoyImport, e *envoyDescriptor, key, val *yaml.Node) {
-		if im.Flag(val, "quota_mode", &e.quota); e.quota {
+		im.Flag(val, "quota_mode", &e.quota)
+		if e.quota {
 			im.At(yamlfile.Warning, key, "add shadow: true to a rule that must not deny", "quota_mode is not imported: a request is denied when any limit is exceeded, not only when all are")
 		}
 	}),
@@ -174,7 +178,8 @@ var envoyDescriptorFields = []yamlfile.Field[*envoyImport, *envoyDescriptor]{
 
 func readMetric(im *envoyImport, e *envoyDescriptor, key, val *yaml.Node) {
 	set := false
-	if im.Flag(val, key.Value, &set); set {
+	im.Flag(val, key.Value, &set)
+	if set {
 		im.metrics = append(im.metrics, key)
 	}
 }
@@ -256,7 +261,10 @@ func (im *envoyImport) add(e *envoyDescriptor, n *yaml.Node, parts []callers.Des
 	}
 	r := importedRule{parts: parts, limits: unlimited, file: im.File, line: n.Line}
 	if l := e.limit; l != nil {
-		r.limits, r.shadow, r.replaces, r.called = im.limit(l), e.shadow, l.replaces, l.name
+		r.limits = im.limit(l)
+		r.shadow = e.shadow
+		r.replaces = l.replaces
+		r.called = l.name
 		if slices.Contains(l.replaces, l.name) && l.name != "" {
 			im.Errorf(l.at, "", "rate_limit replaces itself")
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file makes rules for requests. It knows how Envoy describes each request, and which limit the rate limit service has for that description.
+// This file makes rules for requests. It knows how Envoy describes each request, and which limit
+// the rate limit service has for that description.
 //
 //	rate_limits:                                            rules:
 //	  - actions:                                              path-login-remote-address:
@@ -69,7 +70,8 @@ func (im *envoyImport) requests() (rules []*requestRule, ps yamlfile.Problems) {
 func unite(rules []*requestRule) (reachable []*requestRule, ps yamlfile.Problems) {
 	for _, r := range rules {
 		var lost []string
-		if r.scope, lost = union(r.routes); len(r.match) > 0 {
+		r.scope, lost = union(r.routes)
+		if len(r.match) > 0 {
 			reachable = append(reachable, r)
 		}
 		if len(lost) > 0 {
@@ -158,7 +160,7 @@ func (im *envoyImport) before(way []callers.DescriptorPart) (values []string) {
 		switch v := other[last].Value; {
 		case v == way[last].Value && strings.Contains(v, "*"):
 			return values // the patterns behind it come later
-		case v != "" && v != way[last].Value && (way[last].Value == "" || strings.Contains(way[last].Value, "*") && fits(way[last].Value, v)):
+		case v != "" && v != way[last].Value && (way[last].Value == "" || (strings.Contains(way[last].Value, "*") && fits(way[last].Value, v))):
 			values = append(values, v)
 		}
 	}

@@ -95,7 +95,8 @@ func partTexts(parts []callers.DescriptorPart) string {
 		if p.Value != "" {
 			text += "=" + p.Value
 		}
-		if text = yamlfile.PlainOrQuoted(text); p.Together {
+		text = yamlfile.PlainOrQuoted(text)
+		if p.Together {
 			return "{ together: " + text + " }"
 		}
 		return text

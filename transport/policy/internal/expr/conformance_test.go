@@ -85,7 +85,8 @@ func judge(test *conformance.SimpleTest) (verdict, detail string) {
 	var want ref.Val = types.True
 	if v := test.GetValue(); v != nil {
 		env, _ := standard()
-		if want, err = cel.ProtoAsValue(env.CELTypeAdapter(), v); err != nil {
+		want, err = cel.ProtoAsValue(env.CELTypeAdapter(), v)
+		if err != nil {
 			return "differs", err.Error()
 		}
 	}

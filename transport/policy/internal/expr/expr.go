@@ -44,14 +44,16 @@ const (
 )
 
 const (
-	// Most texts are far shorter, and most lists, too. An expression that costs more than maxCost with such values is refused. If it meets longer ones, it
-	// ends at maxRun, after about a millisecond.
+	// Most texts are far shorter, and most lists, too. An expression that costs more than maxCost
+	// with such values is refused. If it meets longer ones, it ends at maxRun, after about a
+	// millisecond.
 	longText, longList = 1 << 10, 1 << 7
 	maxCost, maxRun    = 10_000, 50_000
 	maxLength          = 4 << 10
 )
 
-// A Language has the names that the expressions of one policy may use. Nothing is made before the first expression.
+// A Language has the names that the expressions of one policy may use. Nothing is made before the
+// first expression.
 type Language struct {
 	// IsSecret reports whether an attribute's value is a hash. It may be nil.
 	IsSecret func(attribute string) bool
@@ -96,7 +98,8 @@ type Expression struct {
 
 func (k Kind) isCost() bool { return k == Hits || k == AnswerHits }
 
-// Compile reads an expression. names are the attributes that it may use. The fault has its place in the text.
+// Compile reads an expression. names are the attributes that it may use. The fault has its place in
+// the text.
 func (l *Language) Compile(text string, kind Kind, names []string) (*Expression, *yamlfile.Fault) {
 	if len(text) > maxLength {
 		return nil, &yamlfile.Fault{N: len(text), Msg: "the expression is longer than 4 KiB"}
@@ -108,7 +111,8 @@ func (l *Language) Compile(text string, kind Kind, names []string) (*Expression,
 	tree, fault := check(env, text, kind, names)
 	if fault != nil {
 		// Every value may be absent, so a.?b is also accepted where CEL expects a plain value.
-		if tree, _ = check(env, withoutMarks(text), kind, names); tree == nil {
+		tree, _ = check(env, withoutMarks(text), kind, names)
+		if tree == nil {
 			return nil, fault
 		}
 	}
@@ -159,7 +163,8 @@ func check(env *cel.Env, text string, kind Kind, names []string) (*cel.Ast, *yam
 	return nil, fault
 }
 
-// envFor returns an environment that knows the attributes. One that was made for fewer of them is extended.
+// envFor returns an environment that knows the attributes. One that was made for fewer of them is
+// extended.
 func (l *Language) envFor(kind Kind, names []string) (*cel.Env, error) {
 	base, err := standard()
 	if err != nil {
@@ -220,7 +225,7 @@ func faultOf(text string, errs []*cel.Error, kind Kind, names []string) *yamlfil
 			f.Msg, f.Hint = unknownField(m[1], kind, known)
 		}
 		for _, name := range names {
-			if strings.HasPrefix(text[f.At:], name) && !yamlfile.IsIdentifier(name) || name == m[1] {
+			if (strings.HasPrefix(text[f.At:], name) && !yamlfile.IsIdentifier(name)) || name == m[1] {
 				f.N, f.Hint = len(name), "attr["+yamlfile.Quote(name)+"]"
 			}
 		}
@@ -269,7 +274,7 @@ func (sizes) EstimateCallCost(string, string, *cost.AstNode, []cost.AstNode) *co
 }
 
 func (sizes) EstimateSize(of cost.AstNode) *cost.SizeEstimate {
-	if of.Type().Kind() == types.StringKind || len(of.Path()) > 0 && of.Path()[len(of.Path())-1] == "@items" {
+	if of.Type().Kind() == types.StringKind || (len(of.Path()) > 0 && of.Path()[len(of.Path())-1] == "@items") {
 		return &cost.SizeEstimate{Max: longText}
 	}
 	return &cost.SizeEstimate{Max: longList}
@@ -291,7 +296,8 @@ func (sizes) CallCost(function, _ string, _ []ref.Val, result ref.Val) *uint64 {
 	return nil
 }
 
-// ErrUnclear says that the value depends on something that cannot be read, or that the expression has made a mistake.
+// ErrUnclear says that the value depends on something that cannot be read, or that the expression
+// has made a mistake.
 var ErrUnclear = errors.New("it cannot be read")
 
 // A Result is the value of an expression.

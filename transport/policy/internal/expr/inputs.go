@@ -296,7 +296,8 @@ func (w *walker) input(e ast.Expr) (in Input, ok bool) {
 	if part == nil {
 		return in, false
 	}
-	if in, ok = w.input(part); !ok {
+	in, ok = w.input(part)
+	if !ok {
 		return in, false
 	}
 	if in.Name != "" {

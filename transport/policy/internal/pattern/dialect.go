@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file reads the notations of other routers, to say how the same pattern is written here. Such a pattern is refused. Taken
-// literally it would match nothing, and so limit nothing.
+// This file reads the notations of other routers, to say how the same pattern is written here. Such
+// a pattern is refused. Taken literally it would match nothing, and so limit nothing.
 //
 //	/users/:id?            Express, Rails        /users/<int:pk>/     Django, Flask
 //	/users/{id:[0-9]+}     Spring, chi, gorilla  /users/[id]          Next.js
@@ -21,12 +21,14 @@ import (
 var foreignMark = regexp.MustCompile(`\{\{?[^{}/]*[:?*+<{].*?\}+|\*+|\(\?[^/]*|\([./]?:\w+\)|<[^/]*>|\[[^\]]*\][*+]?|\\.[*+]?|` +
 	`(?:^|/)(:[A-Za-z_][^/]*)|\.\+|[\]\[<>^|\\"` + "`" + `]|\$$`)
 
-// nginxLocation has what stands before the path in a location of nginx, and Kong's mark of a regular expression.
+// nginxLocation has what stands before the path in a location of nginx, and Kong's mark of a
+// regular expression.
 var nginxLocation = regexp.MustCompile(`^(?:location\s+)?(~\*?|=|\^~)\s*([/^(\\.].*?)\s*\{?$|^location\s+()(/.*?)\s*\{?$`)
 
 var traefikRule = regexp.MustCompile("^(Path|PathPrefix|PathRegexp)\\([`'\"]([^`'\"]*)[`'\"]\\)$")
 
-// foreignNotation returns what is wrong with a pattern in the notation of another router, or nil if it is not one.
+// foreignNotation returns what is wrong with a pattern in the notation of another router, or nil if
+// it is not one.
 func foreignNotation(text string) *yamlfile.Fault {
 	_, from := cutMethods(text)
 	rest := text[from:]
@@ -42,7 +44,7 @@ func foreignNotation(text string) *yamlfile.Fault {
 		mark := rest[at[0]:at[1]]
 		return &yamlfile.Fault{At: from + at[0], N: len(mark), Msg: yamlfile.Quote(mark) + " is not a supported wildcard (a literal $ is %24)", Hint: repairForeign(text)}
 	}
-	if m == nil || rest[m[0]:m[1]] == "$" && strings.HasSuffix(rest, "{$") {
+	if m == nil || (rest[m[0]:m[1]] == "$" && strings.HasSuffix(rest, "{$")) {
 		return nil
 	}
 	if m[2] >= 0 {
@@ -97,7 +99,8 @@ func withoutDollars(path string) string {
 
 const foreignHelp = `{id} matches one segment, {rest...} the rest of the path; percent-encode literal characters, such as %5B`
 
-// repairForeign returns the pattern, or the patterns, with the same meaning, as they stand in a policy file.
+// repairForeign returns the pattern, or the patterns, with the same meaning, as they stand in a
+// policy file.
 func repairForeign(text string) string {
 	const (
 		longest = 200 // bytes; real routes are shorter, and a file may have a thousand of the longest patterns
@@ -154,22 +157,28 @@ var (
 	wildcard    = regexp.MustCompile(`\{([^{}]*?)(\.\.\.|\?)?\}`)
 )
 
-// translateRoute returns the patterns that match what a route of another router matches, as nearly as a pattern can.
+// translateRoute returns the patterns that match what a route of another router matches, as nearly
+// as a pattern can.
 func translateRoute(text string) (patterns []string, ok bool) {
 	methods, at := cutMethods(text)
 	path, prefix := text[at:], false
 	if m := nginxLocation.FindStringSubmatch(text); m != nil {
-		methods, path, prefix = nil, m[2]+m[4], m[1] != "="
+		methods = nil
+		path = m[2] + m[4]
+		prefix = m[1] != "="
 		if strings.IndexByte(`\.`, path[0]) >= 0 { // it may begin anywhere in a path
 			return nil, false
 		}
 	} else if m := traefikRule.FindStringSubmatch(text); m != nil {
-		methods, path, prefix = nil, m[2], m[1] != "Path"
+		methods = nil
+		path = m[2]
+		prefix = m[1] != "Path"
 	}
 	if m := alternation.FindStringSubmatchIndex(path); m != nil {
 		for one := range strings.SplitSeq(path[m[2]:m[3]], "|") {
 			list, ok := translateRoute(text[:len(text)-len(path)] + path[:m[0]] + one + path[m[1]:])
-			if patterns = append(patterns, list...); !ok || len(patterns) > 8 || len(patterns) == 0 {
+			patterns = append(patterns, list...)
+			if !ok || len(patterns) > 8 || len(patterns) == 0 {
 				return nil, false
 			}
 		}
@@ -195,7 +204,8 @@ func translateRoute(text string) (patterns []string, ok bool) {
 	return patterns, true
 }
 
-// oneWildcard leaves one wildcard in each segment, with a name that a pattern may have and no other segment has.
+// oneWildcard leaves one wildcard in each segment, with a name that a pattern may have and no other
+// segment has.
 func oneWildcard(segments []string) []string {
 	var names []string
 	for i, s := range segments {
@@ -216,7 +226,8 @@ func oneWildcard(segments []string) []string {
 			m[2] = ""
 		}
 		whole := "{" + name + m[2] + "}"
-		if segments[i] = whole; len(all) == 1 {
+		segments[i] = whole
+		if len(all) == 1 {
 			segments[i] = strings.Replace(s, m[0], whole, 1)
 		}
 	}
@@ -242,7 +253,8 @@ func withoutOptional(segments []string) [][]string {
 	list := [][]string{full}
 	for i := len(segments) - 1; i > 0; i-- {
 		if strings.HasSuffix(segments[i], "?}") {
-			if full = slices.Clone(full); segments[i][0] == '{' {
+			full = slices.Clone(full)
+			if segments[i][0] == '{' {
 				full = slices.Delete(full, i, i+1)
 			} else {
 				full[i], _, _ = strings.Cut(full[i], "{")

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Patterns as other routers write them. Each is refused, and the repair is a pattern that can be pasted and matches what was meant.
+// Patterns as other routers write them. Each is refused, and the repair is a pattern that can be
+// pasted and matches what was meant.
 func TestForeignNotations(t *testing.T) {
 	for _, c := range []struct{ of, pattern, repair string }{
 		{"Express", "/users/:id", `"/users/{id}"`},

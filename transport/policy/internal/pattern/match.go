@@ -18,18 +18,18 @@ func (p *Pattern) Match(t *Target, ignoreCase bool) bool {
 // matchMethod ignores the case of the method, because some frameworks do. GET includes HEAD.
 func (p *Pattern) matchMethod(method string) bool {
 	return len(p.Methods) == 0 || slices.ContainsFunc(p.Methods, func(want string) bool {
-		return method == want || strings.EqualFold(method, want) || want == "GET" && strings.EqualFold(method, "HEAD")
+		return method == want || strings.EqualFold(method, want) || (want == "GET" && strings.EqualFold(method, "HEAD"))
 	})
 }
 
 func (p *Pattern) matchPath(t *Target, ignoreCase bool) bool {
 	deeper := t.depth - len(p.Segments)
-	if deeper < 0 || deeper > 0 && (p.End == endExact || p.End == endSlash) || deeper == 0 && !t.slash && (p.End == endSlash || p.End == endSubtree) {
+	if deeper < 0 || (deeper > 0 && (p.End == endExact || p.End == endSlash)) || (deeper == 0 && !t.slash && (p.End == endSlash || p.End == endSubtree)) {
 		return false
 	}
 	for i := range p.Segments {
 		s, text := &p.Segments[i], t.segs[i]
-		if s.Wild && !s.surrounds(text, ignoreCase) || !s.Wild && text != s.Text && !(ignoreCase && strings.EqualFold(text, s.Text)) {
+		if (s.Wild && !s.surrounds(text, ignoreCase)) || (!s.Wild && text != s.Text && !(ignoreCase && strings.EqualFold(text, s.Text))) {
 			return false
 		}
 	}
@@ -55,19 +55,19 @@ func (s *segment) surrounds(text string, ignoreCase bool) bool {
 		return false
 	}
 	before, after := text[:len(s.Before)], text[len(text)-len(s.After):]
-	return before == s.Before && after == s.After || ignoreCase && strings.EqualFold(before, s.Before) && strings.EqualFold(after, s.After)
+	return (before == s.Before && after == s.After) || (ignoreCase && strings.EqualFold(before, s.Before) && strings.EqualFold(after, s.After))
 }
 
 // covers reports whether s stands for every text that o stands for.
 func (s *segment) covers(o *segment) bool {
 	if !s.Wild || !o.Wild {
-		return !o.Wild && (s.Wild && s.surrounds(o.Text, false) || !s.Wild && s.Text == o.Text)
+		return !o.Wild && ((s.Wild && s.surrounds(o.Text, false)) || (!s.Wild && s.Text == o.Text))
 	}
 	return strings.HasPrefix(o.Before, s.Before) && strings.HasSuffix(o.After, s.After)
 }
 
-// sameHost compares a Host header with the host of a pattern. It ignores the port, a final dot and the case. `*.example.com`
-// stands for all subdomains, however deep, but not for example.com.
+// sameHost compares a Host header with the host of a pattern. It ignores the port, a final dot and
+// the case. `*.example.com` stands for all subdomains, however deep, but not for example.com.
 func sameHost(host, want string) bool {
 	host = PlainHost(host)
 	if want[0] == '*' && len(host) >= len(want) {
@@ -91,7 +91,8 @@ var inUse = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS",
 
 func knownMethod(method string) bool { return slices.Contains(inUse, method) }
 
-// cutMethods reads the methods at the beginning of a pattern, with commas or bars between them, and returns where the rest begins.
+// cutMethods reads the methods at the beginning of a pattern, with commas or bars between them, and
+// returns where the rest begins.
 func cutMethods(text string) (methods []string, rest int) {
 	m := beforePath.FindStringSubmatchIndex(text)
 	if m == nil {
@@ -180,12 +181,13 @@ func (m *Pattern) Public() string {
 	return s
 }
 
-// Covers reports whether p matches every request that q matches. Only warnings use it, so it returns false if it is not sure.
+// Covers reports whether p matches every request that q matches. Only warnings use it, so it
+// returns false if it is not sure.
 func (p *Pattern) Covers(q *Pattern) bool {
-	if len(q.Methods) == 0 && len(p.Methods) > 0 || slices.ContainsFunc(q.Methods, func(m string) bool { return !p.matchMethod(m) }) {
+	if (len(q.Methods) == 0 && len(p.Methods) > 0) || slices.ContainsFunc(q.Methods, func(m string) bool { return !p.matchMethod(m) }) {
 		return false
 	}
-	if p.Host != "" && p.Host != q.Host && !sameHost(q.Host, p.Host) || len(q.Segments) < len(p.Segments) {
+	if (p.Host != "" && p.Host != q.Host && !sameHost(q.Host, p.Host)) || len(q.Segments) < len(p.Segments) {
 		return false
 	}
 	for i := range p.Segments {
@@ -198,7 +200,7 @@ func (p *Pattern) Covers(q *Pattern) bool {
 	case endSubtree:
 		return !same || q.End == endSubtree || q.End == endSlash || root
 	case endSlash:
-		return same && (q.End == endSlash || root && q.End == endExact)
+		return same && (q.End == endSlash || (root && q.End == endExact))
 	}
-	return p.End == endRest || same && (q.End == endExact || q.End == endSlash)
+	return p.End == endRest || (same && (q.End == endExact || q.End == endSlash))
 }

@@ -1,5 +1,6 @@
-// Package pattern matches requests with patterns such as `GET /items/{id}`. It reads a path in every way in which the router behind may read it
-// (target.go), and says how the notations of other routers are written here (dialect.go).
+// Package pattern matches requests with patterns such as `GET /items/{id}`. It reads a path in
+// every way in which the router behind may read it (target.go), and says how the notations of other
+// routers are written here (dialect.go).
 package pattern
 
 import (
@@ -13,9 +14,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// A Pattern is one entry of a rule's `match`: `[METHOD ][HOST]/[PATH]`, as in Go's http.ServeMux. All matching rules apply, so no
-// pattern has precedence. A final slash of the request only matters for patterns that end in `/` or `{$}`. Besides, there may be
-// several methods (`GET,POST /x`), `ANY`, and all subdomains of a host (`*.example.com/`). match.go does the matching.
+// A Pattern is one entry of a rule's `match`: `[METHOD ][HOST]/[PATH]`, as in Go's http.ServeMux.
+// All matching rules apply, so no pattern has precedence. A final slash of the request only matters
+// for patterns that end in `/` or `{$}`. Besides, there may be several methods (`GET,POST /x`),
+// `ANY`, and all subdomains of a host (`*.example.com/`). match.go does the matching.
 type Pattern struct {
 	Text     string
 	Methods  []string // none: any; GET includes HEAD
@@ -45,7 +47,8 @@ const (
 	maxSegments = 64   // segments of a pattern; a target keeps a few more
 )
 
-// Parse reads `[METHOD ][HOST]/[PATH]` and returns all of its mistakes. A pattern with mistakes must not be matched.
+// Parse reads `[METHOD ][HOST]/[PATH]` and returns all of its mistakes. A pattern with mistakes
+// must not be matched.
 func Parse(text string) (Pattern, []yamlfile.Fault) {
 	if len(text) <= maxPattern {
 		if f := foreignNotation(text); f != nil {
@@ -72,18 +75,21 @@ func parse(text string) (Pattern, []yamlfile.Fault) {
 		bad(odd, n, "retype it, or percent-encode it if it is part of the path", "invisible character %U", r)
 	default:
 		methods, at := cutMethods(text)
-		if p.readMethods(methods, bad); len(faults) > 0 && text[0] == '/' {
+		p.readMethods(methods, bad)
+		if len(faults) > 0 && text[0] == '/' {
 			break // a path stands where the method belongs
 		}
 		slash := strings.IndexByte(text[at:], '/')
-		if p.readHost(at, slash, bad); slash >= 0 {
+		p.readHost(at, slash, bad)
+		if slash >= 0 {
 			p.readPath(at+slash, bad)
 		}
 	}
 	return p, faults
 }
 
-// readHost reads the host. at is where it begins, and slash is its length, or -1 if the pattern has no path.
+// readHost reads the host. at is where it begins, and slash is its length, or -1 if the pattern has
+// no path.
 func (p *Pattern) readHost(at, slash int, bad func(at, n int, hint, format string, args ...any)) {
 	host, _, _ := strings.Cut(p.Text[at:], "/")
 	hint := repairPattern(p.Text)
@@ -191,7 +197,7 @@ func (p *Pattern) readWildcard(at int, seg string, last bool, bad func(at, n int
 }
 
 func (p *Pattern) HasWildcard(name string) bool {
-	return p.End == endRest && p.Rest == name || slices.ContainsFunc(p.Segments, func(s segment) bool { return s.Wild && s.Text == name })
+	return (p.End == endRest && p.Rest == name) || slices.ContainsFunc(p.Segments, func(s segment) bool { return s.Wild && s.Text == name })
 }
 
 // methodElsewhere matches patterns such as `POST:/login` and `/login POST`.
@@ -206,7 +212,8 @@ func methodFirst(text string) string {
 	return strings.ToUpper(m[1]+m[4]) + " " + m[2] + m[3]
 }
 
-// repairPattern returns the most similar correct pattern: with the method in capitals, a slash before the path, and closed wildcards.
+// repairPattern returns the most similar correct pattern: with the method in capitals, a slash
+// before the path, and closed wildcards.
 func repairPattern(text string) string {
 	if s := methodFirst(text); s != "" {
 		return s
@@ -220,7 +227,7 @@ func repairPattern(text string) string {
 		rest = after
 	}
 	host, path, found := strings.Cut(rest, "/")
-	if name, _, _ := strings.Cut(host, ":"); IsHostPattern(name) || found && host == "" {
+	if name, _, _ := strings.Cut(host, ":"); IsHostPattern(name) || (found && host == "") {
 		rest = name + "/" + path
 	} else if rest = "/" + rest; host == "*" {
 		rest = "/" + path
@@ -239,7 +246,8 @@ func IsHost(s string) bool {
 	return yamlfile.IsOf(s, ".-_")
 }
 
-// IsHostPattern reports whether s can be the host of a pattern. A word without a dot is rather a path without its slash.
+// IsHostPattern reports whether s can be the host of a pattern. A word without a dot is rather a
+// path without its slash.
 func IsHostPattern(s string) bool {
 	s = strings.TrimPrefix(s, "*.")
 	return IsHost(s) && s[0] != '.' && (strings.Contains(s, ".") || s == "localhost")

@@ -189,8 +189,8 @@ func randomPath(r *rand.Rand, words []string) string {
 	return b.String()
 }
 
-// On clean paths a pattern matches the requests that a ServeMux with only this pattern serves. The test leaves out two documented
-// differences: redirects of ServeMux, and a final slash.
+// On clean paths a pattern matches the requests that a ServeMux with only this pattern serves. The
+// test leaves out two documented differences: redirects of ServeMux, and a final slash.
 func TestPatternAgainstServeMux(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	matched := 0
@@ -208,7 +208,7 @@ func TestPatternAgainstServeMux(t *testing.T) {
 		method := []string{"GET", "HEAD", "POST", "PUT"}[r.IntN(4)]
 
 		p := mustPattern(t, text)
-		if strings.HasSuffix(path, "/") && p.End == endExact && path != "/" || p.End == endRest && !strings.HasSuffix(path, "/") && strings.Count(path, "/") == len(p.Segments) {
+		if (strings.HasSuffix(path, "/") && p.End == endExact && path != "/") || (p.End == endRest && !strings.HasSuffix(path, "/") && strings.Count(path, "/") == len(p.Segments)) {
 			continue // the final slash is a documented difference
 		}
 		mux := http.NewServeMux()

@@ -8,19 +8,22 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// A Target is a request's URI, split for matching without an allocation. The limiter must never be looser than the router behind
-// it. So it reads the path as the most tolerant router would.
+// A Target is a request's URI, split for matching without an allocation. The limiter must never be
+// looser than the router behind it. So it reads the path as the most tolerant router would.
 //
-//   - The path is cut at the slashes first, and then each segment is unescaped: %2F stays inside its segment. `//`, `.` and `..`
-//     are resolved, also if they are written as %2e.
-//   - Some routers read %2F differently, some know other separators, and some resolve nothing. A path with one of these is read a
-//     second time (Loosely, Unfolded). A rule applies if it matches any of the readings.
-//   - The rules are those of url.ParseRequestURI, never those of url.Parse: `//verify/` is a path, not a host. `http://host/path`
-//     is the form of a proxy, and its host replaces the Host header.
-//   - A bad escape (`%zz`) stays as it is. Strict routers answer 400, so nothing is lost. Tolerant ones read it in this way, and
-//     their wildcards match it.
-//   - A request has no fragment (`#`), but a client can send one. Node's url.parse drops it, so the query ends there.
-//   - If there is no path (`*`, `host:443`, or nothing), no pattern matches. Rules without patterns and `otherwise` still apply.
+//   - The path is cut at the slashes first, and then each segment is unescaped: %2F stays inside
+//     its segment. `//`, `.` and `..` are resolved, also if they are written as %2e.
+//   - Some routers read %2F differently, some know other separators, and some resolve nothing. A
+//     path with one of these is read a second time (Loosely, Unfolded). A rule applies if it
+//     matches any of the readings.
+//   - The rules are those of url.ParseRequestURI, never those of url.Parse: `//verify/` is a path,
+//     not a host. `http://host/path` is the form of a proxy, and its host replaces the Host header.
+//   - A bad escape (`%zz`) stays as it is. Strict routers answer 400, so nothing is lost. Tolerant
+//     ones read it in this way, and their wildcards match it.
+//   - A request has no fragment (`#`), but a client can send one. Node's url.parse drops it, so the
+//     query ends there.
+//   - If there is no path (`*`, `host:443`, or nothing), no pattern matches. Rules without patterns
+//     and `otherwise` still apply.
 type Target struct {
 	Method string
 	segs   []string // unescaped; at most keptSegments
@@ -32,8 +35,8 @@ type Target struct {
 	Query  string
 }
 
-// keptSegments is the number of segments that a target keeps: as many as a pattern can have, and one more. Further ones are only
-// counted, and then {rest...} has no value.
+// keptSegments is the number of segments that a target keeps: as many as a pattern can have, and
+// one more. Further ones are only counted, and then {rest...} has no value.
 const keptSegments = maxSegments + 1
 
 // A Reading is a way in which routers read a path.
@@ -42,15 +45,18 @@ type Reading uint8
 const (
 	// Usually is what net/http does.
 	Usually Reading = iota
-	// Loosely is for a URI for which HasSecondReading is true, as routers read it that differ from net/http's:
+	// Loosely is for a URI for which HasSecondReading is true, as routers read it that differ from
+	// net/http's:
 	//
-	//   - /a%2Fb is /a/b if the router unescapes the path before it cuts it (WSGI and ASGI: Django, Flask, FastAPI; nginx's
-	//     locations). On IIS, /a\b and /a%5Cb are /a/b, too.
-	//   - /a;x=1 is /a, and /b/..;/a too, if a semicolon begins the parameters of a segment (servlets: Tomcat, Jetty, Spring).
+	//   - /a%2Fb is /a/b if the router unescapes the path before it cuts it (WSGI and ASGI: Django,
+	//     Flask, FastAPI; nginx's locations). On IIS, /a\b and /a%5Cb are /a/b, too.
+	//   - /a;x=1 is /a, and /b/..;/a too, if a semicolon begins the parameters of a segment
+	//     (servlets: Tomcat, Jetty, Spring).
 	//   - /a#x is /a if the router drops a fragment (Node: Express).
 	Loosely
-	// Unfolded is for a URI with `..`, as routers read it that do not resolve it (Express, Fastify, Flask, FastAPI): for them
-	// /hooks/../status is below /hooks/. It reads characters loosely on which routers disagree.
+	// Unfolded is for a URI with `..`, as routers read it that do not resolve it (Express, Fastify,
+	// Flask, FastAPI): for them /hooks/../status is below /hooks/. It reads characters loosely on
+	// which routers disagree.
 	Unfolded
 )
 
@@ -76,7 +82,13 @@ func HasSecondReading(uri string) bool {
 
 // Parse reads a URI. host is the Host header.
 func (t *Target) Parse(uri, host string, as Reading) {
-	t.segs, t.depth, t.slash, t.path, t.Up, t.Host, t.Query = t.segs[:0], 0, false, false, false, host, ""
+	t.segs = t.segs[:0]
+	t.depth = 0
+	t.slash = false
+	t.path = false
+	t.Up = false
+	t.Host = host
+	t.Query = ""
 	if uri == "" {
 		return
 	}
@@ -97,7 +109,8 @@ func (t *Target) Parse(uri, host string, as Reading) {
 			t.Host = cmp.Or(authority[strings.LastIndexByte(authority, '@')+1:], host)
 			rest = behind[len(authority):]
 		}
-		if uri = rest; uri != "" && uri[0] != '/' {
+		uri = rest
+		if uri != "" && uri[0] != '/' {
 			return
 		}
 	}
@@ -108,7 +121,8 @@ func (t *Target) Parse(uri, host string, as Reading) {
 	escaped := strings.IndexByte(uri, '%') >= 0
 	uri = strings.TrimPrefix(uri, "/")
 	for seg, more := "", true; more; {
-		if seg, uri, more = strings.Cut(uri, "/"); as != Usually {
+		seg, uri, more = strings.Cut(uri, "/")
+		if as != Usually {
 			seg, _, _ = strings.Cut(seg, ";")
 		}
 		if escaped {
@@ -150,7 +164,8 @@ func (t *Target) Forget() {
 	t.Host, t.Query = "", ""
 }
 
-// AppendUnescaped appends an escaped text. With plus, a + is a blank. A bad escape stays as it is, and ok is false.
+// AppendUnescaped appends an escaped text. With plus, a + is a blank. A bad escape stays as it is,
+// and ok is false.
 func AppendUnescaped(dst []byte, s string, plus bool) (out []byte, ok bool) {
 	ok = true
 	for ; s != ""; s = s[1:] {

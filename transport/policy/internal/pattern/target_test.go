@@ -43,7 +43,8 @@ func TestTarget(t *testing.T) {
 	}
 }
 
-// A URI is read once, however many escapes it has. If each of them had the rest read again, a server's longest URI would take hours.
+// A URI is read once, however many escapes it has. If each of them had the rest read again, a
+// server's longest URI would take hours.
 func TestSecondReadingOfALongURI(t *testing.T) {
 	long := "/" + strings.Repeat("%41", 1<<18)
 	for end, want := range map[string]bool{"": false, "%2F": true, "%5c": true, "%?%2F": false, `%\`: true, "%": false} {

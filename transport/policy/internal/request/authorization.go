@@ -15,7 +15,8 @@ import (
 //	Authorization: Token abc
 //	Authorization: Basic YW5uOnNlY3JldA==
 //
-// Applications take a scheme in any case, and cut any number of blanks off. So neither may make a new caller.
+// Applications take a scheme in any case, and cut any number of blanks off. So neither may make a
+// new caller.
 
 // blanks separate a scheme from its credentials for some application.
 const blanks = " \t\n\v\f\r\x1c\x1d\x1e\x1f"
@@ -32,7 +33,8 @@ func trimBlanks(s string) string {
 	return s
 }
 
-// CutScheme splits a value such as `Token abc`. A value without a blank has no scheme: it is a key that stands alone.
+// CutScheme splits a value such as `Token abc`. A value without a blank has no scheme: it is a key
+// that stands alone.
 func CutScheme(line string) (scheme, credentials string) {
 	line = trimBlanks(line)
 	if i := strings.IndexAny(line, blanks); i >= 0 {
@@ -52,7 +54,8 @@ func (s *Source) WantedScheme() string {
 	return s.Scheme
 }
 
-// credentials returns the scheme of a header, and what follows it. A plain header has no scheme. ok is false if there is no line, or if two differ.
+// credentials returns the scheme of a header, and what follows it. A plain header has no scheme. ok
+// is false if there is no line, or if two differ.
 func credentials(lines []string, plain bool) (scheme, token string, ok bool) {
 	for i, line := range lines {
 		s, t := "", strings.Trim(line, " \t")
@@ -71,7 +74,8 @@ func credentials(lines []string, plain bool) (scheme, token string, ok bool) {
 // appendUser appends the user name of the scheme Basic (RFC 7617).
 func appendUser(dst []byte, token string) ([]byte, bool) {
 	from := len(dst)
-	// Node reads - and _ as letters of the other alphabet, and Python skips them. So a token with one of them has no clear name.
+	// Node reads - and _ as letters of the other alphabet, and Python skips them. So a token with
+	// one of them has no clear name.
 	dst, err := base64.RawStdEncoding.AppendDecode(dst, []byte(strings.TrimRight(token, "=")))
 	if err != nil {
 		return dst[:from], false
@@ -93,7 +97,8 @@ func appendUser(dst []byte, token string) ([]byte, bool) {
 var usualSchemes = []string{"ApiKey", "AWS", "AWS4-HMAC-SHA256", "DeepL-Auth-Key", "DPoP", "GenieKey", "GNAP", "HMAC", "HOBA", "JWT", "Klaviyo-API-Key", "MAC", "NTLM", "OAuth",
 	"SCRAM-SHA-1", "SCRAM-SHA-256", "SharedAccessSignature", "SharedKey", "SharedKeyLite", "SSWS", "sso-key", "vapid", "WSSE", "Zoho-oauthtoken"}
 
-// usualScheme returns a scheme as most clients write it. So the hash in such a client's key is mostly that of what it sends.
+// usualScheme returns a scheme as most clients write it. So the hash in such a client's key is
+// mostly that of what it sends.
 func usualScheme(scheme string) string {
 	if i := slices.IndexFunc(usualSchemes, func(usual string) bool { return strings.EqualFold(scheme, usual) }); i >= 0 {
 		return usualSchemes[i]

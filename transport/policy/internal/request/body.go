@@ -14,11 +14,14 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file finds out how an application reads a request's body. It may inflate the body, skip a byte-order mark, and take it as JSON, as a urlencoded
-// form or as multipart/form-data. The body passes by in pieces, and only the fields that the policy names are kept.
+// This file finds out how an application reads a request's body. It may inflate the body, skip a
+// byte-order mark, and take it as JSON, as a urlencoded form or as multipart/form-data. The body
+// passes by in pieces, and only the fields that the policy names are kept.
 //
-// Applications differ. Some believe Content-Type, and some look at the body. So a caller could send a body that is one thing for the limiter and another
-// for the application. Where two readings are possible and both have a value, and where none is possible, the attribute is unclear (package callers).
+// Applications differ. Some believe Content-Type, and some look at the body. So a caller could send
+// a body that is one thing for the limiter and another for the application. Where two readings are
+// possible and both have a value, and where none is possible, the attribute is unclear (package
+// callers).
 
 type body struct {
 	state    ReadingState // absent: there is none, or it is closed
@@ -78,7 +81,8 @@ func openBody(r *Request, names *Names, smallOnly bool) *body {
 	return b
 }
 
-// release ends the use of a body. If a plan relies on the beginning alone, the door goes on with the rest.
+// release ends the use of a body. If a plan relies on the beginning alone, the door goes on with
+// the rest.
 func (b *body) release() {
 	if slices.ContainsFunc(b.fields, func(f fieldValue) bool { return f.relied }) && b.state == Present && !b.ended {
 		b.in = nil
@@ -94,7 +98,8 @@ func (b *body) release() {
 
 type restOf struct{ *body }
 
-// ErrContradiction says that the rest of a body has another value for a field than its beginning, or is no JSON.
+// ErrContradiction says that the rest of a body has another value for a field than its beginning,
+// or is no JSON.
 var ErrContradiction = errors.New("the rest of the request body contradicts the field that selected its rate limit")
 
 func (b restOf) Write(piece []byte) (int, error) {
@@ -107,10 +112,13 @@ func (b restOf) Write(piece []byte) (int, error) {
 
 // open returns false if an application may read something else than the limiter.
 func (b *body) open(r *Request) bool {
-	kind, encoding, ok := "", "", true
+	kind := ""
+	encoding := ""
+	ok := true
 	if r.Header != nil {
 		lines := r.Header("Content-Type")
-		if _, kind, ok = credentials(lines, true); !ok && len(lines) > 0 {
+		_, kind, ok = credentials(lines, true)
+		if !ok && len(lines) > 0 {
 			return false
 		}
 		encoding = strings.Join(r.Header("Content-Encoding"), ",")
@@ -118,24 +126,27 @@ func (b *body) open(r *Request) bool {
 	media, params := kind, map[string]string(nil)
 	if strings.IndexByte(kind, ';') >= 0 {
 		var err error
-		if media, params, err = mime.ParseMediaType(kind); err != nil {
+		media, params, err = mime.ParseMediaType(kind)
+		if err != nil {
 			return false
 		}
 	}
 	media = strings.ToLower(strings.TrimSpace(media))
-	if b.latin, ok = readCharset(params["charset"]); !ok {
+	b.latin, ok = readCharset(params["charset"])
+	if !ok {
 		return false
 	}
 	b.untyped = kind == "" // a proxy may have left the header out
 	b.saysJSON = media == "application/json" || media == "text/json" || strings.HasSuffix(media, "+json")
 	b.isParts = strings.HasPrefix(media, "multipart/")
-	if b.outer.isParts = b.isParts; b.isParts {
+	b.outer.isParts = b.isParts
+	if b.isParts {
 		b.parts = newPartReader(b.pairs.names, params["boundary"])
 		b.outer.parts = newPartReader(nil, params["boundary"])
 	}
 	ok = b.inflate(r, encoding)
 	begin, _ := b.in.Peek(8)
-	if !ok || isWide(begin) || b.isPacked && isGzip(begin) {
+	if !ok || isWide(begin) || (b.isPacked && isGzip(begin)) {
 		return false
 	}
 	if bytes.HasPrefix(begin, []byte("\uFEFF")) {
@@ -144,7 +155,8 @@ func (b *body) open(r *Request) bool {
 	return true
 }
 
-// enough is how much of a body is always read, if there is so much. Beyond it, reading stops where the fields are known that a rule needs.
+// enough is how much of a body is always read, if there is so much. Beyond it, reading stops where
+// the fields are known that a rule needs.
 const enough = 64 << 10
 
 func (b *body) read(s *Source) bool {
@@ -164,10 +176,11 @@ func (b *body) read(s *Source) bool {
 		}
 		odd := err != nil || b.size > b.limit
 		b.deferred = b.deferred || (b.smallOnly && b.size > b.limit)
-		if b.ended = err == io.EOF; b.ended {
+		b.ended = err == io.EOF
+		if b.ended {
 			b.pairs.end('&')
 			b.outer.pairs.end('&')
-			odd = b.untyped && !b.plain.isComplete() || b.isParts && (!b.parts.isComplete() || b.outer.parts.parts > 0)
+			odd = (b.untyped && !b.plain.isComplete()) || (b.isParts && (!b.parts.isComplete() || b.outer.parts.parts > 0))
 		}
 		if odd {
 			b.state, b.closed = Absent, true
@@ -176,12 +189,13 @@ func (b *body) read(s *Source) bool {
 	return b.state == Present
 }
 
-// knows reports whether the rest of the body can change nothing for a source, or the door watches the rest.
+// knows reports whether the rest of the body can change nothing for a source, or the door watches
+// the rest.
 func (b *body) knows(s *Source) bool {
 	switch {
 	case s.Kind != FromJSON:
 		return false
-	case b.isParts || b.json.first != 0 && !b.json.isObject() && !b.isList(s):
+	case b.isParts || (b.json.first != 0 && !b.json.isObject() && !b.isList(s)):
 		return len(s.Rivals) == 0 // an upload that is no JSON
 	case !b.saysJSON || b.isPacked || b.watch == nil:
 		return false
@@ -202,7 +216,8 @@ func (b *body) field(s *Source) *fieldValue {
 	return &b.fields[slices.Index(b.json.Fields, Wanted{s.Name, s.Shape})]
 }
 
-// append appends what a source of the kind json or form finds. ok is false if there is nothing, and if it is not clear.
+// append appends what a source of the kind json or form finds. ok is false if there is nothing, and
+// if it is not clear.
 func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
 	for i := range s.Rivals {
 		if b.finds(&s.Rivals[i]) {
@@ -213,7 +228,8 @@ func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
 	switch {
 	case s.Kind == FromJSON:
 		f := b.field(s)
-		if ok = (b.isObject() || b.isList(s) && b.json.isComplete()) && f.state == Present; ok {
+		ok = (b.isObject() || (b.isList(s) && b.json.isComplete())) && f.state == Present
+		if ok {
 			dst = append(dst, b.values[f.from:f.to]...)
 		}
 	case b.isObject() && b.saysJSON:
@@ -229,7 +245,8 @@ func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
 	return dst, ok
 }
 
-// finds reports whether the body has something that is not empty, if it is read as a source of the kind json or form reads it.
+// finds reports whether the body has something that is not empty, if it is read as a source of the
+// kind json or form reads it.
 func (b *body) finds(s *Source) bool {
 	switch {
 	case s.Kind == FromJSON && b.isObject():
@@ -242,7 +259,8 @@ func (b *body) finds(s *Source) bool {
 	return b.pairs.odd || hasPair(string(b.form()), s.Name, sameEscapedName) || hasPair(string(b.outer.pairs.kept), s.Name, sameEscapedName)
 }
 
-// has reports whether an application may find something for a source of the kind json or form, if no source has a value.
+// has reports whether an application may find something for a source of the kind json or form, if
+// no source has a value.
 func (b *body) has(s *Source) bool {
 	switch {
 	case b.closed:
@@ -252,6 +270,7 @@ func (b *body) has(s *Source) bool {
 	case b.finds(s):
 		return true
 	}
-	// Without a source for forms, the application expects JSON, and this is none that the limiter can read.
-	return s.Kind == FromJSON && !b.isObject() && (b.isParts || b.json.first != 0) && (len(s.Rivals) == 0 || b.saysJSON && !b.json.isComplete())
+	// Without a source for forms, the application expects JSON, and this is none that the limiter
+	// can read.
+	return s.Kind == FromJSON && !b.isObject() && (b.isParts || b.json.first != 0) && (len(s.Rivals) == 0 || (b.saysJSON && !b.json.isComplete()))
 }

@@ -9,18 +9,21 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// This file finds the client's address in a list such as X-Forwarded-For. Each proxy appends the address that it was called from.
-// So an entry is as reliable as the proxy that wrote it, which is the entry to its right. The last entry was written by the
-// door's peer. From the right, the first entry that is not a trusted proxy is the client. The client may have invented everything
-// to the left of it. Caddy's strict rule is the same.
+// This file finds the client's address in a list such as X-Forwarded-For. Each proxy appends the
+// address that it was called from. So an entry is as reliable as the proxy that wrote it, which is
+// the entry to its right. The last entry was written by the door's peer. From the right, the first
+// entry that is not a trusted proxy is the client. The client may have invented everything to the
+// left of it. Caddy's strict rule is the same.
 //
 //   - If the peer is not a trusted proxy, it is the client, whatever headers it sends.
-//   - Of the configured headers, the first one that is present counts. If it is there several times, its values form one list.
-//   - If an entry cannot be read, the last good address is the client. The same holds at the end of the list: in a call from
-//     inside, where all addresses are trusted, the leftmost one counts.
-//   - `trusted_proxies: 2` trusts the door's peer and one entry, whatever they are. The next entry is the client.
-//   - An entry may have a port, brackets and a zone. An IPv4 address in IPv6 form is that IPv4 address. Empty entries are skipped
-//     (RFC 9110, 5.6.1).
+//   - Of the configured headers, the first one that is present counts. If it is there several
+//     times, its values form one list.
+//   - If an entry cannot be read, the last good address is the client. The same holds at the end of
+//     the list: in a call from inside, where all addresses are trusted, the leftmost one counts.
+//   - `trusted_proxies: 2` trusts the door's peer and one entry, whatever they are. The next entry
+//     is the client.
+//   - An entry may have a port, brackets and a zone. An IPv4 address in IPv6 form is that IPv4
+//     address. Empty entries are skipped (RFC 9110, 5.6.1).
 //   - The header Forwarded has the same list in another form.
 
 type ClientIP struct {
@@ -30,8 +33,8 @@ type ClientIP struct {
 	Headers []string // canonical names, in the order of the file
 }
 
-// PrivateRanges are the addresses that `private` stands for. No packet from the Internet comes from them. They are Caddy's
-// private_ranges and the link-local addresses.
+// PrivateRanges are the addresses that `private` stands for. No packet from the Internet comes from
+// them. They are Caddy's private_ranges and the link-local addresses.
 var PrivateRanges = []netip.Prefix{
 	netip.MustParsePrefix("10.0.0.0/8"),
 	netip.MustParsePrefix("172.16.0.0/12"),
@@ -43,7 +46,8 @@ var PrivateRanges = []netip.Prefix{
 	netip.MustParsePrefix("fc00::/7"),
 }
 
-// Address returns the client's address. It is invalid if the door does not know its peer: then no header can be trusted.
+// Address returns the client's address. It is invalid if the door does not know its peer: then no
+// header can be trusted.
 func (c *ClientIP) Address(r *Request) netip.Addr {
 	ip, _ := c.Find(r)
 	return ip
@@ -67,7 +71,8 @@ func (c *ClientIP) Find(r *Request) (ip netip.Addr, header string) {
 					i := strings.LastIndexByte(rest, ',')
 					rest, entry = rest[:max(i, 0)], rest[i+1:]
 				}
-				if entry = textproto.TrimString(entry); entry == "" {
+				entry = textproto.TrimString(entry)
+				if entry == "" {
 					continue
 				} else if forwarded {
 					entry = forwardedFor(entry)
@@ -90,7 +95,8 @@ func (c *ClientIP) Find(r *Request) (ip netip.Addr, header string) {
 	return ip, header
 }
 
-// Trusts reports whether an address is that of a trusted proxy. hop counts the addresses from the door's peer, which is 1.
+// Trusts reports whether an address is that of a trusted proxy. hop counts the addresses from the
+// door's peer, which is 1.
 func (c *ClientIP) Trusts(ip netip.Addr, hop int) bool {
 	if c.Hops > 0 {
 		return hop <= c.Hops
@@ -100,7 +106,8 @@ func (c *ClientIP) Trusts(ip netip.Addr, hop int) bool {
 
 func (c *ClientIP) TrustsAny() bool { return len(c.Trusted) > 0 || c.Hops > 0 }
 
-// Sizes say how many bits of an address name one caller. The zero Sizes are for attributes that are no networks.
+// Sizes say how many bits of an address name one caller. The zero Sizes are for attributes that are
+// no networks.
 type Sizes struct{ IPv4, IPv6 int }
 
 func (s Sizes) Of(ip netip.Addr) int {
@@ -115,7 +122,8 @@ func (s Sizes) Network(ip netip.Addr) netip.Prefix {
 	return p
 }
 
-// AppendNetwork appends a network in the form 192.0.2.1, 2001:db8::1 (with ipv6_prefix 128) or 2001:db8:0:7::/64.
+// AppendNetwork appends a network in the form 192.0.2.1, 2001:db8::1 (with ipv6_prefix 128) or
+// 2001:db8:0:7::/64.
 func AppendNetwork(dst []byte, p netip.Prefix) []byte {
 	if p.IsSingleIP() {
 		return p.Addr().AppendTo(dst)
@@ -123,7 +131,8 @@ func AppendNetwork(dst []byte, p netip.Prefix) []byte {
 	return p.AppendTo(dst)
 }
 
-// IsAddressList reports whether s is a list of addresses, as in X-Forwarded-For. Proxies have written such a list as the client.
+// IsAddressList reports whether s is a list of addresses, as in X-Forwarded-For. Proxies have
+// written such a list as the client.
 func IsAddressList(s string) bool {
 	if strings.IndexByte(s, ',') < 0 {
 		return false

@@ -76,7 +76,8 @@ func TestClientIPAllocatesNothing(t *testing.T) {
 	}
 }
 
-// A proxy's log has the client that the proxy saw, and the header as it came. The client is the same that the proxy's door finds.
+// A proxy's log has the client that the proxy saw, and the header as it came. The client is the
+// same that the proxy's door finds.
 func TestClientOfALog(t *testing.T) {
 	lines := []string{"192.0.2.9, 198.51.100.1"}
 	r := &Request{Peer: netip.MustParseAddr("10.0.0.1"), PeerHop: 1, Header: func(string) []string { return lines }}
@@ -92,8 +93,8 @@ func TestClientOfALog(t *testing.T) {
 	}
 }
 
-// Whatever is in the header, the client is the peer or an address that a trusted proxy has named: all entries to the right of it
-// are trusted.
+// Whatever is in the header, the client is the peer or an address that a trusted proxy has named:
+// all entries to the right of it are trusted.
 func FuzzClientIP(f *testing.F) {
 	for _, s := range []string{"1.2.3.4", "1.2.3.4, 10.0.0.1", "[::1]:80,,x", "::ffff:1.2.3.4%z", ",", "[", "[]:", "1.2.3.4:"} {
 		f.Add(s, "10.0.0.2")

@@ -31,19 +31,22 @@ func (f *forms) form() []byte {
 	return f.pairs.kept
 }
 
-// pairs goes through the pairs of a text. mixed: a semicolon is next to the present pair. For some applications it separates two pairs, for others not.
+// pairs goes through the pairs of a text. mixed: a semicolon is next to the present pair. For some
+// applications it separates two pairs, for others not.
 type pairs struct {
 	rest, name, value string
 	mixed, after      bool // after: a semicolon is behind it
 }
 
-// next returns the text with its next pair. It changes nothing, so that a text of a few bytes needs no memory of its own.
+// next returns the text with its next pair. It changes nothing, so that a text of a few bytes needs
+// no memory of its own.
 func (p pairs) next() (next pairs, ok bool) {
 	if p.rest == "" {
 		return p, false
 	}
 	end, before := 0, p.after
-	for end < len(p.rest) && p.rest[end] != '&' && p.rest[end] != ';' { // for short pairs faster than strings.IndexAny
+	// for short pairs faster than strings.IndexAny
+	for end < len(p.rest) && p.rest[end] != '&' && p.rest[end] != ';' {
 		end++
 	}
 	p.name, p.value, _ = strings.Cut(p.rest[:end], "=")
@@ -53,7 +56,8 @@ func (p pairs) next() (next pairs, ok bool) {
 	return p, true
 }
 
-// appendPair appends the value of a name. A value that may be read in two ways counts as absent. So does one with a bad escape.
+// appendPair appends the value of a name. A value that may be read in two ways counts as absent. So
+// does one with a bad escape.
 func appendPair(dst []byte, s, name string) (out []byte, found bool) {
 	from := len(dst)
 	for p, ok := (pairs{rest: s}).next(); ok; p, ok = p.next() {
@@ -62,7 +66,7 @@ func appendPair(dst []byte, s, name string) (out []byte, found bool) {
 		}
 		mark, clear := len(dst), false
 		dst, clear = pattern.AppendUnescaped(dst, p.value, true)
-		if !clear || p.mixed || found && !bytes.Equal(dst[from:mark], dst[mark:]) {
+		if !clear || p.mixed || (found && !bytes.Equal(dst[from:mark], dst[mark:])) {
 			return dst[:from], false
 		}
 		if found {
@@ -87,9 +91,10 @@ func sameEscapedName(escaped, name string) bool {
 	return sameFieldName(pattern.Unescaped(escaped, true), name)
 }
 
-// sameFieldName compares names in queries and forms as the most tolerant application does. For ASP.NET their case does not
-// matter. PHP skips blanks in front of a name, ends it at a NUL, and turns dots, blanks and unclosed brackets into underscores. For PHP and Express
-// `a[]` and `a[0]` are a list, which an application may use like its only element.
+// sameFieldName compares names in queries and forms as the most tolerant application does. For
+// ASP.NET their case does not matter. PHP skips blanks in front of a name, ends it at a NUL, and
+// turns dots, blanks and unclosed brackets into underscores. For PHP and Express `a[]` and `a[0]`
+// are a list, which an application may use like its only element.
 func sameFieldName(sent, name string) bool {
 	sent, _, _ = strings.Cut(strings.TrimLeft(sent, " "), "\x00")
 	if list, index, ok := strings.Cut(sent, "["); ok && strings.TrimLeft(index, "0123456789") == "]" && !strings.HasSuffix(name, "]") {
@@ -108,8 +113,8 @@ func phpName(name string) string {
 
 var underscores = strings.NewReplacer(".", "_", " ", "_")
 
-// sameCookieName reports whether an application may take a cookie for the one with this name. sameCase says that
-// it need not ignore case for that.
+// sameCookieName reports whether an application may take a cookie for the one with this name.
+// sameCase says that it need not ignore case for that.
 func sameCookieName(sent, name string) (same, sameCase bool) {
 	if len(sent) != len(name) {
 		return false, false
@@ -118,7 +123,8 @@ func sameCookieName(sent, name string) (same, sameCase bool) {
 	return strings.EqualFold(sent, name), sent == name
 }
 
-// A pairReader keeps the pairs of a urlencoded body that have one of some names. The body passes by in parts of any size.
+// A pairReader keeps the pairs of a urlencoded body that have one of some names. The body passes by
+// in parts of any size.
 type pairReader struct {
 	names []string
 	kept  []byte // pairs, each with its separator
@@ -149,12 +155,14 @@ func (r *pairReader) add(text []byte) {
 	r.pair = append(r.pair, text...)
 }
 
-// end ends a pair. For some applications a semicolon separates two pairs, and for others it does not. So a pair keeps the semicolons next to it.
+// end ends a pair. For some applications a semicolon separates two pairs, and for others it does
+// not. So a pair keeps the semicolons next to it.
 func (r *pairReader) end(separator byte) {
 	name, _, hasValue := bytes.Cut(r.pair, []byte("="))
 	matters := func(s string) bool { return sameEscapedName(string(bytes.TrimLeft(name, " \t")), s) }
-	if r.long && !hasValue || (hasValue || len(name) <= longestName) && slices.ContainsFunc(r.names, matters) {
-		if r.odd = r.odd || r.long || len(r.kept)+len(r.pair) > maxFieldText; !r.odd {
+	if (r.long && !hasValue) || ((hasValue || len(name) <= longestName) && slices.ContainsFunc(r.names, matters)) {
+		r.odd = r.odd || r.long || len(r.kept)+len(r.pair) > maxFieldText
+		if !r.odd {
 			if r.mixed {
 				r.kept = append(r.kept, ';')
 			}
@@ -164,7 +172,9 @@ func (r *pairReader) end(separator byte) {
 			}
 		}
 	}
-	r.pair, r.long, r.mixed = r.pair[:0], false, separator == ';'
+	r.pair = r.pair[:0]
+	r.long = false
+	r.mixed = separator == ';'
 }
 
 // longestName is for names without a value. Longer ones are other text, such as JSON.

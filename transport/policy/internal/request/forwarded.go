@@ -4,14 +4,17 @@ import (
 	"strings"
 )
 
-// This file reads the header Forwarded (RFC 7239), which says the same as X-Forwarded-For in another form:
+// This file reads the header Forwarded (RFC 7239), which says the same as X-Forwarded-For in
+// another form:
 //
 //	Forwarded: for=192.0.2.43;proto=https, For="[2001:db8:cafe::17]:4711";by=203.0.113.43
 //
-// It is read from the right, because only the elements of trusted proxies are well formed for certain. A client can send one
-// with a quote that never ends. Read from the left, this quote would swallow the element in which a proxy names that client.
+// It is read from the right, because only the elements of trusted proxies are well formed for
+// certain. A client can send one with a quote that never ends. Read from the left, this quote would
+// swallow the element in which a proxy names that client.
 
-// cutLast cuts the last part off a list. A separator within quotes does not end a part, and there a quote with a backslash in front is text.
+// cutLast cuts the last part off a list. A separator within quotes does not end a part, and there a
+// quote with a backslash in front is text.
 func cutLast(list string, separator byte) (rest, part string) {
 	quoted := false
 	for i := len(list) - 1; i >= 0; i-- {
@@ -25,7 +28,8 @@ func cutLast(list string, separator byte) (rest, part string) {
 	return "", list
 }
 
-// forwardedFor returns the address that an element names, with its port, or "" if it names none or several.
+// forwardedFor returns the address that an element names, with its port, or "" if it names none or
+// several.
 func forwardedFor(element string) string {
 	node, found := "", false
 	for pair := ""; element != ""; {

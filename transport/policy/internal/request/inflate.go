@@ -46,11 +46,13 @@ func (t *boundedText) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// otherPackers are names in Content-Encoding that some applications can inflate, but the limiter cannot.
+// otherPackers are names in Content-Encoding that some applications can inflate, but the limiter
+// cannot.
 var otherPackers = []string{"br", "zstd", "compress", "x-compress", "lzma", "xz", "bzip2", "x-bzip2", "snappy", "x-snappy-framed", "lz4"}
 
-// inflate makes b.in the text of the body. It returns false if the body cannot be inflated, but an application may do it. A body is often not what
-// Content-Encoding says: then applications refuse it, or take it as it is.
+// inflate makes b.in the text of the body. It returns false if the body cannot be inflated, but an
+// application may do it. A body is often not what Content-Encoding says: then applications refuse
+// it, or take it as it is.
 func (b *body) inflate(r *Request, encoding string) bool {
 	deflated := false
 	for word := range strings.SplitSeq(encoding, ",") {
@@ -92,7 +94,8 @@ func (i *inflated) Read(p []byte) (int, error) {
 
 func isGzip(b []byte) bool { return len(b) > 2 && b[0] == 0x1f && b[1] == 0x8b }
 
-// undeflate returns what reads HTTP's deflate, which is zlib's format. Some clients leave out its header. It returns nil if neither reads the body.
+// undeflate returns what reads HTTP's deflate, which is zlib's format. Some clients leave out its
+// header. It returns nil if neither reads the body.
 func (b *body) undeflate(r *Request) func(io.Reader) (io.Reader, error) {
 	for _, text := range []func(io.Reader) (io.Reader, error){
 		func(packed io.Reader) (io.Reader, error) { return zlib.NewReader(packed) },
@@ -100,7 +103,8 @@ func (b *body) undeflate(r *Request) func(io.Reader) (io.Reader, error) {
 	} {
 		if in, err := text(b.openRaw(r)); err == nil {
 			in = &boundedText{text: in, raw: b.openRaw(r)}
-			if _, err = io.Copy(io.Discard, io.LimitReader(in, b.limit)); err == nil || err == errInflation {
+			_, err = io.Copy(io.Discard, io.LimitReader(in, b.limit))
+			if err == nil || err == errInflation {
 				return text
 			}
 		}
@@ -119,7 +123,8 @@ func readCharset(name string) (latin, ok bool) {
 	return false, false
 }
 
-// isWide reports whether a text that begins so is JSON in UTF-16 or UTF-32. Some applications find that out by the zeros.
+// isWide reports whether a text that begins so is JSON in UTF-16 or UTF-32. Some applications find
+// that out by the zeros.
 func isWide(b []byte) bool {
 	if len(b) < 2 {
 		return false
@@ -129,12 +134,13 @@ func isWide(b []byte) bool {
 	case b[0] == 0xff && b[1] == 0xfe, b[0] == 0xfe && b[1] == 0xff:
 		return true
 	case b[0] == 0 && b[1] == 0:
-		return len(b) >= 8 && (b[2] == 0 && begins(b[3]) && b[4] == 0 || b[2] == 0xfe && b[3] == 0xff)
+		return len(b) >= 8 && ((b[2] == 0 && begins(b[3]) && b[4] == 0) || (b[2] == 0xfe && b[3] == 0xff))
 	}
-	return b[0] == 0 && begins(b[1]) || b[1] == 0 && begins(b[0])
+	return (b[0] == 0 && begins(b[1])) || (b[1] == 0 && begins(b[0]))
 }
 
-// A plainReader finds out whether a text can be JSON or a urlencoded form: it is neither binary nor begins with a boundary. It comes in pieces of any size.
+// A plainReader finds out whether a text can be JSON or a urlencoded form: it is neither binary nor
+// begins with a boundary. It comes in pieces of any size.
 type plainReader struct {
 	begin []byte // two bytes
 	cut   []byte // the beginning of a character
@@ -152,7 +158,7 @@ func (r *plainReader) write(piece []byte) {
 	}
 	for piece = append(r.cut, piece...); !r.odd && utf8.FullRune(piece); {
 		c, size := utf8.DecodeRune(piece)
-		r.odd = c == utf8.RuneError && size == 1 || isControl(c) && c != '\r' && c != '\n'
+		r.odd = (c == utf8.RuneError && size == 1) || (isControl(c) && c != '\r' && c != '\n')
 		piece = piece[size:]
 	}
 	r.cut = append(r.cut[:0], piece[:min(len(piece), utf8.UTFMax)]...)

@@ -8,11 +8,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/expr"
 )
 
-// This file finds fields in JSON while it passes by in parts of any size. It keeps only names and the values of the fields that it looks for, so the
-// JSON may have any length. It accepts what encoding/json accepts.
+// This file finds fields in JSON while it passes by in parts of any size. It keeps only names and
+// the values of the fields that it looks for, so the JSON may have any length. It accepts what
+// encoding/json accepts.
 //
-// A path such as meta.key leads to a field of an object. It also finds a field that is itself called "meta.key". The case of a name does not matter, as
-// in Go's decoder. Example: a body has {"email":"new","EMAIL":"real"}. The application may use either of the two.
+// A path such as meta.key leads to a field of an object. It also finds a field that is itself
+// called "meta.key". The case of a name does not matter, as in Go's decoder. Example: a body has
+// {"email":"new","EMAIL":"real"}. The application may use either of the two.
 
 const (
 	maxFieldText = 64 << 10 // bytes of a name, a number or a value that is looked for
@@ -21,9 +23,10 @@ const (
 
 // A fieldSink gets the fields that a JSONReader finds.
 type fieldSink interface {
-	// Field is called for each value of a path, in the order of the text. value is the JSON of a text, a number, true, false or null. It is `[` for an
-	// object, for a list also where the path leads on, and for a value that is too long. It is null if the path leads on, and there is no such field.
-	// exact: the names are written as in the path.
+	// Field is called for each value of a path, in the order of the text. value is the JSON of a
+	// text, a number, true, false or null. It is `[` for an object, for a list also where the path
+	// leads on, and for a value that is too long. It is null if the path leads on, and there is no
+	// such field. exact: the names are written as in the path.
 	Field(path int, value []byte, exact bool)
 }
 
@@ -72,13 +75,15 @@ func (r *JSONReader) isObject() bool { return r.first == '{' && r.at != broken }
 
 // isComplete reports whether what has come is one JSON text. A number may still go on.
 func (r *JSONReader) isComplete() bool {
-	return len(r.open) == 0 && (r.at == behindValue || r.at == inWord && json.Valid(r.text))
+	return len(r.open) == 0 && (r.at == behindValue || (r.at == inWord && json.Valid(r.text)))
 }
 
-// Unclosed returns what a JSON text has begun and not ended: an object, a list or a string. "": nothing, or it is no JSON before its end.
+// Unclosed returns what a JSON text has begun and not ended: an object, a list or a string. "":
+// nothing, or it is no JSON before its end.
 func Unclosed(text string) string {
 	var r JSONReader
-	if r.Write([]byte(text)); r.at == inText {
+	r.Write([]byte(text))
+	if r.at == inText {
 		return "string"
 	} else if r.at == broken || len(r.open) == 0 {
 		return ""
@@ -96,18 +101,23 @@ func (r *JSONReader) Write(part []byte) {
 		case r.at == inWord && strings.IndexByte(" \t\r\n,]}", c) < 0:
 			r.keep(part[i : i+1])
 		case r.at == inWord:
-			if r.at = broken; !r.long && (isDigits(r.text) || json.Valid(r.text)) {
+			r.at = broken
+			if !r.long && (isDigits(r.text) || json.Valid(r.text)) {
 				r.tellScalar()
 			}
 			continue // c follows the word
 		case c != ' ' && c != '\t' && c != '\n' && c != '\r':
 			r.take(c)
 		}
-		if i++; r.at == broken {
+		i++
+		if r.at == broken {
 			if !r.Many {
 				return
 			}
-			r.at, r.open, r.ways, r.captures = beforeValue, r.open[:0], r.ways[:0], r.captures[:0]
+			r.at = beforeValue
+			r.open = r.open[:0]
+			r.ways = r.ways[:0]
+			r.captures = r.captures[:0]
 		}
 	}
 }
@@ -121,7 +131,8 @@ func (r *JSONReader) take(c byte) {
 	if depth := len(r.open); depth > 0 {
 		in = r.open[depth-1]
 	} else if r.Many {
-		if r.at = beforeValue; c != '{' {
+		r.at = beforeValue
+		if c != '{' {
 			return
 		}
 	}
@@ -141,9 +152,10 @@ func (r *JSONReader) take(c byte) {
 		} else if c == ',' && in == '[' {
 			r.at = beforeValue
 		}
-	case at == beforeName || at == behindBracket && in == '{':
+	case at == beforeName || (at == behindBracket && in == '{'):
 		if c == '"' {
-			leadsOn := len(r.ways) > 0 && r.ways[len(r.ways)-1].depth == len(r.open) // the innermost object may have a field that is looked for
+			// the innermost object may have a field that is looked for
+			leadsOn := len(r.ways) > 0 && r.ways[len(r.ways)-1].depth == len(r.open)
 			r.begin(inText, leadsOn || len(r.captures) > 0)
 			r.isName = true
 		}
@@ -153,7 +165,11 @@ func (r *JSONReader) take(c byte) {
 }
 
 func (r *JSONReader) begin(at jsonPlace, keeps bool) {
-	r.at, r.keeps, r.long, r.isName, r.text = at, keeps, false, false, r.text[:0]
+	r.at = at
+	r.keeps = keeps
+	r.long = false
+	r.isName = false
+	r.text = r.text[:0]
 	if at == inText {
 		r.length.reset()
 		r.keep([]byte{'"'})
@@ -205,11 +221,14 @@ func (r *JSONReader) close() {
 	}
 	for i := len(r.ways); i > 0 && r.ways[i-1].depth == depth; i-- {
 		w := r.ways[i-1]
-		if r.ways = r.ways[:i-1]; depth > 1 && !w.found {
+		r.ways = r.ways[:i-1]
+		if depth > 1 && !w.found {
 			r.tell(w, null)
 		}
 	}
-	r.open, r.members, r.at = r.open[:depth-1], r.members[:0], behindValue
+	r.open = r.open[:depth-1]
+	r.members = r.members[:0]
+	r.at = behindValue
 }
 
 // null and opens are values for fieldSink.
@@ -258,7 +277,8 @@ func (r *JSONReader) endText() {
 		r.tellScalar()
 		return
 	}
-	if r.at = behindName; !r.keeps || r.long {
+	r.at = behindName
+	if !r.keeps || r.long {
 		return
 	}
 	name, _ := appendScalar(r.name[:0], r.text)

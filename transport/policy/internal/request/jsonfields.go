@@ -63,7 +63,8 @@ func (r *JSONReader) follow(w way, name []byte) {
 	}
 }
 
-// isDigits reports whether a text is a number without sign and fraction. Most are, and json.Valid takes twice as long.
+// isDigits reports whether a text is a number without sign and fraction. Most are, and json.Valid
+// takes twice as long.
 func isDigits(text []byte) bool {
 	for _, c := range text {
 		if c-'0' > 9 {
@@ -73,7 +74,8 @@ func isDigits(text []byte) bool {
 	return text[0] != '0'
 }
 
-// appendScalar appends the value of a text, a number, true or false, as people write it. ok is false for null, objects and lists.
+// appendScalar appends the value of a text, a number, true or false, as people write it. ok is
+// false for null, objects and lists.
 func appendScalar(dst, value []byte) (out []byte, ok bool) {
 	switch value[0] {
 	case '"':
@@ -90,7 +92,8 @@ func appendScalar(dst, value []byte) (out []byte, ok bool) {
 	case 'n', '{', '[':
 		return dst, false
 	}
-	// A number has one form: 42 for 42, 42.0 and 4.2e1. For an application these are the same, so they must be the same caller.
+	// A number has one form: 42 for 42, 42.0 and 4.2e1. For an application these are the same, so
+	// they must be the same caller.
 	if string(value) == "-0" {
 		return append(dst, '0'), true
 	} else if !bytes.ContainsAny(value, ".eE") {
@@ -120,7 +123,8 @@ type captured struct {
 	names map[string]bool
 }
 
-// value takes a text, a number or a word, or the beginning of an object or a list. An item of which nothing is needed counts as null.
+// value takes a text, a number or a word, or the beginning of an object or a list. An item of which
+// nothing is needed counts as null.
 func (k *capture) value(json []byte) {
 	at := len(k.open) - 1
 	counts := at >= 0 && k.open[at].list && k.open[at].Shape != nil
@@ -132,7 +136,8 @@ func (k *capture) value(json []byte) {
 	if counts && k.text[len(k.text)-1] != '[' {
 		k.text = append(k.text, ',')
 	}
-	if k.odd = k.odd || len(k.text)+len(json) > maxFieldText; !k.odd {
+	k.odd = k.odd || len(k.text)+len(json) > maxFieldText
+	if !k.odd {
 		k.text = append(k.text, json...)
 	}
 }
@@ -147,7 +152,8 @@ func (k *capture) begin(c byte) {
 func (k *capture) expectItem() {
 	k.next = nil
 	if in := k.open[len(k.open)-1]; in.list && in.Shape != nil {
-		if k.next = in.Item; in.All {
+		k.next = in.Item
+		if in.All {
 			k.next = in.Shape
 		}
 	}
@@ -158,7 +164,8 @@ func (k *capture) name(name string) {
 	if in.Shape == nil {
 		return
 	}
-	if k.next, name = in.Of(name); k.next == nil {
+	k.next, name = in.Of(name)
+	if k.next == nil {
 		return
 	}
 	if in.names == nil {
@@ -176,7 +183,8 @@ func (k *capture) end(c byte) bool {
 	if k.open[len(k.open)-1].Shape != nil {
 		k.text = append(k.text, c)
 	}
-	if k.open = k.open[:len(k.open)-1]; len(k.open) == 0 {
+	k.open = k.open[:len(k.open)-1]
+	if len(k.open) == 0 {
 		return true
 	}
 	k.expectItem()
@@ -204,7 +212,7 @@ func (n *Names) Add(sources []Source) {
 func (b *body) Field(path int, value []byte, exact bool) {
 	v := &b.fields[path]
 	v.exact = v.exact || exact
-	v.sent = v.sent || value[0] != 'n' && len(bytes.Trim(value, "\" \t")) > 0
+	v.sent = v.sent || (value[0] != 'n' && len(bytes.Trim(value, "\" \t")) > 0)
 	from, ok := len(b.values), false
 	if b.json.Fields[path].Shape != nil {
 		// A null is a value only where the field itself is null, and not where it is missing.
@@ -215,7 +223,9 @@ func (b *body) Field(path int, value []byte, exact bool) {
 	}
 	switch {
 	case v.state == Unread && ok:
-		v.state, v.from, v.to = Present, from, len(b.values)
+		v.state = Present
+		v.from = from
+		v.to = len(b.values)
 		return
 	case !ok || v.state == Absent || !bytes.Equal(b.values[v.from:v.to], b.values[from:]):
 		v.state = Absent

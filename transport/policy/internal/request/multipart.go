@@ -11,11 +11,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file reads multipart/form-data (RFC 7578). Parsers differ on everything that is odd: lone line feeds, text in front of the
-// first part, a name twice. A caller could use that to show the limiter another value than the application. So a body is only
-// read if it is written as browsers and HTTP libraries write it.
+// This file reads multipart/form-data (RFC 7578). Parsers differ on everything that is odd: lone
+// line feeds, text in front of the first part, a name twice. A caller could use that to show the
+// limiter another value than the application. So a body is only read if it is written as browsers
+// and HTTP libraries write it.
 
-// A partReader keeps the fields that have one of some names, but no files. The body passes by in pieces of any size.
+// A partReader keeps the fields that have one of some names, but no files. The body passes by in
+// pieces of any size.
 type partReader struct {
 	names []string
 	kept  []byte // as a urlencoded form has them
@@ -44,7 +46,9 @@ func (r *partReader) write(piece []byte) {
 		r.move(i)
 		r.rest = r.rest[len(r.delimiter):]
 		r.end(line)
-		r.part, r.size, r.parts = r.part[:0], 0, r.parts+1
+		r.part = r.part[:0]
+		r.size = 0
+		r.parts = r.parts + 1
 	}
 }
 
@@ -93,7 +97,9 @@ func readPartHead(head string) (name string, isFile, ok bool) {
 			if ok || err != nil || extended || disposition != "form-data" {
 				return "", false, false
 			}
-			name, isFile, ok = params["name"], params["filename"] != "", true
+			name = params["name"]
+			isFile = params["filename"] != ""
+			ok = true
 		case "content-type":
 			_, params, err := mime.ParseMediaType(value)
 			if latin, known := readCharset(params["charset"]); err != nil || latin || !known {
@@ -108,4 +114,4 @@ func readPartHead(head string) (name string, isFile, ok bool) {
 	return name, isFile, ok
 }
 
-func isControl(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }
+func isControl(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f }

@@ -33,8 +33,8 @@ func read1(text []byte, n int, paths ...string) (b *body, values []string) {
 	return b, values
 }
 
-// A body is JSON if it is for encoding/json. A field has the value that encoding/json finds, also in an object of the body, and whatever the pieces are in
-// which the body comes.
+// A body is JSON if it is for encoding/json. A field has the value that encoding/json finds, also
+// in an object of the body, and whatever the pieces are in which the body comes.
 func FuzzJSONField(f *testing.F) {
 	for _, s := range []string{`{"email":"a"}`, `{"a":{"email":1},"email":[1,{"x":"}"}]}`, `{"\u0065mail":"\ud800"}`, `{"email":1e5 }`, `{}`, `[`, `{"email":true,"Email":true}`, strings.Repeat(`{"a":`, 100), "\n {\"email\":null}",
 		`{"user":{"email":"a"}}`, ` { "user" : { "email" : "a" } , "user.email":"a"}`, `{"user":{"email":"a"},"USER":{}}`, `{"user":[{"email":"a"}]}`,
@@ -65,7 +65,7 @@ func FuzzJSONField(f *testing.F) {
 					t.Fatalf("%q: %q, encoding/json has %q", text, values[i], s)
 				}
 			}
-			if len(all) > 0 && f.state == Unread || len(all) == 0 && f.state == Present {
+			if (len(all) > 0 && f.state == Unread) || (len(all) == 0 && f.state == Present) {
 				t.Fatalf("%q: %s has the state %d, encoding/json has %q", text, path, f.state, all)
 			}
 		}
@@ -97,7 +97,7 @@ func FuzzParts(f *testing.F) {
 		for i := range len(body) {
 			pieces.write([]byte(body[i : i+1]))
 		}
-		if whole.isComplete() != pieces.isComplete() || whole.isComplete() && !reflect.DeepEqual(whole.kept, pieces.kept) {
+		if whole.isComplete() != pieces.isComplete() || (whole.isComplete() && !reflect.DeepEqual(whole.kept, pieces.kept)) {
 			t.Fatalf("%q: %q, and byte by byte %q", body, whole.kept, pieces.kept)
 		}
 		if !whole.isComplete() {
@@ -131,7 +131,8 @@ func TestPairsInPieces(t *testing.T) {
 		for rest := []byte(text); len(rest) > 0; rest = rest[min(n, len(rest)):] {
 			r.write(rest[:min(n, len(rest))])
 		}
-		if r.end('&'); !bytes.Equal(r.kept, []byte(";email=2&email=3&email=3;&")) || r.odd {
+		r.end('&')
+		if !bytes.Equal(r.kept, []byte(";email=2&email=3&email=3;&")) || r.odd {
 			t.Errorf("in pieces of %d bytes: %q %v", n, r.kept, r.odd)
 		}
 	}

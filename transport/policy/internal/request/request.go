@@ -1,5 +1,6 @@
-// Package request reads what a request says: the value of a header, a cookie, a parameter, a part of the path or a field of the body, and the client's
-// address. A value that an application may read in another way has none.
+// Package request reads what a request says: the value of a header, a cookie, a parameter, a part
+// of the path or a field of the body, and the client's address. A value that an application may
+// read in another way has none.
 package request
 
 import (
@@ -72,11 +73,12 @@ func OfDescriptor(entries []Entry) Request {
 }
 
 func (r *Request) Given(name string) (value string, ok bool) {
-	if value, ok = r.Attributes[name]; ok {
+	value, ok = r.Attributes[name]
+	if ok {
 		return value, true
 	}
 	for i := range r.Descriptor {
-		if e := &r.Descriptor[i]; e.Name == name || name == "ip" && e.Name == "remote_address" {
+		if e := &r.Descriptor[i]; e.Name == name || (name == "ip" && e.Name == "remote_address") {
 			return e.Value, true
 		}
 	}
@@ -85,7 +87,8 @@ func (r *Request) Given(name string) (value string, ok bool) {
 
 // GivenHeader is Given for the name of a header, which may be in any case.
 func (r *Request) GivenHeader(name string) (value string, ok bool) {
-	if value, ok = r.Given(name); ok {
+	value, ok = r.Given(name)
+	if ok {
 		return value, true
 	}
 	found := ""
@@ -113,7 +116,8 @@ type WholeBody []byte
 
 func (b WholeBody) Open() io.Reader { return bytes.NewReader(b) }
 
-// CutBody is a Stream of which the door has only the beginning. Policies read nothing of it, because the rest may say something else.
+// CutBody is a Stream of which the door has only the beginning. Policies read nothing of it,
+// because the rest may say something else.
 var CutBody Stream = cutBody{}
 
 type cutBody struct{}
@@ -156,15 +160,15 @@ func (r *Request) openBody() io.Reader {
 
 type Entry struct{ Name, Value string }
 
-// overriding are the headers by which a POST request may ask for another method, as in X-HTTP-Method-Override: DELETE. Rails, Laravel, Symfony, Express and
-// ASP.NET can honour them.
+// overriding are the headers by which a POST request may ask for another method, as in
+// X-HTTP-Method-Override: DELETE. Rails, Laravel, Symfony, Express and ASP.NET can honour them.
 var overriding = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
 
 // readPaths adds the readings of the path, with this method.
 func (l *Reader) readPaths(r *Request, method string) {
 	up := false // a `..` was resolved
 	for _, as := range [...]pattern.Reading{pattern.Usually, pattern.Loosely, pattern.Unfolded} {
-		if as == pattern.Loosely && !pattern.HasSecondReading(r.URI) || as == pattern.Unfolded && !up {
+		if (as == pattern.Loosely && !pattern.HasSecondReading(r.URI)) || (as == pattern.Unfolded && !up) {
 			continue
 		}
 		l.Targets = slices.Grow(l.Targets, 1)[:len(l.Targets)+1]
@@ -178,7 +182,8 @@ func (l *Reader) readPaths(r *Request, method string) {
 func (l *Reader) ReadTargets(r *Request, methodOverride bool) {
 	l.Targets = l.Targets[:0]
 	l.readPaths(r, r.Method)
-	// Only the application knows which of the headers it honours. So the request counts for the method that was sent, too: a header that the application ignores must not free a login.
+	// Only the application knows which of the headers it honours. So the request counts for the
+	// method that was sent, too: a header that the application ignores must not free a login.
 	if methodOverride && r.Method == http.MethodPost && r.Header != nil {
 		known := []string{r.Method}
 		for _, name := range overriding {

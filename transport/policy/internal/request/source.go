@@ -46,11 +46,13 @@ type Source struct {
 	Sizes  Sizes            // for FromIP
 	Expr   *expr.Expression // for FromExpr
 	Of     []Source         // what the expression reads, in the order of its inputs
-	// Attribute is the index of the one that FromAttribute reads, and by which FromTable finds the caller's row.
+	// Attribute is the index of the one that FromAttribute reads, and by which FromTable finds the
+	// caller's row.
 	Attribute int
 	Rows      map[string]string // of the table: the value for each caller
 	Index     *RowIndex         // of the table
-	// Rivals are the sources of the attribute that read the body as another kind: forms for FromJSON, and JSON for FromForm.
+	// Rivals are the sources of the attribute that read the body as another kind: forms for
+	// FromJSON, and JSON for FromForm.
 	Rivals []Source
 }
 
@@ -67,8 +69,9 @@ func (s *Source) FindHeader() bool {
 	return false
 }
 
-// A Reader reads the sources of one request, and keeps its memory for the next one. If a source has several values that differ, it has none. Otherwise a
-// caller could invent a new value for each request, at the place that the application ignores.
+// A Reader reads the sources of one request, and keeps its memory for the next one. If a source has
+// several values that differ, it has none. Otherwise a caller could invent a new value for each
+// request, at the place that the application ignores.
 type Reader struct {
 	Request *Request
 	Names   *Names
@@ -92,7 +95,8 @@ func (q *Reader) End() {
 	}
 }
 
-// Read appends the value of a source, and reports whether there is one. m is the pattern that matched, or nil.
+// Read appends the value of a source, and reports whether there is one. m is the pattern that
+// matched, or nil.
 func (q *Reader) Read(dst []byte, s *Source, m *pattern.Pattern) (out []byte, ok bool) {
 	switch s.Kind {
 	case FromQuery:
@@ -121,7 +125,8 @@ func (q *Reader) readBody(s *Source) bool {
 	return q.body.read(s)
 }
 
-// header returns the lines of a header. Servers keep Host apart from the others. How it is written makes no new caller.
+// header returns the lines of a header. Servers keep Host apart from the others. How it is written
+// makes no new caller.
 func (q *Reader) header(name string) []string {
 	switch {
 	case name == "Host" && q.Targets[0].Host != "":
@@ -144,8 +149,8 @@ func (q *Reader) IsSent(s *Source) bool {
 	return slices.ContainsFunc(q.header(s.Header), s.isIn)
 }
 
-// IsNamedExactly reports whether a value that was found has exactly the name of its source, and not another one that some applications
-// take for it, such as Max_Tokens for max_tokens.
+// IsNamedExactly reports whether a value that was found has exactly the name of its source, and not
+// another one that some applications take for it, such as Max_Tokens for max_tokens.
 func (q *Reader) IsNamedExactly(s *Source) bool {
 	switch s.Kind {
 	case FromQuery:
@@ -158,7 +163,8 @@ func (q *Reader) IsNamedExactly(s *Source) bool {
 	return true
 }
 
-// Each calls f with each value that was sent for a source, until f returns false. It returns false if they cannot be told apart.
+// Each calls f with each value that was sent for a source, until f returns false. It returns false
+// if they cannot be told apart.
 func (q *Reader) Each(s *Source, f func(read func(dst []byte) ([]byte, bool)) bool) bool {
 	text := q.Targets[0].Query
 	switch s.Kind {
@@ -192,7 +198,7 @@ func (s *Source) appendHeader(dst []byte, lines []string) ([]byte, bool) {
 	wanted := s.WantedScheme()
 	scheme, token, ok := credentials(lines, wanted == "" && !IsAuthorization(s.Header))
 	switch {
-	case !ok || wanted != "" && (token == "" || !strings.EqualFold(scheme, wanted)):
+	case !ok || (wanted != "" && (token == "" || !strings.EqualFold(scheme, wanted))):
 		return dst, false
 	case s.Kind == FromBasic:
 		return appendUser(dst, token)
@@ -218,11 +224,14 @@ func (s *Source) isIn(line string) bool {
 	return token != "" && strings.EqualFold(scheme, s.WantedScheme())
 }
 
-// appendCookie appends the value of a cookie (RFC 6265, 4.2.1), unescaped. Express and PHP unescape cookies, so the same session
-// can be written in many ways (sid=abc, sid=%61bc). Python also reads octal escapes within quotes, so a value with them counts as
-// absent. So does one if the name is there in another case, with another value: for ASP.NET that is the same cookie.
+// appendCookie appends the value of a cookie (RFC 6265, 4.2.1), unescaped. Express and PHP unescape
+// cookies, so the same session can be written in many ways (sid=abc, sid=%61bc). Python also reads
+// octal escapes within quotes, so a value with them counts as absent. So does one if the name is
+// there in another case, with another value: for ASP.NET that is the same cookie.
 func appendCookie(dst []byte, lines []string, name string) ([]byte, bool) {
-	value, found, exact := "", false, false
+	value := ""
+	found := false
+	exact := false
 	for _, line := range lines {
 		for pair := range strings.SplitSeq(line, ";") {
 			k, v, ok := strings.Cut(strings.Trim(pair, " \t"), "=")
@@ -235,10 +244,12 @@ func appendCookie(dst []byte, lines []string, name string) ([]byte, bool) {
 				v = v[1 : len(v)-1]
 				escaped = strings.IndexByte(v, '\\') >= 0
 			}
-			if escaped || found && v != value {
+			if escaped || (found && v != value) {
 				return dst, false
 			}
-			value, found, exact = v, true, exact || sameCase
+			value = v
+			found = true
+			exact = exact || sameCase
 		}
 	}
 	if exact {
@@ -272,5 +283,6 @@ func HeaderName(d *yamlfile.Decoder, n *yaml.Node) bool {
 	return d.Fault(n, what, yamlfile.Fault{At: i, N: size, Msg: mark + " is not allowed in a header name"})
 }
 
-// MaxKeptText limits the memory that a lookup keeps for the next request. A field of a body may have needed more.
+// MaxKeptText limits the memory that a lookup keeps for the next request. A field of a body may
+// have needed more.
 const MaxKeptText = 64 << 10

@@ -50,7 +50,8 @@ func isComment(text string, separator byte) bool {
 func cutRecord(text string, separator byte) (cells []string, rest string, err error) {
 	for {
 		var cell string
-		if cell, text, err = cutCell(text, separator); err != nil {
+		cell, text, err = cutCell(text, separator)
+		if err != nil {
 			return cells, "", err
 		}
 		cells = append(cells, trim(withoutFormula(cell)))

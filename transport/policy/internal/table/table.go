@@ -168,7 +168,8 @@ func (f *File) Table(columns ...string) (*Table, error) {
 	rows, known := f.rows[best.separator]
 	if !known {
 		var err error
-		if rows, err = split(f.text, best.separator, len(f.text)); err != nil {
+		rows, err = split(f.text, best.separator, len(f.text))
+		if err != nil {
 			return nil, err
 		}
 		f.rows[best.separator] = rows

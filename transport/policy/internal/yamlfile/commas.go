@@ -7,13 +7,15 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// In { } and [ ] a comma ends a value. So `{ limits: 100/1m, 1000/1h }` has a field that is called 1000/1h and has no value, and `{ limits: 5,000/1h }` has
-// one that is called 000/1h. This file finds such fields, and says how to write the value that was meant.
+// In { } and [ ] a comma ends a value. So `{ limits: 100/1m, 1000/1h }` has a field that is called
+// 1000/1h and has no value, and `{ limits: 5,000/1h }` has one that is called 000/1h. This file
+// finds such fields, and says how to write the value that was meant.
 
 // listFields are fields whose values can be lists.
 var listFields = []string{"match", "limits", "lockout", "key", "exempt", "outcomes", "trusted_proxies", "headers", "cors", "at", "json", "descriptor", "replaces"}
 
-// uncut reports values that a comma has ended, and returns the map with one value for each field. names are the fields of the map.
+// uncut reports values that a comma has ended, and returns the map with one value for each field.
+// names are the fields of the map.
 func (d *Decoder) uncut(n *yaml.Node, names []string) *yaml.Node {
 	if n.Style&yaml.FlowStyle == 0 {
 		return n
@@ -26,7 +28,7 @@ func (d *Decoder) uncut(n *yaml.Node, names []string) *yaml.Node {
 		for i += 2; i+1 < len(n.Content); i += 2 {
 			rest, behind := n.Content[i], n.Content[i+1]
 			isRest := known && rest.Kind == yaml.ScalarNode && !slices.Contains(names, rest.Value) && DidYouMean(rest.Value, names) == ""
-			if !IsNull(behind) || behind.Value != "" || !isRest && !d.cutAtComma(parts[len(parts)-1], rest) {
+			if !IsNull(behind) || behind.Value != "" || (!isRest && !d.cutAtComma(parts[len(parts)-1], rest)) {
 				break
 			}
 			parts = append(parts, rest)
@@ -47,7 +49,8 @@ func (d *Decoder) wasCut(field string, parts []*yaml.Node) *yaml.Node {
 	list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, Line: parts[0].Line, Column: parts[0].Column, Content: parts}
 	hint := "[" + whole + "]"
 	if methods := field == "match" && !strings.Contains(parts[0].Value, "/"); methods || !slices.Contains(listFields, field) {
-		if list, hint = parts[len(parts)-1], `"`+whole+`"`; methods {
+		list, hint = parts[len(parts)-1], `"`+whole+`"`
+		if methods {
 			hint = strings.ReplaceAll(hint, ", ", ",")
 		}
 	}
@@ -55,7 +58,8 @@ func (d *Decoder) wasCut(field string, parts []*yaml.Node) *yaml.Node {
 	return list
 }
 
-// Joined returns a list in which each number is whole again. So the message about a limit names all of it.
+// Joined returns a list in which each number is whole again. So the message about a limit names all
+// of it.
 func (d *Decoder) Joined(parts []*yaml.Node) (whole []*yaml.Node) {
 	for i, rest := range parts {
 		last := len(whole) - 1
@@ -70,7 +74,8 @@ func (d *Decoder) Joined(parts []*yaml.Node) (whole []*yaml.Node) {
 	return whole
 }
 
-// cutAtComma reports whether two values are one number with a comma in front of its thousands or its decimals.
+// cutAtComma reports whether two values are one number with a comma in front of its thousands or
+// its decimals.
 func (d *Decoder) cutAtComma(a, b *yaml.Node) bool {
 	if a.Kind != yaml.ScalarNode || b.Kind != yaml.ScalarNode || a.Style != 0 || b.Style != 0 || a.Value == "" || len(b.Value) < 3 {
 		return false

@@ -1,7 +1,9 @@
-// Package yamlfile reads a YAML file that people have written. It finds all mistakes in one run. Each has its place, and the repair.
+// Package yamlfile reads a YAML file that people have written. It finds all mistakes in one run.
+// Each has its place, and the repair.
 //
-// The library's own decoding stops at the first unknown field, and knows no columns. So a Decoder reads the library's nodes by tables of fields. It knows
-// where each byte of a value was written (problem.go), and which line causes a syntax error (tree.go).
+// The library's own decoding stops at the first unknown field, and knows no columns. So a Decoder
+// reads the library's nodes by tables of fields. It knows where each byte of a value was written
+// (problem.go), and which line causes a syntax error (tree.go).
 package yamlfile
 
 import (
@@ -61,7 +63,8 @@ func (d *Decoder) Report(s Severity, at, n int, msg, hint string) {
 	d.Problems = append(d.Problems, Problem{File: d.File, Line: line, Col: col, Len: max(length, 1), Severity: s, Message: msg, Hint: hint})
 }
 
-// At reports a problem about a node. For a scalar it marks all of it, for anything else the place where it begins.
+// At reports a problem about a node. For a scalar it marks all of it, for anything else the place
+// where it begins.
 func (d *Decoder) At(s Severity, n *yaml.Node, hint, format string, args ...any) {
 	at, size := d.Offset(n.Line, n.Column), 1
 	if n.Kind == yaml.ScalarNode {
@@ -126,7 +129,8 @@ func (d *Decoder) bounded(root *yaml.Node) bool {
 	walk = func(n *yaml.Node, depth int) bool {
 		nodes++
 		if n.Kind == yaml.AliasNode {
-			if aliases++; aliases > MaxAliases || nodes > maxNodes {
+			aliases++
+			if aliases > MaxAliases || nodes > maxNodes {
 				return d.Errorf(n, "replace aliases with their values", "more than %d YAML aliases, including nested ones", MaxAliases)
 			}
 			n = n.Alias
@@ -163,7 +167,8 @@ func (d *Decoder) Hide(n *yaml.Node) {
 	}
 }
 
-// AtPart reports a problem about one part of a key. If n is not a key with that part, it marks all of n.
+// AtPart reports a problem about one part of a key. If n is not a key with that part, it marks all
+// of n.
 func (d *Decoder) AtPart(s Severity, n *yaml.Node, part, hint, msg string) {
 	m := regexp.MustCompile(`(?:^|[+ ])(` + regexp.QuoteMeta(part) + `)(?:$|[+ ])`).FindStringSubmatchIndex(n.Value)
 	if m == nil {

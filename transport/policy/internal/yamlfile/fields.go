@@ -9,7 +9,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A Field is one key of a map in the format, with what reads its value. The tables of fields define the format, and the JSON Schema agrees with them.
+// A Field is one key of a map in the format, with what reads its value. The tables of fields define
+// the format, and the JSON Schema agrees with them.
 type Field[D, T any] struct {
 	Name string
 	read func(d D, into T, key, val *yaml.Node)
@@ -42,7 +43,8 @@ func WordKey[D reader, T any, V fmt.Stringer](name string, of func(T) *V, values
 
 type reader interface{ base() *Decoder }
 
-// Fields reads a map by a table, in its order, and reports keys that are unknown or appear twice. It returns the nodes of the keys.
+// Fields reads a map by a table, in its order, and reports keys that are unknown or appear twice.
+// It returns the nodes of the keys.
 func Fields[D reader, T any](of D, n *yaml.Node, what string, table []Field[D, T], into T) map[string]*yaml.Node {
 	d := of.base()
 	seen := make(map[string]*yaml.Node)
@@ -78,7 +80,8 @@ func Fields[D reader, T any](of D, n *yaml.Node, what string, table []Field[D, T
 	return seen
 }
 
-// Entries calls f for each entry of a map, without names that appear twice. kind is the word for an entry in messages, with a space, or "".
+// Entries calls f for each entry of a map, without names that appear twice. kind is the word for an
+// entry in messages, with a space, or "".
 func (d *Decoder) Entries(n *yaml.Node, what, kind string, f func(key, val *yaml.Node)) {
 	if len(n.Content)/2 > MaxItems {
 		d.Errorf(n, "", "%s has %d entries; the maximum is %d", what, len(n.Content)/2, MaxItems)
@@ -100,7 +103,8 @@ func (d *Decoder) Entries(n *yaml.Node, what, kind string, f func(key, val *yaml
 	}
 }
 
-// Items returns the items of a list. A single scalar counts as a list of one. An empty list is a mistake if there is a hint for it.
+// Items returns the items of a list. A single scalar counts as a list of one. An empty list is a
+// mistake if there is a hint for it.
 func (d *Decoder) Items(n *yaml.Node, what string, hint ...string) []*yaml.Node {
 	switch {
 	case n.Kind != yaml.SequenceNode:
@@ -157,9 +161,11 @@ func (d *Decoder) Flag(n *yaml.Node, what string, into *bool) {
 		return
 	}
 	i := slices.Index([]string{"true", "True", "TRUE", "false", "False", "FALSE"}, s)
-	if *into = i >= 0 && i < 3; i < 0 {
+	*into = i >= 0 && i < 3
+	if i < 0 {
 		other := map[string]string{"yes": "true", "y": "true", "on": "true", "1": "true", "no": "false", "n": "false", "off": "false", "0": "false"}
-		d.Errorf(n, other[strings.ToLower(s)], "%s: %s is not true or false", what, Quote(s)) // YAML 1.1 has more words
+		// YAML 1.1 has more words
+		d.Errorf(n, other[strings.ToLower(s)], "%s: %s is not true or false", what, Quote(s))
 	}
 }
 

@@ -10,11 +10,12 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// Files have been saved by Windows, or copied from web pages, chats and word processors. This file reads UTF-16, and finds characters that
-// look like those of YAML but are others. They are refused: in quotes they may be meant.
+// Files have been saved by Windows, or copied from web pages, chats and word processors. This file
+// reads UTF-16, and finds characters that look like those of YAML but are others. They are refused:
+// in quotes they may be meant.
 
-// UTF8 returns a text in UTF-8 without a byte order mark. Some editors and shells of Windows save UTF-16. A text in another encoding stays
-// as it is.
+// UTF8 returns a text in UTF-8 without a byte order mark. Some editors and shells of Windows save
+// UTF-16. A text in another encoding stays as it is.
 func UTF8(text []byte) []byte {
 	if s, found := strings.CutPrefix(string(text[:min(3, len(text))]), "\ufeff"); found && s == "" {
 		return text[3:]
@@ -24,7 +25,7 @@ func UTF8(text []byte) []byte {
 	}
 	// Without a mark, the zero of the first letter tells the order of the bytes (YAML 1.2, 5.2).
 	order := unicode.BigEndian
-	if a, b := text[0], text[1]; a == 0xff && b == 0xfe || a != 0 && b == 0 {
+	if a, b := text[0], text[1]; (a == 0xff && b == 0xfe) || (a != 0 && b == 0) {
 		order = unicode.LittleEndian
 	} else if !(a == 0xfe && b == 0xff) && !(a == 0 && b != 0) {
 		return text
@@ -58,7 +59,8 @@ var Typed = strings.NewReplacer("\u2010", "-", "\u2011", "-", "\u2012", "-", "â€
 // oddPlace matches a place in a line at which an odd character changes how YAML reads it.
 var oddPlace = regexp.MustCompile(`^[ \t]*(?:- +)*([` + oddBlanks + `])|^[ \t]*(?:- +)*[\w-]+:([` + oddBlanks + `])|[:\[{,-] +([` + TypographicQuotes + `])`)
 
-// isFence reports whether a line begins or ends code in Markdown. In a text of a policy the line would be indented.
+// isFence reports whether a line begins or ends code in Markdown. In a text of a policy the line
+// would be indented.
 func isFence(line string) bool {
 	return strings.HasPrefix(line, "```") || strings.HasPrefix(line, "~~~")
 }
@@ -77,7 +79,8 @@ func (p *page) unfence(n int) string {
 	return "delete it"
 }
 
-// copied finds the first character up to a line that explains why a file is not YAML, or not one document.
+// copied finds the first character up to a line that explains why a file is not YAML, or not one
+// document.
 func (p *page) copied(last int) *Fault {
 	for n := 1; n <= last; n++ {
 		line := p.Line(n)
@@ -97,7 +100,8 @@ func (p *page) copied(last int) *Fault {
 	return nil
 }
 
-// Plain reports odd characters in texts without quotes, and returns false if there are any. In the texts that are sent, they may be meant.
+// Plain reports odd characters in texts without quotes, and returns false if there are any. In the
+// texts that are sent, they may be meant.
 func (d *Decoder) Plain(n *yaml.Node) bool {
 	ok := true
 	for i, c := range n.Content {

@@ -10,8 +10,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A page has the text of a policy file. It knows where each byte of a scalar's value was written. So the carets mark exactly the
-// wrong words, even inside quotes, escapes and blocks.
+// A page has the text of a policy file. It knows where each byte of a scalar's value was written.
+// So the carets mark exactly the wrong words, even inside quotes, escapes and blocks.
 type page struct {
 	src   string // without the byte order mark
 	Lines []int  // the offset at which each line begins
@@ -29,8 +29,8 @@ func NewPage(src string) *page {
 	return p
 }
 
-// lineBreak returns the length of the line break at the beginning of s, or 0 if there is none. It uses the same breaks as the
-// YAML scanner, so that the line numbers agree.
+// lineBreak returns the length of the line break at the beginning of s, or 0 if there is none. It
+// uses the same breaks as the YAML scanner, so that the line numbers agree.
 func lineBreak(s string) int {
 	return len(breaks[slices.IndexFunc(breaks, func(b string) bool { return strings.HasPrefix(s, b) })])
 }
@@ -70,8 +70,8 @@ func (p *page) place(at int) (line, col int) {
 	return line, utf8.RuneCountInString(p.src[p.Lines[line-1]:at]) + 1
 }
 
-// Spread returns the offset at which each byte of a scalar's value was written, and that of its end. YAML changes only white space, and what is
-// escaped. So all other bytes are found in order.
+// Spread returns the offset at which each byte of a scalar's value was written, and that of its
+// end. YAML changes only white space, and what is escaped. So all other bytes are found in order.
 func (p *page) Spread(n *yaml.Node) []int {
 	start := p.Offset(n.Line, n.Column)
 	start += len(properties.FindString(p.src[start:]))
@@ -86,7 +86,9 @@ func (p *page) Spread(n *yaml.Node) []int {
 	}
 	at := make([]int, 0, len(n.Value)+1)
 	for len(at) < len(n.Value) {
-		c, size, length := n.Value[len(at)], 1, 1
+		c := n.Value[len(at)]
+		size := 1
+		length := 1
 		blank := strings.IndexByte(" \t\r\n", c) >= 0
 		for !blank && s < len(p.src) && strings.IndexByte(" \t\r\n", p.src[s]) >= 0 {
 			s++
@@ -110,7 +112,8 @@ func (p *page) Spread(n *yaml.Node) []int {
 	return append(at, min(s, len(p.src)))
 }
 
-// properties matches `&anchor` and `!tag` in front of a value. An anchor ends like a name: `&a?x` is the value ?x.
+// properties matches `&anchor` and `!tag` in front of a value. An anchor ends like a name: `&a?x`
+// is the value ?x.
 var properties = regexp.MustCompile(`^(?:&[\w-]*\s*|!\S*\s+)*`)
 
 // unescape returns the size of one escape of a double-quoted value, and how many bytes it stands for.

@@ -69,7 +69,8 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// For every scalar of any YAML file, spread finds where each byte was written: the source has the bytes of the value there.
+// For every scalar of any YAML file, spread finds where each byte was written: the source has the
+// bytes of the value there.
 func FuzzSpread(f *testing.F) {
 	for _, s := range []string{"a: &a5?**L", "[\nb " + strings.Repeat("\\", 2000) + " *rb", "name: \"\\u00e9\\\n  x\"", "a: >\n x\n\n  y\n z", "a: |+\n x\n\n", "a: 'x''y'", "name: a\rrules: b\r"} {
 		f.Add([]byte(s))
@@ -91,11 +92,12 @@ func FuzzSpread(f *testing.F) {
 					t.Fatalf("%d places for %d bytes", len(at), len(n.Value))
 				}
 				for i := range at {
-					if at[i] < 0 || at[i] > len(p.src) || i > 0 && at[i] < at[i-1] {
+					if at[i] < 0 || at[i] > len(p.src) || (i > 0 && at[i] < at[i-1]) {
 						t.Fatalf("places of %q: %v", n.Value, at)
 					}
 				}
-				if n.Style&^yaml.TaggedStyle == 0 { // in a plain scalar, all bytes but white space are written as they are
+				// in a plain scalar, all bytes but white space are written as they are
+				if n.Style&^yaml.TaggedStyle == 0 {
 					for i, c := range []byte(n.Value) {
 						if c > ' ' && c < 0x7f && p.src[at[i]] != c {
 							t.Fatalf("byte %d of %q is said to be %q", i, n.Value, p.src[at[i]])

@@ -94,7 +94,8 @@ func (p *Problem) Text(b *bufio.Writer) {
 		}
 		return
 	}
-	// The line loses its indentation. Tabs stay tabs in front of the carets, which so are at the right place with any tab width.
+	// The line loses its indentation. Tabs stay tabs in front of the carets, which so are at the
+	// right place with any tab width.
 	line := []rune(p.Source)
 	from := min(max(p.Col-1-p.shift, 0), len(line))
 	indent := from - len([]rune(strings.TrimLeft(string(line[:from]), " \t")))
@@ -109,7 +110,8 @@ func (p *Problem) Text(b *bufio.Writer) {
 
 var notTab = regexp.MustCompile(`[^\t]`)
 
-// WriteJSON writes the problems as one JSON array of {file, line, col, len, severity, message, hint, source}.
+// WriteJSON writes the problems as one JSON array of {file, line, col, len, severity, message,
+// hint, source}.
 func (ps Problems) WriteJSON(w io.Writer) error {
 	if ps == nil {
 		ps = Problems{} // not null

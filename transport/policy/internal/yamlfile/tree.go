@@ -11,8 +11,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file turns bytes into a tree of YAML nodes, and explains why a file is not YAML. The library's errors have at best a line,
-// and often the wrong one. So this file finds the first line that causes the error, and the wrong words in it.
+// This file turns bytes into a tree of YAML nodes, and explains why a file is not YAML. The
+// library's errors have at best a line, and often the wrong one. So this file finds the first line
+// that causes the error, and the wrong words in it.
 
 // These are limits on a policy file. People write policies by hand, and stay far below all of them.
 const (
@@ -20,11 +21,14 @@ const (
 	MaxFile = 1 << 20
 	// MaxRules limits the rules of a policy, because each request is compared with each rule.
 	MaxRules = 1000
-	// MaxPatterns limits the patterns of all rules together, for the same reason, and because the check of a file compares each with each.
+	// MaxPatterns limits the patterns of all rules together, for the same reason, and because the
+	// check of a file compares each with each.
 	MaxPatterns = 4000
-	// MaxRuleLimits limits the limits of a rule or an override, because a check takes all of them under one lock.
+	// MaxRuleLimits limits the limits of a rule or an override, because a check takes all of them
+	// under one lock.
 	MaxRuleLimits = 16
-	// MaxAliases limits how many YAML aliases are followed, also inside others. Without it, some hundred bytes could stand for gigabytes.
+	// MaxAliases limits how many YAML aliases are followed, also inside others. Without it, some
+	// hundred bytes could stand for gigabytes.
 	MaxAliases = 64
 	// MaxDepth limits how deep the YAML nests. The format needs 7 levels.
 	MaxDepth = 16
@@ -56,7 +60,8 @@ func (p *page) tree() (*yaml.Node, *Fault) {
 	return root, nil
 }
 
-// decode returns what one document has. It turns a panic of the library into an error, because a file must never stop a node that reloads it.
+// decode returns what one document has. It turns a panic of the library into an error, because a
+// file must never stop a node that reloads it.
 func decode(dec *yaml.Decoder) (root *yaml.Node, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -75,7 +80,7 @@ func (p *page) badBytes() *Fault {
 		if r == utf8.RuneError && !strings.HasPrefix(p.src[i:], string(utf8.RuneError)) {
 			return &Fault{At: i, N: 1, Msg: "invalid YAML: the file is not valid UTF-8", Hint: "save it as UTF-8"}
 		}
-		if r < ' ' && r != '\t' && r != '\n' && r != '\r' || r >= 0x7f && r < 0xa0 && r != 0x85 || r == 0xfffe || r == 0xffff {
+		if (r < ' ' && r != '\t' && r != '\n' && r != '\r') || (r >= 0x7f && r < 0xa0 && r != 0x85) || r == 0xfffe || r == 0xffff {
 			return &Fault{At: i, N: utf8.RuneLen(r), Msg: fmt.Sprintf("invalid YAML: control character %U", r),
 				Hint: `inside double quotes, write it as \x and two hex digits`}
 		}
@@ -119,7 +124,9 @@ func (p *page) translate(err error) *Fault {
 	before := strings.TrimRight(p.src[p.Lines[n-1]:f.At], " ")
 	for _, known := range yamlErrors {
 		if strings.HasPrefix(e.Message, known.theirs) && known.behind.MatchString(before) {
-			f.Msg, f.Hint, f.N = "invalid YAML: "+known.ours, known.hint, known.size
+			f.Msg = "invalid YAML: " + known.ours
+			f.Hint = known.hint
+			f.N = known.size
 			if known.begins {
 				f.At = p.Offset(e.ContextMark.Line, e.ContextMark.Column)
 			}
@@ -162,7 +169,8 @@ var yamlErrors = []struct {
 		"check this line's indentation, and that the previous line has a space after its colon"},
 }
 
-// braces matches a pattern or a template without quotes. Inside { } and [ ], YAML reads their braces as its own.
+// braces matches a pattern or a template without quotes. Inside { } and [ ], YAML reads their
+// braces as its own.
 var braces = regexp.MustCompile(`([{\[,:] *)((?:(?:[A-Z]+, *)*[A-Za-z]+ +)?[^\s"',{}\[\]]*(?:/[^\s"',{}\[\]]*|\$)\{[^\s"',{}]*\}(?:[^\s"',\]{}]|\{[^\s"',{}]*\})*)`)
 
 func (p *page) bracesInFlow(n int) *Fault {

@@ -11,12 +11,14 @@ import (
 	"unicode/utf8"
 )
 
-// This file suggests a known word for an unknown one. It first looks into a list of words that other limiters use. Then it looks
-// for a known word with the same beginning, and then for the one with the fewest typing mistakes. The beginning counts more than
-// the mistakes: `fixed` is seven changes away from fixed_window, but certainly means it.
+// This file suggests a known word for an unknown one. It first looks into a list of words that
+// other limiters use. Then it looks for a known word with the same beginning, and then for the one
+// with the fewest typing mistakes. The beginning counts more than the mistakes: `fixed` is seven
+// changes away from fixed_window, but certainly means it.
 
-// foreign has our words, each with those of other limiters, proxies and frameworks. If one of theirs may mean several of ours, it stands beside each of them,
-// because only one can stand at a given place in the file.
+// foreign has our words, each with those of other limiters, proxies and frameworks. If one of
+// theirs may mean several of ours, it stands beside each of them, because only one can stand at a
+// given place in the file.
 var foreign = []struct{ ours, theirs string }{
 	{"reset_unix", "epoch unix timestamp"},
 	{"reset_time", "timestamp"},
@@ -51,7 +53,9 @@ var foreign = []struct{ ours, theirs string }{
 
 // Nearest returns the candidate that word probably stands for, or "".
 func Nearest(word string, candidates []string) string {
-	const maxWord = 64 // a longer word is no misspelling, and the time for the comparison grows with the square of the length
+	// a longer word is no misspelling, and the time for the comparison grows with the square of the
+	// length
+	const maxWord = 64
 	if word == "" || len(word) > maxWord {
 		return ""
 	}
@@ -60,7 +64,8 @@ func Nearest(word string, candidates []string) string {
 	if i := slices.IndexFunc(candidates, func(c string) bool { return plain(c) == w }); i >= 0 {
 		return candidates[i]
 	}
-	for _, part := range append([]string{w}, strings.Split(w, "_")...) { // such as reset_epoch, which has a foreign part
+	// such as reset_epoch, which has a foreign part
+	for _, part := range append([]string{w}, strings.Split(w, "_")...) {
 		for _, f := range foreign {
 			if slices.Contains(strings.Fields(f.theirs), part) && slices.Contains(candidates, f.ours) {
 				return f.ours
@@ -96,7 +101,8 @@ func DidYouMean(word string, candidates []string) string {
 	return ""
 }
 
-// edits returns the number of insertions, deletions, changes and swaps of neighbours that turn a into b (optimal string alignment).
+// edits returns the number of insertions, deletions, changes and swaps of neighbours that turn a
+// into b (optimal string alignment).
 func edits(a, b string) int {
 	d := make([][]int, len(a)+1)
 	for i := range d {
@@ -157,10 +163,11 @@ func Plural(n int, word string) string {
 
 func IsRuleName(s string) bool { return s == strings.ToLower(s) && IsOf(s, "-") }
 
-// LikelyName turns a text into a name: `Code_Search` becomes code-search. "": it does not become one. Names with _ begin with a letter.
+// LikelyName turns a text into a name: `Code_Search` becomes code-search. "": it does not become
+// one. Names with _ begin with a letter.
 func LikelyName(s, between string, most int) string {
 	name := strings.NewReplacer("_", between, " ", between, ".", between, "/", between).Replace(strings.ToLower(strings.TrimSpace(s)))
-	if len(name) > most || !IsRuleName(strings.ReplaceAll(name, "_", "-")) || between == "_" && name[0] < 'a' {
+	if len(name) > most || !IsRuleName(strings.ReplaceAll(name, "_", "-")) || (between == "_" && name[0] < 'a') {
 		return ""
 	}
 	return name
@@ -204,7 +211,7 @@ func PlainList(texts []string) string {
 
 // IsOf reports whether a text has only letters and digits of ASCII, and these marks.
 func IsOf(s, marks string) bool {
-	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf || !IsAlnum(byte(r)) && !strings.ContainsRune(marks, r) })
+	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf || (!IsAlnum(byte(r)) && !strings.ContainsRune(marks, r)) })
 }
 
 func Every[T any](list []T, is func(*T) bool) bool {
