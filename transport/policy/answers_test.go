@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
 const limitsByWindow = head + `
@@ -194,7 +194,7 @@ func TestManualOfAnswers(t *testing.T) {
 		}
 	}
 	// The table has every value.
-	for _, name := range answer.ValueNames() {
+	for _, name := range response.ValueNames() {
 		if !strings.Contains(page, "`${"+name+"}`") {
 			t.Errorf("the page does not have ${%s}", name)
 		}

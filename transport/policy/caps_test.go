@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
@@ -67,7 +67,7 @@ func TestCaps(t *testing.T) {
 		{"aliases", aliases(MaxAliases), aliases(MaxAliases + 1), "more than 64 YAML aliases, including nested ones"},
 		{"depth", deep(MaxDepth), deep(MaxDepth + 1), "nested more than 16 levels deep"},
 		{"items", item(yamlfile.MaxItems), item(yamlfile.MaxItems + 1), "trusted_proxies has 1001 items; the maximum is 1000"},
-		{"headers", headers(answer.MaxHeaders), headers(answer.MaxHeaders + 1), "33 headers; the maximum is 32"},
+		{"headers", headers(response.MaxHeaders), headers(response.MaxHeaders + 1), "33 headers; the maximum is 32"},
 	} {
 		has := func(src string) bool {
 			_, ps := Parse("a.yaml", []byte(src))

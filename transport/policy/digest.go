@@ -11,10 +11,10 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
 // Digest returns a hash of the policy's meaning, which nodes use to compare policies. Comments, key
@@ -182,8 +182,8 @@ func (m *meaning) limits(what string, limits []transport.Limit) {
 	}
 }
 
-func (m *meaning) headers(what string, headers []answer.HeaderTemplate) {
-	for _, h := range sorted(headers, func(h *answer.HeaderTemplate) string { return pattern.CanonicalHeader(h.Name) }) {
+func (m *meaning) headers(what string, headers []response.HeaderTemplate) {
+	for _, h := range sorted(headers, func(h *response.HeaderTemplate) string { return pattern.CanonicalHeader(h.Name) }) {
 		m.line(what, h.Name, h.Value.Text)
 	}
 }

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
 // everything uses each field of the format except notify, with a value that is not its default.
@@ -133,7 +133,7 @@ func TestDigestHasEveryField(t *testing.T) {
 			}
 		}
 	}
-	for _, table := range [][]string{names(policyFields), names(callers.ClientIPFields), request.SourceKinds, callers.SourceFlags, names(ruleFields), names(overrideFields), names(answer.DeniedFields), names(callers.NotFields), names(cost.CostFields)} {
+	for _, table := range [][]string{names(policyFields), names(callers.ClientIPFields), request.SourceKinds, callers.SourceFlags, names(ruleFields), names(overrideFields), names(response.DeniedFields), names(callers.NotFields), names(cost.CostFields)} {
 		for _, field := range table {
 			if changes[field] == nil {
 				t.Errorf("no case for %s: has meaning() a line for it?", field)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"go.yaml.in/yaml/v4"
 )
@@ -51,13 +51,13 @@ func newReader(now time.Time, file string, tables ...File) *reader {
 	of := &yamlfile.Decoder{File: file}
 	who := &callers.Reader{Decoder: of, Callers: &p.who, NameAt: []*yaml.Node{nil}, Used: []bool{true}, Exempt: map[*yaml.Node][]callers.Condition{}}
 	isAttribute := func(name string) bool { return slices.Contains(p.who.AttributeNames(), name) }
-	return &reader{Reader: who, now: now, p: p, tables: tables, sent: &answer.Reader{Decoder: of, IsAttribute: isAttribute}}
+	return &reader{Reader: who, now: now, p: p, tables: tables, sent: &response.Reader{Decoder: of, IsAttribute: isAttribute}}
 }
 
 func newPolicy(file string) *Policy {
 	who := callers.Config{ClientIP: request.ClientIP{Headers: []string{"X-Forwarded-For"}}}
 	who.CountIPv6(64)
-	return &Policy{File: file, who: who, denied: answer.DefaultDenied(), ready: ready{answers: answer.Sender{Headers: answer.DefaultHeaders()}}}
+	return &Policy{File: file, who: who, denied: response.DefaultDenied(), ready: ready{answers: response.Sender{Headers: response.DefaultHeaders()}}}
 }
 
 func (d *reader) read(src []byte) Problems {
@@ -105,7 +105,7 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 	yamlfile.MapKey("attributes", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
 	yamlfile.MapKey("key", func(d *reader, p *Policy, key, val *yaml.Node) { d.key, d.keyAt = d.Keys(val) }),
 	yamlfile.MapKey("headers", func(d *reader, p *Policy, key, val *yaml.Node) {
-		p.answers.Headers = answer.Lay(nil, d.sent.Headers(val))
+		p.answers.Headers = response.Lay(nil, d.sent.Headers(val))
 	}),
 	yamlfile.MapKey("denied", func(d *reader, p *Policy, key, val *yaml.Node) { d.sent.ReadDenied(&p.denied, val) }),
 	yamlfile.MapKey("exempt", func(d *reader, p *Policy, key, val *yaml.Node) { p.exempt = d.Exemptions(val) }),
@@ -187,7 +187,7 @@ type reader struct {
 	*callers.Reader
 	p                     *Policy
 	now                   time.Time // decides which overrides have ended
-	sent                  *answer.Reader
+	sent                  *response.Reader
 	policyNameAt, rulesAt *yaml.Node
 	domainAt              *yaml.Node    // nil: the file has no domain
 	timeZoneAt            *yaml.Node    // nil: the file has no time zone

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
 // The compiled policy has what the file says: each field once, and what a rule takes from the policy.
@@ -96,7 +96,7 @@ denied: { headers: { X-Why: because }, body: sorry }
 	is("until an instant", one.overrides[1].until.UTC(), time.Date(2027, 6, 30, 8, 0, 0, 0, time.UTC))
 	is("unlimited", fmt.Sprint(len(one.overrides[0].limits) > 0, len(one.overrides[1].limits)), "true 0")
 
-	show := func(hs []answer.HeaderTemplate) (s string) {
+	show := func(hs []response.HeaderTemplate) (s string) {
 		for _, h := range hs {
 			s += fmt.Sprintf("%s=%s %v;", h.Name, h.Value.Text, h.Removed)
 		}

@@ -9,11 +9,11 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
@@ -34,7 +34,7 @@ func (d *reader) lint() {
 	d.idle()
 	d.combinations()
 	d.timeZone()
-	isCurrent := func(use answer.ValueUse) bool { return use.Value == answer.ValueCurrent }
+	isCurrent := func(use response.ValueUse) bool { return use.Value == response.ValueCurrent }
 	// it is always the same as ${limit}
 	if i := slices.IndexFunc(d.sent.Uses, isCurrent); i >= 0 && !d.p.countDenied {
 		use := d.sent.Uses[i]
@@ -244,7 +244,7 @@ func (d *reader) picksExist() {
 		of, text := use.Of, use.In.Value[use.At:use.At+use.N]
 		switch {
 		// the limits are wrong, and reported already; or none is named
-		case len(windows) == 0 || of == answer.Deciding:
+		case len(windows) == 0 || of == response.Deciding:
 		case of.Rule != "" && !slices.ContainsFunc(rules, of.Named):
 			hint := cmp.Or(yamlfile.DidYouMean(of.Rule, rules), "rules with limits: "+strings.Join(rules[:min(len(rules), 20)], ", "))
 			d.Fault(use.In, "", yamlfile.Fault{At: use.At, N: use.N, Msg: text + ": " + yamlfile.Quote(of.Rule) + " is neither a window nor a rule that can deny", Hint: hint})

@@ -7,10 +7,10 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
@@ -178,7 +178,7 @@ func (plan *Plan) begin(p *Policy, r *Request, sees int) {
 	plan.lookup.Begin(&p.who, r)
 	plan.origin, plan.Protocol = "", Protocol{}
 	if p.answers.Cors {
-		plan.origin = answer.OriginOf(r)
+		plan.origin = response.OriginOf(r)
 	}
 	plan.settlings = plan.settlings[:0]
 	plan.places = nil

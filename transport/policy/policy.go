@@ -13,12 +13,12 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 	"github.com/stint-limiter/stint/transport/policy/internal/envoyimport"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"go.yaml.in/yaml/v4"
 )
@@ -33,7 +33,7 @@ type Policy struct {
 	who         callers.Config
 	domain      string  // what Envoy calls the policy; "": its name
 	rules       []*rule // in the order of the file
-	denied      answer.Denied
+	denied      response.Denied
 	countDenied bool
 	timeZone    bucket.TimeZone // where the days, weeks and months of limits begin
 	// mode and onSplit are for rules that name none. The rules have them already.
@@ -80,8 +80,8 @@ type rule struct {
 	shared     bool // the limits count together with those of requests
 	mode       transport.Mode
 	onSplit    transport.OnSplit
-	denied     *answer.Denied // combined with the policy's; nil: the policy's alone
-	delay      time.Duration  // how long a request may wait for its place; 0: it is denied at once
+	denied     *response.Denied // combined with the policy's; nil: the policy's alone
+	delay      time.Duration    // how long a request may wait for its place; 0: it is denied at once
 	tally      tally
 
 	// These are for running (finish).
@@ -230,15 +230,15 @@ type (
 	WholeBody = request.WholeBody
 
 	// An Answer is the status, headers and body that [Policy.Render] produces for a request.
-	Answer = answer.Answer
+	Answer = response.Answer
 	// A Header is one header of an [Answer].
-	Header = answer.Header
+	Header = response.Header
 	// A Protocol is what a caller speaks: gRPC or plain HTTP. The zero Protocol is unknown.
-	Protocol = answer.Protocol
+	Protocol = response.Protocol
 )
 
 // ProtocolOf tells a request's protocol by its Content-Type header, or by its attribute content-type.
-func ProtocolOf(r *Request) Protocol { return answer.ProtocolOf(r) }
+func ProtocolOf(r *Request) Protocol { return response.ProtocolOf(r) }
 
 // Severities of a [Problem].
 const (
@@ -256,7 +256,7 @@ const (
 	MaxAliases    = yamlfile.MaxAliases    // YAML aliases, including nested ones
 	MaxDepth      = yamlfile.MaxDepth      // levels of YAML nesting
 	MaxDescriptor = callers.MaxDescriptor  // entries per descriptor
-	MaxTemplate   = answer.MaxTemplate     // bytes in the body template of a denial
+	MaxTemplate   = response.MaxTemplate   // bytes in the body template of a denial
 )
 
 // Size limits of a request body, in bytes.

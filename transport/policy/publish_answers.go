@@ -7,8 +7,8 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/document"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
 // This file shows the answers of a policy on its public page: real ones, for a made-up caller.
@@ -55,12 +55,12 @@ func exampleDecision(r *rule, allowed bool) transport.Decision {
 // their limits.
 func (p *Policy) exampleRules(r *rule) []*rule {
 	rules := []*rule{r}
-	has := func(r *rule, of answer.Pick) bool {
+	has := func(r *rule, of response.Pick) bool {
 		return slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return of.Fits(&l) })
 	}
 	for _, h := range slices.Concat(p.answers.Headers, p.deniedBy(r).Headers) {
 		for _, part := range h.Value.Parts {
-			if part.Of == answer.Deciding || slices.ContainsFunc(rules, func(r *rule) bool { return has(r, part.Of) }) {
+			if part.Of == response.Deciding || slices.ContainsFunc(rules, func(r *rule) bool { return has(r, part.Of) }) {
 				continue
 			}
 			for _, other := range p.publicRules() {
@@ -82,7 +82,7 @@ func (p *Policy) headerMeanings() (rows [][]string) {
 		if i >= len(p.answers.Headers) {
 			when = "denied requests only: "
 		}
-		always := func(o answer.HeaderTemplate) bool { return when != "" && strings.EqualFold(o.Name, h.Name) }
+		always := func(o response.HeaderTemplate) bool { return when != "" && strings.EqualFold(o.Name, h.Name) }
 		if meaning := p.meaningOf(&h); meaning != "" && !slices.ContainsFunc(p.answers.Headers, always) {
 			rows = append(rows, []string{document.Code(h.Name), when + meaning})
 		}
@@ -91,8 +91,8 @@ func (p *Policy) headerMeanings() (rows [][]string) {
 }
 
 // meaningOf says what a header tells the caller: that of each value in it. "": it has no value.
-func (p *Policy) meaningOf(h *answer.HeaderTemplate) string {
-	text, last := "", answer.Deciding
+func (p *Policy) meaningOf(h *response.HeaderTemplate) string {
+	text, last := "", response.Deciding
 	for _, part := range h.Value.Parts {
 		switch {
 		case part.Literal != "":
@@ -114,9 +114,9 @@ func (p *Policy) meaningOf(h *answer.HeaderTemplate) string {
 
 // countsAmounts reports whether a limit that a value may be about counts what requests cost, such
 // as tokens, and not requests.
-func (p *Policy) countsAmounts(of answer.Pick) bool {
+func (p *Policy) countsAmounts(of response.Pick) bool {
 	return slices.ContainsFunc(p.publicRules(), func(r *rule) bool {
-		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return l.Unit == bucket.Hits && (of == answer.Deciding || of.Fits(&l)) })
+		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return l.Unit == bucket.Hits && (of == response.Deciding || of.Fits(&l)) })
 	})
 }
 
@@ -124,27 +124,27 @@ func (p *Policy) countsAmounts(of answer.Pick) bool {
 var ofAmounts = strings.NewReplacer("number of requests allowed", "amount allowed", "number of requests remaining", "amount remaining", "number of requests counted", "amount counted")
 
 func (p *Policy) advice() []string {
-	named := func(headers []answer.HeaderTemplate, v answer.Value) string {
-		if i := slices.IndexFunc(headers, func(h answer.HeaderTemplate) bool { return h.Value.Uses(v) }); i >= 0 {
+	named := func(headers []response.HeaderTemplate, v response.Value) string {
+		if i := slices.IndexFunc(headers, func(h response.HeaderTemplate) bool { return h.Value.Uses(v) }); i >= 0 {
 			return document.Code(headers[i].Name)
 		}
 		return ""
 	}
 	list := []string{"After a request is denied, wait before you retry.", "If the retry is denied too, use exponential backoff with jitter."}
-	if name := named(p.denied.Headers, answer.ValueRetryAfter); name != "" {
+	if name := named(p.denied.Headers, response.ValueRetryAfter); name != "" {
 		list[0] = "After a request is denied, wait the number of seconds given in " + name + ". Earlier retries are also denied."
-	} else if name := named(p.denied.Headers, answer.ValueRetryAfterMs); name != "" {
+	} else if name := named(p.denied.Headers, response.ValueRetryAfterMs); name != "" {
 		list[0] = "After a request is denied, wait the number of milliseconds given in " + name + ". Earlier retries are also denied."
 	}
-	if name := named(p.answers.Headers, answer.ValueRemaining); name != "" {
+	if name := named(p.answers.Headers, response.ValueRemaining); name != "" {
 		list = append(list, "Slow down when "+name+" is low, before you reach the limit.")
 	}
 	return append(list, "Cache responses that rarely change.")
 }
 
-func pickWords(p answer.Pick) string {
+func pickWords(p response.Pick) string {
 	switch {
-	case p == answer.Deciding:
+	case p == response.Deciding:
 		return ""
 	case p.Rule == "":
 		return " (the limit per " + windowWords(p.Window) + ")"

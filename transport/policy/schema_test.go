@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 	"go.yaml.in/yaml/v4"
 )
@@ -50,7 +50,7 @@ func TestSchemaIsTheDecoder(t *testing.T) {
 		"/definitions/source":     append(slices.Clone(request.SourceKinds), callers.SourceFlags...),
 		"/definitions/rule":       names(ruleFields),
 		"/definitions/override":   names(overrideFields),
-		"/definitions/denied":     names(answer.DeniedFields),
+		"/definitions/denied":     names(response.DeniedFields),
 		"/definitions/not":        names(callers.NotFields),
 		"/definitions/quota":      names(quotaFields),
 		"/definitions/together":   names(callers.TogetherFields),

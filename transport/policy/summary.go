@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
@@ -75,7 +75,7 @@ func (p *Policy) Summary() string {
 		b.WriteString(strings.TrimRight(line, " ") + "\n")
 	}
 	always := "no headers on other responses"
-	if names, _ := answer.Names(p.answers.Headers); len(names) > 0 {
+	if names, _ := response.Names(p.answers.Headers); len(names) > 0 {
 		always = "every response has " + strings.Join(names, ", ")
 	}
 	fmt.Fprintf(&b, "\n  %s; %s\n", p.denialText(&p.denied), always)
@@ -160,8 +160,8 @@ func rowsOf(name string, where []string, by, limits string) [][4]string {
 }
 
 // denialText returns a text such as `429 with Retry-After and 116 bytes of application/json`.
-func (p *Policy) denialText(d *answer.Denied) string {
-	with, without := answer.Names(d.Headers)
+func (p *Policy) denialText(d *response.Denied) string {
+	with, without := response.Names(d.Headers)
 	with = slices.DeleteFunc(with, func(name string) bool { return strings.EqualFold(name, "Content-Type") })
 	s := fmt.Sprintf("%d with ", d.Status)
 	if len(with) > 0 {

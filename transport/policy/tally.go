@@ -5,7 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/answer"
+	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
 // This file counts for each rule how its requests were answered, for metrics. They show what a
@@ -106,7 +106,7 @@ type Standing struct {
 // Standing returns the plan's result, given the decisions for its checks. Set undone if this plan's
 // hits were refunded because another plan was denied.
 func (plan *Plan) Standing(decisions []transport.Decision, undone bool) Standing {
-	s := answer.Settle(plan.Checks, decisions)
+	s := response.Settle(plan.Checks, decisions)
 	undone = undone && !plan.Looks
 	i := s.Denied
 	if i < 0 && s.Undecided >= 0 {
@@ -118,7 +118,7 @@ func (plan *Plan) Standing(decisions []transport.Decision, undone bool) Standing
 		return plan.inShadow(decisions, undone)
 	}
 	d := &decisions[i]
-	state, _ := answer.StateOf(&plan.Checks[i], d, d.By, undone)
+	state, _ := response.StateOf(&plan.Checks[i], d, d.By, undone)
 	by := &plan.Checks[i].Limits[d.By]
 	if by.Text == Blocked {
 		state.Limit, state.Remaining = 0, 0
@@ -169,5 +169,5 @@ func (plan *Plan) Unlimited() bool { return plan.described != nil && plan.descri
 // closed gives 503 with the policy's body, those of its headers that contain no limit values, and
 // Retry-After: 1.
 func (p *Policy) Render(plan *Plan, decisions []transport.Decision, now bucket.Instant, a *Answer) {
-	p.answers.Render(&answer.Decided{Checks: plan.Checks, Decisions: decisions, Looks: plan.Looks, Origin: plan.origin, Protocol: plan.Protocol, Now: now}, a)
+	p.answers.Render(&response.Decided{Checks: plan.Checks, Decisions: decisions, Looks: plan.Looks, Origin: plan.origin, Protocol: plan.Protocol, Now: now}, a)
 }

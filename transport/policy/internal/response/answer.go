@@ -1,5 +1,5 @@
-// Package answer reads what a policy sends, and writes it: headers, bodies, and the numbers in them.
-package answer
+// Package response reads what a policy sends, and writes it: headers, bodies, and the numbers in them.
+package response
 
 import (
 	"cmp"
