@@ -124,7 +124,7 @@ func (plan *Plan) check(key *planned, c *combination, like *contribution) {
 		Value:       like.value,
 		Unavailable: c.mode,
 		OnSplit:     c.onSplit,
-		Each:        plan.policy.answers.EveryState,
+		Each:        plan.policy.answers.NeedsAllLimits,
 	})
 	last := &plan.Checks[len(plan.Checks)-1]
 	if plan.Job != 0 {

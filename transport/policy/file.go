@@ -57,7 +57,7 @@ func newReader(now time.Time, file string, tables ...File) *reader {
 func newPolicy(file string) *Policy {
 	who := callers.Config{ClientIP: request.ClientIP{Headers: []string{"X-Forwarded-For"}}}
 	who.CountIPv6(64)
-	return &Policy{File: file, who: who, denied: response.DefaultDenied(), ready: ready{answers: response.Sender{Headers: response.DefaultHeaders()}}}
+	return &Policy{File: file, who: who, denied: response.DefaultDenied(), ready: ready{answers: response.Renderer{Headers: response.DefaultHeaders()}}}
 }
 
 func (d *reader) read(src []byte) Problems {
@@ -105,7 +105,7 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 	yamlfile.MapKey("attributes", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
 	yamlfile.MapKey("key", func(d *reader, p *Policy, key, val *yaml.Node) { d.key, d.keyAt = d.Keys(val) }),
 	yamlfile.MapKey("headers", func(d *reader, p *Policy, key, val *yaml.Node) {
-		p.answers.Headers = response.Lay(nil, d.sent.Headers(val))
+		p.answers.Headers = response.MergeHeaders(nil, d.sent.ReadHeaders(val))
 	}),
 	yamlfile.MapKey("denied", func(d *reader, p *Policy, key, val *yaml.Node) { d.sent.ReadDenied(&p.denied, val) }),
 	yamlfile.MapKey("exempt", func(d *reader, p *Policy, key, val *yaml.Node) { p.exempt = d.Exemptions(val) }),

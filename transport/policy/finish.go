@@ -15,7 +15,7 @@ import (
 // ready is what a policy needs besides what its file says: names are resolved, header lists
 // combined, keys numbered. Only the combinations change later.
 type ready struct {
-	answers response.Sender
+	answers response.Renderer
 	steer   func(*transport.Check) // set by SetOverrides; nil: not set
 	// addresses is set by SetAddresses; nil: no check needs one.
 	addresses  func() bool
@@ -66,7 +66,7 @@ func (p *Policy) finish() {
 	p.prepare(&p.denied)
 	inline := &rule{name: transport.Inline, mode: p.mode, onSplit: p.onSplit, alternatives: []callers.Alternative{{Whole: true}}}
 	p.byName = map[string]*rule{transport.Inline: inline}
-	p.answers.Rules = map[string]response.SentRule{transport.Inline: {Denied: &p.denied}}
+	p.answers.Rules = map[string]response.RuleResponse{transport.Inline: {Denied: &p.denied}}
 	p.free = slices.Clone(p.exempt)
 	p.combinations.made.Store(&map[string]*combination{})
 	for i := range p.who.Attributes {
@@ -105,23 +105,23 @@ func (p *Policy) finish() {
 		if r.denied != nil {
 			p.prepare(r.denied)
 		}
-		p.answers.Rules[r.name] = response.SentRule{Denied: p.deniedBy(r), Several: len(r.allowances[0].limits) > 1}
+		p.answers.Rules[r.name] = response.RuleResponse{Denied: p.deniedBy(r), HasSeveralLimits: len(r.allowances[0].limits) > 1}
 	}
 }
 
 func (p *Policy) deniedBy(r *rule) *response.Denied { return cmp.Or(r.denied, &p.denied) }
 
 func (p *Policy) prepare(d *response.Denied) {
-	d.Sent = d.WithCORS(response.Lay(p.answers.Headers, d.Headers))
+	d.Sent = d.WithCORS(response.MergeHeaders(p.answers.Headers, d.Headers))
 	p.answers.Cors = p.answers.Cors || len(d.Cors) > 0
-	ofEvery := func(h response.HeaderTemplate) bool { return h.Value.EveryState }
-	p.answers.EveryState = p.answers.EveryState || d.Body.EveryState || slices.ContainsFunc(slices.Concat(p.answers.Headers, d.Sent), ofEvery)
+	ofEvery := func(h response.HeaderTemplate) bool { return h.Value.NeedsAllLimits }
+	p.answers.NeedsAllLimits = p.answers.NeedsAllLimits || d.Body.NeedsAllLimits || slices.ContainsFunc(slices.Concat(p.answers.Headers, d.Sent), ofEvery)
 	// the author has named or removed it
 	named := func(h response.HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Content-Type" }
 	if !slices.ContainsFunc(d.Sent, named) && !slices.ContainsFunc(d.Headers, named) {
 		d.SentType = d.ContentType
 	}
-	d.DeriveForms()
+	d.DeriveVariants()
 }
 
 // settlingOf returns how a rule settles. nil: its requests cost what is known beforehand.

@@ -245,7 +245,7 @@ func (d *reader) picksExist() {
 		switch {
 		// the limits are wrong, and reported already; or none is named
 		case len(windows) == 0 || of == response.Deciding:
-		case of.Rule != "" && !slices.ContainsFunc(rules, of.Named):
+		case of.Rule != "" && !slices.ContainsFunc(rules, of.MatchesRule):
 			hint := cmp.Or(yamlfile.DidYouMean(of.Rule, rules), "rules with limits: "+strings.Join(rules[:min(len(rules), 20)], ", "))
 			d.Fault(use.In, "", yamlfile.Fault{At: use.At, N: use.N, Msg: text + ": " + yamlfile.Quote(of.Rule) + " is neither a window nor a rule that can deny", Hint: hint})
 		case of.Rule == "" && !slices.Contains(windows, of.Window):

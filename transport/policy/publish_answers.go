@@ -55,8 +55,8 @@ func exampleDecision(r *rule, allowed bool) transport.Decision {
 // their limits.
 func (p *Policy) exampleRules(r *rule) []*rule {
 	rules := []*rule{r}
-	has := func(r *rule, of response.Pick) bool {
-		return slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return of.Fits(&l) })
+	has := func(r *rule, of response.LimitSelector) bool {
+		return slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return of.Matches(&l) })
 	}
 	for _, h := range slices.Concat(p.answers.Headers, p.deniedBy(r).Headers) {
 		for _, part := range h.Value.Parts {
@@ -114,9 +114,11 @@ func (p *Policy) meaningOf(h *response.HeaderTemplate) string {
 
 // countsAmounts reports whether a limit that a value may be about counts what requests cost, such
 // as tokens, and not requests.
-func (p *Policy) countsAmounts(of response.Pick) bool {
+func (p *Policy) countsAmounts(of response.LimitSelector) bool {
 	return slices.ContainsFunc(p.publicRules(), func(r *rule) bool {
-		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return l.Unit == bucket.Hits && (of == response.Deciding || of.Fits(&l)) })
+		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, func(l transport.Limit) bool {
+			return l.Unit == bucket.Hits && (of == response.Deciding || of.Matches(&l))
+		})
 	})
 }
 
@@ -142,7 +144,7 @@ func (p *Policy) advice() []string {
 	return append(list, "Cache responses that rarely change.")
 }
 
-func pickWords(p response.Pick) string {
+func pickWords(p response.LimitSelector) string {
 	switch {
 	case p == response.Deciding:
 		return ""

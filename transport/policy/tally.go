@@ -106,7 +106,7 @@ type Standing struct {
 // Standing returns the plan's result, given the decisions for its checks. Set undone if this plan's
 // hits were refunded because another plan was denied.
 func (plan *Plan) Standing(decisions []transport.Decision, undone bool) Standing {
-	s := response.Settle(plan.Checks, decisions)
+	s := response.SelectDecisions(plan.Checks, decisions)
 	undone = undone && !plan.Looks
 	i := s.Denied
 	if i < 0 && s.Undecided >= 0 {
@@ -169,5 +169,5 @@ func (plan *Plan) Unlimited() bool { return plan.described != nil && plan.descri
 // closed gives 503 with the policy's body, those of its headers that contain no limit values, and
 // Retry-After: 1.
 func (p *Policy) Render(plan *Plan, decisions []transport.Decision, now bucket.Instant, a *Answer) {
-	p.answers.Render(&response.Decided{Checks: plan.Checks, Decisions: decisions, Looks: plan.Looks, Origin: plan.origin, Protocol: plan.Protocol, Now: now}, a)
+	p.answers.Render(&response.Decided{Checks: plan.Checks, Decisions: decisions, IsPeek: plan.Looks, Origin: plan.origin, Protocol: plan.Protocol, Now: now}, a)
 }

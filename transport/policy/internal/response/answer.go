@@ -34,9 +34,9 @@ type Header struct{ Name, Value string }
 
 func DefaultHeaders() []HeaderTemplate {
 	return []HeaderTemplate{
-		{Name: "X-RateLimit-Limit", Value: ownTemplate("${limit}")},
-		{Name: "X-RateLimit-Remaining", Value: ownTemplate("${remaining}")},
-		{Name: "X-RateLimit-Reset", Value: ownTemplate("${reset_unix}")},
+		{Name: "X-RateLimit-Limit", Value: builtinTemplate("${limit}")},
+		{Name: "X-RateLimit-Remaining", Value: builtinTemplate("${remaining}")},
+		{Name: "X-RateLimit-Reset", Value: builtinTemplate("${reset_unix}")},
 	}
 }
 
@@ -45,29 +45,29 @@ func DefaultHeaders() []HeaderTemplate {
 func DefaultDenied() Denied {
 	return Denied{
 		Status:      http.StatusTooManyRequests,
-		Headers:     []HeaderTemplate{{Name: "Retry-After", Value: ownTemplate("${retry_after}")}},
+		Headers:     []HeaderTemplate{{Name: "Retry-After", Value: builtinTemplate("${retry_after}")}},
 		ContentType: transport.ProblemType,
 		Problem:     true,
 	}
 }
 
-func ownTemplate(text string) (t Template) {
+func builtinTemplate(text string) (t Template) {
 	t, _ = parseTemplate(text)
 	return t
 }
 
-// end ends a header whose value is the rest of a.text.
-func (a *Answer) end(name string) {
+// endHeader ends a header whose value is the rest of a.text.
+func (a *Answer) endHeader(name string) {
 	a.Headers, a.ends = append(a.Headers, Header{Name: name}), append(a.ends, len(a.text))
 }
 
-func (a *Answer) add(name, value string) {
+func (a *Answer) addHeader(name, value string) {
 	a.text = append(a.text, value...)
-	a.end(name)
+	a.endHeader(name)
 }
 
-// fillIn converts all values to strings with a single allocation.
-func (a *Answer) fillIn() {
+// resolveHeaderValues converts all values to strings with a single allocation.
+func (a *Answer) resolveHeaderValues() {
 	text, from := string(a.text), 0
 	for i, to := range a.ends {
 		a.Headers[i].Value = text[from:to]
@@ -114,15 +114,15 @@ type Denied struct {
 	Sent     []HeaderTemplate
 	SentType string // the Content-Type; "" if Sent has one, or if there is no body
 
-	replaced *Denied // the denial for HTTP that one for gRPC has replaced; nil: none
-	forms    forms   // set by DeriveForms
+	replaced         *Denied          // the denial for HTTP that one for gRPC has replaced; nil: none
+	protocolVariants protocolVariants // set by DeriveForms
 }
 
 func (d *Denied) BodyText() string {
 	if d.Problem {
 		return "an application/problem+json body"
 	}
-	text := d.Body.dummy()
+	text := d.Body.example()
 	if text == "" {
 		return "no body"
 	}
@@ -136,17 +136,17 @@ func (d *Denied) BodyText() string {
 // A Template is a text with `${value}` in it. `$${` stands for `${`. No value has anything that the
 // caller sent. So a template can neither show a key nor be changed by a caller.
 type Template struct {
-	Text       string
-	Parts      []Part
-	EveryState bool // a part is not only about the deciding limit
+	Text           string
+	Parts          []Part
+	NeedsAllLimits bool // a part is not only about the deciding limit
 }
 
 // A Part of a template is a literal text, or a value if literal is "".
 type Part struct {
 	Literal string
 	Value   Value
-	Of      Pick // the limit that the value is about
-	At, N   int  // the place in the text of the template
+	Of      LimitSelector // the limit that the value is about
+	At, N   int           // the place in the text of the template
 }
 
 // parseTemplate reads a text with ${value} in it. With mistakes, the template has only what could
@@ -161,7 +161,7 @@ func parseTemplate(text string) (Template, []yamlfile.Fault) {
 		}
 		from = to
 	}
-	for _, m := range inTemplate.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range templateToken.FindAllStringSubmatchIndex(text, -1) {
 		literal(m[0], text[from:m[0]])
 		f := yamlfile.Fault{At: m[0], Msg: `"${" without "}"`, Hint: `a value is ${limit}, ${remaining}, …; a literal "${" is written "$${"`}
 		switch from = m[1]; {
@@ -178,7 +178,7 @@ func parseTemplate(text string) (Template, []yamlfile.Fault) {
 			v, of, wrong := valueNamed(text[m[2]:m[5]])
 			if wrong == nil {
 				t.Parts = append(t.Parts, Part{Value: v, Of: of, At: m[0], N: m[1] - m[0]})
-				t.EveryState = t.EveryState || of != Deciding || values[v].kind == kindField
+				t.NeedsAllLimits = t.NeedsAllLimits || of != Deciding || values[v].kind == kindField
 				continue
 			}
 			f.Msg, f.Hint = wrong.Msg, wrong.Hint
@@ -190,23 +190,23 @@ func parseTemplate(text string) (Template, []yamlfile.Fault) {
 	return t, faults
 }
 
-// inTemplate matches `$${` and `${name}`. The name ends at the first character that no name has. So
+// templateToken matches `$${` and `${name}`. The name ends at the first character that no name has. So
 // a brace of the JSON around it is not taken for the missing one.
-var inTemplate = regexp.MustCompile(`\$\$\{|\$\{(\w*)([^{}"'$<>\n\r,;]*)(\}?)`)
+var templateToken = regexp.MustCompile(`\$\$\{|\$\{(\w*)([^{}"'$<>\n\r,;]*)(\}?)`)
 
 // Uses reports whether the template has one of these values.
 func (t *Template) Uses(these ...Value) bool {
 	return slices.ContainsFunc(t.Parts, func(p Part) bool { return p.Literal == "" && slices.Contains(these, p.Value) })
 }
 
-// dummy returns the template with an example for each `${…}`.
-func (t *Template) dummy() string {
-	return yamlfile.Join(t.Parts, "", func(p *Part) string { return cmp.Or(p.Literal, values[p.Value].dummy) })
+// example returns the template with an example for each `${…}`.
+func (t *Template) example() string {
+	return yamlfile.Join(t.Parts, "", func(p *Part) string { return cmp.Or(p.Literal, values[p.Value].example) })
 }
 
-// inPlace returns the template with something of the same length for each `${…}`. So a mistake in
+// withPlaceholders returns the template with something of the same length for each `${…}`. So a mistake in
 // its JSON has the same place in both.
-func (t *Template) inPlace() string {
+func (t *Template) withPlaceholders() string {
 	like := [...]string{kindInteger: "1", kindText: "x", kindField: `"`}
 	return yamlfile.Join(t.Parts, "", func(p *Part) string {
 		if p.Literal != "" {
@@ -216,26 +216,26 @@ func (t *Template) inPlace() string {
 	})
 }
 
-// known reports whether the numbers have all values of the template. Only those of a certain limit
+// canRender reports whether the numbers have all values of the template. Only those of a certain limit
 // may be missing.
-func (t *Template) known(n *numbers) bool {
-	return !t.EveryState || (n.others != nil && yamlfile.Every(t.Parts, func(p *Part) bool {
+func (t *Template) canRender(n *templateValues) bool {
+	return !t.NeedsAllLimits || (n.others != nil && yamlfile.Every(t.Parts, func(p *Part) bool {
 		if p.Of == Deciding {
 			return true
 		}
-		_, ok := n.others.numbersOf(p.Of)
+		_, ok := n.others.valuesOf(p.Of)
 		return ok
 	}))
 }
 
 // append appends the template with the numbers of a decision. They must be known.
-func (t *Template) append(dst []byte, n *numbers) []byte {
+func (t *Template) append(dst []byte, n *templateValues) []byte {
 	for i := range t.Parts {
 		switch p := &t.Parts[i]; {
 		case p.Literal != "":
 			dst = append(dst, p.Literal...)
 		case p.Of != Deciding:
-			of, _ := n.others.numbersOf(p.Of)
+			of, _ := n.others.valuesOf(p.Of)
 			dst = of.append(dst, p.Value)
 		default:
 			dst = n.append(dst, p.Value)

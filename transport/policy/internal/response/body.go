@@ -42,7 +42,7 @@ func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	}
 	sound := len(d.Problems) == known
 	if sound {
-		d.foreignValues(val, &r.Body)
+		d.warnOfForeignSyntax(val, &r.Body)
 	}
 
 	given := ""
@@ -53,7 +53,7 @@ func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	// clients may not report broken JSON.
 	trimmed, kind := strings.TrimSpace(text), strings.ToLower(given)
 	meant := strings.Contains(kind, "json") || (given == "" && trimmed != "" && (trimmed[0] == '{' || trimmed[0] == '['))
-	err := json.Unmarshal([]byte(r.Body.inPlace()), new(any))
+	err := json.Unmarshal([]byte(r.Body.withPlaceholders()), new(any))
 	if strings.HasPrefix(kind, "text/") && !strings.Contains(kind, "charset") && !yamlfile.IsASCII(text) {
 		d.At(yamlfile.Warning, key, "Content-Type: "+given+"; charset=utf-8", "many clients decode %s as Latin-1, which garbles the body's non-ASCII characters", given)
 	}
@@ -74,7 +74,7 @@ func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 
 func jsonFault(err error, t *Template) yamlfile.Fault {
 	text := t.Text
-	if open := request.Unclosed(t.inPlace()); open != "" {
+	if open := request.Unclosed(t.withPlaceholders()); open != "" {
 		return yamlfile.Fault{At: len(strings.TrimRight(text, " \t\r\n")), N: 1, Msg: fmt.Sprintf("the %s that starts here is never closed", open)}
 	}
 	f := yamlfile.Fault{At: 0, N: 1, Msg: strings.TrimPrefix(err.Error(), "json: ")}
@@ -111,11 +111,11 @@ func jsonFault(err error, t *Template) yamlfile.Fault {
 // grpc-status, and only with this status.
 const statusGRPC = http.StatusOK
 
-// sense checks the value of a header that has a fixed meaning. It returns false after an error.
-func (d *Reader) sense(n *yaml.Node, h *HeaderTemplate) bool {
+// checkKnownHeader checks the value of a header that has a fixed meaning. It returns false after an error.
+func (d *Reader) checkKnownHeader(n *yaml.Node, h *HeaderTemplate) bool {
 	switch pattern.CanonicalHeader(h.Name) {
 	case "Retry-After":
-		return d.retryAfterSense(n, &h.Value)
+		return d.checkRetryAfter(n, &h.Value)
 	case "Ratelimit", "Ratelimit-Policy": // two headers of the IETF draft
 		own, other := ValueRateLimit, ValueRateLimitPolicy
 		if len(h.Name) > len("RateLimit") {
@@ -136,7 +136,7 @@ func (d *Reader) sense(n *yaml.Node, h *HeaderTemplate) bool {
 	return true
 }
 
-func (d *Reader) retryAfterSense(n *yaml.Node, t *Template) bool {
+func (d *Reader) checkRetryAfter(n *yaml.Node, t *Template) bool {
 	const hint = "Retry-After: ${retry_after}, or ${retry_after_date}"
 	for _, p := range t.Parts {
 		if p.Literal != "" || slices.Contains([]Value{ValueRetryAfter, ValueRetryAfterDate, ValueReset, ValueWindow}, p.Value) {
@@ -148,7 +148,7 @@ func (d *Reader) retryAfterSense(n *yaml.Node, t *Template) bool {
 		}
 		return d.Fault(n, "", yamlfile.Fault{At: p.At, N: p.N, Msg: "Retry-After: " + t.Text[p.At:p.At+p.N] + " " + why, Hint: hint})
 	}
-	text := t.dummy()
+	text := t.example()
 	_, noDate := http.ParseTime(text)
 	if _, err := strconv.ParseUint(text, 10, 32); err != nil && noDate != nil {
 		d.At(yamlfile.Warning, n, hint, "Retry-After: clients cannot parse %s: it must be a number of seconds or an HTTP date", yamlfile.Quote(text))
@@ -156,7 +156,7 @@ func (d *Reader) retryAfterSense(n *yaml.Node, t *Template) bool {
 	return true
 }
 
-func has(headers []HeaderTemplate, name string) bool {
+func hasHeader(headers []HeaderTemplate, name string) bool {
 	return slices.ContainsFunc(headers, func(h HeaderTemplate) bool { return !h.Removed && pattern.CanonicalHeader(h.Name) == name })
 }
 
@@ -168,10 +168,10 @@ func (d *Reader) ReadDenied(r *Denied, val *yaml.Node) {
 		r.replaced = &inherited
 	}
 	at := cmp.Or(own["headers"], own["cors"])
-	if len(r.Cors) > 0 && at != nil && has(r.Headers, "Access-Control-Allow-Origin") {
+	if len(r.Cors) > 0 && at != nil && hasHeader(r.Headers, "Access-Control-Allow-Origin") {
 		d.Errorf(at, "remove the header", "cors already sends Access-Control-Allow-Origin, so headers cannot also set it")
 	}
-	grpc := has(r.Headers, "Grpc-Status")
+	grpc := hasHeader(r.Headers, "Grpc-Status")
 	switch {
 	case r.Status != statusGRPC:
 		if grpc && own["headers"] != nil {

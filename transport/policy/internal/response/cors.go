@@ -93,11 +93,11 @@ func (d *Denied) WithCORS(sent []HeaderTemplate) []HeaderTemplate {
 		return sent
 	}
 	var readable []string
-	vary := HeaderTemplate{Name: "Vary", Value: ownTemplate("Origin")}
+	vary := HeaderTemplate{Name: "Vary", Value: builtinTemplate("Origin")}
 	for _, h := range sent {
 		switch name := pattern.CanonicalHeader(h.Name); {
 		case name == "Vary" && h.Value.Text != "*":
-			vary.Value = ownTemplate(h.Value.Text + ", Origin")
+			vary.Value = builtinTemplate(h.Value.Text + ", Origin")
 		case name == "Vary":
 			vary = h
 		case name != "Content-Type":
@@ -106,12 +106,12 @@ func (d *Denied) WithCORS(sent []HeaderTemplate) []HeaderTemplate {
 	}
 	add := []HeaderTemplate{vary}
 	if d.Cors[0] == anyOrigin {
-		add = []HeaderTemplate{{Name: "Access-Control-Allow-Origin", Value: ownTemplate("*")}}
+		add = []HeaderTemplate{{Name: "Access-Control-Allow-Origin", Value: builtinTemplate("*")}}
 	}
 	if len(readable) > 0 {
-		add = append(add, HeaderTemplate{Name: "Access-Control-Expose-Headers", Value: ownTemplate(strings.Join(readable, ", "))})
+		add = append(add, HeaderTemplate{Name: "Access-Control-Expose-Headers", Value: builtinTemplate(strings.Join(readable, ", "))})
 	}
-	return Lay(sent, add)
+	return MergeHeaders(sent, add)
 }
 
 func OriginOf(r *request.Request) string {
@@ -129,6 +129,6 @@ func (a *Answer) allowOrigin(d *Denied, sent string) {
 	if len(d.Cors) == 0 || d.Cors[0] == anyOrigin || !slices.ContainsFunc(d.Cors, func(o origin) bool { return o.matches(sent) }) {
 		return
 	}
-	a.add("Access-Control-Allow-Origin", sent)
-	a.add("Access-Control-Allow-Credentials", "true")
+	a.addHeader("Access-Control-Allow-Origin", sent)
+	a.addHeader("Access-Control-Allow-Credentials", "true")
 }

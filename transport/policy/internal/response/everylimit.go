@@ -25,11 +25,11 @@ func (d *Decided) appendField(b []byte, v Value) []byte {
 		if len(b) > from {
 			b = append(b, ", "...)
 		}
-		b = d.sender.appendQuotaName(b, l)
-		places := l.Unit == bucket.Places // they have no window
+		b = d.renderer.appendQuotaName(b, l)
+		isConcurrency := l.Unit == bucket.Places // they have no window
 		if v == ValueRateLimitPolicy {
 			with(";q=", int64(l.Count))
-			if places {
+			if isConcurrency {
 				b = append(b, `;qu="concurrent-requests"`...)
 			} else {
 				with(";w=", seconds(l.Window.Longest()))
@@ -37,11 +37,11 @@ func (d *Decided) appendField(b []byte, v Value) []byte {
 			return
 		}
 		with(";a=", int64(state.Remaining))
-		if !places {
+		if !isConcurrency {
 			with(";w=", seconds(state.Reset))
 		}
 		with(";r=", int64(state.Remaining))
-		if !places {
+		if !isConcurrency {
 			with(";t=", seconds(state.Reset))
 		}
 	})
@@ -50,31 +50,31 @@ func (d *Decided) appendField(b []byte, v Value) []byte {
 
 // eachLimit calls f for each limit that may deny. The state may not be known.
 func (d *Decided) eachLimit(f func(l *transport.Limit, state bucket.State, known bool)) {
-	undone := !d.Looks && !transport.AllAllowed(d.Decisions)
+	refunded := !d.IsPeek && !transport.AllAllowed(d.Decisions)
 	for i := range d.Decisions[:min(len(d.Decisions), len(d.Checks))] {
 		for j := range d.Checks[i].Limits {
 			if l := &d.Checks[i].Limits[j]; !l.Shadow {
-				state, known := StateOf(&d.Checks[i], &d.Decisions[i], j, undone)
+				state, known := StateOf(&d.Checks[i], &d.Decisions[i], j, refunded)
 				f(l, state, known)
 			}
 		}
 	}
 }
 
-// numbersOf returns the numbers of the limit that a value is about, if it counted the request and
+// valuesOf returns the numbers of the limit that a value is about, if it counted the request and
 // its state is known. If several limits fit, the one with the fewest remaining hits counts, because
 // it is the next that may deny.
-func (d *Decided) numbersOf(picked Pick) (n numbers, ok bool) {
-	var least transport.Decision
+func (d *Decided) valuesOf(picked LimitSelector) (n templateValues, ok bool) {
+	var tightest transport.Decision
 	var of *transport.Limit
 	d.eachLimit(func(l *transport.Limit, state bucket.State, known bool) {
 		one := transport.Decision{Outcome: bucket.Outcome{Allowed: true, State: state}}
-		if known && picked.Fits(l) && (of == nil || tighter(&one.State, &least.State)) {
-			least, of = one, l
+		if known && picked.Matches(l) && (of == nil || tighter(&one.State, &tightest.State)) {
+			tightest, of = one, l
 		}
 	})
 	if of != nil {
-		n = count(&least, of, d.Now)
+		n = newTemplateValues(&tightest, of, d.Now)
 	}
 	return n, of != nil
 }
@@ -82,7 +82,7 @@ func (d *Decided) numbersOf(picked Pick) (n numbers, ok bool) {
 // StateOf returns the state of limit j of a check, if it is known. Without the states of all limits
 // it is only known of the deciding one. undone says that another check of the request was denied,
 // so this one has got back what it took (transport.Together).
-func StateOf(c *transport.Check, d *transport.Decision, j int, undone bool) (state bucket.State, known bool) {
+func StateOf(c *transport.Check, d *transport.Decision, j int, refunded bool) (state bucket.State, known bool) {
 	switch {
 	case d.Via == transport.ViaUnavailable || d.By < 0:
 		return state, false
@@ -93,7 +93,7 @@ func StateOf(c *transport.Check, d *transport.Decision, j int, undone bool) (sta
 	default:
 		return state, false
 	}
-	if undone && d.Allowed && c.Hits > 0 {
+	if refunded && d.Allowed && c.Hits > 0 {
 		hits := uint64(c.Hits)
 		if c.Limits[j].Unit != bucket.Hits {
 			hits = 1

@@ -37,17 +37,17 @@ func ProtocolOf(r *request.Request) Protocol {
 	return Protocol{known: true, grpcType: grpcstatus.MediaType(contentType)}
 }
 
-// forms are a denial for each protocol.
-type forms struct{ http, grpc *Denied }
+// protocolVariants are a denial for each protocol.
+type protocolVariants struct{ http, grpc *Denied }
 
-func (d *Denied) in(p Protocol) *Denied {
+func (d *Denied) forProtocol(p Protocol) *Denied {
 	switch {
-	case !p.known || d.forms.http == nil:
+	case !p.known || d.protocolVariants.http == nil:
 		return d
 	case p.grpcType != "":
-		return d.forms.grpc
+		return d.protocolVariants.grpc
 	}
-	return d.forms.http
+	return d.protocolVariants.http
 }
 
 func isGRPCHeader(h HeaderTemplate) bool {
@@ -56,8 +56,8 @@ func isGRPCHeader(h HeaderTemplate) bool {
 
 func isContentType(h HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Content-Type" }
 
-// DeriveForms derives the denial for each protocol. Sent and SentType must be set.
-func (d *Denied) DeriveForms() {
+// DeriveVariants derives the denial for each protocol. Sent and SentType must be set.
+func (d *Denied) DeriveVariants() {
 	plain, grpc := *d, *d
 	if d.replaced != nil && d.ContentType == grpcType {
 		plain.Body = d.replaced.Body
@@ -80,22 +80,22 @@ func (d *Denied) DeriveForms() {
 	grpc.Problem = false
 	grpc.SentType = ""
 	grpc.Sent = slices.DeleteFunc(slices.Clone(d.Sent), isContentType)
-	if !has(grpc.Sent, grpcstatus.Header) {
-		grpc.Sent = append(grpc.Sent, HeaderTemplate{Name: "grpc-status", Value: ownTemplate(grpcstatus.ResourceExhausted)})
+	if !hasHeader(grpc.Sent, grpcstatus.Header) {
+		grpc.Sent = append(grpc.Sent, HeaderTemplate{Name: "grpc-status", Value: builtinTemplate(grpcstatus.ResourceExhausted)})
 	}
 	for i, h := range grpc.Sent {
 		if len(d.Cors) > 0 && h.Name == "Access-Control-Expose-Headers" {
-			grpc.Sent[i].Value = ownTemplate(h.Value.Text + ", grpc-status, grpc-message, grpc-status-details-bin")
+			grpc.Sent[i].Value = builtinTemplate(h.Value.Text + ", grpc-status, grpc-message, grpc-status-details-bin")
 		}
 	}
-	d.forms = forms{&plain, &grpc}
+	d.protocolVariants = protocolVariants{&plain, &grpc}
 }
 
 // grpcType is the content type of a denial that the policy writes for gRPC.
 const grpcType = "application/grpc"
 
-// value returns the value of a header that has been added, or "".
-func (a *Answer) value(name string) string {
+// headerValue returns the value of a header that has been added, or "".
+func (a *Answer) headerValue(name string) string {
 	from := 0
 	for i, to := range a.ends {
 		if strings.EqualFold(a.Headers[i].Name, name) {
@@ -107,25 +107,25 @@ func (a *Answer) value(name string) string {
 }
 
 // addGRPC adds a message and the retry information for a gRPC caller, unless the policy has its own.
-func (a *Answer) addGRPC(d *Denied, n *numbers, message string) {
-	if own := a.value(grpcstatus.MessageHeader); own == "" {
-		a.add("grpc-message", message)
+func (a *Answer) addGRPC(d *Denied, n *templateValues, message string) {
+	if own := a.headerValue(grpcstatus.MessageHeader); own == "" {
+		a.addHeader("grpc-message", message)
 	} else {
 		decoded, _ := url.PathUnescape(own)
 		message = cmp.Or(decoded, own)
 	}
-	tellsWait := slices.ContainsFunc(d.Sent, func(h HeaderTemplate) bool { return h.Value.Uses(waits...) })
+	tellsWait := slices.ContainsFunc(d.Sent, func(h HeaderTemplate) bool { return h.Value.Uses(retryValues...) })
 	pushback := n.of[ValueRetryAfterMs]
 	if n.never {
 		pushback = -1 // gRPC's way to say "do not retry"
 	} else if !tellsWait {
 		return // the policy keeps the wait to itself
 	}
-	if a.value("Grpc-Retry-Pushback-Ms") == "" {
-		a.add("grpc-retry-pushback-ms", strconv.FormatInt(pushback, 10))
+	if a.headerValue("Grpc-Retry-Pushback-Ms") == "" {
+		a.addHeader("grpc-retry-pushback-ms", strconv.FormatInt(pushback, 10))
 	}
-	code, err := strconv.Atoi(a.value(grpcstatus.Header))
-	if err == nil && !n.never && a.value("Grpc-Status-Details-Bin") == "" {
-		a.add("grpc-status-details-bin", grpcstatus.RetryDetails(code, message, time.Duration(pushback)*time.Millisecond))
+	code, err := strconv.Atoi(a.headerValue(grpcstatus.Header))
+	if err == nil && !n.never && a.headerValue("Grpc-Status-Details-Bin") == "" {
+		a.addHeader("grpc-status-details-bin", grpcstatus.RetryDetails(code, message, time.Duration(pushback)*time.Millisecond))
 	}
 }

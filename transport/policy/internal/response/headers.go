@@ -25,11 +25,11 @@ const (
 // the West take it for Latin-1 otherwise.
 const plainText = "text/plain"
 
-// notOurs are headers that the HTTP server sets: they frame a message, or belong to one connection.
-var notOurs = []string{"connection", "content-length", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"}
+// serverManagedHeaders are headers that the HTTP server sets: they frame a message, or belong to one connection.
+var serverManagedHeaders = []string{"connection", "content-length", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"}
 
-// Headers reads a map of header names and templates. A ~ removes a header.
-func (d *Reader) Headers(n *yaml.Node) []HeaderTemplate {
+// ReadHeaders reads a map of header names and templates. A ~ removes a header.
+func (d *Reader) ReadHeaders(n *yaml.Node) []HeaderTemplate {
 	if n.Kind != yaml.MappingNode {
 		d.Errorf(n, "X-RateLimit-Limit: ${limit}", "headers must be a map of header names to templates")
 		return nil
@@ -44,7 +44,7 @@ func (d *Reader) Headers(n *yaml.Node) []HeaderTemplate {
 		name, what := strings.ToLower(key.Value), "header "+yamlfile.Quote(key.Value)
 		h := HeaderTemplate{Name: key.Value, Removed: yamlfile.IsNull(val)}
 		switch before, twice := lines[name]; {
-		case slices.Contains(notOurs, name):
+		case slices.Contains(serverManagedHeaders, name):
 			d.Errorf(key, "", "%s is managed by the HTTP server and cannot be set", key.Value)
 			return
 		case twice:
@@ -85,11 +85,11 @@ func (d *Reader) headerValue(n *yaml.Node, what string, h *HeaderTemplate) bool 
 	}
 	known := len(d.Problems)
 	h.Value = d.template(n, text)
-	if len(d.Problems) > known || !d.sense(n, h) {
+	if len(d.Problems) > known || !d.checkKnownHeader(n, h) {
 		return false
 	}
 	if len(d.Problems) == known {
-		d.foreignValues(n, &h.Value)
+		d.warnOfForeignSyntax(n, &h.Value)
 	}
 	return true
 }
@@ -98,7 +98,7 @@ func (d *Reader) template(n *yaml.Node, text string) Template {
 	t, faults := parseTemplate(text)
 	for _, f := range faults {
 		if name := strings.Trim(text[f.At:f.At+f.N], "${}"); strings.HasPrefix(f.Msg, "unknown value") && d.IsAttribute(name) {
-			f.Hint = callersOwn
+			f.Hint = requestDataHint
 		}
 		d.Fault(n, "", f)
 	}
@@ -114,9 +114,9 @@ func (d *Reader) template(n *yaml.Node, text string) Template {
 // %limit% and <limit>.
 var foreignValue = regexp.MustCompile(`\$[a-z_]+|\{\{ *[.$]?[a-z_]+ *\}\}|\{[a-z_]+\}|%[a-z_]+%|<[a-z_]+>`)
 
-// foreignValues warns of values that a template has as literal text, because callers would see
+// warnOfForeignSyntax warns of values that a template has as literal text, because callers would see
 // their names.
-func (d *Reader) foreignValues(n *yaml.Node, t *Template) {
+func (d *Reader) warnOfForeignSyntax(n *yaml.Node, t *Template) {
 	for _, p := range t.Parts {
 		if p.Literal == "" || p.N != len(p.Literal) {
 			continue
@@ -131,7 +131,7 @@ func (d *Reader) foreignValues(n *yaml.Node, t *Template) {
 }
 
 var DeniedFields = []yamlfile.Field[*Reader, *Denied]{
-	yamlfile.MapKey("headers", func(d *Reader, r *Denied, key, val *yaml.Node) { r.Headers = overlay(r.Headers, d.Headers(val)) }),
+	yamlfile.MapKey("headers", func(d *Reader, r *Denied, key, val *yaml.Node) { r.Headers = overlay(r.Headers, d.ReadHeaders(val)) }),
 	yamlfile.TextKey("status", readStatus), // after headers, because one of them allows 200
 	yamlfile.MapKey("cors", readCORS),
 	yamlfile.MapKey("body", readBody), // after headers, because they say which type the body must have
@@ -152,7 +152,7 @@ func overlay(under, over []HeaderTemplate) []HeaderTemplate {
 
 func readStatus(d *Reader, r *Denied, val *yaml.Node, s string) {
 	n, err := strconv.Atoi(s)
-	if err != nil || ((n < 400 || n > 599) && (n != statusGRPC || !has(r.Headers, "Grpc-Status"))) {
+	if err != nil || ((n < 400 || n > 599) && (n != statusGRPC || !hasHeader(r.Headers, "Grpc-Status"))) {
 		hint := "429 is the standard status"
 		if n == statusGRPC {
 			hint += "; for gRPC clients add headers: { grpc-status: 8 }"
@@ -166,8 +166,8 @@ func readStatus(d *Reader, r *Denied, val *yaml.Node, s string) {
 	r.Status = n
 }
 
-// Lay combines headers with others. A header with the same name replaces the other one, and a
+// MergeHeaders combines headers with others. A header with the same name replaces the other one, and a
 // removed one removes it.
-func Lay(under, over []HeaderTemplate) []HeaderTemplate {
+func MergeHeaders(under, over []HeaderTemplate) []HeaderTemplate {
 	return slices.DeleteFunc(overlay(under, over), func(h HeaderTemplate) bool { return h.Removed })
 }

@@ -16,42 +16,42 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-type Sender struct {
-	Headers    []HeaderTemplate // of each answer to a request that a rule matched
-	EveryState bool             // a template uses a value that needs the state of every limit
-	Cors       bool             // a denial may name the origin that asked
-	Rules      map[string]SentRule
+type Renderer struct {
+	Headers        []HeaderTemplate // of each answer to a request that a rule matched
+	NeedsAllLimits bool             // a template uses a value that needs the state of every limit
+	Cors           bool             // a denial may name the origin that asked
+	Rules          map[string]RuleResponse
 }
 
-// A SentRule is what answers say of a rule.
-type SentRule struct {
-	Denied  *Denied
-	Several bool // it has several limits
+// A RuleResponse is what answers say of a rule.
+type RuleResponse struct {
+	Denied           *Denied
+	HasSeveralLimits bool // it has several limits
 }
 
 type Decided struct {
 	Checks    []transport.Check
 	Decisions []transport.Decision
-	Looks     bool   // nothing was spent
+	IsPeek    bool   // nothing was spent
 	Origin    string // of the web page that asks, if a denial may name it
 	Protocol  Protocol
 	Now       bucket.Instant
-	sender    *Sender
+	renderer  *Renderer
 }
 
-func (p *Sender) Render(d *Decided, a *Answer) {
-	d.sender = p
+func (p *Renderer) Render(d *Decided, a *Answer) {
+	d.renderer = p
 	*a = Answer{Allowed: true, Status: http.StatusOK, Headers: a.Headers[:0], text: a.text[:0], ends: a.ends[:0], body: a.body[:0]}
-	s := Settle(d.Checks, d.Decisions)
+	s := SelectDecisions(d.Checks, d.Decisions)
 	switch {
 	case s.Denied >= 0:
-		n := p.decide(a, d, s.Denied)
-		denied := p.Rules[a.By.Rule].Denied.in(d.Protocol)
+		n := p.setDeciding(a, d, s.Denied)
+		denied := p.Rules[a.By.Rule].Denied.forProtocol(d.Protocol)
 		a.Status = denied.Status
-		replaced := n.never && denied.Body.Uses(waits...)
+		replaced := n.never && denied.Body.Uses(retryValues...)
 		for i := range denied.Sent {
 			if h := &denied.Sent[i]; !replaced || pattern.CanonicalHeader(h.Name) != "Content-Type" {
-				a.header(h, &n)
+				a.addTemplateHeader(h, &n)
 			}
 		}
 		a.allowOrigin(denied, d.Origin)
@@ -64,7 +64,7 @@ func (p *Sender) Render(d *Decided, a *Answer) {
 			contentType = transport.ProblemType
 		}
 		if replaced || denied.Problem {
-			a.body = p.appendProblem(a.body, d, a.Status, tooMuch(&d.Checks[s.Denied], a))
+			a.body = p.appendProblem(a.body, d, a.Status, costTooHighDetail(&d.Checks[s.Denied], a))
 		} else {
 			a.body = denied.Body.append(a.body, &n)
 		}
@@ -73,41 +73,41 @@ func (p *Sender) Render(d *Decided, a *Answer) {
 		a.Allowed, a.Status = false, http.StatusServiceUnavailable
 		limits := d.Checks[s.Undecided].Limits
 		by := &limits[max(slices.IndexFunc(limits, func(l transport.Limit) bool { return !l.Shadow }), 0)]
-		denied := p.Rules[by.Rule].Denied.in(d.Protocol)
+		denied := p.Rules[by.Rule].Denied.forProtocol(d.Protocol)
 		a.Rule = by.Rule
-		n := count(&transport.Decision{Outcome: bucket.Outcome{State: bucket.State{Limit: by.Most(), Reset: time.Second, Retry: time.Second}}}, by, d.Now)
+		n := newTemplateValues(&transport.Decision{Outcome: bucket.Outcome{State: bucket.State{Limit: by.Most(), Reset: time.Second, Retry: time.Second}}}, by, d.Now)
 		a.allowOrigin(denied, d.Origin)
-		a.undecided(denied, &n, d.Protocol)
+		a.renderUnavailable(denied, &n, d.Protocol)
 	case s.Allowed >= 0:
-		n := p.decide(a, d, s.Allowed)
+		n := p.setDeciding(a, d, s.Allowed)
 		for i := range p.Headers {
-			a.header(&p.Headers[i], &n)
+			a.addTemplateHeader(&p.Headers[i], &n)
 		}
-		a.fillIn()
+		a.resolveHeaderValues()
 	}
 }
 
-// decide notes the decision that decides, and returns its numbers.
-func (p *Sender) decide(a *Answer, d *Decided, i int) numbers {
+// setDeciding notes the decision that decides, and returns its numbers.
+func (p *Renderer) setDeciding(a *Answer, d *Decided, i int) templateValues {
 	a.Decision = &d.Decisions[i]
 	a.By = &d.Checks[i].Limits[a.Decision.By]
 	a.Rule, a.Allowed = a.By.Rule, a.Decision.Allowed
-	n := count(a.Decision, a.By, d.Now)
-	if p.EveryState {
+	n := newTemplateValues(a.Decision, a.By, d.Now)
+	if p.NeedsAllLimits {
 		n.others = d
 	}
 	return n
 }
 
-// A settlement has the indexes of the decisions that matter; −1: there is none.
-type settlement struct {
+// A selection has the indexes of the decisions that matter; −1: there is none.
+type selection struct {
 	Denied    int // the denial to show
 	Undecided int // a denial by failure_mode, because no node could decide
 	Allowed   int // the admission to show
 }
 
-func Settle(checks []transport.Check, decisions []transport.Decision) settlement {
-	s := settlement{-1, -1, -1}
+func SelectDecisions(checks []transport.Check, decisions []transport.Decision) selection {
+	s := selection{-1, -1, -1}
 	for i := range decisions[:min(len(decisions), len(checks))] {
 		d := &decisions[i]
 		preferRateLimit(&checks[i], d)
@@ -117,9 +117,9 @@ func Settle(checks []transport.Check, decisions []transport.Decision) settlement
 			if !d.Allowed && s.Undecided < 0 {
 				s.Undecided = i
 			}
-		case !d.Allowed && (s.Denied < 0 || longer(d, &decisions[s.Denied])):
+		case !d.Allowed && (s.Denied < 0 || outranksDenial(d, &decisions[s.Denied])):
 			s.Denied = i
-		case d.Allowed && (s.Allowed < 0 || shownBefore(&checks[i].Limits[d.By], d, &checks[s.Allowed].Limits[decisions[s.Allowed].By], &decisions[s.Allowed])):
+		case d.Allowed && (s.Allowed < 0 || outranksAdmission(&checks[i].Limits[d.By], d, &checks[s.Allowed].Limits[decisions[s.Allowed].By], &decisions[s.Allowed])):
 			s.Allowed = i
 		}
 	}
@@ -150,23 +150,23 @@ func (a *Answer) Outranks(b *Answer) bool {
 	case a.Decision == nil || b.Decision == nil:
 		return a.Decision != nil
 	case a.Allowed:
-		return shownBefore(a.By, a.Decision, b.By, b.Decision)
+		return outranksAdmission(a.By, a.Decision, b.By, b.Decision)
 	}
-	return longer(a.Decision, b.Decision)
+	return outranksDenial(a.Decision, b.Decision)
 }
 
-// shownBefore reports whether admission d under limit l says more to the caller than another. What
+// outranksAdmission reports whether admission d under limit l says more to the caller than another. What
 // runs at once says least: it may have changed already.
-func shownBefore(l *transport.Limit, d *transport.Decision, otherLimit *transport.Limit, other *transport.Decision) bool {
+func outranksAdmission(l *transport.Limit, d *transport.Decision, otherLimit *transport.Limit, other *transport.Decision) bool {
 	if (l.Unit == bucket.Places) != (otherLimit.Unit == bucket.Places) {
 		return otherLimit.Unit == bucket.Places
 	}
 	return tighter(&d.State, &other.State)
 }
 
-// longer reports whether denial d is shown rather than another. A block comes first, because other
+// outranksDenial reports whether denial d is shown rather than another. A block comes first, because other
 // limits are not always checked beside it.
-func longer(d, than *transport.Decision) bool {
+func outranksDenial(d, than *transport.Decision) bool {
 	switch {
 	case d.Blocked != than.Blocked:
 		return d.Blocked
@@ -180,12 +180,12 @@ func tighter(s, than *bucket.State) bool {
 	return s.Remaining < than.Remaining || (s.Remaining == than.Remaining && s.Reset > than.Reset)
 }
 
-func count(d *transport.Decision, by *transport.Limit, now bucket.Instant) numbers {
+func newTemplateValues(d *transport.Decision, by *transport.Limit, now bucket.Instant) templateValues {
 	reset := d.Reset
 	if by.Unit == bucket.Places {
 		reset = min(reset, time.Second) // another request may end at any moment
 	}
-	n := numbers{rule: by.Rule, never: d.Never && !d.Allowed}
+	n := templateValues{rule: by.Rule, never: d.Never && !d.Allowed}
 	if by.Text != transport.Blocked {
 		n.of[ValueLimit], n.of[ValueRemaining] = int64(d.Limit), int64(d.Remaining)
 	}
@@ -220,7 +220,7 @@ func resetSecond(now bucket.Instant, reset time.Duration, by *transport.Limit, d
 	return (at + 1e6 - 1) / 1e6
 }
 
-func tooMuch(c *transport.Check, a *Answer) string {
+func costTooHighDetail(c *transport.Check, a *Answer) string {
 	if !a.Decision.Never || a.By.Text == transport.Blocked {
 		return ""
 	}
@@ -231,16 +231,16 @@ func tooMuch(c *transport.Check, a *Answer) string {
 	return fmt.Sprintf("the request costs %s, and the limit allows %d at once: it will not pass later either", cost, a.Decision.Limit)
 }
 
-// waits are the values that tell the caller to come back.
-var waits = []Value{ValueRetryAfter, ValueRetryAfterMs, ValueRetryAfterDate}
+// retryValues are the values that tell the caller to come back.
+var retryValues = []Value{ValueRetryAfter, ValueRetryAfterMs, ValueRetryAfterDate}
 
-// header adds a header, unless a value in it is not known.
-func (a *Answer) header(h *HeaderTemplate, n *numbers) {
-	if (n.never && (h.Value.Uses(waits...) || pattern.CanonicalHeader(h.Name) == "Retry-After")) || !h.Value.known(n) {
+// addTemplateHeader adds a header, unless a value in it is not known.
+func (a *Answer) addTemplateHeader(h *HeaderTemplate, n *templateValues) {
+	if (n.never && (h.Value.Uses(retryValues...) || pattern.CanonicalHeader(h.Name) == "Retry-After")) || !h.Value.canRender(n) {
 		return
 	}
 	a.text = h.Value.append(a.text, n)
-	a.end(h.Name)
+	a.endHeader(h.Name)
 }
 
 func (a *Answer) finish(contentType string) {
@@ -248,30 +248,30 @@ func (a *Answer) finish(contentType string) {
 		contentType += "; charset=utf-8"
 	}
 	if contentType != "" {
-		a.add("Content-Type", contentType)
+		a.addHeader("Content-Type", contentType)
 	}
-	a.fillIn()
+	a.resolveHeaderValues()
 	a.Body = a.body
 }
 
-func (a *Answer) undecided(denied *Denied, n *numbers, p Protocol) {
+func (a *Answer) renderUnavailable(denied *Denied, n *templateValues, p Protocol) {
 	retry := false
 	if denied.Status == statusGRPC {
 		a.Status = statusGRPC
 	}
 	for i := range denied.Sent {
 		h := &denied.Sent[i]
-		if !yamlfile.Every(h.Value.Parts, func(p *Part) bool { return p.Literal != "" || slices.Contains(waits, p.Value) }) {
+		if !yamlfile.Every(h.Value.Parts, func(p *Part) bool { return p.Literal != "" || slices.Contains(retryValues, p.Value) }) {
 			continue
 		}
 		if pattern.CanonicalHeader(h.Name) == "Grpc-Status" {
 			h = &grpcUnavailable
 		}
-		a.header(h, n)
+		a.addTemplateHeader(h, n)
 		retry = retry || pattern.CanonicalHeader(h.Name) == "Retry-After"
 	}
 	if !retry {
-		a.add("Retry-After", "1")
+		a.addHeader("Retry-After", "1")
 	}
 	if denied.Problem {
 		p := transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter cannot decide on this request right now; try again shortly", Check: -1}
@@ -286,13 +286,13 @@ func (a *Answer) undecided(denied *Denied, n *numbers, p Protocol) {
 }
 
 // grpcUnavailable tells gRPC callers what 503 tells others.
-var grpcUnavailable = HeaderTemplate{Name: "grpc-status", Value: ownTemplate(grpcstatus.Unavailable)}
+var grpcUnavailable = HeaderTemplate{Name: "grpc-status", Value: builtinTemplate(grpcstatus.Unavailable)}
 
 // appendQuotaName appends the name that the IETF fields and the default body have for a limit: its
 // rule's, and the window if there are several.
-func (p *Sender) appendQuotaName(b []byte, l *transport.Limit) []byte {
+func (p *Renderer) appendQuotaName(b []byte, l *transport.Limit) []byte {
 	b = append(append(b, '"'), l.Rule...)
-	if p.Rules[l.Rule].Several {
+	if p.Rules[l.Rule].HasSeveralLimits {
 		_, window, _ := strings.Cut(l.Text, "/")
 		window, _, _ = strings.Cut(window, " ")
 		switch l.Unit { // a limit on hits may have the same window
@@ -308,7 +308,7 @@ func (p *Sender) appendQuotaName(b []byte, l *transport.Limit) []byte {
 
 // appendProblem appends the default body of a denial, as draft-ietf-httpapi-ratelimit-headers has
 // it, with the limits that denied, one for each key.
-func (p *Sender) appendProblem(b []byte, of *Decided, status int, detail string) []byte {
+func (p *Renderer) appendProblem(b []byte, of *Decided, status int, detail string) []byte {
 	b = append(b, `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded","title":"Request cannot be satisfied as assigned quota has been exceeded","status":`...)
 	b = strconv.AppendInt(b, int64(status), 10)
 	if detail != "" {

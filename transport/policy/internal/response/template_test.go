@@ -22,9 +22,9 @@ func testTemplate(t testing.TB, text string) Template {
 func TestTemplateValues(t *testing.T) {
 	limit := transport.Limit{Rule: "api", Limit: bucket.Limit{Count: 900, Window: 1800_000}}
 	state := transport.Decision{Via: transport.ViaHolder, Outcome: bucket.Outcome{State: bucket.State{Remaining: 3, Reset: 296 * time.Second}}}
-	n := &numbers{rule: "api", of: [ValueCount]int64{ValueLimit: 900, ValueCurrent: 905, ValueWindow: 1800, ValueReset: 296, ValueResetUnix: 1612197198,
+	n := &templateValues{rule: "api", of: [ValueCount]int64{ValueLimit: 900, ValueCurrent: 905, ValueWindow: 1800, ValueReset: 296, ValueResetUnix: 1612197198,
 		ValueRetryAfter: 297, ValueRetryAfterMs: 296400, ValueRetryAfterDate: 1612197199},
-		others: &Decided{sender: new(Sender), Checks: []transport.Check{{Limits: []transport.Limit{limit}}}, Decisions: []transport.Decision{state}}}
+		others: &Decided{renderer: new(Renderer), Checks: []transport.Check{{Limits: []transport.Limit{limit}}}, Decisions: []transport.Decision{state}}}
 	for _, c := range []struct{ text, want string }{
 		{"", ""}, {"plain", "plain"}, {"${limit}", "900"}, {"${remaining}", "0"}, {"a${current}b", "a905b"}, {"${window}", "1800"},
 		{"${reset}", "296"}, {"${reset_unix}", "1612197198"}, {"${reset_time}", "2021-02-01T16:33:18.000Z"}, {"${retry_after}", "297"}, {"${retry_after_ms}", "296400"}, {"${retry_after_date}", "Mon, 01 Feb 2021 16:33:19 GMT"},
@@ -69,7 +69,7 @@ func TestTemplateFaults(t *testing.T) {
 
 func TestTemplateInPlace(t *testing.T) {
 	tpl := testTemplate(t, `{"a":${limit},"b":"$${x}","t":"${reset_time}","f":${ratelimit}`)
-	if got, want := tpl.inPlace(), `{"a":11111111,"b":"$${x}","t":"xxxxxxxxxxxxx","f":""""""""""""`; got != want {
+	if got, want := tpl.withPlaceholders(), `{"a":11111111,"b":"$${x}","t":"xxxxxxxxxxxxx","f":""""""""""""`; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -103,7 +103,7 @@ func FuzzTemplate(f *testing.F) {
 		if n != len(text) {
 			t.Fatalf("%q: %d bytes accounted for: %+v %+v", text, n, tpl.Parts, faults)
 		}
-		if got := tpl.inPlace(); len(faults) == 0 && len(got) != len(text) {
+		if got := tpl.withPlaceholders(); len(faults) == 0 && len(got) != len(text) {
 			t.Fatalf("%q: %q has another length", text, got)
 		}
 	})

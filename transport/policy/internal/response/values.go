@@ -45,7 +45,7 @@ const (
 var values = [ValueCount]struct {
 	name    string
 	kind    valueKind
-	dummy   string // replaces the value while a template is checked
+	example string // replaces the value while a template is checked
 	ofLimit bool   // each limit has one, so `${name/1h}` and `${name/login}` are possible
 	meaning string // what it tells the caller
 }{
@@ -78,31 +78,31 @@ func ValueNames() []string {
 
 // valueNamed returns the value that a text between `${` and `}` stands for, and the limit that it
 // is about.
-func valueNamed(text string) (v Value, of Pick, wrong *yamlfile.Fault) {
+func valueNamed(text string) (v Value, of LimitSelector, wrong *yamlfile.Fault) {
 	name, which, picked := strings.Cut(text, "/")
 	i := slices.Index(ValueNames(), name)
 	switch {
 	case i < 0:
-		return 0, of, &yamlfile.Fault{Msg: "unknown value ${" + text + "}", Hint: knownValue(text)}
+		return 0, of, &yamlfile.Fault{Msg: "unknown value ${" + text + "}", Hint: unknownValueHint(text)}
 	case !picked:
 		return Value(i), of, nil
 	case !values[i].ofLimit:
 		return 0, of, &yamlfile.Fault{Msg: "${" + text + "}: " + name + " is not a per-limit value", Hint: "${remaining" + text[len(name):] + "}"}
 	}
-	of, wrong = readPick(name, which)
+	of, wrong = parseSelector(name, which)
 	return Value(i), of, wrong
 }
 
 // calendarUnits has the windows that other limiters name in words.
 var calendarUnits = map[string]string{"second": "1s", "minute": "1m", "hour": "1h", "day": "1d", "week": "1w", "month": "month", "year": "365d"}
 
-// ofCaller are values that other products fill with what the caller sent.
-var ofCaller = []string{"path", "uri", "url", "method", "host", "query", "ip", "client_ip", "remote_addr", "user", "key", "token", "request_id", "id", "trace_id", "header", "email"}
+// requestDataNames are values that other products fill with what the caller sent.
+var requestDataNames = []string{"path", "uri", "url", "method", "host", "query", "ip", "client_ip", "remote_addr", "user", "key", "token", "request_id", "id", "trace_id", "header", "email"}
 
-const callersOwn = "templates cannot include request data"
+const requestDataHint = "templates cannot include request data"
 
-// knownValue returns what to write instead of an unknown value.
-func knownValue(text string) string {
+// unknownValueHint returns what to write instead of an unknown value.
+func unknownValueHint(text string) string {
 	name := strings.ToLower(strings.TrimSpace(text))
 	if i := strings.LastIndexByte(name, '_'); i > 0 {
 		base, unit := slices.Index(ValueNames(), name[:i]), calendarUnits[name[i+1:]]
@@ -114,21 +114,21 @@ func knownValue(text string) string {
 	switch {
 	case name == "origin":
 		return "denied: { cors: [https://app.example.com] } echoes the origins that you list"
-	case slices.Contains(ofCaller, name):
-		return callersOwn + all
+	case slices.Contains(requestDataNames, name):
+		return requestDataHint + all
 	}
 	return cmp.Or(yamlfile.DidYouMean(name, ValueNames()), strings.TrimPrefix(all, "; "))
 }
 
-// numbers has the values for the templates of one answer.
-type numbers struct {
+// templateValues has the values for the templates of one answer.
+type templateValues struct {
 	of     [ValueCount]int64 // moments are Unix seconds, and lengths seconds from now
 	rule   string
 	never  bool     // the request will not pass later either
 	others *Decided // has the state of every limit; nil: no template needs it
 }
 
-func (n *numbers) append(dst []byte, v Value) []byte {
+func (n *templateValues) append(dst []byte, v Value) []byte {
 	switch {
 	case values[v].kind == kindInteger:
 		return strconv.AppendInt(dst, n.of[v], 10)
@@ -144,39 +144,39 @@ func (n *numbers) append(dst []byte, v Value) []byte {
 	return dst
 }
 
-// A Pick says which limit a value is about, if that is not the deciding one. `${remaining/1h}` is
+// A LimitSelector says which limit a value is about, if that is not the deciding one. `${remaining/1h}` is
 // about the limit with this window, `${remaining/tokens}` about that of the rule tokens, and
 // `${remaining/tokens-*}` about all rules whose names begin so.
-type Pick struct {
+type LimitSelector struct {
 	Window bucket.Window
 	Rule   string // "": the window counts
 }
 
 // Deciding is the pick of values that do not name a limit.
-var Deciding Pick
+var Deciding LimitSelector
 
-func (p Pick) Fits(l *transport.Limit) bool {
+func (p LimitSelector) Matches(l *transport.Limit) bool {
 	if p.Rule == "" {
 		return l.Window == p.Window && l.Unit != bucket.Places
 	}
-	return p.Named(l.Rule)
+	return p.MatchesRule(l.Rule)
 }
 
-func (p Pick) Named(rule string) bool {
-	beginning, star := strings.CutSuffix(p.Rule, "*")
-	return rule == p.Rule || (star && strings.HasPrefix(rule, beginning))
+func (p LimitSelector) MatchesRule(rule string) bool {
+	beginning, isWildcard := strings.CutSuffix(p.Rule, "*")
+	return rule == p.Rule || (isWildcard && strings.HasPrefix(rule, beginning))
 }
 
-// readPick reads what follows the slash in `${remaining/1h}`. value is what stands before it. What
+// parseSelector reads what follows the slash in `${remaining/1h}`. value is what stands before it. What
 // looks like a window is one.
-func readPick(value, which string) (Pick, *yamlfile.Fault) {
+func parseSelector(value, which string) (LimitSelector, *yamlfile.Fault) {
 	if limit, err := bucket.Parse("1/" + which + " fixed_window"); err == nil {
-		return Pick{Window: limit.Window}, nil
+		return LimitSelector{Window: limit.Window}, nil
 	}
 	name := strings.TrimSuffix(which, "*")
 	letter := strings.ContainsFunc(name, func(r rune) bool { return r >= 'a' && r <= 'z' })
 	if calendarUnits[which] == "" && letter && yamlfile.IsRuleName(name) {
-		return Pick{Rule: which}, nil
+		return LimitSelector{Rule: which}, nil
 	}
 	msg, hint := yamlfile.Quote(which)+" is not a window", "write the window as in limits: ${"+value+"/1h}"
 	if unit := calendarUnits[which]; unit != "" {
