@@ -131,7 +131,7 @@ func (plan *Plan) findBlock(sendsChecks bool) []byte {
 func (plan *Plan) isBlocked(parts callers.Key) (blocked bool) {
 	l, blocks := &plan.lookup, &plan.finder
 	plan.scratch, blocked = l.FindKey(plan.scratch[:0], parts, nil, blocks)
-	if blocked || !slices.ContainsFunc(parts, func(a int) bool { return l.Attributes[a].OfPath }) {
+	if blocked || !slices.ContainsFunc(parts, func(a int) bool { return l.Attributes[a].DependsOnPath }) {
 		return blocked
 	}
 	for _, rule := range plan.policy.ofRequests {

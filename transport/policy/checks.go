@@ -259,7 +259,7 @@ func (plan *Plan) key(a *callers.Alternative, m *pattern.Pattern, unclear bool) 
 		plan.keyText = plan.keyText[:from]
 		return i
 	}
-	claimed := plan.lookup.ByClaim(a.Parts...)
-	plan.keys = append(plan.keys, planned{text: text, madeUp: (a.MadeUp || claimed) && !unclear, claimed: claimed})
+	claimed := plan.lookup.KeyHasClaim(a.Parts...)
+	plan.keys = append(plan.keys, planned{text: text, madeUp: (a.Spoofable || claimed) && !unclear, claimed: claimed})
 	return len(plan.keys) - 1
 }

@@ -82,7 +82,7 @@ func (p *Policy) Sources() []Source {
 	}
 	for i := range p.who.Attributes {
 		counts := func(r *rule) bool { return r.keyWith(i) >= 0 }
-		if a := &p.who.Attributes[i]; a.Inner || a.Compared || slices.ContainsFunc(p.rules, counts) {
+		if a := &p.who.Attributes[i]; a.UsedAsInput || a.Compared || slices.ContainsFunc(p.rules, counts) {
 			add(a.Name, a.Sources, false)
 		}
 	}
@@ -106,7 +106,7 @@ func (p *Policy) ClientHeaders() []string { return p.who.ClientIP.Headers }
 // because the policy does not set trusted_proxies. It returns "" if there is no such header.
 func (p *Policy) Unbelieved() string {
 	for _, a := range p.who.Attributes {
-		if !p.who.ClientIP.Named && a.OfGateway && a.Compared {
+		if !p.who.ClientIP.Named && a.SetByGateway && a.Compared {
 			return a.GatewayHeader()
 		}
 	}

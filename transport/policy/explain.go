@@ -132,7 +132,7 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 		why = "every request"
 	}
 	for i := range rule.when {
-		is := l.Shown(rule.when[i].Attribute, m)
+		is := l.Describe(rule.when[i].Attribute, m)
 		if !l.Holds(&rule.when[i], m, callers.Possibly) {
 			return "no: its when condition is false: " + is, false
 		}
@@ -152,14 +152,14 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 			break
 		}
 		absent := slices.IndexFunc(a.Parts, func(a int) bool { _, _, ok := l.Value(a, m); return !ok })
-		about = append(about, l.Shown(a.Parts[absent], m))
+		about = append(about, l.Describe(a.Parts[absent], m))
 	}
 	if !counted {
 		return "yes: " + why + "; but not counted (" + strings.Join(about, ", ") + ")", true
 	}
 	limits := "limits " + limitTexts(rule.limits)
 	if rule.quota != nil {
-		limits = "limits " + limitTexts(c.limits) + ", because " + l.Shown(rule.quota.from, m)
+		limits = "limits " + limitTexts(c.limits) + ", because " + l.Describe(rule.quota.from, m)
 	}
 	if c.override >= 0 {
 		by := rule.exact[c.override]
@@ -218,7 +218,7 @@ func Keys(p *Policy, o TryOptions, w io.Writer) error {
 	}
 	plan.lookup.Begin(&p.who, r)
 	for i, a := range p.who.Attributes {
-		if text, _, ok := plan.lookup.Value(i, nil); ok && !a.OfPath && !a.Computed {
+		if text, _, ok := plan.lookup.Value(i, nil); ok && !a.DependsOnPath && !a.Computed {
 			fmt.Fprintf(w, "# - key: { %s: %q }\n", a.Name, text)
 		}
 	}

@@ -38,7 +38,7 @@ func ParseInClear(file string, src, hashKey []byte) (*Policy, Problems) {
 func ParseFilesInClear(file File, hashKey []byte, tables ...File) (*Policy, Problems) {
 	hash := callers.NewSecretHash(hashKey)
 	d := newReader(time.Now(), file.Name, tables...)
-	d.Reader.InClear = &hash
+	d.Reader.PlaintextHasher = &hash
 	if ps := d.read(file.Src); ps.Err() {
 		return nil, ps
 	}
@@ -56,7 +56,7 @@ func newReader(now time.Time, file string, tables ...File) *reader {
 
 func newPolicy(file string) *Policy {
 	who := callers.Config{ClientIP: request.ClientIP{Headers: []string{"X-Forwarded-For"}}}
-	who.CountIPv6(64)
+	who.SetIPv6Prefix(64)
 	return &Policy{File: file, who: who, denied: response.DefaultDenied(), ready: ready{answers: response.Renderer{Headers: response.DefaultHeaders()}}}
 }
 

@@ -70,12 +70,12 @@ func (p *Policy) finish() {
 	p.free = slices.Clone(p.exempt)
 	p.combinations.made.Store(&map[string]*combination{})
 	for i := range p.who.Attributes {
-		p.who.Names.Add(p.who.Attributes[i].Places)
+		p.who.Names.Add(p.who.Attributes[i].LeafSources)
 	}
 	for i, r := range p.rules {
 		r.index, p.byName[r.name] = i, r
 		for _, k := range r.keys {
-			r.alternatives = append(r.alternatives, callers.Alternative{Parts: k, MadeUp: slices.ContainsFunc(k, p.madeUp)})
+			r.alternatives = append(r.alternatives, callers.Alternative{Parts: k, Spoofable: slices.ContainsFunc(k, p.madeUp)})
 		}
 		if len(r.descriptor) > 0 {
 			if r.keys == nil {
@@ -95,7 +95,7 @@ func (p *Policy) finish() {
 		} else if r.unlimited && len(r.descriptor) == 0 {
 			p.free = append(p.free, free)
 		}
-		p.who.Names.Add(r.cost.Value.Places)
+		p.who.Names.Add(r.cost.Value.LeafSources)
 		r.settling = p.settlingOf(r)
 		r.allowances = r.allow(r.limits)
 		for j := range r.overrides {

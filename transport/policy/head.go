@@ -45,7 +45,7 @@ func (p *Policy) PlanHead(r *Request, now bucket.Instant, plan *Plan) (Head, err
 	if l.Deferred() {
 		head = plan.keepCertain()
 		err = worse(plan.combine(), plan.places)
-		l.ForgetBodyValues()
+		l.ResetBodyValues()
 	}
 	if head == HeadInsufficient && plan.blockedKey() != nil {
 		head = HeadBlocked

@@ -191,7 +191,7 @@ func readOverrides(d *reader, r *rule, key, val *yaml.Node) {
 
 func readOverrideKey(d *reader, o *override, key, val *yaml.Node) {
 	if val.Kind != yaml.MappingNode || len(val.Content) == 0 {
-		d.Errorf(val, "key: "+callers.MeantCondition(val, "{ user: 42 }"), "an override's key must be a map of attributes to values")
+		d.Errorf(val, "key: "+callers.SuggestCondition(val, "{ user: 42 }"), "an override's key must be a map of attributes to values")
 		return
 	}
 	o.match = d.Conditions(val, callers.OverridesKey)
@@ -224,7 +224,7 @@ func (d *reader) overrideKey(at *yaml.Node, o *override) {
 	// not who requests it.
 	claimed := func(c *callers.Condition) bool {
 		a := &d.p.who.Attributes[c.Attribute]
-		return a.MadeUp && !a.Secret && !a.OfPath
+		return a.Spoofable && !a.Secret && !a.DependsOnPath
 	}
 	if len(o.match) > 0 && yamlfile.Every(o.match, claimed) {
 		first, be := o.match[0], "be"

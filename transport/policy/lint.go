@@ -51,7 +51,7 @@ func (d *reader) attributes() {
 		if !d.Used[i] {
 			d.At(Warning, n, "", "attribute %s is not used by any key", yamlfile.Quote(n.Value))
 		}
-		for _, s := range d.p.who.Attributes[i].Places {
+		for _, s := range d.p.who.Attributes[i].LeafSources {
 			if s.Kind == request.FromHeader && !s.Secret && slices.Contains(callers.SecretHeaders, s.Name) {
 				hint := map[bool]string{true: "{ bearer: Authorization }", false: "{ header: " + s.Name + ", secret: true }"}[s.Name == "Authorization"]
 				d.At(Warning, n, hint, "%s is a secret, but would appear in plain text wherever its key is shown", s.Name)

@@ -39,7 +39,7 @@ func (d *reader) chosenPlans() {
 	var told []string
 	ip := &d.p.who.ClientIP
 	for a := range d.p.who.Attributes {
-		if !d.p.who.Attributes[a].OfGateway {
+		if !d.p.who.Attributes[a].SetByGateway {
 			continue
 		}
 		header, at := d.p.who.Attributes[a].GatewayHeader(), d.Reader.NameAt[a]
@@ -127,7 +127,7 @@ func (d *reader) heldBy(r *rule, k callers.Key) bool {
 
 // onlyInBody reports whether an attribute can only come from the request's body.
 func (d *reader) onlyInBody(a int) bool {
-	places := d.p.who.Attributes[a].Places
+	places := d.p.who.Attributes[a].LeafSources
 	return len(places) > 0 && !slices.ContainsFunc(places, func(s request.Source) bool { return s.Kind != request.FromJSON && s.Kind != request.FromForm })
 }
 
@@ -218,7 +218,7 @@ func (d *reader) freedByClaim() {
 	for at, when := range d.Exempt {
 		claimed := func(c *callers.Condition) bool {
 			a := &d.p.who.Attributes[c.Attribute]
-			return a.MadeUp && !a.OfPath && (c.Not || c.Absent || !a.Secret || slices.Contains(c.Values, "*"))
+			return a.Spoofable && !a.DependsOnPath && (c.Not || c.Absent || !a.Secret || slices.Contains(c.Values, "*"))
 		}
 		if len(when) > 0 && yamlfile.Every(when, claimed) {
 			d.At(Warning, at, "also require ip, or an attribute that your gateway sets", "any caller can bypass limits by sending a request where %s", d.p.who.ConditionText(&when[0]))

@@ -17,7 +17,7 @@ var entitlement = regexp.MustCompile(`(?i)(^|[^a-z])(plan|tier|role|quota|subscr
 func (d *reader) plansFromQuery() {
 	var told []string
 	warn := func(a *callers.Attribute, at *yaml.Node) {
-		for _, s := range a.Places {
+		for _, s := range a.LeafSources {
 			isPlan := entitlement.MatchString(s.Name) || entitlement.MatchString(a.Name)
 			if s.Kind != request.FromQuery || !isPlan || slices.Contains(told, s.Name) {
 				continue
@@ -29,12 +29,12 @@ func (d *reader) plansFromQuery() {
 	}
 	for i := range d.p.who.Attributes {
 		// A table's row is found by a key, and that may be in the query.
-		if a := &d.p.who.Attributes[i]; a.Compared && a.MadeUp && !a.Secret {
+		if a := &d.p.who.Attributes[i]; a.Compared && a.Spoofable && !a.Secret {
 			warn(a, d.Reader.NameAt[i])
 		}
 	}
 	for _, r := range d.p.rules {
-		if a := &r.cost.Value; a.IsExpression() && !slices.ContainsFunc(a.Places, func(s request.Source) bool { return s.Secret }) {
+		if a := &r.cost.Value; a.IsExpression() && !slices.ContainsFunc(a.LeafSources, func(s request.Source) bool { return s.Secret }) {
 			warn(a, r.at.name)
 		}
 	}

@@ -249,7 +249,7 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instant, claims bool) (c contribution, ok bool) {
 	for i := range 2 * len(rule.alternatives) {
 		a, unclear := &rule.alternatives[i%len(rule.alternatives)], i >= len(rule.alternatives)
-		if !claims && (unclear || plan.lookup.ByClaim(a.Parts...)) {
+		if !claims && (unclear || plan.lookup.KeyHasClaim(a.Parts...)) {
 			continue
 		}
 		k := plan.key(a, m, unclear)
@@ -281,6 +281,6 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 // it names, with the named values.
 func (plan *Plan) overrides(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
 	return len(o.match) > 0 && yamlfile.Every(o.match, func(c *callers.Condition) bool {
-		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.ByClaim(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)
+		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.KeyHasClaim(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)
 	})
 }

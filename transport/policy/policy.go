@@ -50,7 +50,7 @@ type Policy struct {
 	ready
 }
 
-func (p *Policy) madeUp(a int) bool    { return p.who.Attributes[a].MadeUp }
+func (p *Policy) madeUp(a int) bool    { return p.who.Attributes[a].Spoofable }
 func (p *Policy) isNetwork(a int) bool { return p.who.Attributes[a].IsNetwork() }
 
 type rule struct {

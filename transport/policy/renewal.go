@@ -57,7 +57,7 @@ func (d *reader) checkRenewal(r *rule, at *yaml.Node) {
 	followsKey := yamlfile.Every(attribute.Sources, func(s *request.Source) bool {
 		return s.Kind == request.FromTable && len(r.keys) > 0 && slices.Contains(r.keys[0], s.Attribute)
 	})
-	if attribute.MadeUp && !followsKey {
+	if attribute.Spoofable && !followsKey {
 		d.At(Warning, at, "take it from a table, or from a header that your gateway sets",
 			"any caller can spoof %s and choose when its next window ends", attribute.Name)
 	}
@@ -104,7 +104,7 @@ func (c *combination) renewing(day uint8) *combination {
 // explainRenewal says on which day the months of a rule with renews_on start, and why.
 func (plan *Plan) explainRenewal(r *rule, m *pattern.Pattern) string {
 	l := &plan.lookup
-	shown := l.Shown(r.renewal.from, m)
+	shown := l.Describe(r.renewal.from, m)
 	if day := plan.billingDay(r, m); day != 0 {
 		return "renews on day " + strconv.Itoa(int(day)) + ", because " + shown
 	}

@@ -80,7 +80,7 @@ func (plan *Plan) view(rule *rule, now bucket.Instant) *view {
 	key := &plan.keys[c.key]
 	v := &view{rule: rule, parts: c.by.Parts, Terms: Terms{Policy: p.Name, Rule: rule.name, Key: string(key.text)}}
 	v.Conditional = slices.ContainsFunc(rule.when, func(c callers.Condition) bool { return l.IsUnknown(c.Attribute) })
-	exempt := l.FreesCaller(p.free) || l.FreesCaller(rule.exempt) || (rule.otherwise && l.FreesCaller(p.freeRest))
+	exempt := l.ExemptsCaller(p.free) || l.ExemptsCaller(rule.exempt) || (rule.otherwise && l.ExemptsCaller(p.freeRest))
 	if exempt || len(c.limits) == 0 {
 		v.check.Key = bytes.Clone(key.text)
 		return v

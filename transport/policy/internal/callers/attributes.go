@@ -30,33 +30,33 @@ type Config struct {
 	Attributes []Attribute // `ip`, and then those of the file in its order
 	IgnoreCase bool
 	// MethodOverride says that the application honours headers such as X-HTTP-Method-Override.
-	MethodOverride bool
-	Hash           secretHash
-	Names          request.Names
-	descriptors    descriptorNode // those of the rules, as a tree
-	named          []string       // all names in it
-	secrets        *secretIndexes // nil: no table is looked up by a secret
-	countsAll      bool           // there is a key for everyone
+	MethodOverride  bool
+	Hash            secretHash
+	Names           request.Names
+	descriptors     descriptorNode // those of the rules, as a tree
+	descriptorNames []string       // all names in it
+	secrets         *secretIndexes // nil: no table is looked up by a secret
+	hasEveryoneKey  bool           // there is a key for everyone
 }
 
-type Reading struct {
+type AttributeValue struct {
 	State    request.ReadingState
 	raw      int                  // text[raw:from] is the secret of which the value is the hash
 	sent     request.ReadingState // of an absent value: whether something was sent for it (conditions.go)
 	asIs     bool                 // an address or a hash, which has no quotes in a key
 	From, to int                  // the value is Lookup.Text[From:to]
-	named    bool                 // an operator has named the value, so it is not read
+	assumed  bool                 // an operator has named the value, so it is not read
 	source   int                  // index of the source that has it
 }
 
 // IsUnclear reports whether an expression depends on something that cannot be read.
-func (v *Reading) IsUnclear() bool { return v.sent == request.Present }
+func (v *AttributeValue) IsUnclear() bool { return v.sent == request.Present }
 
 // A Lookup reads the attributes of one request. It is part of a Plan, which keeps its memory.
 type Lookup struct {
 	*Config
 	request.Reader
-	Readings  []Reading
+	Values    []AttributeValue
 	Hashed    bool             // the descriptor comes from a key, in which secrets are hashes
 	Parts     []DescriptorPart // the rule's for the request's descriptor; nil: none
 	Entries   []readEntry      // of the descriptor
@@ -73,8 +73,8 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 	l.Request = r
 	l.Reader.Names = &p.Names
 	l.ReadTargets(r, p.MethodOverride)
-	l.Readings = slices.Grow(l.Readings[:0], len(p.Attributes))[:len(p.Attributes)]
-	clear(l.Readings)
+	l.Values = slices.Grow(l.Values[:0], len(p.Attributes))[:len(p.Attributes)]
+	clear(l.Values)
 	if cap(l.Text) > request.MaxKeptText {
 		l.Text = nil
 	}
@@ -90,9 +90,9 @@ func (l *Lookup) End() {
 // Value returns an attribute's value, and whether it is present. m is the pattern of the rule that
 // matched, or nil if the rule has none. The text is valid until the next call.
 func (l *Lookup) Value(attribute int, m *pattern.Pattern) (text []byte, asIs, ok bool) {
-	v := &l.Readings[attribute]
-	if v.State == request.Unread || (l.Attributes[attribute].OfPath && !v.named) {
-		*v = Reading{State: request.Absent}
+	v := &l.Values[attribute]
+	if v.State == request.Unread || (l.Attributes[attribute].DependsOnPath && !v.assumed) {
+		*v = AttributeValue{State: request.Absent}
 		l.ReadAttribute(v, &l.Attributes[attribute], m)
 		v.to = len(l.Text)
 	}
@@ -113,7 +113,7 @@ func (l *Lookup) appendNetwork(s request.Sizes) bool {
 	return l.address.IsValid()
 }
 
-func (l *Lookup) ReadAttribute(v *Reading, a *Attribute, m *pattern.Pattern) {
+func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Pattern) {
 	if given, ok := l.Request.Given(a.Name); ok && !a.Computed && !a.IsNetwork() {
 		v.From = len(l.Text)
 		l.Text = append(l.Text, given...)
@@ -156,9 +156,9 @@ func (l *Lookup) ReadAttribute(v *Reading, a *Attribute, m *pattern.Pattern) {
 
 // finish turns text[v.from:] into the attribute's value: it trims it, changes it to lower case or
 // hashes it, or marks it absent.
-func (l *Lookup) finish(v *Reading, lower, secret bool) {
+func (l *Lookup) finish(v *AttributeValue, lower, secret bool) {
 	if lower {
-		l.Text = append(l.Text[:v.From], lowered(l.Text[v.From:])...)
+		l.Text = append(l.Text[:v.From], normalizeLower(l.Text[v.From:])...)
 	}
 	if len(l.Text) == v.From {
 		return
@@ -171,9 +171,9 @@ func (l *Lookup) finish(v *Reading, lower, secret bool) {
 	}
 }
 
-// lowered trims a value and changes it to lower case. It writes é in one way, because that is one
+// normalizeLower trims a value and changes it to lower case. It writes é in one way, because that is one
 // letter or a letter and an accent.
-func lowered(b []byte) []byte {
+func normalizeLower(b []byte) []byte {
 	b = bytes.TrimSpace(b)
 	for i, c := range b {
 		if c >= utf8.RuneSelf {
@@ -187,21 +187,21 @@ func lowered(b []byte) []byte {
 }
 
 type Attribute struct {
-	Name    string
-	Sources []request.Source
-	Places  []request.Source // where the sources read in the end: an expression may name several
+	Name        string
+	Sources     []request.Source
+	LeafSources []request.Source // where the sources read in the end: an expression may name several
 	// Computed: it is an expression that is true or false, and that has no name.
-	Computed bool
-	Inner    bool // an expression or a table reads it
-	Compared bool // it chooses limits: a condition compares it, or it has a COUNT
-	OfPath   bool // a source depends on the pattern that matched
-	// MadeUp says that callers can invent the value: it comes from a part of the request that no
+	Computed      bool
+	UsedAsInput   bool // an expression or a table reads it
+	Compared      bool // it chooses limits: a condition compares it, or it has a COUNT
+	DependsOnPath bool // a source depends on the pattern that matched
+	// Spoofable says that callers can invent the value: it comes from a part of the request that no
 	// gateway sets or checks. A plain header counts as set by a gateway, as Envoy's descriptors do,
 	// and a secret one as sent by the caller.
-	MadeUp bool
-	// OfGateway says that the value is in a header that a gateway sets, and nowhere else
+	Spoofable bool
+	// SetByGateway says that the value is in a header that a gateway sets, and nowhere else
 	// (conditions.go). An API verifies its keys itself.
-	OfGateway bool
+	SetByGateway bool
 	// one of its sources is secret; then values given by name, and values to compare with, are
 	// hashed, too
 	Secret bool
@@ -213,34 +213,34 @@ type Attribute struct {
 // no caller can invent it.
 func (a *Attribute) IsNetwork() bool { return a.Sizes != request.Sizes{} }
 
-// CountIPv6 makes the attribute ip, in which so many bits of an IPv6 address name a caller. It
+// SetIPv6Prefix makes the attribute ip, in which so many bits of an IPv6 address name a caller. It
 // comes before those of the file.
-func (p *Config) CountIPv6(bits int) {
+func (p *Config) SetIPv6Prefix(bits int) {
 	p.Attributes = []Attribute{p.NewAttribute("ip", []request.Source{{Kind: request.FromIP, Sizes: request.Sizes{IPv4: 32, IPv6: bits}}})}
 }
 
 // NewAttribute returns an attribute whose sources know each other.
 func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
-	a := Attribute{Name: name, Sources: sources, Places: p.places(sources)}
+	a := Attribute{Name: name, Sources: sources, LeafSources: p.leafSources(sources)}
 	if len(sources) == 1 && !sources[0].Secret {
 		a.Sizes = sources[0].Sizes
 	}
 	hasExpr := false
 	for i := range sources {
-		s, places := &sources[i], p.places(sources[i:i+1])
+		s, leafSources := &sources[i], p.leafSources(sources[i:i+1])
 		if s.Kind == request.FromTable { // a caller that sends the key of a row is that customer
 			by := &p.Attributes[s.Attribute]
-			a.OfPath = a.OfPath || by.OfPath
-			a.MadeUp = a.MadeUp || (by.MadeUp && !by.Secret)
-			a.OfGateway = a.OfGateway || by.OfGateway
-			places = nil
+			a.DependsOnPath = a.DependsOnPath || by.DependsOnPath
+			a.Spoofable = a.Spoofable || (by.Spoofable && !by.Secret)
+			a.SetByGateway = a.SetByGateway || by.SetByGateway
+			leafSources = nil
 			if by.Secret && p.secrets == nil {
 				p.secrets = new(secretIndexes)
 			}
 		}
-		for _, s := range places {
-			a.OfPath = a.OfPath || s.Kind == request.FromPath || (s.Kind == request.FromRequest && isMadeUp(&s))
-			a.MadeUp, a.OfGateway = a.MadeUp || isMadeUp(&s), a.OfGateway || isOfGateway(&s)
+		for _, s := range leafSources {
+			a.DependsOnPath = a.DependsOnPath || s.Kind == request.FromPath || (s.Kind == request.FromRequest && isSpoofable(&s))
+			a.Spoofable, a.SetByGateway = a.Spoofable || isSpoofable(&s), a.SetByGateway || isSetByGateway(&s)
 		}
 		a.Secret = a.Secret || s.Secret
 		a.Lower = a.Lower || s.Lower
@@ -251,33 +251,33 @@ func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 			}
 		}
 	}
-	a.OfGateway = a.OfGateway && (hasExpr || !a.MadeUp)
+	a.SetByGateway = a.SetByGateway && (hasExpr || !a.Spoofable)
 	return a
 }
 
-func isMadeUp(s *request.Source) bool {
+func isSpoofable(s *request.Source) bool {
 	switch s.Kind {
 	case request.FromRequest:
 		return s.Name != "now" && s.Name != "source.address"
 	case request.FromHeader, request.FromDescriptor:
-		return s.Secret || slices.Contains(callersHeaders, s.Name)
+		return s.Secret || slices.Contains(clientControlledHeaders, s.Name)
 	}
 	return s.Kind != request.FromIP
 }
 
-func isOfGateway(s *request.Source) bool {
-	return s.Kind == request.FromHeader && !isMadeUp(s) && !slices.Contains(SecretHeaders, s.Name)
+func isSetByGateway(s *request.Source) bool {
+	return s.Kind == request.FromHeader && !isSpoofable(s) && !slices.Contains(SecretHeaders, s.Name)
 }
 
 // GatewayHeader returns the header that a gateway sets, and by which callers could choose their own
 // value.
 func (a *Attribute) GatewayHeader() string {
-	return a.Places[slices.IndexFunc(a.Places, func(s request.Source) bool { return isOfGateway(&s) })].Name
+	return a.LeafSources[slices.IndexFunc(a.LeafSources, func(s request.Source) bool { return isSetByGateway(&s) })].Name
 }
 
-// callersHeaders are headers that no gateway sets to name the caller. The caller writes them, or a
+// clientControlledHeaders are headers that no gateway sets to name the caller. The caller writes them, or a
 // part of them. Most say what the API is to do.
-var callersHeaders = []string{"Accept", "Accept-Encoding", "Accept-Language", "Authorization", "Content-Encoding", "Content-Length", "Content-Type", "Cookie", "Forwarded", "Host",
+var clientControlledHeaders = []string{"Accept", "Accept-Encoding", "Accept-Language", "Authorization", "Content-Encoding", "Content-Length", "Content-Type", "Cookie", "Forwarded", "Host",
 	"Origin", "Range", "Referer", "Upgrade", "User-Agent", "X-Forwarded-For"}
 
 var SecretHeaders = []string{"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Access-Token", "X-Api-Key", "X-Api-Token", "X-Auth-Token", "X-Session-Token"}
@@ -289,7 +289,7 @@ func (l *Lookup) Origin(attribute int) string {
 		_, header := l.ClientIP.Find(l.Request)
 		return header
 	}
-	a, v := &l.Attributes[attribute], &l.Readings[attribute]
+	a, v := &l.Attributes[attribute], &l.Values[attribute]
 	if len(a.Sources) < 2 || v.State != request.Present {
 		return ""
 	}
@@ -300,12 +300,12 @@ func (l *Lookup) Origin(attribute int) string {
 	return request.SourceKinds[s.Kind] + " " + s.Name
 }
 
-// Shown returns the value of an attribute for people: plan=free, `plan is absent` or `plan cannot
+// Describe returns the value of an attribute for people: plan=free, `plan is absent` or `plan cannot
 // be read`.
-func (l *Lookup) Shown(attribute int, m *pattern.Pattern) string {
+func (l *Lookup) Describe(attribute int, m *pattern.Pattern) string {
 	a := &l.Attributes[attribute]
 	if a.Computed {
-		return l.ShownInputs(&a.Sources[0], m)
+		return l.DescribeInputs(&a.Sources[0], m)
 	}
 	if text, asIs, ok := l.Value(attribute, m); ok {
 		return string(appendPart(nil, a.Name, text, asIs))

@@ -11,11 +11,11 @@ import (
 
 // DependsOnBody reports whether the body could change the value of an attribute.
 func (l *Lookup) DependsOnBody(attribute int) bool {
-	a, v := &l.Attributes[attribute], &l.Readings[attribute]
+	a, v := &l.Attributes[attribute], &l.Values[attribute]
 	if _, given := l.Request.Given(a.Name); given && !a.Computed {
 		return false
 	}
-	if v.State == request.Present && !a.OfPath {
+	if v.State == request.Present && !a.DependsOnPath {
 		return l.ReadsBody(a.Sources[:v.source+1])
 	}
 	return l.ReadsBody(a.Sources)
@@ -63,11 +63,11 @@ func (l *Lookup) BodyMayExempt(list []Exemption) bool {
 	return slices.ContainsFunc(list, func(e Exemption) bool { return l.BodyDecides(e.Patterns, e.When) })
 }
 
-// ForgetBodyValues makes the attributes that depend on the body unread again.
-func (l *Lookup) ForgetBodyValues() {
-	for i := range l.Readings {
+// ResetBodyValues makes the attributes that depend on the body unread again.
+func (l *Lookup) ResetBodyValues() {
+	for i := range l.Values {
 		if l.DependsOnBody(i) {
-			l.Readings[i] = Reading{}
+			l.Values[i] = AttributeValue{}
 		}
 	}
 }

@@ -12,10 +12,10 @@ import (
 
 // WithoutClaims calls f while the gateway headers that a depends on are hidden from the request.
 func (l *Lookup) WithoutClaims(a *Attribute, f func()) {
-	sent, readings := l.Request, l.Readings
-	defer func() { l.Request, l.Readings = sent, readings }()
+	sent, readings := l.Request, l.Values
+	defer func() { l.Request, l.Values = sent, readings }()
 
-	l.Request, l.Readings = withoutGatewayHeaders(sent, a.Places), make([]Reading, len(readings))
+	l.Request, l.Values = withoutGatewayHeaders(sent, a.LeafSources), make([]AttributeValue, len(readings))
 	f()
 }
 
@@ -23,7 +23,7 @@ func (l *Lookup) WithoutClaims(a *Attribute, f func()) {
 func withoutGatewayHeaders(sent *request.Request, sources []request.Source) *request.Request {
 	stripped := *sent
 	stripped.Header = func(name string) []string {
-		isClaimed := func(s request.Source) bool { return s.Name == name && isOfGateway(&s) }
+		isClaimed := func(s request.Source) bool { return s.Name == name && isSetByGateway(&s) }
 		if sent.Header == nil || slices.ContainsFunc(sources, isClaimed) {
 			return nil
 		}

@@ -28,9 +28,9 @@ type conditionNodes struct {
 	name *yaml.Node // the node with the attribute's name
 }
 
-// MeantCondition returns the map that is meant by `plan == pro`, by [{ plan: pro }] or by an
+// SuggestCondition returns the map that is meant by `plan == pro`, by [{ plan: pro }] or by an
 // address. It returns the sample for other values.
-func MeantCondition(n *yaml.Node, sample string) string {
+func SuggestCondition(n *yaml.Node, sample string) string {
 	if p, ok := caller.ParseNetwork(n.Value); ok && p.Addr().Is4() {
 		return "{ ip: " + n.Value + " }"
 	}
@@ -52,7 +52,7 @@ func (d *Reader) When(n *yaml.Node) []Condition {
 	case yaml.MappingNode:
 		return d.Conditions(n, "when")
 	}
-	d.Errorf(n, "when: "+MeantCondition(n, "{ plan: free }"), "when must be a map of attributes to values, or an expression")
+	d.Errorf(n, "when: "+SuggestCondition(n, "{ plan: free }"), "when must be a map of attributes to values, or an expression")
 	return nil
 }
 
@@ -77,8 +77,8 @@ func (d *Reader) Conditions(n *yaml.Node, what string) (list []Condition) {
 			d.conditionValues(c, values)
 		case len(values.Content) == 2 && values.Content[0].Value == "not" && isAbsent(values.Content[1]):
 			c.Not, c.Absent = true, true
-		case len(values.Content) == 2 && slices.Contains(wordsForIs, strings.ToLower(values.Content[0].Value)):
-			d.Errorf(values.Content[0], name.Value+": "+d.valuesAlone(a, values.Content[1]), "unknown field %s", yamlfile.Quote(values.Content[0].Value))
+		case len(values.Content) == 2 && slices.Contains(equalityOperators, strings.ToLower(values.Content[0].Value)):
+			d.Errorf(values.Content[0], name.Value+": "+d.suggestPlainValues(a, values.Content[1]), "unknown field %s", yamlfile.Quote(values.Content[0].Value))
 		default:
 			yamlfile.Fields(d, values, "a condition", NotFields, c)
 		}
@@ -91,12 +91,12 @@ func (d *Reader) Conditions(n *yaml.Node, what string) (list []Condition) {
 	return list
 }
 
-// wordsForIs are what other languages have in front of the values that an attribute may have.
-var wordsForIs = []string{"is", "eq", "equals", "equal", "==", "=", "in", "one_of", "any_of", "any", "exact", "value", "values"}
+// equalityOperators are what other languages have in front of the values that an attribute may have.
+var equalityOperators = []string{"is", "eq", "equals", "equal", "==", "=", "in", "one_of", "any_of", "any", "exact", "value", "values"}
 
-// valuesAlone returns the values of a condition as they are written without a word in front. It
+// suggestPlainValues returns the values of a condition as they are written without a word in front. It
 // hides secrets.
-func (d *Reader) valuesAlone(attribute int, n *yaml.Node) string {
+func (d *Reader) suggestPlainValues(attribute int, n *yaml.Node) string {
 	if a := &d.Callers.Attributes[attribute]; a.Secret || len(a.Sources) == 0 {
 		d.Hide(n)
 		return "HASH"
@@ -138,7 +138,7 @@ func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 		return n.Value, true
 	} else if of.Secret {
 		switch d.Hide(n); {
-		case d.InClear != nil && isText:
+		case d.PlaintextHasher != nil && isText:
 			return d.hashed(a, n.Value), true
 		case isText && strings.Contains(n.Value, "*"):
 			return "", d.Errorf(n, "match on a header that your gateway sets", "%s is secret: only its hash is compared, so wildcards cannot match part of it", name)
@@ -160,25 +160,25 @@ func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 		return d.networkValue(n, name)
 	}
 	if m := caller.FindMisread(s); m != nil {
-		d.At(yamlfile.Warning, n, name+": "+meant(m), "%s is compared literally, so %s has no special meaning", name, m.Mark)
+		d.At(yamlfile.Warning, n, name+": "+suggestValues(m), "%s is compared literally, so %s has no special meaning", name, m.Mark)
 	}
-	return d.inCase(a, s), true
+	return d.normalizeCase(a, s), true
 }
 
-func (d *Reader) inCase(a int, s string) string {
+func (d *Reader) normalizeCase(a int, s string) string {
 	if d.Callers.Attributes[a].Lower {
-		return string(lowered([]byte(s)))
+		return string(normalizeLower([]byte(s)))
 	}
 	return s
 }
 
 func (d *Reader) hashed(a int, secret string) string {
-	b := []byte(d.inCase(a, secret))
-	return string(d.InClear.append(b, 0)[len(b):])
+	b := []byte(d.normalizeCase(a, secret))
+	return string(d.PlaintextHasher.append(b, 0)[len(b):])
 }
 
-// meant returns how a condition says what another language says by a pattern.
-func meant(m *caller.Misread) string {
+// suggestValues returns how a condition says what another language says by a pattern.
+func suggestValues(m *caller.Misread) string {
 	switch {
 	case len(m.Values) == 0:
 		return "[ONE, ANOTHER], listing each value"
@@ -191,7 +191,7 @@ func meant(m *caller.Misread) string {
 // networkValue reads a value for the caller's address or network: an address, a CIDR, or a part of
 // an address with a star.
 func (d *Reader) networkValue(n *yaml.Node, name string) (string, bool) {
-	p, ok := networkOfStar(n.Value)
+	p, ok := parseWildcardNetwork(n.Value)
 	if !ok && strings.Contains(n.Value, "*") {
 		return n.Value, true
 	} else if !ok {
@@ -234,10 +234,10 @@ func (d *Reader) Entry(n *yaml.Node, into *DescriptorPart) {
 		}
 		d.Used[i] = true
 		if has && !a.Secret {
-			into.Value = d.inCase(i, value)
+			into.Value = d.normalizeCase(i, value)
 		} else if has && value != "*" && !isHashed(value) {
 			d.Hide(n)
-			if d.InClear != nil {
+			if d.PlaintextHasher != nil {
 				into.Value = d.hashed(i, value)
 			} else {
 				d.Errorf(n, "", "descriptor: %s is secret: use its hash (stint policy key FILE -H …)", name)

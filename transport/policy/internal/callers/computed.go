@@ -42,7 +42,7 @@ func (d *Reader) Expression(n *yaml.Node, what string, kind expr.Kind) (s reques
 			of = request.Source{Kind: kind, Name: in.Name, Shape: in.Shape}
 			of.FindHeader()
 		} else if at, found := d.attribute(in.Var); found {
-			d.Callers.Attributes[at].Inner = true
+			d.Callers.Attributes[at].UsedAsInput = true
 			of = request.Source{Kind: request.FromAttribute, Name: in.Var, Attribute: at}
 		}
 		s.Of = append(s.Of, of)
@@ -56,7 +56,7 @@ func (d *Reader) condition(n *yaml.Node) []Condition {
 		return nil
 	}
 	a := d.Callers.NewAttribute(strings.Join(strings.Fields(s.Name), " "), []request.Source{s})
-	a.Computed, a.Compared, a.MadeUp = true, true, yamlfile.Every(a.Places, isMadeUp)
+	a.Computed, a.Compared, a.Spoofable = true, true, yamlfile.Every(a.LeafSources, isSpoofable)
 	d.Callers.Attributes = append(d.Callers.Attributes, a)
 	d.NameAt = append(d.NameAt, n)
 	d.Used = append(d.Used, true)
@@ -64,15 +64,15 @@ func (d *Reader) condition(n *yaml.Node) []Condition {
 	return []Condition{{Attribute: last, Values: []string{"true"}, Matchers: []Matcher{d.Callers.matcher(last, "true")}}}
 }
 
-// places returns the sources from which a value is read in the end: those that an expression names,
+// leafSources returns the sources from which a value is read in the end: those that an expression names,
 // and those of the attributes in it.
-func (p *Config) places(sources []request.Source) (list []request.Source) {
+func (p *Config) leafSources(sources []request.Source) (list []request.Source) {
 	for _, s := range sources {
 		switch s.Kind {
 		case request.FromExpr:
-			list = append(list, p.places(s.Of)...)
+			list = append(list, p.leafSources(s.Of)...)
 		case request.FromAttribute, request.FromTable:
-			list = append(list, p.Attributes[s.Attribute].Places...)
+			list = append(list, p.Attributes[s.Attribute].LeafSources...)
 		default:
 			list = append(list, s)
 		}
@@ -84,7 +84,7 @@ func (p *Config) places(sources []request.Source) (list []request.Source) {
 // cannot be read.
 func (l *Lookup) compute(a *Attribute, s *request.Source, m *pattern.Pattern) (out []byte, unclear bool) {
 	if s.Kind == request.FromTable {
-		return l.listed(s, m)
+		return l.tableValue(s, m)
 	} else if s.Kind != request.FromExpr {
 		return nil, false
 	}

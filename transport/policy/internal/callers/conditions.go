@@ -60,7 +60,7 @@ func (l *Lookup) HoldsAsSent(c *Condition, m *pattern.Pattern, sure certainty) b
 		return c.Absent != c.Not
 	}
 	some, all := false, true
-	readable := l.eachSent(&l.Attributes[c.Attribute], func(text []byte) {
+	readable := l.eachSentValue(&l.Attributes[c.Attribute], func(text []byte) {
 		holds := l.hasValue(c, text) != c.Not
 		some, all = some || holds, all && holds
 	})
@@ -96,10 +96,10 @@ func (l *Lookup) Applies(patterns []pattern.Pattern, when []Condition, sure cert
 // unreadable. Otherwise a body full of them would take as long as thousands of requests.
 const MaxSent = 16
 
-// eachSent calls f with each value that was sent for an attribute, in the form in which conditions
+// eachSentValue calls f with each value that was sent for an attribute, in the form in which conditions
 // have it. It returns false if a value cannot be read. It is for attributes that are unclear:
 // mostly a parameter or a header is there twice.
-func (l *Lookup) eachSent(a *Attribute, f func(text []byte)) bool {
+func (l *Lookup) eachSentValue(a *Attribute, f func(text []byte)) bool {
 	readable := true
 	some := false
 	sent := 0
@@ -111,7 +111,7 @@ func (l *Lookup) eachSent(a *Attribute, f func(text []byte)) bool {
 				readable = false
 				return false
 			}
-			v := Reading{From: len(l.Text)}
+			v := AttributeValue{From: len(l.Text)}
 			end := len(l.Text)
 			ok := false
 			l.Text, ok = read(l.Text)
@@ -145,9 +145,9 @@ func (l *Lookup) hasAsSent(c *Condition) bool {
 	if l.Request.Header == nil {
 		return false
 	}
-	s := &l.Attributes[c.Attribute].Sources[l.Readings[c.Attribute].source]
+	s := &l.Attributes[c.Attribute].Sources[l.Values[c.Attribute].source]
 	return s.Kind == request.FromHeader && s.Scheme == "" && request.IsAuthorization(s.Header) && slices.ContainsFunc(l.Request.Header(s.Header), func(line string) bool {
-		v := Reading{From: len(l.Text)}
+		v := AttributeValue{From: len(l.Text)}
 		defer func(end int) { l.Text = l.Text[:end] }(len(l.Text))
 		l.Text = append(l.Text, strings.Trim(line, " \t")...)
 		l.finish(&v, s.Lower, s.Secret)
@@ -214,10 +214,10 @@ func (c *Condition) AllValues() []string {
 // believe the header. Otherwise all customers behind a gateway would share one limit.
 
 func (l *Lookup) IsClaim(a *Attribute) bool {
-	return l.Request.Edge && a.OfGateway && !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
+	return l.Request.Edge && a.SetByGateway && !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
 }
 
-func (l *Lookup) ByClaim(parts ...int) bool {
+func (l *Lookup) KeyHasClaim(parts ...int) bool {
 	return l.Request.Edge && l.ClientIP.Named && !yamlfile.Every(parts, func(a *int) bool { return !l.IsClaim(&l.Attributes[*a]) })
 }
 
@@ -236,7 +236,7 @@ var unclearValue = []byte("?")
 // IsUnclear reports whether a request has something for an attribute that has no value. It looks
 // once: many rules may ask.
 func (l *Lookup) IsUnclear(attribute int) bool {
-	v, a := &l.Readings[attribute], &l.Attributes[attribute]
+	v, a := &l.Values[attribute], &l.Attributes[attribute]
 	if v.sent == request.Unread {
 		v.sent = request.Absent
 		_, empty := l.Request.Given(a.Name)

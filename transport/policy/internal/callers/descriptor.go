@@ -91,9 +91,9 @@ type readEntry struct {
 func (l *Lookup) ByDescriptor() int {
 	l.Entries = l.Entries[:0]
 	switch {
-	case len(l.named) > 0 && len(l.Request.Descriptor) == 0 && len(l.Request.Attributes) > 0:
+	case len(l.descriptorNames) > 0 && len(l.Request.Descriptor) == 0 && len(l.Request.Attributes) > 0:
 		return l.byAttributes()
-	case len(l.named) == 0 || len(l.Request.Descriptor) == 0:
+	case len(l.descriptorNames) == 0 || len(l.Request.Descriptor) == 0:
 		return 0
 	}
 	node := &l.descriptors
@@ -115,7 +115,7 @@ func (l *Lookup) ReadEntry(name, value string) readEntry {
 			continue
 		}
 		_, asIs, _ := l.Value(i, nil)
-		return readEntry{name, l.Readings[i].From, l.Readings[i].to, asIs}
+		return readEntry{name, l.Values[i].From, l.Values[i].to, asIs}
 	}
 	from := len(l.Text)
 	l.Text = append(l.Text, value...)
@@ -126,7 +126,7 @@ func (l *Lookup) ReadEntry(name, value string) readEntry {
 // them that any descriptor of the policy names.
 func (l *Lookup) byAttributes() int {
 	var given []readEntry
-	for _, name := range l.named {
+	for _, name := range l.descriptorNames {
 		value, ok := l.Request.Given(name)
 		if !ok {
 			switch name { // the door has taken these out of the attributes
@@ -211,7 +211,7 @@ func (a *Attribute) describedBy(entry string) bool {
 func (p *Config) AddDescriptor(parts []DescriptorPart, rule int) (before int) {
 	node := &p.descriptors
 	for _, part := range parts {
-		p.named = yamlfile.With(p.named, part.Name)
+		p.descriptorNames = yamlfile.With(p.descriptorNames, part.Name)
 		node = node.branch(request.Entry{Name: part.Name, Value: part.Value})
 	}
 	before, node.rule = node.rule, cmp.Or(node.rule, rule+1)

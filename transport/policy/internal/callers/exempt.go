@@ -47,8 +47,8 @@ func (l *Lookup) ExemptBy(list []Exemption) (by *Exemption) {
 	return by
 }
 
-// FreesCaller reports whether an exemption frees a caller whatever it requests.
-func (l *Lookup) FreesCaller(list []Exemption) bool {
+// ExemptsCaller reports whether an exemption frees a caller whatever it requests.
+func (l *Lookup) ExemptsCaller(list []Exemption) bool {
 	return slices.ContainsFunc(list, func(e Exemption) bool { return len(e.Patterns) == 0 && l.AllHold(e.When, nil, Certainly) })
 }
 
@@ -73,7 +73,7 @@ func (d *Reader) Exemptions(n *yaml.Node) (list []Exemption) {
 		}
 		when := d.Conditions(item, "exempt")
 		for _, c := range when {
-			if a := &d.Callers.Attributes[c.Attribute]; a.OfPath && !a.Computed {
+			if a := &d.Callers.Attributes[c.Attribute]; a.DependsOnPath && !a.Computed {
 				d.Errorf(item, "exempt: [GET /items/7]", "exempt: %s comes from the path: exempt the path itself", a.Name)
 			}
 		}

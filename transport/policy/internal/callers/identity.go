@@ -24,7 +24,7 @@ func (p *Config) AppendParts(parts Key, names []string) (Key, bool) {
 
 // NeedsBody reports whether an attribute is in the body, and no rule has read it.
 func (l *Lookup) NeedsBody(attribute int) bool {
-	if l.Readings[attribute].State != request.Unread {
+	if l.Values[attribute].State != request.Unread {
 		return false
 	}
 	a := &l.Attributes[attribute]
@@ -63,7 +63,7 @@ func (l *Lookup) FindKey(dst []byte, parts Key, m *pattern.Pattern, wanted inter
 		return dst, false
 	}
 	a := &l.Attributes[parts[0]]
-	l.eachSent(a, func(text []byte) {
+	l.eachSentValue(a, func(text []byte) {
 		if !found {
 			dst = l.appendValue(append(append(dst[:0], a.Name...), '='), text, a.Secret && isHashed(string(text)))
 			found = wanted.Blocked(dst)

@@ -84,7 +84,7 @@ func absentIfEmpty(s string) any {
 func (in *inputs) attribute(index int, unhashed bool) any {
 	l := in.Lookup
 	text, _, ok := l.Value(index, in.m)
-	v := &l.Readings[index]
+	v := &l.Values[index]
 	switch {
 	case !ok && l.IsUnclear(index):
 		return expr.Unclear
@@ -149,8 +149,8 @@ func (in *inputs) given(s *request.Source) (string, bool) {
 	return "", false
 }
 
-// ShownInputs returns the values that an expression reads, for people. Secrets are left out.
-func (l *Lookup) ShownInputs(s *request.Source, m *pattern.Pattern) string {
+// DescribeInputs returns the values that an expression reads, for people. Secrets are left out.
+func (l *Lookup) DescribeInputs(s *request.Source, m *pattern.Pattern) string {
 	in := &inputs{l, s, m}
 	var shown []string
 	for i := range s.Of {
@@ -159,7 +159,7 @@ func (l *Lookup) ShownInputs(s *request.Source, m *pattern.Pattern) string {
 		_, isText := value.(string)
 		text := expr.Shown(input, value)
 		if of.Kind == request.FromAttribute {
-			text = l.Shown(of.Attribute, m)
+			text = l.Describe(of.Attribute, m)
 		} else if isText && slices.Contains(SecretHeaders, of.Header) {
 			text = input.Text() + " is present"
 		}

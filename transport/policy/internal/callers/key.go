@@ -60,9 +60,9 @@ func (d *Reader) Keys(n *yaml.Node) (keys []Key, at []*yaml.Node) {
 			case word == "":
 				ok = d.Fault(item, "key: ", yamlfile.Fault{At: begin, N: 1, Msg: "missing attribute next to +"})
 			case !found && s == Everyone:
-				d.Callers.countsAll = true
+				d.Callers.hasEveryoneKey = true
 			case !found:
-				ok = d.Fault(item, "key: ", yamlfile.Fault{At: begin, N: len(word), Msg: "unknown attribute " + yamlfile.Quote(word), Hint: d.instead("key", word)})
+				ok = d.Fault(item, "key: ", yamlfile.Fault{At: begin, N: len(word), Msg: "unknown attribute " + yamlfile.Quote(word), Hint: d.unknownAttributeHint("key", word)})
 			case slices.Contains(k, a):
 				ok = d.Fault(item, "key: ", yamlfile.Fault{At: begin, N: len(word), Msg: yamlfile.Quote(word) + " appears twice in this key"})
 			default:
@@ -86,7 +86,7 @@ func (d *Reader) Keys(n *yaml.Node) (keys []Key, at []*yaml.Node) {
 func (d *Reader) Attribute(n *yaml.Node, what string) (a int, found bool) {
 	a, found = d.attribute(n.Value)
 	if !found {
-		d.Errorf(n, d.instead(what, n.Value), "%s: unknown attribute %s", what, yamlfile.Quote(n.Value))
+		d.Errorf(n, d.unknownAttributeHint(what, n.Value), "%s: unknown attribute %s", what, yamlfile.Quote(n.Value))
 	}
 	return a, found
 }
@@ -101,8 +101,8 @@ func (d *Reader) attribute(name string) (int, bool) {
 	return 0, false
 }
 
-// instead returns a hint for a name that no attribute has. what is the field that has it.
-func (d *Reader) instead(what, name string) string {
+// unknownAttributeHint returns a hint for a name that no attribute has. what is the field that has it.
+func (d *Reader) unknownAttributeHint(what, name string) string {
 	names := d.Callers.AttributeNames()
 	if what == "key" {
 		names = append(names, Everyone)
@@ -168,9 +168,9 @@ const IPAttribute = 0
 
 // An Alternative is one entry of a rule's key list.
 type Alternative struct {
-	Parts  Key
-	Whole  bool // the whole descriptor; parts are the attributes in it
-	MadeUp bool // callers can invent one of its parts
+	Parts     Key
+	Whole     bool // the whole descriptor; parts are the attributes in it
+	Spoofable bool // callers can invent one of its parts
 }
 
 // Secrets are hashed at the door, before logs, other members and reports see them. They become

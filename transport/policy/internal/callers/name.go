@@ -28,13 +28,13 @@ type NamePart struct {
 
 // ParseName returns the parts of a name. It returns false if the text names no attribute.
 func (p *Config) ParseName(text string) (name []NamePart, ok bool) {
-	if _, ok := networkOf(text); ok {
+	if _, ok := parseLooseNetwork(text); ok {
 		return []NamePart{{Attribute: IPAttribute, Value: text}}, true
 	}
 	for rest := text; rest != ""; {
 		attribute, value, ok := p.cutName(rest)
 		if !ok {
-			return nil, text == Everyone && p.countsAll
+			return nil, text == Everyone && p.hasEveryoneKey
 		}
 		part := NamePart{Attribute: attribute}
 		part.Value, rest, part.Quoted = p.cutValue(value)
@@ -98,9 +98,9 @@ func shortHash(value string) string {
 	return ""
 }
 
-// networkOfStar reads a part of an IPv6 address with a star: 2001:db8:5:*. Without ip= in front, it
+// parseWildcardNetwork reads a part of an IPv6 address with a star: 2001:db8:5:*. Without ip= in front, it
 // may also be a part of a device's number.
-func networkOfStar(s string) (netip.Prefix, bool) {
+func parseWildcardNetwork(s string) (netip.Prefix, bool) {
 	if !strings.HasSuffix(s, ":*") {
 		return netip.Prefix{}, false
 	}
@@ -108,9 +108,9 @@ func networkOfStar(s string) (netip.Prefix, bool) {
 	return caller.ParseNetwork(network)
 }
 
-// networkOf reads an address or a network as people write them: 203.0.113.7, [2001:db8::1]:443,
+// parseLooseNetwork reads an address or a network as people write them: 203.0.113.7, [2001:db8::1]:443,
 // 203.0.113.0/24, 203.0.113.*.
-func networkOf(s string) (netip.Prefix, bool) {
+func parseLooseNetwork(s string) (netip.Prefix, bool) {
 	s = strings.TrimSpace(s)
 	if ip := caller.ParseAddr(s); ip.IsValid() {
 		return netip.PrefixFrom(ip, ip.BitLen()), true

@@ -31,7 +31,7 @@ var ClientIPFields = []yamlfile.Field[*Reader, *request.ClientIP]{
 			d.Errorf(val, "a customer usually gets a /64", "ipv6_prefix %s: must be an integer from 0 to 128", yamlfile.Quote(s))
 			return
 		}
-		d.Callers.CountIPv6(n)
+		d.Callers.SetIPv6Prefix(n)
 	}),
 }
 
@@ -234,13 +234,13 @@ const (
 
 type Reader struct {
 	*yamlfile.Decoder
-	language   expr.Language
-	tables     map[string]*tableFile
-	Budget     *table.Budget // for reading tables; nil: no limit
-	TableBytes int           // estimates what the policy keeps of its tables
-	Callers    *Config
-	InClear    *secretHash                // turns secrets in clear into their hashes; nil: they are mistakes
-	NameAt     []*yaml.Node               // by attribute: its name
-	Used       []bool                     // by attribute: a key, a condition or an override names it
-	Exempt     map[*yaml.Node][]Condition // what frees from limits, by its place
+	language        expr.Language
+	tables          map[string]*tableFile
+	Budget          *table.Budget // for reading tables; nil: no limit
+	TableBytes      int           // estimates what the policy keeps of its tables
+	Callers         *Config
+	PlaintextHasher *secretHash                // turns secrets in clear into their hashes; nil: they are mistakes
+	NameAt          []*yaml.Node               // by attribute: its name
+	Used            []bool                     // by attribute: a key, a condition or an override names it
+	Exempt          map[*yaml.Node][]Condition // what frees from limits, by its place
 }

@@ -55,7 +55,7 @@ func (l *Lookup) IsUnknown(attribute int) bool {
 	if _, _, ok := l.Value(attribute, nil); ok || !l.IsUnclear(attribute) {
 		return false
 	}
-	return slices.ContainsFunc(l.Attributes[attribute].Places, func(s request.Source) bool { return l.isOutOfScope(&s) })
+	return slices.ContainsFunc(l.Attributes[attribute].LeafSources, func(s request.Source) bool { return l.isOutOfScope(&s) })
 }
 
 // KeepCallerOnly makes the request stand for any request of its caller. If the policy does not
@@ -64,8 +64,8 @@ func (l *Lookup) KeepCallerOnly() {
 	l.scope = sameCaller
 	var claimed []request.Source
 	for i := range l.Attributes {
-		if l.ByClaim(i) {
-			claimed = append(claimed, l.Attributes[i].Places...)
+		if l.KeyHasClaim(i) {
+			claimed = append(claimed, l.Attributes[i].LeafSources...)
 		}
 	}
 	if len(claimed) > 0 {
@@ -95,8 +95,8 @@ func (l *Lookup) Assume(name []NamePart, anySource bool) *Assumed {
 	l.scope, l.knownBits = namedCaller, 0
 	named := &Assumed{groups: map[int]string{}}
 	for _, part := range name {
-		v := &l.Readings[part.Attribute]
-		*v = Reading{State: request.Absent, sent: request.Absent, named: true, From: len(l.Text), raw: len(l.Text)}
+		v := &l.Values[part.Attribute]
+		*v = AttributeValue{State: request.Absent, sent: request.Absent, assumed: true, From: len(l.Text), raw: len(l.Text)}
 		if !l.assumeNetwork(part, named) {
 			l.assumeText(part, anySource, named)
 		}
@@ -114,10 +114,10 @@ func (l *Lookup) Assume(name []NamePart, anySource bool) *Assumed {
 
 // assumeNetwork sets an attribute that is an address or a network, or returns false.
 func (l *Lookup) assumeNetwork(part NamePart, named *Assumed) bool {
-	a, v := &l.Attributes[part.Attribute], &l.Readings[part.Attribute]
-	network, ok := networkOf(part.Value)
+	a, v := &l.Attributes[part.Attribute], &l.Values[part.Attribute]
+	network, ok := parseLooseNetwork(part.Value)
 	if !ok {
-		network, ok = networkOfStar(part.Value)
+		network, ok = parseWildcardNetwork(part.Value)
 	}
 	if !ok || !a.IsNetwork() {
 		return false
@@ -138,7 +138,7 @@ func (l *Lookup) assumeNetwork(part NamePart, named *Assumed) bool {
 }
 
 func (l *Lookup) assumeText(part NamePart, anySource bool, named *Assumed) {
-	a, v := &l.Attributes[part.Attribute], &l.Readings[part.Attribute]
+	a, v := &l.Attributes[part.Attribute], &l.Values[part.Attribute]
 	value := a.withoutHeader(part.Value)
 	asIs := shortHash(value)
 	if !part.Quoted && value == string(unclearValue) {
@@ -162,7 +162,7 @@ func (l *Lookup) assumeText(part NamePart, anySource bool, named *Assumed) {
 		lower, secret = a.Lower, a.Secret
 	}
 	if lower {
-		value = string(lowered([]byte(value)))
+		value = string(normalizeLower([]byte(value)))
 	}
 	if !part.Quoted && (value == "*" || (!secret && strings.Contains(value, "*"))) {
 		named.groups[part.Attribute] = value

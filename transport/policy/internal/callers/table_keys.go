@@ -93,7 +93,7 @@ func (c *tableColumn) isData(row table.Row) bool {
 // address without a prefix length stands for the caller that has it, such as its /64.
 func (c *tableColumn) networkKey(row table.Row, sizes request.Sizes, index *request.RowIndex) string {
 	cell := row.Cell(c.key)
-	network, ok := networkOf(cell)
+	network, ok := parseLooseNetwork(cell)
 	if !ok {
 		c.report(yamlfile.Error, row, c.key, "write 203.0.113.7 or 203.0.113.0/24", "%s is not an address", yamlfile.Quote(cell))
 		return ""
@@ -121,7 +121,7 @@ func (c *tableColumn) textKey(row table.Row, attribute int, index *request.RowIn
 		index.AddAlias(strings.Clone(second), strings.Clone(first))
 		return first
 	}
-	key := c.d.inCase(attribute, cell)
+	key := c.d.normalizeCase(attribute, cell)
 	if secret && bareHash.MatchString(cell) { // both API keys and the output of sha256sum look like this
 		index.AddAlias(shortHash(HashPrefix+cell), strings.Clone(key))
 		return key

@@ -14,9 +14,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// listed returns the value in the caller's row, which is empty if there is no such row. The value
+// tableValue returns the value in the caller's row, which is empty if there is no such row. The value
 // is valid until the next call.
-func (l *Lookup) listed(s *request.Source, m *pattern.Pattern) (value []byte, unclear bool) {
+func (l *Lookup) tableValue(s *request.Source, m *pattern.Pattern) (value []byte, unclear bool) {
 	text, _, ok := l.Value(s.Attribute, m)
 	if !ok {
 		return nil, l.IsUnclear(s.Attribute)
@@ -40,7 +40,7 @@ func (l *Lookup) rowOf(s *request.Source, key []byte) string {
 	if value, ok := rowOrAlias(s, key); ok {
 		return value
 	}
-	v := &l.Readings[s.Attribute]
+	v := &l.Values[s.Attribute]
 	secret := l.Text[v.raw:v.From]
 	if len(secret) == 0 {
 		return ""

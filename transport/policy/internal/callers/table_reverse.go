@@ -19,7 +19,7 @@ func (l *Lookup) ConsultTables(named *Assumed) {
 		l.recoverSecret(attribute)
 	}
 	for _, attribute := range named.Attributes {
-		if s := l.Attributes[attribute].onlyTable(); s != nil && !l.Readings[s.Attribute].named {
+		if s := l.Attributes[attribute].onlyTable(); s != nil && !l.Values[s.Attribute].assumed {
 			l.assumeSharedCells(s.Attribute, l.rowsWith(attribute, s))
 		}
 	}
@@ -55,7 +55,7 @@ type secretIndexes struct {
 
 // recoverSecret replaces a hash that an operator has named with its secret, if a table has that.
 func (l *Lookup) recoverSecret(attribute int) {
-	v := &l.Readings[attribute]
+	v := &l.Values[attribute]
 	hash := string(l.Text[v.From:v.to])
 	if l.secrets == nil || !l.Attributes[attribute].Secret || v.raw < v.From || !isHashed(hash) {
 		return
@@ -92,8 +92,8 @@ func (p *Config) secretsOf(attribute int) map[string]string {
 // mayHaveRow reports whether a caller for whom no row was found may still have one: it is named by
 // its keyed hash, from which the plain SHA-256 in the table cannot be computed.
 func (l *Lookup) mayHaveRow(s *request.Source) bool {
-	v := &l.Readings[s.Attribute]
-	return v.named && v.raw == v.From && s.Index.HasHashes && l.Hash.keyed != nil
+	v := &l.Values[s.Attribute]
+	return v.assumed && v.raw == v.From && s.Index.HasHashes && l.Hash.keyed != nil
 }
 
 // rowsWith returns the keys of the rows that give an attribute the value that it has.
@@ -110,7 +110,7 @@ func (l *Lookup) rowsWith(attribute int, s *request.Source) (keys []string) {
 
 func (l *Lookup) valueOfCell(s *request.Source, cell string) string {
 	start := len(l.Text)
-	v := Reading{From: start}
+	v := AttributeValue{From: start}
 	l.Text = append(l.Text, cell...)
 	l.finish(&v, s.Lower, s.Secret)
 	value := string(l.Text[v.From:])
@@ -124,15 +124,15 @@ func (l *Lookup) assumeSharedCells(by int, rows []string) {
 		return
 	}
 	for i := range l.Attributes {
-		s, v := l.Attributes[i].onlyTable(), &l.Readings[i]
-		if s == nil || s.Attribute != by || v.named {
+		s, v := l.Attributes[i].onlyTable(), &l.Values[i]
+		if s == nil || s.Attribute != by || v.assumed {
 			continue
 		}
 		cell := s.Rows[rows[0]]
 		if slices.ContainsFunc(rows, func(key string) bool { return s.Rows[key] != cell }) {
 			continue
 		}
-		*v = Reading{State: request.Absent, sent: request.Absent, named: true, From: len(l.Text)}
+		*v = AttributeValue{State: request.Absent, sent: request.Absent, assumed: true, From: len(l.Text)}
 		l.Text = append(l.Text, cell...)
 		l.finish(v, s.Lower, s.Secret)
 		v.to = len(l.Text)
@@ -142,7 +142,7 @@ func (l *Lookup) assumeSharedCells(by int, rows []string) {
 // HasRow reports whether a table has a value in the row for an attribute.
 func (l *Lookup) HasRow(attribute int) bool {
 	return slices.ContainsFunc(l.tablesBy(attribute), func(s *request.Source) bool {
-		value, _ := l.listed(s, nil)
+		value, _ := l.tableValue(s, nil)
 		return len(value) > 0
 	})
 }

@@ -124,7 +124,7 @@ func (h *tableHasher) hashesOf(cell string, lower bool) (hash, other string) {
 	}
 	secret := []byte(cell)
 	if lower {
-		secret = lowered(secret)
+		secret = normalizeLower(secret)
 	}
 	return h.hash.Of(secret), other
 }

@@ -67,7 +67,7 @@ func (c *tableColumn) readNumbers(uses AttributeUses) {
 			c.report(yamlfile.Warning, e.row, c.value, "write 0 to deny all requests, or leave the cell empty", "%s is negative, so the `else` limit applies", shown)
 		case err == nil:
 			c.source.Rows[e.key] = strings.Clone(number)
-		case slices.Contains(names, c.d.inCase(c.attribute, cell)):
+		case slices.Contains(names, c.d.normalizeCase(c.attribute, cell)):
 		case uses.AtMost != "" && unlimitedCell.MatchString(cell):
 			c.source.Rows[e.key] = highestCount
 			c.report(yamlfile.Warning, e.row, c.value, "write a number, or add a rule with `limits: unlimited` and a `when` for this value",
@@ -92,7 +92,7 @@ func (c *tableColumn) checkNames(uses AttributeUses) {
 	seen := map[string]bool{"": true}
 	for _, e := range c.entries {
 		cell := e.row.Cell(c.value)
-		value := c.d.inCase(c.attribute, cell)
+		value := c.d.normalizeCase(c.attribute, cell)
 		if seen[value] {
 			continue
 		}

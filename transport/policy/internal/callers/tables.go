@@ -116,9 +116,9 @@ func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string
 	var ok bool
 	s.Attribute, ok = d.attribute(by.Value)
 	if !ok {
-		return d.Errorf(by, d.instead("by", by.Value), "by: attribute %s is not defined before this one", yamlfile.Quote(by.Value))
+		return d.Errorf(by, d.unknownAttributeHint("by", by.Value), "by: attribute %s is not defined before this one", yamlfile.Quote(by.Value))
 	}
-	d.Callers.Attributes[s.Attribute].Inner = true
+	d.Callers.Attributes[s.Attribute].UsedAsInput = true
 	if file == nil || file.content == nil {
 		return false
 	}

@@ -209,6 +209,6 @@ func requestPart(d *callers.Reader, s request.Source) *callers.Attribute {
 		return nil
 	}
 	a := d.Callers.NewAttribute(s.Name, []request.Source{s})
-	d.Callers.Names.Add(a.Places)
+	d.Callers.Names.Add(a.LeafSources)
 	return &a
 }

@@ -55,7 +55,7 @@ func (c *Cost) HitsOf(l *callers.Lookup, limits []transport.Limit, m *pattern.Pa
 func (c *Cost) asSent(l *callers.Lookup, limits []transport.Limit, m *pattern.Pattern) uint32 {
 	hits, ok, partial := c.read(l, m)
 	_, given := l.Request.Given(c.From.Name)
-	misspelled := !given && !yamlfile.Every(c.Value.Places, l.IsNamedExactly)
+	misspelled := !given && !yamlfile.Every(c.Value.LeafSources, l.IsNamedExactly)
 	claimed := c.From.Expr == nil && l.IsClaim(&c.Value)
 	switch {
 	case !ok:
@@ -88,7 +88,7 @@ func (c *Cost) read(l *callers.Lookup, m *pattern.Pattern) (hits uint32, ok, par
 			return hits, ok, false
 		}
 	}
-	v := callers.Reading{State: request.Absent}
+	v := callers.AttributeValue{State: request.Absent}
 	l.ReadAttribute(&v, &c.Value, m)
 	if v.State == request.Present {
 		hits, ok = ParseHits(l.Text[v.From:])
@@ -310,7 +310,7 @@ func (c *Cost) Explained(l *callers.Lookup, limits []transport.Limit, m *pattern
 		if from := c.From; from.Name != "" {
 			s += " from " + request.SourceKinds[from.Kind] + " " + from.Name
 			if from.Expr != nil {
-				s += " (" + l.ShownInputs(&from, m) + ")"
+				s += " (" + l.DescribeInputs(&from, m) + ")"
 			}
 		}
 	}
