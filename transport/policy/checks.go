@@ -144,7 +144,7 @@ func (plan *Plan) check(key *planned, c *combination, like *contribution) {
 			last.Hits = 1 // an operator lets this caller through
 		}
 	}
-	if like.settling != nil && len(last.Limits) > 1 && cost.HasPlaces(last.Limits) {
+	if like.settling != nil && len(last.Limits) > 1 && cost.HasConcurrencyLimit(last.Limits) {
 		last.Each = true // a concurrency limit may decide the check, and the response shows a rate limit
 	}
 }
@@ -171,7 +171,7 @@ type contribution struct {
 	*combination              // of these limits alone
 	cost         uint32       // hits
 	value        bucket.JobID // see Plan.valueOf
-	settling     *cost.Settling
+	settling     *cost.SettlementRule
 	billingDay   uint8 // see Plan.billingDay
 	unclear      bool  // a part of the key was sent, but cannot be read
 	dropped      bool  // it is of a shadow rule, and its key has too many limits

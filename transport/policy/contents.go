@@ -36,7 +36,7 @@ func (p *Policy) ReadsHost() bool {
 	exempt := slices.Clone(p.exempt)
 	for _, r := range p.rules {
 		all, exempt = append(all, r.patterns...), append(exempt, r.exempt...)
-		for _, of := range r.cost.Of {
+		for _, of := range r.cost.ByPattern {
 			all = append(all, of.Pattern)
 		}
 	}
@@ -131,11 +131,11 @@ func (r *rule) withoutAnswers() string {
 	if len(r.outcomes.Statuses) > 0 {
 		all = append(all, "every request counts, regardless of its response status")
 	}
-	if r.cost.Answer.Known() {
+	if r.cost.Response.Known() {
 		all = append(all, "the estimated cost is never corrected")
 	}
 	switch { // nobody says when its requests end, so a limit on what runs at once cannot be applied
-	case !cost.HasPlaces(r.everyLimit()):
+	case !cost.HasConcurrencyLimit(r.everyLimit()):
 	case r.shadow:
 		all = append(all, "concurrent requests are not counted")
 	case r.mode == transport.Allow:

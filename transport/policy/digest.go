@@ -105,12 +105,12 @@ func (m *meaning) rule(p *Policy, r *rule) {
 	}
 	if c := &r.cost; c.Estimate() != "" {
 		m.line(" cost", strconv.FormatUint(uint64(c.HitsOrOne()), 10), request.SourceKinds[c.From.Kind], c.From.Name, strconv.FormatUint(uint64(c.Max), 10))
-		for i := range c.Of {
-			m.line("  of", strconv.FormatUint(uint64(c.Of[i].Hits), 10))
-			m.pattern(&c.Of[i].Pattern)
+		for i := range c.ByPattern {
+			m.line("  of", strconv.FormatUint(uint64(c.ByPattern[i].Hits), 10))
+			m.pattern(&c.ByPattern[i].Pattern)
 		}
 	}
-	if c := &r.cost.Answer; c.Known() {
+	if c := &r.cost.Response; c.Known() {
 		m.line(" answer cost", append([]string{c.Header}, c.Fields...)...)
 		m.flag("  "+strconv.QuoteToASCII(c.Expr.Name), c.Expr.Name != "")
 		m.flag("  size "+c.Size, c.Size != "")

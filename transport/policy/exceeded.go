@@ -168,7 +168,7 @@ func readLockout(d *reader, r *rule, key, val *yaml.Node) {
 	case len(times) == 0:
 	case errors.As(err, &bad):
 		d.Errorf(val, hint, "lockout: %s", bad.Msg)
-	case r.unlimited || r.blocked || yamlfile.Every(r.limits, func(l *transport.Limit) bool { return cost.IsPlaces(*l) }):
+	case r.unlimited || r.blocked || yamlfile.Every(r.limits, func(l *transport.Limit) bool { return cost.IsConcurrencyLimit(*l) }):
 		d.Errorf(key, "", "lockout has no effect: rule %s has no rate limit that a caller can exceed", yamlfile.Quote(r.name))
 	default:
 		r.lockout = l.Lockout

@@ -35,7 +35,7 @@ type ready struct {
 // allow returns the limits of a rule or an override for a door that does not see the API's answers,
 // and for one that does.
 func (r *rule) allow(limits []transport.Limit) [2]*combination {
-	without, fewer := cost.WithoutPlaces(limits)
+	without, fewer := cost.WithoutConcurrencyLimits(limits)
 	blind := r.alone(without)
 	switch {
 	case !fewer || blind.mode == transport.Allow:
@@ -125,11 +125,11 @@ func (p *Policy) prepare(d *response.Denied) {
 }
 
 // settlingOf returns how a rule settles. nil: its requests cost what is known beforehand.
-func (p *Policy) settlingOf(r *rule) *cost.Settling {
-	if len(r.outcomes.Statuses) == 0 && !r.cost.Answer.Known() && !cost.HasPlaces(r.everyLimit()) {
+func (p *Policy) settlingOf(r *rule) *cost.SettlementRule {
+	if len(r.outcomes.Statuses) == 0 && !r.cost.Response.Known() && !cost.HasConcurrencyLimit(r.everyLimit()) {
 		return nil
 	}
-	s := &cost.Settling{Outcomes: r.outcomes, Cost: r.cost.Answer}
+	s := &cost.SettlementRule{Outcomes: r.outcomes, Cost: r.cost.Response}
 	if i := slices.IndexFunc(p.rules, func(o *rule) bool { return o.settling != nil && o.settling.Text() == s.Text() }); i >= 0 {
 		return p.rules[i].settling
 	}

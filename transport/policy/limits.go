@@ -95,7 +95,7 @@ func (r *rule) mark(limits []transport.Limit, countDenied bool) {
 		if r.shared {
 			l.Share()
 		}
-		if r.lockout != (bucket.Lockout{}) && !l.LocksOut() && !cost.IsPlaces(*l) {
+		if r.lockout != (bucket.Lockout{}) && !l.LocksOut() && !cost.IsConcurrencyLimit(*l) {
 			l.Lockout = r.lockout
 			l.Text = l.Limit.String()
 		}

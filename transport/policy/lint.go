@@ -113,7 +113,7 @@ func (d *reader) otherValues() {
 // at the same cost, or what no other rule matches.
 func (d *reader) limitedAnyway(r *rule, a int) bool {
 	return slices.ContainsFunc(d.p.rules, func(o *rule) bool {
-		return !o.shadow && o.condition(a) == nil && ((covers(o, r) && o.cost.Text() == r.cost.Text()) || (o.otherwise && len(o.when) == 0)) && slices.ContainsFunc(o.limits, func(l transport.Limit) bool { return !cost.IsPlaces(l) })
+		return !o.shadow && o.condition(a) == nil && ((covers(o, r) && o.cost.Text() == r.cost.Text()) || (o.otherwise && len(o.when) == 0)) && slices.ContainsFunc(o.limits, func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) })
 	})
 }
 
@@ -235,7 +235,7 @@ func (d *reader) picksExist() {
 			rules = append(rules, r.name)
 		}
 		for i := range limits {
-			if w := limits[i].Window; !cost.IsPlaces(limits[i]) && !slices.Contains(windows, w) {
+			if w := limits[i].Window; !cost.IsConcurrencyLimit(limits[i]) && !slices.Contains(windows, w) {
 				windows, texts = append(windows, w), append(texts, w.String())
 			}
 		}

@@ -15,7 +15,7 @@ import (
 // lockout, the renewal day and the unit (`requests` or `distinct`) of the limit that it stands for,
 // unless l has its own. That is the rule's limit with the same window, or else its first rate limit.
 func Override(rule []transport.Limit, l bucket.Limit) bucket.Limit {
-	rates, _ := cost.WithoutPlaces(rule)
+	rates, _ := cost.WithoutConcurrencyLimits(rule)
 	if len(rates) == 0 || l.Unit == bucket.Places {
 		return l
 	}
@@ -58,7 +58,7 @@ func counterpart(rates []transport.Limit, l bucket.Limit) transport.Limit {
 // override lifts: they stop counting, and no new limit has their window and unit. Concurrency
 // limits always stay. With keepOthers, nothing is lifted. It does not modify its arguments.
 func Overridden(rule []transport.Limit, override []bucket.Limit, keepOthers bool) (limits, lifted []transport.Limit) {
-	first := slices.IndexFunc(rule, func(l transport.Limit) bool { return !cost.IsPlaces(l) })
+	first := slices.IndexFunc(rule, func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) })
 	if first < 0 {
 		return rule, nil
 	}
@@ -73,7 +73,7 @@ func Overridden(rule []transport.Limit, override []bucket.Limit, keepOthers bool
 		replaces := func(l transport.Limit) bool { return l.Window == old.Window && l.Unit == old.Unit }
 		switch {
 		case old.Text == Blocked || slices.ContainsFunc(added, replaces):
-		case keepOthers || cost.IsPlaces(old):
+		case keepOthers || cost.IsConcurrencyLimit(old):
 			limits = append(limits, old)
 		default:
 			lifted = append(lifted, old)
@@ -102,11 +102,11 @@ func overrideLimit(rule []transport.Limit, like *transport.Limit, l bucket.Limit
 // withRuleConcurrency adds the concurrency limits of a rule to an override in the file, unless the
 // override has its own or is unlimited.
 func withRuleConcurrency(override, rule []transport.Limit) []transport.Limit {
-	if len(override) == 0 || cost.HasPlaces(override) {
+	if len(override) == 0 || cost.HasConcurrencyLimit(override) {
 		return override
 	}
 	for _, l := range rule {
-		if cost.IsPlaces(l) {
+		if cost.IsConcurrencyLimit(l) {
 			override = append(override, l)
 		}
 	}

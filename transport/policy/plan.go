@@ -58,7 +58,7 @@ type Plan struct {
 	described *rule
 	replaced  bool
 	// settlings say how the checks are settled, by index. It is empty without a Job.
-	settlings []*cost.Settling
+	settlings []*cost.SettlementRule
 	places    error // a rule limits what runs at once, and the door cannot apply it
 	keys      []planned
 	keyText   []byte

@@ -86,8 +86,8 @@ type rule struct {
 
 	// These are for running (finish).
 	alternatives []callers.Alternative
-	exact        []*override    // the most exact ones first
-	settling     *cost.Settling // nil: the cost is known beforehand
+	exact        []*override          // the most exact ones first
+	settling     *cost.SettlementRule // nil: the cost is known beforehand
 	allowances   [2]*combination
 }
 

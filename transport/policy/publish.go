@@ -191,7 +191,9 @@ func (p *Policy) explainCallers(rules []*rule) (s []string) {
 
 func explainWindows(rules []*rule) (s []string) {
 	by := func(a bucket.Algorithm) func(l transport.Limit) bool {
-		return func(l transport.Limit) bool { return l.Algorithm == a && !cost.IsPlaces(l) && l.TimeZone == 0 }
+		return func(l transport.Limit) bool {
+			return l.Algorithm == a && !cost.IsConcurrencyLimit(l) && l.TimeZone == 0
+		}
 	}
 	for _, a := range []struct {
 		applies func(l transport.Limit) bool

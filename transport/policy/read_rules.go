@@ -165,7 +165,7 @@ func (d *reader) together(key *yaml.Node) {
 	patterns, limits := len(d.p.exempt), 0
 	var lists []string
 	for _, r := range d.p.rules {
-		patterns += len(r.patterns) + len(r.exempt) + len(r.cost.Of)
+		patterns += len(r.patterns) + len(r.exempt) + len(r.cost.ByPattern)
 		if len(r.patterns) > 0 || r.otherwise || r.unlimited || len(r.when) > 0 || len(r.descriptor) > 0 {
 			continue
 		}
@@ -278,7 +278,7 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 // isLetThrough reports whether an operator's override replaces the rate limit of a caller whose
 // quota is 0.
 func (plan *Plan) isLetThrough(c *contribution) bool {
-	if plan.policy.steer == nil || cost.IsPlaces(c.rule.limits[0]) {
+	if plan.policy.steer == nil || cost.IsConcurrencyLimit(c.rule.limits[0]) {
 		return false
 	}
 	probe := transport.Check{Key: plan.keys[c.key].text, Limits: c.rule.brought(0)}

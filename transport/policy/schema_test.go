@@ -55,7 +55,7 @@ func TestSchemaIsTheDecoder(t *testing.T) {
 		"/definitions/quota":      names(quotaFields),
 		"/definitions/together":   names(callers.TogetherFields),
 		"/definitions/cost":       names(cost.CostFields),
-		"/definitions/answerCost": names(cost.AnswerCostFields),
+		"/definitions/answerCost": names(cost.ResponseCostFields),
 		"/definitions/outcomeMap": names(cost.OutcomeFields),
 	}
 	var walk func(path string, v any)

@@ -140,7 +140,7 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	if denied.n > 1 {
 		denied.write(w, "the first denied, by "+denied.by)
 	}
-	if o.Answer == nil && slices.ContainsFunc(t.Plan.settlings, func(s *cost.Settling) bool { return s != nil }) {
+	if o.Answer == nil && slices.ContainsFunc(t.Plan.settlings, func(s *cost.SettlementRule) bool { return s != nil }) {
 		fmt.Fprintln(w, "# all of these requests are still in flight; use --answer STATUS to complete each one before the next")
 	}
 	_, err = fmt.Fprintf(w, "# %d sent, %d allowed, %d denied\n", sent, allowed, sent-allowed)

@@ -30,7 +30,7 @@ type Work struct {
 
 type task struct {
 	check    transport.Check
-	settling *cost.Settling
+	settling *cost.SettlementRule
 	answer   *cost.Reader // nil: the answer does not say what the request has cost
 	known    bool         // a node has decided the reservation
 	places   bool
@@ -55,7 +55,7 @@ func (plan *Plan) Work(decisions []transport.Decision) *Work {
 		if w == nil {
 			w = new(Work)
 		}
-		t := task{check: *c, settling: plan.settlings[i], known: decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull, places: cost.HasPlaces(c.Limits)}
+		t := task{check: *c, settling: plan.settlings[i], known: decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull, places: cost.HasConcurrencyLimit(c.Limits)}
 		t.check.Key, t.check.Each = bytes.Clone(c.Key), false
 		t.shadowed = decisions[i].Shadowed
 		if t.settling.Cost.Known() {
@@ -125,7 +125,7 @@ func (w *Work) RenewEvery() time.Duration {
 	for i := range w.tasks {
 		if t := &w.tasks[i]; t.places && t.known {
 			for _, l := range t.check.Limits {
-				if d := l.Window.Longest() / renewals; cost.IsPlaces(l) && (every == 0 || d < every) {
+				if d := l.Window.Longest() / renewals; cost.IsConcurrencyLimit(l) && (every == 0 || d < every) {
 					every = d
 				}
 			}
@@ -149,7 +149,7 @@ func (w *Work) Renewals() []transport.Check {
 func (t *task) ofPlaces(op bucket.Op, hits int64) transport.Check {
 	c := t.check
 	c.Op, c.Hits = op, hits
-	c.Limits = slices.DeleteFunc(slices.Clone(c.Limits), func(l transport.Limit) bool { return !cost.IsPlaces(l) })
+	c.Limits = slices.DeleteFunc(slices.Clone(c.Limits), func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) })
 	return c
 }
 
@@ -160,7 +160,7 @@ func (w *Work) Answered(status int) []transport.Check {
 	var checks []transport.Check
 	for i := range w.tasks {
 		t := &w.tasks[i]
-		limits, _ := cost.WithoutPlaces(t.check.Limits)
+		limits, _ := cost.WithoutConcurrencyLimits(t.check.Limits)
 		if (t.settling.Cost.Known() && t.settling.Outcomes.Count(status)) || len(limits) == 0 {
 			continue
 		}
@@ -234,7 +234,7 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 		clear.Value = 0
 		clear.Hits = -transport.MaxHits
 		clear.Refundable = bucket.RefundableHits
-		clear.Limits, _ = cost.WithoutPlaces(limits)
+		clear.Limits, _ = cost.WithoutConcurrencyLimits(limits)
 		checks = append(checks, clear)
 	}
 	cost := uint64(max(c.Hits, 0))

@@ -19,7 +19,7 @@ type Reader struct {
 	RequestBytes int64 // of the request body
 	Interrupted  bool  // the body ended early
 
-	of     *answerCost
+	cost   *responseCost
 	json   request.JSONReader
 	slots  []int        // by index in json.Fields: the index in values
 	values [][]byte     // by index in of.Fields, or by input of the expression
@@ -30,16 +30,16 @@ type Reader struct {
 // Responses API.
 var usageEnvelopes = []string{"message.", "response."}
 
-func NewReader(of *answerCost) *Reader {
-	a := &Reader{of: of, Sent: -1, values: make([][]byte, len(of.Fields)+len(of.Expr.Of))}
+func NewReader(of *responseCost) *Reader {
+	a := &Reader{cost: of, Sent: -1, values: make([][]byte, len(of.Fields)+len(of.Expr.Of))}
 	a.json = request.JSONReader{Many: true, Sink: a}
 	for i, path := range of.Fields {
-		a.want(i, path, nil)
+		a.watchField(i, path, nil)
 	}
 	for i, s := range of.Expr.Of {
 		switch name := of.Expr.Expr.Inputs[i].Var; {
 		case name == "response.json":
-			a.want(i, s.Name, s.Shape)
+			a.watchField(i, s.Name, s.Shape)
 		case strings.HasPrefix(name, expr.Tokens) && a.usage == nil:
 			a.usage = newUsageReader()
 		}
@@ -47,13 +47,13 @@ func NewReader(of *answerCost) *Reader {
 	return a
 }
 
-func (a *Reader) want(slot int, path string, shape *expr.Shape) {
+func (a *Reader) watchField(slot int, path string, shape *expr.Shape) {
 	prefixes := []string{""}
 	if strings.HasPrefix(path, "usage.") {
 		prefixes = append(prefixes, usageEnvelopes...)
 	}
 	for _, prefix := range prefixes {
-		if prefix != "" && slices.Contains(a.of.Fields, prefix+path) {
+		if prefix != "" && slices.Contains(a.cost.Fields, prefix+path) {
 			continue // the policy adds that field itself
 		}
 		a.json.Fields = append(a.json.Fields, request.Wanted{Path: prefix + path, Shape: shape})
@@ -95,12 +95,12 @@ func (a *Reader) Field(path int, value []byte, exact bool) {
 // false and hits is only a lower bound, which is at least the policy's default.
 func (a *Reader) Hits(status int, header func(name string) []string) (hits int64, reported bool) {
 	switch {
-	case a.of.Size != "" && a.Sent >= 0:
-		return a.of.HitsOf(a.Sent), true
-	case a.of.Expr.Expr != nil:
+	case a.cost.Size != "" && a.Sent >= 0:
+		return a.cost.HitsOf(a.Sent), true
+	case a.cost.Expr.Expr != nil:
 		hits, reported = a.evaluate(status, header)
-	case a.of.Header != "":
-		n, ok := ParseHits([]byte(strings.Trim(last(header(a.of.Header)), `"`)))
+	case a.cost.Header != "":
+		n, ok := ParseHits([]byte(strings.Trim(last(header(a.cost.Header)), `"`)))
 		hits, reported = int64(n), ok
 	default:
 		for _, text := range a.values {
@@ -109,14 +109,14 @@ func (a *Reader) Hits(status int, header func(name string) []string) (hits int64
 			reported = reported || ok
 		}
 	}
-	if reported && !a.isCutShort() {
+	if reported && !a.isTruncated() {
 		return hits, true
 	}
-	return max(hits, int64(a.of.least)), false
+	return max(hits, int64(a.cost.minHits)), false
 }
 
-// isCutShort reports whether a figure in the body may have grown, had the body continued.
-func (a *Reader) isCutShort() bool {
+// isTruncated reports whether a figure in the body may have grown, had the body continued.
+func (a *Reader) isTruncated() bool {
 	if a.usage != nil && a.usage.preliminary && !a.usage.final {
 		return true
 	}
@@ -126,13 +126,13 @@ func (a *Reader) isCutShort() bool {
 // evaluate returns the highest cost for the readings of the request.
 func (a *Reader) evaluate(status int, header func(name string) []string) (hits int64, reported bool) {
 	reported = true
-	readings := a.of.captured
+	readings := a.cost.captured
 	if readings == nil {
 		readings = [][]any{nil}
 	}
 	for _, captured := range readings {
 		in := &responseInputs{Reader: a, status: status, header: header, captured: captured}
-		result, err := a.of.Expr.Expr.Run(in)
+		result, err := a.cost.Expr.Expr.Run(in)
 		n, ok := ParseHits(result.Text)
 		hits = max(hits, int64(n))
 		reported = reported && ok && err == nil && !result.Partial && !in.estimated
@@ -157,14 +157,14 @@ type responseInputs struct {
 }
 
 func (in *responseInputs) Value(i int) any {
-	input := &in.of.Expr.Expr.Inputs[i]
+	input := &in.cost.Expr.Expr.Inputs[i]
 	switch {
 	case !input.OfResponse():
 		return in.captured[i]
 	case input.Var == "response.code":
 		return int64(in.status)
 	case input.Var == "response.headers":
-		if values := in.header(in.of.Expr.Of[i].Name); len(values) > 0 {
+		if values := in.header(in.cost.Expr.Of[i].Name); len(values) > 0 {
 			return last(values)
 		}
 	case input.Var == "response.json":
@@ -182,15 +182,15 @@ func (in *responseInputs) Value(i int) any {
 
 // ForRequest returns s with the values that its expression reads from the current request. It
 // returns s itself if there are none. s may be nil.
-func (s *Settling) ForRequest(l *callers.Lookup, m *pattern.Pattern) *Settling {
-	if s == nil || s.Cost.ofRequest == nil {
+func (s *SettlementRule) ForRequest(l *callers.Lookup, m *pattern.Pattern) *SettlementRule {
+	if s == nil || s.Cost.requestInputs == nil {
 		return s
 	}
 	own := *s
 	capture := func() { own.Cost.captured = append(own.Cost.captured, l.CaptureInputs(&s.Cost.Expr, m)) }
 	capture()
-	if l.IsClaim(s.Cost.ofRequest) {
-		l.WithoutClaims(s.Cost.ofRequest, capture)
+	if l.IsClaim(s.Cost.requestInputs) {
+		l.WithoutClaims(s.Cost.requestInputs, capture)
 	}
 	return &own
 }

@@ -26,11 +26,11 @@ type Cost struct {
 	Hits uint32         // if the request does not say it; 0: 1
 	From request.Source // From.Name is "" if the request does not say it
 	// Value reads it. Its name is that of its source, by which the native API gives it.
-	Value callers.Attribute
-	Max   uint32        // 0: no bound
-	Of    []patternCost // the highest that matches counts
+	Value     callers.Attribute
+	Max       uint32        // 0: no bound
+	ByPattern []patternCost // the highest that matches counts
 
-	Answer answerCost // where the answer has the true cost
+	Response responseCost // where the answer has the true cost
 }
 
 type patternCost struct {
@@ -59,7 +59,7 @@ func (c *Cost) asSent(l *callers.Lookup, limits []transport.Limit, m *pattern.Pa
 	claimed := c.From.Expr == nil && l.IsClaim(&c.Value)
 	switch {
 	case !ok:
-		return c.most(limits)
+		return c.worstCase(limits)
 	case hits == 0:
 		return c.HitsOrOne()
 	case partial || misspelled || claimed:
@@ -101,9 +101,9 @@ func (c *Cost) read(l *callers.Lookup, m *pattern.Pattern) (hits uint32, ok, par
 func (c *Cost) ofPath(l *callers.Lookup) (highest uint32) {
 	for r := range l.Targets {
 		of := uint32(0)
-		for i := range c.Of {
-			if c.Of[i].Pattern.Match(&l.Targets[r], l.IgnoreCase) {
-				of = max(of, c.Of[i].Hits)
+		for i := range c.ByPattern {
+			if c.ByPattern[i].Pattern.Match(&l.Targets[r], l.IgnoreCase) {
+				of = max(of, c.ByPattern[i].Hits)
 			}
 		}
 		highest = max(highest, cmp.Or(of, c.HitsOrOne()))
@@ -111,9 +111,9 @@ func (c *Cost) ofPath(l *callers.Lookup) (highest uint32) {
 	return highest
 }
 
-// most returns the cost of a request whose cost cannot be read: `max`, or all that the smallest
+// worstCase returns the cost of a request whose cost cannot be read: `max`, or all that the smallest
 // limit has.
-func (c *Cost) most(limits []transport.Limit) uint32 {
+func (c *Cost) worstCase(limits []transport.Limit) uint32 {
 	if c.Max > 0 {
 		return c.Max
 	}
@@ -146,7 +146,7 @@ var CostFields = []yamlfile.Field[*callers.Reader, *costNodes]{
 		c.Cost.Hits, c.hits = readHits(d, val, "default"), val
 	}),
 	yamlfile.MapKey("max", func(d *callers.Reader, c *costNodes, key, val *yaml.Node) { c.Max = readHits(d, val, "max") }),
-	yamlfile.MapKey("answer", readAnswerCost),
+	yamlfile.MapKey("answer", readResponseCost),
 }
 
 func costSource(kind request.SourceKind) yamlfile.Field[*callers.Reader, *costNodes] {
@@ -162,10 +162,10 @@ func (cost *Cost) Read(d *callers.Reader, limits []transport.Limit, key, val *ya
 		c.readPatterns(d, val)
 	default:
 		yamlfile.Fields(d, val, "cost", CostFields, c)
-		if c.Answer.Known() {
-			c.Answer.least = c.Cost.Hits
+		if c.Response.Known() {
+			c.Response.minHits = c.Cost.Hits
 		}
-		if c.from == nil && !c.Answer.Known() && !d.Problems.Err() {
+		if c.from == nil && !c.Response.Known() && !d.Problems.Err() {
 			d.Errorf(key, "cost: { header: X-Cost }", "cost is missing a source")
 		}
 		if c.Max > 0 && c.Cost.Hits > c.Max {
@@ -180,11 +180,11 @@ func (cost *Cost) Read(d *callers.Reader, limits []transport.Limit, key, val *ya
 	}
 }
 
-func hasPattern(n *yaml.Node) (has bool) {
+func hasPattern(n *yaml.Node) (matchesStatus bool) {
 	for i := 0; i < len(n.Content); i += 2 {
-		has = has || strings.Contains(n.Content[i].Value, "/")
+		matchesStatus = matchesStatus || strings.Contains(n.Content[i].Value, "/")
 	}
-	return has
+	return matchesStatus
 }
 
 func (c *costNodes) readPatterns(d *callers.Reader, n *yaml.Node) {
@@ -198,7 +198,7 @@ func (c *costNodes) readPatterns(d *callers.Reader, n *yaml.Node) {
 			d.Errorf(key, "", "cost: %s cannot be combined with patterns: a cost depends on either the path or another part of the request", yamlfile.Quote(key.Value))
 		default:
 			if p, ok := pattern.Read(d.Decoder, key, "cost"); ok {
-				c.Of = append(c.Of, patternCost{p, readHits(d, val, "cost")})
+				c.ByPattern = append(c.ByPattern, patternCost{p, readHits(d, val, "cost")})
 			}
 		}
 	})
@@ -242,7 +242,7 @@ func readHits(d *callers.Reader, n *yaml.Node, what string) uint32 {
 
 // Public returns what a request costs, as an addition to the limit. "": one hit.
 func (c *Cost) Public() string {
-	if a := &c.Answer; a.Known() {
+	if a := &c.Response; a.Known() {
 		what := "the amount reported in its response"
 		if a.Size != "" {
 			what = "1 per " + a.Size + " of its response"
@@ -263,8 +263,8 @@ func (c *Cost) publicEstimate() string {
 	switch {
 	case c.Estimate() == "":
 		return ""
-	case len(c.Of) > 0:
-		of := yamlfile.Join(c.Of, ", ", func(c *patternCost) string { return fmt.Sprintf("%d for %s", c.Hits, c.Pattern.Public()) })
+	case len(c.ByPattern) > 0:
+		of := yamlfile.Join(c.ByPattern, ", ", func(c *patternCost) string { return fmt.Sprintf("%d for %s", c.Hits, c.Pattern.Public()) })
 		return fmt.Sprintf("; a request costs %s, otherwise %d", of, c.HitsOrOne())
 	case c.From.Name == "":
 		return fmt.Sprintf("; a request costs %d", c.Hits)
@@ -277,8 +277,8 @@ func (c *Cost) publicEstimate() string {
 
 // Text returns the cost for the table of `stint policy check`, or "" for one hit.
 func (c *Cost) Text() string {
-	if c.Answer.Known() {
-		return fmt.Sprintf("final cost from response %s; initially %s", c.Answer.text(), cmp.Or(c.Estimate(), "costs 1"))
+	if c.Response.Known() {
+		return fmt.Sprintf("final cost from response %s; initially %s", c.Response.text(), cmp.Or(c.Estimate(), "costs 1"))
 	}
 	return c.Estimate()
 }
@@ -286,8 +286,8 @@ func (c *Cost) Text() string {
 // Estimate returns what a request costs as far as it says so itself, or "" for one hit.
 func (c *Cost) Estimate() string {
 	switch {
-	case len(c.Of) > 0:
-		of := yamlfile.Join(c.Of, ", ", func(c *patternCost) string {
+	case len(c.ByPattern) > 0:
+		of := yamlfile.Join(c.ByPattern, ", ", func(c *patternCost) string {
 			return fmt.Sprintf("%d for %s", c.Hits, yamlfile.Printable(c.Pattern.Text))
 		})
 		return fmt.Sprintf("costs %s, else %d", of, c.HitsOrOne())
@@ -314,7 +314,7 @@ func (c *Cost) Explained(l *callers.Lookup, limits []transport.Limit, m *pattern
 			}
 		}
 	}
-	if answer := &c.Answer; answer.Known() {
+	if answer := &c.Response; answer.Known() {
 		s += "; final cost from response " + answer.text()
 	}
 	return s

@@ -28,30 +28,30 @@ type Outcomes struct {
 }
 
 func (o *Outcomes) Count(status int) bool {
-	return len(o.Statuses) == 0 || has(o.Statuses, status) != o.Not
+	return len(o.Statuses) == 0 || matchesStatus(o.Statuses, status) != o.Not
 }
 
 // Clears reports whether an answer makes the limits forget what they have counted.
-func (o *Outcomes) Clears(status int) bool { return has(o.Clear, status) }
+func (o *Outcomes) Clears(status int) bool { return matchesStatus(o.Clear, status) }
 
-func has(statuses []string, status int) bool {
+func matchesStatus(statuses []string, status int) bool {
 	return slices.Contains(statuses, strconv.Itoa(status)) || slices.Contains(statuses, strconv.Itoa(status/100)+"xx")
 }
 
-// An answerCost says where an answer has the true cost of its request. The zero answerCost is for
+// An responseCost says where an answer has the true cost of its request. The zero answerCost is for
 // requests that cost their estimate.
-type answerCost struct {
+type responseCost struct {
 	Header string
 	Fields []string // paths in a JSON body, such as usage.total_tokens. Their numbers are added
 	Size   string   // the unit in which the body's bytes count
 	Expr   request.Source
 
-	least     uint32             // the cost's default: a response without a figure costs no less
-	ofRequest *callers.Attribute // what Expr reads from the request; nil: nothing
-	captured  [][]any            // those values, as sent and without claims (Settling.ForRequest)
+	minHits       uint32             // the cost's default: a response without a figure costs no less
+	requestInputs *callers.Attribute // what Expr reads from the request; nil: nothing
+	captured      [][]any            // those values, as sent and without claims (Settling.ForRequest)
 }
 
-func (c *answerCost) Known() bool {
+func (c *responseCost) Known() bool {
 	return c.Header != "" || len(c.Fields) > 0 || c.Size != "" || c.Expr.Expr != nil
 }
 
@@ -59,11 +59,11 @@ func (c *answerCost) Known() bool {
 var sizes = map[string]int64{"B": 1, "KB": 1e3, "KiB": 1 << 10, "MB": 1e6, "MiB": 1 << 20}
 
 // HitsOf returns what a body costs of which so many bytes were sent. A unit that has begun counts.
-func (c *answerCost) HitsOf(bytes int64) int64 {
+func (c *responseCost) HitsOf(bytes int64) int64 {
 	return min((bytes+sizes[c.Size]-1)/sizes[c.Size], transport.MaxHits)
 }
 
-func (c *answerCost) text() string {
+func (c *responseCost) text() string {
 	switch {
 	case c.Header != "":
 		return "header " + yamlfile.Printable(c.Header)
@@ -75,15 +75,15 @@ func (c *answerCost) text() string {
 	return "json " + yamlfile.Printable(strings.Join(c.Fields, " + "))
 }
 
-// A Settling says how a rule settles a request when its answer is known. Rules share equal ones, so
+// A SettlementRule says how a rule settles a request when its answer is known. Rules share equal ones, so
 // that one check can have their limits.
-type Settling struct {
+type SettlementRule struct {
 	Outcomes Outcomes
-	Cost     answerCost
+	Cost     responseCost
 }
 
 // Refundable returns what a settlement may refund.
-func (s *Settling) Refundable() bucket.Refundable {
+func (s *SettlementRule) Refundable() bucket.Refundable {
 	switch {
 	case len(s.Outcomes.Statuses) > 0:
 		return bucket.RefundableAll
@@ -94,21 +94,23 @@ func (s *Settling) Refundable() bucket.Refundable {
 }
 
 // Text is the same for all that settle alike.
-func (s *Settling) Text() string {
-	return fmt.Sprint(s.Cost.text(), s.Outcomes.Explained(), "; at least ", s.Cost.least)
+func (s *SettlementRule) Text() string {
+	return fmt.Sprint(s.Cost.text(), s.Outcomes.Explained(), "; at least ", s.Cost.minHits)
 }
 
-func IsPlaces(l transport.Limit) bool { return l.Unit == bucket.Places }
+func IsConcurrencyLimit(l transport.Limit) bool { return l.Unit == bucket.Places }
 
-func HasPlaces(limits []transport.Limit) bool { return slices.ContainsFunc(limits, IsPlaces) }
+func HasConcurrencyLimit(limits []transport.Limit) bool {
+	return slices.ContainsFunc(limits, IsConcurrencyLimit)
+}
 
-// WithoutPlaces returns the limits that a door can apply that does not hear when a request ends.
+// WithoutConcurrencyLimits returns the limits that a door can apply that does not hear when a request ends.
 // fewer: some are left out.
-func WithoutPlaces(limits []transport.Limit) (left []transport.Limit, fewer bool) {
-	if !HasPlaces(limits) {
+func WithoutConcurrencyLimits(limits []transport.Limit) (left []transport.Limit, fewer bool) {
+	if !HasConcurrencyLimit(limits) {
 		return limits, false
 	}
-	return slices.DeleteFunc(slices.Clone(limits), IsPlaces), true
+	return slices.DeleteFunc(slices.Clone(limits), IsConcurrencyLimit), true
 }
 
 // The functions below read what a rule makes of the API's answer:
@@ -170,13 +172,13 @@ var statuses = regexp.MustCompile(`^[2-5](\d\d|[xX][xX])$`)
 
 func isStatus(s *string) bool { return statuses.MatchString(*s) }
 
-var AnswerCostFields = []yamlfile.Field[*callers.Reader, *answerCost]{
-	yamlfile.TextKey("header", func(d *callers.Reader, c *answerCost, val *yaml.Node, name string) {
+var ResponseCostFields = []yamlfile.Field[*callers.Reader, *responseCost]{
+	yamlfile.TextKey("header", func(d *callers.Reader, c *responseCost, val *yaml.Node, name string) {
 		if s := (request.Source{Kind: request.FromHeader, Name: name}); d.SourceName(&s, val) {
 			c.Header = s.Name
 		}
 	}),
-	yamlfile.MapKey("json", func(d *callers.Reader, c *answerCost, key, val *yaml.Node) {
+	yamlfile.MapKey("json", func(d *callers.Reader, c *responseCost, key, val *yaml.Node) {
 		for n, s := range d.Texts(val, "json", "json: usage.total_tokens") {
 			isName := func(name *string) bool { return *name != "" && len(*name) <= callers.MaxFieldName }
 			switch {
@@ -190,20 +192,20 @@ var AnswerCostFields = []yamlfile.Field[*callers.Reader, *answerCost]{
 			}
 		}
 	}),
-	yamlfile.MapKey("size", func(d *callers.Reader, c *answerCost, key, val *yaml.Node) {
+	yamlfile.MapKey("size", func(d *callers.Reader, c *responseCost, key, val *yaml.Node) {
 		units := slices.Sorted(maps.Keys(sizes))
 		if i := d.OneOf(val, "size", units...); i >= 0 {
 			c.Size = units[i]
 		}
 	}),
-	yamlfile.MapKey("expr", func(d *callers.Reader, c *answerCost, key, val *yaml.Node) {
-		c.Expr, _ = d.Expression(val, "expr", expr.AnswerHits)
-		c.ofRequest = requestPart(d, c.Expr)
+	yamlfile.MapKey("expr", func(d *callers.Reader, c *responseCost, key, val *yaml.Node) {
+		c.Expr, _ = d.Expression(val, "expr", expr.ResponseHits)
+		c.requestInputs = requestPart(d, c.Expr)
 	}),
 }
 
-func readAnswerCost(d *callers.Reader, c *costNodes, key, val *yaml.Node) {
-	seen := yamlfile.Fields(d, val, "answer", AnswerCostFields, &c.Cost.Answer)
+func readResponseCost(d *callers.Reader, c *costNodes, key, val *yaml.Node) {
+	seen := yamlfile.Fields(d, val, "answer", ResponseCostFields, &c.Cost.Response)
 	if len(seen) > 1 {
 		d.Errorf(cmp.Or(seen["json"], seen["size"], seen["expr"]), "", "%s are mutually exclusive: a cost has one source", strings.Join(slices.Sorted(maps.Keys(seen)), " and "))
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func readField(path, answer string) string {
-	r := NewReader(&answerCost{Fields: []string{path}})
+	r := NewReader(&responseCost{Fields: []string{path}})
 	r.Write([]byte(answer))
 	hits, ok := r.Hits(200, nil)
 	if !ok {

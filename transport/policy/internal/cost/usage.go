@@ -10,26 +10,26 @@ import (
 // This file reads the token counts of OpenAI's Chat Completions and Responses, Anthropic's Messages
 // and Gemini, streamed or not. The field names do not conflict, so no format has to be configured.
 
-// A figure is one of the numbers that providers report.
-type figure int
+// A tokenKind is one of the numbers that providers report.
+type tokenKind int
 
 const (
-	inputTokens     figure = iota
-	outputTokens           // with reasoning
-	totalTokens            // Gemini's, which includes thoughts
-	cachedTokens           // a part of inputTokens
-	cacheReadTokens        // Anthropic reports these two in addition to inputTokens
+	inputTokens     tokenKind = iota
+	outputTokens              // with reasoning
+	totalTokens               // Gemini's, which includes thoughts
+	cachedTokens              // a part of inputTokens
+	cacheReadTokens           // Anthropic reports these two in addition to inputTokens
 	cacheWriteTokens
 	toolInputTokens // Gemini reports them in addition to inputTokens
-	figures
+	numTokenKinds
 )
 
 // usageFields are all places of figures. final marks a field that a stream sends only once the
 // output is known, or that grows with it.
 var usageFields = []struct {
-	path   string
-	figure figure
-	final  bool
+	path      string
+	tokenKind tokenKind
+	final     bool
 }{
 	// Chat Completions. Embeddings have only the first two.
 	{"usage.prompt_tokens", inputTokens, false},
@@ -66,7 +66,7 @@ const bytesPerToken = 4
 type usageReader struct {
 	json        request.JSONReader
 	text        textMeter
-	reported    [figures]int64
+	reported    [numTokenKinds]int64
 	preliminary bool // message_start has reported figures, before there was any output
 	final       bool // a figure covers the output
 }
@@ -92,7 +92,7 @@ func (u *usageReader) Field(path int, value []byte, exact bool) {
 		return
 	}
 	f := &usageFields[path]
-	u.reported[f.figure] = max(u.reported[f.figure], int64(n))
+	u.reported[f.tokenKind] = max(u.reported[f.tokenKind], int64(n))
 	u.preliminary = u.preliminary || strings.HasPrefix(f.path, "message.")
 	u.final = u.final || f.final
 }

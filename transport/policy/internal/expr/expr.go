@@ -79,11 +79,11 @@ var standard = sync.OnceValues(func() (*cel.Env, error) {
 type Kind uint8
 
 const (
-	Condition  Kind = iota // true or false
-	Text                   // for an attribute
-	Hits                   // what a request costs
-	AnswerHits             // the same, from the answer
-	anyValue               // for the conformance tests
+	Condition    Kind = iota // true or false
+	Text                     // for an attribute
+	Hits                     // what a request costs
+	ResponseHits             // the same, from the answer
+	anyValue                 // for the conformance tests
 )
 
 // An Expression is compiled, and ready to run. Any goroutine may use it.
@@ -96,7 +96,7 @@ type Expression struct {
 	program cel.Program
 }
 
-func (k Kind) isCost() bool { return k == Hits || k == AnswerHits }
+func (k Kind) isCost() bool { return k == Hits || k == ResponseHits }
 
 // Compile reads an expression. names are the attributes that it may use. The fault has its place in
 // the text.
@@ -170,11 +170,11 @@ func (l *Language) envFor(kind Kind, names []string) (*cel.Env, error) {
 	if err != nil {
 		return nil, err
 	}
-	if kind != AnswerHits && l.env != nil && slices.Equal(l.names, names) {
+	if kind != ResponseHits && l.env != nil && slices.Equal(l.names, names) {
 		return l.env, nil
 	}
 	vars := maps.Clone(request)
-	if kind == AnswerHits {
+	if kind == ResponseHits {
 		maps.Copy(vars, response)
 	}
 	for _, name := range names {
@@ -187,7 +187,7 @@ func (l *Language) envFor(kind Kind, names []string) (*cel.Env, error) {
 		options = append(options, cel.Variable(name, is))
 	}
 	env, err := base.Extend(options...)
-	if kind != AnswerHits {
+	if kind != ResponseHits {
 		l.env, l.names = env, slices.Clone(names)
 	}
 	return env, err
@@ -247,7 +247,7 @@ func faultOf(text string, errs []*cel.Error, kind Kind, names []string) *yamlfil
 
 // unknownField describes a wrong use of request, response or source. known are all variables.
 func unknownField(object string, kind Kind, known []string) (msg, hint string) {
-	if object == "response" && kind != AnswerHits {
+	if object == "response" && kind != ResponseHits {
 		return "the response is not known yet when this expression is evaluated", "use it in cost: { answer: { expr: … } }"
 	}
 	fields := slices.DeleteFunc(known, func(name string) bool { return !strings.HasPrefix(name, object+".") })
