@@ -157,7 +157,7 @@ func (l *Lookup) DescribeInputs(s *request.Source, m *pattern.Pattern) string {
 		of, input := &s.Of[i], &s.Expr.Inputs[i]
 		value := in.Value(i)
 		_, isText := value.(string)
-		text := expr.Shown(input, value)
+		text := expr.Describe(input, value)
 		if of.Kind == request.FromAttribute {
 			text = l.Describe(of.Attribute, m)
 		} else if isText && slices.Contains(SecretHeaders, of.Header) {

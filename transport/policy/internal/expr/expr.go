@@ -29,10 +29,10 @@ import (
 
 // These are the names that an expression may use besides the attributes of the policy.
 var (
-	texts   = cel.MapType(cel.StringType, cel.StringType)
-	request = map[string]*cel.Type{"request.method": cel.StringType, "request.path": cel.StringType, "request.host": cel.StringType, "request.headers": texts,
-		"request.query": texts, "request.cookies": texts, "request.form": texts, "request.json": cel.DynType, "source.address": cel.StringType, "attr": texts}
-	response = map[string]*cel.Type{"response.code": cel.IntType, "response.headers": texts, "response.json": cel.DynType,
+	stringMap = cel.MapType(cel.StringType, cel.StringType)
+	request   = map[string]*cel.Type{"request.method": cel.StringType, "request.path": cel.StringType, "request.host": cel.StringType, "request.headers": stringMap,
+		"request.query": stringMap, "request.cookies": stringMap, "request.form": stringMap, "request.json": cel.DynType, "source.address": cel.StringType, "attr": stringMap}
+	response = map[string]*cel.Type{"response.code": cel.IntType, "response.headers": stringMap, "response.json": cel.DynType,
 		Tokens + "input": cel.IntType, Tokens + "output": cel.IntType, Tokens + "total": cel.IntType, Tokens + "cached": cel.IntType}
 )
 
@@ -47,9 +47,9 @@ const (
 	// Most texts are far shorter, and most lists, too. An expression that costs more than maxCost
 	// with such values is refused. If it meets longer ones, it ends at maxRun, after about a
 	// millisecond.
-	longText, longList = 1 << 10, 1 << 7
-	maxCost, maxRun    = 10_000, 50_000
-	maxLength          = 4 << 10
+	longText, longList               = 1 << 10, 1 << 7
+	maxEstimatedCost, maxRuntimeCost = 10_000, 50_000
+	maxLength                        = 4 << 10
 )
 
 // A Language has the names that the expressions of one policy may use. Nothing is made before the
@@ -111,7 +111,7 @@ func (l *Language) Compile(text string, kind Kind, names []string) (*Expression,
 	tree, fault := check(env, text, kind, names)
 	if fault != nil {
 		// Every value may be absent, so a.?b is also accepted where CEL expects a plain value.
-		tree, _ = check(env, withoutMarks(text), kind, names)
+		tree, _ = check(env, withoutOptionalSyntax(text), kind, names)
 		if tree == nil {
 			return nil, fault
 		}
@@ -122,7 +122,7 @@ func (l *Language) Compile(text string, kind Kind, names []string) (*Expression,
 	if w.fault != nil {
 		return nil, w.fault
 	}
-	if estimate, err := env.EstimateCost(tree, sizes{}); err != nil || estimate.Max > maxCost {
+	if estimate, err := env.EstimateCost(tree, costEstimator{}); err != nil || estimate.Max > maxEstimatedCost {
 		return nil, &yamlfile.Fault{N: len(text), Msg: "the expression is too expensive to evaluate on every request", Hint: "use fewer nested loops over lists"}
 	}
 	r := rewriter{editor: w.editor, omits: kind == Condition || kind.isCost()}
@@ -131,7 +131,7 @@ func (l *Language) Compile(text string, kind Kind, names []string) (*Expression,
 		rewrite = r.test
 	}
 	rewritten := ast.NewCheckedAST(ast.NewAST(rewrite(w.tree.Expr()), w.tree.SourceInfo()), w.tree.TypeMap(), w.tree.ReferenceMap())
-	program, err := env.PlanProgram(rewritten, cel.EvalOptions(cel.OptOptimize), cel.CostTracking(sizes{}), cel.CostLimit(maxRun))
+	program, err := env.PlanProgram(rewritten, cel.EvalOptions(cel.OptOptimize), cel.CostTracking(costEstimator{}), cel.CostLimit(maxRuntimeCost))
 	if err != nil {
 		return nil, &yamlfile.Fault{N: len(text), Msg: err.Error()}
 	}
@@ -152,11 +152,11 @@ func check(env *cel.Env, text string, kind Kind, names []string) (*cel.Ast, *yam
 	case is.IsExactType(cel.DynType):
 		return tree, nil
 	case kind == Condition && !isBool:
-		fault.Msg, fault.Hint = "a condition must be a boolean, but this is "+a(is), "add a comparison"
+		fault.Msg, fault.Hint = "a condition must be a boolean, but this is "+describeType(is), "add a comparison"
 	case kind == Text && !isNumber && !isBool && !is.IsExactType(cel.StringType):
-		fault.Msg = "an attribute must be a string, but this is " + a(is)
+		fault.Msg = "an attribute must be a string, but this is " + describeType(is)
 	case kind.isCost() && !isNumber:
-		fault.Msg, fault.Hint = "a cost must be a number, but this is "+a(is), "convert it with int(…) or double(…)"
+		fault.Msg, fault.Hint = "a cost must be a number, but this is "+describeType(is), "convert it with int(…) or double(…)"
 	default:
 		return tree, nil
 	}
@@ -196,9 +196,9 @@ func (l *Language) envFor(kind Kind, names []string) (*cel.Env, error) {
 // reserved are names that CEL uses itself. An attribute that is called so is attr["type"].
 var reserved = []string{"bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint", "true", "false", "null", "in"}
 
-// withoutMarks turns a.?b into a.b. Everything else keeps its position.
-func withoutMarks(text string) string {
-	return marks.ReplaceAllStringFunc(text, func(s string) string {
+// withoutOptionalSyntax turns a.?b into a.b. Everything else keeps its position.
+func withoutOptionalSyntax(text string) string {
+	return optionalSyntax.ReplaceAllStringFunc(text, func(s string) string {
 		if s[0] == '"' || s[0] == '\'' {
 			return s
 		}
@@ -206,7 +206,7 @@ func withoutMarks(text string) string {
 	})
 }
 
-var marks = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[.\[]\?`)
+var optionalSyntax = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[.\[]\?`)
 
 func faultOf(text string, errs []*cel.Error, kind Kind, names []string) *yamlfile.Fault {
 	e := slices.MinFunc(errs, func(a, b *cel.Error) int {
@@ -220,7 +220,7 @@ func faultOf(text string, errs []*cel.Error, kind Kind, names []string) *yamlfil
 		f.Msg = "unknown name " + yamlfile.Quote(m[1])
 		known := slices.Sorted(maps.Keys(response))
 		known = slices.Sorted(slices.Values(slices.AppendSeq(append(known, names...), maps.Keys(request))))
-		f.Hint = cmp.Or(yamlfile.DidYouMean(m[1], known), foreign[strings.ToLower(m[1])], "quote string literals: "+yamlfile.Quote(m[1]))
+		f.Hint = cmp.Or(yamlfile.DidYouMean(m[1], known), celEquivalents[strings.ToLower(m[1])], "quote string literals: "+yamlfile.Quote(m[1]))
 		if m[1] == "response" || m[1] == "request" || m[1] == "source" {
 			f.Msg, f.Hint = unknownField(m[1], kind, known)
 		}
@@ -237,7 +237,7 @@ func faultOf(text string, errs []*cel.Error, kind Kind, names []string) *yamlfil
 	} else if m := says(`invalid cidr argument: CIDR "([^"]*)"`); m != nil {
 		f.Msg = yamlfile.Quote(m[1]) + " is not a valid CIDR"
 		f.Hint, _ = caller.NearNetwork(m[1])
-	} else if meant := foreign[strings.ToLower(word)]; meant != "" {
+	} else if meant := celEquivalents[strings.ToLower(word)]; meant != "" {
 		f.Msg, f.Hint = yamlfile.Quote(word)+" is not valid in a CEL expression", meant
 	} else {
 		f.Msg = strings.TrimPrefix(f.Msg, "Syntax error: ")
@@ -254,26 +254,26 @@ func unknownField(object string, kind Kind, known []string) (msg, hint string) {
 	return "unknown field of " + object, "known: " + strings.Join(fields, ", ")
 }
 
-var foreign = map[string]string{"len": "size(…)", "length": "size(…)", "count": "size(…)", "=": "==", "===": "==", "!==": "!=", "&": "&&", "|": "||", "and": "&&", "or": "||", "not": "!"}
+var celEquivalents = map[string]string{"len": "size(…)", "length": "size(…)", "count": "size(…)", "=": "==", "===": "==", "!==": "!=", "&": "&&", "|": "||", "and": "&&", "or": "||", "not": "!"}
 
 // offset returns the byte at a line and a column, which counts characters from 0.
 func offset(text string, line, column int) int {
 	return min(yamlfile.NewPage(text).Offset(line, column+1), max(len(text)-1, 0))
 }
 
-func a(t *cel.Type) string {
+func describeType(t *cel.Type) string {
 	name := map[string]string{"string": "a string", "bool": "a boolean", "int": "a number", "double": "a number"}[t.String()]
 	return cmp.Or(name, t.String())
 }
 
-// sizes bounds the values that an expression may meet.
-type sizes struct{}
+// costEstimator bounds the values that an expression may meet.
+type costEstimator struct{}
 
-func (sizes) EstimateCallCost(string, string, *cost.AstNode, []cost.AstNode) *cost.CallEstimate {
+func (costEstimator) EstimateCallCost(string, string, *cost.AstNode, []cost.AstNode) *cost.CallEstimate {
 	return nil
 }
 
-func (sizes) EstimateSize(of cost.AstNode) *cost.SizeEstimate {
+func (costEstimator) EstimateSize(of cost.AstNode) *cost.SizeEstimate {
 	if of.Type().Kind() == types.StringKind || (len(of.Path()) > 0 && of.Path()[len(of.Path())-1] == "@items") {
 		return &cost.SizeEstimate{Max: longText}
 	}
@@ -281,7 +281,7 @@ func (sizes) EstimateSize(of cost.AstNode) *cost.SizeEstimate {
 }
 
 // CallCost prices the functions that the rewrite inserts like the operators that they stand for.
-func (sizes) CallCost(function, _ string, _ []ref.Val, result ref.Val) *uint64 {
+func (costEstimator) CallCost(function, _ string, _ []ref.Val, result ref.Val) *uint64 {
 	switch function {
 	case truthFunction, nonNullFunction, nullableFunction, optionalFunction:
 		return new(uint64)

@@ -44,7 +44,7 @@ func (in *Input) OfResponse() bool { return strings.HasPrefix(in.Var, "response.
 func (in *Input) isJSON() bool { return strings.HasSuffix(in.Var, ".json") }
 
 // isStringMap reports whether the input is, or is an entry of, a map such as request.headers.
-func (in *Input) isStringMap() bool { return cmp.Or(request[in.Var], response[in.Var]) == texts }
+func (in *Input) isStringMap() bool { return cmp.Or(request[in.Var], response[in.Var]) == stringMap }
 
 // everything is the shape of a value that is needed in full. It is never modified.
 var everything = &Shape{All: true}
@@ -258,7 +258,7 @@ func (w *walker) replaceEmptyTest(e ast.Expr) bool {
 func (w *walker) requireLiteral(function string, e ast.Expr) {
 	text, ok := stringLiteral(e)
 	if !ok {
-		w.mistake(e, function+" requires a string literal here", "")
+		w.fail(e, function+" requires a string literal here", "")
 		return
 	}
 	if function == overloads.Matches {
@@ -266,11 +266,11 @@ func (w *walker) requireLiteral(function string, e ast.Expr) {
 	}
 	_, err := locationOf(text)
 	if bad := new(bucket.ParseError); errors.As(err, &bad) {
-		w.mistake(e, bad.Msg, bad.Hint)
+		w.fail(e, bad.Msg, bad.Hint)
 	}
 }
 
-func (w *walker) mistake(e ast.Expr, msg, hint string) {
+func (w *walker) fail(e ast.Expr, msg, hint string) {
 	if w.fault == nil {
 		w.fault = w.faultAt(e, msg, hint)
 	}
@@ -322,19 +322,19 @@ var pseudoHeaders = map[string]string{":method": "request.method", ":authority":
 func (w *walker) read(e ast.Expr, in Input, need *Shape) {
 	switch {
 	case in.isStringMap() && in.Name == "":
-		w.mistake(e, "select one entry of this map", in.Var+`["x-plan"]`)
+		w.fail(e, "select one entry of this map", in.Var+`["x-plan"]`)
 		return
 	case in.Var == "attr" && !slices.Contains(w.attributes, in.Name):
-		w.mistake(e, "unknown attribute "+yamlfile.Quote(in.Name), yamlfile.DidYouMean(in.Name, w.attributes))
+		w.fail(e, "unknown attribute "+yamlfile.Quote(in.Name), yamlfile.DidYouMean(in.Name, w.attributes))
 		return
 	case in.Var == "attr":
 		in = Input{Var: in.Name}
 	case in.Var == "request.headers" && pseudoHeaders[in.Name] != "":
 		in = Input{Var: pseudoHeaders[in.Name]}
 	case in.Var == "response.headers" && in.Name == ":status":
-		w.mistake(e, "the status is not a header", "response.code")
+		w.fail(e, "the status is not a header", "response.code")
 	case strings.HasSuffix(in.Var, ".headers") && strings.HasPrefix(in.Name, ":"):
-		w.mistake(e, "the pseudo-header "+in.Name+" is not available", `use :method, :authority, :path or request.headers["x-forwarded-proto"]`)
+		w.fail(e, "the pseudo-header "+in.Name+" is not available", `use :method, :authority, :path or request.headers["x-forwarded-proto"]`)
 	}
 	in.Unhashed = w.testing && w.isSecret(in.Var)
 	at := slices.IndexFunc(w.inputs, func(o Input) bool { return o.Var == in.Var && o.Name == in.Name && o.Unhashed == in.Unhashed })

@@ -115,8 +115,8 @@ func AppendNumber(dst []byte, f float64) []byte {
 	return strconv.AppendFloat(dst, f, 'g', -1, 64)
 }
 
-// Shown returns the value of an input for people: request.json.n=7, or `request.json.n is absent`.
-func Shown(in *Input, v any) string {
+// Describe returns the value of an input for people: request.json.n=7, or `request.json.n is absent`.
+func Describe(in *Input, v any) string {
 	name := in.Text()
 	switch v := v.(type) {
 	case JSON:

@@ -17,8 +17,8 @@ import (
 //	~ ^/users/\d+$         nginx                 PathPrefix(`/users`) Traefik
 //	/users/$id             Remix, TanStack       /users/${id}         template strings
 
-// foreignMark finds the first part of a path that another notation has, and that no literal path has.
-var foreignMark = regexp.MustCompile(`\{\{?[^{}/]*[:?*+<{].*?\}+|\*+|\(\?[^/]*|\([./]?:\w+\)|<[^/]*>|\[[^\]]*\][*+]?|\\.[*+]?|` +
+// foreignSyntax finds the first part of a path that another notation has, and that no literal path has.
+var foreignSyntax = regexp.MustCompile(`\{\{?[^{}/]*[:?*+<{].*?\}+|\*+|\(\?[^/]*|\([./]?:\w+\)|<[^/]*>|\[[^\]]*\][*+]?|\\.[*+]?|` +
 	`(?:^|/)(:[A-Za-z_][^/]*)|\.\+|[\]\[<>^|\\"` + "`" + `]|\$$`)
 
 // nginxLocation has what stands before the path in a location of nginx, and Kong's mark of a
@@ -39,7 +39,7 @@ func foreignNotation(text string) *yamlfile.Fault {
 		from += len(host)
 		rest = rest[len(host):]
 	}
-	m := foreignMark.FindStringSubmatchIndex(rest)
+	m := foreignSyntax.FindStringSubmatchIndex(rest)
 	if at := dollarParameter(rest); m == nil && at != nil {
 		mark := rest[at[0]:at[1]]
 		return &yamlfile.Fault{At: from + at[0], N: len(mark), Msg: yamlfile.Quote(mark) + " is not a supported wildcard (a literal $ is %24)", Hint: repairForeign(text)}
@@ -58,7 +58,7 @@ func foreignNotation(text string) *yamlfile.Fault {
 	switch path, found := strings.CutSuffix(text, "/*"); {
 	case rest == "*" || rest == "/*" || rest == "/**":
 		repair = repairPattern(text[:from] + "/")
-	case found && !foreignMark.MatchString(path): // some routers mean one segment, and some all that follow
+	case found && !foreignSyntax.MatchString(path): // some routers mean one segment, and some all that follow
 		one := "id"
 		for n := 2; strings.Contains(path, "{"+one+"}"); n++ {
 			one = "id" + strconv.Itoa(n)
@@ -70,15 +70,15 @@ func foreignNotation(text string) *yamlfile.Fault {
 
 var dollarMark = regexp.MustCompile(`/(\$\{\w+\}|\(\$\w+\)|\$[A-Za-z_][\w-]*)`)
 
-// dollarWords are literal segments: the resources of OData, and the operations of FHIR, which may
+// literalDollarSegments are literal segments: the resources of OData, and the operations of FHIR, which may
 // also have a hyphen.
-var dollarWords = strings.Fields(`$metadata $batch $count $value $ref $links $entity $root $all $crossjoin $each $filter $query $discovery $search
+var literalDollarSegments = strings.Fields(`$metadata $batch $count $value $ref $links $entity $root $all $crossjoin $each $filter $query $discovery $search
 	$everything $export $import $validate $expand $lookup $translate $match $meta $graphql $document $apply $convert $subsumes $summary $evaluate $submit $lastn $stats`)
 
 // dollarParameter returns the position of a parameter such as $id in a path, or nil.
 func dollarParameter(path string) []int {
 	for _, m := range dollarMark.FindAllStringSubmatchIndex(path, -1) {
-		if mark := path[m[2]:m[3]]; !slices.Contains(dollarWords, mark) && !strings.Contains(mark, "-") {
+		if mark := path[m[2]:m[3]]; !slices.Contains(literalDollarSegments, mark) && !strings.Contains(mark, "-") {
 			return m[2:4]
 		}
 	}
@@ -112,7 +112,7 @@ func repairForeign(text string) string {
 	list, ok := translateRoute(text)
 	for _, s := range list {
 		_, faults := parse(s)
-		ok = ok && len(faults) == 0 && !foreignMark.MatchString(s[strings.IndexByte(s, '/'):])
+		ok = ok && len(faults) == 0 && !foreignSyntax.MatchString(s[strings.IndexByte(s, '/'):])
 	}
 	if !ok || len(list) == 0 || len(list) > most {
 		return foreignHelp

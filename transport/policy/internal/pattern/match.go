@@ -12,7 +12,7 @@ import (
 )
 
 func (p *Pattern) Match(t *Target, ignoreCase bool) bool {
-	return t.path && p.matchMethod(t.Method) && (p.Host == "" || sameHost(t.Host, p.Host)) && p.matchPath(t, ignoreCase)
+	return t.hasPath && p.matchMethod(t.Method) && (p.Host == "" || sameHost(t.Host, p.Host)) && p.matchPath(t, ignoreCase)
 }
 
 // matchMethod ignores the case of the method, because some frameworks do. GET includes HEAD.
@@ -24,7 +24,7 @@ func (p *Pattern) matchMethod(method string) bool {
 
 func (p *Pattern) matchPath(t *Target, ignoreCase bool) bool {
 	deeper := t.depth - len(p.Segments)
-	if deeper < 0 || (deeper > 0 && (p.End == endExact || p.End == endSlash)) || (deeper == 0 && !t.slash && (p.End == endSlash || p.End == endSubtree)) {
+	if deeper < 0 || (deeper > 0 && (p.End == endExact || p.End == endSlash)) || (deeper == 0 && !t.trailingSlash && (p.End == endSlash || p.End == endSubtree)) {
 		return false
 	}
 	for i := range p.Segments {
@@ -85,11 +85,11 @@ func PlainHost(host string) string {
 
 func CanonicalHeader(name string) string { return textproto.CanonicalMIMEHeaderKey(name) }
 
-// inUse are the methods that are in use. A pattern with another one gets a warning.
-var inUse = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "TRACE", "QUERY",
+// knownMethods are the methods that are in use. A pattern with another one gets a warning.
+var knownMethods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "TRACE", "QUERY",
 	"PROPFIND", "PROPPATCH", "MKCOL", "COPY", "MOVE", "LOCK", "UNLOCK", "REPORT", "SEARCH", "PURGE"}
 
-func knownMethod(method string) bool { return slices.Contains(inUse, method) }
+func knownMethod(method string) bool { return slices.Contains(knownMethods, method) }
 
 // cutMethods reads the methods at the beginning of a pattern, with commas or bars between them, and
 // returns where the rest begins.
@@ -150,7 +150,7 @@ func Read(d *yamlfile.Decoder, n *yaml.Node, what string) (Pattern, bool) {
 		d.Fault(n, "", yamlfile.Fault{Severity: yamlfile.Warning, At: strings.Index(s, of), N: len(of), Msg: yamlfile.Quote(of) + msg, Hint: hint})
 	}
 	if i := slices.IndexFunc(p.Methods, func(m string) bool { return !knownMethod(m) }); i >= 0 {
-		warn(p.Methods[i], " is not a known HTTP method", yamlfile.DidYouMean(p.Methods[i], inUse))
+		warn(p.Methods[i], " is not a known HTTP method", yamlfile.DidYouMean(p.Methods[i], knownMethods))
 	}
 	if i := strings.IndexFunc(s, func(r rune) bool { return yamlfile.Typed.Replace(string(r)) != string(r) }); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(s[i:])

@@ -34,7 +34,7 @@ func matches(t testing.TB, text, request string, ignoreCase bool) bool {
 		host, uri = uri[:i], uri[i:]
 	}
 	var tgt Target
-	tgt.Parse(uri, host, Usually)
+	tgt.Parse(uri, host, Standard)
 	return p.Match(asks(method, &tgt), ignoreCase)
 }
 
@@ -160,7 +160,7 @@ func TestPatternWildcards(t *testing.T) {
 	} {
 		p := mustPattern(t, c.pattern)
 		var tgt Target
-		tgt.Parse(c.uri, "", Usually)
+		tgt.Parse(c.uri, "", Standard)
 		got, ok := p.AppendWildcard(nil, c.name, &tgt)
 		if !ok || string(got) != c.want {
 			t.Errorf("%s on %s: {%s} is %q, %v; want %q", c.pattern, c.uri, c.name, got, ok, c.want)
@@ -168,7 +168,7 @@ func TestPatternWildcards(t *testing.T) {
 	}
 	p := mustPattern(t, "/{rest...}")
 	var tgt Target
-	tgt.Parse(strings.Repeat("/a", keptSegments+1), "", Usually)
+	tgt.Parse(strings.Repeat("/a", keptSegments+1), "", Standard)
 	if _, ok := p.AppendWildcard(nil, "rest", &tgt); ok {
 		t.Error("a rest of which a part was dropped has a value")
 	}
@@ -221,7 +221,7 @@ func TestPatternAgainstServeMux(t *testing.T) {
 		mux.ServeHTTP(httptest.NewRecorder(), &http.Request{Method: method, Host: host, URL: u, RequestURI: path})
 
 		var tgt Target
-		tgt.Parse(path, host, Usually)
+		tgt.Parse(path, host, Standard)
 		if got := p.Match(asks(method, &tgt), false); got != served {
 			t.Fatalf("%q on %s %s%s: %v, ServeMux %v", text, method, host, path, got, served)
 		}
@@ -262,7 +262,7 @@ func TestPatternCovers(t *testing.T) {
 		}
 		p, q := pick(), pick()
 		var tgt Target
-		tgt.Parse(randomPath(r, []string{"a", "b"}), "", Usually)
+		tgt.Parse(randomPath(r, []string{"a", "b"}), "", Standard)
 		if p.Covers(&q) && q.Match(asks("GET", &tgt), false) {
 			yes++
 			if !p.Match(asks("GET", &tgt), false) {
@@ -278,9 +278,9 @@ func TestPatternCovers(t *testing.T) {
 func TestMatchAllocatesNothing(t *testing.T) {
 	p := mustPattern(t, "GET /items/{id}/x")
 	var tgt Target
-	tgt.Parse("/a/../items/7/x?q=1", "h", Usually)
+	tgt.Parse("/a/../items/7/x?q=1", "h", Standard)
 	if n := testing.AllocsPerRun(100, func() {
-		tgt.Parse("/a/../items/7/x?q=1", "h", Usually)
+		tgt.Parse("/a/../items/7/x?q=1", "h", Standard)
 		if !p.Match(asks("GET", &tgt), false) {
 			t.Fatal("no match")
 		}
@@ -301,7 +301,7 @@ func FuzzPattern(f *testing.F) {
 			}
 		}
 		var tgt Target
-		tgt.Parse(uri, "h.example", Usually)
+		tgt.Parse(uri, "h.example", Standard)
 		if len(faults) > 0 {
 			return
 		}

@@ -25,27 +25,27 @@ import (
 //   - If there is no path (`*`, `host:443`, or nothing), no pattern matches. Rules without patterns
 //     and `otherwise` still apply.
 type Target struct {
-	Method string
-	segs   []string // unescaped; at most keptSegments
-	depth  int      // the number of all segments
-	slash  bool     // the path ends with a slash
-	path   bool     // there is a path
-	Up     bool     // a `..` was resolved
-	Host   string   // from an absolute URI, or else from the Host header
-	Query  string
+	Method        string
+	segs          []string // unescaped; at most keptSegments
+	depth         int      // the number of all segments
+	trailingSlash bool     // the path ends with a slash
+	hasPath       bool     // there is a path
+	HasDotDot     bool     // a `..` was resolved
+	Host          string   // from an absolute URI, or else from the Host header
+	Query         string
 }
 
 // keptSegments is the number of segments that a target keeps: as many as a pattern can have, and
 // one more. Further ones are only counted, and then {rest...} has no value.
 const keptSegments = maxSegments + 1
 
-// A Reading is a way in which routers read a path.
-type Reading uint8
+// A Interpretation is a way in which routers read a path.
+type Interpretation uint8
 
 const (
-	// Usually is what net/http does.
-	Usually Reading = iota
-	// Loosely is for a URI for which HasSecondReading is true, as routers read it that differ from
+	// Standard is what net/http does.
+	Standard Interpretation = iota
+	// Lenient is for a URI for which HasSecondReading is true, as routers read it that differ from
 	// net/http's:
 	//
 	//   - /a%2Fb is /a/b if the router unescapes the path before it cuts it (WSGI and ASGI: Django,
@@ -53,18 +53,18 @@ const (
 	//   - /a;x=1 is /a, and /b/..;/a too, if a semicolon begins the parameters of a segment
 	//     (servlets: Tomcat, Jetty, Spring).
 	//   - /a#x is /a if the router drops a fragment (Node: Express).
-	Loosely
-	// Unfolded is for a URI with `..`, as routers read it that do not resolve it (Express, Fastify,
+	Lenient
+	// Unresolved is for a URI with `..`, as routers read it that do not resolve it (Express, Fastify,
 	// Flask, FastAPI): for them /hooks/../status is below /hooks/. It reads characters loosely on
 	// which routers disagree.
-	Unfolded
+	Unresolved
 )
 
 // separators are read as a slash by some routers.
 var separators = strings.NewReplacer(`\`, "/", "%2F", "/", "%2f", "/", "%5C", "/", "%5c", "/")
 
-// HasSecondReading reports whether the path of a URI has a character on which routers disagree.
-func HasSecondReading(uri string) bool {
+// IsAmbiguous reports whether the path of a URI has a character on which routers disagree.
+func IsAmbiguous(uri string) bool {
 	for i, c := range []byte(uri) {
 		switch c {
 		case '?':
@@ -81,12 +81,12 @@ func HasSecondReading(uri string) bool {
 }
 
 // Parse reads a URI. host is the Host header.
-func (t *Target) Parse(uri, host string, as Reading) {
+func (t *Target) Parse(uri, host string, as Interpretation) {
 	t.segs = t.segs[:0]
 	t.depth = 0
-	t.slash = false
-	t.path = false
-	t.Up = false
+	t.trailingSlash = false
+	t.hasPath = false
+	t.HasDotDot = false
 	t.Host = host
 	t.Query = ""
 	if uri == "" {
@@ -96,7 +96,7 @@ func (t *Target) Parse(uri, host string, as Reading) {
 		uri, t.Query = uri[:i], uri[i+1:]
 		t.Query, _, _ = strings.Cut(t.Query, "#")
 	}
-	if as != Usually {
+	if as != Standard {
 		uri, _, _ = strings.Cut(uri, "#")
 	}
 	if uri == "" || uri[0] != '/' { // http://host/path, or http:/path, which Go's server accepts, too
@@ -114,15 +114,15 @@ func (t *Target) Parse(uri, host string, as Reading) {
 			return
 		}
 	}
-	t.path = true
-	if as != Usually {
+	t.hasPath = true
+	if as != Standard {
 		uri = separators.Replace(uri)
 	}
 	escaped := strings.IndexByte(uri, '%') >= 0
 	uri = strings.TrimPrefix(uri, "/")
 	for seg, more := "", true; more; {
 		seg, uri, more = strings.Cut(uri, "/")
-		if as != Usually {
+		if as != Standard {
 			seg, _, _ = strings.Cut(seg, ";")
 		}
 		if escaped {
@@ -130,9 +130,9 @@ func (t *Target) Parse(uri, host string, as Reading) {
 		}
 		switch {
 		case seg == "" || seg == ".":
-			t.slash = true
-		case as != Unfolded && seg == "..":
-			t.slash, t.Up = true, true
+			t.trailingSlash = true
+		case as != Unresolved && seg == "..":
+			t.trailingSlash, t.HasDotDot = true, true
 			if t.depth > 0 {
 				t.depth--
 				t.segs = t.segs[:min(t.depth, len(t.segs))]
@@ -142,7 +142,7 @@ func (t *Target) Parse(uri, host string, as Reading) {
 				t.segs = append(t.segs, seg)
 			}
 			t.depth++
-			t.slash = false
+			t.trailingSlash = false
 		}
 	}
 }
@@ -152,14 +152,14 @@ func (t *Target) Path() (path string, whole bool) {
 	for _, seg := range t.segs {
 		path += "/" + seg
 	}
-	if t.path && t.slash {
+	if t.hasPath && t.trailingSlash {
 		path += "/"
 	}
 	return path, t.depth == len(t.segs)
 }
 
-// Forget drops the references to the request, and keeps the memory.
-func (t *Target) Forget() {
+// Reset drops the references to the request, and keeps the memory.
+func (t *Target) Reset() {
 	clear(t.segs[:cap(t.segs)])
 	t.Host, t.Query = "", ""
 }

@@ -29,12 +29,12 @@ func TestTarget(t *testing.T) {
 		{"*", "none", "h", ""}, {"", "none", "h", ""}, {"verify", "none", "h", ""}, {"host:443", "none", "h", ""}, {"?x=y", "none", "h", "x=y"}, {"://x/y", "none", "h", ""},
 	} {
 		var tgt Target
-		tgt.Parse(c.uri, "h", Usually)
+		tgt.Parse(c.uri, "h", Standard)
 		got := strings.Join(tgt.segs, " ")
-		if tgt.slash {
+		if tgt.trailingSlash {
 			got = strings.TrimSpace(got + " /")
 		}
-		if !tgt.path {
+		if !tgt.hasPath {
 			got = "none"
 		}
 		if got != c.segs || tgt.Host != c.host || tgt.Query != c.query {
@@ -48,7 +48,7 @@ func TestTarget(t *testing.T) {
 func TestSecondReadingOfALongURI(t *testing.T) {
 	long := "/" + strings.Repeat("%41", 1<<18)
 	for end, want := range map[string]bool{"": false, "%2F": true, "%5c": true, "%?%2F": false, `%\`: true, "%": false} {
-		if HasSecondReading(long+end) != want {
+		if IsAmbiguous(long+end) != want {
 			t.Errorf("a long path that ends in %q has a second reading: %v, want %v", end, !want, want)
 		}
 	}
@@ -61,14 +61,14 @@ func FuzzTarget(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, uri string) {
 		var tgt, loose Target
-		loose.Parse(uri, "h", Loosely)
+		loose.Parse(uri, "h", Lenient)
 		for _, s := range loose.segs {
 			if s == "" || s == "." || s == ".." || strings.ContainsAny(s, "/\\") {
 				t.Fatalf("%q: segment %q of the second reading", uri, s)
 			}
 		}
-		tgt.Parse(uri, "h", Usually)
-		if !HasSecondReading(uri) && !slices.Equal(loose.segs, tgt.segs) {
+		tgt.Parse(uri, "h", Standard)
+		if !IsAmbiguous(uri) && !slices.Equal(loose.segs, tgt.segs) {
 			t.Fatalf("%q: one reading has %q, the other %q", uri, tgt.segs, loose.segs)
 		}
 		if len(tgt.segs) > keptSegments || tgt.depth < len(tgt.segs) {
@@ -83,7 +83,7 @@ func FuzzTarget(f *testing.F) {
 		if err != nil || u.Opaque != "" || uri == "*" {
 			return
 		}
-		if !tgt.path {
+		if !tgt.hasPath {
 			t.Fatalf("%q is a path to net/url, and none to us", uri)
 		}
 		raw, _, _ := strings.Cut(uri, "?")

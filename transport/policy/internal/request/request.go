@@ -167,15 +167,15 @@ var overriding = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-O
 // readPaths adds the readings of the path, with this method.
 func (l *Reader) readPaths(r *Request, method string) {
 	up := false // a `..` was resolved
-	for _, as := range [...]pattern.Reading{pattern.Usually, pattern.Loosely, pattern.Unfolded} {
-		if (as == pattern.Loosely && !pattern.HasSecondReading(r.URI)) || (as == pattern.Unfolded && !up) {
+	for _, as := range [...]pattern.Interpretation{pattern.Standard, pattern.Lenient, pattern.Unresolved} {
+		if (as == pattern.Lenient && !pattern.IsAmbiguous(r.URI)) || (as == pattern.Unresolved && !up) {
 			continue
 		}
 		l.Targets = slices.Grow(l.Targets, 1)[:len(l.Targets)+1]
 		t := &l.Targets[len(l.Targets)-1]
 		t.Method = method
 		t.Parse(r.URI, r.Host, as)
-		up = up || t.Up
+		up = up || t.HasDotDot
 	}
 }
 

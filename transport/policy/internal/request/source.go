@@ -91,7 +91,7 @@ func (q *Reader) End() {
 		q.body = nil
 	}
 	for i := range q.Targets {
-		q.Targets[i].Forget()
+		q.Targets[i].Reset()
 	}
 }
 
