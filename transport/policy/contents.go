@@ -106,7 +106,7 @@ func (p *Policy) ClientHeaders() []string { return p.who.ClientIP.Headers }
 // because the policy does not set trusted_proxies. It returns "" if there is no such header.
 func (p *Policy) Unbelieved() string {
 	for _, a := range p.who.Attributes {
-		if !p.who.ClientIP.Named && a.SetByGateway && a.Compared {
+		if !p.who.ClientIP.Configured && a.SetByGateway && a.Compared {
 			return a.GatewayHeader()
 		}
 	}

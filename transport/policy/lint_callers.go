@@ -19,7 +19,7 @@ import (
 func (d *reader) withoutProxies() {
 	for _, r := range d.p.rules {
 		i := slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.ContainsFunc(k, d.p.isNetwork) })
-		if i < 0 || d.p.who.ClientIP.Named {
+		if i < 0 || d.p.who.ClientIP.Configured {
 			continue
 		}
 		at := d.keyAt
@@ -47,7 +47,7 @@ func (d *reader) chosenPlans() {
 		table := "look the value up in a table, such as tables: { customers: customers.csv }; or " + hint
 		counts := func(r *rule) bool { return r.keyWith(a) >= 0 }
 		switch chosen := d.p.who.Attributes[a].Compared; {
-		case !chosen && ip.Named && !ip.TrustsAny() && slices.ContainsFunc(d.p.rules, counts):
+		case !chosen && ip.Configured && !ip.TrustsAny() && slices.ContainsFunc(d.p.rules, counts):
 			d.At(Note, at, hint, "there are no trusted proxies, so callers can spoof %s: stint proxy also counts them by the rule's next key, if there is one", header)
 			continue
 		case !chosen:
@@ -55,7 +55,7 @@ func (d *reader) chosenPlans() {
 		case slices.Contains(told, header):
 		case ip.TrustsAny():
 			d.At(Note, at, "", "%s selects limits: a caller that can set this header can choose its own limits", header)
-		case ip.Named:
+		case ip.Configured:
 			d.At(Warning, at, table, "there are no trusted proxies, so callers can spoof %s: stint proxy does not let it raise limits, but other integrations do", header)
 		default:
 			d.At(Note, at, table, "%s selects limits: stint proxy accepts it only from trusted proxies, and none are configured", header)

@@ -32,7 +32,7 @@ type Config struct {
 	// MethodOverride says that the application honours headers such as X-HTTP-Method-Override.
 	MethodOverride  bool
 	Hash            secretHash
-	Names           request.Names
+	Names           request.BodyFields
 	descriptors     descriptorNode // those of the rules, as a tree
 	descriptorNames []string       // all names in it
 	secrets         *secretIndexes // nil: no table is looked up by a secret
@@ -40,13 +40,13 @@ type Config struct {
 }
 
 type AttributeValue struct {
-	State    request.ReadingState
-	raw      int                  // text[raw:from] is the secret of which the value is the hash
-	sent     request.ReadingState // of an absent value: whether something was sent for it (conditions.go)
-	asIs     bool                 // an address or a hash, which has no quotes in a key
-	From, to int                  // the value is Lookup.Text[From:to]
-	assumed  bool                 // an operator has named the value, so it is not read
-	source   int                  // index of the source that has it
+	State    request.ValueState
+	raw      int                // text[raw:from] is the secret of which the value is the hash
+	sent     request.ValueState // of an absent value: whether something was sent for it (conditions.go)
+	asIs     bool               // an address or a hash, which has no quotes in a key
+	From, to int                // the value is Lookup.Text[From:to]
+	assumed  bool               // an operator has named the value, so it is not read
+	source   int                // index of the source that has it
 }
 
 // IsUnclear reports whether an expression depends on something that cannot be read.
@@ -71,7 +71,7 @@ type Lookup struct {
 func (l *Lookup) Begin(p *Config, r *request.Request) {
 	l.Config = p
 	l.Request = r
-	l.Reader.Names = &p.Names
+	l.Reader.BodyFields = &p.Names
 	l.ReadTargets(r, p.MethodOverride)
 	l.Values = slices.Grow(l.Values[:0], len(p.Attributes))[:len(p.Attributes)]
 	clear(l.Values)
@@ -99,7 +99,7 @@ func (l *Lookup) Value(attribute int, m *pattern.Pattern) (text []byte, asIs, ok
 	return l.Text[v.From:v.to], v.asIs, v.State == request.Present
 }
 
-func (l *Lookup) appendNetwork(s request.Sizes) bool {
+func (l *Lookup) appendNetwork(s request.PrefixLengths) bool {
 	if given, ok := l.Request.Given("ip"); ok {
 		l.address = caller.ParseAddr(strings.TrimSpace(given)) // it may be a part of X-Forwarded-For with a space
 	} else if l.scope != namedCaller {
@@ -133,7 +133,7 @@ func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Patte
 		case request.FromExpr, request.FromTable:
 			l.Text = append(l.Text, value...)
 		case request.FromIP:
-			ok = l.appendNetwork(s.Sizes)
+			ok = l.appendNetwork(s.PrefixLengths)
 		default:
 			l.Text, ok = l.Read(l.Text, s, m)
 		}
@@ -206,24 +206,24 @@ type Attribute struct {
 	// hashed, too
 	Secret bool
 	Lower  bool
-	Sizes  request.Sizes // of `ip`, and of attributes that are the client's network
+	Sizes  request.PrefixLengths // of `ip`, and of attributes that are the client's network
 }
 
 // IsNetwork reports whether the value is the client's address or network. It is always there, and
 // no caller can invent it.
-func (a *Attribute) IsNetwork() bool { return a.Sizes != request.Sizes{} }
+func (a *Attribute) IsNetwork() bool { return a.Sizes != request.PrefixLengths{} }
 
 // SetIPv6Prefix makes the attribute ip, in which so many bits of an IPv6 address name a caller. It
 // comes before those of the file.
 func (p *Config) SetIPv6Prefix(bits int) {
-	p.Attributes = []Attribute{p.NewAttribute("ip", []request.Source{{Kind: request.FromIP, Sizes: request.Sizes{IPv4: 32, IPv6: bits}}})}
+	p.Attributes = []Attribute{p.NewAttribute("ip", []request.Source{{Kind: request.FromIP, PrefixLengths: request.PrefixLengths{IPv4: 32, IPv6: bits}}})}
 }
 
 // NewAttribute returns an attribute whose sources know each other.
 func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 	a := Attribute{Name: name, Sources: sources, LeafSources: p.leafSources(sources)}
 	if len(sources) == 1 && !sources[0].Secret {
-		a.Sizes = sources[0].Sizes
+		a.Sizes = sources[0].PrefixLengths
 	}
 	hasExpr := false
 	for i := range sources {
@@ -247,7 +247,7 @@ func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 		hasExpr = hasExpr || s.Kind == request.FromExpr
 		for _, other := range sources {
 			if (s.Kind == request.FromJSON && other.Kind == request.FromForm) || (s.Kind == request.FromForm && other.Kind == request.FromJSON) {
-				s.Rivals = append(s.Rivals, other)
+				s.AlternateFormats = append(s.AlternateFormats, other)
 			}
 		}
 	}

@@ -218,7 +218,7 @@ func (l *Lookup) IsClaim(a *Attribute) bool {
 }
 
 func (l *Lookup) KeyHasClaim(parts ...int) bool {
-	return l.Request.Edge && l.ClientIP.Named && !yamlfile.Every(parts, func(a *int) bool { return !l.IsClaim(&l.Attributes[*a]) })
+	return l.Request.Edge && l.ClientIP.Configured && !yamlfile.Every(parts, func(a *int) bool { return !l.IsClaim(&l.Attributes[*a]) })
 }
 
 // A caller can send a value that the limiter cannot read, but that the application may read: an

@@ -20,7 +20,7 @@ var ClientIPFields = []yamlfile.Field[*Reader, *request.ClientIP]{
 	yamlfile.MapKey("headers", func(d *Reader, c *request.ClientIP, key, val *yaml.Node) {
 		c.Headers = nil
 		for n, s := range d.Texts(val, "headers") {
-			if request.HeaderName(d.Decoder, n) {
+			if request.CheckHeaderName(d.Decoder, n) {
 				c.Headers = append(c.Headers, pattern.CanonicalHeader(s))
 			}
 		}
@@ -46,7 +46,7 @@ func (d *Reader) ReadClientIP(val *yaml.Node) {
 const maxHops = 32
 
 func readTrusted(d *Reader, c *request.ClientIP, key, val *yaml.Node) {
-	c.Named = true
+	c.Configured = true
 	for n, s := range d.Texts(val, "trusted_proxies") {
 		hops, err := strconv.Atoi(s)
 		prefix, ok := caller.ParseNetwork(s)
@@ -193,12 +193,12 @@ func (d *Reader) SourceName(s *request.Source, n *yaml.Node) bool {
 	case s.Name == "":
 		return d.Errorf(n, "", "%s: the name is empty", request.SourceKinds[s.Kind])
 	case s.FindHeader():
-		return request.HeaderName(d.Decoder, n)
+		return request.CheckHeaderName(d.Decoder, n)
 	case s.Kind == request.FromIP:
 		four, six, _ := strings.Cut(s.Name, "/")
 		v4, _ := strconv.ParseUint(four, 10, 8)
 		v6, _ := strconv.ParseUint(six, 10, 8)
-		s.Sizes = (request.Sizes{IPv4: int(v4), IPv6: int(v6)})
+		s.PrefixLengths = (request.PrefixLengths{IPv4: int(v4), IPv6: int(v6)})
 		if v4 < 1 || v4 > 32 || v6 < 1 || v6 > 128 {
 			return d.Errorf(n, "ip: 24/48 groups IPv4 addresses by /24 and IPv6 addresses by /48", "ip: %s is not a pair of IPv4 and IPv6 prefix lengths", yamlfile.Quote(s.Name))
 		}

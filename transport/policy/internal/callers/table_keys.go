@@ -91,7 +91,7 @@ func (c *tableColumn) isData(row table.Row) bool {
 
 // networkKey returns the key of a row for an address or a network, or "" if the cell is neither. An
 // address without a prefix length stands for the caller that has it, such as its /64.
-func (c *tableColumn) networkKey(row table.Row, sizes request.Sizes, index *request.RowIndex) string {
+func (c *tableColumn) networkKey(row table.Row, sizes request.PrefixLengths, index *request.RowIndex) string {
 	cell := row.Cell(c.key)
 	network, ok := parseLooseNetwork(cell)
 	if !ok {

@@ -56,7 +56,7 @@ func (a *Reader) watchField(slot int, path string, shape *expr.Shape) {
 		if prefix != "" && slices.Contains(a.cost.Fields, prefix+path) {
 			continue // the policy adds that field itself
 		}
-		a.json.Fields = append(a.json.Fields, request.Wanted{Path: prefix + path, Shape: shape})
+		a.json.Fields = append(a.json.Fields, request.WantedField{Path: prefix + path, Shape: shape})
 		a.slots = append(a.slots, slot)
 	}
 	isTokens := strings.Contains(path, "usage") && strings.Contains(strings.ToLower(path), "token")

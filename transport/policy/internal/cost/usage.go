@@ -74,7 +74,7 @@ type usageReader struct {
 func newUsageReader() *usageReader {
 	u := &usageReader{json: request.JSONReader{Many: true}}
 	for _, f := range usageFields {
-		u.json.Fields = append(u.json.Fields, request.Wanted{Path: f.path})
+		u.json.Fields = append(u.json.Fields, request.WantedField{Path: f.path})
 	}
 	u.json.Sink = u
 	return u

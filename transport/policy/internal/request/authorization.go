@@ -18,12 +18,12 @@ import (
 // Applications take a scheme in any case, and cut any number of blanks off. So neither may make a
 // new caller.
 
-// blanks separate a scheme from its credentials for some application.
-const blanks = " \t\n\v\f\r\x1c\x1d\x1e\x1f"
+// whitespace separate a scheme from its credentials for some application.
+const whitespace = " \t\n\v\f\r\x1c\x1d\x1e\x1f"
 
-// trimBlanks cuts off what Python's str.strip does, which has two more blanks.
-func trimBlanks(s string) string {
-	const all = blanks + "\x85\xa0"
+// trimWhitespace cuts off what Python's str.strip does, which has two more blanks.
+func trimWhitespace(s string) string {
+	const all = whitespace + "\x85\xa0"
 	for s != "" && strings.IndexByte(all, s[0]) >= 0 {
 		s = s[1:]
 	}
@@ -36,9 +36,9 @@ func trimBlanks(s string) string {
 // CutScheme splits a value such as `Token abc`. A value without a blank has no scheme: it is a key
 // that stands alone.
 func CutScheme(line string) (scheme, credentials string) {
-	line = trimBlanks(line)
-	if i := strings.IndexAny(line, blanks); i >= 0 {
-		return line[:i], trimBlanks(line[i:])
+	line = trimWhitespace(line)
+	if i := strings.IndexAny(line, whitespace); i >= 0 {
+		return line[:i], trimWhitespace(line[i:])
 	}
 	return "", line
 }
@@ -93,15 +93,15 @@ func appendUser(dst []byte, token string) ([]byte, bool) {
 	return dst, true
 }
 
-// usualSchemes are schemes that are not written like Bearer or Api-Key.
-var usualSchemes = []string{"ApiKey", "AWS", "AWS4-HMAC-SHA256", "DeepL-Auth-Key", "DPoP", "GenieKey", "GNAP", "HMAC", "HOBA", "JWT", "Klaviyo-API-Key", "MAC", "NTLM", "OAuth",
+// irregularSchemes are schemes that are not written like Bearer or Api-Key.
+var irregularSchemes = []string{"ApiKey", "AWS", "AWS4-HMAC-SHA256", "DeepL-Auth-Key", "DPoP", "GenieKey", "GNAP", "HMAC", "HOBA", "JWT", "Klaviyo-API-Key", "MAC", "NTLM", "OAuth",
 	"SCRAM-SHA-1", "SCRAM-SHA-256", "SharedAccessSignature", "SharedKey", "SharedKeyLite", "SSWS", "sso-key", "vapid", "WSSE", "Zoho-oauthtoken"}
 
-// usualScheme returns a scheme as most clients write it. So the hash in such a client's key is
+// canonicalScheme returns a scheme as most clients write it. So the hash in such a client's key is
 // mostly that of what it sends.
-func usualScheme(scheme string) string {
-	if i := slices.IndexFunc(usualSchemes, func(usual string) bool { return strings.EqualFold(scheme, usual) }); i >= 0 {
-		return usualSchemes[i]
+func canonicalScheme(scheme string) string {
+	if i := slices.IndexFunc(irregularSchemes, func(usual string) bool { return strings.EqualFold(scheme, usual) }); i >= 0 {
+		return irregularSchemes[i]
 	}
 	return pattern.CanonicalHeader(scheme)
 }

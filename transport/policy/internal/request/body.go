@@ -24,12 +24,12 @@ import (
 // callers).
 
 type body struct {
-	state    ReadingState // absent: there is none, or it is closed
-	closed   bool         // an application may read it, but the limiter cannot
-	saysJSON bool         // Content-Type says so, and no application takes it for a form
-	latin    bool         // only ASCII is the same as in UTF-8
-	isPacked bool         // it is compressed
-	untyped  bool         // Content-Type is missing
+	state        ValueState // absent: there is none, or it is closed
+	unreadable   bool       // an application may read it, but the limiter cannot
+	declaresJSON bool       // Content-Type says so, and no application takes it for a form
+	latin        bool       // only ASCII is the same as in UTF-8
+	isCompressed bool       // it is compressed
+	untyped      bool       // Content-Type is missing
 
 	in    *bufio.Reader // the text, without compression and byte-order mark
 	ended bool          // all of it was read
@@ -51,10 +51,10 @@ type body struct {
 
 var bodies = sync.Pool{New: func() any { return &body{in: bufio.NewReaderSize(nil, 16<<10)} }}
 
-func openBody(r *Request, names *Names, smallOnly bool) *body {
+func openBody(r *Request, names *BodyFields, smallOnly bool) *body {
 	b := bodies.Get().(*body)
 	*b = body{state: Absent, in: b.in, limit: cmp.Or(r.BodyLimit, DefaultMaxBody), fields: slices.Grow(b.fields[:0], len(names.json))[:len(names.json)], values: b.values[:0],
-		json:  JSONReader{Fields: names.json, Sink: b, open: b.json.open[:0], ways: b.json.ways[:0], members: b.json.members[:0], text: b.json.text[:0], name: b.json.name[:0]},
+		json:  JSONReader{Fields: names.json, Sink: b, open: b.json.open[:0], cursors: b.json.cursors[:0], members: b.json.members[:0], text: b.json.text[:0], name: b.json.name[:0]},
 		forms: forms{pairs: pairReader{names: names.form, kept: b.pairs.kept[:0], pair: b.pairs.pair[:0]}}}
 	clear(b.fields)
 	if smallOnly && b.limit > SmallBody {
@@ -63,7 +63,7 @@ func openBody(r *Request, names *Names, smallOnly bool) *body {
 	b.outer.pairs.names = names.form
 	b.watch, _ = r.Stream.(WatchedStream)
 	if r.Header != nil && slices.ContainsFunc(r.Header("Content-Type"), func(kind string) bool { return strings.HasPrefix(strings.ToLower(kind), "application/grpc") }) {
-		b.closed = true // a client of gRPC may wait for an answer to the beginning
+		b.unreadable = true // a client of gRPC may wait for an answer to the beginning
 		return b
 	}
 	text := b.openRaw(r)
@@ -74,7 +74,7 @@ func openBody(r *Request, names *Names, smallOnly bool) *body {
 	switch _, err := b.in.Peek(1); {
 	case err == io.EOF:
 	case err != nil, !b.open(r):
-		b.closed = true
+		b.unreadable = true
 	default:
 		b.state = Present
 	}
@@ -86,7 +86,7 @@ func openBody(r *Request, names *Names, smallOnly bool) *body {
 func (b *body) release() {
 	if slices.ContainsFunc(b.fields, func(f fieldValue) bool { return f.relied }) && b.state == Present && !b.ended {
 		b.in = nil
-		b.watch.Watch(restOf{b})
+		b.watch.Watch(remainderWatcher{b})
 		return
 	}
 	if cap(b.values)+cap(b.pairs.pair) <= 2*MaxKeptText {
@@ -96,15 +96,15 @@ func (b *body) release() {
 	}
 }
 
-type restOf struct{ *body }
+type remainderWatcher struct{ *body }
 
 // ErrContradiction says that the rest of a body has another value for a field than its beginning,
 // or is no JSON.
 var ErrContradiction = errors.New("the rest of the request body contradicts the field that selected its rate limit")
 
-func (b restOf) Write(piece []byte) (int, error) {
+func (b remainderWatcher) Write(piece []byte) (int, error) {
 	b.json.Write(piece)
-	if b.json.at == broken || slices.ContainsFunc(b.fields, func(f fieldValue) bool { return f.relied && f.state != Present }) {
+	if b.json.state == invalidJSON || slices.ContainsFunc(b.fields, func(f fieldValue) bool { return f.relied && f.state != Present }) {
 		return 0, ErrContradiction
 	}
 	return len(piece), nil
@@ -137,16 +137,16 @@ func (b *body) open(r *Request) bool {
 		return false
 	}
 	b.untyped = kind == "" // a proxy may have left the header out
-	b.saysJSON = media == "application/json" || media == "text/json" || strings.HasSuffix(media, "+json")
-	b.isParts = strings.HasPrefix(media, "multipart/")
-	b.outer.isParts = b.isParts
-	if b.isParts {
+	b.declaresJSON = media == "application/json" || media == "text/json" || strings.HasSuffix(media, "+json")
+	b.isMultipart = strings.HasPrefix(media, "multipart/")
+	b.outer.isMultipart = b.isMultipart
+	if b.isMultipart {
 		b.parts = newPartReader(b.pairs.names, params["boundary"])
 		b.outer.parts = newPartReader(nil, params["boundary"])
 	}
 	ok = b.inflate(r, encoding)
 	begin, _ := b.in.Peek(8)
-	if !ok || isWide(begin) || (b.isPacked && isGzip(begin)) {
+	if !ok || isUTF16Or32(begin) || (b.isCompressed && isGzip(begin)) {
 		return false
 	}
 	if bytes.HasPrefix(begin, []byte("\uFEFF")) {
@@ -155,12 +155,12 @@ func (b *body) open(r *Request) bool {
 	return true
 }
 
-// enough is how much of a body is always read, if there is so much. Beyond it, reading stops where
+// minBodyRead is how much of a body is always read, if there is so much. Beyond it, reading stops where
 // the fields are known that a rule needs.
-const enough = 64 << 10
+const minBodyRead = 64 << 10
 
 func (b *body) read(s *Source) bool {
-	for b.state == Present && !b.ended && (b.size < enough || !b.knows(s)) {
+	for b.state == Present && !b.ended && (b.size < minBodyRead || !b.knows(s)) {
 		_, err := b.in.Peek(1)
 		if err == nil {
 			piece, _ := b.in.Peek(b.in.Buffered())
@@ -168,22 +168,22 @@ func (b *body) read(s *Source) bool {
 			if b.untyped {
 				b.plain.write(piece)
 			}
-			if !b.isParts {
+			if !b.isMultipart {
 				b.json.Write(piece)
 			}
 			_, _ = b.forms.Write(piece)
 			_, _ = b.in.Discard(len(piece))
 		}
-		odd := err != nil || b.size > b.limit
+		invalid := err != nil || b.size > b.limit
 		b.deferred = b.deferred || (b.smallOnly && b.size > b.limit)
 		b.ended = err == io.EOF
 		if b.ended {
 			b.pairs.end('&')
 			b.outer.pairs.end('&')
-			odd = (b.untyped && !b.plain.isComplete()) || (b.isParts && (!b.parts.isComplete() || b.outer.parts.parts > 0))
+			invalid = (b.untyped && !b.plain.isComplete()) || (b.isMultipart && (!b.parts.isComplete() || b.outer.parts.parts > 0))
 		}
-		if odd {
-			b.state, b.closed = Absent, true
+		if invalid {
+			b.state, b.unreadable = Absent, true
 		}
 	}
 	return b.state == Present
@@ -195,9 +195,9 @@ func (b *body) knows(s *Source) bool {
 	switch {
 	case s.Kind != FromJSON:
 		return false
-	case b.isParts || (b.json.first != 0 && !b.json.isObject() && !b.isList(s)):
-		return len(s.Rivals) == 0 // an upload that is no JSON
-	case !b.saysJSON || b.isPacked || b.watch == nil:
+	case b.isMultipart || (b.json.first != 0 && !b.json.isObject() && !b.isList(s)):
+		return len(s.AlternateFormats) == 0 // an upload that is no JSON
+	case !b.declaresJSON || b.isCompressed || b.watch == nil:
 		return false
 	}
 	f := b.field(s)
@@ -209,18 +209,18 @@ func (b *body) isObject() bool { return b.json.isObject() && (!b.ended || b.json
 
 // isList reports whether the body may be the list that an expression reads.
 func (b *body) isList(s *Source) bool {
-	return s.Shape != nil && s.Name == "" && b.json.first == '[' && b.json.at != broken
+	return s.Shape != nil && s.Name == "" && b.json.first == '[' && b.json.state != invalidJSON
 }
 
 func (b *body) field(s *Source) *fieldValue {
-	return &b.fields[slices.Index(b.json.Fields, Wanted{s.Name, s.Shape})]
+	return &b.fields[slices.Index(b.json.Fields, WantedField{s.Name, s.Shape})]
 }
 
 // append appends what a source of the kind json or form finds. ok is false if there is nothing, and
 // if it is not clear.
 func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
-	for i := range s.Rivals {
-		if b.finds(&s.Rivals[i]) {
+	for i := range s.AlternateFormats {
+		if b.finds(&s.AlternateFormats[i]) {
 			return dst, false // the application may take the body for the other kind
 		}
 	}
@@ -232,9 +232,9 @@ func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
 		if ok {
 			dst = append(dst, b.values[f.from:f.to]...)
 		}
-	case b.isObject() && b.saysJSON:
+	case b.isObject() && b.declaresJSON:
 		return dst, false
-	case b.pairs.odd || hasPair(string(b.outer.pairs.kept), s.Name, sameEscapedName):
+	case b.pairs.invalid || hasPair(string(b.outer.pairs.kept), s.Name, sameEscapedName):
 		return dst, false // an application that does not inflate it finds another value
 	default:
 		dst, ok = appendPair(dst, string(b.form()), s.Name)
@@ -253,17 +253,17 @@ func (b *body) finds(s *Source) bool {
 		return b.field(s).sent
 	case s.Kind == FromJSON:
 		return b.json.first == '{' // some applications stop reading where the object ends
-	case b.isObject() && b.saysJSON:
+	case b.isObject() && b.declaresJSON:
 		return false
 	}
-	return b.pairs.odd || hasPair(string(b.form()), s.Name, sameEscapedName) || hasPair(string(b.outer.pairs.kept), s.Name, sameEscapedName)
+	return b.pairs.invalid || hasPair(string(b.form()), s.Name, sameEscapedName) || hasPair(string(b.outer.pairs.kept), s.Name, sameEscapedName)
 }
 
 // has reports whether an application may find something for a source of the kind json or form, if
 // no source has a value.
 func (b *body) has(s *Source) bool {
 	switch {
-	case b.closed:
+	case b.unreadable:
 		return true
 	case b.state != Present:
 		return false
@@ -272,5 +272,5 @@ func (b *body) has(s *Source) bool {
 	}
 	// Without a source for forms, the application expects JSON, and this is none that the limiter
 	// can read.
-	return s.Kind == FromJSON && !b.isObject() && (b.isParts || b.json.first != 0) && (len(s.Rivals) == 0 || (b.saysJSON && !b.json.isComplete()))
+	return s.Kind == FromJSON && !b.isObject() && (b.isMultipart || b.json.first != 0) && (len(s.AlternateFormats) == 0 || (b.declaresJSON && !b.json.isComplete()))
 }

@@ -27,10 +27,10 @@ import (
 //   - The header Forwarded has the same list in another form.
 
 type ClientIP struct {
-	Trusted []netip.Prefix
-	Named   bool     // the file has trusted_proxies, which may be an empty list
-	Hops    int      // the number of trusted proxies, whatever their addresses; 0: trusted has them
-	Headers []string // canonical names, in the order of the file
+	Trusted    []netip.Prefix
+	Configured bool     // the file has trusted_proxies, which may be an empty list
+	Hops       int      // the number of trusted proxies, whatever their addresses; 0: trusted has them
+	Headers    []string // canonical names, in the order of the file
 }
 
 // PrivateRanges are the addresses that `private` stands for. No packet from the Internet comes from
@@ -106,18 +106,18 @@ func (c *ClientIP) Trusts(ip netip.Addr, hop int) bool {
 
 func (c *ClientIP) TrustsAny() bool { return len(c.Trusted) > 0 || c.Hops > 0 }
 
-// Sizes say how many bits of an address name one caller. The zero Sizes are for attributes that are
+// PrefixLengths say how many bits of an address name one caller. The zero Sizes are for attributes that are
 // no networks.
-type Sizes struct{ IPv4, IPv6 int }
+type PrefixLengths struct{ IPv4, IPv6 int }
 
-func (s Sizes) Of(ip netip.Addr) int {
+func (s PrefixLengths) Of(ip netip.Addr) int {
 	if ip.Is4() {
 		return s.IPv4
 	}
 	return s.IPv6
 }
 
-func (s Sizes) Network(ip netip.Addr) netip.Prefix {
+func (s PrefixLengths) Network(ip netip.Addr) netip.Prefix {
 	p, _ := ip.Prefix(s.Of(ip)) // fails only for an invalid address or one with a zone
 	return p
 }

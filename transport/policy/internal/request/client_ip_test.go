@@ -57,7 +57,7 @@ func TestNetwork(t *testing.T) {
 		{64, "192.0.2.1", "192.0.2.1"}, {64, "2001:db8:1:2:3:4:5:6", "2001:db8:1:2::/64"}, {56, "2001:db8:1:2ff::1", "2001:db8:1:200::/56"},
 		{128, "2001:db8::1", "2001:db8::1"}, {0, "2001:db8::1", "::/0"}, {0, "192.0.2.1", "192.0.2.1"},
 	} {
-		if got := string(AppendNetwork(nil, Sizes{32, x.bits}.Network(netip.MustParseAddr(x.ip)))); got != x.want {
+		if got := string(AppendNetwork(nil, PrefixLengths{32, x.bits}.Network(netip.MustParseAddr(x.ip)))); got != x.want {
 			t.Errorf("%s by /%d: %s, want %s", x.ip, x.bits, got, x.want)
 		}
 	}
@@ -68,7 +68,7 @@ func TestClientIPAllocatesNothing(t *testing.T) {
 	lines := []string{"1.2.3.4, 198.51.100.1:80, [fd00::1]:9"}
 	r := &Request{Peer: netip.MustParseAddr("10.0.0.1"), Header: func(string) []string { return lines }}
 	buf := make([]byte, 0, 64)
-	if n := testing.AllocsPerRun(100, func() { buf = AppendNetwork(buf[:0], Sizes{32, 64}.Network(c.Address(r))) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { buf = AppendNetwork(buf[:0], PrefixLengths{32, 64}.Network(c.Address(r))) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 	if string(buf) != "198.51.100.1" {

@@ -10,13 +10,13 @@ import (
 
 // forms are the two kinds of forms that a body may have.
 type forms struct {
-	isParts bool       // it is multipart/form-data
-	pairs   pairReader // of a urlencoded form
-	parts   partReader
+	isMultipart bool       // it is multipart/form-data
+	pairs       pairReader // of a urlencoded form
+	parts       partReader
 }
 
 func (f *forms) Write(piece []byte) (int, error) {
-	if f.isParts {
+	if f.isMultipart {
 		f.parts.write(piece)
 	} else if len(f.pairs.names) > 0 {
 		f.pairs.write(piece)
@@ -25,7 +25,7 @@ func (f *forms) Write(piece []byte) (int, error) {
 }
 
 func (f *forms) form() []byte {
-	if f.isParts {
+	if f.isMultipart {
 		return f.parts.kept
 	}
 	return f.pairs.kept
@@ -34,8 +34,8 @@ func (f *forms) form() []byte {
 // pairs goes through the pairs of a text. mixed: a semicolon is next to the present pair. For some
 // applications it separates two pairs, for others not.
 type pairs struct {
-	rest, name, value string
-	mixed, after      bool // after: a semicolon is behind it
+	rest, name, value  string
+	bySemicolon, after bool // after: a semicolon is behind it
 }
 
 // next returns the text with its next pair. It changes nothing, so that a text of a few bytes needs
@@ -51,7 +51,7 @@ func (p pairs) next() (next pairs, ok bool) {
 	}
 	p.name, p.value, _ = strings.Cut(p.rest[:end], "=")
 	p.after = end < len(p.rest) && p.rest[end] == ';'
-	p.mixed = before || p.after
+	p.bySemicolon = before || p.after
 	p.rest = p.rest[min(end+1, len(p.rest)):]
 	return p, true
 }
@@ -66,7 +66,7 @@ func appendPair(dst []byte, s, name string) (out []byte, found bool) {
 		}
 		mark, clear := len(dst), false
 		dst, clear = pattern.AppendUnescaped(dst, p.value, true)
-		if !clear || p.mixed || (found && !bytes.Equal(dst[from:mark], dst[mark:])) {
+		if !clear || p.bySemicolon || (found && !bytes.Equal(dst[from:mark], dst[mark:])) {
 			return dst[:from], false
 		}
 		if found {
@@ -126,13 +126,13 @@ func sameCookieName(sent, name string) (same, sameCase bool) {
 // A pairReader keeps the pairs of a urlencoded body that have one of some names. The body passes by
 // in parts of any size.
 type pairReader struct {
-	names []string
-	kept  []byte // pairs, each with its separator
-	odd   bool   // there is a pair that cannot be read
+	names   []string
+	kept    []byte // pairs, each with its separator
+	invalid bool   // there is a pair that cannot be read
 
-	pair  []byte // the present one
-	long  bool   // it was longer than maxFieldText
-	mixed bool   // a semicolon is in front of it
+	pair        []byte // the present one
+	long        bool   // it was longer than maxFieldText
+	bySemicolon bool   // a semicolon is in front of it
 }
 
 func (r *pairReader) write(part []byte) {
@@ -149,8 +149,8 @@ func (r *pairReader) write(part []byte) {
 }
 
 func (r *pairReader) add(text []byte) {
-	if room := maxFieldText - len(r.pair); len(text) > room {
-		text, r.long = text[:room], true
+	if capacity := maxFieldText - len(r.pair); len(text) > capacity {
+		text, r.long = text[:capacity], true
 	}
 	r.pair = append(r.pair, text...)
 }
@@ -161,9 +161,9 @@ func (r *pairReader) end(separator byte) {
 	name, _, hasValue := bytes.Cut(r.pair, []byte("="))
 	matters := func(s string) bool { return sameEscapedName(string(bytes.TrimLeft(name, " \t")), s) }
 	if (r.long && !hasValue) || ((hasValue || len(name) <= longestName) && slices.ContainsFunc(r.names, matters)) {
-		r.odd = r.odd || r.long || len(r.kept)+len(r.pair) > maxFieldText
-		if !r.odd {
-			if r.mixed {
+		r.invalid = r.invalid || r.long || len(r.kept)+len(r.pair) > maxFieldText
+		if !r.invalid {
+			if r.bySemicolon {
 				r.kept = append(r.kept, ';')
 			}
 			r.kept = append(append(r.kept, r.pair...), separator)
@@ -174,7 +174,7 @@ func (r *pairReader) end(separator byte) {
 	}
 	r.pair = r.pair[:0]
 	r.long = false
-	r.mixed = separator == ';'
+	r.bySemicolon = separator == ';'
 }
 
 // longestName is for names without a value. Longer ones are other text, such as JSON.

@@ -46,9 +46,9 @@ func (t *boundedText) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// otherPackers are names in Content-Encoding that some applications can inflate, but the limiter
+// unsupportedEncodings are names in Content-Encoding that some applications can inflate, but the limiter
 // cannot.
-var otherPackers = []string{"br", "zstd", "compress", "x-compress", "lzma", "xz", "bzip2", "x-bzip2", "snappy", "x-snappy-framed", "lz4"}
+var unsupportedEncodings = []string{"br", "zstd", "compress", "x-compress", "lzma", "xz", "bzip2", "x-bzip2", "snappy", "x-snappy-framed", "lz4"}
 
 // inflate makes b.in the text of the body. It returns false if the body cannot be inflated, but an
 // application may do it. A body is often not what Content-Encoding says: then applications refuse
@@ -57,15 +57,15 @@ func (b *body) inflate(r *Request, encoding string) bool {
 	deflated := false
 	for word := range strings.SplitSeq(encoding, ",") {
 		word = strings.ToLower(strings.Trim(word, " \t"))
-		if slices.Contains(otherPackers, word) {
+		if slices.Contains(unsupportedEncodings, word) {
 			return false
 		}
 		deflated = deflated || word == "deflate"
 	}
 	begin, _ := b.in.Peek(3)
-	var text func(packed io.Reader) (io.Reader, error)
+	var text func(compressed io.Reader) (io.Reader, error)
 	if isGzip(begin) {
-		text = func(packed io.Reader) (io.Reader, error) { return gzip.NewReader(packed) }
+		text = func(compressed io.Reader) (io.Reader, error) { return gzip.NewReader(compressed) }
 	} else if deflated {
 		text = b.undeflate(r)
 	}
@@ -74,7 +74,7 @@ func (b *body) inflate(r *Request, encoding string) bool {
 	}
 	raw := io.TeeReader(b.openRaw(r), &b.outer)
 	in, err := text(raw)
-	b.isPacked = true
+	b.isCompressed = true
 	b.in.Reset(&inflated{&boundedText{text: in, raw: b.openRaw(r)}, raw})
 	return err == nil
 }
@@ -98,8 +98,8 @@ func isGzip(b []byte) bool { return len(b) > 2 && b[0] == 0x1f && b[1] == 0x8b }
 // header. It returns nil if neither reads the body.
 func (b *body) undeflate(r *Request) func(io.Reader) (io.Reader, error) {
 	for _, text := range []func(io.Reader) (io.Reader, error){
-		func(packed io.Reader) (io.Reader, error) { return zlib.NewReader(packed) },
-		func(packed io.Reader) (io.Reader, error) { return flate.NewReader(packed), nil },
+		func(compressed io.Reader) (io.Reader, error) { return zlib.NewReader(compressed) },
+		func(compressed io.Reader) (io.Reader, error) { return flate.NewReader(compressed), nil },
 	} {
 		if in, err := text(b.openRaw(r)); err == nil {
 			in = &boundedText{text: in, raw: b.openRaw(r)}
@@ -123,9 +123,9 @@ func readCharset(name string) (latin, ok bool) {
 	return false, false
 }
 
-// isWide reports whether a text that begins so is JSON in UTF-16 or UTF-32. Some applications find
+// isUTF16Or32 reports whether a text that begins so is JSON in UTF-16 or UTF-32. Some applications find
 // that out by the zeros.
-func isWide(b []byte) bool {
+func isUTF16Or32(b []byte) bool {
 	if len(b) < 2 {
 		return false
 	}
@@ -142,9 +142,9 @@ func isWide(b []byte) bool {
 // A plainReader finds out whether a text can be JSON or a urlencoded form: it is neither binary nor
 // begins with a boundary. It comes in pieces of any size.
 type plainReader struct {
-	begin []byte // two bytes
-	cut   []byte // the beginning of a character
-	odd   bool
+	begin   []byte // two bytes
+	cut     []byte // the beginning of a character
+	invalid bool
 }
 
 func (r *plainReader) write(piece []byte) {
@@ -154,14 +154,14 @@ func (r *plainReader) write(piece []byte) {
 			text = bytes.TrimLeft(piece, " \t\r\n")
 		}
 		r.begin = append(r.begin, text[:min(missing, len(text))]...)
-		r.odd = r.odd || string(r.begin) == "--"
+		r.invalid = r.invalid || string(r.begin) == "--"
 	}
-	for piece = append(r.cut, piece...); !r.odd && utf8.FullRune(piece); {
+	for piece = append(r.cut, piece...); !r.invalid && utf8.FullRune(piece); {
 		c, size := utf8.DecodeRune(piece)
-		r.odd = (c == utf8.RuneError && size == 1) || (isControl(c) && c != '\r' && c != '\n')
+		r.invalid = (c == utf8.RuneError && size == 1) || (isControl(c) && c != '\r' && c != '\n')
 		piece = piece[size:]
 	}
 	r.cut = append(r.cut[:0], piece[:min(len(piece), utf8.UTFMax)]...)
 }
 
-func (r *plainReader) isComplete() bool { return !r.odd && len(r.cut) == 0 }
+func (r *plainReader) isComplete() bool { return !r.invalid && len(r.cut) == 0 }

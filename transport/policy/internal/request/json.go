@@ -30,52 +30,52 @@ type fieldSink interface {
 	Field(path int, value []byte, exact bool)
 }
 
-// A Wanted is a field that is looked for.
-type Wanted struct {
+// A WantedField is a field that is looked for.
+type WantedField struct {
 	Path  string
 	Shape *expr.Shape // what an expression needs of it; nil: texts, numbers and words only
 }
 
 type JSONReader struct {
-	Fields []Wanted
+	Fields []WantedField
 	Sink   fieldSink
 	Many   bool // there may be many texts, each an object, with anything between them
 
-	at       jsonPlace
-	first    byte      // of the text; 0: there are only blanks yet
-	open     []byte    // `{` or `[` for each that is open
-	ways     []way     // from open objects, the innermost ones at the end
-	captures []capture // of the values that have begun, and that an expression needs
-	members  []way     // from the present field of the innermost object; depth is not set
-	text     []byte    // the present name, text, number or word, if it is needed
-	name     []byte    // the present name without escapes
-	keeps    bool      // text is needed
-	long     bool      // it was longer than maxFieldText
+	state    jsonState
+	first    byte         // of the text; 0: there are only blanks yet
+	open     []byte       // `{` or `[` for each that is open
+	cursors  []pathCursor // from open objects, the innermost ones at the end
+	captures []capture    // of the values that have begun, and that an expression needs
+	members  []pathCursor // from the present field of the innermost object; depth is not set
+	text     []byte       // the present name, text, number or word, if it is needed
+	name     []byte       // the present name without escapes
+	keeps    bool         // text is needed
+	long     bool         // it was longer than maxFieldText
 	isName   bool
 	length   stringLength // of the present text, if it is needed
 	escape   int          // 0: none; behindBackslash; or how many hexadecimal digits must follow
 }
 
-type jsonPlace uint8
+type jsonState uint8
 
 const (
-	beforeValue jsonPlace = iota
+	beforeValue jsonState = iota
 	beforeName
-	behindBracket // before the first value or name, or the end
-	behindName
-	behindValue
-	inText // a name, or a value
-	inWord // a number, true, false or null
-	broken // this is no JSON
+	afterBracket // before the first value or name, or the end
+	afterName
+	afterValue
+	inString    // a name, or a value
+	inLiteral   // a number, true, false or null
+	invalidJSON // this is no JSON
 )
 
-const behindBackslash = 5 // more than the digits of any escape
+const afterBackslash = 5 // more than the digits of any escape
 
-func (r *JSONReader) isObject() bool { return r.first == '{' && r.at != broken }
+func (r *JSONReader) isObject() bool { return r.first == '{' && r.state != invalidJSON }
 
 // isComplete reports whether what has come is one JSON text. A number may still go on.
 func (r *JSONReader) isComplete() bool {
-	return len(r.open) == 0 && (r.at == behindValue || (r.at == inWord && json.Valid(r.text)))
+	return len(r.open) == 0 && (r.state == afterValue || (r.state == inLiteral && json.Valid(r.text)))
 }
 
 // Unclosed returns what a JSON text has begun and not ended: an object, a list or a string. "":
@@ -83,9 +83,9 @@ func (r *JSONReader) isComplete() bool {
 func Unclosed(text string) string {
 	var r JSONReader
 	r.Write([]byte(text))
-	if r.at == inText {
+	if r.state == inString {
 		return "string"
-	} else if r.at == broken || len(r.open) == 0 {
+	} else if r.state == invalidJSON || len(r.open) == 0 {
 		return ""
 	}
 	return map[byte]string{'[': "list", '{': "object"}[r.open[len(r.open)-1]]
@@ -95,35 +95,35 @@ func (r *JSONReader) Write(part []byte) {
 	for i := 0; i < len(part); {
 		c := part[i]
 		switch {
-		case r.at == inText:
-			i += r.readText(part[i:])
+		case r.state == inString:
+			i += r.readString(part[i:])
 			continue
-		case r.at == inWord && strings.IndexByte(" \t\r\n,]}", c) < 0:
+		case r.state == inLiteral && strings.IndexByte(" \t\r\n,]}", c) < 0:
 			r.keep(part[i : i+1])
-		case r.at == inWord:
-			r.at = broken
+		case r.state == inLiteral:
+			r.state = invalidJSON
 			if !r.long && (isDigits(r.text) || json.Valid(r.text)) {
-				r.tellScalar()
+				r.emitScalar()
 			}
 			continue // c follows the word
 		case c != ' ' && c != '\t' && c != '\n' && c != '\r':
-			r.take(c)
+			r.readStructural(c)
 		}
 		i++
-		if r.at == broken {
+		if r.state == invalidJSON {
 			if !r.Many {
 				return
 			}
-			r.at = beforeValue
+			r.state = beforeValue
 			r.open = r.open[:0]
-			r.ways = r.ways[:0]
+			r.cursors = r.cursors[:0]
 			r.captures = r.captures[:0]
 		}
 	}
 }
 
-// take takes a character outside of texts and words.
-func (r *JSONReader) take(c byte) {
+// readStructural takes a character outside of texts and words.
+func (r *JSONReader) readStructural(c byte) {
 	if r.first == 0 {
 		r.first = c
 	}
@@ -131,32 +131,32 @@ func (r *JSONReader) take(c byte) {
 	if depth := len(r.open); depth > 0 {
 		in = r.open[depth-1]
 	} else if r.Many {
-		r.at = beforeValue
+		r.state = beforeValue
 		if c != '{' {
 			return
 		}
 	}
-	at := r.at
-	r.at = broken
+	at := r.state
+	r.state = invalidJSON
 	switch {
-	case at == broken: // by the word in front
-	case at == behindName:
+	case at == invalidJSON: // by the word in front
+	case at == afterName:
 		if c == ':' {
-			r.at = beforeValue
+			r.state = beforeValue
 		}
-	case in > 0 && c == in+2 && (at == behindValue || at == behindBracket): // `}` and `]`
+	case in > 0 && c == in+2 && (at == afterValue || at == afterBracket): // `}` and `]`
 		r.close()
-	case at == behindValue:
+	case at == afterValue:
 		if c == ',' && in == '{' {
-			r.at = beforeName
+			r.state = beforeName
 		} else if c == ',' && in == '[' {
-			r.at = beforeValue
+			r.state = beforeValue
 		}
-	case at == beforeName || (at == behindBracket && in == '{'):
+	case at == beforeName || (at == afterBracket && in == '{'):
 		if c == '"' {
 			// the innermost object may have a field that is looked for
-			leadsOn := len(r.ways) > 0 && r.ways[len(r.ways)-1].depth == len(r.open)
-			r.begin(inText, leadsOn || len(r.captures) > 0)
+			leadsOn := len(r.cursors) > 0 && r.cursors[len(r.cursors)-1].depth == len(r.open)
+			r.begin(inString, leadsOn || len(r.captures) > 0)
 			r.isName = true
 		}
 	default:
@@ -164,13 +164,13 @@ func (r *JSONReader) take(c byte) {
 	}
 }
 
-func (r *JSONReader) begin(at jsonPlace, keeps bool) {
-	r.at = at
+func (r *JSONReader) begin(at jsonState, keeps bool) {
+	r.state = at
 	r.keeps = keeps
 	r.long = false
 	r.isName = false
 	r.text = r.text[:0]
-	if at == inText {
+	if at == inString {
 		r.length.reset()
 		r.keep([]byte{'"'})
 	}
@@ -189,21 +189,21 @@ func (r *JSONReader) keep(text []byte) {
 func (r *JSONReader) beginValue(c byte) {
 	if len(r.open) == 0 {
 		for i := range r.Fields {
-			r.members = append(r.members, way{path: i, exact: true})
+			r.members = append(r.members, pathCursor{path: i, exact: true})
 		}
 	}
 	switch {
 	case c == '"':
-		r.begin(inText, len(r.members) > 0 || slices.ContainsFunc(r.captures, func(k capture) bool { return k.next != nil }))
+		r.begin(inString, len(r.members) > 0 || slices.ContainsFunc(r.captures, func(k capture) bool { return k.next != nil }))
 	case c == '{' || c == '[':
 		if len(r.open) == maxDepth {
 			return
 		}
 		r.open = append(r.open, c)
 		r.enter(c)
-		r.at = behindBracket
+		r.state = afterBracket
 	default:
-		r.begin(inWord, true)
+		r.begin(inLiteral, true)
 		r.keep([]byte{c})
 	}
 }
@@ -212,30 +212,30 @@ func (r *JSONReader) close() {
 	depth := len(r.open)
 	for i := len(r.captures) - 1; i >= 0; i-- {
 		if k := &r.captures[i]; k.end(r.open[depth-1] + 2) {
-			if k.odd {
-				k.text = opens
+			if k.invalid {
+				k.text = nonScalar
 			}
-			r.tell(k.field, k.text)
+			r.emit(k.field, k.text)
 			r.captures = slices.Delete(r.captures, i, i+1)
 		}
 	}
-	for i := len(r.ways); i > 0 && r.ways[i-1].depth == depth; i-- {
-		w := r.ways[i-1]
-		r.ways = r.ways[:i-1]
+	for i := len(r.cursors); i > 0 && r.cursors[i-1].depth == depth; i-- {
+		w := r.cursors[i-1]
+		r.cursors = r.cursors[:i-1]
 		if depth > 1 && !w.found {
-			r.tell(w, null)
+			r.emit(w, null)
 		}
 	}
 	r.open = r.open[:depth-1]
 	r.members = r.members[:0]
-	r.at = behindValue
+	r.state = afterValue
 }
 
 // null and opens are values for fieldSink.
-var null, opens = []byte("null"), []byte("[")
+var null, nonScalar = []byte("null"), []byte("[")
 
-// readText reads a part of a text, and returns how many bytes that were.
-func (r *JSONReader) readText(part []byte) int {
+// readString reads a part of a text, and returns how many bytes that were.
+func (r *JSONReader) readString(part []byte) int {
 	i := 0
 	if r.escape == 0 {
 		for i < len(part) && part[i] != '"' && part[i] != '\\' && part[i] >= ' ' {
@@ -252,32 +252,32 @@ func (r *JSONReader) readText(part []byte) int {
 	c := part[i]
 	r.keep(part[i : i+1])
 	switch {
-	case r.escape > 0 && r.escape < behindBackslash && strings.IndexByte("0123456789abcdefABCDEF", c) >= 0:
+	case r.escape > 0 && r.escape < afterBackslash && strings.IndexByte("0123456789abcdefABCDEF", c) >= 0:
 		r.escape--
 		if r.keeps {
 			r.length.addHexDigit(c)
 		}
-	case r.escape == behindBackslash && c == 'u':
+	case r.escape == afterBackslash && c == 'u':
 		r.escape = 4
-	case r.escape == behindBackslash && strings.IndexByte(`"\/bfnrt`, c) >= 0:
+	case r.escape == afterBackslash && strings.IndexByte(`"\/bfnrt`, c) >= 0:
 		r.escape = 0
 		r.length.addOne()
 	case r.escape == 0 && c == '\\':
-		r.escape = behindBackslash
+		r.escape = afterBackslash
 	case r.escape == 0 && c == '"':
-		r.endText()
+		r.endString()
 	default:
-		r.at, r.escape = broken, 0
+		r.state, r.escape = invalidJSON, 0
 	}
 	return i + 1
 }
 
-func (r *JSONReader) endText() {
+func (r *JSONReader) endString() {
 	if !r.isName {
-		r.tellScalar()
+		r.emitScalar()
 		return
 	}
-	r.at = behindName
+	r.state = afterName
 	if !r.keeps || r.long {
 		return
 	}
@@ -286,16 +286,16 @@ func (r *JSONReader) endText() {
 	for i := range r.captures {
 		r.captures[i].name(string(name))
 	}
-	for i := len(r.ways) - 1; i >= 0 && r.ways[i].depth == len(r.open); i-- {
-		r.follow(r.ways[i], name)
+	for i := len(r.cursors) - 1; i >= 0 && r.cursors[i].depth == len(r.open); i-- {
+		r.follow(r.cursors[i], name)
 	}
 }
 
-func (r *JSONReader) tellScalar() {
+func (r *JSONReader) emitScalar() {
 	for i := range r.captures {
 		k := &r.captures[i]
 		value, fits := r.scalar(k.next)
-		k.odd = k.odd || (!fits && k.next != nil)
+		k.invalid = k.invalid || (!fits && k.next != nil)
 		k.value(value)
 		k.expectItem()
 	}
@@ -304,18 +304,18 @@ func (r *JSONReader) tellScalar() {
 		if f := &r.Fields[m.path]; m.from == len(f.Path) {
 			value, _ = r.scalar(f.Shape)
 		}
-		r.tell(m, value)
+		r.emit(m, value)
 	}
-	r.members, r.at = r.members[:0], behindValue
+	r.members, r.state = r.members[:0], afterValue
 }
 
 // scalar returns the value that has just ended, pruned to a shape, which may be nil.
 func (r *JSONReader) scalar(shape *expr.Shape) (value []byte, fits bool) {
 	switch {
-	case r.at == inText && shape != nil && !shape.All:
+	case r.state == inString && shape != nil && !shape.All:
 		return r.length.json(), true
 	case r.long:
-		return opens, false
+		return nonScalar, false
 	}
 	return r.text, true
 }

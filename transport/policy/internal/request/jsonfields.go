@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// A way leads from an object to a field.
-type way struct {
+// A pathCursor leads from an object to a field.
+type pathCursor struct {
 	depth int // of the object; 1 is the text itself
 	path  int
 	from  int  // the rest of the path begins here; its length: the field is reached
@@ -28,27 +28,27 @@ func (r *JSONReader) enter(c byte) {
 		switch f := &r.Fields[m.path]; {
 		case c == '{' && m.from < len(f.Path):
 			m.depth = depth
-			r.ways = append(r.ways, m)
+			r.cursors = append(r.cursors, m)
 		case m.from == len(f.Path) && f.Shape != nil:
 			k := capture{field: m, next: f.Shape}
 			k.begin(c)
 			r.captures = append(r.captures, k)
 		default:
-			r.tell(m, opens)
+			r.emit(m, nonScalar)
 		}
 	}
 	r.members = r.members[:0]
 }
 
-func (r *JSONReader) tell(w way, value []byte) {
-	for i := range r.ways {
-		r.ways[i].found = r.ways[i].found || r.ways[i].path == w.path
+func (r *JSONReader) emit(w pathCursor, value []byte) {
+	for i := range r.cursors {
+		r.cursors[i].found = r.cursors[i].found || r.cursors[i].path == w.path
 	}
 	r.Sink.Field(w.path, value, w.exact && w.from == len(r.Fields[w.path].Path))
 }
 
 // follow adds the present name to a way, if it is on the path.
-func (r *JSONReader) follow(w way, name []byte) {
+func (r *JSONReader) follow(w pathCursor, name []byte) {
 	w.found = false
 	path := r.Fields[w.path].Path
 	for i := w.from; i <= len(path); i++ {
@@ -110,11 +110,11 @@ func appendScalar(dst, value []byte) (out []byte, ok bool) {
 //
 //	request.json.exists(call, call.method == "eth_call")    keeps [{"method":"eth_call"}] of [{"id":1,"method":"eth_call","params":[…]}]
 type capture struct {
-	field way
-	text  []byte
-	open  []captured  // the objects and lists that have begun
-	next  *expr.Shape // of the value that comes; nil: nothing of it is needed
-	odd   bool        // a name is there twice, or there is more than fits
+	field   pathCursor
+	text    []byte
+	open    []captured  // the objects and lists that have begun
+	next    *expr.Shape // of the value that comes; nil: nothing of it is needed
+	invalid bool        // a name is there twice, or there is more than fits
 }
 
 type captured struct {
@@ -136,8 +136,8 @@ func (k *capture) value(json []byte) {
 	if counts && k.text[len(k.text)-1] != '[' {
 		k.text = append(k.text, ',')
 	}
-	k.odd = k.odd || len(k.text)+len(json) > maxFieldText
-	if !k.odd {
+	k.invalid = k.invalid || len(k.text)+len(json) > maxFieldText
+	if !k.invalid {
 		k.text = append(k.text, json...)
 	}
 }
@@ -173,7 +173,7 @@ func (k *capture) name(name string) {
 	} else {
 		k.text = append(k.text, ',')
 	}
-	k.odd = k.odd || in.names[name]
+	k.invalid = k.invalid || in.names[name]
 	in.names[name] = true
 	k.text = append(strconv.AppendQuote(k.text, name), ':')
 }
@@ -191,17 +191,17 @@ func (k *capture) end(c byte) bool {
 	return false
 }
 
-// Names are what all sources of a policy look for in bodies.
-type Names struct {
-	json []Wanted
+// BodyFields are what all sources of a policy look for in bodies.
+type BodyFields struct {
+	json []WantedField
 	form []string
 }
 
-func (n *Names) Add(sources []Source) {
+func (n *BodyFields) Add(sources []Source) {
 	for i := range sources {
 		switch s := &sources[i]; {
 		case s.Kind == FromJSON:
-			n.json = yamlfile.With(n.json, Wanted{s.Name, s.Shape})
+			n.json = yamlfile.With(n.json, WantedField{s.Name, s.Shape})
 		case s.Kind == FromForm:
 			n.form = yamlfile.With(n.form, s.Name)
 		}
@@ -216,7 +216,7 @@ func (b *body) Field(path int, value []byte, exact bool) {
 	from, ok := len(b.values), false
 	if b.json.Fields[path].Shape != nil {
 		// A null is a value only where the field itself is null, and not where it is missing.
-		ok = !bytes.Equal(value, opens) && (exact || !bytes.Equal(value, null))
+		ok = !bytes.Equal(value, nonScalar) && (exact || !bytes.Equal(value, null))
 		b.values = append(b.values, value...)
 	} else {
 		b.values, ok = appendScalar(b.values, value)
@@ -234,7 +234,7 @@ func (b *body) Field(path int, value []byte, exact bool) {
 }
 
 type fieldValue struct {
-	state    ReadingState // present: from and to have the value; absent: there is none, or several that differ
+	state    ValueState // present: from and to have the value; absent: there is none, or several that differ
 	from, to int
 	sent     bool // it is neither null nor empty
 	exact    bool // its name is written as in the policy

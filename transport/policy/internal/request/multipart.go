@@ -19,24 +19,24 @@ import (
 // A partReader keeps the fields that have one of some names, but no files. The body passes by in
 // pieces of any size.
 type partReader struct {
-	names []string
-	kept  []byte // as a urlencoded form has them
-	odd   bool   // it is not written as usual, or there is more to keep than fits
+	names   []string
+	kept    []byte // as a urlencoded form has them
+	invalid bool   // it is not written as usual, or there is more to keep than fits
 
 	delimiter []byte // two hyphens and the boundary
 	rest      []byte // what may be the beginning of a delimiter, and the line end in front of it
 	part      []byte // what has come behind the last delimiter, up to maxFieldText
 	size      int    // of all that has come behind it
 	parts     int    // how many delimiters there were
-	room      int    // for fields to keep
+	capacity  int    // for fields to keep
 }
 
 func newPartReader(names []string, boundary string) partReader {
-	return partReader{names: names, delimiter: []byte("--" + boundary), odd: boundary == "", room: maxFieldText}
+	return partReader{names: names, delimiter: []byte("--" + boundary), invalid: boundary == "", capacity: maxFieldText}
 }
 
 func (r *partReader) write(piece []byte) {
-	for r.rest = append(r.rest, piece...); !r.odd; {
+	for r.rest = append(r.rest, piece...); !r.invalid; {
 		i := bytes.Index(r.rest, r.delimiter)
 		if i < 0 {
 			r.move(max(len(r.rest)-len(r.delimiter)-1, 0))
@@ -63,23 +63,23 @@ func (r *partReader) move(n int) {
 // end looks at what is in front of a delimiter. line: a line ends there.
 func (r *partReader) end(line bool) {
 	if r.parts == 0 { // nothing may be in front of the first one
-		r.odd = r.size > 0 && string(r.part) != "\r\n"
+		r.invalid = r.size > 0 && string(r.part) != "\r\n"
 		return
 	}
 	head, value, whole := bytes.Cut(bytes.TrimSuffix(r.part, lineEnd), blankLine)
 	head, begins := bytes.CutPrefix(head, lineEnd)
 	name, isFile, known := readPartHead(string(head))
-	r.odd = !line || !whole || !begins || !known
-	if !r.odd && !isFile && slices.ContainsFunc(r.names, func(s string) bool { return sameFieldName(name, s) }) {
-		r.room -= r.size
-		r.odd = r.room < 0
+	r.invalid = !line || !whole || !begins || !known
+	if !r.invalid && !isFile && slices.ContainsFunc(r.names, func(s string) bool { return sameFieldName(name, s) }) {
+		r.capacity -= r.size
+		r.invalid = r.capacity < 0
 		r.kept = fmt.Appendf(r.kept, "%s=%s&", url.QueryEscape(name), url.QueryEscape(string(value)))
 	}
 }
 
 func (r *partReader) isComplete() bool {
 	end, last := bytes.CutPrefix(append(r.part, r.rest...), []byte("--"))
-	return !r.odd && r.parts > 0 && r.size <= maxFieldText && last && len(bytes.Trim(end, "\r\n")) == 0
+	return !r.invalid && r.parts > 0 && r.size <= maxFieldText && last && len(bytes.Trim(end, "\r\n")) == 0
 }
 
 // readPartHead reads the header of a part. ok is false if it is odd.

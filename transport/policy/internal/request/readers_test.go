@@ -17,7 +17,7 @@ import (
 func read1(text []byte, n int, paths ...string) (b *body, values []string) {
 	b = &body{fields: make([]fieldValue, len(paths))}
 	for _, path := range paths {
-		b.json.Fields = append(b.json.Fields, Wanted{Path: path})
+		b.json.Fields = append(b.json.Fields, WantedField{Path: path})
 	}
 	b.json.Sink = b
 	for ; len(text) > 0; text = text[min(n, len(text)):] {
@@ -132,8 +132,8 @@ func TestPairsInPieces(t *testing.T) {
 			r.write(rest[:min(n, len(rest))])
 		}
 		r.end('&')
-		if !bytes.Equal(r.kept, []byte(";email=2&email=3&email=3;&")) || r.odd {
-			t.Errorf("in pieces of %d bytes: %q %v", n, r.kept, r.odd)
+		if !bytes.Equal(r.kept, []byte(";email=2&email=3&email=3;&")) || r.invalid {
+			t.Errorf("in pieces of %d bytes: %q %v", n, r.kept, r.invalid)
 		}
 	}
 }

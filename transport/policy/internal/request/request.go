@@ -160,9 +160,9 @@ func (r *Request) openBody() io.Reader {
 
 type Entry struct{ Name, Value string }
 
-// overriding are the headers by which a POST request may ask for another method, as in
+// methodOverrideHeaders are the headers by which a POST request may ask for another method, as in
 // X-HTTP-Method-Override: DELETE. Rails, Laravel, Symfony, Express and ASP.NET can honour them.
-var overriding = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
+var methodOverrideHeaders = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
 
 // readPaths adds the readings of the path, with this method.
 func (l *Reader) readPaths(r *Request, method string) {
@@ -186,10 +186,10 @@ func (l *Reader) ReadTargets(r *Request, methodOverride bool) {
 	// method that was sent, too: a header that the application ignores must not free a login.
 	if methodOverride && r.Method == http.MethodPost && r.Header != nil {
 		known := []string{r.Method}
-		for _, name := range overriding {
+		for _, name := range methodOverrideHeaders {
 			for _, value := range r.Header(name) {
 				method := strings.ToUpper(strings.TrimSpace(value))
-				if pattern.IsToken(method) && len(known) <= len(overriding) && !slices.Contains(known, method) {
+				if pattern.IsToken(method) && len(known) <= len(methodOverrideHeaders) && !slices.Contains(known, method) {
 					known = append(known, method)
 					l.readPaths(r, method)
 				}

@@ -36,24 +36,24 @@ var SourceKinds = []string{FromHeader: "header", FromBearer: "bearer", FromQuery
 
 // A Source is a place in a request from which a value is read.
 type Source struct {
-	Kind   SourceKind
-	Name   string
-	Header string // the canonical name of the header that has it, or ""
-	Secret bool   // always true for FromBearer, FromCookie and a scheme
-	Lower  bool
-	Shape  *expr.Shape      // for FromJSON in an expression: what is needed of the field
-	Scheme string           // for FromHeader: only what follows this scheme counts; "": the whole header
-	Sizes  Sizes            // for FromIP
-	Expr   *expr.Expression // for FromExpr
-	Of     []Source         // what the expression reads, in the order of its inputs
+	Kind          SourceKind
+	Name          string
+	Header        string // the canonical name of the header that has it, or ""
+	Secret        bool   // always true for FromBearer, FromCookie and a scheme
+	Lower         bool
+	Shape         *expr.Shape      // for FromJSON in an expression: what is needed of the field
+	Scheme        string           // for FromHeader: only what follows this scheme counts; "": the whole header
+	PrefixLengths PrefixLengths    // for FromIP
+	Expr          *expr.Expression // for FromExpr
+	Of            []Source         // what the expression reads, in the order of its inputs
 	// Attribute is the index of the one that FromAttribute reads, and by which FromTable finds the
 	// caller's row.
 	Attribute int
 	Rows      map[string]string // of the table: the value for each caller
 	Index     *RowIndex         // of the table
-	// Rivals are the sources of the attribute that read the body as another kind: forms for
+	// AlternateFormats are the sources of the attribute that read the body as another kind: forms for
 	// FromJSON, and JSON for FromForm.
-	Rivals []Source
+	AlternateFormats []Source
 }
 
 // FindHeader sets the header in which the source is. It reports whether that is the source's name.
@@ -73,12 +73,12 @@ func (s *Source) FindHeader() bool {
 // several values that differ, it has none. Otherwise a caller could invent a new value for each
 // request, at the place that the application ignores.
 type Reader struct {
-	Request *Request
-	Names   *Names
-	Targets []pattern.Target // the readings of the method and the path; the first one is the usual one
-	Matched *pattern.Target  // the reading of the path that the present pattern matched
-	body    *body            // nil: no source has needed it yet
-	host    [1]string        // the Host header, for header
+	Request    *Request
+	BodyFields *BodyFields
+	Targets    []pattern.Target // the readings of the method and the path; the first one is the usual one
+	Matched    *pattern.Target  // the reading of the path that the present pattern matched
+	body       *body            // nil: no source has needed it yet
+	host       [1]string        // the Host header, for header
 
 	smallOnly bool // see DeferLargeBody
 }
@@ -120,7 +120,7 @@ func (q *Reader) Read(dst []byte, s *Source, m *pattern.Pattern) (out []byte, ok
 
 func (q *Reader) readBody(s *Source) bool {
 	if q.body == nil {
-		q.body = openBody(q.Request, q.Names, q.smallOnly)
+		q.body = openBody(q.Request, q.BodyFields, q.smallOnly)
 	}
 	return q.body.read(s)
 }
@@ -171,7 +171,7 @@ func (q *Reader) Each(s *Source, f func(read func(dst []byte) ([]byte, bool)) bo
 	case FromPath, FromDescriptor, FromJSON, FromIP, FromExpr, FromTable:
 		return false
 	case FromForm:
-		if !q.readBody(s) || q.body.isObject() || q.body.isPacked || q.body.pairs.odd || len(s.Rivals) > 0 {
+		if !q.readBody(s) || q.body.isObject() || q.body.isCompressed || q.body.pairs.invalid || len(s.AlternateFormats) > 0 {
 			return false
 		}
 		text = string(q.body.form())
@@ -203,7 +203,7 @@ func (s *Source) appendHeader(dst []byte, lines []string) ([]byte, bool) {
 	case s.Kind == FromBasic:
 		return appendUser(dst, token)
 	case wanted == "" && scheme != "": // in one spelling: `Token abc` for `tOKEN   abc`
-		dst = append(append(dst, usualScheme(scheme)...), ' ')
+		dst = append(append(dst, canonicalScheme(scheme)...), ' ')
 	}
 	return append(dst, token...), true
 }
@@ -258,15 +258,15 @@ func appendCookie(dst []byte, lines []string, name string) ([]byte, bool) {
 	return dst, exact
 }
 
-type ReadingState uint8
+type ValueState uint8
 
 const (
-	Unread ReadingState = iota
+	Unread ValueState = iota
 	Absent
 	Present
 )
 
-func HeaderName(d *yamlfile.Decoder, n *yaml.Node) bool {
+func CheckHeaderName(d *yamlfile.Decoder, n *yaml.Node) bool {
 	what := "header name " + yamlfile.Quote(n.Value) + ": "
 	if n.Value == "" {
 		return d.Errorf(n, "", "%smust not be empty", what)

@@ -50,7 +50,7 @@ func (d *Reader) ReadHeaders(n *yaml.Node) []HeaderTemplate {
 		case twice:
 			d.Errorf(key, "", "duplicate %s; first defined on line %d", what, before)
 			return
-		case !request.HeaderName(d.Decoder, key):
+		case !request.CheckHeaderName(d.Decoder, key):
 			return
 		}
 		lines[name] = key.Line
