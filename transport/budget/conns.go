@@ -39,41 +39,41 @@ func Unread(c net.Conn) bool { return !socket.Quiet(c) }
 type Conns[C Conn] struct {
 	share *Share
 
-	mu        sync.Mutex     // protects the following fields
-	open      map[C]bool     // false: it was told to end, and has no part of the share
-	longest   []waiting[C]   // those that have waited for longest come first
-	found     int            // how many they were at the last look
-	looked    time.Time      // when that was
-	listeners []net.Listener // that may still return connections
-	closed    bool           // CloseListeners was called
-	shut      bool           // Shutdown was called
-	gone      chan struct{}  // closed when shut is true, and neither listeners nor connections are left
+	mu           sync.Mutex     // protects the following fields
+	open         map[C]bool     // false: it was told to end, and has no part of the share
+	idle         []idleConn[C]  // those that have waited for longest come first
+	idleAtScan   int            // how many they were at the last look
+	scannedAt    time.Time      // when that was
+	listeners    []net.Listener // that may still return connections
+	closed       bool           // CloseListeners was called
+	shuttingDown bool           // Shutdown was called
+	drained      chan struct{}  // closed when shut is true, and neither listeners nor connections are left
 }
 
-// waiting is a connection, and since when it waited when somebody looked.
-type waiting[C Conn] struct {
+// idleConn is a connection, and since when it waited when somebody looked.
+type idleConn[C Conn] struct {
 	conn  C
 	since int64
 }
 
 const (
-	// endingPart says how many connections may be open that were told to end: one in so many of the
+	// closingDivisor says how many connections may be open that were told to end: one in so many of the
 	// share.
-	endingPart = 16
-	// lookEvery is the pause before the next look at all connections, if the last one has found few
+	closingDivisor = 16
+	// scanInterval is the pause before the next look at all connections, if the last one has found few
 	// that wait.
-	lookEvery = 100 * time.Millisecond
-	// leastTime is how long a connection may wait for its client before it ends for another one: a
+	scanInterval = 100 * time.Millisecond
+	// minIdleTime is how long a connection may wait for its client before it ends for another one: a
 	// request may just be arriving. So a crowd that connects at the same moment as a good client
 	// does not push it out.
-	leastTime = 250 * time.Millisecond
-	// unreadTime is the same for a connection whose request has arrived, but the node had no time
+	minIdleTime = 250 * time.Millisecond
+	// unreadGrace is the same for a connection whose request has arrived, but the node had no time
 	// to read it yet.
-	unreadTime = time.Second
-	// busyTime is how long a new connection waits if the node is at work for all others.
-	busyTime = time.Second
-	// filesPause is the pause before the next accept if the process may open no more files.
-	filesPause = 100 * time.Millisecond
+	unreadGrace = time.Second
+	// busyWait is how long a new connection waits if the node is at work for all others.
+	busyWait = time.Second
+	// acceptBackoff is the pause before the next accept if the process may open no more files.
+	acceptBackoff = 100 * time.Millisecond
 )
 
 // NewConns returns an empty set limited by share. A nil share means no limit.
@@ -81,7 +81,7 @@ func NewConns[C Conn](share *Share) *Conns[C] {
 	if share == nil {
 		share = NewShare("", "connections", 1<<40, nil)
 	}
-	return &Conns[C]{share: share, open: map[C]bool{}, gone: make(chan struct{})}
+	return &Conns[C]{share: share, open: map[C]bool{}, drained: make(chan struct{})}
 }
 
 // Accept returns the next connection from l that fits in the budget, wrapped by open. It passes any
@@ -90,15 +90,15 @@ func NewConns[C Conn](share *Share) *Conns[C] {
 func (s *Conns[C]) Accept(l net.Listener, open func(net.Conn) C, refuse func(net.Conn)) (c C, err error) {
 	var patience time.Duration
 	if refuse == nil {
-		patience = busyTime
+		patience = busyWait
 	}
 	for {
 		nc, err := l.Accept()
 		switch {
 		case errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE):
 			s.share.refuse(outOfFiles)
-			s.endSilent(0)
-			time.Sleep(filesPause)
+			s.evictIfIdleFor(0)
+			time.Sleep(acceptBackoff)
 			continue
 		case err != nil:
 			return c, err
@@ -121,7 +121,7 @@ func (s *Conns[C]) Add(c C) bool { return s.addWithin(0, c) }
 
 // addWithin is Add, but while no connection waits for its client, it waits for so long.
 func (s *Conns[C]) addWithin(patience time.Duration, c C) bool {
-	for began := time.Now(); ; time.Sleep(leastTime / 50) {
+	for began := time.Now(); ; time.Sleep(minIdleTime / 50) {
 		taken, soon := s.add(c)
 		if taken {
 			return true
@@ -138,81 +138,81 @@ func (s *Conns[C]) add(c C) (taken, soon bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.shut: // it was accepted before the listener was closed
+	case s.shuttingDown: // it was accepted before the listener was closed
 		s.open[c] = false
 		c.End()
 		return true, false
-	case s.share.take(1), s.fewEnding() && s.endLongest():
+	case s.share.take(1), s.canEvict() && s.evictLongestIdle():
 		s.open[c] = true
 		return true, false
 	}
-	return false, s.fewEnding() && len(s.longest) > 0
+	return false, s.canEvict() && len(s.idle) > 0
 }
 
-// fewEnding reports whether another connection may be told to end. Each stays open for a moment.
+// canEvict reports whether another connection may be told to end. Each stays open for a moment.
 // The caller holds s.mu.
-func (s *Conns[C]) fewEnding() bool {
-	most := s.share.most.Load()
-	return int64(len(s.open)) <= most+most/endingPart
+func (s *Conns[C]) canEvict() bool {
+	most := s.share.limit.Load()
+	return int64(len(s.open)) <= most+most/closingDivisor
 }
 
-// endLongest tells the connection to end that has waited for its client for longest. The caller
+// evictLongestIdle tells the connection to end that has waited for its client for longest. The caller
 // holds s.mu, and gets its part of the share.
-func (s *Conns[C]) endLongest() bool {
+func (s *Conns[C]) evictLongestIdle() bool {
 	for {
-		for len(s.longest) > 0 {
-			w := s.longest[0]
+		for len(s.idle) > 0 {
+			w := s.idle[0]
 			waited := time.Duration(time.Now().UnixNano() - w.since)
-			if waited < leastTime {
+			if waited < minIdleTime {
 				return false
 			}
 			// before Waits, which tells if the bytes are read meanwhile
-			unread := waited < unreadTime && s.open[w.conn] && w.conn.Unread()
+			unread := waited < unreadGrace && s.open[w.conn] && w.conn.Unread()
 			stillWaits := s.open[w.conn] && w.conn.Waits() == w.since
 			if stillWaits && unread {
 				return false
 			}
-			s.longest = s.longest[1:]
+			s.idle = s.idle[1:]
 			if stillWaits {
 				s.open[w.conn] = false
 				if w.conn.End() {
 					delete(s.open, w.conn)
 				}
-				s.share.ended.Add(1)
+				s.share.evicted.Add(1)
 				return true
 			}
 		}
-		if s.found < len(s.open)/endingPart && time.Since(s.looked) < lookEvery {
+		if s.idleAtScan < len(s.open)/closingDivisor && time.Since(s.scannedAt) < scanInterval {
 			return false
 		}
-		s.look()
-		if s.found == 0 {
+		s.scanIdle()
+		if s.idleAtScan == 0 {
 			return false
 		}
 	}
 }
 
-// endSilent ends the connection that has waited for its client for longest, if that was for so long.
-func (s *Conns[C]) endSilent(least time.Duration) {
+// evictIfIdleFor ends the connection that has waited for its client for longest, if that was for so long.
+func (s *Conns[C]) evictIfIdleFor(least time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.look()
-	if s.found > 0 && time.Since(time.Unix(0, s.longest[0].since)) > least && s.endLongest() {
+	s.scanIdle()
+	if s.idleAtScan > 0 && time.Since(time.Unix(0, s.idle[0].since)) > least && s.evictLongestIdle() {
 		s.share.Give(1)
 	}
 }
 
-// look finds the connections that have waited for longest. Whatever waits later waits for less
+// scanIdle finds the connections that have waited for longest. Whatever waits later waits for less
 // long, so their order stays right. The caller holds s.mu.
-func (s *Conns[C]) look() {
-	all := make([]waiting[C], 0, len(s.open))
+func (s *Conns[C]) scanIdle() {
+	all := make([]idleConn[C], 0, len(s.open))
 	for c, stays := range s.open {
 		if since := c.Waits(); stays && since != 0 {
-			all = append(all, waiting[C]{c, since})
+			all = append(all, idleConn[C]{c, since})
 		}
 	}
-	slices.SortFunc(all, func(a, b waiting[C]) int { return cmp.Compare(a.since, b.since) })
-	s.longest, s.found, s.looked = all, len(all), time.Now()
+	slices.SortFunc(all, func(a, b idleConn[C]) int { return cmp.Compare(a.since, b.since) })
+	s.idle, s.idleAtScan, s.scannedAt = all, len(all), time.Now()
 }
 
 // Remove releases the budget of a connection that has closed.
@@ -227,10 +227,10 @@ func (s *Conns[C]) Remove(c C) {
 	if stays {
 		s.share.Give(1)
 	}
-	if s.longest != nil && int64(len(s.open)) < s.share.most.Load()*3/4 {
-		s.longest = nil // there is room, and the list would keep the memory of connections that have closed
+	if s.idle != nil && int64(len(s.open)) < s.share.limit.Load()*3/4 {
+		s.idle = nil // there is room, and the list would keep the memory of connections that have closed
 	}
-	s.lookIfGone()
+	s.signalIfDrained()
 }
 
 // All returns the connections that are open.
@@ -264,7 +264,7 @@ func (s *Conns[C]) Served(l net.Listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.listeners = slices.DeleteFunc(s.listeners, func(x net.Listener) bool { return x == l })
-	s.lookIfGone()
+	s.signalIfDrained()
 }
 
 // CloseListeners closes the registered listeners. Open connections are not affected.
@@ -284,8 +284,8 @@ func (s *Conns[C]) CloseListeners() {
 func (s *Conns[C]) Shutdown(ctx context.Context) error {
 	s.CloseListeners()
 	s.mu.Lock()
-	if !s.shut {
-		s.shut = true
+	if !s.shuttingDown {
+		s.shuttingDown = true
 		for c, stays := range s.open {
 			if stays {
 				s.open[c] = false
@@ -293,20 +293,20 @@ func (s *Conns[C]) Shutdown(ctx context.Context) error {
 			}
 			c.End()
 		}
-		s.lookIfGone()
+		s.signalIfDrained()
 	}
 	s.mu.Unlock()
 	select {
-	case <-s.gone:
+	case <-s.drained:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("wait for %d connections to finish: %w", s.Len(), ctx.Err())
 	}
 }
 
-// lookIfGone closes gone if nothing is left after Shutdown. The caller holds s.mu.
-func (s *Conns[C]) lookIfGone() {
-	if s.shut && len(s.open) == 0 && len(s.listeners) == 0 {
-		close(s.gone)
+// signalIfDrained closes gone if nothing is left after Shutdown. The caller holds s.mu.
+func (s *Conns[C]) signalIfDrained() {
+	if s.shuttingDown && len(s.open) == 0 && len(s.listeners) == 0 {
+		close(s.drained)
 	}
 }

@@ -118,9 +118,9 @@ func TestShutdown(t *testing.T) {
 	}
 	s.Serves(l)
 	all := callers(t, s, 0)
-	gone, cancel := context.WithCancel(t.Context())
+	drained, cancel := context.WithCancel(t.Context())
 	cancel()
-	if s.Shutdown(gone) == nil || !all[0].ended.Load() {
+	if s.Shutdown(drained) == nil || !all[0].ended.Load() {
 		t.Error("Shutdown does not wait for a connection, or has not told it to end")
 	}
 	if _, err := l.Accept(); err == nil {

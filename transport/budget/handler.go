@@ -22,8 +22,8 @@ type Handler struct {
 	Next http.Handler
 }
 
-// freeBody is the longest body that needs no part of Messages.
-const freeBody = 4 << 10
+// maxUnbudgetedBody is the longest body that needs no part of Messages.
+const maxUnbudgetedBody = 4 << 10
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.Free != nil && h.Free(r) {
@@ -48,7 +48,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // body returns how much memory the body of a request needs.
 func (h *Handler) body(r *http.Request) int64 {
 	switch n := r.ContentLength; {
-	case r.Body == nil || r.Body == http.NoBody || (n >= 0 && n <= freeBody):
+	case r.Body == nil || r.Body == http.NoBody || (n >= 0 && n <= maxUnbudgetedBody):
 		return 0
 	case n < 0:
 		return h.LongestBody
@@ -65,13 +65,13 @@ func Refuse(w http.ResponseWriter, r *http.Request, why string) {
 	}
 	(&transport.Problem{Status: http.StatusServiceUnavailable, Detail: why, Check: -1}).Respond(w)
 	if r.ProtoMajor == 1 {
-		drop(w, r)
+		discardBody(w, r)
 	}
 }
 
-// drop reads the rest of a refused request. If the server closed the connection while the client is
+// discardBody reads the rest of a refused request. If the server closed the connection while the client is
 // still sending, the client would not see the answer.
-func drop(w http.ResponseWriter, r *http.Request) {
+func discardBody(w http.ResponseWriter, r *http.Request) {
 	c := http.NewResponseController(w)
 	if c.Flush() == nil && c.SetReadDeadline(time.Now().Add(socket.LingerLast)) == nil {
 		_, _ = io.CopyN(io.Discard, r.Body, socket.LingerBytes)

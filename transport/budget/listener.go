@@ -27,7 +27,7 @@ func (l *Listener) Len() int { return l.conns.Len() }
 
 // EndLongest closes the connection that has been idle longest, because its requests may hold
 // resources that others need. It spares connections that have been idle for less than a second.
-func (l *Listener) EndLongest() { l.conns.endSilent(time.Second) }
+func (l *Listener) EndLongest() { l.conns.evictIfIdleFor(time.Second) }
 
 // Accept returns the next connection that fits in the budget.
 func (l *Listener) Accept() (net.Conn, error) {
@@ -35,29 +35,29 @@ func (l *Listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err // not c, which would be no nil interface
 	}
-	c.moved() // it may have waited for its place
+	c.touch() // it may have waited for its place
 	return c, nil
 }
 
 func (l *Listener) open(nc net.Conn) *plainConn {
 	c := &plainConn{Conn: socket.Direct(nc), from: l.conns}
-	c.moved()
+	c.touch()
 	return c
 }
 
 type plainConn struct {
 	net.Conn
-	from    *Conns[*plainConn]
-	last    atomic.Int64 // Unix nanoseconds when a byte last came or went
-	busy    atomic.Bool  // a request runs, see ConnState
-	atWork  atomic.Bool  // the server has read bytes, and is at work on them
-	writing atomic.Bool  // the client has not taken all that is written
+	from       *Conns[*plainConn]
+	last       atomic.Int64 // Unix nanoseconds when a byte last came or went
+	busy       atomic.Bool  // a request runs, see ConnState
+	processing atomic.Bool  // the server has read bytes, and is at work on them
+	writing    atomic.Bool  // the client has not taken all that is written
 }
 
-func (c *plainConn) moved() { c.last.Store(time.Now().UnixNano()) }
+func (c *plainConn) touch() { c.last.Store(time.Now().UnixNano()) }
 
 func (c *plainConn) Waits() int64 {
-	if (c.busy.Load() || c.atWork.Load()) && !c.writing.Load() {
+	if (c.busy.Load() || c.processing.Load()) && !c.writing.Load() {
 		return 0
 	}
 	return c.last.Load()
@@ -68,18 +68,18 @@ func (c *plainConn) Unread() bool { return !c.writing.Load() && Unread(c.Conn) }
 func (c *plainConn) End() bool { return c.Conn.Close() == nil }
 
 func (c *plainConn) Read(b []byte) (int, error) {
-	c.atWork.Store(false)
+	c.processing.Store(false)
 	n, err := c.Conn.Read(b)
-	c.atWork.Store(n > 0)
-	c.moved()
+	c.processing.Store(n > 0)
+	c.touch()
 	return n, err
 }
 
 func (c *plainConn) Write(b []byte) (int, error) {
-	c.moved()
+	c.touch()
 	c.writing.Store(true)
 	n, err := c.Conn.Write(b)
-	c.moved()
+	c.touch()
 	c.writing.Store(false)
 	return n, err
 }

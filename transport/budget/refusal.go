@@ -16,16 +16,16 @@ import (
 type Refusals chan struct{}
 
 const (
-	// mostRefusals limits the connections that are getting a 503 at the same time. Further ones are
+	// maxRefusals limits the connections that are getting a 503 at the same time. Further ones are
 	// closed without an answer.
-	mostRefusals = 256
+	maxRefusals = 256
 	// refusalTime is how long the port waits for the request of a refused client, and then for each
 	// next byte.
 	refusalTime = 250 * time.Millisecond
 )
 
 // NewRefusals returns the Refusals for one port.
-func NewRefusals() Refusals { return make(Refusals, mostRefusals) }
+func NewRefusals() Refusals { return make(Refusals, maxRefusals) }
 
 // Refuse responds to a connection and closes it, in the background.
 func (r Refusals) Refuse(nc net.Conn) {
@@ -47,12 +47,12 @@ func (r Refusals) Refuse(nc net.Conn) {
 		}
 		p := transport.Problem{Status: http.StatusServiceUnavailable, Check: -1, Detail: "connection limit reached; retry shortly, or use another node"}
 		body := p.AppendJSON(nil)
-		answer := fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nDate: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s",
+		response := fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nDate: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s",
 			time.Now().UTC().Format(http.TimeFormat), transport.ProblemType, len(body), body)
 		if nc.SetDeadline(time.Now().Add(refusalTime)) != nil {
 			return
 		}
-		if _, err := nc.Write(answer); err == nil {
+		if _, err := nc.Write(response); err == nil {
 			socket.Linger(nc, refusalTime)
 		}
 	}()

@@ -12,10 +12,10 @@ type Share struct {
 	port, name string
 	log        *slog.Logger
 
-	most    atomic.Int64
+	limit   atomic.Int64
 	used    atomic.Int64
 	refused atomic.Uint64
-	ended   atomic.Uint64
+	evicted atomic.Uint64
 	warned  atomic.Int64 // Unix time of the last line in the log
 
 	transfers *transfers // a pointer, so that Share stays comparable
@@ -28,12 +28,12 @@ func NewShare(port, name string, most int64, log *slog.Logger) *Share {
 		log = slog.New(slog.DiscardHandler)
 	}
 	s := &Share{port: port, name: name, log: log, transfers: new(transfers)}
-	s.most.Store(most)
+	s.limit.Store(most)
 	return s
 }
 
 // Resize changes the size of the budget. Units already taken stay taken.
-func (s *Share) Resize(most int64) { s.most.Store(most) }
+func (s *Share) Resize(most int64) { s.limit.Store(most) }
 
 // Take acquires n units. If fewer are available, it acquires none and returns false.
 func (s *Share) Take(n int64) bool { return s.TakeSoon(n, 0) }
@@ -67,7 +67,7 @@ func (s *Share) take(n int64) bool {
 	}
 	for {
 		used := s.used.Load()
-		if n > s.most.Load()-used {
+		if n > s.limit.Load()-used {
 			return false
 		}
 		if s.used.CompareAndSwap(used, used+n) {
@@ -102,7 +102,7 @@ func (s *Share) refuse(why warning) {
 	refused := s.refused.Add(1)
 	now, last := time.Now().Unix(), s.warned.Load()
 	if now-last >= int64(warnEvery/time.Second) && s.warned.CompareAndSwap(last, now) {
-		s.log.Warn(why.message, "port", s.port, "share", s.name, "most", s.most.Load(), "refused", refused, "hint", why.hint)
+		s.log.Warn(why.message, "port", s.port, "share", s.name, "most", s.limit.Load(), "refused", refused, "hint", why.hint)
 	}
 }
 
@@ -116,5 +116,5 @@ type Stats struct {
 
 // Stats returns the current usage. Refused and Ended only increase.
 func (s *Share) Stats() Stats {
-	return Stats{Port: s.port, Share: s.name, Used: s.used.Load(), Most: s.most.Load(), Refused: s.refused.Load(), Ended: s.ended.Load()}
+	return Stats{Port: s.port, Share: s.name, Used: s.used.Load(), Most: s.limit.Load(), Refused: s.refused.Load(), Ended: s.evicted.Load()}
 }

@@ -16,8 +16,8 @@ const (
 	minRate = 64 << 10
 	// maxLead is how far a transfer can be ahead of minRate. A fast start does not excuse a stall.
 	maxLead = 500 * time.Millisecond
-	// callerParts says how much of a full budget one caller may keep: one part in so many.
-	callerParts = 4
+	// callerDivisor says how much of a full budget one caller may keep: one part in so many.
+	callerDivisor = 4
 )
 
 // Evicted is the response to a request whose transfer was evicted. The status is no 5xx, because
@@ -37,10 +37,10 @@ type Transfer struct {
 	interrupt func() bool
 	held      int64 // protected by the share's transfers.mu
 
-	mu      sync.Mutex    // protects the following fields; it is locked after transfers.mu
-	waiting time.Time     // since when it waits for its client; zero: it does not
-	lead    time.Duration // ahead of minRate when it began to wait; negative: behind
-	evicted bool
+	mu       sync.Mutex    // protects the following fields; it is locked after transfers.mu
+	idleConn time.Time     // since when it waits for its client; zero: it does not
+	lead     time.Duration // ahead of minRate when it began to wait; negative: behind
+	evicted  bool
 }
 
 // transfers are those that hold units of a share.
@@ -58,7 +58,7 @@ func (t *Transfer) Begin(share *Share, caller netip.Addr, interrupt func() bool)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.share, t.caller, t.interrupt = share, callerOf(caller), interrupt
-	t.waiting = time.Time{}
+	t.idleConn = time.Time{}
 	t.lead = maxLead
 	t.evicted = false
 }
@@ -118,8 +118,8 @@ func (t *Transfer) End() {
 func (t *Transfer) Await() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waiting.IsZero() {
-		t.waiting = time.Now()
+	if t.idleConn.IsZero() {
+		t.idleConn = time.Now()
 	}
 }
 
@@ -127,10 +127,10 @@ func (t *Transfer) Await() {
 func (t *Transfer) Received(bytes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.waiting.IsZero() {
+	if !t.idleConn.IsZero() {
 		now := time.Now()
-		t.lead -= now.Sub(t.waiting)
-		t.waiting = now
+		t.lead -= now.Sub(t.idleConn)
+		t.idleConn = now
 	}
 	t.lead = min(t.lead+time.Duration(bytes)*time.Second/minRate, maxLead)
 }
@@ -139,9 +139,9 @@ func (t *Transfer) Received(bytes int) {
 func (t *Transfer) Pause() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.waiting.IsZero() {
-		t.lead -= time.Since(t.waiting)
-		t.waiting = time.Time{}
+	if !t.idleConn.IsZero() {
+		t.lead -= time.Since(t.idleConn)
+		t.idleConn = time.Time{}
 	}
 }
 
@@ -156,14 +156,14 @@ func (t *Transfer) Evicted() bool {
 func (t *Transfer) leadAt(now time.Time) (lead time.Duration, waits bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.lead - now.Sub(t.waiting), !t.waiting.IsZero()
+	return t.lead - now.Sub(t.idleConn), !t.idleConn.IsZero()
 }
 
 // evict interrupts the transfer, unless it has stopped waiting meanwhile.
 func (t *Transfer) evict() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.evicted = !t.waiting.IsZero() && t.interrupt()
+	t.evicted = !t.idleConn.IsZero() && t.interrupt()
 	return t.evicted
 }
 
@@ -203,7 +203,7 @@ func (s *Share) takeOrEvict(n int64, c claimant) bool {
 		if !victim.evict() {
 			continue
 		}
-		s.ended.Add(1)
+		s.evicted.Add(1)
 		s.release(victim, victim.held)
 		if s.take(n) {
 			return true
@@ -215,10 +215,10 @@ func (s *Share) takeOrEvict(n int64, c claimant) bool {
 // victims returns the transfers that c may evict, the slowest first, or none if evicting them all
 // would not make room for n units.
 func (s *Share) victims(n int64, c claimant) []*Transfer {
-	most, now := s.most.Load(), time.Now()
-	part := most / callerParts
+	most, now := s.limit.Load(), time.Now()
+	part := most / callerDivisor
 	withinPart := s.transfers.byCaller[c.caller]+n <= max(part, 1)
-	room := most - s.used.Load()
+	available := most - s.used.Load()
 	var found []*Transfer
 	leads := map[*Transfer]time.Duration{}
 	for t := range s.transfers.all {
@@ -230,10 +230,10 @@ func (s *Share) victims(n int64, c claimant) []*Transfer {
 		if lead < 0 || unfair || c.first {
 			found = append(found, t)
 			leads[t] = lead
-			room += t.held
+			available += t.held
 		}
 	}
-	if room < n {
+	if available < n {
 		return nil
 	}
 	slices.SortFunc(found, func(a, b *Transfer) int { return cmp.Compare(leads[a], leads[b]) })

@@ -17,8 +17,8 @@ import (
 // Nodes count under the whole text, and show the key and the rule.
 
 const (
-	ruleMark = '\x01' // no other key begins with it
-	ruleEnd  = '\x1f'
+	rulePrefix    = '\x01' // no other key begins with it
+	ruleSeparator = '\x1f'
 )
 
 // AppendOfRule appends key, prefixed with the policy and rule names so that each rule has its own
@@ -26,15 +26,15 @@ const (
 // the caller cannot be recovered.
 func AppendOfRule(b []byte, policy, rule string, key []byte) []byte {
 	from := len(b)
-	b = append(b, ruleMark)
+	b = append(b, rulePrefix)
 	b = append(b, policy...)
-	b = append(b, ruleEnd)
+	b = append(b, ruleSeparator)
 	b = append(b, rule...)
-	b = append(b, ruleEnd)
+	b = append(b, ruleSeparator)
 	b = append(b, key...)
 	if len(b)-from > transport.MaxKey {
 		sum := sha256.Sum256(b[from:])
-		b = hex.AppendEncode(append(b[:from], ruleMark), sum[:])
+		b = hex.AppendEncode(append(b[:from], rulePrefix), sum[:])
 	}
 	return b
 }
@@ -42,11 +42,11 @@ func AppendOfRule(b []byte, policy, rule string, key []byte) []byte {
 // CutRule returns the policy and rule names that [AppendOfRule] put before a key, and the offset of
 // the key itself. at is 0 if there is no such prefix.
 func CutRule(key []byte) (policy, rule []byte, at int) {
-	if len(key) == 0 || key[0] != ruleMark {
+	if len(key) == 0 || key[0] != rulePrefix {
 		return nil, nil, 0
 	}
-	policy, rest, _ := bytes.Cut(key[1:], []byte{ruleEnd})
-	rule, rest, ok := bytes.Cut(rest, []byte{ruleEnd})
+	policy, rest, _ := bytes.Cut(key[1:], []byte{ruleSeparator})
+	rule, rest, ok := bytes.Cut(rest, []byte{ruleSeparator})
 	if !ok || len(rest) == 0 {
 		return nil, nil, 0
 	}
