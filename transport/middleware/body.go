@@ -29,7 +29,7 @@ type body struct {
 	transfer budget.Transfer // holds the memory of a body that is not small
 	budgeted bool            // transfer has begun
 
-	held     [][]byte    // what policies have read, and the handler has not. Each part but the last one is full
+	parts    [][]byte    // what policies have read, and the handler has not. Each part but the last one is full
 	size     int64       // of all that policies have read
 	err      error       // follows what is held; nil: there is more to read
 	full     bool        // the share is used up
@@ -53,14 +53,14 @@ const (
 // isRead reports whether a policy has read of the body. b may be nil.
 func (b *body) isRead() bool { return b != nil && b.last != nil }
 
-// more reads more of the body, and keeps it.
-func (b *body) more() {
+// fill reads more of the body, and keeps it.
+func (b *body) fill() {
 	if b.size == b.length {
 		b.err = io.EOF
 		return
 	}
-	last := len(b.held) - 1
-	if last < 0 || len(b.held[last]) == cap(b.held[last]) {
+	last := len(b.parts) - 1
+	if last < 0 || len(b.parts[last]) == cap(b.parts[last]) {
 		size := min(max(b.size, firstPart), longestPart, b.limit+1-b.size)
 		if b.size == policy.SmallBody {
 			size = 1 // shows whether the body ends here
@@ -74,12 +74,12 @@ func (b *body) more() {
 			return
 		}
 		b.buffered += size
-		b.held = append(b.held, make([]byte, 0, size))
+		b.parts = append(b.parts, make([]byte, 0, size))
 		last++
 	}
-	part := b.held[last]
+	part := b.parts[last]
 	n, err := b.from.Read(part[len(part):cap(part)])
-	b.held[last], b.err = part[:len(part)+n], err
+	b.parts[last], b.err = part[:len(part)+n], err
 	b.size += int64(n)
 	if b.budgeted {
 		b.transfer.Received(n)
@@ -148,12 +148,12 @@ type bodyReader struct {
 
 func (r *bodyReader) Read(p []byte) (int, error) {
 	for {
-		if r.part < len(r.held) {
-			if n := copy(p, r.held[r.part][r.at:]); n > 0 {
+		if r.part < len(r.parts) {
+			if n := copy(p, r.parts[r.part][r.at:]); n > 0 {
 				r.at += n
 				return n, nil
 			}
-			if r.part+1 < len(r.held) {
+			if r.part+1 < len(r.parts) {
 				r.part, r.at = r.part+1, 0
 				continue
 			}
@@ -164,7 +164,7 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 		case r.size > r.limit:
 			return 0, errLong
 		}
-		r.more()
+		r.fill()
 	}
 }
 
@@ -177,14 +177,14 @@ func (b *body) Read(p []byte) (n int, err error) {
 	if b.err == policy.ErrContradiction {
 		return 0, b.err
 	}
-	if len(b.held) > 0 {
-		n = copy(p, b.held[0])
-		b.held[0] = b.held[0][n:]
-		if len(b.held[0]) == 0 {
-			b.held = b.held[1:]
+	if len(b.parts) > 0 {
+		n = copy(p, b.parts[0])
+		b.parts[0] = b.parts[0][n:]
+		if len(b.parts[0]) == 0 {
+			b.parts = b.parts[1:]
 		}
 		b.transfer.Give(int64(n))
-		if len(b.held) == 0 {
+		if len(b.parts) == 0 {
 			b.release()
 		}
 		return n, nil
@@ -205,8 +205,8 @@ func (b *body) Read(p []byte) (n int, err error) {
 // catchUp shows the watchers what another policy has read.
 func (b *body) catchUp() {
 	for _, w := range b.watchers {
-		for i := w.from.part; i < len(b.held); i++ {
-			if _, err := w.rest.Write(b.held[i][w.from.at:]); err != nil {
+		for i := w.from.part; i < len(b.parts); i++ {
+			if _, err := w.rest.Write(b.parts[i][w.from.at:]); err != nil {
 				b.err = err
 				return
 			}

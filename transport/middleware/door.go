@@ -19,8 +19,8 @@ type Config = door.Config
 const (
 	// defaultBodies is the memory budget for bodies unless Config.Bodies is set.
 	defaultBodies = 256 << 20
-	// drainedBody is the longest unread body that is discarded to keep its connection open.
-	drainedBody = 64 << 10
+	// maxDiscardedBody is the longest unread body that is discarded to keep its connection open.
+	maxDiscardedBody = 64 << 10
 )
 
 // New returns a middleware that enforces the given policies. A request must pass all of them. New
@@ -48,11 +48,11 @@ func With(c Config) func(http.Handler) http.Handler {
 		c.Log.Warn("no policy is loaded: requests are not limited")
 	}
 	l := &limiter{Gate: admission.Gate{Config: c, Settles: true}}
-	l.late.checker = c.Checker
+	l.settler.checker = c.Checker
 	_, seesBlocks := c.Checker.(transport.BlockWatcher)
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if l.answersQuota(w, r) {
+			if l.serveQuotaPage(w, r) {
 				return
 			}
 			body := l.bodyOf(w, r)
@@ -61,7 +61,7 @@ func With(c Config) func(http.Handler) http.Handler {
 			if body != nil {
 				defer body.release()
 			}
-			l.ask(w, r, body, c)
+			l.decide(w, r, body, c)
 			if body.isRead() {
 				r.Body = body
 			}
@@ -92,12 +92,12 @@ const WouldDeny = "Stint-Would-Deny"
 // A limiter is what a middleware needs for all requests.
 type limiter struct {
 	admission.Gate
-	late settler
+	settler settler
 }
 
-// ask lets the Checker decide a request. If the request is allowed, its answer has the policies'
+// decide lets the Checker decide a request. If the request is allowed, its answer has the policies'
 // headers, and c.Work is what must be settled at its end. Otherwise the request is answered.
-func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
+func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
 	c.Request = requestOf(r)
 	if body != nil {
 		c.Request.Stream = body
@@ -107,7 +107,7 @@ func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *adm
 	}
 	policies := l.Policies()
 	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
-		c.Hold = func() <-chan struct{} { return hold(r, body) }
+		c.Hold = func() <-chan struct{} { return prepareToQueue(r, body) }
 	}
 	l.Ask(c, policies...)
 	delete(r.Header, WouldDeny)
@@ -129,7 +129,7 @@ func (l *limiter) ask(w http.ResponseWriter, r *http.Request, body *body, c *adm
 		}
 		c.Problem.Respond(w)
 	case !c.Allowed:
-		if c.BodyUnread && r.ProtoMajor == 1 && (body.length < 0 || body.length > drainedBody) {
+		if c.BodyUnread && r.ProtoMajor == 1 && (body.length < 0 || body.length > maxDiscardedBody) {
 			w.Header().Set("Connection", "close") // otherwise the server waits for the body before it responds
 		}
 		w.WriteHeader(c.Status)

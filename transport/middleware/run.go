@@ -20,9 +20,9 @@ const retryAfter = time.Second
 
 // run lets the handler answer a request that has reserved something, and settles it.
 func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request, work *policy.Work) {
-	a := &answer{ResponseWriter: w, limiter: l, work: work, reads: work.ReadsBody(), drains: work.CountsTokens()}
+	a := &responseWriter{ResponseWriter: w, limiter: l, work: work, readsBody: work.ReadsBody(), drains: work.CountsTokens()}
 	sizes := work.CountsSize()
-	if c, ok := w.(client); ok && sizes {
+	if c, ok := w.(unsentReporter); ok && sizes {
 		c.LimitUnsent()
 	}
 	own := r
@@ -36,8 +36,8 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 			own.Body = received
 		}
 	}
-	own, end := l.keepPlaces(own, work)
-	if a.reads {
+	own, end := l.keepPermits(own, work)
+	if a.readsBody {
 		own = withoutCompression(own)
 	}
 	returned := false
@@ -49,7 +49,7 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 		end()
 		a.status = a.finalStatus(r, returned)
 		if sizes && a.status != http.StatusSwitchingProtocols {
-			work.Sent(a.taken(r))
+			work.Sent(a.deliveredBytes(r))
 		}
 		l.settle(work, work.Settle(a.status, a.values))
 	}()
@@ -59,9 +59,9 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 	returned = true
 }
 
-// keepPlaces renews the places of a request until end is called. The handler gets the request
+// keepPermits renews the places of a request until end is called. The handler gets the request
 // `own`, whose context ends if a place is lost.
-func (l *limiter) keepPlaces(r *http.Request, work *policy.Work) (own *http.Request, end func()) {
+func (l *limiter) keepPermits(r *http.Request, work *policy.Work) (own *http.Request, end func()) {
 	every := work.RenewEvery()
 	if every == 0 {
 		return r, func() {}
@@ -98,9 +98,9 @@ func (l *limiter) settle(work *policy.Work, checks []transport.Check) {
 		return
 	}
 	if work.Decided() {
-		checks = l.late.send(checks)
+		checks = l.settler.send(checks)
 	}
-	if left := l.late.add(checks); left > 0 {
+	if left := l.settler.add(checks); left > 0 {
 		l.Log.Warn("settlement queue is full; dropping settlements", "checks", left,
 			"hint", "no node is reachable; reserved hits stay spent and concurrency slots expire on their own")
 	}

@@ -11,8 +11,8 @@ const (
 	// settleFor is how long a settlement is tried again. Nodes remember for a minute which
 	// settlements they have counted.
 	settleFor = time.Minute
-	// maxLate bounds the settlements that wait while no node answers: a few MB.
-	maxLate = 10_000
+	// maxPendingSettlements bounds the settlements that wait while no node answers: a few MB.
+	maxPendingSettlements = 10_000
 )
 
 // A settler sends settlements again that no node has answered. Each counts once, however often it
@@ -21,11 +21,11 @@ type settler struct {
 	checker transport.Checker
 
 	mu      sync.Mutex // protects the following fields
-	waiting []late
+	pending []pendingSettlement
 	running bool // a goroutine sends what waits
 }
 
-type late struct {
+type pendingSettlement struct {
 	check transport.Check
 	until time.Time
 }
@@ -51,36 +51,36 @@ func (s *settler) add(checks []transport.Check) (dropped int) {
 	defer s.mu.Unlock()
 	until := time.Now().Add(settleFor)
 	for i := range checks {
-		if len(s.waiting) >= maxLate { // a batch that comes back may exceed it
+		if len(s.pending) >= maxPendingSettlements { // a batch that comes back may exceed it
 			return len(checks) - i
 		}
-		s.waiting = append(s.waiting, late{checks[i], until})
+		s.pending = append(s.pending, pendingSettlement{checks[i], until})
 	}
 	if !s.running {
 		s.running = true
-		go s.work()
+		go s.retryLoop()
 	}
 	return 0
 }
 
-// work sends what waits, until nothing does.
-func (s *settler) work() {
+// retryLoop sends what waits, until nothing does.
+func (s *settler) retryLoop() {
 	for {
 		time.Sleep(retryAfter)
 		s.mu.Lock()
-		batch := s.waiting[:min(len(s.waiting), transport.MaxChecks)]
-		s.waiting = s.waiting[len(batch):]
+		batch := s.pending[:min(len(s.pending), transport.MaxChecks)]
+		s.pending = s.pending[len(batch):]
 		s.running = len(batch) > 0
 		s.mu.Unlock()
 		if len(batch) == 0 {
 			return
 		}
-		s.again(batch)
+		s.retryBatch(batch)
 	}
 }
 
-// again sends a batch. What no node answers waits for the next time, unless it is too old.
-func (s *settler) again(batch []late) {
+// retryBatch sends a batch. What no node answers waits for the next time, unless it is too old.
+func (s *settler) retryBatch(batch []pendingSettlement) {
 	r := transport.Request{Deadline: time.Now().Add(transport.DefaultTimeout)}
 	for i := range batch {
 		r.Checks = append(r.Checks, batch[i].check)
@@ -90,7 +90,7 @@ func (s *settler) again(batch []late) {
 	defer s.mu.Unlock()
 	for i := range r.Decisions {
 		if r.Decisions[i].Via == transport.ViaUnavailable && time.Now().Before(batch[i].until) {
-			s.waiting = append(s.waiting, batch[i])
+			s.pending = append(s.pending, batch[i])
 		}
 	}
 }

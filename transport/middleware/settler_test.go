@@ -19,16 +19,16 @@ func TestSettlementsThatWaitAreBounded(t *testing.T) {
 			doortest.Nobody(true)(k, d)
 			s.add(make([]transport.Check, 1))
 		}
-		s.add(make([]transport.Check, maxLate))
+		s.add(make([]transport.Check, maxPendingSettlements))
 		for range 10 {
 			time.Sleep(retryAfter + time.Millisecond)
 			s.add(make([]transport.Check, 1))
 		}
 		s.mu.Lock()
-		if len(s.waiting) > maxLate+transport.MaxChecks {
-			t.Errorf("%d settlements wait", len(s.waiting))
+		if len(s.pending) > maxPendingSettlements+transport.MaxChecks {
+			t.Errorf("%d settlements wait", len(s.pending))
 		}
-		s.waiting = nil
+		s.pending = nil
 		s.mu.Unlock()
 		time.Sleep(retryAfter) // the settler ends
 	})

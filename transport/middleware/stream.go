@@ -23,8 +23,8 @@ import (
 // stream or a gRPC call is canceled when an operator blocks its caller.
 var ErrBlocked = errors.New("the caller was blocked")
 
-// lastWords is how long the handler of a canceled stream may still write, to tell the client why.
-const lastWords = time.Second
+// cancelGrace is how long the handler of a canceled stream may still write, to tell the client why.
+const cancelGrace = time.Second
 
 // opensStream reports whether a request asks for a connection or response that may last for hours.
 func opensStream(h http.Header) bool {
@@ -120,7 +120,7 @@ func (s *stream) block() {
 		go s.conn.Close() // it may wait for the client
 		return
 	}
-	_ = client.SetWriteDeadline(time.Now().Add(lastWords))
+	_ = client.SetWriteDeadline(time.Now().Add(cancelGrace))
 }
 
 func (s *stream) end() {

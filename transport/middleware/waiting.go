@@ -14,21 +14,21 @@ import (
 var WaitedWords = [...]string{"", "passed", "denied", "left"}
 
 const (
-	// heldBody is the longest body that is read because a request waits.
-	heldBody = 8 << 10
-	// heldMost is how much of a body a policy may have read. What waits must not use up the memory
+	// maxPrefetchedBody is the longest body that is read because a request waits.
+	maxPrefetchedBody = 8 << 10
+	// maxQueuedBuffer is how much of a body a policy may have read. What waits must not use up the memory
 	// for those who need not.
-	heldMost = 64 << 10
+	maxQueuedBuffer = 64 << 10
 )
 
-// hold returns a channel that is closed when the client has gone, or nil if the request holds too
+// prepareToQueue returns a channel that is closed when the client has gone, or nil if the request holds too
 // much to wait. The server only notices that a client has gone once the body is read, so a short
 // one is read now. While a longer one is on its way, the request keeps its place in the line.
-func hold(r *http.Request, body *body) <-chan struct{} {
-	if body != nil && body.buffered > heldMost {
+func prepareToQueue(r *http.Request, body *body) <-chan struct{} {
+	if body != nil && body.buffered > maxQueuedBuffer {
 		return nil
 	}
-	if body != nil && !body.isRead() && body.length > 0 && body.length <= heldBody && r.Header["Expect"] == nil {
+	if body != nil && !body.isRead() && body.length > 0 && body.length <= maxPrefetchedBody && r.Header["Expect"] == nil {
 		held := make([]byte, body.length)
 		n, _ := io.ReadFull(r.Body, held) // the handler meets the same error
 		r.Body = struct {
@@ -42,19 +42,19 @@ func hold(r *http.Request, body *body) <-chan struct{} {
 	return make(chan struct{}) // the context cannot be canceled
 }
 
-// answersQuota answers a request for the page with the caller's quota. It asks nodes how the limits
+// serveQuotaPage answers a request for the page with the caller's quota. It asks nodes how the limits
 // stand, and spends nothing.
-func (l *limiter) answersQuota(w http.ResponseWriter, r *http.Request) bool {
+func (l *limiter) serveQuotaPage(w http.ResponseWriter, r *http.Request) bool {
 	for _, p := range l.Policies() {
-		asks := requestOf(r)
-		if !p.ShowsQuota(&asks) {
+		request := requestOf(r)
+		if !p.ShowsQuota(&request) {
 			continue
 		}
-		asks.Edge = l.Edge
+		request.Edge = l.Edge
 		if own, ok := w.(policyHeaders); ok {
 			own.SetQuotaPage()
 		}
-		page := p.ReadQuota(l.Checker, &asks, l.Clock.Now(), time.Now().Add(transport.DefaultTimeout))
+		page := p.ReadQuota(l.Checker, &request, l.Clock.Now(), time.Now().Add(transport.DefaultTimeout))
 		if page == nil {
 			(&transport.Problem{Status: http.StatusServiceUnavailable, Detail: "quota information is temporarily unavailable", Check: -1}).Respond(w)
 			return true
