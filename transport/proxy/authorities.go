@@ -92,7 +92,7 @@ func (b *balancer) lookAtAuthorities(now bool) {
 		b.http2.CloseIdleConnections()
 		b.grpc.CloseIdleConnections()
 		for _, x := range b.backends {
-			x.links.closeIdle(0)
+			x.connPool.closeIdle(0)
 		}
 	}
 }

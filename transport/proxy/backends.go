@@ -23,13 +23,13 @@ import (
 
 // A backend is one address of the API.
 type backend struct {
-	name    string       // what logs and metrics call it: its host and port, or unix: and a path
-	url     *url.URL     // of a Unix socket, a host stands for the path
-	address string       // the host and port of the URL
-	socket  string       // the path of the Unix socket; "": it is none
-	running atomic.Int64 // requests whose answer has not ended
-	links   links
-	http1   atomic.Bool // it has TLS, but not HTTP/2
+	name     string       // what logs and metrics call it: its host and port, or unix: and a path
+	url      *url.URL     // of a Unix socket, a host stands for the path
+	address  string       // the host and port of the URL
+	socket   string       // the path of the Unix socket; "": it is none
+	running  atomic.Int64 // requests whose answer has not ended
+	connPool connPool
+	http1    atomic.Bool // it has TLS, but not HTTP/2
 	health
 	stats counters
 }
@@ -111,10 +111,10 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 		}
 		x.address = net.JoinHostPort(x.url.Hostname(), cmp.Or(x.url.Port(), map[string]string{"http": "80", "https": "443"}[x.url.Scheme]))
 		b.dialer.backends[x.address] = x
-		x.links.dial = func(ctx context.Context) (net.Conn, error) {
+		x.connPool.dial = func(ctx context.Context) (net.Conn, error) {
 			return b.dialer.connectTo(ctx, x, "http/1.1")
 		}
-		x.links.alive = x.isAlive
+		x.connPool.alive = x.isAlive
 		b.backends = append(b.backends, x)
 	}
 	if c.BackendCA != "" {
@@ -245,7 +245,7 @@ func (b *balancer) send(to *backend, r *http.Request) (*http.Response, error) {
 		to.http1.Store(true)
 	}
 	if isShort(r) {
-		return to.links.roundTrip(r, b.wait)
+		return to.connPool.roundTrip(r, b.wait)
 	}
 	return b.over(b.once, r)
 }
@@ -323,7 +323,7 @@ func (b *balancer) close() {
 	b.end()
 	b.checks.Wait()
 	for _, x := range b.backends {
-		x.links.close()
+		x.connPool.close()
 	}
 	b.http2.CloseIdleConnections()
 	b.grpc.CloseIdleConnections()

@@ -36,8 +36,8 @@ type conn struct {
 	writing  atomic.Bool  // the client has not taken all that is written
 	heldBack atomic.Int32 // uploads that wait for their backend
 
-	ownsLinks atomic.Bool // a link is, or was, kept for this client alone
-	closed    atomic.Bool
+	hasPinnedConns atomic.Bool // a link is, or was, kept for this client alone
+	closed         atomic.Bool
 }
 
 // The phases of a connection.

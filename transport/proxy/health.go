@@ -123,7 +123,7 @@ func (b *balancer) repeat(every time.Duration, do func()) {
 func (b *balancer) follow(x *backend, c *Config) {
 	failures := 0
 	b.repeat(c.checkEvery, func() {
-		x.links.closeIdle(keptIdle)
+		x.connPool.closeIdle(keptIdle)
 		if c.HealthPath == "" && !x.isDown() {
 			return
 		}

@@ -15,14 +15,14 @@ func (b *balancer) makeRoom() {
 		return
 	}
 	for {
-		var oldest *links
+		var oldest *connPool
 		var since time.Time
 		idle := 0
 		for _, x := range b.backends {
-			n, first := x.links.count()
+			n, first := x.connPool.count()
 			idle += n
 			if n > 0 && (oldest == nil || first.Before(since)) {
-				oldest, since = &x.links, first
+				oldest, since = &x.connPool, first
 			}
 		}
 		if s := b.requests.Stats(); oldest == nil || int64(idle)+s.Used <= s.Most {
@@ -33,7 +33,7 @@ func (b *balancer) makeRoom() {
 }
 
 // count returns how many links are idle, and since when the oldest is.
-func (s *links) count() (n int, since time.Time) {
+func (s *connPool) count() (n int, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.idle) == 0 {
@@ -42,7 +42,7 @@ func (s *links) count() (n int, since time.Time) {
 	return len(s.idle), s.idle[0].since
 }
 
-func (s *links) closeOldest() {
+func (s *connPool) closeOldest() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.idle) > 0 {
@@ -54,19 +54,19 @@ func (s *links) closeOldest() {
 // clientClosed closes the idle links that only this client could have used.
 func (b *balancer) clientClosed(client *conn) {
 	client.closed.Store(true) // first, so that links.put keeps no more
-	if !client.ownsLinks.Load() {
+	if !client.hasPinnedConns.Load() {
 		return
 	}
 	for _, x := range b.backends {
-		x.links.closeOwn(client)
+		x.connPool.closePinned(client)
 	}
 }
 
-func (s *links) closeOwn(client *conn) {
+func (s *connPool) closePinned(client *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.idle = slices.DeleteFunc(s.idle, func(l *link) bool {
-		own := l.own && l.client == client
+	s.idle = slices.DeleteFunc(s.idle, func(l *backendConn) bool {
+		own := l.pinned && l.client == client
 		if own {
 			_ = l.Close()
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A link is a connection to a backend over HTTP/1.1 that carries one short request at a time, on
+// A backendConn is a connection to a backend over HTTP/1.1 that carries one short request at a time, on
 // the goroutine of that request. http.Transport has two more goroutines for each connection, and
 // takes more processor time: compare `reverseproxy` with `stint-proxy` in `go run ./bench doors`,
 // which also limits.
@@ -28,41 +28,41 @@ import (
 // exchange in which this may happen, a link is only for the client connection that has had it
 // before. And it rests a moment before others get it, or after an answer without a body, so that
 // all that a backend sends has come.
-type link struct {
+type backendConn struct {
 	net.Conn
 	raw  net.Conn // below TLS
-	from *links
+	from *connPool
 	in   *bufio.Reader
 	out  *bufio.Writer
 
-	head   int       // how many bytes of an answer's head may still come
-	began  bool      // the answer to the present request has begun
-	client *conn     // which has had it last
-	own    bool      // it is only for that client
-	empty  bool      // its last answer had no body
-	since  time.Time // when it became idle; zero: it has had no request before
+	headerBudget int       // how many bytes of an answer's head may still come
+	began        bool      // the answer to the present request has begun
+	client       *conn     // which has had it last
+	pinned       bool      // it is only for that client
+	empty        bool      // its last answer had no body
+	since        time.Time // when it became idle; zero: it has had no request before
 }
 
-// links are the idle links to one backend.
-type links struct {
+// connPool are the idle links to one backend.
+type connPool struct {
 	dial  func(context.Context) (net.Conn, error)
 	alive func() bool // the backend has answered just now, over any link
 
-	mu     sync.Mutex // protects the following fields
-	idle   []*link    // the one that was used last is at the end
+	mu     sync.Mutex     // protects the following fields
+	idle   []*backendConn // the one that was used last is at the end
 	closed bool
 }
 
 const (
 	// shortBody is the largest body that a link sends.
 	shortBody = 8 << 10
-	// restTime is how long a link rests between two clients.
-	restTime = 250 * time.Millisecond
-	// surelyAlive is how long a link may be idle that a request gets which must not be sent twice.
-	surelyAlive = time.Second
+	// quarantineTime is how long a link rests between two clients.
+	quarantineTime = 250 * time.Millisecond
+	// maxIdleForUnsafe is how long a link may be idle that a request gets which must not be sent twice.
+	maxIdleForUnsafe = time.Second
 )
 
-var errLongHead = errors.New("the response headers are too large")
+var errHeaderTooLarge = errors.New("the response headers are too large")
 
 // isShort reports whether a link can send a request. It is sent whole before an answer can come.
 func isShort(r *http.Request) bool {
@@ -70,7 +70,7 @@ func isShort(r *http.Request) bool {
 }
 
 // roundTrip sends a short request. wait is how long the answer may take to begin.
-func (s *links) roundTrip(r *http.Request, wait time.Duration) (*http.Response, error) {
+func (s *connPool) roundTrip(r *http.Request, wait time.Duration) (*http.Response, error) {
 	l, err := s.get(r)
 	if err != nil {
 		return nil, err
@@ -87,9 +87,9 @@ func (s *links) roundTrip(r *http.Request, wait time.Duration) (*http.Response, 
 	return nil, err
 }
 
-func (l *link) roundTrip(r *http.Request, wait time.Duration) (*http.Response, error) {
+func (l *backendConn) roundTrip(r *http.Request, wait time.Duration) (*http.Response, error) {
 	ctx := r.Context()
-	l.head, l.began = maxAnswerHeader, false
+	l.headerBudget, l.began = maxAnswerHeader, false
 	if err := l.SetDeadline(time.Now().Add(wait)); err != nil {
 		return nil, err
 	}
@@ -111,48 +111,48 @@ func (l *link) roundTrip(r *http.Request, wait time.Duration) (*http.Response, e
 		}
 	}
 	l.empty = r.Method == http.MethodHead || answer.StatusCode == http.StatusNoContent || answer.StatusCode == http.StatusNotModified
-	l.own = l.own || l.empty || r.Body != nil
+	l.pinned = l.pinned || l.empty || r.Body != nil
 	// a backend that refuses a request may not have read it
 	last := sent != nil || answer.Close || answer.StatusCode < 200 || (r.Body != nil && answer.StatusCode >= 400)
-	answer.Body = &linkBody{ReadCloser: answer.Body, link: l, stop: stop, last: last, ended: answer.Body == http.NoBody}
+	answer.Body = &pooledBody{ReadCloser: answer.Body, backendConn: l, stop: stop, last: last, ended: answer.Body == http.NoBody}
 	return answer, nil
 }
 
 // read reads the head of the answer, and passes on those of status 1xx before it.
-func (l *link) read(r *http.Request) (*http.Response, error) {
+func (l *backendConn) read(r *http.Request) (*http.Response, error) {
 	for {
 		answer, err := http.ReadResponse(l.in, r)
 		switch {
 		case err != nil:
 			return nil, err
 		case answer.StatusCode < 100 || answer.StatusCode >= 200 || answer.StatusCode == http.StatusSwitchingProtocols:
-			l.head = -1
+			l.headerBudget = -1
 			return answer, nil
 		}
 		if t := httptrace.ContextClientTrace(r.Context()); t != nil && t.Got1xxResponse != nil {
 			if err := t.Got1xxResponse(answer.StatusCode, textproto.MIMEHeader(answer.Header)); err != nil {
 				return nil, err
 			}
-			l.head = maxAnswerHeader
+			l.headerBudget = maxAnswerHeader
 		}
 	}
 }
 
 // Read is called by l.in.
-func (l *link) Read(b []byte) (int, error) {
-	if l.head == 0 {
-		return 0, errLongHead
+func (l *backendConn) Read(b []byte) (int, error) {
+	if l.headerBudget == 0 {
+		return 0, errHeaderTooLarge
 	}
 	n, err := l.Conn.Read(b)
 	l.began = l.began || n > 0
-	if l.head > 0 {
-		l.head = max(l.head-n, 0)
+	if l.headerBudget > 0 {
+		l.headerBudget = max(l.headerBudget-n, 0)
 	}
 	return n, err
 }
 
 // isQuiet reports whether the connection is open, and has nothing to read.
-func (l *link) isQuiet() bool {
+func (l *backendConn) isQuiet() bool {
 	if !socket.Quiet(l.raw) {
 		return false
 	}
@@ -165,40 +165,40 @@ func (l *link) isQuiet() bool {
 	return socket.IsTimeout(err)
 }
 
-// A linkBody is the body of an answer. At its end the link may be kept.
-type linkBody struct {
+// A pooledBody is the body of an answer. At its end the link may be kept.
+type pooledBody struct {
 	io.ReadCloser
-	link  *link
-	stop  func() bool // of the context; false: the link was interrupted
-	last  bool        // the link is not kept
-	ended bool
-	done  bool
+	backendConn *backendConn
+	stop        func() bool // of the context; false: the link was interrupted
+	last        bool        // the link is not kept
+	ended       bool
+	done        bool
 }
 
-func (b *linkBody) Read(p []byte) (int, error) {
+func (b *pooledBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.ended = b.ended || err == io.EOF
 	return n, err
 }
 
-func (b *linkBody) Close() error {
+func (b *pooledBody) Close() error {
 	if b.done {
 		return nil
 	}
 	b.done = true
-	if b.stop() && b.ended && !b.last && b.link.in.Buffered() == 0 {
-		b.link.from.put(b.link)
+	if b.stop() && b.ended && !b.last && b.backendConn.in.Buffered() == 0 {
+		b.backendConn.from.put(b.backendConn)
 		return nil
 	}
-	return b.link.Close()
+	return b.backendConn.Close()
 }
 
 // get returns a link for a request: an idle one that is clean, or a new one.
-func (s *links) get(r *http.Request) (*link, error) {
+func (s *connPool) get(r *http.Request) (*backendConn, error) {
 	client, _ := r.Context().Value(connKey{}).(*conn)
 	most := keptIdle
 	if !isRepeatable(r.Method) {
-		most = surelyAlive
+		most = maxIdleForUnsafe
 		if !s.alive() {
 			most = 0 // a new link shows that the backend is there
 		}
@@ -213,7 +213,7 @@ func (s *links) get(r *http.Request) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{Conn: socket.Direct(c), raw: c, from: s, client: client}
+	l := &backendConn{Conn: socket.Direct(c), raw: c, from: s, client: client}
 	if secure, ok := c.(*tls.Conn); ok {
 		l.raw = secure.NetConn()
 	}
@@ -222,7 +222,7 @@ func (s *links) get(r *http.Request) (*link, error) {
 }
 
 // take returns the link that was used last, of those that a client may have. The others can then end.
-func (s *links) take(client *conn, most time.Duration) *link {
+func (s *connPool) take(client *conn, most time.Duration) *backendConn {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -232,7 +232,7 @@ func (s *links) take(client *conn, most time.Duration) *link {
 		if idle >= most {
 			break
 		}
-		if (same || !l.own) && ((same && !l.empty) || idle >= restTime) {
+		if (same || !l.pinned) && ((same && !l.empty) || idle >= quarantineTime) {
 			s.idle = slices.Delete(s.idle, i, i+1)
 			l.client = client
 			return l
@@ -242,15 +242,15 @@ func (s *links) take(client *conn, most time.Duration) *link {
 }
 
 // put keeps a link for another request.
-func (s *links) put(l *link) {
+func (s *connPool) put(l *backendConn) {
 	if tcp, ok := l.raw.(*net.TCPConn); ok && l.since.IsZero() {
 		giveUpAfter(tcp, lostTime)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	useless := false
-	if l.own && l.client != nil {
-		l.client.ownsLinks.Store(true)
+	if l.pinned && l.client != nil {
+		l.client.hasPinnedConns.Store(true)
 		useless = l.client.closed.Load()
 	}
 	if s.closed || useless || len(s.idle) >= keptConnections {
@@ -262,7 +262,7 @@ func (s *links) put(l *link) {
 }
 
 // closeIdle closes the links that were idle for so long. A backend may close them soon.
-func (s *links) closeIdle(long time.Duration) {
+func (s *connPool) closeIdle(long time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := 0
@@ -272,7 +272,7 @@ func (s *links) closeIdle(long time.Duration) {
 	s.idle = slices.Delete(s.idle, 0, old)
 }
 
-func (s *links) close() {
+func (s *connPool) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()

@@ -50,7 +50,7 @@ const ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
 // idle returns how many links wait for another request.
 func (s *site) idle() int {
-	l := &s.backends.backends[0].links
+	l := &s.backends.backends[0].connPool
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.idle)
@@ -117,7 +117,7 @@ func TestConnectionsOfOneClient(t *testing.T) {
 			s := put(t, plenty, address)
 			s.send(t, c.method+" /", strings.NewReader(c.body))
 			<-requests
-			time.Sleep(restTime)
+			time.Sleep(quarantineTime)
 			s.send(t, strings.Fields(c.next)[1]+" /", nil)
 			if got := <-requests; got != c.next {
 				t.Errorf("%s: the backend got %q, want %q", name, got, c.next)
@@ -138,7 +138,7 @@ func TestSilentBackend(t *testing.T) {
 				t.Errorf("the backend got %q, want %q", got, want)
 			}
 			if i == 0 {
-				time.Sleep(restTime) // from now on, other clients may get the first link
+				time.Sleep(quarantineTime) // from now on, other clients may get the first link
 			}
 		}
 	})
@@ -270,7 +270,7 @@ func TestTooMuchIsNoAnswer(t *testing.T) {
 		defer c.Close()
 		sockettest.Until(t, func() bool { return s.idle() > 0 })
 		io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret")
-		time.Sleep(restTime) // now another client may get the link
+		time.Sleep(quarantineTime) // now another client may get the link
 		if a, text := s.send(t, "GET /", nil); a.StatusCode != 200 || text != "ok" {
 			t.Errorf("%v %s", a, text)
 		}

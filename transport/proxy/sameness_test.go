@@ -44,7 +44,7 @@ func compareBothWays(t *testing.T, seed uint64) {
 		got[i] = ask(t, c, s.addr, seed)
 		saw[i] = b.saw(fmt.Sprint("/odd/", seed))
 		// Other clients follow at once, and when the first client's link may be reused.
-		for n, pause := range []time.Duration{0, restTime, 0} {
+		for n, pause := range []time.Duration{0, quarantineTime, 0} {
 			time.Sleep(pause)
 			path := fmt.Sprintf("/other/%d/%d", seed, n)
 			a, err := c.Get("http://" + s.addr + path)
