@@ -11,61 +11,61 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// An answer puts the policy's headers on what the client gets. They replace a backend's headers of
+// An responseWriter puts the policy's headers on what the client gets. They replace a backend's headers of
 // the same name, because the client needs to know the limits in front of the API, not those behind.
 // They join the others only when the final status comes: httputil.ReverseProxy clears all headers
 // after a status 1xx.
-type answer struct {
+type responseWriter struct {
 	http.ResponseWriter
-	proxy  *Proxy
-	hints  bool                     // the client may get a backend's status 1xx
-	passed bool                     // a backend answers
-	quota  bool                     // the client has asked for the policy's quota_page
-	own    map[string]policy.Header // the policy's headers, by the names that package http gives them
-	left   int64                    // how much of the body is still to be written, if its length is known
+	proxy         *Proxy
+	interim       bool                     // the client may get a backend's status 1xx
+	forwarded     bool                     // a backend answers
+	quota         bool                     // the client has asked for the policy's quota_page
+	policyHeaders map[string]policy.Header // the policy's headers, by the names that package http gives them
+	left          int64                    // how much of the body is still to be written, if its length is known
 
 	stream interface{ Watch() } // told when a streaming response begins; may be nil
 
-	client *conn   // nil: there is no server, as in a test
-	upload *upload // nil: the request has no body
-	taking *pause  // until the client takes more of the answer; nil: it speaks HTTP/1, and giveUpAfter is enough
+	client     *conn       // nil: there is no server, as in a test
+	upload     *upload     // nil: the request has no body
+	writeStall *stallTimer // until the client takes more of the answer; nil: it speaks HTTP/1, and giveUpAfter is enough
 }
 
-// takesHints reports whether a client may get a backend's status 1xx. HTTP/1.0 does not know it
+// acceptsInterim reports whether a client may get a backend's status 1xx. HTTP/1.0 does not know it
 // (RFC 9110, 15.2). And a client that expects a 100 gets it from http.Server, when a backend reads
 // the body. That happens on another goroutine, and only one may write.
-func takesHints(r *http.Request) bool {
+func acceptsInterim(r *http.Request) bool {
 	return r.ProtoMajor > 1 || (r.ProtoAtLeast(1, 1) && r.Header["Expect"] == nil)
 }
 
 // SetPolicyHeaders is called by the middleware.
-func (a *answer) SetPolicyHeaders(headers []policy.Header, unplanned bool) {
+func (a *responseWriter) SetPolicyHeaders(headers []policy.Header, unplanned bool) {
 	if unplanned {
 		a.proxy.unplanned.Add(1)
 	}
-	a.own = make(map[string]policy.Header, len(headers))
+	a.policyHeaders = make(map[string]policy.Header, len(headers))
 	for _, h := range headers {
-		a.own[http.CanonicalHeaderKey(h.Name)] = h
+		a.policyHeaders[http.CanonicalHeaderKey(h.Name)] = h
 	}
 }
 
 // SetWaited is called by the middleware.
-func (a *answer) SetWaited(how int) {
+func (a *responseWriter) SetWaited(how int) {
 	if how > 0 {
 		a.proxy.waited[how].Add(1)
 	}
 }
 
 // OnStream is called by the middleware.
-func (a *answer) OnStream(stream interface{ Watch() }) { a.stream = stream }
+func (a *responseWriter) OnStream(stream interface{ Watch() }) { a.stream = stream }
 
 // SetQuotaPage is called by the middleware.
-func (a *answer) SetQuotaPage() { a.quota = true }
+func (a *responseWriter) SetQuotaPage() { a.quota = true }
 
 // finish puts the policy's headers into the header of the answer. They have the names that the
 // policy gives them: people read X-RateLimit-Limit in the API's documentation, and search for that.
-func (a *answer) finish() {
-	for canonical, own := range a.own {
+func (a *responseWriter) finish() {
+	for canonical, own := range a.policyHeaders {
 		delete(a.Header(), canonical)
 		if canonical == "Content-Type" { // package http looks for it
 			own.Name = canonical
@@ -75,27 +75,27 @@ func (a *answer) finish() {
 }
 
 // finishTrailer removes the backend's headers of the same name that came after the body.
-func (a *answer) finishTrailer() {
-	for name := range a.own {
+func (a *responseWriter) finishTrailer() {
+	for name := range a.policyHeaders {
 		delete(a.Header(), name)
 		delete(a.Header(), http.TrailerPrefix+name)
 	}
 }
 
-func (a *answer) WriteHeader(status int) {
-	if status < 200 && (!a.hints || status == http.StatusSwitchingProtocols) { // a real switch goes through Hijack
+func (a *responseWriter) WriteHeader(status int) {
+	if status < 200 && (!a.interim || status == http.StatusSwitchingProtocols) { // a real switch goes through Hijack
 		return
 	}
 	if status >= 200 {
 		a.finish()
 		early := false
-		if a.upload != nil && a.passed {
-			early = a.taking == nil && !a.upload.whole.Load()
-			a.upload.answered()
+		if a.upload != nil && a.forwarded {
+			early = a.writeStall == nil && !a.upload.complete.Load()
+			a.upload.responseStarted()
 		} else if a.upload != nil {
-			a.upload.rest() // the server reads it before it sends the answer
+			a.upload.awaitRemainder() // the server reads it before it sends the answer
 		}
-		if _, has := a.Header()["Content-Type"]; !has && a.passed {
+		if _, has := a.Header()["Content-Type"]; !has && a.forwarded {
 			a.Header()["Content-Type"] = nil // else package http guesses one from the body
 		}
 		// package http does this only over HTTP/1.1, and its clients over HTTP/2 wait for the body
@@ -124,9 +124,9 @@ func isStream(h http.Header) bool {
 
 // Write flushes a part of a body that came alone, because the next part may take long.
 // httputil.ReverseProxy does so only if the body's length is not known.
-func (a *answer) Write(b []byte) (int, error) {
-	a.taking.begin()
-	defer a.taking.end()
+func (a *responseWriter) Write(b []byte) (int, error) {
+	a.writeStall.begin()
+	defer a.writeStall.end()
 	n, err := a.ResponseWriter.Write(b)
 	a.left -= int64(n)
 	if a.left > 0 && n < bufferSize && err == nil {
@@ -136,34 +136,34 @@ func (a *answer) Write(b []byte) (int, error) {
 }
 
 // FlushError is called by http.ResponseController.
-func (a *answer) FlushError() error {
-	a.taking.begin()
-	defer a.taking.end()
+func (a *responseWriter) FlushError() error {
+	a.writeStall.begin()
+	defer a.writeStall.end()
 	return http.NewResponseController(a.ResponseWriter).Flush()
 }
 
 // Hijack is called when a backend has agreed to speak another protocol, such as websockets.
 // httputil.ReverseProxy then adds the backend's headers to those that are there.
-func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	nc, rw, err := http.NewResponseController(a.ResponseWriter).Hijack()
 	if err == nil {
 		a.finish()
 	}
 	if c, ok := nc.(*conn); ok {
-		nc = halves{c}
+		nc = halfCloseConn{c}
 	}
 	return nc, rw, err
 }
 
-// halves is a client's connection that can end in one direction while the other one goes on.
+// halfCloseConn is a client's connection that can end in one direction while the other one goes on.
 // http.Server would use that for HTTP, too, where conn.Close does more.
-type halves struct{ *conn }
+type halfCloseConn struct{ *conn }
 
-func (h halves) CloseWrite() error { return h.Conn.(halfWriter).CloseWrite() }
+func (h halfCloseConn) CloseWrite() error { return h.Conn.(halfWriter).CloseWrite() }
 
 // LimitUnsent lets the system take little more than what is on its way. So a client that leaves
 // early leaves while the answer is still written. Large answers then take more processor time.
-func (a *answer) LimitUnsent() {
+func (a *responseWriter) LimitUnsent() {
 	if a.client != nil && a.client.tcp != nil {
 		limitUnsent(a.client.tcp)
 	}
@@ -171,21 +171,21 @@ func (a *answer) LimitUnsent() {
 
 // Unsent returns how many written bytes the client has not confirmed. Over HTTP/2 other answers may
 // have a part in them, so there it is 0.
-func (a *answer) Unsent() int64 {
-	if a.client == nil || a.taking != nil {
+func (a *responseWriter) Unsent() int64 {
+	if a.client == nil || a.writeStall != nil {
 		return 0
 	}
 	return int64(unsentBytes(a.client.tcp))
 }
 
 // Unwrap lets http.ResponseController find what the server's writer can do.
-func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *responseWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-// answerBehind returns the answer to which w writes. The middleware may have put a writer of its
+// unwrapWriter returns the answer to which w writes. The middleware may have put a writer of its
 // own in front of it.
-func answerBehind(w http.ResponseWriter) *answer {
+func unwrapWriter(w http.ResponseWriter) *responseWriter {
 	for {
-		if a, ok := w.(*answer); ok {
+		if a, ok := w.(*responseWriter); ok {
 			return a
 		}
 		w = w.(interface{ Unwrap() http.ResponseWriter }).Unwrap()
@@ -195,15 +195,15 @@ func answerBehind(w http.ResponseWriter) *answer {
 // switchKey is the key of the answer in the context of a request that wants another protocol.
 type switchKey struct{}
 
-// switching removes headers from the answer to such a request that are for this proxy, or that the
+// cleanUpgradeResponse removes headers from the answer to such a request that are for this proxy, or that the
 // policy has, too. httputil.ReverseProxy keeps them.
-func switching(r *http.Response) error {
+func cleanUpgradeResponse(r *http.Response) error {
 	if r.StatusCode != http.StatusSwitchingProtocols {
 		return nil
 	}
 	keepEndToEnd(r.Header)
-	if a, ok := r.Request.Context().Value(switchKey{}).(*answer); ok {
-		for name := range a.own {
+	if a, ok := r.Request.Context().Value(switchKey{}).(*responseWriter); ok {
+		for name := range a.policyHeaders {
 			delete(r.Header, name)
 		}
 	}

@@ -12,25 +12,25 @@ import (
 	"time"
 )
 
-// authoritiesLook is how often the proxy looks at the file of Config.BackendCA.
-const authoritiesLook = 5 * time.Second
+// caPollInterval is how often the proxy looks at the file of Config.BackendCA.
+const caPollInterval = 5 * time.Second
 
-// authorities are what the proxy trusts to sign the certificates of backends: those of the system,
+// caBundle are what the proxy trusts to sign the certificates of backends: those of the system,
 // and those in a file. The proxy reads the file again when it changes. If the file cannot be used,
 // the old ones stay in force.
-type authorities struct {
+type caBundle struct {
 	path     string // "": there is no file
 	settings atomic.Pointer[tls.Config]
-	refused  atomic.Bool // the file cannot be used
+	failed   atomic.Bool // the file cannot be used
 
-	mu    sync.Mutex // protects the following fields
-	tried []byte     // the file when it was last tried
-	doubt []byte     // what the last look could not use, and may have been half of a change; nil: nothing
+	mu      sync.Mutex // protects the following fields
+	tried   []byte     // the file when it was last tried
+	suspect []byte     // what the last look could not use, and may have been half of a change; nil: nothing
 }
 
-// readAuthorities reads the file for the first time.
-func readAuthorities(path string) (*authorities, error) {
-	a := &authorities{path: path}
+// readCABundle reads the file for the first time.
+func readCABundle(path string) (*caBundle, error) {
+	a := &caBundle{path: path}
 	settings, found, err := a.read()
 	a.tried = found
 	a.settings.Store(settings)
@@ -39,7 +39,7 @@ func readAuthorities(path string) (*authorities, error) {
 
 // read reads the file, and returns the settings for new connections. found is the same if the file
 // has not changed: it is the text, or says why there is none.
-func (a *authorities) read() (settings *tls.Config, found []byte, err error) {
+func (a *caBundle) read() (settings *tls.Config, found []byte, err error) {
 	settings = &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.path == "" {
 		return settings, nil, nil
@@ -59,36 +59,36 @@ func (a *authorities) read() (settings *tls.Config, found []byte, err error) {
 	return settings, text, nil
 }
 
-// look reads the file, and uses it if it has changed. A look may find half of a new file, so one
+// poll reads the file, and uses it if it has changed. A look may find half of a new file, so one
 // that cannot be used is only reported if the next look finds the same. now says that an operator
 // has asked for this look: then it is reported at once.
-func (a *authorities) look(log *slog.Logger, now bool) (changed bool) {
+func (a *caBundle) poll(log *slog.Logger, forced bool) (changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	settings, found, err := a.read()
 	switch {
-	case bytes.Equal(found, a.tried) && !now:
-		a.doubt = nil
+	case bytes.Equal(found, a.tried) && !forced:
+		a.suspect = nil
 	case err == nil:
 		a.settings.Store(settings)
-		a.tried, a.doubt = found, nil
-		a.refused.Store(false)
+		a.tried, a.suspect = found, nil
+		a.failed.Store(false)
 		log.Info("backend CA reloaded", "file", a.path)
 		return true
-	case now || (a.doubt != nil && bytes.Equal(found, a.doubt)):
-		a.tried, a.doubt = found, nil
-		a.refused.Store(true)
+	case forced || (a.suspect != nil && bytes.Equal(found, a.suspect)):
+		a.tried, a.suspect = found, nil
+		a.failed.Store(true)
 		log.Error("backend CA reload failed; keeping the previous CAs", "error", err)
 	default:
-		a.doubt = found
+		a.suspect = found
 	}
 	return false
 }
 
-// lookAtAuthorities reads the file of Config.BackendCA, if there is one. After a change it closes
+// pollCABundle reads the file of Config.BackendCA, if there is one. After a change it closes
 // idle connections, because the old authorities have let them through.
-func (b *balancer) lookAtAuthorities(now bool) {
-	if a := b.dialer.authorities; a.path != "" && a.look(b.log, now) {
+func (b *balancer) pollCABundle(forced bool) {
+	if a := b.dialer.cas; a.path != "" && a.poll(b.log, forced) {
 		b.http2.CloseIdleConnections()
 		b.grpc.CloseIdleConnections()
 		for _, x := range b.backends {

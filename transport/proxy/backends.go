@@ -37,64 +37,64 @@ type backend struct {
 // A balancer sends each request to the healthy backend with the fewest running requests. It is the
 // http.RoundTripper of the reverse proxy.
 type balancer struct {
-	log      *slog.Logger
-	dialer   dialer
-	backends []*backend
-	next     atomic.Uint64 // where the search for a backend begins, so that idle ones take turns
-	http2    *http.Transport
-	grpc     *http.Transport // the same for gRPC
-	once     *http.Transport // speaks HTTP/1.1, with a connection for each request
-	checks   sync.WaitGroup
-	life     context.Context // of the checks
-	end      context.CancelFunc
-	byPath   bool          // only Config.HealthPath says that a backend is back
-	wait     time.Duration // Config.AnswerTimeout
-	requests *budget.Share // Shares.Requests
+	log             *slog.Logger
+	dialer          dialer
+	backends        []*backend
+	next            atomic.Uint64 // where the search for a backend begins, so that idle ones take turns
+	http2           *http.Transport
+	grpc            *http.Transport // the same for gRPC
+	http1           *http.Transport // speaks HTTP/1.1, with a connection for each request
+	checks          sync.WaitGroup
+	ctx             context.Context // of the checks
+	cancel          context.CancelFunc
+	hasHealthPath   bool          // only Config.HealthPath says that a backend is back
+	responseTimeout time.Duration // Config.AnswerTimeout
+	requests        *budget.Share // Shares.Requests
 }
 
 const (
-	// keptIdle is how long a connection to a backend is kept for another request. Node.js and
+	// maxIdleTime is how long a connection to a backend is kept for another request. Node.js and
 	// others close theirs after 5 s.
-	keptIdle = 4 * time.Second
-	// keptConnections is how many idle connections are kept for each backend.
-	keptConnections = 1024
-	// lostTime is how long a connection over HTTP/1.1 may be dead before the proxy notices, once
+	maxIdleTime = 4 * time.Second
+	// maxIdleConns is how many idle connections are kept for each backend.
+	maxIdleConns = 1024
+	// deadConnTimeout is how long a connection over HTTP/1.1 may be dead before the proxy notices, once
 	// something is sent.
-	lostTime = 2 * time.Second
-	// silentTime is how long a connection over HTTP/2 may be silent until a ping is sent, and
+	deadConnTimeout = 2 * time.Second
+	// pingInterval is how long a connection over HTTP/2 may be silent until a ping is sent, and
 	// pingTime how long its answer may take. A backend may be busy with something else for a while.
-	silentTime = time.Second
-	pingTime   = 3 * time.Second
-	// signTime is how long a backend counts as alive after an answer or a new connection. If it was
+	pingInterval = time.Second
+	pingTimeout  = 3 * time.Second
+	// livenessWindow is how long a backend counts as alive after an answer or a new connection. If it was
 	// silent for longer, the proxy connects anew before it sends a request that must not be sent
 	// twice.
-	signTime = 50 * time.Millisecond
-	// maxAnswerHeader bounds the headers of an answer.
-	maxAnswerHeader = 1 << 20
+	livenessWindow = 50 * time.Millisecond
+	// maxResponseHeader bounds the headers of an answer.
+	maxResponseHeader = 1 << 20
 )
 
 func newBalancer(c *Config, log *slog.Logger) *balancer {
-	b := &balancer{log: log, wait: c.AnswerTimeout, byPath: c.HealthPath != "", requests: c.Shares.Requests}
-	b.life, b.end = context.WithCancel(context.Background())
-	b.dialer = dialer{most: c.ConnectTimeout, backends: map[string]*backend{}, authorities: c.authorities, dial: c.Dial}
+	b := &balancer{log: log, responseTimeout: c.AnswerTimeout, hasHealthPath: c.HealthPath != "", requests: c.Shares.Requests}
+	b.ctx, b.cancel = context.WithCancel(context.Background())
+	b.dialer = dialer{timeout: c.ConnectTimeout, backends: map[string]*backend{}, cas: c.cas, dial: c.Dial}
 	if c.Dial == nil {
 		b.dialer.dial = (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext
 	}
 	b.dialer.makeRoom = b.makeRoom
-	b.once = &http.Transport{
+	b.http1 = &http.Transport{
 		DialContext:    b.dialer.connect,
 		DialTLSContext: b.dialer.connectHTTP1,
 		// see link. DisableKeepAlives would tell the backend, which may then cut an upload off
 		// together with its answer.
 		MaxIdleConnsPerHost:    -1,
 		ExpectContinueTimeout:  time.Second,
-		MaxResponseHeaderBytes: maxAnswerHeader,
+		MaxResponseHeaderBytes: maxResponseHeader,
 		DisableCompression:     true, // the client has said what it understands
 	}
-	b.http2 = b.once.Clone()
+	b.http2 = b.http1.Clone()
 	b.http2.DialTLSContext = b.dialer.connectHTTP2
-	b.http2.MaxIdleConnsPerHost, b.http2.IdleConnTimeout = 0, keptIdle
-	b.http2.HTTP2 = &http.HTTP2Config{SendPingTimeout: silentTime, PingTimeout: pingTime}
+	b.http2.MaxIdleConnsPerHost, b.http2.IdleConnTimeout = 0, maxIdleTime
+	b.http2.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingInterval, PingTimeout: pingTimeout}
 	b.http2.Protocols = new(http.Protocols)
 	b.http2.Protocols.SetHTTP2(true)
 	b.http2.Protocols.SetUnencryptedHTTP2(true) // for gRPC
@@ -118,10 +118,10 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 		b.backends = append(b.backends, x)
 	}
 	if c.BackendCA != "" {
-		b.repeat(authoritiesLook, func() { b.lookAtAuthorities(false) })
+		b.repeat(caPollInterval, func() { b.pollCABundle(false) })
 	}
 	for _, x := range b.backends {
-		b.follow(x, c)
+		b.monitor(x, c)
 	}
 	return b
 }
@@ -154,12 +154,12 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	again := false
 	for host := r.Host; ; r.Host = host {
 		to := b.pick(tried)
-		answer, err := b.try(to, r)
+		resp, err := b.try(to, r)
 		if err == nil {
-			return answer, nil
+			return resp, nil
 		}
 		tried = append(tried, to)
-		if r.Context().Err() != nil || !mayRepeat(r, body, err) {
+		if r.Context().Err() != nil || !mayRetry(r, body, err) {
 			return nil, err
 		}
 		if b.allDown(tried) {
@@ -169,16 +169,16 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 			tried, again = nil, true
 		}
 		b.log.Debug("retrying request", "after", to.name, "error", err)
-		r = anew(r, body)
+		r = cloneForRetry(r, body)
 	}
 }
 
-// anew returns a copy of a request for another try. What has failed may still look at the old one.
-func anew(r *http.Request, body *trackedBody) *http.Request {
+// cloneForRetry returns a copy of a request for another try. What has failed may still look at the old one.
+func cloneForRetry(r *http.Request, body *trackedBody) *http.Request {
 	again, u := *r, *r.URL
 	again.URL = &u
 	if body != nil {
-		again.Body = body.again()
+		again.Body = body.forRetry()
 	}
 	return &again
 }
@@ -196,15 +196,15 @@ func (b *balancer) try(to *backend, r *http.Request) (*http.Response, error) {
 	}
 	to.running.Add(1)
 	begun := time.Now()
-	answer, err := b.send(to, r)
+	resp, err := b.send(to, r)
 	// package http panics when it writes such a status
-	if err == nil && (answer.StatusCode < 100 || answer.StatusCode > 999) {
-		_ = answer.Body.Close()
-		err = fmt.Errorf("the backend responded with the invalid status %q", answer.Status)
+	if err == nil && (resp.StatusCode < 100 || resp.StatusCode > 999) {
+		_ = resp.Body.Close()
+		err = fmt.Errorf("the backend responded with the invalid status %q", resp.Status)
 	}
 	// httputil.ReverseProxy would not close it
-	if err == nil && answer.StatusCode == http.StatusSwitchingProtocols && !isAgreed(r.Header, answer.Header) {
-		_ = answer.Body.Close()
+	if err == nil && resp.StatusCode == http.StatusSwitchingProtocols && !upgradeMatches(r.Header, resp.Header) {
+		_ = resp.Body.Close()
 		err = errors.New("the backend switched to a protocol that the client did not request")
 	}
 	if err != nil {
@@ -212,17 +212,17 @@ func (b *balancer) try(to *backend, r *http.Request) (*http.Response, error) {
 		err = b.failed(to, r, err)
 		return nil, err
 	}
-	to.stats.answered(answer.StatusCode, time.Since(begun))
-	to.heard.Store(time.Now().UnixNano())
-	if !b.byPath {
-		to.answers(b.log, to.name)
+	to.stats.recordResponse(resp.StatusCode, time.Since(begun))
+	to.lastSeen.Store(time.Now().UnixNano())
+	if !b.hasHealthPath {
+		to.markUp(b.log, to.name)
 	}
-	answer.Body = endOf(answer.Body, to)
-	return answer, nil
+	resp.Body = trackResponseBody(resp.Body, to)
+	return resp, nil
 }
 
-// isAgreed reports whether a backend switches to the protocol that a request has asked for.
-func isAgreed(asked, answered http.Header) bool {
+// upgradeMatches reports whether a backend switches to the protocol that a request has asked for.
+func upgradeMatches(asked, answered http.Header) bool {
 	return asked["Upgrade"] != nil && strings.EqualFold(asked.Get("Upgrade"), answered.Get("Upgrade")) && httpguts.HeaderValuesContainsToken(answered["Connection"], "Upgrade")
 }
 
@@ -230,28 +230,28 @@ func isAgreed(asked, answered http.Header) bool {
 func (b *balancer) send(to *backend, r *http.Request) (*http.Response, error) {
 	// websockets begin with a header of HTTP/1.1
 	if r.Header["Upgrade"] == nil && (isGRPC(r) || (to.url.Scheme == "https" && !to.http1.Load())) {
-		if !isRepeatable(r.Method) && !to.isAlive() {
-			if err := b.reach(r.Context(), to); err != nil {
+		if !isIdempotent(r.Method) && !to.isAlive() {
+			if err := b.probe(r.Context(), to); err != nil {
 				return nil, err
 			}
 		}
-		answer, err := b.over(b.http2, r)
-		if err != nil && !notConnected(err) && !isLate(err) {
+		resp, err := b.sendVia(b.http2, r)
+		if err != nil && !notConnected(err) && !isResponseTimeout(err) {
 			err = lostError{err} // as far as one can tell
 		}
 		if !errors.Is(err, errOnlyHTTP1) {
-			return answer, err
+			return resp, err
 		}
 		to.http1.Store(true)
 	}
 	if isShort(r) {
-		return to.connPool.roundTrip(r, b.wait)
+		return to.connPool.roundTrip(r, b.responseTimeout)
 	}
-	return b.over(b.once, r)
+	return b.sendVia(b.http1, r)
 }
 
-// over sends a request through package http. The answer must begin in time.
-func (b *balancer) over(t *http.Transport, r *http.Request) (*http.Response, error) {
+// sendVia sends a request through package http. The answer must begin in time.
+func (b *balancer) sendVia(t *http.Transport, r *http.Request) (*http.Response, error) {
 	if isGRPC(r) { // either side may pause for as long as it likes
 		return b.grpc.RoundTrip(r)
 	}
@@ -260,13 +260,13 @@ func (b *balancer) over(t *http.Transport, r *http.Request) (*http.Response, err
 	}
 	// it ends with the request's own, because the answer's body needs it
 	ctx, giveUp := context.WithCancel(r.Context())
-	late := time.AfterFunc(b.wait, giveUp)
-	answer, err := t.RoundTrip(r.WithContext(ctx))
+	late := time.AfterFunc(b.responseTimeout, giveUp)
+	resp, err := t.RoundTrip(r.WithContext(ctx))
 	if late.Stop() {
-		return answer, err
+		return resp, err
 	}
 	if err == nil { // it came in the last moment, but its body cannot be read any more
-		_ = answer.Body.Close()
+		_ = resp.Body.Close()
 	}
 	return nil, os.ErrDeadlineExceeded
 }
@@ -287,9 +287,9 @@ func (b *balancer) failed(to *backend, r *http.Request, err error) error {
 		to.stats.failed.Add(1)
 		b.markDown(to, err)
 		return err
-	case isLate(err):
+	case isResponseTimeout(err):
 		to.stats.late.Add(1)
-		err = fmt.Errorf("%w: %w (--answer-timeout is %v)", errNoAnswer, err, b.wait)
+		err = fmt.Errorf("%w: %w (--answer-timeout is %v)", errResponseTimeout, err, b.responseTimeout)
 	default:
 		to.stats.failed.Add(1)
 	}
@@ -297,21 +297,21 @@ func (b *balancer) failed(to *backend, r *http.Request, err error) error {
 	return err
 }
 
-// mayRepeat reports whether another backend may get a request that has failed. The backend may have
+// mayRetry reports whether another backend may get a request that has failed. The backend may have
 // acted on the request if it was connected, so only a request that changes nothing, or the same
 // when it comes twice, is sent again. A slow request would be slow elsewhere, too.
-func mayRepeat(r *http.Request, body *trackedBody, err error) bool {
+func mayRetry(r *http.Request, body *trackedBody, err error) bool {
 	if body != nil && !body.canRepeat() {
 		return false
 	}
 	if notConnected(err) {
 		return true
 	}
-	return isRepeatable(r.Method) && !errors.Is(err, errNoAnswer)
+	return isIdempotent(r.Method) && !errors.Is(err, errResponseTimeout)
 }
 
-// isRepeatable reports whether a request does the same when it comes twice (RFC 9110, 9.2.2).
-func isRepeatable(method string) bool {
+// isIdempotent reports whether a request does the same when it comes twice (RFC 9110, 9.2.2).
+func isIdempotent(method string) bool {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPut, http.MethodDelete, http.MethodTrace:
 		return true
@@ -320,7 +320,7 @@ func isRepeatable(method string) bool {
 }
 
 func (b *balancer) close() {
-	b.end()
+	b.cancel()
 	b.checks.Wait()
 	for _, x := range b.backends {
 		x.connPool.close()

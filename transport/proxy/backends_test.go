@@ -246,7 +246,7 @@ func TestWrongSettings(t *testing.T) {
 // another one gets the request.
 func TestAVanishedMachineIsNotSlow(t *testing.T) {
 	gone := &net.OpError{Op: "read", Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
-	if isLate(gone) || !isLate(&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}) {
+	if isResponseTimeout(gone) || !isResponseTimeout(&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}) {
 		t.Error("a vanished machine and a slow one are taken for each other")
 	}
 }

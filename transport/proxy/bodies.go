@@ -14,8 +14,8 @@ type trackedBody struct {
 	io.ReadCloser
 	short []byte
 	begun atomic.Bool
-	// taking waits until the backend takes more of a long body.
-	taking *pause
+	// stall waits until the backend takes more of a long body.
+	stall *stallTimer
 }
 
 // trackBody replaces the body of a request. It returns nil if there is none.
@@ -32,15 +32,15 @@ func trackBody(r *http.Request) (*trackedBody, error) {
 	if _, err := io.ReadFull(b.ReadCloser, b.short); err != nil {
 		return nil, &readError{err}
 	}
-	r.Body = b.again()
+	r.Body = b.forRetry()
 	return b, nil
 }
 
 // canRepeat reports whether another backend can get the whole body.
 func (b *trackedBody) canRepeat() bool { return b.short != nil || !b.begun.Load() }
 
-// again returns the body for another try.
-func (b *trackedBody) again() io.ReadCloser {
+// forRetry returns the body for another try.
+func (b *trackedBody) forRetry() io.ReadCloser {
 	if b.short != nil {
 		return io.NopCloser(bytes.NewReader(b.short))
 	}
@@ -49,8 +49,8 @@ func (b *trackedBody) again() io.ReadCloser {
 
 func (b *trackedBody) Read(p []byte) (int, error) {
 	b.begun.Store(true)
-	b.taking.end()
-	defer b.taking.begin()
+	b.stall.end()
+	defer b.stall.begin()
 	n, err := b.ReadCloser.Read(p)
 	if err != nil && err != io.EOF {
 		err = &readError{err}
@@ -65,12 +65,12 @@ type readError struct{ error }
 
 func (e *readError) Unwrap() error { return e.error }
 
-// endOf returns the body of an answer. The request has ended at the backend when the body has.
-func endOf(body io.ReadCloser, at *backend) io.ReadCloser {
-	b := &answerBody{ReadCloser: body, at: at}
+// trackResponseBody returns the body of an answer. The request has ended at the backend when the body has.
+func trackResponseBody(body io.ReadCloser, at *backend) io.ReadCloser {
+	b := &responseBody{ReadCloser: body, at: at}
 	if w, ok := body.(halfWriter); ok { // a connection in another protocol
 		return struct {
-			*answerBody
+			*responseBody
 			halfWriter
 		}{b, w}
 	}
@@ -83,13 +83,13 @@ type halfWriter interface {
 	CloseWrite() error
 }
 
-type answerBody struct {
+type responseBody struct {
 	io.ReadCloser
 	at    *backend
 	ended atomic.Bool
 }
 
-func (b *answerBody) Close() error {
+func (b *responseBody) Close() error {
 	if !b.ended.Swap(true) {
 		b.at.running.Add(-1)
 	}

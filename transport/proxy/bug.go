@@ -8,10 +8,10 @@ import (
 	"runtime/debug"
 )
 
-// logBugs returns a handler that logs a panic of h, and ends the client's connection. http.Server
+// logPanics returns a handler that logs a panic of h, and ends the client's connection. http.Server
 // would end it too, but writes the panic to its ErrorLog, among the mistakes of clients, which the
 // proxy's log has only with --log-level debug.
-func logBugs(h http.Handler, log *slog.Logger) http.Handler {
+func logPanics(h http.Handler, log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			p := recover()

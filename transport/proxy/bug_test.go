@@ -9,7 +9,7 @@ import (
 // A bug is in the log, with its place. A request that is only given up is not.
 func TestBugsAreLogged(t *testing.T) {
 	log := new(lines)
-	s := serveBackend(t, logBugs(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := serveBackend(t, logPanics(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/bug" {
 			var none []int
 			_ = none[len(r.URL.Path)]

@@ -95,8 +95,8 @@ func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 	return nil
 }
 
-// ofConnection are headers that are about one connection even if Connection does not name them.
-var ofConnection = []string{"Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Http2-Settings"}
+// hopByHopHeaders are headers that are about one connection even if Connection does not name them.
+var hopByHopHeaders = []string{"Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Http2-Settings"}
 
 // keepEndToEnd removes the headers of a request or an answer that are about one connection. An
 // upgrade and `TE: trailers` stay, because the proxy can do both.
@@ -109,7 +109,7 @@ func keepEndToEnd(h http.Header) {
 			h.Del(strings.Trim(name, " \t"))
 		}
 	}
-	for _, name := range ofConnection {
+	for _, name := range hopByHopHeaders {
 		delete(h, name)
 	}
 	if upgrades {
@@ -124,14 +124,14 @@ func keepEndToEnd(h http.Header) {
 // seen, or must not believe.
 func cleanNames(h http.Header, policies []*policy.Policy, trusted bool) {
 	for name := range h {
-		if !isPlain(name) || (!trusted && (isClaim(name) || slices.ContainsFunc(policies, func(p *policy.Policy) bool { return slices.Contains(p.ClientHeaders(), name) }))) {
+		if !isUnambiguous(name) || (!trusted && (isForwardingHeader(name) || slices.ContainsFunc(policies, func(p *policy.Policy) bool { return slices.Contains(p.ClientHeaders(), name) }))) {
 			delete(h, name)
 		}
 	}
 }
 
-// isPlain reports whether no server takes a header for another one.
-func isPlain(name string) bool {
+// isUnambiguous reports whether no server takes a header for another one.
+func isUnambiguous(name string) bool {
 	for i := range len(name) {
 		if c := name[i]; c != '-' && c-'0' > 9 && c|0x20-'a' > 25 {
 			return false
@@ -141,9 +141,9 @@ func isPlain(name string) bool {
 	return name != "Host" && !strings.HasPrefix(name, "Proxy")
 }
 
-// isClaim reports whether a header says where a request comes from, or what it was before a proxy
+// isForwardingHeader reports whether a header says where a request comes from, or what it was before a proxy
 // has changed it.
-func isClaim(name string) bool {
+func isForwardingHeader(name string) bool {
 	switch name {
 	case "Forwarded", "Forwarded-For", "Client-Ip", "True-Client-Ip", "Fastly-Client-Ip", "Wl-Proxy-Client-Ip", "Cf-Connecting-Ip", "Cf-Connecting-Ipv6", "Cf-Pseudo-Ipv4",
 		"X-Real-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "X-Remote-Ip", "X-Remote-Addr", "X-Originating-Ip", "X-Appengine-User-Ip", "X-Azure-Clientip", "X-Azure-Socketip",

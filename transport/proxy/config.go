@@ -64,8 +64,8 @@ type Config struct {
 	// written the response, and the request is neither counted nor forwarded.
 	Intercept func(http.ResponseWriter, *http.Request) bool
 
-	checkEvery  time.Duration // how often a backend is checked; 0: usualCheck
-	authorities *authorities  // Fill has read them
+	checkEvery time.Duration // how often a backend is checked; 0: usualCheck
+	cas        *caBundle     // Fill has read them
 }
 
 // Fill sets defaults and validates c. An error starts with the name of the flag, without the
@@ -76,7 +76,7 @@ func (c *Config) Fill() error {
 	c.AnswerTimeout = cmp.Or(c.AnswerTimeout, DefaultAnswerTimeout)
 	c.ClientTimeout = cmp.Or(c.ClientTimeout, DefaultClientTimeout)
 	c.MaxConnections = cmp.Or(c.MaxConnections, DefaultMaxConnections)
-	c.checkEvery = cmp.Or(c.checkEvery, usualCheck)
+	c.checkEvery = cmp.Or(c.checkEvery, defaultCheckInterval)
 	if host, port, err := net.SplitHostPort(c.Listen); err != nil || port == "" || (host != "" && host != "localhost" && net.ParseIP(host) == nil) {
 		return fmt.Errorf("listen %q: want ADDRESS:PORT, such as 127.0.0.1:8080, or :8080 for all addresses of this machine", c.Listen)
 	}
@@ -116,7 +116,7 @@ func (c *Config) Fill() error {
 		return fmt.Errorf("backend-ca %s: no backend uses https://", c.BackendCA)
 	}
 	var err error
-	c.authorities, err = readAuthorities(c.BackendCA)
+	c.cas, err = readCABundle(c.BackendCA)
 	return err
 }
 

@@ -29,12 +29,12 @@ type conn struct {
 	since atomic.Int64 // Unix nanoseconds of the last change of phase
 	wrote atomic.Bool
 
-	accepted net.Conn     // from the listener; Conn may be a faster way to use it
-	tcp      *net.TCPConn // nil: the connection is another one
-	late     atomic.Bool  // an upload has paused for too long, so nothing more is read
-	upload   atomic.Pointer[upload]
-	writing  atomic.Bool  // the client has not taken all that is written
-	heldBack atomic.Int32 // uploads that wait for their backend
+	accepted       net.Conn     // from the listener; Conn may be a faster way to use it
+	tcp            *net.TCPConn // nil: the connection is another one
+	uploadTimedOut atomic.Bool  // an upload has paused for too long, so nothing more is read
+	upload         atomic.Pointer[upload]
+	writing        atomic.Bool  // the client has not taken all that is written
+	blockedUploads atomic.Int32 // uploads that wait for their backend
 
 	hasPinnedConns atomic.Bool // a link is, or was, kept for this client alone
 	closed         atomic.Bool
@@ -42,12 +42,12 @@ type conn struct {
 
 // The phases of a connection.
 const (
-	fresh    int32 = iota // no request has come
-	active                // a request runs
-	idle                  // it waits for the next request
-	taken                 // it speaks another protocol, such as websockets
-	lingers               // the client has its last answer, and is still sending its request
-	discards              // the request is refused, and the server reads the rest of its body
+	fresh     int32 = iota // no request has come
+	active                 // a request runs
+	idle                   // it waits for the next request
+	hijacked               // it speaks another protocol, such as websockets
+	lingering              // the client has its last answer, and is still sending its request
+	discards               // the request is refused, and the server reads the rest of its body
 )
 
 // freshTime is how long a connection without a request counts as busy, because its first request
@@ -57,7 +57,7 @@ const freshTime = 200 * time.Millisecond
 // busy reports whether a request runs, or may be on its way.
 func (c *conn) busy() bool {
 	switch c.phase.Load() {
-	case active, lingers, discards:
+	case active, lingering, discards:
 		return true
 	case fresh:
 		return time.Now().UnixNano()-c.since.Load() < int64(freshTime)
@@ -67,7 +67,7 @@ func (c *conn) busy() bool {
 
 // Waits implements budget.Conn.
 func (c *conn) Waits() int64 {
-	if p := c.phase.Load(); p == idle || p == fresh || p == lingers || p == discards {
+	if p := c.phase.Load(); p == idle || p == fresh || p == lingering || p == discards {
 		return c.since.Load()
 	}
 	return 0
@@ -82,7 +82,7 @@ func (c *conn) discarding() {
 // Unread implements budget.Conn. Nobody answers what comes after the last answer.
 func (c *conn) Unread() bool {
 	p := c.phase.Load()
-	return p != lingers && p != discards && budget.Unread(c.Conn)
+	return p != lingering && p != discards && budget.Unread(c.Conn)
 }
 
 // End implements budget.Conn.
@@ -91,7 +91,7 @@ func (c *conn) End() bool { return c.Conn.Close() == nil }
 // Read reads nothing more after a late upload. Otherwise the server could take the rest of the
 // upload for a request.
 func (c *conn) Read(b []byte) (int, error) {
-	if c.late.Load() {
+	if c.uploadTimedOut.Load() {
 		return 0, os.ErrDeadlineExceeded
 	}
 	return c.Conn.Read(b)
@@ -112,11 +112,11 @@ func (c *conn) Close() error {
 	}
 	if p := c.phase.Load(); c.wrote.Load() && (p == active || p == discards) {
 		c.since.Store(time.Now().UnixNano())
-		c.phase.Store(lingers)
+		c.phase.Store(lingering)
 		// http.Server may still read from c.Conn, which only one goroutine may do
 		socket.Linger(c.accepted, socket.LingerSilence)
 	}
-	c.restIsOver()
+	c.endUploadTimer()
 	c.from.Remove(c)
 	return c.Conn.Close()
 }
@@ -133,9 +133,9 @@ func (s *conns) state(nc net.Conn, state http.ConnState) {
 	case http.StateIdle:
 		c.since.Store(time.Now().UnixNano())
 		c.phase.Store(idle)
-		c.restIsOver()
+		c.endUploadTimer()
 	case http.StateHijacked:
-		c.phase.Store(taken)
+		c.phase.Store(hijacked)
 	}
 }
 
@@ -171,9 +171,9 @@ func (s *conns) open(nc net.Conn) *conn {
 }
 
 // count returns how many connections are like that.
-func (s *conns) count(like func(*conn) bool) (n int) {
+func (s *conns) count(match func(*conn) bool) (n int) {
 	for _, c := range s.All() {
-		if like(c) {
+		if match(c) {
 			n++
 		}
 	}
@@ -181,14 +181,14 @@ func (s *conns) count(like func(*conn) bool) (n int) {
 }
 
 // wait returns when no connection is like that, or the error of ctx.
-func (s *conns) wait(ctx context.Context, like func(*conn) bool) error {
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
-	for s.count(like) > 0 {
+func (s *conns) wait(ctx context.Context, match func(*conn) bool) error {
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
+	for s.count(match) > 0 {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 	return nil

@@ -13,11 +13,11 @@ import (
 // A dialer connects to backends over TCP, TLS and Unix sockets. http.Transport knows a backend by a
 // host and a port only.
 type dialer struct {
-	most        time.Duration       // Config.ConnectTimeout, for the connection and for the TLS handshake
-	backends    map[string]*backend // by backend.address
-	authorities *authorities
-	dial        dialFunc
-	makeRoom    func() // frees a file descriptor if the budget has none
+	timeout  time.Duration       // Config.ConnectTimeout, for the connection and for the TLS handshake
+	backends map[string]*backend // by backend.address
+	cas      *caBundle
+	dial     dialFunc
+	makeRoom func() // frees a file descriptor if the budget has none
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -31,7 +31,7 @@ func (d *dialer) connect(ctx context.Context, network, address string) (net.Conn
 	d.makeRoom()
 	c, err := d.dial(ctx, network, address)
 	if err == nil {
-		x.heard.Store(time.Now().UnixNano())
+		x.lastSeen.Store(time.Now().UnixNano())
 	}
 	return c, err
 }
@@ -56,21 +56,21 @@ func (d *dialer) connectHTTP2(ctx context.Context, network, address string) (net
 		_ = c.Close()
 		return nil, errOnlyHTTP1
 	}
-	noticeDeath(c.(*tls.Conn).NetConn())
+	detectDeadPeer(c.(*tls.Conn).NetConn())
 	return c, nil
 }
 
 func (d *dialer) connectCleartextHTTP2(ctx context.Context, network, address string) (net.Conn, error) {
 	c, err := d.connect(ctx, network, address)
-	noticeDeath(c)
+	detectDeadPeer(c)
 	return c, err
 }
 
-// noticeDeath has a connection fail soon after the other machine is gone, also if nothing is sent.
-func noticeDeath(c net.Conn) {
+// detectDeadPeer has a connection fail soon after the other machine is gone, also if nothing is sent.
+func detectDeadPeer(c net.Conn) {
 	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: silentTime, Interval: silentTime, Count: int(pingTime / silentTime)})
-		giveUpAfter(tcp, pingTime)
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: pingInterval, Interval: pingInterval, Count: int(pingTimeout / pingInterval)})
+		giveUpAfter(tcp, pingTimeout)
 	}
 }
 
@@ -89,15 +89,15 @@ func (d *dialer) handshake(ctx context.Context, network, address string, protoco
 
 // secure begins TLS on a connection, and checks the backend's certificate.
 func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, protocols ...string) (net.Conn, error) {
-	settings := d.authorities.settings.Load().Clone()
+	settings := d.cas.settings.Load().Clone()
 	settings.ServerName, _, _ = net.SplitHostPort(address)
 	settings.NextProtos = protocols
 	conn := tls.Client(raw, settings)
-	ctx, cancel := context.WithTimeout(ctx, d.most)
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
-		return nil, &handshakeError{address, settings.ServerName, d.most, err}
+		return nil, &handshakeError{address, settings.ServerName, d.timeout, err}
 	}
 	return conn, nil
 }
@@ -106,7 +106,7 @@ func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, proto
 // seen the request.
 type handshakeError struct {
 	address, host string
-	most          time.Duration
+	timeout       time.Duration
 	err           error
 }
 
@@ -133,7 +133,7 @@ func (e *handshakeError) Error() string {
 	case errors.As(e.err, &noTLS):
 		why, do = "the backend does not use TLS", "use http://"+e.address
 	case errors.Is(e.err, context.DeadlineExceeded):
-		why, do = fmt.Sprintf("handshake timed out (--connect-timeout is %v)", e.most), "if the backend does not use TLS, use http://"+e.address
+		why, do = fmt.Sprintf("handshake timed out (--connect-timeout is %v)", e.timeout), "if the backend does not use TLS, use http://"+e.address
 	}
 	return fmt.Sprintf("TLS with %s: %s: %s", e.address, why, do)
 }

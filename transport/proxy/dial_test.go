@@ -68,7 +68,7 @@ func TestTLSThatFails(t *testing.T) {
 						t.Errorf("%v %s", a, body)
 					}
 				}
-				time.Sleep(3 * usualCheck) // the health checks fail too, and log nothing more
+				time.Sleep(3 * defaultCheckInterval) // the health checks fail too, and log nothing more
 				b := s.Stats().Backends[0]
 				for _, want := range wants {
 					if !strings.Contains(b.Why, want) || !strings.Contains(s.log.String(), want) {
@@ -99,14 +99,14 @@ func TestAuthoritiesAreReadAgain(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ca.pem")
 	writeFile(t, file, right)
 	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: file}, plenty)
-	authorities, logged := s.backends.dialer.authorities, s.log.String
+	authorities, logged := s.backends.dialer.cas, s.log.String
 	for _, step := range []struct {
 		text    string
 		changed bool
 		says    int // lines that the file cannot be used
 	}{{string(right), false, 0}, {"half", false, 0}, {"half", false, 1}, {"half", false, 1}, {string(right) + "\n", true, 1}, {"other", false, 1}, {string(right) + "\n", false, 1}, {"other", false, 1}} {
 		writeFile(t, file, []byte(step.text))
-		if changed := authorities.look(s.log.logger(), false); changed != step.changed || strings.Count(logged(), "reload failed") != step.says {
+		if changed := authorities.poll(s.log.logger(), false); changed != step.changed || strings.Count(logged(), "reload failed") != step.says {
 			t.Errorf("%.10q: changed: %v; %s", step.text, changed, logged())
 		}
 		if a, _ := s.send(t, "GET /", nil); a.StatusCode != 200 {

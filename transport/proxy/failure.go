@@ -21,16 +21,16 @@ import (
 // that by hanging up.
 const statusClientGone = 499
 
-// errNoAnswer wraps the error of a backend that has not begun to answer in time.
-var errNoAnswer = errors.New("timed out waiting for the response")
+// errResponseTimeout wraps the error of a backend that has not begun to answer in time.
+var errResponseTimeout = errors.New("timed out waiting for the response")
 
 // fail answers a request that no backend has answered.
 func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
-	if a := answerBehind(w); a.upload != nil && a.upload.late.Load() {
-		if a.taking == nil {
+	if a := unwrapWriter(w); a.upload != nil && a.upload.timedOut.Load() {
+		if a.writeStall == nil {
 			w.Header().Set("Connection", "close") // the rest of the upload may still come
 		}
-		late := transport.Problem{Status: http.StatusRequestTimeout, Detail: fmt.Sprintf("timed out reading the request body: no data for %v", p.patience), Check: -1}
+		late := transport.Problem{Status: http.StatusRequestTimeout, Detail: fmt.Sprintf("timed out reading the request body: no data for %v", p.clientTimeout), Check: -1}
 		if a.upload.evicted.Load() {
 			late = budget.Evicted
 		}
@@ -90,7 +90,7 @@ func problemOf(r *http.Request, err error) *transport.Problem {
 		return problem(http.StatusBadRequest, "%v", policy.ErrContradiction)
 	case errors.As(err, &read):
 		return problem(http.StatusBadRequest, "the request body is incomplete")
-	case errors.Is(err, errNoAnswer):
+	case errors.Is(err, errResponseTimeout):
 		return problem(http.StatusGatewayTimeout, "the API did not respond in time. Operators: search the proxy's log for %q", logFailed)
 	case notConnected(err):
 		return problem(http.StatusServiceUnavailable, "the API is unreachable. Operators: search the proxy's log for %q", logDown)
@@ -106,9 +106,9 @@ func notConnected(err error) bool {
 	return errors.As(err, &handshake) || (errors.As(err, &op) && op.Op == "dial")
 }
 
-// isLate reports whether a backend has not answered in time. ETIMEDOUT is something else: the
+// isResponseTimeout reports whether a backend has not answered in time. ETIMEDOUT is something else: the
 // system says that the other machine is gone.
-func isLate(err error) bool {
+func isResponseTimeout(err error) bool {
 	return socket.IsTimeout(err) && !errors.Is(err, syscall.ETIMEDOUT)
 }
 

@@ -19,16 +19,16 @@ import (
 // must not stop the API.
 
 const (
-	usualCheck = time.Second
-	// checkMost is how long a backend may take for one check.
-	checkMost = 2 * time.Second
+	defaultCheckInterval = time.Second
+	// checkTimeout is how long a backend may take for one check.
+	checkTimeout = 2 * time.Second
 	// failuresToDown is how many checks in a row must fail. One may fail because a backend is just
 	// busy.
 	failuresToDown = 2
-	// failuresLogged is the shortest time between two lines about failed requests of one backend.
-	failuresLogged = time.Second
-	// downLogged is the time after which the log says again that a backend is down.
-	downLogged = time.Minute
+	// failureLogInterval is the shortest time between two lines about failed requests of one backend.
+	failureLogInterval = time.Second
+	// downLogInterval is the time after which the log says again that a backend is down.
+	downLogInterval = time.Minute
 )
 
 // What the log says. Answers to clients name these words.
@@ -49,21 +49,23 @@ func forLog(text string) string {
 }
 
 type health struct {
-	down   atomic.Bool
-	why    atomic.Pointer[string] // the last error of a backend that is down
-	told   atomic.Int64           // Unix milliseconds of the last line that says so
-	logged atomic.Int64           // Unix milliseconds of the last line about a failed request
-	quiet  atomic.Int64           // failures since then
-	heard  atomic.Int64           // Unix nanoseconds of the last answer or new connection
+	down            atomic.Bool
+	why             atomic.Pointer[string] // the last error of a backend that is down
+	downLoggedAt    atomic.Int64           // Unix milliseconds of the last line that says so
+	failureLoggedAt atomic.Int64           // Unix milliseconds of the last line about a failed request
+	suppressed      atomic.Int64           // failures since then
+	lastSeen        atomic.Int64           // Unix nanoseconds of the last answer or new connection
 }
 
 func (h *health) isDown() bool { return h.down.Load() }
 
 // isAlive reports whether the backend has shown just now that its machine is there.
-func (h *health) isAlive() bool { return time.Now().UnixNano()-h.heard.Load() < int64(signTime) }
+func (h *health) isAlive() bool {
+	return time.Now().UnixNano()-h.lastSeen.Load() < int64(livenessWindow)
+}
 
-// answers notes that a backend has answered a request or a check.
-func (h *health) answers(log *slog.Logger, host string) {
+// markUp notes that a backend has answered a request or a check.
+func (h *health) markUp(log *slog.Logger, host string) {
 	if h.down.Load() && h.down.Swap(false) {
 		log.Info("backend recovered", "backend", host)
 	}
@@ -77,8 +79,8 @@ func (b *balancer) markDown(x *backend, err error) {
 	if !socket.IsTimeout(err) {
 		x.http1.Store(false) // another program may come back
 	}
-	now, told := time.Now().UnixMilli(), x.told.Load()
-	if first := !x.down.Swap(true); (first || now-told >= downLogged.Milliseconds()) && x.told.CompareAndSwap(told, now) {
+	now, downLoggedAt := time.Now().UnixMilli(), x.downLoggedAt.Load()
+	if first := !x.down.Swap(true); (first || now-downLoggedAt >= downLogInterval.Milliseconds()) && x.downLoggedAt.CompareAndSwap(downLoggedAt, now) {
 		b.log.Warn(logDown, "backend", x.name, "error", why, "healthy", b.healthy(), "backends", len(b.backends))
 	}
 }
@@ -95,12 +97,12 @@ func (b *balancer) healthy() (n int) {
 // logFailure logs a failed request. A backend that fails all the time gets one line a second.
 func (b *balancer) logFailure(x *backend, r *http.Request, err error) {
 	now := time.Now().UnixMilli()
-	last := x.logged.Load()
-	if now-last < failuresLogged.Milliseconds() || !x.logged.CompareAndSwap(last, now) {
-		x.quiet.Add(1)
+	last := x.failureLoggedAt.Load()
+	if now-last < failureLogInterval.Milliseconds() || !x.failureLoggedAt.CompareAndSwap(last, now) {
+		x.suppressed.Add(1)
 		return
 	}
-	b.log.Warn(logFailed, "backend", x.name, "error", forLog(err.Error()), "method", forLog(r.Method), "path", forLog(r.URL.Path), "more_before", x.quiet.Swap(0))
+	b.log.Warn(logFailed, "backend", x.name, "error", forLog(err.Error()), "method", forLog(r.Method), "path", forLog(r.URL.Path), "more_before", x.suppressed.Swap(0))
 }
 
 // repeat does something at every tick until close.
@@ -110,7 +112,7 @@ func (b *balancer) repeat(every time.Duration, do func()) {
 		defer tick.Stop()
 		for {
 			select {
-			case <-b.life.Done():
+			case <-b.ctx.Done():
 				return
 			case <-tick.C:
 				do()
@@ -119,21 +121,21 @@ func (b *balancer) repeat(every time.Duration, do func()) {
 	})
 }
 
-// follow checks one backend until close. Without a health path only a backend that is down is checked.
-func (b *balancer) follow(x *backend, c *Config) {
+// monitor checks one backend until close. Without a health path only a backend that is down is checked.
+func (b *balancer) monitor(x *backend, c *Config) {
 	failures := 0
 	b.repeat(c.checkEvery, func() {
-		x.connPool.closeIdle(keptIdle)
+		x.connPool.closeIdle(maxIdleTime)
 		if c.HealthPath == "" && !x.isDown() {
 			return
 		}
-		err := b.check(b.life, x, c.HealthPath)
-		if b.life.Err() != nil {
+		err := b.check(b.ctx, x, c.HealthPath)
+		if b.ctx.Err() != nil {
 			return
 		}
 		if err == nil {
 			failures = 0
-			x.answers(b.log, x.name)
+			x.markUp(b.log, x.name)
 		} else if failures++; failures >= failuresToDown {
 			b.markDown(x, err)
 		}
@@ -142,7 +144,7 @@ func (b *balancer) follow(x *backend, c *Config) {
 
 // check asks a backend for its health path, or only connects if there is none.
 func (b *balancer) check(ctx context.Context, x *backend, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, checkMost)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	if path == "" {
 		conn, err := b.dialer.connectTo(ctx, x, "h2", "http/1.1")
@@ -159,30 +161,30 @@ func (b *balancer) check(ctx context.Context, x *backend, path string) error {
 		r.Host = "localhost"
 	}
 	r.Header.Set("User-Agent", "stint-proxy-health")
-	answer, err := b.send(x, r)
+	resp, err := b.send(x, r)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if _, err := io.CopyN(io.Discard, answer.Body, 64<<10); err != nil && err != io.EOF {
+	defer resp.Body.Close()
+	if _, err := io.CopyN(io.Discard, resp.Body, 64<<10); err != nil && err != io.EOF {
 		return err
 	}
-	if answer.StatusCode >= 400 {
-		return fmt.Errorf("GET %s: %s", path, answer.Status)
+	if resp.StatusCode >= 400 {
+		return fmt.Errorf("GET %s: %s", path, resp.Status)
 	}
 	return nil
 }
 
-// reach returns an error if the machine of a backend is gone. Servers log connections that end
+// probe returns an error if the machine of a backend is gone. Servers log connections that end
 // without a handshake, so that follows in the background.
-func (b *balancer) reach(ctx context.Context, x *backend) error {
+func (b *balancer) probe(ctx context.Context, x *backend) error {
 	c, err := b.dialer.connect(ctx, "tcp", x.address)
 	if err != nil {
 		return err
 	}
 	b.checks.Go(func() {
 		if x.url.Scheme == "https" {
-			_, _ = b.dialer.secure(b.life, c, x.address, "h2", "http/1.1")
+			_, _ = b.dialer.secure(b.ctx, c, x.address, "h2", "http/1.1")
 		}
 		_ = c.Close()
 	})

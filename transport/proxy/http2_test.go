@@ -80,7 +80,7 @@ func TestNoPingsOverGRPC(t *testing.T) {
 		select {
 		case <-pinged:
 			t.Error("the backend got a ping")
-		case <-time.After(3 * silentTime / 2):
+		case <-time.After(3 * pingInterval / 2):
 		}
 	})
 }

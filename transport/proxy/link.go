@@ -75,12 +75,12 @@ func (s *connPool) roundTrip(r *http.Request, wait time.Duration) (*http.Respons
 	if err != nil {
 		return nil, err
 	}
-	answer, err := l.roundTrip(r, wait)
+	resp, err := l.roundTrip(r, wait)
 	if err == nil {
-		return answer, nil
+		return resp, nil
 	}
 	_ = l.Close()
-	if !l.since.IsZero() && !l.began && r.Context().Err() == nil && !isLate(err) {
+	if !l.since.IsZero() && !l.began && r.Context().Err() == nil && !isResponseTimeout(err) {
 		s.closeIdle(0) // the others may be dead, too
 		return nil, lostError{err}
 	}
@@ -89,7 +89,7 @@ func (s *connPool) roundTrip(r *http.Request, wait time.Duration) (*http.Respons
 
 func (l *backendConn) roundTrip(r *http.Request, wait time.Duration) (*http.Response, error) {
 	ctx := r.Context()
-	l.headerBudget, l.began = maxAnswerHeader, false
+	l.headerBudget, l.began = maxResponseHeader, false
 	if err := l.SetDeadline(time.Now().Add(wait)); err != nil {
 		return nil, err
 	}
@@ -98,42 +98,42 @@ func (l *backendConn) roundTrip(r *http.Request, wait time.Duration) (*http.Resp
 	if sent == nil {
 		sent = l.out.Flush()
 	}
-	answer, err := l.read(r) // also if the backend has closed the connection before it had the whole request
+	resp, err := l.read(r) // also if the backend has closed the connection before it had the whole request
 	if err != nil {
 		stop()
 		return nil, errors.Join(err, sent)
 	}
-	whole := answer.ContentLength >= 0 && answer.ContentLength <= int64(l.in.Buffered())
+	whole := resp.ContentLength >= 0 && resp.ContentLength <= int64(l.in.Buffered())
 	if !whole { // the rest may take any time
 		_ = l.SetDeadline(time.Time{})
 		if ctx.Err() != nil {
 			_ = l.SetDeadline(longAgo)
 		}
 	}
-	l.empty = r.Method == http.MethodHead || answer.StatusCode == http.StatusNoContent || answer.StatusCode == http.StatusNotModified
+	l.empty = r.Method == http.MethodHead || resp.StatusCode == http.StatusNoContent || resp.StatusCode == http.StatusNotModified
 	l.pinned = l.pinned || l.empty || r.Body != nil
 	// a backend that refuses a request may not have read it
-	last := sent != nil || answer.Close || answer.StatusCode < 200 || (r.Body != nil && answer.StatusCode >= 400)
-	answer.Body = &pooledBody{ReadCloser: answer.Body, backendConn: l, stop: stop, last: last, ended: answer.Body == http.NoBody}
-	return answer, nil
+	last := sent != nil || resp.Close || resp.StatusCode < 200 || (r.Body != nil && resp.StatusCode >= 400)
+	resp.Body = &pooledBody{ReadCloser: resp.Body, backendConn: l, stop: stop, last: last, ended: resp.Body == http.NoBody}
+	return resp, nil
 }
 
 // read reads the head of the answer, and passes on those of status 1xx before it.
 func (l *backendConn) read(r *http.Request) (*http.Response, error) {
 	for {
-		answer, err := http.ReadResponse(l.in, r)
+		resp, err := http.ReadResponse(l.in, r)
 		switch {
 		case err != nil:
 			return nil, err
-		case answer.StatusCode < 100 || answer.StatusCode >= 200 || answer.StatusCode == http.StatusSwitchingProtocols:
+		case resp.StatusCode < 100 || resp.StatusCode >= 200 || resp.StatusCode == http.StatusSwitchingProtocols:
 			l.headerBudget = -1
-			return answer, nil
+			return resp, nil
 		}
 		if t := httptrace.ContextClientTrace(r.Context()); t != nil && t.Got1xxResponse != nil {
-			if err := t.Got1xxResponse(answer.StatusCode, textproto.MIMEHeader(answer.Header)); err != nil {
+			if err := t.Got1xxResponse(resp.StatusCode, textproto.MIMEHeader(resp.Header)); err != nil {
 				return nil, err
 			}
-			l.headerBudget = maxAnswerHeader
+			l.headerBudget = maxResponseHeader
 		}
 	}
 }
@@ -196,14 +196,14 @@ func (b *pooledBody) Close() error {
 // get returns a link for a request: an idle one that is clean, or a new one.
 func (s *connPool) get(r *http.Request) (*backendConn, error) {
 	client, _ := r.Context().Value(connKey{}).(*conn)
-	most := keptIdle
-	if !isRepeatable(r.Method) {
-		most = maxIdleForUnsafe
+	maxIdle := maxIdleTime
+	if !isIdempotent(r.Method) {
+		maxIdle = maxIdleForUnsafe
 		if !s.alive() {
-			most = 0 // a new link shows that the backend is there
+			maxIdle = 0 // a new link shows that the backend is there
 		}
 	}
-	for l := s.take(client, most); l != nil; l = s.take(client, most) {
+	for l := s.take(client, maxIdle); l != nil; l = s.take(client, maxIdle) {
 		if l.isQuiet() {
 			return l, nil
 		}
@@ -222,14 +222,14 @@ func (s *connPool) get(r *http.Request) (*backendConn, error) {
 }
 
 // take returns the link that was used last, of those that a client may have. The others can then end.
-func (s *connPool) take(client *conn, most time.Duration) *backendConn {
+func (s *connPool) take(client *conn, maxIdle time.Duration) *backendConn {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := len(s.idle) - 1; i >= 0; i-- {
 		l := s.idle[i]
 		idle, same := now.Sub(l.since), l.client == client
-		if idle >= most {
+		if idle >= maxIdle {
 			break
 		}
 		if (same || !l.pinned) && ((same && !l.empty) || idle >= quarantineTime) {
@@ -244,7 +244,7 @@ func (s *connPool) take(client *conn, most time.Duration) *backendConn {
 // put keeps a link for another request.
 func (s *connPool) put(l *backendConn) {
 	if tcp, ok := l.raw.(*net.TCPConn); ok && l.since.IsZero() {
-		giveUpAfter(tcp, lostTime)
+		giveUpAfter(tcp, deadConnTimeout)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,7 +253,7 @@ func (s *connPool) put(l *backendConn) {
 		l.client.hasPinnedConns.Store(true)
 		useless = l.client.closed.Load()
 	}
-	if s.closed || useless || len(s.idle) >= keptConnections {
+	if s.closed || useless || len(s.idle) >= maxIdleConns {
 		_ = l.Close()
 		return
 	}

@@ -197,7 +197,7 @@ func TestOddAnswers(t *testing.T) {
 			"HTTP/1.1 099 Odd\r\nContent-Length: 2\r\n\r\nok":                                        "502",
 			"SSH-2.0-OpenSSH\r\n":                                                                    "502",
 			"HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nok":                    "502",
-			"HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", 2*maxAnswerHeader) + "\r\n\r\n":           "502",
+			"HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", 2*maxResponseHeader) + "\r\n\r\n":         "502",
 			"HTTP/1.1 204 No Content\r\n\r\n":                                                        "204 ",
 			"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n1\r\na\r\n0\r\n\r\n": "200 a",
 		} {
@@ -318,7 +318,7 @@ func TestSilentConnection(t *testing.T) {
 		s := start(t, Config{Backends: []string{"https://" + l.Addr().String()}, BackendCA: authorityOf(t, backend)}, plenty)
 		for range 2 {
 			begun := time.Now()
-			if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "HTTP/2.0" || time.Since(begun) > silentTime+pingTime+2*time.Second {
+			if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "HTTP/2.0" || time.Since(begun) > pingInterval+pingTimeout+2*time.Second {
 				t.Errorf("%v %s after %v", a, body, time.Since(begun))
 			}
 			dead.Store(1)

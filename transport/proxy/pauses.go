@@ -19,28 +19,28 @@ import (
 // longAgo is a deadline that ends what waits.
 var longAgo = time.Unix(1, 0)
 
-// A pause is the time that the proxy waits for a client, or for a backend to take more of an
+// A stallTimer is the time that the proxy waits for a client, or for a backend to take more of an
 // upload. nil: it may take any time.
-type pause struct {
-	most  time.Duration
-	timer *time.Timer
-	waits atomic.Bool
+type stallTimer struct {
+	timeout time.Duration
+	timer   *time.Timer
+	waits   atomic.Bool
 
 	mu   sync.Mutex // protects stop
 	stop func()
 }
 
-// newPause returns a pause that has not begun. If it takes too long, and nothing excuses it, stop
+// newStallTimer returns a pause that has not begun. If it takes too long, and nothing excuses it, stop
 // ends what waits.
-func newPause(most time.Duration, stop func(), excused func() bool) *pause {
-	p := &pause{most: most, stop: stop}
-	p.timer = time.AfterFunc(most, func() {
+func newStallTimer(timeout time.Duration, stop func(), excused func() bool) *stallTimer {
+	p := &stallTimer{timeout: timeout, stop: stop}
+	p.timer = time.AfterFunc(timeout, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		switch {
 		case p.stop == nil || !p.waits.Load():
 		case excused():
-			p.timer.Reset(most)
+			p.timer.Reset(timeout)
 		default:
 			p.stop()
 		}
@@ -49,23 +49,23 @@ func newPause(most time.Duration, stop func(), excused func() bool) *pause {
 	return p
 }
 
-func (p *pause) begin() {
+func (p *stallTimer) begin() {
 	if p != nil {
 		p.waits.Store(true)
-		p.timer.Reset(p.most)
+		p.timer.Reset(p.timeout)
 	}
 }
 
-func (p *pause) end() {
+func (p *stallTimer) end() {
 	if p != nil {
 		p.waits.Store(false)
 		p.timer.Stop()
 	}
 }
 
-// forget ends a pause for ever: package http allows no deadline for a request whose handler has
+// disarm ends a pause for ever: package http allows no deadline for a request whose handler has
 // returned.
-func (p *pause) forget() {
+func (p *stallTimer) disarm() {
 	if p != nil {
 		p.end()
 		p.mu.Lock()
@@ -77,54 +77,54 @@ func (p *pause) forget() {
 // An upload is the body of a request.
 type upload struct {
 	io.ReadCloser
-	*pause
+	*stallTimer
 	from      *conn
 	hasLength bool
 	left      int64       // how much is still to be read, if the length is known
-	over      atomic.Bool // nothing more is read for the backend
-	whole     atomic.Bool // all of it was read
-	free      atomic.Bool // the client may pause for as long as it likes
-	late      atomic.Bool // the client has paused for too long
+	finished  atomic.Bool // nothing more is read for the backend
+	complete  atomic.Bool // all of it was read
+	mayStall  atomic.Bool // the client may pause for as long as it likes
+	timedOut  atomic.Bool // the client has paused for too long
 
 	shares  *uploadShares
 	abort   func()      // makes the upload late
 	evicted atomic.Bool // it is late because another request needed its budget
 }
 
-func newUpload(r *http.Request, from *conn, most time.Duration, client *http.ResponseController) *upload {
+func newUpload(r *http.Request, from *conn, timeout time.Duration, client *http.ResponseController) *upload {
 	u := &upload{ReadCloser: r.Body, from: from, hasLength: r.ContentLength >= 0, left: r.ContentLength}
-	u.free.Store(isGRPC(r)) // its streams may be silent on both sides
-	from.heldBack.Add(1)
+	u.mayStall.Store(isGRPC(r)) // its streams may be silent on both sides
+	from.blockedUploads.Add(1)
 	u.abort = func() {
-		u.late.Store(true)
+		u.timedOut.Store(true)
 		if r.ProtoMajor > 1 {
 			_ = client.SetReadDeadline(longAgo)
 			return
 		}
-		from.late.Store(true)
+		from.uploadTimedOut.Store(true)
 		_ = from.SetReadDeadline(longAgo) // also after the handler has returned
 	}
-	u.pause = newPause(most, u.abort, func() bool {
+	u.stallTimer = newStallTimer(timeout, u.abort, func() bool {
 		// HTTP/2 lets a client send only so much that was not read, for all streams together. One
 		// that its backend holds back stops the others.
-		return from.heldBack.Load() > 0
+		return from.blockedUploads.Load() > 0
 	})
 	return u
 }
 
 func (u *upload) Read(b []byte) (int, error) {
-	if !u.free.Load() {
+	if !u.mayStall.Load() {
 		u.begin()
 		u.shares.await()
 	}
-	u.from.heldBack.Add(-1)
+	u.from.blockedUploads.Add(-1)
 	n, err := u.ReadCloser.Read(b)
 	u.shares.received(n)
-	u.from.heldBack.Add(1)
+	u.from.blockedUploads.Add(1)
 	u.end()
 	u.left -= int64(n)
 	if err != nil || (u.hasLength && u.left == 0) {
-		u.whole.Store(err == nil || err == io.EOF)
+		u.complete.Store(err == nil || err == io.EOF)
 		u.finish()
 	}
 	return n, err
@@ -132,40 +132,40 @@ func (u *upload) Read(b []byte) (int, error) {
 
 // finish notes that the backend gets no more of the upload.
 func (u *upload) finish() (first bool) {
-	if u.over.Swap(true) {
+	if u.finished.Swap(true) {
 		return false
 	}
-	u.from.heldBack.Add(-1)
+	u.from.blockedUploads.Add(-1)
 	return true
 }
 
-// answered notes that a backend has begun to answer. A body without a length may then be one half
+// responseStarted notes that a backend has begun to answer. A body without a length may then be one half
 // of a conversation, in which either side may be silent for long.
-func (u *upload) answered() {
+func (u *upload) responseStarted() {
 	if !u.hasLength {
-		u.free.Store(true)
+		u.mayStall.Store(true)
 		u.end()
 		u.shares.received(0)
 	}
 }
 
-// rest gives the client time for the rest of an upload that has its answer. The server reads that.
-func (u *upload) rest() {
+// awaitRemainder gives the client time for the rest of an upload that has its answer. The server reads that.
+func (u *upload) awaitRemainder() {
 	if u.finish() {
 		u.begin()
 	}
 }
 
-// shortRest is how much of an upload the proxy still reads when a policy has denied it. The server
+// maxDiscardedUpload is how much of an upload the proxy still reads when a policy has denied it. The server
 // of HTTP/1 reads as much.
-const shortRest = 256 << 10
+const maxDiscardedUpload = 256 << 10
 
 // connKey is the key of a request's *conn in its context.
 type connKey struct{}
 
-// follow ends a request whose client pauses for too long, until unfollow. It returns the request
+// watchStalls ends a request whose client pauses for too long, until unfollow. It returns the request
 // for the handlers.
-func (a *answer) follow(r *http.Request, held *uploadShares) *http.Request {
+func (a *responseWriter) watchStalls(r *http.Request, held *uploadShares) *http.Request {
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	from, _ := r.Context().Value(connKey{}).(*conn)
 	a.client = from
@@ -175,10 +175,10 @@ func (a *answer) follow(r *http.Request, held *uploadShares) *http.Request {
 	}
 	client := http.NewResponseController(a.ResponseWriter)
 	if r.ProtoMajor > 1 { // on a slow link the streams wait for each other's bytes to leave
-		a.taking = newPause(a.proxy.patience, func() { _ = client.SetWriteDeadline(longAgo) }, from.writing.Load)
+		a.writeStall = newStallTimer(a.proxy.clientTimeout, func() { _ = client.SetWriteDeadline(longAgo) }, from.writing.Load)
 	}
 	if hasBody {
-		a.upload = newUpload(r, from, a.proxy.patience, client)
+		a.upload = newUpload(r, from, a.proxy.clientTimeout, client)
 		if held != nil {
 			a.upload.shares, held.upload = held, a.upload
 		}
@@ -192,34 +192,34 @@ func (a *answer) follow(r *http.Request, held *uploadShares) *http.Request {
 	return r
 }
 
-// restIsOver is called when a connection is idle or closed: the server has read the rest of an upload.
-func (c *conn) restIsOver() {
+// endUploadTimer is called when a connection is idle or closed: the server has read the rest of an upload.
+func (c *conn) endUploadTimer() {
 	if u := c.upload.Swap(nil); u != nil {
 		u.end()
 	}
 }
 
-// unfollow is called when the handlers have returned. The server still has to send the last part of
+// stopWatchingStalls is called when the handlers have returned. The server still has to send the last part of
 // the answer. That holds no connection to a backend, only the client's own, which may also be idle
 // for idleTime.
-func (a *answer) unfollow(r *http.Request) {
-	if u := a.upload; u != nil && a.taking == nil {
-		u.rest()
-		if !a.passed && !u.whole.Load() {
+func (a *responseWriter) stopWatchingStalls(r *http.Request) {
+	if u := a.upload; u != nil && a.writeStall == nil {
+		u.awaitRemainder()
+		if !a.forwarded && !u.complete.Load() {
 			u.from.discarding()
 		}
 	} else if u != nil {
 		// Over HTTP/2 the server would reset the stream after the answer, and clients such as curl
 		// 7 may then lose the answer.
 		// a client that expects a status has not begun
-		if !a.passed && u.hasLength && u.left <= shortRest && r.Header["Expect"] == nil {
+		if !a.forwarded && u.hasLength && u.left <= maxDiscardedUpload && r.Header["Expect"] == nil {
 			_, _ = io.Copy(io.Discard, u)
 		}
 		u.finish()
-		u.forget()
+		u.disarm()
 	}
-	a.taking.forget()
-	if a.taking != nil && r.Context().Err() == nil {
-		_ = http.NewResponseController(a.ResponseWriter).SetWriteDeadline(time.Now().Add(idleTime))
+	a.writeStall.disarm()
+	if a.writeStall != nil && r.Context().Err() == nil {
+		_ = http.NewResponseController(a.ResponseWriter).SetWriteDeadline(time.Now().Add(clientIdleTimeout))
 	}
 }

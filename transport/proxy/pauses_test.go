@@ -210,12 +210,12 @@ func TestUploadBesideASlowBackend(t *testing.T) {
 		stopped := begin(readerFunc(func([]byte) (int, error) { <-never; return 0, io.EOF }))
 		go stopped.Read(make([]byte, 1))
 		time.Sleep(patience)
-		if stopped.late.Load() {
+		if stopped.timedOut.Load() {
 			t.Error("an upload is late that could not go on")
 		}
 		_, _ = heldBack.Read(make([]byte, 5))
-		sockettest.Until(t, func() bool { return stopped.late.Load() })
-		if heldBack.late.Load() {
+		sockettest.Until(t, func() bool { return stopped.timedOut.Load() })
+		if heldBack.timedOut.Load() {
 			t.Error("an upload is late that has ended")
 		}
 	})

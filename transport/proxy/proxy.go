@@ -26,14 +26,14 @@ type Proxy struct {
 	backends  *balancer
 	via       string // what this proxy calls itself in the header Via
 
-	server     *http.Server
-	shares     Shares
-	conns      conns
-	patience   time.Duration   // Config.ClientTimeout
-	life       context.Context // of all requests
-	end        context.CancelCauseFunc
-	stopQueues func()      // answers the requests that wait under `delay`
-	draining   atomic.Bool // each answer ends its connection
+	server        *http.Server
+	shares        Shares
+	conns         conns
+	clientTimeout time.Duration   // Config.ClientTimeout
+	life          context.Context // of all requests
+	end           context.CancelCauseFunc
+	stopQueues    func()      // answers the requests that wait under `delay`
+	draining      atomic.Bool // each answer ends its connection
 
 	passed, denied, refused, unplanned atomic.Uint64 // requests
 	quotas                             atomic.Uint64
@@ -54,13 +54,13 @@ func New(c Config, door middleware.Config) *Proxy {
 	p.conns = conns{Conns: budget.NewConns[*conn](p.shares.Connections), refusals: budget.NewRefusals()}
 	p.life, p.end = context.WithCancelCause(context.Background())
 	p.intercept = c.Intercept
-	p.patience = c.ClientTimeout
+	p.clientTimeout = c.ClientTimeout
 	p.backends = newBalancer(&c, door.Log)
 	p.conns.onClose = p.backends.clientClosed
 	p.reverse = &httputil.ReverseProxy{
 		Rewrite:        p.rewrite,
 		Transport:      p.backends,
-		ModifyResponse: switching,
+		ModifyResponse: cleanUpgradeResponse,
 		ErrorHandler:   p.fail,
 		ErrorLog:       slog.NewLogLogger(door.Log.Handler(), slog.LevelDebug),
 		BufferPool:     buffers{},
@@ -72,11 +72,11 @@ func New(c Config, door middleware.Config) *Proxy {
 
 // Reload rereads Config.BackendCA. If the file is invalid, the error is logged and the previous CAs
 // stay active.
-func (p *Proxy) Reload() { p.backends.lookAtAuthorities(true) }
+func (p *Proxy) Reload() { p.backends.pollCABundle(true) }
 
 // ReloadFailed reports whether the last reload of Config.BackendCA failed, so that older CAs are
 // still active.
-func (p *Proxy) ReloadFailed() bool { return p.backends.dialer.authorities.refused.Load() }
+func (p *Proxy) ReloadFailed() bool { return p.backends.dialer.cas.failed.Load() }
 
 // Close stops the health checks and closes idle backend connections.
 func (p *Proxy) Close() { p.backends.close() }
@@ -88,9 +88,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer p.leave(held)
-	a := &answer{ResponseWriter: w, proxy: p, hints: takesHints(r)}
-	r = a.follow(r, held)
-	defer a.unfollow(r)
+	a := &responseWriter{ResponseWriter: w, proxy: p, interim: acceptsInterim(r)}
+	r = a.watchStalls(r, held)
+	defer a.stopWatchingStalls(r)
 	if why := p.clean(r); why != nil {
 		p.refused.Add(1)
 		why.Respond(a)
@@ -102,7 +102,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer func() {
 		if a.quota {
 			p.quotas.Add(1)
-		} else if !a.passed {
+		} else if !a.forwarded {
 			p.denied.Add(1)
 		}
 	}()
@@ -113,8 +113,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // forward passes an allowed request on.
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	p.passed.Add(1)
-	a := answerBehind(w)
-	a.passed = true
+	a := unwrapWriter(w)
+	a.forwarded = true
 	if r.ProtoMajor == 1 && r.Body != nil && r.Body != http.NoBody {
 		// The backend may answer before the upload has ended. Otherwise the server would first read
 		// the rest of the upload.

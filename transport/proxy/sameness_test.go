@@ -70,7 +70,7 @@ func (b withoutLinks) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	r.URL.Scheme, r.URL.Host = "http", b.backends[0].url.Host
-	a, err := b.over(b.once, r)
+	a, err := b.sendVia(b.http1, r)
 	if err == nil && a.StatusCode < 100 {
 		return nil, errors.New(a.Status)
 	}

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// headTime is how long a client may take for the head of a request. Then its connection ends.
-	headTime = 10 * time.Second
-	// idleTime is how long a client's connection is kept for its next request. Proxies and load
+	// readHeaderTimeout is how long a client may take for the head of a request. Then its connection ends.
+	readHeaderTimeout = 10 * time.Second
+	// clientIdleTimeout is how long a client's connection is kept for its next request. Proxies and load
 	// balancers keep theirs for up to an hour, and must close first: a POST could be on its way.
-	idleTime = 75 * time.Minute
-	// maxHead bounds the head of a request. A larger one gets a 431.
-	maxHead = 64 << 10
+	clientIdleTimeout = 75 * time.Minute
+	// maxHeaderBytes bounds the head of a request. A larger one gets a 431.
+	maxHeaderBytes = 64 << 10
 )
 
 // errStopping is the cause with which requests end that have not finished when the proxy has to stop.
@@ -31,18 +31,18 @@ func (p *Proxy) newServer() *http.Server {
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler:           logBugs(p, p.log),
+		Handler:           logPanics(p, p.log),
 		Protocols:         protocols,
-		HTTP2:             &http.HTTP2Config{MaxReceiveBufferPerConnection: window, MaxReceiveBufferPerStream: window},
-		ReadHeaderTimeout: headTime,
-		IdleTimeout:       idleTime,
-		MaxHeaderBytes:    maxHead,
+		HTTP2:             &http.HTTP2Config{MaxReceiveBufferPerConnection: http2Window, MaxReceiveBufferPerStream: http2Window},
+		ReadHeaderTimeout: readHeaderTimeout,
+		IdleTimeout:       clientIdleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
 		BaseContext:       func(net.Listener) context.Context { return p.life },
 		ConnState:         p.conns.state,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			from := connOf(c)
 			if from != nil && from.tcp != nil {
-				giveUpAfter(from.tcp, p.patience)
+				giveUpAfter(from.tcp, p.clientTimeout)
 			}
 			return context.WithValue(ctx, connKey{}, from)
 		},
@@ -90,7 +90,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	left := p.conns.count((*conn).busy)
 	p.end(errStopping)
 	// http.Server.Shutdown drops a request that it has just read, so it comes last.
-	final, cancel := context.WithTimeout(context.Background(), lastMoments)
+	final, cancel := context.WithTimeout(context.Background(), abortGrace)
 	defer cancel()
 	_ = p.server.Shutdown(final)
 	_ = p.conns.wait(final, func(*conn) bool { return true })
@@ -102,5 +102,5 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// lastMoments is how long requests may take to end that were told to.
-const lastMoments = 500 * time.Millisecond
+// abortGrace is how long requests may take to end that were told to.
+const abortGrace = 500 * time.Millisecond

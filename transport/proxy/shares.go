@@ -21,9 +21,9 @@ type Shares struct {
 	Messages *budget.Share
 }
 
-// window is how much a client may send over HTTP/2 before the backend takes it. Over HTTP/1 it
+// http2Window is how much a client may send over HTTP/2 before the backend takes it. Over HTTP/1 it
 // waits in the system's buffers.
-const window = 256 << 10
+const http2Window = 256 << 10
 
 // uploadShares is what a request with a body holds of the budgets. nil: the request has no body.
 type uploadShares struct {
@@ -73,11 +73,11 @@ func bufferedOf(r *http.Request) int64 {
 	case r.ProtoMajor == 1:
 		return 0
 	case n < 0:
-		return window
+		return http2Window
 	case n <= policy.SmallBody:
 		return 0
 	default:
-		return min(n, window)
+		return min(n, http2Window)
 	}
 }
 

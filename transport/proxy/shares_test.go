@@ -100,7 +100,7 @@ func TestIdleLinksAreInTheBudget(t *testing.T) {
 		for _, c := range clients {
 			c.Close()
 		}
-		time.Sleep(keptIdle / 4)
+		time.Sleep(maxIdleTime / 4)
 		if got := s.idle(); got != 0 {
 			t.Errorf("%d links are idle for clients that have gone, want 0", got)
 		}

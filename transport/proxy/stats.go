@@ -15,7 +15,7 @@ type counters struct {
 	times        histogram.Histogram // until it began to answer
 }
 
-func (c *counters) answered(status int, took time.Duration) {
+func (c *counters) recordResponse(status int, took time.Duration) {
 	c.classes[min(status/100, 5)].Add(1)
 	c.times.Add(took)
 }

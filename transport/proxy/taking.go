@@ -19,8 +19,8 @@ import (
 // ends such an upload. And a slow backend may still have megabytes to read then, which are in
 // buffers.
 
-// errNotTaken is a timeout, as a late answer is.
-var errNotTaken = fmt.Errorf("the backend stopped reading the request body and did not respond: %w", os.ErrDeadlineExceeded)
+// errUploadStalled is a timeout, as a late answer is.
+var errUploadStalled = fmt.Errorf("the backend stopped reading the request body and did not respond: %w", os.ErrDeadlineExceeded)
 
 // upload sends a request with a long body.
 func (b *balancer) upload(t *http.Transport, r *http.Request, body *trackedBody) (*http.Response, error) {
@@ -29,20 +29,20 @@ func (b *balancer) upload(t *http.Transport, r *http.Request, body *trackedBody)
 	var over atomic.Pointer[net.TCPConn]
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { over.Store(ownTCP(i.Conn)) }})
 	late, unsent := false, 0
-	body.taking = newPause(b.wait, func() { late = true; giveUp() }, func() bool {
+	body.stall = newStallTimer(b.responseTimeout, func() { late = true; giveUp() }, func() bool {
 		before := unsent
 		unsent = unsentBytes(over.Load()) // a single write may take long, because the buffers are large
 		return unsent != before
 	})
-	answer, err := t.RoundTrip(r.WithContext(ctx))
-	body.taking.forget()
+	resp, err := t.RoundTrip(r.WithContext(ctx))
+	body.stall.disarm()
 	if !late {
-		return answer, err
+		return resp, err
 	}
 	if err == nil { // it came in the last moment, but its body cannot be read any more
-		_ = answer.Body.Close()
+		_ = resp.Body.Close()
 	}
-	return nil, errNotTaken
+	return nil, errUploadStalled
 }
 
 // ownTCP returns the TCP connection if no other request uses it. Over HTTP/2 a backend holds back
