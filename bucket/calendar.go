@@ -23,14 +23,14 @@ func newCalendar(start, end, next time.Time) Calendar {
 	return Calendar(uint64(end.Unix()/60)<<32 | minutes(end.Sub(start))<<16 | minutes(next.Sub(end)))
 }
 
-func (c Calendar) lengths() (this, next Instant) {
+func (c Calendar) Lengths() (this, next Instant) {
 	return Instant(c>>16&0xffff) * minutesLong, Instant(c&0xffff) * minutesLong
 }
 
-// around returns the window that t is in. Windows beyond those that c knows are as long as the
+// Bounds returns the window that t is in. Windows beyond those that c knows are as long as the
 // nearest one.
-func (c Calendar) around(t Instant) (start, end Instant) {
-	this, next := c.lengths()
+func (c Calendar) Bounds(t Instant) (start, end Instant) {
+	this, next := c.Lengths()
 	end = Instant(c>>32) * minutesLong
 	if t >= end {
 		return step(t, end, next)
@@ -50,17 +50,9 @@ func step(t, from, span Instant) (start, end Instant) {
 // Fits reports whether c can be the calendar of a limit. The shortest month has 28 days, and a zone
 // that moves over the date line may make a day twice as long.
 func (c Calendar) Fits(l *Limit) bool {
-	this, next := c.lengths()
-	span := l.Window.micros()
+	this, next := c.Lengths()
+	span := l.Window.Micros()
 	return l.isOfCalendar() && span/2 < min(this, next) && max(this, next) <= 2*span
-}
-
-// around returns the aligned window that t is in: its first instant, and the first one after it.
-func (w *Want) around(t Instant) (start, end Instant) {
-	if w.Calendar != 0 {
-		return w.Calendar.around(t)
-	}
-	return w.ID.Window().around(t)
 }
 
 // isOfCalendar reports whether the limit's windows are days, weeks or months, so that they can
@@ -105,7 +97,7 @@ func (l *Limit) calendarAt(now Instant) Calendar {
 	}
 	latest := &z.Latest[kind]
 	c := Calendar(latest.Load())
-	if this, _ := c.lengths(); c == 0 || now >= Instant(c>>32)*minutesLong || now < Instant(c>>32)*minutesLong-this {
+	if this, _ := c.Lengths(); c == 0 || now >= Instant(c>>32)*minutesLong || now < Instant(c>>32)*minutesLong-this {
 		c = l.Window.calendar(time.UnixMicro(int64(now)).In(z.Location), l.RenewsOn)
 		latest.Store(uint64(c))
 	}
@@ -161,14 +153,14 @@ func firstAt(in *time.Location, wanted time.Time) time.Time {
 func (l *Limit) Aligned(t time.Time) (number int64, end time.Time) {
 	at := Instant(t.UnixMicro())
 	_, offset := t.In(l.TimeZone.Location()).Zone()
-	start, next := l.Window.around(at + Instant(offset)*1e6) // as if the local time were UTC
-	number = int64(start / l.Window.micros())
+	start, next := l.Window.Bounds(at + Instant(offset)*1e6) // as if the local time were UTC
+	number = int64(start / l.Window.Micros())
 	if l.Window == Month {
 		y, m, _ := time.UnixMicro(int64(next)).UTC().Date()
 		number = int64(y)*12 + int64(m)
 	}
 	if c := l.CalendarAt(at); c != 0 {
-		_, next = c.around(at)
+		_, next = c.Bounds(at)
 	}
 	if l.RenewsOn != 0 { // each month has one renewal
 		y, m, _ := time.UnixMicro(int64(next)).In(l.TimeZone.Location()).Date()
@@ -180,4 +172,25 @@ func (l *Limit) Aligned(t time.Time) (number int64, end time.Time) {
 // Aligned is Limit.Aligned for windows in UTC.
 func (w Window) Aligned(t time.Time) (number int64, end time.Time) {
 	return (&Limit{Window: w}).Aligned(t)
+}
+
+const (
+	day  Window = 24 * 60 * 60 * 1000
+	week        = 7 * day
+	// The Unix epoch was a Thursday. The first Monday came four days later.
+	firstMonday = 4 * 24 * time.Hour
+)
+
+// Bounds returns the aligned window in UTC that t is in.
+func (w Window) Bounds(t Instant) (start, end Instant) {
+	if w == Month {
+		y, m, _ := time.UnixMicro(int64(t)).UTC().Date()
+		first := time.Date(y, m, 1, 0, 0, 0, 0, time.UTC)
+		return Instant(first.UnixMicro()), Instant(first.AddDate(0, 1, 0).UnixMicro())
+	}
+	var shift Instant
+	if w == week {
+		shift = Instant(firstMonday / time.Microsecond)
+	}
+	return step(t, shift, w.Micros())
 }

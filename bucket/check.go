@@ -13,47 +13,10 @@ func (i Instant) Add(d time.Duration) Instant { return i + Instant(d/time.Micros
 // Sub returns the time from j to i.
 func (i Instant) Sub(j Instant) time.Duration { return time.Duration(i-j) * time.Microsecond }
 
-// A Want is one limit of a check, together with the counter that the check's hits are counted on.
-type Want struct {
-	// ID identifies the counter. Its window must be the limit's.
-	ID    ID
-	Limit Limit
-	// Shadow limits are counted and reported, but never deny.
-	Shadow bool
-	// CountDenied also counts the attempts that this limit denies, on a separate counter.
-	CountDenied bool
-	// Lowered means that the limit is lower than its caller expects. Exceeding it is then not a
-	// violation and starts no lockout.
-	Lowered bool
-	// Refundable says what the settlement of a reservation may refund.
-	Refundable Refundable
-	// Value is the hash of the value that a limit on Values counts. With 0, the check has no value
-	// and only peeks.
-	Value uint32
-	// Calendar is Limit.CalendarAt of the check's time.
-	Calendar Calendar
-}
-
 // A Receipt identifies when hits were spent, so that a refund returns exactly those hits. It is
 // valid only on the node that issued it, and only in the same epoch. Elsewhere it matches nothing,
 // like the zero Receipt.
 type Receipt uint64
-
-// epochBits is how many bits of the epoch a receipt carries. They show that a receipt is from
-// another epoch.
-const epochBits = 12
-
-func receipt(at Instant, epoch uint64) Receipt {
-	return Receipt(uint64(at)<<epochBits | epoch&(1<<epochBits-1))
-}
-
-// instant returns the moment that the receipt names, or -1.
-func (r Receipt) instant(epoch uint64) Instant {
-	if r == 0 || uint64(r)&(1<<epochBits-1) != epoch&(1<<epochBits-1) {
-		return -1
-	}
-	return Instant(r >> epochBits)
-}
 
 // An Outcome is a partition's decision on a check. Take, Do, Refund and Lend overwrite every field,
 // except that they fill the elements of Each.
@@ -103,19 +66,17 @@ type State struct {
 	Retry time.Duration
 }
 
-// checkWants returns ErrBadWants for what a caller should have refused before.
-func checkWants(wants []Want) error {
-	if len(wants) == 0 || len(wants) > MaxWants {
-		return ErrBadWants
-	}
-	for i := range wants {
-		w := &wants[i]
-		if w.ID.Key != wants[0].ID.Key || w.ID.Window() != w.Limit.Window || !w.Limit.validWindow() {
-			return ErrBadWants
-		}
-	}
-	return nil
-}
-
 // MaxWants is the maximum number of limits in one check. Outcome.Shadowed has a bit for each.
 const MaxWants = 64
+
+// Replaced returns how many hits a settlement or a refund has taken the place of: those that the
+// job had reserved, or those that went back. ok is false if nothing was found to settle, or if the
+// holder runs a release that does not say.
+//
+// The figure travels in Receipt, which these operations do not use otherwise.
+func (o *Outcome) Replaced() (hits int64, ok bool) {
+	if o.Receipt == 0 {
+		return 0, false
+	}
+	return int64(o.Receipt - 1), true
+}

@@ -65,7 +65,7 @@ const (
 	MaxPlaces = 1000
 	// MinPlaceWindow is the shortest timeout of a concurrency slot. Counters with shorter windows
 	// are not replicated, so a crash would release all slots.
-	MinPlaceWindow = Window(BackupMinWindow / time.Millisecond)
+	MinPlaceWindow Window = 5000
 	// MaxPlaceWindow is the longest timeout of a concurrency slot. A longer job must renew its
 	// slot.
 	MaxPlaceWindow = day
@@ -119,11 +119,11 @@ func (l Limit) Valid() bool {
 	if l.RenewsOn != 0 && !l.validRenewal() {
 		return false
 	}
-	return l.validWindow() && (l.Unit == Hits || l.validUnit()) && (!l.LocksOut() || (l.Unit != Places && l.Lockout.valid())) && (l.TimeZone == 0 || l.isOfCalendar())
+	return l.ValidWindow() && (l.Unit == Hits || l.validUnit()) && (!l.LocksOut() || (l.Unit != Places && l.Lockout.valid())) && (l.TimeZone == 0 || l.isOfCalendar())
 }
 
-// validWindow is Valid for all but the unit. Every check calls it, so it is short enough to be inlined.
-func (l Limit) validWindow() bool {
+// ValidWindow is Valid for all but the unit. Every check calls it, so it is short enough to be inlined.
+func (l Limit) ValidWindow() bool {
 	if l.Count == 0 || l.Window < MinWindow {
 		return false
 	}
@@ -232,4 +232,12 @@ func (w Window) String() string {
 		return "0s"
 	}
 	return best
+}
+
+// Micros returns Longest in microseconds.
+func (w Window) Micros() Instant {
+	if w == Month {
+		return Instant(w.Longest() / time.Microsecond)
+	}
+	return Instant(w) * 1000
 }

@@ -14,9 +14,9 @@ type Lockout [maxLockouts * 12 / 8]byte
 
 const (
 	maxLockouts = 4
-	// mostLockout is the largest number of units, and longestLockout the longest time.
-	mostLockout    = 1<<10 - 1
-	longestLockout = 365 * day
+	// mostLockout is the largest number of units, and MaxLockout the longest time.
+	mostLockout = 1<<10 - 1
+	MaxLockout  = 365 * day
 )
 
 // lockoutUnits are sorted by length.
@@ -43,18 +43,18 @@ func (l Lockout) times() (n int) {
 	return n
 }
 
-// after returns how long a caller is out after so many offences that are not forgotten. Further
+// After returns how long a caller is out after so many offences that are not forgotten. Further
 // ones cost as much as the last time says.
-func (l Lockout) after(offences uint64) Window {
+func (l Lockout) After(offences uint64) Window {
 	if n := min(uint64(l.times()), offences); n > 0 {
 		return l.at(int(n - 1))
 	}
 	return 0
 }
 
-// memory returns how long offences are remembered after a lockout is over: as long as the longest
+// Memory returns how long offences are remembered after a lockout is over: as long as the longest
 // lockout. If there is only one time, nothing grows, and nothing need be remembered.
-func (l Lockout) memory() Window {
+func (l Lockout) Memory() Window {
 	if n := l.times(); n > 1 {
 		return l.at(n - 1)
 	}
@@ -65,7 +65,7 @@ func (l Lockout) memory() Window {
 func (l Lockout) valid() bool {
 	n := l.times()
 	for i := range n {
-		if l.at(i) > longestLockout || (i > 0 && l.at(i) <= l.at(i-1)) {
+		if l.at(i) > MaxLockout || (i > 0 && l.at(i) <= l.at(i-1)) {
 			return false
 		}
 	}
@@ -134,11 +134,11 @@ func (p *parser) lockout(w word) (l Lockout) {
 			return l
 		}
 		longer := Window(us / 1000)
-		if us < 1e6 || longer > longestLockout {
+		if us < 1e6 || longer > MaxLockout {
 			p.fail(part.at, len(text), "a lockout must be from 1s to 365d", "")
 			return l
 		}
-		before := l.after(maxLockouts)
+		before := l.After(maxLockouts)
 		l, ok = l.add(longer)
 		if !ok || us%1e6 != 0 {
 			p.fail(part.at, len(text), "a lockout must be 1 to "+strconv.Itoa(mostLockout)+" seconds, minutes, hours or days", "")

@@ -209,3 +209,10 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func lockouts(times ...Window) (l Lockout) {
+	for _, w := range times {
+		l, _ = l.add(w)
+	}
+	return l
+}

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
@@ -19,7 +19,7 @@ func (lp *loop) apply(effects []hold.Effect) {
 		case hold.StartHolding:
 			lp.startHolding(e)
 		case hold.Freeze:
-			lp.setGate(e.Partition, bucket.Frozen)
+			lp.setGate(e.Partition, table.Frozen)
 			lp.frozenSince[e.Partition] = lp.pulse.now()
 		case hold.Thaw:
 			lp.setGate(e.Partition, lp.openGate())
@@ -49,7 +49,7 @@ func (lp *loop) apply(effects []hold.Effect) {
 }
 
 // setGate opens, freezes or closes a partition, and keeps its epoch.
-func (n *Node) setGate(p int, g bucket.Gate) {
+func (n *Node) setGate(p int, g table.Gate) {
 	part := n.table.Partition(p)
 	epoch, _ := part.State()
 	part.SetState(g, epoch)
@@ -58,16 +58,16 @@ func (n *Node) setGate(p int, g bucket.Gate) {
 // isOpen reports whether this node holds the partition: its gate is open or frozen.
 func (n *Node) isOpen(p int) bool {
 	_, gate := n.table.Partition(p).State()
-	return gate != bucket.Shut
+	return gate != table.Shut
 }
 
 // openGate returns the gate of a partition that this node may decide in. It is no longer open when
 // the last snapshot is written: hits that come after that would be forgotten.
-func (lp *loop) openGate() bucket.Gate {
+func (lp *loop) openGate() table.Gate {
 	if lp.savesLast {
-		return bucket.Frozen
+		return table.Frozen
 	}
-	return bucket.Open
+	return table.Open
 }
 
 // startHolding makes this node the holder. It sets the history before it opens the gate, so that
@@ -103,7 +103,7 @@ func (lp *loop) stopHolding(e hold.StopHolding) {
 		lp.figures.Held--
 		lp.figures.Released++
 	}
-	lp.setGate(e.Partition, bucket.Shut)
+	lp.setGate(e.Partition, table.Shut)
 	if e.HandedOver {
 		lp.figures.HandedOver++
 		lp.figures.FreezeTime += lp.endFreeze(e.Partition)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // What happens when the table is full:
@@ -16,12 +16,12 @@ import (
 
 // prepare prepares lines in the memory of pr. If the table is full, it makes room for a partition
 // that this node is home to, and for lines from a leaving member, which must go somewhere.
-func (lp *loop) prepare(pr *bucket.Prepared, from string, partition int, lines *bucket.Lines) error {
+func (lp *loop) prepare(pr *table.Prepared, from string, partition int, lines *table.Lines) error {
 	part := lp.table.Partition(partition)
 	now := lp.clock.Now()
 	r := lp.ring.Load()
 	if sender, _ := lp.view.Get(from); r != nil && (r.Home(partition) == lp.cfg.Name || sender.Leaving) {
-		if err := part.PrepareInto(pr, now, lines); !errors.Is(err, bucket.ErrFull) {
+		if err := part.PrepareInto(pr, now, lines); !errors.Is(err, table.ErrFull) {
 			return err
 		}
 		part.MakeRoomFor(now, lines.Len(), func(p int) bool { return !lp.isOpen(p) && r.Home(p) != lp.cfg.Name })

@@ -6,21 +6,22 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 )
 
 // A workspace is memory that calls of Check use again.
 type workspace struct {
-	wants      []bucket.Want    // of the present check
+	wants      []table.Want     // of the present check
 	remote     []forwardedCheck // checks that this node did not decide at once, in the request's order
 	remoteKeys [8]uint64        // has a bit for each key in remote. Several keys may share one
 
-	hasher *bucket.Hasher // hashed the keys of the request
+	hasher *table.Hasher // hashed the keys of the request
 
-	// Of the next bucket.MaxPrefetch checks.
-	keys      [bucket.MaxPrefetch]bucket.KeyHash
-	locations [bucket.MaxPrefetch]bucket.Location
+	// Of the next table.MaxPrefetch checks.
+	keys      [table.MaxPrefetch]table.KeyHash
+	locations [table.MaxPrefetch]table.Location
 }
 
 // Check decides the checks of a request. This node decides those of its own partitions at once, and
@@ -34,10 +35,10 @@ func (n *Node) Check(r *transport.Request) {
 	w.remote, w.remoteKeys, w.hasher = w.remote[:0], [8]uint64{}, n.hasher.Load()
 	r.Decisions = grow(r.Decisions, len(r.Checks))
 	for i := range r.Checks {
-		if i%bucket.MaxPrefetch == 0 {
-			n.prefetchNext(w, r.Checks[i:min(i+bucket.MaxPrefetch, len(r.Checks))])
+		if i%table.MaxPrefetch == 0 {
+			n.prefetchNext(w, r.Checks[i:min(i+table.MaxPrefetch, len(r.Checks))])
 		}
-		c, key := &r.Checks[i], w.keys[i%bucket.MaxPrefetch]
+		c, key := &r.Checks[i], w.keys[i%table.MaxPrefetch]
 		p := key.Partition(ring.Partitions)
 		before := w.lastRemote(key)
 		decided := false
@@ -78,7 +79,7 @@ func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 		key := w.hasher.Key(checks[i].Key)
 		w.keys[i] = key
 		if p := key.Partition(ring.Partitions); n.routes[p].Load().here() {
-			locations = append(locations, bucket.Location{Partition: p, Key: key.Key})
+			locations = append(locations, table.Location{Partition: p, Key: key.Key})
 		} else if len(checks) > 1 {
 			n.leases.Prefetch(key.Key)
 		}
@@ -90,7 +91,7 @@ func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 
 // lastRemote returns the last check on the key that this node did not decide at once, as an index
 // of remote. -1: there is none.
-func (w *workspace) lastRemote(key bucket.KeyHash) int {
+func (w *workspace) lastRemote(key table.KeyHash) int {
 	if w.remoteKeys[key.Key>>6%8]&(1<<(key.Key%64)) != 0 {
 		for k := len(w.remote) - 1; k >= 0; k-- {
 			if w.remote[k].key == key {
@@ -103,7 +104,7 @@ func (w *workspace) lastRemote(key bucket.KeyHash) int {
 
 // decideHere decides a check of a partition whose route leads here. It returns false if the gate is
 // closed or frozen.
-func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key bucket.KeyHash, partition int, w *workspace, d *transport.Decision) bool {
+func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key table.KeyHash, partition int, w *workspace, d *transport.Decision) bool {
 	w.wants = appendWants(w.wants[:0], now, c, key)
 	part := n.table.Partition(partition)
 	d.Each = statesFor(d.Each, c)
@@ -120,7 +121,7 @@ func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key
 			return true
 		}
 	}
-	err := decideOne(part, now, w.wants, bucket.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, c.Receipt, &d.Outcome)
+	err := decideOne(part, now, w.wants, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, c.Receipt, &d.Outcome)
 	if mayGiveBack(c) {
 		n.leases.ClearDenials(key.Key)
 	}
@@ -133,7 +134,7 @@ func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key
 }
 
 // decideOne decides a check in a partition that this node holds.
-func decideOne(part *bucket.Partition, now bucket.Instant, wants []bucket.Want, job bucket.Job, hits int64, r bucket.Receipt, out *bucket.Outcome) error {
+func decideOne(part *table.Partition, now bucket.Instant, wants []table.Want, job table.Job, hits int64, r bucket.Receipt, out *bucket.Outcome) error {
 	switch {
 	case job.Op != bucket.Ask:
 		return part.Do(now, wants, job, hits, out)
@@ -145,7 +146,7 @@ func decideOne(part *bucket.Partition, now bucket.Instant, wants []bucket.Want, 
 
 // via returns ViaClaimed for one window after a claim that may have lost hits. After that, those
 // hits would not count any more.
-func (rt *route) via(now bucket.Instant, wants []bucket.Want) transport.Via {
+func (rt *route) via(now bucket.Instant, wants []table.Want) transport.Via {
 	if rt.claimedAt != 0 {
 		for i := range wants {
 			if now.Sub(rt.claimedAt) < wants[i].Limit.Window.Longest() {
@@ -177,10 +178,10 @@ func mayGiveBack(c *transport.Check) bool {
 	return c.Hits < 0 || c.Op == bucket.Settle || c.Op == bucket.Undo
 }
 
-func appendWants(to []bucket.Want, now bucket.Instant, c *transport.Check, key bucket.KeyHash) []bucket.Want {
+func appendWants(to []table.Want, now bucket.Instant, c *transport.Check, key table.KeyHash) []table.Want {
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		w := bucket.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Calendar: l.CalendarAt(now)}
+		w := table.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Calendar: l.CalendarAt(now)}
 		switch {
 		case l.Unit == bucket.Requests && c.Op == bucket.Ask && -1 <= c.Hits && c.Hits <= 1:
 			// One hit and one request are the same. So the lease cache can answer the check.
@@ -195,7 +196,7 @@ func appendWants(to []bucket.Want, now bucket.Instant, c *transport.Check, key b
 
 // countsHits reports whether all wants count hits. Only such checks use the lease cache: a loan is
 // a number of hits, and a place may be free at any moment.
-func countsHits(wants []bucket.Want) bool {
+func countsHits(wants []table.Want) bool {
 	for i := range wants {
 		if wants[i].Limit.Unit != bucket.Hits {
 			return false

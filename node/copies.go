@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/ring"
@@ -23,10 +24,10 @@ const (
 
 // copies has the memory in which the loop prepares the lines of a hold.Copies.
 type copies struct {
-	lines    bucket.Lines    // of the present partition
-	buffer   bucket.Prepared // for changes that are stored at once
-	exported int             // bytes for all members since the last BackupDue
-	at       bucket.Instant  // of the last BackupDue
+	lines    table.Lines    // of the present partition
+	buffer   table.Prepared // for changes that are stored at once
+	exported int            // bytes for all members since the last BackupDue
+	at       bucket.Instant // of the last BackupDue
 	// changes has, by partition, which changes the last BackupDue has exported. If there are two
 	// replicas, the other one gets the same.
 	changes [ring.Partitions]exportedChanges
@@ -42,7 +43,7 @@ type exportedChanges struct {
 // many did.
 func (lp *loop) sendCopies(to string, m *hold.Copies) {
 	if m.Lines == nil {
-		m.Lines = new(bucket.Packed)
+		m.Lines = new(table.Packed)
 	}
 	now, packed := lp.copies.at, control.PackedIn(m)
 	packed.Reset(now)
@@ -95,7 +96,7 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.Copies) {
 	packed, now := control.PackedIn(m), lp.clock.Now()
 	for k := range m.List {
 		c := &m.List[k]
-		var pr *bucket.Prepared
+		var pr *table.Prepared
 		if !lp.machine.ExtendsCopy(it.From, it.StartID, c) || !packed.Apply(k, lp.table.Partition(c.Partition()), c.Seq, now) {
 			var err error
 			pr, err = lp.prepareCopy(it, m, k)
@@ -111,16 +112,16 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.Copies) {
 }
 
 // prepareCopy returns the lines k of a message prepared, or nil if it has stored them.
-func (lp *loop) prepareCopy(it *control.Delivery, m *hold.Copies, k int) (*bucket.Prepared, error) {
+func (lp *loop) prepareCopy(it *control.Delivery, m *hold.Copies, k int) (*table.Prepared, error) {
 	c, lines := &m.List[k], &lp.copies.lines
 	if err := control.PackedIn(m).ReadInto(lines, k); err != nil {
 		return nil, err
 	}
 	if lines.Seq != c.Seq || (c.Whole() && !lines.Whole) {
-		return nil, fmt.Errorf("replica of partition %d: %w", c.Partition(), bucket.ErrBadLines)
+		return nil, fmt.Errorf("replica of partition %d: %w", c.Partition(), table.ErrBadLines)
 	}
 	if lines.Whole || !lp.machine.ExtendsCopy(it.From, it.StartID, c) {
-		pr := new(bucket.Prepared)
+		pr := new(table.Prepared)
 		return pr, lp.prepare(pr, it.From, c.Partition(), lines)
 	}
 	pr := &lp.copies.buffer
@@ -144,7 +145,7 @@ func (lp *loop) storeCopies(m *hold.Copies) {
 
 // resend marks lines that may be lost as changed. So the next message has them again.
 func (lp *loop) resend(e hold.Unacknowledged) {
-	lines := new(bucket.Lines)
+	lines := new(table.Lines)
 	if e.Copies == nil {
 		lines = control.LinesIn(e.Handoff)
 	} else if err := control.PackedIn(e.Copies).ReadInto(lines, e.Index); err != nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -16,7 +17,7 @@ func (n *Node) Now() bucket.Instant {
 }
 
 // Prefetch prefetches the lines of the next entries. It implements peer.Decider.
-func (n *Node) Prefetch(locations []bucket.Location) { n.table.Prefetch(locations) }
+func (n *Node) Prefetch(locations []table.Location) { n.table.Prefetch(locations) }
 
 // Decide answers a check that another member has forwarded. It implements peer.Decider, and never
 // blocks.

@@ -11,7 +11,7 @@
 // A door (a package under transport) receives a request, applies the policy, and calls Node.Check.
 // The node hashes the key to a partition, and looks at the partition's route:
 //
-//	door → policy → Node.Check → this node holds the partition? → bucket.Partition.Take ──────→ decision → door
+//	door → policy → Node.Check → this node holds the partition? → table.Partition.Take ──────→ decision → door
 //	                              ├ no, but the lease cache has the answer ──────────────────────┤
 //	                              └ no: peer.Pipe → Node.Decide at the holder → Partition.Take ──┘
 //

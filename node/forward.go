@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
 	"github.com/stint-limiter/stint/transport"
@@ -31,7 +32,7 @@ const (
 type forwardedCheck struct {
 	index     int // in the request
 	partition int
-	key       bucket.KeyHash
+	key       table.KeyHash
 	// the check before it on the same key, as an index of workspace.remote; -1: there is none
 	before     int
 	wantedLoan uint32 // hits to borrow with it; 0: forward decides that
@@ -84,7 +85,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		pc.Receipt = c.Receipt
 		pc.Deadline = r.Deadline
 		pc.AllStates = c.Each
-		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), bucket.Job{Op: c.Op, ID: f.key.Job(c.Job)}
+		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), table.Job{Op: c.Op, ID: f.key.Job(c.Job)}
 		pc.KeepLateDenial = c.Hits > 0 && c.Op == bucket.Ask && (!c.Each || isOneRule(c.Limits))
 		if f.wantedLoan == 0 {
 			f.wantedLoan = n.loanToRequest(now, c, pc.Wants)

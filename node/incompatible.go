@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/ring"
@@ -18,7 +18,7 @@ import (
 
 // ClusterID returns what both ends of a connection must have in common. Otherwise they would mean
 // different lines by the same name.
-func ClusterID(h bucket.Hasher) peer.ClusterID {
+func ClusterID(h table.Hasher) peer.ClusterID {
 	id := peer.ClusterID{Partitions: ring.Partitions, HashKey: h.Fingerprint()}
 	for _, word := range strings.Fields(ring.Constants()) {
 		name, value, _ := strings.Cut(word, "=")

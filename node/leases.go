@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -23,7 +24,7 @@ import (
 
 // mayLease reports whether the lease cache may have an answer to the check, or should get one. If
 // so, w.wants has the check's wants.
-func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key bucket.KeyHash, w *workspace) bool {
+func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace) bool {
 	if c.Hits <= 0 || c.Op != bucket.Ask || !n.leases.Has(key.Key) || n.split.Load() != nil {
 		return false
 	}
@@ -33,7 +34,7 @@ func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key bucket.KeyHa
 
 // answerFromLease answers a check of a partition that another member holds, if the lease cache can.
 // If not, borrow is how many hits to borrow with the check.
-func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key bucket.KeyHash, w *workspace, d *transport.Decision) (answered bool, borrow uint32) {
+func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace, d *transport.Decision) (answered bool, borrow uint32) {
 	if !n.mayLease(now, c, key, w) {
 		return false, 0
 	}
@@ -120,7 +121,7 @@ func locksOut(checks []transport.Check) bool {
 }
 
 // loanToRequest returns how many hits to borrow with a check.
-func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, wants []bucket.Want) uint32 {
+func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, wants []table.Want) uint32 {
 	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !countsHits(wants) {
 		return 0
 	}
@@ -162,7 +163,7 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 
 // returnLateLoan has a loan returned that came when its check had expired. No time of it is left,
 // as the zero AskStart says.
-func (n *Node) returnLateLoan(wants []bucket.Want, l peer.Lease, from lease.HoldID) {
+func (n *Node) returnLateLoan(wants []table.Want, l peer.Lease, from lease.HoldID) {
 	n.leases.AddLoan(lease.AskStart{}, n.clock.Now(), wants, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
 }
 
@@ -170,7 +171,7 @@ func (n *Node) returnLateLoan(wants []bucket.Want, l peer.Lease, from lease.Hold
 // callers wait less than a round trip would never deny anything. The limits of the check are gone
 // by now, so the check had to be of one rule: then the denial lasts if nothing is left (see
 // isLasting).
-func (n *Node) storeLateDenial(wants []bucket.Want, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
+func (n *Node) storeLateDenial(wants []table.Want, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
 	if denial.Remaining == 0 && countsHits(wants) && n.split.Load() == nil {
 		n.leases.AddDenial(n.leases.AskStart(n.clock.At(sentAt)), n.clock.Now(), wants, hits, denial, from)
 	}
@@ -282,7 +283,7 @@ func (n *Node) returnUnused(ctx context.Context) {
 
 // lend adds a loan to the answer, if the other member has asked for one. It spends the hits first.
 // If the answer is lost, they stay spent.
-func (n *Node) lend(now bucket.Instant, part *bucket.Partition, e *peer.Entry, a *peer.Answer) {
+func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a *peer.Answer) {
 	if a.Allowed.By < 0 {
 		return
 	}
@@ -295,7 +296,7 @@ func (n *Node) lend(now bucket.Instant, part *bucket.Partition, e *peer.Entry, a
 		return
 	}
 	var out bucket.Outcome
-	granted, term, err := part.Lend(now, e.Wants, hits, lease.Term-bucket.LoanReturnTime, &out)
+	granted, term, err := part.Lend(now, e.Wants, hits, lease.Term-table.LoanReturnTime, &out)
 	if err != nil || granted == 0 {
 		return
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -59,18 +59,18 @@ func TestUnusedHitsReturnAfterAFreeze(t *testing.T) {
 		x, holder := s.otherAndHolder("k")
 		p := s.hasher.Key([]byte("k")).Partition(ring.Partitions)
 		s.borrow(x, "k", l)
-		gate := func(g bucket.Gate) {
+		gate := func(g table.Gate) {
 			done := make(chan bool)
 			holder.notices.runInLoop(func(*loop) { holder.setGate(p, g); close(done) })
 			<-done
 		}
 		time.Sleep(lease.Term - 20*time.Millisecond)
-		gate(bucket.Frozen)
+		gate(table.Frozen)
 		time.Sleep(80 * time.Millisecond)
 		if p := x.Stats().Leases; p.Live != 0 || s.unreturned() == 0 {
 			t.Fatalf("the rest has not come to a frozen partition: %+v", p)
 		}
-		gate(bucket.Open)
+		gate(table.Open)
 		time.Sleep(50 * time.Millisecond)
 		if lost := s.unreturned(); lost != 0 {
 			t.Errorf("%d hits of loans were neither handed out nor taken back", lost)

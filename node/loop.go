@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
@@ -87,7 +87,7 @@ type loop struct {
 	received hold.Received
 	// its lines, ready to store. A hold.Copies has one for each entry of its list; nil: the lines
 	// are stored already, or cannot be
-	prepared []*bucket.Prepared
+	prepared []*table.Prepared
 	copies   copies
 
 	// a replica has a new full copy, or had no room for all changes: the machine may have more to

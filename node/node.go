@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
@@ -25,8 +26,8 @@ type Node struct {
 	cfg    Config // complete and valid; never changes
 	log    *slog.Logger
 	clock  *transport.Clock
-	hasher atomic.Pointer[bucket.Hasher] // hashes keys, see hashkey.go
-	table  *bucket.Table                 // the lines of all partitions, held ones and copies
+	hasher atomic.Pointer[table.Hasher] // hashes keys, see hashkey.go
+	table  *table.Table                 // the lines of all partitions, held ones and copies
 	// says whether the loop is alive; without a fresh tick the node decides nothing
 	pulse *pulse
 
@@ -84,7 +85,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log, clock: cfg.Clock,
-		table:       bucket.NewTable(bucket.Config{Partitions: ring.Partitions, MaxLines: cfg.MaxLines}),
+		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxLines: cfg.MaxLines}),
 		pulse:       newPulse(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
 		notices:     newNotices(cfg.Timers.TrustHolder),
@@ -139,10 +140,10 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 	l.pipe, err = lp.cfg.Pipe(peer.PipeConfig{
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, MailTimeout: t.CheckTimeout,
-		LateLease: func(wants []bucket.Want, l peer.Lease, epoch uint64) {
+		LateLease: func(wants []table.Want, l peer.Lease, epoch uint64) {
 			lp.returnLateLoan(wants, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
 		},
-		LateDenial: func(wants []bucket.Want, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
+		LateDenial: func(wants []table.Want, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
 			lp.storeLateDenial(wants, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)
 		},
 		NextMail: func(lane peer.MailLane, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -102,7 +102,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		// store them, nothing may fail.
 		fit := false
 		if lines := control.LinesIn(m); lines != nil {
-			pr := new(bucket.Prepared)
+			pr := new(table.Prepared)
 			err := lp.prepare(pr, it.From, m.Partition(), lines)
 			fit = err == nil
 			if !fit {

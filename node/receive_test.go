@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/ring"
@@ -28,8 +28,8 @@ func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
 					continue
 				}
 				m := &hold.Handoff{PartitionID: hold.PartitionID(p), SenderHold: h, Hold: hold.Hold{Epoch: h.Epoch + 101, StartID: a.start, Holder: "a"},
-					History: bucket.HistoryName{Epoch: h.Epoch, StartID: h.StartID}, Base: base, Seq: base.Seq, Leaving: true}
-				m.Lines = &bucket.Lines{Seq: base.Seq, Histories: []bucket.HistoryCopy{{Name: m.History}}}
+					History: table.HistoryName{Epoch: h.Epoch, StartID: h.StartID}, Base: base, Seq: base.Seq, Leaving: true}
+				m.Lines = &table.Lines{Seq: base.Seq, Histories: []table.HistoryCopy{{Name: m.History}}}
 				time.Sleep(500 * time.Millisecond)
 				lp.handleDelivery(&control.Delivery{From: h.Holder, StartID: h.StartID, Message: m})
 				now, state := lp.machine.Hold(p)

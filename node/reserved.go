@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -17,8 +18,8 @@ import (
 
 // A reservedLine is a line that a question is about.
 type reservedLine struct {
-	ID    bucket.ID `json:"id"`
-	Limit string    `json:"limit"`
+	ID    table.ID `json:"id"`
+	Limit string   `json:"limit"`
 }
 
 // maxReservedLines bounds the lines of one question. An explanation has no reserved hits for limits
@@ -75,7 +76,7 @@ func (n *Node) reservedHits(lines []reservedLine) []uint64 {
 		if err != nil {
 			continue
 		}
-		hits[i] = n.table.Partition(l.ID.Partition(ring.Partitions)).Reserved(n.clock.Now(), &bucket.Want{ID: l.ID, Limit: limit})
+		hits[i] = n.table.Partition(l.ID.Partition(ring.Partitions)).Reserved(n.clock.Now(), &table.Want{ID: l.ID, Limit: limit})
 	}
 	return hits
 }

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
@@ -36,8 +36,8 @@ type sim struct {
 
 	gossip members.MemNet
 	peers  *peernet.Net
-	secret string        // of the next nodes that start
-	hasher bucket.Hasher // of the cluster that began with the first secret
+	secret string       // of the next nodes that start
+	hasher table.Hasher // of the cluster that began with the first secret
 	ledger *ledger
 
 	data     string // a directory for snapshots; "": none

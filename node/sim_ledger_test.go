@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -95,7 +96,7 @@ var (
 	simHotLimits = []string{"3000/1h", "9000/1h fixed_window", "4000/7d token_bucket burst=9000", "70000/1h", "1000/1h"}
 )
 
-func newLedger(hasher bucket.Hasher, keys int, texts []string) *ledger {
+func newLedger(hasher table.Hasher, keys int, texts []string) *ledger {
 	l := &ledger{sides: 1}
 	for i := range keys {
 		k := &simKey{name: fmt.Sprint("key", i)}

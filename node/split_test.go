@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport"
 )
@@ -131,12 +132,12 @@ func TestSplitEndsAfterMerge(t *testing.T) {
 }
 
 func TestSplitShares(t *testing.T) {
-	want := func(text string) bucket.Want {
+	want := func(text string) table.Want {
 		l, err := bucket.Parse(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return bucket.Want{Limit: l}
+		return table.Want{Limit: l}
 	}
 	for _, c := range []struct {
 		s            split
@@ -157,7 +158,7 @@ func TestSplitShares(t *testing.T) {
 		{split{2, 4}, transport.SplitDeny, "100/1m", splitUnavailable, 100, 0},
 		{split{1, 3}, transport.SplitDeny, "100/1m", splitUnavailable, 100, 0},
 	} {
-		wants := []bucket.Want{want(c.text)}
+		wants := []table.Want{want(c.text)}
 		way := c.s.lowerLimits(c.o, wants)
 		l := wants[0].Limit
 		if way != c.way || l.Count != c.count || l.Burst != c.burst {

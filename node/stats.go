@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
@@ -117,7 +118,7 @@ type Stats struct {
 	// Visible is how many of the Whole cluster's members this node hears now.
 	Visible, Whole int
 
-	Table bucket.Stats
+	Table table.Stats
 	Mail  *control.Stats
 	// Snapshot is nil if the node keeps none.
 	Snapshot *snapshot.Stats

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -49,17 +50,17 @@ func newTable(keys int) (*limiter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the limit: %w", err)
 	}
-	t := bucket.NewTable(bucket.Config{Partitions: ring.Partitions, MaxLines: keys + keys/8})
+	t := table.NewTable(table.Config{Partitions: ring.Partitions, MaxLines: keys + keys/8})
 	for i := range ring.Partitions {
-		t.Partition(i).SetState(bucket.Open, 1)
+		t.Partition(i).SetState(table.Open, 1)
 	}
-	hasher := bucket.NewHasher(nil)
+	hasher := table.NewHasher(nil)
 	scope := limit.Scope("", "inline")
 	clock := transport.NewClock()
 	take := func(key string) bool {
 		var out bucket.Outcome
 		h := hasher.Key([]byte(key))
-		wants := [1]bucket.Want{{ID: h.ID(limit.Window, scope), Limit: limit}}
+		wants := [1]table.Want{{ID: h.ID(limit.Window, scope), Limit: limit}}
 		err := t.Partition(h.Partition(ring.Partitions)).Take(clock.Now(), wants[:], 1, &out)
 		return err == nil && out.Allowed
 	}

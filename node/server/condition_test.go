@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
@@ -37,7 +37,7 @@ func TestFaultsSinceTheStart(t *testing.T) {
 	}
 	s := node.Stats{
 		HeldBecause: map[string]uint64{"copied": 5, "began": 9, "handed": 9}, Resets: map[string]uint64{"crash": 1, "unknown": 2, "hash-key": 12}, Restarted: 3, Pauses: 1, PausedFor: 1500 * time.Millisecond,
-		Table: bucket.Stats{Evicted: 4, Full: 5}, Snapshot: &snapshot.Stats{Failures: 6, Lost: 7},
+		Table: table.Stats{Evicted: 4, Full: 5}, Snapshot: &snapshot.Stats{Failures: 6, Lost: 7},
 	}
 	s.Decisions[transport.ViaUnavailable] = [2]uint64{1, 2}
 	s.Decisions[transport.ViaHolder] = [2]uint64{100, 100}

@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
@@ -15,7 +15,7 @@ import (
 // other, so the key is public.
 func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 	if len(c.HashKey) > 0 {
-		return hashkey.Fixed(bucket.NewHasher(c.HashKey))
+		return hashkey.Fixed(table.NewHasher(c.HashKey))
 	}
 	if len(c.Secret) == 0 {
 		return hashkey.Fixed(hashkey.Public.Hasher())

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
@@ -13,18 +13,18 @@ import (
 func TestWithWhichHashKeyANodeStarts(t *testing.T) {
 	secret, file := []byte("a secret of this test"), []byte("a hash key of this test")
 	older := hashkey.Derive([]byte("the secret before"))
-	stored := func(k hashkey.Key, h bucket.Hasher) string {
+	stored := func(k hashkey.Key, h table.Hasher) string {
 		dir := t.TempDir()
 		if err := snapshot.Create(snapshot.Path(dir, "n"), snapshot.Header{Cluster: snapshot.Cluster{HashKey: h.Fingerprint(), Key: k, Partitions: 1}, Node: "n", Written: time.Now()}); err != nil {
 			t.Fatal(err)
 		}
 		return dir
 	}
-	public, ofFile := hashkey.Public.Hasher(), bucket.NewHasher(file)
+	public, ofFile := hashkey.Public.Hasher(), table.NewHasher(file)
 	for _, x := range []struct {
 		what string
 		c    Config
-		want bucket.Hasher
+		want table.Hasher
 	}{
 		{"nothing", Config{}, public},
 		{"a secret", Config{Secret: secret}, hashkey.Derive(secret).Hasher()},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -43,7 +44,7 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 						a := &c.Checks[i]
 						key := uint64((at + i) % 200)
 						a.Wants = c.NewWants(1)
-						a.Wants[0] = bucket.Want{ID: bucket.ID{Key: key, Line: 60000<<28 | 5}, Limit: bucket.Limit{Count: 1000, Window: 60000}}
+						a.Wants[0] = table.Want{ID: table.ID{Key: key, Line: 60000<<28 | 5}, Limit: bucket.Limit{Count: 1000, Window: 60000}}
 						a.Partition = uint16(key)
 						a.Hits = 1
 						a.Deadline = deadline

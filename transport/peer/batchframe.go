@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -140,7 +141,7 @@ func bit(set bool, flag byte) byte {
 
 // readEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It
 // checks lengths and flags. Question.valid checks the rest.
-func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte, error) {
+func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]table.Want) ([]byte, error) {
 	if len(b) < entrySize {
 		return nil, errShort
 	}
@@ -164,7 +165,7 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte,
 	e.LeaseWanted, e.ReturnsLease = leaseHits(b[entryLease]), b[3]&flagReturnsLease != 0
 	e.Hits = int64(binary.LittleEndian.Uint64(b[entryHits:]))
 	e.Epoch = binary.LittleEndian.Uint64(b[20:])
-	e.Receipt, e.Job = bucket.Receipt(binary.LittleEndian.Uint64(b[28:])), bucket.Job{Op: bucket.Op(b[entryOp])}
+	e.Receipt, e.Job = bucket.Receipt(binary.LittleEndian.Uint64(b[28:])), table.Job{Op: bucket.Op(b[entryOp])}
 	if e.Job.Op != bucket.Ask {
 		e.Receipt, e.Job.ID = 0, bucket.JobID(e.Receipt)
 	}
@@ -192,7 +193,7 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte,
 		}
 		e.Wants = wants[:i+1]
 		w := &e.Wants[i]
-		w.ID = bucket.ID{Key: key, Line: binary.LittleEndian.Uint64(x)}
+		w.ID = table.ID{Key: key, Line: binary.LittleEndian.Uint64(x)}
 		w.Limit = bucket.Limit{
 			Count:     binary.LittleEndian.Uint32(x[8:]),
 			Burst:     binary.LittleEndian.Uint32(x[12:]),
@@ -214,22 +215,22 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]bucket.Want) ([]byte,
 }
 
 // readMore reads what else a want has. validWant checks it.
-func readMore(x []byte, w *bucket.Want) bool {
+func readMore(x []byte, w *table.Want) bool {
 	x = x[copy(w.Limit.Lockout[:], x):]
 	w.Calendar = bucket.Calendar(binary.LittleEndian.Uint64(x))
 	return (w.Limit.LocksOut() || w.Calendar != 0) && x[8]|x[9]|x[10] == 0
 }
 
 // readPlaces reads the places of the next entries. The entries are known to be good.
-func readPlaces(b []byte, places []bucket.Location) {
+func readPlaces(b []byte, places []table.Location) {
 	for i := range places {
-		places[i] = bucket.Location{Partition: int(binary.LittleEndian.Uint16(b)), Key: binary.LittleEndian.Uint64(b[entryKey:])}
+		places[i] = table.Location{Partition: int(binary.LittleEndian.Uint16(b)), Key: binary.LittleEndian.Uint64(b[entryKey:])}
 		b = b[entrySize+int(b[2])*wantSize:]
 	}
 }
 
 // validBatch checks all entries of a batch, so that no hit is spent for a bad batch.
-func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[bucket.MaxWants]bucket.Want) (err error) {
+func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[bucket.MaxWants]table.Want) (err error) {
 	for range h.count {
 		b, err = readEntry(b, e, wants)
 		if err != nil {

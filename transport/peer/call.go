@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // A Call has the checks of one caller's request, and wakes the caller once for all of them:
@@ -43,7 +44,7 @@ type Call struct {
 	Checks []Check // made[:n]
 
 	made   []Check        // all checks that were ever made for this call, so that their tickets go on
-	wants  []bucket.Want  // wants[:len] is handed out by NewWants
+	wants  []table.Want   // wants[:len] is handed out by NewWants
 	states []bucket.State // states[:len] is handed out by NewStates
 
 	sent      int        // checks sent since the last Wait
@@ -92,7 +93,7 @@ func GetCall(n int) *Call {
 }
 
 // NewWants returns memory for n wants. It is good until Release.
-func (c *Call) NewWants(n int) []bucket.Want { return handOut(&c.wants, n) }
+func (c *Call) NewWants(n int) []table.Want { return handOut(&c.wants, n) }
 
 // NewStates returns memory for n states, for Outcome.Each. It is good until Release.
 func (c *Call) NewStates(n int) []bucket.State { return handOut(&c.states, n) }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -32,12 +33,12 @@ type Question struct {
 	Epoch uint64
 	// Wants has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until
 	// the check is answered.
-	Wants []bucket.Want
+	Wants []table.Want
 	Hits  int64
 	// Receipt names the spending that a negative Hits gives back. 0: none. Only with Hits < 0.
 	Receipt bucket.Receipt
 	// Job says which work the check is for, and what it does. The zero value is an ordinary check.
-	Job bucket.Job
+	Job table.Job
 	// AllStates asks for the state of each want. The caller makes Outcome.Each as long as Wants.
 	AllStates bool
 	// HolderSilent says that the holder under Epoch did not answer this node. The check goes to the

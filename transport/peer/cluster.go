@@ -15,7 +15,7 @@ type ClusterID struct {
 	Partitions int
 	// Constants are the other constants, in a fixed order: {"load", "1.1"}.
 	Constants []Constant
-	// HashKey is the fingerprint of the key that keys are hashed with (bucket.Hasher).
+	// HashKey is the fingerprint of the key that keys are hashed with (table.Hasher).
 	HashKey uint64
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -17,9 +18,9 @@ type Decider interface {
 	// Now returns the instant at which the entries of a batch are decided. The server calls it once
 	// for each batch, because reading the clock costs as much as finding a line.
 	Now() bucket.Instant
-	// Prefetch gets the locations of the next entries, at most bucket.MaxPrefetch, so that it can
+	// Prefetch gets the locations of the next entries, at most table.MaxPrefetch, so that it can
 	// load their lines into the processor's cache.
-	Prefetch(places []bucket.Location)
+	Prefetch(places []table.Location)
 	// Relay puts all entries of a batch to their holders, for a member that cannot reach them. It
 	// may block, for at most TimeLeft of the entries. It sends plain checks, so a check is relayed
 	// once and never goes in a circle. The server uses all that the items point to again once Relay

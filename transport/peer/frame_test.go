@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -36,7 +37,7 @@ func readBatch(b []byte) (frameHeader, []Entry, error) {
 		return h, nil, err
 	}
 	var e Entry
-	var wants [bucket.MaxWants]bucket.Want
+	var wants [bucket.MaxWants]table.Want
 	if err := validBatch(rest, &h, partitions, &e, &wants); err != nil {
 		return h, nil, err
 	}
@@ -47,7 +48,7 @@ func readBatch(b []byte) (frameHeader, []Entry, error) {
 			return h, nil, err
 		}
 		one := e
-		one.Wants = append([]bucket.Want(nil), e.Wants...)
+		one.Wants = append([]table.Want(nil), e.Wants...)
 		all = append(all, one)
 	}
 	return h, all, nil
@@ -61,7 +62,7 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 		a := randomAsk(c, 0, r)
 		a.Epoch = r.Uint64()
 		a.Receipt = 0
-		a.Job = bucket.Job{}
+		a.Job = table.Job{}
 		a.HolderSilent, a.OnSplit = r.IntN(2) == 0, transport.OnSplit(r.IntN(4))
 		if a.Hits < 0 {
 			a.Receipt = bucket.Receipt(r.Uint64() | 1)
@@ -71,7 +72,7 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 			a.LeaseWanted = uint32(1) << r.IntN(32) * uint32(r.IntN(2))
 		}
 		if r.IntN(4) == 0 {
-			a.Job = bucket.Job{Op: bucket.Op(1 + r.IntN(6)), ID: bucket.JobID(r.Uint64() | 1)}
+			a.Job = table.Job{Op: bucket.Op(1 + r.IntN(6)), ID: bucket.JobID(r.Uint64() | 1)}
 			a.Hits = int64(r.Uint32())
 			a.Receipt = 0
 			a.ReturnsLease = false
@@ -100,7 +101,7 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 	}
 	for range 2000 {
 		wants := 1 + r.IntN(64)
-		e := Entry{Question: Question{Wants: make([]bucket.Want, wants), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
+		e := Entry{Question: Question{Wants: make([]table.Want, wants), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
 		if e.AllStates {
 			e.Times = 1
 		}
@@ -150,7 +151,7 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 // Impossible answers of a decider do not reach the wire. The sender would drop the whole batch for
 // them.
 func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
-	e := Entry{Question: Question{Wants: make([]bucket.Want, 1)}, Times: 1}
+	e := Entry{Question: Question{Wants: make([]table.Want, 1)}, Times: 1}
 	for _, a := range []Answer{
 		{},
 		{Code: Shed},
@@ -186,7 +187,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 	inBerlin := monthly.CalendarAt(1e15)
 	frame := func(change func(a *Check)) []byte {
 		a := fill(c, 0, 7, 1, want(7, 10))
-		a.Receipt, a.Job = 0, bucket.Job{}
+		a.Receipt, a.Job = 0, table.Job{}
 		change(a)
 		return appendEntry(appendBatchHeader(nil, &frameHeader{count: 1, start: 1, target: 2, sequence: 1, name: []byte("n")}), a, 1)
 	}
@@ -236,12 +237,12 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"requests", func(a *Check) { a.Wants[0].Limit.Unit = bucket.Requests }, as, nil},
 		{"places", func(a *Check) { a.Wants[0].Limit.Unit = bucket.Places }, as, nil},
 		{"too many places", func(a *Check) { a.Wants[0].Limit.Unit, a.Wants[0].Limit.Count = bucket.Places, 1001 }, as, errUnit},
-		{"a job", func(a *Check) { a.Job = bucket.Job{Op: bucket.Reserve, ID: 5} }, as, nil},
+		{"a job", func(a *Check) { a.Job = table.Job{Op: bucket.Reserve, ID: 5} }, as, nil},
 		{"no job", func(a *Check) {}, bytesAt(head+entryOp, byte(bucket.Once)), errJob},
 		{"an unknown operation", func(a *Check) { a.Job.ID = 5 }, bytesAt(head+entryOp, 99), errJob},
-		{"folded jobs", func(a *Check) { a.Job = bucket.Job{Op: bucket.Reserve, ID: 5} }, bytesAt(head+4, 2), errJob},
-		{"a job that gives back", func(a *Check) { a.Job, a.Hits = bucket.Job{Op: bucket.Reserve, ID: 5}, -1 }, as, errJob},
-		{"to borrow for a job", func(a *Check) { a.Job, a.LeaseWanted = bucket.Job{Op: bucket.Once, ID: 5}, 1 }, as, errLeaseWanted},
+		{"folded jobs", func(a *Check) { a.Job = table.Job{Op: bucket.Reserve, ID: 5} }, bytesAt(head+4, 2), errJob},
+		{"a job that gives back", func(a *Check) { a.Job, a.Hits = table.Job{Op: bucket.Reserve, ID: 5}, -1 }, as, errJob},
+		{"to borrow for a job", func(a *Check) { a.Job, a.LeaseWanted = table.Job{Op: bucket.Once, ID: 5}, 1 }, as, errLeaseWanted},
 		{"to borrow", func(a *Check) { a.LeaseWanted = 100 }, as, nil},
 		{"to borrow most", func(a *Check) { a.LeaseWanted = 1<<32 - 1 }, as, nil},
 		{"to borrow more", func(a *Check) {}, bytesAt(head+entryLease, maxLeaseByte+1), errLeaseWanted},
@@ -299,7 +300,7 @@ func TestNoAnswerIsTooLong(t *testing.T) {
 
 // This breaks a good answer at one place at a time.
 func TestEachRuleOfAnAnswer(t *testing.T) {
-	e := Entry{Question: Question{Wants: make([]bucket.Want, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
+	e := Entry{Question: Question{Wants: make([]table.Want, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
 	good := func() []byte {
 		a := Answer{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
 		b := appendAnswerHeader(nil, &answerHeader{status: statusDone, count: 1, answerer: 1, start: 2, sequence: 3})
@@ -387,7 +388,7 @@ func FuzzBatch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var h frameHeader
 		var e Entry
-		var wants [bucket.MaxWants]bucket.Want
+		var wants [bucket.MaxWants]table.Want
 		var err error
 		if n := spentBytes(func() {
 			var rest []byte
@@ -420,7 +421,7 @@ func FuzzBatch(f *testing.F) {
 }
 
 func FuzzAnswer(f *testing.F) {
-	e := Entry{Question: Question{Wants: make([]bucket.Want, 2)}, Times: 3}
+	e := Entry{Question: Question{Wants: make([]table.Want, 2)}, Times: 3}
 	a := Answer{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
 	body := appendAnswerHeader(nil, &answerHeader{status: statusDone, count: 1, answerer: 1, start: 2, sequence: 3})
 	body = appendAnswer(body, &e, &a)

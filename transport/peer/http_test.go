@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // both returns a batch in two forms: as a pipe sends it, and as another client might.
@@ -82,7 +82,7 @@ func TestTheLargestBatch(t *testing.T) {
 		defer c.Release()
 		asks := make([]*Check, MaxEntries)
 		for i := range asks {
-			wants := []bucket.Want{want(uint64(i), 10)}
+			wants := []table.Want{want(uint64(i), 10)}
 			if i < (MaxBatch-MaxEntries*(entrySize+wantSize)-100)/wantSize { // as many more as there is room for
 				wants = append(wants, want(uint64(i), 20))
 				wants[1].ID.Line++

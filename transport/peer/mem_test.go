@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -128,14 +129,14 @@ func (x *pair) close() {
 }
 
 // want is a limit of count hits a minute on a key.
-func want(key uint64, count uint32) bucket.Want {
-	return bucket.Want{
-		ID:    bucket.ID{Key: key, Line: 60000<<28 | 5},
+func want(key uint64, count uint32) table.Want {
+	return table.Want{
+		ID:    table.ID{Key: key, Line: 60000<<28 | 5},
 		Limit: bucket.Limit{Count: count, Window: 60000},
 	}
 }
 
-func fill(c *Call, i int, key uint64, hits int64, wants ...bucket.Want) *Check {
+func fill(c *Call, i int, key uint64, hits int64, wants ...table.Want) *Check {
 	a := &c.Checks[i]
 	a.Wants = append(c.NewWants(len(wants))[:0], wants...)
 	a.Partition = uint16(key % partitions)
@@ -155,7 +156,7 @@ func fill(c *Call, i int, key uint64, hits int64, wants ...bucket.Want) *Check {
 // onlyDecides has the methods of a Decider that most tests do not need.
 type onlyDecides struct{}
 
-func (onlyDecides) Prefetch([]bucket.Location)        {}
+func (onlyDecides) Prefetch([]table.Location)         {}
 func (onlyDecides) Relay(bucket.Instant, []RelayItem) {}
 func (onlyDecides) Policies() Policies                { return Policies{} }
 
@@ -164,13 +165,13 @@ func (onlyDecides) Policies() Policies                { return Policies{} }
 type counters struct {
 	onlyDecides
 	mu     sync.Mutex
-	spent  map[bucket.ID]int64
+	spent  map[table.ID]int64
 	log    []int64 // hits of the entries, in their order, times counted
 	before func(e *Entry)
 	after  func(e *Entry)
 }
 
-func newCounters() *counters { return &counters{spent: make(map[bucket.ID]int64)} }
+func newCounters() *counters { return &counters{spent: make(map[table.ID]int64)} }
 
 // take decides one check.
 func (d *counters) take(e *Entry, out *bucket.Outcome) bool {

@@ -6,23 +6,24 @@ import (
 	"testing/synctest"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // An expecting is a decider that notes which places it was told of, and which entries it decided.
 type expecting struct {
 	*counters
-	told, decided []bucket.Location
+	told, decided []table.Location
 	most          int
 }
 
-func (x *expecting) Prefetch(places []bucket.Location) {
+func (x *expecting) Prefetch(places []table.Location) {
 	x.told = append(x.told, places...)
 	x.most = max(x.most, len(places))
 }
 
 func (x *expecting) Decide(now bucket.Instant, e *Entry, a *Answer) {
-	x.decided = append(x.decided, bucket.Location{Partition: int(e.Partition), Key: e.Wants[0].ID.Key})
-	if n := len(x.decided); n > len(x.told) || n < len(x.told)-bucket.MaxPrefetch {
+	x.decided = append(x.decided, table.Location{Partition: int(e.Partition), Key: e.Wants[0].ID.Key})
+	if n := len(x.decided); n > len(x.told) || n < len(x.told)-table.MaxPrefetch {
 		panic("an entry is decided that was not prefetched, or too long before")
 	}
 	x.counters.Decide(now, e, a)
@@ -34,12 +35,12 @@ func TestServerPrefetchesEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &expecting{counters: newCounters()}
 		x := newPair(t, d, nil)
-		const n = 3*bucket.MaxPrefetch + 5
+		const n = 3*table.MaxPrefetch + 5
 		call := GetCall(n)
 		defer call.Release()
 		var checks []*Check
 		for i := range n {
-			wants := []bucket.Want{want(uint64(i), 10)}
+			wants := []table.Want{want(uint64(i), 10)}
 			for range i % 3 { // entries differ in length
 				wants = append(wants, wants[0])
 				wants[len(wants)-1].ID.Line++
@@ -51,7 +52,7 @@ func TestServerPrefetchesEntries(t *testing.T) {
 		if status, _, _ := raw(t, x.net, post(BatchPath, batchTo(n1, 1, checks...))); status != 200 {
 			t.Fatalf("status %d", status)
 		}
-		if len(d.decided) != n || !slices.Equal(d.told, d.decided) || d.most != bucket.MaxPrefetch {
+		if len(d.decided) != n || !slices.Equal(d.told, d.decided) || d.most != table.MaxPrefetch {
 			t.Errorf("%d decided, told of %d, at most %d at a time", len(d.decided), len(d.told), d.most)
 		}
 		x.close()

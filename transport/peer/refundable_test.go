@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 func TestRefundableOnTheWire(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	var wants [bucket.MaxWants]bucket.Want
+	var wants [bucket.MaxWants]table.Want
 	var e Entry
 	for _, refundable := range []bucket.Refundable{bucket.RefundableNothing, bucket.RefundableAll, bucket.RefundableHits} {
 		w := want(3, 10)

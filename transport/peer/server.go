@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
@@ -62,11 +63,11 @@ type Server struct {
 type scratch struct {
 	entry  Entry  // the entry at hand
 	answer Answer // and its answer
-	wants  [bucket.MaxWants]bucket.Want
+	wants  [bucket.MaxWants]table.Want
 	states [2][bucket.MaxWants]bucket.State
 	out    []byte // the response, with its HTTP head
 
-	places [bucket.MaxPrefetch]bucket.Location
+	places [table.MaxPrefetch]table.Location
 }
 
 // NewServer returns a server. Call Serve to make it listen.
@@ -177,8 +178,8 @@ func (s *Server) answerBatch(x *scratch, frame []byte, old bool, now time.Time) 
 func (s *Server) decide(x *scratch, entries []byte, count int) {
 	now := s.cfg.Decider.Now()
 	for i := range count {
-		if left := count - i; i%bucket.MaxPrefetch == 0 && left > 1 {
-			n := min(left, bucket.MaxPrefetch)
+		if left := count - i; i%table.MaxPrefetch == 0 && left > 1 {
+			n := min(left, table.MaxPrefetch)
 			readPlaces(entries, x.places[:n])
 			s.cfg.Decider.Prefetch(x.places[:n])
 		}

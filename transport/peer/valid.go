@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -44,7 +45,7 @@ func (q *Question) valid(partitions int, times uint32) error {
 	if r != 0 && hits >= 0 {
 		return errReceipt
 	}
-	if job != (bucket.Job{}) && (!job.Valid(hits) || r != 0 || times != 1) {
+	if job != (table.Job{}) && (!job.Valid(hits) || r != 0 || times != 1) {
 		return errJob
 	}
 	if times < 1 || times > MaxTimes || (times > 1 && (hits <= 0 || q.AllStates)) {
@@ -68,7 +69,7 @@ func (q *Question) valid(partitions int, times uint32) error {
 	return nil
 }
 
-func validWant(w *bucket.Want) error {
+func validWant(w *table.Want) error {
 	l := &w.Limit
 	if l.Algorithm > bucket.FirstHitWindow {
 		return errAlgorithm

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -32,19 +33,19 @@ type peersWeapon struct {
 	*arena
 	start    map[string]uint64 // of the members
 	cluster  uint64
-	hasher   bucket.Hasher
+	hasher   table.Hasher
 	sequence atomic.Uint64
 	stranger string
 }
 
 func newPeersWeapon(a *arena) *peersWeapon {
-	w := &peersWeapon{arena: a, start: a.members(), stranger: "mallory", hasher: bucket.NewHasher(nil)}
+	w := &peersWeapon{arena: a, start: a.members(), stranger: "mallory", hasher: table.NewHasher(nil)}
 	if a.secret != "" {
 		key, err := hkdf.Key(sha256.New, []byte(a.secret), nil, "stint hash key, version 1", 16)
 		if err != nil {
 			a.t.Fatal(err)
 		}
-		w.hasher = bucket.NewHasher(key)
+		w.hasher = table.NewHasher(key)
 	}
 	h := node.ClusterID(w.hasher)
 	b := bin.AppendUvarint(nil, uint64(h.Partitions))

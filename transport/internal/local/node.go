@@ -4,6 +4,7 @@ package local
 
 import (
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -11,18 +12,18 @@ import (
 // when it is told to. One goroutine may use it.
 type Node struct {
 	Now   bucket.Instant
-	Table *bucket.Table
+	Table *table.Table
 
 	partitions int
-	hasher     bucket.Hasher
-	wants      []bucket.Want
+	hasher     table.Hasher
+	wants      []table.Want
 }
 
 // New returns a node in which nothing is spent. It remembers at most maxLines buckets.
 func New(now bucket.Instant, partitions, maxLines int) *Node {
-	n := &Node{Now: now, Table: bucket.NewTable(bucket.Config{Partitions: partitions, MaxLines: maxLines}), partitions: partitions, hasher: bucket.NewHasher(nil)}
+	n := &Node{Now: now, Table: table.NewTable(table.Config{Partitions: partitions, MaxLines: maxLines}), partitions: partitions, hasher: table.NewHasher(nil)}
 	for i := range partitions {
-		n.Table.Partition(i).SetState(bucket.Open, 1)
+		n.Table.Partition(i).SetState(table.Open, 1)
 	}
 	return n
 }
@@ -39,7 +40,7 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 	n.wants = n.wants[:0]
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		n.wants = append(n.wants, bucket.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Value: key.Value(c.Value), Calendar: l.CalendarAt(n.Now)})
+		n.wants = append(n.wants, table.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Value: key.Value(c.Value), Calendar: l.CalendarAt(n.Now)})
 	}
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))
@@ -47,7 +48,7 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 	var err error
 	switch p := n.Table.Partition(key.Partition(n.partitions)); {
 	case c.Op != bucket.Ask:
-		err = p.Do(n.Now, n.wants, bucket.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, &d.Outcome)
+		err = p.Do(n.Now, n.wants, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, &d.Outcome)
 	case c.Hits < 0:
 		err = p.Refund(n.Now, n.wants, uint32(-c.Hits), c.Receipt, &d.Outcome)
 	default:

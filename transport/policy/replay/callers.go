@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // A caller is one key of one rule.
@@ -43,11 +43,11 @@ type sampling struct {
 // part returns which part of the callers is in the sample: one in so many.
 func (s *sampling) part() uint64 { return 1 << s.halvings }
 
-func (s *sampling) has(key bucket.KeyHash) bool { return key.Key>>32&(s.part()-1) == 0 }
+func (s *sampling) has(key table.KeyHash) bool { return key.Key>>32&(s.part()-1) == 0 }
 
 // find returns the rule's record of a caller, and makes it if there is none. A caller outside of
 // the sample has one only if it was denied. find returns nil if there is none.
-func (s *sampling) find(of *rule, key bucket.KeyHash, denied bool) *caller {
+func (s *sampling) find(of *rule, key table.KeyHash, denied bool) *caller {
 	c := of.callers[key]
 	if c == nil && (denied || s.has(key)) {
 		c = &caller{sampled: s.has(key)}
@@ -74,7 +74,7 @@ func (s *sampling) halve(rules []*rule) {
 			slices.SortFunc(others, func(a, b uint64) int { return cmp.Compare(b, a) })
 			least = others[keptDenied] + 1
 		}
-		kept := make(map[bucket.KeyHash]*caller, len(of.callers)/2)
+		kept := make(map[table.KeyHash]*caller, len(of.callers)/2)
 		for key, c := range of.callers {
 			if !c.sampled {
 				if c.denied < least {

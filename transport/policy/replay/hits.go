@@ -19,7 +19,7 @@ type hits struct {
 	last   bucket.Instant
 	log    []byte
 	missed bool     // there was an attempt that did not count
-	values []uint32 // one for each time, if the rule counts different values (bucket.Want.Value)
+	values []uint32 // one for each time, if the rule counts different values (table.Want.Value)
 }
 
 const (

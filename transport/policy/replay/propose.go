@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -19,17 +20,17 @@ type proposer struct {
 	callers   []*caller // those with the most hits first
 	limits    []transport.Limit
 	all       []int // the indexes of all limits
-	partition *bucket.Partition
+	partition *table.Partition
 	key       uint64 // of the caller that was tried last
-	wants     []bucket.Want
+	wants     []table.Want
 }
 
 // propose returns limits with the rule's windows and algorithms, each as small as possible, so that
 // at most `spare` of the callers would have been denied by one of them.
 func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Limit {
-	table := bucket.NewTable(bucket.Config{Partitions: 1, MaxLines: bucket.MaxPartitionLines})
-	p := &proposer{callers: callers, limits: limits, partition: table.Partition(0)}
-	p.partition.SetState(bucket.Open, 1)
+	counters := table.NewTable(table.Config{Partitions: 1, MaxLines: table.MaxPartitionLines})
+	p := &proposer{callers: callers, limits: limits, partition: counters.Partition(0)}
+	p.partition.SetState(table.Open, 1)
 	slices.SortFunc(callers, func(a, b *caller) int { return cmp.Compare(b.spent.total, a.spent.total) })
 
 	for i := range limits {
@@ -174,10 +175,10 @@ func (p *proposer) keeps(c *caller, indexes []int, limits []bucket.Limit) (most 
 		p.partition.Clear()
 	}
 	p.key++
-	key := bucket.KeyHash{Key: p.key}
+	key := table.KeyHash{Key: p.key}
 	p.wants = p.wants[:0]
 	for i, l := range limits {
-		p.wants = append(p.wants, bucket.Want{ID: key.ID(l.Window, p.limits[indexes[i]].Scope), Limit: l})
+		p.wants = append(p.wants, table.Want{ID: key.ID(l.Window, p.limits[indexes[i]].Scope), Limit: l})
 	}
 	var out bucket.Outcome
 	values := c.spent.values

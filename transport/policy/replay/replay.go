@@ -16,13 +16,14 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // MaxLines is the maximum number of counters in a replay, each of about 80 bytes. It equals a
 // node's default.
-const MaxLines = bucket.DefaultMaxLines
+const MaxLines = table.DefaultMaxLines
 
 // A Replay runs requests through a policy. It is not safe for concurrent use.
 type Replay struct {
@@ -30,7 +31,7 @@ type Replay struct {
 	Size int64
 
 	trial   *policy.Trial
-	hasher  bucket.Hasher
+	hasher  table.Hasher
 	rules   []*rule // in the order of the file
 	byName  map[string]*rule
 	callers sampling
@@ -46,14 +47,14 @@ type rule struct {
 	places           []transport.Limit // those limits
 	requests, denied uint64
 	deniedBy         []uint64 // by limit
-	callers          map[bucket.KeyHash]*caller
+	callers          map[table.KeyHash]*caller
 }
 
 // New returns an empty replay for p.
 func New(p *policy.Policy) *Replay {
-	r := &Replay{trial: policy.NewTrial(p, MaxLines), hasher: bucket.NewHasher(nil), byName: map[string]*rule{}, callers: sampling{room: maxMemory}}
+	r := &Replay{trial: policy.NewTrial(p, MaxLines), hasher: table.NewHasher(nil), byName: map[string]*rule{}, callers: sampling{room: maxMemory}}
 	for _, of := range p.Rules() {
-		one := &rule{Rule: of, callers: map[bucket.KeyHash]*caller{}}
+		one := &rule{Rule: of, callers: map[table.KeyHash]*caller{}}
 		one.Limits, one.places = withoutPlaces(of.Limits)
 		one.deniedBy = make([]uint64, len(one.Limits))
 		r.rules = append(r.rules, one)
@@ -122,7 +123,7 @@ func (r *Replay) Add(now time.Time, request *policy.Request, status int) error {
 
 // count notes what a rule did with the request: the limits from `from` to `to` of one check are the
 // rule's.
-func (r *Replay) count(at bucket.Instant, key bucket.KeyHash, check, from, to int) {
+func (r *Replay) count(at bucket.Instant, key table.KeyHash, check, from, to int) {
 	c, d := &r.trial.Plan.Checks[check], &r.trial.Decisions[check]
 	of := r.byName[c.Limits[from].Rule]
 	limits, _ := withoutPlaces(c.Limits[from:to])

@@ -1,7 +1,7 @@
 package control
 
 import (
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
@@ -32,7 +32,7 @@ func readBackup(f *fields, x *hold.Copies) {
 	if lines != nil {
 		packed.Add(linesIn(lines))
 	} else {
-		packed.Add(&bucket.Lines{Seq: seq, Whole: true})
+		packed.Add(&table.Lines{Seq: seq, Whole: true})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -17,25 +18,25 @@ func BenchmarkChanges(b *testing.B) {
 	for _, size := range []struct{ keys, changed int }{{24, 1}, {24, 4}, {24, 16}, {500, 1}, {500, 4}} {
 		keys, changed := size.keys, size.changed
 		b.Run(fmt.Sprintf("lines=%d/changed=%d", keys, changed), func(b *testing.B) {
-			from, to := bucket.NewTable(bucket.Config{Partitions: partitions, MaxLines: 1 << 22}), bucket.NewTable(bucket.Config{Partitions: partitions, MaxLines: 1 << 22})
+			from, to := table.NewTable(table.Config{Partitions: partitions, MaxLines: 1 << 22}), table.NewTable(table.Config{Partitions: partitions, MaxLines: 1 << 22})
 			now := bucket.Instant(1 << 50)
 			limit := bucket.Limit{Count: 100_000, Window: 3_600_000}
 			spend := func(p, k int) {
-				id := bucket.ID{Key: uint64(k) * (1 << 63 / uint64(keys) * 2), Line: uint64(limit.Window)<<28 | uint64(k+5)}
+				id := table.ID{Key: uint64(k) * (1 << 63 / uint64(keys) * 2), Line: uint64(limit.Window)<<28 | uint64(k+5)}
 				var out bucket.Outcome
-				if err := from.Partition(p).Take(now, []bucket.Want{{ID: id, Limit: limit}}, 1, &out); err != nil {
+				if err := from.Partition(p).Take(now, []table.Want{{ID: id, Limit: limit}}, 1, &out); err != nil {
 					b.Fatal(err)
 				}
 			}
 			var stats Stats
 			out, in := NewOutbox(&stats), NewInbox(partitions, &stats)
 			for p := range held {
-				from.Partition(p).SetState(bucket.Open, 1)
-				from.Partition(p).SetHistory(bucket.HistoryName{Epoch: 1, StartID: 1})
+				from.Partition(p).SetState(table.Open, 1)
+				from.Partition(p).SetHistory(table.HistoryName{Epoch: 1, StartID: 1})
 				for k := range keys {
 					spend(p, k)
 				}
-				ready := new(bucket.Prepared)
+				ready := new(table.Prepared)
 				err := to.Partition(p).PrepareInto(ready, now, from.Partition(p).ExportAll(now, false))
 				if err != nil {
 					b.Fatal(err)
@@ -43,7 +44,7 @@ func BenchmarkChanges(b *testing.B) {
 				to.Partition(p).Replace(ready)
 			}
 			var packet []byte
-			packed := new(bucket.Packed)
+			packed := new(table.Packed)
 			msg := &hold.Copies{Lines: packed}
 			turn := 0
 			b.ReportAllocs()

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
@@ -68,10 +69,10 @@ func copiesReplyFields(f *fields, x *hold.CopiesReply) {
 }
 
 // PackedIn returns the lines of a Copies.
-func PackedIn(x *hold.Copies) *bucket.Packed { return x.Lines.(*bucket.Packed) }
+func PackedIn(x *hold.Copies) *table.Packed { return x.Lines.(*table.Packed) }
 
 // spareCopies has messages whose memory the next packets use.
-var spareCopies = sync.Pool{New: func() any { return &hold.Copies{Lines: new(bucket.Packed)} }}
+var spareCopies = sync.Pool{New: func() any { return &hold.Copies{Lines: new(table.Packed)} }}
 
 // RecycleCopies gives the memory of a message to the next packets. The caller must not use the
 // message any more.

@@ -1,7 +1,7 @@
 package control
 
 import (
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
@@ -160,7 +160,7 @@ var codecs = [KindCount]codec{
 }
 
 // LinesIn returns the lines of a Handoff or Return; nil if it has none, and for all other messages.
-func LinesIn(m hold.Message) *bucket.Lines {
+func LinesIn(m hold.Message) *table.Lines {
 	switch m := m.(type) {
 	case *hold.Handoff:
 		return linesIn(m.Lines)

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -51,8 +51,8 @@ func list(messages []hold.Message) (s string) {
 	return s
 }
 
-func linesOfN(n int) *bucket.Lines {
-	return &bucket.Lines{Histories: []bucket.HistoryCopy{{Records: make([]bucket.Record, n)}}}
+func linesOfN(n int) *table.Lines {
+	return &table.Lines{Histories: []table.HistoryCopy{{Records: make([]table.Record, n)}}}
 }
 
 func holds(p hold.PartitionID, epoch uint64) *hold.HolderInfo {
@@ -325,7 +325,7 @@ func TestManyGoroutines(t *testing.T) {
 func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	o := NewOutbox(new(Stats))
 	copies := func(number uint64, lines int) *hold.Copies {
-		packed := new(bucket.Packed)
+		packed := new(table.Packed)
 		packed.Add(linesOfN(lines))
 		return &hold.Copies{Number: number, Sent: 1, List: []hold.Copy{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Lines: packed}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -157,9 +157,9 @@ func allHolds() []hold.Message {
 // The lines of one partition always fit into a packet.
 func TestALongestReturnFitsAPacket(t *testing.T) {
 	m := &hold.Return{Hold: hold.Hold{Epoch: 1<<64 - 1, Holder: strings.Repeat("x", peer.MaxName)}}
-	lines := &bucket.Lines{}
+	lines := &table.Lines{}
 	for range 4 {
-		lines.Histories = append(lines.Histories, bucket.HistoryCopy{Records: make([]bucket.Record, bucket.MaxPartitionLines/4)})
+		lines.Histories = append(lines.Histories, table.HistoryCopy{Records: make([]table.Record, table.MaxPartitionLines/4)})
 	}
 	m.Lines = lines
 	if n := len(packetOf(m)); n > peer.MaxMail {

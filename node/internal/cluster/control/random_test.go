@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -52,13 +52,13 @@ func (r random) version() hold.Version {
 	return hold.Version{Epoch: r.number(), StartID: r.Uint64(), Seq: r.number()}
 }
 
-func (r random) lines() *bucket.Lines {
+func (r random) lines() *table.Lines {
 	if r.IntN(4) == 0 {
 		return nil
 	}
-	l := &bucket.Lines{Seq: r.number(), Whole: r.bool()}
+	l := &table.Lines{Seq: r.number(), Whole: r.bool()}
 	for range r.IntN(3) {
-		l.Past = append(l.Past, bucket.PastHistory{Name: bucket.HistoryName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64()})
+		l.Past = append(l.Past, table.PastHistory{Name: table.HistoryName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64()})
 	}
 	for range 1 + r.IntN(3) {
 		l.Histories = append(l.Histories, r.history(r.IntN(5)))
@@ -66,10 +66,10 @@ func (r random) lines() *bucket.Lines {
 	return l
 }
 
-func (r random) history(records int) bucket.HistoryCopy {
-	c := bucket.HistoryCopy{Name: bucket.HistoryName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64(), Records: make([]bucket.Record, records)}
+func (r random) history(records int) table.HistoryCopy {
+	c := table.HistoryCopy{Name: table.HistoryName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64(), Records: make([]table.Record, records)}
 	for i := range c.Records {
-		c.Records[i] = bucket.Record{ID: bucket.ID{Key: r.Uint64(), Line: r.Uint64()}, Clock: r.Uint64(), Marks: [5]uint64{r.Uint64(), 2, r.Uint64(), 4, 5}}
+		c.Records[i] = table.Record{ID: table.ID{Key: r.Uint64(), Line: r.Uint64()}, Clock: r.Uint64(), Marks: [5]uint64{r.Uint64(), 2, r.Uint64(), 4, 5}}
 	}
 	return c
 }

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // An Agreement has the hash key of this node, and replaces it while that forgets nothing, or the
@@ -22,12 +22,12 @@ type Agreement struct {
 
 	mu     sync.Mutex // protects following fields
 	own    Claim
-	hasher bucket.Hasher
+	hasher table.Hasher
 }
 
 // A Choice is the key that a node should use now.
 type Choice struct {
-	Hasher bucket.Hasher
+	Hasher table.Hasher
 	// Key is the key, if nodes may store it and tell it to others. Public: it is the public
 	// constant, or an operator has it in a file.
 	Key Key
@@ -39,7 +39,7 @@ type Choice struct {
 func (c Choice) Open() bool { return c.Agreed && c.Key == Public }
 
 // Fixed returns an Agreement that always has this hasher. Nodes with another one are refused.
-func Fixed(h bucket.Hasher) *Agreement {
+func Fixed(h table.Hasher) *Agreement {
 	return &Agreement{hasher: h, own: Claim{Standing: Configured, Fingerprint: h.Fingerprint()}}
 }
 
@@ -99,7 +99,7 @@ func (a *Agreement) Hear(c Claim) (changed bool) {
 
 // Begin says that this node is about to decide under the key of h. It returns false if another key
 // has taken the place of that of h: then the node must take over the new one first.
-func (a *Agreement) Begin(h bucket.Hasher) bool {
+func (a *Agreement) Begin(h table.Hasher) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.hasher != h {
@@ -117,7 +117,7 @@ func (a *Agreement) beginLocked() {
 }
 
 // Confirm says that this node and another one decide under the key of h.
-func (a *Agreement) Confirm(h bucket.Hasher) {
+func (a *Agreement) Confirm(h table.Hasher) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.hasher == h && a.own.Standing < InForce {

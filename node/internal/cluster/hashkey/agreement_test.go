@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 var (
 	secret = []byte("the secret of this cluster")
 	newer  = []byte("the secret that came later")
-	file   = bucket.NewHasher([]byte("from --hash-key-file"))
+	file   = table.NewHasher([]byte("from --hash-key-file"))
 )
 
 func TestDerive(t *testing.T) {
@@ -24,7 +24,7 @@ func TestDerive(t *testing.T) {
 	if k != Derive(secret) || k == Derive(newer) || k == Public || k.Hasher() == Public.Hasher() {
 		t.Errorf("the key of a secret must be always the same, another one for each secret, and not public: %x, %x", k, Derive(newer))
 	}
-	if Public.Hasher() != bucket.NewHasher(nil) {
+	if Public.Hasher() != table.NewHasher(nil) {
 		t.Error("the public key is not that of the first release")
 	}
 }
@@ -51,7 +51,7 @@ func TestMeeting(t *testing.T) {
 	for _, x := range []struct {
 		name string
 		a, b *Agreement
-		want bucket.Hasher // of both; the zero Hasher: they refuse each other
+		want table.Hasher // of both; the zero Hasher: they refuse each other
 	}{
 		{"two that start together", FromSecret(secret, 1), FromSecret(secret, 2), Derive(secret).Hasher()},
 		{"one that joins after the secret has changed", inForce(FromSecret(secret, 1)), FromSecret(newer, 2), Derive(secret).Hasher()},
@@ -63,12 +63,12 @@ func TestMeeting(t *testing.T) {
 		{"one that began alone meets its cluster", alone(FromSecret(newer, 2)), inForce(FromSecret(secret, 1)), Derive(secret).Hasher()},
 		{"two that began alone: the older one stays", alone(FromSecret(newer, 9)), alone(FromSecret(secret, 3)), Derive(secret).Hasher()},
 		{"the same file", Fixed(file), Fixed(file), file},
-		{"a file and none", Fixed(file), FromSecret(secret, 2), bucket.Hasher{}},
-		{"a file, and a cluster without", Fixed(file), inForce(FromSecret(secret, 2)), bucket.Hasher{}},
+		{"a file and none", Fixed(file), FromSecret(secret, 2), table.Hasher{}},
+		{"a file, and a cluster without", Fixed(file), inForce(FromSecret(secret, 2)), table.Hasher{}},
 		{"two sides that began apart: the older one stays", inForce(FromSecret(secret, 1)), inForce(FromSecret(newer, 2)), Derive(secret).Hasher()},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			clash := x.want == bucket.Hasher{}
+			clash := x.want == table.Hasher{}
 			if x.a.Clashes(x.b.Claim()) != clash || x.b.Clashes(x.a.Claim()) != clash {
 				t.Fatalf("they clash: want %v", clash)
 			}
@@ -116,7 +116,7 @@ func TestAllAgree(t *testing.T) {
 				}
 			}
 		}
-		keys := map[bucket.Hasher]string{}
+		keys := map[table.Hasher]string{}
 		for i, n := range nodes {
 			keys[n.Choice().Hasher] += fmt.Sprintf(" %d:%+v", i, n.Claim())
 		}

@@ -15,7 +15,7 @@ import (
 	"crypto/hkdf"
 	"crypto/sha256"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // A Key is a hash key that nodes find by themselves. The zero Key stands for the public constant.
@@ -35,9 +35,9 @@ func Derive(secret []byte) Key {
 }
 
 // Hasher returns the hasher that uses the key.
-func (k Key) Hasher() bucket.Hasher {
+func (k Key) Hasher() table.Hasher {
 	if k == Public {
-		return bucket.NewHasher(nil)
+		return table.NewHasher(nil)
 	}
-	return bucket.NewHasher(k[:])
+	return table.NewHasher(k[:])
 }

@@ -3,7 +3,7 @@ package hold
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // An Effect is something that node must do. Node carries effects out in order, and none of them can
@@ -27,7 +27,7 @@ type Send struct {
 type StartHolding struct {
 	Partition     int
 	Hold          Hold
-	History       bucket.HistoryName
+	History       table.HistoryName
 	ResumeHistory bool
 	Seq           uint64   // the partition's count of changes goes on from here
 	Handoff       *Handoff // has the last lines of a handoff; nil after a claim

@@ -3,7 +3,7 @@ package hold
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // A Message goes from one member's machine to another's. It may come late, twice, out of order or
@@ -222,7 +222,7 @@ type Handoff struct {
 	PartitionID
 	SenderHold Hold
 	Hold       Hold // the receiver's new hold
-	History    bucket.HistoryName
+	History    table.HistoryName
 	Base       Version       // the receiver must have this version; Lines are the changes since
 	Seq        uint64        // node writes it together with the lines
 	Leaving    bool          // the sender leaves: it may choose a receiver that is not the home

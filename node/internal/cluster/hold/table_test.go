@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
@@ -252,6 +252,6 @@ func TestTable(t *testing.T) {
 }
 
 // historyOf returns the history that begins with a hold.
-func historyOf(h hold.Hold) bucket.HistoryName {
-	return bucket.HistoryName{Epoch: h.Epoch, StartID: h.StartID}
+func historyOf(h hold.Hold) table.HistoryName {
+	return table.HistoryName{Epoch: h.Epoch, StartID: h.StartID}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // A round is won when nobody holds the partition and nobody reaches its last holder. Then the
@@ -164,7 +164,7 @@ func (m *Machine) startHolding(i int, epoch uint64, copies []string) {
 		case p.state == StateNone:
 			reason = ReasonClaimedWithoutCopy
 		}
-		x := holder{history: bucket.HistoryName{Epoch: h.Epoch, StartID: h.StartID}, staleCopies: copies}
+		x := holder{history: table.HistoryName{Epoch: h.Epoch, StartID: h.StartID}, staleCopies: copies}
 		if reason != ReasonBegan || m.alone {
 			x.claimedAt = max(m.now, 1)
 		}

@@ -6,15 +6,15 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // lines are a node's counts of one partition: for each history, the hits on each key. They are a
 // simple form of package bucket: no window ends, nothing is full, and a newer copy of a history
 // replaces an older one.
 type lines struct {
-	own   bucket.HistoryName
-	past  map[bucket.HistoryName]*past
+	own   table.HistoryName
+	past  map[table.HistoryName]*past
 	seq   uint64 // count of changes
 	dirty changed
 }
@@ -45,7 +45,7 @@ func (exportedCopies) Bytes(int) []byte { return largeCopy[:] }
 var largeCopy [60_000]byte
 
 type exportedPast struct {
-	name bucket.HistoryName
+	name table.HistoryName
 	seq  uint64
 	keys [2]bool // the keys that are included
 	n    [2]int
@@ -66,10 +66,10 @@ func (x *exported) String() string {
 	return s
 }
 
-func newLines() *lines { return &lines{past: map[bucket.HistoryName]*past{}} }
+func newLines() *lines { return &lines{past: map[table.HistoryName]*past{}} }
 
-func (l *lines) names() []bucket.HistoryName {
-	return slices.SortedFunc(maps.Keys(l.past), func(a, b bucket.HistoryName) int {
+func (l *lines) names() []table.HistoryName {
+	return slices.SortedFunc(maps.Keys(l.past), func(a, b table.HistoryName) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.StartID, b.StartID))
 	})
 }
@@ -103,7 +103,7 @@ func (l *lines) take(key int) {
 	l.dirty.keys[key] = true
 }
 
-func (l *lines) setHistory(name bucket.HistoryName) {
+func (l *lines) setHistory(name table.HistoryName) {
 	l.own = name
 	if l.past[name] == nil {
 		l.past[name] = &past{}

@@ -1,6 +1,9 @@
 package lease
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
+)
 
 const (
 	// maxUnused is how many ended loans may wait to be returned. The hits of any more stay spent.
@@ -18,12 +21,12 @@ type Unused struct {
 	Receipt bucket.Receipt
 	From    HoldID
 
-	wants []bucket.Want
+	wants []table.Want
 	tries int // how often it was put back
 }
 
 // Wants returns the limits that the loan was for.
-func (r *Unused) Wants() []bucket.Want { return r.wants }
+func (r *Unused) Wants() []table.Want { return r.wants }
 
 // keepUnused has hits wait to be returned.
 func (c *Cache) keepUnused(r Unused) {

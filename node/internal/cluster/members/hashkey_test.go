@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	counters "github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 )
 
@@ -13,7 +13,7 @@ var publicHashKey = hashkey.Fixed(hashkey.Public.Hasher()).Claim()
 
 // otherHashKey is that of a node with a --hash-key-file.
 func otherHashKey() *hashkey.Agreement {
-	return hashkey.Fixed(bucket.NewHasher([]byte("another hash key")))
+	return hashkey.Fixed(counters.NewHasher([]byte("another hash key")))
 }
 
 // fromSecret gives a node the hash key of this secret. Gossip of the test has no secret: a

@@ -12,7 +12,7 @@
 //
 // It has a header, a block for each partition, in order, and an end. Each has a checksum. format.go
 // has their fields. Numbers are little-endian, checksums are CRC-32C, and lines are as
-// bucket.AppendLines writes them, with durations as of the export.
+// table.AppendLines writes them, with durations as of the export.
 //
 // Version 2 has the hash key too, for keys that the nodes have found by themselves
 // (node/internal/cluster/hashkey). So the counts are of use even if the cluster's secret has

@@ -14,10 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"go.uber.org/goleak"
+
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -156,11 +157,11 @@ func TestTheLargestPartitionFits(t *testing.T) {
 
 // The largest partition that package bucket makes fits into a block.
 func TestMaxLinesIsLargeEnough(t *testing.T) {
-	ls := &bucket.Lines{Past: make([]bucket.PastHistory, 8)}
+	ls := &table.Lines{Past: make([]table.PastHistory, 8)}
 	for range 4 {
-		ls.Histories = append(ls.Histories, bucket.HistoryCopy{Records: make([]bucket.Record, bucket.MaxPartitionLines/4)})
+		ls.Histories = append(ls.Histories, table.HistoryCopy{Records: make([]table.Record, table.MaxPartitionLines/4)})
 	}
-	if n := len(bucket.AppendLines(nil, ls)); n > MaxLines {
+	if n := len(table.AppendLines(nil, ls)); n > MaxLines {
 		t.Errorf("%d bytes, and a block has room for %d", n, MaxLines)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // finalReserve is how much of the time that a node has to end is left over by SaveFinal, but at
@@ -24,8 +24,8 @@ func (s *Saver) SaveFinal(ctx context.Context) {
 	held := 0
 	for i := range s.cfg.Cluster.Partitions {
 		p := s.cfg.Table.Partition(i)
-		if epoch, gate := p.State(); gate == bucket.Open {
-			p.SetState(bucket.Frozen, epoch)
+		if epoch, gate := p.State(); gate == table.Open {
+			p.SetState(table.Frozen, epoch)
 			held++
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
@@ -31,7 +32,7 @@ func TestNothingIsSpentAfterTheFinalSave(t *testing.T) {
 		t.Fatal(err)
 	}
 	spent := make([]uint32, 4)
-	ids := make([]bucket.ID, len(spent))
+	ids := make([]table.ID, len(spent))
 	now := bucket.Instant(h.wall.UnixMicro())
 	started := make(chan struct{}, len(spent))
 	for i := range spent {
@@ -39,7 +40,7 @@ func TestNothingIsSpentAfterTheFinalSave(t *testing.T) {
 		part := h.table.Partition(ids[i].Partition(parts))
 		spenders.Go(func() {
 			var out bucket.Outcome
-			for !over.Load() && part.Take(now, []bucket.Want{{ID: ids[i], Limit: limit}}, 1, &out) == nil {
+			for !over.Load() && part.Take(now, []table.Want{{ID: ids[i], Limit: limit}}, 1, &out) == nil {
 				spent[i]++
 				if spent[i] == 1 {
 					started <- struct{}{}
@@ -69,11 +70,11 @@ func TestNothingIsSpentAfterTheFinalSave(t *testing.T) {
 }
 
 // frozen checks that the partition is frozen.
-func (h *host) frozen(id bucket.ID, l bucket.Limit) {
+func (h *host) frozen(id table.ID, l bucket.Limit) {
 	h.Helper()
 	var out bucket.Outcome
-	err := h.table.Partition(id.Partition(parts)).Take(bucket.Instant(h.wall.UnixMicro()), []bucket.Want{{ID: id, Limit: l}}, 1, &out)
-	if !errors.Is(err, bucket.ErrFrozen) {
+	err := h.table.Partition(id.Partition(parts)).Take(bucket.Instant(h.wall.UnixMicro()), []table.Want{{ID: id, Limit: l}}, 1, &out)
+	if !errors.Is(err, table.ErrFrozen) {
 		h.Errorf("after the last save: %v", err)
 	}
 }

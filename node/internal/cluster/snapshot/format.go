@@ -96,7 +96,7 @@ type Partition struct {
 	Index   int
 	Version hold.Version  // the version of the lines
 	After   time.Duration // how long after Header.Written the lines were exported, to the microsecond
-	Lines   []byte        // as bucket.AppendLines wrote them
+	Lines   []byte        // as table.AppendLines wrote them
 }
 
 const (

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
 const parts = 7
 
-var hasher = bucket.NewHasher(nil)
+var hasher = table.NewHasher(nil)
 
 // A host is a machine with a disk. Its nodes run one after the other, and a test sets its wall clock.
 type host struct {
@@ -26,7 +27,7 @@ type host struct {
 
 // A node is one run: a table and its Saver.
 type node struct {
-	table    *bucket.Table
+	table    *table.Table
 	saver    *Saver
 	versions []hold.Version
 	got      map[int]hold.Version
@@ -46,7 +47,7 @@ func (h *host) start(maxLines int) {
 		h.saver.end()
 	}
 	h.node = node{
-		table:    bucket.NewTable(bucket.Config{Partitions: parts, MaxLines: maxLines}),
+		table:    table.NewTable(table.Config{Partitions: parts, MaxLines: maxLines}),
 		versions: make([]hold.Version, parts), got: map[int]hold.Version{},
 	}
 	h.saver = NewSaver(SaverConfig{
@@ -61,8 +62,8 @@ func (h *host) start(maxLines int) {
 func (h *host) hold(epoch uint64) {
 	for i := range parts {
 		p := h.table.Partition(i)
-		p.SetState(bucket.Open, epoch)
-		p.SetHistory(bucket.HistoryName{Epoch: epoch, StartID: 5})
+		p.SetState(table.Open, epoch)
+		p.SetHistory(table.HistoryName{Epoch: epoch, StartID: 5})
 		h.versions[i] = hold.Version{Epoch: epoch, StartID: 5}
 	}
 }
@@ -80,7 +81,7 @@ func (h *host) take(key, limit string, hits uint32) bucket.State {
 	id := hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm))
 	out := bucket.Outcome{}
 	now := bucket.Instant(h.wall.UnixMicro())
-	if err := h.table.Partition(id.Partition(parts)).Take(now, []bucket.Want{{ID: id, Limit: l}}, hits, &out); err != nil {
+	if err := h.table.Partition(id.Partition(parts)).Take(now, []table.Want{{ID: id, Limit: l}}, hits, &out); err != nil {
 		h.Fatal(err)
 	}
 	return out.State

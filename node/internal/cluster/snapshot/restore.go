@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
@@ -30,7 +31,7 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 	info, err := Read(path, s.cfg.Cluster, s.cfg.Wall(), func(p *Partition, age time.Duration) error {
 		err := s.restore(p, now, age)
 		switch {
-		case errors.Is(err, bucket.ErrFull):
+		case errors.Is(err, table.ErrFull):
 			full++
 			return nil
 		case err != nil:
@@ -76,7 +77,7 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 // are prepared as of then. Lines that have expired since are left out, because they would need
 // room.
 func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) error {
-	ls, rest, err := bucket.ReadLines(p.Lines)
+	ls, rest, err := table.ReadLines(p.Lines)
 	if err != nil {
 		return err
 	}
@@ -85,7 +86,7 @@ func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) err
 	}
 	ls.DropExpired(age)
 	part := s.cfg.Table.Partition(p.Index)
-	var ready bucket.Prepared
+	var ready table.Prepared
 	if err := part.PrepareWhatFits(&ready, now.Add(-age), ls); err != nil {
 		return err
 	}

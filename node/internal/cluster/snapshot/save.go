@@ -9,7 +9,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
@@ -117,11 +117,11 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 		_, gate := part.State()
 		p.After = max(s.cfg.Wall().Sub(begun), 0)
 		ls := part.Snapshot(s.cfg.Now(), false)
-		if gate != bucket.Shut {
+		if gate != table.Shut {
 			p.Version.Seq = ls.Seq
 		}
 		lines += ls.Len()
-		s.buf = bucket.AppendLines(s.buf[:0], ls)
+		s.buf = table.AppendLines(s.buf[:0], ls)
 		p.Lines = s.buf
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
@@ -42,7 +43,7 @@ type Saver struct {
 type SaverConfig struct {
 	Dir, Node string // see Path
 	Cluster   Cluster
-	Table     *bucket.Table
+	Table     *table.Table
 	Now       func() bucket.Instant // the clock of the table's instants
 	// Versions returns for each partition the version of what the node has of it, as the holder or
 	// as a copy. It is zero if the node has nothing. For a partition that it holds, Seq is ignored.

@@ -6,7 +6,7 @@ import (
 	"math/bits"
 	"unsafe"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // cellsPerCounter weighs memory against errors: with twice as many cells, errors are about half as
@@ -135,12 +135,12 @@ func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 	}
 	salt := s.rules[s.last].salt
 	for left := of; left != 0; left &= left - 1 {
-		bucket.PrefetchAt(unsafe.Pointer(&s.cells[s.cell(hashes[bits.TrailingZeros64(left)]^salt)]))
+		table.PrefetchAt(unsafe.Pointer(&s.cells[s.cell(hashes[bits.TrailingZeros64(left)]^salt)]))
 	}
 	for left := of; left != 0; left &= left - 1 {
 		id := hashes[bits.TrailingZeros64(left)] ^ salt
 		if cell := &s.cells[s.cell(id)]; cell.marks&mark(id) != 0 && cell.first > 0 {
-			bucket.PrefetchAt(unsafe.Pointer(&s.counters[cell.first-1]))
+			table.PrefetchAt(unsafe.Pointer(&s.counters[cell.first-1]))
 		}
 	}
 }

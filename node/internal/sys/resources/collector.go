@@ -8,7 +8,7 @@ import (
 )
 
 // The garbage collector runs when the heap has doubled, unless told otherwise. That suits neither
-// end of what a node is. Its lines lie beside the heap (bucket/internal/offheap), so the heap is
+// end of what a node is. Its lines lie beside the heap (bucket/table/internal/offheap), so the heap is
 // mostly small: the collector would run many times a second, for the few megabytes that requests
 // leave behind. Where the heap is large, the process would grow to twice what it needs. So how much
 // may gather between two runs is set by room, and not as a part of the heap.

@@ -1,7 +1,0 @@
-//go:build long
-
-package bucket
-
-// histories returns how many of its n random histories a test runs.
-// With the tag long it runs all.
-func histories(n int) int { return n }

@@ -1,7 +1,0 @@
-//go:build !long && race
-
-package bucket
-
-// histories returns how many of its n random histories a test runs.
-// The race detector makes each twenty times as slow.
-func histories(n int) int { return n / 20 }

@@ -1,0 +1,134 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// The three ways to use lines that arrived. All was checked by PrepareInto, so none of them can fail.
+
+// Replace drops everything and puts in the lines, which must be whole. The partition is then as the
+// exported one was, its own history and count of changes included, until SetHistory begins another
+// history. Gate and epoch stay.
+func (p *Partition) Replace(pr *Prepared) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if pr.markUsed(p) {
+		p.replaceLocked(pr)
+	}
+}
+
+func (p *Partition) replaceLocked(pr *Prepared) {
+	p.release(p.clearLocked())
+	put := 0
+	for i, c := range pr.histories {
+		h := history{lineTable: newLineTable(c.lines), name: c.name, seq: c.seq}
+		put += h.count
+		p.table.bytes.Add(h.bytes())
+		if i == 0 {
+			p.own = h
+		} else {
+			p.others = append(p.others, &h)
+		}
+	}
+	p.pastHistories = pr.past
+	p.own.seq = pr.seq
+	p.hasCopy = true
+	p.finishPrepared(pr, put)
+	p.clearEvictHint()
+}
+
+// Apply puts changes into the histories with their names, line by line. It ignores changes that are
+// older than what is here. Applying changes twice is as applying them once. If the lines are whole,
+// they replace what is here.
+func (p *Partition) Apply(pr *Prepared) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case !pr.markUsed(p):
+		return
+	case pr.seq < p.own.seq:
+		p.finishPrepared(pr, 0)
+		return
+	case pr.whole && pr.seq > p.own.seq:
+		p.replaceLocked(pr)
+		return
+	}
+	put, newer := 0, pr.seq > p.own.seq
+	for _, c := range pr.histories {
+		h := p.historyNamed(c.name)
+		if h == nil {
+			h = &history{name: c.name}
+			p.others = append(p.others, h)
+		}
+		h.seq = max(h.seq, c.seq)
+		for i := range c.lines {
+			put += p.applyLine(h, &c.lines[i], pr.asOf, newer)
+		}
+	}
+	p.own.seq = pr.seq
+	p.finishPrepared(pr, put)
+	p.limitHistories()
+	p.clearEvictHint()
+}
+
+// applyLine puts in one line, or drops it if it has expired at now. It returns how many lines it
+// added. If newer is false, the changes are as old as what is here. Then it only adds missing
+// lines: those of short windows, which the export before left out.
+func (p *Partition) applyLine(h *history, l *line, now bucket.Instant, newer bool) int {
+	is, expired := h.find(l.id, l.family()), now >= l.expiry()
+	switch {
+	case is == nil && !expired:
+		*p.insertIn(h, l.id, l.kind()) = *l
+		return 1
+	case is == nil || !newer:
+	case expired:
+		h.removeLine(is)
+		p.release(1)
+	default:
+		*is = *l
+	}
+	return 0
+}
+
+// Merge adds what another node has spent to a partition that has a history of its own. Histories
+// with new names are added. A copy of another history that is here replaces it if it is newer. If
+// there are too many histories then, the oldest are folded (fold.go).
+//
+// Merge ignores copies of the own history, late copies of past histories, and lines that are not whole.
+func (p *Partition) Merge(pr *Prepared) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !pr.markUsed(p) {
+		return
+	}
+	put, took := 0, false
+	for _, c := range pr.histories {
+		if !pr.whole || c.name == p.own.name || len(c.lines) == 0 || c.seq <= p.pastSeq(c.name) {
+			continue
+		}
+		h := p.historyNamed(c.name)
+		if h == nil {
+			h = &history{name: c.name}
+			p.others = append(p.others, h)
+		} else if h.seq >= c.seq {
+			continue
+		}
+		p.release(h.count)
+		p.dropRow(h)
+		h.lineTable, h.seq = newLineTable(c.lines), c.seq
+		p.table.bytes.Add(h.bytes())
+		put += h.count
+		took = true
+	}
+	p.finishPrepared(pr, put)
+	if !took {
+		return
+	}
+	for _, x := range pr.past {
+		if x.Seq == folded && p.historyNamed(x.Name) == nil {
+			p.addPast(x)
+		}
+	}
+	p.limitHistories()
+	p.own.seq++
+	p.exportAllNext = true
+	p.clearEvictHint()
+}

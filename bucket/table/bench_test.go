@@ -1,0 +1,219 @@
+package table
+
+import (
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+func BenchmarkTakeWarm(b *testing.B) {
+	for _, l := range []bucket.Limit{
+		sliding(10, time.Minute), sliding(200, time.Minute), sliding(50000, time.Minute), sliding(1<<32-1, time.Minute),
+		withAlgorithm(sliding(1<<32-1, time.Minute), bucket.FixedWindow, 0), withAlgorithm(sliding(1e9, time.Minute), bucket.TokenBucket, 1e9),
+	} {
+		b.Run(l.Algorithm.String()+"/"+strconv.Itoa(int(l.Count)), func(b *testing.B) {
+			p := openPartition(10)
+			wants := []Want{want(l, "k")}
+			var out bucket.Outcome
+			b.ReportAllocs()
+			now := noon
+			for b.Loop() {
+				now++
+				p.Take(now, wants, 1, &out)
+			}
+		})
+	}
+}
+
+// A caller that paces itself has hits in every slot, and spends into a new slot each time. One that
+// does not is mostly denied.
+func BenchmarkTakePaced(b *testing.B) {
+	for _, l := range []bucket.Limit{sliding(10, time.Minute), sliding(200, time.Minute), sliding(50000, time.Minute), sliding(1<<32-1, time.Minute)} {
+		for _, c := range []struct {
+			name string
+			step bucket.Instant
+		}{
+			{"paced", second * 3 / 2}, // about as long as a slot of slots1
+			{"denied", second / 100},
+		} {
+			hits := max(1, l.Count/45) // so that nine of ten paced checks pass
+			if c.name == "denied" {
+				hits = max(1, l.Count/4)
+			}
+			b.Run(c.name+"/"+strconv.Itoa(int(l.Count)), func(b *testing.B) {
+				p := openPartition(10)
+				wants := []Want{want(l, "k")}
+				var out bucket.Outcome
+				b.ReportAllocs()
+				now := noon
+				for b.Loop() {
+					now += c.step
+					p.Take(now, wants, hits, &out)
+				}
+			})
+		}
+	}
+}
+
+// These times say how fast the machine is at the moment.
+func BenchmarkYardstick(b *testing.B) {
+	b.Run("mutex", func(b *testing.B) {
+		var mu sync.Mutex
+		n := 0
+		for b.Loop() {
+			mu.Lock()
+			n++
+			mu.Unlock()
+		}
+	})
+	b.Run("threads", func(b *testing.B) { // how fast two threads are that share nothing
+		b.RunParallel(func(pb *testing.PB) {
+			var mu sync.Mutex
+			n := 0
+			for pb.Next() {
+				mu.Lock()
+				n++
+				mu.Unlock()
+			}
+		})
+	})
+	b.Run("siphash64", func(b *testing.B) {
+		var key [64]byte
+		for b.Loop() {
+			hasher.Key(key[:])
+		}
+	})
+}
+
+const uniformParts = 4093
+
+func uniformWant(i int) Want {
+	l := sliding(1e9, time.Minute)
+	return Want{ID: ID{uint64(i) * 0x9e3779b97f4a7c15, uint64(l.Window)<<restBits | 7}, Limit: l}
+}
+
+// uniform keeps a table between benchmarks, because filling it takes longer than using it.
+var uniform = map[int]*Table{}
+
+func uniformTable(keys int) *Table {
+	if uniform[keys] == nil {
+		clear(uniform)
+		tab := openTable(uniformParts, keys)
+		var out bucket.Outcome
+		for i := range keys {
+			w := [1]Want{uniformWant(i)}
+			tab.Partition(w[0].ID.Partition(uniformParts)).Take(noon, w[:], 1, &out)
+		}
+		uniform[keys] = tab
+	}
+	return uniform[keys]
+}
+
+// Keys all over the table: once as many as fit into the processor's caches, once more. With -cpu
+// 1,2 it shows how much two threads slow each other down.
+func BenchmarkTakeUniform(b *testing.B) {
+	for _, keys := range []int{1 << 10, 1 << 20, 5_000_000} {
+		b.Run(strconv.Itoa(keys), func(b *testing.B) {
+			tab := uniformTable(keys)
+			b.ResetTimer()
+			var threads atomic.Int64
+			b.RunParallel(func(pb *testing.PB) {
+				var out bucket.Outcome
+				w := [1]Want{uniformWant(0)}
+				// the two threads use different keys
+				for i := int(threads.Add(1)); pb.Next(); i = (i + 2*7919) % keys {
+					w[0].ID.Key = uint64(i) * 0x9e3779b97f4a7c15
+					tab.Partition(w[0].ID.Partition(uniformParts)).Take(noon, w[:], 1, &out)
+				}
+			})
+			s := tab.Stats()
+			b.ReportMetric(float64(s.Bytes)/float64(s.Lines), "bytes/line")
+		})
+	}
+}
+
+// The partition is as large as on average in a full table of the default size. Between two exports,
+// half of its keys are spent on.
+func BenchmarkCopy(b *testing.B) {
+	const keys = 2048
+	for _, l := range []bucket.Limit{sliding(10, time.Minute), sliding(200, time.Minute), withAlgorithm(sliding(1e9, time.Minute), bucket.TokenBucket, 1e9)} {
+		p, q := openPartition(keys), openPartition(keys)
+		wants := make([]Want, keys)
+		var out bucket.Outcome
+		for i := range wants {
+			wants[i] = want(l, strconv.Itoa(i))
+			p.Take(noon, wants[i:i+1], 1, &out)
+		}
+		q.SetState(Shut, 0)
+		name := l.Algorithm.String() + "/" + strconv.Itoa(int(l.Count))
+		perLine := func(b *testing.B, lines int) {
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(lines), "ns/line")
+		}
+		b.Run(name+"/whole", func(b *testing.B) {
+			for b.Loop() {
+				p.ExportAll(noon, false)
+			}
+			perLine(b, keys)
+		})
+		ls := p.ExportAll(noon, false)
+		b.Run(name+"/replace", func(b *testing.B) {
+			for b.Loop() {
+				q.Replace(prepare(b, q, noon, ls))
+			}
+			perLine(b, keys)
+		})
+		b.Run(name+"/wire", func(b *testing.B) {
+			var buf []byte
+			for b.Loop() {
+				buf = AppendLines(buf[:0], ls)
+				ReadLines(buf)
+			}
+			perLine(b, keys)
+		})
+		for _, n := range []int{keys, keys / 2, 10, 0} {
+			touch := func() {
+				for j := range n {
+					p.Take(noon, wants[j*keys/n:][:1], 0, &out)
+					p.change(p.own.find(wants[j*keys/n].ID, familyOf(l.Algorithm)))
+				}
+			}
+			b.Run(name+"/changes/"+strconv.Itoa(n), func(b *testing.B) {
+				for b.Loop() {
+					touch()
+					q.Apply(prepare(b, q, noon, p.ExportChanges(noon, false)))
+				}
+				perLine(b, max(n, 1))
+			})
+		}
+	}
+}
+
+// The garbage collector stops the process twice a run. The stops must not be longer for more lines,
+// because lines have no pointers.
+func BenchmarkCollect(b *testing.B) {
+	for _, keys := range []int{1 << 10, 10_000_000} {
+		b.Run(strconv.Itoa(keys), func(b *testing.B) {
+			tab := uniformTable(keys)
+			runtime.GC()
+			for b.Loop() {
+				runtime.GC()
+			}
+			var s debug.GCStats
+			debug.ReadGCStats(&s)
+			stops := s.Pause[:min(b.N, len(s.Pause))] // the last one comes first
+			slices.Sort(stops)
+			// The longest stop may be due to the machine, so compare the two tables.
+			b.ReportMetric(float64(stops[len(stops)*95/100].Microseconds()), "µs/stop-p95")
+			b.ReportMetric(float64(stops[len(stops)-1].Microseconds()), "µs/longest-stop")
+			runtime.KeepAlive(tab)
+		})
+	}
+	clear(uniform)
+}

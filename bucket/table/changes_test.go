@@ -1,0 +1,277 @@
+package table
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+func TestSeq(t *testing.T) {
+	p := openPartition(10)
+	w := want(sliding(2, time.Minute), "k")
+	seq := p.Seq()
+	rose := func(what string, want bool) {
+		t.Helper()
+		s := p.Seq()
+		if (s > seq) != want || s < seq {
+			t.Errorf("%s: from %d to %d", what, seq, s)
+		}
+		seq = s
+	}
+	out := allowed(t, p, noon, 1, w)
+	rose("a hit", true)
+	allowed(t, p, noon, 5, want(sliding(100, time.Minute), "other"))
+	rose("a hit elsewhere", true)
+	allowed(t, p, noon, 0, w)
+	rose("a peek", false)
+	denied(t, p, noon, 2, w)
+	rose("a line begins to deny", true)
+	denied(t, p, noon, 2, w)
+	rose("it denies again", false)
+	refund(t, p, noon, 1, out.Receipt, w)
+	rose("a refund", true)
+	allowed(t, p, noon, 1, want(sliding(2, BackupMinWindow-time.Millisecond), "k"))
+	rose("a hit on a short window", false)
+	allowed(t, p, noon, 1, want(sliding(2, BackupMinWindow), "k"))
+	rose("a hit on one that is just long enough", true)
+	p.SetSeq(seq - 1)
+	rose("setting it lower", false)
+	p.SetSeq(seq + 10)
+	rose("setting it higher", true)
+	for range 2 {
+		p.ExportAll(noon, false)
+		rose("an export", false)
+		refund(t, p, noon, 1, 0, want(sliding(100, time.Minute), "other"))
+		rose("the first change after it", true)
+	}
+	p.ExportAll(noon, false)
+	p.SetHistory(HistoryName{Epoch: 2})
+	rose("a new history", false)
+	if !p.ExportChanges(noon, false).Whole {
+		t.Error("who has the copy is not told of the new history")
+	}
+	s := openPartition(10)
+	s.SetHistory(HistoryName{Epoch: 5})
+	allowed(t, s, noon, 1, w)
+	p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
+	rose("a history that is absorbed", true)
+	p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
+	rose("and once more", false)
+	p.SetHistory(HistoryName{Epoch: 5})
+	rose("going on with an old history", false)
+	allowed(t, p, noon, 1, w)
+	rose("a hit under it", true)
+}
+
+// Lines of short windows are only exported at the end of a handoff, lines of attempts never.
+func TestShortWindowsOnlyTravelInAHandoff(t *testing.T) {
+	p, q := openPartition(10), openPartition(10)
+	short, long := want(sliding(5, time.Second), "k"), want(sliding(5, time.Minute), "k")
+	short.CountDenied, long.CountDenied = true, true
+	allowed(t, p, noon, 5, short)
+	allowed(t, p, noon, 5, long)
+	denied(t, p, noon, 1, short, long)
+	if p.Len() != 4 {
+		t.Fatalf("%d lines, not two and their attempts", p.Len())
+	}
+	for i, c := range []struct {
+		ls   *Lines
+		want int
+	}{
+		{p.ExportAll(noon, false), 1}, {p.ExportChanges(noon, false), 0}, {p.ExportChanges(noon, true), 1}, {p.ExportChanges(noon+2*second, true), 0},
+		{p.ExportAll(noon, true), 2}, {p.Snapshot(noon, true), 2}, {p.Snapshot(noon, false), 1},
+	} {
+		if n := c.ls.Len(); n != c.want {
+			t.Errorf("%d: %d lines, want %d", i, n, c.want)
+		}
+	}
+	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
+	allowed(t, q, noon, 1, short)
+	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
+	q.Apply(prepare(t, q, noon, p.ExportChanges(noon, true)))
+	denied(t, q, noon, 1, short)
+	denied(t, q, noon, 1, long)
+}
+
+// A snapshot takes nothing from the next ExportChanges.
+func TestSnapshotKeepsTheChanges(t *testing.T) {
+	p := openPartition(10)
+	p.ExportAll(noon, false)
+	allowed(t, p, noon, 1, want(sliding(5, time.Minute), "k"))
+	p.Snapshot(noon, true)
+	if n := p.ExportChanges(noon, false).Len(); n != 1 {
+		t.Fatalf("%d lines changed", n)
+	}
+	if p.changedRanges != (keyRanges{}) {
+		t.Error("the same keys are looked through again")
+	}
+	if n := p.ExportChanges(noon, false).Len(); n != 0 {
+		t.Fatalf("%d lines changed since", n)
+	}
+}
+
+// If a refund empties a line, the copy hears of it, even if Expire runs before that is acknowledged.
+func TestCopyHearsOfRefundedLines(t *testing.T) {
+	w := want(sliding(5, time.Minute), "k")
+	for _, swept := range []bool{false, true} {
+		p, q := openPartition(10), openPartition(10)
+		out := allowed(t, p, noon, 5, w)
+		q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
+		refund(t, p, noon, 5, out.Receipt, w)
+		p.table.Expire(noon+second, 1)
+		lost := p.ExportChanges(noon+second, false)
+		if swept {
+			p.table.Expire(noon+second, 1)
+			if p.Len() != 0 {
+				t.Fatalf("%d lines once it was said", p.Len())
+			}
+		}
+		p.MarkChangedAgain(lost)
+		q.Apply(prepare(t, q, noon+2*second, p.ExportChanges(noon+2*second, false)))
+		allowed(t, q, noon+2*second, 0, w)
+		if q.Len() != 0 {
+			t.Errorf("swept %v: the copy has %d lines still", swept, q.Len())
+		}
+		p.table.Expire(noon+10*second, 1)
+		if p.Len() != 0 || p.table.Stats().Lines != 0 {
+			t.Errorf("swept %v: %d lines stay, %d counted", swept, p.Len(), p.table.Stats().Lines)
+		}
+	}
+}
+
+// Once another node is the holder, MarkChangedAgain does nothing: the changes are that holder's.
+func TestMarkChangedAgainWhenShut(t *testing.T) {
+	p := openPartition(10)
+	allowed(t, p, noon, 5, want(sliding(5, time.Minute), "k"))
+	ls := p.ExportAll(noon, false)
+	p.SetState(Shut, 1)
+	seq := p.Seq()
+	p.MarkChangedAgain(ls)
+	if p.Seq() != seq {
+		t.Errorf("the count of changes went from %d to %d", seq, p.Seq())
+	}
+}
+
+// A token bucket refills its histories in turn, and the order changes when one is written. So the
+// lines of all histories are exported together.
+func TestTokenLinesTravelTogether(t *testing.T) {
+	p, q := openPartition(10), openPartition(10)
+	w := want(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 60), "k")
+	p.SetHistory(HistoryName{Epoch: 2})
+	allowed(t, p, noon, 20, w)
+	s := openPartition(10)
+	s.SetHistory(HistoryName{Epoch: 1})
+	allowed(t, s, noon, 20, w)
+	p.Merge(prepare(t, p, noon+second, s.Snapshot(noon+second, false)))
+	q.Replace(prepare(t, q, noon+11*second, p.ExportAll(noon+11*second, false))) // the own line is refilled first
+	allowed(t, p, noon+12*second, 1, w)                                          // now the other one is
+	q.Apply(prepare(t, q, noon+12*second, p.ExportChanges(noon+12*second, false)))
+	if a, b := take(t, q, noon+13*second, 0, w).Current, take(t, p, noon+13*second, 0, w).Current; a != b {
+		t.Errorf("the copy has %d spent, the holder %d", a, b)
+	}
+}
+
+// A line whose change is never exported does not stay long after it has expired, because nobody may
+// ever ask for the change.
+func TestUnsentChangesExpire(t *testing.T) {
+	p := openPartition(10)
+	w := want(sliding(5, time.Minute), "k")
+	p.ExportAll(noon, false)
+	allowed(t, p, noon, 1, w)
+	if n := p.table.Expire(noon+minute+second, 1); n != 0 {
+		t.Fatal("it went at once")
+	}
+	if n := p.table.Expire(noon+minute+keepChangedFor, 1); n != 1 {
+		t.Fatal("it stays")
+	}
+}
+
+// Every change reaches the copy, while others spend, refund and expire lines.
+func TestConcurrentChangesReachTheCopy(t *testing.T) {
+	p, q := openPartition(10000), openPartition(10000)
+	p.SetHistory(HistoryName{Epoch: 1})
+	limits := []bucket.Limit{sliding(1<<30, time.Minute), withAlgorithm(sliding(1<<30, time.Hour), bucket.FixedWindow, 0), sliding(8, time.Minute)}
+	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
+	var takers sync.WaitGroup
+	for g := range 3 {
+		takers.Go(func() {
+			r := rand.New(rand.NewPCG(uint64(g), 5))
+			for range histories(40000) {
+				w := want(limits[r.IntN(len(limits))], strconv.Itoa(r.IntN(300)))
+				var out bucket.Outcome
+				p.Take(noon, []Want{w}, 1, &out)
+				if r.IntN(5) == 0 && out.Allowed {
+					p.Refund(noon, []Want{w}, 1, out.Receipt, &out)
+				}
+				if r.IntN(100) == 0 {
+					p.table.Expire(noon, 1)
+				}
+			}
+		})
+	}
+	done := make(chan struct{})
+	go func() { takers.Wait(); close(done) }()
+	r := rand.New(rand.NewPCG(9, 5))
+	for running := true; running; {
+		select {
+		case <-done:
+			running = false
+		default:
+		}
+		p.Seq()
+		ls := p.ExportChanges(noon, false)
+		if running && r.IntN(3) == 0 {
+			p.MarkChangedAgain(ls)
+			continue
+		}
+		q.Apply(prepare(t, q, noon, ls))
+	}
+	for _, l := range limits {
+		for k := range 300 {
+			w := want(l, strconv.Itoa(k))
+			if a, b := take(t, q, noon, 0, w).Current, take(t, p, noon, 0, w).Current; a != b {
+				t.Fatalf("%v of %d: the copy has %d, the holder %d", l, k, a, b)
+			}
+		}
+	}
+	if q.Seq() != p.Seq() {
+		t.Errorf("the copy is at %d, the holder at %d", q.Seq(), p.Seq())
+	}
+}
+
+func TestKeyRanges(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	for range 200 {
+		var m keyRanges
+		var keys []uint64
+		for range r.IntN(20) {
+			k := r.Uint64()
+			if r.IntN(10) == 0 {
+				k = []uint64{0, 1<<64 - 1, 1 << 63, 1<<56 - 1}[r.IntN(4)]
+			}
+			keys = append(keys, k)
+			m.set(k)
+		}
+		n, before := 0, uint64(0)
+		m.each(func(first, last uint64) {
+			if (n > 0 && first <= before) || last < first {
+				t.Fatalf("%x to %x after %x", first, last, before)
+			}
+			before = last
+			k := len(keys)
+			keys = slices.DeleteFunc(keys, func(k uint64) bool { return first <= k && k <= last })
+			if len(keys) == k {
+				t.Fatalf("%x to %x has no key", first, last)
+			}
+			n++
+		})
+		if len(keys) > 0 {
+			t.Fatalf("keys %x in no range", keys)
+		}
+	}
+}

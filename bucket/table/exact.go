@@ -1,0 +1,132 @@
+package table
+
+import (
+	"math/bits"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A sliding window of COUNT up to 10 stores the time of each hit.
+//
+// A time takes four bytes: the hit's instant in units of 2^n µs, rounded up, modulo 2^32. The unit
+// is chosen so that the window is shorter than 2^31 units. So the distance to the last hit tells
+// which instant a mark means; the last hit's own instant is expiry less window, to the microsecond.
+// The unit is 1 µs for windows up to 35 minutes, and 16 ms for 366 days.
+//
+// The marks are sorted, oldest first; aux is their number.
+
+const (
+	maxExact = 10
+	// bias is added to instants before they are divided, so that those before 1970 round in the
+	// same direction. A test's clock may start at 0 and take over a line that is a window old.
+	bias = 1 << 46
+)
+
+// exactShift returns the unit of a window's marks, as the logarithm of its µs.
+func exactShift(span bucket.Instant) uint {
+	return uint(max(bits.Len64(uint64(span))-31, 0))
+}
+
+// exactUnits returns t in units, rounded up.
+func exactUnits(t bucket.Instant, shift uint) uint64 {
+	return (uint64(t+bias) + 1<<shift - 1) >> shift
+}
+
+func (l *line) exactMark(i uint64) uint32 { return uint32(l.marks[i/2] >> (i % 2 * 32)) }
+
+func (l *line) setExactMark(i uint64, m uint32) {
+	s := i % 2 * 32
+	l.marks[i/2] = l.marks[i/2]&^(0xffffffff<<s) | uint64(m)<<s
+}
+
+// exactTime returns the instant of mark i. It is never before the hit, and never after the last one.
+func (l *line) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
+	units := exactUnits(last, shift)
+	back := uint32(units) - l.exactMark(i)
+	return min(last, bucket.Instant((units-uint64(back))<<shift)-bias)
+}
+
+// exactExpired returns how many marks, from the oldest, no longer count at now.
+func (l *line) exactExpired(now bucket.Instant) uint64 {
+	span := l.span()
+	last, shift := l.expiry()-span, exactShift(span)
+	now = max(now, last)
+	i := uint64(0)
+	for n := l.aux(); i < n && l.exactTime(i, last, shift)+span <= now; i++ {
+	}
+	return i
+}
+
+func (l *line) exactUsed(now bucket.Instant) uint64 { return l.aux() - l.exactExpired(now) }
+
+func (l *line) exactWait(now bucket.Instant, need uint64) bucket.Instant {
+	span := l.span()
+	last := l.expiry() - span
+	i := l.exactExpired(now) + need - 1
+	return l.exactTime(min(i, l.aux()-1), last, exactShift(span)) + span
+}
+
+func (l *line) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
+	span := l.span()
+	n := l.aux()
+	if n > 0 {
+		now = max(now, l.expiry()-span)
+		if left := l.exactExpired(now); left > 0 {
+			l.exactRemove(0, left)
+			n -= left
+		}
+	}
+	if n+hits > maxExact {
+		// COUNT was raised on the live line, and there are more hits than marks.
+		l.convert(max(slidingKind(uint64(limit.Count)), slidingKind(n+hits)), 0)
+		l.slotsSpend(now, hits)
+		return
+	}
+	m := uint32(exactUnits(now, exactShift(span)))
+	for ; hits > 0; hits-- {
+		l.setExactMark(n, m)
+		n++
+	}
+	l.setAux(n)
+	l.setExpiry(now + span)
+}
+
+// exactRemove removes k marks, beginning with mark i.
+func (l *line) exactRemove(i, k uint64) {
+	n := l.aux() - k
+	for ; i < n; i++ {
+		l.setExactMark(i, l.exactMark(i+k))
+	}
+	l.setAux(n)
+}
+
+// exactRefund keeps the marks that no longer count: if the clock jumps back, they count again.
+func (l *line) exactRefund(now, at bucket.Instant, hits uint64) bool {
+	span := l.span()
+	last, shift := l.expiry()-span, exactShift(span)
+	left := l.exactExpired(now)
+	if at >= 0 {
+		if at+span <= max(now, last) || at > last {
+			return true // they no longer count, or the line began anew since
+		}
+		m := uint32(exactUnits(at, shift))
+		i, n := left, l.aux()
+		for i < n && l.exactMark(i) != m {
+			i++
+		}
+		k := uint64(0)
+		for i+k < n && k < hits && l.exactMark(i+k) == m {
+			k++
+		}
+		l.exactRemove(i, k)
+		hits -= k
+	}
+	l.exactRemove(left, min(hits, l.aux()-left))
+	n := l.aux()
+	if n == 0 {
+		return false
+	}
+	// The newest hit may be gone, so the line expires sooner.
+	l.setExpiry(l.exactTime(n-1, last, shift) + span)
+	return true
+}

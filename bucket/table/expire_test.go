@@ -1,0 +1,122 @@
+package table
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+func TestExpire(t *testing.T) {
+	tab := openTable(3, 10000)
+	for i := range 3000 {
+		takeOn(t, tab, noon, 1, want(sliding(5, time.Duration(1+i%10)*time.Minute), strconv.Itoa(i)))
+	}
+	full := tab.Stats().Bytes
+	if n := tab.Expire(noon+minute-1, 3); n != 0 {
+		t.Fatalf("%d lines expired early", n)
+	}
+	n := 0
+	for range 3 {
+		n += tab.Expire(noon+5*minute, 1)
+	}
+	if s := tab.Stats(); n != 1500 || s.Lines != 1500 || s.Expired != 1500 {
+		t.Fatalf("%d expired; %+v", n, s)
+	}
+	tab.Expire(noon+9*minute, 3)
+	if s := tab.Stats(); s.Lines != 300 || s.Bytes > full/4 {
+		t.Fatalf("a sparse table keeps its memory: %+v, was %d bytes", s, full)
+	}
+	tab.Expire(noon+hour, 3)
+	if s := tab.Stats(); s.Lines != 0 || s.Bytes != 0 {
+		t.Fatalf("%+v", s)
+	}
+}
+
+// A token bucket's line that would be expired by itself stays while the bucket still refills
+// another history, even if Expire moves the line.
+func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
+	const keys = 200
+	p := openPartition(10 * keys)
+	tokens := withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 60)
+	for i := range keys {
+		allowed(t, p, noon, 30, want(tokens, strconv.Itoa(i))) // refilled after 30 s
+		allowed(t, p, noon, 1, want(sliding(5, 10*time.Second), strconv.Itoa(i)))
+	}
+	p.SetHistory(HistoryName{Epoch: 2})
+	for i := range keys {
+		allowed(t, p, noon+second, 30, want(tokens, strconv.Itoa(i))) // refilled after the first: after 60 s
+		allowed(t, p, noon+second, 1, want(sliding(5, 10*time.Second), strconv.Itoa(i)))
+	}
+	p.table.Expire(noon+45*second, 1)
+	if n := p.Len(); n != 2*keys {
+		t.Fatalf("%d lines, want the %d that wait", n, 2*keys)
+	}
+	for i := range keys {
+		denied(t, p, noon+45*second, 46, want(tokens, strconv.Itoa(i)))
+	}
+	p.table.Expire(noon+60*second, 1)
+	if p.Len() != 0 {
+		t.Fatalf("%d lines are left", p.Len())
+	}
+}
+
+// If the table may have fewer lines than before, Trim drops some of every partition, but none that
+// denies, and frees their memory.
+func TestTrimKeepsDenyingLines(t *testing.T) {
+	const parts, lines, most = 8, 8000, 3000
+	tab := openTable(parts, lines)
+	var denied []Want
+	for i := range lines {
+		limit := sliding(2, time.Hour)
+		if i%4 == 0 {
+			limit = sliding(1, time.Hour)
+		}
+		w := want(limit, strconv.Itoa(i))
+		takeOn(t, tab, noon, 1, w)
+		if i%4 == 0 {
+			denied = append(denied, w)
+		}
+	}
+	if n := tab.Trim(noon, parts); n != 0 {
+		t.Fatalf("%d lines were dropped, and there is room", n)
+	}
+	before := tab.Stats()
+	tab.SetMaxLines(most)
+	for range 20 {
+		tab.Trim(noon, parts)
+	}
+	after := tab.Stats()
+	if after.Lines > most || after.Lines < most-parts*2 {
+		t.Errorf("%d lines are left, and %d may be", after.Lines, most)
+	}
+	if after.Bytes*2 > before.Bytes {
+		t.Errorf("%d bytes were in use, and %d are", before.Bytes, after.Bytes)
+	}
+	for _, w := range denied {
+		if takeOn(t, tab, noon, 1, w).Allowed {
+			t.Fatal("a key that denied is allowed again")
+		}
+	}
+	tab.SetMaxLines(len(denied) / 2)
+	for range 20 {
+		tab.Trim(noon, parts)
+	}
+	if n := tab.Stats().Lines; n != int64(len(denied)) {
+		t.Errorf("%d lines are left, of %d that deny", n, len(denied))
+	}
+}
+
+func TestNewKeysAreCountedWhileTheTableShrinks(t *testing.T) {
+	const lines = 2000
+	tab := openTable(8, lines)
+	for i := range lines {
+		takeOn(t, tab, noon, 1, want(sliding(2, time.Hour), strconv.Itoa(i)))
+	}
+	tab.SetMaxLines(lines / 2)
+	out := takeOn(t, tab, noon, 1, want(sliding(2, time.Hour), "new"))
+	if got := tab.Stats().Lines; !out.Allowed || got >= lines {
+		t.Errorf("Take of a new key = %+v with %d lines, want it allowed with fewer than %d", out, got, lines)
+	}
+}

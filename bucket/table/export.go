@@ -1,0 +1,175 @@
+package table
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// MaxPartitionLines bounds the lines of one partition, in all histories, so that it fits into one
+// message (4 MiB). That is 32 times the average in a table of the default size. Beyond it, checks
+// that need a new line are answered as if the table were full.
+const MaxPartitionLines = 1 << 16
+
+// Lines are the lines of a partition, or those that changed, ready to be sent or stored. They have
+// no instants, only durations as of the moment of the export.
+type Lines struct {
+	// Seq is the partition's count of changes at the export.
+	Seq uint64
+	// Whole: these are all lines of the partition. Otherwise they are those that changed since the
+	// export before.
+	Whole bool
+	// Histories are at most four, the own one first, each name once.
+	Histories []HistoryCopy
+	// Past are histories that the partition no longer has.
+	Past []PastHistory
+
+	at bucket.Instant // when they were exported, by the exporting node's clock; 0 after they have travelled
+}
+
+// A HistoryCopy is a history, or a part of it.
+type HistoryCopy struct {
+	Name HistoryName
+	// Seq orders the copies of one history: the larger one is newer.
+	Seq uint64
+	// Records are sorted by ID.
+	Records []Record
+}
+
+// Len returns how many lines there are.
+func (ls *Lines) Len() int {
+	n := 0
+	for i := range ls.Histories {
+		n += len(ls.Histories[i].Records)
+	}
+	return n
+}
+
+// DropExpired takes out the lines that count no more at some time after the export.
+func (ls *Lines) DropExpired(after time.Duration) {
+	// The lines of a token bucket in several histories refill one after the other (sum.go), so
+	// their times add up.
+	refills := map[ID]bucket.Instant{}
+	for _, c := range ls.Histories {
+		for i := range c.Records {
+			if r := &c.Records[i]; r.kind() == token && len(ls.Histories) > 1 {
+				refills[r.ID] += r.left()
+			}
+		}
+	}
+	for i := range ls.Histories {
+		c := &ls.Histories[i]
+		c.Records = slices.DeleteFunc(c.Records, func(r Record) bool { return max(r.left(), refills[r.ID]) <= bucket.Instant(0).Add(after) })
+	}
+}
+
+// ExportAll exports all lines as they are at now, and begins a new round of changes: the next
+// ExportChanges has what changed after it.
+//
+// Expired lines and lines of attempts are left out. Lines of windows below BackupMinWindow are only
+// exported if shortWindows is true.
+func (p *Partition) ExportAll(now bucket.Instant, shortWindows bool) *Lines {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.exportAllNext = true
+	return p.changesLocked(new(Lines), clamp(now), shortWindows)
+}
+
+// Snapshot is ExportAll for a reader that does not follow the changes. It begins no new round.
+func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Lines {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.export(new(Lines), clamp(now), true, shortWindows, false)
+}
+
+// ExportChanges exports the lines that changed since the last ExportChanges or ExportAll. Lines
+// that expired since are among them, so that the copy drops them too.
+//
+// If shortWindows is true, all lines of windows below BackupMinWindow come too; that is for the end
+// of a handoff. After histories were merged, everything is exported, and Lines.Whole is true.
+func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Lines {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.changesLocked(new(Lines), clamp(now), shortWindows)
+}
+
+// changesLocked is ExportChanges, and uses the memory of ls.
+func (p *Partition) changesLocked(ls *Lines, now bucket.Instant, shortWindows bool) *Lines {
+	p.export(ls, now, p.exportAllNext, shortWindows, true)
+	p.changedRanges = keyRanges{}
+	p.exportAllNext = false
+	p.hasCopy = p.hasCopy || ls.Whole
+	return ls
+}
+
+// export exports all lines, or those that changed. The next export of changes does without them if
+// unmark is true.
+func (p *Partition) export(ls *Lines, now bucket.Instant, all, shortWindows, unmark bool) *Lines {
+	ls.Seq = p.own.seq
+	ls.Whole = all
+	ls.at = now
+	ls.Past, ls.Histories = append(ls.Past[:0], p.pastHistories...), ls.Histories[:0]
+	for h := range p.histories {
+		c := ls.add(h.name, h.seq)
+		if !all && !shortWindows {
+			h.eachChanged(&p.changedRanges, func(l *line) { c.Records = append(c.Records, p.record(l, now)) })
+		} else {
+			c.Records = slices.Grow(c.Records, h.count)
+			for i := range h.places() {
+				l := h.at(i)
+				wanted := all
+				if l.id.short() {
+					wanted = shortWindows
+				}
+				if (!all && l.changed()) || (wanted && !l.empty() && l.kind() != attempts && !p.expired(l, now)) {
+					c.Records = append(c.Records, p.record(l, now))
+				}
+				if unmark {
+					l.clock &^= changedMask
+				}
+			}
+		}
+		if len(c.Records) == 0 && h != &p.own {
+			ls.Histories = ls.Histories[:len(ls.Histories)-1]
+		}
+	}
+	return ls
+}
+
+// eachChanged calls f with every changed line in these ranges of keys, and unmarks it.
+func (h *history) eachChanged(ranges *keyRanges, f func(*line)) {
+	if h.count == 0 {
+		return
+	}
+	ranges.each(func(first, last uint64) {
+		for i := h.search(ID{Key: first}); i < h.places(); i++ {
+			l := h.at(i)
+			if l.empty() {
+				continue
+			}
+			if l.id.Key > last {
+				break
+			}
+			if l.changed() {
+				f(l)
+				l.clock &^= changedMask
+			}
+		}
+	})
+}
+
+// add adds a history without records, and reuses the memory of one that was there before.
+func (ls *Lines) add(name HistoryName, seq uint64) *HistoryCopy {
+	n := len(ls.Histories)
+	if n == cap(ls.Histories) {
+		ls.Histories = append(ls.Histories, HistoryCopy{})
+	} else {
+		ls.Histories = ls.Histories[:n+1]
+	}
+	c := &ls.Histories[n]
+	c.Name = name
+	c.Seq = seq
+	c.Records = c.Records[:0]
+	return c
+}

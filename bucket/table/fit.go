@@ -1,0 +1,63 @@
+package table
+
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// PrepareWhatFits is PrepareInto for a table that may be full. It gives room to lines that deny
+// before all others:
+//
+//   - New lines that deny nothing are left out, as many as do not fit.
+//   - New lines that deny push out lines that deny nothing, of any partition.
+//
+// So it returns ErrFull only if the table is full of lines that deny. Stats.LeftOut counts what had
+// no room.
+func (p *Partition) PrepareWhatFits(pr *Prepared, now bucket.Instant, ls *Lines) error {
+	return p.prepare(pr, now, ls, true)
+}
+
+// reserveNew reserves room for the lines of pr that the partition does not have. With whatFits it
+// may leave some out.
+func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) bool {
+	t := p.table
+	for range 100 { // checks may take the room first
+		pr.reserved, _ = p.roomFor(pr)
+		if pr.reserved == 0 || t.reserve(pr.reserved) {
+			return true
+		}
+		if !whatFits {
+			return false
+		}
+		lacking := int(t.lines.Load()-t.maxLines.Load()) + pr.reserved
+		if n := p.leaveOut(pr, lacking); n > 0 {
+			t.leftOut.Add(uint64(n))
+			continue
+		}
+		for range lacking {
+			if n, _ := p.evict(now, nil); n == 0 && t.evictElsewhere(now, p) == 0 {
+				t.leftOut.Add(uint64(pr.reserved))
+				return false
+			}
+		}
+	}
+	return false
+}
+
+// leaveOut takes up to k lines out of pr that deny nothing and that the partition does not have. It
+// returns how many.
+func (p *Partition) leaveOut(pr *Prepared, k int) (n int) {
+	for i := range pr.histories {
+		c := &pr.histories[i]
+		h := p.historyNamed(c.name)
+		c.lines = slices.DeleteFunc(c.lines, func(l line) bool {
+			if n >= k || l.denying() || (h != nil && h.find(l.id, l.family()) != nil) {
+				return false
+			}
+			n++
+			return true
+		})
+	}
+	return n
+}

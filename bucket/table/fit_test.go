@@ -1,0 +1,87 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+)
+
+// Lines that arrive at a full table: those that deny push out others, and of the rest as many stay
+// as there is room for.
+func TestWhatDeniesFindsRoom(t *testing.T) {
+	const most, spent, begun = 20, 6, 8
+	for _, way := range []struct {
+		name string
+		free int // places left in the table
+		use  func(t *testing.T, from, to *Partition) error
+	}{
+		{"a whole copy", 0, func(t *testing.T, from, to *Partition) error {
+			to.SetState(Shut, 0)
+			var pr Prepared
+			err := to.PrepareWhatFits(&pr, noon, from.ExportAll(noon, false))
+			to.Replace(&pr)
+			return err
+		}},
+		{"changes", 3, func(t *testing.T, from, to *Partition) error {
+			to.SetState(Shut, 0)
+			to.SetHistory(HistoryName{Epoch: 1})
+			var pr Prepared
+			err := to.PrepareWhatFits(&pr, noon, from.ExportChanges(noon, false))
+			to.Apply(&pr)
+			return err
+		}},
+		{"what another node had spent", 1, func(t *testing.T, from, to *Partition) error {
+			to.SetHistory(HistoryName{Epoch: 2})
+			var pr Prepared
+			err := to.PrepareWhatFits(&pr, noon, from.ExportAll(noon, false))
+			to.Merge(&pr)
+			return err
+		}},
+	} {
+		t.Run(way.name, func(t *testing.T) {
+			from := openPartition(100)
+			from.SetHistory(HistoryName{Epoch: 1})
+			from.exportAllNext = false
+			for i := range begun {
+				allowed(t, from, noon, 1, want(sliding(5, time.Hour), fmt.Sprint("begun", i)))
+			}
+			for i := range spent {
+				allowed(t, from, noon, 5, want(sliding(5, time.Hour), fmt.Sprint("spent", i)))
+			}
+			tab := openTable(3, most)
+			for i := range most - way.free {
+				allowed(t, tab.Partition(1+i%2), noon, 1, want(sliding(5, time.Hour), fmt.Sprint("here", i)))
+			}
+			to := tab.Partition(0)
+			if err := way.use(t, from, to); err != nil {
+				t.Fatal(err)
+			}
+			to.SetState(Open, 1)
+			for i := range spent {
+				denied(t, to, noon, 1, want(sliding(5, time.Hour), fmt.Sprint("spent", i)))
+			}
+			s := tab.Stats()
+			if s.Lines != most || to.Len() < spent || s.LeftOut != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
+				t.Errorf("%d lines have arrived: %+v", to.Len(), s)
+			}
+		})
+	}
+}
+
+// A table full of lines that deny has no room, and keeps them all.
+func TestNothingFitsBesideWhatDenies(t *testing.T) {
+	tab := openTable(2, 5)
+	for i := range 5 {
+		allowed(t, tab.Partition(1), noon, 1, want(sliding(1, time.Hour), fmt.Sprint("here", i)))
+	}
+	from := openPartition(10)
+	allowed(t, from, noon, 1, want(sliding(1, time.Hour), "spent"))
+	var pr Prepared
+	if err := tab.Partition(0).PrepareWhatFits(&pr, noon, from.ExportAll(noon, false)); !errors.Is(err, ErrFull) {
+		t.Errorf("error %v", err)
+	}
+	if s := tab.Stats(); s.Lines != 5 || s.Evicted != 0 {
+		t.Errorf("%+v", s)
+	}
+}

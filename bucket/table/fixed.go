@@ -1,0 +1,111 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// A fixed window is counted from its first hit to its aligned end. Windows are aligned to the Unix
+// epoch in UTC, one of seven days to Monday, and a month to the calendar. Those that follow a time
+// zone have a Calendar. A FirstHitWindow has the same line, but ends one window after its first
+// hit. aux says which of them it is, so the line can travel without its limit.
+//
+// The line stores when its window ends. It never ends sooner, whatever a new holder's clock says. So a
+// difference between two holders' clocks shifts a window, but never grants an extra one.
+//
+// An end that came from another node's clock may not be aligned to ours. If it lies in the second
+// half of one of our windows, the next window runs until the end of the one after. Otherwise the
+// hits of three windows could pass in little more than one. To know that, the line must live until
+// our boundary, so its expiry is our aligned end, and the window's own end is in the marks.
+
+// The marks of a fixed window.
+const (
+	fixedHits        = iota // hits in the window
+	fixedEnds               // when the window ends
+	fixedBegan              // when its first hit was spent
+	fixedEndedBefore        // when the window before ended, 0 if unknown; this one does not travel
+)
+
+// The aux of a fixed window that is not aligned in UTC.
+const (
+	firstHit = 1 // it ends one window after its first hit
+	inZone   = 2 // it follows a time zone or a renewal day
+)
+
+// fixedAux returns the aux of a window that a want begins.
+func (w *Want) fixedAux() uint64 {
+	switch {
+	case w.Limit.Algorithm == bucket.FirstHitWindow:
+		return firstHit
+	case w.Calendar != 0:
+		return inZone
+	}
+	return 0
+}
+
+func (l *line) fixedEnd() bucket.Instant   { return bucket.Instant(l.marks[fixedEnds]) }
+func (l *line) fixedStart() bucket.Instant { return bucket.Instant(l.marks[fixedBegan]) }
+
+func (l *line) fixedUsed(now bucket.Instant) uint64 {
+	if now >= l.fixedEnd() {
+		return 0
+	}
+	return l.marks[fixedHits]
+}
+
+func (l *line) fixedSpend(now bucket.Instant, w *Want, hits uint64) {
+	if now < l.fixedEnd() {
+		l.marks[fixedHits] = addSat(l.marks[fixedHits], hits)
+		// A request's checks are decided at the instant at which it began. Another request may have
+		// spent the window's first hit at a later instant meanwhile. The receipt names the earlier
+		// one. If the window began after it, the hit could not be refunded, so the beginning moves
+		// back. It does not move back into the window before: hits of that one would be refunded
+		// here.
+		if l.fixedStart() > now {
+			l.marks[fixedBegan] = uint64(max(now, l.fixedEarliest(w)))
+		}
+		return
+	}
+	l.fixedBegin(now, l.fixedNextEnd(now, w), w.fixedAux(), hits)
+}
+
+// fixedBegin begins a window with its first hits. The line's own window must be over.
+func (l *line) fixedBegin(now, end bucket.Instant, aux, hits uint64) {
+	l.marks[fixedHits], l.marks[fixedEnds], l.marks[fixedBegan], l.marks[fixedEndedBefore] = hits, uint64(end), uint64(now), l.marks[fixedEnds]
+	l.setExpiry(end)
+	l.setAux(aux)
+}
+
+// fixedEarliest returns the earliest instant to which the beginning of the line's window may move back.
+func (l *line) fixedEarliest(w *Want) bucket.Instant {
+	before := bucket.Instant(l.marks[fixedEndedBefore])
+	if l.aux() == firstHit {
+		return max(before, l.fixedEnd()-2*l.span())
+	}
+	start, _ := w.Bounds(l.fixedStart())
+	return max(before, start)
+}
+
+// fixedNextEnd returns the end of the window that a hit at now would begin. The line's own window
+// must be over.
+func (l *line) fixedNextEnd(now bucket.Instant, w *Want) bucket.Instant {
+	if w.Limit.Algorithm == bucket.FirstHitWindow {
+		return now + l.span()
+	}
+	start, end := w.Bounds(now)
+	if now < l.expiry() && inSecondHalf(l.fixedEnd(), start, end) {
+		_, end = w.Bounds(end)
+	}
+	return end
+}
+
+func inSecondHalf(t, start, end bucket.Instant) bool { return t > start+(end-start)/2 }
+
+func (l *line) fixedRefund(now, at bucket.Instant, hits uint64) bool {
+	if now >= l.fixedEnd() {
+		return true // the line is only kept for its end
+	}
+	if at < 0 || at >= l.fixedStart() {
+		l.marks[fixedHits] = subSat(l.marks[fixedHits], hits)
+	}
+	// With no hits left, an aligned window still says when it ends. One that began with a refunded
+	// hit has not begun.
+	return l.marks[fixedHits] > 0 || l.aux() != firstHit
+}

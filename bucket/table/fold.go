@@ -1,0 +1,173 @@
+package table
+
+import (
+	"math/bits"
+	"slices"
+)
+
+// If a partition has too many histories, the two oldest of the others are folded into one, line by
+// line. That happens if it is claimed again and again within one window, or after a split.
+//
+// Compared with the two lines apart, the folded line obeys these laws:
+//   - Nothing that counts leaves sooner.
+//   - A hit in a sliding window counts for at most one slot longer, of the folded line's kind. Ten
+//     hits and fewer stay exact.
+//   - Two fixed windows that ran at the same time become one, with the later end. Their ends differ
+//     only if the two holders' clocks did. If they did not run at the same time, the earlier one is
+//     over.
+//   - A token bucket is exact, except for what the older line refilled until the later one was written.
+//     That is computed at the COUNT that the older one was last written under, as in a Record.
+//
+// The name of the result is computed from the two names, so nodes that fold the same histories
+// agree on it. The two names are remembered as past: a later copy of either contains what is
+// already counted here, so it is ignored. Hits that only that copy had are lost, which is the price
+// of a fifth history.
+
+// foldOldest folds the two others with the lowest names.
+func (p *Partition) foldOldest() {
+	slices.SortFunc(p.others, func(a, b *history) int { return a.name.compare(b.name) })
+	older, newer := p.others[0], p.others[1]
+	past := []PastHistory{{older.name, folded}, {newer.name, folded}}
+	name := foldedName(older.name, newer.name)
+	to, from := newer, older // the smaller one is put into the larger one
+	if from.count > to.count {
+		to, from = from, to
+	}
+	fewer := 0
+	for i := range from.places() {
+		switch l := from.at(i); {
+		case l.empty():
+		case l.kind() == attempts:
+			fewer++
+		default:
+			m := to.find(l.id, l.family())
+			if m == nil {
+				*p.insertIn(to, l.id, l.kind()) = *l
+				continue
+			}
+			p.foldLine(m, l)
+			fewer++
+		}
+	}
+	p.release(fewer)
+	p.dropRow(from)
+	twin := p.historyNamed(name)
+	to.name, to.seq = name, addSat(older.seq, newer.seq)
+	p.others = slices.DeleteFunc(p.others, func(h *history) bool { return h == from })
+	if twin != nil {
+		// Another node has folded the same two, and its result was merged here. Of two copies of a
+		// history the newer one counts. With both, no other node would take the partition.
+		if twin.seq > to.seq {
+			twin = to
+		}
+		p.release(twin.count)
+		p.dropRow(twin)
+		p.others = slices.DeleteFunc(p.others, func(h *history) bool { return h == twin })
+	}
+	p.addPast(past...)
+	p.table.folded.Add(1)
+	p.exportAllNext = true
+	p.clearEvictHint()
+}
+
+// foldedName returns the name of two histories in one. Its epoch is that of the later one, and its
+// start ID is no node's.
+func foldedName(a, b HistoryName) HistoryName {
+	x := (a.Epoch+1)*0x9e3779b97f4a7c15 ^ a.StartID
+	x = bits.RotateLeft64(x*0xbf58476d1ce4e5b9, 31) ^ (b.Epoch+1)*0x94d049bb133111eb ^ b.StartID
+	return HistoryName{max(a.Epoch, b.Epoch), x * 0x9e3779b97f4a7c15}
+}
+
+// foldLine adds what l counts to m. Both are still in their histories.
+func (p *Partition) foldLine(m, l *line) {
+	flags := (m.clock | l.clock) & denyingMask
+	switch m.kind() {
+	case fixed:
+		m.foldFixed(l)
+	case token:
+		p.foldToken(m, l)
+	default:
+		m.foldSliding(l)
+	}
+	m.clock |= flags
+}
+
+func (l *line) foldSliding(o *line) {
+	var a, b [40]hitsAt
+	span := l.span()
+	newer := l
+	if o.expiry() > l.expiry() {
+		newer = o
+	}
+	last := newer.expiry() - span
+	h := append(l.hits(l.expiry()-span, &a), o.hits(o.expiry()-span, &b)...)
+	k := max(l.kind(), o.kind())
+	if k == exact {
+		h = slices.DeleteFunc(h, func(x hitsAt) bool { return x.at+span <= last })
+	}
+	if k == exact && len(h) <= maxExact {
+		slices.SortFunc(h, func(x, y hitsAt) int { return int(x.at - y.at) })
+		l.clear(exact)
+		for i, x := range h {
+			l.setExactMark(uint64(i), uint32(exactUnits(x.at, exactShift(span))))
+		}
+		l.setAux(uint64(len(h)))
+		l.setExpiry(last + span)
+		return
+	}
+	aux := uint64(0)
+	if newer.kind() == k { // on the newer line's own grid its hits stay where they are
+		aux = newer.aux()
+	}
+	l.setHits(max(k, slots1), aux, last, h)
+}
+
+func (l *line) foldFixed(o *line) {
+	if l.id.Window() == lockoutWindow {
+		l.foldOffences(o)
+		return
+	}
+	earlier, later := *l, *o
+	if earlier.fixedEnd() > later.fixedEnd() {
+		earlier, later = later, earlier
+	}
+	if later.fixedStart() < earlier.fixedEnd() {
+		later.marks[fixedHits] = addSat(earlier.marks[fixedHits], later.marks[fixedHits])
+		later.marks[fixedBegan] = uint64(min(earlier.fixedStart(), later.fixedStart()))
+	}
+	later.setExpiry(max(earlier.expiry(), later.expiry()))
+	*l = later
+}
+
+// foldToken makes one line of two, written when the later one was. It has the later one's tokens,
+// and so many of the older one's that the bucket takes as long to refill as before.
+func (p *Partition) foldToken(m, l *line) {
+	older, newer := *l, *m
+	if older.writtenAt() > newer.writtenAt() {
+		older, newer = newer, older
+	}
+	at := newer.writtenAt()
+	var buf [maxHistories]*line
+	var before []*line
+	for _, other := range p.linesOf(l.id, tokenFamily, buf[:0]) {
+		if other != l && other != m && other.writtenAt() <= at {
+			before = append(before, other)
+		}
+	}
+	without := max(fullAgainAt(before)-at, 0)
+	with := max(fullAgainAt(append(before, &older))-at, 0)
+	refills := older.expiry() - older.writtenAt()
+	left := min(with-without, refills)
+	if left > 0 {
+		span := uint64(newer.span())
+		whole, frac := portion(older.marks[tokenWhole], older.marks[tokenPart], left, refills, span)
+		frac += newer.marks[tokenPart]
+		if frac >= span {
+			whole, frac = whole+1, frac-span
+		}
+		newer.marks[tokenWhole], newer.marks[tokenPart] = min(addSat(newer.marks[tokenWhole], whole), maxMissing), frac
+		newer.marks[tokenNotFullSince] = uint64(min(older.notFullSince(), newer.notFullSince()))
+		newer.setExpiry(newer.expiry() + left)
+	}
+	*m = newer
+}

@@ -1,0 +1,332 @@
+package table
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// foldedAndNot returns a partition with random histories, and a copy of it in which the two oldest
+// are folded.
+func foldedAndNot(t testing.TB, seed uint64, others int) (apart, together *Partition, now bucket.Instant) {
+	apart, now = openPartition(1000), noon+110*second
+	for n := range uint64(others) {
+		s := newSource(seed, HistoryName{Epoch: n + 1})
+		s.now = now - 40*second - bucket.Instant(s.r.Int64N(int64(40*second)))
+		for range 40 {
+			s.spend(1)
+			if s.now > now-2*second {
+				break
+			}
+		}
+		allowed(t, s.p, s.now, 1, want(sliding(1, time.Hour), "x")) // one hit that still counts
+		at := s.now + bucket.Instant(s.r.Int64N(int64(now-s.now)))
+		merge(t, apart, at, s.export(t, at))
+	}
+	r := rand.New(rand.NewPCG(seed, 8))
+	apart.SetHistory(HistoryName{Epoch: 9})
+	for range r.IntN(8) {
+		w := lawWants[r.IntN(len(lawWants))]
+		take(t, apart, now, 1+r.Uint32N(w.Limit.Count/5), w)
+	}
+	together = clone(apart)
+	together.foldOldest()
+	return apart, together, now
+}
+
+// A folded history never counts less than the two did, and no hit for longer than one slot more.
+func TestFoldedHistoriesCountTheSame(t *testing.T) {
+	for seed := range uint64(histories(120)) {
+		apart, together, now := foldedAndNot(t, seed, 2+int(seed%2))
+		if a, b := len(apart.others)-1, len(together.others); a != b {
+			t.Fatalf("%d other histories, want %d", b, a)
+		}
+		if n := together.table.Stats().Lines; n != int64(together.Len()) {
+			t.Fatalf("%d lines are counted, %d there", n, together.Len())
+		}
+		for _, w := range lawWants {
+			span := w.ID.Window().Micros()
+			late := coarsest(together, w) + 1
+			// Hits in slots leave at the end of a slot, and 39 slots are a few microseconds longer
+			// than the window.
+			const round = 40
+			for at := now; at < now+2*span; at += span / 97 {
+				got, later := take(t, together, at, 0, w).Current, take(t, apart, at+round, 0, w).Current
+				before := take(t, apart, at-late, 0, w).Current
+				switch w.Limit.Algorithm {
+				case bucket.TokenBucket:
+					later = take(t, apart, at, 0, w).Current
+					before = later + 1 // each line rounds a part of a token up
+				case bucket.FixedWindow:
+					before = take(t, apart, at, 0, w).Current
+				}
+				if got < later || got > before {
+					t.Fatalf("seed %d: %v: %v later %d are used, apart %d, and a slot before %d", seed, w.Limit, at-now, got, later, before)
+				}
+			}
+		}
+	}
+}
+
+// coarsest returns the length of the widest slot or unit that the want's lines have.
+func coarsest(p *Partition, w Want) bucket.Instant {
+	wide := bucket.Instant(1)
+	for _, l := range p.linesOf(w.ID, familyOf(w.Limit.Algorithm), nil) {
+		switch l.kind() {
+		case slots1, slots2, slots4:
+			wide = max(wide, bucket.Instant(l.grid().width))
+		}
+	}
+	return wide
+}
+
+// Compared with a model that knows the time of every hit, folding never lets too many pass,
+// whatever the kinds, grids and clocks of the lines.
+func TestFoldingIsNeverOver(t *testing.T) {
+	for seed := range uint64(histories(1000)) {
+		r := rand.New(rand.NewPCG(seed, 6))
+		counts := []uint32{8, 200, 5000, 1e6}
+		limit := func() bucket.Limit { return sliding(counts[r.IntN(len(counts))], time.Minute) }
+		truth := modelSliding{span: minute}
+		end := noon + 50*second
+		p := openPartition(100)
+		for n := range uint64(2) {
+			s := newSource(seed, HistoryName{Epoch: n + 1})
+			for at := noon; at <= end; at += bucket.Instant(r.Int64N(int64(20 * second))) {
+				w := want(limit(), "k")
+				n := 1 + r.Uint32N(w.Limit.Count/2)
+				if take(t, s.p, at, n, w).Allowed {
+					truth.truth = append(truth.truth, modelHit{at, at, uint64(n)})
+				}
+			}
+			merge(t, p, end, s.export(t, end))
+		}
+		p.foldOldest()
+		for at := end; at < end+2*minute; at += minute / 61 {
+			// Not the model's own `used`: that would take later hits for a clock that jumped back.
+			if used, least := take(t, p, at, 0, want(limit(), "k")).Current, truth.truth.after(at-minute); used < least {
+				t.Fatalf("seed %d: %v after the last hit %d are used, and %d were spent", seed, at-end, used, least)
+			}
+		}
+	}
+}
+
+// A fifth claim is never refused. It folds two histories, and everything still counts.
+func TestFifthHistoryFoldsTheOldest(t *testing.T) {
+	p := openPartition(10)
+	w := want(sliding(100, time.Minute), "k")
+	var copies []*Lines
+	for i := range uint64(12) {
+		p.SetHistory(HistoryName{Epoch: i + 1, StartID: i})
+		if out := allowed(t, p, noon+bucket.Instant(i), 1, w); out.Current != i+1 {
+			t.Fatalf("%d are used after %d claims", out.Current, i+1)
+		}
+		if hs := p.Histories(); len(hs) > maxHistories || hs[0].Name.Epoch != i+1 {
+			t.Fatalf("%v", hs)
+		}
+		copies = append(copies, p.Snapshot(noon+bucket.Instant(i), true))
+	}
+	if n := p.table.Stats().Folded; n != 8 {
+		t.Errorf("%d were folded", n)
+	}
+	if n := len(p.Snapshot(noon, true).Past); n != maxPast {
+		t.Errorf("%d past histories are known, want the last %d", n, maxPast)
+	}
+	// Copies of folded histories are ignored, even with a higher Seq.
+	for _, ls := range copies[8:] {
+		for i := range ls.Histories {
+			ls.Histories[i].Seq += 100
+		}
+		ls.Histories = slices.DeleteFunc(ls.Histories, func(c HistoryCopy) bool { return p.historyNamed(c.Name) != nil })
+		before := p.Seq()
+		p.Merge(prepare(t, p, noon+second, ls))
+		if out := take(t, p, noon+second, 0, w); out.Current != 12 || p.Seq() != before {
+			t.Fatalf("%d are used after a late copy", out.Current)
+		}
+	}
+	// The folded history and the past names travel with the partition.
+	q := openPartition(10)
+	q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))
+	if a, b := take(t, q, noon, 0, w).Current, len(q.pastHistories); a != 12 || b != maxPast {
+		t.Errorf("%d are used after a handoff, %d past histories known", a, b)
+	}
+}
+
+// If two members fold the same histories, both know the result as one history, and the copy with
+// more in it is the newer.
+func TestEqualFoldsAreOneHistory(t *testing.T) {
+	w := want(sliding(100, time.Minute), "k")
+	member := func(hits ...uint32) *Partition {
+		p := openPartition(10)
+		for i, n := range hits {
+			s := openPartition(10)
+			s.SetHistory(HistoryName{Epoch: uint64(i) + 1, StartID: 7})
+			for range n {
+				allowed(t, s, noon, 1, w)
+			}
+			p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
+		}
+		p.foldOldest()
+		p.SetHistory(HistoryName{Epoch: 9, StartID: uint64(hits[0])})
+		return p
+	}
+	for _, more := range [][]uint32{{5, 1, 1}, {1, 5, 1}} {
+		p, q := member(1, 1, 1), member(more...)
+		for range 2 {
+			p.Merge(prepare(t, p, noon, q.Snapshot(noon, true)))
+			q.Merge(prepare(t, q, noon, p.Snapshot(noon, true)))
+		}
+		a, b := take(t, p, noon, 0, w).Current, take(t, q, noon, 0, w).Current
+		if a != 7 || b != 7 {
+			t.Errorf("%v: %d and %d are used, in %v and %v", more, a, b, p.Histories(), q.Histories())
+		}
+	}
+}
+
+// A member has two histories, and merges a copy in which another member has folded them. When it
+// folds them itself, it has one history of that name, and others can read what it exports.
+func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
+	w := want(sliding(100, time.Minute), "k")
+	p := openPartition(100)
+	for i := range uint64(3) {
+		p.SetHistory(HistoryName{Epoch: i + 1, StartID: 7})
+		allowed(t, p, noon, 1, w)
+	}
+	q := openPartition(100)
+	q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))
+	q.SetHistory(HistoryName{Epoch: 4, StartID: 8})
+	allowed(t, q, noon, 1, w)
+	q.foldOldest()
+	p.Merge(prepare(t, p, noon, q.ExportAll(noon, true)))
+	copied := openPartition(100)
+	copied.Replace(prepare(t, copied, noon, p.ExportAll(noon, true)))
+	if out := take(t, copied, noon, 0, w); out.Current < 4 || p.table.Stats().Lines != int64(p.Len()) {
+		t.Errorf("%d are used, in %v; %d lines are counted", out.Current, p.Histories(), p.table.Stats().Lines)
+	}
+}
+
+// Merging eight histories at once leaves four, with the same sum.
+func TestMergingManyHistoriesFolds(t *testing.T) {
+	w := want(sliding(1000, time.Minute), "k")
+	side := func(first uint64) *Partition {
+		p := openPartition(10)
+		for i := range uint64(4) {
+			p.SetHistory(HistoryName{Epoch: first + i})
+			allowed(t, p, noon, 10, w)
+		}
+		return p
+	}
+	p, q := side(1), side(11)
+	q.Merge(prepare(t, q, noon, p.Snapshot(noon, true)))
+	if out := take(t, q, noon, 0, w); out.Current != 80 || len(q.Histories()) != maxHistories || q.table.Stats().Lines != int64(q.Len()) {
+		t.Fatalf("%d are used, in %v", out.Current, q.Histories())
+	}
+	if ls := q.ExportChanges(noon, false); !ls.Whole || ls.Len() != q.Len() {
+		t.Errorf("the changes are %d lines of %d", ls.Len(), q.Len())
+	}
+	if ls := q.ExportChanges(noon, false); ls.Whole || ls.Len() != 0 {
+		t.Errorf("and then %d", ls.Len())
+	}
+}
+
+// The hits of the newer line leave when they would have left anyway, because its grid stays.
+func TestFoldingKeepsTheNewerGrid(t *testing.T) {
+	w := want(sliding(200, time.Minute), "k")
+	p := openPartition(10)
+	for n, at := range []bucket.Instant{noon + 20*second, noon} {
+		s := openPartition(10)
+		s.SetHistory(HistoryName{Epoch: uint64(n) + 1})
+		allowed(t, s, at, 30, w)
+		merge(t, p, noon+30*second+7*bucket.Instant(n)*100000, exportHistory(t, s, noon+30*second, HistoryName{Epoch: uint64(n) + 1}))
+	}
+	newer := p.others[0].find(w.ID, slidingFamily).aux()
+	if newer == p.others[1].find(w.ID, slidingFamily).aux() {
+		t.Fatal("the grids are the same from the start")
+	}
+	p.foldOldest()
+	if aux := p.others[0].find(w.ID, slidingFamily).aux(); aux != newer {
+		t.Errorf("the grid is at %d, not at %d", aux, newer)
+	}
+}
+
+// If one of the two lines denies, the folded one does.
+func TestFoldedLinesDeny(t *testing.T) {
+	for _, count := range []uint32{5, 20} {
+		for denying := range 2 {
+			q := openPartition(3)
+			for n := range 2 {
+				p := openPartition(2)
+				p.SetHistory(HistoryName{Epoch: uint64(n) + 1})
+				hits := uint32(1)
+				if n == denying {
+					hits = count
+				}
+				allowed(t, p, noon, hits, want(sliding(count, time.Minute), "k"))
+				merge(t, q, noon, exportHistory(t, p, noon, HistoryName{Epoch: uint64(n) + 1}))
+			}
+			q.foldOldest()
+			for i := range 5 {
+				// expires later than the denying one
+				take(t, q, noon+second, 1, want(sliding(5, time.Minute), string(rune('a'+i))))
+			}
+			denied(t, q, noon+second, 1, want(sliding(count, time.Minute), "k"))
+		}
+	}
+}
+
+// When all lines of another history have expired, Expire removes it. Only a newer copy brings it back.
+func TestEmptyHistoryIsForgotten(t *testing.T) {
+	p := openPartition(10)
+	w := want(sliding(10, time.Minute), "k")
+	p.SetHistory(HistoryName{Epoch: 1})
+	allowed(t, p, noon, 1, w)
+	old := p.Snapshot(noon, true)
+	allowed(t, p, noon, 1, w)
+	p.SetHistory(HistoryName{Epoch: 2})
+	p.table.Expire(noon+minute, 1)
+	if hs := p.Histories(); len(hs) != 1 {
+		t.Fatalf("%v", hs)
+	}
+	p.Merge(prepare(t, p, noon+minute, old))
+	if hs := p.Histories(); len(hs) != 1 {
+		t.Fatalf("an old copy is back: %v", hs)
+	}
+	old.Histories[0].Seq = 100
+	p.Merge(prepare(t, p, noon+minute, old))
+	if out := take(t, p, noon+minute, 0, w); out.Current != 1 {
+		t.Fatalf("%+v", out)
+	}
+}
+
+// Without a receipt, or with one from before a claim, a refund takes the oldest hits, whichever
+// history they are in.
+func TestRefundAfterAClaim(t *testing.T) {
+	for _, l := range []bucket.Limit{sliding(10, time.Minute), sliding(100, time.Minute), withAlgorithm(sliding(100, time.Minute), bucket.FixedWindow, 0)} {
+		p := openPartition(10)
+		w := want(l, "k")
+		p.SetHistory(HistoryName{Epoch: 1})
+		out := allowed(t, p, noon, 4, w)
+		p.SetState(Open, 2)
+		p.SetHistory(HistoryName{Epoch: 2})
+		if o := refund(t, p, noon+second, 1, out.Receipt, w); o.Current != 3 {
+			t.Fatalf("%v: nothing spent here yet: %d are used, not 3", l, o.Current)
+		}
+		mine := allowed(t, p, noon+second, 5, w)
+		if o := refund(t, p, noon+second, 1, mine.Receipt, w); o.Current != 7 {
+			t.Fatalf("%v: %d are used, not 7", l, o.Current)
+		}
+		if hs := p.Histories(); hs[1].Lines != 1 {
+			t.Fatalf("%v: a receipt's hits left another history: %v", l, hs)
+		}
+		if o := refund(t, p, noon+second, 5, 0, w); o.Current != 2 {
+			t.Fatalf("%v: %d are used, not 2", l, o.Current)
+		}
+		if o := refund(t, p, noon+second, 5, 0, w); o.Current != 0 {
+			t.Fatalf("%v: %d are used, not 0", l, o.Current)
+		}
+		allowed(t, p, noon+second, uint32(l.Count), w)
+	}
+}

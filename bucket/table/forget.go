@@ -1,0 +1,70 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// maxJobNotes is how many lines a partition may have before new marks and tickets drop old ones.
+// Each id that callers send leaves a mark for a minute, and perhaps a ticket for an hour. Without
+// this limit, the ids of one busy key would push the lines of other keys out of its partition.
+const maxJobNotes = MaxPartitionLines / 2
+
+// noteJob is note for marks and tickets.
+func (p *Partition) noteJob(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (added bool) {
+	_, added = p.note(now, id, lasts, value)
+	if added && p.lenLocked() > maxJobNotes {
+		p.forgetOldNote(now)
+	}
+	return added
+}
+
+// isOfJob reports whether the line is a mark or a ticket. The window does not say it alone, because
+// a place or a value may have that of a ticket. But their aux is firstHit. Places of earlier
+// releases lack that, and are known by denying.
+func (l *line) isOfJob() bool {
+	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Line == markID(0).Line || l.id.Window() == ticketWindow)
+}
+
+// forgetOldNote looks at the next lines of the largest history. It drops one that has expired, or
+// else the oldest mark or ticket. If most of the lines are of other kinds, it drops none: then it
+// is not the jobs that fill the partition.
+func (p *Partition) forgetOldNote(now bucket.Instant) {
+	in := &p.own
+	for _, h := range p.others {
+		if h.count > in.count {
+			in = h // after a claim the own history has only the youngest
+		}
+	}
+	var oldest *line
+	ofJobs, others := 0, 0
+	for range in.places() {
+		if ofJobs+others == evictSample {
+			break
+		}
+		p.evictCursor++
+		if p.evictCursor >= in.places() {
+			p.evictCursor = 0
+		}
+		switch l := in.at(p.evictCursor); {
+		case l.empty():
+		case p.expired(l, now):
+			if !p.hasUnsentChange(l, now) {
+				in.remove(p.evictCursor)
+				p.release(1)
+				return
+			}
+		case !l.isOfJob():
+			others++
+		default:
+			ofJobs++
+			if oldest == nil || l.fixedStart() < oldest.fixedStart() {
+				oldest = l
+			}
+		}
+	}
+	if ofJobs <= others {
+		return
+	}
+	if oldest.noteCounts(now) {
+		p.table.forgotten.Add(1)
+	}
+	p.dropLine(now, in, oldest)
+}

@@ -1,0 +1,181 @@
+package table
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A HistoryName names a history: the epoch and start ID of the node that claimed the partition and
+// began it. The name stays when the partition is handed over. The zero name is that of a partition
+// that nobody has named yet.
+type HistoryName struct{ Epoch, StartID uint64 }
+
+func (n HistoryName) compare(o HistoryName) int {
+	return cmp.Or(cmp.Compare(n.Epoch, o.Epoch), cmp.Compare(n.StartID, o.StartID))
+}
+
+// A history is what was spent in a partition since a node claimed it.
+//
+// A partition has more than one after a split or a crash: two nodes held it at the same time, or
+// the new holder got an older copy late. Each history has its own line for a key. All of them count
+// (sum.go), and only the own one is written.
+type history struct {
+	lineTable
+	// seq orders the copies of this history: it rises with every change. For the own history it is
+	// also the partition's count of changes (Seq), which must never fall. So when another history
+	// becomes the own one, it goes on from the larger of the two.
+	seq  uint64
+	name HistoryName // unique within the partition
+}
+
+// maxHistories is how many histories a partition may have: the own one, and three that count besides.
+const maxHistories = 4
+
+// SetHistory makes the named history the one that checks write to. After a handoff the partition
+// has a copy of it, and the history goes on. After a claim it has none, and a new history begins.
+// The history that was written before keeps counting. If there are too many now, the two oldest of
+// the others are folded into one (fold.go).
+func (p *Partition) SetHistory(name HistoryName) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.own.name == name {
+		return
+	}
+	was := p.own
+	p.own = history{name: name, seq: was.seq}
+	if i := slices.IndexFunc(p.others, func(h *history) bool { return h.name == name }); i >= 0 {
+		p.own = *p.others[i]
+		p.own.seq = max(p.own.seq, was.seq)
+		p.others = slices.Delete(p.others, i, i+1)
+	}
+	if was.count > 0 {
+		p.others = append(p.others, &was)
+		p.limitHistories()
+	} else {
+		p.rememberPast(&was)
+	}
+	p.exportAllNext = true
+}
+
+// A PastHistory is a history that a partition no longer has, because all its lines expired or
+// because it was folded into another one. If a copy of it arrives late, the copy is ignored unless
+// its Seq is higher.
+type PastHistory struct {
+	Name HistoryName
+	// Seq is how far the history had come. For a folded one it is the largest number there is, so
+	// no copy is ever accepted: it would count what is already in the folded history once more.
+	Seq uint64
+}
+
+// maxPast bounds how many past histories are remembered. A copy comes late if it was on its way, or
+// with a member that was cut off. Four histories may be live at a time, so eight past ones reach
+// back far enough.
+const maxPast = 8
+
+// folded is PastHistory.Seq of a history that was folded.
+const folded = 1<<64 - 1
+
+func (p *Partition) addPast(past ...PastHistory) {
+	for _, x := range past {
+		if x.Name == (HistoryName{}) || x.Seq <= p.pastSeq(x.Name) {
+			continue
+		}
+		p.pastHistories = slices.DeleteFunc(p.pastHistories, func(y PastHistory) bool { return y.Name == x.Name })
+		if len(p.pastHistories) == maxPast {
+			p.pastHistories = slices.Delete(p.pastHistories, 0, 1)
+		}
+		p.pastHistories = append(p.pastHistories, x)
+	}
+}
+
+// pastSeq returns how far a past history had come, or 0.
+func (p *Partition) pastSeq(name HistoryName) uint64 {
+	for _, x := range p.pastHistories {
+		if x.Name == name {
+			return x.Seq
+		}
+	}
+	return 0
+}
+
+// historyNamed returns the history with this name, or nil.
+func (p *Partition) historyNamed(name HistoryName) *history {
+	if p.own.name == name {
+		return &p.own
+	}
+	for _, h := range p.others {
+		if h.name == name {
+			return h
+		}
+	}
+	return nil
+}
+
+// rememberPast notes an empty history as past. The caller takes it out of the partition.
+func (p *Partition) rememberPast(h *history) {
+	p.dropRow(h)
+	p.addPast(PastHistory{h.name, h.seq})
+}
+
+// dropEmptyHistories removes the other histories that have no lines. Checks are faster if only one
+// history is left.
+func (p *Partition) dropEmptyHistories() {
+	p.others = slices.DeleteFunc(p.others, func(h *history) bool {
+		if h.count == 0 {
+			p.rememberPast(h)
+		}
+		return h.count == 0
+	})
+}
+
+// limitHistories folds the oldest histories until there are at most maxHistories.
+func (p *Partition) limitHistories() {
+	if len(p.others) >= maxHistories {
+		p.dropEmptyHistories()
+	}
+	for len(p.others) >= maxHistories {
+		p.foldOldest()
+	}
+}
+
+// histories yields all histories, the own one first.
+func (p *Partition) histories(yield func(*history) bool) {
+	if !yield(&p.own) {
+		return
+	}
+	for _, h := range p.others {
+		if !yield(h) {
+			return
+		}
+	}
+}
+
+// linesOf appends the lines that all histories have for an ID.
+func (p *Partition) linesOf(id ID, f family, to []*line) []*line {
+	for h := range p.histories {
+		if l := h.find(id, f); l != nil {
+			to = append(to, l)
+		}
+	}
+	return to
+}
+
+// expired reports whether nothing spent on the line counts any more. The lines of a token bucket in
+// several histories refill one after the other (sum.go), so none of them is expired before all are.
+func (p *Partition) expired(l *line, now bucket.Instant) bool {
+	if now < l.expiry() {
+		return false
+	}
+	if l.kind() != token || len(p.others) == 0 {
+		return true
+	}
+	var buf [maxHistories]*line
+	ls := p.linesOf(l.id, tokenFamily, buf[:0])
+	if !slices.Contains(ls, l) {
+		// lineTable.removeIf moves lines while it calls this, so find may miss l.
+		ls = append(ls, l)
+	}
+	return now >= fullAgainAt(ls)
+}

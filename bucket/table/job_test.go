@@ -1,0 +1,256 @@
+package table
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+func placesLimit(count uint32, most time.Duration) bucket.Limit {
+	l := sliding(count, most)
+	l.Unit = bucket.Places
+	return l
+}
+
+func scoped(l bucket.Limit, key string) Want {
+	return Want{ID: hasher.Key([]byte(key)).ID(l.Window, l.Scope("", "inline")), Limit: l}
+}
+
+// jobNumber returns the ID of a job. IDs are hashes.
+func jobNumber(i int) bucket.JobID { return bucket.JobID(i)*0x9e3779b97f4a7c15 + 1 }
+
+func do(t testing.TB, p *Partition, now bucket.Instant, job Job, hits int64, wants ...Want) bucket.Outcome {
+	t.Helper()
+	var out bucket.Outcome
+	if err := p.Do(now, wants, job, hits, &out); err != nil {
+		t.Fatalf("%v of %x at %v: %v", job.Op, job.ID, now, err)
+	}
+	return out
+}
+
+// A charge spends beyond the limit. The key waits until it is within its limit again: for a window
+// at most, but a token bucket refills all of it first.
+func TestChargeBeyondTheLimit(t *testing.T) {
+	for _, c := range []struct {
+		limit bucket.Limit
+		free  time.Duration
+	}{
+		{sliding(10, time.Minute), time.Minute},
+		{sliding(1000, time.Minute), time.Minute},
+		{withAlgorithm(sliding(1000, time.Minute), bucket.FixedWindow, 0), time.Minute},
+		{withAlgorithm(sliding(1000, time.Minute), bucket.TokenBucket, 1000), 9*time.Minute + 60*time.Millisecond},
+	} {
+		p, w := openPartition(100), scoped(c.limit, "k")
+		out := do(t, p, noon, Job{bucket.Charge, 1}, 10*int64(c.limit.Count), w)
+		if !out.Allowed || out.Remaining != 0 || out.Current != 10*uint64(c.limit.Count) || out.Reset != c.free {
+			t.Errorf("%v: %+v, want a reset of %v", c.limit, out, c.free)
+		}
+		out = do(t, p, noon+second, Job{bucket.Charge, 1}, 10, w)
+		if !out.Repeat {
+			t.Errorf("%v: a charge counts twice: %+v", c.limit, out)
+		}
+		denied(t, p, noon.Add(c.free)-1, 1, w)
+		allowed(t, p, noon.Add(c.free), 1, w)
+	}
+}
+
+// Charges of the largest size must not make a record that other nodes refuse: they would refuse the
+// whole partition.
+func TestHugeDebtsTravel(t *testing.T) {
+	for _, l := range []bucket.Limit{sliding(1, time.Hour), withAlgorithm(sliding(1, time.Hour), bucket.FixedWindow, 0), withAlgorithm(sliding(1, time.Hour), bucket.TokenBucket, 1)} {
+		p, w := openPartition(100), scoped(l, "k")
+		for i := range 600 {
+			do(t, p, noon, Job{Op: bucket.Charge}, bucket.MaxHits, w)
+			if i == 300 {
+				p.SetHistory(HistoryName{Epoch: 1})
+			}
+		}
+		p.limitHistories()
+		for len(p.others) > 1 {
+			p.foldOldest()
+		}
+		q := openPartition(100)
+		q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))
+		denied(t, q, noon+minute, 1, w)
+	}
+}
+
+// What is reserved and not used is free at the moment at which it would have been if it had never
+// been reserved.
+func TestSettlingFreesTheRightHits(t *testing.T) {
+	p, w := openPartition(10_000), scoped(sliding(100_000, time.Minute), "k")
+	passed := 0
+	for i := range bucket.JobID(600) {
+		now := noon + bucket.Instant(i)*second/2
+		if do(t, p, now, Job{bucket.Reserve, i + 1}, 4000, w).Allowed {
+			if i >= 480 { // the last minute
+				passed++
+			}
+			do(t, p, now+second/4, Job{bucket.Settle, i + 1}, 800, w)
+		}
+	}
+	if n := p.Reserved(noon+300*second, &w); n != 0 {
+		t.Errorf("%d hits are reserved after all was settled", n)
+	}
+	do(t, p, noon+300*second, Job{bucket.Reserve, jobNumber(1)}, 77, w)
+	if n := p.Reserved(noon+300*second, &w); n != 77 {
+		t.Errorf("%d hits are reserved, want 77", n)
+	}
+	if passed < 100 {
+		t.Errorf("%d calls of 800 passed in a minute under 100000/1m", passed)
+	}
+}
+
+// A limit on requests counts one for each check beside a limit on hits. Settling does not touch it.
+func TestRequestsBesideHits(t *testing.T) {
+	requests := sliding(3, time.Minute)
+	requests.Unit = bucket.Requests
+	p := openPartition(100)
+	a := scoped(requests, "k")
+	b := scoped(sliding(1000, time.Minute), "k")
+	allowed(t, p, noon, 300, a, b)
+	do(t, p, noon, Job{bucket.Reserve, 1}, 300, a, b)
+	do(t, p, noon, Job{bucket.Settle, 1}, 0, a, b)
+	if out := allowed(t, p, noon, 300, a, b); out.By != 0 || out.Remaining != 0 {
+		t.Errorf("%+v", out)
+	}
+	if out := denied(t, p, noon, 300, a, b); out.By != 0 || out.Never {
+		t.Errorf("%+v", out)
+	}
+	if out := refund(t, p, noon, 300, 0, a, b); out.Remaining != 1 {
+		t.Errorf("after a give-back: %+v", out)
+	}
+	if out := take(t, p, noon, 0, b); out.Current != 300 {
+		t.Errorf("%d hits are used", out.Current)
+	}
+	do(t, p, noon, Job{bucket.Reserve, 2}, 0, a, b)
+	if out := do(t, p, noon, Job{bucket.Undo, 2}, 0, a, b); out.Remaining != 1 {
+		t.Errorf("after undoing a request without hits: %+v", out)
+	}
+	if n, _, _ := lend(t, p, noon, 1, time.Second, scoped(bucket.Limit{Count: 5000, Window: 60_000, Unit: bucket.Requests}, "x")); n != 0 {
+		t.Errorf("%d requests were lent", n)
+	}
+}
+
+// From half of a partition on, new ids drop old ones, so that those of one key do not push out what
+// others have spent.
+func TestIDsLeaveRoom(t *testing.T) {
+	for op, step := range map[bucket.Op]bucket.Instant{bucket.Once: 10, bucket.Reserve: second / 100} {
+		p, w := openPartition(1_000_000), scoped(sliding(4_000_000_000, time.Hour), "k")
+		other := want(sliding(1000, 20*time.Minute), "other")
+		allowed(t, p, noon, 1, other)
+		now := noon
+		for i := range 80_000 {
+			now += step
+			do(t, p, now, Job{op, jobNumber(i)}, 1, w)
+		}
+		if n := p.Len(); n > maxJobNotes+100 || p.table.Stats().Forgotten == 0 || p.table.Stats().Evicted > 0 {
+			t.Errorf("%v: %d lines; %+v", op, n, p.table.Stats())
+		}
+		if out := do(t, p, now, Job{op, jobNumber(79_000)}, 1, w); !out.Repeat {
+			t.Errorf("%v: a young id was forgotten", op)
+		}
+		if out := take(t, p, now, 0, other); out.Current != 1 {
+			t.Errorf("%v: another key was forgotten", op)
+		}
+	}
+}
+
+// A job that was settled is not undone: its hits were given back already.
+func TestUndoAfterSettling(t *testing.T) {
+	p, w := openPartition(100), scoped(sliding(100, time.Minute), "k")
+	allowed(t, p, noon, 10, w)
+	do(t, p, noon, Job{bucket.Reserve, 1}, 50, w)
+	do(t, p, noon, Job{bucket.Settle, 1}, 20, w)
+	if out := do(t, p, noon, Job{bucket.Undo, 1}, 50, w); out.Current != 30 || !out.Settled {
+		t.Errorf("%+v", out)
+	}
+}
+
+// Ids and operations that do not fit are refused, and spend nothing.
+func TestBadJobs(t *testing.T) {
+	p, w := openPartition(100), scoped(sliding(10, time.Minute), "k")
+	for _, c := range []struct {
+		job  Job
+		hits int64
+	}{{Job{bucket.Once, 0}, 1}, {Job{bucket.Reserve, 0}, 1}, {Job{bucket.Op(bucket.Ops), 1}, 1}, {Job{bucket.Reserve, 1}, -1}, {Job{bucket.Settle, 1}, -2}, {Job{bucket.Charge, 1}, bucket.MaxHits + 1}, {Job{bucket.Once, 1}, -bucket.MaxHits - 1}} {
+		if err := p.Do(noon, []Want{w}, c.job, c.hits, &bucket.Outcome{}); err != ErrBadJob {
+			t.Errorf("%+v with %d hits: %v", c.job, c.hits, err)
+		}
+	}
+	if p.Len() != 0 {
+		t.Errorf("%d lines", p.Len())
+	}
+}
+
+// The window of a place or a value has some bits of a hash. Under a limit of one hour it may be
+// that of a ticket.
+func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
+	p, busy := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
+	places, values := scoped(placesLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<restBits)
+	do(t, p, noon, Job{bucket.Reserve, 1 << restBits}, 1, places)
+	allowed(t, p, noon, 1, values)
+	for i := range 2 * maxJobNotes {
+		do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, busy)
+	}
+	for _, w := range []Want{places, withValue(values, 0)} {
+		if out := take(t, p, noon+2*second, 0, w); out.Current != 1 {
+			t.Errorf("%v: %d count, want 1", w.Limit, out.Current)
+		}
+	}
+}
+
+// The reservation is the first thing that its key spends, and the partition moves before it is
+// settled. What was not used is free again.
+func TestSettleAFirstReservationAfterAMove(t *testing.T) {
+	for text, most := range map[string]uint64{
+		"3600/1h": 800, "3600/1h fixed_window": 800, "3600/day fixed_window time_zone=Asia/Shanghai": 800,
+		"3600/1h token_bucket": 801, // and a second's refill
+	} {
+		p := openPartition(10)
+		q := openPartition(10)
+		w := scoped(mustParse(t, text), "k")
+		now := noon + minute
+		w.Calendar = w.Limit.CalendarAt(now)
+		do(t, p, now, Job{bucket.Reserve, jobNumber(1)}, 3000, w)
+		q.Replace(prepare(t, q, now, p.ExportAll(now, true)))
+		if out := do(t, q, now, Job{bucket.Settle, jobNumber(1)}, 800, w); out.Current < 800 || out.Current > most {
+			t.Errorf("%s: %d count, want 800 to %d", text, out.Current, most)
+		}
+	}
+}
+
+// A reservation of the window before gives nothing back, also if the next window began less than
+// travelTime after it.
+func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
+	for _, text := range []string{"3600/1h fixed_window", "3600/1h first_hit_window"} {
+		p := openPartition(10)
+		q := openPartition(10)
+		w := scoped(mustParse(t, text), "k")
+		allowed(t, p, noon, 1, w)
+		do(t, p, noon+hour-1, Job{bucket.Reserve, jobNumber(1)}, 3000, w)
+		allowed(t, p, noon+hour, 3000, w)
+		q.Replace(prepare(t, q, noon+hour, p.ExportAll(noon+hour, true)))
+		if out := do(t, q, noon+hour, Job{bucket.Settle, jobNumber(1)}, 0, w); out.Current != 3000 {
+			t.Errorf("%s: %d count, want the 3000 of this window", text, out.Current)
+		}
+	}
+}
+
+// The ids of before a claim fill the partition. They are the oldest, so they go, and not those that
+// come now.
+func TestYoungIDsStayAfterAClaim(t *testing.T) {
+	p, w := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
+	for i := range maxJobNotes {
+		do(t, p, noon+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, w)
+	}
+	p.SetHistory(HistoryName{Epoch: 2})
+	for _, repeat := range []bool{false, true} {
+		for i := range 100 {
+			if out := do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(maxJobNotes + i)}, 1, w); out.Repeat != repeat {
+				t.Fatalf("id %d: %+v", i, out)
+			}
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// The dumb model of jobs: it keeps every hit and every place, and looks at all of them for each
+// answer. A cluster may be split. Then each side knows what was there before, and what came to it
+// since.
+
+// A jobHit is what one check spent under one limit.
+type jobHit struct {
+	at    bucket.Instant
+	hits  uint64
+	job   bucket.JobID
+	sides uint8 // a bit for each side that knows of it
+	born  uint8 // the same when it came
+}
+
+// A jobNote says something of a job until it ends.
+type jobNote struct {
+	jobHit
+	ends bucket.Instant
+}
+
+type jobNotes []jobNote
+
+func (ns *jobNotes) add(now, lasts bucket.Instant, job bucket.JobID, side uint8) {
+	*ns = append(*ns, jobNote{jobHit{now, 0, job, side, side}, now + lasts})
+}
+
+// of returns the notes of a job that count.
+func (ns jobNotes) of(now bucket.Instant, job bucket.JobID, side uint8) (out []*jobNote) {
+	for i := range ns {
+		if n := &ns[i]; n.job == job && n.sides&side != 0 && now < n.ends {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+func (ns jobNotes) drop(job bucket.JobID, side uint8) {
+	for i := range ns {
+		if ns[i].job == job {
+			ns[i].sides &^= side
+		}
+	}
+}
+
+// share makes known to both sides of a split what was there before. heal makes one side of two: of
+// what was there before, the first side's own state counts, and to that comes what the second side
+// has alone.
+func (h *jobHit) share() { h.sides, h.born = 3*min(h.sides, 1), 3 }
+
+func (h *jobHit) heal() {
+	if h.sides&1 == 0 && h.born != 2 {
+		h.sides = 0
+	}
+	h.sides = min(h.sides, 1)
+}
+
+// A jobLimit is a limit with all that was ever spent under it.
+type jobLimit struct {
+	want   Want
+	hits   []jobHit
+	places jobNotes
+	// unclear is until when the real count may be higher than the model's: hits were given back
+	// after a move.
+	unclear bucket.Instant
+	slack   bucket.Instant // how much longer a hit may count
+	healed  bool           // a split has ended; while it lasted, two token buckets refilled
+}
+
+// used returns how many hits count, as if each stayed for `late` longer.
+func (l *jobLimit) used(now, late bucket.Instant, side uint8) uint64 {
+	n, span := uint64(0), l.want.Limit.Window.Micros()
+	if l.want.Limit.Algorithm == bucket.TokenBucket {
+		if l.healed {
+			return 0
+		}
+		return l.tokens(now, side)
+	}
+	from := now - span - late
+	if l.want.Limit.Algorithm == bucket.FixedWindow {
+		start, _ := l.want.Limit.Window.Bounds(now)
+		from = start - 1
+	}
+	for _, h := range l.hits {
+		if h.sides&side != 0 && h.at > from {
+			n += h.hits
+		}
+	}
+	return n
+}
+
+// tokens fills the bucket again from its first hit on. Its parts are as many as the window has µs.
+func (l *jobLimit) tokens(now bucket.Instant, side uint8) uint64 {
+	span, count := int64(l.want.Limit.Window.Micros()), int64(l.want.Limit.Count)
+	level, at := int64(0), bucket.Instant(0)
+	for _, h := range l.hits {
+		if h.sides&side != 0 {
+			level = max(level-int64(h.at-at)*count, 0) + int64(h.hits)*span
+			at = h.at
+		}
+	}
+	level = max(level-int64(now-at)*count, 0)
+	return uint64((level + span - 1) / span)
+}
+
+func (l *jobLimit) running(now bucket.Instant, side uint8, but bucket.JobID) uint64 {
+	jobs := map[bucket.JobID]bool{}
+	for _, n := range l.places {
+		if n.sides&side != 0 && now < n.ends && n.job != but {
+			jobs[n.job] = true
+		}
+	}
+	return uint64(len(jobs))
+}

@@ -1,0 +1,414 @@
+package table
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// This file runs random checks of jobs on a partition that moves, is split and merged, and compares
+// every answer with the model.
+
+// A jobSide is the holder on one side of a split.
+type jobSide struct {
+	p     *Partition
+	bit   uint8
+	shift bucket.Instant // how much its clock is ahead
+}
+
+type jobWorld struct {
+	t      testing.TB
+	r      *rand.Rand
+	now    bucket.Instant
+	limits []*jobLimit
+	sides  []*jobSide
+	// What is known of jobs: that they were counted, that a settlement came, that it settled
+	// something, and that they have reserved hits.
+	counted, ended, settled, tickets jobNotes
+	moves                            int
+	movedAt                          bucket.Instant
+	next                             bucket.JobID
+	log                              []logged
+}
+
+func newJobWorld(t testing.TB, r *rand.Rand) *jobWorld {
+	w := &jobWorld{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), next: 1}
+	for len(w.limits) == 0 {
+		for _, l := range []bucket.Limit{
+			{Count: 1 + uint32(r.IntN(12)), Window: 60_000},
+			{Count: 20 + uint32(r.IntN(2000)), Window: bucket.Window(5000 + r.IntN(100_000))},
+			{Count: 1 + uint32(r.IntN(1000)), Window: 60 * 60 * 1000, Algorithm: bucket.FixedWindow},
+			{Count: 1 + uint32(r.IntN(1000)), Window: 60_000, Algorithm: bucket.TokenBucket},
+			{Count: 1 + uint32(r.IntN(30)), Window: 30_000, Unit: bucket.Requests},
+			{Count: 1 + uint32(r.IntN(6)), Window: bucket.Window(5000 + r.IntN(100_000)), Unit: bucket.Places},
+		} {
+			if r.IntN(3) > 0 {
+				continue
+			}
+			if l.Algorithm == bucket.TokenBucket {
+				l.Burst = l.Count + uint32(r.IntN(100))
+			}
+			x := &jobLimit{want: Want{ID: hasher.Key([]byte("k")).ID(l.Window, l.Scope("", "inline")), Limit: l}}
+			if l.Algorithm == bucket.SlidingWindow { // a charge may make the line coarser, step by step
+				x.slack = strictness(l.Window, l.Count, 1, 1<<20)
+			}
+			w.limits = append(w.limits, x)
+		}
+	}
+	w.sides = []*jobSide{{p: openPartition(5000), bit: 1}}
+	return w
+}
+
+// A logged is a line of the log, which is only written if the test fails.
+type logged struct {
+	format string
+	args   []any
+}
+
+func (w *jobWorld) note(format string, args ...any) { w.log = append(w.log, logged{format, args}) }
+
+func (w *jobWorld) fail(format string, args ...any) {
+	w.t.Helper()
+	for _, l := range append(w.log[:1:1], w.log[max(1, len(w.log)-15):]...) {
+		w.t.Logf(l.format, l.args...)
+	}
+	w.t.Fatalf(format, args...)
+}
+
+func (w *jobWorld) wants() (ws []Want) {
+	for _, l := range w.limits {
+		ws = append(ws, l.want)
+	}
+	return ws
+}
+
+func (w *jobWorld) step() {
+	switch w.r.IntN(6) {
+	case 0:
+		w.now += bucket.Instant(w.r.Int64N(int64(70 * second)))
+	case 1:
+		w.now += bucket.Instant(w.r.Int64N(int64(20 * minute)))
+	default:
+		w.now += bucket.Instant(w.r.Int64N(int64(3 * second)))
+	}
+	s := w.sides[w.r.IntN(len(w.sides))]
+	job := w.next
+	if w.r.IntN(2) == 0 && w.next > 1 { // one of the last jobs again
+		job = w.next - 1 - bucket.JobID(w.r.IntN(min(8, int(w.next-1))))
+	} else {
+		w.next++
+	}
+	job *= 0x9e3779b97f4a7c15 // as a hash
+	hits := uint64(w.r.IntN(8))
+	if w.r.IntN(3) == 0 {
+		hits = uint64(w.r.IntN(300))
+	}
+	switch w.r.IntN(12) {
+	case 0, 1, 2, 3:
+		w.ask(s, Job{bucket.Reserve, job}, hits)
+	case 4, 5, 6, 7:
+		w.settle(s, job, hits)
+	case 8:
+		w.renew(s, job)
+	case 9:
+		if placeOf(w.wants()) < 0 {
+			w.ask(s, Job{[]bucket.Op{bucket.Once, bucket.Charge}[w.r.IntN(2)], job}, hits)
+		}
+	case 10:
+		w.undo(s, job)
+	case 11:
+		w.move(s)
+	}
+}
+
+// ask compares the answer to a check that spends.
+func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
+	ws := w.wants()
+	repeat, hasPlaces := false, placeOf(ws) >= 0
+	ended := hasPlaces && len(w.ended.of(w.now, job.ID, s.bit)) > 0
+	switch {
+	case ended:
+	case hasPlaces:
+		repeat = w.hasPlaces(s, job.ID)
+	default:
+		repeat = len(w.counted.of(w.now, job.ID, s.bit)) > 0 || (job.Op == bucket.Reserve && len(w.tickets.of(w.now, job.ID, s.bit)) > 0)
+	}
+	must, may := ended, ended
+	for _, l := range w.limits {
+		least, most := l.used(w.now, 0, s.bit), l.used(w.now, l.slack, s.bit)
+		if l.want.Limit.Unit == bucket.Places {
+			least = l.running(w.now, s.bit, job.ID)
+			most = least
+		}
+		n := l.want.amount(max(hits, 1))
+		must = must || least+n > uint64(l.want.Limit.Most())
+		may = may || most+n > uint64(l.want.Limit.Most()) || w.now < l.unclear
+	}
+	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
+	if err := s.p.Do(w.now+s.shift, ws, job, int64(hits), &out); err != nil {
+		w.fail("%v", err)
+	}
+	w.note("%d %d: %v %d of %x: %+v", w.now, s.bit, job.Op, hits, job.ID, out)
+	switch {
+	case out.Full:
+		w.fail("full")
+	case out.Repeat != (repeat || ended):
+		w.fail("repeat %v, want %v", out.Repeat, repeat || ended)
+	case repeat && !out.Allowed:
+		w.fail("a repeated check is denied")
+	case repeat:
+		return
+	case job.Op == bucket.Charge && !out.Allowed:
+		w.fail("a charge is denied")
+	case job.Op != bucket.Charge && ((out.Allowed && must) || (!out.Allowed && !may)):
+		w.fail("allowed %v; the model must deny %v, may %v", out.Allowed, must, may)
+	}
+	if !out.Allowed || (hits == 0 && job.Op != bucket.Reserve) {
+		return
+	}
+	w.counted.add(w.now, minute, job.ID, s.bit)
+	if job.Op == bucket.Reserve && slices.ContainsFunc(ws, func(w Want) bool { return w.Limit.Unit == bucket.Hits }) {
+		w.tickets.drop(job.ID, s.bit)
+		w.tickets.add(w.now, ticketWindow.Micros(), job.ID, s.bit)
+	}
+	for _, l := range w.limits {
+		if l.want.Limit.Unit == bucket.Places {
+			l.places.add(w.now, l.want.Limit.Window.Micros(), job.ID, s.bit)
+		} else {
+			l.hits = append(l.hits, jobHit{w.now, l.want.spends(hits), job.ID, s.bit, s.bit})
+		}
+	}
+	w.compare(s, out.Each)
+}
+
+// settle compares a settlement. One that comes twice, or for an unknown job, must change nothing.
+func (w *jobWorld) settle(s *jobSide, job bucket.JobID, cost uint64) {
+	ws := w.wants()
+	repeat, found := len(w.settled.of(w.now, job, s.bit)) > 0, false
+	tickets := w.tickets.of(w.now, job, s.bit)
+	for _, l := range w.limits {
+		switch l.want.Limit.Unit {
+		case bucket.Places:
+			found = found || len(l.places.of(w.now, job, s.bit)) > 0
+			l.places.drop(job, s.bit)
+		case bucket.Hits:
+			if repeat || len(tickets) == 0 {
+				continue
+			}
+			found = true
+			if left := w.giveBack(s, l, tickets, cost); left > 0 {
+				l.hits = append(l.hits, jobHit{w.now, left, 0, s.bit, s.bit})
+			}
+		}
+	}
+	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
+	if err := s.p.Do(w.now+s.shift, ws, Job{bucket.Settle, job}, int64(cost), &out); err != nil {
+		w.fail("%v", err)
+	}
+	w.note("%d %d: settle %d of %x: %+v", w.now, s.bit, cost, job, out)
+	if !out.Allowed || out.Repeat != repeat || out.Settled != (repeat || found) {
+		w.fail("want repeat %v, settled %v", repeat, repeat || found)
+	}
+	if !repeat {
+		w.tickets.drop(job, s.bit)
+		w.counted.add(w.now, minute, job, s.bit)
+		w.ended.add(w.now, minute, job, s.bit)
+		if found {
+			w.settled.add(w.now, minute, job, s.bit)
+		}
+	}
+	w.compare(s, out.Each)
+}
+
+// giveBack takes out what a job has reserved beyond its cost, and returns what it has cost beyond that.
+func (w *jobWorld) giveBack(s *jobSide, l *jobLimit, tickets []*jobNote, left uint64) uint64 {
+	for _, x := range tickets {
+		for i := range l.hits {
+			h := &l.hits[i]
+			if h.job != x.job || h.sides&s.bit == 0 || h.at != x.at {
+				continue
+			}
+			if h.hits > left && (len(tickets) > 1 || x.at <= w.movedAt || h.at+l.want.Limit.Window.Micros() <= w.now || l.want.Limit.Algorithm == bucket.TokenBucket) {
+				l.cloud(w.now) // other hits may have left in place of these
+			}
+			if other := h.sides &^ s.bit; other != 0 && h.hits > left { // the other side keeps all of them
+				copied := *h
+				copied.sides = other
+				l.hits = slices.Insert(l.hits, i+1, copied)
+				h = &l.hits[i]
+				h.sides = s.bit
+			}
+			back := subSat(h.hits, left)
+			left = subSat(left, h.hits)
+			h.hits -= back
+		}
+	}
+	return left
+}
+
+// cloud notes that the real count may be higher than the model's.
+func (l *jobLimit) cloud(now bucket.Instant) {
+	l.unclear = max(l.unclear, now+l.want.Limit.Window.Micros()+l.slack)
+	if l.want.Limit.Algorithm == bucket.TokenBucket {
+		l.unclear = now + 400*day.Micros()
+	}
+}
+
+func (w *jobWorld) hasPlaces(s *jobSide, job bucket.JobID) bool {
+	return !slices.ContainsFunc(w.limits, func(l *jobLimit) bool {
+		return l.want.Limit.Unit == bucket.Places && len(l.places.of(w.now, job, s.bit)) == 0
+	})
+}
+
+func (w *jobWorld) renew(s *jobSide, job bucket.JobID) {
+	ws := w.wants()
+	if placeOf(ws) < 0 {
+		return
+	}
+	has := w.hasPlaces(s, job)
+	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
+	if err := s.p.Do(w.now+s.shift, ws, Job{bucket.Renew, job}, 0, &out); err != nil {
+		w.fail("%v", err)
+	}
+	w.note("%d %d: renew %x: %+v", w.now, s.bit, job, out)
+	if out.Allowed != has {
+		w.fail("want %v", has)
+	}
+	if has {
+		for _, l := range w.limits {
+			if l.want.Limit.Unit == bucket.Places {
+				l.places.add(w.now, l.want.Limit.Window.Micros(), job, s.bit)
+			}
+		}
+	}
+	w.compare(s, out.Each)
+}
+
+// undo takes back a check that was just made.
+func (w *jobWorld) undo(s *jobSide, job bucket.JobID) {
+	if len(w.sides) > 1 || slices.ContainsFunc(w.counted, func(n jobNote) bool { return n.job == job }) {
+		return
+	}
+	hits := uint64(1 + w.r.IntN(5))
+	w.ask(s, Job{bucket.Reserve, job}, hits)
+	if len(w.counted.of(w.now, job, s.bit)) == 0 {
+		return // denied
+	}
+	w.counted.drop(job, s.bit)
+	w.tickets.drop(job, s.bit)
+	for _, l := range w.limits {
+		l.places.drop(job, s.bit)
+		l.hits = slices.DeleteFunc(l.hits, func(h jobHit) bool { return h.job == job })
+		if l.want.Limit.Algorithm == bucket.TokenBucket {
+			l.cloud(w.now)
+		}
+	}
+	out := bucket.Outcome{Each: make([]bucket.State, len(w.limits))}
+	for range 1 + w.r.IntN(2) {
+		if err := s.p.Do(w.now+s.shift, w.wants(), Job{bucket.Undo, job}, int64(hits), &out); err != nil {
+			w.fail("%v", err)
+		}
+		w.note("%d %d: undo %x: %+v", w.now, s.bit, job, out)
+		w.compare(s, out.Each)
+	}
+}
+
+// compare compares how the limits stand.
+func (w *jobWorld) compare(s *jobSide, each []bucket.State) {
+	w.t.Helper()
+	for i, l := range w.limits {
+		least, most := l.used(w.now, 0, s.bit), l.used(w.now, l.slack, s.bit)
+		if l.want.Limit.Unit == bucket.Places {
+			least = l.running(w.now, s.bit, 0)
+			most = least
+		} else if w.now < l.unclear {
+			most = 1 << 60
+		}
+		if c := each[i].Current; c < least || c > most {
+			w.fail("limit %v: %d are used; the model has %d to %d", l.want.Limit, c, least, most)
+		}
+	}
+}
+
+// move hands the partition over, splits the cluster, or heals the split.
+func (w *jobWorld) move(s *jobSide) {
+	w.moves++
+	name := HistoryName{Epoch: uint64(w.moves)}
+	copyTo := func(p *Partition, from *jobSide, shift bucket.Instant) *Prepared {
+		return prepare(w.t, p, w.now+shift, from.p.ExportAll(w.now+from.shift, true))
+	}
+	for _, l := range w.limits {
+		l.slack += l.want.Limit.Window.Micros()/500 + 2 // each journey may make a hit count longer
+	}
+	switch {
+	case len(w.sides) == 2:
+		a, b := w.sides[0], w.sides[1]
+		a.p.Merge(copyTo(a.p, b, a.shift))
+		w.eachHit((*jobHit).heal)
+		for _, l := range w.limits {
+			l.healed = true
+			l.cloud(w.now) // the second side counts hits of before the split that only it has given back
+		}
+		w.sides = w.sides[:1]
+		w.note("%d merge: %v", w.now, a.p.Histories())
+	case w.r.IntN(3) == 0:
+		q := openPartition(5000)
+		q.SetState(Open, uint64(w.moves+1))
+		q.Replace(copyTo(q, s, s.shift))
+		q.SetHistory(name)
+		w.eachHit((*jobHit).share)
+		w.sides = append(w.sides, &jobSide{p: q, bit: 2, shift: s.shift})
+		w.note("%d split", w.now)
+	case w.r.IntN(2) == 0:
+		s.p.SetHistory(name)
+		w.note("%d claim", w.now)
+		return
+	default:
+		q := openPartition(5000)
+		q.SetState(Open, uint64(w.moves+1))
+		shift := s.shift
+		if !slices.ContainsFunc(w.limits, func(l *jobLimit) bool { return l.want.Limit.Algorithm == bucket.FixedWindow }) {
+			shift = bucket.Instant(w.r.Int64N(int64(10 * minute)))
+		}
+		q.Replace(copyTo(q, s, shift))
+		s.p, s.shift = q, shift
+		w.note("%d hand over", w.now)
+	}
+	w.movedAt = w.now
+}
+
+func (w *jobWorld) eachHit(f func(*jobHit)) {
+	lists := []jobNotes{w.counted, w.ended, w.settled, w.tickets}
+	for _, l := range w.limits {
+		lists = append(lists, l.places)
+		for i := range l.hits {
+			f(&l.hits[i])
+		}
+	}
+	for _, ns := range lists {
+		for i := range ns {
+			f(&ns[i].jobHit)
+		}
+	}
+}
+
+func TestJobsAgainstModel(t *testing.T) {
+	for seed := range seeds(12000) {
+		w := newJobWorld(t, rand.New(rand.NewPCG(uint64(seed), 2)))
+		var limits []string
+		for _, l := range w.limits {
+			limits = append(limits, l.want.Limit.String())
+		}
+		w.note("seed %d: %v", seed, limits)
+		for range 40 {
+			w.step()
+		}
+		for _, s := range w.sides {
+			if n := s.p.table.Stats().Lines; n != int64(s.p.Len()) {
+				w.fail("%d lines are counted, %d there", n, s.p.Len())
+			}
+		}
+	}
+}

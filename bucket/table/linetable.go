@@ -1,0 +1,258 @@
+package table
+
+import (
+	"math/bits"
+	"sort"
+
+	"github.com/stint-limiter/stint/bucket/table/internal/offheap"
+)
+
+// A lineTable is the hash table of a history. The lines lie in one row of places, sorted by ID,
+// with gaps between them.
+//
+// A key's home is the place Key × homes / 2^64, so homes rise with the keys. A line lies at its
+// home or behind it, with no gap in between. So the lines of one key lie together, a search passes
+// only smaller IDs, and a miss ends at the first larger one or at a gap. Removing a line moves the
+// lines behind it back, so there are no tombstones.
+//
+// The row does not wrap round: it has some places behind the last home. When it is 7/8 full it
+// grows by a sixteenth, in place, and the lines spread out within it. A line takes 75 bytes on
+// average, gaps included.
+//
+// A check computes where its line lies from what is in the partition's first cache line. So the
+// line is the only thing that it waits for memory for.
+//
+// The hash of a key is secret (Hasher), so callers cannot crowd one place with many keys. But they
+// can name any number of windows for one key, and all of its lines share a home. Hence a key has at
+// most maxKeyLines lines, and search goes on by halves in long runs.
+type lineTable struct {
+	offheap.Row[line]        // the last place is always empty
+	homes             uint64 // how many places are the home of some key; the rest is behind them
+	count             int    // lines in the row
+}
+
+// maxKeyLines bounds the lines of one key, and so the memory that one insertion moves (256 KiB,
+// about 10 µs). A policy has at most 1,000 rules.
+const maxKeyLines = 4096
+
+// places returns the length of the row.
+func (t *lineTable) places() int { return len(t.Items) }
+
+func (t *lineTable) at(i int) *line { return &t.Items[i] }
+
+// home returns the first place at which a line of this key may lie.
+func (t *lineTable) home(key uint64) int {
+	hi, _ := bits.Mul64(key, t.homes)
+	return int(hi)
+}
+
+func (l *line) before(id ID) bool {
+	return !l.empty() && (l.id.Key < id.Key || (l.id.Key == id.Key && l.id.Line < id.Line))
+}
+
+// search returns the place of the line with this ID, or else the place where it belongs.
+func (t *lineTable) search(id ID) int {
+	i := t.home(id.Key)
+	for end := i + 8; t.at(i).before(id); {
+		i++
+		if i == end {
+			return t.searchByHalves(i, id)
+		}
+	}
+	return i
+}
+
+// searchByHalves continues a search from place i. That works because "the line there is before id"
+// is true for every place up to the one sought, and false after it: behind a gap no line is before
+// id, as its home would be before the gap.
+func (t *lineTable) searchByHalves(i int, id ID) int {
+	return i + sort.Search(t.places()-1-i, func(k int) bool { return !t.at(i + k).before(id) })
+}
+
+// find returns the line with this ID and family, or nil. The pointer is good until a line is
+// inserted or removed.
+func (t *lineTable) find(id ID, f family) *line {
+	if t.count == 0 {
+		return nil
+	}
+	for i := t.search(id); ; i++ {
+		l := t.at(i)
+		if l.empty() || l.id != id {
+			return nil
+		}
+		if l.family() == f {
+			return l
+		}
+	}
+}
+
+// insert makes a line with this ID and kind. There must be none yet, and the caller must have
+// called grow(1).
+func (t *lineTable) insert(id ID, k kind) *line {
+	for {
+		i := t.search(id)
+		end := i
+		for !t.at(end).empty() {
+			end++
+		}
+		if end == t.places()-1 {
+			t.respread(t.homes, 2*(uint64(t.places())-t.homes))
+			continue
+		}
+		copy(t.Items[i+1:end+1], t.Items[i:end])
+		l := t.at(i)
+		*l = line{id: id, clock: uint64(k)}
+		t.count++
+		return l
+	}
+}
+
+// remove drops the line at place i. It moves back the lines behind it that are not at their home.
+func (t *lineTable) remove(i int) {
+	end := i + 1
+	for l := t.at(end); !l.empty() && t.home(l.id.Key) < end; l = t.at(end) {
+		end++
+	}
+	copy(t.Items[i:end-1], t.Items[i+1:end])
+	*t.at(end - 1) = line{}
+	t.count--
+}
+
+// removeLine drops the line that l points to, which must be in this table.
+func (t *lineTable) removeLine(l *line) {
+	for i := t.search(l.id); ; i++ {
+		if t.at(i) == l {
+			t.remove(i)
+			return
+		}
+	}
+}
+
+// grow makes room for k more lines.
+func (t *lineTable) grow(k int) {
+	n := uint64(t.count + k)
+	if t.Items != nil && n <= t.homes-t.homes/8 {
+		return
+	}
+	size := max(t.homes+t.homes/16, n+n/6)
+	t.respread(size, slack(size))
+}
+
+// placesFor returns how many places a row with so many homes has.
+func placesFor(size uint64) int { return offheap.Round[line](int(size + slack(size))) }
+
+// slack returns how many places there should be behind the last home. respread takes more if these
+// are too few.
+func slack(size uint64) uint64 { return 4 + size/64 }
+
+// respread spreads the lines over a row of at least `size` homes and `slack` places behind them. It
+// first moves all lines to the end of the row, and from there to their places. A line never moves
+// up in the second step, so none is overwritten.
+func (t *lineTable) respread(size, slack uint64) {
+	for {
+		n := offheap.Round[line](int(size + slack))
+		if n > t.places() {
+			t.Resize(n)
+		}
+		to := t.places()
+		for i := to - 1; i >= 0; i-- {
+			if l := t.at(i); !l.empty() {
+				to--
+				if to != i {
+					*t.at(to) = *l
+					*l = line{}
+				}
+			}
+		}
+		t.homes = uint64(n) - slack
+		if t.putInOrder(to, n-1) {
+			t.Resize(n)
+			return
+		}
+		slack *= 2
+	}
+}
+
+// putInOrder moves the lines that wait from place i on to their places before end. It returns false
+// if they do not fit; then some still wait.
+func (t *lineTable) putInOrder(i, end int) bool {
+	next := 0
+	for ; i < t.places(); i++ {
+		l := t.at(i)
+		next = max(next, t.home(l.id.Key))
+		if next >= end || next > i {
+			return false
+		}
+		if next != i {
+			*t.at(next) = *l
+			*l = line{}
+		}
+		next++
+	}
+	return true
+}
+
+// newLineTable returns the table of lines that are sorted by ID.
+func newLineTable(a []line) lineTable {
+	var t lineTable
+	if len(a) == 0 {
+		return t
+	}
+	size := uint64(len(a) + len(a)/6)
+	t.Resize(placesFor(size))
+	copy(t.Items[t.places()-len(a):], a)
+	t.count = len(a)
+	t.respread(size, slack(size))
+	return t
+}
+
+// removeIf removes all lines for which drop returns true, in one pass, and returns how many there were.
+func (t *lineTable) removeIf(drop func(*line) bool) int {
+	n, next := 0, 0
+	for i := range t.places() {
+		l := t.at(i)
+		if l.empty() {
+			continue
+		}
+		if drop(l) {
+			*l = line{}
+			n++
+			continue
+		}
+		// Removing lines moves others only towards their homes, so `to` is never behind i.
+		if to := max(next, t.home(l.id.Key)); to < i {
+			*t.at(to) = *l
+			*l = line{}
+			next = to + 1
+		} else {
+			next = i + 1
+		}
+	}
+	t.count -= n
+	return n
+}
+
+// ofKey returns the lines of a key, which lie together.
+func (t *lineTable) ofKey(key uint64) []line {
+	if t.count == 0 {
+		return nil
+	}
+	first := t.search(ID{Key: key})
+	end := first
+	for !t.at(end).empty() && t.at(end).id.Key == key {
+		end++
+	}
+	return t.Items[first:end]
+}
+
+const lineBytes = 64
+
+// bytes returns the memory of the row.
+func (t *lineTable) bytes() int64 { return int64(t.places()) * lineBytes }
+
+// drop empties the table and frees its memory. Without it the memory would stay until the garbage
+// collector runs, which does not know how much there is.
+func (t *lineTable) drop() {
+	t.Resize(0)
+	*t = lineTable{}
+}

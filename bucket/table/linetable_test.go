@@ -1,0 +1,108 @@
+package table
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+func TestLineTableAgainstMap(t *testing.T) {
+	for seed := range uint64(histories(200)) {
+		r := rand.New(rand.NewPCG(seed, 2))
+		var ls lineTable
+		model := map[ID]bool{}
+		spread, several := uint64(1)<<(r.IntN(8)*9), uint64(8)
+		if r.IntN(4) == 0 {
+			several = 300 // long runs
+		}
+		for range 400 * (1 + r.IntN(5)/4*9) {
+			id := ID{Key: r.Uint64N(spread) * (1<<63/spread | 1), Line: r.Uint64N(several)}
+			switch {
+			case ls.find(id, slidingFamily) != nil != model[id]:
+				t.Fatalf("seed %d: %v: is there: %v", seed, id, !model[id])
+			case !model[id] && r.IntN(3) > 0:
+				ls.grow(1)
+				ls.insert(id, exact)
+				model[id] = true
+			case model[id] && r.IntN(2) == 0:
+				ls.removeLine(ls.find(id, slidingFamily))
+				delete(model, id)
+			case r.IntN(50) == 0:
+				cut := r.Uint64N(8)
+				ls.removeIf(func(l *line) bool { return l.id.Line == cut })
+				for id := range model {
+					if id.Line == cut {
+						delete(model, id)
+					}
+				}
+			case r.IntN(50) == 0:
+				ls.respread(uint64(ls.count+1), 2)
+			}
+			if err := ls.check(len(model)); err != nil {
+				t.Fatalf("seed %d: %v", seed, err)
+			}
+		}
+	}
+}
+
+// check returns an error unless all lines are sorted, at or behind their homes, and without gaps in
+// between.
+func (t *lineTable) check(n int) error {
+	if t.count != n {
+		return fmt.Errorf("%d lines, not %d", t.count, n)
+	}
+	var last ID
+	gap := -1
+	for i := range t.places() {
+		l := t.at(i)
+		if l.empty() {
+			gap = i
+			continue
+		}
+		n--
+		if home := t.home(l.id.Key); home > i || home <= gap {
+			return fmt.Errorf("line %v lies at %d; its home is %d, the last gap %d", l.id, i, home, gap)
+		}
+		if l.id.Key < last.Key || (l.id.Key == last.Key && l.id.Line < last.Line) {
+			return fmt.Errorf("line %v lies behind %v", l.id, last)
+		}
+		last = l.id
+	}
+	if n != 0 || (t.places() > 0 && gap != t.places()-1) {
+		return fmt.Errorf("%d lines are missing; the last gap is at %d of %d", n, gap, t.places())
+	}
+	return nil
+}
+
+func TestMemoryPerLine(t *testing.T) {
+	p := openPartition(1 << 20)
+	var sum float64
+	n := 0
+	for i := range 20000 {
+		p.own.grow(1)
+		p.own.insert(ID{Key: rand.Uint64(), Line: 1}, exact)
+		if i >= 2000 {
+			sum += float64(p.own.bytes()) / float64(p.own.count)
+			n++
+		}
+	}
+	if b := sum / float64(n); b > 83 {
+		t.Fatalf("%.1f bytes a line", b)
+	}
+}
+
+// A caller can name any number of windows for one key. That must not slow down other keys.
+func TestLinesOfOneKeyAreBounded(t *testing.T) {
+	p := openPartition(1 << 20)
+	for i := range maxKeyLines {
+		allowed(t, p, noon, 1, want(sliding(5, time.Hour+time.Duration(i)*time.Millisecond), "k"))
+	}
+	if out := take(t, p, noon, 1, want(sliding(5, time.Minute), "k")); !out.Full {
+		t.Fatalf("%+v", out)
+	}
+	allowed(t, p, noon, 1, want(sliding(5, time.Minute), "other"))
+	if n := p.table.Stats().Lines; n != maxKeyLines+1 {
+		t.Fatalf("%d lines counted", n)
+	}
+}

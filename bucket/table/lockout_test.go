@@ -1,0 +1,282 @@
+package table
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A lockoutWorld runs random checks on a limit with a lockout, and on the same limit without one,
+// in one partition that moves, is split and merged. The plain limit says whether a check exceeds
+// the limit. The model says the rest: it is a list of offences.
+type lockoutWorld struct {
+	t           testing.TB
+	r           *rand.Rand
+	now         bucket.Instant
+	boxed, bare Want
+	sides       []*lockoutSide
+	moves       int
+	log         []string
+}
+
+// A lockoutSide is the holder on one side of a split, with the offences that it knows of.
+type lockoutSide struct {
+	p        *Partition
+	shift    bucket.Instant // how much its clock is ahead
+	offences []modelOffences
+}
+
+// modelOffences are what one history knows: how many offences, the latest one, and when they are
+// forgotten.
+type modelOffences struct {
+	n             int
+	latest, until bucket.Instant
+	copied        bool // the other side of the split has them, too, unless they were reset there
+}
+
+func (s *lockoutSide) known(now bucket.Instant) (n int, latest bucket.Instant) {
+	for _, o := range s.offences {
+		if now < o.until {
+			n, latest = max(n, o.n), max(latest, o.latest)
+		}
+	}
+	return n, latest
+}
+
+func newLockoutWorld(t testing.TB, r *rand.Rand) *lockoutWorld {
+	l := bucket.Limit{Count: 1 + uint32(r.IntN(8)), Window: bucket.Window(1000 * (1 + r.IntN(100))), Algorithm: bucket.Algorithm(r.IntN(4))}
+	if l.Algorithm == bucket.TokenBucket {
+		l.Burst = l.Count
+	}
+	w := &lockoutWorld{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), bare: want(l, "k")}
+	text := []string{"30s", "2m", "5s/1m", "1m/10m/3h", "2s/7s/30s/1h"}[r.IntN(5)]
+	l = mustParse(t, l.String()+" lockout="+text)
+	w.boxed = Want{ID: hasher.Key([]byte("k")).ID(l.Window, 77), Limit: l}
+	w.sides = []*lockoutSide{{p: openPartition(100)}}
+	return w
+}
+
+func mustParse(t testing.TB, text string) bucket.Limit {
+	t.Helper()
+	l, err := bucket.Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func (w *lockoutWorld) fail(format string, args ...any) {
+	w.t.Helper()
+	w.t.Fatalf("%v\n%v\n%s", w.boxed.Limit, w.log[max(0, len(w.log)-15):], fmt.Sprintf(format, args...))
+}
+
+func (w *lockoutWorld) step() {
+	span := w.boxed.Limit.Window.Micros()
+	switch w.r.IntN(6) {
+	case 0:
+		w.now += bucket.Instant(w.r.Int64N(int64(2 * span)))
+	case 1:
+		w.now += bucket.Instant(w.r.Int64N(int64(20 * minute)))
+	case 2:
+		w.now += bucket.Instant(w.r.Int64N(int64(5 * hour)))
+	default:
+		w.now += bucket.Instant(w.r.Int64N(int64(span / 10)))
+	}
+	s := w.sides[w.r.IntN(len(w.sides))]
+	switch w.r.IntN(20) {
+	case 0:
+		w.move(s)
+	case 1:
+		var out bucket.Outcome
+		for _, want := range []Want{w.boxed, w.bare} {
+			if err := s.p.Refund(w.now+s.shift, []Want{want}, bucket.MaxHits, 0, &out); err != nil {
+				w.fail("reset: %+v, %v", out, err)
+			}
+		}
+		s.offences = nil
+	case 2, 3:
+		w.take(s, 0)
+	default:
+		w.take(s, uint32(1+w.r.IntN(3)))
+	}
+}
+
+// take compares the answer to one check, and what is remembered after it.
+func (w *lockoutWorld) take(s *lockoutSide, hits uint32) {
+	now := w.now + s.shift
+	n, latest := s.known(w.now)
+	times := append([]bucket.Instant{0}, w.times()...)
+	until := latest + times[min(n, len(times)-1)]
+	locked := n > 0 && w.now < until
+	var out, plain bucket.Outcome
+	if err := s.p.Take(now, []Want{w.boxed}, hits, &out); err != nil {
+		w.fail("%v", err)
+	}
+	if locked {
+		w.log = append(w.log, fmt.Sprintf("%d: %d: locked out until %d: %+v\n", w.now, hits, until, out))
+		never := hits > w.boxed.Limit.Most()
+		if err := s.p.Take(now, []Want{w.bare}, 0, &plain); err != nil {
+			w.fail("%v", err)
+		}
+		wait := max(until.Sub(w.now), plain.Retry) // of one hit
+		enough := out.Retry == wait || (hits > max(plain.Remaining, 1) && out.Retry > wait)
+		if out.Allowed || out.Remaining != 0 || (!never && !enough) || out.Reset != wait {
+			w.fail("want a wait of %v", wait)
+		}
+		return
+	}
+	if err := s.p.Take(now, []Want{w.bare}, hits, &plain); err != nil {
+		w.fail("%v", err)
+	}
+	w.log = append(w.log, fmt.Sprintf("%d: %d: %+v, without a lockout %+v\n", w.now, hits, out, plain))
+	if out.Allowed != plain.Allowed || out.Current != plain.Current || out.Never != plain.Never {
+		w.fail("the limit without a lockout decides otherwise")
+	}
+	if out.Allowed || hits == 0 || out.Never {
+		return
+	}
+	wait := times[min(n+1, len(times)-1)]
+	if out.Retry != max(time.Duration(wait)*time.Microsecond, plain.Retry) || out.Remaining != 0 {
+		w.fail("offence %d: want a lockout of %v", n+1, time.Duration(wait)*time.Microsecond)
+	}
+	until = w.now + wait
+	if len(times) > 2 {
+		until += times[len(times)-1]
+	}
+	s.offences = []modelOffences{{n: n + 1, latest: w.now, until: until}}
+}
+
+// times are those of the lockout in µs, read from its text.
+func (w *lockoutWorld) times() (list []bucket.Instant) {
+	for _, d := range w.boxed.Limit.Lockout.Durations() {
+		list = append(list, d.Micros())
+	}
+	return list
+}
+
+// move hands the partition over, splits the cluster, or heals the split.
+func (w *lockoutWorld) move(s *lockoutSide) {
+	w.moves++
+	if w.moves > 3 {
+		return // with more, histories are folded, and forget a little later
+	}
+	name := HistoryName{Epoch: uint64(w.moves)}
+	copyTo := func(p *Partition, shift bucket.Instant) *Prepared {
+		return prepare(w.t, p, w.now+shift, s.p.ExportAll(w.now+s.shift, true))
+	}
+	switch {
+	case len(w.sides) == 2:
+		s = w.sides[1]
+		w.sides[0].p.Merge(copyTo(w.sides[0].p, w.sides[0].shift))
+		news := slices.DeleteFunc(s.offences, func(o modelOffences) bool { return o.copied })
+		w.sides[0].offences = append(w.sides[0].offences, news...)
+		w.sides = w.sides[:1]
+		w.log = append(w.log, fmt.Sprintln(w.now, "merge"))
+	case w.r.IntN(2) == 0:
+		q := openPartition(100)
+		q.SetState(Open, uint64(w.moves+1))
+		q.Replace(copyTo(q, s.shift))
+		q.SetHistory(name)
+		other := &lockoutSide{q, s.shift, slices.Clone(s.offences)}
+		for i := range other.offences {
+			other.offences[i].copied = true
+		}
+		w.sides = append(w.sides, other)
+		w.log = append(w.log, fmt.Sprintln(w.now, "split"))
+	default:
+		q := openPartition(100)
+		q.SetState(Open, uint64(w.moves+1))
+		shift := s.shift
+		if w.boxed.Limit.Algorithm != bucket.FixedWindow {
+			shift = bucket.Instant(w.r.Int64N(int64(10 * minute)))
+		}
+		q.Replace(copyTo(q, shift))
+		s.p, s.shift = q, shift
+		w.log = append(w.log, fmt.Sprintln(w.now, "hand over"))
+	}
+}
+
+func TestLockoutsAgainstModel(t *testing.T) {
+	for seed := range seeds(12000) {
+		w := newLockoutWorld(t, rand.New(rand.NewPCG(uint64(seed), 3)))
+		w.log = append(w.log, fmt.Sprintln("seed", seed))
+		for range 40 {
+			w.step()
+		}
+		for _, s := range w.sides {
+			if n := s.p.table.Stats().Lines; n != int64(s.p.Len()) {
+				w.fail("%d lines are counted, %d there", n, s.p.Len())
+			}
+		}
+	}
+}
+
+// Two sides of a split have locked a caller out. Their histories become one, and the longer lockout
+// stays.
+func TestFoldOffences(t *testing.T) {
+	p, q := openPartition(50), openPartition(50)
+	w := want(mustParse(t, "1/1s lockout=1m/1h"), "k")
+	for i, side := range []*Partition{p, q} {
+		side.SetHistory(HistoryName{Epoch: uint64(i + 1)})
+		for at := noon; at <= noon+2*minute*bucket.Instant(i); at += 2 * minute { // one offence at p, and two at q
+			allowed(t, side, at, 1, w)
+			denied(t, side, at, 1, w)
+		}
+	}
+	now := noon + 3*minute
+	p.Merge(prepare(t, p, now, q.ExportAll(now, true)))
+	for i := range 6 { // more histories than a partition can have
+		p.SetHistory(HistoryName{Epoch: uint64(i + 3)})
+		allowed(t, p, now, 1, want(sliding(5, time.Hour), fmt.Sprint(i)))
+	}
+	if folded := p.table.Stats().Folded; folded == 0 {
+		t.Fatal("nothing was folded")
+	}
+	if out := denied(t, p, now, 1, w); out.Retry != 59*time.Minute {
+		t.Errorf("the caller is told to wait %v", out.Retry)
+	}
+}
+
+// The notes of lockouts that are over only remember. They make room for new callers, and not before.
+func TestPastLockoutsMakeRoom(t *testing.T) {
+	const callers = 20
+	for at, full := range map[bucket.Instant]bool{minute: true, hour: false} {
+		p := openPartition(callers)
+		for i := range callers {
+			w := want(mustParse(t, "1/1s lockout=10m/1d"), fmt.Sprint("offender ", i))
+			allowed(t, p, noon+bucket.Instant(i)*2*second, 1, w)
+			denied(t, p, noon+bucket.Instant(i)*2*second, 1, w)
+		}
+		refused := false
+		for i := range callers {
+			var out bucket.Outcome
+			if err := p.Take(noon+at, []Want{want(sliding(1, 24*time.Hour), fmt.Sprint(i))}, 1, &out); err != nil {
+				t.Fatal(err)
+			}
+			refused = refused || out.Full
+		}
+		if refused != full {
+			t.Errorf("%v after the first offence: there is no room: %v, want %v", time.Duration(at)*time.Microsecond, refused, full)
+		}
+	}
+}
+
+// A higher COUNT ends in the middle of a window, and the caller is over the limit without having
+// been told. It is denied once before it is locked out.
+func TestLoweredCountIsNoOffenceAtOnce(t *testing.T) {
+	for _, rest := range []string{"/1m", "/1m fixed_window", "/1m token_bucket"} {
+		p := openPartition(10)
+		high, low := want(mustParse(t, "100"+rest+" lockout=1h"), "k"), want(mustParse(t, "10"+rest+" lockout=1h"), "k")
+		allowed(t, p, noon, 15, high)
+		if out := denied(t, p, noon+second, 1, low); out.LockedOut || out.Retry > time.Minute {
+			t.Errorf("%v: the first denial: %+v", low.Limit, out)
+		}
+		if out := denied(t, p, noon+2*second, 1, low); !out.LockedOut {
+			t.Errorf("%v: the second denial: %+v", low.Limit, out)
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package table
+
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A job is work to which its caller gave an id. What the holder must remember of it are notes:
+//
+//	note   | ID.Key         | window          | rest of ID.Line          | value
+//	mark   | the job's hash | 1 minute        | markRest                 | how far the job is (countedMark to settledMark)
+//	ticket | the job's hash | 1 hour and 1 ms | hash of the limit's line | the hits that are reserved
+//	place  | of the limit   | max + 0–1023 ms | 28 bits of the job's     | 1
+//
+// Other notes are the different values that a limit counts (value.go), and offences (offence.go).
+//
+// A note is a line like any other: it takes its room in the table, travels with its partition, and
+// older releases can keep it. It is laid out as a fixed window that begins when the note is written
+// and is not aligned to a clock. So the instant at which hits were reserved is exact, also after a
+// handoff.
+//
+// A place has ten more bits of the job's hash in its window. With 28 bits alone, two of 300 jobs at
+// once had the same line in one of 300 tries.
+
+const (
+	markWindow bucket.Window = 60 * 1000
+	markRest                 = 0x3a7c9e1
+	// ticketWindow is a window that hardly any limit has, so that tickets can be told from the
+	// lines of limits.
+	ticketWindow bucket.Window = 60*60*1000 + 1
+
+	// The values of a mark. Compare them with >=: where a partition folds its histories, the values
+	// of a few marks add up.
+	countedMark = 1       // the job has spent something
+	endedMark   = 1 << 16 // a settlement came, and found nothing to settle
+	settledMark = 1 << 32 // the cost of the job is known
+
+	// noteHold is the place in a note's marks that has the hold under which it was written. It does
+	// not travel.
+	noteHold = 4
+	// travelTime is how far apart the hits of a job and its ticket may have arrived, if they came
+	// in different messages.
+	travelTime = bucket.Instant(time.Second / time.Microsecond)
+)
+
+func markID(job bucket.JobID) ID { return ID{uint64(job), uint64(markWindow)<<restBits | markRest} }
+
+func ticketID(job bucket.JobID, limit ID) ID {
+	return ID{uint64(job), uint64(ticketWindow)<<restBits | limit.Line*0x9e3779b97f4a7c15>>(64-restBits)}
+}
+
+// placeKey returns the key that all places of one limit share.
+func placeKey(limit ID) uint64 {
+	x := limit.Key ^ limit.Line*0x9e3779b97f4a7c15
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}
+
+func placeID(job bucket.JobID, w *Want) ID {
+	span := uint64(w.Limit.Window) + uint64(job)>>restBits&1023
+	return ID{placeKey(w.ID), span<<restBits | uint64(job)&restMask}
+}
+
+// noteCounts reports whether a line is a note that still says something.
+func (l *line) noteCounts(now bucket.Instant) bool { return now < l.fixedEnd() }
+
+// notedAt returns when the note was written, for giving back hits that were spent at the same time.
+// If the two may have travelled apart, the hits may lie a little earlier. Then older ones must go,
+// because newer ones count for longer.
+func (p *Partition) notedAt(l *line) (at bucket.Instant, travelled bool) {
+	if l.marks[noteHold] == p.epoch+1 {
+		return l.fixedStart(), false
+	}
+	return max(l.fixedStart()-travelTime, 0), true
+}
+
+// note writes a note into the own history, in place of those that other histories have. Its room
+// must be reserved. It returns the note, and whether it has used that room.
+func (p *Partition) note(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (l *line, added bool) {
+	for _, h := range p.others {
+		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
+			p.dropLine(now, h, l)
+		}
+	}
+	l = p.own.find(id, fixedFamily)
+	if l == nil {
+		l = p.insert(id, fixed)
+		added = true
+	}
+	ends := now + lasts.Micros()
+	l.clear(fixed)
+	l.marks[fixedHits], l.marks[fixedBegan], l.marks[fixedEnds], l.marks[noteHold] = value, uint64(now), uint64(ends), p.epoch+1
+	l.setExpiry(ends)
+	p.change(l)
+	return l, added
+}
+
+// eachNote calls f with the note of this ID in every history that has one which counts. f may drop it.
+func (p *Partition) eachNote(now bucket.Instant, id ID, f func(h *history, l *line)) {
+	for h := range p.histories {
+		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
+			f(h, l)
+		}
+	}
+}
+
+// noteEnd returns when the last of a note's copies ends that histories may have.
+func (p *Partition) noteEnd(now bucket.Instant, l *line) bucket.Instant {
+	end := l.fixedEnd()
+	if len(p.others) > 0 {
+		p.eachNote(now, l.id, func(_ *history, o *line) { end = max(end, o.fixedEnd()) })
+	}
+	return end
+}
+
+// hasNote reports whether any history has the note.
+func (p *Partition) hasNote(now bucket.Instant, id ID) (found bool) {
+	p.eachNote(now, id, func(*history, *line) { found = true })
+	return found
+}
+
+// dropNotes drops the note from all histories, and reports whether there was one.
+func (p *Partition) dropNotes(now bucket.Instant, id ID) (found bool) {
+	p.eachNote(now, id, func(h *history, l *line) {
+		found = true
+		p.dropLine(now, h, l)
+	})
+	return found
+}
+
+// markOf returns what the marks of a job say, of all histories. 0: the job is not known.
+func (p *Partition) markOf(now bucket.Instant, job bucket.JobID) (value uint64) {
+	p.eachNote(now, markID(job), func(_ *history, l *line) { value |= l.marks[fixedHits] })
+	return value
+}
+
+// spends returns how many hits a want counts of a check that spends so many; Reserve may spend none
+// yet.
+func (w *Want) spends(hits uint64) uint64 {
+	switch w.Limit.Unit {
+	case bucket.Requests:
+		return 1
+	case bucket.Places, bucket.Values:
+		return 0
+	}
+	return hits
+}
+
+// notes returns how many notes a check leaves for one want.
+func (w *Want) notes(op bucket.Op) (n int) {
+	if w.Limit.Unit == bucket.Values || (w.Limit.Unit == bucket.Places && op == bucket.Reserve) {
+		n++
+	}
+	if w.hasTicket(op) {
+		n++
+	}
+	return n
+}
+
+// hasTicket reports whether a check leaves a ticket for the want, because its settlement may refund it.
+func (w *Want) hasTicket(op bucket.Op) bool {
+	if op != bucket.Reserve || w.Limit.Unit == bucket.Places {
+		return false
+	}
+	return w.Refundable == bucket.RefundableAll || (w.Refundable == bucket.RefundableHits && w.Limit.Unit == bucket.Hits)
+}
+
+// writeTicket notes what a job has reserved under a want. It reports whether it has used room.
+func (p *Partition) writeTicket(now bucket.Instant, w *Want, job bucket.JobID, amount uint64) (added bool) {
+	p.addReserved(now, w.ID, amount)
+	return p.noteJob(now, ticketID(job, w.ID), ticketWindow, amount)
+}
+
+// writeNotes writes the notes of a check that was just allowed, into the room that is reserved for
+// them.
+func (p *Partition) writeNotes(now bucket.Instant, wants []Want, ts []tally, job Job, hits uint64, room int) {
+	for i := range wants {
+		w, t := &wants[i], &ts[i]
+		added := false
+		switch {
+		case !t.fits || w.notes(job.Op) == 0:
+		case w.Limit.Unit == bucket.Places:
+			added = p.writePlace(now, w, job.ID)
+		case w.Limit.Unit == bucket.Values:
+			// A value that counts already takes no room under the limit, so nothing is reserved.
+			if w.hasTicket(job.Op) && !p.hasNote(now, placeID(bucket.JobID(w.Value), w)) && p.writeTicket(now, w, job.ID, 1) {
+				room--
+			}
+			added = p.writeValue(now, w, t, job.ID)
+		case t.amount == w.spends(hits): // else there was no room for the line of a shadow want
+			added = p.writeTicket(now, w, job.ID, t.amount)
+		}
+		if added {
+			room--
+		}
+	}
+	if job.ID == 0 {
+		p.table.release(room)
+		return
+	}
+	p.table.release(room - 1)
+	p.writeMark(now, job.ID, countedMark)
+}
+
+// writeMark marks a job. Room for one line must be reserved.
+func (p *Partition) writeMark(now bucket.Instant, job bucket.JobID, value uint64) {
+	if !p.noteJob(now, markID(job), markWindow, value) {
+		p.table.release(1)
+	}
+}

@@ -1,0 +1,241 @@
+package table
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/bits"
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// Nearly all that a holder sends to a replica is changes of a partition with one history. They go
+// from the table to bytes, and from bytes to the table. All others take the general way, over Lines
+// and Prepared: AddChanges and Apply find out which way to take. The general way takes two to three
+// times as long, which is a tenth of the CPU of a busy node (BenchmarkChanges in
+// node/internal/cluster/control).
+//
+// The format, in little-endian words of 64 bits where nothing else is said:
+//   - the partition's count of changes; the epoch and the start ID of the history
+//   - for each line, sorted by ID: a byte that says what follows; Key; Line, or only its lower half
+//     (32 bits) if the window is that of the line before; Clock; the marks that are not 0
+//
+// These are the fields of a Record, with one exception. The slots of a sliding window mostly lie as
+// they do in the holder's table (asStored). Then aux is the phase of the holder's grid. The replica
+// turns the slots to its own clock. To that end the message says when it was exported (Packed.At).
+
+const (
+	changesHead = packedHead + 24
+	// The byte before a line has a bit for each of its marks that follows, and these two.
+	sameWindow = 1 << 5
+	asStored   = 1 << 6 // slots as they lie in the holder's table
+	// leastChange and mostChange are the least and the largest number of bytes of a line.
+	leastChange = 1 + 8 + 4 + 8
+	mostChange  = 1 + recordBytes
+)
+
+// AddChanges exports the changes of the next partition, as Partition.ExportChanges does, and adds
+// them. It returns the partition's count of changes.
+func (x *Packed) AddChanges(p *Partition) (seq uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.exportAllNext || len(p.others) > 0 {
+		x.Add(p.changesLocked(&x.lines, x.at, false))
+		return p.own.seq
+	}
+	put := binary.LittleEndian.AppendUint64
+	begin := len(x.bytes)
+	n := 0
+	before := bucket.Window(0)
+	x.bytes = put(put(put(append(x.bytes, 0, 0, 0, 0), p.own.seq), p.own.name.Epoch), p.own.name.StartID)
+	p.own.eachChanged(&p.changedRanges, func(l *line) {
+		x.bytes = p.appendChange(x.bytes, l, x.at, before)
+		before = l.id.Window()
+		n++
+	})
+	p.changedRanges = keyRanges{}
+	binary.LittleEndian.PutUint32(x.bytes[begin:], uint32(n)|packedChanges)
+	x.end(n)
+	return p.own.seq
+}
+
+// appendChange appends a line as it is at now. before is the window of the line before.
+func (p *Partition) appendChange(dst []byte, l *line, now bucket.Instant, before bucket.Window) []byte {
+	var r Record
+	head := byte(0)
+	if k := l.kind(); slots1 <= k && k <= slots4 && now < l.expiry() && l.expiry()-l.span() <= now {
+		r = Record{l.id, uint64(l.expiry()-now)<<expiryShift | l.aux()<<recordAuxShift | l.clock&(denyingMask|kindMask), l.marks}
+		head = asStored
+	} else {
+		r = p.record(l, now)
+	}
+	dst = slices.Grow(dst, mostChange)
+	b := dst[len(dst) : len(dst)+mostChange]
+	put := binary.LittleEndian.PutUint64
+	put(b[1:], r.ID.Key)
+	n := 9
+	put(b[n:], r.ID.Line)
+	if r.ID.Window() == before {
+		head |= sameWindow
+		n += 4
+	} else {
+		n += 8
+	}
+	put(b[n:], r.Clock)
+	n += 8
+	for i, m := range r.Marks {
+		if m != 0 {
+			put(b[n:], m)
+			n += 8
+			head |= 1 << i
+		}
+	}
+	b[0] = head
+	return dst[:len(dst)+n]
+}
+
+// readChange reads what appendChange wrote, and returns how many bytes that were: 0 if the bytes
+// are no line. r must be the line before. stored says that the slots lie as in the holder's table.
+func (r *Record) readChange(b []byte) (size int, stored bool) {
+	head := b[0]
+	size = leastChange + 8*bits.OnesCount8(head&(sameWindow-1))
+	if head&sameWindow == 0 {
+		size += 4
+	}
+	if head >= 1<<7 || size > len(b) {
+		return 0, false
+	}
+	get := binary.LittleEndian.Uint64
+	r.ID.Key = get(b[1:])
+	b = b[9:]
+	if head&sameWindow == 0 {
+		r.ID.Line = get(b)
+		b = b[8:]
+	} else {
+		r.ID.Line = r.ID.Line&^restMask | uint64(binary.LittleEndian.Uint32(b))&restMask
+		b = b[4:]
+	}
+	r.Clock = get(b)
+	b = b[8:]
+	r.Marks = [5]uint64{}
+	for i := range r.Marks {
+		if head>>i&1 != 0 {
+			r.Marks[i] = get(b)
+			b = b[8:]
+		}
+	}
+	return size, head&asStored != 0
+}
+
+// storedLine makes l the line as it is in the holder's table. It returns false for one that
+// appendChange does not write in this way.
+func (r *Record) storedLine(l *line, at bucket.Instant) bool {
+	k := r.kind()
+	w := r.ID.Window()
+	left := r.left()
+	phase := r.Clock >> recordAuxShift & 0xff
+	l.id = r.ID
+	l.clock = r.Clock&(denyingMask|kindMask) | phase<<auxShift
+	l.marks = r.Marks
+	l.setExpiry(at + left)
+	return slots1 <= k && k <= slots4 && bucket.MinWindow <= w && w <= bucket.MaxWindow && 0 < left && left <= w.Micros() && phase <= auxMask
+}
+
+// readChanges is ReadInto for changes of one history.
+func (x *Packed) readChanges(ls *Lines, b []byte) error {
+	ls.Seq = 0
+	ls.Whole = false
+	ls.at = x.at
+	ls.Past = ls.Past[:0]
+	ls.Histories = ls.Histories[:0]
+	if len(b) < changesHead {
+		return fmt.Errorf("read changes from %d bytes: %w", len(b), ErrBadLines)
+	}
+	get := binary.LittleEndian.Uint64
+	n := binary.LittleEndian.Uint32(b) &^ packedChanges
+	ls.Seq = get(b[packedHead:])
+	c := ls.add(HistoryName{get(b[packedHead+8:]), get(b[packedHead+16:])}, ls.Seq)
+	var r Record
+	for b = b[changesHead:]; len(b) > 0; {
+		size, stored := r.readChange(b)
+		as := r
+		ok := size > 0
+		if stored {
+			var l line
+			ok = r.storedLine(&l, x.at)
+			if ok {
+				as = l.record(x.at)
+			}
+		}
+		if !ok || len(c.Records) == MaxPartitionLines {
+			ls.Histories = ls.Histories[:0]
+			return fmt.Errorf("read changed counter %d: %w", len(c.Records), ErrBadLines)
+		}
+		c.Records = append(c.Records, as)
+		b = b[size:]
+	}
+	if len(c.Records) != int(n) {
+		ls.Histories = ls.Histories[:0]
+		return fmt.Errorf("read %d of %d changed counters: %w", len(c.Records), n, ErrBadLines)
+	}
+	return nil
+}
+
+// Apply puts the changes of partition k into p, as they are at now. They must make the count of
+// changes that seq says.
+//
+// It returns false and changes nothing if these are not changes of p's own history, if there is no
+// room, or if anything is wrong. Then the caller must take the general way, which says why:
+// ReadInto, Partition.PrepareInto and Partition.Apply.
+func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool {
+	b, get := x.Bytes(k), binary.LittleEndian.Uint64
+	now = clamp(now)
+	if len(b) < changesHead || get(b[packedHead:]) != seq || !x.readArrived(b[changesHead:], now) || binary.LittleEndian.Uint32(b) != uint32(len(x.arrived))|packedChanges {
+		return false
+	}
+	name := HistoryName{get(b[packedHead+8:]), get(b[packedHead+16:])}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	room := len(x.arrived) // as if all of them were new
+	if p.own.name != name || p.own.seq >= seq || p.lenLocked()+room > MaxPartitionLines {
+		return false
+	}
+	if !p.table.reserve(room) {
+		room = (&preparedHistory{lines: x.arrived}).missing(&p.own)
+		if !p.table.reserve(room) {
+			return false
+		}
+	}
+	for i := range x.arrived {
+		room -= p.applyLine(&p.own, &x.arrived[i], now, true)
+	}
+	p.table.release(room)
+	p.own.seq = seq
+	p.clearEvictHint()
+	return true
+}
+
+// readArrived makes lines from bytes.
+func (x *Packed) readArrived(b []byte, now bucket.Instant) bool {
+	x.arrived = x.arrived[:0]
+	var r Record
+	for len(b) > 0 {
+		before := r.ID
+		size, stored := r.readChange(b)
+		if size == 0 || len(x.arrived) == maxKeyLines || before.Key > r.ID.Key || (before.Key == r.ID.Key && before.Line >= r.ID.Line) {
+			return false
+		}
+		b = b[size:]
+		x.arrived = append(x.arrived, line{})
+		l, ok := &x.arrived[len(x.arrived)-1], false
+		if stored {
+			ok = r.storedLine(l, x.at) && l.turnSlots(&x.turn, now-x.at)
+		} else {
+			*l, ok = r.line(now)
+		}
+		if !ok {
+			return false
+		}
+	}
+	return true
+}

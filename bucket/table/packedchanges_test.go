@@ -1,0 +1,169 @@
+package table
+
+import (
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// Whatever the bytes are: Packed.Apply stores no line that Prepare would refuse, and where it
+// refuses, nothing has changed.
+func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 9))
+	s := newSource(5, HistoryName{Epoch: 7, StartID: 1 << 60})
+	q := openPartition(1000)
+	q.SetState(Shut, 0)
+	q.Replace(prepare(t, q, s.now, s.p.ExportAll(s.now, false)))
+	s.spend(60)
+	var good, bad Packed
+	good.Reset(s.now)
+	seq := good.AddChanges(s.p)
+	if good.Len() < 4 {
+		t.Fatalf("only %d lines", good.Len())
+	}
+	stored, refused := 0, 0
+	for range histories(20_000) {
+		b := append([]byte(nil), good.Bytes(0)...)
+		for range 1 + r.IntN(3) {
+			b[r.IntN(len(b))] ^= 1 << r.IntN(8)
+		}
+		if r.IntN(10) == 0 {
+			b = b[:r.IntN(len(b))]
+		}
+		if r.IntN(10) == 0 {
+			b = append(b, b[len(b)/2:]...)
+		}
+		at := s.now
+		if r.IntN(10) == 0 {
+			at = bucket.Instant(r.Uint64())
+		}
+		bad.Reset(at)
+		bad.AddBytes(b)
+		var ls Lines
+		err := bad.ReadInto(&ls, 0)
+		if err == nil {
+			pr, badRecord := q.Prepare(s.now, &ls)
+			pr.Discard()
+			err = badRecord
+		} else if !errors.Is(err, ErrBadLines) || ls.Len() > 0 {
+			t.Fatalf("%v, and %d lines", err, ls.Len())
+		}
+		to := openPartition(1000)
+		to.SetState(Shut, 0)
+		to.Replace(prepare(t, to, s.now, q.Snapshot(s.now, false)))
+		before := dump(to)
+		if bad.Apply(0, to, seq, s.now) {
+			stored++
+			if err != nil {
+				t.Fatalf("changes were stored that the general way refuses: %v", err)
+			}
+		} else if refused++; dump(to) != before {
+			t.Fatal("changes were refused, and have changed the copy")
+		}
+	}
+	if stored == 0 || refused == 0 {
+		t.Errorf("%d were stored, %d refused", stored, refused)
+	}
+}
+
+// A holder sends slots as they lie in its table. A replica that takes the general way counts them
+// as the holder does, and leaves a part of a slot later at most.
+func TestStoredSlotsTravel(t *testing.T) {
+	r := rand.New(rand.NewPCG(8, 1))
+	put := binary.LittleEndian.AppendUint64
+	for range histories(20_000) {
+		l, sent, ahead := randomSlots(r)
+		b := binary.LittleEndian.AppendUint32(nil, 1|packedChanges)
+		b = put(put(put(b, 5), 1), 1) // the count of changes, and the name of the history
+		b = put(put(append(b, asStored|0b11111), l.id.Key), l.id.Line)
+		b = put(b, uint64(l.expiry()-sent)<<expiryShift|l.aux()<<recordAuxShift|uint64(l.kind()))
+		for _, m := range l.marks {
+			b = put(b, m)
+		}
+		var x Packed
+		x.Reset(sent)
+		x.AddBytes(b)
+		var ls Lines
+		if err := x.ReadInto(&ls, 0); err != nil || ls.Len() != 1 {
+			t.Fatalf("%v, %d lines", err, ls.Len())
+		}
+		here, ok := ls.Histories[0].Records[0].line(sent + ahead)
+		if !ok {
+			t.Fatal("the line is refused")
+		}
+		checkTravelled(t, &l, &here, sent, ahead)
+	}
+}
+
+// Where changes of a partition do not fit, none of them is stored.
+func TestChangesWithoutRoom(t *testing.T) {
+	p, to := openPartition(10), openPartition(3)
+	p.SetHistory(HistoryName{Epoch: 1})
+	allowed(t, p, noon, 1, want(sliding(20, time.Minute), "a"))
+	to.SetState(Shut, 0)
+	to.Replace(prepare(t, to, noon, p.ExportAll(noon, false)))
+	for _, k := range []string{"a", "b", "c", "d"} {
+		allowed(t, p, noon, 1, want(sliding(20, time.Minute), k))
+	}
+	var x Packed
+	x.Reset(noon)
+	seq, before := x.AddChanges(p), dump(to)
+	if x.Apply(0, to, seq, noon) || dump(to) != before || to.table.Stats().Lines != 1 {
+		t.Errorf("%d lines are counted in\n%s\nnot as in\n%s", to.table.Stats().Lines, dump(to), before)
+	}
+	to.table.SetMaxLines(4)
+	if !x.Apply(0, to, seq, noon) || to.Len() != 4 || to.table.Stats().Lines != 4 {
+		t.Errorf("with room: %d lines, %d counted", to.Len(), to.table.Stats().Lines)
+	}
+	if x.Apply(0, to, seq, noon) {
+		t.Error("the same changes count as new")
+	}
+}
+
+// No bytes may break anything. The lines that they make can be spent on and sent on.
+func FuzzChanges(f *testing.F) {
+	s := newSource(5, HistoryName{Epoch: 7, StartID: 1 << 60})
+	s.spend(20)
+	base := s.p.ExportAll(s.now, false)
+	for range 3 {
+		s.spend(20)
+		var x Packed
+		x.Reset(s.now)
+		x.AddChanges(s.p)
+		f.Add(x.Bytes(0), int64(s.now), int64(s.now+1000))
+	}
+	f.Fuzz(func(t *testing.T, b []byte, at, now int64) {
+		var x Packed
+		x.Reset(bucket.Instant(at))
+		x.AddBytes(b)
+		var ls Lines
+		if err := x.ReadInto(&ls, 0); err != nil {
+			return
+		}
+		p := openPartition(1000)
+		p.Replace(prepare(t, p, bucket.Instant(now), base))
+		if !x.Apply(0, p, ls.Seq, bucket.Instant(now)) {
+			return
+		}
+		for _, w := range lawWants {
+			take(t, p, bucket.Instant(now), 1, w)
+		}
+		x.Reset(bucket.Instant(now))
+		x.AddChanges(p)
+		if err := x.ReadInto(&ls, 0); err != nil {
+			t.Fatalf("its own changes cannot be read: %v", err)
+		}
+		for _, again := range []*Lines{&ls, p.ExportAll(bucket.Instant(now), false)} {
+			q := openPartition(1000)
+			if pr, err := q.Prepare(bucket.Instant(now), again); err != nil {
+				t.Fatalf("its own export is refused: %v", err)
+			} else {
+				pr.Discard()
+			}
+		}
+	})
+}

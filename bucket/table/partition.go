@@ -1,0 +1,160 @@
+package table
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+var (
+	// ErrNotHeld: the partition's gate is shut, so this node does not decide for it.
+	ErrNotHeld = errors.New("bucket: partition not held by this node")
+	// ErrFrozen: the partition is being handed over to another node. Ask again in a moment.
+	ErrFrozen = errors.New("bucket: partition frozen for a handoff")
+	// ErrBadWants: the caller should have checked the wants. There are none or more than MaxWants,
+	// they are of several keys, or a limit is not valid or not of its line's window. Nothing was
+	// spent.
+	ErrBadWants = errors.New("bucket: wants must be 1 to 64 valid limits on counters of one key; validate them first")
+)
+
+// A Gate says whether a partition's lines may be spent on.
+type Gate uint8
+
+const (
+	Shut   Gate = iota // another node decides; Take returns ErrNotHeld
+	Open               // this node decides
+	Frozen             // on its way to another node; Take returns ErrFrozen
+)
+
+// A Partition holds the lines of its keys. It is the unit that moves between nodes, and the unit of
+// locking: gate, epoch and lines are under one mutex, so after SetState has shut the gate nothing
+// more is spent.
+//
+//	        SetState        SetState
+//	Shut ───────────▶ Open ◀────────▶ Frozen        and from each back to Shut
+//
+// Package node/internal/cluster/hold decides which node holds a partition.
+//
+// The lines are in up to four histories (see history). The size is 256 bytes, so that no two
+// partitions share a cache line. The order of the fields matters: a check touches the first two
+// cache lines, and the third if it marks a line as changed.
+type Partition struct {
+	mu   sync.Mutex // protects following fields
+	gate Gate
+	// exportAllNext: the next ExportChanges must export everything, because changedRanges does not
+	// cover all changes.
+	exportAllNext bool
+	// hasCopy: another member has a copy of these lines, so expired lines stay until their last
+	// change was exported.
+	hasCopy bool
+	own     history    // the only history that checks write to
+	epoch   uint64     // the hold under which this node decides; receipts carry a part of it
+	others  []*history // count as well, but are not written; at most maxHistories-1 between calls
+	// nothingToEvictUntil: until this instant no line here can be evicted, because all of them
+	// deny. 0: not known. Whoever adds a line or makes one stop denying calls clearEvictHint. See
+	// evict.go.
+	nothingToEvictUntil bucket.Instant
+
+	changedRanges keyRanges // ranges of keys that may have lines marked as changed
+	table         *Table    // the one that this partition belongs to
+	loans         *loans    // hits that were lent or reserved under this epoch, and may come back; nil: none
+	preparedCount int       // Prepareds that are not used yet; while there are any, nothing is evicted here
+
+	// histories that were here and must not be counted again, oldest first; at most maxPast
+	pastHistories []PastHistory
+	// lines that left since preparedCount rose above 0; the table still counts them, as the
+	// Prepareds may need their room
+	freedWhilePrepared int
+	evictCursor        int     // the place at which the next search for a line to evict goes on
+	tallyBuf           []tally // scratch memory of a check with several wants
+	_                  [8]byte // fills the cache line
+}
+
+// SetState opens, freezes or shuts the partition, and sets its epoch. Take uses the same lock, so
+// once SetState has returned nothing is spent under the old state.
+func (p *Partition) SetState(g Gate, epoch uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if epoch != p.epoch {
+		// What is left of these loans goes back to the node that made them under the old epoch, or
+		// to nobody.
+		p.loans = nil
+	}
+	p.gate, p.epoch = g, epoch
+}
+
+// State returns the partition's epoch and gate.
+func (p *Partition) State() (uint64, Gate) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.epoch, p.gate
+}
+
+// Len returns how many lines the partition has, in all histories.
+func (p *Partition) Len() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lenLocked()
+}
+
+func (p *Partition) lenLocked() int {
+	n := p.own.count
+	for _, h := range p.others {
+		n += h.count
+	}
+	return n
+}
+
+// Clear drops every line and every history, and forgets past ones, as if the partition had never
+// been here. It returns how many lines there were. Gate, epoch and the count of changes stay.
+func (p *Partition) Clear() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := p.clearLocked()
+	p.release(n)
+	return n
+}
+
+// clearLocked returns how many lines there were. The caller must release them.
+func (p *Partition) clearLocked() int {
+	n := 0
+	for h := range p.histories {
+		n += h.count
+		p.dropRow(h)
+	}
+	p.own = history{seq: p.own.seq}
+	p.others = nil
+	p.pastHistories = nil
+	p.own.seq++
+	p.changedRanges = keyRanges{}
+	p.exportAllNext = false
+	p.hasCopy = false
+	p.loans = nil
+	p.clearEvictHint()
+	return n
+}
+
+// dropRow frees the memory of a history's lines.
+func (p *Partition) dropRow(h *history) {
+	p.table.bytes.Add(-h.bytes())
+	h.drop()
+}
+
+// lockToDecide locks the partition, if this node may decide these wants. After an error it is not
+// locked.
+func (p *Partition) lockToDecide(wants []Want) error {
+	if err := checkWants(wants); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	gate := p.gate
+	if gate == Open {
+		return nil
+	}
+	p.mu.Unlock()
+	if gate == Frozen {
+		return ErrFrozen
+	}
+	return ErrNotHeld
+}

@@ -1,0 +1,176 @@
+package table
+
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A limit on what runs at once, such as "20 concurrent max=5m", has a place for each job that runs
+// (note.go). Taken is how many places count now. A job gives its place back when it is settled. If
+// its caller has died, the place ends by itself.
+//
+// All places of a limit lie together, and each check counts them. A check that takes a place also
+// removes those that have ended, once copies have heard of them. Places always deny, so that a full
+// table drops none.
+
+// jobRetry is how long a check is told to wait at most that only running jobs deny: one may end at
+// any moment.
+const jobRetry = time.Second
+
+// placeOf returns the first want that denies a job without a place, or -1.
+func placeOf(wants []Want) int {
+	for i := range wants {
+		if wants[i].Limit.Unit == bucket.Places && !wants[i].Shadow {
+			return i
+		}
+	}
+	return -1
+}
+
+// countPlaces counts the places that jobs other than this one have.
+func (p *Partition) countPlaces(now bucket.Instant, w *Want, job bucket.JobID, t *tally) {
+	t.own = nil
+	t.histories = 0
+	t.slots.valid = false
+	t.used, t.ends = 0, maxExpiry
+	key, own := placeKey(w.ID), ID{}
+	if job != 0 {
+		own = placeID(job, w)
+	}
+	for h := range p.histories {
+		places := h.ofKey(key)
+		for i := range places {
+			if l := &places[i]; l.noteCounts(now) && l.id != own && !p.countedBefore(now, h, l.id) {
+				t.used++
+				t.ends = min(t.ends, p.noteEnd(now, l))
+			}
+		}
+		if h == &p.own && len(places) >= maxKeyLines && t.used < uint64(w.Limit.Count) {
+			// Thousands of places have ended, and are still here. They go when the copies have
+			// heard of them.
+			t.used, t.ends = uint64(w.Limit.Count), min(t.ends, now+keepChangedFor)
+		}
+	}
+}
+
+// dropEndedPlaces removes the places of a limit that have ended. Otherwise 400 jobs a second would
+// fill the lines that a key may have.
+func (p *Partition) dropEndedPlaces(now bucket.Instant, w *Want) {
+	key, dropped := placeKey(w.ID), 0
+	for i := p.own.search(ID{Key: key}); !p.own.at(i).empty() && p.own.at(i).id.Key == key; {
+		if l := p.own.at(i); l.noteCounts(now) || p.hasUnsentChange(l, now) {
+			i++
+			continue
+		}
+		p.own.remove(i) // the next line moves here
+		dropped++
+	}
+	p.release(dropped)
+}
+
+// freePlaces frees up to n places of a limit.
+func (p *Partition) freePlaces(now bucket.Instant, w *Want, n int) {
+	var ids []ID
+	for h := range p.histories {
+		for _, l := range h.ofKey(placeKey(w.ID)) {
+			if l.noteCounts(now) && !p.countedBefore(now, h, l.id) {
+				ids = append(ids, l.id)
+			}
+		}
+	}
+	for _, id := range ids[:min(n, len(ids))] {
+		p.dropNotes(now, id)
+	}
+}
+
+// countedBefore reports whether a history before h has the same place. A job counts once, though a
+// split or a renewal may have left its place in several histories.
+func (p *Partition) countedBefore(now bucket.Instant, h *history, id ID) bool {
+	for o := range p.histories {
+		if o == h {
+			return false
+		}
+		if l := o.find(id, fixedFamily); l != nil && l.noteCounts(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasPlaces reports whether the job has a place under every want that limits what runs at once.
+func (p *Partition) hasPlaces(now bucket.Instant, wants []Want, job bucket.JobID) bool {
+	for i := range wants {
+		if w := &wants[i]; w.Limit.Unit == bucket.Places && !w.Shadow && !p.hasNote(now, placeID(job, w)) {
+			return false
+		}
+	}
+	return true
+}
+
+// takePlaces counts the places that a job is about to get, and the value that a check brings.
+func takePlaces(now bucket.Instant, wants []Want, ts []tally, op bucket.Op) {
+	for i := range wants {
+		if w, t := &wants[i], &ts[i]; t.fits && ((w.Limit.Unit == bucket.Places && op == bucket.Reserve) || w.Limit.Unit == bucket.Values) {
+			t.used++
+			t.ends = min(t.ends, now+w.Limit.Window.Micros())
+		}
+	}
+}
+
+// writePlace gives the job a place, or starts the time of its place again. It reports whether it
+// has used room.
+func (p *Partition) writePlace(now bucket.Instant, w *Want, job bucket.JobID) (added bool) {
+	l, added := p.note(now, placeID(job, w), w.Limit.Window, 1)
+	l.setAux(firstHit) // see isOfJob
+	l.setDenying()
+	p.dropEndedPlaces(now, w)
+	return added
+}
+
+// renew starts the time of a job's places again. It is denied for good if one of them has ended:
+// another job may have that place by now.
+func (p *Partition) renew(now bucket.Instant, wants []Want, job bucket.JobID, out *bucket.Outcome) {
+	room := 0 // for places that only another history has: the own one alone is written
+	for i := range wants {
+		w := &wants[i]
+		if w.Limit.Unit != bucket.Places {
+			continue
+		}
+		id := placeID(job, w)
+		switch has := p.hasNote(now, id); {
+		case !has && !w.Shadow:
+			p.deny(now, wants, i, out)
+			out.Never, out.Retry = true, 0
+			return
+		case has && p.own.find(id, fixedFamily) == nil:
+			room++
+		}
+	}
+	if room > 0 && !p.reserveEvicting(now, wants, room) {
+		p.answerFull(out, 1)
+		return
+	}
+	for i := range wants {
+		if w := &wants[i]; w.Limit.Unit == bucket.Places && p.hasNote(now, placeID(job, w)) && p.writePlace(now, w, job) {
+			room--
+		}
+	}
+	p.table.release(room)
+	p.tell(now, wants, out)
+}
+
+// placeState fills in how a limit on what runs at once stands.
+func (t *tally) placeState(w *Want, now bucket.Instant, s *bucket.State) {
+	*s = bucket.State{Limit: w.Limit.Count, Remaining: t.remaining(w), Current: t.used}
+	if t.used > 0 {
+		s.Reset = within(t.ends-now, w.Limit.Window.Micros())
+	}
+	if !t.fits {
+		s.Retry = within(t.ends-now, maxWait)
+		if w.Limit.Unit == bucket.Places {
+			s.Retry = min(s.Retry, jobRetry)
+		}
+	}
+	t.lockedState(now, 1, s)
+}

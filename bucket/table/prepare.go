@@ -1,0 +1,231 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+var (
+	// ErrFull: the table or the partition would have more lines than it may.
+	ErrFull = errors.New("bucket: no capacity for the counters: the table has reached max-counters, or the partition has 65,536")
+	// ErrHistories: the lines are of more histories than a partition can have.
+	ErrHistories = errors.New("bucket: counters of more than four histories; the sender may run an incompatible release")
+	// ErrBadRecord: a record that no export makes, or records in the wrong order.
+	ErrBadRecord = errors.New("bucket: invalid counter record; the sender may run an incompatible release")
+)
+
+// A Prepared holds lines that arrived. They are checked, and their room in the table is reserved,
+// so that using them cannot fail. Every Prepared must be used by Replace, Apply, Merge or Discard.
+// Using it again does nothing. It is for one goroutine.
+type Prepared struct {
+	partition *Partition     // nil: it was used
+	asOf      bucket.Instant // when the lines were made
+	seq       uint64         // the sender's count of changes
+	whole     bool           // see Lines.Whole
+	histories []preparedHistory
+	past      []PastHistory
+	reserved  int // lines that the table counts for this Prepared
+}
+
+type preparedHistory struct {
+	name  HistoryName
+	seq   uint64
+	lines []line // sorted by ID; of changes, those that have expired are to be dropped
+}
+
+// PrepareInto makes lines from what arrived, as they are at now, and reserves room for them. It
+// reuses the memory of pr, which must be new or used. Use the result with Replace or Apply if the
+// partition is shut, and with Merge if it is not. Until then, lines that leave this partition make
+// no room for others.
+//
+// Errors are ErrFull, ErrHistories and ErrBadRecord. After an error pr counts as used.
+func (p *Partition) PrepareInto(pr *Prepared, now bucket.Instant, ls *Lines) error {
+	return p.prepare(pr, now, ls, false)
+}
+
+func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Lines, whatFits bool) error {
+	if pr.partition != nil {
+		panic("bucket: PrepareInto called with a Prepared that is still in use")
+	}
+	now = clamp(now)
+	if len(ls.Histories) > maxHistories {
+		return fmt.Errorf("prepare counters of %d histories: %w", len(ls.Histories), ErrHistories)
+	}
+	if n := ls.Len(); n > MaxPartitionLines {
+		return fmt.Errorf("prepare %d counters: %w", n, ErrFull)
+	}
+	past := slices.Clone(ls.Past[:min(len(ls.Past), maxPast)]) // it becomes the partition's
+	*pr = Prepared{asOf: now, seq: ls.Seq, whole: ls.Whole, past: past, histories: pr.histories[:0]}
+	for i := range ls.Histories {
+		c := &ls.Histories[i]
+		if slices.ContainsFunc(pr.histories, func(o preparedHistory) bool { return o.name == c.Name }) {
+			return fmt.Errorf("prepare history %v twice: %w", c.Name, ErrBadRecord)
+		}
+		x := pr.add(c)
+		var err error
+		x.lines, err = c.list(x.lines, now, ls.Whole)
+		if err != nil {
+			return err
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := pr.len(); !pr.whole && p.lenLocked()+n <= MaxPartitionLines && p.table.reserve(n) {
+		// Changes reserve room as if all of them were new lines. To find out which are would take
+		// as long as applying them, and that releases what was too much.
+		pr.partition, pr.reserved = p, n
+		p.preparedCount++
+		return nil
+	}
+	_, total := p.roomFor(pr)
+	if total > MaxPartitionLines {
+		p.expireLocked(now)
+		_, total = p.roomFor(pr)
+	}
+	if total > MaxPartitionLines || !p.reserveNew(now, pr, whatFits) {
+		return fmt.Errorf("prepare %d counters in addition to %d: %w", ls.Len(), p.lenLocked(), ErrFull)
+	}
+	pr.partition = p
+	p.preparedCount++
+	return nil
+}
+
+// add adds a history without lines, and reuses the memory of one that was there before.
+func (pr *Prepared) add(c *HistoryCopy) *preparedHistory {
+	n := len(pr.histories)
+	if n == cap(pr.histories) {
+		pr.histories = append(pr.histories, preparedHistory{})
+	} else {
+		pr.histories = pr.histories[:n+1]
+	}
+	x := &pr.histories[n]
+	*x = preparedHistory{name: c.Name, seq: c.Seq, lines: x.lines[:0]}
+	return x
+}
+
+// list appends the lines as they are at now. If the copy is whole, it leaves out those that have
+// expired. It checks that the records are sorted, that none comes twice, and that no key has too
+// many.
+func (c *HistoryCopy) list(list []line, now bucket.Instant, whole bool) ([]line, error) {
+	list = slices.Grow(list, len(c.Records))
+	run := 0 // lines of the current key
+	for i := range c.Records {
+		r := &c.Records[i]
+		l, ok := r.line(now)
+		if i > 0 {
+			if before := &c.Records[i-1]; before.ID.Key == r.ID.Key {
+				run++
+				ok = ok && before.ID.Line <= r.ID.Line && run < maxKeyLines
+			} else {
+				run = 0
+				ok = ok && before.ID.Key < r.ID.Key
+			}
+		}
+		for j := i - 1; ok && j >= 0 && c.Records[j].ID == r.ID; j-- {
+			ok = c.Records[j].family() != r.family()
+		}
+		if !ok {
+			return nil, fmt.Errorf("record %d of history %v: %w", i, c.Name, ErrBadRecord)
+		}
+		if !whole || now < l.expiry() {
+			list = append(list, l)
+		}
+	}
+	return list, nil
+}
+
+// roomFor returns how many lines the table will have more once pr is used, and how many the
+// partition will have. It does not know how pr will be used, so it returns the most of all ways.
+func (p *Partition) roomFor(pr *Prepared) (more, total int) {
+	have, n := p.lenLocked(), pr.len()
+	credit := p.preparedCount == 0 // else another Prepared may count on the room of the lines that are here
+	if !pr.whole || (p.gate == Shut && pr.seq == p.own.seq) {
+		// Apply adds lines one by one.
+		for _, c := range pr.histories {
+			more += c.missing(p.historyNamed(c.name))
+		}
+		total = have + more
+	}
+	switch {
+	case !pr.whole:
+		return more, total
+	case p.gate == Shut: // Replace drops what is here
+		if credit {
+			return max(more, n-have), max(total, n)
+		}
+		return max(more, n), max(total, n)
+	}
+	total = have
+	for _, c := range pr.histories {
+		old := 0
+		if h := p.historyNamed(c.name); h != nil && credit {
+			old = h.count
+		}
+		more += max(0, len(c.lines)-old)
+		total += max(0, len(c.lines)-old)
+	}
+	return more, total
+}
+
+// missing returns how many of the lines h does not have.
+func (x *preparedHistory) missing(h *history) int {
+	k := 0
+	for i := range x.lines {
+		if l := &x.lines[i]; h == nil || h.find(l.id, l.family()) == nil {
+			k++
+		}
+	}
+	return k
+}
+
+func (pr *Prepared) len() int {
+	n := 0
+	for _, c := range pr.histories {
+		n += len(c.lines)
+	}
+	return n
+}
+
+// markUsed returns false if pr was used before. The caller holds the partition's lock.
+func (pr *Prepared) markUsed(p *Partition) bool {
+	ok := pr.partition == p
+	pr.partition = nil
+	return ok
+}
+
+// finishPrepared corrects the table's count of lines: `put` lines came in, and pr had reserved room
+// for more or fewer.
+func (p *Partition) finishPrepared(pr *Prepared, put int) {
+	d := put - pr.reserved
+	p.preparedCount--
+	if p.preparedCount == 0 {
+		d -= p.freedWhilePrepared
+		p.freedWhilePrepared = 0
+	}
+	p.table.lines.Add(int64(d))
+}
+
+// release counts k lines fewer. While a Prepared waits, the table keeps counting them, because the
+// Prepared may need their room.
+func (p *Partition) release(k int) {
+	if p.preparedCount > 0 {
+		p.freedWhilePrepared += k
+		return
+	}
+	p.table.release(k)
+}
+
+// Discard releases the reserved room. It does nothing if pr is nil or was used.
+func (pr *Prepared) Discard() {
+	if pr == nil || pr.partition == nil {
+		return
+	}
+	p := pr.partition
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	pr.markUsed(p)
+	p.finishPrepared(pr, 0)
+}

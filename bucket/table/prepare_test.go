@@ -1,0 +1,268 @@
+package table
+
+import (
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// partOf returns a shut partition of a table with several.
+func partOf(tab *Table, i int) *Partition {
+	p := tab.Partition(i)
+	p.SetState(Shut, 0)
+	return p
+}
+
+func linesOf(t testing.TB, n int, name HistoryName) *Lines {
+	p := openPartition(n)
+	p.SetHistory(name)
+	for i := range n {
+		allowed(t, p, noon, 1, want(sliding(2, time.Hour), strconv.Itoa(i)))
+	}
+	return p.ExportAll(noon, false)
+}
+
+func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
+	tab := openTable(2, 10)
+	p := partOf(tab, 0)
+	old, next := linesOf(t, 8, HistoryName{Epoch: 1}), linesOf(t, 10, HistoryName{Epoch: 2})
+	p.Replace(prepare(t, p, noon, old))
+	pr := prepare(t, p, noon, next)
+	if n := tab.Stats().Lines; n != 10 {
+		t.Fatalf("%d lines are counted, want the two that more are to come", n)
+	}
+	if _, err := p.Prepare(noon, old); !errors.Is(err, ErrFull) {
+		t.Fatalf("another one in the same room: %v", err)
+	}
+	if out := take(t, tab.Partition(1), noon+second, 1, want(sliding(1, time.Hour), "x")); !out.Full || p.Len() != 8 {
+		t.Fatalf("lines are dropped, and it makes no room: %+v, %d lines", out, p.Len())
+	}
+	// Lines that leave meanwhile make no room for others.
+	tab.Expire(noon+2*hour, 2)
+	if p.Len() != 0 {
+		t.Fatalf("%d lines", p.Len())
+	}
+	out := take(t, tab.Partition(1), noon+2*hour, 1, want(sliding(1, time.Hour), "x"))
+	if !out.Full {
+		t.Fatalf("the room that was promised is taken: %+v", out)
+	}
+	p.Replace(pr)
+	if n := tab.Stats().Lines; n != 10 || p.Len() != 10 {
+		t.Fatalf("%d lines are counted, %d there", n, p.Len())
+	}
+	if h := p.Histories(); len(h) != 1 || h[0].Name != (HistoryName{Epoch: 2}) || p.Seq() != next.Seq {
+		t.Fatalf("%v at %d", h, p.Seq())
+	}
+}
+
+func TestDiscardReleasesTheRoom(t *testing.T) {
+	tab := openTable(1, 10)
+	p := partOf(tab, 0)
+	ls := linesOf(t, 6, HistoryName{Epoch: 1})
+	pr := prepare(t, p, noon, ls)
+	for range 2 {
+		pr.Discard()
+		if n := tab.Stats().Lines; n != 0 {
+			t.Fatalf("%d lines are counted", n)
+		}
+	}
+	pr = prepare(t, p, noon, ls)
+	p.Replace(pr)
+	for range 2 { // the second time it does nothing
+		pr.Discard()
+		p.Replace(pr)
+		p.Apply(pr)
+		p.Merge(pr)
+		if n := tab.Stats().Lines; n != 6 || p.Len() != 6 || len(p.Histories()) != 1 {
+			t.Fatalf("%d lines are counted, %d there", n, p.Len())
+		}
+	}
+	var none *Prepared
+	none.Discard()
+}
+
+func TestBadLinesAreRefused(t *testing.T) {
+	p := openPartition(10)
+	rec := func(key, line uint64) Record {
+		return Record{ID: ID{key, uint64(60000)<<restBits | line}, Clock: uint64(exact)}
+	}
+	long := HistoryCopy{}
+	for i := range uint64(maxKeyLines + 1) {
+		long.Records = append(long.Records, rec(7, i))
+	}
+	for _, c := range []struct {
+		what string
+		ls   Lines
+		want error
+	}{
+		{"five histories", Lines{Histories: make([]HistoryCopy, 5)}, ErrHistories},
+		{"one history twice", Lines{Histories: make([]HistoryCopy, 2)}, ErrBadRecord},
+		{"keys out of order", Lines{Histories: []HistoryCopy{{Records: []Record{rec(2, 1), rec(1, 1)}}}}, ErrBadRecord},
+		{"lines out of order", Lines{Histories: []HistoryCopy{{Records: []Record{rec(1, 2), rec(1, 1)}}}}, ErrBadRecord},
+		{"a line twice", Lines{Histories: []HistoryCopy{{Records: []Record{rec(1, 1), rec(1, 1)}}}}, ErrBadRecord},
+		{"more lines of one key than it may have", Lines{Histories: []HistoryCopy{long}}, ErrBadRecord},
+		{"more lines than a partition may have", Lines{Histories: []HistoryCopy{{Records: make([]Record, MaxPartitionLines)}, {Name: HistoryName{1, 1}, Records: make([]Record, 1)}}}, ErrFull},
+	} {
+		for _, whole := range []bool{false, true} {
+			c.ls.Whole = whole
+			if _, err := p.Prepare(noon, &c.ls); !errors.Is(err, c.want) || p.table.Stats().Lines != 0 {
+				t.Errorf("%s: %v, %d lines counted", c.what, err, p.table.Stats().Lines)
+			}
+		}
+	}
+	long.Records = long.Records[:maxKeyLines]
+	other := rec(7, 0)
+	other.Clock = uint64(fixed)
+	if _, err := openPartition(1e4).Prepare(noon, &Lines{Histories: []HistoryCopy{long, {Name: HistoryName{1, 1}, Records: []Record{rec(7, 0), other}}}}); err != nil {
+		t.Errorf("as many as a key may have, and two of one ID: %v", err)
+	}
+}
+
+// A partition never has more lines than fit into a message, neither by new keys nor by merging.
+func TestLinesOfAPartitionAreBounded(t *testing.T) {
+	p := openPartition(2 * MaxPartitionLines)
+	lim := sliding(1, time.Hour)
+	for i := range MaxPartitionLines {
+		allowed(t, p, noon, 1, want(lim, strconv.Itoa(i)))
+	}
+	more := want(lim, "more")
+	more.CountDenied = true
+	if out := take(t, p, noon, 1, more); !out.Full || p.table.Stats().Full != 1 {
+		t.Fatalf("%+v", out)
+	}
+	again := want(lim, "1")
+	again.CountDenied = true
+	denied(t, p, noon, 1, again)
+	if p.Len() != MaxPartitionLines {
+		t.Fatalf("%d lines, an attempt among them", p.Len())
+	}
+	ls := linesOf(t, 1, HistoryName{Epoch: 5})
+	if _, err := p.Prepare(noon, ls); !errors.Is(err, ErrFull) {
+		t.Fatalf("merge one line more: %v", err)
+	}
+	if n := p.ExportAll(noon, true).Len(); n != MaxPartitionLines {
+		t.Fatalf("%d lines travel", n)
+	}
+	// Expired lines make room.
+	p.Merge(prepare(t, p, noon+2*hour, ls))
+	allowed(t, p, noon+2*hour, 1, more)
+}
+
+// Whatever happens, the table counts the lines that there are, and never has more than it may.
+func TestRoomIsCounted(t *testing.T) {
+	const parts, most = 4, 60
+	for seed := range uint64(histories(60)) {
+		tab := openTable(parts, most)
+		var all sync.WaitGroup
+		for g := range parts {
+			all.Go(func() {
+				r := rand.New(rand.NewPCG(seed, uint64(g)))
+				p := tab.Partition(g)
+				type waits struct {
+					pr   *Prepared
+					shut bool
+				}
+				var waiting []waits
+				for now := noon; now < noon+20*minute; now += bucket.Instant(r.Int64N(int64(10 * second))) {
+					w := want(sliding(2, time.Minute), strconv.Itoa(r.IntN(100)))
+					switch r.IntN(12) {
+					case 0:
+						tab.Expire(now, 1)
+					case 1:
+						p.SetState(Gate(r.IntN(3)), uint64(now))
+					case 2:
+						p.SetHistory(HistoryName{Epoch: uint64(r.IntN(7))})
+					case 3:
+						p.Clear()
+					case 4, 5, 6:
+						q := tab.Partition(r.IntN(parts))
+						ls := q.Snapshot(now, true)
+						if r.IntN(2) == 0 {
+							ls = q.ExportChanges(now, true)
+						}
+						if pr, err := p.Prepare(now, ls); err == nil {
+							_, gate := p.State()
+							waiting = append(waiting, waits{pr, gate == Shut})
+						} else if !errors.Is(err, ErrFull) {
+							t.Error(err)
+						}
+					case 7, 8:
+						if n := len(waiting); n > 0 {
+							pr := waiting[n-1].pr
+							shut := waiting[n-1].shut
+							waiting = waiting[:n-1]
+							_, gate := p.State()
+							switch {
+							case r.IntN(4) == 0 || shut != (gate == Shut): // no room was reserved for that use
+								pr.Discard()
+							case !shut:
+								p.Merge(pr)
+							case r.IntN(2) == 0:
+								p.Replace(pr)
+							default:
+								p.Apply(pr)
+							}
+						}
+					default:
+						var out bucket.Outcome
+						p.Take(now, []Want{w}, 1, &out)
+						if r.IntN(3) == 0 && out.Allowed {
+							p.Refund(now, []Want{w}, 1, out.Receipt, &out)
+						}
+					}
+					// reserve counts lines for a moment before it refuses them
+					if n := p.table.Stats().Lines; n > most+2*parts {
+						t.Errorf("%d lines are counted", n)
+					}
+				}
+				for _, w := range waiting {
+					w.pr.Discard()
+				}
+			})
+		}
+		all.Wait()
+		n, bytes := 0, int64(0)
+		for i := range parts {
+			p := tab.Partition(i)
+			n += p.Len()
+			for h := range p.histories {
+				bytes += h.bytes()
+				if err := h.check(h.count); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if p.preparedCount != 0 || p.freedWhilePrepared != 0 {
+				t.Fatalf("%d wait, %d are withheld", p.preparedCount, p.freedWhilePrepared)
+			}
+		}
+		if s := tab.Stats(); s.Lines != int64(n) || s.Bytes != bytes || n > most {
+			t.Fatalf("seed %d: %d lines and %d bytes are counted, %d and %d there, %d allowed", seed, s.Lines, s.Bytes, n, bytes, most)
+		}
+	}
+}
+
+func TestClearForgetsEverything(t *testing.T) {
+	p := openPartition(20)
+	for i := range uint64(6) {
+		p.SetHistory(HistoryName{Epoch: i + 1})
+		allowed(t, p, noon, 1, want(sliding(10, time.Minute), strconv.Itoa(int(i))))
+	}
+	seq := p.Seq()
+	if n := p.Clear(); n != 6 || p.Len() != 0 || p.table.Stats().Lines != 0 || p.table.Stats().Bytes != 0 {
+		t.Fatalf("%d lines dropped, %+v", n, p.table.Stats())
+	}
+	if h := p.Histories(); len(h) != 1 || h[0].Name != (HistoryName{}) || len(p.Snapshot(noon, true).Past) != 0 {
+		t.Fatalf("%v", h)
+	}
+	if p.Seq() <= seq {
+		t.Errorf("the count of changes went from %d to %d", seq, p.Seq())
+	}
+	if epoch, gate := p.State(); epoch != 1 || gate != Open {
+		t.Errorf("epoch %d, gate %d", epoch, gate)
+	}
+}

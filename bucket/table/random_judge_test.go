@@ -1,0 +1,154 @@
+package table
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// judge checks that the model allows the decision.
+func (h *timeline) judge(ws []Want, n uint32, out bucket.Outcome) {
+	must, may := false, false // whether the check must be denied, and whether it may be
+	for i, w := range ws {
+		least, most := h.used(i, w.Limit)
+		over := least+uint64(n) > uint64(w.Limit.Most())
+		strict := most+uint64(n) > uint64(w.Limit.Most())
+		if w.Shadow {
+			if s := out.Shadowed&(1<<i) != 0; (s && !strict) || (!s && over) {
+				h.fail("shadow want %d: %v; used %d to %d", i, s, least, most)
+			}
+			continue
+		}
+		if out.Allowed && over {
+			h.fail("over: want %d has %d used, and %d were admitted", i, least, n)
+		}
+		must, may = must || over, may || strict
+	}
+	if (!out.Allowed && !may) || (out.Allowed && must) {
+		h.fail("decided %v; the model must deny %v, may %v", out.Allowed, must, may)
+	}
+	if out.Full {
+		h.fail("full")
+	}
+	if out.Allowed {
+		return
+	}
+	d := ws[out.By]
+	if d.Shadow || out.Never != (n > d.Limit.Most()) || (out.Never && out.Retry != 0) || (!out.Never && out.Retry <= 0) {
+		h.fail("decided by %d", out.By)
+	}
+	for i, s := range out.Each {
+		if !ws[i].Shadow && !out.Never && s.Retry > out.Retry {
+			h.fail("want %d has a longer wait than want %d", i, out.By)
+		}
+	}
+}
+
+// compare checks the states after an operation against the model.
+func (h *timeline) compare(ws []Want, each []bucket.State) {
+	for i, w := range ws {
+		least, most := h.used(i, w.Limit)
+		if s := each[i]; s.Current < least || s.Current > most || uint64(s.Remaining) != subSat(uint64(w.Limit.Most()), s.Current) {
+			h.fail("want %d: %+v; the model has %d to %d used", i, s, least, most)
+		}
+	}
+}
+
+// retry checks that the same check would pass at the time that the caller was told, and not before.
+func (h *timeline) retry(before *Partition, ws []Want, n uint32, out bucket.Outcome) {
+	if h.back || out.Never {
+		return
+	}
+	longest := ws[out.By].Limit.Window.Longest()
+	if ws[out.By].Calendar != 0 {
+		longest += 2 * time.Hour
+	}
+	if ws[out.By].Limit.Algorithm != bucket.TokenBucket && (out.Retry > longest || out.Reset > out.Retry) {
+		h.fail("a wait of %v, a reset of %v", out.Retry, out.Reset)
+	}
+	at := h.clock() + bucket.Instant(out.Retry/time.Microsecond)
+	if at > maxInstant {
+		return
+	}
+	for i, w := range ws {
+		if w.Shadow {
+			continue
+		}
+		var o bucket.Outcome
+		if err := clone(before).Take(at, ws[i:i+1], n, &o); err != nil || !o.Allowed {
+			h.fail("want %d is denied at the moment of the retry: %+v", i, o)
+		}
+	}
+	var o bucket.Outcome
+	clone(before).Take(at-1, ws, n, &o)
+	if o.Allowed {
+		h.fail("allowed a moment before the retry")
+	}
+}
+
+func (h *timeline) peek(ws []Want) {
+	before := clone(h.p)
+	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
+	h.p.Take(h.clock(), ws, 0, &out)
+	h.log = append(h.log, fmt.Sprintf("%d peek %s: %+v", h.now, show(ws), out))
+	if !slices.Equal(before.own.Items, h.p.own.Items) {
+		h.fail("a peek changed a line")
+	}
+	h.judge(ws, 1, out)
+	h.compare(ws, out.Each)
+	if h.back {
+		return
+	}
+	for i, w := range ws {
+		s := out.Each[i]
+		if (s.Current == 0) != (s.Reset == 0) {
+			h.fail("want %d: %+v", i, s)
+		}
+		if s.Reset == 0 {
+			continue
+		}
+		at := h.clock() + bucket.Instant(s.Reset/time.Microsecond)
+		if at > maxInstant {
+			continue
+		}
+		var o bucket.Outcome
+		clone(before).Take(at, []Want{w}, 0, &o)
+		if o.By >= 0 && o.Remaining <= s.Remaining {
+			h.fail("want %d: remaining %d at its reset, no more than %d", i, o.Remaining, s.Remaining)
+		}
+		clone(before).Take(at-1, []Want{w}, 0, &o)
+		if o.By >= 0 && o.Remaining > s.Remaining {
+			h.fail("want %d: remaining grew before its reset", i)
+		}
+	}
+}
+
+func sameOutcome(a, b bucket.Outcome) bool {
+	each := slices.Equal(a.Each, b.Each)
+	a.Each, b.Each = nil, nil
+	return each && fmt.Sprint(a) == fmt.Sprint(b)
+}
+
+// checkWithoutEach makes the check again without Outcome.Each, which takes the quick way, and
+// compares the answers and lines.
+func (h *timeline) checkWithoutEach(before *Partition, ws []Want, n uint32, out bucket.Outcome) {
+	other := clone(before)
+	var o bucket.Outcome
+	if err := other.Take(h.clock(), ws, n, &o); err != nil {
+		h.fail("%v", err)
+	}
+	out.Each = nil
+	if !sameOutcome(o, out) {
+		h.fail("without Each: %+v", o)
+	}
+	if h.p.own.places() != other.own.places() {
+		h.fail("without Each: %d places, want %d", other.own.places(), h.p.own.places())
+	}
+	for i := range h.p.own.places() {
+		if a, b := *other.own.at(i), *h.p.own.at(i); a != b {
+			h.fail("without Each: line %d is %+v\nwant %+v", i, a, b)
+		}
+	}
+}

@@ -1,0 +1,233 @@
+package table
+
+import (
+	"math/bits"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A Record is one line, ready to be sent: eight words of 64 bits. It has durations instead of
+// instants, so the clocks of two nodes need not agree.
+type Record struct {
+	ID ID
+	// Clock has from the top: 52 bits, the time in µs from the export until the line expires; 8
+	// bits aux; 1 bit denying; 3 bits kind. 0 µs says that the line counts no more.
+	Clock uint64
+	// Marks depend on the kind:
+	//   - exact: aux marks. Each is how long before the last hit its own hit was, in the window's
+	//     units, rounded down. So no hit is older on arrival than it was.
+	//   - slots: the slots in order, that of the last hit at the end. aux says how far into its
+	//     slot the last hit was, in 256ths, rounded down. If hits are lent, the last hit is up to a
+	//     slot ahead of the export.
+	//   - fixed: hits; µs until the window ends (negative: it has ended, but its end is remembered); µs
+	//     since it began. aux is firstHit, inZone or 0.
+	//   - token: whole tokens that are missing; the fraction; µs since the bucket was full. What was
+	//     refilled until the export is subtracted already, at the COUNT that the line was last written
+	//     under.
+	Marks [5]uint64
+}
+
+const recordAuxShift = 4
+
+func (r *Record) kind() kind { return kind(r.Clock & kindMask) }
+
+// left returns how long after the export the line expires.
+func (r *Record) left() bucket.Instant { return bucket.Instant(r.Clock >> expiryShift) }
+func (r *Record) family() family       { return families[r.Clock&kindMask] }
+
+// record returns the line as it is at now.
+func (p *Partition) record(l *line, now bucket.Instant) Record {
+	if p.expired(l, now) {
+		return Record{ID: l.id, Clock: uint64(l.kind())}
+	}
+	r := l.record(now)
+	if l.kind() == token {
+		p.tokenRecord(l, now, &r)
+	}
+	return r
+}
+
+// record is the part of Partition.record that needs no other line.
+func (l *line) record(now bucket.Instant) Record {
+	r := Record{ID: l.id, Marks: l.marks}
+	aux := uint64(0)
+	switch k := l.kind(); k {
+	case exact:
+		span := l.span()
+		last, shift := l.expiry()-span, exactShift(span)
+		now = max(now, last) // if the clock jumped back, it counts as being at the last hit
+		left := l.exactExpired(now)
+		aux = l.aux() - left
+		m := line{id: l.id}
+		for i := range aux {
+			m.setExactMark(i, uint32((last-l.exactTime(left+i, last, shift))>>shift))
+		}
+		r.Marks = m.marks
+	case slots1, slots2, slots4:
+		last, g := l.expiry()-l.span(), l.grid()
+		newest := g.slot(last)
+		if now >= g.start(newest+1) {
+			g.clearPassed(&r.Marks, newest, g.slot(now))
+		} else if now < last-bucket.Instant(g.width) {
+			// The clock jumped back. (Less than a slot is no jump: if hits are lent, the line has
+			// seen an instant ahead.)
+			now = last
+		}
+		r.Marks = g.rotated(&r.Marks, newest+1)
+		aux = uint64(last-g.start(newest)) << 8 / g.width
+	case fixed:
+		aux = l.aux()
+		r.Marks = [5]uint64{l.marks[fixedHits], uint64(l.nearby(l.fixedEnd() - now)), uint64(l.nearby(now - l.fixedStart()))}
+	}
+	r.Clock = uint64(max(l.expiry()-now, 0))<<expiryShift | aux<<recordAuxShift | l.clock&(denyingMask|kindMask)
+	return r
+}
+
+// nearby cuts a time of a fixed window to two windows before or after the export. Nodes of the
+// release before refuse a record with more, and with it the whole partition. A line has more if it
+// was folded, if it was just dropped (dropLine), or if the clock jumped back.
+func (l *line) nearby(d bucket.Instant) bucket.Instant { return min(max(d, -2*l.span()), 2*l.span()) }
+
+// tokenRecord subtracts what was refilled. The bucket refills its histories one after the other
+// (sum.go), each for as long as its tokens take at the COUNT that its line was written under. So
+// the copy says what is missing of this history after its turn so far. Then copies of several
+// histories add up to what is missing of all.
+func (p *Partition) tokenRecord(l *line, now bucket.Instant, r *Record) {
+	var buf [maxHistories]*line
+	ls := p.linesOf(l.id, tokenFamily, buf[:0])
+	sortByWrite(ls)
+	now = max(now, l.writtenAt())
+	var end, refills bucket.Instant
+	for _, m := range ls {
+		at := m.writtenAt()
+		refills = m.expiry() - at
+		end = max(end, at) + refills
+		if m == l {
+			break
+		}
+	}
+	left := min(end-now, refills)
+	whole, frac := portion(l.marks[tokenWhole], l.marks[tokenPart], left, refills, uint64(l.span()))
+	r.Marks = [5]uint64{whole, frac, uint64(max(now-l.notFullSince(), 0))}
+	r.Clock = r.Clock&(1<<expiryShift-1) | uint64(max(left, 0))<<expiryShift
+}
+
+// portion returns a/b of the tokens, rounded up. a is at most b.
+func portion(whole, frac uint64, a, b bucket.Instant, span uint64) (uint64, uint64) {
+	if a <= 0 {
+		return 0, 0
+	}
+	x, y := uint64(a), uint64(b)
+	hi, lo := bits.Mul64(whole, x)
+	whole, rest := bits.Div64(hi, lo, y)
+	hi, lo = bits.Mul64(rest, span)
+	hi2, lo2 := bits.Mul64(frac, x)
+	lo, c := bits.Add64(lo, lo2, 0)
+	lo, c2 := bits.Add64(lo, y-1, 0)
+	frac, _ = bits.Div64(hi+hi2+c+c2, lo, y)
+	if frac >= span {
+		whole, frac = whole+1, frac-span
+	}
+	return whole, frac
+}
+
+// line returns the line of the record, with instants of this node's clock. It returns false for a
+// record that no export makes.
+func (r *Record) line(now bucket.Instant) (line, bool) {
+	l := line{id: r.ID, clock: r.Clock & (denyingMask | kindMask), marks: r.Marks}
+	left := r.left()
+	aux := r.Clock >> recordAuxShift & 0xff
+	w := r.ID.Window()
+	k := l.kind()
+	if w < bucket.MinWindow || (w > bucket.MaxWindow && (w != bucket.Month || k != fixed)) {
+		return l, false
+	}
+	span := w.Micros()
+	l.setExpiry(now + left)
+	last := now + left - span
+	ok := left <= span
+	switch k {
+	case exact:
+		ok = ok && aux <= maxExact && l.exactFromRecord(last, aux)
+	case slots1, slots2, slots4:
+		// If hits are lent until an instant ahead, the line expires a window after that.
+		if g := gridOf(k, uint64(span), 0); left > span && left <= span+bucket.Instant(g.width) {
+			ok = true
+		}
+		l.slotsFromRecord(last, aux)
+	case fixed:
+		ok = true
+		l.fixedFromRecord(now, aux)
+	case token:
+		since := bucket.Instant(r.Marks[2])
+		ok = l.marks[tokenWhole] <= maxMissing && l.marks[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
+		l.marks[tokenWritten], l.marks[tokenNotFullSince] = uint64(now), uint64(now-since)
+		l.resetMissing(now)
+	default:
+		ok = false
+	}
+	if ok && left == 0 {
+		// The line counts no more. Of a fixed window, the end does not matter then.
+		l = line{id: l.id, clock: uint64(k)}
+		l.setExpiry(now)
+	}
+	return l, ok
+}
+
+// exactFromRecord turns the ages of the hits into marks.
+func (l *line) exactFromRecord(last bucket.Instant, n uint64) bool {
+	shift := exactShift(l.span())
+	units := exactUnits(last, shift)
+	before := uint32(1<<31 - 1)
+	for i := range n {
+		age := l.exactMark(i)
+		if age > before {
+			return false
+		}
+		before = age
+		l.setExactMark(i, uint32(units)-age)
+	}
+	l.setAux(n)
+	return true
+}
+
+// slotsFromRecord lays the slots out on a grid of this node's clock. Each slot of the record
+// becomes one of ours, which begins with it, or up to 1/128 of a slot later: a phase is rounded up.
+// If the last hit came before that, it counts as the first one of its slot.
+func (l *line) slotsFromRecord(last bucket.Instant, into uint64) {
+	span := l.span()
+	width := gridOf(l.kind(), uint64(span), 0).width
+	begin := last - bucket.Instant(into*width>>8)
+	s, off := uint64(begin+bias)/width, uint64(begin+bias)%width // without a phase, it begins in our slot s
+	phase := (off<<phaseBits + width - 1) / width
+	if phase > auxMask { // the beginning of the next slot
+		s, phase = s+1, 0
+	}
+	g := gridOf(l.kind(), uint64(span), phase)
+	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
+	// slots, which is (n-1)*(s+1) forward.
+	l.marks = g.rotated(&l.marks, (g.slotCount()-1)*(s+1))
+	l.clock = l.clock&(denyingMask|kindMask) | phase<<auxShift
+	l.setExpiry(max(last, g.start(s)) + span)
+}
+
+// fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of
+// our window, it keeps the line until our own boundary (fixed.go).
+func (l *line) fixedFromRecord(now bucket.Instant, aux uint64) {
+	// earlier releases have stored them uncut
+	until, since := l.nearby(bucket.Instant(l.marks[1])), l.nearby(bucket.Instant(l.marks[2]))
+	end := now + until
+	l.marks[fixedEnds], l.marks[fixedBegan] = uint64(end), uint64(now-since)
+	expiry := end
+	switch start, next := l.id.Window().Bounds(end); {
+	case aux == firstHit:
+		l.setAux(aux)
+	case aux == inZone: // the boundary is not known here, but the two clocks do not differ by an hour
+		l.setAux(aux)
+		expiry = end.Add(time.Hour)
+	case inSecondHalf(end, start, next):
+		expiry = next
+	}
+	l.setExpiry(expiry)
+}

@@ -1,0 +1,84 @@
+package table
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// However the clocks of two nodes differ, slots that travel count as at their holder, and leave a
+// part of a slot later at most.
+func TestSlotsTravel(t *testing.T) {
+	r := rand.New(rand.NewPCG(7, 7))
+	for range histories(40_000) {
+		l, sent, ahead := randomSlots(r)
+		record := l.record(sent)
+		here, ok := record.line(sent + ahead)
+		if !ok {
+			t.Fatalf("the record is refused: %+v", record)
+		}
+		checkTravelled(t, &l, &here, sent, ahead)
+	}
+}
+
+// randomSlots returns a sliding window in slots, when it is sent, and by how much the other node's
+// clock is ahead.
+func randomSlots(r *rand.Rand) (l line, sent, ahead bucket.Instant) {
+	l = line{id: ID{Key: 1, Line: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << restBits}, clock: uint64(slots1) + r.Uint64N(3)}
+	l.setAux(r.Uint64N(auxMask + 1))
+	g, last := l.grid(), noon+bucket.Instant(r.Int64N(int64(24*hour)))
+	if r.IntN(2) == 0 {
+		last = g.start(g.slot(last)) + bucket.Instant(r.IntN(3)) // the last hit came right after its slot began
+	}
+	l.setExpiry(last + l.span())
+	for s := g.slot(last) - g.slotCount() + 1; s <= g.slot(last); s++ {
+		g.setHits(&l.marks, s, r.Uint64N(3))
+	}
+	return l, last + bucket.Instant(r.Int64N(int64(l.span()))), bucket.Instant(r.Int64N(int64(48*hour))) - 24*hour
+}
+
+// checkTravelled compares what counts of a line at its holder and on a node whose clock is ahead.
+func checkTravelled(t *testing.T, l, here *line, sent, ahead bucket.Instant) {
+	t.Helper()
+	width, last := bucket.Instant(l.grid().width), l.expiry()-l.span()
+	late := 3*width/256 + 2
+	for at := sent; at < l.expiry(); at += width/3 + 1 {
+		got := here.used(at+ahead, 0)
+		want := l.used(at, 0)
+		before := l.used(max(at-late, last), 0)
+		if got < want || got > before {
+			t.Fatalf("kind %d, span %d, %d after the last hit, %d ahead: %d hits count, %d at the holder, and %d a little before", l.kind(), l.span(), at-last, ahead, got, want, before)
+		}
+	}
+}
+
+// Windows that began with their first hits overlap, and are folded into one that is longer than two
+// of them. Earlier releases have stored its beginning as it is.
+func TestStoredWindowThatBeganLongAgo(t *testing.T) {
+	p, w := openPartition(10), want(withAlgorithm(sliding(5, time.Hour), bucket.FirstHitWindow, 0), "k")
+	allowed(t, p, noon, 5, w)
+	ls := p.ExportAll(noon, false)
+	ls.Histories[0].Records[0].Marks[2] = uint64(2*hour + minute)
+	p.Replace(prepare(t, p, noon, ls))
+	if out := denied(t, p, noon, 1, w); out.Retry != time.Hour {
+		t.Errorf("%+v", out)
+	}
+}
+
+// An export reads the clock before it locks. A settlement may come between, and drop a ticket at a
+// later instant.
+func TestRecordOfADroppedNoteFitsTheReleaseBefore(t *testing.T) {
+	p, w := openPartition(10), scoped(sliding(5, time.Hour), "k")
+	do(t, p, noon, Job{bucket.Reserve, jobNumber(1)}, 1, w)
+	p.ExportAll(noon, false)
+	do(t, p, noon+second+1, Job{bucket.Settle, jobNumber(1)}, 1, w)
+	for _, r := range p.ExportChanges(noon+second, false).Histories[0].Records {
+		for _, d := range r.Marks[1:3] {
+			if most := 2 * r.ID.Window().Micros(); r.kind() == fixed && (bucket.Instant(d) < -most || bucket.Instant(d) > most) {
+				t.Errorf("a time is more than two windows away: %+v", r)
+			}
+		}
+	}
+}

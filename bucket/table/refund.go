@@ -1,0 +1,161 @@
+package table
+
+import (
+	"math"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// Refund gives hits back, but never more than were spent. With a receipt it takes out the hits that
+// this receipt is for. Without one it takes out the oldest hits, beginning with those of other
+// histories; of a token bucket it takes only those of the own history. Hits that no longer count
+// are not given back. Giving back the largest number of hits without a receipt resets the limit:
+// nothing counts any more in any history, a lockout ends, and offences are forgotten.
+//
+// out says how the limits stand afterwards; Allowed is true. A refund of 0 hits changes nothing.
+// Errors are those of Take.
+func (p *Partition) Refund(now bucket.Instant, wants []Want, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
+	return p.refund(now, wants, hits, r, false, out)
+}
+
+// ReturnLoan is Refund for the hits of a loan that were not handed out. The loan is over then.
+func (p *Partition) ReturnLoan(now bucket.Instant, wants []Want, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
+	return p.refund(now, wants, hits, r, true, out)
+}
+
+func (p *Partition) refund(now bucket.Instant, wants []Want, hits uint32, r bucket.Receipt, loan bool, out *bucket.Outcome) error {
+	if err := p.lockToDecide(wants); err != nil {
+		return err
+	}
+	defer p.mu.Unlock()
+	now = clamp(now)
+	if loan {
+		p.removeLoan(receiptInstant(r, p.epoch), wants, uint64(hits))
+	}
+	p.refundAndTell(now, wants, uint64(hits), r, out)
+	return nil
+}
+
+// refundAndTell refunds hits. The outcome has the most that went back under any limit.
+func (p *Partition) refundAndTell(now bucket.Instant, wants []Want, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
+	var before [bucket.MaxWants]uint64
+	ts := p.tallies(len(wants))
+	for i := range wants {
+		p.tally(now, &wants[i], 0, &ts[i])
+		before[i] = ts[i].used
+	}
+	p.refundAll(now, wants, hits, r)
+	p.tell(now, wants, out)
+	var refunded uint64
+	for i := range wants {
+		refunded = max(refunded, subSat(before[i], p.tallyBuf[i].used))
+	}
+	if isReset := hits == bucket.MaxHits && r == 0; !isReset && refunded > 0 {
+		setReplaced(out, min(refunded, hits))
+	}
+}
+
+// refundAll gives hits back under every want.
+func (p *Partition) refundAll(now bucket.Instant, wants []Want, hits uint64, r bucket.Receipt) {
+	at := receiptInstant(r, p.epoch)
+	for i := range wants {
+		switch w := &wants[i]; {
+		case hits == bucket.MaxHits && r == 0:
+			p.reset(now, w)
+		case hits == 0 || sameLineEarlier(wants, i):
+		case w.Limit.Unit == bucket.Places:
+			p.freePlaces(now, w, int(hits))
+		// of another epoch: somebody else may have brought the value, too
+		case w.Limit.Unit == bucket.Values && r != 0 && at < 0:
+		case w.Limit.Unit == bucket.Values:
+			p.takeBackValue(now, at, w, 0)
+		default:
+			p.refundLocked(now, at, w, w.amount(hits))
+		}
+	}
+}
+
+// reset forgets all that was spent under a want, in all histories, and the offences against it.
+func (p *Partition) reset(now bucket.Instant, w *Want) {
+	switch {
+	case w.Limit.Unit >= bucket.Places:
+		p.freePlaces(now, w, MaxPartitionLines)
+	case w.Limit.Algorithm == bucket.TokenBucket:
+		for h := range p.histories {
+			if l := h.find(w.ID, tokenFamily); l != nil {
+				p.dropLine(now, h, l)
+			}
+		}
+	default:
+		p.refundLocked(now, -1, w, math.MaxUint64)
+	}
+	p.forgetOffences(now, w)
+}
+
+func (p *Partition) refundLocked(now, at bucket.Instant, w *Want, hits uint64) {
+	var t tally
+	p.findLines(w, &t)
+	several := t.histories > 0
+	if several && at < 0 && w.Limit.Algorithm != bucket.TokenBucket {
+		for _, h := range p.others {
+			if l := h.find(w.ID, familyOf(w.Limit.Algorithm)); l != nil {
+				was := l.used(now, w.Limit.Count)
+				p.refundLine(now, -1, w, min(hits, was), h, l)
+				hits -= min(hits, was)
+			}
+		}
+	}
+	switch l := t.own; {
+	case l == nil || hits == 0:
+	case several && w.Limit.Algorithm == bucket.TokenBucket:
+		if (at < 0 || at >= l.notFullSince()) && !p.expired(l, now) {
+			if at >= 0 {
+				hits = t.tokenRefundable(at, w.Limit.Count, hits)
+			}
+			// as of the last spending, which the next refund counts from
+			t.writeTokenSum(0, w.Limit.Count, 0, hits)
+		}
+		p.noteRefund(l)
+	default:
+		p.refundLine(now, at, w, hits, &p.own, l)
+	}
+}
+
+func (p *Partition) refundLine(now, at bucket.Instant, w *Want, hits uint64, h *history, l *line) {
+	if hits == 0 {
+		return
+	}
+	if l.refund(now, at, w.Limit.Count, hits) {
+		p.noteRefund(l)
+	} else {
+		p.dropLine(now, h, l)
+	}
+}
+
+// dropLine drops a line that counts nothing more.
+func (p *Partition) dropLine(now bucket.Instant, h *history, l *line) {
+	p.noteRefund(l)
+	if p.exportsChangesOf(l) {
+		// The line stays for a moment with nothing spent, so that the next export tells the copy.
+		l.end(now)
+		return
+	}
+	h.removeLine(l)
+	p.release(1)
+}
+
+func (p *Partition) noteRefund(l *line) {
+	l.clearDenying()
+	p.clearEvictHint()
+	p.change(l)
+}
+
+// sameLineEarlier reports whether an earlier want has the same line.
+func sameLineEarlier(wants []Want, i int) bool {
+	for j := range i {
+		if wants[j].ID == wants[i].ID && wants[j].Limit.Algorithm == wants[i].Limit.Algorithm {
+			return true
+		}
+	}
+	return false
+}

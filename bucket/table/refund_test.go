@@ -1,0 +1,116 @@
+package table
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A reset forgets all that was spent: whatever the limit counts, whichever history has it, and also
+// in the copy.
+func TestResetForgetsAll(t *testing.T) {
+	for _, text := range []string{"6/1h", "60/1h", "6/1h fixed_window", "6/1h first_hit_window", "6/1h token_bucket", "6/1h requests", "6/1h token_bucket requests", "6/1h distinct"} {
+		for claims := range uint64(3) {
+			p := openPartition(100)
+			replica := openPartition(100)
+			w := scoped(mustParse(t, text), "k")
+			replica.SetState(Shut, 0)
+			for i := range uint32(6) {
+				allowed(t, p, noon, 1, withValue(w, i+1))
+				if i%3 == 2 && uint64(i/3) < claims {
+					p.SetHistory(HistoryName{Epoch: uint64(i)})
+				}
+			}
+			replica.Replace(prepare(t, replica, noon, p.ExportAll(noon, false)))
+			if out := refund(t, p, noon+second, bucket.MaxHits, 0, w); out.Current != 0 {
+				t.Errorf("%s, %d claims: %d count after a reset", text, claims, out.Current)
+			}
+			allowed(t, p, noon+second, 1, withValue(w, 7))
+			replica.Apply(prepare(t, replica, noon+second, p.ExportChanges(noon+second, false)))
+			replica.SetState(Open, 2)
+			if out := take(t, replica, noon+second, 0, w); out.Current != 1 {
+				t.Errorf("%s, %d claims: the copy counts %d, want the one hit since the reset", text, claims, out.Current)
+			}
+			p.table.Expire(noon+3*hour, 1)
+			if p.Len() != 0 {
+				t.Errorf("%s, %d claims: %d lines do not expire", text, claims, p.Len())
+			}
+		}
+	}
+}
+
+// A request may cost the largest number of hits. If another rule denies it, they come back with a
+// receipt, and that is no reset.
+func TestLargestGiveBackWithAReceiptIsNoReset(t *testing.T) {
+	p, w := openPartition(100), scoped(mustParse(t, "5/1h distinct"), "k")
+	for i := range uint32(4) {
+		allowed(t, p, noon, 1, withValue(w, i+1))
+	}
+	r := allowed(t, p, noon+second, bucket.MaxHits, withValue(w, 5)).Receipt
+	if out := refund(t, p, noon+second, bucket.MaxHits, r, withValue(w, 5)); out.Current != 4 {
+		t.Errorf("%d values count, want the four of other requests", out.Current)
+	}
+}
+
+// A give-back with an id does what one without does, and does it once.
+func TestGiveBackWithAnID(t *testing.T) {
+	p, values := openPartition(100), scoped(mustParse(t, "5/1h distinct"), "k")
+	allowed(t, p, noon, 1, withValue(values, 1))
+	do(t, p, noon, Job{bucket.Once, jobNumber(1)}, -1, withValue(values, 1))
+	if out := take(t, p, noon, 0, values); out.Current != 0 {
+		t.Errorf("%d values count after the only one was given back", out.Current)
+	}
+	w := scoped(mustParse(t, "1/1m lockout=1h"), "k")
+	allowed(t, p, noon, 1, w)
+	denied(t, p, noon, 1, w)
+	do(t, p, noon, Job{bucket.Once, jobNumber(2)}, -bucket.MaxHits, w)
+	allowed(t, p, noon, 1, w)
+	do(t, p, noon, Job{bucket.Once, jobNumber(2)}, -bucket.MaxHits, w)
+	if out := denied(t, p, noon, 1, w); out.Retry != time.Hour {
+		t.Errorf("after the same reset came again: %+v", out)
+	}
+}
+
+// A key that is still over its limit after a give-back is not evicted, however the hits came back.
+func TestGiveBackKeepsADenyingLine(t *testing.T) {
+	w := scoped(sliding(100, time.Hour), "debtor")
+	for name, giveBack := range map[string]func(p *Partition){
+		"refund":       func(p *Partition) { refund(t, p, noon, 5, 0, w) },
+		"refund, once": func(p *Partition) { do(t, p, noon, Job{bucket.Once, jobNumber(2)}, -5, w) },
+		"settle":       func(p *Partition) { do(t, p, noon, Job{bucket.Settle, jobNumber(1)}, 5, w) },
+		"undo":         func(p *Partition) { do(t, p, noon, Job{bucket.Undo, jobNumber(1)}, 10, w) },
+	} {
+		for _, claimed := range []bool{false, true} {
+			p := openPartition(10)
+			do(t, p, noon, Job{bucket.Reserve, jobNumber(1)}, 10, w)
+			do(t, p, noon, Job{Op: bucket.Charge}, 200, w)
+			if claimed {
+				p.SetHistory(HistoryName{Epoch: 2})
+			}
+			denied(t, p, noon, 1, w)
+			giveBack(p)
+			for i := range 50 {
+				take(t, p, noon+second, 1, want(sliding(5, 2*time.Hour), strconv.Itoa(i)))
+			}
+			if out := take(t, p, noon+second, 1, w); out.Allowed {
+				t.Errorf("%s, claimed %v: a flood of keys has reset the key: %+v", name, claimed, out)
+			}
+		}
+	}
+}
+
+// After a claim a token bucket has a line in two histories. A refund is no spending, so the next
+// refund gives back as much.
+func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
+	p, w := openPartition(10), want(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 1000), "k")
+	allowed(t, p, noon, 100, w)
+	p.SetHistory(HistoryName{Epoch: 2})
+	r := allowed(t, p, noon, 100, w).Receipt
+	for _, want := range []uint64{140, 110} { // 30 have refilled
+		if out := refund(t, p, noon+30*second, 30, r, w); out.Current != want {
+			t.Errorf("%d tokens are missing, want %d", out.Current, want)
+		}
+	}
+}

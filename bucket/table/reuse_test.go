@@ -1,0 +1,87 @@
+package table
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A partition's changes go to two copies. Copy a gets new memory in each round. Copy b always gets
+// the same memory again, for the exported changes, the lines that are read, and what is prepared
+// from them. Both copies must stay the same.
+func TestReusedMemory(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	from := NewTable(Config{Partitions: 1}).Partition(0)
+	a := NewTable(Config{Partitions: 1}).Partition(0)
+	b := NewTable(Config{Partitions: 1}).Partition(0)
+	from.SetHistory(HistoryName{Epoch: 1, StartID: 1})
+	from.SetState(Open, 1)
+	limits := []bucket.Limit{{Count: 5, Window: 60_000}, {Count: 500, Window: 60_000}, {Count: 9, Window: 60_000, Algorithm: bucket.FixedWindow},
+		{Count: 9, Burst: 9, Window: 60_000, Algorithm: bucket.TokenBucket}}
+	now := bucket.Instant(1 << 50)
+	ready, err := a.Prepare(now, from.ExportAll(now, false))
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.Replace(ready)
+	ready, _ = b.Prepare(now, a.ExportAll(now, false))
+	b.Replace(ready)
+	var read Lines
+	var again Prepared
+	for round := range 500 {
+		now += bucket.Instant(r.IntN(20_000_000))
+		for range r.IntN(12) {
+			l := limits[r.IntN(len(limits))]
+			id := ID{Key: uint64(r.IntN(20)) << 58, Line: uint64(l.Window)<<restBits | uint64(l.Algorithm)}
+			var out bucket.Outcome
+			if err := from.Take(now, []Want{{ID: id, Limit: l}}, 1, &out); err != nil {
+				t.Fatal(err)
+			}
+		}
+		packet := AppendLines(nil, from.ExportChanges(now, false))
+		fresh, _, err := ReadLines(packet)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := read.read(packet); err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Equal(AppendLines(nil, &read), packet) || !bytes.Equal(AppendLines(nil, fresh), packet) {
+			t.Fatalf("round %d: read other lines than were written", round)
+		}
+		ready, err = a.Prepare(now, fresh)
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.Apply(ready)
+		if err := b.PrepareInto(&again, now, &read); err != nil {
+			t.Fatal(err)
+		}
+		b.Apply(&again)
+		linesOfA, linesOfB := AppendLines(nil, a.Snapshot(now, false)), AppendLines(nil, b.Snapshot(now, false))
+		if !bytes.Equal(linesOfA, linesOfB) || len(linesOfB) != len(AppendLines(nil, from.Snapshot(now, false))) {
+			t.Fatalf("round %d: two copies of one partition differ", round)
+		}
+	}
+	if _, err := read.read([]byte("bad")); err == nil || read.Len() != 0 {
+		t.Errorf("after bad bytes: %v, %d lines", err, read.Len())
+	}
+}
+
+// A Prepared that was not applied yet still reserves room in its partition. To use its memory again
+// is a mistake of the caller.
+func TestWaitingPreparedCannotBeReused(t *testing.T) {
+	p := NewTable(Config{Partitions: 1}).Partition(0)
+	ready, err := p.Prepare(0, &Lines{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if recover() == nil {
+			t.Error("no panic: its room would never be released")
+		}
+	}()
+	_ = p.PrepareInto(ready, 0, &Lines{})
+}

@@ -1,0 +1,49 @@
+//go:build linux && (amd64 || arm64)
+
+package table
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// The collector is told that lines lie outside its heap. So must those that arrive from another
+// node or from a snapshot, or the collector would run all the time.
+func TestLinesArriveOutsideTheHeap(t *testing.T) {
+	from := openPartition(1000)
+	from.SetHistory(HistoryName{1, 1})
+	for i := range 500 {
+		take(t, from, noon, 1, want(sliding(10, time.Hour), fmt.Sprint(i)))
+	}
+	if onHeap(&from.own) {
+		t.Fatal("the lines of Take are on the heap, want them in reserved addresses")
+	}
+	for _, x := range []struct {
+		name  string
+		use   func(*Partition, *Prepared)
+		lines int
+	}{
+		{"Replace", (*Partition).Replace, 500},
+		{"Apply", (*Partition).Apply, 500},
+		{"Merge", (*Partition).Merge, 500},
+		{"Discard", func(_ *Partition, pr *Prepared) { pr.Discard() }, 0},
+		{"Apply too late", func(p *Partition, pr *Prepared) { p.SetSeq(1 << 40); p.Apply(pr) }, 0},
+	} {
+		p := openPartition(1000)
+		p.SetState(Shut, 1)
+		pr := prepare(t, p, noon, from.ExportAll(noon, true))
+		x.use(p, pr)
+		if p.Len() != x.lines {
+			t.Errorf("%s: %d lines, want %d", x.name, p.Len(), x.lines)
+		}
+		for h := range p.histories {
+			if h.count > 0 && onHeap(h) {
+				t.Errorf("%s: %d lines are on the heap", x.name, h.count)
+			}
+		}
+	}
+}
+
+// onHeap reports whether the lines lie on the heap. Elsewhere there is room behind them.
+func onHeap(h *history) bool { return len(h.Items) == cap(h.Items) }

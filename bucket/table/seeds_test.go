@@ -1,0 +1,34 @@
+package table
+
+import (
+	"flag"
+	"iter"
+)
+
+var (
+	modelSeeds = flag.Int("bucket.seeds", 0, "how many random histories each test against a model runs (0: a few thousand)")
+	modelFirst = flag.Int("bucket.first", 0, "the first seed of these tests")
+)
+
+// seeds returns the seeds of a test against a model: so many, and those that once failed, unless
+// -bucket.seeds says otherwise.
+func seeds(usual int, failed ...int) iter.Seq[int] {
+	n := *modelSeeds
+	if n == 0 {
+		n = histories(usual)
+	} else {
+		failed = nil
+	}
+	return func(yield func(seed int) bool) {
+		for _, seed := range failed {
+			if !yield(seed) {
+				return
+			}
+		}
+		for i := range n {
+			if !yield(*modelFirst + i) {
+				return
+			}
+		}
+	}
+}

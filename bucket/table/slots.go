@@ -1,0 +1,196 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// A sliding window of COUNT above 10 counts its hits in slots of time: 40 slots of one byte, 20 of
+// two or 10 of four, whichever has room for COUNT.
+//
+// The n slots form a ring. Each is window/(n−1) long, rounded up, and a hit counts until n slots
+// after its own slot began. That is at least the window, so never too many hits pass, and at most
+// one slot more. (Slots of window/n would be too short: a hit at the end of a slot would leave
+// after n−1 slots, and up to twice COUNT could pass.) No hit counts after the line has expired, so
+// Retry never exceeds the window.
+//
+// aux/128 is the phase of the grid: by how much of a slot the slots are shifted. It is 0 in a new
+// line. A line that came from another node keeps the phase that its slots had there, rounded up. So
+// k moves make it stricter by k/128 of a slot, not by k slots.
+
+func (l *line) grid() grid { return gridOf(l.kind(), uint64(l.span()), l.aux()) }
+
+// A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A
+// check makes it once, and uses it to count, to spend and to tell a wait.
+type slotView struct {
+	grid    grid
+	marks   [5]uint64
+	current uint64 // the number of the slot that the instant is in
+	valid   bool   // false: the view was not made, or the line has changed since
+}
+
+// view fills in v. If now is before the last hit, the view is of the last hit's instant.
+func (l *line) view(v *slotView, now bucket.Instant) {
+	v.grid = l.grid()
+	v.valid = true
+	v.marks = l.marks
+	last := l.expiry() - l.span()
+	if now <= last {
+		v.current = v.grid.slot(last)
+		return
+	}
+	v.current = v.grid.slot(now)
+	if last >= v.grid.start(v.current) {
+		return
+	}
+	v.grid.clearPassed(&v.marks, v.grid.slot(last), v.current)
+}
+
+func (v *slotView) wait(need uint64, expiry bucket.Instant) bucket.Instant {
+	return v.grid.wait(&v.marks, v.current, need, expiry)
+}
+
+func (l *line) slotsUsed(now bucket.Instant) uint64 {
+	var v slotView
+	l.view(&v, now)
+	return v.grid.sum(&v.marks)
+}
+
+func (l *line) slotsWait(now bucket.Instant, need uint64) bucket.Instant {
+	var v slotView
+	l.view(&v, now)
+	return v.wait(need, l.expiry())
+}
+
+func (l *line) slotsSpend(now bucket.Instant, hits uint64) {
+	var v slotView
+	l.view(&v, now)
+	l.slotsAdd(&v, now, hits)
+}
+
+// slotsAdd spends hits on the line, and keeps its view up to date.
+func (l *line) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
+	span := l.span()
+	now = max(now, l.expiry()-span)
+	l.setExpiry(now + span)
+	for {
+		n := addSat(v.grid.hits(&v.marks, v.current), hits)
+		if n > v.grid.maxHits() {
+			if v.grid.lanesLog > 1 {
+				// The slot is full: COUNT was raised on the live line, or copies were added up.
+				l.marks = v.marks
+				l.convert(max(l.kind()+1, slidingKind(n)), 0)
+				l.view(v, now)
+				continue
+			}
+			n = v.grid.maxHits()
+		}
+		v.grid.setHits(&v.marks, v.current, n)
+		l.marks = v.marks
+		return
+	}
+}
+
+// slotsRefund keeps the hits that no longer count: if the clock jumps back, they count again.
+func (l *line) slotsRefund(now, at bucket.Instant, hits uint64) bool {
+	g := l.grid()
+	span := l.span()
+	last := l.expiry() - span
+	now = max(now, last)
+	first, end := g.slot(now)-(g.slotCount()-1), g.slot(last)
+	take := func(s uint64) {
+		v := g.hits(&l.marks, s)
+		d := min(v, hits)
+		g.setHits(&l.marks, s, v-d)
+		hits -= d
+	}
+	if at >= 0 {
+		s := g.slot(at)
+		if at+span <= now || s < first || at > last {
+			return true // they no longer count, or the line began anew since
+		}
+		for i := s; i <= min(s+1, end); i++ { // convert may have moved the hits to s+1
+			take(i)
+		}
+	}
+	for s := first; hits > 0 && s <= end; s++ {
+		take(s)
+	}
+	for s := end; s > end-g.slotCount(); s-- {
+		if g.hits(&l.marks, s) > 0 {
+			// The hits that are left were spent before their slot ended.
+			l.setExpiry(min(last, g.start(s+1)-1) + span)
+			return true
+		}
+	}
+	return false
+}
+
+// hitsAt are hits of one line, and the latest time at which they may have been spent.
+type hitsAt struct {
+	at    bucket.Instant
+	count uint64
+}
+
+// hits lists the hits of a sliding line that count at now, oldest first.
+func (l *line) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
+	h := buf[:0]
+	span := l.span()
+	last := l.expiry() - span
+	if l.kind() == exact {
+		for i, n := l.exactExpired(now), l.aux(); i < n; i++ {
+			h = append(h, hitsAt{l.exactTime(i, last, exactShift(span)), 1})
+		}
+		return h
+	}
+	var v slotView
+	l.view(&v, now)
+	for s := v.current - (v.grid.slotCount() - 1); s <= v.current; s++ {
+		if n := v.grid.hits(&v.marks, s); n > 0 {
+			h = append(h, hitsAt{min(last, v.grid.start(s+1)-1), n})
+		}
+	}
+	return h
+}
+
+// convert changes a sliding line to kind k, or to a coarser one if its counts need that. aux is the
+// new grid's phase.
+//
+// A line is converted when COUNT was raised while it was live, and when copies are added up. Kinds
+// only become coarser until the line expires. Every hit goes to the slot of the latest time at
+// which it may have been spent. So no hit leaves early, and none stays longer than one slot of the
+// new kind.
+func (l *line) convert(k kind, aux uint64) {
+	var buf [40]hitsAt
+	last := l.expiry() - l.span()
+	h := l.hits(last, &buf)
+	l.setHits(k, aux, last, h)
+}
+
+// setHits makes the line one of kind k or coarser, with these hits. last is the time of the last hit.
+func (l *line) setHits(k kind, aux uint64, last bucket.Instant, h []hitsAt) {
+	span := l.span()
+again:
+	for {
+		g := gridOf(k, uint64(span), aux)
+		var m [5]uint64
+		newest := g.slot(last)
+		for _, x := range h {
+			s := g.slot(x.at)
+			if s+g.slotCount() <= newest {
+				continue
+			}
+			v := addSat(g.hits(&m, s), x.count)
+			if v > g.maxHits() {
+				if g.lanesLog > 1 {
+					k, aux = k+1, 0
+					continue again
+				}
+				v = g.maxHits()
+			}
+			g.setHits(&m, s, v)
+		}
+		flags := l.clock & denyingMask
+		l.clock = uint64(k) | flags | aux<<auxShift
+		l.marks = m
+		l.setExpiry(last + span)
+		return
+	}
+}

@@ -1,0 +1,56 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// A sliding window has a ring of slots (slots.go). Where the ring begins depends on the node's
+// clock. So when a line goes from a holder's table into that of a replica as it is, its ring must
+// be turned.
+
+// A slotTurn says how the slots of a line turn from the holder's clock to this node's. It is the
+// same for most lines of one message.
+type slotTurn struct {
+	// These say which lines it is for.
+	window bucket.Window
+	layout uint64         // kind and phase, as in line.clock
+	ahead  bucket.Instant // this node's clock less the holder's
+
+	span  bucket.Instant
+	from  grid
+	turn  uint64 // the slot that the ring begins with here
+	phase uint64 // of the grid here, rounded up
+	late  uint64 // by how many µs each slot begins later because of that
+}
+
+// turnSlots makes a line of the holder's table one of this node's. It returns false if the last hit
+// would fall into the slot before its own. That is rare. Record.line can read such a line.
+func (l *line) turnSlots(t *slotTurn, ahead bucket.Instant) bool {
+	if layout := l.clock & (auxMask<<auxShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
+		*t = newSlotTurn(l, ahead)
+		t.layout = layout
+	}
+	last := l.expiry() - t.span
+	if (uint64(last+bias)-t.from.offset)%t.from.width < t.late {
+		return false
+	}
+	if t.turn != 0 {
+		l.marks = t.from.rotated(&l.marks, t.turn)
+	}
+	l.clock = l.clock&(denyingMask|kindMask) | t.phase<<auxShift
+	l.setExpiry(last + ahead + t.span)
+	return true
+}
+
+func newSlotTurn(l *line, ahead bucket.Instant) slotTurn {
+	g := l.grid()
+	width, slots := int64(g.width), int64(g.slotCount())
+	shift := int64(g.offset) + int64(ahead)
+	begin := (shift%width + width) % width // where in a slot of this node's clock the holder's slots begin
+	moved := (shift - begin) / width       // by so many slots
+	phase := uint64(begin<<phaseBits+width-1) / g.width
+	late := phase*g.width>>phaseBits - uint64(begin)
+	if phase > auxMask { // the beginning of the next slot
+		phase = 0
+		moved++
+	}
+	return slotTurn{window: l.id.Window(), ahead: ahead, span: l.span(), from: g, turn: uint64((-moved%slots + slots) % slots), phase: phase, late: late}
+}

@@ -1,0 +1,268 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// Take decides one check. If all wants allow it, it spends hits on every one of them, else on none.
+// With 0 hits it is a peek: it says whether one hit would be allowed and how the limits stand, and
+// changes nothing.
+//
+// There are 1 to MaxWants wants, all with the same ID.Key. Errors are ErrNotHeld, ErrFrozen and
+// ErrBadWants.
+func (p *Partition) Take(now bucket.Instant, wants []Want, hits uint32, out *bucket.Outcome) error {
+	if err := p.lockToDecide(wants); err != nil {
+		return err
+	}
+	p.takeLocked(clamp(now), wants, hits, out)
+	p.mu.Unlock()
+	return nil
+}
+
+func clamp(now bucket.Instant) bucket.Instant { return min(max(now, 0), maxInstant) }
+
+func (p *Partition) takeLocked(now bucket.Instant, wants []Want, hits uint32, out *bucket.Outcome) {
+	if len(wants) == 1 && p.takeQuickly(now, &wants[0], uint64(hits), out) {
+		return
+	}
+	p.decide(now, wants, Job{}, uint64(hits), out, p.tallies(len(wants)))
+}
+
+// decide counts what is used under every want, spends on all of them or none, and reports how they
+// stand.
+func (p *Partition) decide(now bucket.Instant, wants []Want, job Job, hits uint64, out *bucket.Outcome, ts []tally) {
+	resetOutcome(out)
+	n := max(hits, 1)
+	exceeded, notes := false, 0
+	if job.ID != 0 {
+		notes = 1 // the mark
+	}
+	for i := range wants {
+		w, t := &wants[i], &ts[i]
+		p.tally(now, w, job.ID, t)
+		t.fits = (t.locked == 0 && t.used+w.amount(n) <= uint64(w.Limit.Most())) || job.Op == bucket.Charge
+		if t.fits {
+			t.amount = n
+			if w.Limit.Unit != bucket.Hits || job.Op == bucket.Reserve {
+				t.amount = w.spends(hits)
+				notes += w.notes(job.Op)
+			}
+			continue
+		}
+		t.amount = 0
+		exceeded = exceeded || w.Limit.LocksOut()
+		if w.Shadow {
+			out.Shadowed |= 1 << i
+		} else {
+			out.Allowed = false
+		}
+	}
+	if exceeded && (hits > 0 || job.Op == bucket.Reserve) {
+		p.noteOffences(now, wants, ts, job.Op, n)
+	}
+	switch {
+	case hits == 0 && job.Op != bucket.Reserve:
+		p.report(now, wants, ts, n, out)
+		if len(wants) == 1 && wants[0].Shadow {
+			out.LockedOut = ts[0].locked != 0
+		}
+		return
+	case !out.Allowed:
+		p.noteDenial(now, wants, ts, n)
+	case !p.insertMissing(now, wants, ts, notes):
+		p.answerFull(out, 1)
+		return
+	default:
+		p.spend(now, 0, wants, ts)
+		out.Receipt = receipt(now, p.epoch)
+	}
+	if notes == 0 || !out.Allowed {
+		p.report(now, wants, ts, n, out)
+		return
+	}
+	takePlaces(now, wants, ts, job.Op)
+	p.report(now, wants, ts, n, out)
+	p.writeNotes(now, wants, ts, job, hits, notes)
+}
+
+// answerFull answers so many checks that the table is full.
+func (p *Partition) answerFull(out *bucket.Outcome, times uint32) {
+	*out = bucket.Outcome{Each: out.Each, By: -1, Full: true}
+	clear(out.Each)
+	p.table.full.Add(uint64(times))
+}
+
+// insertMissing makes the lines that the wants need and do not have: all of them, or none if the
+// table is full. A shadow want never denies, so if there is only room for the others, the shadow
+// goes without a line. It also reserves room for notes of a job.
+func (p *Partition) insertMissing(now bucket.Instant, wants []Want, ts []tally, notes int) bool {
+	missing, needed := 0, 0
+	for i := range wants {
+		if ts[i].amount > 0 && ts[i].own == nil {
+			missing++
+			if !wants[i].Shadow {
+				needed++
+			}
+		}
+	}
+	if missing+notes == 0 {
+		return true
+	}
+	if len(p.own.ofKey(wants[0].ID.Key))+missing > maxKeyLines {
+		return false // see lineTable: more lines of one key would slow down its neighbours
+	}
+	room := missing
+	if !p.reserveEvicting(now, wants, missing+notes) {
+		if needed == missing || (needed+notes > 0 && !p.reserveEvicting(now, wants, needed+notes)) {
+			return false
+		}
+		room = needed
+	}
+	for i := range wants {
+		w, t := &wants[i], &ts[i]
+		if t.amount == 0 || p.own.find(w.ID, familyOf(w.Limit.Algorithm)) != nil {
+			continue
+		}
+		if room < missing && w.Shadow {
+			t.amount = 0
+			continue
+		}
+		p.insert(w.ID, kindFor(&w.Limit))
+		room--
+		missing--
+	}
+	p.table.release(room) // two wants may need the same line
+	for i := range wants {
+		p.findLines(&wants[i], &ts[i]) // evicting and inserting has moved lines
+	}
+	return true
+}
+
+// spend spends the amount of every tally. lentUntil is above 0 if another member hands the hits out
+// until then.
+func (p *Partition) spend(now, lentUntil bucket.Instant, wants []Want, ts []tally) {
+	for i := range wants {
+		w, t := &wants[i], &ts[i]
+		if t.amount == 0 {
+			continue
+		}
+		if spentEarlier(ts, i) {
+			t.used += t.amount
+			if t.used >= uint64(w.Limit.Most()) {
+				p.markDenying(t.own)
+			}
+			t.slots.valid = false
+			continue
+		}
+		if lentUntil > 0 {
+			t.lend(now, lentUntil, w)
+			p.noteSpent(w, t)
+		} else {
+			p.spendTally(now, w, t)
+		}
+	}
+}
+
+// spendTally spends the amount of one tally on its line.
+func (p *Partition) spendTally(now bucket.Instant, w *Want, t *tally) {
+	switch {
+	case t.slots.valid:
+		t.own.slotsAdd(&t.slots, now, t.amount)
+	case t.histories == 0:
+		t.own.spend(now, w, t.amount)
+	default:
+		t.spendWithOthers(w, now)
+	}
+	p.noteSpent(w, t)
+}
+
+// noteSpent notes that the amount of a tally was spent on its line.
+func (p *Partition) noteSpent(w *Want, t *tally) {
+	t.used += t.amount
+	if t.used >= uint64(w.Limit.Most()) {
+		t.own.setDenying()
+	} else {
+		t.own.clearDenying()
+		p.clearEvictHint()
+	}
+	p.change(t.own)
+}
+
+// spentEarlier reports whether want i has the line of an earlier want, which was spent on already.
+// Callers should merge such wants. If they did not, the hits are counted once, and the strictest
+// limit holds.
+func spentEarlier(ts []tally, i int) bool {
+	for j := range i {
+		if ts[j].own == ts[i].own && ts[j].amount > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// noteDenial marks the lines that deny, so that they are not evicted, and counts the denied
+// attempts of wants that ask for it.
+func (p *Partition) noteDenial(now bucket.Instant, wants []Want, ts []tally, n uint64) {
+	for i := range wants {
+		if w, t := &wants[i], &ts[i]; !t.fits && !w.Shadow {
+			p.keepLines(w, t)
+		}
+	}
+	counted := false
+	for i := range wants {
+		if w := &wants[i]; w.CountDenied && !w.Shadow && !ts[i].fits {
+			p.countAttempt(now, w, w.amount(n))
+			counted = true
+		}
+	}
+	if counted {
+		for i := range wants {
+			p.findLines(&wants[i], &ts[i]) // inserting lines of attempts has moved others
+		}
+	}
+}
+
+// keepLines marks the lines of a want as denying, in all histories.
+func (p *Partition) keepLines(w *Want, t *tally) {
+	if w.Limit.Unit == bucket.Values {
+		p.keepValues(w)
+	}
+	if t.own != nil {
+		p.markDenying(t.own)
+	}
+	for _, l := range t.all[:t.histories] {
+		p.markDenying(l)
+	}
+}
+
+// countAttempt counts denied hits on the line beside the want's own. It evicts nothing for that: an
+// attempt that is not counted does no harm.
+func (p *Partition) countAttempt(now bucket.Instant, w *Want, n uint64) {
+	l := p.own.find(w.ID.Attempts(), attemptsFamily)
+	if l == nil {
+		if p.lenLocked() >= MaxPartitionLines || !p.table.reserve(1) {
+			return
+		}
+		l = p.insert(w.ID.Attempts(), attempts)
+	}
+	if now >= l.expiry() {
+		l.clear(attempts)
+	}
+	l.slotsSpend(now, n)
+}
+
+// insert makes a line of the own history. The caller has reserved its room in the table.
+func (p *Partition) insert(id ID, k kind) *line {
+	l := p.insertIn(&p.own, id, k)
+	p.clearEvictHint()
+	return l
+}
+
+// insertIn is insert for any history. Its callers must call clearEvictHint.
+func (p *Partition) insertIn(h *history, id ID, k kind) *line {
+	before := h.bytes()
+	h.grow(1)
+	l := h.insert(id, k)
+	if after := h.bytes(); after != before {
+		p.table.bytes.Add(after - before)
+	}
+	return l
+}

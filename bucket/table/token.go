@@ -1,0 +1,277 @@
+package table
+
+import (
+	"math/bits"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A token bucket holds up to burst tokens, and refills COUNT of them per window.
+//
+// The line stores the tokens that were spent and have not come back yet: a whole number and a
+// fraction. The fraction's denominator is the window in µs, because in t µs the bucket refills
+// exactly t × COUNT of those parts. So nothing is ever rounded, whatever COUNT a check brings. The
+// time since the line was last written is refilled at the COUNT of the check that comes next.
+//
+// This is the generic cell rate algorithm (GCRA, ATM Forum TM 4.0), with tokens in place of the
+// theoretical arrival time.
+
+// The marks of a token bucket. aux says until when hits are lent.
+const (
+	tokenWhole        = iota // whole tokens that are missing
+	tokenPart                // and the fraction
+	tokenWritten             // as of which instant: that of the last spending
+	tokenNotFullSince        // when the bucket was last full; a receipt from before needs no refund
+	tokenMissing             // for refunds; see noteMissing
+)
+
+func (l *line) writtenAt() bucket.Instant    { return bucket.Instant(l.marks[tokenWritten]) }
+func (l *line) notFullSince() bucket.Instant { return bucket.Instant(l.marks[tokenNotFullSince]) }
+
+// tokenSpent returns the tokens that are missing at now.
+func (l *line) tokenSpent(now bucket.Instant, count uint32) (whole, frac uint64) {
+	at := l.refillStart(count)
+	if now <= at {
+		return l.marks[tokenWhole], l.marks[tokenPart]
+	}
+	return spentAfter(l.marks[tokenWhole], l.marks[tokenPart], uint64(now-at), count, uint64(l.span()))
+}
+
+// spentAfter returns what is still missing of so many tokens after elapsed µs.
+func spentAfter(whole, frac, elapsed uint64, count uint32, span uint64) (uint64, uint64) {
+	hi, lo := bits.Mul64(elapsed, uint64(count))
+	var q, r uint64
+	switch {
+	case hi == 0 && lo < span:
+		r = lo
+	case hi == 0:
+		q = lo / span
+		r = lo - q*span
+	case hi >= span:
+		return 0, 0
+	default:
+		q, r = bits.Div64(hi, lo, span)
+	}
+	if r > frac {
+		q, frac = q+1, frac+span
+	}
+	if q > whole {
+		return 0, 0
+	}
+	return whole - q, frac - r
+}
+
+// refillIn returns how many tokens come back in a time of at most maxLoanTerm.
+func refillIn(elapsed bucket.Instant, count uint32, span bucket.Instant) (whole, frac uint64) {
+	n := uint64(elapsed) * uint64(count)
+	return n / uint64(span), n % uint64(span)
+}
+
+// refillTime returns how many µs it takes until so many tokens have come back, rounded up.
+func refillTime(whole, frac uint64, count uint32, span uint64) bucket.Instant {
+	hi, lo := bits.Mul64(whole, span)
+	lo, c := bits.Add64(lo, frac, 0)
+	lo, c2 := bits.Add64(lo, uint64(count)-1, 0)
+	hi += c + c2
+	if hi >= uint64(count) {
+		return maxExpiry
+	}
+	q, _ := bits.Div64(hi, lo, uint64(count))
+	return bucket.Instant(min(q, uint64(maxExpiry)))
+}
+
+func (l *line) tokenUsed(now bucket.Instant, count uint32) uint64 {
+	whole, frac := l.tokenSpent(now, count)
+	if frac > 0 {
+		whole++
+	}
+	return whole
+}
+
+// tokenWait returns the instant at which `need` tokens fewer are missing. A part of a token counts
+// as one.
+func (l *line) tokenWait(now bucket.Instant, count uint32, need uint64) bucket.Instant {
+	now = max(now, l.refillStart(count))
+	whole, frac := l.tokenSpent(now, count)
+	if frac > 0 {
+		need-- // the part comes back first
+	}
+	// If the line was last written under a larger COUNT, it expires sooner than this COUNT would say.
+	return min(now+refillTime(min(need, whole), frac, count, uint64(l.span())), l.expiry())
+}
+
+func (l *line) tokenSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
+	now = max(now, l.refillStart(limit.Count))
+	whole, frac := l.tokenSpent(now, limit.Count)
+	if whole == 0 && frac == 0 {
+		l.marks[tokenNotFullSince] = uint64(now)
+	}
+	l.noteMissing(now, whole, limit)
+	l.tokenWrite(now, min(whole+hits, maxMissing), frac, limit.Count)
+}
+
+// maxMissing is the most tokens that a line notes as missing. Charges can exceed every limit, and
+// PrepareInto refuses a record of 2^40 tokens, with its whole partition.
+const maxMissing = 1<<40 - 1
+
+// tokenWrite sets the missing tokens as of now, and the expiry that follows. Until when hits are
+// lent stays as it is.
+func (l *line) tokenWrite(now bucket.Instant, whole, frac uint64, count uint32) {
+	if l.aux() != 0 {
+		l.setLentUntil(l.lentUntil(), now)
+	}
+	l.marks[tokenWhole], l.marks[tokenPart], l.marks[tokenWritten] = whole, frac, uint64(now)
+	l.setExpiry(now + refillTime(whole, frac, count, uint64(l.span())))
+}
+
+// lentStep: aux counts steps of 2^12 µs (4 ms).
+const lentStep = 12
+
+// tokenLend spends hits that another member hands out until end; lend.go explains how they are charged.
+//
+// The line notes the end, because COUNT may be raised meanwhile. Then the time since the line was
+// written would refill faster than was assumed when the hits were lent. The bucket could be full
+// again, and the line forget hits that are still to be handed out. So under a COUNT above the one
+// that the line was written under, nothing refills until the end (refillStart).
+func (l *line) tokenLend(now, end bucket.Instant, limit *bucket.Limit, hits uint64) {
+	if now >= l.expiry() {
+		l.clear(token)
+	}
+	now = max(now, l.refillStart(limit.Count))
+	whole, frac := l.tokenSpent(now, limit.Count)
+	if whole == 0 && frac == 0 {
+		l.marks[tokenNotFullSince] = uint64(now)
+	}
+	w, f := refillIn(max(end-now, 0), limit.Count, l.span())
+	if w > whole || (w == whole && f > frac) {
+		whole, frac = w, f
+	}
+	found := whole - w
+	if f > frac {
+		found--
+	}
+	l.noteMissing(end, found, limit)
+	l.tokenWrite(now, addSat(whole, hits), frac, limit.Count)
+	if end > l.lentUntil() {
+		l.setLentUntil(end, now)
+	}
+}
+
+// lentUntil returns the end of the last loan. If nothing is lent, it is not after the time at which
+// the line was written.
+func (l *line) lentUntil() bucket.Instant {
+	return (l.writtenAt()>>lentStep + bucket.Instant(l.aux())) << lentStep
+}
+
+// setLentUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which
+// the line is written.
+func (l *line) setLentUntil(until, at bucket.Instant) {
+	steps := bucket.Instant(0)
+	if until > at {
+		steps = min((until+1<<lentStep-1)>>lentStep-at>>lentStep, auxMask)
+	}
+	l.setAux(uint64(steps))
+}
+
+// refillStart returns the instant from which a check of this COUNT refills tokens. It is on the
+// path of every check, and short enough to be inlined.
+func (l *line) refillStart(count uint32) bucket.Instant {
+	if l.aux() != 0 {
+		return l.refillStartLent(count)
+	}
+	return bucket.Instant(l.marks[tokenWritten])
+}
+
+func (l *line) refillStartLent(count uint32) bucket.Instant {
+	at := l.writtenAt()
+	if refillTime(l.marks[tokenWhole], l.marks[tokenPart], count, uint64(l.span())) < l.expiry()-at {
+		return max(at, l.lentUntil())
+	}
+	return at
+}
+
+// tokenMissing packs two numbers. The low 22 bits are a number of tokens, the others a time in
+// steps of 1,024 µs. See noteMissing.
+const (
+	missingBits = 22
+	missingMask = 1<<missingBits - 1
+	missingStep = 10
+)
+
+// noteMissing notes how many tokens were missing when something is spent.
+//
+// A refund must not give back tokens that the bucket has refilled by itself. It did so if it would
+// have been full without the refunded hits. The line does not remember its whole past, but it knows
+// the least number of tokens that was missing at any spending since some time. If that is at least
+// as large as the refund, the bucket was never full without these hits, and all of them come back.
+//
+// The time begins anew when hardly any tokens are missing.
+func (l *line) noteMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
+	switch {
+	case whole == 0 || whole < uint64(limit.Burst)/16:
+		l.resetMissing(at)
+	// The time began within this step. Receipts of this step do not use the number.
+	case uint64(at)>>missingStep < l.marks[tokenMissing]>>missingBits:
+	case whole < l.marks[tokenMissing]&missingMask:
+		l.marks[tokenMissing] = l.marks[tokenMissing]&^missingMask | whole
+	}
+}
+
+// resetMissing notes that hardly any tokens were missing at `at`, or that it is not known.
+func (l *line) resetMissing(at bucket.Instant) {
+	l.marks[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
+}
+
+// tokenRefund gives back the tokens that are still missing because of these hits. Hits that were
+// lent count as spent when the loan ended; their receipt names that moment.
+func (l *line) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
+	if at >= 0 && at < l.notFullSince() {
+		return true // the bucket was full since, so they came back by themselves
+	}
+	asOf := l.refillStart(count)
+	now = max(now, asOf)
+	whole, frac := l.tokenSpent(now, count)
+	back, part := l.tokenRefundable(now, at, count, hits)
+	if back > whole || (back == whole && part >= frac) {
+		return false
+	}
+	// The line stays written as of the same instant, because that must remain the time of the last
+	// spending.
+	whole, frac = l.marks[tokenWhole]-back, l.marks[tokenPart]
+	if part > frac {
+		whole, frac = whole-1, frac+uint64(l.span())
+	}
+	l.tokenWrite(asOf, whole, frac-part, count)
+	return true
+}
+
+// tokenRefundable returns how many of the hits are still missing. It takes the larger of two lower
+// bounds: what cannot have refilled in the time between `at` and the last spending, and what
+// noteMissing knows. If at < 0 the hits count as the latest ones.
+//
+// It also lowers the number of noteMissing: without these hits, as many tokens fewer would have
+// been missing. When the number is used up it begins anew.
+func (l *line) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
+	last := max(l.refillStart(count), l.lentUntil())
+	if at < 0 {
+		at = now
+	}
+	whole = hits
+	deep := l.marks[tokenMissing] & missingMask
+	if at < last {
+		whole, frac = spentAfter(hits, 0, uint64(last-at), count, uint64(l.span()))
+		if all := min(hits, deep); uint64(at)>>missingStep >= l.marks[tokenMissing]>>missingBits && all > whole {
+			whole, frac = all, 0
+		}
+	}
+	less := whole
+	if frac > 0 {
+		less++
+	}
+	if less >= deep {
+		l.resetMissing(last)
+	} else {
+		l.marks[tokenMissing] -= less
+	}
+	return whole, frac
+}

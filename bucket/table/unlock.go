@@ -1,0 +1,55 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// endLockouts forgets the violations of all wants.
+func (p *Partition) endLockouts(now bucket.Instant, wants []Want) {
+	for i := range wants {
+		p.forgetOffences(now, &wants[i])
+	}
+}
+
+// forgetOffences ends the lockout under a want, whether it was earned in shadow mode or not.
+func (p *Partition) forgetOffences(now bucket.Instant, w *Want) {
+	if !w.Limit.LocksOut() {
+		return
+	}
+	either := *w
+	for _, either.Shadow = range [...]bool{false, true} {
+		p.dropNotes(now, either.lockoutID())
+		p.dropNotes(now, either.exceededID())
+	}
+}
+
+// A lockout does not apply to a limit that is higher than the one that was exceeded, as when a
+// customer buys a larger quota. The exceeded limit is a note of its own, because older releases
+// read the whole value of the first note as the number of offences. If there is no room for it,
+// the lockout applies to any limit.
+
+const exceededMark = 0x5a5a5a5
+
+func (w *Want) exceededID() ID {
+	id := w.lockoutID()
+	id.Line ^= exceededMark
+	return id
+}
+
+// noteExceeded records the limit of a lockout that begins now.
+func (p *Partition) noteExceeded(now bucket.Instant, w *Want, lasts bucket.Window) {
+	p.dropNotes(now, w.exceededID())
+	if len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || p.lenLocked() >= MaxPartitionLines || !p.table.reserve(1) {
+		return
+	}
+	l, added := p.note(now, w.exceededID(), lasts, uint64(w.Limit.Most()))
+	if !added {
+		p.table.release(1)
+	}
+	l.setAux(firstHit)
+}
+
+// wasRaised reports whether a want's limit is higher than when its lockout began.
+func (p *Partition) wasRaised(now bucket.Instant, w *Want) bool {
+	exceeded := uint64(0)
+	p.eachNote(now, w.exceededID(), func(_ *history, l *line) { exceeded = max(exceeded, l.marks[fixedHits]) })
+	return exceeded != 0 && uint64(w.Limit.Most()) > exceeded
+}

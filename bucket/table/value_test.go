@@ -1,0 +1,314 @@
+package table
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A valueWorld runs random checks on a limit on different values, in a partition that moves, is
+// split and merged. The model is a list of what each history knows of each value.
+type valueWorld struct {
+	t     testing.TB
+	r     *rand.Rand
+	now   bucket.Instant
+	limit Want
+	sides []*valueSide
+	moves int
+	jobs  uint64
+	log   []string
+}
+
+type valueSide struct {
+	p     *Partition
+	shift bucket.Instant
+	known []modelValue
+	last  []broughtValue // what the last checks brought, and may take back
+}
+
+type modelValue struct {
+	value  uint32
+	until  bucket.Instant
+	by     any  // the receipt or the job of the only check that brought it; nil: several did
+	copied bool // the other side of a split has it, too
+
+	renewedBy any         // the check whose renewal can be taken back
+	before    *modelValue // the value without that renewal
+}
+
+type broughtValue struct {
+	value   uint32
+	by      any
+	renewed bool
+}
+
+// others returns how many other values count, and when fewer than count of them are left.
+func (s *valueSide) others(now bucket.Instant, than, count uint32) (n int, room bucket.Instant) {
+	ends := map[uint32]bucket.Instant{}
+	for _, v := range s.known {
+		if v.value != than && now < v.until {
+			ends[v.value] = max(ends[v.value], v.until)
+		}
+	}
+	if len(ends) < int(count) {
+		return len(ends), now
+	}
+	return len(ends), slices.Sorted(maps.Values(ends))[len(ends)-int(count)]
+}
+
+func (s *valueSide) counts(now bucket.Instant, value uint32) bool {
+	return slices.ContainsFunc(s.known, func(v modelValue) bool { return v.value == value && now < v.until })
+}
+
+func (w *valueWorld) fail(format string, args ...any) {
+	w.t.Helper()
+	w.t.Fatalf("%v\n%v\n%s", w.limit.Limit, w.log[max(0, len(w.log)-15):], fmt.Sprintf(format, args...))
+}
+
+func (w *valueWorld) step() {
+	span := w.limit.Limit.Window.Micros()
+	switch w.r.IntN(8) {
+	case 0:
+		w.now += bucket.Instant(w.r.Int64N(int64(2 * span)))
+	default:
+		w.now += bucket.Instant(w.r.Int64N(int64(span / 5)))
+	}
+	s := w.sides[w.r.IntN(len(w.sides))]
+	x := w.limit
+	x.Value = 1 + uint32(w.r.IntN(2+2*int(x.Limit.Count)))*0x9e3779b9
+	switch w.r.IntN(20) {
+	case 0:
+		w.move(s)
+	case 1:
+		w.log = append(w.log, fmt.Sprintln(w.now, "reset"))
+		w.must(s.p.Refund(w.now+s.shift, []Want{x}, bucket.MaxHits, 0, new(bucket.Outcome)))
+		s.known = nil
+	case 2, 3, 4:
+		w.takeBack(s)
+	case 5:
+		w.take(s, x, Job{}, 0)
+	case 6, 7, 8:
+		w.jobs++
+		w.take(s, x, Job{bucket.Reserve, bucket.JobID(w.jobs * 0x9e3779b97f4a7c15)}, 1)
+	default:
+		w.take(s, x, Job{}, int64(1+w.r.IntN(3)))
+	}
+}
+
+func (w *valueWorld) must(err error) {
+	if err != nil {
+		w.fail("%v", err)
+	}
+}
+
+func (w *valueWorld) take(s *valueSide, x Want, job Job, hits int64) {
+	n, first := s.others(w.now, x.Value, x.Limit.Count)
+	counted := s.counts(w.now, x.Value)
+	var out bucket.Outcome
+	if job.ID == 0 {
+		w.must(s.p.Take(w.now+s.shift, []Want{x}, uint32(hits), &out))
+	} else {
+		w.must(s.p.Do(w.now+s.shift, []Want{x}, job, hits, &out))
+	}
+	w.log = append(w.log, fmt.Sprintf("%d: %d of %x for %v: %+v\n", w.now, hits, x.Value, job, out))
+	fits := n < int(x.Limit.Count)
+	if out.Allowed != fits {
+		w.fail("%d other values count", n)
+	}
+	if !fits && out.Retry != max(first-w.now, 1).Sub(0) {
+		w.fail("there is room in %v", first.Sub(w.now))
+	}
+	if fits && hits > 0 {
+		n++
+		var by any = out.Receipt
+		if job.ID != 0 {
+			by = job.ID
+		}
+		s.last = append(s.last, broughtValue{x.Value, by, counted})
+		next := modelValue{value: x.Value, until: w.now + x.Limit.Window.Micros(), by: by}
+		if counted {
+			next.by, next.renewedBy, next.before = nil, by, s.merged(w.now, x.Value)
+		}
+		s.known = slices.DeleteFunc(s.known, func(v modelValue) bool { return v.value == x.Value })
+		s.known = append(s.known, next)
+	}
+	if out.Current != uint64(n) || out.Remaining != x.Limit.Count-uint32(min(n, int(x.Limit.Count))) {
+		w.fail("want %d values: %+v", n, s.known)
+	}
+}
+
+// merged returns a value that counts, as one entry for all histories.
+func (s *valueSide) merged(now bucket.Instant, value uint32) (all *modelValue) {
+	for _, v := range s.known {
+		switch {
+		case v.value != value || now >= v.until:
+		case all == nil:
+			all = &modelValue{value: value, until: v.until, by: v.by}
+		default:
+			all.until, all.by = max(all.until, v.until), nil
+		}
+	}
+	return all
+}
+
+// takeBack undoes one of the last checks. A value that no other check has brought is forgotten, and
+// its latest renewal is undone.
+func (w *valueWorld) takeBack(s *valueSide) {
+	if len(s.last) == 0 {
+		return
+	}
+	i := w.r.IntN(len(s.last))
+	b := s.last[i]
+	s.last = slices.Delete(s.last, i, i+1)
+	x := w.limit
+	x.Value = b.value
+	var out bucket.Outcome
+	timeKnown := true
+	switch by := b.by.(type) {
+	case bucket.Receipt:
+		w.must(s.p.Refund(w.now+s.shift, []Want{x}, 1, by, &out))
+	case bucket.JobID:
+		timeKnown = s.p.markOf(w.now+s.shift, by) != 0
+		if w.r.IntN(2) == 0 {
+			w.must(s.p.Do(w.now+s.shift, []Want{x}, Job{bucket.Settle, by}, 0, &out))
+		} else if len(s.p.others) == 0 && s.p.markOf(w.now+s.shift, by) == countedMark {
+			w.must(s.p.Do(w.now+s.shift, []Want{x}, Job{bucket.Undo, by}, 1, &out))
+		} else {
+			return
+		}
+	}
+	w.log = append(w.log, fmt.Sprintf("%d: take back %x of %v: %+v\n", w.now, b.value, b.by, out))
+	s.known = slices.DeleteFunc(s.known, func(v modelValue) bool { return v.value == b.value && v.by == b.by })
+	_, isJob := b.by.(bucket.JobID)
+	for i := range s.known {
+		switch v := &s.known[i]; {
+		case v.value != b.value || v.before == nil || w.now >= v.until:
+		case v.renewedBy == b.by && timeKnown:
+			*v = *v.before
+		case v.before.by == b.by && isJob:
+			v.before.until = 0
+		}
+	}
+}
+
+func (w *valueWorld) move(s *valueSide) {
+	w.moves++
+	if w.moves > 3 {
+		return
+	}
+	copyTo := func(p *Partition, from *valueSide, shift bucket.Instant) *Prepared {
+		return prepare(w.t, p, w.now+shift, from.p.ExportAll(w.now+from.shift, true))
+	}
+	for _, s := range w.sides {
+		// they name nothing at another node
+		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { _, ok := b.by.(bucket.Receipt); return ok })
+		// what was before does not travel
+		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { return b.renewed })
+		for i := range s.known {
+			if _, ok := s.known[i].by.(bucket.Receipt); ok {
+				s.known[i].by = nil
+			}
+		}
+	}
+	if len(w.sides) == 2 {
+		a, b := w.sides[0], w.sides[1]
+		a.p.Merge(copyTo(a.p, b, a.shift))
+		a.known = append(a.known, slices.DeleteFunc(b.known, func(v modelValue) bool { return v.copied })...)
+		w.sides = w.sides[:1]
+		w.log = append(w.log, fmt.Sprintln(w.now, "merge"))
+		return
+	}
+	q := openPartition(2000)
+	q.SetState(Open, uint64(w.moves+1))
+	if w.r.IntN(2) == 0 {
+		q.Replace(copyTo(q, s, s.shift))
+		q.SetHistory(HistoryName{Epoch: uint64(w.moves)})
+		other := &valueSide{p: q, shift: s.shift, known: slices.Clone(s.known)}
+		for i := range other.known {
+			other.known[i].copied = true
+		}
+		w.sides = append(w.sides, other)
+		w.log = append(w.log, fmt.Sprintln(w.now, "split"))
+		return
+	}
+	shift := bucket.Instant(w.r.Int64N(int64(10 * minute)))
+	q.Replace(copyTo(q, s, shift))
+	s.p, s.shift = q, shift
+	w.log = append(w.log, fmt.Sprintln(w.now, "hand over"))
+}
+
+func TestValuesAgainstModel(t *testing.T) {
+	for seed := range seeds(12000) {
+		r := rand.New(rand.NewPCG(uint64(seed), 4))
+		l := bucket.Limit{Count: 1 + uint32(r.IntN(6)), Window: bucket.Window(1000 * (5 + r.IntN(100))), Unit: bucket.Values}
+		w := &valueWorld{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), limit: want(l, "k"), sides: []*valueSide{{p: openPartition(2000)}}}
+		w.log = append(w.log, fmt.Sprintln("seed", seed))
+		for range 40 {
+			w.step()
+		}
+		for _, s := range w.sides {
+			if n := s.p.table.Stats().Lines; n != int64(s.p.Len()) {
+				w.fail("%d lines are counted, %d there", n, s.p.Len())
+			}
+		}
+	}
+}
+
+// withValue returns the want for a check that brings a value.
+func withValue(w Want, value uint32) Want {
+	w.Value = value
+	return w
+}
+
+// One phone that tries an old password again and again is one value. The sixth account is denied,
+// until the first one is an hour old.
+func TestDistinctValues(t *testing.T) {
+	p := openPartition(50)
+	w := want(mustParse(t, "5/1h distinct"), "203.0.113.9")
+	try := func(at bucket.Instant, account uint32) bucket.Outcome {
+		var out bucket.Outcome
+		x := w
+		x.Value = account
+		if err := p.Take(at, []Want{x}, 1, &out); err != nil {
+			t.Fatal(err)
+		}
+		return out
+	}
+	for i := range bucket.Instant(50) {
+		if out := try(noon+i*second, 1+uint32(i/10)); !out.Allowed {
+			t.Fatalf("try %d: %+v", i, out)
+		}
+	}
+	if out := try(noon+minute, 6); out.Allowed || out.Retry != time.Hour-51*time.Second || out.Current != 5 {
+		t.Errorf("a sixth account: %+v", out)
+	}
+	if out := try(noon+minute, 5); !out.Allowed || out.Remaining != 0 {
+		t.Errorf("the fifth account again: %+v", out)
+	}
+	if out := try(noon+hour+9*second, 6); !out.Allowed {
+		t.Errorf("a sixth account after an hour: %+v", out)
+	}
+}
+
+// A charge brings a value whatever the limit says. The notes of one limit stay few enough for
+// another node to take the partition.
+func TestChargedValuesAreBounded(t *testing.T) {
+	p, w := openPartition(2*maxKeyLines), scoped(mustParse(t, "5/1h distinct"), "k")
+	for i := range uint32(maxKeyLines + 10) {
+		do(t, p, noon, Job{Op: bucket.Charge}, 1, withValue(w, i+1))
+	}
+	if n := p.table.Stats().Lines; n != maxKeyLines || p.Len() != maxKeyLines {
+		t.Errorf("%d lines are counted, %d there, want %d", n, p.Len(), maxKeyLines)
+	}
+	q := openPartition(2 * maxKeyLines)
+	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
+	denied(t, q, noon, 1, withValue(w, 1<<20))
+	if out := take(t, p, noon+hour, 1, withValue(w, 1<<20)); out.Retry > time.Minute {
+		t.Errorf("all values have ended: %+v", out)
+	}
+}

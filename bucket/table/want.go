@@ -1,0 +1,46 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// A Want is one limit of a check, together with the counter that the check's hits are counted on.
+type Want struct {
+	// ID identifies the counter. Its window must be the limit's.
+	ID    ID
+	Limit bucket.Limit
+	// Shadow limits are counted and reported, but never deny.
+	Shadow bool
+	// CountDenied also counts the attempts that this limit denies, on a separate counter.
+	CountDenied bool
+	// Lowered means that the limit is lower than its caller expects. Exceeding it is then not a
+	// violation and starts no lockout.
+	Lowered bool
+	// Refundable says what the settlement of a reservation may refund.
+	Refundable bucket.Refundable
+	// Value is the hash of the value that a limit on Values counts. With 0, the check has no value
+	// and only peeks.
+	Value uint32
+	// Calendar is Limit.CalendarAt of the check's time.
+	Calendar bucket.Calendar
+}
+
+// checkWants returns ErrBadWants for what a caller should have refused before.
+func checkWants(wants []Want) error {
+	if len(wants) == 0 || len(wants) > bucket.MaxWants {
+		return ErrBadWants
+	}
+	for i := range wants {
+		w := &wants[i]
+		if w.ID.Key != wants[0].ID.Key || w.ID.Window() != w.Limit.Window || !w.Limit.ValidWindow() {
+			return ErrBadWants
+		}
+	}
+	return nil
+}
+
+// Bounds returns the aligned window that t is in: its first instant, and the first one after it.
+func (w *Want) Bounds(t bucket.Instant) (start, end bucket.Instant) {
+	if w.Calendar != 0 {
+		return w.Calendar.Bounds(t)
+	}
+	return w.ID.Window().Bounds(t)
+}
