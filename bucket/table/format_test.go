@@ -2,6 +2,7 @@ package table
 
 import (
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -57,5 +58,13 @@ func TestEncodedBytesAreStable(t *testing.T) {
 	}
 	if got.String() != string(want) {
 		t.Errorf("the encoded bytes differ from testdata/encoded.txt; got:\n%s", got.String())
+	}
+}
+
+// Queries between nodes carry IDs as JSON.
+func TestIDFieldNamesAreStable(t *testing.T) {
+	const want = `{"Key":1,"Line":2}`
+	if got, err := json.Marshal(ID{1, 2}); err != nil || string(got) != want {
+		t.Errorf("Marshal(ID{1, 2}) = %s, %v; want %s", got, err, want)
 	}
 }

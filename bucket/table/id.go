@@ -13,10 +13,11 @@ import (
 // the ID, so a raised limit works on the live line. Only hashes leave the node that was asked,
 // never the key's own bytes.
 type ID struct {
-	Key uint64 // the first half of the key's hash
-	// the window (upper 36 bits), and 28 bits of hash: the rest of the key's hash, and the limit's
-	// scope
-	Line uint64
+	// Key is the first half of the key's hash.
+	Key uint64 `json:"Key" msgpack:"Key"`
+	// Line has the window in its upper 36 bits. The other 28 bits hash the rest of the key's hash and
+	// the limit's scope. The tags are the names that nodes use in queries.
+	Line uint64 `json:"Line" msgpack:"Line"`
 }
 
 // Partition returns which of n partitions has the line.
