@@ -13,9 +13,9 @@ import (
 
 // A workspace is memory that calls of Check use again.
 type workspace struct {
-	wants      []table.Want     // of the present check
-	remote     []forwardedCheck // checks that this node did not decide at once, in the request's order
-	remoteKeys [8]uint64        // has a bit for each key in remote. Several keys may share one
+	wants      []table.LimitRequest // of the present check
+	remote     []forwardedCheck     // checks that this node did not decide at once, in the request's order
+	remoteKeys [8]uint64            // has a bit for each key in remote. Several keys may share one
 
 	hasher *table.Hasher // hashed the keys of the request
 
@@ -134,7 +134,7 @@ func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key
 }
 
 // decideOne decides a check in a partition that this node holds.
-func decideOne(part *table.Partition, now bucket.Instant, wants []table.Want, job table.Job, hits int64, r bucket.Receipt, out *bucket.Outcome) error {
+func decideOne(part *table.Partition, now bucket.Instant, wants []table.LimitRequest, job table.Job, hits int64, r bucket.Receipt, out *bucket.Outcome) error {
 	switch {
 	case job.Op != bucket.Ask:
 		return part.Do(now, wants, job, hits, out)
@@ -146,7 +146,7 @@ func decideOne(part *table.Partition, now bucket.Instant, wants []table.Want, jo
 
 // via returns ViaClaimed for one window after a claim that may have lost hits. After that, those
 // hits would not count any more.
-func (rt *route) via(now bucket.Instant, wants []table.Want) transport.Via {
+func (rt *route) via(now bucket.Instant, wants []table.LimitRequest) transport.Via {
 	if rt.claimedAt != 0 {
 		for i := range wants {
 			if now.Sub(rt.claimedAt) < wants[i].Limit.Window.Longest() {
@@ -178,10 +178,10 @@ func mayGiveBack(c *transport.Check) bool {
 	return c.Hits < 0 || c.Op == bucket.Settle || c.Op == bucket.Undo
 }
 
-func appendWants(to []table.Want, now bucket.Instant, c *transport.Check, key table.KeyHash) []table.Want {
+func appendWants(to []table.LimitRequest, now bucket.Instant, c *transport.Check, key table.KeyHash) []table.LimitRequest {
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		w := table.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Calendar: l.CalendarAt(now)}
+		w := table.LimitRequest{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Calendar: l.CalendarAt(now)}
 		switch {
 		case l.Unit == bucket.Requests && c.Op == bucket.Ask && -1 <= c.Hits && c.Hits <= 1:
 			// One hit and one request are the same. So the lease cache can answer the check.
@@ -196,7 +196,7 @@ func appendWants(to []table.Want, now bucket.Instant, c *transport.Check, key ta
 
 // countsHits reports whether all wants count hits. Only such checks use the lease cache: a loan is
 // a number of hits, and a place may be free at any moment.
-func countsHits(wants []table.Want) bool {
+func countsHits(wants []table.LimitRequest) bool {
 	for i := range wants {
 		if wants[i].Limit.Unit != bucket.Hits {
 			return false

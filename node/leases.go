@@ -121,7 +121,7 @@ func locksOut(checks []transport.Check) bool {
 }
 
 // loanToRequest returns how many hits to borrow with a check.
-func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, wants []table.Want) uint32 {
+func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, wants []table.LimitRequest) uint32 {
 	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !countsHits(wants) {
 		return 0
 	}
@@ -163,7 +163,7 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 
 // returnLateLoan has a loan returned that came when its check had expired. No time of it is left,
 // as the zero AskStart says.
-func (n *Node) returnLateLoan(wants []table.Want, l peer.Lease, from lease.HoldID) {
+func (n *Node) returnLateLoan(wants []table.LimitRequest, l peer.Lease, from lease.HoldID) {
 	n.leases.AddLoan(lease.AskStart{}, n.clock.Now(), wants, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
 }
 
@@ -171,7 +171,7 @@ func (n *Node) returnLateLoan(wants []table.Want, l peer.Lease, from lease.HoldI
 // callers wait less than a round trip would never deny anything. The limits of the check are gone
 // by now, so the check had to be of one rule: then the denial lasts if nothing is left (see
 // isLasting).
-func (n *Node) storeLateDenial(wants []table.Want, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
+func (n *Node) storeLateDenial(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
 	if denial.Remaining == 0 && countsHits(wants) && n.split.Load() == nil {
 		n.leases.AddDenial(n.leases.AskStart(n.clock.At(sentAt)), n.clock.Now(), wants, hits, denial, from)
 	}

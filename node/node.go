@@ -140,10 +140,10 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 	l.pipe, err = lp.cfg.Pipe(peer.PipeConfig{
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, MailTimeout: t.CheckTimeout,
-		LateLease: func(wants []table.Want, l peer.Lease, epoch uint64) {
+		LateLease: func(wants []table.LimitRequest, l peer.Lease, epoch uint64) {
 			lp.returnLateLoan(wants, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
 		},
-		LateDenial: func(wants []table.Want, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
+		LateDenial: func(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
 			lp.storeLateDenial(wants, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)
 		},
 		NextMail: func(lane peer.MailLane, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },

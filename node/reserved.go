@@ -76,7 +76,7 @@ func (n *Node) reservedHits(lines []reservedLine) []uint64 {
 		if err != nil {
 			continue
 		}
-		hits[i] = n.table.Partition(l.ID.Partition(ring.Partitions)).Reserved(n.clock.Now(), &table.Want{ID: l.ID, Limit: limit})
+		hits[i] = n.table.Partition(l.ID.Partition(ring.Partitions)).Reserved(n.clock.Now(), &table.LimitRequest{ID: l.ID, Limit: limit})
 	}
 	return hits
 }

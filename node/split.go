@@ -56,7 +56,7 @@ func (n *Node) onSplit(o transport.OnSplit) transport.OnSplit {
 }
 
 // lowerLimits lowers the limits to this side's share, if on_split is share.
-func (s *split) lowerLimits(o transport.OnSplit, wants []table.Want) splitEffect {
+func (s *split) lowerLimits(o transport.OnSplit, wants []table.LimitRequest) splitEffect {
 	if s.decidesNothing(o) {
 		return splitUnavailable
 	}
@@ -88,9 +88,9 @@ func (s *split) share(count uint32) uint32 {
 
 // denyNoShare denies a check because this side's share of a limit is 0. The caller may try again in
 // a second: the split may be over then.
-func (s *split) denyNoShare(wants []table.Want, o *bucket.Outcome) {
+func (s *split) denyNoShare(wants []table.LimitRequest, o *bucket.Outcome) {
 	clear(o.Each)
-	*o = bucket.Outcome{By: slices.IndexFunc(wants, func(w table.Want) bool { return w.Limit.Count == 0 }), Each: o.Each}
+	*o = bucket.Outcome{By: slices.IndexFunc(wants, func(w table.LimitRequest) bool { return w.Limit.Count == 0 }), Each: o.Each}
 	o.Retry, o.Reset = time.Second, time.Second
 }
 

@@ -132,12 +132,12 @@ func TestSplitEndsAfterMerge(t *testing.T) {
 }
 
 func TestSplitShares(t *testing.T) {
-	want := func(text string) table.Want {
+	want := func(text string) table.LimitRequest {
 		l, err := bucket.Parse(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return table.Want{Limit: l}
+		return table.LimitRequest{Limit: l}
 	}
 	for _, c := range []struct {
 		s            split
@@ -158,7 +158,7 @@ func TestSplitShares(t *testing.T) {
 		{split{2, 4}, transport.SplitDeny, "100/1m", splitUnavailable, 100, 0},
 		{split{1, 3}, transport.SplitDeny, "100/1m", splitUnavailable, 100, 0},
 	} {
-		wants := []table.Want{want(c.text)}
+		wants := []table.LimitRequest{want(c.text)}
 		way := c.s.lowerLimits(c.o, wants)
 		l := wants[0].Limit
 		if way != c.way || l.Count != c.count || l.Burst != c.burst {

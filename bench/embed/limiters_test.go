@@ -60,7 +60,7 @@ func newTable(keys int) (*limiter, error) {
 	take := func(key string) bool {
 		var out bucket.Outcome
 		h := hasher.Key([]byte(key))
-		wants := [1]table.Want{{ID: h.ID(limit.Window, scope), Limit: limit}}
+		wants := [1]table.LimitRequest{{ID: h.ID(limit.Window, scope), Limit: limit}}
 		err := t.Partition(h.Partition(ring.Partitions)).Take(clock.Now(), wants[:], 1, &out)
 		return err == nil && out.Allowed
 	}

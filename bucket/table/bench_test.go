@@ -20,13 +20,13 @@ func BenchmarkTakeWarm(b *testing.B) {
 	} {
 		b.Run(l.Algorithm.String()+"/"+strconv.Itoa(int(l.Count)), func(b *testing.B) {
 			p := openPartition(10)
-			wants := []Want{want(l, "k")}
+			reqs := []LimitRequest{want(l, "k")}
 			var out bucket.Outcome
 			b.ReportAllocs()
 			now := noon
 			for b.Loop() {
 				now++
-				p.Take(now, wants, 1, &out)
+				p.Take(now, reqs, 1, &out)
 			}
 		})
 	}
@@ -49,13 +49,13 @@ func BenchmarkTakePaced(b *testing.B) {
 			}
 			b.Run(c.name+"/"+strconv.Itoa(int(l.Count)), func(b *testing.B) {
 				p := openPartition(10)
-				wants := []Want{want(l, "k")}
+				reqs := []LimitRequest{want(l, "k")}
 				var out bucket.Outcome
 				b.ReportAllocs()
 				now := noon
 				for b.Loop() {
 					now += c.step
-					p.Take(now, wants, hits, &out)
+					p.Take(now, reqs, hits, &out)
 				}
 			})
 		}
@@ -94,9 +94,9 @@ func BenchmarkYardstick(b *testing.B) {
 
 const uniformParts = 4093
 
-func uniformWant(i int) Want {
+func uniformWant(i int) LimitRequest {
 	l := sliding(1e9, time.Minute)
-	return Want{ID: ID{uint64(i) * 0x9e3779b97f4a7c15, uint64(l.Window)<<restBits | 7}, Limit: l}
+	return LimitRequest{ID: ID{uint64(i) * 0x9e3779b97f4a7c15, uint64(l.Window)<<restBits | 7}, Limit: l}
 }
 
 // uniform keeps a table between benchmarks, because filling it takes longer than using it.
@@ -108,7 +108,7 @@ func uniformTable(keys int) *Table {
 		tab := openTable(uniformParts, keys)
 		var out bucket.Outcome
 		for i := range keys {
-			w := [1]Want{uniformWant(i)}
+			w := [1]LimitRequest{uniformWant(i)}
 			tab.Partition(w[0].ID.Partition(uniformParts)).Take(noon, w[:], 1, &out)
 		}
 		uniform[keys] = tab
@@ -126,7 +126,7 @@ func BenchmarkTakeUniform(b *testing.B) {
 			var threads atomic.Int64
 			b.RunParallel(func(pb *testing.PB) {
 				var out bucket.Outcome
-				w := [1]Want{uniformWant(0)}
+				w := [1]LimitRequest{uniformWant(0)}
 				// the two threads use different keys
 				for i := int(threads.Add(1)); pb.Next(); i = (i + 2*7919) % keys {
 					w[0].ID.Key = uint64(i) * 0x9e3779b97f4a7c15
@@ -145,11 +145,11 @@ func BenchmarkCopy(b *testing.B) {
 	const keys = 2048
 	for _, l := range []bucket.Limit{sliding(10, time.Minute), sliding(200, time.Minute), withAlgorithm(sliding(1e9, time.Minute), bucket.TokenBucket, 1e9)} {
 		p, q := openPartition(keys), openPartition(keys)
-		wants := make([]Want, keys)
+		reqs := make([]LimitRequest, keys)
 		var out bucket.Outcome
-		for i := range wants {
-			wants[i] = want(l, strconv.Itoa(i))
-			p.Take(noon, wants[i:i+1], 1, &out)
+		for i := range reqs {
+			reqs[i] = want(l, strconv.Itoa(i))
+			p.Take(noon, reqs[i:i+1], 1, &out)
 		}
 		q.SetState(Shut, 0)
 		name := l.Algorithm.String() + "/" + strconv.Itoa(int(l.Count))
@@ -180,8 +180,8 @@ func BenchmarkCopy(b *testing.B) {
 		for _, n := range []int{keys, keys / 2, 10, 0} {
 			touch := func() {
 				for j := range n {
-					p.Take(noon, wants[j*keys/n:][:1], 0, &out)
-					p.change(p.own.find(wants[j*keys/n].ID, familyOf(l.Algorithm)))
+					p.Take(noon, reqs[j*keys/n:][:1], 0, &out)
+					p.change(p.own.find(reqs[j*keys/n].ID, familyOf(l.Algorithm)))
 				}
 			}
 			b.Run(name+"/changes/"+strconv.Itoa(n), func(b *testing.B) {

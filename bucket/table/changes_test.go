@@ -204,9 +204,9 @@ func TestConcurrentChangesReachTheCopy(t *testing.T) {
 			for range histories(40000) {
 				w := want(limits[r.IntN(len(limits))], strconv.Itoa(r.IntN(300)))
 				var out bucket.Outcome
-				p.Take(noon, []Want{w}, 1, &out)
+				p.Take(noon, []LimitRequest{w}, 1, &out)
 				if r.IntN(5) == 0 && out.Allowed {
-					p.Refund(noon, []Want{w}, 1, out.Receipt, &out)
+					p.Refund(noon, []LimitRequest{w}, 1, out.Receipt, &out)
 				}
 				if r.IntN(100) == 0 {
 					p.table.Expire(noon, 1)

@@ -56,12 +56,12 @@ const evictElsewhereLines = 1 << 13
 
 // reserveEvicting reserves room for k new lines of this partition, and drops others if it must. It
 // spares the lines of wants. It returns false if there is no room.
-func (p *Partition) reserveEvicting(now bucket.Instant, wants []Want, k int) bool {
+func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k int) bool {
 	if int64(k) > p.table.maxLines.Load() {
 		return false
 	}
 	for p.lenLocked()+k > MaxPartitionLines {
-		if n, _ := p.evict(now, wants); n == 0 {
+		if n, _ := p.evict(now, reqs); n == 0 {
 			return false
 		}
 	}
@@ -70,7 +70,7 @@ func (p *Partition) reserveEvicting(now bucket.Instant, wants []Want, k int) boo
 		if p.table.reserve(k) {
 			return true
 		}
-		if n, _ := p.evict(now, wants); n == 0 && p.table.evictElsewhere(now, p) == 0 {
+		if n, _ := p.evict(now, reqs); n == 0 && p.table.evictElsewhere(now, p) == 0 {
 			return false
 		}
 	}
@@ -135,11 +135,11 @@ func (t *Table) evictElsewhere(now bucket.Instant, p *Partition) int {
 
 // evict drops expired lines, or else the one line that can best be spared. It spares the lines of
 // wants. It returns how many lines it dropped and how many it looked at.
-func (p *Partition) evict(now bucket.Instant, wants []Want) (dropped, seen int) {
+func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, seen int) {
 	if now < p.nothingToEvictUntil || p.gate == Frozen || p.preparedCount > 0 {
 		return 0, 0 // a frozen partition must reach the next holder as it is
 	}
-	v := eviction{p: p, now: now, wants: wants, nextExpiry: math.MaxInt64}
+	v := eviction{p: p, now: now, reqs: reqs, nextExpiry: math.MaxInt64}
 	v.scan(&p.own.lineTable, &p.evictCursor)
 	for i := 0; i < len(p.others) && !v.enough(); i++ {
 		v.scan(&p.others[i].lineTable, &p.evictCursor)
@@ -151,7 +151,7 @@ func (p *Partition) evict(now bucket.Instant, wants []Want) (dropped, seen int) 
 		v.candidateTable.removeLine(v.candidate)
 		p.table.evicted.Add(1)
 		v.dropped = 1
-	case !v.skippedWanted:
+	case !v.skippedRequested:
 		p.nothingToEvictUntil = v.nextExpiry
 	}
 	p.release(v.dropped)
@@ -160,16 +160,16 @@ func (p *Partition) evict(now bucket.Instant, wants []Want) (dropped, seen int) 
 
 // An eviction is one search of a partition.
 type eviction struct {
-	p     *Partition
-	now   bucket.Instant
-	wants []Want
+	p    *Partition
+	now  bucket.Instant
+	reqs []LimitRequest
 
-	seen           int            // lines looked at
-	dropped        int            // expired lines that were dropped
-	skippedWanted  bool           // a line of wants was spared, so there may be something to drop next time
-	nextExpiry     bucket.Instant // when the first of the denying lines expires, or its lockout ends
-	candidate      *line          // the line that can best be spared
-	candidateTable *lineTable     // and its table
+	seen             int            // lines looked at
+	dropped          int            // expired lines that were dropped
+	skippedRequested bool           // a line of wants was spared, so there may be something to drop next time
+	nextExpiry       bucket.Instant // when the first of the denying lines expires, or its lockout ends
+	candidate        *line          // the line that can best be spared
+	candidateTable   *lineTable     // and its table
 }
 
 func (v *eviction) enough() bool {
@@ -184,7 +184,7 @@ func (v *eviction) scan(t *lineTable, cursor *int) {
 			*cursor = 0
 		}
 		i := *cursor
-		for l := t.at(i); !l.empty() && v.p.expired(l, v.now) && !v.isWanted(l); {
+		for l := t.at(i); !l.empty() && v.p.expired(l, v.now) && !v.isRequested(l); {
 			// remove moves the next line here. It may move the candidate too, but once something
 			// was dropped the candidate is not used.
 			t.remove(i)
@@ -197,8 +197,8 @@ func (v *eviction) scan(t *lineTable, cursor *int) {
 		}
 		v.seen++
 		switch {
-		case v.isWanted(l):
-			v.skippedWanted = true
+		case v.isRequested(l):
+			v.skippedRequested = true
 		case l.denying() && (l.lockoutEnd() == 0 || v.now < l.lockoutEnd()):
 			v.nextExpiry = min(v.nextExpiry, cmp.Or(l.lockoutEnd(), l.expiry()))
 		case v.candidate == nil || l.evictBefore(v.candidate):
@@ -215,9 +215,9 @@ func (l *line) evictBefore(m *line) bool {
 	return l.expiry() < m.expiry()
 }
 
-func (v *eviction) isWanted(l *line) bool {
-	for i := range v.wants {
-		if v.wants[i].ID == l.id {
+func (v *eviction) isRequested(l *line) bool {
+	for i := range v.reqs {
+		if v.reqs[i].ID == l.id {
 			return true
 		}
 	}

@@ -20,7 +20,7 @@ func openTable(parts, maxLines int) *Table {
 }
 
 // takeOn spends on the partition that the want belongs to.
-func takeOn(t testing.TB, tab *Table, now bucket.Instant, hits uint32, w Want) bucket.Outcome {
+func takeOn(t testing.TB, tab *Table, now bucket.Instant, hits uint32, w LimitRequest) bucket.Outcome {
 	t.Helper()
 	return take(t, tab.Partition(w.ID.Partition(len(tab.partitions))), now, hits, w)
 }
@@ -40,7 +40,7 @@ func TestEvictionFindsAnEvictableLineAnywhere(t *testing.T) {
 
 func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 	tab := openTable(17, 100)
-	var blocked []Want
+	var blocked []LimitRequest
 	for i := range 60 {
 		w := want(sliding(1, time.Hour), "blocked "+strconv.Itoa(i))
 		takeOn(t, tab, noon, 1, w) // the limit is used up: the line denies from here on
@@ -66,7 +66,7 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 func TestFullOfDenyingLines(t *testing.T) {
 	const parts, lines = 7, 700
 	tab := openTable(parts, lines)
-	key := func(i int) Want { return want(sliding(1, time.Hour), strconv.Itoa(i)) }
+	key := func(i int) LimitRequest { return want(sliding(1, time.Hour), strconv.Itoa(i)) }
 	for i := range lines {
 		if out := takeOn(t, tab, noon+bucket.Instant(i)*second, 1, key(i)); !out.Allowed {
 			t.Fatalf("%d: %+v", i, out)
@@ -121,9 +121,9 @@ func TestSearchForRoomIsBounded(t *testing.T) {
 	const parts, lines = 8, 4 * evictElsewhereLines
 	tab := openTable(parts, lines)
 	key := uint64(0)
-	in := func(part uint64, l bucket.Limit) Want { // a want in this partition
+	in := func(part uint64, l bucket.Limit) LimitRequest { // a want in this partition
 		key++
-		return Want{ID: ID{Key: key*0x9e3779b97f4a7c15&^(parts-1) | part, Line: uint64(l.Window) << restBits}, Limit: l}
+		return LimitRequest{ID: ID{Key: key*0x9e3779b97f4a7c15&^(parts-1) | part, Line: uint64(l.Window) << restBits}, Limit: l}
 	}
 	for i := range uint64(lines - 1) {
 		takeOn(t, tab, noon, 1, in(i%parts, sliding(1, time.Hour)))
@@ -158,7 +158,7 @@ func TestLineThatExpiresFirstIsDropped(t *testing.T) {
 	allowed(t, p, noon, 1, denying)
 	allowed(t, p, noon, 1, want(sliding(5, 24*time.Hour), "new"))
 	for _, c := range []struct {
-		w    Want
+		w    LimitRequest
 		left uint64
 	}{{short, 0}, {long, 1}, {denying, 1}} {
 		if out := take(t, p, noon, 0, c.w); out.Current != c.left {
@@ -188,7 +188,7 @@ func TestSeveralLinesOrNone(t *testing.T) {
 	for _, k := range []string{"a", "b"} {
 		allowed(t, p, noon, 1, want(sliding(1, time.Hour), k))
 	}
-	ws := []Want{want(sliding(5, time.Second), "k"), want(sliding(5, time.Minute), "k"), want(sliding(5, time.Hour), "k")}
+	ws := []LimitRequest{want(sliding(5, time.Second), "k"), want(sliding(5, time.Minute), "k"), want(sliding(5, time.Hour), "k")}
 	if out := take(t, p, noon, 1, ws...); !out.Full || p.Len() != 2 {
 		t.Fatalf("%+v, %d lines", out, p.Len())
 	}
@@ -203,7 +203,7 @@ func TestSeveralLinesOrNone(t *testing.T) {
 
 func TestFrozenLinesStay(t *testing.T) {
 	tab := openTable(2, 2)
-	var w [2]Want
+	var w [2]LimitRequest
 	for i := 0; w[0].ID == (ID{}) || w[1].ID == (ID{}); i++ {
 		k := want(sliding(5, time.Minute), strconv.Itoa(i))
 		w[k.ID.Partition(2)] = k
@@ -238,7 +238,7 @@ func TestRefundOfNothingKeepsTheLineDenying(t *testing.T) {
 	take(t, p, noon+hour, 1, w)
 	take(t, p, noon+hour, 1, w) // full
 	var out bucket.Outcome
-	if err := p.Refund(noon+hour+1, []Want{w}, 1, old, &out); err != nil || out.Remaining != 0 {
+	if err := p.Refund(noon+hour+1, []LimitRequest{w}, 1, old, &out); err != nil || out.Remaining != 0 {
 		t.Fatalf("%+v %v", out, err)
 	}
 	for i := range 20 {
@@ -264,12 +264,12 @@ func TestConcurrentSearchForRoom(t *testing.T) {
 				w := want(sliding(2, time.Hour), strconv.Itoa(i%30))
 				p := tab.Partition(w.ID.Partition(parts))
 				if g > 0 {
-					p.Refund(noon+1, []Want{w}, 1, 0, &out)
-					p.Take(noon+1, []Want{w}, 1, &out)
+					p.Refund(noon+1, []LimitRequest{w}, 1, 0, &out)
+					p.Take(noon+1, []LimitRequest{w}, 1, &out)
 					continue
 				}
 				w = want(sliding(1, time.Hour), "new "+strconv.Itoa(i))
-				tab.Partition(w.ID.Partition(parts)).Take(noon+1, []Want{w}, 1, &out)
+				tab.Partition(w.ID.Partition(parts)).Take(noon+1, []LimitRequest{w}, 1, &out)
 			}
 		})
 	}
@@ -286,8 +286,8 @@ func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := func(key string) []Want {
-		return []Want{{ID: hasher.Key([]byte(key)).ID(limit.Window, 1), Limit: limit}}
+	want := func(key string) []LimitRequest {
+		return []LimitRequest{{ID: hasher.Key([]byte(key)).ID(limit.Window, 1), Limit: limit}}
 	}
 	for i := range parts {
 		table.Partition(i).SetState(Open, 1)

@@ -27,7 +27,7 @@ func Example() {
 	}
 
 	var now bucket.Instant // in µs; a node passes its clock
-	check := []table.Want{{ID: line, Limit: limit}}
+	check := []table.LimitRequest{{ID: line, Limit: limit}}
 	for range 2 {
 		var out bucket.Outcome
 		if err := counters.Partition(line.Partition(partitions)).Take(now, check, 2, &out); err != nil {

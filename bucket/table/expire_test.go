@@ -67,7 +67,7 @@ func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 func TestTrimKeepsDenyingLines(t *testing.T) {
 	const parts, lines, most = 8, 8000, 3000
 	tab := openTable(parts, lines)
-	var denied []Want
+	var denied []LimitRequest
 	for i := range lines {
 		limit := sliding(2, time.Hour)
 		if i%4 == 0 {

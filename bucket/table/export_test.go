@@ -25,7 +25,7 @@ type pair struct {
 }
 
 type spentOn struct {
-	w Want
+	w LimitRequest
 	n uint32
 	r bucket.Receipt
 }
@@ -52,7 +52,7 @@ func (p *pair) fail(format string, args ...any) {
 }
 
 // want returns a want of one of a few keys. The windows of all limits are copied.
-func (p *pair) want() Want {
+func (p *pair) want() LimitRequest {
 	w := lawWants[p.r.IntN(len(lawWants))]
 	if w.ID.short() {
 		w = lawWants[0]
@@ -79,13 +79,13 @@ func (p *pair) step() {
 		if n := len(p.receipts); n > 0 {
 			x := p.receipts[n-1]
 			p.receipts = p.receipts[:n-1]
-			p.holder.Refund(p.now, []Want{x.w}, x.n, x.r, &out)
+			p.holder.Refund(p.now, []LimitRequest{x.w}, x.n, x.r, &out)
 			p.note("give %d of %v", x.n, x.w.Limit)
 		}
 	default:
 		w := p.want()
 		n := 1 + p.r.Uint32N(w.Limit.Count/3)
-		p.holder.Take(p.now, []Want{w}, n, &out)
+		p.holder.Take(p.now, []LimitRequest{w}, n, &out)
 		p.note("take %d of %v: %v", n, w.Limit, out.Allowed)
 		if out.Allowed {
 			p.receipts = append(p.receipts, spentOn{w, n, out.Receipt})

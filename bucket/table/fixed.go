@@ -30,7 +30,7 @@ const (
 )
 
 // fixedAux returns the aux of a window that a want begins.
-func (w *Want) fixedAux() uint64 {
+func (w *LimitRequest) fixedAux() uint64 {
 	switch {
 	case w.Limit.Algorithm == bucket.FirstHitWindow:
 		return firstHit
@@ -50,7 +50,7 @@ func (l *line) fixedUsed(now bucket.Instant) uint64 {
 	return l.marks[fixedHits]
 }
 
-func (l *line) fixedSpend(now bucket.Instant, w *Want, hits uint64) {
+func (l *line) fixedSpend(now bucket.Instant, w *LimitRequest, hits uint64) {
 	if now < l.fixedEnd() {
 		l.marks[fixedHits] = addSat(l.marks[fixedHits], hits)
 		// A request's checks are decided at the instant at which it began. Another request may have
@@ -74,7 +74,7 @@ func (l *line) fixedBegin(now, end bucket.Instant, aux, hits uint64) {
 }
 
 // fixedEarliest returns the earliest instant to which the beginning of the line's window may move back.
-func (l *line) fixedEarliest(w *Want) bucket.Instant {
+func (l *line) fixedEarliest(w *LimitRequest) bucket.Instant {
 	before := bucket.Instant(l.marks[fixedEndedBefore])
 	if l.aux() == firstHit {
 		return max(before, l.fixedEnd()-2*l.span())
@@ -85,7 +85,7 @@ func (l *line) fixedEarliest(w *Want) bucket.Instant {
 
 // fixedNextEnd returns the end of the window that a hit at now would begin. The line's own window
 // must be over.
-func (l *line) fixedNextEnd(now bucket.Instant, w *Want) bucket.Instant {
+func (l *line) fixedNextEnd(now bucket.Instant, w *LimitRequest) bucket.Instant {
 	if w.Limit.Algorithm == bucket.FirstHitWindow {
 		return now + l.span()
 	}

@@ -72,7 +72,7 @@ func TestFoldedHistoriesCountTheSame(t *testing.T) {
 }
 
 // coarsest returns the length of the widest slot or unit that the want's lines have.
-func coarsest(p *Partition, w Want) bucket.Instant {
+func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 	wide := bucket.Instant(1)
 	for _, l := range p.linesOf(w.ID, familyOf(w.Limit.Algorithm), nil) {
 		switch l.kind() {

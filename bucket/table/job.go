@@ -34,63 +34,63 @@ func (j Job) Valid(hits int64) bool {
 // With 0 hits, Once and Charge only look.
 //
 // Errors are those of Take, and ErrBadJob.
-func (p *Partition) Do(now bucket.Instant, wants []Want, job Job, hits int64, out *bucket.Outcome) error {
-	for i := range wants {
-		if !wants[i].Limit.Valid() {
-			return ErrBadWants
+func (p *Partition) Do(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) error {
+	for i := range reqs {
+		if !reqs[i].Limit.Valid() {
+			return ErrBadLimits
 		}
 	}
 	if !job.Valid(hits) {
 		return ErrBadJob
 	}
-	if err := p.lockToDecide(wants); err != nil {
+	if err := p.lockToDecide(reqs); err != nil {
 		return err
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
 	switch job.Op {
 	case bucket.Settle:
-		p.settle(now, wants, job.ID, hits, out)
+		p.settle(now, reqs, job.ID, hits, out)
 	case bucket.Renew:
-		p.renew(now, wants, job.ID, out)
+		p.renew(now, reqs, job.ID, out)
 	case bucket.Undo:
 		if hits == bucket.EndLockouts && p.markOf(now, job.ID) == 0 {
-			p.endLockouts(now, wants)
+			p.endLockouts(now, reqs)
 		}
-		p.undo(now, wants, job.ID, uint64(hits), out)
+		p.undo(now, reqs, job.ID, uint64(hits), out)
 	default:
-		p.count(now, wants, job, hits, out)
+		p.count(now, reqs, job, hits, out)
 	}
 	return nil
 }
 
 // count decides a check that spends, unless its job was counted before.
-func (p *Partition) count(now bucket.Instant, wants []Want, job Job, hits int64, out *bucket.Outcome) {
+func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) {
 	if job.ID != 0 {
 		mark, by := p.markOf(now, job.ID), -1
-		known := p.knows(now, wants, job, mark)
+		known := p.knows(now, reqs, job, mark)
 		if !known && mark >= endedMark {
-			by = placeOf(wants) // a late copy of a reservation must get no place
+			by = placeOf(reqs) // a late copy of a reservation must get no place
 		}
 		if known || by >= 0 {
-			p.deny(now, wants, by, out)
+			p.deny(now, reqs, by, out)
 			out.Repeat, out.Settled = true, mark >= settledMark
 			return
 		}
 	}
 	if hits >= 0 {
-		p.decide(now, wants, job, uint64(hits), out, p.tallies(len(wants)))
+		p.decide(now, reqs, job, uint64(hits), out, p.tallies(len(reqs)))
 		return
 	}
-	if wants[0].Refundable == bucket.RefundableAll {
-		p.tell(now, wants, out)
+	if reqs[0].Refundable == bucket.RefundableAll {
+		p.tell(now, reqs, out)
 		return
 	}
-	if !p.reserveEvicting(now, wants, 1) {
+	if !p.reserveEvicting(now, reqs, 1) {
 		p.answerFull(out, 1)
 		return
 	}
-	p.refundAndTell(now, wants, uint64(-hits), 0, out)
+	p.refundAndTell(now, reqs, uint64(-hits), 0, out)
 	p.writeMark(now, job.ID, countedMark)
 }
 
@@ -100,15 +100,15 @@ func (p *Partition) count(now bucket.Instant, wants []Want, job Job, hits int64,
 // The mark of a job lasts a minute, and its place may end sooner or later. Under a limit on what
 // runs at once only the place says that the job may run. So a job whose place has ended must take a
 // new one.
-func (p *Partition) knows(now bucket.Instant, wants []Want, job Job, mark uint64) bool {
-	if placeOf(wants) >= 0 {
-		return mark < endedMark && p.hasPlaces(now, wants, job.ID)
+func (p *Partition) knows(now bucket.Instant, reqs []LimitRequest, job Job, mark uint64) bool {
+	if placeOf(reqs) >= 0 {
+		return mark < endedMark && p.hasPlaces(now, reqs, job.ID)
 	}
 	if mark != 0 || job.Op != bucket.Reserve {
 		return mark != 0
 	}
-	for i := range wants {
-		if p.hasNote(now, ticketID(job.ID, wants[i].ID)) {
+	for i := range reqs {
+		if p.hasNote(now, ticketID(job.ID, reqs[i].ID)) {
 			return true
 		}
 	}
@@ -117,16 +117,16 @@ func (p *Partition) knows(now bucket.Instant, wants []Want, job Job, mark uint64
 
 // undo gives back what a job has spent under every want, and forgets the job. It does nothing for
 // an unknown job, nor for a settled one, whose hits were given back already.
-func (p *Partition) undo(now bucket.Instant, wants []Want, job bucket.JobID, hits uint64, out *bucket.Outcome) {
+func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, hits uint64, out *bucket.Outcome) {
 	if mark := p.markOf(now, job); mark >= endedMark {
-		p.tell(now, wants, out)
+		p.tell(now, reqs, out)
 		out.Repeat, out.Settled = true, mark >= settledMark
 		return
 	}
 	p.eachNote(now, markID(job), func(h *history, l *line) {
 		at, travelled := p.notedAt(l)
-		for i := range wants {
-			if w := &wants[i]; !sameLineEarlier(wants, i) {
+		for i := range reqs {
+			if w := &reqs[i]; !sameLineEarlier(reqs, i) {
 				p.giveBack(now, at, travelled, w, w.spends(hits), h)
 				p.removeReserved(at, w.ID, w.spends(hits))
 				if w.Limit.Unit == bucket.Values {
@@ -136,33 +136,33 @@ func (p *Partition) undo(now bucket.Instant, wants []Want, job bucket.JobID, hit
 		}
 	})
 	p.dropNotes(now, markID(job))
-	for i := range wants {
-		p.dropNotes(now, ticketID(job, wants[i].ID))
-		if wants[i].Limit.Unit == bucket.Places {
-			p.dropNotes(now, placeID(job, &wants[i]))
+	for i := range reqs {
+		p.dropNotes(now, ticketID(job, reqs[i].ID))
+		if reqs[i].Limit.Unit == bucket.Places {
+			p.dropNotes(now, placeID(job, &reqs[i]))
 		}
 	}
-	p.tell(now, wants, out)
+	p.tell(now, reqs, out)
 }
 
 // tell says how the limits stand, to a check that is allowed and may have given hits back.
-func (p *Partition) tell(now bucket.Instant, wants []Want, out *bucket.Outcome) {
-	p.deny(now, wants, -1, out)
-	for i := range wants {
-		if w, t := &wants[i], &p.tallyBuf[i]; t.used >= uint64(w.Limit.Most()) {
+func (p *Partition) tell(now bucket.Instant, reqs []LimitRequest, out *bucket.Outcome) {
+	p.deny(now, reqs, -1, out)
+	for i := range reqs {
+		if w, t := &reqs[i], &p.tallyBuf[i]; t.used >= uint64(w.Limit.Most()) {
 			p.keepLines(w, t) // the limit still denies: the key is in debt, or COUNT was lowered
 		}
 	}
 }
 
 // deny says how the limits stand, to a check that want `by` denies; -1: it is allowed.
-func (p *Partition) deny(now bucket.Instant, wants []Want, by int, out *bucket.Outcome) {
+func (p *Partition) deny(now bucket.Instant, reqs []LimitRequest, by int, out *bucket.Outcome) {
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: by < 0}
-	ts := p.tallies(len(wants))
-	for i := range wants {
+	ts := p.tallies(len(reqs))
+	for i := range reqs {
 		t := &ts[i]
-		p.tally(now, &wants[i], 0, t)
+		p.tally(now, &reqs[i], 0, t)
 		t.fits = i != by
 	}
-	p.report(now, wants, ts, 0, out)
+	p.report(now, reqs, ts, 0, out)
 }

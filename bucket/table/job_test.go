@@ -13,17 +13,17 @@ func placesLimit(count uint32, most time.Duration) bucket.Limit {
 	return l
 }
 
-func scoped(l bucket.Limit, key string) Want {
-	return Want{ID: hasher.Key([]byte(key)).ID(l.Window, l.Scope("", "inline")), Limit: l}
+func scoped(l bucket.Limit, key string) LimitRequest {
+	return LimitRequest{ID: hasher.Key([]byte(key)).ID(l.Window, l.Scope("", "inline")), Limit: l}
 }
 
 // jobNumber returns the ID of a job. IDs are hashes.
 func jobNumber(i int) bucket.JobID { return bucket.JobID(i)*0x9e3779b97f4a7c15 + 1 }
 
-func do(t testing.TB, p *Partition, now bucket.Instant, job Job, hits int64, wants ...Want) bucket.Outcome {
+func do(t testing.TB, p *Partition, now bucket.Instant, job Job, hits int64, reqs ...LimitRequest) bucket.Outcome {
 	t.Helper()
 	var out bucket.Outcome
-	if err := p.Do(now, wants, job, hits, &out); err != nil {
+	if err := p.Do(now, reqs, job, hits, &out); err != nil {
 		t.Fatalf("%v of %x at %v: %v", job.Op, job.ID, now, err)
 	}
 	return out
@@ -175,7 +175,7 @@ func TestBadJobs(t *testing.T) {
 		job  Job
 		hits int64
 	}{{Job{bucket.Once, 0}, 1}, {Job{bucket.Reserve, 0}, 1}, {Job{bucket.Op(bucket.Ops), 1}, 1}, {Job{bucket.Reserve, 1}, -1}, {Job{bucket.Settle, 1}, -2}, {Job{bucket.Charge, 1}, bucket.MaxHits + 1}, {Job{bucket.Once, 1}, -bucket.MaxHits - 1}} {
-		if err := p.Do(noon, []Want{w}, c.job, c.hits, &bucket.Outcome{}); err != ErrBadJob {
+		if err := p.Do(noon, []LimitRequest{w}, c.job, c.hits, &bucket.Outcome{}); err != ErrBadJob {
 			t.Errorf("%+v with %d hits: %v", c.job, c.hits, err)
 		}
 	}
@@ -194,7 +194,7 @@ func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
 	for i := range 2 * maxJobNotes {
 		do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, busy)
 	}
-	for _, w := range []Want{places, withValue(values, 0)} {
+	for _, w := range []LimitRequest{places, withValue(values, 0)} {
 		if out := take(t, p, noon+2*second, 0, w); out.Current != 1 {
 			t.Errorf("%v: %d count, want 1", w.Limit, out.Current)
 		}

@@ -59,7 +59,7 @@ func (h *jobHit) heal() {
 
 // A jobLimit is a limit with all that was ever spent under it.
 type jobLimit struct {
-	want   Want
+	want   LimitRequest
 	hits   []jobHit
 	places jobNotes
 	// unclear is until when the real count may be higher than the model's: hits were given back

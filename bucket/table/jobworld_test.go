@@ -50,7 +50,7 @@ func newJobWorld(t testing.TB, r *rand.Rand) *jobWorld {
 			if l.Algorithm == bucket.TokenBucket {
 				l.Burst = l.Count + uint32(r.IntN(100))
 			}
-			x := &jobLimit{want: Want{ID: hasher.Key([]byte("k")).ID(l.Window, l.Scope("", "inline")), Limit: l}}
+			x := &jobLimit{want: LimitRequest{ID: hasher.Key([]byte("k")).ID(l.Window, l.Scope("", "inline")), Limit: l}}
 			if l.Algorithm == bucket.SlidingWindow { // a charge may make the line coarser, step by step
 				x.slack = strictness(l.Window, l.Count, 1, 1<<20)
 			}
@@ -77,7 +77,7 @@ func (w *jobWorld) fail(format string, args ...any) {
 	w.t.Fatalf(format, args...)
 }
 
-func (w *jobWorld) wants() (ws []Want) {
+func (w *jobWorld) reqs() (ws []LimitRequest) {
 	for _, l := range w.limits {
 		ws = append(ws, l.want)
 	}
@@ -113,7 +113,7 @@ func (w *jobWorld) step() {
 	case 8:
 		w.renew(s, job)
 	case 9:
-		if placeOf(w.wants()) < 0 {
+		if placeOf(w.reqs()) < 0 {
 			w.ask(s, Job{[]bucket.Op{bucket.Once, bucket.Charge}[w.r.IntN(2)], job}, hits)
 		}
 	case 10:
@@ -125,7 +125,7 @@ func (w *jobWorld) step() {
 
 // ask compares the answer to a check that spends.
 func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
-	ws := w.wants()
+	ws := w.reqs()
 	repeat, hasPlaces := false, placeOf(ws) >= 0
 	ended := hasPlaces && len(w.ended.of(w.now, job.ID, s.bit)) > 0
 	switch {
@@ -169,7 +169,7 @@ func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
 		return
 	}
 	w.counted.add(w.now, minute, job.ID, s.bit)
-	if job.Op == bucket.Reserve && slices.ContainsFunc(ws, func(w Want) bool { return w.Limit.Unit == bucket.Hits }) {
+	if job.Op == bucket.Reserve && slices.ContainsFunc(ws, func(w LimitRequest) bool { return w.Limit.Unit == bucket.Hits }) {
 		w.tickets.drop(job.ID, s.bit)
 		w.tickets.add(w.now, ticketWindow.Micros(), job.ID, s.bit)
 	}
@@ -185,7 +185,7 @@ func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
 
 // settle compares a settlement. One that comes twice, or for an unknown job, must change nothing.
 func (w *jobWorld) settle(s *jobSide, job bucket.JobID, cost uint64) {
-	ws := w.wants()
+	ws := w.reqs()
 	repeat, found := len(w.settled.of(w.now, job, s.bit)) > 0, false
 	tickets := w.tickets.of(w.now, job, s.bit)
 	for _, l := range w.limits {
@@ -263,7 +263,7 @@ func (w *jobWorld) hasPlaces(s *jobSide, job bucket.JobID) bool {
 }
 
 func (w *jobWorld) renew(s *jobSide, job bucket.JobID) {
-	ws := w.wants()
+	ws := w.reqs()
 	if placeOf(ws) < 0 {
 		return
 	}
@@ -307,7 +307,7 @@ func (w *jobWorld) undo(s *jobSide, job bucket.JobID) {
 	}
 	out := bucket.Outcome{Each: make([]bucket.State, len(w.limits))}
 	for range 1 + w.r.IntN(2) {
-		if err := s.p.Do(w.now+s.shift, w.wants(), Job{bucket.Undo, job}, int64(hits), &out); err != nil {
+		if err := s.p.Do(w.now+s.shift, w.reqs(), Job{bucket.Undo, job}, int64(hits), &out); err != nil {
 			w.fail("%v", err)
 		}
 		w.note("%d %d: undo %x: %+v", w.now, s.bit, job, out)

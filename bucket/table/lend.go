@@ -52,48 +52,48 @@ const (
 //
 // out says how the limits stand afterwards; Allowed is true. During the term, a wait that callers
 // are told may be too short by the rest of the term. Errors are those of Take.
-func (p *Partition) Lend(now bucket.Instant, wants []Want, hits uint32, most time.Duration, out *bucket.Outcome) (granted uint32, term time.Duration, err error) {
-	if err := p.lockToDecide(wants); err != nil {
+func (p *Partition) Lend(now bucket.Instant, reqs []LimitRequest, hits uint32, most time.Duration, out *bucket.Outcome) (granted uint32, term time.Duration, err error) {
+	if err := p.lockToDecide(reqs); err != nil {
 		return 0, 0, err
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
-	ts := p.tallies(len(wants))
-	for i := range wants {
-		p.tally(now, &wants[i], 0, &ts[i])
+	ts := p.tallies(len(reqs))
+	for i := range reqs {
+		p.tally(now, &reqs[i], 0, &ts[i])
 	}
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: true}
-	n, d := p.lendable(now, wants, ts, uint64(hits), min(bucket.Instant(most/time.Microsecond), maxLoanTerm))
+	n, d := p.lendable(now, reqs, ts, uint64(hits), min(bucket.Instant(most/time.Microsecond), maxLoanTerm))
 	for i := range ts {
 		ts[i].amount = n
 	}
-	if n > 0 && p.insertMissing(now, wants, ts, 0) {
-		p.spend(now, now+d, wants, ts)
+	if n > 0 && p.insertMissing(now, reqs, ts, 0) {
+		p.spend(now, now+d, reqs, ts)
 		granted, term = uint32(n), time.Duration(d)*time.Microsecond
 		out.Receipt = receipt(now+d, p.epoch)
-		p.addLoan(now, now+d, wants, n)
+		p.addLoan(now, now+d, reqs, n)
 	}
-	for i := range wants {
+	for i := range reqs {
 		ts[i].fits = true
 	}
-	p.report(now, wants, ts, 0, out)
+	p.report(now, reqs, ts, 0, out)
 	return granted, term, nil
 }
 
 // lendable returns how many hits can be lent, and for how long.
-func (p *Partition) lendable(now bucket.Instant, wants []Want, ts []tally, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
+func (p *Partition) lendable(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
 	if len(p.others) > 0 {
 		return 0, 0
 	}
-	for i := range wants {
-		w := &wants[i]
+	for i := range reqs {
+		w := &reqs[i]
 		if w.Shadow || w.CountDenied || w.Limit.Unit != bucket.Hits || w.Limit.LocksOut() || w.Limit.Count < LeaseMinCount || p.lendingPaused(now, w.ID) {
 			return 0, 0
 		}
 		term = min(term, ts[i].longestTerm(now, w))
 	}
-	for i := range wants {
-		if wants[i].Limit.Algorithm == bucket.TokenBucket {
+	for i := range reqs {
+		if reqs[i].Limit.Algorithm == bucket.TokenBucket {
 			term = (now+term)>>lentStep<<lentStep - now // the end is a whole step, as the line notes it
 			break
 		}
@@ -101,8 +101,8 @@ func (p *Partition) lendable(now bucket.Instant, wants []Want, ts []tally, n uin
 	if term < minLoanTerm {
 		return 0, 0
 	}
-	for i := range wants {
-		w, t := &wants[i], &ts[i]
+	for i := range reqs {
+		w, t := &reqs[i], &ts[i]
 		used := t.used
 		if w.Limit.Algorithm == bucket.TokenBucket {
 			whole, frac := refillIn(term, w.Limit.Count, w.ID.Window().Micros())
@@ -118,7 +118,7 @@ func (p *Partition) lendable(now bucket.Instant, wants []Want, ts []tally, n uin
 
 // longestTerm returns for how long hits of the want may be lent: until the last microsecond of
 // their slot or window.
-func (t *tally) longestTerm(now bucket.Instant, w *Want) bucket.Instant {
+func (t *tally) longestTerm(now bucket.Instant, w *LimitRequest) bucket.Instant {
 	l := t.own
 	switch w.Limit.Algorithm {
 	case bucket.TokenBucket:
@@ -147,7 +147,7 @@ func (t *tally) longestTerm(now bucket.Instant, w *Want) bucket.Instant {
 }
 
 // lend spends the tally's amount, to be handed out until end.
-func (t *tally) lend(now, end bucket.Instant, w *Want) {
+func (t *tally) lend(now, end bucket.Instant, w *LimitRequest) {
 	switch {
 	case w.Limit.Algorithm == bucket.TokenBucket:
 		t.own.tokenLend(now, end, &w.Limit, t.amount)

@@ -10,10 +10,10 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-func lend(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most time.Duration, wants ...Want) (uint32, bucket.Instant, bucket.Outcome) {
+func lend(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most time.Duration, reqs ...LimitRequest) (uint32, bucket.Instant, bucket.Outcome) {
 	t.Helper()
 	var out bucket.Outcome
-	n, term, err := p.Lend(now, wants, hits, most, &out)
+	n, term, err := p.Lend(now, reqs, hits, most, &out)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,8 +73,8 @@ func newLender(t testing.TB, r *rand.Rand) *lender {
 	return h
 }
 
-func (h *lender) wants() []Want {
-	var ws []Want
+func (h *lender) reqs() []LimitRequest {
+	var ws []LimitRequest
 	for i, s := range h.specs {
 		w := want(s.limits[h.r.IntN(len(s.limits))], "k")
 		h.most[i] = max(h.most[i], uint64(w.Limit.Most()))
@@ -181,7 +181,7 @@ func (h *lender) forget(at bucket.Instant, n uint32) {
 
 func (h *lender) step() {
 	h.passTime()
-	ws := h.wants()
+	ws := h.reqs()
 	n := 1 + h.r.Uint32N(ws[0].Limit.Count/[]uint32{1, 4, 50, 1000}[h.r.IntN(4)])
 	var out bucket.Outcome
 	switch h.r.IntN(8) {
@@ -326,44 +326,44 @@ func TestLoanEndsWithItsSlotOrWindow(t *testing.T) {
 
 func TestWhenNothingIsLent(t *testing.T) {
 	ok := sliding(1000, 20*time.Second)
-	fresh := func(change func(*Want)) func(p *Partition) []Want {
-		return func(*Partition) []Want {
+	fresh := func(change func(*LimitRequest)) func(p *Partition) []LimitRequest {
+		return func(*Partition) []LimitRequest {
 			w := want(ok, "k")
 			change(&w)
-			return []Want{w}
+			return []LimitRequest{w}
 		}
 	}
-	for name, c := range map[string]func(p *Partition) []Want{
-		"a shadow":         fresh(func(w *Want) { w.Shadow = true }),
-		"counted attempts": fresh(func(w *Want) { w.CountDenied = true }),
-		"a small COUNT":    fresh(func(w *Want) { w.Limit.Count-- }),
-		"a small COUNT beside": func(*Partition) []Want {
-			return []Want{want(ok, "k"), want(sliding(999, time.Hour), "k")}
+	for name, c := range map[string]func(p *Partition) []LimitRequest{
+		"a shadow":         fresh(func(w *LimitRequest) { w.Shadow = true }),
+		"counted attempts": fresh(func(w *LimitRequest) { w.CountDenied = true }),
+		"a small COUNT":    fresh(func(w *LimitRequest) { w.Limit.Count-- }),
+		"a small COUNT beside": func(*Partition) []LimitRequest {
+			return []LimitRequest{want(ok, "k"), want(sliding(999, time.Hour), "k")}
 		},
-		"exact times": func(p *Partition) []Want {
+		"exact times": func(p *Partition) []LimitRequest {
 			allowed(t, p, noon, 1, want(sliding(10, 20*time.Second), "k"))
-			return []Want{want(ok, "k")}
+			return []LimitRequest{want(ok, "k")}
 		},
-		"two histories": func(p *Partition) []Want {
+		"two histories": func(p *Partition) []LimitRequest {
 			allowed(t, p, noon, 1, want(ok, "k"))
 			p.SetHistory(HistoryName{Epoch: 3})
-			return []Want{want(ok, "k")}
+			return []LimitRequest{want(ok, "k")}
 		},
-		"nothing": func(p *Partition) []Want {
+		"nothing": func(p *Partition) []LimitRequest {
 			allowed(t, p, noon, 1000, want(ok, "k"))
-			return []Want{want(ok, "k")}
+			return []LimitRequest{want(ok, "k")}
 		},
-		"a slot that is over": func(p *Partition) []Want {
+		"a slot that is over": func(p *Partition) []LimitRequest {
 			allowed(t, p, noon+10*second, 1, want(ok, "k"))
-			return []Want{want(ok, "k")}
+			return []LimitRequest{want(ok, "k")}
 		},
-		"a window that is over": func(p *Partition) []Want {
+		"a window that is over": func(p *Partition) []LimitRequest {
 			w := want(withAlgorithm(ok, bucket.FixedWindow, 0), "k")
 			allowed(t, p, noon+25*second, 1, w)
-			return []Want{w}
+			return []LimitRequest{w}
 		},
-		"a short window": func(*Partition) []Want {
-			return []Want{want(withAlgorithm(sliding(1000, 100*time.Millisecond), bucket.TokenBucket, 1000), "k")}
+		"a short window": func(*Partition) []LimitRequest {
+			return []LimitRequest{want(withAlgorithm(sliding(1000, 100*time.Millisecond), bucket.TokenBucket, 1000), "k")}
 		},
 	} {
 		p := openPartition(10)
@@ -385,10 +385,10 @@ func TestWhenNothingIsLent(t *testing.T) {
 	}
 	denied(t, p, noon, 1, want(ok, "k"))
 	p.SetState(Frozen, 1)
-	if _, _, err := p.Lend(noon, []Want{want(ok, "k")}, 1, time.Second, &bucket.Outcome{}); err != ErrFrozen {
+	if _, _, err := p.Lend(noon, []LimitRequest{want(ok, "k")}, 1, time.Second, &bucket.Outcome{}); err != ErrFrozen {
 		t.Errorf("frozen: %v", err)
 	}
-	if _, _, err := p.Lend(noon, nil, 1, time.Second, &bucket.Outcome{}); err != ErrBadWants {
+	if _, _, err := p.Lend(noon, nil, 1, time.Second, &bucket.Outcome{}); err != ErrBadLimits {
 		t.Errorf("no wants: %v", err)
 	}
 }
@@ -441,7 +441,7 @@ func TestCopiesOfLentHits(t *testing.T) {
 
 func TestLendAllocatesNothing(t *testing.T) {
 	p := openPartition(100)
-	ws := []Want{
+	ws := []LimitRequest{
 		want(sliding(1e6, time.Minute), "k"), want(withAlgorithm(sliding(1e6, time.Hour), bucket.FixedWindow, 0), "k"), want(withAlgorithm(sliding(1e6, time.Minute), bucket.TokenBucket, 1e6), "k"),
 	}
 	out := bucket.Outcome{Each: make([]bucket.State, 3)}

@@ -163,7 +163,7 @@ func (l *line) waitUntil(now bucket.Instant, count uint32, need uint64) bucket.I
 
 // spend adds hits, spent at now. If the clock jumped back, they count as spent at the latest time
 // that the line has seen. Counters stop at their maximum.
-func (l *line) spend(now bucket.Instant, w *Want, hits uint64) {
+func (l *line) spend(now bucket.Instant, w *LimitRequest, hits uint64) {
 	if now >= l.expiry() && l.kind() != fixed {
 		l.clear(kindFor(&w.Limit))
 	}

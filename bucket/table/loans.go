@@ -64,29 +64,29 @@ func (l *lineLoan) stillCounts(now bucket.Instant, on *line) bool {
 }
 
 // addLoan remembers that n hits of every want are lent until end.
-func (p *Partition) addLoan(now, end bucket.Instant, wants []Want, n uint64) {
+func (p *Partition) addLoan(now, end bucket.Instant, reqs []LimitRequest, n uint64) {
 	if p.loans == nil {
 		p.loans = new(loans)
 	}
 	ls := p.loans
 	ls.outstanding = slices.DeleteFunc(ls.outstanding, func(l lineLoan) bool { return l.forgotten(now) })
-	if more := len(ls.outstanding) + len(wants) - maxLoans; more > 0 {
+	if more := len(ls.outstanding) + len(reqs) - maxLoans; more > 0 {
 		ls.outstanding = slices.Delete(ls.outstanding, 0, more)
 	}
-	for i := range wants {
-		if !sameLineEarlier(wants, i) {
-			ls.outstanding = append(ls.outstanding, lineLoan{wants[i].ID, n, end})
+	for i := range reqs {
+		if !sameLineEarlier(reqs, i) {
+			ls.outstanding = append(ls.outstanding, lineLoan{reqs[i].ID, n, end})
 		}
 	}
 }
 
 // removeLoan forgets the loan that ended at `end`, because its rest came back.
-func (p *Partition) removeLoan(end bucket.Instant, wants []Want, unused uint64) {
+func (p *Partition) removeLoan(end bucket.Instant, reqs []LimitRequest, unused uint64) {
 	if p.loans == nil {
 		return
 	}
-	for i := range wants {
-		p.loans.outstanding = withoutLoan(p.loans.outstanding, wants[i].ID, end, unused)
+	for i := range reqs {
+		p.loans.outstanding = withoutLoan(p.loans.outstanding, reqs[i].ID, end, unused)
 	}
 }
 
@@ -124,7 +124,7 @@ func (p *Partition) removeReserved(at bucket.Instant, of ID, hits uint64) {
 
 // shortenWaits shortens Retry and Reset of a limit that denies or has nothing left, to the time at
 // which its loans may be back. n hits were asked for.
-func (p *Partition) shortenWaits(now bucket.Instant, w *Want, t *tally, n uint64, s *bucket.State) {
+func (p *Partition) shortenWaits(now bucket.Instant, w *LimitRequest, t *tally, n uint64, s *bucket.State) {
 	most := uint64(w.Limit.Most())
 	if s.Retry > 0 {
 		at := p.waitWithLoans(now, w, t, t.used+n-most, s.Retry)
@@ -146,7 +146,7 @@ func (p *Partition) shortenWaits(now bucket.Instant, w *Want, t *tally, n uint64
 //
 // Which loan brings back how much is not known, so the wait is until the last one is back. A job
 // may end at any moment.
-func (p *Partition) waitWithLoans(now bucket.Instant, w *Want, t *tally, need uint64, alone time.Duration) time.Duration {
+func (p *Partition) waitWithLoans(now bucket.Instant, w *LimitRequest, t *tally, need uint64, alone time.Duration) time.Duration {
 	var back uint64
 	var ends bucket.Instant
 	var wait time.Duration

@@ -11,10 +11,10 @@ import (
 
 const term = 150 * time.Millisecond
 
-func returnLoan(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, wants ...Want) {
+func returnLoan(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, reqs ...LimitRequest) {
 	t.Helper()
 	var out bucket.Outcome
-	if err := p.ReturnLoan(now, wants, hits, r, &out); err != nil {
+	if err := p.ReturnLoan(now, reqs, hits, r, &out); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -40,7 +40,10 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 			}
 			for _, out := range []bucket.Outcome{
 				denied(t, p, now, cost, w),
-				func() (no bucket.Outcome) { p.TakeUpTo(now, []Want{w}, cost, 3, &bucket.Outcome{}, &no); return no }(),
+				func() (no bucket.Outcome) {
+					p.TakeUpTo(now, []LimitRequest{w}, cost, 3, &bucket.Outcome{}, &no)
+					return no
+				}(),
 			} {
 				if most := end + loanReturn - now; out.Retry <= 0 || out.Retry > time.Duration(most)*time.Microsecond || out.Reset > out.Retry {
 					t.Errorf("%s, %d hits: come back in %v, and more is left in %v; the loan is back in %d µs", name, cost, out.Retry, out.Reset, most)
@@ -67,7 +70,7 @@ func TestLoansAndSeveralLimits(t *testing.T) {
 	_, end, _ := lend(t, p, noon, 100, term, hourly, daily)
 	back := time.Duration(end+loanReturn-noon) * time.Microsecond
 	out := bucket.Outcome{Each: make([]bucket.State, 2)}
-	if err := p.Take(noon, []Want{hourly, daily}, 1, &out); err != nil || out.Allowed || out.By != 0 || out.Retry != back || out.Each[0].Retry != back {
+	if err := p.Take(noon, []LimitRequest{hourly, daily}, 1, &out); err != nil || out.Allowed || out.By != 0 || out.Retry != back || out.Each[0].Retry != back {
 		t.Errorf("%+v, want a wait of %v", out, back)
 	}
 	allowed(t, p, noon, 1000, daily)
@@ -198,7 +201,7 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 	for seed := range histories(20_000) {
 		r := rand.New(rand.NewPCG(uint64(seed), 21))
 		p, now := openPartition(10), noon+bucket.Instant(r.Int64N(int64(hour)))
-		var ws []Want
+		var ws []LimitRequest
 		for i := range 1 + r.IntN(3) {
 			l := sliding(LeaseMinCount+r.Uint32N(2000), []time.Duration{2 * time.Second, time.Minute, time.Hour}[r.IntN(3)]+time.Duration(i)*time.Millisecond)
 			switch r.IntN(4) {
@@ -244,7 +247,7 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 			}
 		}
 		short := time.Duration(0) // how much a wait may be too short; see Lend
-		if told.Retry > time.Second || slices.ContainsFunc(ws, func(w Want) bool { return w.Limit.Algorithm == bucket.TokenBucket }) {
+		if told.Retry > time.Second || slices.ContainsFunc(ws, func(w LimitRequest) bool { return w.Limit.Algorithm == bucket.TokenBucket }) {
 			short = time.Duration(len(lent)) * term
 		}
 		if got := take(t, p, back, n, ws...); !got.Allowed && got.Retry > short {

@@ -17,7 +17,7 @@ type lockoutWorld struct {
 	t           testing.TB
 	r           *rand.Rand
 	now         bucket.Instant
-	boxed, bare Want
+	boxed, bare LimitRequest
 	sides       []*lockoutSide
 	moves       int
 	log         []string
@@ -55,7 +55,7 @@ func newLockoutWorld(t testing.TB, r *rand.Rand) *lockoutWorld {
 	w := &lockoutWorld{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), bare: want(l, "k")}
 	text := []string{"30s", "2m", "5s/1m", "1m/10m/3h", "2s/7s/30s/1h"}[r.IntN(5)]
 	l = mustParse(t, l.String()+" lockout="+text)
-	w.boxed = Want{ID: hasher.Key([]byte("k")).ID(l.Window, 77), Limit: l}
+	w.boxed = LimitRequest{ID: hasher.Key([]byte("k")).ID(l.Window, 77), Limit: l}
 	w.sides = []*lockoutSide{{p: openPartition(100)}}
 	return w
 }
@@ -92,8 +92,8 @@ func (w *lockoutWorld) step() {
 		w.move(s)
 	case 1:
 		var out bucket.Outcome
-		for _, want := range []Want{w.boxed, w.bare} {
-			if err := s.p.Refund(w.now+s.shift, []Want{want}, bucket.MaxHits, 0, &out); err != nil {
+		for _, want := range []LimitRequest{w.boxed, w.bare} {
+			if err := s.p.Refund(w.now+s.shift, []LimitRequest{want}, bucket.MaxHits, 0, &out); err != nil {
 				w.fail("reset: %+v, %v", out, err)
 			}
 		}
@@ -113,13 +113,13 @@ func (w *lockoutWorld) take(s *lockoutSide, hits uint32) {
 	until := latest + times[min(n, len(times)-1)]
 	locked := n > 0 && w.now < until
 	var out, plain bucket.Outcome
-	if err := s.p.Take(now, []Want{w.boxed}, hits, &out); err != nil {
+	if err := s.p.Take(now, []LimitRequest{w.boxed}, hits, &out); err != nil {
 		w.fail("%v", err)
 	}
 	if locked {
 		w.log = append(w.log, fmt.Sprintf("%d: %d: locked out until %d: %+v\n", w.now, hits, until, out))
 		never := hits > w.boxed.Limit.Most()
-		if err := s.p.Take(now, []Want{w.bare}, 0, &plain); err != nil {
+		if err := s.p.Take(now, []LimitRequest{w.bare}, 0, &plain); err != nil {
 			w.fail("%v", err)
 		}
 		wait := max(until.Sub(w.now), plain.Retry) // of one hit
@@ -129,7 +129,7 @@ func (w *lockoutWorld) take(s *lockoutSide, hits uint32) {
 		}
 		return
 	}
-	if err := s.p.Take(now, []Want{w.bare}, hits, &plain); err != nil {
+	if err := s.p.Take(now, []LimitRequest{w.bare}, hits, &plain); err != nil {
 		w.fail("%v", err)
 	}
 	w.log = append(w.log, fmt.Sprintf("%d: %d: %+v, without a lockout %+v\n", w.now, hits, out, plain))
@@ -254,7 +254,7 @@ func TestPastLockoutsMakeRoom(t *testing.T) {
 		refused := false
 		for i := range callers {
 			var out bucket.Outcome
-			if err := p.Take(noon+at, []Want{want(sliding(1, 24*time.Hour), fmt.Sprint(i))}, 1, &out); err != nil {
+			if err := p.Take(noon+at, []LimitRequest{want(sliding(1, 24*time.Hour), fmt.Sprint(i))}, 1, &out); err != nil {
 				t.Fatal(err)
 			}
 			refused = refused || out.Full

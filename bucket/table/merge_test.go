@@ -26,7 +26,7 @@ func newSource(seed uint64, name HistoryName) *source {
 	return &source{p: p, name: name, now: noon, r: rand.New(rand.NewPCG(seed, name.Epoch))}
 }
 
-var lawWants = []Want{
+var lawWants = []LimitRequest{
 	want(sliding(8, time.Minute), "k"), want(sliding(200, time.Hour), "k"), want(sliding(5000, time.Second), "k"), want(sliding(1e5, time.Hour+time.Second), "k"),
 	want(withAlgorithm(sliding(50, time.Minute), bucket.FixedWindow, 0), "k"), want(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 40), "k"),
 }
@@ -36,7 +36,7 @@ func (s *source) spend(n int) {
 		s.now += bucket.Instant(s.r.Int64N(int64(2 * second)))
 		w := lawWants[s.r.IntN(len(lawWants))]
 		var out bucket.Outcome
-		s.p.Take(s.now, []Want{w}, 1+s.r.Uint32N(w.Limit.Count/4), &out)
+		s.p.Take(s.now, []LimitRequest{w}, 1+s.r.Uint32N(w.Limit.Count/4), &out)
 	}
 }
 
@@ -283,7 +283,7 @@ func FuzzMerge(f *testing.F) {
 		}
 		p.Merge(pr)
 		p.SetHistory(cp.Name)
-		w := Want{ID: id, Limit: bucket.Limit{Count: 20, Window: id.Window(), Algorithm: bucket.Algorithm(families[clock&kindMask] - slidingFamily)}}
+		w := LimitRequest{ID: id, Limit: bucket.Limit{Count: 20, Window: id.Window(), Algorithm: bucket.Algorithm(families[clock&kindMask] - slidingFamily)}}
 		if w.Limit.Algorithm == bucket.TokenBucket {
 			w.Limit.Burst = 25
 		}

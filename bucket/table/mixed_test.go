@@ -108,23 +108,23 @@ func twoLimits(t *testing.T, r *rand.Rand) []bucket.Limit {
 
 // mixedCheck makes a random check under some of the limits.
 func mixedCheck(t *testing.T, r *rand.Rand, p *Partition, now bucket.Instant, limits []bucket.Limit) {
-	var wants []Want
+	var reqs []LimitRequest
 	for _, l := range limits[r.IntN(len(limits)):] {
 		w := withValue(scoped(l, "k"), 1+r.Uint32N(5))
 		w.Calendar, w.Shadow, w.CountDenied = l.CalendarAt(now), r.IntN(8) == 0, r.IntN(8) == 0
-		wants = append(wants, w)
+		reqs = append(reqs, w)
 	}
 	hits := 1 + r.Uint32N(3)
 	switch r.IntN(8) {
 	case 0:
-		refund(t, p, now, []uint32{hits, bucket.MaxHits}[r.IntN(2)], 0, wants...)
+		refund(t, p, now, []uint32{hits, bucket.MaxHits}[r.IntN(2)], 0, reqs...)
 	case 1:
-		refund(t, p, now, hits, take(t, p, now, hits, wants...).Receipt, wants...)
+		refund(t, p, now, hits, take(t, p, now, hits, reqs...).Receipt, reqs...)
 	case 2:
-		lend(t, p, now, 100, 200*time.Millisecond, wants...)
+		lend(t, p, now, 100, 200*time.Millisecond, reqs...)
 	case 3:
-		take(t, p, now, hits, wants...)
+		take(t, p, now, hits, reqs...)
 	default:
-		do(t, p, now, Job{bucket.Once + bucket.Op(r.IntN(bucket.Ops-1)), jobNumber(r.IntN(4))}, int64(hits), wants...)
+		do(t, p, now, Job{bucket.Once + bucket.Op(r.IntN(bucket.Ops-1)), jobNumber(r.IntN(4))}, int64(hits), reqs...)
 	}
 }

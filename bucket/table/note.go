@@ -58,7 +58,7 @@ func placeKey(limit ID) uint64 {
 	return x ^ x>>31
 }
 
-func placeID(job bucket.JobID, w *Want) ID {
+func placeID(job bucket.JobID, w *LimitRequest) ID {
 	span := uint64(w.Limit.Window) + uint64(job)>>restBits&1023
 	return ID{placeKey(w.ID), span<<restBits | uint64(job)&restMask}
 }
@@ -138,7 +138,7 @@ func (p *Partition) markOf(now bucket.Instant, job bucket.JobID) (value uint64) 
 
 // spends returns how many hits a want counts of a check that spends so many; Reserve may spend none
 // yet.
-func (w *Want) spends(hits uint64) uint64 {
+func (w *LimitRequest) spends(hits uint64) uint64 {
 	switch w.Limit.Unit {
 	case bucket.Requests:
 		return 1
@@ -149,7 +149,7 @@ func (w *Want) spends(hits uint64) uint64 {
 }
 
 // notes returns how many notes a check leaves for one want.
-func (w *Want) notes(op bucket.Op) (n int) {
+func (w *LimitRequest) notes(op bucket.Op) (n int) {
 	if w.Limit.Unit == bucket.Values || (w.Limit.Unit == bucket.Places && op == bucket.Reserve) {
 		n++
 	}
@@ -160,7 +160,7 @@ func (w *Want) notes(op bucket.Op) (n int) {
 }
 
 // hasTicket reports whether a check leaves a ticket for the want, because its settlement may refund it.
-func (w *Want) hasTicket(op bucket.Op) bool {
+func (w *LimitRequest) hasTicket(op bucket.Op) bool {
 	if op != bucket.Reserve || w.Limit.Unit == bucket.Places {
 		return false
 	}
@@ -168,16 +168,16 @@ func (w *Want) hasTicket(op bucket.Op) bool {
 }
 
 // writeTicket notes what a job has reserved under a want. It reports whether it has used room.
-func (p *Partition) writeTicket(now bucket.Instant, w *Want, job bucket.JobID, amount uint64) (added bool) {
+func (p *Partition) writeTicket(now bucket.Instant, w *LimitRequest, job bucket.JobID, amount uint64) (added bool) {
 	p.addReserved(now, w.ID, amount)
 	return p.noteJob(now, ticketID(job, w.ID), ticketWindow, amount)
 }
 
 // writeNotes writes the notes of a check that was just allowed, into the room that is reserved for
 // them.
-func (p *Partition) writeNotes(now bucket.Instant, wants []Want, ts []tally, job Job, hits uint64, room int) {
-	for i := range wants {
-		w, t := &wants[i], &ts[i]
+func (p *Partition) writeNotes(now bucket.Instant, reqs []LimitRequest, ts []tally, job Job, hits uint64, room int) {
+	for i := range reqs {
+		w, t := &reqs[i], &ts[i]
 		added := false
 		switch {
 		case !t.fits || w.notes(job.Op) == 0:

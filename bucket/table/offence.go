@@ -43,7 +43,7 @@ func lockoutID(limit ID) ID {
 const shadowMark = 0x3c3c3c3
 
 // lockoutID returns the ID of the note with the offences against the want.
-func (w *Want) lockoutID() ID {
+func (w *LimitRequest) lockoutID() ID {
 	id := lockoutID(w.ID)
 	if w.Shadow {
 		id.Line ^= shadowMark
@@ -53,7 +53,7 @@ func (w *Want) lockoutID() ID {
 
 // offences returns how many offences against a limit are remembered, and when the latest was. After
 // a split, two histories may know of the same ones, so they do not add up.
-func (p *Partition) offences(now bucket.Instant, w *Want) (n uint64, latest bucket.Instant) {
+func (p *Partition) offences(now bucket.Instant, w *LimitRequest) (n uint64, latest bucket.Instant) {
 	p.eachNote(now, w.lockoutID(), func(_ *history, l *line) {
 		n, latest = max(n, l.marks[fixedHits]), max(latest, l.fixedStart())
 	})
@@ -61,7 +61,7 @@ func (p *Partition) offences(now bucket.Instant, w *Want) (n uint64, latest buck
 }
 
 // lockedUntil returns until when the caller is locked out, or 0.
-func (p *Partition) lockedUntil(now bucket.Instant, w *Want) bucket.Instant {
+func (p *Partition) lockedUntil(now bucket.Instant, w *LimitRequest) bucket.Instant {
 	n, latest := p.offences(now, w)
 	if until := latest + w.Limit.Lockout.After(n).Micros(); n > 0 && now < until && !p.wasRaised(now, w) {
 		return until
@@ -71,9 +71,9 @@ func (p *Partition) lockedUntil(now bucket.Instant, w *Want) bucket.Instant {
 
 // noteOffences locks the caller out under each want that the check has exceeded. If there is no
 // room for a note, the want denies as one without a lockout.
-func (p *Partition) noteOffences(now bucket.Instant, wants []Want, ts []tally, op bucket.Op, n uint64) {
-	for i := range wants {
-		w, t := &wants[i], &ts[i]
+func (p *Partition) noteOffences(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.Op, n uint64) {
+	for i := range reqs {
+		w, t := &reqs[i], &ts[i]
 		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) {
 			continue
 		}
@@ -85,7 +85,7 @@ func (p *Partition) noteOffences(now bucket.Instant, wants []Want, ts []tally, o
 		if excess := t.used + w.amount(n) - uint64(w.Limit.Most()); p.reservedAtLeast(now, w, t, op, excess) {
 			continue
 		}
-		if len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || !p.reserveEvicting(now, wants, 1) {
+		if len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || !p.reserveEvicting(now, reqs, 1) {
 			continue
 		}
 		before, _ := p.offences(now, w)
@@ -100,14 +100,14 @@ func (p *Partition) noteOffences(now bucket.Instant, wants []Want, ts []tally, o
 		l.marks[lockoutEnds] = uint64(t.locked)
 		p.noteExceeded(now, w, lasts)
 	}
-	for i := range wants {
-		p.findLines(&wants[i], &ts[i]) // evicting and inserting has moved lines
+	for i := range reqs {
+		p.findLines(&reqs[i], &ts[i]) // evicting and inserting has moved lines
 	}
 }
 
 // justLowered reports whether the limit is used up although its line does not deny. Then COUNT was
 // higher at the last check, and the caller was last told that hits are left.
-func (t *tally) justLowered(w *Want) bool {
+func (t *tally) justLowered(w *LimitRequest) bool {
 	return t.histories == 0 && t.own != nil && !t.own.denying() && t.used >= uint64(w.Limit.Most())
 }
 

@@ -12,10 +12,10 @@ var (
 	ErrNotHeld = errors.New("bucket: partition not held by this node")
 	// ErrFrozen: the partition is being handed over to another node. Ask again in a moment.
 	ErrFrozen = errors.New("bucket: partition frozen for a handoff")
-	// ErrBadWants: the caller should have checked the wants. There are none or more than MaxWants,
+	// ErrBadLimits: the caller should have checked the wants. There are none or more than MaxWants,
 	// they are of several keys, or a limit is not valid or not of its line's window. Nothing was
 	// spent.
-	ErrBadWants = errors.New("bucket: wants must be 1 to 64 valid limits on counters of one key; validate them first")
+	ErrBadLimits = errors.New("bucket: wants must be 1 to 64 valid limits on counters of one key; validate them first")
 )
 
 // A Gate says whether a partition's lines may be spent on.
@@ -143,8 +143,8 @@ func (p *Partition) dropRow(h *history) {
 
 // lockToDecide locks the partition, if this node may decide these wants. After an error it is not
 // locked.
-func (p *Partition) lockToDecide(wants []Want) error {
-	if err := checkWants(wants); err != nil {
+func (p *Partition) lockToDecide(reqs []LimitRequest) error {
+	if err := validateRequests(reqs); err != nil {
 		return err
 	}
 	p.mu.Lock()

@@ -19,9 +19,9 @@ import (
 const jobRetry = time.Second
 
 // placeOf returns the first want that denies a job without a place, or -1.
-func placeOf(wants []Want) int {
-	for i := range wants {
-		if wants[i].Limit.Unit == bucket.Places && !wants[i].Shadow {
+func placeOf(reqs []LimitRequest) int {
+	for i := range reqs {
+		if reqs[i].Limit.Unit == bucket.Places && !reqs[i].Shadow {
 			return i
 		}
 	}
@@ -29,7 +29,7 @@ func placeOf(wants []Want) int {
 }
 
 // countPlaces counts the places that jobs other than this one have.
-func (p *Partition) countPlaces(now bucket.Instant, w *Want, job bucket.JobID, t *tally) {
+func (p *Partition) countPlaces(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *tally) {
 	t.own = nil
 	t.histories = 0
 	t.slots.valid = false
@@ -56,7 +56,7 @@ func (p *Partition) countPlaces(now bucket.Instant, w *Want, job bucket.JobID, t
 
 // dropEndedPlaces removes the places of a limit that have ended. Otherwise 400 jobs a second would
 // fill the lines that a key may have.
-func (p *Partition) dropEndedPlaces(now bucket.Instant, w *Want) {
+func (p *Partition) dropEndedPlaces(now bucket.Instant, w *LimitRequest) {
 	key, dropped := placeKey(w.ID), 0
 	for i := p.own.search(ID{Key: key}); !p.own.at(i).empty() && p.own.at(i).id.Key == key; {
 		if l := p.own.at(i); l.noteCounts(now) || p.hasUnsentChange(l, now) {
@@ -70,7 +70,7 @@ func (p *Partition) dropEndedPlaces(now bucket.Instant, w *Want) {
 }
 
 // freePlaces frees up to n places of a limit.
-func (p *Partition) freePlaces(now bucket.Instant, w *Want, n int) {
+func (p *Partition) freePlaces(now bucket.Instant, w *LimitRequest, n int) {
 	var ids []ID
 	for h := range p.histories {
 		for _, l := range h.ofKey(placeKey(w.ID)) {
@@ -99,9 +99,9 @@ func (p *Partition) countedBefore(now bucket.Instant, h *history, id ID) bool {
 }
 
 // hasPlaces reports whether the job has a place under every want that limits what runs at once.
-func (p *Partition) hasPlaces(now bucket.Instant, wants []Want, job bucket.JobID) bool {
-	for i := range wants {
-		if w := &wants[i]; w.Limit.Unit == bucket.Places && !w.Shadow && !p.hasNote(now, placeID(job, w)) {
+func (p *Partition) hasPlaces(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) bool {
+	for i := range reqs {
+		if w := &reqs[i]; w.Limit.Unit == bucket.Places && !w.Shadow && !p.hasNote(now, placeID(job, w)) {
 			return false
 		}
 	}
@@ -109,9 +109,9 @@ func (p *Partition) hasPlaces(now bucket.Instant, wants []Want, job bucket.JobID
 }
 
 // takePlaces counts the places that a job is about to get, and the value that a check brings.
-func takePlaces(now bucket.Instant, wants []Want, ts []tally, op bucket.Op) {
-	for i := range wants {
-		if w, t := &wants[i], &ts[i]; t.fits && ((w.Limit.Unit == bucket.Places && op == bucket.Reserve) || w.Limit.Unit == bucket.Values) {
+func takePlaces(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.Op) {
+	for i := range reqs {
+		if w, t := &reqs[i], &ts[i]; t.fits && ((w.Limit.Unit == bucket.Places && op == bucket.Reserve) || w.Limit.Unit == bucket.Values) {
 			t.used++
 			t.ends = min(t.ends, now+w.Limit.Window.Micros())
 		}
@@ -120,7 +120,7 @@ func takePlaces(now bucket.Instant, wants []Want, ts []tally, op bucket.Op) {
 
 // writePlace gives the job a place, or starts the time of its place again. It reports whether it
 // has used room.
-func (p *Partition) writePlace(now bucket.Instant, w *Want, job bucket.JobID) (added bool) {
+func (p *Partition) writePlace(now bucket.Instant, w *LimitRequest, job bucket.JobID) (added bool) {
 	l, added := p.note(now, placeID(job, w), w.Limit.Window, 1)
 	l.setAux(firstHit) // see isOfJob
 	l.setDenying()
@@ -130,38 +130,38 @@ func (p *Partition) writePlace(now bucket.Instant, w *Want, job bucket.JobID) (a
 
 // renew starts the time of a job's places again. It is denied for good if one of them has ended:
 // another job may have that place by now.
-func (p *Partition) renew(now bucket.Instant, wants []Want, job bucket.JobID, out *bucket.Outcome) {
+func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, out *bucket.Outcome) {
 	room := 0 // for places that only another history has: the own one alone is written
-	for i := range wants {
-		w := &wants[i]
+	for i := range reqs {
+		w := &reqs[i]
 		if w.Limit.Unit != bucket.Places {
 			continue
 		}
 		id := placeID(job, w)
 		switch has := p.hasNote(now, id); {
 		case !has && !w.Shadow:
-			p.deny(now, wants, i, out)
+			p.deny(now, reqs, i, out)
 			out.Never, out.Retry = true, 0
 			return
 		case has && p.own.find(id, fixedFamily) == nil:
 			room++
 		}
 	}
-	if room > 0 && !p.reserveEvicting(now, wants, room) {
+	if room > 0 && !p.reserveEvicting(now, reqs, room) {
 		p.answerFull(out, 1)
 		return
 	}
-	for i := range wants {
-		if w := &wants[i]; w.Limit.Unit == bucket.Places && p.hasNote(now, placeID(job, w)) && p.writePlace(now, w, job) {
+	for i := range reqs {
+		if w := &reqs[i]; w.Limit.Unit == bucket.Places && p.hasNote(now, placeID(job, w)) && p.writePlace(now, w, job) {
 			room--
 		}
 	}
 	p.table.release(room)
-	p.tell(now, wants, out)
+	p.tell(now, reqs, out)
 }
 
 // placeState fills in how a limit on what runs at once stands.
-func (t *tally) placeState(w *Want, now bucket.Instant, s *bucket.State) {
+func (t *tally) placeState(w *LimitRequest, now bucket.Instant, s *bucket.State) {
 	*s = bucket.State{Limit: w.Limit.Count, Remaining: t.remaining(w), Current: t.used}
 	if t.used > 0 {
 		s.Reset = within(t.ends-now, w.Limit.Window.Micros())

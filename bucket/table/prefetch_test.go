@@ -14,7 +14,7 @@ func TestPrefetchChangesNothing(t *testing.T) {
 	take := func(now bucket.Instant) (used uint64) {
 		var out bucket.Outcome
 		for i := range keys {
-			w := [1]Want{uniformWant(i)}
+			w := [1]LimitRequest{uniformWant(i)}
 			places[i] = Location{w[0].ID.Partition(uniformParts), w[0].ID.Key}
 			tab.Partition(places[i].Partition).Take(now, w[:], 1, &out)
 			used += uint64(out.State.Current)
@@ -44,14 +44,14 @@ func BenchmarkTakeBatch(b *testing.B) {
 				b.Run(name, func(b *testing.B) {
 					tab := uniformTable(keys)
 					var out bucket.Outcome
-					var wants [MaxPrefetch][1]Want
+					var reqs [MaxPrefetch][1]LimitRequest
 					var places [MaxPrefetch]Location
 					b.ResetTimer()
 					i := 0
 					for range b.N / n {
 						for k := range n {
 							i = (i + 7919) % keys
-							w := &wants[k][0]
+							w := &reqs[k][0]
 							*w = uniformWant(0)
 							w.ID.Key = uint64(i) * 0x9e3779b97f4a7c15
 							places[k] = Location{w.ID.Partition(uniformParts), w.ID.Key}
@@ -60,7 +60,7 @@ func BenchmarkTakeBatch(b *testing.B) {
 							tab.Prefetch(places[:n])
 						}
 						for k := range n {
-							tab.Partition(places[k].Partition).Take(noon, wants[k][:], 1, &out)
+							tab.Partition(places[k].Partition).Take(noon, reqs[k][:], 1, &out)
 						}
 					}
 				})

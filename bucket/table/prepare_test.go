@@ -210,9 +210,9 @@ func TestRoomIsCounted(t *testing.T) {
 						}
 					default:
 						var out bucket.Outcome
-						p.Take(now, []Want{w}, 1, &out)
+						p.Take(now, []LimitRequest{w}, 1, &out)
 						if r.IntN(3) == 0 && out.Allowed {
-							p.Refund(now, []Want{w}, 1, out.Receipt, &out)
+							p.Refund(now, []LimitRequest{w}, 1, out.Receipt, &out)
 						}
 					}
 					// reserve counts lines for a moment before it refuses them

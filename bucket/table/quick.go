@@ -5,7 +5,7 @@ import "github.com/stint-limiter/stint/bucket"
 // takeQuickly decides a check of one plain limit whose line exists, as decide would. In batches
 // most of the time goes into such checks. It returns false, and has changed nothing, if the check
 // is not that plain.
-func (p *Partition) takeQuickly(now bucket.Instant, w *Want, n uint64, out *bucket.Outcome) bool {
+func (p *Partition) takeQuickly(now bucket.Instant, w *LimitRequest, n uint64, out *bucket.Outcome) bool {
 	if n == 0 || w.Limit.Unit != bucket.Hits || w.Limit.LocksOut() || w.Shadow || w.CountDenied || len(p.others) > 0 || len(out.Each) == 1 {
 		return false
 	}
@@ -35,7 +35,7 @@ func (p *Partition) takeQuickly(now bucket.Instant, w *Want, n uint64, out *buck
 
 // takeSlots does the same on the line itself. It returns false, and has changed nothing, if more
 // than one slot has passed or the line must change its kind.
-func (p *Partition) takeSlots(now bucket.Instant, w *Want, l *line, n uint64, out *bucket.Outcome) bool {
+func (p *Partition) takeSlots(now bucket.Instant, w *LimitRequest, l *line, n uint64, out *bucket.Outcome) bool {
 	span := w.ID.Window().Micros()
 	g := gridOf(l.kind(), uint64(span), l.aux())
 	m, expiry := &l.marks, l.expiry()

@@ -9,7 +9,7 @@ import (
 )
 
 // judge checks that the model allows the decision.
-func (h *timeline) judge(ws []Want, n uint32, out bucket.Outcome) {
+func (h *timeline) judge(ws []LimitRequest, n uint32, out bucket.Outcome) {
 	must, may := false, false // whether the check must be denied, and whether it may be
 	for i, w := range ws {
 		least, most := h.used(i, w.Limit)
@@ -47,7 +47,7 @@ func (h *timeline) judge(ws []Want, n uint32, out bucket.Outcome) {
 }
 
 // compare checks the states after an operation against the model.
-func (h *timeline) compare(ws []Want, each []bucket.State) {
+func (h *timeline) compare(ws []LimitRequest, each []bucket.State) {
 	for i, w := range ws {
 		least, most := h.used(i, w.Limit)
 		if s := each[i]; s.Current < least || s.Current > most || uint64(s.Remaining) != subSat(uint64(w.Limit.Most()), s.Current) {
@@ -57,7 +57,7 @@ func (h *timeline) compare(ws []Want, each []bucket.State) {
 }
 
 // retry checks that the same check would pass at the time that the caller was told, and not before.
-func (h *timeline) retry(before *Partition, ws []Want, n uint32, out bucket.Outcome) {
+func (h *timeline) retry(before *Partition, ws []LimitRequest, n uint32, out bucket.Outcome) {
 	if h.back || out.Never {
 		return
 	}
@@ -88,7 +88,7 @@ func (h *timeline) retry(before *Partition, ws []Want, n uint32, out bucket.Outc
 	}
 }
 
-func (h *timeline) peek(ws []Want) {
+func (h *timeline) peek(ws []LimitRequest) {
 	before := clone(h.p)
 	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
 	h.p.Take(h.clock(), ws, 0, &out)
@@ -114,11 +114,11 @@ func (h *timeline) peek(ws []Want) {
 			continue
 		}
 		var o bucket.Outcome
-		clone(before).Take(at, []Want{w}, 0, &o)
+		clone(before).Take(at, []LimitRequest{w}, 0, &o)
 		if o.By >= 0 && o.Remaining <= s.Remaining {
 			h.fail("want %d: remaining %d at its reset, no more than %d", i, o.Remaining, s.Remaining)
 		}
-		clone(before).Take(at-1, []Want{w}, 0, &o)
+		clone(before).Take(at-1, []LimitRequest{w}, 0, &o)
 		if o.By >= 0 && o.Remaining > s.Remaining {
 			h.fail("want %d: remaining grew before its reset", i)
 		}
@@ -133,7 +133,7 @@ func sameOutcome(a, b bucket.Outcome) bool {
 
 // checkWithoutEach makes the check again without Outcome.Each, which takes the quick way, and
 // compares the answers and lines.
-func (h *timeline) checkWithoutEach(before *Partition, ws []Want, n uint32, out bucket.Outcome) {
+func (h *timeline) checkWithoutEach(before *Partition, ws []LimitRequest, n uint32, out bucket.Outcome) {
 	other := clone(before)
 	var o bucket.Outcome
 	if err := other.Take(h.clock(), ws, n, &o); err != nil {

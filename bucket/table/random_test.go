@@ -112,9 +112,9 @@ func (h *timeline) fail(format string, args ...any) {
 	h.t.Fatalf("%s\n%s", strings.Join(append(h.log[:1:1], h.log[max(1, len(h.log)-12):]...), "\n"), fmt.Sprintf(format, args...))
 }
 
-// wants picks a limit of each spec.
-func (h *timeline) wants() []Want {
-	var ws []Want
+// reqs picks a limit of each spec.
+func (h *timeline) reqs() []LimitRequest {
+	var ws []LimitRequest
 	for _, s := range h.specs {
 		w := want(s.limits[h.r.IntN(len(s.limits))], "k")
 		w.Shadow = s.shadow
@@ -151,7 +151,7 @@ func (h *timeline) passTime() {
 	h.now = max(h.now+d, 0)
 }
 
-func (h *timeline) hits(ws []Want) uint32 {
+func (h *timeline) hits(ws []LimitRequest) uint32 {
 	n := uint32(1)
 	if h.r.IntN(2) == 0 {
 		most := ws[h.r.IntN(len(ws))].Limit.Most()
@@ -165,7 +165,7 @@ func (h *timeline) hits(ws []Want) uint32 {
 
 func (h *timeline) step() {
 	h.passTime()
-	ws := h.wants()
+	ws := h.reqs()
 	switch h.r.IntN(11) {
 	case 10:
 		h.handOver()
@@ -180,7 +180,7 @@ func (h *timeline) step() {
 	}
 }
 
-func (h *timeline) take(ws []Want, n uint32) {
+func (h *timeline) take(ws []LimitRequest, n uint32) {
 	before := clone(h.p)
 	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
 	if err := h.p.Take(h.clock(), ws, n, &out); err != nil {
@@ -210,7 +210,7 @@ func (h *timeline) take(ws []Want, n uint32) {
 	h.compare(ws, out.Each)
 }
 
-func show(ws []Want) string {
+func show(ws []LimitRequest) string {
 	var s []string
 	for _, w := range ws {
 		s = append(s, w.Limit.String())
@@ -233,7 +233,7 @@ func (h *timeline) used(i int, l bucket.Limit) (least, most uint64) {
 	return least, most
 }
 
-func (h *timeline) refund(ws []Want) {
+func (h *timeline) refund(ws []LimitRequest) {
 	h.loose = h.loose || h.back
 	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
 	if h.r.IntN(3) > 0 && len(h.taken) > 0 {
@@ -255,7 +255,7 @@ func (h *timeline) refund(ws []Want) {
 		}
 		h.p.Refund(h.clock(), ws, 0, 0, &out)
 		h.log = append(h.log, fmt.Sprintf("%d give %d of %d back to %s: %+v", h.now, k.hits, k.when, show(ws), out))
-	} else if len(h.p.others) == 0 || !slices.ContainsFunc(ws, func(w Want) bool { return w.Limit.Algorithm == bucket.TokenBucket }) {
+	} else if len(h.p.others) == 0 || !slices.ContainsFunc(ws, func(w LimitRequest) bool { return w.Limit.Algorithm == bucket.TokenBucket }) {
 		// A refund to a token bucket reaches only the own history, and the model has only one.
 		n := h.hits(ws)
 		h.p.Refund(h.clock(), ws, n, 0, &out)
@@ -303,7 +303,7 @@ func (h *timeline) handOver() {
 	}
 }
 
-func (h *timeline) outcome(ws []Want) bucket.Outcome {
+func (h *timeline) outcome(ws []LimitRequest) bucket.Outcome {
 	return bucket.Outcome{Each: make([]bucket.State, len(ws))}
 }
 
@@ -321,7 +321,7 @@ func TestAgainstModel(t *testing.T) {
 }
 
 // takeUpTo compares TakeUpTo with as many calls of Take.
-func (h *timeline) takeUpTo(ws []Want) {
+func (h *timeline) takeUpTo(ws []LimitRequest) {
 	n, times := h.hits(ws), 1+uint32(h.r.IntN(20))
 	other := clone(h.p)
 	var want uint32

@@ -14,40 +14,40 @@ import (
 //
 // out says how the limits stand afterwards; Allowed is true. A refund of 0 hits changes nothing.
 // Errors are those of Take.
-func (p *Partition) Refund(now bucket.Instant, wants []Want, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
-	return p.refund(now, wants, hits, r, false, out)
+func (p *Partition) Refund(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
+	return p.refund(now, reqs, hits, r, false, out)
 }
 
 // ReturnLoan is Refund for the hits of a loan that were not handed out. The loan is over then.
-func (p *Partition) ReturnLoan(now bucket.Instant, wants []Want, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
-	return p.refund(now, wants, hits, r, true, out)
+func (p *Partition) ReturnLoan(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
+	return p.refund(now, reqs, hits, r, true, out)
 }
 
-func (p *Partition) refund(now bucket.Instant, wants []Want, hits uint32, r bucket.Receipt, loan bool, out *bucket.Outcome) error {
-	if err := p.lockToDecide(wants); err != nil {
+func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, loan bool, out *bucket.Outcome) error {
+	if err := p.lockToDecide(reqs); err != nil {
 		return err
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
 	if loan {
-		p.removeLoan(receiptInstant(r, p.epoch), wants, uint64(hits))
+		p.removeLoan(receiptInstant(r, p.epoch), reqs, uint64(hits))
 	}
-	p.refundAndTell(now, wants, uint64(hits), r, out)
+	p.refundAndTell(now, reqs, uint64(hits), r, out)
 	return nil
 }
 
 // refundAndTell refunds hits. The outcome has the most that went back under any limit.
-func (p *Partition) refundAndTell(now bucket.Instant, wants []Want, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
+func (p *Partition) refundAndTell(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
 	var before [bucket.MaxWants]uint64
-	ts := p.tallies(len(wants))
-	for i := range wants {
-		p.tally(now, &wants[i], 0, &ts[i])
+	ts := p.tallies(len(reqs))
+	for i := range reqs {
+		p.tally(now, &reqs[i], 0, &ts[i])
 		before[i] = ts[i].used
 	}
-	p.refundAll(now, wants, hits, r)
-	p.tell(now, wants, out)
+	p.refundAll(now, reqs, hits, r)
+	p.tell(now, reqs, out)
 	var refunded uint64
-	for i := range wants {
+	for i := range reqs {
 		refunded = max(refunded, subSat(before[i], p.tallyBuf[i].used))
 	}
 	if isReset := hits == bucket.MaxHits && r == 0; !isReset && refunded > 0 {
@@ -56,13 +56,13 @@ func (p *Partition) refundAndTell(now bucket.Instant, wants []Want, hits uint64,
 }
 
 // refundAll gives hits back under every want.
-func (p *Partition) refundAll(now bucket.Instant, wants []Want, hits uint64, r bucket.Receipt) {
+func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt) {
 	at := receiptInstant(r, p.epoch)
-	for i := range wants {
-		switch w := &wants[i]; {
+	for i := range reqs {
+		switch w := &reqs[i]; {
 		case hits == bucket.MaxHits && r == 0:
 			p.reset(now, w)
-		case hits == 0 || sameLineEarlier(wants, i):
+		case hits == 0 || sameLineEarlier(reqs, i):
 		case w.Limit.Unit == bucket.Places:
 			p.freePlaces(now, w, int(hits))
 		// of another epoch: somebody else may have brought the value, too
@@ -76,7 +76,7 @@ func (p *Partition) refundAll(now bucket.Instant, wants []Want, hits uint64, r b
 }
 
 // reset forgets all that was spent under a want, in all histories, and the offences against it.
-func (p *Partition) reset(now bucket.Instant, w *Want) {
+func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
 	switch {
 	case w.Limit.Unit >= bucket.Places:
 		p.freePlaces(now, w, MaxPartitionLines)
@@ -92,7 +92,7 @@ func (p *Partition) reset(now bucket.Instant, w *Want) {
 	p.forgetOffences(now, w)
 }
 
-func (p *Partition) refundLocked(now, at bucket.Instant, w *Want, hits uint64) {
+func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits uint64) {
 	var t tally
 	p.findLines(w, &t)
 	several := t.histories > 0
@@ -121,7 +121,7 @@ func (p *Partition) refundLocked(now, at bucket.Instant, w *Want, hits uint64) {
 	}
 }
 
-func (p *Partition) refundLine(now, at bucket.Instant, w *Want, hits uint64, h *history, l *line) {
+func (p *Partition) refundLine(now, at bucket.Instant, w *LimitRequest, hits uint64, h *history, l *line) {
 	if hits == 0 {
 		return
 	}
@@ -151,9 +151,9 @@ func (p *Partition) noteRefund(l *line) {
 }
 
 // sameLineEarlier reports whether an earlier want has the same line.
-func sameLineEarlier(wants []Want, i int) bool {
+func sameLineEarlier(reqs []LimitRequest, i int) bool {
 	for j := range i {
-		if wants[j].ID == wants[i].ID && wants[j].Limit.Algorithm == wants[i].Limit.Algorithm {
+		if reqs[j].ID == reqs[i].ID && reqs[j].Limit.Algorithm == reqs[i].Limit.Algorithm {
 			return true
 		}
 	}

@@ -8,10 +8,10 @@ import (
 
 // report fills in how the wants stand, and which of them decided; see Outcome.By. n is how many
 // hits were asked for.
-func (p *Partition) report(now bucket.Instant, wants []Want, ts []tally, n uint64, out *bucket.Outcome) {
-	each := len(out.Each) == len(wants)
-	for i := range wants {
-		w, t := &wants[i], &ts[i]
+func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64, out *bucket.Outcome) {
+	each := len(out.Each) == len(reqs)
+	for i := range reqs {
+		w, t := &reqs[i], &ts[i]
 		// The state of a want that cannot decide is only computed if the caller wants it: finding
 		// its Reset takes as long as a whole check.
 		candidate := !w.Shadow && t.fits == out.Allowed
@@ -54,7 +54,7 @@ func (p *Partition) report(now bucket.Instant, wants []Want, ts []tally, n uint6
 }
 
 // state fills in how one want's limit stands.
-func (p *Partition) state(now bucket.Instant, w *Want, t *tally, n uint64, s *bucket.State) {
+func (p *Partition) state(now bucket.Instant, w *LimitRequest, t *tally, n uint64, s *bucket.State) {
 	s.Reset, s.Retry = 0, 0
 	most := uint64(w.Limit.Most())
 	s.Limit = uint32(most)

@@ -36,7 +36,7 @@ func TestReusedMemory(t *testing.T) {
 			l := limits[r.IntN(len(limits))]
 			id := ID{Key: uint64(r.IntN(20)) << 58, Line: uint64(l.Window)<<restBits | uint64(l.Algorithm)}
 			var out bucket.Outcome
-			if err := from.Take(now, []Want{{ID: id, Limit: l}}, 1, &out); err != nil {
+			if err := from.Take(now, []LimitRequest{{ID: id, Limit: l}}, 1, &out); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -15,15 +15,15 @@ import "github.com/stint-limiter/stint/bucket"
 // late, after its settlement, then spends nothing.
 
 // settle settles a job under all wants, and ends its places.
-func (p *Partition) settle(now bucket.Instant, wants []Want, job bucket.JobID, cost int64, out *bucket.Outcome) {
+func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, cost int64, out *bucket.Outcome) {
 	repeat, found := p.markOf(now, job) >= settledMark, false
-	ts := p.tallies(len(wants))
-	reserved, isReserved := p.reservedBy(now, wants, job)
-	for i := range wants {
-		w := &wants[i]
+	ts := p.tallies(len(reqs))
+	reserved, isReserved := p.reservedBy(now, reqs, job)
+	for i := range reqs {
+		w := &reqs[i]
 		ts[i].amount = 0
 		switch {
-		case sameLineEarlier(wants, i):
+		case sameLineEarlier(reqs, i):
 		case w.Limit.Unit == bucket.Places:
 			found = p.dropNotes(now, placeID(job, w)) || found
 		case w.Limit.Unit == bucket.Values:
@@ -49,12 +49,12 @@ func (p *Partition) settle(now bucket.Instant, wants []Want, job bucket.JobID, c
 		if found {
 			mark = settledMark
 		}
-		p.charge(now, wants, ts)
-		if p.reserveEvicting(now, wants, 1) {
+		p.charge(now, reqs, ts)
+		if p.reserveEvicting(now, reqs, 1) {
 			p.writeMark(now, job, mark)
 		}
 	}
-	p.tell(now, wants, out)
+	p.tell(now, reqs, out)
 	out.Repeat, out.Settled = repeat, repeat || found
 	if isReserved && !repeat {
 		setReplaced(out, reserved)
@@ -62,12 +62,12 @@ func (p *Partition) settle(now bucket.Instant, wants []Want, job bucket.JobID, c
 }
 
 // reservedBy returns the hits that a job has reserved under the first limit on hits.
-func (p *Partition) reservedBy(now bucket.Instant, wants []Want, job bucket.JobID) (hits uint64, found bool) {
-	for i := 0; i < len(wants) && !found; i++ {
-		if wants[i].Limit.Unit != bucket.Hits {
+func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) (hits uint64, found bool) {
+	for i := 0; i < len(reqs) && !found; i++ {
+		if reqs[i].Limit.Unit != bucket.Hits {
 			continue
 		}
-		p.eachNote(now, ticketID(job, wants[i].ID), func(_ *history, l *line) {
+		p.eachNote(now, ticketID(job, reqs[i].ID), func(_ *history, l *line) {
 			hits, found = addSat(hits, l.marks[fixedHits]), true
 		})
 	}
@@ -86,7 +86,7 @@ func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Insta
 //
 // After a split there may be a ticket in several histories, each with hits of its own. They are
 // reserved for the same job, so its cost is taken from one after the other.
-func (p *Partition) settleTicket(now bucket.Instant, w *Want, job bucket.JobID, cost int64) (more uint64, found bool) {
+func (p *Partition) settleTicket(now bucket.Instant, w *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
 	left := uint64(max(cost, 0))
 	p.eachNote(now, ticketID(job, w.ID), func(h *history, l *line) {
 		reserved := l.marks[fixedHits]
@@ -108,7 +108,7 @@ func (p *Partition) settleTicket(now bucket.Instant, w *Want, job bucket.JobID, 
 
 // Reserved returns how many hits of a limit are reserved by jobs that are not settled yet. It looks
 // at all lines of the partition, so it is too slow for checks.
-func (p *Partition) Reserved(now bucket.Instant, w *Want) (hits uint64) {
+func (p *Partition) Reserved(now bucket.Instant, w *LimitRequest) (hits uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now = clamp(now)
@@ -117,7 +117,7 @@ func (p *Partition) Reserved(now bucket.Instant, w *Want) (hits uint64) {
 }
 
 // eachTicket calls f with each open ticket of a limit. It looks at all lines of the partition.
-func (p *Partition) eachTicket(now bucket.Instant, w *Want, f func(*line)) {
+func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*line)) {
 	ticket := ticketID(0, w.ID).Line
 	for h := range p.histories {
 		for i := range h.places() {
@@ -129,7 +129,7 @@ func (p *Partition) eachTicket(now bucket.Instant, w *Want, f func(*line)) {
 }
 
 // reservedAtLeast reports whether so much of what a tally has counted belongs to open reservations.
-func (p *Partition) reservedAtLeast(now bucket.Instant, w *Want, t *tally, op bucket.Op, amount uint64) bool {
+func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tally, op bucket.Op, amount uint64) bool {
 	if p.loans == nil && op != bucket.Reserve {
 		return false
 	}
@@ -169,7 +169,7 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *Want, t *tally, op bu
 
 // giveBack takes hits that were spent at an instant out of the history that they were spent in. at
 // and travelled come from notedAt.
-func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *Want, hits uint64, h *history) {
+func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitRequest, hits uint64, h *history) {
 	l := h.find(w.ID, familyOf(w.Limit.Algorithm))
 	if l == nil || hits == 0 {
 		return
@@ -195,7 +195,7 @@ func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *Want, hi
 //
 // A window that begins with its first hit gives nothing back: the hits may be the last ones of the
 // window before.
-func (l *line) asFirstHits(at bucket.Instant, w *Want, hits uint64) (bucket.Instant, uint64) {
+func (l *line) asFirstHits(at bucket.Instant, w *LimitRequest, hits uint64) (bucket.Instant, uint64) {
 	mayBeFirst := func(began bucket.Instant) bool { return at < began && began <= at+2*travelTime }
 	switch w.Limit.Algorithm {
 	case bucket.FixedWindow:
@@ -215,14 +215,14 @@ func (l *line) asFirstHits(at bucket.Instant, w *Want, hits uint64) (bucket.Inst
 
 // charge spends the amounts of the tallies, whatever the limits say. If there is no room for a
 // line, its amount is not spent.
-func (p *Partition) charge(now bucket.Instant, wants []Want, ts []tally) {
-	for i := range wants {
-		p.findLines(&wants[i], &ts[i])
-		ts[i].countUsed(&wants[i], now)
+func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, ts []tally) {
+	for i := range reqs {
+		p.findLines(&reqs[i], &ts[i])
+		ts[i].countUsed(&reqs[i], now)
 	}
-	if !p.insertMissing(now, wants, ts, 0) {
+	if !p.insertMissing(now, reqs, ts, 0) {
 		p.table.full.Add(1)
 		return
 	}
-	p.spend(now, 0, wants, ts)
+	p.spend(now, 0, reqs, ts)
 }

@@ -15,7 +15,7 @@ import (
 // the other, in the order in which they were last written.
 
 // usedInAll returns how many hits count at now, of all histories.
-func (t *tally) usedInAll(w *Want, now bucket.Instant) uint64 {
+func (t *tally) usedInAll(w *LimitRequest, now bucket.Instant) uint64 {
 	ls := t.all[:t.histories]
 	if w.Limit.Algorithm == bucket.TokenBucket {
 		whole, frac := unrefilled(ls, now, w.Limit.Count)
@@ -33,7 +33,7 @@ func (t *tally) usedInAll(w *Want, now bucket.Instant) uint64 {
 
 // waitInAll returns the instant at which `need` of the used hits no longer count. It searches for
 // it by halves, which is fast enough for a rare case.
-func (t *tally) waitInAll(w *Want, now bucket.Instant, need uint64) bucket.Instant {
+func (t *tally) waitInAll(w *LimitRequest, now bucket.Instant, need uint64) bucket.Instant {
 	ls := t.all[:t.histories]
 	var last bucket.Instant // by then all lines have expired
 	if w.Limit.Algorithm == bucket.TokenBucket {
@@ -56,7 +56,7 @@ func (t *tally) waitInAll(w *Want, now bucket.Instant, need uint64) bucket.Insta
 
 // spendWithOthers spends the tally's amount on the own line. It makes up for a clock that is behind
 // what the other histories have seen.
-func (t *tally) spendWithOthers(w *Want, now bucket.Instant) {
+func (t *tally) spendWithOthers(w *LimitRequest, now bucket.Instant) {
 	switch w.Limit.Algorithm {
 	case bucket.TokenBucket:
 		t.writeTokenSum(now, w.Limit.Count, t.amount, 0)

@@ -8,35 +8,35 @@ import "github.com/stint-limiter/stint/bucket"
 //
 // There are 1 to MaxWants wants, all with the same ID.Key. Errors are ErrNotHeld, ErrFrozen and
 // ErrBadWants.
-func (p *Partition) Take(now bucket.Instant, wants []Want, hits uint32, out *bucket.Outcome) error {
-	if err := p.lockToDecide(wants); err != nil {
+func (p *Partition) Take(now bucket.Instant, reqs []LimitRequest, hits uint32, out *bucket.Outcome) error {
+	if err := p.lockToDecide(reqs); err != nil {
 		return err
 	}
-	p.takeLocked(clamp(now), wants, hits, out)
+	p.takeLocked(clamp(now), reqs, hits, out)
 	p.mu.Unlock()
 	return nil
 }
 
 func clamp(now bucket.Instant) bucket.Instant { return min(max(now, 0), maxInstant) }
 
-func (p *Partition) takeLocked(now bucket.Instant, wants []Want, hits uint32, out *bucket.Outcome) {
-	if len(wants) == 1 && p.takeQuickly(now, &wants[0], uint64(hits), out) {
+func (p *Partition) takeLocked(now bucket.Instant, reqs []LimitRequest, hits uint32, out *bucket.Outcome) {
+	if len(reqs) == 1 && p.takeQuickly(now, &reqs[0], uint64(hits), out) {
 		return
 	}
-	p.decide(now, wants, Job{}, uint64(hits), out, p.tallies(len(wants)))
+	p.decide(now, reqs, Job{}, uint64(hits), out, p.tallies(len(reqs)))
 }
 
 // decide counts what is used under every want, spends on all of them or none, and reports how they
 // stand.
-func (p *Partition) decide(now bucket.Instant, wants []Want, job Job, hits uint64, out *bucket.Outcome, ts []tally) {
+func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome, ts []tally) {
 	resetOutcome(out)
 	n := max(hits, 1)
 	exceeded, notes := false, 0
 	if job.ID != 0 {
 		notes = 1 // the mark
 	}
-	for i := range wants {
-		w, t := &wants[i], &ts[i]
+	for i := range reqs {
+		w, t := &reqs[i], &ts[i]
 		p.tally(now, w, job.ID, t)
 		t.fits = (t.locked == 0 && t.used+w.amount(n) <= uint64(w.Limit.Most())) || job.Op == bucket.Charge
 		if t.fits {
@@ -56,31 +56,31 @@ func (p *Partition) decide(now bucket.Instant, wants []Want, job Job, hits uint6
 		}
 	}
 	if exceeded && (hits > 0 || job.Op == bucket.Reserve) {
-		p.noteOffences(now, wants, ts, job.Op, n)
+		p.noteOffences(now, reqs, ts, job.Op, n)
 	}
 	switch {
 	case hits == 0 && job.Op != bucket.Reserve:
-		p.report(now, wants, ts, n, out)
-		if len(wants) == 1 && wants[0].Shadow {
+		p.report(now, reqs, ts, n, out)
+		if len(reqs) == 1 && reqs[0].Shadow {
 			out.LockedOut = ts[0].locked != 0
 		}
 		return
 	case !out.Allowed:
-		p.noteDenial(now, wants, ts, n)
-	case !p.insertMissing(now, wants, ts, notes):
+		p.noteDenial(now, reqs, ts, n)
+	case !p.insertMissing(now, reqs, ts, notes):
 		p.answerFull(out, 1)
 		return
 	default:
-		p.spend(now, 0, wants, ts)
+		p.spend(now, 0, reqs, ts)
 		out.Receipt = receipt(now, p.epoch)
 	}
 	if notes == 0 || !out.Allowed {
-		p.report(now, wants, ts, n, out)
+		p.report(now, reqs, ts, n, out)
 		return
 	}
-	takePlaces(now, wants, ts, job.Op)
-	p.report(now, wants, ts, n, out)
-	p.writeNotes(now, wants, ts, job, hits, notes)
+	takePlaces(now, reqs, ts, job.Op)
+	p.report(now, reqs, ts, n, out)
+	p.writeNotes(now, reqs, ts, job, hits, notes)
 }
 
 // answerFull answers so many checks that the table is full.
@@ -93,12 +93,12 @@ func (p *Partition) answerFull(out *bucket.Outcome, times uint32) {
 // insertMissing makes the lines that the wants need and do not have: all of them, or none if the
 // table is full. A shadow want never denies, so if there is only room for the others, the shadow
 // goes without a line. It also reserves room for notes of a job.
-func (p *Partition) insertMissing(now bucket.Instant, wants []Want, ts []tally, notes int) bool {
+func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []tally, notes int) bool {
 	missing, needed := 0, 0
-	for i := range wants {
+	for i := range reqs {
 		if ts[i].amount > 0 && ts[i].own == nil {
 			missing++
-			if !wants[i].Shadow {
+			if !reqs[i].Shadow {
 				needed++
 			}
 		}
@@ -106,18 +106,18 @@ func (p *Partition) insertMissing(now bucket.Instant, wants []Want, ts []tally, 
 	if missing+notes == 0 {
 		return true
 	}
-	if len(p.own.ofKey(wants[0].ID.Key))+missing > maxKeyLines {
+	if len(p.own.ofKey(reqs[0].ID.Key))+missing > maxKeyLines {
 		return false // see lineTable: more lines of one key would slow down its neighbours
 	}
 	room := missing
-	if !p.reserveEvicting(now, wants, missing+notes) {
-		if needed == missing || (needed+notes > 0 && !p.reserveEvicting(now, wants, needed+notes)) {
+	if !p.reserveEvicting(now, reqs, missing+notes) {
+		if needed == missing || (needed+notes > 0 && !p.reserveEvicting(now, reqs, needed+notes)) {
 			return false
 		}
 		room = needed
 	}
-	for i := range wants {
-		w, t := &wants[i], &ts[i]
+	for i := range reqs {
+		w, t := &reqs[i], &ts[i]
 		if t.amount == 0 || p.own.find(w.ID, familyOf(w.Limit.Algorithm)) != nil {
 			continue
 		}
@@ -130,17 +130,17 @@ func (p *Partition) insertMissing(now bucket.Instant, wants []Want, ts []tally, 
 		missing--
 	}
 	p.table.release(room) // two wants may need the same line
-	for i := range wants {
-		p.findLines(&wants[i], &ts[i]) // evicting and inserting has moved lines
+	for i := range reqs {
+		p.findLines(&reqs[i], &ts[i]) // evicting and inserting has moved lines
 	}
 	return true
 }
 
 // spend spends the amount of every tally. lentUntil is above 0 if another member hands the hits out
 // until then.
-func (p *Partition) spend(now, lentUntil bucket.Instant, wants []Want, ts []tally) {
-	for i := range wants {
-		w, t := &wants[i], &ts[i]
+func (p *Partition) spend(now, lentUntil bucket.Instant, reqs []LimitRequest, ts []tally) {
+	for i := range reqs {
+		w, t := &reqs[i], &ts[i]
 		if t.amount == 0 {
 			continue
 		}
@@ -162,7 +162,7 @@ func (p *Partition) spend(now, lentUntil bucket.Instant, wants []Want, ts []tall
 }
 
 // spendTally spends the amount of one tally on its line.
-func (p *Partition) spendTally(now bucket.Instant, w *Want, t *tally) {
+func (p *Partition) spendTally(now bucket.Instant, w *LimitRequest, t *tally) {
 	switch {
 	case t.slots.valid:
 		t.own.slotsAdd(&t.slots, now, t.amount)
@@ -175,7 +175,7 @@ func (p *Partition) spendTally(now bucket.Instant, w *Want, t *tally) {
 }
 
 // noteSpent notes that the amount of a tally was spent on its line.
-func (p *Partition) noteSpent(w *Want, t *tally) {
+func (p *Partition) noteSpent(w *LimitRequest, t *tally) {
 	t.used += t.amount
 	if t.used >= uint64(w.Limit.Most()) {
 		t.own.setDenying()
@@ -200,28 +200,28 @@ func spentEarlier(ts []tally, i int) bool {
 
 // noteDenial marks the lines that deny, so that they are not evicted, and counts the denied
 // attempts of wants that ask for it.
-func (p *Partition) noteDenial(now bucket.Instant, wants []Want, ts []tally, n uint64) {
-	for i := range wants {
-		if w, t := &wants[i], &ts[i]; !t.fits && !w.Shadow {
+func (p *Partition) noteDenial(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64) {
+	for i := range reqs {
+		if w, t := &reqs[i], &ts[i]; !t.fits && !w.Shadow {
 			p.keepLines(w, t)
 		}
 	}
 	counted := false
-	for i := range wants {
-		if w := &wants[i]; w.CountDenied && !w.Shadow && !ts[i].fits {
+	for i := range reqs {
+		if w := &reqs[i]; w.CountDenied && !w.Shadow && !ts[i].fits {
 			p.countAttempt(now, w, w.amount(n))
 			counted = true
 		}
 	}
 	if counted {
-		for i := range wants {
-			p.findLines(&wants[i], &ts[i]) // inserting lines of attempts has moved others
+		for i := range reqs {
+			p.findLines(&reqs[i], &ts[i]) // inserting lines of attempts has moved others
 		}
 	}
 }
 
 // keepLines marks the lines of a want as denying, in all histories.
-func (p *Partition) keepLines(w *Want, t *tally) {
+func (p *Partition) keepLines(w *LimitRequest, t *tally) {
 	if w.Limit.Unit == bucket.Values {
 		p.keepValues(w)
 	}
@@ -235,7 +235,7 @@ func (p *Partition) keepLines(w *Want, t *tally) {
 
 // countAttempt counts denied hits on the line beside the want's own. It evicts nothing for that: an
 // attempt that is not counted does no harm.
-func (p *Partition) countAttempt(now bucket.Instant, w *Want, n uint64) {
+func (p *Partition) countAttempt(now bucket.Instant, w *LimitRequest, n uint64) {
 	l := p.own.find(w.ID.Attempts(), attemptsFamily)
 	if l == nil {
 		if p.lenLocked() >= MaxPartitionLines || !p.table.reserve(1) {

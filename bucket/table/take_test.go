@@ -43,18 +43,18 @@ func openPartition(maxLines int) *Partition {
 var hasher = NewHasher(nil)
 
 // want returns the want of a limit on a key.
-func want(l bucket.Limit, key string) Want {
-	return Want{ID: hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm)), Limit: l}
+func want(l bucket.Limit, key string) LimitRequest {
+	return LimitRequest{ID: hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm)), Limit: l}
 }
 
 func sliding(count uint32, w time.Duration) bucket.Limit {
 	return bucket.Limit{Count: count, Window: bucket.Window(w / time.Millisecond)}
 }
 
-func take(t testing.TB, p *Partition, now bucket.Instant, hits uint32, wants ...Want) bucket.Outcome {
+func take(t testing.TB, p *Partition, now bucket.Instant, hits uint32, reqs ...LimitRequest) bucket.Outcome {
 	t.Helper()
 	var out bucket.Outcome
-	if err := p.Take(now, wants, hits, &out); err != nil {
+	if err := p.Take(now, reqs, hits, &out); err != nil {
 		t.Fatalf("take at %v: %v", now, err)
 	}
 	return out
@@ -65,28 +65,28 @@ func withAlgorithm(l bucket.Limit, a bucket.Algorithm, burst uint32) bucket.Limi
 	return l
 }
 
-func allowed(t testing.TB, p *Partition, now bucket.Instant, hits uint32, wants ...Want) bucket.Outcome {
+func allowed(t testing.TB, p *Partition, now bucket.Instant, hits uint32, reqs ...LimitRequest) bucket.Outcome {
 	t.Helper()
-	out := take(t, p, now, hits, wants...)
+	out := take(t, p, now, hits, reqs...)
 	if !out.Allowed {
 		t.Fatalf("%d hits at %v: denied: %+v", hits, time.Duration(now-noon)*time.Microsecond, out)
 	}
 	return out
 }
 
-func denied(t testing.TB, p *Partition, now bucket.Instant, hits uint32, wants ...Want) bucket.Outcome {
+func denied(t testing.TB, p *Partition, now bucket.Instant, hits uint32, reqs ...LimitRequest) bucket.Outcome {
 	t.Helper()
-	out := take(t, p, now, hits, wants...)
+	out := take(t, p, now, hits, reqs...)
 	if out.Allowed {
 		t.Fatalf("%d hits at %v: allowed: %+v", hits, time.Duration(now-noon)*time.Microsecond, out)
 	}
 	return out
 }
 
-func refund(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, wants ...Want) bucket.Outcome {
+func refund(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, reqs ...LimitRequest) bucket.Outcome {
 	t.Helper()
 	var out bucket.Outcome
-	if err := p.Refund(now, wants, hits, r, &out); err != nil {
+	if err := p.Refund(now, reqs, hits, r, &out); err != nil {
 		t.Fatal(err)
 	}
 	return out
@@ -225,27 +225,27 @@ func TestOldReceipts(t *testing.T) {
 }
 
 func TestGates(t *testing.T) {
-	p, wants := openPartition(10), []Want{want(sliding(2, time.Minute), "k")}
+	p, reqs := openPartition(10), []LimitRequest{want(sliding(2, time.Minute), "k")}
 	var out, denied bucket.Outcome
 	for _, c := range []struct {
 		gate Gate
 		want error
 	}{{Shut, ErrNotHeld}, {Frozen, ErrFrozen}, {Open, nil}} {
 		p.SetState(c.gate, 7)
-		if err := p.Take(noon, wants, 0, &out); err != c.want {
+		if err := p.Take(noon, reqs, 0, &out); err != c.want {
 			t.Errorf("gate %v: Take: %v", c.gate, err)
 		}
-		if err := p.Refund(noon, wants, 1, 0, &out); err != c.want {
+		if err := p.Refund(noon, reqs, 1, 0, &out); err != c.want {
 			t.Errorf("gate %v: Give: %v", c.gate, err)
 		}
-		if _, err := p.TakeUpTo(noon, wants, 0, 1, &out, &denied); err != c.want {
+		if _, err := p.TakeUpTo(noon, reqs, 0, 1, &out, &denied); err != c.want {
 			t.Errorf("gate %v: TakeUpTo: %v", c.gate, err)
 		}
 		if e, g := p.State(); e != 7 || g != c.gate {
 			t.Errorf("gate %v: %v, %v", c.gate, e, g)
 		}
 	}
-	if err := NewTable(Config{}).Partition(0).Take(noon, wants, 1, &out); err != ErrNotHeld {
+	if err := NewTable(Config{}).Partition(0).Take(noon, reqs, 1, &out); err != ErrNotHeld {
 		t.Errorf("a new partition: %v", err)
 	}
 }
@@ -259,9 +259,9 @@ func TestBadWants(t *testing.T) {
 	zero.Limit.Count = 0
 	noBurst := want(withAlgorithm(sliding(2, time.Minute), bucket.TokenBucket, 0), "k")
 	month := want(bucket.Limit{Count: 1, Window: bucket.Month}, "k")
-	for i, ws := range [][]Want{nil, make([]Want, bucket.MaxWants+1), {other}, {zero}, {noBurst}, {month}, {good, want(sliding(2, time.Minute), "other")}} {
+	for i, ws := range [][]LimitRequest{nil, make([]LimitRequest, bucket.MaxWants+1), {other}, {zero}, {noBurst}, {month}, {good, want(sliding(2, time.Minute), "other")}} {
 		var out bucket.Outcome
-		if err := p.Take(noon, ws, 1, &out); err != ErrBadWants {
+		if err := p.Take(noon, ws, 1, &out); err != ErrBadLimits {
 			t.Errorf("wants %d: %v", i, err)
 		}
 	}
@@ -335,21 +335,21 @@ func TestSkewedFixedWindow(t *testing.T) {
 
 func TestTakeAllocatesNothing(t *testing.T) {
 	p := openPartition(100)
-	one := []Want{want(sliding(1000, time.Minute), "k")}
-	four := []Want{one[0], want(sliding(1e6, time.Hour), "k"), want(sliding(5, time.Second), "k"), want(withAlgorithm(sliding(100, time.Second), bucket.TokenBucket, 100), "k")}
+	one := []LimitRequest{want(sliding(1000, time.Minute), "k")}
+	four := []LimitRequest{one[0], want(sliding(1e6, time.Hour), "k"), want(sliding(5, time.Second), "k"), want(withAlgorithm(sliding(100, time.Second), bucket.TokenBucket, 100), "k")}
 	out := bucket.Outcome{Each: make([]bucket.State, 4)}
 	now := noon
-	for i, wants := range [][]Want{one, four, one, four} {
+	for i, reqs := range [][]LimitRequest{one, four, one, four} {
 		if i == 2 {
 			p.ExportAll(now, false) // also if a copy is kept
 		}
 		if n := testing.AllocsPerRun(1000, func() {
 			now += 1000
-			p.Take(now, wants, 1, &out)
-			p.Take(now, wants, 0, &out)
-			p.Refund(now, wants, 1, out.Receipt, &out)
+			p.Take(now, reqs, 1, &out)
+			p.Take(now, reqs, 0, &out)
+			p.Refund(now, reqs, 1, out.Receipt, &out)
 		}); n != 0 {
-			t.Errorf("%d wants: %v allocations", len(wants), n)
+			t.Errorf("%d wants: %v allocations", len(reqs), n)
 		}
 	}
 }
@@ -376,12 +376,12 @@ func TestConcurrentChecksAllowExactlyCount(t *testing.T) {
 				w := want(l, strconv.Itoa(k))
 				p := tab.Partition(w.ID.Partition(3))
 				if i%5 == 0 {
-					n, err := p.TakeUpTo(noon, []Want{w}, 1, 3, &out, &no)
+					n, err := p.TakeUpTo(noon, []LimitRequest{w}, 1, 3, &out, &no)
 					if err != nil {
 						t.Error(err)
 					}
 					admitted[k].Add(int64(n))
-				} else if err := p.Take(noon, []Want{w}, 1, &out); err != nil {
+				} else if err := p.Take(noon, []LimitRequest{w}, 1, &out); err != nil {
 					t.Error(err)
 				} else if out.Allowed {
 					admitted[k].Add(1)
@@ -408,7 +408,7 @@ func TestAttemptsWithOtherWants(t *testing.T) {
 		counted := want(sliding(1, time.Minute), key)
 		counted.CountDenied = true
 		hourly, monthly := want(sliding(1, time.Hour), key), want(bucket.Limit{Count: 1, Window: bucket.Month, Algorithm: bucket.FixedWindow}, key)
-		ws := []Want{counted, hourly, monthly}
+		ws := []LimitRequest{counted, hourly, monthly}
 		take(t, p, noon, 1, ws...)
 		out := bucket.Outcome{Each: make([]bucket.State, 3)}
 		if err := p.Take(noon+second, ws, 1, &out); err != nil || out.Allowed {

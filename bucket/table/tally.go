@@ -33,7 +33,7 @@ func (p *Partition) tallies(n int) []tally {
 
 // tally counts what is used under a want. What the check itself has already counts for nothing: the
 // place of its job, or its value.
-func (p *Partition) tally(now bucket.Instant, w *Want, job bucket.JobID, t *tally) {
+func (p *Partition) tally(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *tally) {
 	t.locked = 0
 	if w.Limit.LocksOut() {
 		t.locked = p.lockedUntil(now, w)
@@ -54,7 +54,7 @@ func (p *Partition) tally(now bucket.Instant, w *Want, job bucket.JobID, t *tall
 }
 
 // amount returns what a check with so many hits spends under a want.
-func (w *Want) amount(hits uint64) uint64 {
+func (w *LimitRequest) amount(hits uint64) uint64 {
 	if w.Limit.Unit == bucket.Hits {
 		return hits
 	}
@@ -62,7 +62,7 @@ func (w *Want) amount(hits uint64) uint64 {
 }
 
 // findLines finds the want's lines in all histories.
-func (p *Partition) findLines(w *Want, t *tally) {
+func (p *Partition) findLines(w *LimitRequest, t *tally) {
 	f := familyOf(w.Limit.Algorithm)
 	t.own, t.histories = p.own.find(w.ID, f), 0
 	if len(p.others) == 0 {
@@ -73,7 +73,7 @@ func (p *Partition) findLines(w *Want, t *tally) {
 	}
 }
 
-func (t *tally) countUsed(w *Want, now bucket.Instant) {
+func (t *tally) countUsed(w *LimitRequest, now bucket.Instant) {
 	t.slots.valid = false
 	switch l := t.own; {
 	case t.histories > 0:
@@ -88,7 +88,7 @@ func (t *tally) countUsed(w *Want, now bucket.Instant) {
 	}
 }
 
-func (t *tally) remaining(w *Want) uint32 {
+func (t *tally) remaining(w *LimitRequest) uint32 {
 	if t.locked != 0 {
 		return 0
 	}
@@ -97,7 +97,7 @@ func (t *tally) remaining(w *Want) uint32 {
 
 // timeUntil returns how long it takes until `need` of the used hits no longer count. need is above
 // 0, and at most t.used.
-func (t *tally) timeUntil(w *Want, now bucket.Instant, need uint64) time.Duration {
+func (t *tally) timeUntil(w *LimitRequest, now bucket.Instant, need uint64) time.Duration {
 	var at bucket.Instant
 	switch {
 	case t.slots.valid:

@@ -3,14 +3,14 @@ package table
 import "github.com/stint-limiter/stint/bucket"
 
 // endLockouts forgets the violations of all wants.
-func (p *Partition) endLockouts(now bucket.Instant, wants []Want) {
-	for i := range wants {
-		p.forgetOffences(now, &wants[i])
+func (p *Partition) endLockouts(now bucket.Instant, reqs []LimitRequest) {
+	for i := range reqs {
+		p.forgetOffences(now, &reqs[i])
 	}
 }
 
 // forgetOffences ends the lockout under a want, whether it was earned in shadow mode or not.
-func (p *Partition) forgetOffences(now bucket.Instant, w *Want) {
+func (p *Partition) forgetOffences(now bucket.Instant, w *LimitRequest) {
 	if !w.Limit.LocksOut() {
 		return
 	}
@@ -28,14 +28,14 @@ func (p *Partition) forgetOffences(now bucket.Instant, w *Want) {
 
 const exceededMark = 0x5a5a5a5
 
-func (w *Want) exceededID() ID {
+func (w *LimitRequest) exceededID() ID {
 	id := w.lockoutID()
 	id.Line ^= exceededMark
 	return id
 }
 
 // noteExceeded records the limit of a lockout that begins now.
-func (p *Partition) noteExceeded(now bucket.Instant, w *Want, lasts bucket.Window) {
+func (p *Partition) noteExceeded(now bucket.Instant, w *LimitRequest, lasts bucket.Window) {
 	p.dropNotes(now, w.exceededID())
 	if len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || p.lenLocked() >= MaxPartitionLines || !p.table.reserve(1) {
 		return
@@ -48,7 +48,7 @@ func (p *Partition) noteExceeded(now bucket.Instant, w *Want, lasts bucket.Windo
 }
 
 // wasRaised reports whether a want's limit is higher than when its lockout began.
-func (p *Partition) wasRaised(now bucket.Instant, w *Want) bool {
+func (p *Partition) wasRaised(now bucket.Instant, w *LimitRequest) bool {
 	exceeded := uint64(0)
 	p.eachNote(now, w.exceededID(), func(_ *history, l *line) { exceeded = max(exceeded, l.marks[fixedHits]) })
 	return exceeded != 0 && uint64(w.Limit.Most()) > exceeded

@@ -29,7 +29,7 @@ const (
 )
 
 // writeValue notes the value of a check. It reports whether it has used room.
-func (p *Partition) writeValue(now bucket.Instant, w *Want, t *tally, job bucket.JobID) (added bool) {
+func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, job bucket.JobID) (added bool) {
 	if t.used > maxKeyLines {
 		return false // only charges come so far, and the limit denies without this value
 	}
@@ -55,7 +55,7 @@ func (p *Partition) writeValue(now bucket.Instant, w *Want, t *tally, job bucket
 }
 
 // keepValues marks the notes of a limit that denies new values, so that a full table drops none.
-func (p *Partition) keepValues(w *Want) {
+func (p *Partition) keepValues(w *LimitRequest) {
 	for h := range p.histories {
 		notes := h.ofKey(placeKey(w.ID))
 		for i := range notes {
@@ -67,7 +67,7 @@ func (p *Partition) keepValues(w *Want) {
 // takeBackValue takes back the value of a check: it forgets a value that nobody else has brought,
 // and undoes a renewal. at is when the check was. -1: that is not known, and a check without a job
 // takes the value back whoever has brought it.
-func (p *Partition) takeBackValue(now, at bucket.Instant, w *Want, job bucket.JobID) {
+func (p *Partition) takeBackValue(now, at bucket.Instant, w *LimitRequest, job bucket.JobID) {
 	// broughtIt reports whether the check is the one that a note names, given when the note began.
 	broughtIt := func(by uint64, began bucket.Instant) bool {
 		if job != 0 {
@@ -100,7 +100,7 @@ func (p *Partition) takeBackValue(now, at bucket.Instant, w *Want, job bucket.Jo
 
 // roomForValueAt returns when a limit that has more than COUNT other values has room for the want's
 // value. COUNT may have been lowered.
-func (p *Partition) roomForValueAt(now bucket.Instant, w *Want) bucket.Instant {
+func (p *Partition) roomForValueAt(now bucket.Instant, w *LimitRequest) bucket.Instant {
 	own := placeID(bucket.JobID(w.Value), w)
 	var ends []bucket.Instant
 	for h := range p.histories {

@@ -17,7 +17,7 @@ type valueWorld struct {
 	t     testing.TB
 	r     *rand.Rand
 	now   bucket.Instant
-	limit Want
+	limit LimitRequest
 	sides []*valueSide
 	moves int
 	jobs  uint64
@@ -86,7 +86,7 @@ func (w *valueWorld) step() {
 		w.move(s)
 	case 1:
 		w.log = append(w.log, fmt.Sprintln(w.now, "reset"))
-		w.must(s.p.Refund(w.now+s.shift, []Want{x}, bucket.MaxHits, 0, new(bucket.Outcome)))
+		w.must(s.p.Refund(w.now+s.shift, []LimitRequest{x}, bucket.MaxHits, 0, new(bucket.Outcome)))
 		s.known = nil
 	case 2, 3, 4:
 		w.takeBack(s)
@@ -106,14 +106,14 @@ func (w *valueWorld) must(err error) {
 	}
 }
 
-func (w *valueWorld) take(s *valueSide, x Want, job Job, hits int64) {
+func (w *valueWorld) take(s *valueSide, x LimitRequest, job Job, hits int64) {
 	n, first := s.others(w.now, x.Value, x.Limit.Count)
 	counted := s.counts(w.now, x.Value)
 	var out bucket.Outcome
 	if job.ID == 0 {
-		w.must(s.p.Take(w.now+s.shift, []Want{x}, uint32(hits), &out))
+		w.must(s.p.Take(w.now+s.shift, []LimitRequest{x}, uint32(hits), &out))
 	} else {
-		w.must(s.p.Do(w.now+s.shift, []Want{x}, job, hits, &out))
+		w.must(s.p.Do(w.now+s.shift, []LimitRequest{x}, job, hits, &out))
 	}
 	w.log = append(w.log, fmt.Sprintf("%d: %d of %x for %v: %+v\n", w.now, hits, x.Value, job, out))
 	fits := n < int(x.Limit.Count)
@@ -171,13 +171,13 @@ func (w *valueWorld) takeBack(s *valueSide) {
 	timeKnown := true
 	switch by := b.by.(type) {
 	case bucket.Receipt:
-		w.must(s.p.Refund(w.now+s.shift, []Want{x}, 1, by, &out))
+		w.must(s.p.Refund(w.now+s.shift, []LimitRequest{x}, 1, by, &out))
 	case bucket.JobID:
 		timeKnown = s.p.markOf(w.now+s.shift, by) != 0
 		if w.r.IntN(2) == 0 {
-			w.must(s.p.Do(w.now+s.shift, []Want{x}, Job{bucket.Settle, by}, 0, &out))
+			w.must(s.p.Do(w.now+s.shift, []LimitRequest{x}, Job{bucket.Settle, by}, 0, &out))
 		} else if len(s.p.others) == 0 && s.p.markOf(w.now+s.shift, by) == countedMark {
-			w.must(s.p.Do(w.now+s.shift, []Want{x}, Job{bucket.Undo, by}, 1, &out))
+			w.must(s.p.Do(w.now+s.shift, []LimitRequest{x}, Job{bucket.Undo, by}, 1, &out))
 		} else {
 			return
 		}
@@ -260,7 +260,7 @@ func TestValuesAgainstModel(t *testing.T) {
 }
 
 // withValue returns the want for a check that brings a value.
-func withValue(w Want, value uint32) Want {
+func withValue(w LimitRequest, value uint32) LimitRequest {
 	w.Value = value
 	return w
 }
@@ -274,7 +274,7 @@ func TestDistinctValues(t *testing.T) {
 		var out bucket.Outcome
 		x := w
 		x.Value = account
-		if err := p.Take(at, []Want{x}, 1, &out); err != nil {
+		if err := p.Take(at, []LimitRequest{x}, 1, &out); err != nil {
 			t.Fatal(err)
 		}
 		return out

@@ -2,8 +2,8 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// A Want is one limit of a check, together with the counter that the check's hits are counted on.
-type Want struct {
+// A LimitRequest is one limit of a check, together with the counter that the check's hits are counted on.
+type LimitRequest struct {
 	// ID identifies the counter. Its window must be the limit's.
 	ID    ID
 	Limit bucket.Limit
@@ -23,22 +23,22 @@ type Want struct {
 	Calendar bucket.Calendar
 }
 
-// checkWants returns ErrBadWants for what a caller should have refused before.
-func checkWants(wants []Want) error {
-	if len(wants) == 0 || len(wants) > bucket.MaxWants {
-		return ErrBadWants
+// validateRequests returns ErrBadWants for what a caller should have refused before.
+func validateRequests(reqs []LimitRequest) error {
+	if len(reqs) == 0 || len(reqs) > bucket.MaxWants {
+		return ErrBadLimits
 	}
-	for i := range wants {
-		w := &wants[i]
-		if w.ID.Key != wants[0].ID.Key || w.ID.Window() != w.Limit.Window || !w.Limit.ValidWindow() {
-			return ErrBadWants
+	for i := range reqs {
+		w := &reqs[i]
+		if w.ID.Key != reqs[0].ID.Key || w.ID.Window() != w.Limit.Window || !w.Limit.ValidWindow() {
+			return ErrBadLimits
 		}
 	}
 	return nil
 }
 
 // Bounds returns the aligned window that t is in: its first instant, and the first one after it.
-func (w *Want) Bounds(t bucket.Instant) (start, end bucket.Instant) {
+func (w *LimitRequest) Bounds(t bucket.Instant) (start, end bucket.Instant) {
 	if w.Calendar != 0 {
 		return w.Calendar.Bounds(t)
 	}

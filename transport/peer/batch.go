@@ -18,7 +18,7 @@ type batch struct {
 	buf      []byte    // the request: HTTP head, mark, frame. Once it is sealed, the frame cannot be read
 	entries  []batchEntry
 	// the limits of the checks whose answer is of use when the check is gone: a lease or a denial
-	lateWants  []table.Want
+	lateWants  []table.LimitRequest
 	madeAt     int64  // by Pipe.now
 	pauses     uint64 // Pipe.pauses at that time
 	maxEntries int    // at most MaxEntries (limits.go)
@@ -70,7 +70,7 @@ func (b *batch) add(a *Check, place int, deadline int64, left uint16) bool {
 
 // plainCheck returns the check as a member can decide it that knows only the count of a limit.
 func plainCheck(a *Check) *Check {
-	if !slices.ContainsFunc(a.Wants, func(w table.Want) bool { return w.Limit.NeedsMore() || w.Calendar != 0 }) {
+	if !slices.ContainsFunc(a.Wants, func(w table.LimitRequest) bool { return w.Limit.NeedsMore() || w.Calendar != 0 }) {
 		return a
 	}
 	wants := slices.Clone(a.Wants)
@@ -89,7 +89,7 @@ func plainCheck(a *Check) *Check {
 
 // withoutRefundable returns the check for a member that takes every reservation for an estimated cost.
 func withoutRefundable(a *Check) *Check {
-	if !slices.ContainsFunc(a.Wants, func(w table.Want) bool { return w.Refundable != bucket.RefundableHits }) {
+	if !slices.ContainsFunc(a.Wants, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
 		return a
 	}
 	older := &Check{Question: a.Question, Relayed: a.Relayed}

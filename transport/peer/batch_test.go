@@ -80,7 +80,7 @@ func TestAnOldMemberGetsThePlainLimit(t *testing.T) {
 
 func randomAsk(c *Call, i int, r *rand.Rand) *Check {
 	key := uint64(r.IntN(4))
-	wants := []table.Want{want(key, []uint32{5, 20, 60}[r.IntN(3)])}
+	wants := []table.LimitRequest{want(key, []uint32{5, 20, 60}[r.IntN(3)])}
 	if r.IntN(3) == 0 {
 		w := want(key, 30)
 		w.ID.Line++
@@ -141,7 +141,7 @@ func entriesOf(t *testing.T, asks ...*Check) []Entry {
 	for range b.entries {
 		var e Entry
 		var err error
-		rest, err = readEntry(rest, &e, new([bucket.MaxWants]table.Want))
+		rest, err = readEntry(rest, &e, new([bucket.MaxWants]table.LimitRequest))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +191,7 @@ func TestABatchIsBounded(t *testing.T) {
 	if n := fits(2*MaxEntries, func(i int) *Check { return fill(c, 0, uint64(i), 1, want(uint64(i), 10)) }); n != MaxEntries {
 		t.Errorf("%d small entries", n)
 	}
-	var all []table.Want
+	var all []table.LimitRequest
 	for i := range uint64(bucket.MaxWants) {
 		w := want(7, 10)
 		w.ID.Line += i

@@ -141,7 +141,7 @@ func bit(set bool, flag byte) byte {
 
 // readEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It
 // checks lengths and flags. Question.valid checks the rest.
-func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]table.Want) ([]byte, error) {
+func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]table.LimitRequest) ([]byte, error) {
 	if len(b) < entrySize {
 		return nil, errShort
 	}
@@ -215,7 +215,7 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]table.Want) ([]byte, 
 }
 
 // readMore reads what else a want has. validWant checks it.
-func readMore(x []byte, w *table.Want) bool {
+func readMore(x []byte, w *table.LimitRequest) bool {
 	x = x[copy(w.Limit.Lockout[:], x):]
 	w.Calendar = bucket.Calendar(binary.LittleEndian.Uint64(x))
 	return (w.Limit.LocksOut() || w.Calendar != 0) && x[8]|x[9]|x[10] == 0
@@ -230,7 +230,7 @@ func readPlaces(b []byte, places []table.Location) {
 }
 
 // validBatch checks all entries of a batch, so that no hit is spent for a bad batch.
-func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[bucket.MaxWants]table.Want) (err error) {
+func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[bucket.MaxWants]table.LimitRequest) (err error) {
 	for range h.count {
 		b, err = readEntry(b, e, wants)
 		if err != nil {

@@ -43,9 +43,9 @@ import (
 type Call struct {
 	Checks []Check // made[:n]
 
-	made   []Check        // all checks that were ever made for this call, so that their tickets go on
-	wants  []table.Want   // wants[:len] is handed out by NewWants
-	states []bucket.State // states[:len] is handed out by NewStates
+	made   []Check              // all checks that were ever made for this call, so that their tickets go on
+	wants  []table.LimitRequest // wants[:len] is handed out by NewWants
+	states []bucket.State       // states[:len] is handed out by NewStates
 
 	sent      int        // checks sent since the last Wait
 	usedLanes []usedLane // the lane of each pipe that those checks have taken
@@ -93,7 +93,7 @@ func GetCall(n int) *Call {
 }
 
 // NewWants returns memory for n wants. It is good until Release.
-func (c *Call) NewWants(n int) []table.Want { return handOut(&c.wants, n) }
+func (c *Call) NewWants(n int) []table.LimitRequest { return handOut(&c.wants, n) }
 
 // NewStates returns memory for n states, for Outcome.Each. It is good until Release.
 func (c *Call) NewStates(n int) []bucket.State { return handOut(&c.states, n) }

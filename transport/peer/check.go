@@ -33,7 +33,7 @@ type Question struct {
 	Epoch uint64
 	// Wants has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until
 	// the check is answered.
-	Wants []table.Want
+	Wants []table.LimitRequest
 	Hits  int64
 	// Receipt names the spending that a negative Hits gives back. 0: none. Only with Hits < 0.
 	Receipt bucket.Receipt

@@ -193,7 +193,7 @@ func TestALateDenialIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var denials []uint32
 		x := newDistantPair(t, 30*time.Millisecond, func(pc *PipeConfig, _ *ServerConfig) {
-			pc.LateDenial = func(wants []table.Want, hits uint32, _ *bucket.Outcome, _ uint64, _ time.Time) {
+			pc.LateDenial = func(wants []table.LimitRequest, hits uint32, _ *bucket.Outcome, _ uint64, _ time.Time) {
 				if len(wants) != 1 || wants[0] != want(7, 10) {
 					t.Errorf("LateDenial got the limits %v, want those of the check", wants)
 				}

@@ -37,7 +37,7 @@ func readBatch(b []byte) (frameHeader, []Entry, error) {
 		return h, nil, err
 	}
 	var e Entry
-	var wants [bucket.MaxWants]table.Want
+	var wants [bucket.MaxWants]table.LimitRequest
 	if err := validBatch(rest, &h, partitions, &e, &wants); err != nil {
 		return h, nil, err
 	}
@@ -48,7 +48,7 @@ func readBatch(b []byte) (frameHeader, []Entry, error) {
 			return h, nil, err
 		}
 		one := e
-		one.Wants = append([]table.Want(nil), e.Wants...)
+		one.Wants = append([]table.LimitRequest(nil), e.Wants...)
 		all = append(all, one)
 	}
 	return h, all, nil
@@ -101,7 +101,7 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 	}
 	for range 2000 {
 		wants := 1 + r.IntN(64)
-		e := Entry{Question: Question{Wants: make([]table.Want, wants), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
+		e := Entry{Question: Question{Wants: make([]table.LimitRequest, wants), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
 		if e.AllStates {
 			e.Times = 1
 		}
@@ -151,7 +151,7 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 // Impossible answers of a decider do not reach the wire. The sender would drop the whole batch for
 // them.
 func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
-	e := Entry{Question: Question{Wants: make([]table.Want, 1)}, Times: 1}
+	e := Entry{Question: Question{Wants: make([]table.LimitRequest, 1)}, Times: 1}
 	for _, a := range []Answer{
 		{},
 		{Code: Shed},
@@ -300,7 +300,7 @@ func TestNoAnswerIsTooLong(t *testing.T) {
 
 // This breaks a good answer at one place at a time.
 func TestEachRuleOfAnAnswer(t *testing.T) {
-	e := Entry{Question: Question{Wants: make([]table.Want, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
+	e := Entry{Question: Question{Wants: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
 	good := func() []byte {
 		a := Answer{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
 		b := appendAnswerHeader(nil, &answerHeader{status: statusDone, count: 1, answerer: 1, start: 2, sequence: 3})
@@ -388,7 +388,7 @@ func FuzzBatch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var h frameHeader
 		var e Entry
-		var wants [bucket.MaxWants]table.Want
+		var wants [bucket.MaxWants]table.LimitRequest
 		var err error
 		if n := spentBytes(func() {
 			var rest []byte
@@ -421,7 +421,7 @@ func FuzzBatch(f *testing.F) {
 }
 
 func FuzzAnswer(f *testing.F) {
-	e := Entry{Question: Question{Wants: make([]table.Want, 2)}, Times: 3}
+	e := Entry{Question: Question{Wants: make([]table.LimitRequest, 2)}, Times: 3}
 	a := Answer{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
 	body := appendAnswerHeader(nil, &answerHeader{status: statusDone, count: 1, answerer: 1, start: 2, sequence: 3})
 	body = appendAnswer(body, &e, &a)

@@ -82,7 +82,7 @@ func TestTheLargestBatch(t *testing.T) {
 		defer c.Release()
 		asks := make([]*Check, MaxEntries)
 		for i := range asks {
-			wants := []table.Want{want(uint64(i), 10)}
+			wants := []table.LimitRequest{want(uint64(i), 10)}
 			if i < (MaxBatch-MaxEntries*(entrySize+wantSize)-100)/wantSize { // as many more as there is room for
 				wants = append(wants, want(uint64(i), 20))
 				wants[1].ID.Line++

@@ -43,7 +43,7 @@ func TestAnImpossibleLeaseIsMadeHarmless(t *testing.T) {
 		{"rounded down", Decided, 8, Lease{8, 1999, 5}, Lease{8, time.Microsecond, 5}},
 		{"no hits", Decided, 8, Lease{0, MaxLeaseTTL, 5}, Lease{}},
 	} {
-		e := Entry{Question: Question{Wants: make([]table.Want, 1), LeaseWanted: x.borrow}, Times: 1}
+		e := Entry{Question: Question{Wants: make([]table.LimitRequest, 1), LeaseWanted: x.borrow}, Times: 1}
 		got := Answer{Lease: Lease{7, 7, 7}}
 		b := appendAnswer(nil, &e, &Answer{Code: x.code, Lease: x.lent})
 		rest, err := readAnswer(b, expected{1, 1, false, x.borrow}, &got, new(string))
@@ -143,7 +143,7 @@ func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 			l.before = func(*Entry) { <-hang }
 			var back []Lease
 			x := newPair(t, l, func(pc *PipeConfig, _ *ServerConfig) {
-				pc.LateLease = func(wants []table.Want, l Lease, epoch uint64) {
+				pc.LateLease = func(wants []table.LimitRequest, l Lease, epoch uint64) {
 					if len(wants) != 1 || wants[0] != want(7, 100) || epoch == 0 {
 						t.Errorf("a late lease for %+v, epoch %d", wants, epoch)
 					}

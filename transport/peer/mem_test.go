@@ -129,14 +129,14 @@ func (x *pair) close() {
 }
 
 // want is a limit of count hits a minute on a key.
-func want(key uint64, count uint32) table.Want {
-	return table.Want{
+func want(key uint64, count uint32) table.LimitRequest {
+	return table.LimitRequest{
 		ID:    table.ID{Key: key, Line: 60000<<28 | 5},
 		Limit: bucket.Limit{Count: count, Window: 60000},
 	}
 }
 
-func fill(c *Call, i int, key uint64, hits int64, wants ...table.Want) *Check {
+func fill(c *Call, i int, key uint64, hits int64, wants ...table.LimitRequest) *Check {
 	a := &c.Checks[i]
 	a.Wants = append(c.NewWants(len(wants))[:0], wants...)
 	a.Partition = uint16(key % partitions)

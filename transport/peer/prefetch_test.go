@@ -40,7 +40,7 @@ func TestServerPrefetchesEntries(t *testing.T) {
 		defer call.Release()
 		var checks []*Check
 		for i := range n {
-			wants := []table.Want{want(uint64(i), 10)}
+			wants := []table.LimitRequest{want(uint64(i), 10)}
 			for range i % 3 { // entries differ in length
 				wants = append(wants, wants[0])
 				wants[len(wants)-1].ID.Line++

@@ -10,7 +10,7 @@ import (
 func TestRefundableOnTheWire(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	var wants [bucket.MaxWants]table.Want
+	var wants [bucket.MaxWants]table.LimitRequest
 	var e Entry
 	for _, refundable := range []bucket.Refundable{bucket.RefundableNothing, bucket.RefundableAll, bucket.RefundableHits} {
 		w := want(3, 10)

@@ -63,7 +63,7 @@ type Server struct {
 type scratch struct {
 	entry  Entry  // the entry at hand
 	answer Answer // and its answer
-	wants  [bucket.MaxWants]table.Want
+	wants  [bucket.MaxWants]table.LimitRequest
 	states [2][bucket.MaxWants]bucket.State
 	out    []byte // the response, with its HTTP head
 

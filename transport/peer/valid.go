@@ -69,7 +69,7 @@ func (q *Question) valid(partitions int, times uint32) error {
 	return nil
 }
 
-func validWant(w *table.Want) error {
+func validWant(w *table.LimitRequest) error {
 	l := &w.Limit
 	if l.Algorithm > bucket.FirstHitWindow {
 		return errAlgorithm

@@ -16,7 +16,7 @@ type Node struct {
 
 	partitions int
 	hasher     table.Hasher
-	wants      []table.Want
+	wants      []table.LimitRequest
 }
 
 // New returns a node in which nothing is spent. It remembers at most maxLines buckets.
@@ -40,7 +40,7 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 	n.wants = n.wants[:0]
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		n.wants = append(n.wants, table.Want{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Value: key.Value(c.Value), Calendar: l.CalendarAt(n.Now)})
+		n.wants = append(n.wants, table.LimitRequest{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Value: key.Value(c.Value), Calendar: l.CalendarAt(n.Now)})
 	}
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))

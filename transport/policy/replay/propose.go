@@ -22,7 +22,7 @@ type proposer struct {
 	all       []int // the indexes of all limits
 	partition *table.Partition
 	key       uint64 // of the caller that was tried last
-	wants     []table.Want
+	wants     []table.LimitRequest
 }
 
 // propose returns limits with the rule's windows and algorithms, each as small as possible, so that
@@ -178,7 +178,7 @@ func (p *proposer) keeps(c *caller, indexes []int, limits []bucket.Limit) (most 
 	key := table.KeyHash{Key: p.key}
 	p.wants = p.wants[:0]
 	for i, l := range limits {
-		p.wants = append(p.wants, table.Want{ID: key.ID(l.Window, p.limits[indexes[i]].Scope), Limit: l})
+		p.wants = append(p.wants, table.LimitRequest{ID: key.ID(l.Window, p.limits[indexes[i]].Scope), Limit: l})
 	}
 	var out bucket.Outcome
 	values := c.spent.values

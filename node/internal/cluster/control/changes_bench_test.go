@@ -24,7 +24,7 @@ func BenchmarkChanges(b *testing.B) {
 			spend := func(p, k int) {
 				id := table.ID{Key: uint64(k) * (1 << 63 / uint64(keys) * 2), Line: uint64(limit.Window)<<28 | uint64(k+5)}
 				var out bucket.Outcome
-				if err := from.Partition(p).Take(now, []table.Want{{ID: id, Limit: limit}}, 1, &out); err != nil {
+				if err := from.Partition(p).Take(now, []table.LimitRequest{{ID: id, Limit: limit}}, 1, &out); err != nil {
 					b.Fatal(err)
 				}
 			}

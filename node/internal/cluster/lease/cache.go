@@ -53,11 +53,11 @@ type set struct {
 // An entry is what is known of one shape of check: the same limits on the same lines, in the same
 // order.
 type entry struct {
-	wants  []table.Want   // the shape; empty: the entry is free
-	usedAt bucket.Instant // the last check; a full set gives up the entry that was used longest ago
-	loan   loan           // granted 0: none
-	denial denial         // hits 0: none
-	demand demand         // how much of this shape is asked for
+	wants  []table.LimitRequest // the shape; empty: the entry is free
+	usedAt bucket.Instant       // the last check; a full set gives up the entry that was used longest ago
+	loan   loan                 // granted 0: none
+	denial denial               // hits 0: none
+	demand demand               // how much of this shape is asked for
 }
 
 // A HoldID names the hold that an answer came from: the holder, and the epoch under which it decides.
@@ -106,7 +106,7 @@ const (
 //
 // If it returns NoAnswer, the check goes to the holder, and should ask to borrow so many hits. That
 // is above 0 if the loan is about to end and this check is to fetch the next one.
-func (c *Cache) Answer(now bucket.Instant, wants []table.Want, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
+func (c *Cache) Answer(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
 		return NoAnswer, 0
@@ -159,7 +159,7 @@ func (c *Cache) denyAgain(now bucket.Instant, e *entry, out *bucket.Outcome, fro
 
 // AnswerFromLoan answers a check from a loan if that covers it. It is for a check that was to fetch
 // the next loan, and that the holder denied.
-func (c *Cache) AnswerFromLoan(now bucket.Instant, wants []table.Want, hits uint32, out *bucket.Outcome, from *HoldID) bool {
+func (c *Cache) AnswerFromLoan(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
 	s, e := c.lockKnown(wants)
 	if e == nil {
 		return false
@@ -174,7 +174,7 @@ func (c *Cache) AnswerFromLoan(now bucket.Instant, wants []table.Want, hits uint
 
 // AnswerFromDenial answers a check of hits > 0 if it is sure to be denied. Otherwise it returns
 // false, and spends nothing.
-func (c *Cache) AnswerFromDenial(now bucket.Instant, wants []table.Want, hits uint32, out *bucket.Outcome, from *HoldID) bool {
+func (c *Cache) AnswerFromDenial(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
 	s, e := c.lockKnown(wants)
 	if e == nil {
 		return false
@@ -188,7 +188,7 @@ func (c *Cache) AnswerFromDenial(now bucket.Instant, wants []table.Want, hits ui
 }
 
 // find returns the entry of a shape, or nil. Outcome.By is an index, so the order of the wants matters.
-func (s *set) find(wants []table.Want) *entry {
+func (s *set) find(wants []table.LimitRequest) *entry {
 	for i := range s.entries {
 		if e := &s.entries[i]; slices.Equal(e.wants, wants) {
 			return e
@@ -226,7 +226,7 @@ func (s *set) each(f func(*entry)) {
 
 // lockKnown locks the set of a shape, and returns it with the shape's entry. If there is none, it
 // returns nil and locks nothing.
-func (c *Cache) lockKnown(wants []table.Want) (*set, *entry) {
+func (c *Cache) lockKnown(wants []table.LimitRequest) (*set, *entry) {
 	s := c.sets[c.setOf(wants[0].ID.Key)].Load()
 	if s == nil {
 		return nil, nil
@@ -240,7 +240,7 @@ func (c *Cache) lockKnown(wants []table.Want) (*set, *entry) {
 }
 
 // lockEntry is lockKnown, but if there is no entry it makes one.
-func (c *Cache) lockEntry(now bucket.Instant, wants []table.Want) (*set, *entry) {
+func (c *Cache) lockEntry(now bucket.Instant, wants []table.LimitRequest) (*set, *entry) {
 	k := c.setOf(wants[0].ID.Key)
 	s := c.sets[k].Load()
 	if s == nil {
@@ -310,12 +310,12 @@ func (c *Cache) setTag(k, i int, tag uint64) {
 
 // canRememberDenial reports whether a denial of such a check may be remembered. Every attempt must
 // reach the holder if attempts are counted, or if a limit is a shadow.
-func canRememberDenial(wants []table.Want) bool {
-	return len(wants) <= MaxWants && !slices.ContainsFunc(wants, func(w table.Want) bool { return w.Shadow || w.CountDenied })
+func canRememberDenial(wants []table.LimitRequest) bool {
+	return len(wants) <= MaxWants && !slices.ContainsFunc(wants, func(w table.LimitRequest) bool { return w.Shadow || w.CountDenied })
 }
 
 // canBorrow reports whether hits can be lent for such a check.
-func canBorrow(wants []table.Want) bool {
+func canBorrow(wants []table.LimitRequest) bool {
 	for i := range wants {
 		if w := &wants[i]; w.Limit.Count < MinCount || w.Limit.LocksOut() || w.Shadow || w.CountDenied {
 			return false

@@ -17,15 +17,15 @@ const (
 var hasher = table.NewHasher(nil)
 
 // wantsOf returns the wants of a check of a key under these limits.
-func wantsOf(t testing.TB, key string, limits ...string) []table.Want {
+func wantsOf(t testing.TB, key string, limits ...string) []table.LimitRequest {
 	t.Helper()
-	var wants []table.Want
+	var wants []table.LimitRequest
 	for _, text := range limits {
 		l, err := bucket.Parse(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		wants = append(wants, table.Want{ID: hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm)), Limit: l})
+		wants = append(wants, table.LimitRequest{ID: hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm)), Limit: l})
 	}
 	return wants
 }
@@ -47,7 +47,7 @@ type fixture struct {
 	testing.TB
 	*Cache
 	now   bucket.Instant
-	wants []table.Want
+	wants []table.LimitRequest
 }
 
 func newFixture(t testing.TB, limits ...string) *fixture {
@@ -178,7 +178,7 @@ func TestEachShapeIsItsOwn(t *testing.T) {
 	b := newFixture(t, "10000/1h", "20000/1d")
 	b.lend(100, Term)
 	b.AddDenial(b.AskStart(b.now-ms), b.now, b.wants, 300, denied(time.Minute), holder)
-	other := func(what string, wants []table.Want) {
+	other := func(what string, wants []table.LimitRequest) {
 		t.Helper()
 		for _, hits := range []uint32{1, 300} {
 			var o bucket.Outcome
@@ -190,17 +190,17 @@ func TestEachShapeIsItsOwn(t *testing.T) {
 	}
 	other("a raised limit", wantsOf(t, "k", "10001/1h", "20000/1d"))
 	other("one limit less", b.wants[:1])
-	other("the other order", []table.Want{b.wants[1], b.wants[0]})
+	other("the other order", []table.LimitRequest{b.wants[1], b.wants[0]})
 	other("another key", wantsOf(t, "k2", "10000/1h", "20000/1d"))
 	other("another window", wantsOf(t, "k", "10000/2h", "20000/1d"))
 	other("another algorithm", wantsOf(t, "k", "10000/1h", "20000/1d fixed_window"))
 	other("another burst", wantsOf(t, "k", "10000/1h", "20000/1d token_bucket"))
-	for what, change := range map[string]func(*table.Want){
-		"shadow":       func(w *table.Want) { w.Shadow = true },
-		"count_denied": func(w *table.Want) { w.CountDenied = true },
-		"another rule": func(w *table.Want) { w.ID.Line ^= 1 },
+	for what, change := range map[string]func(*table.LimitRequest){
+		"shadow":       func(w *table.LimitRequest) { w.Shadow = true },
+		"count_denied": func(w *table.LimitRequest) { w.CountDenied = true },
+		"another rule": func(w *table.LimitRequest) { w.ID.Line ^= 1 },
 	} {
-		wants := append([]table.Want(nil), b.wants...)
+		wants := append([]table.LimitRequest(nil), b.wants...)
 		change(&wants[1])
 		other(what, wants)
 	}
@@ -263,9 +263,9 @@ func TestHowLongADenialIsRemembered(t *testing.T) {
 
 // If denied attempts are counted, each must reach the holder. A shadow limit never denies.
 func TestShadowsAndCountedDenialsGoToTheHolder(t *testing.T) {
-	for what, change := range map[string]func(*table.Want){
-		"shadow":       func(w *table.Want) { w.Shadow = true },
-		"count_denied": func(w *table.Want) { w.CountDenied = true },
+	for what, change := range map[string]func(*table.LimitRequest){
+		"shadow":       func(w *table.LimitRequest) { w.Shadow = true },
+		"count_denied": func(w *table.LimitRequest) { w.CountDenied = true },
 	} {
 		b := newFixture(t, "5/1h", "7/1d")
 		change(&b.wants[1])
@@ -407,7 +407,7 @@ func TestDrop(t *testing.T) {
 func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 	b := newFixture(t)
 	b.Cache = New(1) // one set
-	shapes := make([][]table.Want, setEntries+2)
+	shapes := make([][]table.LimitRequest, setEntries+2)
 	for i := range shapes {
 		shapes[i] = wantsOf(t, string(rune('a'+i)), "10000/1h")
 	}

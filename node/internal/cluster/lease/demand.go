@@ -49,7 +49,7 @@ const (
 func slotsOf(key uint64) uint64 { return key * 0x9e3779b97f4a7c15 >> 50 &^ (slotsPerKey - 1) }
 
 // add counts a check. It returns about how many there were of its shape in this interval.
-func (h *hotCounters) add(now bucket.Instant, wants []table.Want) uint32 {
+func (h *hotCounters) add(now bucket.Instant, wants []table.LimitRequest) uint32 {
 	id := &wants[0].ID
 	x := (id.Key ^ id.Line) * 0x9e3779b97f4a7c15
 	slot := &h.slots[slotsOf(id.Key)|x>>60]
@@ -97,7 +97,7 @@ func (c *Cache) Prefetch(key uint64) { table.PrefetchAt(unsafe.Pointer(&c.hot.sl
 
 // HitsToBorrow returns how many hits a check should ask to borrow; 0: none. The check is of hits >
 // 0, and is about to be sent to the holder at now.
-func (c *Cache) HitsToBorrow(now bucket.Instant, wants []table.Want, hits uint32) uint32 {
+func (c *Cache) HitsToBorrow(now bucket.Instant, wants []table.LimitRequest, hits uint32) uint32 {
 	if !canBorrow(wants) || c.closed.Load() {
 		return 0
 	}

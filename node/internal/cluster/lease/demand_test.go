@@ -76,7 +76,7 @@ func TestFloodOfKeysMakesNoEntries(t *testing.T) {
 	limit := wantsOf(t, "k", "10000/1h")
 	wishes := 0
 	for i := range 200_000 {
-		wants := append([]table.Want(nil), limit...)
+		wants := append([]table.LimitRequest(nil), limit...)
 		wants[0].ID.Key = hasher.Key(fmt.Appendf(nil, "key%d", i)).Key
 		if p.HitsToBorrow(now, wants, 1) > 0 {
 			wishes++

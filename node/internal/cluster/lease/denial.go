@@ -28,7 +28,7 @@ func (d *denial) covers(now bucket.Instant, hits uint32) bool { return d.hits ==
 // The denial is good until something changes at the holder by itself: the same check would pass, or the
 // remaining of a limit grows. That time counts from asked, because the holder decided after it.
 // Hits that others spend change nothing. Hits that others give back show within DenialTerm.
-func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, wants []table.Want, hits uint32, out *bucket.Outcome, from HoldID) {
+func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from HoldID) {
 	if out.Allowed || out.Full || out.By < 0 || hits == 0 || c.closed.Load() || !canRememberDenial(wants) {
 		return
 	}
@@ -75,7 +75,7 @@ func shortest(good time.Duration, s *bucket.State) time.Duration {
 
 // ClearDenial notes that the holder allowed so many hits. A denial of as many or fewer is no longer
 // true.
-func (c *Cache) ClearDenial(wants []table.Want, hits uint32) {
+func (c *Cache) ClearDenial(wants []table.LimitRequest, hits uint32) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
 		return

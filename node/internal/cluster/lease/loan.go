@@ -63,7 +63,7 @@ func age(s *bucket.State, used uint32, passed time.Duration) {
 // AddLoanLeft adds the hits that this node still has on loan to the Remaining that the holder has
 // just told. The holder counts them as spent. So `remaining` counts down evenly for a caller that
 // stays with one node, whether a loan or the holder answers.
-func (c *Cache) AddLoanLeft(now bucket.Instant, wants []table.Want, out *bucket.Outcome) {
+func (c *Cache) AddLoanLeft(now bucket.Instant, wants []table.LimitRequest, out *bucket.Outcome) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
 		return
@@ -106,7 +106,7 @@ func (c *Cache) AskStart(now bucket.Instant) AskStart { return AskStart{now, c.d
 
 // AddLoan stores a loan. It came at now, with the answer `out` to a check of this shape. Its term
 // counts from asked. What is left of the entry's earlier loan will be returned.
-func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.Want, g Grant, out *bucket.Outcome) {
+func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.LimitRequest, g Grant, out *bucket.Outcome) {
 	c.stats.loans.Add(1)
 	c.stats.granted.Add(uint64(g.Hits))
 	ends := asked.at.Add(min(g.Term, Term))
@@ -142,7 +142,7 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.Want, 
 
 // NoLoanCame notes that the holder answered a request for a loan without one. It does nothing if
 // another answer has brought a loan meanwhile.
-func (c *Cache) NoLoanCame(now bucket.Instant, wants []table.Want) {
+func (c *Cache) NoLoanCame(now bucket.Instant, wants []table.LimitRequest) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
 		return

@@ -42,7 +42,7 @@ func TestCacheAgainstModel(t *testing.T) {
 func runModel(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	p := New([]int{1, 64}[seed%2])
-	var shapes [][]table.Want
+	var shapes [][]table.LimitRequest
 	for i := range 24 {
 		limits := [][]string{{"10000/1h"}, {"10000/1h", "50000/1d fixed_window"}, {"3000/1m token_bucket burst=9000"}, {"20/1h"}}[i%4]
 		shapes = append(shapes, wantsOf(t, fmt.Sprint("key", i/6), limits...)) // several shapes of one key
@@ -180,7 +180,7 @@ func runModel(t *testing.T, seed uint64) {
 func TestConcurrentUse(t *testing.T) {
 	p := New(64)
 	const loans, hits, asked = 300, 50, 20_000
-	wants := [][]table.Want{wantsOf(t, "a", "10000/1h"), wantsOf(t, "b", "10000/1h"), wantsOf(t, "c", "10000/1h")}
+	wants := [][]table.LimitRequest{wantsOf(t, "a", "10000/1h"), wantsOf(t, "b", "10000/1h"), wantsOf(t, "c", "10000/1h")}
 	start := time.Now()
 	clock := func() bucket.Instant { return 1000*sec + bucket.Instant(time.Since(start)/time.Microsecond) }
 	var mu sync.Mutex

@@ -21,12 +21,12 @@ type Unused struct {
 	Receipt bucket.Receipt
 	From    HoldID
 
-	wants []table.Want
+	wants []table.LimitRequest
 	tries int // how often it was put back
 }
 
 // Wants returns the limits that the loan was for.
-func (r *Unused) Wants() []table.Want { return r.wants }
+func (r *Unused) Wants() []table.LimitRequest { return r.wants }
 
 // keepUnused has hits wait to be returned.
 func (c *Cache) keepUnused(r Unused) {

@@ -40,7 +40,7 @@ func TestNothingIsSpentAfterTheFinalSave(t *testing.T) {
 		part := h.table.Partition(ids[i].Partition(parts))
 		spenders.Go(func() {
 			var out bucket.Outcome
-			for !over.Load() && part.Take(now, []table.Want{{ID: ids[i], Limit: limit}}, 1, &out) == nil {
+			for !over.Load() && part.Take(now, []table.LimitRequest{{ID: ids[i], Limit: limit}}, 1, &out) == nil {
 				spent[i]++
 				if spent[i] == 1 {
 					started <- struct{}{}
@@ -73,7 +73,7 @@ func TestNothingIsSpentAfterTheFinalSave(t *testing.T) {
 func (h *host) frozen(id table.ID, l bucket.Limit) {
 	h.Helper()
 	var out bucket.Outcome
-	err := h.table.Partition(id.Partition(parts)).Take(bucket.Instant(h.wall.UnixMicro()), []table.Want{{ID: id, Limit: l}}, 1, &out)
+	err := h.table.Partition(id.Partition(parts)).Take(bucket.Instant(h.wall.UnixMicro()), []table.LimitRequest{{ID: id, Limit: l}}, 1, &out)
 	if !errors.Is(err, table.ErrFrozen) {
 		h.Errorf("after the last save: %v", err)
 	}

@@ -81,7 +81,7 @@ func (h *host) take(key, limit string, hits uint32) bucket.State {
 	id := hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm))
 	out := bucket.Outcome{}
 	now := bucket.Instant(h.wall.UnixMicro())
-	if err := h.table.Partition(id.Partition(parts)).Take(now, []table.Want{{ID: id, Limit: l}}, hits, &out); err != nil {
+	if err := h.table.Partition(id.Partition(parts)).Take(now, []table.LimitRequest{{ID: id, Limit: l}}, hits, &out); err != nil {
 		h.Fatal(err)
 	}
 	return out.State
