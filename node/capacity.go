@@ -16,7 +16,7 @@ import (
 
 // prepare prepares lines in the memory of pr. If the table is full, it makes room for a partition
 // that this node is home to, and for lines from a leaving member, which must go somewhere.
-func (lp *loop) prepare(pr *table.Prepared, from string, partition int, lines *table.Lines) error {
+func (lp *loop) prepare(pr *table.Prepared, from string, partition int, lines *table.Export) error {
 	part := lp.table.Partition(partition)
 	now := lp.clock.Now()
 	r := lp.ring.Load()
@@ -31,7 +31,7 @@ func (lp *loop) prepare(pr *table.Prepared, from string, partition int, lines *t
 
 // SetMaxLines changes how many lines the node may keep. If there are too many, it drops lines
 // within seconds, but none that denies.
-func (n *Node) SetMaxLines(lines int) { n.table.SetMaxLines(lines) }
+func (n *Node) SetMaxLines(lines int) { n.table.SetMaxEntries(lines) }
 
 // LineBytes returns how much memory the lines take.
 func (n *Node) LineBytes() int64 { return n.table.Stats().Bytes }
@@ -52,7 +52,7 @@ func fillAfterLeave(lines, most, serving, copies int) float64 {
 
 // reportTable warns that lines are dropped early, or would be if a member left now.
 func (lp *loop) reportTable() {
-	s, most := lp.table.Stats(), lp.table.MaxLines()
+	s, most := lp.table.Stats(), lp.table.MaxEntries()
 	serving := 0
 	for _, m := range lp.view.Members {
 		if m.Live() && !m.Leaving && (m.Serving || m.Name == lp.cfg.Name) {
@@ -63,17 +63,17 @@ func (lp *loop) reportTable() {
 	if lp.cfg.NoBackups {
 		copies = 0
 	}
-	fill := fillAfterLeave(int(s.Lines), most, serving, copies)
+	fill := fillAfterLeave(int(s.Entries), most, serving, copies)
 	lp.figures.FillAfterLeave = fill
 	if lost := s.Evicted + s.LeftOut; lost > lp.lostLogged && lp.mayWarn("the table is full", warnFullEvery) {
 		lp.log.Warn("counter table is full",
-			"lines", s.Lines, "max_lines", most, "forgotten", s.Evicted, "without_copy", s.LeftOut,
+			"lines", s.Entries, "max_lines", most, "forgotten", s.Evicted, "without_copy", s.LeftOut,
 			"hint", "counters are evicted early or not replicated, except those that are denying; raise --max-counters")
 		lp.lostLogged = lost
 	}
-	if fill > 1 && s.Lines < int64(most) && lp.mayWarn("a leave would fill the table", warnFullEvery) {
+	if fill > 1 && s.Entries < int64(most) && lp.mayWarn("a leave would fill the table", warnFullEvery) {
 		lp.log.Warn("counter table has no headroom for a handoff",
-			"lines", s.Lines, "max_lines", most, "serving", serving,
+			"lines", s.Entries, "max_lines", most, "serving", serving,
 			"hint", "if a member leaves now, counters that are not denying are evicted; raise --max-counters before a deploy")
 	}
 }

@@ -118,7 +118,7 @@ func (c *Config) fill() error {
 	c.FailureMode = cmp.Or(c.FailureMode, transport.Allow)
 	c.OnFull = cmp.Or(c.OnFull, transport.Allow)
 	c.OnSplit = cmp.Or(c.OnSplit, transport.SplitFull)
-	c.MaxLines = cmp.Or(c.MaxLines, table.DefaultMaxLines)
+	c.MaxLines = cmp.Or(c.MaxLines, table.DefaultMaxEntries)
 	c.Clock = cmp.Or(c.Clock, transport.NewClock())
 	c.HashKey = cmp.Or(c.HashKey, hashkey.Fixed(hashkey.Public.Hasher()))
 	c.Log = cmp.Or(c.Log, slog.Default())

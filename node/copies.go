@@ -24,7 +24,7 @@ const (
 
 // copies has the memory in which the loop prepares the lines of a hold.Copies.
 type copies struct {
-	lines    table.Lines    // of the present partition
+	lines    table.Export   // of the present partition
 	buffer   table.Prepared // for changes that are stored at once
 	exported int            // bytes for all members since the last BackupDue
 	at       bucket.Instant // of the last BackupDue
@@ -117,10 +117,10 @@ func (lp *loop) prepareCopy(it *control.Delivery, m *hold.Copies, k int) (*table
 	if err := control.PackedIn(m).ReadInto(lines, k); err != nil {
 		return nil, err
 	}
-	if lines.Seq != c.Seq || (c.Whole() && !lines.Whole) {
-		return nil, fmt.Errorf("replica of partition %d: %w", c.Partition(), table.ErrBadLines)
+	if lines.Seq != c.Seq || (c.Whole() && !lines.Full) {
+		return nil, fmt.Errorf("replica of partition %d: %w", c.Partition(), table.ErrBadExport)
 	}
-	if lines.Whole || !lp.machine.ExtendsCopy(it.From, it.StartID, c) {
+	if lines.Full || !lp.machine.ExtendsCopy(it.From, it.StartID, c) {
 		pr := new(table.Prepared)
 		return pr, lp.prepare(pr, it.From, c.Partition(), lines)
 	}
@@ -145,7 +145,7 @@ func (lp *loop) storeCopies(m *hold.Copies) {
 
 // resend marks lines that may be lost as changed. So the next message has them again.
 func (lp *loop) resend(e hold.Unacknowledged) {
-	lines := new(table.Lines)
+	lines := new(table.Export)
 	if e.Copies == nil {
 		lines = control.LinesIn(e.Handoff)
 	} else if err := control.PackedIn(e.Copies).ReadInto(lines, e.Index); err != nil {

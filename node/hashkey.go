@@ -37,7 +37,7 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 	if lp.saver != nil {
 		lp.saver.SetCluster(lp.snapshotCluster())
 	}
-	switch lines := lp.table.Stats().Lines; {
+	switch lines := lp.table.Stats().Entries; {
 	case lines == 0:
 	case lp.Phase() == Starting:
 		lp.log.Warn("snapshot discarded: the cluster uses a different hash key", "lines", lines)

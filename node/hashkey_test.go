@@ -77,7 +77,7 @@ func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
 			t.Errorf("c counts %d hits, want the cluster's 7", n)
 		}
 		for _, x := range s.live() {
-			if lines := x.table.Stats().Lines; lines > 1 {
+			if lines := x.table.Stats().Entries; lines > 1 {
 				t.Errorf("%s has %d lines for one key: those of the old hash key are of no use", x.name, lines)
 			}
 		}

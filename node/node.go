@@ -85,7 +85,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log, clock: cfg.Clock,
-		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxLines: cfg.MaxLines}),
+		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxLines}),
 		pulse:       newPulse(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
 		notices:     newNotices(cfg.Timers.TrustHolder),

@@ -50,7 +50,7 @@ func newTable(keys int) (*limiter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the limit: %w", err)
 	}
-	t := table.NewTable(table.Config{Partitions: ring.Partitions, MaxLines: keys + keys/8})
+	t := table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: keys + keys/8})
 	for i := range ring.Partitions {
 		t.Partition(i).SetState(table.Open, 1)
 	}

@@ -19,7 +19,7 @@ func (p *Partition) replaceLocked(pr *Prepared) {
 	p.release(p.clearLocked())
 	put := 0
 	for i, c := range pr.histories {
-		h := history{lineTable: newLineTable(c.lines), name: c.name, seq: c.seq}
+		h := history{entryTable: newEntryTable(c.entries), name: c.name, seq: c.seq}
 		put += h.count
 		p.table.bytes.Add(h.bytes())
 		if i == 0 {
@@ -47,7 +47,7 @@ func (p *Partition) Apply(pr *Prepared) {
 	case pr.seq < p.own.seq:
 		p.finishPrepared(pr, 0)
 		return
-	case pr.whole && pr.seq > p.own.seq:
+	case pr.full && pr.seq > p.own.seq:
 		p.replaceLocked(pr)
 		return
 	}
@@ -59,8 +59,8 @@ func (p *Partition) Apply(pr *Prepared) {
 			p.others = append(p.others, h)
 		}
 		h.seq = max(h.seq, c.seq)
-		for i := range c.lines {
-			put += p.applyLine(h, &c.lines[i], pr.asOf, newer)
+		for i := range c.entries {
+			put += p.applyEntry(h, &c.entries[i], pr.asOf, newer)
 		}
 	}
 	p.own.seq = pr.seq
@@ -69,10 +69,10 @@ func (p *Partition) Apply(pr *Prepared) {
 	p.clearEvictHint()
 }
 
-// applyLine puts in one line, or drops it if it has expired at now. It returns how many lines it
+// applyEntry puts in one line, or drops it if it has expired at now. It returns how many lines it
 // added. If newer is false, the changes are as old as what is here. Then it only adds missing
 // lines: those of short windows, which the export before left out.
-func (p *Partition) applyLine(h *history, l *line, now bucket.Instant, newer bool) int {
+func (p *Partition) applyEntry(h *history, l *entry, now bucket.Instant, newer bool) int {
 	is, expired := h.find(l.id, l.family()), now >= l.expiry()
 	switch {
 	case is == nil && !expired:
@@ -80,7 +80,7 @@ func (p *Partition) applyLine(h *history, l *line, now bucket.Instant, newer boo
 		return 1
 	case is == nil || !newer:
 	case expired:
-		h.removeLine(is)
+		h.removeEntry(is)
 		p.release(1)
 	default:
 		*is = *l
@@ -101,7 +101,7 @@ func (p *Partition) Merge(pr *Prepared) {
 	}
 	put, took := 0, false
 	for _, c := range pr.histories {
-		if !pr.whole || c.name == p.own.name || len(c.lines) == 0 || c.seq <= p.pastSeq(c.name) {
+		if !pr.full || c.name == p.own.name || len(c.entries) == 0 || c.seq <= p.pastSeq(c.name) {
 			continue
 		}
 		h := p.historyNamed(c.name)
@@ -113,7 +113,7 @@ func (p *Partition) Merge(pr *Prepared) {
 		}
 		p.release(h.count)
 		p.dropRow(h)
-		h.lineTable, h.seq = newLineTable(c.lines), c.seq
+		h.entryTable, h.seq = newEntryTable(c.entries), c.seq
 		p.table.bytes.Add(h.bytes())
 		put += h.count
 		took = true

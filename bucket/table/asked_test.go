@@ -6,9 +6,9 @@ import "github.com/stint-limiter/stint/bucket"
 
 // A HistoryInfo says how far a partition's copy of a history reaches.
 type HistoryInfo struct {
-	Name  HistoryName
-	Seq   uint64 // rises with every change of the history
-	Lines int
+	Name    HistoryName
+	Seq     uint64 // rises with every change of the history
+	Entries int
 }
 
 // Histories lists the partition's histories, the own one first.
@@ -25,7 +25,7 @@ func (p *Partition) Histories() []HistoryInfo {
 func (h *history) info() HistoryInfo { return HistoryInfo{h.name, h.seq, h.count} }
 
 // Prepare is PrepareInto with new memory.
-func (p *Partition) Prepare(now bucket.Instant, ls *Lines) (*Prepared, error) {
+func (p *Partition) Prepare(now bucket.Instant, ls *Export) (*Prepared, error) {
 	pr := new(Prepared)
 	if err := p.PrepareInto(pr, now, ls); err != nil {
 		return nil, err

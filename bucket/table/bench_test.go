@@ -134,7 +134,7 @@ func BenchmarkTakeUniform(b *testing.B) {
 				}
 			})
 			s := tab.Stats()
-			b.ReportMetric(float64(s.Bytes)/float64(s.Lines), "bytes/line")
+			b.ReportMetric(float64(s.Bytes)/float64(s.Entries), "bytes/line")
 		})
 	}
 }
@@ -153,8 +153,8 @@ func BenchmarkCopy(b *testing.B) {
 		}
 		q.SetState(Shut, 0)
 		name := l.Algorithm.String() + "/" + strconv.Itoa(int(l.Count))
-		perLine := func(b *testing.B, lines int) {
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(lines), "ns/line")
+		perLine := func(b *testing.B, entries int) {
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(entries), "ns/line")
 		}
 		b.Run(name+"/whole", func(b *testing.B) {
 			for b.Loop() {
@@ -172,8 +172,8 @@ func BenchmarkCopy(b *testing.B) {
 		b.Run(name+"/wire", func(b *testing.B) {
 			var buf []byte
 			for b.Loop() {
-				buf = AppendLines(buf[:0], ls)
-				ReadLines(buf)
+				buf = AppendExport(buf[:0], ls)
+				ReadExport(buf)
 			}
 			perLine(b, keys)
 		})

@@ -26,11 +26,11 @@ const BackupMinWindow = 5 * time.Second
 // This does not compile if a permit can be too short to be replicated.
 const _ = uint64(bucket.MinPlaceWindow - bucket.Window(BackupMinWindow/time.Millisecond))
 
-// shortLine separates the two sorts: ID.Line is below it exactly if the window is below
+// minReplicatedID separates the two sorts: ID.Line is below it exactly if the window is below
 // BackupMinWindow.
-const shortLine = uint64(BackupMinWindow/time.Millisecond) << restBits
+const minReplicatedID = uint64(BackupMinWindow/time.Millisecond) << restBits
 
-func (id ID) short() bool { return id.Line < shortLine }
+func (id ID) short() bool { return id.Entry < minReplicatedID }
 
 // keepChangedFor is how long an expired line is kept if a copy has yet to hear of its change. It is
 // longer than it takes to send changes again that were not acknowledged.
@@ -71,8 +71,8 @@ func (p *Partition) SetSeq(seq uint64) {
 }
 
 // change notes that a line has changed. Every check calls it, so it is short enough to be inlined.
-func (p *Partition) change(l *line) {
-	if l.id.Line >= shortLine {
+func (p *Partition) change(l *entry) {
+	if l.id.Entry >= minReplicatedID {
 		p.own.seq++
 		if l.clock&changedMask == 0 {
 			p.mark(l)
@@ -81,7 +81,7 @@ func (p *Partition) change(l *line) {
 }
 
 // mark marks a line as changed since the last export.
-func (p *Partition) mark(l *line) {
+func (p *Partition) mark(l *entry) {
 	l.clock |= changedMask
 	p.changedRanges.set(l.id.Key)
 	if l.kind() != token || len(p.others) == 0 {
@@ -89,14 +89,14 @@ func (p *Partition) mark(l *line) {
 	}
 	// A token bucket refills its histories one after the other. Copies of its lines only add up if
 	// they are all exported at the same instant.
-	var buf [maxHistories]*line
-	for _, m := range p.linesOf(l.id, tokenFamily, buf[:0]) {
+	var buf [maxHistories]*entry
+	for _, m := range p.entriesOf(l.id, tokenFamily, buf[:0]) {
 		m.clock |= changedMask
 	}
 }
 
 // markDenying notes that the line denies. That keeps it under memory pressure, here and in a copy.
-func (p *Partition) markDenying(l *line) {
+func (p *Partition) markDenying(l *entry) {
 	if !l.denying() {
 		l.setDenying()
 		p.change(l)
@@ -104,27 +104,27 @@ func (p *Partition) markDenying(l *line) {
 }
 
 // exportsChangesOf reports whether a copy will hear of the line's changes.
-func (p *Partition) exportsChangesOf(l *line) bool {
+func (p *Partition) exportsChangesOf(l *entry) bool {
 	return p.hasCopy && !l.id.short() && l.kind() != attempts
 }
 
 // hasUnsentChange reports whether an expired line must stay, because a copy has yet to hear of its
 // change.
-func (p *Partition) hasUnsentChange(l *line, now bucket.Instant) bool {
+func (p *Partition) hasUnsentChange(l *entry, now bucket.Instant) bool {
 	return p.hasCopy && l.changed() && now < l.expiry()+keepChangedFor
 }
 
 // MarkChangedAgain is for exported lines that no member has acknowledged. They count as changed
 // again, so the next ExportChanges has them, and Seq rises. If the partition was shut meanwhile, it
 // does nothing: the changes are those of another holder.
-func (p *Partition) MarkChangedAgain(ls *Lines) {
+func (p *Partition) MarkChangedAgain(ls *Export) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.gate == Shut {
 		return
 	}
 	p.own.seq++
-	if ls.Whole {
+	if ls.Full {
 		p.exportAllNext = true
 		return
 	}
@@ -149,7 +149,7 @@ func (p *Partition) markRecordChanged(h *history, r *Record, at bucket.Instant) 
 	if l == nil {
 		// The line was removed meanwhile. An empty one takes its place until the copy has heard of
 		// that. If there is no room for it, the copy counts its hits for longer than necessary.
-		if !p.hasCopy || p.lenLocked() >= MaxPartitionLines || !p.table.reserve(1) {
+		if !p.hasCopy || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
 		l = p.insertIn(h, r.ID, r.kind())

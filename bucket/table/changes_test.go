@@ -52,7 +52,7 @@ func TestSeq(t *testing.T) {
 	p.ExportAll(noon, false)
 	p.SetHistory(HistoryName{Epoch: 2})
 	rose("a new history", false)
-	if !p.ExportChanges(noon, false).Whole {
+	if !p.ExportChanges(noon, false).Full {
 		t.Error("who has the copy is not told of the new history")
 	}
 	s := openPartition(10)
@@ -80,7 +80,7 @@ func TestShortWindowsOnlyTravelInAHandoff(t *testing.T) {
 		t.Fatalf("%d lines, not two and their attempts", p.Len())
 	}
 	for i, c := range []struct {
-		ls   *Lines
+		ls   *Export
 		want int
 	}{
 		{p.ExportAll(noon, false), 1}, {p.ExportChanges(noon, false), 0}, {p.ExportChanges(noon, true), 1}, {p.ExportChanges(noon+2*second, true), 0},
@@ -138,8 +138,8 @@ func TestCopyHearsOfRefundedLines(t *testing.T) {
 			t.Errorf("swept %v: the copy has %d lines still", swept, q.Len())
 		}
 		p.table.Expire(noon+10*second, 1)
-		if p.Len() != 0 || p.table.Stats().Lines != 0 {
-			t.Errorf("swept %v: %d lines stay, %d counted", swept, p.Len(), p.table.Stats().Lines)
+		if p.Len() != 0 || p.table.Stats().Entries != 0 {
+			t.Errorf("swept %v: %d lines stay, %d counted", swept, p.Len(), p.table.Stats().Entries)
 		}
 	}
 }

@@ -51,16 +51,16 @@ func (t *Table) nothingToEvict(now bucket.Instant) bool {
 // expires first is among the first thirtieth of all with probability 0.9.
 const evictSample = 64
 
-// evictElsewhereLines is how many lines of other partitions one check looks at: about 50 µs.
-const evictElsewhereLines = 1 << 13
+// evictElsewhereEntries is how many lines of other partitions one check looks at: about 50 µs.
+const evictElsewhereEntries = 1 << 13
 
 // reserveEvicting reserves room for k new lines of this partition, and drops others if it must. It
 // spares the lines of wants. It returns false if there is no room.
 func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k int) bool {
-	if int64(k) > p.table.maxLines.Load() {
+	if int64(k) > p.table.maxEntries.Load() {
 		return false
 	}
-	for p.lenLocked()+k > MaxPartitionLines {
+	for p.lenLocked()+k > MaxPartitionEntries {
 		if n, _ := p.evict(now, reqs); n == 0 {
 			return false
 		}
@@ -76,10 +76,10 @@ func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k i
 	}
 	// After SetMaxLines, the table is above its maximum until Trim has caught up. The new lines
 	// then take the place of those that were just dropped.
-	if p.table.lines.Load() <= p.table.maxLines.Load() {
+	if p.table.entries.Load() <= p.table.maxEntries.Load() {
 		return p.table.reserve(k)
 	}
-	p.table.lines.Add(int64(k))
+	p.table.entries.Add(int64(k))
 	return true
 }
 
@@ -100,7 +100,7 @@ func (t *Table) evictElsewhere(now bucket.Instant, p *Partition) int {
 	cleared := t.evict.hintsCleared.Load()
 	firstExpiry := bucket.Instant(math.MaxInt64)
 	allSearched := true
-	linesLeft := evictElsewhereLines
+	entriesLeft := evictElsewhereEntries
 	start := t.evict.cursor.Load()
 	for i := range uint64(len(t.partitions)) {
 		at := (start + i) % uint64(len(t.partitions))
@@ -117,8 +117,8 @@ func (t *Table) evictElsewhere(now bucket.Instant, p *Partition) int {
 				t.evict.cursor.Store(at)
 				return n
 			}
-			linesLeft -= seen
-			if linesLeft <= 0 {
+			entriesLeft -= seen
+			if entriesLeft <= 0 {
 				return 0
 			}
 		}
@@ -140,15 +140,15 @@ func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, see
 		return 0, 0 // a frozen partition must reach the next holder as it is
 	}
 	v := eviction{p: p, now: now, reqs: reqs, nextExpiry: math.MaxInt64}
-	v.scan(&p.own.lineTable, &p.evictCursor)
+	v.scan(&p.own.entryTable, &p.evictCursor)
 	for i := 0; i < len(p.others) && !v.enough(); i++ {
-		v.scan(&p.others[i].lineTable, &p.evictCursor)
+		v.scan(&p.others[i].entryTable, &p.evictCursor)
 	}
 	switch {
 	case v.dropped > 0:
 		p.table.expired.Add(uint64(v.dropped))
 	case v.candidate != nil:
-		v.candidateTable.removeLine(v.candidate)
+		v.candidateTable.removeEntry(v.candidate)
 		p.table.evicted.Add(1)
 		v.dropped = 1
 	case !v.skippedRequested:
@@ -168,8 +168,8 @@ type eviction struct {
 	dropped          int            // expired lines that were dropped
 	skippedRequested bool           // a line of wants was spared, so there may be something to drop next time
 	nextExpiry       bucket.Instant // when the first of the denying lines expires, or its lockout ends
-	candidate        *line          // the line that can best be spared
-	candidateTable   *lineTable     // and its table
+	candidate        *entry         // the line that can best be spared
+	candidateTable   *entryTable    // and its table
 }
 
 func (v *eviction) enough() bool {
@@ -177,7 +177,7 @@ func (v *eviction) enough() bool {
 }
 
 // scan looks through one table, from *cursor on.
-func (v *eviction) scan(t *lineTable, cursor *int) {
+func (v *eviction) scan(t *entryTable, cursor *int) {
 	for c := 0; c < t.places() && !v.enough(); c++ {
 		*cursor++
 		if *cursor >= t.places() {
@@ -208,14 +208,14 @@ func (v *eviction) scan(t *lineTable, cursor *int) {
 }
 
 // evictBefore reports whether l can better be spared than m.
-func (l *line) evictBefore(m *line) bool {
+func (l *entry) evictBefore(m *entry) bool {
 	if a, b := l.kind() == attempts, m.kind() == attempts; a != b {
 		return a
 	}
 	return l.expiry() < m.expiry()
 }
 
-func (v *eviction) isRequested(l *line) bool {
+func (v *eviction) isRequested(l *entry) bool {
 	for i := range v.reqs {
 		if v.reqs[i].ID == l.id {
 			return true
@@ -237,7 +237,7 @@ func (p *Partition) MakeRoomFor(now bucket.Instant, k int, first func(partition 
 	if t.nothingToEvict(now) {
 		return 0
 	}
-	missing := func() bool { return t.lines.Load()+int64(k) > t.maxLines.Load() }
+	missing := func() bool { return t.entries.Load()+int64(k) > t.maxEntries.Load() }
 	for _, all := range []bool{false, true} {
 		for gained := 1; gained > 0; dropped += gained {
 			gained = 0

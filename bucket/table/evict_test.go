@@ -11,8 +11,8 @@ import (
 )
 
 // openTable returns a table whose partitions are all open.
-func openTable(parts, maxLines int) *Table {
-	t := NewTable(Config{Partitions: parts, MaxLines: maxLines})
+func openTable(parts, maxEntries int) *Table {
+	t := NewTable(Config{Partitions: parts, MaxEntries: maxEntries})
 	for i := range parts {
 		t.Partition(i).SetState(Open, 1)
 	}
@@ -33,7 +33,7 @@ func TestEvictionFindsAnEvictableLineAnywhere(t *testing.T) {
 			t.Fatalf("key %d: %+v", i, out)
 		}
 	}
-	if s := tab.Stats(); s.Lines != 10 || s.Evicted != 490 || s.Full != 0 {
+	if s := tab.Stats(); s.Entries != 10 || s.Evicted != 490 || s.Full != 0 {
 		t.Fatalf("%+v", s)
 	}
 }
@@ -56,7 +56,7 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 			t.Fatalf("blocked key %d was let through", i)
 		}
 	}
-	if s := tab.Stats(); s.Lines > 100 || s.Evicted != 2960 {
+	if s := tab.Stats(); s.Entries > 100 || s.Evicted != 2960 {
 		t.Fatalf("%+v", s)
 	}
 }
@@ -64,10 +64,10 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 // If every line denies, a new key finds no room, and finds that out without looking at each line
 // again. When a line stops denying or expires, there is room.
 func TestFullOfDenyingLines(t *testing.T) {
-	const parts, lines = 7, 700
-	tab := openTable(parts, lines)
+	const parts, entries = 7, 700
+	tab := openTable(parts, entries)
 	key := func(i int) LimitRequest { return want(sliding(1, time.Hour), strconv.Itoa(i)) }
-	for i := range lines {
+	for i := range entries {
 		if out := takeOn(t, tab, noon+bucket.Instant(i)*second, 1, key(i)); !out.Allowed {
 			t.Fatalf("%d: %+v", i, out)
 		}
@@ -78,7 +78,7 @@ func TestFullOfDenyingLines(t *testing.T) {
 			t.Fatalf("%+v", out)
 		}
 	}
-	now := noon + lines*second
+	now := noon + entries*second
 	full(now, 1000)
 	if !tab.nothingToEvict(noon+hour-1) || tab.nothingToEvict(noon+hour) {
 		t.Fatalf("until %v there is nothing to drop, not until %v", tab.evict.hint.Load().until-noon, hour)
@@ -118,14 +118,14 @@ func TestFullOfDenyingLines(t *testing.T) {
 // the table counts as full. Later checks search further on, until one finds the line that can be
 // dropped.
 func TestSearchForRoomIsBounded(t *testing.T) {
-	const parts, lines = 8, 4 * evictElsewhereLines
-	tab := openTable(parts, lines)
+	const parts, entries = 8, 4 * evictElsewhereEntries
+	tab := openTable(parts, entries)
 	key := uint64(0)
 	in := func(part uint64, l bucket.Limit) LimitRequest { // a want in this partition
 		key++
-		return LimitRequest{ID: ID{Key: key*0x9e3779b97f4a7c15&^(parts-1) | part, Line: uint64(l.Window) << restBits}, Limit: l}
+		return LimitRequest{ID: ID{Key: key*0x9e3779b97f4a7c15&^(parts-1) | part, Entry: uint64(l.Window) << restBits}, Limit: l}
 	}
-	for i := range uint64(lines - 1) {
+	for i := range uint64(entries - 1) {
 		takeOn(t, tab, noon, 1, in(i%parts, sliding(1, time.Hour)))
 	}
 	takeOn(t, tab, noon, 1, in(parts-1, sliding(5, time.Hour)))
@@ -196,7 +196,7 @@ func TestSeveralLinesOrNone(t *testing.T) {
 	if out := allowed(t, p, noon, 1, ws...); out.Full || p.Len() != 4 {
 		t.Fatalf("%+v, %d lines", out, p.Len())
 	}
-	if n := p.table.Stats().Lines; n != 4 {
+	if n := p.table.Stats().Entries; n != 4 {
 		t.Fatalf("%d lines counted", n)
 	}
 }
@@ -223,7 +223,7 @@ func TestClear(t *testing.T) {
 	p := openPartition(10)
 	w := want(sliding(1, time.Minute), "k")
 	allowed(t, p, noon, 1, w)
-	if n := p.Clear(); n != 1 || p.Len() != 0 || p.table.Stats().Lines != 0 || p.table.Stats().Bytes != 0 {
+	if n := p.Clear(); n != 1 || p.Len() != 0 || p.table.Stats().Entries != 0 || p.table.Stats().Bytes != 0 {
 		t.Fatalf("%d dropped; %+v", n, p.table.Stats())
 	}
 	allowed(t, p, noon, 1, w)
@@ -279,7 +279,7 @@ func TestConcurrentSearchForRoom(t *testing.T) {
 // MakeRoomFor drops no line that denies, and begins with the partitions that the caller prefers.
 func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 	const parts, max = 8, 800
-	table := NewTable(Config{Partitions: parts, MaxLines: max})
+	table := NewTable(Config{Partitions: parts, MaxEntries: max})
 	now := bucket.Instant(time.Date(2026, 12, 17, 0, 0, 0, 0, time.UTC).UnixMicro())
 	hasher := NewHasher(nil)
 	limit, err := bucket.Parse("2/1h")
@@ -304,7 +304,7 @@ func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 	}
 	const wanted = 100
 	dropped := table.Partition(0).MakeRoomFor(now.Add(time.Second), wanted, func(p int) bool { return p == 7 })
-	if free := max - int(table.Stats().Lines); free < wanted || dropped < wanted || dropped > wanted+10 {
+	if free := max - int(table.Stats().Entries); free < wanted || dropped < wanted || dropped > wanted+10 {
 		t.Errorf("%d lines were dropped, and %d are free; want %d", dropped, free, wanted)
 	}
 	for i := 0; i < max; i += 4 {
@@ -312,8 +312,8 @@ func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 			t.Fatalf("key %d denied, and is allowed again: %v", i, err)
 		}
 	}
-	if dropped := table.Partition(0).MakeRoomFor(now.Add(time.Second), max, func(int) bool { return false }); int(table.Stats().Lines) < max/4 {
-		t.Errorf("%d lines were dropped, and %d are left", dropped, table.Stats().Lines)
+	if dropped := table.Partition(0).MakeRoomFor(now.Add(time.Second), max, func(int) bool { return false }); int(table.Stats().Entries) < max/4 {
+		t.Errorf("%d lines were dropped, and %d are left", dropped, table.Stats().Entries)
 	}
 }
 

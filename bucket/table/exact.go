@@ -32,22 +32,22 @@ func exactUnits(t bucket.Instant, shift uint) uint64 {
 	return (uint64(t+bias) + 1<<shift - 1) >> shift
 }
 
-func (l *line) exactMark(i uint64) uint32 { return uint32(l.marks[i/2] >> (i % 2 * 32)) }
+func (l *entry) exactMark(i uint64) uint32 { return uint32(l.data[i/2] >> (i % 2 * 32)) }
 
-func (l *line) setExactMark(i uint64, m uint32) {
+func (l *entry) setExactMark(i uint64, m uint32) {
 	s := i % 2 * 32
-	l.marks[i/2] = l.marks[i/2]&^(0xffffffff<<s) | uint64(m)<<s
+	l.data[i/2] = l.data[i/2]&^(0xffffffff<<s) | uint64(m)<<s
 }
 
 // exactTime returns the instant of mark i. It is never before the hit, and never after the last one.
-func (l *line) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
+func (l *entry) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
 	units := exactUnits(last, shift)
 	back := uint32(units) - l.exactMark(i)
 	return min(last, bucket.Instant((units-uint64(back))<<shift)-bias)
 }
 
 // exactExpired returns how many marks, from the oldest, no longer count at now.
-func (l *line) exactExpired(now bucket.Instant) uint64 {
+func (l *entry) exactExpired(now bucket.Instant) uint64 {
 	span := l.span()
 	last, shift := l.expiry()-span, exactShift(span)
 	now = max(now, last)
@@ -57,16 +57,16 @@ func (l *line) exactExpired(now bucket.Instant) uint64 {
 	return i
 }
 
-func (l *line) exactUsed(now bucket.Instant) uint64 { return l.aux() - l.exactExpired(now) }
+func (l *entry) exactUsed(now bucket.Instant) uint64 { return l.aux() - l.exactExpired(now) }
 
-func (l *line) exactWait(now bucket.Instant, need uint64) bucket.Instant {
+func (l *entry) exactWait(now bucket.Instant, need uint64) bucket.Instant {
 	span := l.span()
 	last := l.expiry() - span
 	i := l.exactExpired(now) + need - 1
 	return l.exactTime(min(i, l.aux()-1), last, exactShift(span)) + span
 }
 
-func (l *line) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
+func (l *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
 	span := l.span()
 	n := l.aux()
 	if n > 0 {
@@ -92,7 +92,7 @@ func (l *line) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) 
 }
 
 // exactRemove removes k marks, beginning with mark i.
-func (l *line) exactRemove(i, k uint64) {
+func (l *entry) exactRemove(i, k uint64) {
 	n := l.aux() - k
 	for ; i < n; i++ {
 		l.setExactMark(i, l.exactMark(i+k))
@@ -101,7 +101,7 @@ func (l *line) exactRemove(i, k uint64) {
 }
 
 // exactRefund keeps the marks that no longer count: if the clock jumps back, they count again.
-func (l *line) exactRefund(now, at bucket.Instant, hits uint64) bool {
+func (l *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
 	span := l.span()
 	last, shift := l.expiry()-span, exactShift(span)
 	left := l.exactExpired(now)

@@ -17,7 +17,7 @@ func Example() {
 
 	// The counter that records what the key "alice" spends under this limit.
 	key := table.NewHasher(nil).Key([]byte("alice"))
-	line := key.ID(limit.Window, bucket.Scope("my policy", "my rule", limit.Window, limit.Algorithm))
+	entry := key.ID(limit.Window, bucket.Scope("my policy", "my rule", limit.Window, limit.Algorithm))
 
 	// The table of a node that holds all partitions.
 	const partitions = 4093
@@ -27,10 +27,10 @@ func Example() {
 	}
 
 	var now bucket.Instant // in µs; a node passes its clock
-	check := []table.LimitRequest{{ID: line, Limit: limit}}
+	check := []table.LimitRequest{{ID: entry, Limit: limit}}
 	for range 2 {
 		var out bucket.Outcome
-		if err := counters.Partition(line.Partition(partitions)).Take(now, check, 2, &out); err != nil {
+		if err := counters.Partition(entry.Partition(partitions)).Take(now, check, 2, &out); err != nil {
 			panic(err)
 		}
 		fmt.Println("allowed:", out.Allowed, "remaining:", out.Remaining, "retry in:", out.Retry)

@@ -24,7 +24,7 @@ func (p *Partition) expire(now bucket.Instant) int {
 func (p *Partition) expireLocked(now bucket.Instant) int {
 	dropped := 0
 	for h := range p.histories {
-		dropped += p.expireIn(&h.lineTable, now)
+		dropped += p.expireIn(&h.entryTable, now)
 	}
 	p.dropEmptyHistories()
 	p.release(dropped)
@@ -33,18 +33,18 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 }
 
 // expireIn keeps an expired line for a moment if a copy elsewhere has yet to hear of its last change.
-func (p *Partition) expireIn(t *lineTable, now bucket.Instant) int {
-	dropped := t.removeIf(func(l *line) bool { return p.expired(l, now) && !p.hasUnsentChange(l, now) })
+func (p *Partition) expireIn(t *entryTable, now bucket.Instant) int {
+	dropped := t.removeIf(func(l *entry) bool { return p.expired(l, now) && !p.hasUnsentChange(l, now) })
 	p.shrink(t, 1)
 	return dropped
 }
 
-// SetMaxLines changes how many lines the table may have. If it has more, they stay until Trim drops
+// SetMaxEntries changes how many lines the table may have. If it has more, they stay until Trim drops
 // them.
-func (t *Table) SetMaxLines(n int) { t.maxLines.Store(int64(max(1, n))) }
+func (t *Table) SetMaxEntries(n int) { t.maxEntries.Store(int64(max(1, n))) }
 
-// MaxLines returns how many lines the table may have.
-func (t *Table) MaxLines() int { return int(t.maxLines.Load()) }
+// MaxEntries returns how many lines the table may have.
+func (t *Table) MaxEntries() int { return int(t.maxEntries.Load()) }
 
 // Trim drops lines from the next n partitions, in turn, while the table has more than SetMaxLines
 // allows. Every partition loses the same share. Lines that deny stay. It returns how many lines it
@@ -52,11 +52,11 @@ func (t *Table) MaxLines() int { return int(t.maxLines.Load()) }
 func (t *Table) Trim(now bucket.Instant, n int) (dropped int) {
 	now = clamp(now)
 	for range min(n, len(t.partitions)) {
-		lines, most := t.lines.Load(), t.maxLines.Load()
-		if lines <= most {
+		entries, most := t.entries.Load(), t.maxEntries.Load()
+		if entries <= most {
 			break
 		}
-		dropped += t.partitions[t.trimCursor.Add(1)%uint64(len(t.partitions))].trim(now, float64(lines-most)/float64(lines))
+		dropped += t.partitions[t.trimCursor.Add(1)%uint64(len(t.partitions))].trim(now, float64(entries-most)/float64(entries))
 	}
 	return dropped
 }
@@ -67,14 +67,14 @@ func (p *Partition) trim(now bucket.Instant, part float64) (dropped int) {
 	defer p.mu.Unlock()
 	dropped = p.evictShare(now, part, func() bool { return true })
 	for h := range p.histories {
-		p.shrink(&h.lineTable, 8)
+		p.shrink(&h.entryTable, 8)
 	}
 	return dropped
 }
 
 // shrink frees the memory that a table no longer needs, if that is more than one part in `parts` of
 // what it needs.
-func (p *Partition) shrink(t *lineTable, parts int) {
+func (p *Partition) shrink(t *entryTable, parts int) {
 	before, size := t.bytes(), uint64(t.count+t.count/4+4)
 	switch need := placesFor(size); {
 	case t.count == 0:

@@ -21,15 +21,15 @@ func TestExpire(t *testing.T) {
 	for range 3 {
 		n += tab.Expire(noon+5*minute, 1)
 	}
-	if s := tab.Stats(); n != 1500 || s.Lines != 1500 || s.Expired != 1500 {
+	if s := tab.Stats(); n != 1500 || s.Entries != 1500 || s.Expired != 1500 {
 		t.Fatalf("%d expired; %+v", n, s)
 	}
 	tab.Expire(noon+9*minute, 3)
-	if s := tab.Stats(); s.Lines != 300 || s.Bytes > full/4 {
+	if s := tab.Stats(); s.Entries != 300 || s.Bytes > full/4 {
 		t.Fatalf("a sparse table keeps its memory: %+v, was %d bytes", s, full)
 	}
 	tab.Expire(noon+hour, 3)
-	if s := tab.Stats(); s.Lines != 0 || s.Bytes != 0 {
+	if s := tab.Stats(); s.Entries != 0 || s.Bytes != 0 {
 		t.Fatalf("%+v", s)
 	}
 }
@@ -65,10 +65,10 @@ func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 // If the table may have fewer lines than before, Trim drops some of every partition, but none that
 // denies, and frees their memory.
 func TestTrimKeepsDenyingLines(t *testing.T) {
-	const parts, lines, most = 8, 8000, 3000
-	tab := openTable(parts, lines)
+	const parts, entries, most = 8, 8000, 3000
+	tab := openTable(parts, entries)
 	var denied []LimitRequest
-	for i := range lines {
+	for i := range entries {
 		limit := sliding(2, time.Hour)
 		if i%4 == 0 {
 			limit = sliding(1, time.Hour)
@@ -83,13 +83,13 @@ func TestTrimKeepsDenyingLines(t *testing.T) {
 		t.Fatalf("%d lines were dropped, and there is room", n)
 	}
 	before := tab.Stats()
-	tab.SetMaxLines(most)
+	tab.SetMaxEntries(most)
 	for range 20 {
 		tab.Trim(noon, parts)
 	}
 	after := tab.Stats()
-	if after.Lines > most || after.Lines < most-parts*2 {
-		t.Errorf("%d lines are left, and %d may be", after.Lines, most)
+	if after.Entries > most || after.Entries < most-parts*2 {
+		t.Errorf("%d lines are left, and %d may be", after.Entries, most)
 	}
 	if after.Bytes*2 > before.Bytes {
 		t.Errorf("%d bytes were in use, and %d are", before.Bytes, after.Bytes)
@@ -99,24 +99,24 @@ func TestTrimKeepsDenyingLines(t *testing.T) {
 			t.Fatal("a key that denied is allowed again")
 		}
 	}
-	tab.SetMaxLines(len(denied) / 2)
+	tab.SetMaxEntries(len(denied) / 2)
 	for range 20 {
 		tab.Trim(noon, parts)
 	}
-	if n := tab.Stats().Lines; n != int64(len(denied)) {
+	if n := tab.Stats().Entries; n != int64(len(denied)) {
 		t.Errorf("%d lines are left, of %d that deny", n, len(denied))
 	}
 }
 
 func TestNewKeysAreCountedWhileTheTableShrinks(t *testing.T) {
-	const lines = 2000
-	tab := openTable(8, lines)
-	for i := range lines {
+	const entries = 2000
+	tab := openTable(8, entries)
+	for i := range entries {
 		takeOn(t, tab, noon, 1, want(sliding(2, time.Hour), strconv.Itoa(i)))
 	}
-	tab.SetMaxLines(lines / 2)
+	tab.SetMaxEntries(entries / 2)
 	out := takeOn(t, tab, noon, 1, want(sliding(2, time.Hour), "new"))
-	if got := tab.Stats().Lines; !out.Allowed || got >= lines {
-		t.Errorf("Take of a new key = %+v with %d lines, want it allowed with fewer than %d", out, got, lines)
+	if got := tab.Stats().Entries; !out.Allowed || got >= entries {
+		t.Errorf("Take of a new key = %+v with %d lines, want it allowed with fewer than %d", out, got, entries)
 	}
 }

@@ -7,19 +7,19 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// MaxPartitionLines bounds the lines of one partition, in all histories, so that it fits into one
+// MaxPartitionEntries bounds the lines of one partition, in all histories, so that it fits into one
 // message (4 MiB). That is 32 times the average in a table of the default size. Beyond it, checks
 // that need a new line are answered as if the table were full.
-const MaxPartitionLines = 1 << 16
+const MaxPartitionEntries = 1 << 16
 
-// Lines are the lines of a partition, or those that changed, ready to be sent or stored. They have
+// Export are the lines of a partition, or those that changed, ready to be sent or stored. They have
 // no instants, only durations as of the moment of the export.
-type Lines struct {
+type Export struct {
 	// Seq is the partition's count of changes at the export.
 	Seq uint64
-	// Whole: these are all lines of the partition. Otherwise they are those that changed since the
+	// Full: these are all lines of the partition. Otherwise they are those that changed since the
 	// export before.
-	Whole bool
+	Full bool
 	// Histories are at most four, the own one first, each name once.
 	Histories []HistoryCopy
 	// Past are histories that the partition no longer has.
@@ -38,7 +38,7 @@ type HistoryCopy struct {
 }
 
 // Len returns how many lines there are.
-func (ls *Lines) Len() int {
+func (ls *Export) Len() int {
 	n := 0
 	for i := range ls.Histories {
 		n += len(ls.Histories[i].Records)
@@ -47,7 +47,7 @@ func (ls *Lines) Len() int {
 }
 
 // DropExpired takes out the lines that count no more at some time after the export.
-func (ls *Lines) DropExpired(after time.Duration) {
+func (ls *Export) DropExpired(after time.Duration) {
 	// The lines of a token bucket in several histories refill one after the other (sum.go), so
 	// their times add up.
 	refills := map[ID]bucket.Instant{}
@@ -69,18 +69,18 @@ func (ls *Lines) DropExpired(after time.Duration) {
 //
 // Expired lines and lines of attempts are left out. Lines of windows below BackupMinWindow are only
 // exported if shortWindows is true.
-func (p *Partition) ExportAll(now bucket.Instant, shortWindows bool) *Lines {
+func (p *Partition) ExportAll(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.exportAllNext = true
-	return p.changesLocked(new(Lines), clamp(now), shortWindows)
+	return p.changesLocked(new(Export), clamp(now), shortWindows)
 }
 
 // Snapshot is ExportAll for a reader that does not follow the changes. It begins no new round.
-func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Lines {
+func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.export(new(Lines), clamp(now), true, shortWindows, false)
+	return p.export(new(Export), clamp(now), true, shortWindows, false)
 }
 
 // ExportChanges exports the lines that changed since the last ExportChanges or ExportAll. Lines
@@ -88,32 +88,32 @@ func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Lines {
 //
 // If shortWindows is true, all lines of windows below BackupMinWindow come too; that is for the end
 // of a handoff. After histories were merged, everything is exported, and Lines.Whole is true.
-func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Lines {
+func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.changesLocked(new(Lines), clamp(now), shortWindows)
+	return p.changesLocked(new(Export), clamp(now), shortWindows)
 }
 
 // changesLocked is ExportChanges, and uses the memory of ls.
-func (p *Partition) changesLocked(ls *Lines, now bucket.Instant, shortWindows bool) *Lines {
+func (p *Partition) changesLocked(ls *Export, now bucket.Instant, shortWindows bool) *Export {
 	p.export(ls, now, p.exportAllNext, shortWindows, true)
 	p.changedRanges = keyRanges{}
 	p.exportAllNext = false
-	p.hasCopy = p.hasCopy || ls.Whole
+	p.hasCopy = p.hasCopy || ls.Full
 	return ls
 }
 
 // export exports all lines, or those that changed. The next export of changes does without them if
 // unmark is true.
-func (p *Partition) export(ls *Lines, now bucket.Instant, all, shortWindows, unmark bool) *Lines {
+func (p *Partition) export(ls *Export, now bucket.Instant, all, shortWindows, unmark bool) *Export {
 	ls.Seq = p.own.seq
-	ls.Whole = all
+	ls.Full = all
 	ls.at = now
 	ls.Past, ls.Histories = append(ls.Past[:0], p.pastHistories...), ls.Histories[:0]
 	for h := range p.histories {
 		c := ls.add(h.name, h.seq)
 		if !all && !shortWindows {
-			h.eachChanged(&p.changedRanges, func(l *line) { c.Records = append(c.Records, p.record(l, now)) })
+			h.eachChanged(&p.changedRanges, func(l *entry) { c.Records = append(c.Records, p.record(l, now)) })
 		} else {
 			c.Records = slices.Grow(c.Records, h.count)
 			for i := range h.places() {
@@ -138,7 +138,7 @@ func (p *Partition) export(ls *Lines, now bucket.Instant, all, shortWindows, unm
 }
 
 // eachChanged calls f with every changed line in these ranges of keys, and unmarks it.
-func (h *history) eachChanged(ranges *keyRanges, f func(*line)) {
+func (h *history) eachChanged(ranges *keyRanges, f func(*entry)) {
 	if h.count == 0 {
 		return
 	}
@@ -160,7 +160,7 @@ func (h *history) eachChanged(ranges *keyRanges, f func(*line)) {
 }
 
 // add adds a history without records, and reuses the memory of one that was there before.
-func (ls *Lines) add(name HistoryName, seq uint64) *HistoryCopy {
+func (ls *Export) add(name HistoryName, seq uint64) *HistoryCopy {
 	n := len(ls.Histories)
 	if n == cap(ls.Histories) {
 		ls.Histories = append(ls.Histories, HistoryCopy{})

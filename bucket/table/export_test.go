@@ -98,7 +98,7 @@ func (p *pair) deliver(c *Packed) {
 	var arrived Packed
 	arrived.Reset(c.At())
 	arrived.AddBytes(c.Bytes(0))
-	var ls Lines
+	var ls Export
 	if err := arrived.ReadInto(&ls, 0); err != nil {
 		p.fail("%v", err)
 	}
@@ -120,7 +120,7 @@ func (p *pair) sendAll() {
 // sendChanges sends what changed. Sometimes it is lost.
 func (p *pair) sendChanges() {
 	for _, c := range p.lost {
-		var ls Lines
+		var ls Export
 		if err := c.ReadInto(&ls, 0); err != nil {
 			p.fail("%v", err)
 		}

@@ -14,7 +14,7 @@ import (
 //
 // So it returns ErrFull only if the table is full of lines that deny. Stats.LeftOut counts what had
 // no room.
-func (p *Partition) PrepareWhatFits(pr *Prepared, now bucket.Instant, ls *Lines) error {
+func (p *Partition) PrepareWhatFits(pr *Prepared, now bucket.Instant, ls *Export) error {
 	return p.prepare(pr, now, ls, true)
 }
 
@@ -30,7 +30,7 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 		if !whatFits {
 			return false
 		}
-		lacking := int(t.lines.Load()-t.maxLines.Load()) + pr.reserved
+		lacking := int(t.entries.Load()-t.maxEntries.Load()) + pr.reserved
 		if n := p.leaveOut(pr, lacking); n > 0 {
 			t.leftOut.Add(uint64(n))
 			continue
@@ -51,7 +51,7 @@ func (p *Partition) leaveOut(pr *Prepared, k int) (n int) {
 	for i := range pr.histories {
 		c := &pr.histories[i]
 		h := p.historyNamed(c.name)
-		c.lines = slices.DeleteFunc(c.lines, func(l line) bool {
+		c.entries = slices.DeleteFunc(c.entries, func(l entry) bool {
 			if n >= k || l.denying() || (h != nil && h.find(l.id, l.family()) != nil) {
 				return false
 			}

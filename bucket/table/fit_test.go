@@ -62,7 +62,7 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 				denied(t, to, noon, 1, want(sliding(5, time.Hour), fmt.Sprint("spent", i)))
 			}
 			s := tab.Stats()
-			if s.Lines != most || to.Len() < spent || s.LeftOut != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
+			if s.Entries != most || to.Len() < spent || s.LeftOut != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
 				t.Errorf("%d lines have arrived: %+v", to.Len(), s)
 			}
 		})
@@ -81,7 +81,7 @@ func TestNothingFitsBesideWhatDenies(t *testing.T) {
 	if err := tab.Partition(0).PrepareWhatFits(&pr, noon, from.ExportAll(noon, false)); !errors.Is(err, ErrFull) {
 		t.Errorf("error %v", err)
 	}
-	if s := tab.Stats(); s.Lines != 5 || s.Evicted != 0 {
+	if s := tab.Stats(); s.Entries != 5 || s.Evicted != 0 {
 		t.Errorf("%+v", s)
 	}
 }

@@ -40,26 +40,26 @@ func (w *LimitRequest) fixedAux() uint64 {
 	return 0
 }
 
-func (l *line) fixedEnd() bucket.Instant   { return bucket.Instant(l.marks[fixedEnds]) }
-func (l *line) fixedStart() bucket.Instant { return bucket.Instant(l.marks[fixedBegan]) }
+func (l *entry) fixedEnd() bucket.Instant   { return bucket.Instant(l.data[fixedEnds]) }
+func (l *entry) fixedStart() bucket.Instant { return bucket.Instant(l.data[fixedBegan]) }
 
-func (l *line) fixedUsed(now bucket.Instant) uint64 {
+func (l *entry) fixedUsed(now bucket.Instant) uint64 {
 	if now >= l.fixedEnd() {
 		return 0
 	}
-	return l.marks[fixedHits]
+	return l.data[fixedHits]
 }
 
-func (l *line) fixedSpend(now bucket.Instant, w *LimitRequest, hits uint64) {
+func (l *entry) fixedSpend(now bucket.Instant, w *LimitRequest, hits uint64) {
 	if now < l.fixedEnd() {
-		l.marks[fixedHits] = addSat(l.marks[fixedHits], hits)
+		l.data[fixedHits] = addSat(l.data[fixedHits], hits)
 		// A request's checks are decided at the instant at which it began. Another request may have
 		// spent the window's first hit at a later instant meanwhile. The receipt names the earlier
 		// one. If the window began after it, the hit could not be refunded, so the beginning moves
 		// back. It does not move back into the window before: hits of that one would be refunded
 		// here.
 		if l.fixedStart() > now {
-			l.marks[fixedBegan] = uint64(max(now, l.fixedEarliest(w)))
+			l.data[fixedBegan] = uint64(max(now, l.fixedEarliest(w)))
 		}
 		return
 	}
@@ -67,15 +67,15 @@ func (l *line) fixedSpend(now bucket.Instant, w *LimitRequest, hits uint64) {
 }
 
 // fixedBegin begins a window with its first hits. The line's own window must be over.
-func (l *line) fixedBegin(now, end bucket.Instant, aux, hits uint64) {
-	l.marks[fixedHits], l.marks[fixedEnds], l.marks[fixedBegan], l.marks[fixedEndedBefore] = hits, uint64(end), uint64(now), l.marks[fixedEnds]
+func (l *entry) fixedBegin(now, end bucket.Instant, aux, hits uint64) {
+	l.data[fixedHits], l.data[fixedEnds], l.data[fixedBegan], l.data[fixedEndedBefore] = hits, uint64(end), uint64(now), l.data[fixedEnds]
 	l.setExpiry(end)
 	l.setAux(aux)
 }
 
 // fixedEarliest returns the earliest instant to which the beginning of the line's window may move back.
-func (l *line) fixedEarliest(w *LimitRequest) bucket.Instant {
-	before := bucket.Instant(l.marks[fixedEndedBefore])
+func (l *entry) fixedEarliest(w *LimitRequest) bucket.Instant {
+	before := bucket.Instant(l.data[fixedEndedBefore])
 	if l.aux() == firstHit {
 		return max(before, l.fixedEnd()-2*l.span())
 	}
@@ -85,7 +85,7 @@ func (l *line) fixedEarliest(w *LimitRequest) bucket.Instant {
 
 // fixedNextEnd returns the end of the window that a hit at now would begin. The line's own window
 // must be over.
-func (l *line) fixedNextEnd(now bucket.Instant, w *LimitRequest) bucket.Instant {
+func (l *entry) fixedNextEnd(now bucket.Instant, w *LimitRequest) bucket.Instant {
 	if w.Limit.Algorithm == bucket.FirstHitWindow {
 		return now + l.span()
 	}
@@ -98,14 +98,14 @@ func (l *line) fixedNextEnd(now bucket.Instant, w *LimitRequest) bucket.Instant 
 
 func inSecondHalf(t, start, end bucket.Instant) bool { return t > start+(end-start)/2 }
 
-func (l *line) fixedRefund(now, at bucket.Instant, hits uint64) bool {
+func (l *entry) fixedRefund(now, at bucket.Instant, hits uint64) bool {
 	if now >= l.fixedEnd() {
 		return true // the line is only kept for its end
 	}
 	if at < 0 || at >= l.fixedStart() {
-		l.marks[fixedHits] = subSat(l.marks[fixedHits], hits)
+		l.data[fixedHits] = subSat(l.data[fixedHits], hits)
 	}
 	// With no hits left, an aligned window still says when it ends. One that began with a refunded
 	// hit has not begun.
-	return l.marks[fixedHits] > 0 || l.aux() != firstHit
+	return l.data[fixedHits] > 0 || l.aux() != firstHit
 }

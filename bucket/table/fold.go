@@ -79,7 +79,7 @@ func foldedName(a, b HistoryName) HistoryName {
 }
 
 // foldLine adds what l counts to m. Both are still in their histories.
-func (p *Partition) foldLine(m, l *line) {
+func (p *Partition) foldLine(m, l *entry) {
 	flags := (m.clock | l.clock) & denyingMask
 	switch m.kind() {
 	case fixed:
@@ -92,7 +92,7 @@ func (p *Partition) foldLine(m, l *line) {
 	m.clock |= flags
 }
 
-func (l *line) foldSliding(o *line) {
+func (l *entry) foldSliding(o *entry) {
 	var a, b [40]hitsAt
 	span := l.span()
 	newer := l
@@ -122,7 +122,7 @@ func (l *line) foldSliding(o *line) {
 	l.setHits(max(k, slots1), aux, last, h)
 }
 
-func (l *line) foldFixed(o *line) {
+func (l *entry) foldFixed(o *entry) {
 	if l.id.Window() == lockoutWindow {
 		l.foldOffences(o)
 		return
@@ -132,8 +132,8 @@ func (l *line) foldFixed(o *line) {
 		earlier, later = later, earlier
 	}
 	if later.fixedStart() < earlier.fixedEnd() {
-		later.marks[fixedHits] = addSat(earlier.marks[fixedHits], later.marks[fixedHits])
-		later.marks[fixedBegan] = uint64(min(earlier.fixedStart(), later.fixedStart()))
+		later.data[fixedHits] = addSat(earlier.data[fixedHits], later.data[fixedHits])
+		later.data[fixedBegan] = uint64(min(earlier.fixedStart(), later.fixedStart()))
 	}
 	later.setExpiry(max(earlier.expiry(), later.expiry()))
 	*l = later
@@ -141,15 +141,15 @@ func (l *line) foldFixed(o *line) {
 
 // foldToken makes one line of two, written when the later one was. It has the later one's tokens,
 // and so many of the older one's that the bucket takes as long to refill as before.
-func (p *Partition) foldToken(m, l *line) {
+func (p *Partition) foldToken(m, l *entry) {
 	older, newer := *l, *m
 	if older.writtenAt() > newer.writtenAt() {
 		older, newer = newer, older
 	}
 	at := newer.writtenAt()
-	var buf [maxHistories]*line
-	var before []*line
-	for _, other := range p.linesOf(l.id, tokenFamily, buf[:0]) {
+	var buf [maxHistories]*entry
+	var before []*entry
+	for _, other := range p.entriesOf(l.id, tokenFamily, buf[:0]) {
 		if other != l && other != m && other.writtenAt() <= at {
 			before = append(before, other)
 		}
@@ -160,13 +160,13 @@ func (p *Partition) foldToken(m, l *line) {
 	left := min(with-without, refills)
 	if left > 0 {
 		span := uint64(newer.span())
-		whole, frac := portion(older.marks[tokenWhole], older.marks[tokenPart], left, refills, span)
-		frac += newer.marks[tokenPart]
+		whole, frac := portion(older.data[tokenWhole], older.data[tokenPart], left, refills, span)
+		frac += newer.data[tokenPart]
 		if frac >= span {
 			whole, frac = whole+1, frac-span
 		}
-		newer.marks[tokenWhole], newer.marks[tokenPart] = min(addSat(newer.marks[tokenWhole], whole), maxMissing), frac
-		newer.marks[tokenNotFullSince] = uint64(min(older.notFullSince(), newer.notFullSince()))
+		newer.data[tokenWhole], newer.data[tokenPart] = min(addSat(newer.data[tokenWhole], whole), maxMissing), frac
+		newer.data[tokenNotFullSince] = uint64(min(older.notFullSince(), newer.notFullSince()))
 		newer.setExpiry(newer.expiry() + left)
 	}
 	*m = newer

@@ -44,7 +44,7 @@ func TestFoldedHistoriesCountTheSame(t *testing.T) {
 		if a, b := len(apart.others)-1, len(together.others); a != b {
 			t.Fatalf("%d other histories, want %d", b, a)
 		}
-		if n := together.table.Stats().Lines; n != int64(together.Len()) {
+		if n := together.table.Stats().Entries; n != int64(together.Len()) {
 			t.Fatalf("%d lines are counted, %d there", n, together.Len())
 		}
 		for _, w := range lawWants {
@@ -74,7 +74,7 @@ func TestFoldedHistoriesCountTheSame(t *testing.T) {
 // coarsest returns the length of the widest slot or unit that the want's lines have.
 func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 	wide := bucket.Instant(1)
-	for _, l := range p.linesOf(w.ID, familyOf(w.Limit.Algorithm), nil) {
+	for _, l := range p.entriesOf(w.ID, familyOf(w.Limit.Algorithm), nil) {
 		switch l.kind() {
 		case slots1, slots2, slots4:
 			wide = max(wide, bucket.Instant(l.grid().width))
@@ -118,7 +118,7 @@ func TestFoldingIsNeverOver(t *testing.T) {
 func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	p := openPartition(10)
 	w := want(sliding(100, time.Minute), "k")
-	var copies []*Lines
+	var copies []*Export
 	for i := range uint64(12) {
 		p.SetHistory(HistoryName{Epoch: i + 1, StartID: i})
 		if out := allowed(t, p, noon+bucket.Instant(i), 1, w); out.Current != i+1 {
@@ -203,8 +203,8 @@ func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
 	p.Merge(prepare(t, p, noon, q.ExportAll(noon, true)))
 	copied := openPartition(100)
 	copied.Replace(prepare(t, copied, noon, p.ExportAll(noon, true)))
-	if out := take(t, copied, noon, 0, w); out.Current < 4 || p.table.Stats().Lines != int64(p.Len()) {
-		t.Errorf("%d are used, in %v; %d lines are counted", out.Current, p.Histories(), p.table.Stats().Lines)
+	if out := take(t, copied, noon, 0, w); out.Current < 4 || p.table.Stats().Entries != int64(p.Len()) {
+		t.Errorf("%d are used, in %v; %d lines are counted", out.Current, p.Histories(), p.table.Stats().Entries)
 	}
 }
 
@@ -221,13 +221,13 @@ func TestMergingManyHistoriesFolds(t *testing.T) {
 	}
 	p, q := side(1), side(11)
 	q.Merge(prepare(t, q, noon, p.Snapshot(noon, true)))
-	if out := take(t, q, noon, 0, w); out.Current != 80 || len(q.Histories()) != maxHistories || q.table.Stats().Lines != int64(q.Len()) {
+	if out := take(t, q, noon, 0, w); out.Current != 80 || len(q.Histories()) != maxHistories || q.table.Stats().Entries != int64(q.Len()) {
 		t.Fatalf("%d are used, in %v", out.Current, q.Histories())
 	}
-	if ls := q.ExportChanges(noon, false); !ls.Whole || ls.Len() != q.Len() {
+	if ls := q.ExportChanges(noon, false); !ls.Full || ls.Len() != q.Len() {
 		t.Errorf("the changes are %d lines of %d", ls.Len(), q.Len())
 	}
-	if ls := q.ExportChanges(noon, false); ls.Whole || ls.Len() != 0 {
+	if ls := q.ExportChanges(noon, false); ls.Full || ls.Len() != 0 {
 		t.Errorf("and then %d", ls.Len())
 	}
 }
@@ -318,7 +318,7 @@ func TestRefundAfterAClaim(t *testing.T) {
 		if o := refund(t, p, noon+second, 1, mine.Receipt, w); o.Current != 7 {
 			t.Fatalf("%v: %d are used, not 7", l, o.Current)
 		}
-		if hs := p.Histories(); hs[1].Lines != 1 {
+		if hs := p.Histories(); hs[1].Entries != 1 {
 			t.Fatalf("%v: a receipt's hits left another history: %v", l, hs)
 		}
 		if o := refund(t, p, noon+second, 5, 0, w); o.Current != 2 {

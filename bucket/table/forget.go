@@ -5,7 +5,7 @@ import "github.com/stint-limiter/stint/bucket"
 // maxJobNotes is how many lines a partition may have before new marks and tickets drop old ones.
 // Each id that callers send leaves a mark for a minute, and perhaps a ticket for an hour. Without
 // this limit, the ids of one busy key would push the lines of other keys out of its partition.
-const maxJobNotes = MaxPartitionLines / 2
+const maxJobNotes = MaxPartitionEntries / 2
 
 // noteJob is note for marks and tickets.
 func (p *Partition) noteJob(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (added bool) {
@@ -19,8 +19,8 @@ func (p *Partition) noteJob(now bucket.Instant, id ID, lasts bucket.Window, valu
 // isOfJob reports whether the line is a mark or a ticket. The window does not say it alone, because
 // a place or a value may have that of a ticket. But their aux is firstHit. Places of earlier
 // releases lack that, and are known by denying.
-func (l *line) isOfJob() bool {
-	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Line == markID(0).Line || l.id.Window() == ticketWindow)
+func (l *entry) isOfJob() bool {
+	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Entry == markID(0).Entry || l.id.Window() == ticketWindow)
 }
 
 // forgetOldNote looks at the next lines of the largest history. It drops one that has expired, or
@@ -33,7 +33,7 @@ func (p *Partition) forgetOldNote(now bucket.Instant) {
 			in = h // after a claim the own history has only the youngest
 		}
 	}
-	var oldest *line
+	var oldest *entry
 	ofJobs, others := 0, 0
 	for range in.places() {
 		if ofJobs+others == evictSample {
@@ -66,5 +66,5 @@ func (p *Partition) forgetOldNote(now bucket.Instant) {
 	if oldest.noteCounts(now) {
 		p.table.forgotten.Add(1)
 	}
-	p.dropLine(now, in, oldest)
+	p.dropEntry(now, in, oldest)
 }

@@ -22,7 +22,7 @@ func (n HistoryName) compare(o HistoryName) int {
 // the new holder got an older copy late. Each history has its own line for a key. All of them count
 // (sum.go), and only the own one is written.
 type history struct {
-	lineTable
+	entryTable
 	// seq orders the copies of this history: it rises with every change. For the own history it is
 	// also the partition's count of changes (Seq), which must never fall. So when another history
 	// becomes the own one, it goes on from the larger of the two.
@@ -152,8 +152,8 @@ func (p *Partition) histories(yield func(*history) bool) {
 	}
 }
 
-// linesOf appends the lines that all histories have for an ID.
-func (p *Partition) linesOf(id ID, f family, to []*line) []*line {
+// entriesOf appends the lines that all histories have for an ID.
+func (p *Partition) entriesOf(id ID, f family, to []*entry) []*entry {
 	for h := range p.histories {
 		if l := h.find(id, f); l != nil {
 			to = append(to, l)
@@ -164,15 +164,15 @@ func (p *Partition) linesOf(id ID, f family, to []*line) []*line {
 
 // expired reports whether nothing spent on the line counts any more. The lines of a token bucket in
 // several histories refill one after the other (sum.go), so none of them is expired before all are.
-func (p *Partition) expired(l *line, now bucket.Instant) bool {
+func (p *Partition) expired(l *entry, now bucket.Instant) bool {
 	if now < l.expiry() {
 		return false
 	}
 	if l.kind() != token || len(p.others) == 0 {
 		return true
 	}
-	var buf [maxHistories]*line
-	ls := p.linesOf(l.id, tokenFamily, buf[:0])
+	var buf [maxHistories]*entry
+	ls := p.entriesOf(l.id, tokenFamily, buf[:0])
 	if !slices.Contains(ls, l) {
 		// lineTable.removeIf moves lines while it calls this, so find may miss l.
 		ls = append(ls, l)

@@ -15,19 +15,19 @@ import (
 type ID struct {
 	// Key is the first half of the key's hash.
 	Key uint64 `json:"Key" msgpack:"Key"`
-	// Line has the window in its upper 36 bits. The other 28 bits hash the rest of the key's hash and
+	// Entry has the window in its upper 36 bits. The other 28 bits hash the rest of the key's hash and
 	// the limit's scope. The tags are the names that nodes use in queries.
-	Line uint64 `json:"Line" msgpack:"Line"`
+	Entry uint64 `json:"Line" msgpack:"Line"`
 }
 
 // Partition returns which of n partitions has the line.
 func (id ID) Partition(n int) int { return int(id.Key % uint64(n)) }
 
 // Window returns the window of the line's limit.
-func (id ID) Window() bucket.Window { return bucket.Window(id.Line >> restBits) }
+func (id ID) Window() bucket.Window { return bucket.Window(id.Entry >> restBits) }
 
 // Attempts returns the ID of the line that counts denied attempts beside this one (`count_denied`).
-func (id ID) Attempts() ID { return ID{id.Key, id.Line ^ attemptsMark} }
+func (id ID) Attempts() ID { return ID{id.Key, id.Entry ^ attemptsMark} }
 
 const (
 	restBits     = 28

@@ -123,10 +123,10 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 		out.Repeat, out.Settled = true, mark >= settledMark
 		return
 	}
-	p.eachNote(now, markID(job), func(h *history, l *line) {
+	p.eachNote(now, markID(job), func(h *history, l *entry) {
 		at, travelled := p.notedAt(l)
 		for i := range reqs {
-			if w := &reqs[i]; !sameLineEarlier(reqs, i) {
+			if w := &reqs[i]; !isDuplicate(reqs, i) {
 				p.giveBack(now, at, travelled, w, w.spends(hits), h)
 				p.removeReserved(at, w.ID, w.spends(hits))
 				if w.Limit.Unit == bucket.Values {
@@ -150,7 +150,7 @@ func (p *Partition) tell(now bucket.Instant, reqs []LimitRequest, out *bucket.Ou
 	p.deny(now, reqs, -1, out)
 	for i := range reqs {
 		if w, t := &reqs[i], &p.tallyBuf[i]; t.used >= uint64(w.Limit.Most()) {
-			p.keepLines(w, t) // the limit still denies: the key is in debt, or COUNT was lowered
+			p.markAllDenying(w, t) // the limit still denies: the key is in debt, or COUNT was lowered
 		}
 	}
 }

@@ -125,7 +125,7 @@ func (t *tally) longestTerm(now bucket.Instant, w *LimitRequest) bucket.Instant 
 		return w.ID.Window().Micros() / tokenLoanShare
 	case bucket.FixedWindow, bucket.FirstHitWindow:
 		if l == nil {
-			l = &line{id: w.ID}
+			l = &entry{id: w.ID}
 		}
 		if end := l.fixedEnd(); now < end {
 			if now < l.fixedStart() && now < l.fixedEarliest(w) {

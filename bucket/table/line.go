@@ -2,14 +2,14 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// A line is one bucket: what one key spent under one limit. It is as large as a cache line (64
+// A entry is one bucket: what one key spent under one limit. It is as large as a cache line (64
 // bytes), so a check loads one. It has no pointers, so the garbage collector never looks at the
 // lines.
 //
 // A line stores what was spent, never what is left. COUNT and burst come with each check, so a
 // changed limit works on the live line. The window and the kind are stored, so a line can expire
 // and travel without its limit.
-type line struct {
+type entry struct {
 	id ID
 	// clock has five parts, from the top:
 	//   - 52 bits expiry: the instant in µs from which nothing spent here counts any more; the year
@@ -19,8 +19,8 @@ type line struct {
 	//   - 1 bit denying: the line's limit is used up, so the line must not be evicted
 	//   - 3 bits kind
 	clock uint64
-	// marks is what was spent. Each kind has its own layout.
-	marks [5]uint64
+	// data is what was spent. Each kind has its own layout.
+	data [5]uint64
 }
 
 // A kind is the layout of a line's marks.
@@ -68,40 +68,40 @@ func familyOf(a bucket.Algorithm) family { return algorithmFamilies[a&3] }
 
 var algorithmFamilies = [4]family{bucket.SlidingWindow: slidingFamily, bucket.FixedWindow: fixedFamily, bucket.TokenBucket: tokenFamily, bucket.FirstHitWindow: fixedFamily}
 
-func (l *line) kind() kind             { return kind(l.clock & kindMask) }
-func (l *line) empty() bool            { return l.clock&kindMask == 0 }
-func (l *line) family() family         { return families[l.clock&kindMask] }
-func (l *line) expiry() bucket.Instant { return bucket.Instant(l.clock >> expiryShift) }
-func (l *line) aux() uint64            { return l.clock >> auxShift & auxMask }
-func (l *line) denying() bool          { return l.clock&denyingMask != 0 }
-func (l *line) setDenying()            { l.clock |= denyingMask }
-func (l *line) clearDenying()          { l.clock &^= denyingMask }
-func (l *line) changed() bool          { return l.clock&changedMask != 0 }
-func (l *line) setAux(a uint64)        { l.clock = l.clock&^(auxMask<<auxShift) | a<<auxShift }
-func (l *line) setExpiry(t bucket.Instant) {
+func (l *entry) kind() kind             { return kind(l.clock & kindMask) }
+func (l *entry) empty() bool            { return l.clock&kindMask == 0 }
+func (l *entry) family() family         { return families[l.clock&kindMask] }
+func (l *entry) expiry() bucket.Instant { return bucket.Instant(l.clock >> expiryShift) }
+func (l *entry) aux() uint64            { return l.clock >> auxShift & auxMask }
+func (l *entry) denying() bool          { return l.clock&denyingMask != 0 }
+func (l *entry) setDenying()            { l.clock |= denyingMask }
+func (l *entry) clearDenying()          { l.clock &^= denyingMask }
+func (l *entry) changed() bool          { return l.clock&changedMask != 0 }
+func (l *entry) setAux(a uint64)        { l.clock = l.clock&^(auxMask<<auxShift) | a<<auxShift }
+func (l *entry) setExpiry(t bucket.Instant) {
 	t = min(max(t, 0), maxExpiry)
 	l.clock = l.clock&(1<<expiryShift-1) | uint64(t)<<expiryShift
 }
 
 // clear makes the line one of kind k with nothing spent. The changed bit stays.
-func (l *line) clear(k kind) {
+func (l *entry) clear(k kind) {
 	l.clock = l.clock&changedMask | uint64(k)
-	l.marks = [5]uint64{}
+	l.data = [5]uint64{}
 }
 
 // end makes the line one that has nothing spent, and expires at now.
-func (l *line) end(now bucket.Instant) {
+func (l *entry) end(now bucket.Instant) {
 	l.clear(l.kind())
 	l.setExpiry(now)
 	if l.kind() == token {
 		// else it seems to have refilled since 1970, and other histories wait for as long
 		// (fullAgainAt)
-		l.marks[tokenWritten] = uint64(now)
+		l.data[tokenWritten] = uint64(now)
 	}
 }
 
 // span is the longest that the line's window lasts, in µs.
-func (l *line) span() bucket.Instant { return l.id.Window().Micros() }
+func (l *entry) span() bucket.Instant { return l.id.Window().Micros() }
 
 // kindFor returns the kind that a new line of this limit gets: the finest one that has room for COUNT.
 func kindFor(l *bucket.Limit) kind {
@@ -128,7 +128,7 @@ func slidingKind(hits uint64) kind {
 
 // used returns how many hits count at now. count is the limit's COUNT. An expired line counts none,
 // whatever its marks say, so it makes no difference when it is dropped.
-func (l *line) used(now bucket.Instant, count uint32) uint64 {
+func (l *entry) used(now bucket.Instant, count uint32) uint64 {
 	if now >= l.expiry() {
 		return 0
 	}
@@ -147,7 +147,7 @@ func (l *line) used(now bucket.Instant, count uint32) uint64 {
 
 // waitUntil returns the instant at which `need` of the hits that count now no longer do. need is
 // from 1 to used.
-func (l *line) waitUntil(now bucket.Instant, count uint32, need uint64) bucket.Instant {
+func (l *entry) waitUntil(now bucket.Instant, count uint32, need uint64) bucket.Instant {
 	switch l.kind() {
 	case exact:
 		return l.exactWait(now, need)
@@ -163,7 +163,7 @@ func (l *line) waitUntil(now bucket.Instant, count uint32, need uint64) bucket.I
 
 // spend adds hits, spent at now. If the clock jumped back, they count as spent at the latest time
 // that the line has seen. Counters stop at their maximum.
-func (l *line) spend(now bucket.Instant, w *LimitRequest, hits uint64) {
+func (l *entry) spend(now bucket.Instant, w *LimitRequest, hits uint64) {
 	if now >= l.expiry() && l.kind() != fixed {
 		l.clear(kindFor(&w.Limit))
 	}
@@ -182,7 +182,7 @@ func (l *line) spend(now bucket.Instant, w *LimitRequest, hits uint64) {
 // refund takes out hits that were spent at `at`, or the oldest ones if at < 0, but never more than
 // there are. Hits that no longer count are not refunded. It reports whether the line still has
 // something that counts.
-func (l *line) refund(now, at bucket.Instant, count uint32, hits uint64) bool {
+func (l *entry) refund(now, at bucket.Instant, count uint32, hits uint64) bool {
 	if now >= l.expiry() {
 		// Expire removes the line. Its marks stay until then: if the clock jumps back, they count
 		// again.

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/offheap"
 )
 
-// A lineTable is the hash table of a history. The lines lie in one row of places, sorted by ID,
+// A entryTable is the hash table of a history. The lines lie in one row of places, sorted by ID,
 // with gaps between them.
 //
 // A key's home is the place Key × homes / 2^64, so homes rise with the keys. A line lies at its
@@ -25,33 +25,33 @@ import (
 // The hash of a key is secret (Hasher), so callers cannot crowd one place with many keys. But they
 // can name any number of windows for one key, and all of its lines share a home. Hence a key has at
 // most maxKeyLines lines, and search goes on by halves in long runs.
-type lineTable struct {
-	offheap.Row[line]        // the last place is always empty
-	homes             uint64 // how many places are the home of some key; the rest is behind them
-	count             int    // lines in the row
+type entryTable struct {
+	offheap.Row[entry]        // the last place is always empty
+	homes              uint64 // how many places are the home of some key; the rest is behind them
+	count              int    // lines in the row
 }
 
-// maxKeyLines bounds the lines of one key, and so the memory that one insertion moves (256 KiB,
+// maxKeyEntries bounds the lines of one key, and so the memory that one insertion moves (256 KiB,
 // about 10 µs). A policy has at most 1,000 rules.
-const maxKeyLines = 4096
+const maxKeyEntries = 4096
 
 // places returns the length of the row.
-func (t *lineTable) places() int { return len(t.Items) }
+func (t *entryTable) places() int { return len(t.Items) }
 
-func (t *lineTable) at(i int) *line { return &t.Items[i] }
+func (t *entryTable) at(i int) *entry { return &t.Items[i] }
 
 // home returns the first place at which a line of this key may lie.
-func (t *lineTable) home(key uint64) int {
+func (t *entryTable) home(key uint64) int {
 	hi, _ := bits.Mul64(key, t.homes)
 	return int(hi)
 }
 
-func (l *line) before(id ID) bool {
-	return !l.empty() && (l.id.Key < id.Key || (l.id.Key == id.Key && l.id.Line < id.Line))
+func (l *entry) before(id ID) bool {
+	return !l.empty() && (l.id.Key < id.Key || (l.id.Key == id.Key && l.id.Entry < id.Entry))
 }
 
 // search returns the place of the line with this ID, or else the place where it belongs.
-func (t *lineTable) search(id ID) int {
+func (t *entryTable) search(id ID) int {
 	i := t.home(id.Key)
 	for end := i + 8; t.at(i).before(id); {
 		i++
@@ -65,13 +65,13 @@ func (t *lineTable) search(id ID) int {
 // searchByHalves continues a search from place i. That works because "the line there is before id"
 // is true for every place up to the one sought, and false after it: behind a gap no line is before
 // id, as its home would be before the gap.
-func (t *lineTable) searchByHalves(i int, id ID) int {
+func (t *entryTable) searchByHalves(i int, id ID) int {
 	return i + sort.Search(t.places()-1-i, func(k int) bool { return !t.at(i + k).before(id) })
 }
 
 // find returns the line with this ID and family, or nil. The pointer is good until a line is
 // inserted or removed.
-func (t *lineTable) find(id ID, f family) *line {
+func (t *entryTable) find(id ID, f family) *entry {
 	if t.count == 0 {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (t *lineTable) find(id ID, f family) *line {
 
 // insert makes a line with this ID and kind. There must be none yet, and the caller must have
 // called grow(1).
-func (t *lineTable) insert(id ID, k kind) *line {
+func (t *entryTable) insert(id ID, k kind) *entry {
 	for {
 		i := t.search(id)
 		end := i
@@ -101,25 +101,25 @@ func (t *lineTable) insert(id ID, k kind) *line {
 		}
 		copy(t.Items[i+1:end+1], t.Items[i:end])
 		l := t.at(i)
-		*l = line{id: id, clock: uint64(k)}
+		*l = entry{id: id, clock: uint64(k)}
 		t.count++
 		return l
 	}
 }
 
 // remove drops the line at place i. It moves back the lines behind it that are not at their home.
-func (t *lineTable) remove(i int) {
+func (t *entryTable) remove(i int) {
 	end := i + 1
 	for l := t.at(end); !l.empty() && t.home(l.id.Key) < end; l = t.at(end) {
 		end++
 	}
 	copy(t.Items[i:end-1], t.Items[i+1:end])
-	*t.at(end - 1) = line{}
+	*t.at(end - 1) = entry{}
 	t.count--
 }
 
-// removeLine drops the line that l points to, which must be in this table.
-func (t *lineTable) removeLine(l *line) {
+// removeEntry drops the line that l points to, which must be in this table.
+func (t *entryTable) removeEntry(l *entry) {
 	for i := t.search(l.id); ; i++ {
 		if t.at(i) == l {
 			t.remove(i)
@@ -129,7 +129,7 @@ func (t *lineTable) removeLine(l *line) {
 }
 
 // grow makes room for k more lines.
-func (t *lineTable) grow(k int) {
+func (t *entryTable) grow(k int) {
 	n := uint64(t.count + k)
 	if t.Items != nil && n <= t.homes-t.homes/8 {
 		return
@@ -139,7 +139,7 @@ func (t *lineTable) grow(k int) {
 }
 
 // placesFor returns how many places a row with so many homes has.
-func placesFor(size uint64) int { return offheap.Round[line](int(size + slack(size))) }
+func placesFor(size uint64) int { return offheap.Round[entry](int(size + slack(size))) }
 
 // slack returns how many places there should be behind the last home. respread takes more if these
 // are too few.
@@ -148,9 +148,9 @@ func slack(size uint64) uint64 { return 4 + size/64 }
 // respread spreads the lines over a row of at least `size` homes and `slack` places behind them. It
 // first moves all lines to the end of the row, and from there to their places. A line never moves
 // up in the second step, so none is overwritten.
-func (t *lineTable) respread(size, slack uint64) {
+func (t *entryTable) respread(size, slack uint64) {
 	for {
-		n := offheap.Round[line](int(size + slack))
+		n := offheap.Round[entry](int(size + slack))
 		if n > t.places() {
 			t.Resize(n)
 		}
@@ -160,7 +160,7 @@ func (t *lineTable) respread(size, slack uint64) {
 				to--
 				if to != i {
 					*t.at(to) = *l
-					*l = line{}
+					*l = entry{}
 				}
 			}
 		}
@@ -175,7 +175,7 @@ func (t *lineTable) respread(size, slack uint64) {
 
 // putInOrder moves the lines that wait from place i on to their places before end. It returns false
 // if they do not fit; then some still wait.
-func (t *lineTable) putInOrder(i, end int) bool {
+func (t *entryTable) putInOrder(i, end int) bool {
 	next := 0
 	for ; i < t.places(); i++ {
 		l := t.at(i)
@@ -185,16 +185,16 @@ func (t *lineTable) putInOrder(i, end int) bool {
 		}
 		if next != i {
 			*t.at(next) = *l
-			*l = line{}
+			*l = entry{}
 		}
 		next++
 	}
 	return true
 }
 
-// newLineTable returns the table of lines that are sorted by ID.
-func newLineTable(a []line) lineTable {
-	var t lineTable
+// newEntryTable returns the table of lines that are sorted by ID.
+func newEntryTable(a []entry) entryTable {
+	var t entryTable
 	if len(a) == 0 {
 		return t
 	}
@@ -207,7 +207,7 @@ func newLineTable(a []line) lineTable {
 }
 
 // removeIf removes all lines for which drop returns true, in one pass, and returns how many there were.
-func (t *lineTable) removeIf(drop func(*line) bool) int {
+func (t *entryTable) removeIf(drop func(*entry) bool) int {
 	n, next := 0, 0
 	for i := range t.places() {
 		l := t.at(i)
@@ -215,14 +215,14 @@ func (t *lineTable) removeIf(drop func(*line) bool) int {
 			continue
 		}
 		if drop(l) {
-			*l = line{}
+			*l = entry{}
 			n++
 			continue
 		}
 		// Removing lines moves others only towards their homes, so `to` is never behind i.
 		if to := max(next, t.home(l.id.Key)); to < i {
 			*t.at(to) = *l
-			*l = line{}
+			*l = entry{}
 			next = to + 1
 		} else {
 			next = i + 1
@@ -233,7 +233,7 @@ func (t *lineTable) removeIf(drop func(*line) bool) int {
 }
 
 // ofKey returns the lines of a key, which lie together.
-func (t *lineTable) ofKey(key uint64) []line {
+func (t *entryTable) ofKey(key uint64) []entry {
 	if t.count == 0 {
 		return nil
 	}
@@ -245,14 +245,14 @@ func (t *lineTable) ofKey(key uint64) []line {
 	return t.Items[first:end]
 }
 
-const lineBytes = 64
+const entrySize = 64
 
 // bytes returns the memory of the row.
-func (t *lineTable) bytes() int64 { return int64(t.places()) * lineBytes }
+func (t *entryTable) bytes() int64 { return int64(t.places()) * entrySize }
 
 // drop empties the table and frees its memory. Without it the memory would stay until the garbage
 // collector runs, which does not know how much there is.
-func (t *lineTable) drop() {
+func (t *entryTable) drop() {
 	t.Resize(0)
-	*t = lineTable{}
+	*t = entryTable{}
 }

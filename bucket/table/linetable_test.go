@@ -10,14 +10,14 @@ import (
 func TestLineTableAgainstMap(t *testing.T) {
 	for seed := range uint64(histories(200)) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		var ls lineTable
+		var ls entryTable
 		model := map[ID]bool{}
 		spread, several := uint64(1)<<(r.IntN(8)*9), uint64(8)
 		if r.IntN(4) == 0 {
 			several = 300 // long runs
 		}
 		for range 400 * (1 + r.IntN(5)/4*9) {
-			id := ID{Key: r.Uint64N(spread) * (1<<63/spread | 1), Line: r.Uint64N(several)}
+			id := ID{Key: r.Uint64N(spread) * (1<<63/spread | 1), Entry: r.Uint64N(several)}
 			switch {
 			case ls.find(id, slidingFamily) != nil != model[id]:
 				t.Fatalf("seed %d: %v: is there: %v", seed, id, !model[id])
@@ -26,13 +26,13 @@ func TestLineTableAgainstMap(t *testing.T) {
 				ls.insert(id, exact)
 				model[id] = true
 			case model[id] && r.IntN(2) == 0:
-				ls.removeLine(ls.find(id, slidingFamily))
+				ls.removeEntry(ls.find(id, slidingFamily))
 				delete(model, id)
 			case r.IntN(50) == 0:
 				cut := r.Uint64N(8)
-				ls.removeIf(func(l *line) bool { return l.id.Line == cut })
+				ls.removeIf(func(l *entry) bool { return l.id.Entry == cut })
 				for id := range model {
-					if id.Line == cut {
+					if id.Entry == cut {
 						delete(model, id)
 					}
 				}
@@ -48,7 +48,7 @@ func TestLineTableAgainstMap(t *testing.T) {
 
 // check returns an error unless all lines are sorted, at or behind their homes, and without gaps in
 // between.
-func (t *lineTable) check(n int) error {
+func (t *entryTable) check(n int) error {
 	if t.count != n {
 		return fmt.Errorf("%d lines, not %d", t.count, n)
 	}
@@ -64,7 +64,7 @@ func (t *lineTable) check(n int) error {
 		if home := t.home(l.id.Key); home > i || home <= gap {
 			return fmt.Errorf("line %v lies at %d; its home is %d, the last gap %d", l.id, i, home, gap)
 		}
-		if l.id.Key < last.Key || (l.id.Key == last.Key && l.id.Line < last.Line) {
+		if l.id.Key < last.Key || (l.id.Key == last.Key && l.id.Entry < last.Entry) {
 			return fmt.Errorf("line %v lies behind %v", l.id, last)
 		}
 		last = l.id
@@ -81,7 +81,7 @@ func TestMemoryPerLine(t *testing.T) {
 	n := 0
 	for i := range 20000 {
 		p.own.grow(1)
-		p.own.insert(ID{Key: rand.Uint64(), Line: 1}, exact)
+		p.own.insert(ID{Key: rand.Uint64(), Entry: 1}, exact)
 		if i >= 2000 {
 			sum += float64(p.own.bytes()) / float64(p.own.count)
 			n++
@@ -95,14 +95,14 @@ func TestMemoryPerLine(t *testing.T) {
 // A caller can name any number of windows for one key. That must not slow down other keys.
 func TestLinesOfOneKeyAreBounded(t *testing.T) {
 	p := openPartition(1 << 20)
-	for i := range maxKeyLines {
+	for i := range maxKeyEntries {
 		allowed(t, p, noon, 1, want(sliding(5, time.Hour+time.Duration(i)*time.Millisecond), "k"))
 	}
 	if out := take(t, p, noon, 1, want(sliding(5, time.Minute), "k")); !out.Full {
 		t.Fatalf("%+v", out)
 	}
 	allowed(t, p, noon, 1, want(sliding(5, time.Minute), "other"))
-	if n := p.table.Stats().Lines; n != maxKeyLines+1 {
+	if n := p.table.Stats().Entries; n != maxKeyEntries+1 {
 		t.Fatalf("%d lines counted", n)
 	}
 }

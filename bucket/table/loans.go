@@ -51,7 +51,7 @@ func (l *lineLoan) forgotten(now bucket.Instant) bool { return now >= l.ends+for
 
 // stillCounts reports whether the lent hits still count on their line. Those that no longer do will
 // not come back.
-func (l *lineLoan) stillCounts(now bucket.Instant, on *line) bool {
+func (l *lineLoan) stillCounts(now bucket.Instant, on *entry) bool {
 	switch {
 	case on == nil:
 		return false
@@ -74,7 +74,7 @@ func (p *Partition) addLoan(now, end bucket.Instant, reqs []LimitRequest, n uint
 		ls.outstanding = slices.Delete(ls.outstanding, 0, more)
 	}
 	for i := range reqs {
-		if !sameLineEarlier(reqs, i) {
+		if !isDuplicate(reqs, i) {
 			ls.outstanding = append(ls.outstanding, lineLoan{reqs[i].ID, n, end})
 		}
 	}

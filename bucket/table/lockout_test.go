@@ -208,7 +208,7 @@ func TestLockoutsAgainstModel(t *testing.T) {
 			w.step()
 		}
 		for _, s := range w.sides {
-			if n := s.p.table.Stats().Lines; n != int64(s.p.Len()) {
+			if n := s.p.table.Stats().Entries; n != int64(s.p.Len()) {
 				w.fail("%d lines are counted, %d there", n, s.p.Len())
 			}
 		}

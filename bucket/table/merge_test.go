@@ -58,7 +58,7 @@ func exportHistory(t testing.TB, p *Partition, now bucket.Instant, name HistoryN
 	return nil
 }
 
-func prepare(t testing.TB, p *Partition, now bucket.Instant, ls *Lines) *Prepared {
+func prepare(t testing.TB, p *Partition, now bucket.Instant, ls *Export) *Prepared {
 	t.Helper()
 	pr, err := p.Prepare(now, ls)
 	if err != nil {
@@ -67,8 +67,8 @@ func prepare(t testing.TB, p *Partition, now bucket.Instant, ls *Lines) *Prepare
 	return pr
 }
 
-func wholeOf(c *HistoryCopy) *Lines {
-	return &Lines{Seq: c.Seq, Whole: true, Histories: []HistoryCopy{*c}}
+func wholeOf(c *HistoryCopy) *Export {
+	return &Export{Seq: c.Seq, Full: true, Histories: []HistoryCopy{*c}}
 }
 
 // usedOf describes what a partition says is used, want by want.
@@ -117,8 +117,8 @@ func TestMergeLaws(t *testing.T) {
 			if a, b := usedOf(t, got, end), usedOf(t, want, end); a != b {
 				t.Fatalf("seed %d: in another order\n%s\nnot\n%s", seed, a, b)
 			}
-			if got.Len() != want.Len() || got.table.Stats().Lines != int64(want.Len()) {
-				t.Fatalf("seed %d: %d lines, %d counted, want %d", seed, got.Len(), got.table.Stats().Lines, want.Len())
+			if got.Len() != want.Len() || got.table.Stats().Entries != int64(want.Len()) {
+				t.Fatalf("seed %d: %d lines, %d counted, want %d", seed, got.Len(), got.table.Stats().Entries, want.Len())
 			}
 		}
 	}
@@ -203,7 +203,7 @@ func TestCommonPastCountsOnce(t *testing.T) {
 			t.Fatalf("%d counted, not 70", out.Current)
 		}
 	}
-	if hs := backup.Histories(); len(hs) != 2 || hs[0].Name != own || hs[1].Name != old || hs[1].Lines != 1 {
+	if hs := backup.Histories(); len(hs) != 2 || hs[0].Name != own || hs[1].Name != old || hs[1].Entries != 1 {
 		t.Fatalf("%+v", hs)
 	}
 	// After it is handed back with both histories, the old one goes on.
@@ -226,7 +226,7 @@ func TestMergeThatDoesNotFit(t *testing.T) {
 	if _, err := p.Prepare(s.now, wholeOf(c)); !errors.Is(err, ErrFull) {
 		t.Fatalf("%v", err)
 	}
-	if p.Len() != 2 || len(p.Histories()) != 1 || p.table.Stats().Lines != 2 {
+	if p.Len() != 2 || len(p.Histories()) != 1 || p.table.Stats().Entries != 2 {
 		t.Fatalf("%+v", p.table.Stats())
 	}
 }
@@ -237,16 +237,16 @@ func TestBadRecordsAreRefused(t *testing.T) {
 	good := s.export(t, s.now)
 	merge(t, openPartition(100), s.now, good)
 	for i, spoil := range []func(*Record){
-		func(r *Record) { r.Clock &^= kindMask },
-		func(r *Record) { r.Clock |= kindMask }, // attempts
+		func(r *Record) { r.Header &^= kindMask },
+		func(r *Record) { r.Header |= kindMask }, // attempts
 		func(r *Record) { r.ID = ID{} },
 		func(r *Record) {
-			r.Clock = r.Clock&^kindMask&^(0xff<<recordAuxShift) | uint64(exact) | 11<<recordAuxShift
+			r.Header = r.Header&^kindMask&^(0xff<<recordAuxShift) | uint64(exact) | 11<<recordAuxShift
 		},
-		func(r *Record) { r.Clock = r.Clock&^kindMask | uint64(slots1) | uint64(maxExpiry)<<expiryShift },
+		func(r *Record) { r.Header = r.Header&^kindMask | uint64(slots1) | uint64(maxExpiry)<<expiryShift },
 		func(r *Record) {
-			r.Clock = r.Clock&^kindMask | uint64(token)
-			r.Marks = [5]uint64{1, uint64(hour) * 25, 0, 0, 0}
+			r.Header = r.Header&^kindMask | uint64(token)
+			r.Data = [5]uint64{1, uint64(hour) * 25, 0, 0, 0}
 		},
 		func(r *Record) { *r = good.Records[1] }, // twice
 	} {
@@ -254,7 +254,7 @@ func TestBadRecordsAreRefused(t *testing.T) {
 		c.Records = slices.Clone(good.Records)
 		spoil(&c.Records[0])
 		p := openPartition(100)
-		if _, err := p.Prepare(s.now, wholeOf(&c)); !errors.Is(err, ErrBadRecord) || p.Len() != 0 || p.table.Stats().Lines != 0 {
+		if _, err := p.Prepare(s.now, wholeOf(&c)); !errors.Is(err, ErrBadRecord) || p.Len() != 0 || p.table.Stats().Entries != 0 {
 			t.Errorf("spoilt %d: %v, %+v", i, err, p.table.Stats())
 		}
 	}
@@ -266,17 +266,17 @@ func FuzzMerge(f *testing.F) {
 	s.spend(60)
 	c := exportHistory(f, s.p, s.now, s.name)
 	for _, r := range c.Records {
-		f.Add(r.ID.Line>>restBits, r.Clock, r.Marks[0], r.Marks[1], r.Marks[2], r.Marks[3], int64(noon))
+		f.Add(r.ID.Entry>>restBits, r.Header, r.Data[0], r.Data[1], r.Data[2], r.Data[3], int64(noon))
 	}
 	f.Add(uint64(100), uint64(exact)|10<<recordAuxShift, uint64(1)<<63, uint64(0), uint64(0), uint64(0), int64(0))
 	f.Add(uint64(bucket.Month), uint64(fixed)|1<<60, uint64(1)<<63, uint64(1)<<63, uint64(1)<<63, uint64(0), int64(-5))
 	f.Fuzz(func(t *testing.T, window, clock, a, b, c, d uint64, now int64) {
-		id := ID{Key: 5, Line: window<<restBits | 77}
-		cp := &HistoryCopy{Name: HistoryName{Epoch: 9}, Seq: 1, Records: []Record{{ID: id, Clock: clock, Marks: [5]uint64{a, b, c, d}}}}
+		id := ID{Key: 5, Entry: window<<restBits | 77}
+		cp := &HistoryCopy{Name: HistoryName{Epoch: 9}, Seq: 1, Records: []Record{{ID: id, Header: clock, Data: [5]uint64{a, b, c, d}}}}
 		p := openPartition(10)
 		pr, err := p.Prepare(bucket.Instant(now), wholeOf(cp))
 		if err != nil {
-			if p.Len() != 0 || p.table.lines.Load() != 0 {
+			if p.Len() != 0 || p.table.entries.Load() != 0 {
 				t.Fatal("a refused copy left lines")
 			}
 			return
@@ -293,7 +293,7 @@ func FuzzMerge(f *testing.F) {
 				t.Fatalf("%+v", out)
 			}
 			refund(t, p, at, 1, out.Receipt, w)
-			for _, again := range []*Lines{p.Snapshot(at, true), p.ExportChanges(at, true), p.ExportAll(at, true), p.ExportChanges(at, false)} {
+			for _, again := range []*Export{p.Snapshot(at, true), p.ExportChanges(at, true), p.ExportAll(at, true), p.ExportChanges(at, false)} {
 				if _, err := openPartition(10).Prepare(at, again); err != nil {
 					t.Fatalf("its own export is refused: %v\n%+v", err, again)
 				}
@@ -317,8 +317,8 @@ func FuzzTable(f *testing.F) {
 	}
 	limits := []bucket.Limit{sliding(3, time.Second), sliding(12, time.Minute), sliding(300, 61*time.Second), withAlgorithm(sliding(4, time.Minute), bucket.FixedWindow, 0), withAlgorithm(sliding(6, time.Second), bucket.TokenBucket, 9)}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		const parts, lines = 3, 24
-		tab := openTable(parts, lines)
+		const parts, entries = 3, 24
+		tab := openTable(parts, entries)
 		models := map[ID]model{}
 		deny := map[ID]bucket.Instant{} // which callers were denied, and when they may come back
 		now := noon
@@ -368,8 +368,8 @@ func FuzzTable(f *testing.F) {
 				}
 				count += q.Len()
 			}
-			if s := tab.Stats(); s.Lines != int64(count) || count > lines {
-				t.Fatalf("%d lines counted, %d there, %d allowed", s.Lines, count, lines)
+			if s := tab.Stats(); s.Entries != int64(count) || count > entries {
+				t.Fatalf("%d lines counted, %d there, %d allowed", s.Entries, count, entries)
 			}
 		}
 	})

@@ -24,7 +24,7 @@ func TestEveryExportIsTaken(t *testing.T) {
 		for step := range uint64(100) {
 			now += bucket.Instant(r.Int64N(int64(second << r.IntN(4))))
 			at := now - bucket.Instant(r.IntN(1000))
-			var ls *Lines
+			var ls *Export
 			switch r.IntN(12) {
 			case 0, 1:
 				p.SetHistory(HistoryName{Epoch: step + 1})
@@ -34,7 +34,7 @@ func TestEveryExportIsTaken(t *testing.T) {
 				ls = p.ExportChanges(at, false)
 				p.MarkChangedAgain(ls)
 			case 4:
-				q := openPartition(p.table.MaxLines())
+				q := openPartition(p.table.MaxEntries())
 				q.SetState(Open, step+2)
 				ls = p.ExportAll(at, true)
 				now += bucket.Instant(r.Int64N(int64(10 * second)))
@@ -51,7 +51,7 @@ func TestEveryExportIsTaken(t *testing.T) {
 					t.Fatalf("seed %d, %v, step %d: %v\n%+v", seed, some, step, err, ls)
 				}
 			}
-			if n := p.table.Stats().Lines; n != int64(p.Len()) {
+			if n := p.table.Stats().Entries; n != int64(p.Len()) {
 				t.Fatalf("seed %d, %v, step %d: %d lines are counted, %d there", seed, some, step, n, p.Len())
 			}
 		}

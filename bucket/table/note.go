@@ -47,12 +47,12 @@ const (
 func markID(job bucket.JobID) ID { return ID{uint64(job), uint64(markWindow)<<restBits | markRest} }
 
 func ticketID(job bucket.JobID, limit ID) ID {
-	return ID{uint64(job), uint64(ticketWindow)<<restBits | limit.Line*0x9e3779b97f4a7c15>>(64-restBits)}
+	return ID{uint64(job), uint64(ticketWindow)<<restBits | limit.Entry*0x9e3779b97f4a7c15>>(64-restBits)}
 }
 
 // placeKey returns the key that all places of one limit share.
 func placeKey(limit ID) uint64 {
-	x := limit.Key ^ limit.Line*0x9e3779b97f4a7c15
+	x := limit.Key ^ limit.Entry*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
@@ -64,13 +64,13 @@ func placeID(job bucket.JobID, w *LimitRequest) ID {
 }
 
 // noteCounts reports whether a line is a note that still says something.
-func (l *line) noteCounts(now bucket.Instant) bool { return now < l.fixedEnd() }
+func (l *entry) noteCounts(now bucket.Instant) bool { return now < l.fixedEnd() }
 
 // notedAt returns when the note was written, for giving back hits that were spent at the same time.
 // If the two may have travelled apart, the hits may lie a little earlier. Then older ones must go,
 // because newer ones count for longer.
-func (p *Partition) notedAt(l *line) (at bucket.Instant, travelled bool) {
-	if l.marks[noteHold] == p.epoch+1 {
+func (p *Partition) notedAt(l *entry) (at bucket.Instant, travelled bool) {
+	if l.data[noteHold] == p.epoch+1 {
 		return l.fixedStart(), false
 	}
 	return max(l.fixedStart()-travelTime, 0), true
@@ -78,10 +78,10 @@ func (p *Partition) notedAt(l *line) (at bucket.Instant, travelled bool) {
 
 // note writes a note into the own history, in place of those that other histories have. Its room
 // must be reserved. It returns the note, and whether it has used that room.
-func (p *Partition) note(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (l *line, added bool) {
+func (p *Partition) note(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (l *entry, added bool) {
 	for _, h := range p.others {
 		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
-			p.dropLine(now, h, l)
+			p.dropEntry(now, h, l)
 		}
 	}
 	l = p.own.find(id, fixedFamily)
@@ -91,14 +91,14 @@ func (p *Partition) note(now bucket.Instant, id ID, lasts bucket.Window, value u
 	}
 	ends := now + lasts.Micros()
 	l.clear(fixed)
-	l.marks[fixedHits], l.marks[fixedBegan], l.marks[fixedEnds], l.marks[noteHold] = value, uint64(now), uint64(ends), p.epoch+1
+	l.data[fixedHits], l.data[fixedBegan], l.data[fixedEnds], l.data[noteHold] = value, uint64(now), uint64(ends), p.epoch+1
 	l.setExpiry(ends)
 	p.change(l)
 	return l, added
 }
 
 // eachNote calls f with the note of this ID in every history that has one which counts. f may drop it.
-func (p *Partition) eachNote(now bucket.Instant, id ID, f func(h *history, l *line)) {
+func (p *Partition) eachNote(now bucket.Instant, id ID, f func(h *history, l *entry)) {
 	for h := range p.histories {
 		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
 			f(h, l)
@@ -107,32 +107,32 @@ func (p *Partition) eachNote(now bucket.Instant, id ID, f func(h *history, l *li
 }
 
 // noteEnd returns when the last of a note's copies ends that histories may have.
-func (p *Partition) noteEnd(now bucket.Instant, l *line) bucket.Instant {
+func (p *Partition) noteEnd(now bucket.Instant, l *entry) bucket.Instant {
 	end := l.fixedEnd()
 	if len(p.others) > 0 {
-		p.eachNote(now, l.id, func(_ *history, o *line) { end = max(end, o.fixedEnd()) })
+		p.eachNote(now, l.id, func(_ *history, o *entry) { end = max(end, o.fixedEnd()) })
 	}
 	return end
 }
 
 // hasNote reports whether any history has the note.
 func (p *Partition) hasNote(now bucket.Instant, id ID) (found bool) {
-	p.eachNote(now, id, func(*history, *line) { found = true })
+	p.eachNote(now, id, func(*history, *entry) { found = true })
 	return found
 }
 
 // dropNotes drops the note from all histories, and reports whether there was one.
 func (p *Partition) dropNotes(now bucket.Instant, id ID) (found bool) {
-	p.eachNote(now, id, func(h *history, l *line) {
+	p.eachNote(now, id, func(h *history, l *entry) {
 		found = true
-		p.dropLine(now, h, l)
+		p.dropEntry(now, h, l)
 	})
 	return found
 }
 
 // markOf returns what the marks of a job say, of all histories. 0: the job is not known.
 func (p *Partition) markOf(now bucket.Instant, job bucket.JobID) (value uint64) {
-	p.eachNote(now, markID(job), func(_ *history, l *line) { value |= l.marks[fixedHits] })
+	p.eachNote(now, markID(job), func(_ *history, l *entry) { value |= l.data[fixedHits] })
 	return value
 }
 

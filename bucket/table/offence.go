@@ -27,15 +27,15 @@ const lockoutWindow = bucket.MaxWindow - 1
 const lockoutEnds = 3
 
 // lockoutEnd returns when the lockout of a note ends. 0: it is not known, or the line is no such note.
-func (l *line) lockoutEnd() bucket.Instant {
+func (l *entry) lockoutEnd() bucket.Instant {
 	if l.kind() != fixed || l.id.Window() != lockoutWindow {
 		return 0
 	}
-	return bucket.Instant(l.marks[lockoutEnds])
+	return bucket.Instant(l.data[lockoutEnds])
 }
 
 func lockoutID(limit ID) ID {
-	return ID{limit.Key, uint64(lockoutWindow)<<restBits | limit.Line*0x9e3779b97f4a7c15>>(64-restBits)}
+	return ID{limit.Key, uint64(lockoutWindow)<<restBits | limit.Entry*0x9e3779b97f4a7c15>>(64-restBits)}
 }
 
 // shadowMark keeps the offences against a shadow limit apart, so that nobody is locked out when the
@@ -46,7 +46,7 @@ const shadowMark = 0x3c3c3c3
 func (w *LimitRequest) lockoutID() ID {
 	id := lockoutID(w.ID)
 	if w.Shadow {
-		id.Line ^= shadowMark
+		id.Entry ^= shadowMark
 	}
 	return id
 }
@@ -54,8 +54,8 @@ func (w *LimitRequest) lockoutID() ID {
 // offences returns how many offences against a limit are remembered, and when the latest was. After
 // a split, two histories may know of the same ones, so they do not add up.
 func (p *Partition) offences(now bucket.Instant, w *LimitRequest) (n uint64, latest bucket.Instant) {
-	p.eachNote(now, w.lockoutID(), func(_ *history, l *line) {
-		n, latest = max(n, l.marks[fixedHits]), max(latest, l.fixedStart())
+	p.eachNote(now, w.lockoutID(), func(_ *history, l *entry) {
+		n, latest = max(n, l.data[fixedHits]), max(latest, l.fixedStart())
 	})
 	return n, latest
 }
@@ -77,7 +77,7 @@ func (p *Partition) noteOffences(now bucket.Instant, reqs []LimitRequest, ts []t
 		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) {
 			continue
 		}
-		p.findLines(w, t)
+		p.findEntries(w, t)
 		if t.justLowered(w) {
 			p.markDenying(t.own)
 			continue
@@ -85,7 +85,7 @@ func (p *Partition) noteOffences(now bucket.Instant, reqs []LimitRequest, ts []t
 		if excess := t.used + w.amount(n) - uint64(w.Limit.Most()); p.reservedAtLeast(now, w, t, op, excess) {
 			continue
 		}
-		if len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || !p.reserveEvicting(now, reqs, 1) {
+		if len(p.own.ofKey(w.ID.Key)) >= maxKeyEntries || !p.reserveEvicting(now, reqs, 1) {
 			continue
 		}
 		before, _ := p.offences(now, w)
@@ -97,11 +97,11 @@ func (p *Partition) noteOffences(now bucket.Instant, reqs []LimitRequest, ts []t
 		l.setDenying()
 		l.setAux(firstHit) // so that the note is not kept to the end of an aligned window after a journey
 		t.locked = now + lasts.Micros()
-		l.marks[lockoutEnds] = uint64(t.locked)
+		l.data[lockoutEnds] = uint64(t.locked)
 		p.noteExceeded(now, w, lasts)
 	}
 	for i := range reqs {
-		p.findLines(&reqs[i], &ts[i]) // evicting and inserting has moved lines
+		p.findEntries(&reqs[i], &ts[i]) // evicting and inserting has moved lines
 	}
 }
 
@@ -133,10 +133,10 @@ func (t *tally) lockedState(now bucket.Instant, n uint64, s *bucket.State) {
 }
 
 // foldOffences makes one note of two. Both may have the same offences.
-func (l *line) foldOffences(o *line) {
-	l.marks[fixedHits] = max(l.marks[fixedHits], o.marks[fixedHits])
-	l.marks[fixedBegan] = max(l.marks[fixedBegan], o.marks[fixedBegan])
-	l.marks[fixedEnds] = max(l.marks[fixedEnds], o.marks[fixedEnds])
-	l.marks[lockoutEnds] = 0
+func (l *entry) foldOffences(o *entry) {
+	l.data[fixedHits] = max(l.data[fixedHits], o.data[fixedHits])
+	l.data[fixedBegan] = max(l.data[fixedBegan], o.data[fixedBegan])
+	l.data[fixedEnds] = max(l.data[fixedEnds], o.data[fixedEnds])
+	l.data[lockoutEnds] = 0
 	l.setExpiry(max(l.expiry(), o.expiry()))
 }

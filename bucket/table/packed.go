@@ -20,8 +20,8 @@ type Packed struct {
 	count int            // how many lines all partitions have
 	at    bucket.Instant // when they were exported, by the exporting node's clock
 
-	lines   Lines    // memory for changes that do not go from the table to bytes directly
-	arrived []line   // memory for changes on their way from bytes to the table
+	entries Export   // memory for changes that do not go from the table to bytes directly
+	arrived []entry  // memory for changes on their way from bytes to the table
 	turn    slotTurn // how their slots turn
 }
 
@@ -39,15 +39,15 @@ func (x *Packed) Reset(at bucket.Instant) {
 func (x *Packed) At() bucket.Instant { return x.at }
 
 // Add adds the lines of the next partition.
-func (x *Packed) Add(ls *Lines) {
+func (x *Packed) Add(ls *Export) {
 	x.bytes = binary.LittleEndian.AppendUint32(x.bytes, uint32(ls.Len()))
-	x.bytes = AppendLines(x.bytes, ls)
+	x.bytes = AppendExport(x.bytes, ls)
 	x.end(ls.Len())
 }
 
 // end notes that the lines of a partition end here.
-func (x *Packed) end(lines int) {
-	x.count += lines
+func (x *Packed) end(entries int) {
+	x.count += entries
 	x.ends = append(x.ends, uint32(len(x.bytes)))
 }
 
@@ -59,7 +59,7 @@ func (x *Packed) AddBytes(b []byte) {
 	if len(b) >= packedHead {
 		n = int(binary.LittleEndian.Uint32(b) &^ packedChanges)
 	}
-	x.end(min(n, MaxPartitionLines))
+	x.end(min(n, MaxPartitionEntries))
 }
 
 // Len returns how many lines there are. Of lines that have travelled it returns what their sender says.
@@ -81,7 +81,7 @@ func (x *Packed) Bytes(k int) []byte {
 }
 
 // ReadInto reads the lines of partition k into ls, and reuses its memory. Its error is ErrBadLines.
-func (x *Packed) ReadInto(ls *Lines, k int) error {
+func (x *Packed) ReadInto(ls *Export, k int) error {
 	b := x.Bytes(k)
 	if len(b) < packedHead {
 		b = nil
@@ -92,7 +92,7 @@ func (x *Packed) ReadInto(ls *Lines, k int) error {
 	}
 	rest, err := ls.read(b)
 	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("read counters: %d trailing bytes: %w", len(rest), ErrBadLines)
+		err = fmt.Errorf("read counters: %d trailing bytes: %w", len(rest), ErrBadExport)
 	}
 	ls.at = x.at
 	return err

@@ -9,19 +9,19 @@ import (
 
 func TestPacked(t *testing.T) {
 	whole := someLines(t)
-	small := &Lines{Seq: 9, Histories: []HistoryCopy{{Records: []Record{whole.Histories[0].Records[0]}}}}
+	small := &Export{Seq: 9, Histories: []HistoryCopy{{Records: []Record{whole.Histories[0].Records[0]}}}}
 	var packed, arrived Packed
 	for range 2 { // the second time in the same memory
 		packed.Reset(whole.at)
 		arrived.Reset(0)
-		for _, ls := range []*Lines{small, whole, small} {
+		for _, ls := range []*Export{small, whole, small} {
 			packed.Add(ls)
 		}
 		if got, want := packed.Len(), whole.Len()+2; got != want {
 			t.Errorf("%d lines, want %d", got, want)
 		}
-		var got Lines
-		for k, want := range []*Lines{small, whole, small} {
+		var got Export
+		for k, want := range []*Export{small, whole, small} {
 			if err := packed.ReadInto(&got, k); err != nil || got.Seq != want.Seq || got.at != whole.at || !reflect.DeepEqual(got.Histories, want.Histories) {
 				t.Fatalf("lines %d: %v\n%+v\nnot\n%+v", k, err, got, want)
 			}
@@ -33,7 +33,7 @@ func TestPacked(t *testing.T) {
 		for _, bad := range [][]byte{nil, packed.Bytes(0)[:len(packed.Bytes(0))-1], append(slices.Clone(packed.Bytes(0)), 0)} {
 			arrived.Reset(0)
 			arrived.AddBytes(bad)
-			if err := arrived.ReadInto(&got, 0); !errors.Is(err, ErrBadLines) {
+			if err := arrived.ReadInto(&got, 0); !errors.Is(err, ErrBadExport) {
 				t.Errorf("%d bytes: %v", len(bad), err)
 			}
 		}

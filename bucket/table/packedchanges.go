@@ -40,7 +40,7 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.exportAllNext || len(p.others) > 0 {
-		x.Add(p.changesLocked(&x.lines, x.at, false))
+		x.Add(p.changesLocked(&x.entries, x.at, false))
 		return p.own.seq
 	}
 	put := binary.LittleEndian.AppendUint64
@@ -48,7 +48,7 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 	n := 0
 	before := bucket.Window(0)
 	x.bytes = put(put(put(append(x.bytes, 0, 0, 0, 0), p.own.seq), p.own.name.Epoch), p.own.name.StartID)
-	p.own.eachChanged(&p.changedRanges, func(l *line) {
+	p.own.eachChanged(&p.changedRanges, func(l *entry) {
 		x.bytes = p.appendChange(x.bytes, l, x.at, before)
 		before = l.id.Window()
 		n++
@@ -60,11 +60,11 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 }
 
 // appendChange appends a line as it is at now. before is the window of the line before.
-func (p *Partition) appendChange(dst []byte, l *line, now bucket.Instant, before bucket.Window) []byte {
+func (p *Partition) appendChange(dst []byte, l *entry, now bucket.Instant, before bucket.Window) []byte {
 	var r Record
 	head := byte(0)
 	if k := l.kind(); slots1 <= k && k <= slots4 && now < l.expiry() && l.expiry()-l.span() <= now {
-		r = Record{l.id, uint64(l.expiry()-now)<<expiryShift | l.aux()<<recordAuxShift | l.clock&(denyingMask|kindMask), l.marks}
+		r = Record{l.id, uint64(l.expiry()-now)<<expiryShift | l.aux()<<recordAuxShift | l.clock&(denyingMask|kindMask), l.data}
 		head = asStored
 	} else {
 		r = p.record(l, now)
@@ -74,16 +74,16 @@ func (p *Partition) appendChange(dst []byte, l *line, now bucket.Instant, before
 	put := binary.LittleEndian.PutUint64
 	put(b[1:], r.ID.Key)
 	n := 9
-	put(b[n:], r.ID.Line)
+	put(b[n:], r.ID.Entry)
 	if r.ID.Window() == before {
 		head |= sameWindow
 		n += 4
 	} else {
 		n += 8
 	}
-	put(b[n:], r.Clock)
+	put(b[n:], r.Header)
 	n += 8
-	for i, m := range r.Marks {
+	for i, m := range r.Data {
 		if m != 0 {
 			put(b[n:], m)
 			n += 8
@@ -109,47 +109,47 @@ func (r *Record) readChange(b []byte) (size int, stored bool) {
 	r.ID.Key = get(b[1:])
 	b = b[9:]
 	if head&sameWindow == 0 {
-		r.ID.Line = get(b)
+		r.ID.Entry = get(b)
 		b = b[8:]
 	} else {
-		r.ID.Line = r.ID.Line&^restMask | uint64(binary.LittleEndian.Uint32(b))&restMask
+		r.ID.Entry = r.ID.Entry&^restMask | uint64(binary.LittleEndian.Uint32(b))&restMask
 		b = b[4:]
 	}
-	r.Clock = get(b)
+	r.Header = get(b)
 	b = b[8:]
-	r.Marks = [5]uint64{}
-	for i := range r.Marks {
+	r.Data = [5]uint64{}
+	for i := range r.Data {
 		if head>>i&1 != 0 {
-			r.Marks[i] = get(b)
+			r.Data[i] = get(b)
 			b = b[8:]
 		}
 	}
 	return size, head&asStored != 0
 }
 
-// storedLine makes l the line as it is in the holder's table. It returns false for one that
+// rawEntry makes l the line as it is in the holder's table. It returns false for one that
 // appendChange does not write in this way.
-func (r *Record) storedLine(l *line, at bucket.Instant) bool {
+func (r *Record) rawEntry(l *entry, at bucket.Instant) bool {
 	k := r.kind()
 	w := r.ID.Window()
 	left := r.left()
-	phase := r.Clock >> recordAuxShift & 0xff
+	phase := r.Header >> recordAuxShift & 0xff
 	l.id = r.ID
-	l.clock = r.Clock&(denyingMask|kindMask) | phase<<auxShift
-	l.marks = r.Marks
+	l.clock = r.Header&(denyingMask|kindMask) | phase<<auxShift
+	l.data = r.Data
 	l.setExpiry(at + left)
 	return slots1 <= k && k <= slots4 && bucket.MinWindow <= w && w <= bucket.MaxWindow && 0 < left && left <= w.Micros() && phase <= auxMask
 }
 
 // readChanges is ReadInto for changes of one history.
-func (x *Packed) readChanges(ls *Lines, b []byte) error {
+func (x *Packed) readChanges(ls *Export, b []byte) error {
 	ls.Seq = 0
-	ls.Whole = false
+	ls.Full = false
 	ls.at = x.at
 	ls.Past = ls.Past[:0]
 	ls.Histories = ls.Histories[:0]
 	if len(b) < changesHead {
-		return fmt.Errorf("read changes from %d bytes: %w", len(b), ErrBadLines)
+		return fmt.Errorf("read changes from %d bytes: %w", len(b), ErrBadExport)
 	}
 	get := binary.LittleEndian.Uint64
 	n := binary.LittleEndian.Uint32(b) &^ packedChanges
@@ -161,22 +161,22 @@ func (x *Packed) readChanges(ls *Lines, b []byte) error {
 		as := r
 		ok := size > 0
 		if stored {
-			var l line
-			ok = r.storedLine(&l, x.at)
+			var l entry
+			ok = r.rawEntry(&l, x.at)
 			if ok {
 				as = l.record(x.at)
 			}
 		}
-		if !ok || len(c.Records) == MaxPartitionLines {
+		if !ok || len(c.Records) == MaxPartitionEntries {
 			ls.Histories = ls.Histories[:0]
-			return fmt.Errorf("read changed counter %d: %w", len(c.Records), ErrBadLines)
+			return fmt.Errorf("read changed counter %d: %w", len(c.Records), ErrBadExport)
 		}
 		c.Records = append(c.Records, as)
 		b = b[size:]
 	}
 	if len(c.Records) != int(n) {
 		ls.Histories = ls.Histories[:0]
-		return fmt.Errorf("read %d of %d changed counters: %w", len(c.Records), n, ErrBadLines)
+		return fmt.Errorf("read %d of %d changed counters: %w", len(c.Records), n, ErrBadExport)
 	}
 	return nil
 }
@@ -197,17 +197,17 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	room := len(x.arrived) // as if all of them were new
-	if p.own.name != name || p.own.seq >= seq || p.lenLocked()+room > MaxPartitionLines {
+	if p.own.name != name || p.own.seq >= seq || p.lenLocked()+room > MaxPartitionEntries {
 		return false
 	}
 	if !p.table.reserve(room) {
-		room = (&preparedHistory{lines: x.arrived}).missing(&p.own)
+		room = (&preparedHistory{entries: x.arrived}).missing(&p.own)
 		if !p.table.reserve(room) {
 			return false
 		}
 	}
 	for i := range x.arrived {
-		room -= p.applyLine(&p.own, &x.arrived[i], now, true)
+		room -= p.applyEntry(&p.own, &x.arrived[i], now, true)
 	}
 	p.table.release(room)
 	p.own.seq = seq
@@ -222,16 +222,16 @@ func (x *Packed) readArrived(b []byte, now bucket.Instant) bool {
 	for len(b) > 0 {
 		before := r.ID
 		size, stored := r.readChange(b)
-		if size == 0 || len(x.arrived) == maxKeyLines || before.Key > r.ID.Key || (before.Key == r.ID.Key && before.Line >= r.ID.Line) {
+		if size == 0 || len(x.arrived) == maxKeyEntries || before.Key > r.ID.Key || (before.Key == r.ID.Key && before.Entry >= r.ID.Entry) {
 			return false
 		}
 		b = b[size:]
-		x.arrived = append(x.arrived, line{})
+		x.arrived = append(x.arrived, entry{})
 		l, ok := &x.arrived[len(x.arrived)-1], false
 		if stored {
-			ok = r.storedLine(l, x.at) && l.turnSlots(&x.turn, now-x.at)
+			ok = r.rawEntry(l, x.at) && l.turnSlots(&x.turn, now-x.at)
 		} else {
-			*l, ok = r.line(now)
+			*l, ok = r.entry(now)
 		}
 		if !ok {
 			return false

@@ -43,13 +43,13 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 		}
 		bad.Reset(at)
 		bad.AddBytes(b)
-		var ls Lines
+		var ls Export
 		err := bad.ReadInto(&ls, 0)
 		if err == nil {
 			pr, badRecord := q.Prepare(s.now, &ls)
 			pr.Discard()
 			err = badRecord
-		} else if !errors.Is(err, ErrBadLines) || ls.Len() > 0 {
+		} else if !errors.Is(err, ErrBadExport) || ls.Len() > 0 {
 			t.Fatalf("%v, and %d lines", err, ls.Len())
 		}
 		to := openPartition(1000)
@@ -79,19 +79,19 @@ func TestStoredSlotsTravel(t *testing.T) {
 		l, sent, ahead := randomSlots(r)
 		b := binary.LittleEndian.AppendUint32(nil, 1|packedChanges)
 		b = put(put(put(b, 5), 1), 1) // the count of changes, and the name of the history
-		b = put(put(append(b, asStored|0b11111), l.id.Key), l.id.Line)
+		b = put(put(append(b, asStored|0b11111), l.id.Key), l.id.Entry)
 		b = put(b, uint64(l.expiry()-sent)<<expiryShift|l.aux()<<recordAuxShift|uint64(l.kind()))
-		for _, m := range l.marks {
+		for _, m := range l.data {
 			b = put(b, m)
 		}
 		var x Packed
 		x.Reset(sent)
 		x.AddBytes(b)
-		var ls Lines
+		var ls Export
 		if err := x.ReadInto(&ls, 0); err != nil || ls.Len() != 1 {
 			t.Fatalf("%v, %d lines", err, ls.Len())
 		}
-		here, ok := ls.Histories[0].Records[0].line(sent + ahead)
+		here, ok := ls.Histories[0].Records[0].entry(sent + ahead)
 		if !ok {
 			t.Fatal("the line is refused")
 		}
@@ -112,12 +112,12 @@ func TestChangesWithoutRoom(t *testing.T) {
 	var x Packed
 	x.Reset(noon)
 	seq, before := x.AddChanges(p), dump(to)
-	if x.Apply(0, to, seq, noon) || dump(to) != before || to.table.Stats().Lines != 1 {
-		t.Errorf("%d lines are counted in\n%s\nnot as in\n%s", to.table.Stats().Lines, dump(to), before)
+	if x.Apply(0, to, seq, noon) || dump(to) != before || to.table.Stats().Entries != 1 {
+		t.Errorf("%d lines are counted in\n%s\nnot as in\n%s", to.table.Stats().Entries, dump(to), before)
 	}
-	to.table.SetMaxLines(4)
-	if !x.Apply(0, to, seq, noon) || to.Len() != 4 || to.table.Stats().Lines != 4 {
-		t.Errorf("with room: %d lines, %d counted", to.Len(), to.table.Stats().Lines)
+	to.table.SetMaxEntries(4)
+	if !x.Apply(0, to, seq, noon) || to.Len() != 4 || to.table.Stats().Entries != 4 {
+		t.Errorf("with room: %d lines, %d counted", to.Len(), to.table.Stats().Entries)
 	}
 	if x.Apply(0, to, seq, noon) {
 		t.Error("the same changes count as new")
@@ -140,7 +140,7 @@ func FuzzChanges(f *testing.F) {
 		var x Packed
 		x.Reset(bucket.Instant(at))
 		x.AddBytes(b)
-		var ls Lines
+		var ls Export
 		if err := x.ReadInto(&ls, 0); err != nil {
 			return
 		}
@@ -157,7 +157,7 @@ func FuzzChanges(f *testing.F) {
 		if err := x.ReadInto(&ls, 0); err != nil {
 			t.Fatalf("its own changes cannot be read: %v", err)
 		}
-		for _, again := range []*Lines{&ls, p.ExportAll(bucket.Instant(now), false)} {
+		for _, again := range []*Export{&ls, p.ExportAll(bucket.Instant(now), false)} {
 			q := openPartition(1000)
 			if pr, err := q.Prepare(bucket.Instant(now), again); err != nil {
 				t.Fatalf("its own export is refused: %v", err)

@@ -46,7 +46,7 @@ func (p *Partition) countPlaces(now bucket.Instant, w *LimitRequest, job bucket.
 				t.ends = min(t.ends, p.noteEnd(now, l))
 			}
 		}
-		if h == &p.own && len(places) >= maxKeyLines && t.used < uint64(w.Limit.Count) {
+		if h == &p.own && len(places) >= maxKeyEntries && t.used < uint64(w.Limit.Count) {
 			// Thousands of places have ended, and are still here. They go when the copies have
 			// heard of them.
 			t.used, t.ends = uint64(w.Limit.Count), min(t.ends, now+keepChangedFor)

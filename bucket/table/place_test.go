@@ -90,14 +90,14 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 			t.Errorf("reserved before %v: another job: %+v", reserved, out)
 		}
 	}
-	a, b := line{id: markID(1)}, line{id: markID(1)}
-	for _, l := range []*line{&a, &b} {
+	a, b := entry{id: markID(1)}, entry{id: markID(1)}
+	for _, l := range []*entry{&a, &b} {
 		l.clear(fixed)
-		l.marks[fixedHits], l.marks[fixedEnds] = settledMark, uint64(noon+minute)
+		l.data[fixedHits], l.data[fixedEnds] = settledMark, uint64(noon+minute)
 	}
 	a.foldFixed(&b)
-	if a.marks[fixedHits] < settledMark {
-		t.Errorf("two settled marks in one say %x", a.marks[fixedHits])
+	if a.data[fixedHits] < settledMark {
+		t.Errorf("two settled marks in one say %x", a.data[fixedHits])
 	}
 }
 

@@ -32,7 +32,7 @@ func (t *Table) Prefetch(places []Location) {
 	}
 	for i := range places {
 		if p := &t.partitions[places[i].Partition]; p.mu.TryLock() {
-			p.own.prefetchLine(places[i].Key)
+			p.own.prefetchEntry(places[i].Key)
 			p.mu.Unlock()
 		}
 	}
@@ -43,19 +43,19 @@ func (t *Table) Prefetch(places []Location) {
 func PrefetchAt(p unsafe.Pointer) { prefetch.Line(p) }
 
 const (
-	cacheLine      = 64
-	partitionLines = 3 // cache lines of a Partition that a check touches
+	cacheLine           = 64
+	partitionCacheLines = 3 // cache lines of a Partition that a check touches
 )
 
 // prefetch prefetches what a check touches of the partition itself.
 func (p *Partition) prefetch() {
-	for line := range uintptr(partitionLines) {
-		prefetch.Line(unsafe.Add(unsafe.Pointer(p), line*cacheLine))
+	for entry := range uintptr(partitionCacheLines) {
+		prefetch.Line(unsafe.Add(unsafe.Pointer(p), entry*cacheLine))
 	}
 }
 
-// prefetchLine prefetches the line at a key's home.
-func (t *lineTable) prefetchLine(key uint64) {
+// prefetchEntry prefetches the line at a key's home.
+func (t *entryTable) prefetchEntry(key uint64) {
 	if t.count > 0 {
 		prefetch.Line(unsafe.Pointer(t.at(t.home(key))))
 	}

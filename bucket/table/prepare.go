@@ -24,16 +24,16 @@ type Prepared struct {
 	partition *Partition     // nil: it was used
 	asOf      bucket.Instant // when the lines were made
 	seq       uint64         // the sender's count of changes
-	whole     bool           // see Lines.Whole
+	full      bool           // see Lines.Whole
 	histories []preparedHistory
 	past      []PastHistory
 	reserved  int // lines that the table counts for this Prepared
 }
 
 type preparedHistory struct {
-	name  HistoryName
-	seq   uint64
-	lines []line // sorted by ID; of changes, those that have expired are to be dropped
+	name    HistoryName
+	seq     uint64
+	entries []entry // sorted by ID; of changes, those that have expired are to be dropped
 }
 
 // PrepareInto makes lines from what arrived, as they are at now, and reserves room for them. It
@@ -42,11 +42,11 @@ type preparedHistory struct {
 // no room for others.
 //
 // Errors are ErrFull, ErrHistories and ErrBadRecord. After an error pr counts as used.
-func (p *Partition) PrepareInto(pr *Prepared, now bucket.Instant, ls *Lines) error {
+func (p *Partition) PrepareInto(pr *Prepared, now bucket.Instant, ls *Export) error {
 	return p.prepare(pr, now, ls, false)
 }
 
-func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Lines, whatFits bool) error {
+func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Export, whatFits bool) error {
 	if pr.partition != nil {
 		panic("bucket: PrepareInto called with a Prepared that is still in use")
 	}
@@ -54,11 +54,11 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Lines, whatFit
 	if len(ls.Histories) > maxHistories {
 		return fmt.Errorf("prepare counters of %d histories: %w", len(ls.Histories), ErrHistories)
 	}
-	if n := ls.Len(); n > MaxPartitionLines {
+	if n := ls.Len(); n > MaxPartitionEntries {
 		return fmt.Errorf("prepare %d counters: %w", n, ErrFull)
 	}
 	past := slices.Clone(ls.Past[:min(len(ls.Past), maxPast)]) // it becomes the partition's
-	*pr = Prepared{asOf: now, seq: ls.Seq, whole: ls.Whole, past: past, histories: pr.histories[:0]}
+	*pr = Prepared{asOf: now, seq: ls.Seq, full: ls.Full, past: past, histories: pr.histories[:0]}
 	for i := range ls.Histories {
 		c := &ls.Histories[i]
 		if slices.ContainsFunc(pr.histories, func(o preparedHistory) bool { return o.name == c.Name }) {
@@ -66,14 +66,14 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Lines, whatFit
 		}
 		x := pr.add(c)
 		var err error
-		x.lines, err = c.list(x.lines, now, ls.Whole)
+		x.entries, err = c.list(x.entries, now, ls.Full)
 		if err != nil {
 			return err
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if n := pr.len(); !pr.whole && p.lenLocked()+n <= MaxPartitionLines && p.table.reserve(n) {
+	if n := pr.len(); !pr.full && p.lenLocked()+n <= MaxPartitionEntries && p.table.reserve(n) {
 		// Changes reserve room as if all of them were new lines. To find out which are would take
 		// as long as applying them, and that releases what was too much.
 		pr.partition, pr.reserved = p, n
@@ -81,11 +81,11 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Lines, whatFit
 		return nil
 	}
 	_, total := p.roomFor(pr)
-	if total > MaxPartitionLines {
+	if total > MaxPartitionEntries {
 		p.expireLocked(now)
 		_, total = p.roomFor(pr)
 	}
-	if total > MaxPartitionLines || !p.reserveNew(now, pr, whatFits) {
+	if total > MaxPartitionEntries || !p.reserveNew(now, pr, whatFits) {
 		return fmt.Errorf("prepare %d counters in addition to %d: %w", ls.Len(), p.lenLocked(), ErrFull)
 	}
 	pr.partition = p
@@ -102,23 +102,23 @@ func (pr *Prepared) add(c *HistoryCopy) *preparedHistory {
 		pr.histories = pr.histories[:n+1]
 	}
 	x := &pr.histories[n]
-	*x = preparedHistory{name: c.Name, seq: c.Seq, lines: x.lines[:0]}
+	*x = preparedHistory{name: c.Name, seq: c.Seq, entries: x.entries[:0]}
 	return x
 }
 
 // list appends the lines as they are at now. If the copy is whole, it leaves out those that have
 // expired. It checks that the records are sorted, that none comes twice, and that no key has too
 // many.
-func (c *HistoryCopy) list(list []line, now bucket.Instant, whole bool) ([]line, error) {
+func (c *HistoryCopy) list(list []entry, now bucket.Instant, whole bool) ([]entry, error) {
 	list = slices.Grow(list, len(c.Records))
 	run := 0 // lines of the current key
 	for i := range c.Records {
 		r := &c.Records[i]
-		l, ok := r.line(now)
+		l, ok := r.entry(now)
 		if i > 0 {
 			if before := &c.Records[i-1]; before.ID.Key == r.ID.Key {
 				run++
-				ok = ok && before.ID.Line <= r.ID.Line && run < maxKeyLines
+				ok = ok && before.ID.Entry <= r.ID.Entry && run < maxKeyEntries
 			} else {
 				run = 0
 				ok = ok && before.ID.Key < r.ID.Key
@@ -142,7 +142,7 @@ func (c *HistoryCopy) list(list []line, now bucket.Instant, whole bool) ([]line,
 func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 	have, n := p.lenLocked(), pr.len()
 	credit := p.preparedCount == 0 // else another Prepared may count on the room of the lines that are here
-	if !pr.whole || (p.gate == Shut && pr.seq == p.own.seq) {
+	if !pr.full || (p.gate == Shut && pr.seq == p.own.seq) {
 		// Apply adds lines one by one.
 		for _, c := range pr.histories {
 			more += c.missing(p.historyNamed(c.name))
@@ -150,7 +150,7 @@ func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 		total = have + more
 	}
 	switch {
-	case !pr.whole:
+	case !pr.full:
 		return more, total
 	case p.gate == Shut: // Replace drops what is here
 		if credit {
@@ -164,8 +164,8 @@ func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 		if h := p.historyNamed(c.name); h != nil && credit {
 			old = h.count
 		}
-		more += max(0, len(c.lines)-old)
-		total += max(0, len(c.lines)-old)
+		more += max(0, len(c.entries)-old)
+		total += max(0, len(c.entries)-old)
 	}
 	return more, total
 }
@@ -173,8 +173,8 @@ func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 // missing returns how many of the lines h does not have.
 func (x *preparedHistory) missing(h *history) int {
 	k := 0
-	for i := range x.lines {
-		if l := &x.lines[i]; h == nil || h.find(l.id, l.family()) == nil {
+	for i := range x.entries {
+		if l := &x.entries[i]; h == nil || h.find(l.id, l.family()) == nil {
 			k++
 		}
 	}
@@ -184,7 +184,7 @@ func (x *preparedHistory) missing(h *history) int {
 func (pr *Prepared) len() int {
 	n := 0
 	for _, c := range pr.histories {
-		n += len(c.lines)
+		n += len(c.entries)
 	}
 	return n
 }
@@ -205,7 +205,7 @@ func (p *Partition) finishPrepared(pr *Prepared, put int) {
 		d -= p.freedWhilePrepared
 		p.freedWhilePrepared = 0
 	}
-	p.table.lines.Add(int64(d))
+	p.table.entries.Add(int64(d))
 }
 
 // release counts k lines fewer. While a Prepared waits, the table keeps counting them, because the

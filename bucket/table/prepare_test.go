@@ -18,7 +18,7 @@ func partOf(tab *Table, i int) *Partition {
 	return p
 }
 
-func linesOf(t testing.TB, n int, name HistoryName) *Lines {
+func entriesOf(t testing.TB, n int, name HistoryName) *Export {
 	p := openPartition(n)
 	p.SetHistory(name)
 	for i := range n {
@@ -30,10 +30,10 @@ func linesOf(t testing.TB, n int, name HistoryName) *Lines {
 func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 	tab := openTable(2, 10)
 	p := partOf(tab, 0)
-	old, next := linesOf(t, 8, HistoryName{Epoch: 1}), linesOf(t, 10, HistoryName{Epoch: 2})
+	old, next := entriesOf(t, 8, HistoryName{Epoch: 1}), entriesOf(t, 10, HistoryName{Epoch: 2})
 	p.Replace(prepare(t, p, noon, old))
 	pr := prepare(t, p, noon, next)
-	if n := tab.Stats().Lines; n != 10 {
+	if n := tab.Stats().Entries; n != 10 {
 		t.Fatalf("%d lines are counted, want the two that more are to come", n)
 	}
 	if _, err := p.Prepare(noon, old); !errors.Is(err, ErrFull) {
@@ -52,7 +52,7 @@ func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 		t.Fatalf("the room that was promised is taken: %+v", out)
 	}
 	p.Replace(pr)
-	if n := tab.Stats().Lines; n != 10 || p.Len() != 10 {
+	if n := tab.Stats().Entries; n != 10 || p.Len() != 10 {
 		t.Fatalf("%d lines are counted, %d there", n, p.Len())
 	}
 	if h := p.Histories(); len(h) != 1 || h[0].Name != (HistoryName{Epoch: 2}) || p.Seq() != next.Seq {
@@ -63,11 +63,11 @@ func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 func TestDiscardReleasesTheRoom(t *testing.T) {
 	tab := openTable(1, 10)
 	p := partOf(tab, 0)
-	ls := linesOf(t, 6, HistoryName{Epoch: 1})
+	ls := entriesOf(t, 6, HistoryName{Epoch: 1})
 	pr := prepare(t, p, noon, ls)
 	for range 2 {
 		pr.Discard()
-		if n := tab.Stats().Lines; n != 0 {
+		if n := tab.Stats().Entries; n != 0 {
 			t.Fatalf("%d lines are counted", n)
 		}
 	}
@@ -78,7 +78,7 @@ func TestDiscardReleasesTheRoom(t *testing.T) {
 		p.Replace(pr)
 		p.Apply(pr)
 		p.Merge(pr)
-		if n := tab.Stats().Lines; n != 6 || p.Len() != 6 || len(p.Histories()) != 1 {
+		if n := tab.Stats().Entries; n != 6 || p.Len() != 6 || len(p.Histories()) != 1 {
 			t.Fatalf("%d lines are counted, %d there", n, p.Len())
 		}
 	}
@@ -88,46 +88,46 @@ func TestDiscardReleasesTheRoom(t *testing.T) {
 
 func TestBadLinesAreRefused(t *testing.T) {
 	p := openPartition(10)
-	rec := func(key, line uint64) Record {
-		return Record{ID: ID{key, uint64(60000)<<restBits | line}, Clock: uint64(exact)}
+	rec := func(key, entry uint64) Record {
+		return Record{ID: ID{key, uint64(60000)<<restBits | entry}, Header: uint64(exact)}
 	}
 	long := HistoryCopy{}
-	for i := range uint64(maxKeyLines + 1) {
+	for i := range uint64(maxKeyEntries + 1) {
 		long.Records = append(long.Records, rec(7, i))
 	}
 	for _, c := range []struct {
 		what string
-		ls   Lines
+		ls   Export
 		want error
 	}{
-		{"five histories", Lines{Histories: make([]HistoryCopy, 5)}, ErrHistories},
-		{"one history twice", Lines{Histories: make([]HistoryCopy, 2)}, ErrBadRecord},
-		{"keys out of order", Lines{Histories: []HistoryCopy{{Records: []Record{rec(2, 1), rec(1, 1)}}}}, ErrBadRecord},
-		{"lines out of order", Lines{Histories: []HistoryCopy{{Records: []Record{rec(1, 2), rec(1, 1)}}}}, ErrBadRecord},
-		{"a line twice", Lines{Histories: []HistoryCopy{{Records: []Record{rec(1, 1), rec(1, 1)}}}}, ErrBadRecord},
-		{"more lines of one key than it may have", Lines{Histories: []HistoryCopy{long}}, ErrBadRecord},
-		{"more lines than a partition may have", Lines{Histories: []HistoryCopy{{Records: make([]Record, MaxPartitionLines)}, {Name: HistoryName{1, 1}, Records: make([]Record, 1)}}}, ErrFull},
+		{"five histories", Export{Histories: make([]HistoryCopy, 5)}, ErrHistories},
+		{"one history twice", Export{Histories: make([]HistoryCopy, 2)}, ErrBadRecord},
+		{"keys out of order", Export{Histories: []HistoryCopy{{Records: []Record{rec(2, 1), rec(1, 1)}}}}, ErrBadRecord},
+		{"lines out of order", Export{Histories: []HistoryCopy{{Records: []Record{rec(1, 2), rec(1, 1)}}}}, ErrBadRecord},
+		{"a line twice", Export{Histories: []HistoryCopy{{Records: []Record{rec(1, 1), rec(1, 1)}}}}, ErrBadRecord},
+		{"more lines of one key than it may have", Export{Histories: []HistoryCopy{long}}, ErrBadRecord},
+		{"more lines than a partition may have", Export{Histories: []HistoryCopy{{Records: make([]Record, MaxPartitionEntries)}, {Name: HistoryName{1, 1}, Records: make([]Record, 1)}}}, ErrFull},
 	} {
 		for _, whole := range []bool{false, true} {
-			c.ls.Whole = whole
-			if _, err := p.Prepare(noon, &c.ls); !errors.Is(err, c.want) || p.table.Stats().Lines != 0 {
-				t.Errorf("%s: %v, %d lines counted", c.what, err, p.table.Stats().Lines)
+			c.ls.Full = whole
+			if _, err := p.Prepare(noon, &c.ls); !errors.Is(err, c.want) || p.table.Stats().Entries != 0 {
+				t.Errorf("%s: %v, %d lines counted", c.what, err, p.table.Stats().Entries)
 			}
 		}
 	}
-	long.Records = long.Records[:maxKeyLines]
+	long.Records = long.Records[:maxKeyEntries]
 	other := rec(7, 0)
-	other.Clock = uint64(fixed)
-	if _, err := openPartition(1e4).Prepare(noon, &Lines{Histories: []HistoryCopy{long, {Name: HistoryName{1, 1}, Records: []Record{rec(7, 0), other}}}}); err != nil {
+	other.Header = uint64(fixed)
+	if _, err := openPartition(1e4).Prepare(noon, &Export{Histories: []HistoryCopy{long, {Name: HistoryName{1, 1}, Records: []Record{rec(7, 0), other}}}}); err != nil {
 		t.Errorf("as many as a key may have, and two of one ID: %v", err)
 	}
 }
 
 // A partition never has more lines than fit into a message, neither by new keys nor by merging.
 func TestLinesOfAPartitionAreBounded(t *testing.T) {
-	p := openPartition(2 * MaxPartitionLines)
+	p := openPartition(2 * MaxPartitionEntries)
 	lim := sliding(1, time.Hour)
-	for i := range MaxPartitionLines {
+	for i := range MaxPartitionEntries {
 		allowed(t, p, noon, 1, want(lim, strconv.Itoa(i)))
 	}
 	more := want(lim, "more")
@@ -138,14 +138,14 @@ func TestLinesOfAPartitionAreBounded(t *testing.T) {
 	again := want(lim, "1")
 	again.CountDenied = true
 	denied(t, p, noon, 1, again)
-	if p.Len() != MaxPartitionLines {
+	if p.Len() != MaxPartitionEntries {
 		t.Fatalf("%d lines, an attempt among them", p.Len())
 	}
-	ls := linesOf(t, 1, HistoryName{Epoch: 5})
+	ls := entriesOf(t, 1, HistoryName{Epoch: 5})
 	if _, err := p.Prepare(noon, ls); !errors.Is(err, ErrFull) {
 		t.Fatalf("merge one line more: %v", err)
 	}
-	if n := p.ExportAll(noon, true).Len(); n != MaxPartitionLines {
+	if n := p.ExportAll(noon, true).Len(); n != MaxPartitionEntries {
 		t.Fatalf("%d lines travel", n)
 	}
 	// Expired lines make room.
@@ -216,7 +216,7 @@ func TestRoomIsCounted(t *testing.T) {
 						}
 					}
 					// reserve counts lines for a moment before it refuses them
-					if n := p.table.Stats().Lines; n > most+2*parts {
+					if n := p.table.Stats().Entries; n > most+2*parts {
 						t.Errorf("%d lines are counted", n)
 					}
 				}
@@ -240,8 +240,8 @@ func TestRoomIsCounted(t *testing.T) {
 				t.Fatalf("%d wait, %d are withheld", p.preparedCount, p.freedWhilePrepared)
 			}
 		}
-		if s := tab.Stats(); s.Lines != int64(n) || s.Bytes != bytes || n > most {
-			t.Fatalf("seed %d: %d lines and %d bytes are counted, %d and %d there, %d allowed", seed, s.Lines, s.Bytes, n, bytes, most)
+		if s := tab.Stats(); s.Entries != int64(n) || s.Bytes != bytes || n > most {
+			t.Fatalf("seed %d: %d lines and %d bytes are counted, %d and %d there, %d allowed", seed, s.Entries, s.Bytes, n, bytes, most)
 		}
 	}
 }
@@ -253,7 +253,7 @@ func TestClearForgetsEverything(t *testing.T) {
 		allowed(t, p, noon, 1, want(sliding(10, time.Minute), strconv.Itoa(int(i))))
 	}
 	seq := p.Seq()
-	if n := p.Clear(); n != 6 || p.Len() != 0 || p.table.Stats().Lines != 0 || p.table.Stats().Bytes != 0 {
+	if n := p.Clear(); n != 6 || p.Len() != 0 || p.table.Stats().Entries != 0 || p.table.Stats().Bytes != 0 {
 		t.Fatalf("%d lines dropped, %+v", n, p.table.Stats())
 	}
 	if h := p.Histories(); len(h) != 1 || h[0].Name != (HistoryName{}) || len(p.Snapshot(noon, true).Past) != 0 {

@@ -35,10 +35,10 @@ func (p *Partition) takeQuickly(now bucket.Instant, w *LimitRequest, n uint64, o
 
 // takeSlots does the same on the line itself. It returns false, and has changed nothing, if more
 // than one slot has passed or the line must change its kind.
-func (p *Partition) takeSlots(now bucket.Instant, w *LimitRequest, l *line, n uint64, out *bucket.Outcome) bool {
+func (p *Partition) takeSlots(now bucket.Instant, w *LimitRequest, l *entry, n uint64, out *bucket.Outcome) bool {
 	span := w.ID.Window().Micros()
 	g := gridOf(l.kind(), uint64(span), l.aux())
-	m, expiry := &l.marks, l.expiry()
+	m, expiry := &l.data, l.expiry()
 	last := expiry - span
 	cur := g.slot(max(now, last))
 	// The line has nearly always seen the current slot, or the one before it. Then only the slot

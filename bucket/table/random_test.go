@@ -14,20 +14,20 @@ import (
 // A timeline runs random operations on one key with some limits. It runs them on a partition and on
 // the model, and compares every answer.
 type timeline struct {
-	t      testing.TB
-	r      *rand.Rand
-	p      *Partition
-	now    bucket.Instant
-	back   bool           // the clock may jump back
-	shift  bucket.Instant // how much the node's clock is ahead
-	moving bool           // the partition is handed over
-	claims bool           // new histories are begun
-	moves  int
-	loose  bool // and hits were refunded since, so only "never too many" is checked
-	specs  []spec
-	lines  []model
-	taken  []takenHits
-	log    []string
+	t       testing.TB
+	r       *rand.Rand
+	p       *Partition
+	now     bucket.Instant
+	back    bool           // the clock may jump back
+	shift   bucket.Instant // how much the node's clock is ahead
+	moving  bool           // the partition is handed over
+	claims  bool           // new histories are begun
+	moves   int
+	loose   bool // and hits were refunded since, so only "never too many" is checked
+	specs   []spec
+	entries []model
+	taken   []takenHits
+	log     []string
 }
 
 // A spec is a limit, and the COUNTs and bursts that it has in turn.
@@ -102,7 +102,7 @@ func newTimeline(t testing.TB, r *rand.Rand) *timeline {
 			counts = append(counts, l.Count)
 		}
 		h.specs = append(h.specs, s)
-		h.lines = append(h.lines, newModel(s.limits[0], strictness(s.limits[0].Window, counts...)))
+		h.entries = append(h.entries, newModel(s.limits[0], strictness(s.limits[0].Window, counts...)))
 	}
 	return h
 }
@@ -199,7 +199,7 @@ func (h *timeline) take(ws []LimitRequest, n uint32) {
 	k := takenHits{}
 	for i, w := range ws {
 		if out.Shadowed&(1<<i) == 0 {
-			k.at = append(k.at, h.lines[i].spend(h.now, w.Limit, uint64(n)))
+			k.at = append(k.at, h.entries[i].spend(h.now, w.Limit, uint64(n)))
 		} else {
 			k.at = append(k.at, -1)
 		}
@@ -222,7 +222,7 @@ func show(ws []LimitRequest) string {
 }
 
 func (h *timeline) used(i int, l bucket.Limit) (least, most uint64) {
-	least, most = h.lines[i].used(h.now, l)
+	least, most = h.entries[i].used(h.now, l)
 	if l.Algorithm == bucket.TokenBucket && h.moves > 0 {
 		// Several histories are refilled one after the other, and each rounds its time up to a µs.
 		most += 1 + 4*uint64(l.Count)/uint64(l.Window.Micros())
@@ -244,14 +244,14 @@ func (h *timeline) refund(ws []LimitRequest) {
 			if at < 0 {
 				continue // a shadow want that would have denied: nothing was spent
 			}
-			if d, ok := h.lines[i].(*modelToken); ok {
+			if d, ok := h.entries[i].(*modelToken); ok {
 				if len(h.specs[i].limits) > 1 && k.when < d.at {
 					continue // the line does not remember under which COUNTs it refilled meanwhile
 				}
 				d.sums = d.sums || len(h.p.others) > 0
 			}
 			h.p.Refund(h.clock(), ws[i:i+1], k.hits, k.r, &bucket.Outcome{})
-			h.lines[i].refund(h.now, k.when, at, ws[i].Limit, uint64(k.hits))
+			h.entries[i].refund(h.now, k.when, at, ws[i].Limit, uint64(k.hits))
 		}
 		h.p.Refund(h.clock(), ws, 0, 0, &out)
 		h.log = append(h.log, fmt.Sprintf("%d give %d of %d back to %s: %+v", h.now, k.hits, k.when, show(ws), out))
@@ -261,7 +261,7 @@ func (h *timeline) refund(ws []LimitRequest) {
 		h.p.Refund(h.clock(), ws, n, 0, &out)
 		h.log = append(h.log, fmt.Sprintf("%d give %d back to %s: %+v", h.now, n, show(ws), out))
 		for i, w := range ws {
-			h.lines[i].refund(h.now, -1, -1, w.Limit, uint64(n))
+			h.entries[i].refund(h.now, -1, -1, w.Limit, uint64(n))
 		}
 		h.taken = nil // their hits may no longer be there
 	}
@@ -296,7 +296,7 @@ func (h *timeline) handOver() {
 	h.log = append(h.log, fmt.Sprintf("%d hand over %d of %d lines to a clock %d ahead: %+v", h.now, q.Len(), h.p.Len(), shift, h.p.Histories()))
 	h.p, h.shift = q, shift
 	for i, s := range h.specs {
-		if d, ok := h.lines[i].(*modelSliding); ok {
+		if d, ok := h.entries[i].(*modelSliding); ok {
 			d.strict += strictness(s.limits[0].Window, 1) + (d.span+8)/9/128 + 2
 			d.until++
 		}
@@ -314,7 +314,7 @@ func TestAgainstModel(t *testing.T) {
 		for i := 0; i < 60 && h.now < 4e15; i++ { // until 2096: instants end in 2112
 			h.step()
 		}
-		if n := h.p.table.Stats().Lines; n != int64(h.p.Len()) {
+		if n := h.p.table.Stats().Entries; n != int64(h.p.Len()) {
 			h.fail("%d lines are counted, %d there", n, h.p.Len())
 		}
 	}
@@ -335,7 +335,7 @@ func (h *timeline) takeUpTo(ws []LimitRequest) {
 			want, last = want+1, o
 			for i, w := range ws {
 				if o.Shadowed&(1<<i) == 0 {
-					h.lines[i].spend(h.now, w.Limit, uint64(n))
+					h.entries[i].spend(h.now, w.Limit, uint64(n))
 				}
 			}
 		} else if first.Each == nil {
@@ -364,28 +364,28 @@ func (h *timeline) takeUpTo(ws []LimitRequest) {
 	h.compare(ws, granted.Each)
 }
 
-func (t *lineTable) clone() lineTable {
+func (t *entryTable) clone() entryTable {
 	c := *t
-	c.Row = offheap.Row[line]{Items: slices.Clone(t.Items)}
+	c.Row = offheap.Row[entry]{Items: slices.Clone(t.Items)}
 	return c
 }
 
 // clone copies a partition into a table of its own.
 func clone(p *Partition) *Partition {
-	t := NewTable(Config{Partitions: 1, MaxLines: p.table.MaxLines()})
+	t := NewTable(Config{Partitions: 1, MaxEntries: p.table.MaxEntries()})
 	q := t.Partition(0)
 	q.gate, q.epoch = p.gate, p.epoch
 	q.own, q.pastHistories = p.own, p.pastHistories
-	q.own.lineTable = p.own.clone()
+	q.own.entryTable = p.own.clone()
 	for _, h := range p.others {
 		o := *h
-		o.lineTable = h.clone()
+		o.entryTable = h.clone()
 		q.others = append(q.others, &o)
 	}
 	if p.loans != nil {
 		q.loans = &loans{outstanding: slices.Clone(p.loans.outstanding), reserved: slices.Clone(p.loans.reserved), paused: slices.Clone(p.loans.paused)}
 	}
-	t.lines.Store(p.table.lines.Load())
+	t.entries.Store(p.table.entries.Load())
 	t.bytes.Store(p.table.bytes.Load())
 	return q
 }

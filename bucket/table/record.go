@@ -11,10 +11,10 @@ import (
 // instants, so the clocks of two nodes need not agree.
 type Record struct {
 	ID ID
-	// Clock has from the top: 52 bits, the time in µs from the export until the line expires; 8
+	// Header has from the top: 52 bits, the time in µs from the export until the line expires; 8
 	// bits aux; 1 bit denying; 3 bits kind. 0 µs says that the line counts no more.
-	Clock uint64
-	// Marks depend on the kind:
+	Header uint64
+	// Data depend on the kind:
 	//   - exact: aux marks. Each is how long before the last hit its own hit was, in the window's
 	//     units, rounded down. So no hit is older on arrival than it was.
 	//   - slots: the slots in order, that of the last hit at the end. aux says how far into its
@@ -25,21 +25,21 @@ type Record struct {
 	//   - token: whole tokens that are missing; the fraction; µs since the bucket was full. What was
 	//     refilled until the export is subtracted already, at the COUNT that the line was last written
 	//     under.
-	Marks [5]uint64
+	Data [5]uint64
 }
 
 const recordAuxShift = 4
 
-func (r *Record) kind() kind { return kind(r.Clock & kindMask) }
+func (r *Record) kind() kind { return kind(r.Header & kindMask) }
 
 // left returns how long after the export the line expires.
-func (r *Record) left() bucket.Instant { return bucket.Instant(r.Clock >> expiryShift) }
-func (r *Record) family() family       { return families[r.Clock&kindMask] }
+func (r *Record) left() bucket.Instant { return bucket.Instant(r.Header >> expiryShift) }
+func (r *Record) family() family       { return families[r.Header&kindMask] }
 
 // record returns the line as it is at now.
-func (p *Partition) record(l *line, now bucket.Instant) Record {
+func (p *Partition) record(l *entry, now bucket.Instant) Record {
 	if p.expired(l, now) {
-		return Record{ID: l.id, Clock: uint64(l.kind())}
+		return Record{ID: l.id, Header: uint64(l.kind())}
 	}
 	r := l.record(now)
 	if l.kind() == token {
@@ -49,8 +49,8 @@ func (p *Partition) record(l *line, now bucket.Instant) Record {
 }
 
 // record is the part of Partition.record that needs no other line.
-func (l *line) record(now bucket.Instant) Record {
-	r := Record{ID: l.id, Marks: l.marks}
+func (l *entry) record(now bucket.Instant) Record {
+	r := Record{ID: l.id, Data: l.data}
 	aux := uint64(0)
 	switch k := l.kind(); k {
 	case exact:
@@ -59,43 +59,43 @@ func (l *line) record(now bucket.Instant) Record {
 		now = max(now, last) // if the clock jumped back, it counts as being at the last hit
 		left := l.exactExpired(now)
 		aux = l.aux() - left
-		m := line{id: l.id}
+		m := entry{id: l.id}
 		for i := range aux {
 			m.setExactMark(i, uint32((last-l.exactTime(left+i, last, shift))>>shift))
 		}
-		r.Marks = m.marks
+		r.Data = m.data
 	case slots1, slots2, slots4:
 		last, g := l.expiry()-l.span(), l.grid()
 		newest := g.slot(last)
 		if now >= g.start(newest+1) {
-			g.clearPassed(&r.Marks, newest, g.slot(now))
+			g.clearPassed(&r.Data, newest, g.slot(now))
 		} else if now < last-bucket.Instant(g.width) {
 			// The clock jumped back. (Less than a slot is no jump: if hits are lent, the line has
 			// seen an instant ahead.)
 			now = last
 		}
-		r.Marks = g.rotated(&r.Marks, newest+1)
+		r.Data = g.rotated(&r.Data, newest+1)
 		aux = uint64(last-g.start(newest)) << 8 / g.width
 	case fixed:
 		aux = l.aux()
-		r.Marks = [5]uint64{l.marks[fixedHits], uint64(l.nearby(l.fixedEnd() - now)), uint64(l.nearby(now - l.fixedStart()))}
+		r.Data = [5]uint64{l.data[fixedHits], uint64(l.nearby(l.fixedEnd() - now)), uint64(l.nearby(now - l.fixedStart()))}
 	}
-	r.Clock = uint64(max(l.expiry()-now, 0))<<expiryShift | aux<<recordAuxShift | l.clock&(denyingMask|kindMask)
+	r.Header = uint64(max(l.expiry()-now, 0))<<expiryShift | aux<<recordAuxShift | l.clock&(denyingMask|kindMask)
 	return r
 }
 
 // nearby cuts a time of a fixed window to two windows before or after the export. Nodes of the
 // release before refuse a record with more, and with it the whole partition. A line has more if it
 // was folded, if it was just dropped (dropLine), or if the clock jumped back.
-func (l *line) nearby(d bucket.Instant) bucket.Instant { return min(max(d, -2*l.span()), 2*l.span()) }
+func (l *entry) nearby(d bucket.Instant) bucket.Instant { return min(max(d, -2*l.span()), 2*l.span()) }
 
 // tokenRecord subtracts what was refilled. The bucket refills its histories one after the other
 // (sum.go), each for as long as its tokens take at the COUNT that its line was written under. So
 // the copy says what is missing of this history after its turn so far. Then copies of several
 // histories add up to what is missing of all.
-func (p *Partition) tokenRecord(l *line, now bucket.Instant, r *Record) {
-	var buf [maxHistories]*line
-	ls := p.linesOf(l.id, tokenFamily, buf[:0])
+func (p *Partition) tokenRecord(l *entry, now bucket.Instant, r *Record) {
+	var buf [maxHistories]*entry
+	ls := p.entriesOf(l.id, tokenFamily, buf[:0])
 	sortByWrite(ls)
 	now = max(now, l.writtenAt())
 	var end, refills bucket.Instant
@@ -108,9 +108,9 @@ func (p *Partition) tokenRecord(l *line, now bucket.Instant, r *Record) {
 		}
 	}
 	left := min(end-now, refills)
-	whole, frac := portion(l.marks[tokenWhole], l.marks[tokenPart], left, refills, uint64(l.span()))
-	r.Marks = [5]uint64{whole, frac, uint64(max(now-l.notFullSince(), 0))}
-	r.Clock = r.Clock&(1<<expiryShift-1) | uint64(max(left, 0))<<expiryShift
+	whole, frac := portion(l.data[tokenWhole], l.data[tokenPart], left, refills, uint64(l.span()))
+	r.Data = [5]uint64{whole, frac, uint64(max(now-l.notFullSince(), 0))}
+	r.Header = r.Header&(1<<expiryShift-1) | uint64(max(left, 0))<<expiryShift
 }
 
 // portion returns a/b of the tokens, rounded up. a is at most b.
@@ -132,12 +132,12 @@ func portion(whole, frac uint64, a, b bucket.Instant, span uint64) (uint64, uint
 	return whole, frac
 }
 
-// line returns the line of the record, with instants of this node's clock. It returns false for a
+// entry returns the line of the record, with instants of this node's clock. It returns false for a
 // record that no export makes.
-func (r *Record) line(now bucket.Instant) (line, bool) {
-	l := line{id: r.ID, clock: r.Clock & (denyingMask | kindMask), marks: r.Marks}
+func (r *Record) entry(now bucket.Instant) (entry, bool) {
+	l := entry{id: r.ID, clock: r.Header & (denyingMask | kindMask), data: r.Data}
 	left := r.left()
-	aux := r.Clock >> recordAuxShift & 0xff
+	aux := r.Header >> recordAuxShift & 0xff
 	w := r.ID.Window()
 	k := l.kind()
 	if w < bucket.MinWindow || (w > bucket.MaxWindow && (w != bucket.Month || k != fixed)) {
@@ -160,23 +160,23 @@ func (r *Record) line(now bucket.Instant) (line, bool) {
 		ok = true
 		l.fixedFromRecord(now, aux)
 	case token:
-		since := bucket.Instant(r.Marks[2])
-		ok = l.marks[tokenWhole] <= maxMissing && l.marks[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
-		l.marks[tokenWritten], l.marks[tokenNotFullSince] = uint64(now), uint64(now-since)
+		since := bucket.Instant(r.Data[2])
+		ok = l.data[tokenWhole] <= maxMissing && l.data[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
+		l.data[tokenWritten], l.data[tokenNotFullSince] = uint64(now), uint64(now-since)
 		l.resetMissing(now)
 	default:
 		ok = false
 	}
 	if ok && left == 0 {
 		// The line counts no more. Of a fixed window, the end does not matter then.
-		l = line{id: l.id, clock: uint64(k)}
+		l = entry{id: l.id, clock: uint64(k)}
 		l.setExpiry(now)
 	}
 	return l, ok
 }
 
 // exactFromRecord turns the ages of the hits into marks.
-func (l *line) exactFromRecord(last bucket.Instant, n uint64) bool {
+func (l *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
 	shift := exactShift(l.span())
 	units := exactUnits(last, shift)
 	before := uint32(1<<31 - 1)
@@ -195,7 +195,7 @@ func (l *line) exactFromRecord(last bucket.Instant, n uint64) bool {
 // slotsFromRecord lays the slots out on a grid of this node's clock. Each slot of the record
 // becomes one of ours, which begins with it, or up to 1/128 of a slot later: a phase is rounded up.
 // If the last hit came before that, it counts as the first one of its slot.
-func (l *line) slotsFromRecord(last bucket.Instant, into uint64) {
+func (l *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 	span := l.span()
 	width := gridOf(l.kind(), uint64(span), 0).width
 	begin := last - bucket.Instant(into*width>>8)
@@ -207,18 +207,18 @@ func (l *line) slotsFromRecord(last bucket.Instant, into uint64) {
 	g := gridOf(l.kind(), uint64(span), phase)
 	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
 	// slots, which is (n-1)*(s+1) forward.
-	l.marks = g.rotated(&l.marks, (g.slotCount()-1)*(s+1))
+	l.data = g.rotated(&l.data, (g.slotCount()-1)*(s+1))
 	l.clock = l.clock&(denyingMask|kindMask) | phase<<auxShift
 	l.setExpiry(max(last, g.start(s)) + span)
 }
 
 // fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of
 // our window, it keeps the line until our own boundary (fixed.go).
-func (l *line) fixedFromRecord(now bucket.Instant, aux uint64) {
+func (l *entry) fixedFromRecord(now bucket.Instant, aux uint64) {
 	// earlier releases have stored them uncut
-	until, since := l.nearby(bucket.Instant(l.marks[1])), l.nearby(bucket.Instant(l.marks[2]))
+	until, since := l.nearby(bucket.Instant(l.data[1])), l.nearby(bucket.Instant(l.data[2]))
 	end := now + until
-	l.marks[fixedEnds], l.marks[fixedBegan] = uint64(end), uint64(now-since)
+	l.data[fixedEnds], l.data[fixedBegan] = uint64(end), uint64(now-since)
 	expiry := end
 	switch start, next := l.id.Window().Bounds(end); {
 	case aux == firstHit:

@@ -15,7 +15,7 @@ func TestSlotsTravel(t *testing.T) {
 	for range histories(40_000) {
 		l, sent, ahead := randomSlots(r)
 		record := l.record(sent)
-		here, ok := record.line(sent + ahead)
+		here, ok := record.entry(sent + ahead)
 		if !ok {
 			t.Fatalf("the record is refused: %+v", record)
 		}
@@ -25,8 +25,8 @@ func TestSlotsTravel(t *testing.T) {
 
 // randomSlots returns a sliding window in slots, when it is sent, and by how much the other node's
 // clock is ahead.
-func randomSlots(r *rand.Rand) (l line, sent, ahead bucket.Instant) {
-	l = line{id: ID{Key: 1, Line: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << restBits}, clock: uint64(slots1) + r.Uint64N(3)}
+func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
+	l = entry{id: ID{Key: 1, Entry: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << restBits}, clock: uint64(slots1) + r.Uint64N(3)}
 	l.setAux(r.Uint64N(auxMask + 1))
 	g, last := l.grid(), noon+bucket.Instant(r.Int64N(int64(24*hour)))
 	if r.IntN(2) == 0 {
@@ -34,13 +34,13 @@ func randomSlots(r *rand.Rand) (l line, sent, ahead bucket.Instant) {
 	}
 	l.setExpiry(last + l.span())
 	for s := g.slot(last) - g.slotCount() + 1; s <= g.slot(last); s++ {
-		g.setHits(&l.marks, s, r.Uint64N(3))
+		g.setHits(&l.data, s, r.Uint64N(3))
 	}
 	return l, last + bucket.Instant(r.Int64N(int64(l.span()))), bucket.Instant(r.Int64N(int64(48*hour))) - 24*hour
 }
 
 // checkTravelled compares what counts of a line at its holder and on a node whose clock is ahead.
-func checkTravelled(t *testing.T, l, here *line, sent, ahead bucket.Instant) {
+func checkTravelled(t *testing.T, l, here *entry, sent, ahead bucket.Instant) {
 	t.Helper()
 	width, last := bucket.Instant(l.grid().width), l.expiry()-l.span()
 	late := 3*width/256 + 2
@@ -60,7 +60,7 @@ func TestStoredWindowThatBeganLongAgo(t *testing.T) {
 	p, w := openPartition(10), want(withAlgorithm(sliding(5, time.Hour), bucket.FirstHitWindow, 0), "k")
 	allowed(t, p, noon, 5, w)
 	ls := p.ExportAll(noon, false)
-	ls.Histories[0].Records[0].Marks[2] = uint64(2*hour + minute)
+	ls.Histories[0].Records[0].Data[2] = uint64(2*hour + minute)
 	p.Replace(prepare(t, p, noon, ls))
 	if out := denied(t, p, noon, 1, w); out.Retry != time.Hour {
 		t.Errorf("%+v", out)
@@ -75,7 +75,7 @@ func TestRecordOfADroppedNoteFitsTheReleaseBefore(t *testing.T) {
 	p.ExportAll(noon, false)
 	do(t, p, noon+second+1, Job{bucket.Settle, jobNumber(1)}, 1, w)
 	for _, r := range p.ExportChanges(noon+second, false).Histories[0].Records {
-		for _, d := range r.Marks[1:3] {
+		for _, d := range r.Data[1:3] {
 			if most := 2 * r.ID.Window().Micros(); r.kind() == fixed && (bucket.Instant(d) < -most || bucket.Instant(d) > most) {
 				t.Errorf("a time is more than two windows away: %+v", r)
 			}

@@ -62,7 +62,7 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 		switch w := &reqs[i]; {
 		case hits == bucket.MaxHits && r == 0:
 			p.reset(now, w)
-		case hits == 0 || sameLineEarlier(reqs, i):
+		case hits == 0 || isDuplicate(reqs, i):
 		case w.Limit.Unit == bucket.Places:
 			p.freePlaces(now, w, int(hits))
 		// of another epoch: somebody else may have brought the value, too
@@ -79,11 +79,11 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
 	switch {
 	case w.Limit.Unit >= bucket.Places:
-		p.freePlaces(now, w, MaxPartitionLines)
+		p.freePlaces(now, w, MaxPartitionEntries)
 	case w.Limit.Algorithm == bucket.TokenBucket:
 		for h := range p.histories {
 			if l := h.find(w.ID, tokenFamily); l != nil {
-				p.dropLine(now, h, l)
+				p.dropEntry(now, h, l)
 			}
 		}
 	default:
@@ -94,13 +94,13 @@ func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
 
 func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits uint64) {
 	var t tally
-	p.findLines(w, &t)
+	p.findEntries(w, &t)
 	several := t.histories > 0
 	if several && at < 0 && w.Limit.Algorithm != bucket.TokenBucket {
 		for _, h := range p.others {
 			if l := h.find(w.ID, familyOf(w.Limit.Algorithm)); l != nil {
 				was := l.used(now, w.Limit.Count)
-				p.refundLine(now, -1, w, min(hits, was), h, l)
+				p.refundEntry(now, -1, w, min(hits, was), h, l)
 				hits -= min(hits, was)
 			}
 		}
@@ -117,41 +117,41 @@ func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits u
 		}
 		p.noteRefund(l)
 	default:
-		p.refundLine(now, at, w, hits, &p.own, l)
+		p.refundEntry(now, at, w, hits, &p.own, l)
 	}
 }
 
-func (p *Partition) refundLine(now, at bucket.Instant, w *LimitRequest, hits uint64, h *history, l *line) {
+func (p *Partition) refundEntry(now, at bucket.Instant, w *LimitRequest, hits uint64, h *history, l *entry) {
 	if hits == 0 {
 		return
 	}
 	if l.refund(now, at, w.Limit.Count, hits) {
 		p.noteRefund(l)
 	} else {
-		p.dropLine(now, h, l)
+		p.dropEntry(now, h, l)
 	}
 }
 
-// dropLine drops a line that counts nothing more.
-func (p *Partition) dropLine(now bucket.Instant, h *history, l *line) {
+// dropEntry drops a line that counts nothing more.
+func (p *Partition) dropEntry(now bucket.Instant, h *history, l *entry) {
 	p.noteRefund(l)
 	if p.exportsChangesOf(l) {
 		// The line stays for a moment with nothing spent, so that the next export tells the copy.
 		l.end(now)
 		return
 	}
-	h.removeLine(l)
+	h.removeEntry(l)
 	p.release(1)
 }
 
-func (p *Partition) noteRefund(l *line) {
+func (p *Partition) noteRefund(l *entry) {
 	l.clearDenying()
 	p.clearEvictHint()
 	p.change(l)
 }
 
-// sameLineEarlier reports whether an earlier want has the same line.
-func sameLineEarlier(reqs []LimitRequest, i int) bool {
+// isDuplicate reports whether an earlier want has the same line.
+func isDuplicate(reqs []LimitRequest, i int) bool {
 	for j := range i {
 		if reqs[j].ID == reqs[i].ID && reqs[j].Limit.Algorithm == reqs[i].Limit.Algorithm {
 			return true

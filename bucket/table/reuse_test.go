@@ -28,27 +28,27 @@ func TestReusedMemory(t *testing.T) {
 	a.Replace(ready)
 	ready, _ = b.Prepare(now, a.ExportAll(now, false))
 	b.Replace(ready)
-	var read Lines
+	var read Export
 	var again Prepared
 	for round := range 500 {
 		now += bucket.Instant(r.IntN(20_000_000))
 		for range r.IntN(12) {
 			l := limits[r.IntN(len(limits))]
-			id := ID{Key: uint64(r.IntN(20)) << 58, Line: uint64(l.Window)<<restBits | uint64(l.Algorithm)}
+			id := ID{Key: uint64(r.IntN(20)) << 58, Entry: uint64(l.Window)<<restBits | uint64(l.Algorithm)}
 			var out bucket.Outcome
 			if err := from.Take(now, []LimitRequest{{ID: id, Limit: l}}, 1, &out); err != nil {
 				t.Fatal(err)
 			}
 		}
-		packet := AppendLines(nil, from.ExportChanges(now, false))
-		fresh, _, err := ReadLines(packet)
+		packet := AppendExport(nil, from.ExportChanges(now, false))
+		fresh, _, err := ReadExport(packet)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := read.read(packet); err != nil {
 			t.Fatal(err)
 		}
-		if !bytes.Equal(AppendLines(nil, &read), packet) || !bytes.Equal(AppendLines(nil, fresh), packet) {
+		if !bytes.Equal(AppendExport(nil, &read), packet) || !bytes.Equal(AppendExport(nil, fresh), packet) {
 			t.Fatalf("round %d: read other lines than were written", round)
 		}
 		ready, err = a.Prepare(now, fresh)
@@ -60,8 +60,8 @@ func TestReusedMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.Apply(&again)
-		linesOfA, linesOfB := AppendLines(nil, a.Snapshot(now, false)), AppendLines(nil, b.Snapshot(now, false))
-		if !bytes.Equal(linesOfA, linesOfB) || len(linesOfB) != len(AppendLines(nil, from.Snapshot(now, false))) {
+		linesOfA, linesOfB := AppendExport(nil, a.Snapshot(now, false)), AppendExport(nil, b.Snapshot(now, false))
+		if !bytes.Equal(linesOfA, linesOfB) || len(linesOfB) != len(AppendExport(nil, from.Snapshot(now, false))) {
 			t.Fatalf("round %d: two copies of one partition differ", round)
 		}
 	}
@@ -74,7 +74,7 @@ func TestReusedMemory(t *testing.T) {
 // is a mistake of the caller.
 func TestWaitingPreparedCannotBeReused(t *testing.T) {
 	p := NewTable(Config{Partitions: 1}).Partition(0)
-	ready, err := p.Prepare(0, &Lines{})
+	ready, err := p.Prepare(0, &Export{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,5 +83,5 @@ func TestWaitingPreparedCannotBeReused(t *testing.T) {
 			t.Error("no panic: its room would never be released")
 		}
 	}()
-	_ = p.PrepareInto(ready, 0, &Lines{})
+	_ = p.PrepareInto(ready, 0, &Export{})
 }

@@ -20,9 +20,9 @@ func TestLinesArriveOutsideTheHeap(t *testing.T) {
 		t.Fatal("the lines of Take are on the heap, want them in reserved addresses")
 	}
 	for _, x := range []struct {
-		name  string
-		use   func(*Partition, *Prepared)
-		lines int
+		name    string
+		use     func(*Partition, *Prepared)
+		entries int
 	}{
 		{"Replace", (*Partition).Replace, 500},
 		{"Apply", (*Partition).Apply, 500},
@@ -34,8 +34,8 @@ func TestLinesArriveOutsideTheHeap(t *testing.T) {
 		p.SetState(Shut, 1)
 		pr := prepare(t, p, noon, from.ExportAll(noon, true))
 		x.use(p, pr)
-		if p.Len() != x.lines {
-			t.Errorf("%s: %d lines, want %d", x.name, p.Len(), x.lines)
+		if p.Len() != x.entries {
+			t.Errorf("%s: %d lines, want %d", x.name, p.Len(), x.entries)
 		}
 		for h := range p.histories {
 			if h.count > 0 && onHeap(h) {

@@ -32,8 +32,8 @@ func rss(t testing.TB) (now, most int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) > 1 && (f[0] == "VmRSS:" || f[0] == "VmHWM:") {
+	for entry := range strings.Lines(string(b)) {
+		if f := strings.Fields(entry); len(f) > 1 && (f[0] == "VmRSS:" || f[0] == "VmHWM:") {
 			n, err := strconv.ParseInt(f[1], 10, 64)
 			if err != nil {
 				t.Fatal(err)
@@ -103,7 +103,7 @@ func TestRSS(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	base, _ := rss(t)
-	tab := NewTable(Config{Partitions: *rssParts, MaxLines: n})
+	tab := NewTable(Config{Partitions: *rssParts, MaxEntries: n})
 	for i := range tab.partitions {
 		tab.partitions[i].SetState(Open, 1)
 	}
@@ -122,13 +122,13 @@ func TestRSS(t *testing.T) {
 	}
 	say := func(what string, h *longest, began time.Time) {
 		s := tab.Stats()
-		if s.Lines > int64(n) {
-			t.Errorf("%s: the table has %d lines, want at most %d", what, s.Lines, n)
+		if s.Entries > int64(n) {
+			t.Errorf("%s: the table has %d lines, want at most %d", what, s.Entries, n)
 		}
 		r, most := rss(t)
-		lines := float64(max(s.Lines, 1))
-		t.Logf("%-30s %8d lines, %5.1f bytes of table a line, RSS %5.1f, at most %5.1f; longest, in µs of processor:%v (%v in all)", what, s.Lines,
-			float64(s.Bytes)/lines, float64(r-base)/lines, float64(most-base)/lines, h, time.Since(began).Round(time.Millisecond))
+		entries := float64(max(s.Entries, 1))
+		t.Logf("%-30s %8d lines, %5.1f bytes of table a line, RSS %5.1f, at most %5.1f; longest, in µs of processor:%v (%v in all)", what, s.Entries,
+			float64(s.Bytes)/entries, float64(r-base)/entries, float64(most-base)/entries, h, time.Since(began).Round(time.Millisecond))
 	}
 	phase := func(what string, f func(h *longest)) {
 		var h longest

@@ -23,7 +23,7 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 		w := &reqs[i]
 		ts[i].amount = 0
 		switch {
-		case sameLineEarlier(reqs, i):
+		case isDuplicate(reqs, i):
 		case w.Limit.Unit == bucket.Places:
 			found = p.dropNotes(now, placeID(job, w)) || found
 		case w.Limit.Unit == bucket.Values:
@@ -67,8 +67,8 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 		if reqs[i].Limit.Unit != bucket.Hits {
 			continue
 		}
-		p.eachNote(now, ticketID(job, reqs[i].ID), func(_ *history, l *line) {
-			hits, found = addSat(hits, l.marks[fixedHits]), true
+		p.eachNote(now, ticketID(job, reqs[i].ID), func(_ *history, l *entry) {
+			hits, found = addSat(hits, l.data[fixedHits]), true
 		})
 	}
 	return hits, found
@@ -77,7 +77,7 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 // countedAt returns when a job was counted, or -1 if that is forgotten.
 func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Instant {
 	at := bucket.Instant(-1)
-	p.eachNote(now, markID(job), func(_ *history, l *line) { at = l.fixedStart() })
+	p.eachNote(now, markID(job), func(_ *history, l *entry) { at = l.fixedStart() })
 	return at
 }
 
@@ -88,10 +88,10 @@ func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Insta
 // reserved for the same job, so its cost is taken from one after the other.
 func (p *Partition) settleTicket(now bucket.Instant, w *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
 	left := uint64(max(cost, 0))
-	p.eachNote(now, ticketID(job, w.ID), func(h *history, l *line) {
-		reserved := l.marks[fixedHits]
+	p.eachNote(now, ticketID(job, w.ID), func(h *history, l *entry) {
+		reserved := l.data[fixedHits]
 		at, travelled := p.notedAt(l)
-		p.dropLine(now, h, l)
+		p.dropEntry(now, h, l)
 		p.removeReserved(at, w.ID, reserved)
 		found = true
 		if cost == bucket.AsReserved {
@@ -112,16 +112,16 @@ func (p *Partition) Reserved(now bucket.Instant, w *LimitRequest) (hits uint64) 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now = clamp(now)
-	p.eachTicket(now, w, func(l *line) { hits = addSat(hits, l.marks[fixedHits]) })
+	p.eachTicket(now, w, func(l *entry) { hits = addSat(hits, l.data[fixedHits]) })
 	return hits
 }
 
 // eachTicket calls f with each open ticket of a limit. It looks at all lines of the partition.
-func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*line)) {
-	ticket := ticketID(0, w.ID).Line
+func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*entry)) {
+	ticket := ticketID(0, w.ID).Entry
 	for h := range p.histories {
 		for i := range h.places() {
-			if l := h.at(i); l.id.Line == ticket && l.kind() == fixed && l.noteCounts(now) {
+			if l := h.at(i); l.id.Entry == ticket && l.kind() == fixed && l.noteCounts(now) {
 				f(l)
 			}
 		}
@@ -157,12 +157,12 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tall
 	// The list lacks what was reserved before a handoff. The slow search is rare: it mostly ends in
 	// a lockout.
 	reserved = 0
-	p.eachTicket(now, w, func(l *line) {
+	p.eachTicket(now, w, func(l *entry) {
 		at, travelled := p.notedAt(l)
 		if travelled {
 			at += 2 * travelTime
 		}
-		count(lineLoan{hits: l.marks[fixedHits], ends: at})
+		count(lineLoan{hits: l.data[fixedHits], ends: at})
 	})
 	return reserved >= amount
 }
@@ -175,8 +175,8 @@ func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitReq
 		return
 	}
 	if w.Limit.Algorithm == bucket.TokenBucket && len(p.others) > 0 {
-		var buf [maxHistories]*line
-		if len(p.linesOf(w.ID, tokenFamily, buf[:0])) > 1 {
+		var buf [maxHistories]*entry
+		if len(p.entriesOf(w.ID, tokenFamily, buf[:0])) > 1 {
 			// The lines refill one after the other, as one bucket. Only the own one can be written
 			// for all.
 			p.refundLocked(now, at, w, hits)
@@ -186,7 +186,7 @@ func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitReq
 	if travelled {
 		at, hits = l.asFirstHits(at, w, hits)
 	}
-	p.refundLine(now, at, w, hits, h, l)
+	p.refundEntry(now, at, w, hits, h, l)
 }
 
 // asFirstHits is for hits whose instant is only known to lie within two travelTime from `at`. If
@@ -195,7 +195,7 @@ func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitReq
 //
 // A window that begins with its first hit gives nothing back: the hits may be the last ones of the
 // window before.
-func (l *line) asFirstHits(at bucket.Instant, w *LimitRequest, hits uint64) (bucket.Instant, uint64) {
+func (l *entry) asFirstHits(at bucket.Instant, w *LimitRequest, hits uint64) (bucket.Instant, uint64) {
 	mayBeFirst := func(began bucket.Instant) bool { return at < began && began <= at+2*travelTime }
 	switch w.Limit.Algorithm {
 	case bucket.FixedWindow:
@@ -217,7 +217,7 @@ func (l *line) asFirstHits(at bucket.Instant, w *LimitRequest, hits uint64) (buc
 // line, its amount is not spent.
 func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, ts []tally) {
 	for i := range reqs {
-		p.findLines(&reqs[i], &ts[i])
+		p.findEntries(&reqs[i], &ts[i])
 		ts[i].countUsed(&reqs[i], now)
 	}
 	if !p.insertMissing(now, reqs, ts, 0) {

@@ -15,22 +15,22 @@ import "github.com/stint-limiter/stint/bucket"
 // line. A line that came from another node keeps the phase that its slots had there, rounded up. So
 // k moves make it stricter by k/128 of a slot, not by k slots.
 
-func (l *line) grid() grid { return gridOf(l.kind(), uint64(l.span()), l.aux()) }
+func (l *entry) grid() grid { return gridOf(l.kind(), uint64(l.span()), l.aux()) }
 
 // A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A
 // check makes it once, and uses it to count, to spend and to tell a wait.
 type slotView struct {
 	grid    grid
-	marks   [5]uint64
+	data    [5]uint64
 	current uint64 // the number of the slot that the instant is in
 	valid   bool   // false: the view was not made, or the line has changed since
 }
 
 // view fills in v. If now is before the last hit, the view is of the last hit's instant.
-func (l *line) view(v *slotView, now bucket.Instant) {
+func (l *entry) view(v *slotView, now bucket.Instant) {
 	v.grid = l.grid()
 	v.valid = true
-	v.marks = l.marks
+	v.data = l.data
 	last := l.expiry() - l.span()
 	if now <= last {
 		v.current = v.grid.slot(last)
@@ -40,65 +40,65 @@ func (l *line) view(v *slotView, now bucket.Instant) {
 	if last >= v.grid.start(v.current) {
 		return
 	}
-	v.grid.clearPassed(&v.marks, v.grid.slot(last), v.current)
+	v.grid.clearPassed(&v.data, v.grid.slot(last), v.current)
 }
 
 func (v *slotView) wait(need uint64, expiry bucket.Instant) bucket.Instant {
-	return v.grid.wait(&v.marks, v.current, need, expiry)
+	return v.grid.wait(&v.data, v.current, need, expiry)
 }
 
-func (l *line) slotsUsed(now bucket.Instant) uint64 {
+func (l *entry) slotsUsed(now bucket.Instant) uint64 {
 	var v slotView
 	l.view(&v, now)
-	return v.grid.sum(&v.marks)
+	return v.grid.sum(&v.data)
 }
 
-func (l *line) slotsWait(now bucket.Instant, need uint64) bucket.Instant {
+func (l *entry) slotsWait(now bucket.Instant, need uint64) bucket.Instant {
 	var v slotView
 	l.view(&v, now)
 	return v.wait(need, l.expiry())
 }
 
-func (l *line) slotsSpend(now bucket.Instant, hits uint64) {
+func (l *entry) slotsSpend(now bucket.Instant, hits uint64) {
 	var v slotView
 	l.view(&v, now)
 	l.slotsAdd(&v, now, hits)
 }
 
 // slotsAdd spends hits on the line, and keeps its view up to date.
-func (l *line) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
+func (l *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
 	span := l.span()
 	now = max(now, l.expiry()-span)
 	l.setExpiry(now + span)
 	for {
-		n := addSat(v.grid.hits(&v.marks, v.current), hits)
+		n := addSat(v.grid.hits(&v.data, v.current), hits)
 		if n > v.grid.maxHits() {
 			if v.grid.lanesLog > 1 {
 				// The slot is full: COUNT was raised on the live line, or copies were added up.
-				l.marks = v.marks
+				l.data = v.data
 				l.convert(max(l.kind()+1, slidingKind(n)), 0)
 				l.view(v, now)
 				continue
 			}
 			n = v.grid.maxHits()
 		}
-		v.grid.setHits(&v.marks, v.current, n)
-		l.marks = v.marks
+		v.grid.setHits(&v.data, v.current, n)
+		l.data = v.data
 		return
 	}
 }
 
 // slotsRefund keeps the hits that no longer count: if the clock jumps back, they count again.
-func (l *line) slotsRefund(now, at bucket.Instant, hits uint64) bool {
+func (l *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 	g := l.grid()
 	span := l.span()
 	last := l.expiry() - span
 	now = max(now, last)
 	first, end := g.slot(now)-(g.slotCount()-1), g.slot(last)
 	take := func(s uint64) {
-		v := g.hits(&l.marks, s)
+		v := g.hits(&l.data, s)
 		d := min(v, hits)
-		g.setHits(&l.marks, s, v-d)
+		g.setHits(&l.data, s, v-d)
 		hits -= d
 	}
 	if at >= 0 {
@@ -114,7 +114,7 @@ func (l *line) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 		take(s)
 	}
 	for s := end; s > end-g.slotCount(); s-- {
-		if g.hits(&l.marks, s) > 0 {
+		if g.hits(&l.data, s) > 0 {
 			// The hits that are left were spent before their slot ended.
 			l.setExpiry(min(last, g.start(s+1)-1) + span)
 			return true
@@ -130,7 +130,7 @@ type hitsAt struct {
 }
 
 // hits lists the hits of a sliding line that count at now, oldest first.
-func (l *line) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
+func (l *entry) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
 	h := buf[:0]
 	span := l.span()
 	last := l.expiry() - span
@@ -143,7 +143,7 @@ func (l *line) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
 	var v slotView
 	l.view(&v, now)
 	for s := v.current - (v.grid.slotCount() - 1); s <= v.current; s++ {
-		if n := v.grid.hits(&v.marks, s); n > 0 {
+		if n := v.grid.hits(&v.data, s); n > 0 {
 			h = append(h, hitsAt{min(last, v.grid.start(s+1)-1), n})
 		}
 	}
@@ -157,7 +157,7 @@ func (l *line) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
 // only become coarser until the line expires. Every hit goes to the slot of the latest time at
 // which it may have been spent. So no hit leaves early, and none stays longer than one slot of the
 // new kind.
-func (l *line) convert(k kind, aux uint64) {
+func (l *entry) convert(k kind, aux uint64) {
 	var buf [40]hitsAt
 	last := l.expiry() - l.span()
 	h := l.hits(last, &buf)
@@ -165,7 +165,7 @@ func (l *line) convert(k kind, aux uint64) {
 }
 
 // setHits makes the line one of kind k or coarser, with these hits. last is the time of the last hit.
-func (l *line) setHits(k kind, aux uint64, last bucket.Instant, h []hitsAt) {
+func (l *entry) setHits(k kind, aux uint64, last bucket.Instant, h []hitsAt) {
 	span := l.span()
 again:
 	for {
@@ -189,7 +189,7 @@ again:
 		}
 		flags := l.clock & denyingMask
 		l.clock = uint64(k) | flags | aux<<auxShift
-		l.marks = m
+		l.data = m
 		l.setExpiry(last + span)
 		return
 	}

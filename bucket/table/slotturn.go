@@ -23,7 +23,7 @@ type slotTurn struct {
 
 // turnSlots makes a line of the holder's table one of this node's. It returns false if the last hit
 // would fall into the slot before its own. That is rare. Record.line can read such a line.
-func (l *line) turnSlots(t *slotTurn, ahead bucket.Instant) bool {
+func (l *entry) turnSlots(t *slotTurn, ahead bucket.Instant) bool {
 	if layout := l.clock & (auxMask<<auxShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
 		*t = newSlotTurn(l, ahead)
 		t.layout = layout
@@ -33,14 +33,14 @@ func (l *line) turnSlots(t *slotTurn, ahead bucket.Instant) bool {
 		return false
 	}
 	if t.turn != 0 {
-		l.marks = t.from.rotated(&l.marks, t.turn)
+		l.data = t.from.rotated(&l.data, t.turn)
 	}
 	l.clock = l.clock&(denyingMask|kindMask) | t.phase<<auxShift
 	l.setExpiry(last + ahead + t.span)
 	return true
 }
 
-func newSlotTurn(l *line, ahead bucket.Instant) slotTurn {
+func newSlotTurn(l *entry, ahead bucket.Instant) slotTurn {
 	g := l.grid()
 	width, slots := int64(g.width), int64(g.slotCount())
 	shift := int64(g.offset) + int64(ahead)

@@ -88,12 +88,12 @@ func (t *tally) spendWithOthers(w *LimitRequest, now bucket.Instant) {
 }
 
 // sortByWrite sorts the lines of a token bucket by when they were last written.
-func sortByWrite(ls []*line) {
-	slices.SortFunc(ls, func(a, b *line) int { return cmp.Compare(a.writtenAt(), b.writtenAt()) })
+func sortByWrite(ls []*entry) {
+	slices.SortFunc(ls, func(a, b *entry) int { return cmp.Compare(a.writtenAt(), b.writtenAt()) })
 }
 
 // unrefilled returns how many tokens are missing of what all lines spent. It sorts them.
-func unrefilled(ls []*line, now bucket.Instant, count uint32) (whole, frac uint64) {
+func unrefilled(ls []*entry, now bucket.Instant, count uint32) (whole, frac uint64) {
 	if now >= fullAgainAt(ls) {
 		return 0, 0
 	}
@@ -107,7 +107,7 @@ func unrefilled(ls []*line, now bucket.Instant, count uint32) (whole, frac uint6
 	}
 	for _, l := range ls {
 		refill(min(l.writtenAt(), now))
-		whole, frac = addSat(whole, l.marks[tokenWhole]), frac+l.marks[tokenPart]
+		whole, frac = addSat(whole, l.data[tokenWhole]), frac+l.data[tokenPart]
 		if frac >= span {
 			whole, frac = addSat(whole, 1), frac-span
 		}
@@ -118,7 +118,7 @@ func unrefilled(ls []*line, now bucket.Instant, count uint32) (whole, frac uint6
 
 // fullAgainAt returns when all lines of a token bucket will be refilled, each at the COUNT that it
 // was written under.
-func fullAgainAt(ls []*line) bucket.Instant {
+func fullAgainAt(ls []*entry) bucket.Instant {
 	sortByWrite(ls)
 	var end bucket.Instant
 	for _, l := range ls {
@@ -139,10 +139,10 @@ func (t *tally) writeTokenSum(now bucket.Instant, count uint32, spend, give uint
 	}
 	whole, frac := unrefilled(ls, now, count)
 	if whole == 0 && frac == 0 {
-		t.own.marks[tokenNotFullSince] = uint64(now)
+		t.own.data[tokenNotFullSince] = uint64(now)
 	}
 	all := t.all
-	others := slices.DeleteFunc(all[:t.histories], func(l *line) bool { return l == t.own })
+	others := slices.DeleteFunc(all[:t.histories], func(l *entry) bool { return l == t.own })
 	othersWhole, othersFrac := unrefilled(others, now, count)
 	span := uint64(t.own.span())
 	if othersFrac > frac {

@@ -6,12 +6,12 @@ import "sync/atomic"
 // concurrent use.
 type Table struct {
 	partitions []Partition  // fixed length; see Config.Partitions
-	maxLines   atomic.Int64 // bound on lines; only SetMaxLines changes it
+	maxEntries atomic.Int64 // bound on lines; only SetMaxLines changes it
 
-	// lines counts the lines that exist and those that are reserved for lines to come. It exceeds
+	// entries counts the lines that exist and those that are reserved for lines to come. It exceeds
 	// maxLines for a moment in reserve, and after SetMaxLines lowered that, until Trim is done.
 	// bytes is the memory of all lines, and of the room between them.
-	lines, bytes atomic.Int64
+	entries, bytes atomic.Int64
 	// These only rise; see Stats.
 	expired, evicted, full atomic.Uint64
 	folded, forgotten      atomic.Uint64
@@ -27,22 +27,22 @@ type Table struct {
 type Config struct {
 	// Partitions is the number of partitions. A node has ring.Partitions.
 	Partitions int
-	// MaxLines is the maximum number of counters in the table, including replicas. Default:
+	// MaxEntries is the maximum number of counters in the table, including replicas. Default:
 	// 8,388,608, which takes about 640 MB.
-	MaxLines int
+	MaxEntries int
 }
 
-// DefaultMaxLines is used if Config.MaxLines is 0.
-const DefaultMaxLines = 8 << 20
+// DefaultMaxEntries is used if Config.MaxLines is 0.
+const DefaultMaxEntries = 8 << 20
 
 // NewTable returns an empty table. All its partitions are shut: they decide no checks until they
 // are opened.
 func NewTable(c Config) *Table {
-	if c.MaxLines <= 0 {
-		c.MaxLines = DefaultMaxLines
+	if c.MaxEntries <= 0 {
+		c.MaxEntries = DefaultMaxEntries
 	}
 	t := &Table{partitions: make([]Partition, max(1, c.Partitions))}
-	t.SetMaxLines(c.MaxLines)
+	t.SetMaxEntries(c.MaxEntries)
 	for i := range t.partitions {
 		t.partitions[i].table = t
 	}
@@ -55,7 +55,7 @@ func (t *Table) Partition(i int) *Partition { return &t.partitions[i] }
 // Stats are a table's counters, for metrics. Lines, Max and Bytes are of this moment, the others
 // only rise.
 type Stats struct {
-	Lines   int64  // lines, reserved ones included
+	Entries int64  // lines, reserved ones included
 	Max     int64  // the most there may be; see SetMaxLines
 	Bytes   int64  // memory of all lines, and of the room between them
 	Expired uint64 // lines dropped after they expired
@@ -71,8 +71,8 @@ type Stats struct {
 // Stats returns the table's counters.
 func (t *Table) Stats() Stats {
 	return Stats{
-		Lines:     t.lines.Load(),
-		Max:       t.maxLines.Load(),
+		Entries:   t.entries.Load(),
+		Max:       t.maxEntries.Load(),
 		Bytes:     t.bytes.Load(),
 		Expired:   t.expired.Load(),
 		Evicted:   t.evicted.Load(),
@@ -85,12 +85,12 @@ func (t *Table) Stats() Stats {
 
 // reserve counts k lines that are about to be made, if there is room for all of them.
 func (t *Table) reserve(k int) bool {
-	if t.lines.Add(int64(k)) <= t.maxLines.Load() {
+	if t.entries.Add(int64(k)) <= t.maxEntries.Load() {
 		return true
 	}
-	t.lines.Add(-int64(k))
+	t.entries.Add(-int64(k))
 	return false
 }
 
 // release counts k lines fewer.
-func (t *Table) release(k int) { t.lines.Add(-int64(k)) }
+func (t *Table) release(k int) { t.entries.Add(-int64(k)) }

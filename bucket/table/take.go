@@ -106,7 +106,7 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []
 	if missing+notes == 0 {
 		return true
 	}
-	if len(p.own.ofKey(reqs[0].ID.Key))+missing > maxKeyLines {
+	if len(p.own.ofKey(reqs[0].ID.Key))+missing > maxKeyEntries {
 		return false // see lineTable: more lines of one key would slow down its neighbours
 	}
 	room := missing
@@ -131,7 +131,7 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []
 	}
 	p.table.release(room) // two wants may need the same line
 	for i := range reqs {
-		p.findLines(&reqs[i], &ts[i]) // evicting and inserting has moved lines
+		p.findEntries(&reqs[i], &ts[i]) // evicting and inserting has moved lines
 	}
 	return true
 }
@@ -203,7 +203,7 @@ func spentEarlier(ts []tally, i int) bool {
 func (p *Partition) noteDenial(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64) {
 	for i := range reqs {
 		if w, t := &reqs[i], &ts[i]; !t.fits && !w.Shadow {
-			p.keepLines(w, t)
+			p.markAllDenying(w, t)
 		}
 	}
 	counted := false
@@ -215,13 +215,13 @@ func (p *Partition) noteDenial(now bucket.Instant, reqs []LimitRequest, ts []tal
 	}
 	if counted {
 		for i := range reqs {
-			p.findLines(&reqs[i], &ts[i]) // inserting lines of attempts has moved others
+			p.findEntries(&reqs[i], &ts[i]) // inserting lines of attempts has moved others
 		}
 	}
 }
 
-// keepLines marks the lines of a want as denying, in all histories.
-func (p *Partition) keepLines(w *LimitRequest, t *tally) {
+// markAllDenying marks the lines of a want as denying, in all histories.
+func (p *Partition) markAllDenying(w *LimitRequest, t *tally) {
 	if w.Limit.Unit == bucket.Values {
 		p.keepValues(w)
 	}
@@ -238,7 +238,7 @@ func (p *Partition) keepLines(w *LimitRequest, t *tally) {
 func (p *Partition) countAttempt(now bucket.Instant, w *LimitRequest, n uint64) {
 	l := p.own.find(w.ID.Attempts(), attemptsFamily)
 	if l == nil {
-		if p.lenLocked() >= MaxPartitionLines || !p.table.reserve(1) {
+		if p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
 		l = p.insert(w.ID.Attempts(), attempts)
@@ -250,14 +250,14 @@ func (p *Partition) countAttempt(now bucket.Instant, w *LimitRequest, n uint64) 
 }
 
 // insert makes a line of the own history. The caller has reserved its room in the table.
-func (p *Partition) insert(id ID, k kind) *line {
+func (p *Partition) insert(id ID, k kind) *entry {
 	l := p.insertIn(&p.own, id, k)
 	p.clearEvictHint()
 	return l
 }
 
 // insertIn is insert for any history. Its callers must call clearEvictHint.
-func (p *Partition) insertIn(h *history, id ID, k kind) *line {
+func (p *Partition) insertIn(h *history, id ID, k kind) *entry {
 	before := h.bytes()
 	h.grow(1)
 	l := h.insert(id, k)

@@ -22,7 +22,7 @@ const (
 )
 
 func TestLineIsACacheLine(t *testing.T) {
-	if n := unsafe.Sizeof(line{}); n != 64 {
+	if n := unsafe.Sizeof(entry{}); n != 64 {
 		t.Fatalf("a line is %d bytes, not 64", n)
 	}
 	if n := unsafe.Sizeof(Partition{}); n%64 != 0 {
@@ -34,8 +34,8 @@ func TestLineIsACacheLine(t *testing.T) {
 }
 
 // openPartition returns an open partition of a table with room for so many lines.
-func openPartition(maxLines int) *Partition {
-	p := NewTable(Config{Partitions: 1, MaxLines: maxLines}).Partition(0)
+func openPartition(maxEntries int) *Partition {
+	p := NewTable(Config{Partitions: 1, MaxEntries: maxEntries}).Partition(0)
 	p.SetState(Open, 1)
 	return p
 }
@@ -281,7 +281,7 @@ func TestTwoWantsOfOneLine(t *testing.T) {
 		}
 	}
 	denied(t, p, noon, 1, twenty, ten)
-	if n := p.table.Stats().Lines; n != 1 {
+	if n := p.table.Stats().Entries; n != 1 {
 		t.Fatalf("%d lines", n)
 	}
 }
@@ -355,7 +355,7 @@ func TestTakeAllocatesNothing(t *testing.T) {
 }
 
 func TestConcurrentChecksAllowExactlyCount(t *testing.T) {
-	tab := NewTable(Config{Partitions: 3, MaxLines: 1000})
+	tab := NewTable(Config{Partitions: 3, MaxEntries: 1000})
 	const workers, keys, count = 8, 9, 500
 	var admitted [keys]atomic.Int64
 	var wg sync.WaitGroup

@@ -10,14 +10,14 @@ import (
 // spends. After a split or a crash a partition has several histories (doc.go), and the want may
 // have a line in each.
 type tally struct {
-	own       *line               // the line to spend on; nil: there is none yet
-	all       [maxHistories]*line // the lines of all histories, if another one than the own has a line
-	histories int                 // how many there are in all; 0: at most the own one
-	used      uint64              // what counts now, in all histories: hits, jobs that run, or different values
-	fits      bool                // used and what the check spends are within the limit
-	amount    uint64              // what to spend
-	ends      bucket.Instant      // when the first of the jobs or values that count will end
-	locked    bucket.Instant      // until when the caller is locked out (offence.go); 0: it is not
+	own       *entry               // the line to spend on; nil: there is none yet
+	all       [maxHistories]*entry // the lines of all histories, if another one than the own has a line
+	histories int                  // how many there are in all; 0: at most the own one
+	used      uint64               // what counts now, in all histories: hits, jobs that run, or different values
+	fits      bool                 // used and what the check spends are within the limit
+	amount    uint64               // what to spend
+	ends      bucket.Instant       // when the first of the jobs or values that count will end
+	locked    bucket.Instant       // until when the caller is locked out (offence.go); 0: it is not
 	// how the hits in own lie in time; valid only if own has slots and is the only line
 	slots slotView
 }
@@ -49,7 +49,7 @@ func (p *Partition) tally(now bucket.Instant, w *LimitRequest, job bucket.JobID,
 		}
 		return
 	}
-	p.findLines(w, t)
+	p.findEntries(w, t)
 	t.countUsed(w, now)
 }
 
@@ -61,14 +61,14 @@ func (w *LimitRequest) amount(hits uint64) uint64 {
 	return min(hits, 1)
 }
 
-// findLines finds the want's lines in all histories.
-func (p *Partition) findLines(w *LimitRequest, t *tally) {
+// findEntries finds the want's lines in all histories.
+func (p *Partition) findEntries(w *LimitRequest, t *tally) {
 	f := familyOf(w.Limit.Algorithm)
 	t.own, t.histories = p.own.find(w.ID, f), 0
 	if len(p.others) == 0 {
 		return
 	}
-	if all := p.linesOf(w.ID, f, t.all[:0]); len(all) > 1 || t.own == nil {
+	if all := p.entriesOf(w.ID, f, t.all[:0]); len(all) > 1 || t.own == nil {
 		t.histories = len(all)
 	}
 }
@@ -82,7 +82,7 @@ func (t *tally) countUsed(w *LimitRequest, now bucket.Instant) {
 		t.used = 0
 	case l.family() == slidingFamily && l.kind() != exact:
 		l.view(&t.slots, now)
-		t.used = t.slots.grid.sum(&t.slots.marks)
+		t.used = t.slots.grid.sum(&t.slots.data)
 	default:
 		t.used = l.used(now, w.Limit.Count)
 	}

@@ -25,16 +25,16 @@ const (
 	tokenMissing             // for refunds; see noteMissing
 )
 
-func (l *line) writtenAt() bucket.Instant    { return bucket.Instant(l.marks[tokenWritten]) }
-func (l *line) notFullSince() bucket.Instant { return bucket.Instant(l.marks[tokenNotFullSince]) }
+func (l *entry) writtenAt() bucket.Instant    { return bucket.Instant(l.data[tokenWritten]) }
+func (l *entry) notFullSince() bucket.Instant { return bucket.Instant(l.data[tokenNotFullSince]) }
 
 // tokenSpent returns the tokens that are missing at now.
-func (l *line) tokenSpent(now bucket.Instant, count uint32) (whole, frac uint64) {
+func (l *entry) tokenSpent(now bucket.Instant, count uint32) (whole, frac uint64) {
 	at := l.refillStart(count)
 	if now <= at {
-		return l.marks[tokenWhole], l.marks[tokenPart]
+		return l.data[tokenWhole], l.data[tokenPart]
 	}
-	return spentAfter(l.marks[tokenWhole], l.marks[tokenPart], uint64(now-at), count, uint64(l.span()))
+	return spentAfter(l.data[tokenWhole], l.data[tokenPart], uint64(now-at), count, uint64(l.span()))
 }
 
 // spentAfter returns what is still missing of so many tokens after elapsed µs.
@@ -80,7 +80,7 @@ func refillTime(whole, frac uint64, count uint32, span uint64) bucket.Instant {
 	return bucket.Instant(min(q, uint64(maxExpiry)))
 }
 
-func (l *line) tokenUsed(now bucket.Instant, count uint32) uint64 {
+func (l *entry) tokenUsed(now bucket.Instant, count uint32) uint64 {
 	whole, frac := l.tokenSpent(now, count)
 	if frac > 0 {
 		whole++
@@ -90,7 +90,7 @@ func (l *line) tokenUsed(now bucket.Instant, count uint32) uint64 {
 
 // tokenWait returns the instant at which `need` tokens fewer are missing. A part of a token counts
 // as one.
-func (l *line) tokenWait(now bucket.Instant, count uint32, need uint64) bucket.Instant {
+func (l *entry) tokenWait(now bucket.Instant, count uint32, need uint64) bucket.Instant {
 	now = max(now, l.refillStart(count))
 	whole, frac := l.tokenSpent(now, count)
 	if frac > 0 {
@@ -100,11 +100,11 @@ func (l *line) tokenWait(now bucket.Instant, count uint32, need uint64) bucket.I
 	return min(now+refillTime(min(need, whole), frac, count, uint64(l.span())), l.expiry())
 }
 
-func (l *line) tokenSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
+func (l *entry) tokenSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
 	now = max(now, l.refillStart(limit.Count))
 	whole, frac := l.tokenSpent(now, limit.Count)
 	if whole == 0 && frac == 0 {
-		l.marks[tokenNotFullSince] = uint64(now)
+		l.data[tokenNotFullSince] = uint64(now)
 	}
 	l.noteMissing(now, whole, limit)
 	l.tokenWrite(now, min(whole+hits, maxMissing), frac, limit.Count)
@@ -116,11 +116,11 @@ const maxMissing = 1<<40 - 1
 
 // tokenWrite sets the missing tokens as of now, and the expiry that follows. Until when hits are
 // lent stays as it is.
-func (l *line) tokenWrite(now bucket.Instant, whole, frac uint64, count uint32) {
+func (l *entry) tokenWrite(now bucket.Instant, whole, frac uint64, count uint32) {
 	if l.aux() != 0 {
 		l.setLentUntil(l.lentUntil(), now)
 	}
-	l.marks[tokenWhole], l.marks[tokenPart], l.marks[tokenWritten] = whole, frac, uint64(now)
+	l.data[tokenWhole], l.data[tokenPart], l.data[tokenWritten] = whole, frac, uint64(now)
 	l.setExpiry(now + refillTime(whole, frac, count, uint64(l.span())))
 }
 
@@ -133,14 +133,14 @@ const lentStep = 12
 // written would refill faster than was assumed when the hits were lent. The bucket could be full
 // again, and the line forget hits that are still to be handed out. So under a COUNT above the one
 // that the line was written under, nothing refills until the end (refillStart).
-func (l *line) tokenLend(now, end bucket.Instant, limit *bucket.Limit, hits uint64) {
+func (l *entry) tokenLend(now, end bucket.Instant, limit *bucket.Limit, hits uint64) {
 	if now >= l.expiry() {
 		l.clear(token)
 	}
 	now = max(now, l.refillStart(limit.Count))
 	whole, frac := l.tokenSpent(now, limit.Count)
 	if whole == 0 && frac == 0 {
-		l.marks[tokenNotFullSince] = uint64(now)
+		l.data[tokenNotFullSince] = uint64(now)
 	}
 	w, f := refillIn(max(end-now, 0), limit.Count, l.span())
 	if w > whole || (w == whole && f > frac) {
@@ -159,13 +159,13 @@ func (l *line) tokenLend(now, end bucket.Instant, limit *bucket.Limit, hits uint
 
 // lentUntil returns the end of the last loan. If nothing is lent, it is not after the time at which
 // the line was written.
-func (l *line) lentUntil() bucket.Instant {
+func (l *entry) lentUntil() bucket.Instant {
 	return (l.writtenAt()>>lentStep + bucket.Instant(l.aux())) << lentStep
 }
 
 // setLentUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which
 // the line is written.
-func (l *line) setLentUntil(until, at bucket.Instant) {
+func (l *entry) setLentUntil(until, at bucket.Instant) {
 	steps := bucket.Instant(0)
 	if until > at {
 		steps = min((until+1<<lentStep-1)>>lentStep-at>>lentStep, auxMask)
@@ -175,16 +175,16 @@ func (l *line) setLentUntil(until, at bucket.Instant) {
 
 // refillStart returns the instant from which a check of this COUNT refills tokens. It is on the
 // path of every check, and short enough to be inlined.
-func (l *line) refillStart(count uint32) bucket.Instant {
+func (l *entry) refillStart(count uint32) bucket.Instant {
 	if l.aux() != 0 {
 		return l.refillStartLent(count)
 	}
-	return bucket.Instant(l.marks[tokenWritten])
+	return bucket.Instant(l.data[tokenWritten])
 }
 
-func (l *line) refillStartLent(count uint32) bucket.Instant {
+func (l *entry) refillStartLent(count uint32) bucket.Instant {
 	at := l.writtenAt()
-	if refillTime(l.marks[tokenWhole], l.marks[tokenPart], count, uint64(l.span())) < l.expiry()-at {
+	if refillTime(l.data[tokenWhole], l.data[tokenPart], count, uint64(l.span())) < l.expiry()-at {
 		return max(at, l.lentUntil())
 	}
 	return at
@@ -206,25 +206,25 @@ const (
 // as large as the refund, the bucket was never full without these hits, and all of them come back.
 //
 // The time begins anew when hardly any tokens are missing.
-func (l *line) noteMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
+func (l *entry) noteMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
 	switch {
 	case whole == 0 || whole < uint64(limit.Burst)/16:
 		l.resetMissing(at)
 	// The time began within this step. Receipts of this step do not use the number.
-	case uint64(at)>>missingStep < l.marks[tokenMissing]>>missingBits:
-	case whole < l.marks[tokenMissing]&missingMask:
-		l.marks[tokenMissing] = l.marks[tokenMissing]&^missingMask | whole
+	case uint64(at)>>missingStep < l.data[tokenMissing]>>missingBits:
+	case whole < l.data[tokenMissing]&missingMask:
+		l.data[tokenMissing] = l.data[tokenMissing]&^missingMask | whole
 	}
 }
 
 // resetMissing notes that hardly any tokens were missing at `at`, or that it is not known.
-func (l *line) resetMissing(at bucket.Instant) {
-	l.marks[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
+func (l *entry) resetMissing(at bucket.Instant) {
+	l.data[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
 }
 
 // tokenRefund gives back the tokens that are still missing because of these hits. Hits that were
 // lent count as spent when the loan ended; their receipt names that moment.
-func (l *line) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
+func (l *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
 	if at >= 0 && at < l.notFullSince() {
 		return true // the bucket was full since, so they came back by themselves
 	}
@@ -237,7 +237,7 @@ func (l *line) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bo
 	}
 	// The line stays written as of the same instant, because that must remain the time of the last
 	// spending.
-	whole, frac = l.marks[tokenWhole]-back, l.marks[tokenPart]
+	whole, frac = l.data[tokenWhole]-back, l.data[tokenPart]
 	if part > frac {
 		whole, frac = whole-1, frac+uint64(l.span())
 	}
@@ -251,16 +251,16 @@ func (l *line) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bo
 //
 // It also lowers the number of noteMissing: without these hits, as many tokens fewer would have
 // been missing. When the number is used up it begins anew.
-func (l *line) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
+func (l *entry) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
 	last := max(l.refillStart(count), l.lentUntil())
 	if at < 0 {
 		at = now
 	}
 	whole = hits
-	deep := l.marks[tokenMissing] & missingMask
+	deep := l.data[tokenMissing] & missingMask
 	if at < last {
 		whole, frac = spentAfter(hits, 0, uint64(last-at), count, uint64(l.span()))
-		if all := min(hits, deep); uint64(at)>>missingStep >= l.marks[tokenMissing]>>missingBits && all > whole {
+		if all := min(hits, deep); uint64(at)>>missingStep >= l.data[tokenMissing]>>missingBits && all > whole {
 			whole, frac = all, 0
 		}
 	}
@@ -271,7 +271,7 @@ func (l *line) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64
 	if less >= deep {
 		l.resetMissing(last)
 	} else {
-		l.marks[tokenMissing] -= less
+		l.data[tokenMissing] -= less
 	}
 	return whole, frac
 }

@@ -30,14 +30,14 @@ const exceededMark = 0x5a5a5a5
 
 func (w *LimitRequest) exceededID() ID {
 	id := w.lockoutID()
-	id.Line ^= exceededMark
+	id.Entry ^= exceededMark
 	return id
 }
 
 // noteExceeded records the limit of a lockout that begins now.
 func (p *Partition) noteExceeded(now bucket.Instant, w *LimitRequest, lasts bucket.Window) {
 	p.dropNotes(now, w.exceededID())
-	if len(p.own.ofKey(w.ID.Key)) >= maxKeyLines || p.lenLocked() >= MaxPartitionLines || !p.table.reserve(1) {
+	if len(p.own.ofKey(w.ID.Key)) >= maxKeyEntries || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
 		return
 	}
 	l, added := p.note(now, w.exceededID(), lasts, uint64(w.Limit.Most()))
@@ -50,6 +50,6 @@ func (p *Partition) noteExceeded(now bucket.Instant, w *LimitRequest, lasts buck
 // wasRaised reports whether a want's limit is higher than when its lockout began.
 func (p *Partition) wasRaised(now bucket.Instant, w *LimitRequest) bool {
 	exceeded := uint64(0)
-	p.eachNote(now, w.exceededID(), func(_ *history, l *line) { exceeded = max(exceeded, l.marks[fixedHits]) })
+	p.eachNote(now, w.exceededID(), func(_ *history, l *entry) { exceeded = max(exceeded, l.data[fixedHits]) })
 	return exceeded != 0 && uint64(w.Limit.Most()) > exceeded
 }

@@ -30,14 +30,14 @@ const (
 
 // writeValue notes the value of a check. It reports whether it has used room.
 func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, job bucket.JobID) (added bool) {
-	if t.used > maxKeyLines {
+	if t.used > maxKeyEntries {
 		return false // only charges come so far, and the limit denies without this value
 	}
 	id, by := placeID(bucket.JobID(w.Value), w), max(uint64(job), broughtAt)
 	var end, firstBy uint64
-	p.eachNote(now, id, func(_ *history, l *line) {
+	p.eachNote(now, id, func(_ *history, l *entry) {
 		if end == 0 {
-			firstBy = l.marks[fixedHits]
+			firstBy = l.data[fixedHits]
 		} else {
 			firstBy = broughtAgain
 		}
@@ -45,7 +45,7 @@ func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, jo
 		by = broughtAgain
 	})
 	l, added := p.note(now, id, w.Limit.Window, by)
-	l.marks[endedBefore], l.marks[broughtBefore] = end, firstBy
+	l.data[endedBefore], l.data[broughtBefore] = end, firstBy
 	l.setAux(firstHit) // see isOfJob
 	p.dropEndedPlaces(now, w)
 	if t.used >= uint64(w.Limit.Count) {
@@ -76,22 +76,22 @@ func (p *Partition) takeBackValue(now, at bucket.Instant, w *LimitRequest, job b
 		return at < 0 || (by == broughtAt && began == at)
 	}
 	window := w.Limit.Window.Micros()
-	p.eachNote(now, placeID(bucket.JobID(w.Value), w), func(h *history, l *line) {
-		end := bucket.Instant(l.marks[endedBefore])
-		renewed := end != 0 && l.marks[fixedHits] == broughtAgain
+	p.eachNote(now, placeID(bucket.JobID(w.Value), w), func(h *history, l *entry) {
+		end := bucket.Instant(l.data[endedBefore])
+		renewed := end != 0 && l.data[fixedHits] == broughtAgain
 		switch {
-		case broughtIt(l.marks[fixedHits], l.fixedStart()):
-			p.dropLine(now, h, l)
+		case broughtIt(l.data[fixedHits], l.fixedStart()):
+			p.dropEntry(now, h, l)
 		case !renewed:
-		case job != 0 && l.marks[broughtBefore] == uint64(job):
+		case job != 0 && l.data[broughtBefore] == uint64(job):
 			// only the renewal is left
-			l.marks[endedBefore], l.marks[broughtBefore] = uint64(l.fixedStart()), broughtAgain
+			l.data[endedBefore], l.data[broughtBefore] = uint64(l.fixedStart()), broughtAgain
 		case l.fixedStart() != at:
 		case end <= now:
-			p.dropLine(now, h, l)
+			p.dropEntry(now, h, l)
 		default:
-			l.marks[fixedHits], l.marks[endedBefore] = l.marks[broughtBefore], 0
-			l.marks[fixedBegan], l.marks[fixedEnds] = uint64(max(end-window, 0)), uint64(end)
+			l.data[fixedHits], l.data[endedBefore] = l.data[broughtBefore], 0
+			l.data[fixedBegan], l.data[fixedEnds] = uint64(max(end-window, 0)), uint64(end)
 			l.setExpiry(end)
 			p.change(l)
 		}

@@ -252,7 +252,7 @@ func TestValuesAgainstModel(t *testing.T) {
 			w.step()
 		}
 		for _, s := range w.sides {
-			if n := s.p.table.Stats().Lines; n != int64(s.p.Len()) {
+			if n := s.p.table.Stats().Entries; n != int64(s.p.Len()) {
 				w.fail("%d lines are counted, %d there", n, s.p.Len())
 			}
 		}
@@ -298,14 +298,14 @@ func TestDistinctValues(t *testing.T) {
 // A charge brings a value whatever the limit says. The notes of one limit stay few enough for
 // another node to take the partition.
 func TestChargedValuesAreBounded(t *testing.T) {
-	p, w := openPartition(2*maxKeyLines), scoped(mustParse(t, "5/1h distinct"), "k")
-	for i := range uint32(maxKeyLines + 10) {
+	p, w := openPartition(2*maxKeyEntries), scoped(mustParse(t, "5/1h distinct"), "k")
+	for i := range uint32(maxKeyEntries + 10) {
 		do(t, p, noon, Job{Op: bucket.Charge}, 1, withValue(w, i+1))
 	}
-	if n := p.table.Stats().Lines; n != maxKeyLines || p.Len() != maxKeyLines {
-		t.Errorf("%d lines are counted, %d there, want %d", n, p.Len(), maxKeyLines)
+	if n := p.table.Stats().Entries; n != maxKeyEntries || p.Len() != maxKeyEntries {
+		t.Errorf("%d lines are counted, %d there, want %d", n, p.Len(), maxKeyEntries)
 	}
-	q := openPartition(2 * maxKeyLines)
+	q := openPartition(2 * maxKeyEntries)
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
 	denied(t, q, noon, 1, withValue(w, 1<<20))
 	if out := take(t, p, noon+hour, 1, withValue(w, 1<<20)); out.Retry > time.Minute {

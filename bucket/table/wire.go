@@ -15,21 +15,21 @@ import (
 
 // Sizes in bytes.
 const (
-	linesHead   = 16
-	pastBytes   = 24
-	copyHead    = 32
-	recordBytes = 64
+	exportHeaderSize = 16
+	pastBytes        = 24
+	copyHead         = 32
+	recordBytes      = 64
 )
 
-// ErrBadLines: these bytes were not made by AppendLines.
-var ErrBadLines = errors.New("bucket: malformed counter data; it may be truncated or come from an incompatible release")
+// ErrBadExport: these bytes were not made by AppendLines.
+var ErrBadExport = errors.New("bucket: malformed counter data; it may be truncated or come from an incompatible release")
 
-// AppendLines appends the lines in the format above: at most 4 MiB and some 350 bytes.
-func AppendLines(dst []byte, ls *Lines) []byte {
+// AppendExport appends the lines in the format above: at most 4 MiB and some 350 bytes.
+func AppendExport(dst []byte, ls *Export) []byte {
 	put := binary.LittleEndian.AppendUint64
 	dst = put(dst, ls.Seq)
 	head := uint64(len(ls.Histories)) | uint64(len(ls.Past))<<8
-	if ls.Whole {
+	if ls.Full {
 		head |= 1 << 16
 	}
 	dst = put(dst, head)
@@ -47,7 +47,7 @@ func AppendLines(dst []byte, ls *Lines) []byte {
 }
 
 func (r *Record) append(dst []byte) []byte {
-	for _, word := range [...]uint64{r.ID.Key, r.ID.Line, r.Clock, r.Marks[0], r.Marks[1], r.Marks[2], r.Marks[3], r.Marks[4]} {
+	for _, word := range [...]uint64{r.ID.Key, r.ID.Entry, r.Header, r.Data[0], r.Data[1], r.Data[2], r.Data[3], r.Data[4]} {
 		dst = binary.LittleEndian.AppendUint64(dst, word)
 	}
 	return dst
@@ -56,57 +56,57 @@ func (r *Record) append(dst []byte) []byte {
 func (r *Record) read(b []byte) {
 	_ = b[recordBytes-1]
 	r.ID = ID{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
-	r.Clock = binary.LittleEndian.Uint64(b[16:])
-	for i := range r.Marks {
-		r.Marks[i] = binary.LittleEndian.Uint64(b[24+8*i:])
+	r.Header = binary.LittleEndian.Uint64(b[16:])
+	for i := range r.Data {
+		r.Data[i] = binary.LittleEndian.Uint64(b[24+8*i:])
 	}
 }
 
-// ReadLines reads what AppendLines wrote, and returns the bytes behind it. It allocates no more
+// ReadExport reads what AppendLines wrote, and returns the bytes behind it. It allocates no more
 // than b is long, and no more than MaxPartitionLines records. Its error is ErrBadLines. PrepareInto
 // checks what the records say.
-func ReadLines(b []byte) (ls *Lines, rest []byte, err error) {
-	ls = new(Lines)
+func ReadExport(b []byte) (ls *Export, rest []byte, err error) {
+	ls = new(Export)
 	rest, err = ls.read(b)
 	return ls, rest, err
 }
 
 // read is ReadLines, and reuses the memory of ls. After an error ls is empty.
-func (ls *Lines) read(b []byte) (rest []byte, err error) {
+func (ls *Export) read(b []byte) (rest []byte, err error) {
 	defer func() {
 		if err != nil {
 			ls.Past, ls.Histories = ls.Past[:0], ls.Histories[:0]
 		}
 	}()
 	get := binary.LittleEndian.Uint64
-	if len(b) < linesHead {
-		return nil, fmt.Errorf("read counters from %d bytes: %w", len(b), ErrBadLines)
+	if len(b) < exportHeaderSize {
+		return nil, fmt.Errorf("read counters from %d bytes: %w", len(b), ErrBadExport)
 	}
 	ls.Seq = get(b)
 	ls.at = 0
 	ls.Past = ls.Past[:0]
 	ls.Histories = ls.Histories[:0]
 	head := get(b[8:])
-	b = b[linesHead:]
+	b = b[exportHeaderSize:]
 	histories, past := int(head&0xff), int(head>>8&0xff)
-	ls.Whole = head>>16 == 1
+	ls.Full = head>>16 == 1
 	if head>>17 != 0 || histories > maxHistories || past > maxPast || len(b) < past*pastBytes {
-		return nil, fmt.Errorf("read counters of %d histories after %d past histories: %w", histories, past, ErrBadLines)
+		return nil, fmt.Errorf("read counters of %d histories after %d past histories: %w", histories, past, ErrBadExport)
 	}
 	for range past {
 		ls.Past = append(ls.Past, PastHistory{HistoryName{get(b), get(b[8:])}, get(b[16:])})
 		b = b[pastBytes:]
 	}
-	left := uint64(MaxPartitionLines)
+	left := uint64(MaxPartitionEntries)
 	for range histories {
 		if len(b) < copyHead {
-			return nil, fmt.Errorf("read a history from %d bytes: %w", len(b), ErrBadLines)
+			return nil, fmt.Errorf("read a history from %d bytes: %w", len(b), ErrBadExport)
 		}
 		c := ls.add(HistoryName{get(b), get(b[8:])}, get(b[16:]))
 		n := get(b[24:])
 		b = b[copyHead:]
 		if n > left || n > uint64(len(b)/recordBytes) {
-			return nil, fmt.Errorf("read %d records from %d bytes: %w", n, len(b), ErrBadLines)
+			return nil, fmt.Errorf("read %d records from %d bytes: %w", n, len(b), ErrBadExport)
 		}
 		left -= n
 		if c.Records == nil || uint64(cap(c.Records)) < n {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func someLines(t testing.TB) *Lines {
+func someLines(t testing.TB) *Export {
 	s := newSource(3, HistoryName{Epoch: 1})
 	s.spend(40)
 	for i := range uint64(5) {
@@ -25,27 +25,27 @@ func TestWireFormat(t *testing.T) {
 	}
 	ls.at = 0 // it is not sent
 	for range 2 {
-		b := AppendLines([]byte("before"), ls)
-		got, rest, err := ReadLines(append(b[6:], "behind"...))
+		b := AppendExport([]byte("before"), ls)
+		got, rest, err := ReadExport(append(b[6:], "behind"...))
 		if err != nil || string(rest) != "behind" || !reflect.DeepEqual(got, ls) {
 			t.Fatalf("%v, %q left:\n%+v\nnot\n%+v", err, rest, got, ls)
 		}
-		ls = &Lines{Seq: 1 << 63, Histories: []HistoryCopy{{Records: []Record{}}}}
+		ls = &Export{Seq: 1 << 63, Histories: []HistoryCopy{{Records: []Record{}}}}
 	}
 }
 
 // A count on the wire makes ReadLines allocate no more than the bytes that follow, and never more
 // than a partition may have.
 func TestReadLinesRefuses(t *testing.T) {
-	good := AppendLines(nil, someLines(t))
+	good := AppendExport(nil, someLines(t))
 	for n := range len(good) {
-		if _, _, err := ReadLines(good[:n:n]); !errors.Is(err, ErrBadLines) {
+		if _, _, err := ReadExport(good[:n:n]); !errors.Is(err, ErrBadExport) {
 			t.Fatalf("the first %d bytes of %d: %v", n, len(good), err)
 		}
 	}
-	one := AppendLines(nil, &Lines{Histories: []HistoryCopy{{}}})
+	one := AppendExport(nil, &Export{Histories: []HistoryCopy{{}}})
 	count := len(one) - 8
-	big := append(one[:len(one):len(one)], make([]byte, (MaxPartitionLines+1)*recordBytes)...)
+	big := append(one[:len(one):len(one)], make([]byte, (MaxPartitionEntries+1)*recordBytes)...)
 	for _, c := range []struct {
 		what string
 		b    []byte
@@ -55,7 +55,7 @@ func TestReadLinesRefuses(t *testing.T) {
 		{"more records than bytes", one, count, 1},
 		{"so many records that their bytes overflow", one, count, 1 << 58},
 		{"all records there are", one, count, 1<<64 - 1},
-		{"more records than a partition may have", big, count, MaxPartitionLines + 1},
+		{"more records than a partition may have", big, count, MaxPartitionEntries + 1},
 		{"five histories", big, 8, 5},
 		{"nine past histories", big, 8, 9 << 8},
 		{"a flag that is not known", big, 8, 1 | 1<<17},
@@ -63,15 +63,15 @@ func TestReadLinesRefuses(t *testing.T) {
 		b := bytes.Clone(c.b)
 		binary.LittleEndian.PutUint64(b[c.at:], c.put)
 		if allocs := testing.AllocsPerRun(1, func() {
-			if _, _, err := ReadLines(b); !errors.Is(err, ErrBadLines) {
+			if _, _, err := ReadExport(b); !errors.Is(err, ErrBadExport) {
 				t.Errorf("%s: %v", c.what, err)
 			}
 		}); allocs > 20 {
 			t.Errorf("%s: %v allocations", c.what, allocs)
 		}
 	}
-	binary.LittleEndian.PutUint64(big[count:], MaxPartitionLines)
-	if ls, rest, err := ReadLines(big); err != nil || len(rest) != recordBytes || ls.Len() != MaxPartitionLines {
+	binary.LittleEndian.PutUint64(big[count:], MaxPartitionEntries)
+	if ls, rest, err := ReadExport(big); err != nil || len(rest) != recordBytes || ls.Len() != MaxPartitionEntries {
 		t.Errorf("as many as a partition may have: %v, %d bytes left", err, len(rest))
 	}
 }
@@ -79,15 +79,15 @@ func TestReadLinesRefuses(t *testing.T) {
 // What is read is written again as the same bytes. Whatever a partition does with it, its count of
 // lines stays right.
 func FuzzReadLines(f *testing.F) {
-	f.Add(AppendLines(nil, someLines(f)))
-	f.Add(AppendLines(nil, &Lines{Seq: 9, Whole: true}))
+	f.Add(AppendExport(nil, someLines(f)))
+	f.Add(AppendExport(nil, &Export{Seq: 9, Full: true}))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		ls, rest, err := ReadLines(b)
+		ls, rest, err := ReadExport(b)
 		if err != nil {
 			return
 		}
-		if again := AppendLines(nil, ls); !bytes.Equal(again, b[:len(b)-len(rest)]) {
+		if again := AppendExport(nil, ls); !bytes.Equal(again, b[:len(b)-len(rest)]) {
 			t.Fatalf("%x becomes %x", b, again)
 		}
 		p := openPartition(50)
@@ -97,7 +97,7 @@ func FuzzReadLines(f *testing.F) {
 				continue
 			}
 			[]func(*Prepared){p.Merge, p.Apply, p.Replace}[i](pr)
-			if n := p.table.Stats().Lines; n != int64(p.Len()) {
+			if n := p.table.Stats().Entries; n != int64(p.Len()) {
 				t.Fatalf("%d lines are counted, %d there", n, p.Len())
 			}
 			for h := range p.histories {

@@ -44,7 +44,7 @@ func (a *pages) collectNode(to scrape) {
 	to.metric("job_hits_total", "Hits of allowed checks that had an ID or an operation. reserve counts estimates, and settle counts actual costs.", s.JobHits, "op")
 	to.metric("ids_forgotten_total", "IDs and reservations evicted early because a partition had too many. A retried check may then count twice, and an evicted reservation stays spent.", s.Table.Forgotten)
 
-	to.metric("lines", "Counters in memory. A counter is the state of one key under one limit.", s.Table.Lines)
+	to.metric("lines", "Counters in memory. A counter is the state of one key under one limit.", s.Table.Entries)
 	to.metric("lines_max", "Maximum number of counters on this node: --max-counters, or as many as fit in its memory.", s.Table.Max)
 	to.metric("lines_bytes", "Memory allocated for counters, whether in use or not.", s.Table.Bytes)
 	to.metric("lines_fill_after_leave", "Projected utilization of this node's counter table if a member left now and handed off its counters. 1 means full. 0 if there are no other members.", s.FillAfterLeave)

@@ -83,7 +83,7 @@ func randomAsk(c *Call, i int, r *rand.Rand) *Check {
 	wants := []table.LimitRequest{want(key, []uint32{5, 20, 60}[r.IntN(3)])}
 	if r.IntN(3) == 0 {
 		w := want(key, 30)
-		w.ID.Line++
+		w.ID.Entry++
 		w.CountDenied = r.IntN(2) == 0
 		wants = append(wants, w)
 	}
@@ -194,7 +194,7 @@ func TestABatchIsBounded(t *testing.T) {
 	var all []table.LimitRequest
 	for i := range uint64(bucket.MaxWants) {
 		w := want(7, 10)
-		w.ID.Line += i
+		w.ID.Entry += i
 		all = append(all, w)
 	}
 	size := entrySize + bucket.MaxWants*wantSize

@@ -115,7 +115,7 @@ func appendEntry(b []byte, a *Check, left uint16) []byte {
 	for i := range a.Wants {
 		w := &a.Wants[i]
 		var x [wantSize]byte
-		binary.LittleEndian.PutUint64(x[0:], w.ID.Line)
+		binary.LittleEndian.PutUint64(x[0:], w.ID.Entry)
 		binary.LittleEndian.PutUint32(x[8:], w.Limit.Count)
 		binary.LittleEndian.PutUint32(x[12:], w.Limit.Burst|w.Value) // one of them is 0
 		x[16], x[17] = byte(w.Limit.Algorithm), byte(w.Limit.Unit)<<unitShift|bit(w.Shadow, flagShadow)|bit(w.CountDenied, flagCountDenied)
@@ -193,7 +193,7 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]table.LimitRequest) (
 		}
 		e.Wants = wants[:i+1]
 		w := &e.Wants[i]
-		w.ID = table.ID{Key: key, Line: binary.LittleEndian.Uint64(x)}
+		w.ID = table.ID{Key: key, Entry: binary.LittleEndian.Uint64(x)}
 		w.Limit = bucket.Limit{
 			Count:     binary.LittleEndian.Uint32(x[8:]),
 			Burst:     binary.LittleEndian.Uint32(x[12:]),

@@ -177,7 +177,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 	token := want(7, 10)
 	token.Limit.Algorithm, token.Limit.Burst = bucket.TokenBucket, 20
 	month := want(7, 10)
-	month.ID.Line = uint64(bucket.Month) << 28
+	month.ID.Entry = uint64(bucket.Month) << 28
 	month.Limit.Window = bucket.Month
 	month.Limit.Algorithm = bucket.FixedWindow
 	monthly, err := bucket.Parse("10/month fixed_window time_zone=Europe/Berlin")
@@ -270,8 +270,8 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"burst below count", func(a *Check) { a.Wants[0] = token; a.Wants[0].Limit.Burst = 9 }, as, nil},
 		{"no burst", func(a *Check) { a.Wants[0] = token; a.Wants[0].Limit.Burst = 0 }, as, errBurst},
 		{"burst of a window", func(a *Check) { a.Wants[0].Limit.Burst = 9 }, as, errBurst},
-		{"window too short", func(a *Check) { a.Wants[0].ID.Line = 99 << 28 }, as, errWindow},
-		{"window too long", func(a *Check) { a.Wants[0].ID.Line = uint64(bucket.MaxWindow+1) << 28 }, as, errWindow},
+		{"window too short", func(a *Check) { a.Wants[0].ID.Entry = 99 << 28 }, as, errWindow},
+		{"window too long", func(a *Check) { a.Wants[0].ID.Entry = uint64(bucket.MaxWindow+1) << 28 }, as, errWindow},
 		{"sliding month", func(a *Check) { a.Wants[0] = month; a.Wants[0].Limit.Algorithm = bucket.SlidingWindow }, as, errWindow},
 	} {
 		if _, _, err := readBatch(x.wire(frame(x.ask))); err != x.err {

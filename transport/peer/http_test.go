@@ -85,7 +85,7 @@ func TestTheLargestBatch(t *testing.T) {
 			wants := []table.LimitRequest{want(uint64(i), 10)}
 			if i < (MaxBatch-MaxEntries*(entrySize+wantSize)-100)/wantSize { // as many more as there is room for
 				wants = append(wants, want(uint64(i), 20))
-				wants[1].ID.Line++
+				wants[1].ID.Entry++
 			}
 			asks[i] = fill(c, i, uint64(i), 1, wants...)
 		}

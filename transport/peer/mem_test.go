@@ -131,7 +131,7 @@ func (x *pair) close() {
 // want is a limit of count hits a minute on a key.
 func want(key uint64, count uint32) table.LimitRequest {
 	return table.LimitRequest{
-		ID:    table.ID{Key: key, Line: 60000<<28 | 5},
+		ID:    table.ID{Key: key, Entry: 60000<<28 | 5},
 		Limit: bucket.Limit{Count: count, Window: 60000},
 	}
 }

@@ -43,7 +43,7 @@ func TestServerPrefetchesEntries(t *testing.T) {
 			wants := []table.LimitRequest{want(uint64(i), 10)}
 			for range i % 3 { // entries differ in length
 				wants = append(wants, wants[0])
-				wants[len(wants)-1].ID.Line++
+				wants[len(wants)-1].ID.Entry++
 			}
 			checks = append(checks, fill(call, i, uint64(i), 1, wants...))
 		}

@@ -80,7 +80,7 @@ func TestACheckIsRelayed(t *testing.T) {
 		c := GetCall(12)
 		for i := range c.Checks {
 			a := fill(c, i, uint64(i), int64(1+i%2), want(uint64(i), 1), want(uint64(i), 5))
-			a.Wants[1].ID.Line++
+			a.Wants[1].ID.Entry++
 			a.Relay, a.Epoch = true, 5
 			if i%3 == 0 {
 				a.AllStates, a.Outcome.Each = true, c.NewStates(2)

@@ -78,7 +78,7 @@ func exchangeEverything(t *testing.T, secret string) []*recording {
 	tokens.Limit.Algorithm, tokens.Limit.Burst = bucket.TokenBucket, 20
 	shadow := want(9, 5)
 	shadow.Shadow, shadow.CountDenied = true, true
-	shadow.ID.Line++
+	shadow.ID.Entry++
 	equal := fill(c, 0, 7, 1, want(7, 2))
 	// three checks in one entry, as that release sends them
 	equal.Relayed = &RelayItem{&Entry{Times: 3}, new(Answer)}

@@ -116,7 +116,7 @@ func (w *peersWeapon) entry(key string) []byte {
 	bin.LittleEndian.PutUint16(e[8:], 1000) // ms left
 	bin.LittleEndian.PutUint64(e[12:], 1)   // hits
 	bin.LittleEndian.PutUint64(e[36:], id.Key)
-	bin.LittleEndian.PutUint64(e[44:], id.Line)
+	bin.LittleEndian.PutUint64(e[44:], id.Entry)
 	bin.LittleEndian.PutUint32(e[52:], 1000)
 	return e
 }

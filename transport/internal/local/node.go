@@ -21,7 +21,7 @@ type Node struct {
 
 // New returns a node in which nothing is spent. It remembers at most maxLines buckets.
 func New(now bucket.Instant, partitions, maxLines int) *Node {
-	n := &Node{Now: now, Table: table.NewTable(table.Config{Partitions: partitions, MaxLines: maxLines}), partitions: partitions, hasher: table.NewHasher(nil)}
+	n := &Node{Now: now, Table: table.NewTable(table.Config{Partitions: partitions, MaxEntries: maxLines}), partitions: partitions, hasher: table.NewHasher(nil)}
 	for i := range partitions {
 		n.Table.Partition(i).SetState(table.Open, 1)
 	}

@@ -29,7 +29,7 @@ func (n *Node) SetDown(down bool) {
 
 // SetMaxLines says how many buckets the node has room for. Beyond them it answers as a node with
 // on_full allow.
-func (n *Node) SetMaxLines(most int) { n.node.Table.SetMaxLines(most) }
+func (n *Node) SetMaxLines(most int) { n.node.Table.SetMaxEntries(most) }
 
 // Check decides a request. It panics if a door sends a check that is not valid.
 func (n *Node) Check(r *transport.Request) {

@@ -28,7 +28,7 @@ type proposer struct {
 // propose returns limits with the rule's windows and algorithms, each as small as possible, so that
 // at most `spare` of the callers would have been denied by one of them.
 func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Limit {
-	counters := table.NewTable(table.Config{Partitions: 1, MaxLines: table.MaxPartitionLines})
+	counters := table.NewTable(table.Config{Partitions: 1, MaxEntries: table.MaxPartitionEntries})
 	p := &proposer{callers: callers, limits: limits, partition: counters.Partition(0)}
 	p.partition.SetState(table.Open, 1)
 	slices.SortFunc(callers, func(a, b *caller) int { return cmp.Compare(b.spent.total, a.spent.total) })

@@ -23,7 +23,7 @@ import (
 
 // MaxLines is the maximum number of counters in a replay, each of about 80 bytes. It equals a
 // node's default.
-const MaxLines = table.DefaultMaxLines
+const MaxLines = table.DefaultMaxEntries
 
 // A Replay runs requests through a policy. It is not safe for concurrent use.
 type Replay struct {

@@ -32,7 +32,7 @@ func readBackup(f *fields, x *hold.Copies) {
 	if lines != nil {
 		packed.Add(linesIn(lines))
 	} else {
-		packed.Add(&table.Lines{Seq: seq, Whole: true})
+		packed.Add(&table.Export{Seq: seq, Full: true})
 	}
 }
 

@@ -20,7 +20,7 @@ var backupMessages = []testMessage{
 		lines := new(table.Packed)
 		m := &hold.Copies{Number: r.number(), Sent: 1 + r.IntN(4), Lines: lines}
 		for range m.Sent {
-			lines.Add(&table.Lines{Histories: []table.HistoryCopy{r.history(r.IntN(3))}})
+			lines.Add(&table.Export{Histories: []table.HistoryCopy{r.history(r.IntN(3))}})
 			m.List = append(m.List, hold.Copy{PartitionID: r.partition(), Epoch: r.number(), BaseEpoch: r.number(), BaseSeq: r.number(), Seq: r.number()})
 		}
 		return m
@@ -40,8 +40,8 @@ func TestABackupIsACopies(t *testing.T) {
 	packets := releasedPackets(t)
 	for name, want := range map[string]struct {
 		base  hold.Version
-		lines *table.Lines
-	}{"backup": {copyOf1, releasedLines()}, "backup without lines": {hold.Version{}, &table.Lines{Seq: 70001, Whole: true}}} {
+		lines *table.Export
+	}{"backup": {copyOf1, releasedLines()}, "backup without lines": {hold.Version{}, &table.Export{Seq: 70001, Full: true}}} {
 		got, err := read(packets[name])
 		if err != nil {
 			t.Fatal(name, err)
@@ -50,8 +50,8 @@ func TestABackupIsACopies(t *testing.T) {
 		if x := (hold.Copy{PartitionID: 7, Epoch: 300, BaseEpoch: want.base.Epoch, BaseSeq: want.base.Seq, Seq: 70001}); c.Number != 5 || c.Sent != 1 || !slices.Equal(c.List, []hold.Copy{x}) {
 			t.Errorf("%s: %+v", name, c)
 		}
-		var lines table.Lines
-		if err := PackedIn(c).ReadInto(&lines, 0); err != nil || !bytes.Equal(table.AppendLines(nil, &lines), table.AppendLines(nil, want.lines)) {
+		var lines table.Export
+		if err := PackedIn(c).ReadInto(&lines, 0); err != nil || !bytes.Equal(table.AppendExport(nil, &lines), table.AppendExport(nil, want.lines)) {
 			t.Errorf("%s: %+v, %v", name, lines, err)
 		}
 		stored := packetOf(&hold.CopiesReply{Number: c.Number, Backup: c.Backup})

@@ -18,11 +18,11 @@ func BenchmarkChanges(b *testing.B) {
 	for _, size := range []struct{ keys, changed int }{{24, 1}, {24, 4}, {24, 16}, {500, 1}, {500, 4}} {
 		keys, changed := size.keys, size.changed
 		b.Run(fmt.Sprintf("lines=%d/changed=%d", keys, changed), func(b *testing.B) {
-			from, to := table.NewTable(table.Config{Partitions: partitions, MaxLines: 1 << 22}), table.NewTable(table.Config{Partitions: partitions, MaxLines: 1 << 22})
+			from, to := table.NewTable(table.Config{Partitions: partitions, MaxEntries: 1 << 22}), table.NewTable(table.Config{Partitions: partitions, MaxEntries: 1 << 22})
 			now := bucket.Instant(1 << 50)
 			limit := bucket.Limit{Count: 100_000, Window: 3_600_000}
 			spend := func(p, k int) {
-				id := table.ID{Key: uint64(k) * (1 << 63 / uint64(keys) * 2), Line: uint64(limit.Window)<<28 | uint64(k+5)}
+				id := table.ID{Key: uint64(k) * (1 << 63 / uint64(keys) * 2), Entry: uint64(limit.Window)<<28 | uint64(k+5)}
 				var out bucket.Outcome
 				if err := from.Partition(p).Take(now, []table.LimitRequest{{ID: id, Limit: limit}}, 1, &out); err != nil {
 					b.Fatal(err)

@@ -278,7 +278,7 @@ func (f *fields) lines(v *hold.Lines, other *bool) {
 	f.bits(&flags, known)
 	switch {
 	case f.mode == writing && lines != nil:
-		f.b = table.AppendLines(f.b, lines)
+		f.b = table.AppendExport(f.b, lines)
 	case f.mode == reading:
 		if other != nil {
 			*other = flags&flagOther != 0
@@ -287,7 +287,7 @@ func (f *fields) lines(v *hold.Lines, other *bool) {
 			break
 		}
 		var err error
-		lines, f.b, err = table.ReadLines(f.b)
+		lines, f.b, err = table.ReadExport(f.b)
 		if err != nil {
 			f.fail(err)
 			return
@@ -299,7 +299,7 @@ func (f *fields) lines(v *hold.Lines, other *bool) {
 	}
 }
 
-func linesIn(v hold.Lines) *table.Lines {
-	lines, _ := v.(*table.Lines)
+func linesIn(v hold.Lines) *table.Export {
+	lines, _ := v.(*table.Export)
 	return lines
 }

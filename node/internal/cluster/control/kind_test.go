@@ -42,11 +42,11 @@ var (
 	copyOf1 = hold.Version{Epoch: 300, StartID: 1763780000123456789, Seq: 70000}
 )
 
-func releasedLines() *table.Lines {
-	return &table.Lines{Seq: 70001, Whole: true,
+func releasedLines() *table.Export {
+	return &table.Export{Seq: 70001, Full: true,
 		Past: []table.PastHistory{{Name: table.HistoryName{Epoch: 1, StartID: 2}, Seq: 3}},
 		Histories: []table.HistoryCopy{{Name: table.HistoryName{Epoch: 300, StartID: 4}, Seq: 5, Records: []table.Record{
-			{ID: table.ID{Key: 0x0123456789abcdef, Line: 60000<<28 | 5}, Clock: 1 << 50, Marks: [5]uint64{1, 2, 3, 4, 5}},
+			{ID: table.ID{Key: 0x0123456789abcdef, Entry: 60000<<28 | 5}, Header: 1 << 50, Data: [5]uint64{1, 2, 3, 4, 5}},
 		}}}}
 }
 

@@ -160,7 +160,7 @@ var codecs = [KindCount]codec{
 }
 
 // LinesIn returns the lines of a Handoff or Return; nil if it has none, and for all other messages.
-func LinesIn(m hold.Message) *table.Lines {
+func LinesIn(m hold.Message) *table.Export {
 	switch m := m.(type) {
 	case *hold.Handoff:
 		return linesIn(m.Lines)

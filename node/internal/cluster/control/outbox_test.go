@@ -51,8 +51,8 @@ func list(messages []hold.Message) (s string) {
 	return s
 }
 
-func linesOfN(n int) *table.Lines {
-	return &table.Lines{Histories: []table.HistoryCopy{{Records: make([]table.Record, n)}}}
+func linesOfN(n int) *table.Export {
+	return &table.Export{Histories: []table.HistoryCopy{{Records: make([]table.Record, n)}}}
 }
 
 func holds(p hold.PartitionID, epoch uint64) *hold.HolderInfo {

@@ -157,9 +157,9 @@ func allHolds() []hold.Message {
 // The lines of one partition always fit into a packet.
 func TestALongestReturnFitsAPacket(t *testing.T) {
 	m := &hold.Return{Hold: hold.Hold{Epoch: 1<<64 - 1, Holder: strings.Repeat("x", peer.MaxName)}}
-	lines := &table.Lines{}
+	lines := &table.Export{}
 	for range 4 {
-		lines.Histories = append(lines.Histories, table.HistoryCopy{Records: make([]table.Record, table.MaxPartitionLines/4)})
+		lines.Histories = append(lines.Histories, table.HistoryCopy{Records: make([]table.Record, table.MaxPartitionEntries/4)})
 	}
 	m.Lines = lines
 	if n := len(packetOf(m)); n > peer.MaxMail {

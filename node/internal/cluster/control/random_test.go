@@ -52,11 +52,11 @@ func (r random) version() hold.Version {
 	return hold.Version{Epoch: r.number(), StartID: r.Uint64(), Seq: r.number()}
 }
 
-func (r random) lines() *table.Lines {
+func (r random) lines() *table.Export {
 	if r.IntN(4) == 0 {
 		return nil
 	}
-	l := &table.Lines{Seq: r.number(), Whole: r.bool()}
+	l := &table.Export{Seq: r.number(), Full: r.bool()}
 	for range r.IntN(3) {
 		l.Past = append(l.Past, table.PastHistory{Name: table.HistoryName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64()})
 	}
@@ -69,7 +69,7 @@ func (r random) lines() *table.Lines {
 func (r random) history(records int) table.HistoryCopy {
 	c := table.HistoryCopy{Name: table.HistoryName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64(), Records: make([]table.Record, records)}
 	for i := range c.Records {
-		c.Records[i] = table.Record{ID: table.ID{Key: r.Uint64(), Line: r.Uint64()}, Clock: r.Uint64(), Marks: [5]uint64{r.Uint64(), 2, r.Uint64(), 4, 5}}
+		c.Records[i] = table.Record{ID: table.ID{Key: r.Uint64(), Entry: r.Uint64()}, Header: r.Uint64(), Data: [5]uint64{r.Uint64(), 2, r.Uint64(), 4, 5}}
 	}
 	return c
 }

@@ -198,7 +198,7 @@ func TestEachShapeIsItsOwn(t *testing.T) {
 	for what, change := range map[string]func(*table.LimitRequest){
 		"shadow":       func(w *table.LimitRequest) { w.Shadow = true },
 		"count_denied": func(w *table.LimitRequest) { w.CountDenied = true },
-		"another rule": func(w *table.LimitRequest) { w.ID.Line ^= 1 },
+		"another rule": func(w *table.LimitRequest) { w.ID.Entry ^= 1 },
 	} {
 		wants := append([]table.LimitRequest(nil), b.wants...)
 		change(&wants[1])

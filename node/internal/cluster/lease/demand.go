@@ -51,7 +51,7 @@ func slotsOf(key uint64) uint64 { return key * 0x9e3779b97f4a7c15 >> 50 &^ (slot
 // add counts a check. It returns about how many there were of its shape in this interval.
 func (h *hotCounters) add(now bucket.Instant, wants []table.LimitRequest) uint32 {
 	id := &wants[0].ID
-	x := (id.Key ^ id.Line) * 0x9e3779b97f4a7c15
+	x := (id.Key ^ id.Entry) * 0x9e3779b97f4a7c15
 	slot := &h.slots[slotsOf(id.Key)|x>>60]
 	mine := uint32(x>>34)<<16 | interval(now)&0xff<<8
 	v := slot.Load()

@@ -47,7 +47,7 @@ func (h *host) start(maxLines int) {
 		h.saver.end()
 	}
 	h.node = node{
-		table:    table.NewTable(table.Config{Partitions: parts, MaxLines: maxLines}),
+		table:    table.NewTable(table.Config{Partitions: parts, MaxEntries: maxLines}),
 		versions: make([]hold.Version, parts), got: map[int]hold.Version{},
 	}
 	h.saver = NewSaver(SaverConfig{

@@ -68,7 +68,7 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 			"hint", "counters that are denying were restored first; raise --max-counters to its previous value")
 	}
 	if info.Used > full {
-		log.Info("snapshot restored", "partitions", info.Used-full, "lines", after.Lines-before.Lines, "age", info.Age.Round(time.Second).String(),
+		log.Info("snapshot restored", "partitions", info.Used-full, "lines", after.Entries-before.Entries, "age", info.Age.Round(time.Second).String(),
 			"hint", "it applies only to partitions that no running node holds")
 	}
 }
@@ -77,11 +77,11 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 // are prepared as of then. Lines that have expired since are left out, because they would need
 // room.
 func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) error {
-	ls, rest, err := table.ReadLines(p.Lines)
+	ls, rest, err := table.ReadExport(p.Lines)
 	if err != nil {
 		return err
 	}
-	if len(rest) > 0 || !ls.Whole {
+	if len(rest) > 0 || !ls.Full {
 		return errLines
 	}
 	ls.DropExpired(age)

@@ -78,11 +78,11 @@ func TestRestoreIntoASmallTable(t *testing.T) {
 	h.save()
 	h.wall = h.wall.Add(2 * time.Minute)
 	h.start(100)
-	if n := h.table.Stats().Lines; n != 100 || len(h.got) != parts {
+	if n := h.table.Stats().Entries; n != 100 || len(h.got) != parts {
 		t.Errorf("%d lines of %d partitions, want 100 of all", n, len(h.got))
 	}
 	h.start(50)
-	if n := h.table.Stats().Lines; n > 50 || n == 0 || len(h.got) == parts || len(h.got) == 0 {
+	if n := h.table.Stats().Entries; n > 50 || n == 0 || len(h.got) == parts || len(h.got) == 0 {
 		t.Errorf("%d lines of %d partitions: more than fit, or nothing", n, len(h.got))
 	}
 	h.says("raise --max-counters")

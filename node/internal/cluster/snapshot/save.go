@@ -121,7 +121,7 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 			p.Version.Seq = ls.Seq
 		}
 		lines += ls.Len()
-		s.buf = table.AppendLines(s.buf[:0], ls)
+		s.buf = table.AppendExport(s.buf[:0], ls)
 		p.Lines = s.buf
 		return nil
 	}

@@ -113,11 +113,11 @@ func planFor(memory, files int64, c *Config) plan {
 		out.portions[[2]string{p.port, p.name}] = n
 		rest -= n * p.bytes
 	}
-	out.lines, out.state = table.DefaultMaxLines, mostState
+	out.lines, out.state = table.DefaultMaxEntries, mostState
 	if memory > 0 {
 		out.state = min(rest/100*statePart, mostState)
 		rest -= c.state + int64(c.ExtraUsageKeys)*usageKeyBytes
-		out.lines = int(min(max(rest/100*linesPart/lineBytes, leastLines), table.DefaultMaxLines))
+		out.lines = int(min(max(rest/100*linesPart/lineBytes, leastLines), table.DefaultMaxEntries))
 	}
 	return out
 }
