@@ -18,8 +18,8 @@ func (p *Partition) Replace(pr *Prepared) {
 func (p *Partition) replaceLocked(pr *Prepared) {
 	p.release(p.clearLocked())
 	put := 0
-	for i, c := range pr.histories {
-		h := history{entryTable: newEntryTable(c.entries), name: c.name, seq: c.seq}
+	for i, c := range pr.generations {
+		h := generation{entryTable: newEntryTable(c.entries), name: c.name, seq: c.seq}
 		put += h.count
 		p.table.bytes.Add(h.bytes())
 		if i == 0 {
@@ -28,7 +28,7 @@ func (p *Partition) replaceLocked(pr *Prepared) {
 			p.others = append(p.others, &h)
 		}
 	}
-	p.pastHistories = pr.past
+	p.retired = pr.retired
 	p.own.seq = pr.seq
 	p.hasCopy = true
 	p.finishPrepared(pr, put)
@@ -52,10 +52,10 @@ func (p *Partition) Apply(pr *Prepared) {
 		return
 	}
 	put, newer := 0, pr.seq > p.own.seq
-	for _, c := range pr.histories {
-		h := p.historyNamed(c.name)
+	for _, c := range pr.generations {
+		h := p.generationNamed(c.name)
 		if h == nil {
-			h = &history{name: c.name}
+			h = &generation{name: c.name}
 			p.others = append(p.others, h)
 		}
 		h.seq = max(h.seq, c.seq)
@@ -65,14 +65,14 @@ func (p *Partition) Apply(pr *Prepared) {
 	}
 	p.own.seq = pr.seq
 	p.finishPrepared(pr, put)
-	p.limitHistories()
+	p.limitGenerations()
 	p.clearEvictHint()
 }
 
 // applyEntry puts in one line, or drops it if it has expired at now. It returns how many lines it
 // added. If newer is false, the changes are as old as what is here. Then it only adds missing
 // lines: those of short windows, which the export before left out.
-func (p *Partition) applyEntry(h *history, l *entry, now bucket.Instant, newer bool) int {
+func (p *Partition) applyEntry(h *generation, l *entry, now bucket.Instant, newer bool) int {
 	is, expired := h.find(l.id, l.family()), now >= l.expiry()
 	switch {
 	case is == nil && !expired:
@@ -100,13 +100,13 @@ func (p *Partition) Merge(pr *Prepared) {
 		return
 	}
 	put, took := 0, false
-	for _, c := range pr.histories {
-		if !pr.full || c.name == p.own.name || len(c.entries) == 0 || c.seq <= p.pastSeq(c.name) {
+	for _, c := range pr.generations {
+		if !pr.full || c.name == p.own.name || len(c.entries) == 0 || c.seq <= p.retiredSeq(c.name) {
 			continue
 		}
-		h := p.historyNamed(c.name)
+		h := p.generationNamed(c.name)
 		if h == nil {
-			h = &history{name: c.name}
+			h = &generation{name: c.name}
 			p.others = append(p.others, h)
 		} else if h.seq >= c.seq {
 			continue
@@ -122,12 +122,12 @@ func (p *Partition) Merge(pr *Prepared) {
 	if !took {
 		return
 	}
-	for _, x := range pr.past {
-		if x.Seq == folded && p.historyNamed(x.Name) == nil {
-			p.addPast(x)
+	for _, x := range pr.retired {
+		if x.Seq == folded && p.generationNamed(x.Name) == nil {
+			p.addRetired(x)
 		}
 	}
-	p.limitHistories()
+	p.limitGenerations()
 	p.own.seq++
 	p.exportAllNext = true
 	p.clearEvictHint()

@@ -89,7 +89,7 @@ func (p *Partition) mark(l *entry) {
 	}
 	// A token bucket refills its histories one after the other. Copies of its lines only add up if
 	// they are all exported at the same instant.
-	var buf [maxHistories]*entry
+	var buf [maxGenerations]*entry
 	for _, m := range p.entriesOf(l.id, tokenFamily, buf[:0]) {
 		m.clock |= changedMask
 	}
@@ -128,9 +128,9 @@ func (p *Partition) MarkChangedAgain(ls *Export) {
 		p.exportAllNext = true
 		return
 	}
-	for i := range ls.Histories {
-		c := &ls.Histories[i]
-		h := p.historyNamed(c.Name)
+	for i := range ls.Generations {
+		c := &ls.Generations[i]
+		h := p.generationNamed(c.Name)
 		if h == nil {
 			p.exportAllNext = true
 			return
@@ -141,7 +141,7 @@ func (p *Partition) MarkChangedAgain(ls *Export) {
 	}
 }
 
-func (p *Partition) markRecordChanged(h *history, r *Record, at bucket.Instant) {
+func (p *Partition) markRecordChanged(h *generation, r *Record, at bucket.Instant) {
 	if r.ID.short() {
 		return
 	}

@@ -50,19 +50,19 @@ func TestSeq(t *testing.T) {
 		rose("the first change after it", true)
 	}
 	p.ExportAll(noon, false)
-	p.SetHistory(HistoryName{Epoch: 2})
+	p.SetGeneration(GenerationName{Epoch: 2})
 	rose("a new history", false)
 	if !p.ExportChanges(noon, false).Full {
 		t.Error("who has the copy is not told of the new history")
 	}
 	s := openPartition(10)
-	s.SetHistory(HistoryName{Epoch: 5})
+	s.SetGeneration(GenerationName{Epoch: 5})
 	allowed(t, s, noon, 1, w)
 	p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
 	rose("a history that is absorbed", true)
 	p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
 	rose("and once more", false)
-	p.SetHistory(HistoryName{Epoch: 5})
+	p.SetGeneration(GenerationName{Epoch: 5})
 	rose("going on with an old history", false)
 	allowed(t, p, noon, 1, w)
 	rose("a hit under it", true)
@@ -162,10 +162,10 @@ func TestMarkChangedAgainWhenShut(t *testing.T) {
 func TestTokenLinesTravelTogether(t *testing.T) {
 	p, q := openPartition(10), openPartition(10)
 	w := want(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 60), "k")
-	p.SetHistory(HistoryName{Epoch: 2})
+	p.SetGeneration(GenerationName{Epoch: 2})
 	allowed(t, p, noon, 20, w)
 	s := openPartition(10)
-	s.SetHistory(HistoryName{Epoch: 1})
+	s.SetGeneration(GenerationName{Epoch: 1})
 	allowed(t, s, noon, 20, w)
 	p.Merge(prepare(t, p, noon+second, s.Snapshot(noon+second, false)))
 	q.Replace(prepare(t, q, noon+11*second, p.ExportAll(noon+11*second, false))) // the own line is refilled first
@@ -194,7 +194,7 @@ func TestUnsentChangesExpire(t *testing.T) {
 // Every change reaches the copy, while others spend, refund and expire lines.
 func TestConcurrentChangesReachTheCopy(t *testing.T) {
 	p, q := openPartition(10000), openPartition(10000)
-	p.SetHistory(HistoryName{Epoch: 1})
+	p.SetGeneration(GenerationName{Epoch: 1})
 	limits := []bucket.Limit{sliding(1<<30, time.Minute), withAlgorithm(sliding(1<<30, time.Hour), bucket.FixedWindow, 0), sliding(8, time.Minute)}
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
 	var takers sync.WaitGroup

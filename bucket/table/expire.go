@@ -23,10 +23,10 @@ func (p *Partition) expire(now bucket.Instant) int {
 
 func (p *Partition) expireLocked(now bucket.Instant) int {
 	dropped := 0
-	for h := range p.histories {
+	for h := range p.generations {
 		dropped += p.expireIn(&h.entryTable, now)
 	}
-	p.dropEmptyHistories()
+	p.dropEmptyGenerations()
 	p.release(dropped)
 	p.table.expired.Add(uint64(dropped))
 	return dropped
@@ -66,7 +66,7 @@ func (p *Partition) trim(now bucket.Instant, part float64) (dropped int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	dropped = p.evictShare(now, part, func() bool { return true })
-	for h := range p.histories {
+	for h := range p.generations {
 		p.shrink(&h.entryTable, 8)
 	}
 	return dropped

@@ -44,7 +44,7 @@ func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 		allowed(t, p, noon, 30, want(tokens, strconv.Itoa(i))) // refilled after 30 s
 		allowed(t, p, noon, 1, want(sliding(5, 10*time.Second), strconv.Itoa(i)))
 	}
-	p.SetHistory(HistoryName{Epoch: 2})
+	p.SetGeneration(GenerationName{Epoch: 2})
 	for i := range keys {
 		allowed(t, p, noon+second, 30, want(tokens, strconv.Itoa(i))) // refilled after the first: after 60 s
 		allowed(t, p, noon+second, 1, want(sliding(5, 10*time.Second), strconv.Itoa(i)))

@@ -20,17 +20,17 @@ type Export struct {
 	// Full: these are all lines of the partition. Otherwise they are those that changed since the
 	// export before.
 	Full bool
-	// Histories are at most four, the own one first, each name once.
-	Histories []HistoryCopy
-	// Past are histories that the partition no longer has.
-	Past []PastHistory
+	// Generations are at most four, the own one first, each name once.
+	Generations []GenerationExport
+	// Retired are histories that the partition no longer has.
+	Retired []RetiredGeneration
 
 	at bucket.Instant // when they were exported, by the exporting node's clock; 0 after they have travelled
 }
 
-// A HistoryCopy is a history, or a part of it.
-type HistoryCopy struct {
-	Name HistoryName
+// A GenerationExport is a history, or a part of it.
+type GenerationExport struct {
+	Name GenerationName
 	// Seq orders the copies of one history: the larger one is newer.
 	Seq uint64
 	// Records are sorted by ID.
@@ -40,8 +40,8 @@ type HistoryCopy struct {
 // Len returns how many lines there are.
 func (ls *Export) Len() int {
 	n := 0
-	for i := range ls.Histories {
-		n += len(ls.Histories[i].Records)
+	for i := range ls.Generations {
+		n += len(ls.Generations[i].Records)
 	}
 	return n
 }
@@ -51,15 +51,15 @@ func (ls *Export) DropExpired(after time.Duration) {
 	// The lines of a token bucket in several histories refill one after the other (sum.go), so
 	// their times add up.
 	refills := map[ID]bucket.Instant{}
-	for _, c := range ls.Histories {
+	for _, c := range ls.Generations {
 		for i := range c.Records {
-			if r := &c.Records[i]; r.kind() == token && len(ls.Histories) > 1 {
+			if r := &c.Records[i]; r.kind() == token && len(ls.Generations) > 1 {
 				refills[r.ID] += r.left()
 			}
 		}
 	}
-	for i := range ls.Histories {
-		c := &ls.Histories[i]
+	for i := range ls.Generations {
+		c := &ls.Generations[i]
 		c.Records = slices.DeleteFunc(c.Records, func(r Record) bool { return max(r.left(), refills[r.ID]) <= bucket.Instant(0).Add(after) })
 	}
 }
@@ -109,8 +109,8 @@ func (p *Partition) export(ls *Export, now bucket.Instant, all, shortWindows, un
 	ls.Seq = p.own.seq
 	ls.Full = all
 	ls.at = now
-	ls.Past, ls.Histories = append(ls.Past[:0], p.pastHistories...), ls.Histories[:0]
-	for h := range p.histories {
+	ls.Retired, ls.Generations = append(ls.Retired[:0], p.retired...), ls.Generations[:0]
+	for h := range p.generations {
 		c := ls.add(h.name, h.seq)
 		if !all && !shortWindows {
 			h.eachChanged(&p.changedRanges, func(l *entry) { c.Records = append(c.Records, p.record(l, now)) })
@@ -131,14 +131,14 @@ func (p *Partition) export(ls *Export, now bucket.Instant, all, shortWindows, un
 			}
 		}
 		if len(c.Records) == 0 && h != &p.own {
-			ls.Histories = ls.Histories[:len(ls.Histories)-1]
+			ls.Generations = ls.Generations[:len(ls.Generations)-1]
 		}
 	}
 	return ls
 }
 
 // eachChanged calls f with every changed line in these ranges of keys, and unmarks it.
-func (h *history) eachChanged(ranges *keyRanges, f func(*entry)) {
+func (h *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
 	if h.count == 0 {
 		return
 	}
@@ -160,14 +160,14 @@ func (h *history) eachChanged(ranges *keyRanges, f func(*entry)) {
 }
 
 // add adds a history without records, and reuses the memory of one that was there before.
-func (ls *Export) add(name HistoryName, seq uint64) *HistoryCopy {
-	n := len(ls.Histories)
-	if n == cap(ls.Histories) {
-		ls.Histories = append(ls.Histories, HistoryCopy{})
+func (ls *Export) add(name GenerationName, seq uint64) *GenerationExport {
+	n := len(ls.Generations)
+	if n == cap(ls.Generations) {
+		ls.Generations = append(ls.Generations, GenerationExport{})
 	} else {
-		ls.Histories = ls.Histories[:n+1]
+		ls.Generations = ls.Generations[:n+1]
 	}
-	c := &ls.Histories[n]
+	c := &ls.Generations[n]
 	c.Name = name
 	c.Seq = seq
 	c.Records = c.Records[:0]

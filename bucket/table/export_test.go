@@ -35,7 +35,7 @@ func newPair(t testing.TB, seed uint64) *pair {
 	p := &pair{t: t, r: r, holder: openPartition(1000), copy: openPartition(1000), now: noon, shift: bucket.Instant(r.Int64N(int64(5 * minute)))}
 	// fixed windows end at the same time on both clocks, so that only the copy makes a difference
 	p.shift -= p.shift % minute
-	p.holder.SetHistory(HistoryName{Epoch: 1, StartID: seed})
+	p.holder.SetGeneration(GenerationName{Epoch: 1, StartID: seed})
 	return p
 }
 
@@ -181,7 +181,7 @@ func TestCopyAnswersAsTheHolder(t *testing.T) {
 		for range 30 {
 			p.step()
 			if p.r.IntN(10) == 0 {
-				p.holder.SetHistory(HistoryName{Epoch: uint64(p.now)})
+				p.holder.SetGeneration(GenerationName{Epoch: uint64(p.now)})
 				p.note("claim")
 			}
 		}
@@ -204,7 +204,7 @@ func TestChangesKeepTheCopyEqual(t *testing.T) {
 			p.step()
 		}
 		if p.r.IntN(3) == 0 {
-			p.holder.SetHistory(HistoryName{Epoch: 2})
+			p.holder.SetGeneration(GenerationName{Epoch: 2})
 			p.step()
 		}
 		p.sendAll()
@@ -213,7 +213,7 @@ func TestChangesKeepTheCopyEqual(t *testing.T) {
 				p.step()
 			}
 			if p.r.IntN(20) == 0 {
-				s := newSource(seed, HistoryName{Epoch: 9, StartID: uint64(p.now)})
+				s := newSource(seed, GenerationName{Epoch: 9, StartID: uint64(p.now)})
 				s.now = p.now - 10*second
 				s.spend(5)
 				if s.now <= p.now {
@@ -233,7 +233,7 @@ func TestChangesKeepTheCopyEqual(t *testing.T) {
 
 func ids(p *Partition) map[ID]bool {
 	m := map[ID]bool{}
-	for h := range p.histories {
+	for h := range p.generations {
 		for i := range h.places() {
 			if l := h.at(i); !l.empty() {
 				m[l.id] = true
@@ -245,7 +245,7 @@ func ids(p *Partition) map[ID]bool {
 
 func dump(p *Partition) string {
 	s := ""
-	for h := range p.histories {
+	for h := range p.generations {
 		s += fmt.Sprint(h.name, h.seq)
 		for i := range h.places() {
 			if l := *h.at(i); !l.empty() {

@@ -48,9 +48,9 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 // leaveOut takes up to k lines out of pr that deny nothing and that the partition does not have. It
 // returns how many.
 func (p *Partition) leaveOut(pr *Prepared, k int) (n int) {
-	for i := range pr.histories {
-		c := &pr.histories[i]
-		h := p.historyNamed(c.name)
+	for i := range pr.generations {
+		c := &pr.generations[i]
+		h := p.generationNamed(c.name)
 		c.entries = slices.DeleteFunc(c.entries, func(l entry) bool {
 			if n >= k || l.denying() || (h != nil && h.find(l.id, l.family()) != nil) {
 				return false

@@ -25,14 +25,14 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 		}},
 		{"changes", 3, func(t *testing.T, from, to *Partition) error {
 			to.SetState(Shut, 0)
-			to.SetHistory(HistoryName{Epoch: 1})
+			to.SetGeneration(GenerationName{Epoch: 1})
 			var pr Prepared
 			err := to.PrepareWhatFits(&pr, noon, from.ExportChanges(noon, false))
 			to.Apply(&pr)
 			return err
 		}},
 		{"what another node had spent", 1, func(t *testing.T, from, to *Partition) error {
-			to.SetHistory(HistoryName{Epoch: 2})
+			to.SetGeneration(GenerationName{Epoch: 2})
 			var pr Prepared
 			err := to.PrepareWhatFits(&pr, noon, from.ExportAll(noon, false))
 			to.Merge(&pr)
@@ -41,7 +41,7 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 	} {
 		t.Run(way.name, func(t *testing.T) {
 			from := openPartition(100)
-			from.SetHistory(HistoryName{Epoch: 1})
+			from.SetGeneration(GenerationName{Epoch: 1})
 			from.exportAllNext = false
 			for i := range begun {
 				allowed(t, from, noon, 1, want(sliding(5, time.Hour), fmt.Sprint("begun", i)))

@@ -25,9 +25,9 @@ import (
 
 // foldOldest folds the two others with the lowest names.
 func (p *Partition) foldOldest() {
-	slices.SortFunc(p.others, func(a, b *history) int { return a.name.compare(b.name) })
+	slices.SortFunc(p.others, func(a, b *generation) int { return a.name.compare(b.name) })
 	older, newer := p.others[0], p.others[1]
-	past := []PastHistory{{older.name, folded}, {newer.name, folded}}
+	past := []RetiredGeneration{{older.name, folded}, {newer.name, folded}}
 	name := foldedName(older.name, newer.name)
 	to, from := newer, older // the smaller one is put into the larger one
 	if from.count > to.count {
@@ -51,9 +51,9 @@ func (p *Partition) foldOldest() {
 	}
 	p.release(fewer)
 	p.dropRow(from)
-	twin := p.historyNamed(name)
+	twin := p.generationNamed(name)
 	to.name, to.seq = name, addSat(older.seq, newer.seq)
-	p.others = slices.DeleteFunc(p.others, func(h *history) bool { return h == from })
+	p.others = slices.DeleteFunc(p.others, func(h *generation) bool { return h == from })
 	if twin != nil {
 		// Another node has folded the same two, and its result was merged here. Of two copies of a
 		// history the newer one counts. With both, no other node would take the partition.
@@ -62,9 +62,9 @@ func (p *Partition) foldOldest() {
 		}
 		p.release(twin.count)
 		p.dropRow(twin)
-		p.others = slices.DeleteFunc(p.others, func(h *history) bool { return h == twin })
+		p.others = slices.DeleteFunc(p.others, func(h *generation) bool { return h == twin })
 	}
-	p.addPast(past...)
+	p.addRetired(past...)
 	p.table.folded.Add(1)
 	p.exportAllNext = true
 	p.clearEvictHint()
@@ -72,10 +72,10 @@ func (p *Partition) foldOldest() {
 
 // foldedName returns the name of two histories in one. Its epoch is that of the later one, and its
 // start ID is no node's.
-func foldedName(a, b HistoryName) HistoryName {
+func foldedName(a, b GenerationName) GenerationName {
 	x := (a.Epoch+1)*0x9e3779b97f4a7c15 ^ a.StartID
 	x = bits.RotateLeft64(x*0xbf58476d1ce4e5b9, 31) ^ (b.Epoch+1)*0x94d049bb133111eb ^ b.StartID
-	return HistoryName{max(a.Epoch, b.Epoch), x * 0x9e3779b97f4a7c15}
+	return GenerationName{max(a.Epoch, b.Epoch), x * 0x9e3779b97f4a7c15}
 }
 
 // foldLine adds what l counts to m. Both are still in their histories.
@@ -147,7 +147,7 @@ func (p *Partition) foldToken(m, l *entry) {
 		older, newer = newer, older
 	}
 	at := newer.writtenAt()
-	var buf [maxHistories]*entry
+	var buf [maxGenerations]*entry
 	var before []*entry
 	for _, other := range p.entriesOf(l.id, tokenFamily, buf[:0]) {
 		if other != l && other != m && other.writtenAt() <= at {

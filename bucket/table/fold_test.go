@@ -14,7 +14,7 @@ import (
 func foldedAndNot(t testing.TB, seed uint64, others int) (apart, together *Partition, now bucket.Instant) {
 	apart, now = openPartition(1000), noon+110*second
 	for n := range uint64(others) {
-		s := newSource(seed, HistoryName{Epoch: n + 1})
+		s := newSource(seed, GenerationName{Epoch: n + 1})
 		s.now = now - 40*second - bucket.Instant(s.r.Int64N(int64(40*second)))
 		for range 40 {
 			s.spend(1)
@@ -27,7 +27,7 @@ func foldedAndNot(t testing.TB, seed uint64, others int) (apart, together *Parti
 		merge(t, apart, at, s.export(t, at))
 	}
 	r := rand.New(rand.NewPCG(seed, 8))
-	apart.SetHistory(HistoryName{Epoch: 9})
+	apart.SetGeneration(GenerationName{Epoch: 9})
 	for range r.IntN(8) {
 		w := lawWants[r.IntN(len(lawWants))]
 		take(t, apart, now, 1+r.Uint32N(w.Limit.Count/5), w)
@@ -94,7 +94,7 @@ func TestFoldingIsNeverOver(t *testing.T) {
 		end := noon + 50*second
 		p := openPartition(100)
 		for n := range uint64(2) {
-			s := newSource(seed, HistoryName{Epoch: n + 1})
+			s := newSource(seed, GenerationName{Epoch: n + 1})
 			for at := noon; at <= end; at += bucket.Instant(r.Int64N(int64(20 * second))) {
 				w := want(limit(), "k")
 				n := 1 + r.Uint32N(w.Limit.Count/2)
@@ -120,11 +120,11 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	w := want(sliding(100, time.Minute), "k")
 	var copies []*Export
 	for i := range uint64(12) {
-		p.SetHistory(HistoryName{Epoch: i + 1, StartID: i})
+		p.SetGeneration(GenerationName{Epoch: i + 1, StartID: i})
 		if out := allowed(t, p, noon+bucket.Instant(i), 1, w); out.Current != i+1 {
 			t.Fatalf("%d are used after %d claims", out.Current, i+1)
 		}
-		if hs := p.Histories(); len(hs) > maxHistories || hs[0].Name.Epoch != i+1 {
+		if hs := p.Generations(); len(hs) > maxGenerations || hs[0].Name.Epoch != i+1 {
 			t.Fatalf("%v", hs)
 		}
 		copies = append(copies, p.Snapshot(noon+bucket.Instant(i), true))
@@ -132,15 +132,15 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	if n := p.table.Stats().Folded; n != 8 {
 		t.Errorf("%d were folded", n)
 	}
-	if n := len(p.Snapshot(noon, true).Past); n != maxPast {
-		t.Errorf("%d past histories are known, want the last %d", n, maxPast)
+	if n := len(p.Snapshot(noon, true).Retired); n != maxRetired {
+		t.Errorf("%d past histories are known, want the last %d", n, maxRetired)
 	}
 	// Copies of folded histories are ignored, even with a higher Seq.
 	for _, ls := range copies[8:] {
-		for i := range ls.Histories {
-			ls.Histories[i].Seq += 100
+		for i := range ls.Generations {
+			ls.Generations[i].Seq += 100
 		}
-		ls.Histories = slices.DeleteFunc(ls.Histories, func(c HistoryCopy) bool { return p.historyNamed(c.Name) != nil })
+		ls.Generations = slices.DeleteFunc(ls.Generations, func(c GenerationExport) bool { return p.generationNamed(c.Name) != nil })
 		before := p.Seq()
 		p.Merge(prepare(t, p, noon+second, ls))
 		if out := take(t, p, noon+second, 0, w); out.Current != 12 || p.Seq() != before {
@@ -150,7 +150,7 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	// The folded history and the past names travel with the partition.
 	q := openPartition(10)
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))
-	if a, b := take(t, q, noon, 0, w).Current, len(q.pastHistories); a != 12 || b != maxPast {
+	if a, b := take(t, q, noon, 0, w).Current, len(q.retired); a != 12 || b != maxRetired {
 		t.Errorf("%d are used after a handoff, %d past histories known", a, b)
 	}
 }
@@ -163,14 +163,14 @@ func TestEqualFoldsAreOneHistory(t *testing.T) {
 		p := openPartition(10)
 		for i, n := range hits {
 			s := openPartition(10)
-			s.SetHistory(HistoryName{Epoch: uint64(i) + 1, StartID: 7})
+			s.SetGeneration(GenerationName{Epoch: uint64(i) + 1, StartID: 7})
 			for range n {
 				allowed(t, s, noon, 1, w)
 			}
 			p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
 		}
 		p.foldOldest()
-		p.SetHistory(HistoryName{Epoch: 9, StartID: uint64(hits[0])})
+		p.SetGeneration(GenerationName{Epoch: 9, StartID: uint64(hits[0])})
 		return p
 	}
 	for _, more := range [][]uint32{{5, 1, 1}, {1, 5, 1}} {
@@ -181,7 +181,7 @@ func TestEqualFoldsAreOneHistory(t *testing.T) {
 		}
 		a, b := take(t, p, noon, 0, w).Current, take(t, q, noon, 0, w).Current
 		if a != 7 || b != 7 {
-			t.Errorf("%v: %d and %d are used, in %v and %v", more, a, b, p.Histories(), q.Histories())
+			t.Errorf("%v: %d and %d are used, in %v and %v", more, a, b, p.Generations(), q.Generations())
 		}
 	}
 }
@@ -192,19 +192,19 @@ func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
 	w := want(sliding(100, time.Minute), "k")
 	p := openPartition(100)
 	for i := range uint64(3) {
-		p.SetHistory(HistoryName{Epoch: i + 1, StartID: 7})
+		p.SetGeneration(GenerationName{Epoch: i + 1, StartID: 7})
 		allowed(t, p, noon, 1, w)
 	}
 	q := openPartition(100)
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))
-	q.SetHistory(HistoryName{Epoch: 4, StartID: 8})
+	q.SetGeneration(GenerationName{Epoch: 4, StartID: 8})
 	allowed(t, q, noon, 1, w)
 	q.foldOldest()
 	p.Merge(prepare(t, p, noon, q.ExportAll(noon, true)))
 	copied := openPartition(100)
 	copied.Replace(prepare(t, copied, noon, p.ExportAll(noon, true)))
 	if out := take(t, copied, noon, 0, w); out.Current < 4 || p.table.Stats().Entries != int64(p.Len()) {
-		t.Errorf("%d are used, in %v; %d lines are counted", out.Current, p.Histories(), p.table.Stats().Entries)
+		t.Errorf("%d are used, in %v; %d lines are counted", out.Current, p.Generations(), p.table.Stats().Entries)
 	}
 }
 
@@ -214,15 +214,15 @@ func TestMergingManyHistoriesFolds(t *testing.T) {
 	side := func(first uint64) *Partition {
 		p := openPartition(10)
 		for i := range uint64(4) {
-			p.SetHistory(HistoryName{Epoch: first + i})
+			p.SetGeneration(GenerationName{Epoch: first + i})
 			allowed(t, p, noon, 10, w)
 		}
 		return p
 	}
 	p, q := side(1), side(11)
 	q.Merge(prepare(t, q, noon, p.Snapshot(noon, true)))
-	if out := take(t, q, noon, 0, w); out.Current != 80 || len(q.Histories()) != maxHistories || q.table.Stats().Entries != int64(q.Len()) {
-		t.Fatalf("%d are used, in %v", out.Current, q.Histories())
+	if out := take(t, q, noon, 0, w); out.Current != 80 || len(q.Generations()) != maxGenerations || q.table.Stats().Entries != int64(q.Len()) {
+		t.Fatalf("%d are used, in %v", out.Current, q.Generations())
 	}
 	if ls := q.ExportChanges(noon, false); !ls.Full || ls.Len() != q.Len() {
 		t.Errorf("the changes are %d lines of %d", ls.Len(), q.Len())
@@ -238,9 +238,9 @@ func TestFoldingKeepsTheNewerGrid(t *testing.T) {
 	p := openPartition(10)
 	for n, at := range []bucket.Instant{noon + 20*second, noon} {
 		s := openPartition(10)
-		s.SetHistory(HistoryName{Epoch: uint64(n) + 1})
+		s.SetGeneration(GenerationName{Epoch: uint64(n) + 1})
 		allowed(t, s, at, 30, w)
-		merge(t, p, noon+30*second+7*bucket.Instant(n)*100000, exportHistory(t, s, noon+30*second, HistoryName{Epoch: uint64(n) + 1}))
+		merge(t, p, noon+30*second+7*bucket.Instant(n)*100000, exportGeneration(t, s, noon+30*second, GenerationName{Epoch: uint64(n) + 1}))
 	}
 	newer := p.others[0].find(w.ID, slidingFamily).aux()
 	if newer == p.others[1].find(w.ID, slidingFamily).aux() {
@@ -259,13 +259,13 @@ func TestFoldedLinesDeny(t *testing.T) {
 			q := openPartition(3)
 			for n := range 2 {
 				p := openPartition(2)
-				p.SetHistory(HistoryName{Epoch: uint64(n) + 1})
+				p.SetGeneration(GenerationName{Epoch: uint64(n) + 1})
 				hits := uint32(1)
 				if n == denying {
 					hits = count
 				}
 				allowed(t, p, noon, hits, want(sliding(count, time.Minute), "k"))
-				merge(t, q, noon, exportHistory(t, p, noon, HistoryName{Epoch: uint64(n) + 1}))
+				merge(t, q, noon, exportGeneration(t, p, noon, GenerationName{Epoch: uint64(n) + 1}))
 			}
 			q.foldOldest()
 			for i := range 5 {
@@ -281,20 +281,20 @@ func TestFoldedLinesDeny(t *testing.T) {
 func TestEmptyHistoryIsForgotten(t *testing.T) {
 	p := openPartition(10)
 	w := want(sliding(10, time.Minute), "k")
-	p.SetHistory(HistoryName{Epoch: 1})
+	p.SetGeneration(GenerationName{Epoch: 1})
 	allowed(t, p, noon, 1, w)
 	old := p.Snapshot(noon, true)
 	allowed(t, p, noon, 1, w)
-	p.SetHistory(HistoryName{Epoch: 2})
+	p.SetGeneration(GenerationName{Epoch: 2})
 	p.table.Expire(noon+minute, 1)
-	if hs := p.Histories(); len(hs) != 1 {
+	if hs := p.Generations(); len(hs) != 1 {
 		t.Fatalf("%v", hs)
 	}
 	p.Merge(prepare(t, p, noon+minute, old))
-	if hs := p.Histories(); len(hs) != 1 {
+	if hs := p.Generations(); len(hs) != 1 {
 		t.Fatalf("an old copy is back: %v", hs)
 	}
-	old.Histories[0].Seq = 100
+	old.Generations[0].Seq = 100
 	p.Merge(prepare(t, p, noon+minute, old))
 	if out := take(t, p, noon+minute, 0, w); out.Current != 1 {
 		t.Fatalf("%+v", out)
@@ -307,10 +307,10 @@ func TestRefundAfterAClaim(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(10, time.Minute), sliding(100, time.Minute), withAlgorithm(sliding(100, time.Minute), bucket.FixedWindow, 0)} {
 		p := openPartition(10)
 		w := want(l, "k")
-		p.SetHistory(HistoryName{Epoch: 1})
+		p.SetGeneration(GenerationName{Epoch: 1})
 		out := allowed(t, p, noon, 4, w)
 		p.SetState(Open, 2)
-		p.SetHistory(HistoryName{Epoch: 2})
+		p.SetGeneration(GenerationName{Epoch: 2})
 		if o := refund(t, p, noon+second, 1, out.Receipt, w); o.Current != 3 {
 			t.Fatalf("%v: nothing spent here yet: %d are used, not 3", l, o.Current)
 		}
@@ -318,7 +318,7 @@ func TestRefundAfterAClaim(t *testing.T) {
 		if o := refund(t, p, noon+second, 1, mine.Receipt, w); o.Current != 7 {
 			t.Fatalf("%v: %d are used, not 7", l, o.Current)
 		}
-		if hs := p.Histories(); hs[1].Entries != 1 {
+		if hs := p.Generations(); hs[1].Entries != 1 {
 			t.Fatalf("%v: a receipt's hits left another history: %v", l, hs)
 		}
 		if o := refund(t, p, noon+second, 5, 0, w); o.Current != 2 {

@@ -36,7 +36,7 @@ func spendOfEveryKind(t *testing.T, p *Partition, now bucket.Instant, job bucket
 func TestEncodedBytesAreStable(t *testing.T) {
 	var got strings.Builder
 	p := openPartition(1000)
-	p.SetHistory(HistoryName{Epoch: 1, StartID: 2})
+	p.SetGeneration(GenerationName{Epoch: 1, StartID: 2})
 	p.ExportAll(noon, true)
 	spendOfEveryKind(t, p, noon+second, 100)
 
@@ -46,7 +46,7 @@ func TestEncodedBytesAreStable(t *testing.T) {
 	fmt.Fprintf(&got, "changes of one generation\n%s", hex.Dump(batch.Bytes(0)))
 
 	for epoch := range uint64(4) {
-		p.SetHistory(HistoryName{Epoch: epoch + 2, StartID: 3})
+		p.SetGeneration(GenerationName{Epoch: epoch + 2, StartID: 3})
 		allowed(t, p, noon+3*second, 1, scoped(mustParse(t, "200/1m"), "200/1m"))
 	}
 	batch.Add(p.ExportAll(noon+4*second, true))

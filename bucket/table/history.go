@@ -7,92 +7,92 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A HistoryName names a history: the epoch and start ID of the node that claimed the partition and
+// A GenerationName names a history: the epoch and start ID of the node that claimed the partition and
 // began it. The name stays when the partition is handed over. The zero name is that of a partition
 // that nobody has named yet.
-type HistoryName struct{ Epoch, StartID uint64 }
+type GenerationName struct{ Epoch, StartID uint64 }
 
-func (n HistoryName) compare(o HistoryName) int {
+func (n GenerationName) compare(o GenerationName) int {
 	return cmp.Or(cmp.Compare(n.Epoch, o.Epoch), cmp.Compare(n.StartID, o.StartID))
 }
 
-// A history is what was spent in a partition since a node claimed it.
+// A generation is what was spent in a partition since a node claimed it.
 //
 // A partition has more than one after a split or a crash: two nodes held it at the same time, or
 // the new holder got an older copy late. Each history has its own line for a key. All of them count
 // (sum.go), and only the own one is written.
-type history struct {
+type generation struct {
 	entryTable
 	// seq orders the copies of this history: it rises with every change. For the own history it is
 	// also the partition's count of changes (Seq), which must never fall. So when another history
 	// becomes the own one, it goes on from the larger of the two.
 	seq  uint64
-	name HistoryName // unique within the partition
+	name GenerationName // unique within the partition
 }
 
-// maxHistories is how many histories a partition may have: the own one, and three that count besides.
-const maxHistories = 4
+// maxGenerations is how many histories a partition may have: the own one, and three that count besides.
+const maxGenerations = 4
 
-// SetHistory makes the named history the one that checks write to. After a handoff the partition
+// SetGeneration makes the named history the one that checks write to. After a handoff the partition
 // has a copy of it, and the history goes on. After a claim it has none, and a new history begins.
 // The history that was written before keeps counting. If there are too many now, the two oldest of
 // the others are folded into one (fold.go).
-func (p *Partition) SetHistory(name HistoryName) {
+func (p *Partition) SetGeneration(name GenerationName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.own.name == name {
 		return
 	}
 	was := p.own
-	p.own = history{name: name, seq: was.seq}
-	if i := slices.IndexFunc(p.others, func(h *history) bool { return h.name == name }); i >= 0 {
+	p.own = generation{name: name, seq: was.seq}
+	if i := slices.IndexFunc(p.others, func(h *generation) bool { return h.name == name }); i >= 0 {
 		p.own = *p.others[i]
 		p.own.seq = max(p.own.seq, was.seq)
 		p.others = slices.Delete(p.others, i, i+1)
 	}
 	if was.count > 0 {
 		p.others = append(p.others, &was)
-		p.limitHistories()
+		p.limitGenerations()
 	} else {
-		p.rememberPast(&was)
+		p.retire(&was)
 	}
 	p.exportAllNext = true
 }
 
-// A PastHistory is a history that a partition no longer has, because all its lines expired or
+// A RetiredGeneration is a history that a partition no longer has, because all its lines expired or
 // because it was folded into another one. If a copy of it arrives late, the copy is ignored unless
 // its Seq is higher.
-type PastHistory struct {
-	Name HistoryName
+type RetiredGeneration struct {
+	Name GenerationName
 	// Seq is how far the history had come. For a folded one it is the largest number there is, so
 	// no copy is ever accepted: it would count what is already in the folded history once more.
 	Seq uint64
 }
 
-// maxPast bounds how many past histories are remembered. A copy comes late if it was on its way, or
+// maxRetired bounds how many past histories are remembered. A copy comes late if it was on its way, or
 // with a member that was cut off. Four histories may be live at a time, so eight past ones reach
 // back far enough.
-const maxPast = 8
+const maxRetired = 8
 
 // folded is PastHistory.Seq of a history that was folded.
 const folded = 1<<64 - 1
 
-func (p *Partition) addPast(past ...PastHistory) {
+func (p *Partition) addRetired(past ...RetiredGeneration) {
 	for _, x := range past {
-		if x.Name == (HistoryName{}) || x.Seq <= p.pastSeq(x.Name) {
+		if x.Name == (GenerationName{}) || x.Seq <= p.retiredSeq(x.Name) {
 			continue
 		}
-		p.pastHistories = slices.DeleteFunc(p.pastHistories, func(y PastHistory) bool { return y.Name == x.Name })
-		if len(p.pastHistories) == maxPast {
-			p.pastHistories = slices.Delete(p.pastHistories, 0, 1)
+		p.retired = slices.DeleteFunc(p.retired, func(y RetiredGeneration) bool { return y.Name == x.Name })
+		if len(p.retired) == maxRetired {
+			p.retired = slices.Delete(p.retired, 0, 1)
 		}
-		p.pastHistories = append(p.pastHistories, x)
+		p.retired = append(p.retired, x)
 	}
 }
 
-// pastSeq returns how far a past history had come, or 0.
-func (p *Partition) pastSeq(name HistoryName) uint64 {
-	for _, x := range p.pastHistories {
+// retiredSeq returns how far a past history had come, or 0.
+func (p *Partition) retiredSeq(name GenerationName) uint64 {
+	for _, x := range p.retired {
 		if x.Name == name {
 			return x.Seq
 		}
@@ -100,8 +100,8 @@ func (p *Partition) pastSeq(name HistoryName) uint64 {
 	return 0
 }
 
-// historyNamed returns the history with this name, or nil.
-func (p *Partition) historyNamed(name HistoryName) *history {
+// generationNamed returns the history with this name, or nil.
+func (p *Partition) generationNamed(name GenerationName) *generation {
 	if p.own.name == name {
 		return &p.own
 	}
@@ -113,35 +113,35 @@ func (p *Partition) historyNamed(name HistoryName) *history {
 	return nil
 }
 
-// rememberPast notes an empty history as past. The caller takes it out of the partition.
-func (p *Partition) rememberPast(h *history) {
+// retire notes an empty history as past. The caller takes it out of the partition.
+func (p *Partition) retire(h *generation) {
 	p.dropRow(h)
-	p.addPast(PastHistory{h.name, h.seq})
+	p.addRetired(RetiredGeneration{h.name, h.seq})
 }
 
-// dropEmptyHistories removes the other histories that have no lines. Checks are faster if only one
+// dropEmptyGenerations removes the other histories that have no lines. Checks are faster if only one
 // history is left.
-func (p *Partition) dropEmptyHistories() {
-	p.others = slices.DeleteFunc(p.others, func(h *history) bool {
+func (p *Partition) dropEmptyGenerations() {
+	p.others = slices.DeleteFunc(p.others, func(h *generation) bool {
 		if h.count == 0 {
-			p.rememberPast(h)
+			p.retire(h)
 		}
 		return h.count == 0
 	})
 }
 
-// limitHistories folds the oldest histories until there are at most maxHistories.
-func (p *Partition) limitHistories() {
-	if len(p.others) >= maxHistories {
-		p.dropEmptyHistories()
+// limitGenerations folds the oldest histories until there are at most maxHistories.
+func (p *Partition) limitGenerations() {
+	if len(p.others) >= maxGenerations {
+		p.dropEmptyGenerations()
 	}
-	for len(p.others) >= maxHistories {
+	for len(p.others) >= maxGenerations {
 		p.foldOldest()
 	}
 }
 
-// histories yields all histories, the own one first.
-func (p *Partition) histories(yield func(*history) bool) {
+// generations yields all histories, the own one first.
+func (p *Partition) generations(yield func(*generation) bool) {
 	if !yield(&p.own) {
 		return
 	}
@@ -154,7 +154,7 @@ func (p *Partition) histories(yield func(*history) bool) {
 
 // entriesOf appends the lines that all histories have for an ID.
 func (p *Partition) entriesOf(id ID, f family, to []*entry) []*entry {
-	for h := range p.histories {
+	for h := range p.generations {
 		if l := h.find(id, f); l != nil {
 			to = append(to, l)
 		}
@@ -171,7 +171,7 @@ func (p *Partition) expired(l *entry, now bucket.Instant) bool {
 	if l.kind() != token || len(p.others) == 0 {
 		return true
 	}
-	var buf [maxHistories]*entry
+	var buf [maxGenerations]*entry
 	ls := p.entriesOf(l.id, tokenFamily, buf[:0])
 	if !slices.Contains(ls, l) {
 		// lineTable.removeIf moves lines while it calls this, so find may miss l.

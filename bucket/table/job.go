@@ -123,7 +123,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 		out.Repeat, out.Settled = true, mark >= settledMark
 		return
 	}
-	p.eachNote(now, markID(job), func(h *history, l *entry) {
+	p.eachNote(now, markID(job), func(h *generation, l *entry) {
 		at, travelled := p.notedAt(l)
 		for i := range reqs {
 			if w := &reqs[i]; !isDuplicate(reqs, i) {

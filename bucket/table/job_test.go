@@ -63,10 +63,10 @@ func TestHugeDebtsTravel(t *testing.T) {
 		for i := range 600 {
 			do(t, p, noon, Job{Op: bucket.Charge}, bucket.MaxHits, w)
 			if i == 300 {
-				p.SetHistory(HistoryName{Epoch: 1})
+				p.SetGeneration(GenerationName{Epoch: 1})
 			}
 		}
-		p.limitHistories()
+		p.limitGenerations()
 		for len(p.others) > 1 {
 			p.foldOldest()
 		}
@@ -245,7 +245,7 @@ func TestYoungIDsStayAfterAClaim(t *testing.T) {
 	for i := range maxJobNotes {
 		do(t, p, noon+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, w)
 	}
-	p.SetHistory(HistoryName{Epoch: 2})
+	p.SetGeneration(GenerationName{Epoch: 2})
 	for _, repeat := range []bool{false, true} {
 		for i := range 100 {
 			if out := do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(maxJobNotes + i)}, 1, w); out.Repeat != repeat {

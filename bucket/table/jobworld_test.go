@@ -335,7 +335,7 @@ func (w *jobWorld) compare(s *jobSide, each []bucket.State) {
 // move hands the partition over, splits the cluster, or heals the split.
 func (w *jobWorld) move(s *jobSide) {
 	w.moves++
-	name := HistoryName{Epoch: uint64(w.moves)}
+	name := GenerationName{Epoch: uint64(w.moves)}
 	copyTo := func(p *Partition, from *jobSide, shift bucket.Instant) *Prepared {
 		return prepare(w.t, p, w.now+shift, from.p.ExportAll(w.now+from.shift, true))
 	}
@@ -352,17 +352,17 @@ func (w *jobWorld) move(s *jobSide) {
 			l.cloud(w.now) // the second side counts hits of before the split that only it has given back
 		}
 		w.sides = w.sides[:1]
-		w.note("%d merge: %v", w.now, a.p.Histories())
+		w.note("%d merge: %v", w.now, a.p.Generations())
 	case w.r.IntN(3) == 0:
 		q := openPartition(5000)
 		q.SetState(Open, uint64(w.moves+1))
 		q.Replace(copyTo(q, s, s.shift))
-		q.SetHistory(name)
+		q.SetGeneration(name)
 		w.eachHit((*jobHit).share)
 		w.sides = append(w.sides, &jobSide{p: q, bit: 2, shift: s.shift})
 		w.note("%d split", w.now)
 	case w.r.IntN(2) == 0:
-		s.p.SetHistory(name)
+		s.p.SetGeneration(name)
 		w.note("%d claim", w.now)
 		return
 	default:

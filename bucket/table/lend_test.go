@@ -346,7 +346,7 @@ func TestWhenNothingIsLent(t *testing.T) {
 		},
 		"two histories": func(p *Partition) []LimitRequest {
 			allowed(t, p, noon, 1, want(ok, "k"))
-			p.SetHistory(HistoryName{Epoch: 3})
+			p.SetGeneration(GenerationName{Epoch: 3})
 			return []LimitRequest{want(ok, "k")}
 		},
 		"nothing": func(p *Partition) []LimitRequest {

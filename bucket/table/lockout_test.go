@@ -164,7 +164,7 @@ func (w *lockoutWorld) move(s *lockoutSide) {
 	if w.moves > 3 {
 		return // with more, histories are folded, and forget a little later
 	}
-	name := HistoryName{Epoch: uint64(w.moves)}
+	name := GenerationName{Epoch: uint64(w.moves)}
 	copyTo := func(p *Partition, shift bucket.Instant) *Prepared {
 		return prepare(w.t, p, w.now+shift, s.p.ExportAll(w.now+s.shift, true))
 	}
@@ -180,7 +180,7 @@ func (w *lockoutWorld) move(s *lockoutSide) {
 		q := openPartition(100)
 		q.SetState(Open, uint64(w.moves+1))
 		q.Replace(copyTo(q, s.shift))
-		q.SetHistory(name)
+		q.SetGeneration(name)
 		other := &lockoutSide{q, s.shift, slices.Clone(s.offences)}
 		for i := range other.offences {
 			other.offences[i].copied = true
@@ -221,7 +221,7 @@ func TestFoldOffences(t *testing.T) {
 	p, q := openPartition(50), openPartition(50)
 	w := want(mustParse(t, "1/1s lockout=1m/1h"), "k")
 	for i, side := range []*Partition{p, q} {
-		side.SetHistory(HistoryName{Epoch: uint64(i + 1)})
+		side.SetGeneration(GenerationName{Epoch: uint64(i + 1)})
 		for at := noon; at <= noon+2*minute*bucket.Instant(i); at += 2 * minute { // one offence at p, and two at q
 			allowed(t, side, at, 1, w)
 			denied(t, side, at, 1, w)
@@ -230,7 +230,7 @@ func TestFoldOffences(t *testing.T) {
 	now := noon + 3*minute
 	p.Merge(prepare(t, p, now, q.ExportAll(now, true)))
 	for i := range 6 { // more histories than a partition can have
-		p.SetHistory(HistoryName{Epoch: uint64(i + 3)})
+		p.SetGeneration(GenerationName{Epoch: uint64(i + 3)})
 		allowed(t, p, now, 1, want(sliding(5, time.Hour), fmt.Sprint(i)))
 	}
 	if folded := p.table.Stats().Folded; folded == 0 {

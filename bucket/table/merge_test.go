@@ -15,14 +15,14 @@ import (
 // A source spends random hits, and exports copies of its history.
 type source struct {
 	p    *Partition
-	name HistoryName
+	name GenerationName
 	now  bucket.Instant
 	r    *rand.Rand
 }
 
-func newSource(seed uint64, name HistoryName) *source {
+func newSource(seed uint64, name GenerationName) *source {
 	p := openPartition(1000)
-	p.SetHistory(name)
+	p.SetGeneration(name)
 	return &source{p: p, name: name, now: noon, r: rand.New(rand.NewPCG(seed, name.Epoch))}
 }
 
@@ -40,21 +40,21 @@ func (s *source) spend(n int) {
 	}
 }
 
-func (s *source) export(t testing.TB, now bucket.Instant) *HistoryCopy {
+func (s *source) export(t testing.TB, now bucket.Instant) *GenerationExport {
 	t.Helper()
-	return exportHistory(t, s.p, now, s.name)
+	return exportGeneration(t, s.p, now, s.name)
 }
 
-// exportHistory exports one history.
-func exportHistory(t testing.TB, p *Partition, now bucket.Instant, name HistoryName) *HistoryCopy {
+// exportGeneration exports one history.
+func exportGeneration(t testing.TB, p *Partition, now bucket.Instant, name GenerationName) *GenerationExport {
 	t.Helper()
 	ls := p.Snapshot(now, true)
-	for i := range ls.Histories {
-		if c := &ls.Histories[i]; c.Name == name {
+	for i := range ls.Generations {
+		if c := &ls.Generations[i]; c.Name == name {
 			return c
 		}
 	}
-	t.Fatalf("no history %v of %v", name, p.Histories())
+	t.Fatalf("no history %v of %v", name, p.Generations())
 	return nil
 }
 
@@ -67,8 +67,8 @@ func prepare(t testing.TB, p *Partition, now bucket.Instant, ls *Export) *Prepar
 	return pr
 }
 
-func wholeOf(c *HistoryCopy) *Export {
-	return &Export{Seq: c.Seq, Full: true, Histories: []HistoryCopy{*c}}
+func wholeOf(c *GenerationExport) *Export {
+	return &Export{Seq: c.Seq, Full: true, Generations: []GenerationExport{*c}}
 }
 
 // usedOf describes what a partition says is used, want by want.
@@ -81,7 +81,7 @@ func usedOf(t testing.TB, p *Partition, now bucket.Instant) string {
 	return s
 }
 
-func merge(t testing.TB, p *Partition, now bucket.Instant, cs ...*HistoryCopy) {
+func merge(t testing.TB, p *Partition, now bucket.Instant, cs ...*GenerationExport) {
 	t.Helper()
 	for _, c := range cs {
 		p.Merge(prepare(t, p, now, wholeOf(c)))
@@ -93,10 +93,10 @@ func merge(t testing.TB, p *Partition, now bucket.Instant, cs ...*HistoryCopy) {
 func TestMergeLaws(t *testing.T) {
 	for seed := range uint64(histories(600)) {
 		r := rand.New(rand.NewPCG(seed, 3))
-		var all, newest []*HistoryCopy
+		var all, newest []*GenerationExport
 		end := noon + 40*second
 		for n := range uint64(1 + r.IntN(3)) {
-			s := newSource(seed, HistoryName{Epoch: n + 1, StartID: seed})
+			s := newSource(seed, GenerationName{Epoch: n + 1, StartID: seed})
 			for range 1 + r.IntN(3) {
 				s.spend(1 + r.IntN(10))
 				// All are exported at one instant, so that only the order differs.
@@ -130,7 +130,7 @@ func TestMergedHistoriesAddUp(t *testing.T) {
 		p := openPartition(1000)
 		least := make([]uint64, len(lawWants))
 		for n := range uint64(1 + seed%3) {
-			s := newSource(seed, HistoryName{Epoch: n + 1})
+			s := newSource(seed, GenerationName{Epoch: n + 1})
 			s.spend(20)
 			merge(t, p, end, s.export(t, end))
 			for i, w := range lawWants {
@@ -152,7 +152,7 @@ func TestMergedHistoriesAddUp(t *testing.T) {
 func TestManyHandoffsKeepThePhase(t *testing.T) {
 	const k = 50
 	for seed := range uint64(histories(300)) {
-		s := newSource(seed, HistoryName{Epoch: 1})
+		s := newSource(seed, GenerationName{Epoch: 1})
 		s.spend(30)
 		p := s.p
 		r := s.r
@@ -160,8 +160,8 @@ func TestManyHandoffsKeepThePhase(t *testing.T) {
 		for range k {
 			next := bucket.Instant(r.Int64N(int64(hour)))
 			q := openPartition(1000)
-			merge(t, q, s.now+next, exportHistory(t, p, s.now+shift, s.name))
-			q.SetHistory(s.name)
+			merge(t, q, s.now+next, exportGeneration(t, p, s.now+shift, s.name))
+			q.SetGeneration(s.name)
 			p, shift = q, next
 		}
 		for _, w := range lawWants {
@@ -185,14 +185,14 @@ func TestManyHandoffsKeepThePhase(t *testing.T) {
 func TestCommonPastCountsOnce(t *testing.T) {
 	w := want(sliding(200, time.Hour), "k")
 	holder := openPartition(10)
-	old := HistoryName{Epoch: 1, StartID: 11}
-	holder.SetHistory(old)
+	old := GenerationName{Epoch: 1, StartID: 11}
+	holder.SetGeneration(old)
 	allowed(t, holder, noon, 60, w)
 	backup := openPartition(10)
 	backup.Replace(prepare(t, backup, noon, holder.ExportAll(noon, false)))
 
-	own := HistoryName{Epoch: 2, StartID: 22}
-	backup.SetHistory(own)
+	own := GenerationName{Epoch: 2, StartID: 22}
+	backup.SetGeneration(own)
 	allowed(t, backup, noon+second, 5, w)
 	allowed(t, holder, noon+second, 5, w)
 
@@ -203,7 +203,7 @@ func TestCommonPastCountsOnce(t *testing.T) {
 			t.Fatalf("%d counted, not 70", out.Current)
 		}
 	}
-	if hs := backup.Histories(); len(hs) != 2 || hs[0].Name != own || hs[1].Name != old || hs[1].Entries != 1 {
+	if hs := backup.Generations(); len(hs) != 2 || hs[0].Name != own || hs[1].Name != old || hs[1].Entries != 1 {
 		t.Fatalf("%+v", hs)
 	}
 	// After it is handed back with both histories, the old one goes on.
@@ -216,7 +216,7 @@ func TestCommonPastCountsOnce(t *testing.T) {
 }
 
 func TestMergeThatDoesNotFit(t *testing.T) {
-	s := newSource(1, HistoryName{Epoch: 1})
+	s := newSource(1, GenerationName{Epoch: 1})
 	s.spend(30)
 	c := s.export(t, s.now)
 	p := openPartition(len(c.Records) + 1)
@@ -226,13 +226,13 @@ func TestMergeThatDoesNotFit(t *testing.T) {
 	if _, err := p.Prepare(s.now, wholeOf(c)); !errors.Is(err, ErrFull) {
 		t.Fatalf("%v", err)
 	}
-	if p.Len() != 2 || len(p.Histories()) != 1 || p.table.Stats().Entries != 2 {
+	if p.Len() != 2 || len(p.Generations()) != 1 || p.table.Stats().Entries != 2 {
 		t.Fatalf("%+v", p.table.Stats())
 	}
 }
 
 func TestBadRecordsAreRefused(t *testing.T) {
-	s := newSource(1, HistoryName{Epoch: 1})
+	s := newSource(1, GenerationName{Epoch: 1})
 	s.spend(60)
 	good := s.export(t, s.now)
 	merge(t, openPartition(100), s.now, good)
@@ -262,9 +262,9 @@ func TestBadRecordsAreRefused(t *testing.T) {
 
 // No records may break anything. What is accepted can be spent on, exported and merged again.
 func FuzzMerge(f *testing.F) {
-	s := newSource(7, HistoryName{Epoch: 1})
+	s := newSource(7, GenerationName{Epoch: 1})
 	s.spend(60)
-	c := exportHistory(f, s.p, s.now, s.name)
+	c := exportGeneration(f, s.p, s.now, s.name)
 	for _, r := range c.Records {
 		f.Add(r.ID.Entry>>restBits, r.Header, r.Data[0], r.Data[1], r.Data[2], r.Data[3], int64(noon))
 	}
@@ -272,7 +272,7 @@ func FuzzMerge(f *testing.F) {
 	f.Add(uint64(bucket.Month), uint64(fixed)|1<<60, uint64(1)<<63, uint64(1)<<63, uint64(1)<<63, uint64(0), int64(-5))
 	f.Fuzz(func(t *testing.T, window, clock, a, b, c, d uint64, now int64) {
 		id := ID{Key: 5, Entry: window<<restBits | 77}
-		cp := &HistoryCopy{Name: HistoryName{Epoch: 9}, Seq: 1, Records: []Record{{ID: id, Header: clock, Data: [5]uint64{a, b, c, d}}}}
+		cp := &GenerationExport{Name: GenerationName{Epoch: 9}, Seq: 1, Records: []Record{{ID: id, Header: clock, Data: [5]uint64{a, b, c, d}}}}
 		p := openPartition(10)
 		pr, err := p.Prepare(bucket.Instant(now), wholeOf(cp))
 		if err != nil {
@@ -282,7 +282,7 @@ func FuzzMerge(f *testing.F) {
 			return
 		}
 		p.Merge(pr)
-		p.SetHistory(cp.Name)
+		p.SetGeneration(cp.Name)
 		w := LimitRequest{ID: id, Limit: bucket.Limit{Count: 20, Window: id.Window(), Algorithm: bucket.Algorithm(families[clock&kindMask] - slidingFamily)}}
 		if w.Limit.Algorithm == bucket.TokenBucket {
 			w.Limit.Burst = 25

@@ -27,7 +27,7 @@ func TestEveryExportIsTaken(t *testing.T) {
 			var ls *Export
 			switch r.IntN(12) {
 			case 0, 1:
-				p.SetHistory(HistoryName{Epoch: step + 1})
+				p.SetGeneration(GenerationName{Epoch: step + 1})
 			case 2:
 				p.table.Expire(now, 1)
 			case 3:
@@ -78,7 +78,7 @@ func TestCopyOfMixedChecks(t *testing.T) {
 		for step := range uint64(60) {
 			x.now += bucket.Instant(x.r.Int64N(int64(second)))
 			if x.r.IntN(12) == 0 {
-				x.holder.SetHistory(HistoryName{Epoch: step + 2})
+				x.holder.SetGeneration(GenerationName{Epoch: step + 2})
 				x.sendAll() // as nodes do after a claim
 			}
 			mixedCheck(t, x.r, x.holder, x.now, some)

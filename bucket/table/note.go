@@ -98,8 +98,8 @@ func (p *Partition) note(now bucket.Instant, id ID, lasts bucket.Window, value u
 }
 
 // eachNote calls f with the note of this ID in every history that has one which counts. f may drop it.
-func (p *Partition) eachNote(now bucket.Instant, id ID, f func(h *history, l *entry)) {
-	for h := range p.histories {
+func (p *Partition) eachNote(now bucket.Instant, id ID, f func(h *generation, l *entry)) {
+	for h := range p.generations {
 		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
 			f(h, l)
 		}
@@ -110,20 +110,20 @@ func (p *Partition) eachNote(now bucket.Instant, id ID, f func(h *history, l *en
 func (p *Partition) noteEnd(now bucket.Instant, l *entry) bucket.Instant {
 	end := l.fixedEnd()
 	if len(p.others) > 0 {
-		p.eachNote(now, l.id, func(_ *history, o *entry) { end = max(end, o.fixedEnd()) })
+		p.eachNote(now, l.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
 	}
 	return end
 }
 
 // hasNote reports whether any history has the note.
 func (p *Partition) hasNote(now bucket.Instant, id ID) (found bool) {
-	p.eachNote(now, id, func(*history, *entry) { found = true })
+	p.eachNote(now, id, func(*generation, *entry) { found = true })
 	return found
 }
 
 // dropNotes drops the note from all histories, and reports whether there was one.
 func (p *Partition) dropNotes(now bucket.Instant, id ID) (found bool) {
-	p.eachNote(now, id, func(h *history, l *entry) {
+	p.eachNote(now, id, func(h *generation, l *entry) {
 		found = true
 		p.dropEntry(now, h, l)
 	})
@@ -132,7 +132,7 @@ func (p *Partition) dropNotes(now bucket.Instant, id ID) (found bool) {
 
 // markOf returns what the marks of a job say, of all histories. 0: the job is not known.
 func (p *Partition) markOf(now bucket.Instant, job bucket.JobID) (value uint64) {
-	p.eachNote(now, markID(job), func(_ *history, l *entry) { value |= l.data[fixedHits] })
+	p.eachNote(now, markID(job), func(_ *generation, l *entry) { value |= l.data[fixedHits] })
 	return value
 }
 

@@ -54,7 +54,7 @@ func (w *LimitRequest) lockoutID() ID {
 // offences returns how many offences against a limit are remembered, and when the latest was. After
 // a split, two histories may know of the same ones, so they do not add up.
 func (p *Partition) offences(now bucket.Instant, w *LimitRequest) (n uint64, latest bucket.Instant) {
-	p.eachNote(now, w.lockoutID(), func(_ *history, l *entry) {
+	p.eachNote(now, w.lockoutID(), func(_ *generation, l *entry) {
 		n, latest = max(n, l.data[fixedHits]), max(latest, l.fixedStart())
 	})
 	return n, latest
@@ -108,7 +108,7 @@ func (p *Partition) noteOffences(now bucket.Instant, reqs []LimitRequest, ts []t
 // justLowered reports whether the limit is used up although its line does not deny. Then COUNT was
 // higher at the last check, and the caller was last told that hits are left.
 func (t *tally) justLowered(w *LimitRequest) bool {
-	return t.histories == 0 && t.own != nil && !t.own.denying() && t.used >= uint64(w.Limit.Most())
+	return t.generations == 0 && t.own != nil && !t.own.denying() && t.used >= uint64(w.Limit.Most())
 }
 
 // lockedState changes the state of a limit for a caller that is locked out, and has asked for n.

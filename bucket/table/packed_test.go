@@ -9,7 +9,7 @@ import (
 
 func TestPacked(t *testing.T) {
 	whole := someLines(t)
-	small := &Export{Seq: 9, Histories: []HistoryCopy{{Records: []Record{whole.Histories[0].Records[0]}}}}
+	small := &Export{Seq: 9, Generations: []GenerationExport{{Records: []Record{whole.Generations[0].Records[0]}}}}
 	var packed, arrived Packed
 	for range 2 { // the second time in the same memory
 		packed.Reset(whole.at)
@@ -22,12 +22,12 @@ func TestPacked(t *testing.T) {
 		}
 		var got Export
 		for k, want := range []*Export{small, whole, small} {
-			if err := packed.ReadInto(&got, k); err != nil || got.Seq != want.Seq || got.at != whole.at || !reflect.DeepEqual(got.Histories, want.Histories) {
+			if err := packed.ReadInto(&got, k); err != nil || got.Seq != want.Seq || got.at != whole.at || !reflect.DeepEqual(got.Generations, want.Generations) {
 				t.Fatalf("lines %d: %v\n%+v\nnot\n%+v", k, err, got, want)
 			}
 			arrived.AddBytes(packed.Bytes(k))
 		}
-		if err := arrived.ReadInto(&got, 1); err != nil || got.at != 0 || !reflect.DeepEqual(got.Histories, whole.Histories) {
+		if err := arrived.ReadInto(&got, 1); err != nil || got.at != 0 || !reflect.DeepEqual(got.Generations, whole.Generations) {
 			t.Fatalf("after the way: %v, %+v", err, got)
 		}
 		for _, bad := range [][]byte{nil, packed.Bytes(0)[:len(packed.Bytes(0))-1], append(slices.Clone(packed.Bytes(0)), 0)} {

@@ -146,15 +146,15 @@ func (x *Packed) readChanges(ls *Export, b []byte) error {
 	ls.Seq = 0
 	ls.Full = false
 	ls.at = x.at
-	ls.Past = ls.Past[:0]
-	ls.Histories = ls.Histories[:0]
+	ls.Retired = ls.Retired[:0]
+	ls.Generations = ls.Generations[:0]
 	if len(b) < changesHead {
 		return fmt.Errorf("read changes from %d bytes: %w", len(b), ErrBadExport)
 	}
 	get := binary.LittleEndian.Uint64
 	n := binary.LittleEndian.Uint32(b) &^ packedChanges
 	ls.Seq = get(b[packedHead:])
-	c := ls.add(HistoryName{get(b[packedHead+8:]), get(b[packedHead+16:])}, ls.Seq)
+	c := ls.add(GenerationName{get(b[packedHead+8:]), get(b[packedHead+16:])}, ls.Seq)
 	var r Record
 	for b = b[changesHead:]; len(b) > 0; {
 		size, stored := r.readChange(b)
@@ -168,14 +168,14 @@ func (x *Packed) readChanges(ls *Export, b []byte) error {
 			}
 		}
 		if !ok || len(c.Records) == MaxPartitionEntries {
-			ls.Histories = ls.Histories[:0]
+			ls.Generations = ls.Generations[:0]
 			return fmt.Errorf("read changed counter %d: %w", len(c.Records), ErrBadExport)
 		}
 		c.Records = append(c.Records, as)
 		b = b[size:]
 	}
 	if len(c.Records) != int(n) {
-		ls.Histories = ls.Histories[:0]
+		ls.Generations = ls.Generations[:0]
 		return fmt.Errorf("read %d of %d changed counters: %w", len(c.Records), n, ErrBadExport)
 	}
 	return nil
@@ -193,7 +193,7 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	if len(b) < changesHead || get(b[packedHead:]) != seq || !x.readArrived(b[changesHead:], now) || binary.LittleEndian.Uint32(b) != uint32(len(x.arrived))|packedChanges {
 		return false
 	}
-	name := HistoryName{get(b[packedHead+8:]), get(b[packedHead+16:])}
+	name := GenerationName{get(b[packedHead+8:]), get(b[packedHead+16:])}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	room := len(x.arrived) // as if all of them were new
@@ -201,7 +201,7 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 		return false
 	}
 	if !p.table.reserve(room) {
-		room = (&preparedHistory{entries: x.arrived}).missing(&p.own)
+		room = (&preparedGeneration{entries: x.arrived}).missing(&p.own)
 		if !p.table.reserve(room) {
 			return false
 		}

@@ -14,7 +14,7 @@ import (
 // refuses, nothing has changed.
 func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 9))
-	s := newSource(5, HistoryName{Epoch: 7, StartID: 1 << 60})
+	s := newSource(5, GenerationName{Epoch: 7, StartID: 1 << 60})
 	q := openPartition(1000)
 	q.SetState(Shut, 0)
 	q.Replace(prepare(t, q, s.now, s.p.ExportAll(s.now, false)))
@@ -91,7 +91,7 @@ func TestStoredSlotsTravel(t *testing.T) {
 		if err := x.ReadInto(&ls, 0); err != nil || ls.Len() != 1 {
 			t.Fatalf("%v, %d lines", err, ls.Len())
 		}
-		here, ok := ls.Histories[0].Records[0].entry(sent + ahead)
+		here, ok := ls.Generations[0].Records[0].entry(sent + ahead)
 		if !ok {
 			t.Fatal("the line is refused")
 		}
@@ -102,7 +102,7 @@ func TestStoredSlotsTravel(t *testing.T) {
 // Where changes of a partition do not fit, none of them is stored.
 func TestChangesWithoutRoom(t *testing.T) {
 	p, to := openPartition(10), openPartition(3)
-	p.SetHistory(HistoryName{Epoch: 1})
+	p.SetGeneration(GenerationName{Epoch: 1})
 	allowed(t, p, noon, 1, want(sliding(20, time.Minute), "a"))
 	to.SetState(Shut, 0)
 	to.Replace(prepare(t, to, noon, p.ExportAll(noon, false)))
@@ -126,7 +126,7 @@ func TestChangesWithoutRoom(t *testing.T) {
 
 // No bytes may break anything. The lines that they make can be spent on and sent on.
 func FuzzChanges(f *testing.F) {
-	s := newSource(5, HistoryName{Epoch: 7, StartID: 1 << 60})
+	s := newSource(5, GenerationName{Epoch: 7, StartID: 1 << 60})
 	s.spend(20)
 	base := s.p.ExportAll(s.now, false)
 	for range 3 {

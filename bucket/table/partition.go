@@ -48,9 +48,9 @@ type Partition struct {
 	// hasCopy: another member has a copy of these lines, so expired lines stay until their last
 	// change was exported.
 	hasCopy bool
-	own     history    // the only history that checks write to
-	epoch   uint64     // the hold under which this node decides; receipts carry a part of it
-	others  []*history // count as well, but are not written; at most maxHistories-1 between calls
+	own     generation    // the only history that checks write to
+	epoch   uint64        // the hold under which this node decides; receipts carry a part of it
+	others  []*generation // count as well, but are not written; at most maxHistories-1 between calls
 	// nothingToEvictUntil: until this instant no line here can be evicted, because all of them
 	// deny. 0: not known. Whoever adds a line or makes one stop denying calls clearEvictHint. See
 	// evict.go.
@@ -62,7 +62,7 @@ type Partition struct {
 	preparedCount int       // Prepareds that are not used yet; while there are any, nothing is evicted here
 
 	// histories that were here and must not be counted again, oldest first; at most maxPast
-	pastHistories []PastHistory
+	retired []RetiredGeneration
 	// lines that left since preparedCount rose above 0; the table still counts them, as the
 	// Prepareds may need their room
 	freedWhilePrepared int
@@ -119,13 +119,13 @@ func (p *Partition) Clear() int {
 // clearLocked returns how many lines there were. The caller must release them.
 func (p *Partition) clearLocked() int {
 	n := 0
-	for h := range p.histories {
+	for h := range p.generations {
 		n += h.count
 		p.dropRow(h)
 	}
-	p.own = history{seq: p.own.seq}
+	p.own = generation{seq: p.own.seq}
 	p.others = nil
-	p.pastHistories = nil
+	p.retired = nil
 	p.own.seq++
 	p.changedRanges = keyRanges{}
 	p.exportAllNext = false
@@ -136,7 +136,7 @@ func (p *Partition) clearLocked() int {
 }
 
 // dropRow frees the memory of a history's lines.
-func (p *Partition) dropRow(h *history) {
+func (p *Partition) dropRow(h *generation) {
 	p.table.bytes.Add(-h.bytes())
 	h.drop()
 }

@@ -31,14 +31,14 @@ func placeOf(reqs []LimitRequest) int {
 // countPlaces counts the places that jobs other than this one have.
 func (p *Partition) countPlaces(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *tally) {
 	t.own = nil
-	t.histories = 0
+	t.generations = 0
 	t.slots.valid = false
 	t.used, t.ends = 0, maxExpiry
 	key, own := placeKey(w.ID), ID{}
 	if job != 0 {
 		own = placeID(job, w)
 	}
-	for h := range p.histories {
+	for h := range p.generations {
 		places := h.ofKey(key)
 		for i := range places {
 			if l := &places[i]; l.noteCounts(now) && l.id != own && !p.countedBefore(now, h, l.id) {
@@ -72,7 +72,7 @@ func (p *Partition) dropEndedPlaces(now bucket.Instant, w *LimitRequest) {
 // freePlaces frees up to n places of a limit.
 func (p *Partition) freePlaces(now bucket.Instant, w *LimitRequest, n int) {
 	var ids []ID
-	for h := range p.histories {
+	for h := range p.generations {
 		for _, l := range h.ofKey(placeKey(w.ID)) {
 			if l.noteCounts(now) && !p.countedBefore(now, h, l.id) {
 				ids = append(ids, l.id)
@@ -86,8 +86,8 @@ func (p *Partition) freePlaces(now bucket.Instant, w *LimitRequest, n int) {
 
 // countedBefore reports whether a history before h has the same place. A job counts once, though a
 // split or a renewal may have left its place in several histories.
-func (p *Partition) countedBefore(now bucket.Instant, h *history, id ID) bool {
-	for o := range p.histories {
+func (p *Partition) countedBefore(now bucket.Instant, h *generation, id ID) bool {
+	for o := range p.generations {
 		if o == h {
 			return false
 		}

@@ -58,7 +58,7 @@ func TestPlaces(t *testing.T) {
 func TestResetFreesPlaces(t *testing.T) {
 	p, w := openPartition(100), scoped(placesLimit(3, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)
-	p.SetHistory(HistoryName{Epoch: 1})
+	p.SetGeneration(GenerationName{Epoch: 1})
 	do(t, p, noon, Job{bucket.Renew, 1}, 0, w)
 	do(t, p, noon, Job{bucket.Reserve, 2}, 1, w)
 	if out := refund(t, p, noon, 1, 0, w); out.Current != 1 {
@@ -76,7 +76,7 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 	for _, reserved := range []bool{false, true} {
 		p := openPartition(100)
 		for i := range uint64(5) {
-			p.SetHistory(HistoryName{Epoch: i + 1})
+			p.SetGeneration(GenerationName{Epoch: i + 1})
 			if reserved {
 				p.dropNotes(noon, markID(1))
 				do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)

@@ -11,8 +11,8 @@ import (
 var (
 	// ErrFull: the table or the partition would have more lines than it may.
 	ErrFull = errors.New("bucket: no capacity for the counters: the table has reached max-counters, or the partition has 65,536")
-	// ErrHistories: the lines are of more histories than a partition can have.
-	ErrHistories = errors.New("bucket: counters of more than four histories; the sender may run an incompatible release")
+	// ErrTooManyGenerations: the lines are of more histories than a partition can have.
+	ErrTooManyGenerations = errors.New("bucket: counters of more than four histories; the sender may run an incompatible release")
 	// ErrBadRecord: a record that no export makes, or records in the wrong order.
 	ErrBadRecord = errors.New("bucket: invalid counter record; the sender may run an incompatible release")
 )
@@ -21,17 +21,17 @@ var (
 // so that using them cannot fail. Every Prepared must be used by Replace, Apply, Merge or Discard.
 // Using it again does nothing. It is for one goroutine.
 type Prepared struct {
-	partition *Partition     // nil: it was used
-	asOf      bucket.Instant // when the lines were made
-	seq       uint64         // the sender's count of changes
-	full      bool           // see Lines.Whole
-	histories []preparedHistory
-	past      []PastHistory
-	reserved  int // lines that the table counts for this Prepared
+	partition   *Partition     // nil: it was used
+	asOf        bucket.Instant // when the lines were made
+	seq         uint64         // the sender's count of changes
+	full        bool           // see Lines.Whole
+	generations []preparedGeneration
+	retired     []RetiredGeneration
+	reserved    int // lines that the table counts for this Prepared
 }
 
-type preparedHistory struct {
-	name    HistoryName
+type preparedGeneration struct {
+	name    GenerationName
 	seq     uint64
 	entries []entry // sorted by ID; of changes, those that have expired are to be dropped
 }
@@ -51,17 +51,17 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Export, whatFi
 		panic("bucket: PrepareInto called with a Prepared that is still in use")
 	}
 	now = clamp(now)
-	if len(ls.Histories) > maxHistories {
-		return fmt.Errorf("prepare counters of %d histories: %w", len(ls.Histories), ErrHistories)
+	if len(ls.Generations) > maxGenerations {
+		return fmt.Errorf("prepare counters of %d histories: %w", len(ls.Generations), ErrTooManyGenerations)
 	}
 	if n := ls.Len(); n > MaxPartitionEntries {
 		return fmt.Errorf("prepare %d counters: %w", n, ErrFull)
 	}
-	past := slices.Clone(ls.Past[:min(len(ls.Past), maxPast)]) // it becomes the partition's
-	*pr = Prepared{asOf: now, seq: ls.Seq, full: ls.Full, past: past, histories: pr.histories[:0]}
-	for i := range ls.Histories {
-		c := &ls.Histories[i]
-		if slices.ContainsFunc(pr.histories, func(o preparedHistory) bool { return o.name == c.Name }) {
+	past := slices.Clone(ls.Retired[:min(len(ls.Retired), maxRetired)]) // it becomes the partition's
+	*pr = Prepared{asOf: now, seq: ls.Seq, full: ls.Full, retired: past, generations: pr.generations[:0]}
+	for i := range ls.Generations {
+		c := &ls.Generations[i]
+		if slices.ContainsFunc(pr.generations, func(o preparedGeneration) bool { return o.name == c.Name }) {
 			return fmt.Errorf("prepare history %v twice: %w", c.Name, ErrBadRecord)
 		}
 		x := pr.add(c)
@@ -94,22 +94,22 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Export, whatFi
 }
 
 // add adds a history without lines, and reuses the memory of one that was there before.
-func (pr *Prepared) add(c *HistoryCopy) *preparedHistory {
-	n := len(pr.histories)
-	if n == cap(pr.histories) {
-		pr.histories = append(pr.histories, preparedHistory{})
+func (pr *Prepared) add(c *GenerationExport) *preparedGeneration {
+	n := len(pr.generations)
+	if n == cap(pr.generations) {
+		pr.generations = append(pr.generations, preparedGeneration{})
 	} else {
-		pr.histories = pr.histories[:n+1]
+		pr.generations = pr.generations[:n+1]
 	}
-	x := &pr.histories[n]
-	*x = preparedHistory{name: c.Name, seq: c.Seq, entries: x.entries[:0]}
+	x := &pr.generations[n]
+	*x = preparedGeneration{name: c.Name, seq: c.Seq, entries: x.entries[:0]}
 	return x
 }
 
 // list appends the lines as they are at now. If the copy is whole, it leaves out those that have
 // expired. It checks that the records are sorted, that none comes twice, and that no key has too
 // many.
-func (c *HistoryCopy) list(list []entry, now bucket.Instant, whole bool) ([]entry, error) {
+func (c *GenerationExport) list(list []entry, now bucket.Instant, whole bool) ([]entry, error) {
 	list = slices.Grow(list, len(c.Records))
 	run := 0 // lines of the current key
 	for i := range c.Records {
@@ -144,8 +144,8 @@ func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 	credit := p.preparedCount == 0 // else another Prepared may count on the room of the lines that are here
 	if !pr.full || (p.gate == Shut && pr.seq == p.own.seq) {
 		// Apply adds lines one by one.
-		for _, c := range pr.histories {
-			more += c.missing(p.historyNamed(c.name))
+		for _, c := range pr.generations {
+			more += c.missing(p.generationNamed(c.name))
 		}
 		total = have + more
 	}
@@ -159,9 +159,9 @@ func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 		return max(more, n), max(total, n)
 	}
 	total = have
-	for _, c := range pr.histories {
+	for _, c := range pr.generations {
 		old := 0
-		if h := p.historyNamed(c.name); h != nil && credit {
+		if h := p.generationNamed(c.name); h != nil && credit {
 			old = h.count
 		}
 		more += max(0, len(c.entries)-old)
@@ -171,7 +171,7 @@ func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 }
 
 // missing returns how many of the lines h does not have.
-func (x *preparedHistory) missing(h *history) int {
+func (x *preparedGeneration) missing(h *generation) int {
 	k := 0
 	for i := range x.entries {
 		if l := &x.entries[i]; h == nil || h.find(l.id, l.family()) == nil {
@@ -183,7 +183,7 @@ func (x *preparedHistory) missing(h *history) int {
 
 func (pr *Prepared) len() int {
 	n := 0
-	for _, c := range pr.histories {
+	for _, c := range pr.generations {
 		n += len(c.entries)
 	}
 	return n

@@ -18,9 +18,9 @@ func partOf(tab *Table, i int) *Partition {
 	return p
 }
 
-func entriesOf(t testing.TB, n int, name HistoryName) *Export {
+func entriesOf(t testing.TB, n int, name GenerationName) *Export {
 	p := openPartition(n)
-	p.SetHistory(name)
+	p.SetGeneration(name)
 	for i := range n {
 		allowed(t, p, noon, 1, want(sliding(2, time.Hour), strconv.Itoa(i)))
 	}
@@ -30,7 +30,7 @@ func entriesOf(t testing.TB, n int, name HistoryName) *Export {
 func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 	tab := openTable(2, 10)
 	p := partOf(tab, 0)
-	old, next := entriesOf(t, 8, HistoryName{Epoch: 1}), entriesOf(t, 10, HistoryName{Epoch: 2})
+	old, next := entriesOf(t, 8, GenerationName{Epoch: 1}), entriesOf(t, 10, GenerationName{Epoch: 2})
 	p.Replace(prepare(t, p, noon, old))
 	pr := prepare(t, p, noon, next)
 	if n := tab.Stats().Entries; n != 10 {
@@ -55,7 +55,7 @@ func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 	if n := tab.Stats().Entries; n != 10 || p.Len() != 10 {
 		t.Fatalf("%d lines are counted, %d there", n, p.Len())
 	}
-	if h := p.Histories(); len(h) != 1 || h[0].Name != (HistoryName{Epoch: 2}) || p.Seq() != next.Seq {
+	if h := p.Generations(); len(h) != 1 || h[0].Name != (GenerationName{Epoch: 2}) || p.Seq() != next.Seq {
 		t.Fatalf("%v at %d", h, p.Seq())
 	}
 }
@@ -63,7 +63,7 @@ func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 func TestDiscardReleasesTheRoom(t *testing.T) {
 	tab := openTable(1, 10)
 	p := partOf(tab, 0)
-	ls := entriesOf(t, 6, HistoryName{Epoch: 1})
+	ls := entriesOf(t, 6, GenerationName{Epoch: 1})
 	pr := prepare(t, p, noon, ls)
 	for range 2 {
 		pr.Discard()
@@ -78,7 +78,7 @@ func TestDiscardReleasesTheRoom(t *testing.T) {
 		p.Replace(pr)
 		p.Apply(pr)
 		p.Merge(pr)
-		if n := tab.Stats().Entries; n != 6 || p.Len() != 6 || len(p.Histories()) != 1 {
+		if n := tab.Stats().Entries; n != 6 || p.Len() != 6 || len(p.Generations()) != 1 {
 			t.Fatalf("%d lines are counted, %d there", n, p.Len())
 		}
 	}
@@ -91,7 +91,7 @@ func TestBadLinesAreRefused(t *testing.T) {
 	rec := func(key, entry uint64) Record {
 		return Record{ID: ID{key, uint64(60000)<<restBits | entry}, Header: uint64(exact)}
 	}
-	long := HistoryCopy{}
+	long := GenerationExport{}
 	for i := range uint64(maxKeyEntries + 1) {
 		long.Records = append(long.Records, rec(7, i))
 	}
@@ -100,13 +100,13 @@ func TestBadLinesAreRefused(t *testing.T) {
 		ls   Export
 		want error
 	}{
-		{"five histories", Export{Histories: make([]HistoryCopy, 5)}, ErrHistories},
-		{"one history twice", Export{Histories: make([]HistoryCopy, 2)}, ErrBadRecord},
-		{"keys out of order", Export{Histories: []HistoryCopy{{Records: []Record{rec(2, 1), rec(1, 1)}}}}, ErrBadRecord},
-		{"lines out of order", Export{Histories: []HistoryCopy{{Records: []Record{rec(1, 2), rec(1, 1)}}}}, ErrBadRecord},
-		{"a line twice", Export{Histories: []HistoryCopy{{Records: []Record{rec(1, 1), rec(1, 1)}}}}, ErrBadRecord},
-		{"more lines of one key than it may have", Export{Histories: []HistoryCopy{long}}, ErrBadRecord},
-		{"more lines than a partition may have", Export{Histories: []HistoryCopy{{Records: make([]Record, MaxPartitionEntries)}, {Name: HistoryName{1, 1}, Records: make([]Record, 1)}}}, ErrFull},
+		{"five histories", Export{Generations: make([]GenerationExport, 5)}, ErrTooManyGenerations},
+		{"one history twice", Export{Generations: make([]GenerationExport, 2)}, ErrBadRecord},
+		{"keys out of order", Export{Generations: []GenerationExport{{Records: []Record{rec(2, 1), rec(1, 1)}}}}, ErrBadRecord},
+		{"lines out of order", Export{Generations: []GenerationExport{{Records: []Record{rec(1, 2), rec(1, 1)}}}}, ErrBadRecord},
+		{"a line twice", Export{Generations: []GenerationExport{{Records: []Record{rec(1, 1), rec(1, 1)}}}}, ErrBadRecord},
+		{"more lines of one key than it may have", Export{Generations: []GenerationExport{long}}, ErrBadRecord},
+		{"more lines than a partition may have", Export{Generations: []GenerationExport{{Records: make([]Record, MaxPartitionEntries)}, {Name: GenerationName{1, 1}, Records: make([]Record, 1)}}}, ErrFull},
 	} {
 		for _, whole := range []bool{false, true} {
 			c.ls.Full = whole
@@ -118,7 +118,7 @@ func TestBadLinesAreRefused(t *testing.T) {
 	long.Records = long.Records[:maxKeyEntries]
 	other := rec(7, 0)
 	other.Header = uint64(fixed)
-	if _, err := openPartition(1e4).Prepare(noon, &Export{Histories: []HistoryCopy{long, {Name: HistoryName{1, 1}, Records: []Record{rec(7, 0), other}}}}); err != nil {
+	if _, err := openPartition(1e4).Prepare(noon, &Export{Generations: []GenerationExport{long, {Name: GenerationName{1, 1}, Records: []Record{rec(7, 0), other}}}}); err != nil {
 		t.Errorf("as many as a key may have, and two of one ID: %v", err)
 	}
 }
@@ -141,7 +141,7 @@ func TestLinesOfAPartitionAreBounded(t *testing.T) {
 	if p.Len() != MaxPartitionEntries {
 		t.Fatalf("%d lines, an attempt among them", p.Len())
 	}
-	ls := entriesOf(t, 1, HistoryName{Epoch: 5})
+	ls := entriesOf(t, 1, GenerationName{Epoch: 5})
 	if _, err := p.Prepare(noon, ls); !errors.Is(err, ErrFull) {
 		t.Fatalf("merge one line more: %v", err)
 	}
@@ -176,7 +176,7 @@ func TestRoomIsCounted(t *testing.T) {
 					case 1:
 						p.SetState(Gate(r.IntN(3)), uint64(now))
 					case 2:
-						p.SetHistory(HistoryName{Epoch: uint64(r.IntN(7))})
+						p.SetGeneration(GenerationName{Epoch: uint64(r.IntN(7))})
 					case 3:
 						p.Clear()
 					case 4, 5, 6:
@@ -230,7 +230,7 @@ func TestRoomIsCounted(t *testing.T) {
 		for i := range parts {
 			p := tab.Partition(i)
 			n += p.Len()
-			for h := range p.histories {
+			for h := range p.generations {
 				bytes += h.bytes()
 				if err := h.check(h.count); err != nil {
 					t.Fatal(err)
@@ -249,14 +249,14 @@ func TestRoomIsCounted(t *testing.T) {
 func TestClearForgetsEverything(t *testing.T) {
 	p := openPartition(20)
 	for i := range uint64(6) {
-		p.SetHistory(HistoryName{Epoch: i + 1})
+		p.SetGeneration(GenerationName{Epoch: i + 1})
 		allowed(t, p, noon, 1, want(sliding(10, time.Minute), strconv.Itoa(int(i))))
 	}
 	seq := p.Seq()
 	if n := p.Clear(); n != 6 || p.Len() != 0 || p.table.Stats().Entries != 0 || p.table.Stats().Bytes != 0 {
 		t.Fatalf("%d lines dropped, %+v", n, p.table.Stats())
 	}
-	if h := p.Histories(); len(h) != 1 || h[0].Name != (HistoryName{}) || len(p.Snapshot(noon, true).Past) != 0 {
+	if h := p.Generations(); len(h) != 1 || h[0].Name != (GenerationName{}) || len(p.Snapshot(noon, true).Retired) != 0 {
 		t.Fatalf("%v", h)
 	}
 	if p.Seq() <= seq {

@@ -282,7 +282,7 @@ func (h *timeline) handOver() {
 	h.moves++
 	h.taken = nil
 	if h.claims && h.r.IntN(2) == 0 {
-		h.p.SetHistory(HistoryName{Epoch: uint64(h.moves)})
+		h.p.SetGeneration(GenerationName{Epoch: uint64(h.moves)})
 		h.log = append(h.log, fmt.Sprintf("%d claim", h.now))
 		return
 	}
@@ -293,7 +293,7 @@ func (h *timeline) handOver() {
 		shift = bucket.Instant(h.r.Int64N(int64(10 * minute)))
 	}
 	q.Replace(prepare(h.t, q, h.now+shift, h.p.ExportAll(h.clock(), true)))
-	h.log = append(h.log, fmt.Sprintf("%d hand over %d of %d lines to a clock %d ahead: %+v", h.now, q.Len(), h.p.Len(), shift, h.p.Histories()))
+	h.log = append(h.log, fmt.Sprintf("%d hand over %d of %d lines to a clock %d ahead: %+v", h.now, q.Len(), h.p.Len(), shift, h.p.Generations()))
 	h.p, h.shift = q, shift
 	for i, s := range h.specs {
 		if d, ok := h.entries[i].(*modelSliding); ok {
@@ -375,7 +375,7 @@ func clone(p *Partition) *Partition {
 	t := NewTable(Config{Partitions: 1, MaxEntries: p.table.MaxEntries()})
 	q := t.Partition(0)
 	q.gate, q.epoch = p.gate, p.epoch
-	q.own, q.pastHistories = p.own, p.pastHistories
+	q.own, q.retired = p.own, p.retired
 	q.own.entryTable = p.own.clone()
 	for _, h := range p.others {
 		o := *h

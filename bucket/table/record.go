@@ -94,7 +94,7 @@ func (l *entry) nearby(d bucket.Instant) bucket.Instant { return min(max(d, -2*l
 // the copy says what is missing of this history after its turn so far. Then copies of several
 // histories add up to what is missing of all.
 func (p *Partition) tokenRecord(l *entry, now bucket.Instant, r *Record) {
-	var buf [maxHistories]*entry
+	var buf [maxGenerations]*entry
 	ls := p.entriesOf(l.id, tokenFamily, buf[:0])
 	sortByWrite(ls)
 	now = max(now, l.writtenAt())

@@ -60,7 +60,7 @@ func TestStoredWindowThatBeganLongAgo(t *testing.T) {
 	p, w := openPartition(10), want(withAlgorithm(sliding(5, time.Hour), bucket.FirstHitWindow, 0), "k")
 	allowed(t, p, noon, 5, w)
 	ls := p.ExportAll(noon, false)
-	ls.Histories[0].Records[0].Data[2] = uint64(2*hour + minute)
+	ls.Generations[0].Records[0].Data[2] = uint64(2*hour + minute)
 	p.Replace(prepare(t, p, noon, ls))
 	if out := denied(t, p, noon, 1, w); out.Retry != time.Hour {
 		t.Errorf("%+v", out)
@@ -74,7 +74,7 @@ func TestRecordOfADroppedNoteFitsTheReleaseBefore(t *testing.T) {
 	do(t, p, noon, Job{bucket.Reserve, jobNumber(1)}, 1, w)
 	p.ExportAll(noon, false)
 	do(t, p, noon+second+1, Job{bucket.Settle, jobNumber(1)}, 1, w)
-	for _, r := range p.ExportChanges(noon+second, false).Histories[0].Records {
+	for _, r := range p.ExportChanges(noon+second, false).Generations[0].Records {
 		for _, d := range r.Data[1:3] {
 			if most := 2 * r.ID.Window().Micros(); r.kind() == fixed && (bucket.Instant(d) < -most || bucket.Instant(d) > most) {
 				t.Errorf("a time is more than two windows away: %+v", r)

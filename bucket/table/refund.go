@@ -81,7 +81,7 @@ func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
 	case w.Limit.Unit >= bucket.Places:
 		p.freePlaces(now, w, MaxPartitionEntries)
 	case w.Limit.Algorithm == bucket.TokenBucket:
-		for h := range p.histories {
+		for h := range p.generations {
 			if l := h.find(w.ID, tokenFamily); l != nil {
 				p.dropEntry(now, h, l)
 			}
@@ -95,7 +95,7 @@ func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
 func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits uint64) {
 	var t tally
 	p.findEntries(w, &t)
-	several := t.histories > 0
+	several := t.generations > 0
 	if several && at < 0 && w.Limit.Algorithm != bucket.TokenBucket {
 		for _, h := range p.others {
 			if l := h.find(w.ID, familyOf(w.Limit.Algorithm)); l != nil {
@@ -121,7 +121,7 @@ func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits u
 	}
 }
 
-func (p *Partition) refundEntry(now, at bucket.Instant, w *LimitRequest, hits uint64, h *history, l *entry) {
+func (p *Partition) refundEntry(now, at bucket.Instant, w *LimitRequest, hits uint64, h *generation, l *entry) {
 	if hits == 0 {
 		return
 	}
@@ -133,7 +133,7 @@ func (p *Partition) refundEntry(now, at bucket.Instant, w *LimitRequest, hits ui
 }
 
 // dropEntry drops a line that counts nothing more.
-func (p *Partition) dropEntry(now bucket.Instant, h *history, l *entry) {
+func (p *Partition) dropEntry(now bucket.Instant, h *generation, l *entry) {
 	p.noteRefund(l)
 	if p.exportsChangesOf(l) {
 		// The line stays for a moment with nothing spent, so that the next export tells the copy.

@@ -20,7 +20,7 @@ func TestResetForgetsAll(t *testing.T) {
 			for i := range uint32(6) {
 				allowed(t, p, noon, 1, withValue(w, i+1))
 				if i%3 == 2 && uint64(i/3) < claims {
-					p.SetHistory(HistoryName{Epoch: uint64(i)})
+					p.SetGeneration(GenerationName{Epoch: uint64(i)})
 				}
 			}
 			replica.Replace(prepare(t, replica, noon, p.ExportAll(noon, false)))
@@ -87,7 +87,7 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 			do(t, p, noon, Job{bucket.Reserve, jobNumber(1)}, 10, w)
 			do(t, p, noon, Job{Op: bucket.Charge}, 200, w)
 			if claimed {
-				p.SetHistory(HistoryName{Epoch: 2})
+				p.SetGeneration(GenerationName{Epoch: 2})
 			}
 			denied(t, p, noon, 1, w)
 			giveBack(p)
@@ -106,7 +106,7 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
 	p, w := openPartition(10), want(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 1000), "k")
 	allowed(t, p, noon, 100, w)
-	p.SetHistory(HistoryName{Epoch: 2})
+	p.SetGeneration(GenerationName{Epoch: 2})
 	r := allowed(t, p, noon, 100, w).Receipt
 	for _, want := range []uint64{140, 110} { // 30 have refilled
 		if out := refund(t, p, noon+30*second, 30, r, w); out.Current != want {

@@ -16,7 +16,7 @@ func TestReusedMemory(t *testing.T) {
 	from := NewTable(Config{Partitions: 1}).Partition(0)
 	a := NewTable(Config{Partitions: 1}).Partition(0)
 	b := NewTable(Config{Partitions: 1}).Partition(0)
-	from.SetHistory(HistoryName{Epoch: 1, StartID: 1})
+	from.SetGeneration(GenerationName{Epoch: 1, StartID: 1})
 	from.SetState(Open, 1)
 	limits := []bucket.Limit{{Count: 5, Window: 60_000}, {Count: 500, Window: 60_000}, {Count: 9, Window: 60_000, Algorithm: bucket.FixedWindow},
 		{Count: 9, Burst: 9, Window: 60_000, Algorithm: bucket.TokenBucket}}

@@ -12,7 +12,7 @@ import (
 // node or from a snapshot, or the collector would run all the time.
 func TestLinesArriveOutsideTheHeap(t *testing.T) {
 	from := openPartition(1000)
-	from.SetHistory(HistoryName{1, 1})
+	from.SetGeneration(GenerationName{1, 1})
 	for i := range 500 {
 		take(t, from, noon, 1, want(sliding(10, time.Hour), fmt.Sprint(i)))
 	}
@@ -37,7 +37,7 @@ func TestLinesArriveOutsideTheHeap(t *testing.T) {
 		if p.Len() != x.entries {
 			t.Errorf("%s: %d lines, want %d", x.name, p.Len(), x.entries)
 		}
-		for h := range p.histories {
+		for h := range p.generations {
 			if h.count > 0 && onHeap(h) {
 				t.Errorf("%s: %d lines are on the heap", x.name, h.count)
 			}
@@ -46,4 +46,4 @@ func TestLinesArriveOutsideTheHeap(t *testing.T) {
 }
 
 // onHeap reports whether the lines lie on the heap. Elsewhere there is room behind them.
-func onHeap(h *history) bool { return len(h.Items) == cap(h.Items) }
+func onHeap(h *generation) bool { return len(h.Items) == cap(h.Items) }

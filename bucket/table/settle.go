@@ -67,7 +67,7 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 		if reqs[i].Limit.Unit != bucket.Hits {
 			continue
 		}
-		p.eachNote(now, ticketID(job, reqs[i].ID), func(_ *history, l *entry) {
+		p.eachNote(now, ticketID(job, reqs[i].ID), func(_ *generation, l *entry) {
 			hits, found = addSat(hits, l.data[fixedHits]), true
 		})
 	}
@@ -77,7 +77,7 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 // countedAt returns when a job was counted, or -1 if that is forgotten.
 func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Instant {
 	at := bucket.Instant(-1)
-	p.eachNote(now, markID(job), func(_ *history, l *entry) { at = l.fixedStart() })
+	p.eachNote(now, markID(job), func(_ *generation, l *entry) { at = l.fixedStart() })
 	return at
 }
 
@@ -88,7 +88,7 @@ func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Insta
 // reserved for the same job, so its cost is taken from one after the other.
 func (p *Partition) settleTicket(now bucket.Instant, w *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
 	left := uint64(max(cost, 0))
-	p.eachNote(now, ticketID(job, w.ID), func(h *history, l *entry) {
+	p.eachNote(now, ticketID(job, w.ID), func(h *generation, l *entry) {
 		reserved := l.data[fixedHits]
 		at, travelled := p.notedAt(l)
 		p.dropEntry(now, h, l)
@@ -119,7 +119,7 @@ func (p *Partition) Reserved(now bucket.Instant, w *LimitRequest) (hits uint64) 
 // eachTicket calls f with each open ticket of a limit. It looks at all lines of the partition.
 func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*entry)) {
 	ticket := ticketID(0, w.ID).Entry
-	for h := range p.histories {
+	for h := range p.generations {
 		for i := range h.places() {
 			if l := h.at(i); l.id.Entry == ticket && l.kind() == fixed && l.noteCounts(now) {
 				f(l)
@@ -134,7 +134,7 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tall
 		return false
 	}
 	counter := t.own
-	if counter == nil && t.histories > 0 {
+	if counter == nil && t.generations > 0 {
 		counter = t.all[0]
 	}
 	var reserved uint64
@@ -169,13 +169,13 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tall
 
 // giveBack takes hits that were spent at an instant out of the history that they were spent in. at
 // and travelled come from notedAt.
-func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitRequest, hits uint64, h *history) {
+func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitRequest, hits uint64, h *generation) {
 	l := h.find(w.ID, familyOf(w.Limit.Algorithm))
 	if l == nil || hits == 0 {
 		return
 	}
 	if w.Limit.Algorithm == bucket.TokenBucket && len(p.others) > 0 {
-		var buf [maxHistories]*entry
+		var buf [maxGenerations]*entry
 		if len(p.entriesOf(w.ID, tokenFamily, buf[:0])) > 1 {
 			// The lines refill one after the other, as one bucket. Only the own one can be written
 			// for all.

@@ -16,7 +16,7 @@ import (
 
 // usedInAll returns how many hits count at now, of all histories.
 func (t *tally) usedInAll(w *LimitRequest, now bucket.Instant) uint64 {
-	ls := t.all[:t.histories]
+	ls := t.all[:t.generations]
 	if w.Limit.Algorithm == bucket.TokenBucket {
 		whole, frac := unrefilled(ls, now, w.Limit.Count)
 		if frac > 0 {
@@ -34,7 +34,7 @@ func (t *tally) usedInAll(w *LimitRequest, now bucket.Instant) uint64 {
 // waitInAll returns the instant at which `need` of the used hits no longer count. It searches for
 // it by halves, which is fast enough for a rare case.
 func (t *tally) waitInAll(w *LimitRequest, now bucket.Instant, need uint64) bucket.Instant {
-	ls := t.all[:t.histories]
+	ls := t.all[:t.generations]
 	var last bucket.Instant // by then all lines have expired
 	if w.Limit.Algorithm == bucket.TokenBucket {
 		last = fullAgainAt(ls)
@@ -62,13 +62,13 @@ func (t *tally) spendWithOthers(w *LimitRequest, now bucket.Instant) {
 		t.writeTokenSum(now, w.Limit.Count, t.amount, 0)
 		return
 	case bucket.SlidingWindow:
-		for _, l := range t.all[:t.histories] {
+		for _, l := range t.all[:t.generations] {
 			if now < l.expiry() {
 				now = max(now, l.expiry()-l.span())
 			}
 		}
 	case bucket.FixedWindow:
-		for _, l := range t.all[:t.histories] {
+		for _, l := range t.all[:t.generations] {
 			if t.own.fixedEnd() <= now && now < l.fixedEnd() {
 				now = max(now, l.fixedStart())
 			}
@@ -76,7 +76,7 @@ func (t *tally) spendWithOthers(w *LimitRequest, now bucket.Instant) {
 	case bucket.FirstHitWindow:
 		// A window that another history has begun goes on in the own line, and ends when it would have.
 		end := now
-		for _, l := range t.all[:t.histories] {
+		for _, l := range t.all[:t.generations] {
 			end = max(end, l.fixedEnd())
 		}
 		if t.own.fixedEnd() <= now && now < end {
@@ -133,7 +133,7 @@ func fullAgainAt(ls []*entry) bucket.Instant {
 // refills the others first. That is why what is missing of them is subtracted as if they were
 // alone.
 func (t *tally) writeTokenSum(now bucket.Instant, count uint32, spend, give uint64) {
-	ls := t.all[:t.histories]
+	ls := t.all[:t.generations]
 	for _, l := range ls {
 		now = max(now, l.writtenAt())
 	}
@@ -142,7 +142,7 @@ func (t *tally) writeTokenSum(now bucket.Instant, count uint32, spend, give uint
 		t.own.data[tokenNotFullSince] = uint64(now)
 	}
 	all := t.all
-	others := slices.DeleteFunc(all[:t.histories], func(l *entry) bool { return l == t.own })
+	others := slices.DeleteFunc(all[:t.generations], func(l *entry) bool { return l == t.own })
 	othersWhole, othersFrac := unrefilled(others, now, count)
 	span := uint64(t.own.span())
 	if othersFrac > frac {
@@ -163,7 +163,7 @@ func (t *tally) writeTokenSum(now bucket.Instant, count uint32, spend, give uint
 // since.
 func (t *tally) tokenRefundable(at bucket.Instant, count uint32, hits uint64) uint64 {
 	last := at
-	for _, l := range t.all[:t.histories] {
+	for _, l := range t.all[:t.generations] {
 		last = max(last, l.writtenAt())
 	}
 	whole, _ := spentAfter(hits, 0, uint64(last-at), count, uint64(t.own.span()))

@@ -166,7 +166,7 @@ func (p *Partition) spendTally(now bucket.Instant, w *LimitRequest, t *tally) {
 	switch {
 	case t.slots.valid:
 		t.own.slotsAdd(&t.slots, now, t.amount)
-	case t.histories == 0:
+	case t.generations == 0:
 		t.own.spend(now, w, t.amount)
 	default:
 		t.spendWithOthers(w, now)
@@ -228,7 +228,7 @@ func (p *Partition) markAllDenying(w *LimitRequest, t *tally) {
 	if t.own != nil {
 		p.markDenying(t.own)
 	}
-	for _, l := range t.all[:t.histories] {
+	for _, l := range t.all[:t.generations] {
 		p.markDenying(l)
 	}
 }
@@ -257,7 +257,7 @@ func (p *Partition) insert(id ID, k kind) *entry {
 }
 
 // insertIn is insert for any history. Its callers must call clearEvictHint.
-func (p *Partition) insertIn(h *history, id ID, k kind) *entry {
+func (p *Partition) insertIn(h *generation, id ID, k kind) *entry {
 	before := h.bytes()
 	h.grow(1)
 	l := h.insert(id, k)

@@ -435,7 +435,7 @@ func TestFirstHitWindow(t *testing.T) {
 			q.Replace(prepare(t, q, began+31*second, p.ExportAll(began+31*second, true)))
 			return q
 		},
-		"it is claimed": func(p *Partition) *Partition { p.SetHistory(HistoryName{Epoch: 7}); return p },
+		"it is claimed": func(p *Partition) *Partition { p.SetGeneration(GenerationName{Epoch: 7}); return p },
 	} {
 		p := openPartition(100)
 		allowed(t, p, began, 1, w)

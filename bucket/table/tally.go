@@ -10,14 +10,14 @@ import (
 // spends. After a split or a crash a partition has several histories (doc.go), and the want may
 // have a line in each.
 type tally struct {
-	own       *entry               // the line to spend on; nil: there is none yet
-	all       [maxHistories]*entry // the lines of all histories, if another one than the own has a line
-	histories int                  // how many there are in all; 0: at most the own one
-	used      uint64               // what counts now, in all histories: hits, jobs that run, or different values
-	fits      bool                 // used and what the check spends are within the limit
-	amount    uint64               // what to spend
-	ends      bucket.Instant       // when the first of the jobs or values that count will end
-	locked    bucket.Instant       // until when the caller is locked out (offence.go); 0: it is not
+	own         *entry                 // the line to spend on; nil: there is none yet
+	all         [maxGenerations]*entry // the lines of all histories, if another one than the own has a line
+	generations int                    // how many there are in all; 0: at most the own one
+	used        uint64                 // what counts now, in all histories: hits, jobs that run, or different values
+	fits        bool                   // used and what the check spends are within the limit
+	amount      uint64                 // what to spend
+	ends        bucket.Instant         // when the first of the jobs or values that count will end
+	locked      bucket.Instant         // until when the caller is locked out (offence.go); 0: it is not
 	// how the hits in own lie in time; valid only if own has slots and is the only line
 	slots slotView
 }
@@ -64,19 +64,19 @@ func (w *LimitRequest) amount(hits uint64) uint64 {
 // findEntries finds the want's lines in all histories.
 func (p *Partition) findEntries(w *LimitRequest, t *tally) {
 	f := familyOf(w.Limit.Algorithm)
-	t.own, t.histories = p.own.find(w.ID, f), 0
+	t.own, t.generations = p.own.find(w.ID, f), 0
 	if len(p.others) == 0 {
 		return
 	}
 	if all := p.entriesOf(w.ID, f, t.all[:0]); len(all) > 1 || t.own == nil {
-		t.histories = len(all)
+		t.generations = len(all)
 	}
 }
 
 func (t *tally) countUsed(w *LimitRequest, now bucket.Instant) {
 	t.slots.valid = false
 	switch l := t.own; {
-	case t.histories > 0:
+	case t.generations > 0:
 		t.used = t.usedInAll(w, now)
 	case l == nil || now >= l.expiry():
 		t.used = 0
@@ -102,7 +102,7 @@ func (t *tally) timeUntil(w *LimitRequest, now bucket.Instant, need uint64) time
 	switch {
 	case t.slots.valid:
 		at = t.slots.wait(need, t.own.expiry())
-	case t.histories == 0:
+	case t.generations == 0:
 		at = t.own.waitUntil(now, w.Limit.Count, need)
 	default:
 		at = t.waitInAll(w, now, need)

@@ -50,6 +50,6 @@ func (p *Partition) noteExceeded(now bucket.Instant, w *LimitRequest, lasts buck
 // wasRaised reports whether a want's limit is higher than when its lockout began.
 func (p *Partition) wasRaised(now bucket.Instant, w *LimitRequest) bool {
 	exceeded := uint64(0)
-	p.eachNote(now, w.exceededID(), func(_ *history, l *entry) { exceeded = max(exceeded, l.data[fixedHits]) })
+	p.eachNote(now, w.exceededID(), func(_ *generation, l *entry) { exceeded = max(exceeded, l.data[fixedHits]) })
 	return exceeded != 0 && uint64(w.Limit.Most()) > exceeded
 }

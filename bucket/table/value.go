@@ -35,7 +35,7 @@ func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, jo
 	}
 	id, by := placeID(bucket.JobID(w.Value), w), max(uint64(job), broughtAt)
 	var end, firstBy uint64
-	p.eachNote(now, id, func(_ *history, l *entry) {
+	p.eachNote(now, id, func(_ *generation, l *entry) {
 		if end == 0 {
 			firstBy = l.data[fixedHits]
 		} else {
@@ -56,7 +56,7 @@ func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, jo
 
 // keepValues marks the notes of a limit that denies new values, so that a full table drops none.
 func (p *Partition) keepValues(w *LimitRequest) {
-	for h := range p.histories {
+	for h := range p.generations {
 		notes := h.ofKey(placeKey(w.ID))
 		for i := range notes {
 			p.markDenying(&notes[i])
@@ -76,7 +76,7 @@ func (p *Partition) takeBackValue(now, at bucket.Instant, w *LimitRequest, job b
 		return at < 0 || (by == broughtAt && began == at)
 	}
 	window := w.Limit.Window.Micros()
-	p.eachNote(now, placeID(bucket.JobID(w.Value), w), func(h *history, l *entry) {
+	p.eachNote(now, placeID(bucket.JobID(w.Value), w), func(h *generation, l *entry) {
 		end := bucket.Instant(l.data[endedBefore])
 		renewed := end != 0 && l.data[fixedHits] == broughtAgain
 		switch {
@@ -103,7 +103,7 @@ func (p *Partition) takeBackValue(now, at bucket.Instant, w *LimitRequest, job b
 func (p *Partition) roomForValueAt(now bucket.Instant, w *LimitRequest) bucket.Instant {
 	own := placeID(bucket.JobID(w.Value), w)
 	var ends []bucket.Instant
-	for h := range p.histories {
+	for h := range p.generations {
 		notes := h.ofKey(own.Key)
 		for i := range notes {
 			if l := &notes[i]; l.noteCounts(now) && l.id != own && !p.countedBefore(now, h, l.id) {

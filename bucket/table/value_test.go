@@ -227,7 +227,7 @@ func (w *valueWorld) move(s *valueSide) {
 	q.SetState(Open, uint64(w.moves+1))
 	if w.r.IntN(2) == 0 {
 		q.Replace(copyTo(q, s, s.shift))
-		q.SetHistory(HistoryName{Epoch: uint64(w.moves)})
+		q.SetGeneration(GenerationName{Epoch: uint64(w.moves)})
 		other := &valueSide{p: q, shift: s.shift, known: slices.Clone(s.known)}
 		for i := range other.known {
 			other.known[i].copied = true

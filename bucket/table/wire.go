@@ -15,10 +15,10 @@ import (
 
 // Sizes in bytes.
 const (
-	exportHeaderSize = 16
-	pastBytes        = 24
-	copyHead         = 32
-	recordBytes      = 64
+	exportHeaderSize     = 16
+	retiredSize          = 24
+	generationHeaderSize = 32
+	recordBytes          = 64
 )
 
 // ErrBadExport: these bytes were not made by AppendLines.
@@ -28,16 +28,16 @@ var ErrBadExport = errors.New("bucket: malformed counter data; it may be truncat
 func AppendExport(dst []byte, ls *Export) []byte {
 	put := binary.LittleEndian.AppendUint64
 	dst = put(dst, ls.Seq)
-	head := uint64(len(ls.Histories)) | uint64(len(ls.Past))<<8
+	head := uint64(len(ls.Generations)) | uint64(len(ls.Retired))<<8
 	if ls.Full {
 		head |= 1 << 16
 	}
 	dst = put(dst, head)
-	for _, x := range ls.Past {
+	for _, x := range ls.Retired {
 		dst = put(put(put(dst, x.Name.Epoch), x.Name.StartID), x.Seq)
 	}
-	for i := range ls.Histories {
-		c := &ls.Histories[i]
+	for i := range ls.Generations {
+		c := &ls.Generations[i]
 		dst = put(put(put(put(dst, c.Name.Epoch), c.Name.StartID), c.Seq), uint64(len(c.Records)))
 		for j := range c.Records {
 			dst = c.Records[j].append(dst)
@@ -75,7 +75,7 @@ func ReadExport(b []byte) (ls *Export, rest []byte, err error) {
 func (ls *Export) read(b []byte) (rest []byte, err error) {
 	defer func() {
 		if err != nil {
-			ls.Past, ls.Histories = ls.Past[:0], ls.Histories[:0]
+			ls.Retired, ls.Generations = ls.Retired[:0], ls.Generations[:0]
 		}
 	}()
 	get := binary.LittleEndian.Uint64
@@ -84,27 +84,27 @@ func (ls *Export) read(b []byte) (rest []byte, err error) {
 	}
 	ls.Seq = get(b)
 	ls.at = 0
-	ls.Past = ls.Past[:0]
-	ls.Histories = ls.Histories[:0]
+	ls.Retired = ls.Retired[:0]
+	ls.Generations = ls.Generations[:0]
 	head := get(b[8:])
 	b = b[exportHeaderSize:]
 	histories, past := int(head&0xff), int(head>>8&0xff)
 	ls.Full = head>>16 == 1
-	if head>>17 != 0 || histories > maxHistories || past > maxPast || len(b) < past*pastBytes {
+	if head>>17 != 0 || histories > maxGenerations || past > maxRetired || len(b) < past*retiredSize {
 		return nil, fmt.Errorf("read counters of %d histories after %d past histories: %w", histories, past, ErrBadExport)
 	}
 	for range past {
-		ls.Past = append(ls.Past, PastHistory{HistoryName{get(b), get(b[8:])}, get(b[16:])})
-		b = b[pastBytes:]
+		ls.Retired = append(ls.Retired, RetiredGeneration{GenerationName{get(b), get(b[8:])}, get(b[16:])})
+		b = b[retiredSize:]
 	}
 	left := uint64(MaxPartitionEntries)
 	for range histories {
-		if len(b) < copyHead {
+		if len(b) < generationHeaderSize {
 			return nil, fmt.Errorf("read a history from %d bytes: %w", len(b), ErrBadExport)
 		}
-		c := ls.add(HistoryName{get(b), get(b[8:])}, get(b[16:]))
+		c := ls.add(GenerationName{get(b), get(b[8:])}, get(b[16:]))
 		n := get(b[24:])
-		b = b[copyHead:]
+		b = b[generationHeaderSize:]
 		if n > left || n > uint64(len(b)/recordBytes) {
 			return nil, fmt.Errorf("read %d records from %d bytes: %w", n, len(b), ErrBadExport)
 		}

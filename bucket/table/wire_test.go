@@ -9,10 +9,10 @@ import (
 )
 
 func someLines(t testing.TB) *Export {
-	s := newSource(3, HistoryName{Epoch: 1})
+	s := newSource(3, GenerationName{Epoch: 1})
 	s.spend(40)
 	for i := range uint64(5) {
-		s.p.SetHistory(HistoryName{Epoch: i + 2, StartID: 1 << 60})
+		s.p.SetGeneration(GenerationName{Epoch: i + 2, StartID: 1 << 60})
 		s.spend(4)
 	}
 	return s.p.ExportAll(s.now, true)
@@ -20,7 +20,7 @@ func someLines(t testing.TB) *Export {
 
 func TestWireFormat(t *testing.T) {
 	ls := someLines(t)
-	if len(ls.Histories) < 2 || len(ls.Past) == 0 {
+	if len(ls.Generations) < 2 || len(ls.Retired) == 0 {
 		t.Fatal("too little to see")
 	}
 	ls.at = 0 // it is not sent
@@ -30,7 +30,7 @@ func TestWireFormat(t *testing.T) {
 		if err != nil || string(rest) != "behind" || !reflect.DeepEqual(got, ls) {
 			t.Fatalf("%v, %q left:\n%+v\nnot\n%+v", err, rest, got, ls)
 		}
-		ls = &Export{Seq: 1 << 63, Histories: []HistoryCopy{{Records: []Record{}}}}
+		ls = &Export{Seq: 1 << 63, Generations: []GenerationExport{{Records: []Record{}}}}
 	}
 }
 
@@ -43,7 +43,7 @@ func TestReadLinesRefuses(t *testing.T) {
 			t.Fatalf("the first %d bytes of %d: %v", n, len(good), err)
 		}
 	}
-	one := AppendExport(nil, &Export{Histories: []HistoryCopy{{}}})
+	one := AppendExport(nil, &Export{Generations: []GenerationExport{{}}})
 	count := len(one) - 8
 	big := append(one[:len(one):len(one)], make([]byte, (MaxPartitionEntries+1)*recordBytes)...)
 	for _, c := range []struct {
@@ -100,7 +100,7 @@ func FuzzReadLines(f *testing.F) {
 			if n := p.table.Stats().Entries; n != int64(p.Len()) {
 				t.Fatalf("%d lines are counted, %d there", n, p.Len())
 			}
-			for h := range p.histories {
+			for h := range p.generations {
 				if err := h.check(h.count); err != nil {
 					t.Fatal(err)
 				}

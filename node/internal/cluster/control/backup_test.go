@@ -20,7 +20,7 @@ var backupMessages = []testMessage{
 		lines := new(table.Packed)
 		m := &hold.Copies{Number: r.number(), Sent: 1 + r.IntN(4), Lines: lines}
 		for range m.Sent {
-			lines.Add(&table.Export{Histories: []table.HistoryCopy{r.history(r.IntN(3))}})
+			lines.Add(&table.Export{Generations: []table.GenerationExport{r.history(r.IntN(3))}})
 			m.List = append(m.List, hold.Copy{PartitionID: r.partition(), Epoch: r.number(), BaseEpoch: r.number(), BaseSeq: r.number(), Seq: r.number()})
 		}
 		return m

@@ -32,7 +32,7 @@ func BenchmarkChanges(b *testing.B) {
 			out, in := NewOutbox(&stats), NewInbox(partitions, &stats)
 			for p := range held {
 				from.Partition(p).SetState(table.Open, 1)
-				from.Partition(p).SetHistory(table.HistoryName{Epoch: 1, StartID: 1})
+				from.Partition(p).SetGeneration(table.GenerationName{Epoch: 1, StartID: 1})
 				for k := range keys {
 					spend(p, k)
 				}

@@ -295,7 +295,7 @@ func (f *fields) lines(v *hold.Lines, other *bool) {
 		*v = lines
 	}
 	if lines != nil {
-		f.size += 64 + 24*len(lines.Past) + 64*len(lines.Histories) + 64*lines.Len()
+		f.size += 64 + 24*len(lines.Retired) + 64*len(lines.Generations) + 64*lines.Len()
 	}
 }
 

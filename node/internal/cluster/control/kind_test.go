@@ -44,8 +44,8 @@ var (
 
 func releasedLines() *table.Export {
 	return &table.Export{Seq: 70001, Full: true,
-		Past: []table.PastHistory{{Name: table.HistoryName{Epoch: 1, StartID: 2}, Seq: 3}},
-		Histories: []table.HistoryCopy{{Name: table.HistoryName{Epoch: 300, StartID: 4}, Seq: 5, Records: []table.Record{
+		Retired: []table.RetiredGeneration{{Name: table.GenerationName{Epoch: 1, StartID: 2}, Seq: 3}},
+		Generations: []table.GenerationExport{{Name: table.GenerationName{Epoch: 300, StartID: 4}, Seq: 5, Records: []table.Record{
 			{ID: table.ID{Key: 0x0123456789abcdef, Entry: 60000<<28 | 5}, Header: 1 << 50, Data: [5]uint64{1, 2, 3, 4, 5}},
 		}}}}
 }

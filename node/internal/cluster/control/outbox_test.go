@@ -52,7 +52,7 @@ func list(messages []hold.Message) (s string) {
 }
 
 func linesOfN(n int) *table.Export {
-	return &table.Export{Histories: []table.HistoryCopy{{Records: make([]table.Record, n)}}}
+	return &table.Export{Generations: []table.GenerationExport{{Records: make([]table.Record, n)}}}
 }
 
 func holds(p hold.PartitionID, epoch uint64) *hold.HolderInfo {

@@ -159,7 +159,7 @@ func TestALongestReturnFitsAPacket(t *testing.T) {
 	m := &hold.Return{Hold: hold.Hold{Epoch: 1<<64 - 1, Holder: strings.Repeat("x", peer.MaxName)}}
 	lines := &table.Export{}
 	for range 4 {
-		lines.Histories = append(lines.Histories, table.HistoryCopy{Records: make([]table.Record, table.MaxPartitionEntries/4)})
+		lines.Generations = append(lines.Generations, table.GenerationExport{Records: make([]table.Record, table.MaxPartitionEntries/4)})
 	}
 	m.Lines = lines
 	if n := len(packetOf(m)); n > peer.MaxMail {

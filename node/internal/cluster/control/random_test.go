@@ -58,16 +58,16 @@ func (r random) lines() *table.Export {
 	}
 	l := &table.Export{Seq: r.number(), Full: r.bool()}
 	for range r.IntN(3) {
-		l.Past = append(l.Past, table.PastHistory{Name: table.HistoryName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64()})
+		l.Retired = append(l.Retired, table.RetiredGeneration{Name: table.GenerationName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64()})
 	}
 	for range 1 + r.IntN(3) {
-		l.Histories = append(l.Histories, r.history(r.IntN(5)))
+		l.Generations = append(l.Generations, r.history(r.IntN(5)))
 	}
 	return l
 }
 
-func (r random) history(records int) table.HistoryCopy {
-	c := table.HistoryCopy{Name: table.HistoryName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64(), Records: make([]table.Record, records)}
+func (r random) history(records int) table.GenerationExport {
+	c := table.GenerationExport{Name: table.GenerationName{Epoch: r.Uint64(), StartID: r.Uint64()}, Seq: r.Uint64(), Records: make([]table.Record, records)}
 	for i := range c.Records {
 		c.Records[i] = table.Record{ID: table.ID{Key: r.Uint64(), Entry: r.Uint64()}, Header: r.Uint64(), Data: [5]uint64{r.Uint64(), 2, r.Uint64(), 4, 5}}
 	}

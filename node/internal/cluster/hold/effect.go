@@ -27,7 +27,7 @@ type Send struct {
 type StartHolding struct {
 	Partition     int
 	Hold          Hold
-	History       table.HistoryName
+	History       table.GenerationName
 	ResumeHistory bool
 	Seq           uint64   // the partition's count of changes goes on from here
 	Handoff       *Handoff // has the last lines of a handoff; nil after a claim

@@ -40,10 +40,10 @@ type partition struct {
 
 // A holder is what a node knows of a partition that it holds.
 type holder struct {
-	unsure     bool              // it must ask the others before it decides: it was paused or deaf
-	needsRound bool              // it is unsure, and a Confirm is not enough
-	history    table.HistoryName // that it writes into
-	heldSince  time.Duration     // when this node got the hold
+	unsure     bool                 // it must ask the others before it decides: it was paused or deaf
+	needsRound bool                 // it is unsure, and a Confirm is not enough
+	history    table.GenerationName // that it writes into
+	heldSince  time.Duration        // when this node got the hold
 	// when a part of the lines was last claimed, 0: never. Some hits may be missing since then
 	claimedAt   time.Duration
 	replicas    []*replication // at most Config.Copies. The first one gets the partition if it is handed over

@@ -252,6 +252,6 @@ func TestTable(t *testing.T) {
 }
 
 // historyOf returns the history that begins with a hold.
-func historyOf(h hold.Hold) table.HistoryName {
-	return table.HistoryName{Epoch: h.Epoch, StartID: h.StartID}
+func historyOf(h hold.Hold) table.GenerationName {
+	return table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}
 }

@@ -164,7 +164,7 @@ func (m *Machine) startHolding(i int, epoch uint64, copies []string) {
 		case p.state == StateNone:
 			reason = ReasonClaimedWithoutCopy
 		}
-		x := holder{history: table.HistoryName{Epoch: h.Epoch, StartID: h.StartID}, staleCopies: copies}
+		x := holder{history: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleCopies: copies}
 		if reason != ReasonBegan || m.alone {
 			x.claimedAt = max(m.now, 1)
 		}

@@ -13,8 +13,8 @@ import (
 // simple form of package bucket: no window ends, nothing is full, and a newer copy of a history
 // replaces an older one.
 type lines struct {
-	own   table.HistoryName
-	past  map[table.HistoryName]*past
+	own   table.GenerationName
+	past  map[table.GenerationName]*past
 	seq   uint64 // count of changes
 	dirty changed
 }
@@ -45,7 +45,7 @@ func (exportedCopies) Bytes(int) []byte { return largeCopy[:] }
 var largeCopy [60_000]byte
 
 type exportedPast struct {
-	name table.HistoryName
+	name table.GenerationName
 	seq  uint64
 	keys [2]bool // the keys that are included
 	n    [2]int
@@ -66,10 +66,10 @@ func (x *exported) String() string {
 	return s
 }
 
-func newLines() *lines { return &lines{past: map[table.HistoryName]*past{}} }
+func newLines() *lines { return &lines{past: map[table.GenerationName]*past{}} }
 
-func (l *lines) names() []table.HistoryName {
-	return slices.SortedFunc(maps.Keys(l.past), func(a, b table.HistoryName) int {
+func (l *lines) names() []table.GenerationName {
+	return slices.SortedFunc(maps.Keys(l.past), func(a, b table.GenerationName) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.StartID, b.StartID))
 	})
 }
@@ -103,7 +103,7 @@ func (l *lines) take(key int) {
 	l.dirty.keys[key] = true
 }
 
-func (l *lines) setHistory(name table.HistoryName) {
+func (l *lines) setHistory(name table.GenerationName) {
 	l.own = name
 	if l.past[name] == nil {
 		l.past[name] = &past{}

@@ -157,9 +157,9 @@ func TestTheLargestPartitionFits(t *testing.T) {
 
 // The largest partition that package bucket makes fits into a block.
 func TestMaxLinesIsLargeEnough(t *testing.T) {
-	ls := &table.Export{Past: make([]table.PastHistory, 8)}
+	ls := &table.Export{Retired: make([]table.RetiredGeneration, 8)}
 	for range 4 {
-		ls.Histories = append(ls.Histories, table.HistoryCopy{Records: make([]table.Record, table.MaxPartitionEntries/4)})
+		ls.Generations = append(ls.Generations, table.GenerationExport{Records: make([]table.Record, table.MaxPartitionEntries/4)})
 	}
 	if n := len(table.AppendExport(nil, ls)); n > MaxLines {
 		t.Errorf("%d bytes, and a block has room for %d", n, MaxLines)

@@ -63,7 +63,7 @@ func (h *host) hold(epoch uint64) {
 	for i := range parts {
 		p := h.table.Partition(i)
 		p.SetState(table.Open, epoch)
-		p.SetHistory(table.HistoryName{Epoch: epoch, StartID: 5})
+		p.SetGeneration(table.GenerationName{Epoch: epoch, StartID: 5})
 		h.versions[i] = hold.Version{Epoch: epoch, StartID: 5}
 	}
 }
