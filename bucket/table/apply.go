@@ -123,7 +123,7 @@ func (p *Partition) Merge(pr *Prepared) {
 		return
 	}
 	for _, x := range pr.retired {
-		if x.Seq == folded && p.generationNamed(x.Name) == nil {
+		if x.Seq == compactedSeq && p.generationNamed(x.Name) == nil {
 			p.addRetired(x)
 		}
 	}

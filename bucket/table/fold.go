@@ -23,12 +23,12 @@ import (
 // already counted here, so it is ignored. Hits that only that copy had are lost, which is the price
 // of a fifth history.
 
-// foldOldest folds the two others with the lowest names.
-func (p *Partition) foldOldest() {
+// compactOldest folds the two others with the lowest names.
+func (p *Partition) compactOldest() {
 	slices.SortFunc(p.others, func(a, b *generation) int { return a.name.compare(b.name) })
 	older, newer := p.others[0], p.others[1]
-	past := []RetiredGeneration{{older.name, folded}, {newer.name, folded}}
-	name := foldedName(older.name, newer.name)
+	past := []RetiredGeneration{{older.name, compactedSeq}, {newer.name, compactedSeq}}
+	name := compactedName(older.name, newer.name)
 	to, from := newer, older // the smaller one is put into the larger one
 	if from.count > to.count {
 		to, from = from, to
@@ -45,7 +45,7 @@ func (p *Partition) foldOldest() {
 				*p.insertIn(to, l.id, l.kind()) = *l
 				continue
 			}
-			p.foldLine(m, l)
+			p.compactEntry(m, l)
 			fewer++
 		}
 	}
@@ -65,34 +65,34 @@ func (p *Partition) foldOldest() {
 		p.others = slices.DeleteFunc(p.others, func(h *generation) bool { return h == twin })
 	}
 	p.addRetired(past...)
-	p.table.folded.Add(1)
+	p.table.compacted.Add(1)
 	p.exportAllNext = true
 	p.clearEvictHint()
 }
 
-// foldedName returns the name of two histories in one. Its epoch is that of the later one, and its
+// compactedName returns the name of two histories in one. Its epoch is that of the later one, and its
 // start ID is no node's.
-func foldedName(a, b GenerationName) GenerationName {
+func compactedName(a, b GenerationName) GenerationName {
 	x := (a.Epoch+1)*0x9e3779b97f4a7c15 ^ a.StartID
 	x = bits.RotateLeft64(x*0xbf58476d1ce4e5b9, 31) ^ (b.Epoch+1)*0x94d049bb133111eb ^ b.StartID
 	return GenerationName{max(a.Epoch, b.Epoch), x * 0x9e3779b97f4a7c15}
 }
 
-// foldLine adds what l counts to m. Both are still in their histories.
-func (p *Partition) foldLine(m, l *entry) {
+// compactEntry adds what l counts to m. Both are still in their histories.
+func (p *Partition) compactEntry(m, l *entry) {
 	flags := (m.clock | l.clock) & denyingMask
 	switch m.kind() {
 	case fixed:
-		m.foldFixed(l)
+		m.compactFixed(l)
 	case token:
-		p.foldToken(m, l)
+		p.compactToken(m, l)
 	default:
-		m.foldSliding(l)
+		m.compactSliding(l)
 	}
 	m.clock |= flags
 }
 
-func (l *entry) foldSliding(o *entry) {
+func (l *entry) compactSliding(o *entry) {
 	var a, b [40]hitsAt
 	span := l.span()
 	newer := l
@@ -122,9 +122,9 @@ func (l *entry) foldSliding(o *entry) {
 	l.setHits(max(k, slots1), aux, last, h)
 }
 
-func (l *entry) foldFixed(o *entry) {
+func (l *entry) compactFixed(o *entry) {
 	if l.id.Window() == lockoutWindow {
-		l.foldOffences(o)
+		l.compactViolations(o)
 		return
 	}
 	earlier, later := *l, *o
@@ -139,9 +139,9 @@ func (l *entry) foldFixed(o *entry) {
 	*l = later
 }
 
-// foldToken makes one line of two, written when the later one was. It has the later one's tokens,
+// compactToken makes one line of two, written when the later one was. It has the later one's tokens,
 // and so many of the older one's that the bucket takes as long to refill as before.
-func (p *Partition) foldToken(m, l *entry) {
+func (p *Partition) compactToken(m, l *entry) {
 	older, newer := *l, *m
 	if older.writtenAt() > newer.writtenAt() {
 		older, newer = newer, older

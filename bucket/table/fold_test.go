@@ -33,7 +33,7 @@ func foldedAndNot(t testing.TB, seed uint64, others int) (apart, together *Parti
 		take(t, apart, now, 1+r.Uint32N(w.Limit.Count/5), w)
 	}
 	together = clone(apart)
-	together.foldOldest()
+	together.compactOldest()
 	return apart, together, now
 }
 
@@ -104,7 +104,7 @@ func TestFoldingIsNeverOver(t *testing.T) {
 			}
 			merge(t, p, end, s.export(t, end))
 		}
-		p.foldOldest()
+		p.compactOldest()
 		for at := end; at < end+2*minute; at += minute / 61 {
 			// Not the model's own `used`: that would take later hits for a clock that jumped back.
 			if used, least := take(t, p, at, 0, want(limit(), "k")).Current, truth.truth.after(at-minute); used < least {
@@ -129,7 +129,7 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 		}
 		copies = append(copies, p.Snapshot(noon+bucket.Instant(i), true))
 	}
-	if n := p.table.Stats().Folded; n != 8 {
+	if n := p.table.Stats().Compacted; n != 8 {
 		t.Errorf("%d were folded", n)
 	}
 	if n := len(p.Snapshot(noon, true).Retired); n != maxRetired {
@@ -169,7 +169,7 @@ func TestEqualFoldsAreOneHistory(t *testing.T) {
 			}
 			p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
 		}
-		p.foldOldest()
+		p.compactOldest()
 		p.SetGeneration(GenerationName{Epoch: 9, StartID: uint64(hits[0])})
 		return p
 	}
@@ -199,7 +199,7 @@ func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))
 	q.SetGeneration(GenerationName{Epoch: 4, StartID: 8})
 	allowed(t, q, noon, 1, w)
-	q.foldOldest()
+	q.compactOldest()
 	p.Merge(prepare(t, p, noon, q.ExportAll(noon, true)))
 	copied := openPartition(100)
 	copied.Replace(prepare(t, copied, noon, p.ExportAll(noon, true)))
@@ -246,7 +246,7 @@ func TestFoldingKeepsTheNewerGrid(t *testing.T) {
 	if newer == p.others[1].find(w.ID, slidingFamily).aux() {
 		t.Fatal("the grids are the same from the start")
 	}
-	p.foldOldest()
+	p.compactOldest()
 	if aux := p.others[0].find(w.ID, slidingFamily).aux(); aux != newer {
 		t.Errorf("the grid is at %d, not at %d", aux, newer)
 	}
@@ -267,7 +267,7 @@ func TestFoldedLinesDeny(t *testing.T) {
 				allowed(t, p, noon, hits, want(sliding(count, time.Minute), "k"))
 				merge(t, q, noon, exportGeneration(t, p, noon, GenerationName{Epoch: uint64(n) + 1}))
 			}
-			q.foldOldest()
+			q.compactOldest()
 			for i := range 5 {
 				// expires later than the denying one
 				take(t, q, noon+second, 1, want(sliding(5, time.Minute), string(rune('a'+i))))

@@ -74,8 +74,8 @@ type RetiredGeneration struct {
 // back far enough.
 const maxRetired = 8
 
-// folded is PastHistory.Seq of a history that was folded.
-const folded = 1<<64 - 1
+// compactedSeq is PastHistory.Seq of a history that was folded.
+const compactedSeq = 1<<64 - 1
 
 func (p *Partition) addRetired(past ...RetiredGeneration) {
 	for _, x := range past {
@@ -136,7 +136,7 @@ func (p *Partition) limitGenerations() {
 		p.dropEmptyGenerations()
 	}
 	for len(p.others) >= maxGenerations {
-		p.foldOldest()
+		p.compactOldest()
 	}
 }
 

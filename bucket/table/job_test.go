@@ -68,7 +68,7 @@ func TestHugeDebtsTravel(t *testing.T) {
 		}
 		p.limitGenerations()
 		for len(p.others) > 1 {
-			p.foldOldest()
+			p.compactOldest()
 		}
 		q := openPartition(100)
 		q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))

@@ -233,7 +233,7 @@ func TestFoldOffences(t *testing.T) {
 		p.SetGeneration(GenerationName{Epoch: uint64(i + 3)})
 		allowed(t, p, now, 1, want(sliding(5, time.Hour), fmt.Sprint(i)))
 	}
-	if folded := p.table.Stats().Folded; folded == 0 {
+	if folded := p.table.Stats().Compacted; folded == 0 {
 		t.Fatal("nothing was folded")
 	}
 	if out := denied(t, p, now, 1, w); out.Retry != 59*time.Minute {

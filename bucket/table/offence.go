@@ -132,8 +132,8 @@ func (t *tally) lockedState(now bucket.Instant, n uint64, s *bucket.State) {
 	s.Retry = max(s.Retry, lockout)
 }
 
-// foldOffences makes one note of two. Both may have the same offences.
-func (l *entry) foldOffences(o *entry) {
+// compactViolations makes one note of two. Both may have the same offences.
+func (l *entry) compactViolations(o *entry) {
 	l.data[fixedHits] = max(l.data[fixedHits], o.data[fixedHits])
 	l.data[fixedBegan] = max(l.data[fixedBegan], o.data[fixedBegan])
 	l.data[fixedEnds] = max(l.data[fixedEnds], o.data[fixedEnds])

@@ -95,7 +95,7 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 		l.clear(fixed)
 		l.data[fixedHits], l.data[fixedEnds] = settledMark, uint64(noon+minute)
 	}
-	a.foldFixed(&b)
+	a.compactFixed(&b)
 	if a.data[fixedHits] < settledMark {
 		t.Errorf("two settled marks in one say %x", a.data[fixedHits])
 	}

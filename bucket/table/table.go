@@ -14,7 +14,7 @@ type Table struct {
 	entries, bytes atomic.Int64
 	// These only rise; see Stats.
 	expired, evicted, full atomic.Uint64
-	folded, forgotten      atomic.Uint64
+	compacted, forgotten   atomic.Uint64
 	leftOut                atomic.Uint64
 
 	// counts the partitions that Expire has visited, so the next call goes on from there
@@ -65,7 +65,7 @@ type Stats struct {
 	// Forgotten counts marks and tickets of jobs that were dropped early, because a partition had
 	// too many (forget.go).
 	Forgotten uint64
-	Folded    uint64 // how often two histories became one because a partition had too many
+	Compacted uint64 // how often two histories became one because a partition had too many
 }
 
 // Stats returns the table's counters.
@@ -78,7 +78,7 @@ func (t *Table) Stats() Stats {
 		Evicted:   t.evicted.Load(),
 		Full:      t.full.Load(),
 		LeftOut:   t.leftOut.Load(),
-		Folded:    t.folded.Load(),
+		Compacted: t.compacted.Load(),
 		Forgotten: t.forgotten.Load(),
 	}
 }

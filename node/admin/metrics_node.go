@@ -101,7 +101,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("handoff_seconds_total", "Total time that partitions were frozen during handoffs.", s.FreezeTime)
 	to.metric("longest_freeze_seconds", "Longest time that a partition was frozen, during a handoff or after a stall.", s.LongestFreeze)
 	to.metric("returns_merged_total", "Messages with hits from a partition's former holder that this node merged.", s.Merges)
-	to.metric("histories_folded_total", "Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Folded)
+	to.metric("histories_folded_total", "Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
 	to.metric("backup_pending", "Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now.", c.BackupPending)
 	to.metric("backup_lag_seconds", "Replication lag: the age of the oldest change that no other member has acknowledged.", s.BackupLag)
 	to.metric("lines_sent_total", "Counters sent to other members for replication, in handoffs, or to a new holder after a failover.", s.LinesSent)
