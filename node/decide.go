@@ -79,7 +79,7 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 		// return them could admit too many.
 		a.Granted, a.Denied = 0, bucket.Outcome{By: -1, Each: a.Denied.Each}
 	case e.ReturnsLease:
-		if err = part.ReturnLoan(now, e.Wants, uint32(-e.Hits), e.Receipt, &a.Allowed); err == nil {
+		if err = part.ReturnLease(now, e.Wants, uint32(-e.Hits), e.Receipt, &a.Allowed); err == nil {
 			n.stats.returned.Add(uint64(-e.Hits))
 		}
 		a.Granted = 1

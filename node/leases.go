@@ -296,7 +296,7 @@ func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a 
 		return
 	}
 	var out bucket.Outcome
-	granted, term, err := part.Lend(now, e.Wants, hits, lease.Term-table.LoanReturnTime, &out)
+	granted, term, err := part.Lease(now, e.Wants, hits, lease.Term-table.LeaseReturnTime, &out)
 	if err != nil || granted == 0 {
 		return
 	}

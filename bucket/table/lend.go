@@ -26,16 +26,16 @@ import (
 const LeaseMinCount = 1000
 
 const (
-	// minLoanTerm: a shorter loan would be over before it is of use.
-	minLoanTerm = bucket.Instant(5 * time.Millisecond / time.Microsecond)
-	// maxLoanTerm is what fits into a token bucket's line, and longer than hits should be out of sight.
-	maxLoanTerm = bucket.Instant(500 * time.Millisecond / time.Microsecond)
-	// tokenLoanShare: a token bucket lends for a twentieth of its window at most, because what it
+	// minLeaseTerm: a shorter loan would be over before it is of use.
+	minLeaseTerm = bucket.Instant(5 * time.Millisecond / time.Microsecond)
+	// maxLeaseTerm is what fits into a token bucket's line, and longer than hits should be out of sight.
+	maxLeaseTerm = bucket.Instant(500 * time.Millisecond / time.Microsecond)
+	// tokenLeaseDivisor: a token bucket lends for a twentieth of its window at most, because what it
 	// refills in that time may count as spent.
-	tokenLoanShare = 20
+	tokenLeaseDivisor = 20
 )
 
-// Lend spends up to `hits` hits on every want, for another member to hand out within the term. The
+// Lease spends up to `hits` hits on every want, for another member to hand out within the term. The
 // member returns once what it did not hand out, by ReturnLoan with out.Receipt. Then exactly what
 // was handed out stays spent; of a token bucket, at most what it refills during the term more. What
 // does not come back stays spent.
@@ -52,7 +52,7 @@ const (
 //
 // out says how the limits stand afterwards; Allowed is true. During the term, a wait that callers
 // are told may be too short by the rest of the term. Errors are those of Take.
-func (p *Partition) Lend(now bucket.Instant, reqs []LimitRequest, hits uint32, most time.Duration, out *bucket.Outcome) (granted uint32, term time.Duration, err error) {
+func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, most time.Duration, out *bucket.Outcome) (granted uint32, term time.Duration, err error) {
 	if err := p.lockToDecide(reqs); err != nil {
 		return 0, 0, err
 	}
@@ -63,7 +63,7 @@ func (p *Partition) Lend(now bucket.Instant, reqs []LimitRequest, hits uint32, m
 		p.tally(now, &reqs[i], 0, &ts[i])
 	}
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: true}
-	n, d := p.lendable(now, reqs, ts, uint64(hits), min(bucket.Instant(most/time.Microsecond), maxLoanTerm))
+	n, d := p.leasable(now, reqs, ts, uint64(hits), min(bucket.Instant(most/time.Microsecond), maxLeaseTerm))
 	for i := range ts {
 		ts[i].amount = n
 	}
@@ -71,7 +71,7 @@ func (p *Partition) Lend(now bucket.Instant, reqs []LimitRequest, hits uint32, m
 		p.spend(now, now+d, reqs, ts)
 		granted, term = uint32(n), time.Duration(d)*time.Microsecond
 		out.Receipt = receipt(now+d, p.epoch)
-		p.addLoan(now, now+d, reqs, n)
+		p.addLease(now, now+d, reqs, n)
 	}
 	for i := range reqs {
 		ts[i].fits = true
@@ -80,25 +80,25 @@ func (p *Partition) Lend(now bucket.Instant, reqs []LimitRequest, hits uint32, m
 	return granted, term, nil
 }
 
-// lendable returns how many hits can be lent, and for how long.
-func (p *Partition) lendable(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
+// leasable returns how many hits can be lent, and for how long.
+func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
 	if len(p.others) > 0 {
 		return 0, 0
 	}
 	for i := range reqs {
 		w := &reqs[i]
-		if w.Shadow || w.CountDenied || w.Limit.Unit != bucket.Hits || w.Limit.LocksOut() || w.Limit.Count < LeaseMinCount || p.lendingPaused(now, w.ID) {
+		if w.Shadow || w.CountDenied || w.Limit.Unit != bucket.Hits || w.Limit.LocksOut() || w.Limit.Count < LeaseMinCount || p.leasingPaused(now, w.ID) {
 			return 0, 0
 		}
 		term = min(term, ts[i].longestTerm(now, w))
 	}
 	for i := range reqs {
 		if reqs[i].Limit.Algorithm == bucket.TokenBucket {
-			term = (now+term)>>lentStep<<lentStep - now // the end is a whole step, as the line notes it
+			term = (now+term)>>leaseStep<<leaseStep - now // the end is a whole step, as the line notes it
 			break
 		}
 	}
-	if term < minLoanTerm {
+	if term < minLeaseTerm {
 		return 0, 0
 	}
 	for i := range reqs {
@@ -122,7 +122,7 @@ func (t *tally) longestTerm(now bucket.Instant, w *LimitRequest) bucket.Instant 
 	l := t.own
 	switch w.Limit.Algorithm {
 	case bucket.TokenBucket:
-		return w.ID.Window().Micros() / tokenLoanShare
+		return w.ID.Window().Micros() / tokenLeaseDivisor
 	case bucket.FixedWindow, bucket.FirstHitWindow:
 		if l == nil {
 			l = &entry{id: w.ID}
@@ -146,11 +146,11 @@ func (t *tally) longestTerm(now bucket.Instant, w *LimitRequest) bucket.Instant 
 	return t.slots.grid.start(t.slots.current+1) - 1 - now
 }
 
-// lend spends the tally's amount, to be handed out until end.
-func (t *tally) lend(now, end bucket.Instant, w *LimitRequest) {
+// spendLeased spends the tally's amount, to be handed out until end.
+func (t *tally) spendLeased(now, end bucket.Instant, w *LimitRequest) {
 	switch {
 	case w.Limit.Algorithm == bucket.TokenBucket:
-		t.own.tokenLend(now, end, &w.Limit, t.amount)
+		t.own.tokenLease(now, end, &w.Limit, t.amount)
 		t.used = t.own.used(now, w.Limit.Count) - t.amount // what refills during the loan may count as used too
 	case w.Limit.Algorithm != bucket.SlidingWindow:
 		t.own.spend(now, w, t.amount)

@@ -13,7 +13,7 @@ import (
 func lend(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most time.Duration, reqs ...LimitRequest) (uint32, bucket.Instant, bucket.Outcome) {
 	t.Helper()
 	var out bucket.Outcome
-	n, term, err := p.Lend(now, reqs, hits, most, &out)
+	n, term, err := p.Lease(now, reqs, hits, most, &out)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -385,10 +385,10 @@ func TestWhenNothingIsLent(t *testing.T) {
 	}
 	denied(t, p, noon, 1, want(ok, "k"))
 	p.SetState(Frozen, 1)
-	if _, _, err := p.Lend(noon, []LimitRequest{want(ok, "k")}, 1, time.Second, &bucket.Outcome{}); err != ErrFrozen {
+	if _, _, err := p.Lease(noon, []LimitRequest{want(ok, "k")}, 1, time.Second, &bucket.Outcome{}); err != ErrFrozen {
 		t.Errorf("frozen: %v", err)
 	}
-	if _, _, err := p.Lend(noon, nil, 1, time.Second, &bucket.Outcome{}); err != ErrBadLimits {
+	if _, _, err := p.Lease(noon, nil, 1, time.Second, &bucket.Outcome{}); err != ErrBadLimits {
 		t.Errorf("no wants: %v", err)
 	}
 }
@@ -398,7 +398,7 @@ func TestWhenNothingIsLent(t *testing.T) {
 func TestLoanFromAFullBucket(t *testing.T) {
 	l := withAlgorithm(sliding(1000, time.Second), bucket.TokenBucket, 1000)
 	p, w := openPartition(10), want(l, "k")
-	now := noon >> lentStep << lentStep
+	now := noon >> leaseStep << leaseStep
 	got, end, out := lend(t, p, now, 1000, time.Second, w)
 	if end-now > 50_000 || end-now < 40_000 || got != 1000-uint32((end-now+999)/1000) || out.Remaining != 0 {
 		t.Fatalf("%d for %d µs: %+v", got, end-now, out)
@@ -446,10 +446,10 @@ func TestLendAllocatesNothing(t *testing.T) {
 	}
 	out := bucket.Outcome{Each: make([]bucket.State, 3)}
 	now := noon
-	p.Lend(now, ws, 10, time.Second, &out)
+	p.Lease(now, ws, 10, time.Second, &out)
 	if n := testing.AllocsPerRun(1000, func() {
 		now += 1000
-		n, _, _ := p.Lend(now, ws, 10, 200*time.Millisecond, &out)
+		n, _, _ := p.Lease(now, ws, 10, 200*time.Millisecond, &out)
 		p.Refund(now, ws, n, out.Receipt, &out)
 	}); n != 0 {
 		t.Errorf("%v allocations", n)

@@ -14,7 +14,7 @@ const term = 150 * time.Millisecond
 func returnLoan(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, reqs ...LimitRequest) {
 	t.Helper()
 	var out bucket.Outcome
-	if err := p.ReturnLoan(now, reqs, hits, r, &out); err != nil {
+	if err := p.ReturnLease(now, reqs, hits, r, &out); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -45,7 +45,7 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 					return no
 				}(),
 			} {
-				if most := end + loanReturn - now; out.Retry <= 0 || out.Retry > time.Duration(most)*time.Microsecond || out.Reset > out.Retry {
+				if most := end + leaseReturn - now; out.Retry <= 0 || out.Retry > time.Duration(most)*time.Microsecond || out.Reset > out.Retry {
 					t.Errorf("%s, %d hits: come back in %v, and more is left in %v; the loan is back in %d µs", name, cost, out.Retry, out.Reset, most)
 				}
 				comeback := now.Add(out.Retry)
@@ -54,7 +54,7 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 				allowed(t, q, comeback, cost, w)
 			}
 			// If all hits were handed out, nothing comes back, and the wait is that of the window.
-			if out := denied(t, p, end+forgetLoanAfter, cost, w); out.Retry < time.Second {
+			if out := denied(t, p, end+leaseGracePeriod, cost, w); out.Retry < time.Second {
 				t.Errorf("%s, %d hits: the loan is over, and still: come back in %v", name, cost, out.Retry)
 			}
 		}
@@ -68,7 +68,7 @@ func TestLoansAndSeveralLimits(t *testing.T) {
 	hourly, daily := want(sliding(1000, time.Hour), "k"), want(sliding(2000, 24*time.Hour), "k")
 	allowed(t, p, noon, 900, hourly, daily)
 	_, end, _ := lend(t, p, noon, 100, term, hourly, daily)
-	back := time.Duration(end+loanReturn-noon) * time.Microsecond
+	back := time.Duration(end+leaseReturn-noon) * time.Microsecond
 	out := bucket.Outcome{Each: make([]bucket.State, 2)}
 	if err := p.Take(noon, []LimitRequest{hourly, daily}, 1, &out); err != nil || out.Allowed || out.By != 0 || out.Retry != back || out.Each[0].Retry != back {
 		t.Errorf("%+v, want a wait of %v", out, back)
@@ -93,7 +93,7 @@ func TestLoansAndHitsThatLeave(t *testing.T) {
 	allowed(t, p, noon+30*minute, 600, w)
 	lend(t, p, noon+50*minute, 100, term, w)
 	without := clone(p)
-	without.loans = nil
+	without.pending = nil
 	if a, b := denied(t, p, noon+50*minute, 400, w).Retry, denied(t, without, noon+50*minute, 300, w).Retry; a != b || a > 20*time.Minute {
 		t.Errorf("400 hits fit in %v, and 300 without the loan in %v", a, b)
 	}
@@ -141,7 +141,7 @@ func TestLateLoan(t *testing.T) {
 	allowed(t, p, noon, 900, w)
 	_, end, _ := lend(t, p, noon, 100, term, w)
 	now, asked := noon, 0
-	for ; now < end+forgetLoanAfter; asked++ {
+	for ; now < end+leaseGracePeriod; asked++ {
 		out := denied(t, p, now, 1, w)
 		if out.Retry > 400*time.Millisecond {
 			t.Fatalf("%d µs after its end: %+v", now-end, out)
@@ -229,7 +229,7 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 		n := 1 + r.Uint32N(900)
 		told := take(t, clone(p), now, n, ws...)
 		alone := clone(p)
-		alone.loans = nil
+		alone.pending = nil
 		least := take(t, alone, now, n, ws...)
 		if told.Allowed || told.Never {
 			continue
@@ -308,10 +308,10 @@ func TestJobsThatNobodySettles(t *testing.T) {
 	if out := denied(t, p, noon+61*minute, 1, w); out.Retry < time.Hour {
 		t.Errorf("it is lost: %+v", out)
 	}
-	for i := range 3 * maxLoans {
+	for i := range 3 * maxPending {
 		do(t, p, noon, Job{bucket.Reserve, jobNumber(i)}, 1, want(sliding(9, time.Hour), "other"))
 	}
-	if n := len(p.loans.reserved); n > maxLoans {
+	if n := len(p.pending.reserved); n > maxPending {
 		t.Errorf("%d reservations are remembered", n)
 	}
 }

@@ -56,10 +56,10 @@ type Partition struct {
 	// evict.go.
 	nothingToEvictUntil bucket.Instant
 
-	changedRanges keyRanges // ranges of keys that may have lines marked as changed
-	table         *Table    // the one that this partition belongs to
-	loans         *loans    // hits that were lent or reserved under this epoch, and may come back; nil: none
-	preparedCount int       // Prepareds that are not used yet; while there are any, nothing is evicted here
+	changedRanges keyRanges       // ranges of keys that may have lines marked as changed
+	table         *Table          // the one that this partition belongs to
+	pending       *pendingRefunds // hits that were lent or reserved under this epoch, and may come back; nil: none
+	preparedCount int             // Prepareds that are not used yet; while there are any, nothing is evicted here
 
 	// histories that were here and must not be counted again, oldest first; at most maxPast
 	retired []RetiredGeneration
@@ -79,7 +79,7 @@ func (p *Partition) SetState(g Gate, epoch uint64) {
 	if epoch != p.epoch {
 		// What is left of these loans goes back to the node that made them under the old epoch, or
 		// to nobody.
-		p.loans = nil
+		p.pending = nil
 	}
 	p.gate, p.epoch = g, epoch
 }
@@ -130,7 +130,7 @@ func (p *Partition) clearLocked() int {
 	p.changedRanges = keyRanges{}
 	p.exportAllNext = false
 	p.hasCopy = false
-	p.loans = nil
+	p.pending = nil
 	p.clearEvictHint()
 	return n
 }

@@ -13,7 +13,7 @@ func (p *Partition) takeQuickly(now bucket.Instant, w *LimitRequest, n uint64, o
 	if l == nil {
 		return false
 	}
-	if k := l.kind(); p.loans == nil && k >= slots1 && k <= slots4 && p.takeSlots(now, w, l, n, out) {
+	if k := l.kind(); p.pending == nil && k >= slots1 && k <= slots4 && p.takeSlots(now, w, l, n, out) {
 		return true
 	}
 	t := tally{own: l, amount: n}

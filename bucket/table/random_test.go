@@ -382,8 +382,8 @@ func clone(p *Partition) *Partition {
 		o.entryTable = h.clone()
 		q.others = append(q.others, &o)
 	}
-	if p.loans != nil {
-		q.loans = &loans{outstanding: slices.Clone(p.loans.outstanding), reserved: slices.Clone(p.loans.reserved), paused: slices.Clone(p.loans.paused)}
+	if p.pending != nil {
+		q.pending = &pendingRefunds{leased: slices.Clone(p.pending.leased), reserved: slices.Clone(p.pending.reserved), paused: slices.Clone(p.pending.paused)}
 	}
 	t.entries.Store(p.table.entries.Load())
 	t.bytes.Store(p.table.bytes.Load())

@@ -18,19 +18,19 @@ func (p *Partition) Refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 	return p.refund(now, reqs, hits, r, false, out)
 }
 
-// ReturnLoan is Refund for the hits of a loan that were not handed out. The loan is over then.
-func (p *Partition) ReturnLoan(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
+// ReturnLease is Refund for the hits of a loan that were not handed out. The loan is over then.
+func (p *Partition) ReturnLease(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
 	return p.refund(now, reqs, hits, r, true, out)
 }
 
-func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, loan bool, out *bucket.Outcome) error {
+func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, isLease bool, out *bucket.Outcome) error {
 	if err := p.lockToDecide(reqs); err != nil {
 		return err
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
-	if loan {
-		p.removeLoan(receiptInstant(r, p.epoch), reqs, uint64(hits))
+	if isLease {
+		p.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
 	}
 	p.refundAndTell(now, reqs, uint64(hits), r, out)
 	return nil

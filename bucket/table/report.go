@@ -72,7 +72,7 @@ func (p *Partition) state(now bucket.Instant, w *LimitRequest, t *tally, n uint6
 				s.Retry = t.timeUntil(w, now, again)
 			}
 		}
-		if p.loans != nil && (!t.fits || t.used >= most) {
+		if p.pending != nil && (!t.fits || t.used >= most) {
 			p.shortenWaits(now, w, t, n, s)
 		}
 	}

@@ -130,7 +130,7 @@ func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*entr
 
 // reservedAtLeast reports whether so much of what a tally has counted belongs to open reservations.
 func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tally, op bucket.Op, amount uint64) bool {
-	if p.loans == nil && op != bucket.Reserve {
+	if p.pending == nil && op != bucket.Reserve {
 		return false
 	}
 	counter := t.own
@@ -138,14 +138,14 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tall
 		counter = t.all[0]
 	}
 	var reserved uint64
-	count := func(l lineLoan) {
+	count := func(l pendingHits) {
 		valueCounts := w.Limit.Unit == bucket.Values && now < l.ends+w.Limit.Window.Micros()
 		if valueCounts || l.stillCounts(now, counter) {
 			reserved = addSat(reserved, l.hits)
 		}
 	}
-	if p.loans != nil {
-		for _, l := range p.loans.reserved {
+	if p.pending != nil {
+		for _, l := range p.pending.reserved {
 			if l.id == w.ID && now < l.ends+ticketWindow.Micros() {
 				count(l)
 			}
@@ -162,7 +162,7 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tall
 		if travelled {
 			at += 2 * travelTime
 		}
-		count(lineLoan{hits: l.data[fixedHits], ends: at})
+		count(pendingHits{hits: l.data[fixedHits], ends: at})
 	})
 	return reserved >= amount
 }

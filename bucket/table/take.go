@@ -138,7 +138,7 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []
 
 // spend spends the amount of every tally. lentUntil is above 0 if another member hands the hits out
 // until then.
-func (p *Partition) spend(now, lentUntil bucket.Instant, reqs []LimitRequest, ts []tally) {
+func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, ts []tally) {
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
 		if t.amount == 0 {
@@ -152,8 +152,8 @@ func (p *Partition) spend(now, lentUntil bucket.Instant, reqs []LimitRequest, ts
 			t.slots.valid = false
 			continue
 		}
-		if lentUntil > 0 {
-			t.lend(now, lentUntil, w)
+		if leasedUntil > 0 {
+			t.spendLeased(now, leasedUntil, w)
 			p.noteSpent(w, t)
 		} else {
 			p.spendTally(now, w, t)

@@ -118,22 +118,22 @@ const maxMissing = 1<<40 - 1
 // lent stays as it is.
 func (l *entry) tokenWrite(now bucket.Instant, whole, frac uint64, count uint32) {
 	if l.aux() != 0 {
-		l.setLentUntil(l.lentUntil(), now)
+		l.setLeasedUntil(l.leasedUntil(), now)
 	}
 	l.data[tokenWhole], l.data[tokenPart], l.data[tokenWritten] = whole, frac, uint64(now)
 	l.setExpiry(now + refillTime(whole, frac, count, uint64(l.span())))
 }
 
-// lentStep: aux counts steps of 2^12 µs (4 ms).
-const lentStep = 12
+// leaseStep: aux counts steps of 2^12 µs (4 ms).
+const leaseStep = 12
 
-// tokenLend spends hits that another member hands out until end; lend.go explains how they are charged.
+// tokenLease spends hits that another member hands out until end; lend.go explains how they are charged.
 //
 // The line notes the end, because COUNT may be raised meanwhile. Then the time since the line was
 // written would refill faster than was assumed when the hits were lent. The bucket could be full
 // again, and the line forget hits that are still to be handed out. So under a COUNT above the one
 // that the line was written under, nothing refills until the end (refillStart).
-func (l *entry) tokenLend(now, end bucket.Instant, limit *bucket.Limit, hits uint64) {
+func (l *entry) tokenLease(now, end bucket.Instant, limit *bucket.Limit, hits uint64) {
 	if now >= l.expiry() {
 		l.clear(token)
 	}
@@ -152,23 +152,23 @@ func (l *entry) tokenLend(now, end bucket.Instant, limit *bucket.Limit, hits uin
 	}
 	l.noteMissing(end, found, limit)
 	l.tokenWrite(now, addSat(whole, hits), frac, limit.Count)
-	if end > l.lentUntil() {
-		l.setLentUntil(end, now)
+	if end > l.leasedUntil() {
+		l.setLeasedUntil(end, now)
 	}
 }
 
-// lentUntil returns the end of the last loan. If nothing is lent, it is not after the time at which
+// leasedUntil returns the end of the last loan. If nothing is lent, it is not after the time at which
 // the line was written.
-func (l *entry) lentUntil() bucket.Instant {
-	return (l.writtenAt()>>lentStep + bucket.Instant(l.aux())) << lentStep
+func (l *entry) leasedUntil() bucket.Instant {
+	return (l.writtenAt()>>leaseStep + bucket.Instant(l.aux())) << leaseStep
 }
 
-// setLentUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which
+// setLeasedUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which
 // the line is written.
-func (l *entry) setLentUntil(until, at bucket.Instant) {
+func (l *entry) setLeasedUntil(until, at bucket.Instant) {
 	steps := bucket.Instant(0)
 	if until > at {
-		steps = min((until+1<<lentStep-1)>>lentStep-at>>lentStep, auxMask)
+		steps = min((until+1<<leaseStep-1)>>leaseStep-at>>leaseStep, auxMask)
 	}
 	l.setAux(uint64(steps))
 }
@@ -177,15 +177,15 @@ func (l *entry) setLentUntil(until, at bucket.Instant) {
 // path of every check, and short enough to be inlined.
 func (l *entry) refillStart(count uint32) bucket.Instant {
 	if l.aux() != 0 {
-		return l.refillStartLent(count)
+		return l.refillStartLeased(count)
 	}
 	return bucket.Instant(l.data[tokenWritten])
 }
 
-func (l *entry) refillStartLent(count uint32) bucket.Instant {
+func (l *entry) refillStartLeased(count uint32) bucket.Instant {
 	at := l.writtenAt()
 	if refillTime(l.data[tokenWhole], l.data[tokenPart], count, uint64(l.span())) < l.expiry()-at {
-		return max(at, l.lentUntil())
+		return max(at, l.leasedUntil())
 	}
 	return at
 }
@@ -252,7 +252,7 @@ func (l *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) b
 // It also lowers the number of noteMissing: without these hits, as many tokens fewer would have
 // been missing. When the number is used up it begins anew.
 func (l *entry) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
-	last := max(l.refillStart(count), l.lentUntil())
+	last := max(l.refillStart(count), l.leasedUntil())
 	if at < 0 {
 		at = now
 	}
