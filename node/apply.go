@@ -49,7 +49,7 @@ func (lp *loop) apply(effects []hold.Effect) {
 }
 
 // setGate opens, freezes or closes a partition, and keeps its epoch.
-func (n *Node) setGate(p int, g table.Gate) {
+func (n *Node) setGate(p int, g table.AccessState) {
 	part := n.table.Partition(p)
 	epoch, _ := part.State()
 	part.SetState(g, epoch)
@@ -58,12 +58,12 @@ func (n *Node) setGate(p int, g table.Gate) {
 // isOpen reports whether this node holds the partition: its gate is open or frozen.
 func (n *Node) isOpen(p int) bool {
 	_, gate := n.table.Partition(p).State()
-	return gate != table.Shut
+	return gate != table.Closed
 }
 
 // openGate returns the gate of a partition that this node may decide in. It is no longer open when
 // the last snapshot is written: hits that come after that would be forgotten.
-func (lp *loop) openGate() table.Gate {
+func (lp *loop) openGate() table.AccessState {
 	if lp.savesLast {
 		return table.Frozen
 	}
@@ -103,7 +103,7 @@ func (lp *loop) stopHolding(e hold.StopHolding) {
 		lp.figures.Held--
 		lp.figures.Released++
 	}
-	lp.setGate(e.Partition, table.Shut)
+	lp.setGate(e.Partition, table.Closed)
 	if e.HandedOver {
 		lp.figures.HandedOver++
 		lp.figures.FreezeTime += lp.endFreeze(e.Partition)

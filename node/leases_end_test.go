@@ -59,7 +59,7 @@ func TestUnusedHitsReturnAfterAFreeze(t *testing.T) {
 		x, holder := s.otherAndHolder("k")
 		p := s.hasher.Key([]byte("k")).Partition(ring.Partitions)
 		s.borrow(x, "k", l)
-		gate := func(g table.Gate) {
+		gate := func(g table.AccessState) {
 			done := make(chan bool)
 			holder.notices.runInLoop(func(*loop) { holder.setGate(p, g); close(done) })
 			<-done

@@ -30,7 +30,7 @@ func (p *Partition) replaceLocked(pr *Prepared) {
 	}
 	p.retired = pr.retired
 	p.own.seq = pr.seq
-	p.hasCopy = true
+	p.hasReplica = true
 	p.finishPrepared(pr, put)
 	p.clearEvictHint()
 }

@@ -151,7 +151,7 @@ func BenchmarkCopy(b *testing.B) {
 			reqs[i] = want(l, strconv.Itoa(i))
 			p.Take(noon, reqs[i:i+1], 1, &out)
 		}
-		q.SetState(Shut, 0)
+		q.SetState(Closed, 0)
 		name := l.Algorithm.String() + "/" + strconv.Itoa(int(l.Count))
 		perLine := func(b *testing.B, entries int) {
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(entries), "ns/line")

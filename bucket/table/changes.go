@@ -18,17 +18,17 @@ import (
 // Two sorts of lines take no part in this, do not raise Seq and are not copied for a crash: lines
 // of windows below BackupMinWindow, and lines of attempts.
 
-// BackupMinWindow is the shortest window whose lines are copied for a crash. A shorter one is
+// MinReplicatedWindow is the shortest window whose lines are copied for a crash. A shorter one is
 // nearly over before anybody notices the crash, and its lines change so often that they would be
 // most of what is sent. A handoff brings them too.
-const BackupMinWindow = 5 * time.Second
+const MinReplicatedWindow = 5 * time.Second
 
 // This does not compile if a permit can be too short to be replicated.
-const _ = uint64(bucket.MinPlaceWindow - bucket.Window(BackupMinWindow/time.Millisecond))
+const _ = uint64(bucket.MinPlaceWindow - bucket.Window(MinReplicatedWindow/time.Millisecond))
 
 // minReplicatedID separates the two sorts: ID.Line is below it exactly if the window is below
 // BackupMinWindow.
-const minReplicatedID = uint64(BackupMinWindow/time.Millisecond) << restBits
+const minReplicatedID = uint64(MinReplicatedWindow/time.Millisecond) << restBits
 
 func (id ID) short() bool { return id.Entry < minReplicatedID }
 
@@ -105,13 +105,13 @@ func (p *Partition) markDenying(l *entry) {
 
 // exportsChangesOf reports whether a copy will hear of the line's changes.
 func (p *Partition) exportsChangesOf(l *entry) bool {
-	return p.hasCopy && !l.id.short() && l.kind() != attempts
+	return p.hasReplica && !l.id.short() && l.kind() != attempts
 }
 
 // hasUnsentChange reports whether an expired line must stay, because a copy has yet to hear of its
 // change.
 func (p *Partition) hasUnsentChange(l *entry, now bucket.Instant) bool {
-	return p.hasCopy && l.changed() && now < l.expiry()+keepChangedFor
+	return p.hasReplica && l.changed() && now < l.expiry()+keepChangedFor
 }
 
 // MarkChangedAgain is for exported lines that no member has acknowledged. They count as changed
@@ -120,7 +120,7 @@ func (p *Partition) hasUnsentChange(l *entry, now bucket.Instant) bool {
 func (p *Partition) MarkChangedAgain(ls *Export) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.gate == Shut {
+	if p.access == Closed {
 		return
 	}
 	p.own.seq++
@@ -149,7 +149,7 @@ func (p *Partition) markRecordChanged(h *generation, r *Record, at bucket.Instan
 	if l == nil {
 		// The line was removed meanwhile. An empty one takes its place until the copy has heard of
 		// that. If there is no room for it, the copy counts its hits for longer than necessary.
-		if !p.hasCopy || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
+		if !p.hasReplica || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
 		l = p.insertIn(h, r.ID, r.kind())

@@ -136,7 +136,7 @@ func (t *Table) evictElsewhere(now bucket.Instant, p *Partition) int {
 // evict drops expired lines, or else the one line that can best be spared. It spares the lines of
 // wants. It returns how many lines it dropped and how many it looked at.
 func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, seen int) {
-	if now < p.nothingToEvictUntil || p.gate == Frozen || p.preparedCount > 0 {
+	if now < p.nothingToEvictUntil || p.access == Frozen || p.preparedCount > 0 {
 		return 0, 0 // a frozen partition must reach the next holder as it is
 	}
 	v := eviction{p: p, now: now, reqs: reqs, nextExpiry: math.MaxInt64}

@@ -99,7 +99,7 @@ func (p *Partition) changesLocked(ls *Export, now bucket.Instant, shortWindows b
 	p.export(ls, now, p.exportAllNext, shortWindows, true)
 	p.changedRanges = keyRanges{}
 	p.exportAllNext = false
-	p.hasCopy = p.hasCopy || ls.Full
+	p.hasReplica = p.hasReplica || ls.Full
 	return ls
 }
 

@@ -17,14 +17,14 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 		use  func(t *testing.T, from, to *Partition) error
 	}{
 		{"a whole copy", 0, func(t *testing.T, from, to *Partition) error {
-			to.SetState(Shut, 0)
+			to.SetState(Closed, 0)
 			var pr Prepared
 			err := to.PrepareWhatFits(&pr, noon, from.ExportAll(noon, false))
 			to.Replace(&pr)
 			return err
 		}},
 		{"changes", 3, func(t *testing.T, from, to *Partition) error {
-			to.SetState(Shut, 0)
+			to.SetState(Closed, 0)
 			to.SetGeneration(GenerationName{Epoch: 1})
 			var pr Prepared
 			err := to.PrepareWhatFits(&pr, noon, from.ExportChanges(noon, false))

@@ -16,7 +16,7 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 9))
 	s := newSource(5, GenerationName{Epoch: 7, StartID: 1 << 60})
 	q := openPartition(1000)
-	q.SetState(Shut, 0)
+	q.SetState(Closed, 0)
 	q.Replace(prepare(t, q, s.now, s.p.ExportAll(s.now, false)))
 	s.spend(60)
 	var good, bad Packed
@@ -53,7 +53,7 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 			t.Fatalf("%v, and %d lines", err, ls.Len())
 		}
 		to := openPartition(1000)
-		to.SetState(Shut, 0)
+		to.SetState(Closed, 0)
 		to.Replace(prepare(t, to, s.now, q.Snapshot(s.now, false)))
 		before := dump(to)
 		if bad.Apply(0, to, seq, s.now) {
@@ -104,7 +104,7 @@ func TestChangesWithoutRoom(t *testing.T) {
 	p, to := openPartition(10), openPartition(3)
 	p.SetGeneration(GenerationName{Epoch: 1})
 	allowed(t, p, noon, 1, want(sliding(20, time.Minute), "a"))
-	to.SetState(Shut, 0)
+	to.SetState(Closed, 0)
 	to.Replace(prepare(t, to, noon, p.ExportAll(noon, false)))
 	for _, k := range []string{"a", "b", "c", "d"} {
 		allowed(t, p, noon, 1, want(sliding(20, time.Minute), k))

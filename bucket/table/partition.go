@@ -18,13 +18,13 @@ var (
 	ErrBadLimits = errors.New("bucket: wants must be 1 to 64 valid limits on counters of one key; validate them first")
 )
 
-// A Gate says whether a partition's lines may be spent on.
-type Gate uint8
+// A AccessState says whether a partition's lines may be spent on.
+type AccessState uint8
 
 const (
-	Shut   Gate = iota // another node decides; Take returns ErrNotHeld
-	Open               // this node decides
-	Frozen             // on its way to another node; Take returns ErrFrozen
+	Closed AccessState = iota // another node decides; Take returns ErrNotHeld
+	Open                      // this node decides
+	Frozen                    // on its way to another node; Take returns ErrFrozen
 )
 
 // A Partition holds the lines of its keys. It is the unit that moves between nodes, and the unit of
@@ -40,17 +40,17 @@ const (
 // partitions share a cache line. The order of the fields matters: a check touches the first two
 // cache lines, and the third if it marks a line as changed.
 type Partition struct {
-	mu   sync.Mutex // protects following fields
-	gate Gate
+	mu     sync.Mutex // protects following fields
+	access AccessState
 	// exportAllNext: the next ExportChanges must export everything, because changedRanges does not
 	// cover all changes.
 	exportAllNext bool
-	// hasCopy: another member has a copy of these lines, so expired lines stay until their last
+	// hasReplica: another member has a copy of these lines, so expired lines stay until their last
 	// change was exported.
-	hasCopy bool
-	own     generation    // the only history that checks write to
-	epoch   uint64        // the hold under which this node decides; receipts carry a part of it
-	others  []*generation // count as well, but are not written; at most maxHistories-1 between calls
+	hasReplica bool
+	own        generation    // the only history that checks write to
+	epoch      uint64        // the hold under which this node decides; receipts carry a part of it
+	others     []*generation // count as well, but are not written; at most maxHistories-1 between calls
 	// nothingToEvictUntil: until this instant no line here can be evicted, because all of them
 	// deny. 0: not known. Whoever adds a line or makes one stop denying calls clearEvictHint. See
 	// evict.go.
@@ -73,7 +73,7 @@ type Partition struct {
 
 // SetState opens, freezes or shuts the partition, and sets its epoch. Take uses the same lock, so
 // once SetState has returned nothing is spent under the old state.
-func (p *Partition) SetState(g Gate, epoch uint64) {
+func (p *Partition) SetState(g AccessState, epoch uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if epoch != p.epoch {
@@ -81,14 +81,14 @@ func (p *Partition) SetState(g Gate, epoch uint64) {
 		// to nobody.
 		p.pending = nil
 	}
-	p.gate, p.epoch = g, epoch
+	p.access, p.epoch = g, epoch
 }
 
 // State returns the partition's epoch and gate.
-func (p *Partition) State() (uint64, Gate) {
+func (p *Partition) State() (uint64, AccessState) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.epoch, p.gate
+	return p.epoch, p.access
 }
 
 // Len returns how many lines the partition has, in all histories.
@@ -129,7 +129,7 @@ func (p *Partition) clearLocked() int {
 	p.own.seq++
 	p.changedRanges = keyRanges{}
 	p.exportAllNext = false
-	p.hasCopy = false
+	p.hasReplica = false
 	p.pending = nil
 	p.clearEvictHint()
 	return n
@@ -148,12 +148,12 @@ func (p *Partition) lockToDecide(reqs []LimitRequest) error {
 		return err
 	}
 	p.mu.Lock()
-	gate := p.gate
-	if gate == Open {
+	access := p.access
+	if access == Open {
 		return nil
 	}
 	p.mu.Unlock()
-	if gate == Frozen {
+	if access == Frozen {
 		return ErrFrozen
 	}
 	return ErrNotHeld

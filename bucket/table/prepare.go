@@ -142,7 +142,7 @@ func (c *GenerationExport) list(list []entry, now bucket.Instant, whole bool) ([
 func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 	have, n := p.lenLocked(), pr.len()
 	credit := p.preparedCount == 0 // else another Prepared may count on the room of the lines that are here
-	if !pr.full || (p.gate == Shut && pr.seq == p.own.seq) {
+	if !pr.full || (p.access == Closed && pr.seq == p.own.seq) {
 		// Apply adds lines one by one.
 		for _, c := range pr.generations {
 			more += c.missing(p.generationNamed(c.name))
@@ -152,7 +152,7 @@ func (p *Partition) roomFor(pr *Prepared) (more, total int) {
 	switch {
 	case !pr.full:
 		return more, total
-	case p.gate == Shut: // Replace drops what is here
+	case p.access == Closed: // Replace drops what is here
 		if credit {
 			return max(more, n-have), max(total, n)
 		}

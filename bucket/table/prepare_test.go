@@ -14,7 +14,7 @@ import (
 // partOf returns a shut partition of a table with several.
 func partOf(tab *Table, i int) *Partition {
 	p := tab.Partition(i)
-	p.SetState(Shut, 0)
+	p.SetState(Closed, 0)
 	return p
 }
 
@@ -174,7 +174,7 @@ func TestRoomIsCounted(t *testing.T) {
 					case 0:
 						tab.Expire(now, 1)
 					case 1:
-						p.SetState(Gate(r.IntN(3)), uint64(now))
+						p.SetState(AccessState(r.IntN(3)), uint64(now))
 					case 2:
 						p.SetGeneration(GenerationName{Epoch: uint64(r.IntN(7))})
 					case 3:
@@ -186,8 +186,8 @@ func TestRoomIsCounted(t *testing.T) {
 							ls = q.ExportChanges(now, true)
 						}
 						if pr, err := p.Prepare(now, ls); err == nil {
-							_, gate := p.State()
-							waiting = append(waiting, waits{pr, gate == Shut})
+							_, access := p.State()
+							waiting = append(waiting, waits{pr, access == Closed})
 						} else if !errors.Is(err, ErrFull) {
 							t.Error(err)
 						}
@@ -196,9 +196,9 @@ func TestRoomIsCounted(t *testing.T) {
 							pr := waiting[n-1].pr
 							shut := waiting[n-1].shut
 							waiting = waiting[:n-1]
-							_, gate := p.State()
+							_, access := p.State()
 							switch {
-							case r.IntN(4) == 0 || shut != (gate == Shut): // no room was reserved for that use
+							case r.IntN(4) == 0 || shut != (access == Closed): // no room was reserved for that use
 								pr.Discard()
 							case !shut:
 								p.Merge(pr)
@@ -262,7 +262,7 @@ func TestClearForgetsEverything(t *testing.T) {
 	if p.Seq() <= seq {
 		t.Errorf("the count of changes went from %d to %d", seq, p.Seq())
 	}
-	if epoch, gate := p.State(); epoch != 1 || gate != Open {
-		t.Errorf("epoch %d, gate %d", epoch, gate)
+	if epoch, access := p.State(); epoch != 1 || access != Open {
+		t.Errorf("epoch %d, gate %d", epoch, access)
 	}
 }

@@ -374,7 +374,7 @@ func (t *entryTable) clone() entryTable {
 func clone(p *Partition) *Partition {
 	t := NewTable(Config{Partitions: 1, MaxEntries: p.table.MaxEntries()})
 	q := t.Partition(0)
-	q.gate, q.epoch = p.gate, p.epoch
+	q.access, q.epoch = p.access, p.epoch
 	q.own, q.retired = p.own, p.retired
 	q.own.entryTable = p.own.clone()
 	for _, h := range p.others {

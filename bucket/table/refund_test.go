@@ -16,7 +16,7 @@ func TestResetForgetsAll(t *testing.T) {
 			p := openPartition(100)
 			replica := openPartition(100)
 			w := scoped(mustParse(t, text), "k")
-			replica.SetState(Shut, 0)
+			replica.SetState(Closed, 0)
 			for i := range uint32(6) {
 				allowed(t, p, noon, 1, withValue(w, i+1))
 				if i%3 == 2 && uint64(i/3) < claims {

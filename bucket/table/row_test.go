@@ -31,7 +31,7 @@ func TestLinesArriveOutsideTheHeap(t *testing.T) {
 		{"Apply too late", func(p *Partition, pr *Prepared) { p.SetSeq(1 << 40); p.Apply(pr) }, 0},
 	} {
 		p := openPartition(1000)
-		p.SetState(Shut, 1)
+		p.SetState(Closed, 1)
 		pr := prepare(t, p, noon, from.ExportAll(noon, true))
 		x.use(p, pr)
 		if p.Len() != x.entries {

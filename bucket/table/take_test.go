@@ -228,21 +228,21 @@ func TestGates(t *testing.T) {
 	p, reqs := openPartition(10), []LimitRequest{want(sliding(2, time.Minute), "k")}
 	var out, denied bucket.Outcome
 	for _, c := range []struct {
-		gate Gate
-		want error
-	}{{Shut, ErrNotHeld}, {Frozen, ErrFrozen}, {Open, nil}} {
-		p.SetState(c.gate, 7)
+		access AccessState
+		want   error
+	}{{Closed, ErrNotHeld}, {Frozen, ErrFrozen}, {Open, nil}} {
+		p.SetState(c.access, 7)
 		if err := p.Take(noon, reqs, 0, &out); err != c.want {
-			t.Errorf("gate %v: Take: %v", c.gate, err)
+			t.Errorf("gate %v: Take: %v", c.access, err)
 		}
 		if err := p.Refund(noon, reqs, 1, 0, &out); err != c.want {
-			t.Errorf("gate %v: Give: %v", c.gate, err)
+			t.Errorf("gate %v: Give: %v", c.access, err)
 		}
 		if _, err := p.TakeUpTo(noon, reqs, 0, 1, &out, &denied); err != c.want {
-			t.Errorf("gate %v: TakeUpTo: %v", c.gate, err)
+			t.Errorf("gate %v: TakeUpTo: %v", c.access, err)
 		}
-		if e, g := p.State(); e != 7 || g != c.gate {
-			t.Errorf("gate %v: %v, %v", c.gate, e, g)
+		if e, g := p.State(); e != 7 || g != c.access {
+			t.Errorf("gate %v: %v, %v", c.access, e, g)
 		}
 	}
 	if err := NewTable(Config{}).Partition(0).Take(noon, reqs, 1, &out); err != ErrNotHeld {

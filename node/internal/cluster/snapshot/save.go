@@ -117,7 +117,7 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 		_, gate := part.State()
 		p.After = max(s.cfg.Wall().Sub(begun), 0)
 		ls := part.Snapshot(s.cfg.Now(), false)
-		if gate != table.Shut {
+		if gate != table.Closed {
 			p.Version.Seq = ls.Seq
 		}
 		lines += ls.Len()

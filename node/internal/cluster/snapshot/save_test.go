@@ -59,10 +59,10 @@ func TestSavedVersions(t *testing.T) {
 	for i := range 30 {
 		h.take(fmt.Sprint("k", i), "5/1h", 1)
 	}
-	h.table.Partition(0).SetState(table.Shut, 0)
+	h.table.Partition(0).SetState(table.Closed, 0)
 	h.versions[0] = hold.Version{Epoch: 2, StartID: 9, Seq: 77}
 	h.versions[1] = hold.Version{}
-	h.table.Partition(1).SetState(table.Shut, 0)
+	h.table.Partition(1).SetState(table.Closed, 0)
 	want := map[int]hold.Version{0: h.versions[0]}
 	for i := 2; i < parts; i++ {
 		want[i] = hold.Version{Epoch: 6, StartID: 5, Seq: h.table.Partition(i).Seq()}
