@@ -181,7 +181,7 @@ func BenchmarkCopy(b *testing.B) {
 			touch := func() {
 				for j := range n {
 					p.Take(noon, reqs[j*keys/n:][:1], 0, &out)
-					p.change(p.own.find(reqs[j*keys/n].ID, familyOf(l.Algorithm)))
+					p.recordChange(p.own.find(reqs[j*keys/n].ID, familyOf(l.Algorithm)))
 				}
 			}
 			b.Run(name+"/changes/"+strconv.Itoa(n), func(b *testing.B) {

@@ -70,18 +70,18 @@ func (p *Partition) SetSeq(seq uint64) {
 	p.own.seq = max(p.own.seq, seq)
 }
 
-// change notes that a line has changed. Every check calls it, so it is short enough to be inlined.
-func (p *Partition) change(l *entry) {
+// recordChange notes that a line has changed. Every check calls it, so it is short enough to be inlined.
+func (p *Partition) recordChange(l *entry) {
 	if l.id.Entry >= minReplicatedID {
 		p.own.seq++
 		if l.clock&changedMask == 0 {
-			p.mark(l)
+			p.markChanged(l)
 		}
 	}
 }
 
-// mark marks a line as changed since the last export.
-func (p *Partition) mark(l *entry) {
+// markChanged marks a line as changed since the last export.
+func (p *Partition) markChanged(l *entry) {
 	l.clock |= changedMask
 	p.changedRanges.set(l.id.Key)
 	if l.kind() != token || len(p.others) == 0 {
@@ -99,7 +99,7 @@ func (p *Partition) mark(l *entry) {
 func (p *Partition) markDenying(l *entry) {
 	if !l.denying() {
 		l.setDenying()
-		p.change(l)
+		p.recordChange(l)
 	}
 }
 
@@ -155,5 +155,5 @@ func (p *Partition) markRecordChanged(h *generation, r *Record, at bucket.Instan
 		l = p.insertIn(h, r.ID, r.kind())
 		l.end(at)
 	}
-	p.mark(l)
+	p.markChanged(l)
 }

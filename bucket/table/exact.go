@@ -32,9 +32,9 @@ func exactUnits(t bucket.Instant, shift uint) uint64 {
 	return (uint64(t+bias) + 1<<shift - 1) >> shift
 }
 
-func (l *entry) exactMark(i uint64) uint32 { return uint32(l.data[i/2] >> (i % 2 * 32)) }
+func (l *entry) exactStamp(i uint64) uint32 { return uint32(l.data[i/2] >> (i % 2 * 32)) }
 
-func (l *entry) setExactMark(i uint64, m uint32) {
+func (l *entry) setExactStamp(i uint64, m uint32) {
 	s := i % 2 * 32
 	l.data[i/2] = l.data[i/2]&^(0xffffffff<<s) | uint64(m)<<s
 }
@@ -42,7 +42,7 @@ func (l *entry) setExactMark(i uint64, m uint32) {
 // exactTime returns the instant of mark i. It is never before the hit, and never after the last one.
 func (l *entry) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
 	units := exactUnits(last, shift)
-	back := uint32(units) - l.exactMark(i)
+	back := uint32(units) - l.exactStamp(i)
 	return min(last, bucket.Instant((units-uint64(back))<<shift)-bias)
 }
 
@@ -84,10 +84,10 @@ func (l *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64)
 	}
 	m := uint32(exactUnits(now, exactShift(span)))
 	for ; hits > 0; hits-- {
-		l.setExactMark(n, m)
+		l.setExactStamp(n, m)
 		n++
 	}
-	l.setAux(n)
+	l.setParam(n)
 	l.setExpiry(now + span)
 }
 
@@ -95,9 +95,9 @@ func (l *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64)
 func (l *entry) exactRemove(i, k uint64) {
 	n := l.aux() - k
 	for ; i < n; i++ {
-		l.setExactMark(i, l.exactMark(i+k))
+		l.setExactStamp(i, l.exactStamp(i+k))
 	}
-	l.setAux(n)
+	l.setParam(n)
 }
 
 // exactRefund keeps the marks that no longer count: if the clock jumps back, they count again.
@@ -111,11 +111,11 @@ func (l *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
 		}
 		m := uint32(exactUnits(at, shift))
 		i, n := left, l.aux()
-		for i < n && l.exactMark(i) != m {
+		for i < n && l.exactStamp(i) != m {
 			i++
 		}
 		k := uint64(0)
-		for i+k < n && k < hits && l.exactMark(i+k) == m {
+		for i+k < n && k < hits && l.exactStamp(i+k) == m {
 			k++
 		}
 		l.exactRemove(i, k)

@@ -29,8 +29,8 @@ const (
 	inZone   = 2 // it follows a time zone or a renewal day
 )
 
-// fixedAux returns the aux of a window that a want begins.
-func (w *LimitRequest) fixedAux() uint64 {
+// fixedParam returns the aux of a window that a want begins.
+func (w *LimitRequest) fixedParam() uint64 {
 	switch {
 	case w.Limit.Algorithm == bucket.FirstHitWindow:
 		return firstHit
@@ -63,14 +63,14 @@ func (l *entry) fixedSpend(now bucket.Instant, w *LimitRequest, hits uint64) {
 		}
 		return
 	}
-	l.fixedBegin(now, l.fixedNextEnd(now, w), w.fixedAux(), hits)
+	l.fixedBegin(now, l.fixedNextEnd(now, w), w.fixedParam(), hits)
 }
 
 // fixedBegin begins a window with its first hits. The line's own window must be over.
 func (l *entry) fixedBegin(now, end bucket.Instant, aux, hits uint64) {
 	l.data[fixedHits], l.data[fixedEnds], l.data[fixedBegan], l.data[fixedEndedBefore] = hits, uint64(end), uint64(now), l.data[fixedEnds]
 	l.setExpiry(end)
-	l.setAux(aux)
+	l.setParam(aux)
 }
 
 // fixedEarliest returns the earliest instant to which the beginning of the line's window may move back.

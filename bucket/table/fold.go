@@ -109,9 +109,9 @@ func (l *entry) compactSliding(o *entry) {
 		slices.SortFunc(h, func(x, y hitsAt) int { return int(x.at - y.at) })
 		l.clear(exact)
 		for i, x := range h {
-			l.setExactMark(uint64(i), uint32(exactUnits(x.at, exactShift(span))))
+			l.setExactStamp(uint64(i), uint32(exactUnits(x.at, exactShift(span))))
 		}
-		l.setAux(uint64(len(h)))
+		l.setParam(uint64(len(h)))
 		l.setExpiry(last + span)
 		return
 	}

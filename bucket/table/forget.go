@@ -2,31 +2,31 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// maxJobNotes is how many lines a partition may have before new marks and tickets drop old ones.
+// maxJobEntries is how many lines a partition may have before new marks and tickets drop old ones.
 // Each id that callers send leaves a mark for a minute, and perhaps a ticket for an hour. Without
 // this limit, the ids of one busy key would push the lines of other keys out of its partition.
-const maxJobNotes = MaxPartitionEntries / 2
+const maxJobEntries = MaxPartitionEntries / 2
 
-// noteJob is note for marks and tickets.
-func (p *Partition) noteJob(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (added bool) {
-	_, added = p.note(now, id, lasts, value)
-	if added && p.lenLocked() > maxJobNotes {
-		p.forgetOldNote(now)
+// writeJobAux is note for marks and tickets.
+func (p *Partition) writeJobAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (added bool) {
+	_, added = p.writeAux(now, id, lasts, value)
+	if added && p.lenLocked() > maxJobEntries {
+		p.evictJobAux(now)
 	}
 	return added
 }
 
-// isOfJob reports whether the line is a mark or a ticket. The window does not say it alone, because
+// isJobAux reports whether the line is a mark or a ticket. The window does not say it alone, because
 // a place or a value may have that of a ticket. But their aux is firstHit. Places of earlier
 // releases lack that, and are known by denying.
-func (l *entry) isOfJob() bool {
-	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Entry == markID(0).Entry || l.id.Window() == ticketWindow)
+func (l *entry) isJobAux() bool {
+	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Entry == jobRecordID(0).Entry || l.id.Window() == ticketWindow)
 }
 
-// forgetOldNote looks at the next lines of the largest history. It drops one that has expired, or
+// evictJobAux looks at the next lines of the largest history. It drops one that has expired, or
 // else the oldest mark or ticket. If most of the lines are of other kinds, it drops none: then it
 // is not the jobs that fill the partition.
-func (p *Partition) forgetOldNote(now bucket.Instant) {
+func (p *Partition) evictJobAux(now bucket.Instant) {
 	in := &p.own
 	for _, h := range p.others {
 		if h.count > in.count {
@@ -51,7 +51,7 @@ func (p *Partition) forgetOldNote(now bucket.Instant) {
 				p.release(1)
 				return
 			}
-		case !l.isOfJob():
+		case !l.isJobAux():
 			others++
 		default:
 			ofJobs++
@@ -63,7 +63,7 @@ func (p *Partition) forgetOldNote(now bucket.Instant) {
 	if ofJobs <= others {
 		return
 	}
-	if oldest.noteCounts(now) {
+	if oldest.auxActive(now) {
 		p.table.forgotten.Add(1)
 	}
 	p.dropEntry(now, in, oldest)

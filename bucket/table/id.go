@@ -27,12 +27,12 @@ func (id ID) Partition(n int) int { return int(id.Key % uint64(n)) }
 func (id ID) Window() bucket.Window { return bucket.Window(id.Entry >> restBits) }
 
 // Attempts returns the ID of the line that counts denied attempts beside this one (`count_denied`).
-func (id ID) Attempts() ID { return ID{id.Key, id.Entry ^ attemptsMark} }
+func (id ID) Attempts() ID { return ID{id.Key, id.Entry ^ attemptsSalt} }
 
 const (
 	restBits     = 28
 	restMask     = 1<<restBits - 1
-	attemptsMark = 0x5a5a5a5
+	attemptsSalt = 0x5a5a5a5
 )
 
 // A KeyHash stands for a key inside the cluster: 128 bits of SipHash-2-4 under the cluster's hash key.

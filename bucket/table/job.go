@@ -54,7 +54,7 @@ func (p *Partition) Do(now bucket.Instant, reqs []LimitRequest, job Job, hits in
 	case bucket.Renew:
 		p.renew(now, reqs, job.ID, out)
 	case bucket.Undo:
-		if hits == bucket.EndLockouts && p.markOf(now, job.ID) == 0 {
+		if hits == bucket.EndLockouts && p.jobState(now, job.ID) == 0 {
 			p.endLockouts(now, reqs)
 		}
 		p.undo(now, reqs, job.ID, uint64(hits), out)
@@ -67,14 +67,14 @@ func (p *Partition) Do(now bucket.Instant, reqs []LimitRequest, job Job, hits in
 // count decides a check that spends, unless its job was counted before.
 func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) {
 	if job.ID != 0 {
-		mark, by := p.markOf(now, job.ID), -1
-		known := p.knows(now, reqs, job, mark)
-		if !known && mark >= endedMark {
+		state, by := p.jobState(now, job.ID), -1
+		known := p.knows(now, reqs, job, state)
+		if !known && state >= jobEnded {
 			by = placeOf(reqs) // a late copy of a reservation must get no place
 		}
 		if known || by >= 0 {
 			p.deny(now, reqs, by, out)
-			out.Repeat, out.Settled = true, mark >= settledMark
+			out.Repeat, out.Settled = true, state >= jobSettled
 			return
 		}
 	}
@@ -91,7 +91,7 @@ func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits
 		return
 	}
 	p.refundAndTell(now, reqs, uint64(-hits), 0, out)
-	p.writeMark(now, job.ID, countedMark)
+	p.writeJobRecord(now, job.ID, jobCounted)
 }
 
 // knows reports whether a job was counted, so that a repeated check spends nothing. mark is what
@@ -100,15 +100,15 @@ func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits
 // The mark of a job lasts a minute, and its place may end sooner or later. Under a limit on what
 // runs at once only the place says that the job may run. So a job whose place has ended must take a
 // new one.
-func (p *Partition) knows(now bucket.Instant, reqs []LimitRequest, job Job, mark uint64) bool {
+func (p *Partition) knows(now bucket.Instant, reqs []LimitRequest, job Job, state uint64) bool {
 	if placeOf(reqs) >= 0 {
-		return mark < endedMark && p.hasPlaces(now, reqs, job.ID)
+		return state < jobEnded && p.hasPlaces(now, reqs, job.ID)
 	}
-	if mark != 0 || job.Op != bucket.Reserve {
-		return mark != 0
+	if state != 0 || job.Op != bucket.Reserve {
+		return state != 0
 	}
 	for i := range reqs {
-		if p.hasNote(now, ticketID(job.ID, reqs[i].ID)) {
+		if p.hasAux(now, ticketID(job.ID, reqs[i].ID)) {
 			return true
 		}
 	}
@@ -118,28 +118,28 @@ func (p *Partition) knows(now bucket.Instant, reqs []LimitRequest, job Job, mark
 // undo gives back what a job has spent under every want, and forgets the job. It does nothing for
 // an unknown job, nor for a settled one, whose hits were given back already.
 func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, hits uint64, out *bucket.Outcome) {
-	if mark := p.markOf(now, job); mark >= endedMark {
+	if state := p.jobState(now, job); state >= jobEnded {
 		p.tell(now, reqs, out)
-		out.Repeat, out.Settled = true, mark >= settledMark
+		out.Repeat, out.Settled = true, state >= jobSettled
 		return
 	}
-	p.eachNote(now, markID(job), func(h *generation, l *entry) {
-		at, travelled := p.notedAt(l)
+	p.eachAux(now, jobRecordID(job), func(h *generation, l *entry) {
+		at, transferred := p.auxWrittenAt(l)
 		for i := range reqs {
 			if w := &reqs[i]; !isDuplicate(reqs, i) {
-				p.giveBack(now, at, travelled, w, w.spends(hits), h)
+				p.giveBack(now, at, transferred, w, w.spends(hits), h)
 				p.removeReserved(at, w.ID, w.spends(hits))
 				if w.Limit.Unit == bucket.Values {
-					p.takeBackValue(now, at, w, job)
+					p.refundValue(now, at, w, job)
 				}
 			}
 		}
 	})
-	p.dropNotes(now, markID(job))
+	p.dropAux(now, jobRecordID(job))
 	for i := range reqs {
-		p.dropNotes(now, ticketID(job, reqs[i].ID))
+		p.dropAux(now, ticketID(job, reqs[i].ID))
 		if reqs[i].Limit.Unit == bucket.Places {
-			p.dropNotes(now, placeID(job, &reqs[i]))
+			p.dropAux(now, placeID(job, &reqs[i]))
 		}
 	}
 	p.tell(now, reqs, out)

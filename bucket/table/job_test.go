@@ -145,7 +145,7 @@ func TestIDsLeaveRoom(t *testing.T) {
 			now += step
 			do(t, p, now, Job{op, jobNumber(i)}, 1, w)
 		}
-		if n := p.Len(); n > maxJobNotes+100 || p.table.Stats().Forgotten == 0 || p.table.Stats().Evicted > 0 {
+		if n := p.Len(); n > maxJobEntries+100 || p.table.Stats().Forgotten == 0 || p.table.Stats().Evicted > 0 {
 			t.Errorf("%v: %d lines; %+v", op, n, p.table.Stats())
 		}
 		if out := do(t, p, now, Job{op, jobNumber(79_000)}, 1, w); !out.Repeat {
@@ -191,7 +191,7 @@ func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
 	places, values := scoped(placesLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<restBits)
 	do(t, p, noon, Job{bucket.Reserve, 1 << restBits}, 1, places)
 	allowed(t, p, noon, 1, values)
-	for i := range 2 * maxJobNotes {
+	for i := range 2 * maxJobEntries {
 		do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, busy)
 	}
 	for _, w := range []LimitRequest{places, withValue(values, 0)} {
@@ -242,13 +242,13 @@ func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
 // come now.
 func TestYoungIDsStayAfterAClaim(t *testing.T) {
 	p, w := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
-	for i := range maxJobNotes {
+	for i := range maxJobEntries {
 		do(t, p, noon+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, w)
 	}
 	p.SetGeneration(GenerationName{Epoch: 2})
 	for _, repeat := range []bool{false, true} {
 		for i := range 100 {
-			if out := do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(maxJobNotes + i)}, 1, w); out.Repeat != repeat {
+			if out := do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(maxJobEntries + i)}, 1, w); out.Repeat != repeat {
 				t.Fatalf("id %d: %+v", i, out)
 			}
 		}

@@ -41,8 +41,8 @@ const (
 	kindMask    = 7
 	denyingMask = 8
 	changedMask = 16 // see changes.go
-	auxShift    = 5
-	auxMask     = 1<<7 - 1
+	paramShift  = 5
+	paramMask   = 1<<7 - 1
 	expiryShift = 12
 	// maxInstant is the latest time that a check may have. The longest window still fits between it and
 	// maxExpiry.
@@ -72,12 +72,12 @@ func (l *entry) kind() kind             { return kind(l.clock & kindMask) }
 func (l *entry) empty() bool            { return l.clock&kindMask == 0 }
 func (l *entry) family() family         { return families[l.clock&kindMask] }
 func (l *entry) expiry() bucket.Instant { return bucket.Instant(l.clock >> expiryShift) }
-func (l *entry) aux() uint64            { return l.clock >> auxShift & auxMask }
+func (l *entry) aux() uint64            { return l.clock >> paramShift & paramMask }
 func (l *entry) denying() bool          { return l.clock&denyingMask != 0 }
 func (l *entry) setDenying()            { l.clock |= denyingMask }
 func (l *entry) clearDenying()          { l.clock &^= denyingMask }
 func (l *entry) changed() bool          { return l.clock&changedMask != 0 }
-func (l *entry) setAux(a uint64)        { l.clock = l.clock&^(auxMask<<auxShift) | a<<auxShift }
+func (l *entry) setParam(a uint64)      { l.clock = l.clock&^(paramMask<<paramShift) | a<<paramShift }
 func (l *entry) setExpiry(t bucket.Instant) {
 	t = min(max(t, 0), maxExpiry)
 	l.clock = l.clock&(1<<expiryShift-1) | uint64(t)<<expiryShift

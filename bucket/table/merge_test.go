@@ -241,7 +241,7 @@ func TestBadRecordsAreRefused(t *testing.T) {
 		func(r *Record) { r.Header |= kindMask }, // attempts
 		func(r *Record) { r.ID = ID{} },
 		func(r *Record) {
-			r.Header = r.Header&^kindMask&^(0xff<<recordAuxShift) | uint64(exact) | 11<<recordAuxShift
+			r.Header = r.Header&^kindMask&^(0xff<<recordParamShift) | uint64(exact) | 11<<recordParamShift
 		},
 		func(r *Record) { r.Header = r.Header&^kindMask | uint64(slots1) | uint64(maxExpiry)<<expiryShift },
 		func(r *Record) {
@@ -268,7 +268,7 @@ func FuzzMerge(f *testing.F) {
 	for _, r := range c.Records {
 		f.Add(r.ID.Entry>>restBits, r.Header, r.Data[0], r.Data[1], r.Data[2], r.Data[3], int64(noon))
 	}
-	f.Add(uint64(100), uint64(exact)|10<<recordAuxShift, uint64(1)<<63, uint64(0), uint64(0), uint64(0), int64(0))
+	f.Add(uint64(100), uint64(exact)|10<<recordParamShift, uint64(1)<<63, uint64(0), uint64(0), uint64(0), int64(0))
 	f.Add(uint64(bucket.Month), uint64(fixed)|1<<60, uint64(1)<<63, uint64(1)<<63, uint64(1)<<63, uint64(0), int64(-5))
 	f.Fuzz(func(t *testing.T, window, clock, a, b, c, d uint64, now int64) {
 		id := ID{Key: 5, Entry: window<<restBits | 77}

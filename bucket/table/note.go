@@ -24,27 +24,29 @@ import (
 // once had the same line in one of 300 tries.
 
 const (
-	markWindow bucket.Window = 60 * 1000
-	markRest                 = 0x3a7c9e1
+	jobRecordWindow bucket.Window = 60 * 1000
+	jobRecordHash                 = 0x3a7c9e1
 	// ticketWindow is a window that hardly any limit has, so that tickets can be told from the
 	// lines of limits.
 	ticketWindow bucket.Window = 60*60*1000 + 1
 
 	// The values of a mark. Compare them with >=: where a partition folds its histories, the values
 	// of a few marks add up.
-	countedMark = 1       // the job has spent something
-	endedMark   = 1 << 16 // a settlement came, and found nothing to settle
-	settledMark = 1 << 32 // the cost of the job is known
+	jobCounted = 1       // the job has spent something
+	jobEnded   = 1 << 16 // a settlement came, and found nothing to settle
+	jobSettled = 1 << 32 // the cost of the job is known
 
-	// noteHold is the place in a note's marks that has the hold under which it was written. It does
+	// auxEpoch is the place in a note's marks that has the hold under which it was written. It does
 	// not travel.
-	noteHold = 4
-	// travelTime is how far apart the hits of a job and its ticket may have arrived, if they came
+	auxEpoch = 4
+	// maxTransferSkew is how far apart the hits of a job and its ticket may have arrived, if they came
 	// in different messages.
-	travelTime = bucket.Instant(time.Second / time.Microsecond)
+	maxTransferSkew = bucket.Instant(time.Second / time.Microsecond)
 )
 
-func markID(job bucket.JobID) ID { return ID{uint64(job), uint64(markWindow)<<restBits | markRest} }
+func jobRecordID(job bucket.JobID) ID {
+	return ID{uint64(job), uint64(jobRecordWindow)<<restBits | jobRecordHash}
+}
 
 func ticketID(job bucket.JobID, limit ID) ID {
 	return ID{uint64(job), uint64(ticketWindow)<<restBits | limit.Entry*0x9e3779b97f4a7c15>>(64-restBits)}
@@ -63,24 +65,24 @@ func placeID(job bucket.JobID, w *LimitRequest) ID {
 	return ID{placeKey(w.ID), span<<restBits | uint64(job)&restMask}
 }
 
-// noteCounts reports whether a line is a note that still says something.
-func (l *entry) noteCounts(now bucket.Instant) bool { return now < l.fixedEnd() }
+// auxActive reports whether a line is a note that still says something.
+func (l *entry) auxActive(now bucket.Instant) bool { return now < l.fixedEnd() }
 
-// notedAt returns when the note was written, for giving back hits that were spent at the same time.
+// auxWrittenAt returns when the note was written, for giving back hits that were spent at the same time.
 // If the two may have travelled apart, the hits may lie a little earlier. Then older ones must go,
 // because newer ones count for longer.
-func (p *Partition) notedAt(l *entry) (at bucket.Instant, travelled bool) {
-	if l.data[noteHold] == p.epoch+1 {
+func (p *Partition) auxWrittenAt(l *entry) (at bucket.Instant, transferred bool) {
+	if l.data[auxEpoch] == p.epoch+1 {
 		return l.fixedStart(), false
 	}
-	return max(l.fixedStart()-travelTime, 0), true
+	return max(l.fixedStart()-maxTransferSkew, 0), true
 }
 
-// note writes a note into the own history, in place of those that other histories have. Its room
+// writeAux writes a note into the own history, in place of those that other histories have. Its room
 // must be reserved. It returns the note, and whether it has used that room.
-func (p *Partition) note(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (l *entry, added bool) {
+func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (l *entry, added bool) {
 	for _, h := range p.others {
-		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
+		if l := h.find(id, fixedFamily); l != nil && l.auxActive(now) {
 			p.dropEntry(now, h, l)
 		}
 	}
@@ -91,48 +93,48 @@ func (p *Partition) note(now bucket.Instant, id ID, lasts bucket.Window, value u
 	}
 	ends := now + lasts.Micros()
 	l.clear(fixed)
-	l.data[fixedHits], l.data[fixedBegan], l.data[fixedEnds], l.data[noteHold] = value, uint64(now), uint64(ends), p.epoch+1
+	l.data[fixedHits], l.data[fixedBegan], l.data[fixedEnds], l.data[auxEpoch] = value, uint64(now), uint64(ends), p.epoch+1
 	l.setExpiry(ends)
-	p.change(l)
+	p.recordChange(l)
 	return l, added
 }
 
-// eachNote calls f with the note of this ID in every history that has one which counts. f may drop it.
-func (p *Partition) eachNote(now bucket.Instant, id ID, f func(h *generation, l *entry)) {
+// eachAux calls f with the note of this ID in every history that has one which counts. f may drop it.
+func (p *Partition) eachAux(now bucket.Instant, id ID, f func(h *generation, l *entry)) {
 	for h := range p.generations {
-		if l := h.find(id, fixedFamily); l != nil && l.noteCounts(now) {
+		if l := h.find(id, fixedFamily); l != nil && l.auxActive(now) {
 			f(h, l)
 		}
 	}
 }
 
-// noteEnd returns when the last of a note's copies ends that histories may have.
-func (p *Partition) noteEnd(now bucket.Instant, l *entry) bucket.Instant {
+// auxEnd returns when the last of a note's copies ends that histories may have.
+func (p *Partition) auxEnd(now bucket.Instant, l *entry) bucket.Instant {
 	end := l.fixedEnd()
 	if len(p.others) > 0 {
-		p.eachNote(now, l.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
+		p.eachAux(now, l.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
 	}
 	return end
 }
 
-// hasNote reports whether any history has the note.
-func (p *Partition) hasNote(now bucket.Instant, id ID) (found bool) {
-	p.eachNote(now, id, func(*generation, *entry) { found = true })
+// hasAux reports whether any history has the note.
+func (p *Partition) hasAux(now bucket.Instant, id ID) (found bool) {
+	p.eachAux(now, id, func(*generation, *entry) { found = true })
 	return found
 }
 
-// dropNotes drops the note from all histories, and reports whether there was one.
-func (p *Partition) dropNotes(now bucket.Instant, id ID) (found bool) {
-	p.eachNote(now, id, func(h *generation, l *entry) {
+// dropAux drops the note from all histories, and reports whether there was one.
+func (p *Partition) dropAux(now bucket.Instant, id ID) (found bool) {
+	p.eachAux(now, id, func(h *generation, l *entry) {
 		found = true
 		p.dropEntry(now, h, l)
 	})
 	return found
 }
 
-// markOf returns what the marks of a job say, of all histories. 0: the job is not known.
-func (p *Partition) markOf(now bucket.Instant, job bucket.JobID) (value uint64) {
-	p.eachNote(now, markID(job), func(_ *generation, l *entry) { value |= l.data[fixedHits] })
+// jobState returns what the marks of a job say, of all histories. 0: the job is not known.
+func (p *Partition) jobState(now bucket.Instant, job bucket.JobID) (value uint64) {
+	p.eachAux(now, jobRecordID(job), func(_ *generation, l *entry) { value |= l.data[fixedHits] })
 	return value
 }
 
@@ -148,8 +150,8 @@ func (w *LimitRequest) spends(hits uint64) uint64 {
 	return hits
 }
 
-// notes returns how many notes a check leaves for one want.
-func (w *LimitRequest) notes(op bucket.Op) (n int) {
+// auxEntries returns how many notes a check leaves for one want.
+func (w *LimitRequest) auxEntries(op bucket.Op) (n int) {
 	if w.Limit.Unit == bucket.Values || (w.Limit.Unit == bucket.Places && op == bucket.Reserve) {
 		n++
 	}
@@ -170,22 +172,22 @@ func (w *LimitRequest) hasTicket(op bucket.Op) bool {
 // writeTicket notes what a job has reserved under a want. It reports whether it has used room.
 func (p *Partition) writeTicket(now bucket.Instant, w *LimitRequest, job bucket.JobID, amount uint64) (added bool) {
 	p.addReserved(now, w.ID, amount)
-	return p.noteJob(now, ticketID(job, w.ID), ticketWindow, amount)
+	return p.writeJobAux(now, ticketID(job, w.ID), ticketWindow, amount)
 }
 
-// writeNotes writes the notes of a check that was just allowed, into the room that is reserved for
+// writeAuxEntries writes the notes of a check that was just allowed, into the room that is reserved for
 // them.
-func (p *Partition) writeNotes(now bucket.Instant, reqs []LimitRequest, ts []tally, job Job, hits uint64, room int) {
+func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, ts []tally, job Job, hits uint64, room int) {
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
 		added := false
 		switch {
-		case !t.fits || w.notes(job.Op) == 0:
+		case !t.fits || w.auxEntries(job.Op) == 0:
 		case w.Limit.Unit == bucket.Places:
 			added = p.writePlace(now, w, job.ID)
 		case w.Limit.Unit == bucket.Values:
 			// A value that counts already takes no room under the limit, so nothing is reserved.
-			if w.hasTicket(job.Op) && !p.hasNote(now, placeID(bucket.JobID(w.Value), w)) && p.writeTicket(now, w, job.ID, 1) {
+			if w.hasTicket(job.Op) && !p.hasAux(now, placeID(bucket.JobID(w.Value), w)) && p.writeTicket(now, w, job.ID, 1) {
 				room--
 			}
 			added = p.writeValue(now, w, t, job.ID)
@@ -201,12 +203,12 @@ func (p *Partition) writeNotes(now bucket.Instant, reqs []LimitRequest, ts []tal
 		return
 	}
 	p.table.release(room - 1)
-	p.writeMark(now, job.ID, countedMark)
+	p.writeJobRecord(now, job.ID, jobCounted)
 }
 
-// writeMark marks a job. Room for one line must be reserved.
-func (p *Partition) writeMark(now bucket.Instant, job bucket.JobID, value uint64) {
-	if !p.noteJob(now, markID(job), markWindow, value) {
+// writeJobRecord marks a job. Room for one line must be reserved.
+func (p *Partition) writeJobRecord(now bucket.Instant, job bucket.JobID, value uint64) {
+	if !p.writeJobAux(now, jobRecordID(job), jobRecordWindow, value) {
 		p.table.release(1)
 	}
 }

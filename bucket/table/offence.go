@@ -38,15 +38,15 @@ func lockoutID(limit ID) ID {
 	return ID{limit.Key, uint64(lockoutWindow)<<restBits | limit.Entry*0x9e3779b97f4a7c15>>(64-restBits)}
 }
 
-// shadowMark keeps the offences against a shadow limit apart, so that nobody is locked out when the
+// shadowSalt keeps the offences against a shadow limit apart, so that nobody is locked out when the
 // limit begins to be enforced.
-const shadowMark = 0x3c3c3c3
+const shadowSalt = 0x3c3c3c3
 
 // lockoutID returns the ID of the note with the offences against the want.
 func (w *LimitRequest) lockoutID() ID {
 	id := lockoutID(w.ID)
 	if w.Shadow {
-		id.Entry ^= shadowMark
+		id.Entry ^= shadowSalt
 	}
 	return id
 }
@@ -54,7 +54,7 @@ func (w *LimitRequest) lockoutID() ID {
 // offences returns how many offences against a limit are remembered, and when the latest was. After
 // a split, two histories may know of the same ones, so they do not add up.
 func (p *Partition) offences(now bucket.Instant, w *LimitRequest) (n uint64, latest bucket.Instant) {
-	p.eachNote(now, w.lockoutID(), func(_ *generation, l *entry) {
+	p.eachAux(now, w.lockoutID(), func(_ *generation, l *entry) {
 		n, latest = max(n, l.data[fixedHits]), max(latest, l.fixedStart())
 	})
 	return n, latest
@@ -90,15 +90,15 @@ func (p *Partition) noteOffences(now bucket.Instant, reqs []LimitRequest, ts []t
 		}
 		before, _ := p.offences(now, w)
 		lasts := w.Limit.Lockout.After(before + 1)
-		l, added := p.note(now, w.lockoutID(), lasts+w.Limit.Lockout.Memory(), before+1)
+		l, added := p.writeAux(now, w.lockoutID(), lasts+w.Limit.Lockout.Memory(), before+1)
 		if !added {
 			p.table.release(1)
 		}
 		l.setDenying()
-		l.setAux(firstHit) // so that the note is not kept to the end of an aligned window after a journey
+		l.setParam(firstHit) // so that the note is not kept to the end of an aligned window after a journey
 		t.locked = now + lasts.Micros()
 		l.data[lockoutEnds] = uint64(t.locked)
-		p.noteExceeded(now, w, lasts)
+		p.recordExceeded(now, w, lasts)
 	}
 	for i := range reqs {
 		p.findEntries(&reqs[i], &ts[i]) // evicting and inserting has moved lines

@@ -41,9 +41,9 @@ func (p *Partition) countPlaces(now bucket.Instant, w *LimitRequest, job bucket.
 	for h := range p.generations {
 		places := h.ofKey(key)
 		for i := range places {
-			if l := &places[i]; l.noteCounts(now) && l.id != own && !p.countedBefore(now, h, l.id) {
+			if l := &places[i]; l.auxActive(now) && l.id != own && !p.countedBefore(now, h, l.id) {
 				t.used++
-				t.ends = min(t.ends, p.noteEnd(now, l))
+				t.ends = min(t.ends, p.auxEnd(now, l))
 			}
 		}
 		if h == &p.own && len(places) >= maxKeyEntries && t.used < uint64(w.Limit.Count) {
@@ -59,7 +59,7 @@ func (p *Partition) countPlaces(now bucket.Instant, w *LimitRequest, job bucket.
 func (p *Partition) dropEndedPlaces(now bucket.Instant, w *LimitRequest) {
 	key, dropped := placeKey(w.ID), 0
 	for i := p.own.search(ID{Key: key}); !p.own.at(i).empty() && p.own.at(i).id.Key == key; {
-		if l := p.own.at(i); l.noteCounts(now) || p.hasUnsentChange(l, now) {
+		if l := p.own.at(i); l.auxActive(now) || p.hasUnsentChange(l, now) {
 			i++
 			continue
 		}
@@ -74,13 +74,13 @@ func (p *Partition) freePlaces(now bucket.Instant, w *LimitRequest, n int) {
 	var ids []ID
 	for h := range p.generations {
 		for _, l := range h.ofKey(placeKey(w.ID)) {
-			if l.noteCounts(now) && !p.countedBefore(now, h, l.id) {
+			if l.auxActive(now) && !p.countedBefore(now, h, l.id) {
 				ids = append(ids, l.id)
 			}
 		}
 	}
 	for _, id := range ids[:min(n, len(ids))] {
-		p.dropNotes(now, id)
+		p.dropAux(now, id)
 	}
 }
 
@@ -91,7 +91,7 @@ func (p *Partition) countedBefore(now bucket.Instant, h *generation, id ID) bool
 		if o == h {
 			return false
 		}
-		if l := o.find(id, fixedFamily); l != nil && l.noteCounts(now) {
+		if l := o.find(id, fixedFamily); l != nil && l.auxActive(now) {
 			return true
 		}
 	}
@@ -101,7 +101,7 @@ func (p *Partition) countedBefore(now bucket.Instant, h *generation, id ID) bool
 // hasPlaces reports whether the job has a place under every want that limits what runs at once.
 func (p *Partition) hasPlaces(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) bool {
 	for i := range reqs {
-		if w := &reqs[i]; w.Limit.Unit == bucket.Places && !w.Shadow && !p.hasNote(now, placeID(job, w)) {
+		if w := &reqs[i]; w.Limit.Unit == bucket.Places && !w.Shadow && !p.hasAux(now, placeID(job, w)) {
 			return false
 		}
 	}
@@ -121,8 +121,8 @@ func takePlaces(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.O
 // writePlace gives the job a place, or starts the time of its place again. It reports whether it
 // has used room.
 func (p *Partition) writePlace(now bucket.Instant, w *LimitRequest, job bucket.JobID) (added bool) {
-	l, added := p.note(now, placeID(job, w), w.Limit.Window, 1)
-	l.setAux(firstHit) // see isOfJob
+	l, added := p.writeAux(now, placeID(job, w), w.Limit.Window, 1)
+	l.setParam(firstHit) // see isOfJob
 	l.setDenying()
 	p.dropEndedPlaces(now, w)
 	return added
@@ -138,7 +138,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 			continue
 		}
 		id := placeID(job, w)
-		switch has := p.hasNote(now, id); {
+		switch has := p.hasAux(now, id); {
 		case !has && !w.Shadow:
 			p.deny(now, reqs, i, out)
 			out.Never, out.Retry = true, 0
@@ -152,7 +152,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		return
 	}
 	for i := range reqs {
-		if w := &reqs[i]; w.Limit.Unit == bucket.Places && p.hasNote(now, placeID(job, w)) && p.writePlace(now, w, job) {
+		if w := &reqs[i]; w.Limit.Unit == bucket.Places && p.hasAux(now, placeID(job, w)) && p.writePlace(now, w, job) {
 			room--
 		}
 	}

@@ -78,7 +78,7 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 		for i := range uint64(5) {
 			p.SetGeneration(GenerationName{Epoch: i + 1})
 			if reserved {
-				p.dropNotes(noon, markID(1))
+				p.dropAux(noon, jobRecordID(1))
 				do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)
 			}
 			do(t, p, noon, Job{bucket.Settle, 1}, 0, w)
@@ -90,13 +90,13 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 			t.Errorf("reserved before %v: another job: %+v", reserved, out)
 		}
 	}
-	a, b := entry{id: markID(1)}, entry{id: markID(1)}
+	a, b := entry{id: jobRecordID(1)}, entry{id: jobRecordID(1)}
 	for _, l := range []*entry{&a, &b} {
 		l.clear(fixed)
-		l.data[fixedHits], l.data[fixedEnds] = settledMark, uint64(noon+minute)
+		l.data[fixedHits], l.data[fixedEnds] = jobSettled, uint64(noon+minute)
 	}
 	a.compactFixed(&b)
-	if a.data[fixedHits] < settledMark {
+	if a.data[fixedHits] < jobSettled {
 		t.Errorf("two settled marks in one say %x", a.data[fixedHits])
 	}
 }

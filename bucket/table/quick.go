@@ -71,7 +71,7 @@ func (p *Partition) takeSlots(now bucket.Instant, w *LimitRequest, l *entry, n u
 			l.clearDenying()
 			p.clearEvictHint()
 		}
-		p.change(l)
+		p.recordChange(l)
 	} else {
 		p.markDenying(l)
 	}

@@ -28,7 +28,7 @@ type Record struct {
 	Data [5]uint64
 }
 
-const recordAuxShift = 4
+const recordParamShift = 4
 
 func (r *Record) kind() kind { return kind(r.Header & kindMask) }
 
@@ -61,7 +61,7 @@ func (l *entry) record(now bucket.Instant) Record {
 		aux = l.aux() - left
 		m := entry{id: l.id}
 		for i := range aux {
-			m.setExactMark(i, uint32((last-l.exactTime(left+i, last, shift))>>shift))
+			m.setExactStamp(i, uint32((last-l.exactTime(left+i, last, shift))>>shift))
 		}
 		r.Data = m.data
 	case slots1, slots2, slots4:
@@ -80,7 +80,7 @@ func (l *entry) record(now bucket.Instant) Record {
 		aux = l.aux()
 		r.Data = [5]uint64{l.data[fixedHits], uint64(l.nearby(l.fixedEnd() - now)), uint64(l.nearby(now - l.fixedStart()))}
 	}
-	r.Header = uint64(max(l.expiry()-now, 0))<<expiryShift | aux<<recordAuxShift | l.clock&(denyingMask|kindMask)
+	r.Header = uint64(max(l.expiry()-now, 0))<<expiryShift | aux<<recordParamShift | l.clock&(denyingMask|kindMask)
 	return r
 }
 
@@ -137,7 +137,7 @@ func portion(whole, frac uint64, a, b bucket.Instant, span uint64) (uint64, uint
 func (r *Record) entry(now bucket.Instant) (entry, bool) {
 	l := entry{id: r.ID, clock: r.Header & (denyingMask | kindMask), data: r.Data}
 	left := r.left()
-	aux := r.Header >> recordAuxShift & 0xff
+	aux := r.Header >> recordParamShift & 0xff
 	w := r.ID.Window()
 	k := l.kind()
 	if w < bucket.MinWindow || (w > bucket.MaxWindow && (w != bucket.Month || k != fixed)) {
@@ -181,14 +181,14 @@ func (l *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
 	units := exactUnits(last, shift)
 	before := uint32(1<<31 - 1)
 	for i := range n {
-		age := l.exactMark(i)
+		age := l.exactStamp(i)
 		if age > before {
 			return false
 		}
 		before = age
-		l.setExactMark(i, uint32(units)-age)
+		l.setExactStamp(i, uint32(units)-age)
 	}
-	l.setAux(n)
+	l.setParam(n)
 	return true
 }
 
@@ -201,14 +201,14 @@ func (l *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 	begin := last - bucket.Instant(into*width>>8)
 	s, off := uint64(begin+bias)/width, uint64(begin+bias)%width // without a phase, it begins in our slot s
 	phase := (off<<phaseBits + width - 1) / width
-	if phase > auxMask { // the beginning of the next slot
+	if phase > paramMask { // the beginning of the next slot
 		s, phase = s+1, 0
 	}
 	g := gridOf(l.kind(), uint64(span), phase)
 	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
 	// slots, which is (n-1)*(s+1) forward.
 	l.data = g.rotated(&l.data, (g.slotCount()-1)*(s+1))
-	l.clock = l.clock&(denyingMask|kindMask) | phase<<auxShift
+	l.clock = l.clock&(denyingMask|kindMask) | phase<<paramShift
 	l.setExpiry(max(last, g.start(s)) + span)
 }
 
@@ -222,9 +222,9 @@ func (l *entry) fixedFromRecord(now bucket.Instant, aux uint64) {
 	expiry := end
 	switch start, next := l.id.Window().Bounds(end); {
 	case aux == firstHit:
-		l.setAux(aux)
+		l.setParam(aux)
 	case aux == inZone: // the boundary is not known here, but the two clocks do not differ by an hour
-		l.setAux(aux)
+		l.setParam(aux)
 		expiry = end.Add(time.Hour)
 	case inSecondHalf(end, start, next):
 		expiry = next

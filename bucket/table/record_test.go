@@ -27,7 +27,7 @@ func TestSlotsTravel(t *testing.T) {
 // clock is ahead.
 func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
 	l = entry{id: ID{Key: 1, Entry: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << restBits}, clock: uint64(slots1) + r.Uint64N(3)}
-	l.setAux(r.Uint64N(auxMask + 1))
+	l.setParam(r.Uint64N(paramMask + 1))
 	g, last := l.grid(), noon+bucket.Instant(r.Int64N(int64(24*hour)))
 	if r.IntN(2) == 0 {
 		last = g.start(g.slot(last)) + bucket.Instant(r.IntN(3)) // the last hit came right after its slot began

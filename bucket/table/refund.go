@@ -68,7 +68,7 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 		// of another epoch: somebody else may have brought the value, too
 		case w.Limit.Unit == bucket.Values && r != 0 && at < 0:
 		case w.Limit.Unit == bucket.Values:
-			p.takeBackValue(now, at, w, 0)
+			p.refundValue(now, at, w, 0)
 		default:
 			p.refundLocked(now, at, w, w.amount(hits))
 		}
@@ -115,7 +115,7 @@ func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits u
 			// as of the last spending, which the next refund counts from
 			t.writeTokenSum(0, w.Limit.Count, 0, hits)
 		}
-		p.noteRefund(l)
+		p.afterRefund(l)
 	default:
 		p.refundEntry(now, at, w, hits, &p.own, l)
 	}
@@ -126,7 +126,7 @@ func (p *Partition) refundEntry(now, at bucket.Instant, w *LimitRequest, hits ui
 		return
 	}
 	if l.refund(now, at, w.Limit.Count, hits) {
-		p.noteRefund(l)
+		p.afterRefund(l)
 	} else {
 		p.dropEntry(now, h, l)
 	}
@@ -134,7 +134,7 @@ func (p *Partition) refundEntry(now, at bucket.Instant, w *LimitRequest, hits ui
 
 // dropEntry drops a line that counts nothing more.
 func (p *Partition) dropEntry(now bucket.Instant, h *generation, l *entry) {
-	p.noteRefund(l)
+	p.afterRefund(l)
 	if p.exportsChangesOf(l) {
 		// The line stays for a moment with nothing spent, so that the next export tells the copy.
 		l.end(now)
@@ -144,10 +144,10 @@ func (p *Partition) dropEntry(now bucket.Instant, h *generation, l *entry) {
 	p.release(1)
 }
 
-func (p *Partition) noteRefund(l *entry) {
+func (p *Partition) afterRefund(l *entry) {
 	l.clearDenying()
 	p.clearEvictHint()
-	p.change(l)
+	p.recordChange(l)
 }
 
 // isDuplicate reports whether an earlier want has the same line.

@@ -16,7 +16,7 @@ import "github.com/stint-limiter/stint/bucket"
 
 // settle settles a job under all wants, and ends its places.
 func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, cost int64, out *bucket.Outcome) {
-	repeat, found := p.markOf(now, job) >= settledMark, false
+	repeat, found := p.jobState(now, job) >= jobSettled, false
 	ts := p.tallies(len(reqs))
 	reserved, isReserved := p.reservedBy(now, reqs, job)
 	for i := range reqs {
@@ -25,12 +25,12 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 		switch {
 		case isDuplicate(reqs, i):
 		case w.Limit.Unit == bucket.Places:
-			found = p.dropNotes(now, placeID(job, w)) || found
+			found = p.dropAux(now, placeID(job, w)) || found
 		case w.Limit.Unit == bucket.Values:
-			found = found || p.hasNote(now, markID(job))
+			found = found || p.hasAux(now, jobRecordID(job))
 			p.settleTicket(now, w, job, bucket.AsReserved)
 			if cost == 0 && !repeat {
-				p.takeBackValue(now, p.countedAt(now, job), w, job)
+				p.refundValue(now, p.countedAt(now, job), w, job)
 			}
 		case w.Limit.Unit == bucket.Requests:
 			requests := int64(bucket.AsReserved)
@@ -45,13 +45,13 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 		}
 	}
 	if !repeat {
-		mark := uint64(endedMark)
+		state := uint64(jobEnded)
 		if found {
-			mark = settledMark
+			state = jobSettled
 		}
 		p.charge(now, reqs, ts)
 		if p.reserveEvicting(now, reqs, 1) {
-			p.writeMark(now, job, mark)
+			p.writeJobRecord(now, job, state)
 		}
 	}
 	p.tell(now, reqs, out)
@@ -67,7 +67,7 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 		if reqs[i].Limit.Unit != bucket.Hits {
 			continue
 		}
-		p.eachNote(now, ticketID(job, reqs[i].ID), func(_ *generation, l *entry) {
+		p.eachAux(now, ticketID(job, reqs[i].ID), func(_ *generation, l *entry) {
 			hits, found = addSat(hits, l.data[fixedHits]), true
 		})
 	}
@@ -77,7 +77,7 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 // countedAt returns when a job was counted, or -1 if that is forgotten.
 func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Instant {
 	at := bucket.Instant(-1)
-	p.eachNote(now, markID(job), func(_ *generation, l *entry) { at = l.fixedStart() })
+	p.eachAux(now, jobRecordID(job), func(_ *generation, l *entry) { at = l.fixedStart() })
 	return at
 }
 
@@ -88,16 +88,16 @@ func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Insta
 // reserved for the same job, so its cost is taken from one after the other.
 func (p *Partition) settleTicket(now bucket.Instant, w *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
 	left := uint64(max(cost, 0))
-	p.eachNote(now, ticketID(job, w.ID), func(h *generation, l *entry) {
+	p.eachAux(now, ticketID(job, w.ID), func(h *generation, l *entry) {
 		reserved := l.data[fixedHits]
-		at, travelled := p.notedAt(l)
+		at, transferred := p.auxWrittenAt(l)
 		p.dropEntry(now, h, l)
 		p.removeReserved(at, w.ID, reserved)
 		found = true
 		if cost == bucket.AsReserved {
 			return
 		}
-		p.giveBack(now, at, travelled, w, subSat(reserved, left), h)
+		p.giveBack(now, at, transferred, w, subSat(reserved, left), h)
 		left = subSat(left, reserved)
 	})
 	if !found || cost == bucket.AsReserved {
@@ -121,7 +121,7 @@ func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*entr
 	ticket := ticketID(0, w.ID).Entry
 	for h := range p.generations {
 		for i := range h.places() {
-			if l := h.at(i); l.id.Entry == ticket && l.kind() == fixed && l.noteCounts(now) {
+			if l := h.at(i); l.id.Entry == ticket && l.kind() == fixed && l.auxActive(now) {
 				f(l)
 			}
 		}
@@ -158,9 +158,9 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tall
 	// a lockout.
 	reserved = 0
 	p.eachTicket(now, w, func(l *entry) {
-		at, travelled := p.notedAt(l)
-		if travelled {
-			at += 2 * travelTime
+		at, transferred := p.auxWrittenAt(l)
+		if transferred {
+			at += 2 * maxTransferSkew
 		}
 		count(pendingHits{hits: l.data[fixedHits], ends: at})
 	})
@@ -169,7 +169,7 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tall
 
 // giveBack takes hits that were spent at an instant out of the history that they were spent in. at
 // and travelled come from notedAt.
-func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitRequest, hits uint64, h *generation) {
+func (p *Partition) giveBack(now, at bucket.Instant, transferred bool, w *LimitRequest, hits uint64, h *generation) {
 	l := h.find(w.ID, familyOf(w.Limit.Algorithm))
 	if l == nil || hits == 0 {
 		return
@@ -183,7 +183,7 @@ func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitReq
 			return
 		}
 	}
-	if travelled {
+	if transferred {
 		at, hits = l.asFirstHits(at, w, hits)
 	}
 	p.refundEntry(now, at, w, hits, h, l)
@@ -196,7 +196,7 @@ func (p *Partition) giveBack(now, at bucket.Instant, travelled bool, w *LimitReq
 // A window that begins with its first hit gives nothing back: the hits may be the last ones of the
 // window before.
 func (l *entry) asFirstHits(at bucket.Instant, w *LimitRequest, hits uint64) (bucket.Instant, uint64) {
-	mayBeFirst := func(began bucket.Instant) bool { return at < began && began <= at+2*travelTime }
+	mayBeFirst := func(began bucket.Instant) bool { return at < began && began <= at+2*maxTransferSkew }
 	switch w.Limit.Algorithm {
 	case bucket.FixedWindow:
 		// only for the length: the line's end may be of another clock

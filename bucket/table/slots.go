@@ -188,7 +188,7 @@ again:
 			g.setHits(&m, s, v)
 		}
 		flags := l.clock & denyingMask
-		l.clock = uint64(k) | flags | aux<<auxShift
+		l.clock = uint64(k) | flags | aux<<paramShift
 		l.data = m
 		l.setExpiry(last + span)
 		return

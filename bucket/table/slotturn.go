@@ -24,7 +24,7 @@ type slotTurn struct {
 // turnSlots makes a line of the holder's table one of this node's. It returns false if the last hit
 // would fall into the slot before its own. That is rare. Record.line can read such a line.
 func (l *entry) turnSlots(t *slotTurn, ahead bucket.Instant) bool {
-	if layout := l.clock & (auxMask<<auxShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
+	if layout := l.clock & (paramMask<<paramShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
 		*t = newSlotTurn(l, ahead)
 		t.layout = layout
 	}
@@ -35,7 +35,7 @@ func (l *entry) turnSlots(t *slotTurn, ahead bucket.Instant) bool {
 	if t.turn != 0 {
 		l.data = t.from.rotated(&l.data, t.turn)
 	}
-	l.clock = l.clock&(denyingMask|kindMask) | t.phase<<auxShift
+	l.clock = l.clock&(denyingMask|kindMask) | t.phase<<paramShift
 	l.setExpiry(last + ahead + t.span)
 	return true
 }
@@ -48,7 +48,7 @@ func newSlotTurn(l *entry, ahead bucket.Instant) slotTurn {
 	moved := (shift - begin) / width       // by so many slots
 	phase := uint64(begin<<phaseBits+width-1) / g.width
 	late := phase*g.width>>phaseBits - uint64(begin)
-	if phase > auxMask { // the beginning of the next slot
+	if phase > paramMask { // the beginning of the next slot
 		phase = 0
 		moved++
 	}

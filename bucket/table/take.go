@@ -31,9 +31,9 @@ func (p *Partition) takeLocked(now bucket.Instant, reqs []LimitRequest, hits uin
 func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome, ts []tally) {
 	resetOutcome(out)
 	n := max(hits, 1)
-	exceeded, notes := false, 0
+	exceeded, auxEntries := false, 0
 	if job.ID != 0 {
-		notes = 1 // the mark
+		auxEntries = 1 // the mark
 	}
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
@@ -43,7 +43,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 			t.amount = n
 			if w.Limit.Unit != bucket.Hits || job.Op == bucket.Reserve {
 				t.amount = w.spends(hits)
-				notes += w.notes(job.Op)
+				auxEntries += w.auxEntries(job.Op)
 			}
 			continue
 		}
@@ -66,21 +66,21 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		}
 		return
 	case !out.Allowed:
-		p.noteDenial(now, reqs, ts, n)
-	case !p.insertMissing(now, reqs, ts, notes):
+		p.afterDenial(now, reqs, ts, n)
+	case !p.insertMissing(now, reqs, ts, auxEntries):
 		p.answerFull(out, 1)
 		return
 	default:
 		p.spend(now, 0, reqs, ts)
 		out.Receipt = receipt(now, p.epoch)
 	}
-	if notes == 0 || !out.Allowed {
+	if auxEntries == 0 || !out.Allowed {
 		p.report(now, reqs, ts, n, out)
 		return
 	}
 	takePlaces(now, reqs, ts, job.Op)
 	p.report(now, reqs, ts, n, out)
-	p.writeNotes(now, reqs, ts, job, hits, notes)
+	p.writeAuxEntries(now, reqs, ts, job, hits, auxEntries)
 }
 
 // answerFull answers so many checks that the table is full.
@@ -93,7 +93,7 @@ func (p *Partition) answerFull(out *bucket.Outcome, times uint32) {
 // insertMissing makes the lines that the wants need and do not have: all of them, or none if the
 // table is full. A shadow want never denies, so if there is only room for the others, the shadow
 // goes without a line. It also reserves room for notes of a job.
-func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []tally, notes int) bool {
+func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []tally, auxEntries int) bool {
 	missing, needed := 0, 0
 	for i := range reqs {
 		if ts[i].amount > 0 && ts[i].own == nil {
@@ -103,15 +103,15 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []
 			}
 		}
 	}
-	if missing+notes == 0 {
+	if missing+auxEntries == 0 {
 		return true
 	}
 	if len(p.own.ofKey(reqs[0].ID.Key))+missing > maxKeyEntries {
 		return false // see lineTable: more lines of one key would slow down its neighbours
 	}
 	room := missing
-	if !p.reserveEvicting(now, reqs, missing+notes) {
-		if needed == missing || (needed+notes > 0 && !p.reserveEvicting(now, reqs, needed+notes)) {
+	if !p.reserveEvicting(now, reqs, missing+auxEntries) {
+		if needed == missing || (needed+auxEntries > 0 && !p.reserveEvicting(now, reqs, needed+auxEntries)) {
 			return false
 		}
 		room = needed
@@ -154,7 +154,7 @@ func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, 
 		}
 		if leasedUntil > 0 {
 			t.spendLeased(now, leasedUntil, w)
-			p.noteSpent(w, t)
+			p.afterSpend(w, t)
 		} else {
 			p.spendTally(now, w, t)
 		}
@@ -171,11 +171,11 @@ func (p *Partition) spendTally(now bucket.Instant, w *LimitRequest, t *tally) {
 	default:
 		t.spendWithOthers(w, now)
 	}
-	p.noteSpent(w, t)
+	p.afterSpend(w, t)
 }
 
-// noteSpent notes that the amount of a tally was spent on its line.
-func (p *Partition) noteSpent(w *LimitRequest, t *tally) {
+// afterSpend notes that the amount of a tally was spent on its line.
+func (p *Partition) afterSpend(w *LimitRequest, t *tally) {
 	t.used += t.amount
 	if t.used >= uint64(w.Limit.Most()) {
 		t.own.setDenying()
@@ -183,7 +183,7 @@ func (p *Partition) noteSpent(w *LimitRequest, t *tally) {
 		t.own.clearDenying()
 		p.clearEvictHint()
 	}
-	p.change(t.own)
+	p.recordChange(t.own)
 }
 
 // spentEarlier reports whether want i has the line of an earlier want, which was spent on already.
@@ -198,9 +198,9 @@ func spentEarlier(ts []tally, i int) bool {
 	return false
 }
 
-// noteDenial marks the lines that deny, so that they are not evicted, and counts the denied
+// afterDenial marks the lines that deny, so that they are not evicted, and counts the denied
 // attempts of wants that ask for it.
-func (p *Partition) noteDenial(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64) {
+func (p *Partition) afterDenial(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64) {
 	for i := range reqs {
 		if w, t := &reqs[i], &ts[i]; !t.fits && !w.Shadow {
 			p.markAllDenying(w, t)
@@ -223,7 +223,7 @@ func (p *Partition) noteDenial(now bucket.Instant, reqs []LimitRequest, ts []tal
 // markAllDenying marks the lines of a want as denying, in all histories.
 func (p *Partition) markAllDenying(w *LimitRequest, t *tally) {
 	if w.Limit.Unit == bucket.Values {
-		p.keepValues(w)
+		p.markValuesDenying(w)
 	}
 	if t.own != nil {
 		p.markDenying(t.own)

@@ -45,7 +45,7 @@ func (p *Partition) tally(now bucket.Instant, w *LimitRequest, job bucket.JobID,
 	case bucket.Values:
 		p.countPlaces(now, w, bucket.JobID(w.Value), t)
 		if t.used > uint64(w.Limit.Count) {
-			t.ends = p.roomForValueAt(now, w)
+			t.ends = p.valueFitsAt(now, w)
 		}
 		return
 	}

@@ -106,7 +106,7 @@ func (l *entry) tokenSpend(now bucket.Instant, limit *bucket.Limit, hits uint64)
 	if whole == 0 && frac == 0 {
 		l.data[tokenNotFullSince] = uint64(now)
 	}
-	l.noteMissing(now, whole, limit)
+	l.recordMissing(now, whole, limit)
 	l.tokenWrite(now, min(whole+hits, maxMissing), frac, limit.Count)
 }
 
@@ -150,7 +150,7 @@ func (l *entry) tokenLease(now, end bucket.Instant, limit *bucket.Limit, hits ui
 	if f > frac {
 		found--
 	}
-	l.noteMissing(end, found, limit)
+	l.recordMissing(end, found, limit)
 	l.tokenWrite(now, addSat(whole, hits), frac, limit.Count)
 	if end > l.leasedUntil() {
 		l.setLeasedUntil(end, now)
@@ -168,9 +168,9 @@ func (l *entry) leasedUntil() bucket.Instant {
 func (l *entry) setLeasedUntil(until, at bucket.Instant) {
 	steps := bucket.Instant(0)
 	if until > at {
-		steps = min((until+1<<leaseStep-1)>>leaseStep-at>>leaseStep, auxMask)
+		steps = min((until+1<<leaseStep-1)>>leaseStep-at>>leaseStep, paramMask)
 	}
-	l.setAux(uint64(steps))
+	l.setParam(uint64(steps))
 }
 
 // refillStart returns the instant from which a check of this COUNT refills tokens. It is on the
@@ -198,7 +198,7 @@ const (
 	missingStep = 10
 )
 
-// noteMissing notes how many tokens were missing when something is spent.
+// recordMissing notes how many tokens were missing when something is spent.
 //
 // A refund must not give back tokens that the bucket has refilled by itself. It did so if it would
 // have been full without the refunded hits. The line does not remember its whole past, but it knows
@@ -206,7 +206,7 @@ const (
 // as large as the refund, the bucket was never full without these hits, and all of them come back.
 //
 // The time begins anew when hardly any tokens are missing.
-func (l *entry) noteMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
+func (l *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
 	switch {
 	case whole == 0 || whole < uint64(limit.Burst)/16:
 		l.resetMissing(at)

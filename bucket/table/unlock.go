@@ -16,8 +16,8 @@ func (p *Partition) forgetOffences(now bucket.Instant, w *LimitRequest) {
 	}
 	either := *w
 	for _, either.Shadow = range [...]bool{false, true} {
-		p.dropNotes(now, either.lockoutID())
-		p.dropNotes(now, either.exceededID())
+		p.dropAux(now, either.lockoutID())
+		p.dropAux(now, either.exceededID())
 	}
 }
 
@@ -26,30 +26,30 @@ func (p *Partition) forgetOffences(now bucket.Instant, w *LimitRequest) {
 // read the whole value of the first note as the number of offences. If there is no room for it,
 // the lockout applies to any limit.
 
-const exceededMark = 0x5a5a5a5
+const exceededSalt = 0x5a5a5a5
 
 func (w *LimitRequest) exceededID() ID {
 	id := w.lockoutID()
-	id.Entry ^= exceededMark
+	id.Entry ^= exceededSalt
 	return id
 }
 
-// noteExceeded records the limit of a lockout that begins now.
-func (p *Partition) noteExceeded(now bucket.Instant, w *LimitRequest, lasts bucket.Window) {
-	p.dropNotes(now, w.exceededID())
+// recordExceeded records the limit of a lockout that begins now.
+func (p *Partition) recordExceeded(now bucket.Instant, w *LimitRequest, lasts bucket.Window) {
+	p.dropAux(now, w.exceededID())
 	if len(p.own.ofKey(w.ID.Key)) >= maxKeyEntries || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
 		return
 	}
-	l, added := p.note(now, w.exceededID(), lasts, uint64(w.Limit.Most()))
+	l, added := p.writeAux(now, w.exceededID(), lasts, uint64(w.Limit.Most()))
 	if !added {
 		p.table.release(1)
 	}
-	l.setAux(firstHit)
+	l.setParam(firstHit)
 }
 
 // wasRaised reports whether a want's limit is higher than when its lockout began.
 func (p *Partition) wasRaised(now bucket.Instant, w *LimitRequest) bool {
 	exceeded := uint64(0)
-	p.eachNote(now, w.exceededID(), func(_ *generation, l *entry) { exceeded = max(exceeded, l.data[fixedHits]) })
+	p.eachAux(now, w.exceededID(), func(_ *generation, l *entry) { exceeded = max(exceeded, l.data[fixedHits]) })
 	return exceeded != 0 && uint64(w.Limit.Most()) > exceeded
 }

@@ -173,10 +173,10 @@ func (w *valueWorld) takeBack(s *valueSide) {
 	case bucket.Receipt:
 		w.must(s.p.Refund(w.now+s.shift, []LimitRequest{x}, 1, by, &out))
 	case bucket.JobID:
-		timeKnown = s.p.markOf(w.now+s.shift, by) != 0
+		timeKnown = s.p.jobState(w.now+s.shift, by) != 0
 		if w.r.IntN(2) == 0 {
 			w.must(s.p.Do(w.now+s.shift, []LimitRequest{x}, Job{bucket.Settle, by}, 0, &out))
-		} else if len(s.p.others) == 0 && s.p.markOf(w.now+s.shift, by) == countedMark {
+		} else if len(s.p.others) == 0 && s.p.jobState(w.now+s.shift, by) == jobCounted {
 			w.must(s.p.Do(w.now+s.shift, []LimitRequest{x}, Job{bucket.Undo, by}, 1, &out))
 		} else {
 			return
