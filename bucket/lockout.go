@@ -14,9 +14,9 @@ type Lockout [maxLockouts * 12 / 8]byte
 
 const (
 	maxLockouts = 4
-	// mostLockout is the largest number of units, and MaxLockout the longest time.
-	mostLockout = 1<<10 - 1
-	MaxLockout  = 365 * day
+	// maxLockoutUnits is the largest number of units, and MaxLockout the longest time.
+	maxLockoutUnits = 1<<10 - 1
+	MaxLockout      = 365 * day
 )
 
 // lockoutUnits are sorted by length.
@@ -32,11 +32,11 @@ func (l Lockout) bits() (b uint64) {
 // at returns time i, from 0, or 0 if there are fewer.
 func (l Lockout) at(i int) Window {
 	x := l.bits() >> (12 * i)
-	return Window(x&mostLockout) * lockoutUnits[x>>10&3]
+	return Window(x&maxLockoutUnits) * lockoutUnits[x>>10&3]
 }
 
-// times returns how many times there are.
-func (l Lockout) times() (n int) {
+// len returns how many times there are.
+func (l Lockout) len() (n int) {
 	for n < maxLockouts && l.at(n) > 0 {
 		n++
 	}
@@ -45,8 +45,8 @@ func (l Lockout) times() (n int) {
 
 // After returns how long a caller is out after so many offences that are not forgotten. Further
 // ones cost as much as the last time says.
-func (l Lockout) After(offences uint64) Window {
-	if n := min(uint64(l.times()), offences); n > 0 {
+func (l Lockout) After(violations uint64) Window {
+	if n := min(uint64(l.len()), violations); n > 0 {
 		return l.at(int(n - 1))
 	}
 	return 0
@@ -55,7 +55,7 @@ func (l Lockout) After(offences uint64) Window {
 // Memory returns how long offences are remembered after a lockout is over: as long as the longest
 // lockout. If there is only one time, nothing grows, and nothing need be remembered.
 func (l Lockout) Memory() Window {
-	if n := l.times(); n > 1 {
+	if n := l.len(); n > 1 {
 		return l.at(n - 1)
 	}
 	return 0
@@ -63,7 +63,7 @@ func (l Lockout) Memory() Window {
 
 // valid reports whether the times grow, and none comes after a gap.
 func (l Lockout) valid() bool {
-	n := l.times()
+	n := l.len()
 	for i := range n {
 		if l.at(i) > MaxLockout || (i > 0 && l.at(i) <= l.at(i-1)) {
 			return false
@@ -75,9 +75,9 @@ func (l Lockout) valid() bool {
 // add returns the Lockout with one more time. False: there is no room, or the time is no whole
 // number of units.
 func (l Lockout) add(w Window) (Lockout, bool) {
-	n := l.times()
+	n := l.len()
 	for unit := len(lockoutUnits) - 1; unit >= 0 && n < maxLockouts; unit-- {
-		if count := w / lockoutUnits[unit]; count*lockoutUnits[unit] == w && 0 < count && count <= mostLockout {
+		if count := w / lockoutUnits[unit]; count*lockoutUnits[unit] == w && 0 < count && count <= maxLockoutUnits {
 			b := l.bits() | uint64(unit<<10|int(count))<<(12*n)
 			for i := range l {
 				l[i] = byte(b >> (8 * i))
@@ -90,7 +90,7 @@ func (l Lockout) add(w Window) (Lockout, bool) {
 
 // Durations returns the durations in the order in which they apply.
 func (l Lockout) Durations() (list []Window) {
-	for i := range l.times() {
+	for i := range l.len() {
 		list = append(list, l.at(i))
 	}
 	return list
@@ -99,7 +99,7 @@ func (l Lockout) Durations() (list []Window) {
 // String formats the durations as Parse reads them, such as 2m/1h/3d.
 func (l Lockout) String() string {
 	var texts []string
-	for i := range l.times() {
+	for i := range l.len() {
 		texts = append(texts, l.at(i).String())
 	}
 	return strings.Join(texts, "/")
@@ -141,7 +141,7 @@ func (p *parser) lockout(w word) (l Lockout) {
 		before := l.After(maxLockouts)
 		l, ok = l.add(longer)
 		if !ok || us%1e6 != 0 {
-			p.fail(part.at, len(text), "a lockout must be 1 to "+strconv.Itoa(mostLockout)+" seconds, minutes, hours or days", "")
+			p.fail(part.at, len(text), "a lockout must be 1 to "+strconv.Itoa(maxLockoutUnits)+" seconds, minutes, hours or days", "")
 			return l
 		}
 		if longer <= before {

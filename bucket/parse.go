@@ -99,8 +99,8 @@ func (p *parser) limit() (l Limit) {
 		return l
 	}
 	count, window, ok := strings.Cut(ws[0].s, "/")
-	if len(ws) > 1 && ws[1].s == placesWord {
-		return p.places(ws)
+	if len(ws) > 1 && ws[1].s == concurrentWord {
+		return p.concurrencyLimit(ws)
 	}
 	if end, blank := p.blankAtSlash(ws); blank {
 		p.fail(ws[0].at, end-ws[0].at, "unexpected space next to the /", strings.Join(strings.Fields(p.text[ws[0].at:end]), ""))

@@ -154,13 +154,13 @@ func TestParseErrors(t *testing.T) {
 		{"10/1m requests requests",
 			"               ^^^^^^^^", `unknown algorithm "requests"`, "known: first_hit_window, fixed_window, sliding_window, token_bucket"},
 		{"20 concurrent",
-			"   ^^^^^^^^^^", "max= is missing: it sets when a concurrency slot expires if the caller never releases it", placesForm},
+			"   ^^^^^^^^^^", "max= is missing: it sets when a concurrency slot expires if the caller never releases it", concurrencyForm},
 		{"20 concurrent 5m",
-			"              ^^", "only max= can follow concurrent", placesForm},
+			"              ^^", "only max= can follow concurrent", concurrencyForm},
 		{"20 concurrent max=5m requests",
-			"                     ^^^^^^^^", "only max= can follow concurrent", placesForm},
+			"                     ^^^^^^^^", "only max= can follow concurrent", concurrencyForm},
 		{"20 concurrent max=",
-			"              ^^^^", "max= needs a duration", placesForm},
+			"              ^^^^", "max= needs a duration", concurrencyForm},
 		{"20 concurrent max=1s",
 			"                  ^^", "max must be from 5s to 1d; a longer job must renew its concurrency slot", ""},
 		{"20 concurrent max=5",
@@ -170,7 +170,7 @@ func TestParseErrors(t *testing.T) {
 		{"0 concurrent max=5m",
 			"^", "a count of 0 denies everything", ""},
 		{"20/1m concurrent max=5m",
-			"^^^^^", "a concurrency limit has no window", placesForm},
+			"^^^^^", "a concurrency limit has no window", concurrencyForm},
 	} {
 		_, err := Parse(c.text)
 		var e *ParseError

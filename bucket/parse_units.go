@@ -4,19 +4,19 @@ import "strings"
 
 // The words of a limit that does not count hits.
 const (
-	requestsWord = "requests"
-	distinctWord = "distinct"
-	placesWord   = "concurrent"
-	maxWord      = "max="
+	requestsWord   = "requests"
+	distinctWord   = "distinct"
+	concurrentWord = "concurrent"
+	maxWord        = "max="
 )
 
-const placesForm = `COUNT concurrent max=TIME, such as 20 concurrent max=5m`
+const concurrencyForm = `COUNT concurrent max=TIME, such as 20 concurrent max=5m`
 
-// places reads `COUNT concurrent max=TIME`. The first two words are there.
-func (p *parser) places(ws []word) (l Limit) {
+// concurrencyLimit reads `COUNT concurrent max=TIME`. The first two words are there.
+func (p *parser) concurrencyLimit(ws []word) (l Limit) {
 	l.Unit = Places
 	if strings.Contains(ws[0].s, "/") {
-		p.fail(ws[0].at, len(ws[0].s), "a concurrency limit has no window", placesForm)
+		p.fail(ws[0].at, len(ws[0].s), "a concurrency limit has no window", concurrencyForm)
 		return l
 	}
 	l.Count = p.count(ws[0], "the count must be an integer from 1 to 1000", "a count of 0 denies everything")
@@ -24,7 +24,7 @@ func (p *parser) places(ws []word) (l Limit) {
 		p.fail(ws[0].at, len(ws[0].s), "a concurrency limit must be at most 1000", "")
 	}
 	if len(ws) < 3 {
-		p.fail(ws[1].at, len(ws[1].s), "max= is missing: it sets when a concurrency slot expires if the caller never releases it", placesForm)
+		p.fail(ws[1].at, len(ws[1].s), "max= is missing: it sets when a concurrency slot expires if the caller never releases it", concurrencyForm)
 		return l
 	}
 	if len(ws) > 3 || !strings.HasPrefix(ws[2].s, maxWord) {
@@ -32,12 +32,12 @@ func (p *parser) places(ws []word) (l Limit) {
 		if len(ws) == 3 {
 			at = ws[2]
 		}
-		p.fail(at.at, len(at.s), "only max= can follow concurrent", placesForm)
+		p.fail(at.at, len(at.s), "only max= can follow concurrent", concurrencyForm)
 		return l
 	}
 	span := word{ws[2].s[len(maxWord):], ws[2].at + len(maxWord)}
 	if span.s == "" {
-		p.fail(ws[2].at, len(ws[2].s), "max= needs a duration", placesForm)
+		p.fail(ws[2].at, len(ws[2].s), "max= needs a duration", concurrencyForm)
 		return l
 	}
 	l.Window = p.window(span, false, l.Count)

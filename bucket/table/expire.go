@@ -76,7 +76,7 @@ func (p *Partition) trim(now bucket.Instant, part float64) (dropped int) {
 // what it needs.
 func (p *Partition) shrink(t *entryTable, parts int) {
 	before, size := t.bytes(), uint64(t.count+t.count/4+4)
-	switch need := placesFor(size); {
+	switch need := sizeFor(size); {
 	case t.count == 0:
 		t.drop()
 	case t.places() > need+need/parts:

@@ -70,7 +70,7 @@ func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits
 		state, by := p.jobState(now, job.ID), -1
 		known := p.knows(now, reqs, job, state)
 		if !known && state >= jobEnded {
-			by = placeOf(reqs) // a late copy of a reservation must get no place
+			by = firstConcurrencyLimit(reqs) // a late copy of a reservation must get no place
 		}
 		if known || by >= 0 {
 			p.deny(now, reqs, by, out)
@@ -101,8 +101,8 @@ func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits
 // runs at once only the place says that the job may run. So a job whose place has ended must take a
 // new one.
 func (p *Partition) knows(now bucket.Instant, reqs []LimitRequest, job Job, state uint64) bool {
-	if placeOf(reqs) >= 0 {
-		return state < jobEnded && p.hasPlaces(now, reqs, job.ID)
+	if firstConcurrencyLimit(reqs) >= 0 {
+		return state < jobEnded && p.hasPermits(now, reqs, job.ID)
 	}
 	if state != 0 || job.Op != bucket.Reserve {
 		return state != 0
@@ -139,7 +139,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 	for i := range reqs {
 		p.dropAux(now, ticketID(job, reqs[i].ID))
 		if reqs[i].Limit.Unit == bucket.Places {
-			p.dropAux(now, placeID(job, &reqs[i]))
+			p.dropAux(now, permitID(job, &reqs[i]))
 		}
 	}
 	p.tell(now, reqs, out)

@@ -113,7 +113,7 @@ func (w *jobWorld) step() {
 	case 8:
 		w.renew(s, job)
 	case 9:
-		if placeOf(w.reqs()) < 0 {
+		if firstConcurrencyLimit(w.reqs()) < 0 {
 			w.ask(s, Job{[]bucket.Op{bucket.Once, bucket.Charge}[w.r.IntN(2)], job}, hits)
 		}
 	case 10:
@@ -126,12 +126,12 @@ func (w *jobWorld) step() {
 // ask compares the answer to a check that spends.
 func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
 	ws := w.reqs()
-	repeat, hasPlaces := false, placeOf(ws) >= 0
-	ended := hasPlaces && len(w.ended.of(w.now, job.ID, s.bit)) > 0
+	repeat, hasPermits := false, firstConcurrencyLimit(ws) >= 0
+	ended := hasPermits && len(w.ended.of(w.now, job.ID, s.bit)) > 0
 	switch {
 	case ended:
-	case hasPlaces:
-		repeat = w.hasPlaces(s, job.ID)
+	case hasPermits:
+		repeat = w.hasPermits(s, job.ID)
 	default:
 		repeat = len(w.counted.of(w.now, job.ID, s.bit)) > 0 || (job.Op == bucket.Reserve && len(w.tickets.of(w.now, job.ID, s.bit)) > 0)
 	}
@@ -256,7 +256,7 @@ func (l *jobLimit) cloud(now bucket.Instant) {
 	}
 }
 
-func (w *jobWorld) hasPlaces(s *jobSide, job bucket.JobID) bool {
+func (w *jobWorld) hasPermits(s *jobSide, job bucket.JobID) bool {
 	return !slices.ContainsFunc(w.limits, func(l *jobLimit) bool {
 		return l.want.Limit.Unit == bucket.Places && len(l.places.of(w.now, job, s.bit)) == 0
 	})
@@ -264,10 +264,10 @@ func (w *jobWorld) hasPlaces(s *jobSide, job bucket.JobID) bool {
 
 func (w *jobWorld) renew(s *jobSide, job bucket.JobID) {
 	ws := w.reqs()
-	if placeOf(ws) < 0 {
+	if firstConcurrencyLimit(ws) < 0 {
 		return
 	}
-	has := w.hasPlaces(s, job)
+	has := w.hasPermits(s, job)
 	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
 	if err := s.p.Do(w.now+s.shift, ws, Job{bucket.Renew, job}, 0, &out); err != nil {
 		w.fail("%v", err)

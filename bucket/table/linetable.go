@@ -138,8 +138,8 @@ func (t *entryTable) grow(k int) {
 	t.respread(size, slack(size))
 }
 
-// placesFor returns how many places a row with so many homes has.
-func placesFor(size uint64) int { return offheap.Round[entry](int(size + slack(size))) }
+// sizeFor returns how many places a row with so many homes has.
+func sizeFor(size uint64) int { return offheap.Round[entry](int(size + slack(size))) }
 
 // slack returns how many places there should be behind the last home. respread takes more if these
 // are too few.
@@ -199,7 +199,7 @@ func newEntryTable(a []entry) entryTable {
 		return t
 	}
 	size := uint64(len(a) + len(a)/6)
-	t.Resize(placesFor(size))
+	t.Resize(sizeFor(size))
 	copy(t.Items[t.places()-len(a):], a)
 	t.count = len(a)
 	t.respread(size, slack(size))

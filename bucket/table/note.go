@@ -52,17 +52,17 @@ func ticketID(job bucket.JobID, limit ID) ID {
 	return ID{uint64(job), uint64(ticketWindow)<<restBits | limit.Entry*0x9e3779b97f4a7c15>>(64-restBits)}
 }
 
-// placeKey returns the key that all places of one limit share.
-func placeKey(limit ID) uint64 {
+// permitKey returns the key that all places of one limit share.
+func permitKey(limit ID) uint64 {
 	x := limit.Key ^ limit.Entry*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
 }
 
-func placeID(job bucket.JobID, w *LimitRequest) ID {
+func permitID(job bucket.JobID, w *LimitRequest) ID {
 	span := uint64(w.Limit.Window) + uint64(job)>>restBits&1023
-	return ID{placeKey(w.ID), span<<restBits | uint64(job)&restMask}
+	return ID{permitKey(w.ID), span<<restBits | uint64(job)&restMask}
 }
 
 // auxActive reports whether a line is a note that still says something.
@@ -184,10 +184,10 @@ func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, ts 
 		switch {
 		case !t.fits || w.auxEntries(job.Op) == 0:
 		case w.Limit.Unit == bucket.Places:
-			added = p.writePlace(now, w, job.ID)
+			added = p.writePermit(now, w, job.ID)
 		case w.Limit.Unit == bucket.Values:
 			// A value that counts already takes no room under the limit, so nothing is reserved.
-			if w.hasTicket(job.Op) && !p.hasAux(now, placeID(bucket.JobID(w.Value), w)) && p.writeTicket(now, w, job.ID, 1) {
+			if w.hasTicket(job.Op) && !p.hasAux(now, permitID(bucket.JobID(w.Value), w)) && p.writeTicket(now, w, job.ID, 1) {
 				room--
 			}
 			added = p.writeValue(now, w, t, job.ID)

@@ -51,9 +51,9 @@ func (w *LimitRequest) lockoutID() ID {
 	return id
 }
 
-// offences returns how many offences against a limit are remembered, and when the latest was. After
+// violations returns how many offences against a limit are remembered, and when the latest was. After
 // a split, two histories may know of the same ones, so they do not add up.
-func (p *Partition) offences(now bucket.Instant, w *LimitRequest) (n uint64, latest bucket.Instant) {
+func (p *Partition) violations(now bucket.Instant, w *LimitRequest) (n uint64, latest bucket.Instant) {
 	p.eachAux(now, w.lockoutID(), func(_ *generation, l *entry) {
 		n, latest = max(n, l.data[fixedHits]), max(latest, l.fixedStart())
 	})
@@ -62,16 +62,16 @@ func (p *Partition) offences(now bucket.Instant, w *LimitRequest) (n uint64, lat
 
 // lockedUntil returns until when the caller is locked out, or 0.
 func (p *Partition) lockedUntil(now bucket.Instant, w *LimitRequest) bucket.Instant {
-	n, latest := p.offences(now, w)
+	n, latest := p.violations(now, w)
 	if until := latest + w.Limit.Lockout.After(n).Micros(); n > 0 && now < until && !p.wasRaised(now, w) {
 		return until
 	}
 	return 0
 }
 
-// noteOffences locks the caller out under each want that the check has exceeded. If there is no
+// recordViolations locks the caller out under each want that the check has exceeded. If there is no
 // room for a note, the want denies as one without a lockout.
-func (p *Partition) noteOffences(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.Op, n uint64) {
+func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.Op, n uint64) {
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
 		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) {
@@ -88,7 +88,7 @@ func (p *Partition) noteOffences(now bucket.Instant, reqs []LimitRequest, ts []t
 		if len(p.own.ofKey(w.ID.Key)) >= maxKeyEntries || !p.reserveEvicting(now, reqs, 1) {
 			continue
 		}
-		before, _ := p.offences(now, w)
+		before, _ := p.violations(now, w)
 		lasts := w.Limit.Lockout.After(before + 1)
 		l, added := p.writeAux(now, w.lockoutID(), lasts+w.Limit.Lockout.Memory(), before+1)
 		if !added {

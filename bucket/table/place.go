@@ -18,8 +18,8 @@ import (
 // any moment.
 const jobRetry = time.Second
 
-// placeOf returns the first want that denies a job without a place, or -1.
-func placeOf(reqs []LimitRequest) int {
+// firstConcurrencyLimit returns the first want that denies a job without a place, or -1.
+func firstConcurrencyLimit(reqs []LimitRequest) int {
 	for i := range reqs {
 		if reqs[i].Limit.Unit == bucket.Places && !reqs[i].Shadow {
 			return i
@@ -28,25 +28,25 @@ func placeOf(reqs []LimitRequest) int {
 	return -1
 }
 
-// countPlaces counts the places that jobs other than this one have.
-func (p *Partition) countPlaces(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *tally) {
+// countPermits counts the places that jobs other than this one have.
+func (p *Partition) countPermits(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *tally) {
 	t.own = nil
 	t.generations = 0
 	t.slots.valid = false
 	t.used, t.ends = 0, maxExpiry
-	key, own := placeKey(w.ID), ID{}
+	key, own := permitKey(w.ID), ID{}
 	if job != 0 {
-		own = placeID(job, w)
+		own = permitID(job, w)
 	}
 	for h := range p.generations {
-		places := h.ofKey(key)
-		for i := range places {
-			if l := &places[i]; l.auxActive(now) && l.id != own && !p.countedBefore(now, h, l.id) {
+		permits := h.ofKey(key)
+		for i := range permits {
+			if l := &permits[i]; l.auxActive(now) && l.id != own && !p.countedBefore(now, h, l.id) {
 				t.used++
 				t.ends = min(t.ends, p.auxEnd(now, l))
 			}
 		}
-		if h == &p.own && len(places) >= maxKeyEntries && t.used < uint64(w.Limit.Count) {
+		if h == &p.own && len(permits) >= maxKeyEntries && t.used < uint64(w.Limit.Count) {
 			// Thousands of places have ended, and are still here. They go when the copies have
 			// heard of them.
 			t.used, t.ends = uint64(w.Limit.Count), min(t.ends, now+keepChangedFor)
@@ -54,10 +54,10 @@ func (p *Partition) countPlaces(now bucket.Instant, w *LimitRequest, job bucket.
 	}
 }
 
-// dropEndedPlaces removes the places of a limit that have ended. Otherwise 400 jobs a second would
+// dropExpiredPermits removes the places of a limit that have ended. Otherwise 400 jobs a second would
 // fill the lines that a key may have.
-func (p *Partition) dropEndedPlaces(now bucket.Instant, w *LimitRequest) {
-	key, dropped := placeKey(w.ID), 0
+func (p *Partition) dropExpiredPermits(now bucket.Instant, w *LimitRequest) {
+	key, dropped := permitKey(w.ID), 0
 	for i := p.own.search(ID{Key: key}); !p.own.at(i).empty() && p.own.at(i).id.Key == key; {
 		if l := p.own.at(i); l.auxActive(now) || p.hasUnsentChange(l, now) {
 			i++
@@ -69,11 +69,11 @@ func (p *Partition) dropEndedPlaces(now bucket.Instant, w *LimitRequest) {
 	p.release(dropped)
 }
 
-// freePlaces frees up to n places of a limit.
-func (p *Partition) freePlaces(now bucket.Instant, w *LimitRequest, n int) {
+// releasePermits frees up to n places of a limit.
+func (p *Partition) releasePermits(now bucket.Instant, w *LimitRequest, n int) {
 	var ids []ID
 	for h := range p.generations {
-		for _, l := range h.ofKey(placeKey(w.ID)) {
+		for _, l := range h.ofKey(permitKey(w.ID)) {
 			if l.auxActive(now) && !p.countedBefore(now, h, l.id) {
 				ids = append(ids, l.id)
 			}
@@ -98,18 +98,18 @@ func (p *Partition) countedBefore(now bucket.Instant, h *generation, id ID) bool
 	return false
 }
 
-// hasPlaces reports whether the job has a place under every want that limits what runs at once.
-func (p *Partition) hasPlaces(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) bool {
+// hasPermits reports whether the job has a place under every want that limits what runs at once.
+func (p *Partition) hasPermits(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) bool {
 	for i := range reqs {
-		if w := &reqs[i]; w.Limit.Unit == bucket.Places && !w.Shadow && !p.hasAux(now, placeID(job, w)) {
+		if w := &reqs[i]; w.Limit.Unit == bucket.Places && !w.Shadow && !p.hasAux(now, permitID(job, w)) {
 			return false
 		}
 	}
 	return true
 }
 
-// takePlaces counts the places that a job is about to get, and the value that a check brings.
-func takePlaces(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.Op) {
+// countNewPermits counts the places that a job is about to get, and the value that a check brings.
+func countNewPermits(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.Op) {
 	for i := range reqs {
 		if w, t := &reqs[i], &ts[i]; t.fits && ((w.Limit.Unit == bucket.Places && op == bucket.Reserve) || w.Limit.Unit == bucket.Values) {
 			t.used++
@@ -118,13 +118,13 @@ func takePlaces(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.O
 	}
 }
 
-// writePlace gives the job a place, or starts the time of its place again. It reports whether it
+// writePermit gives the job a place, or starts the time of its place again. It reports whether it
 // has used room.
-func (p *Partition) writePlace(now bucket.Instant, w *LimitRequest, job bucket.JobID) (added bool) {
-	l, added := p.writeAux(now, placeID(job, w), w.Limit.Window, 1)
+func (p *Partition) writePermit(now bucket.Instant, w *LimitRequest, job bucket.JobID) (added bool) {
+	l, added := p.writeAux(now, permitID(job, w), w.Limit.Window, 1)
 	l.setParam(firstHit) // see isOfJob
 	l.setDenying()
-	p.dropEndedPlaces(now, w)
+	p.dropExpiredPermits(now, w)
 	return added
 }
 
@@ -137,7 +137,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		if w.Limit.Unit != bucket.Places {
 			continue
 		}
-		id := placeID(job, w)
+		id := permitID(job, w)
 		switch has := p.hasAux(now, id); {
 		case !has && !w.Shadow:
 			p.deny(now, reqs, i, out)
@@ -152,7 +152,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		return
 	}
 	for i := range reqs {
-		if w := &reqs[i]; w.Limit.Unit == bucket.Places && p.hasAux(now, placeID(job, w)) && p.writePlace(now, w, job) {
+		if w := &reqs[i]; w.Limit.Unit == bucket.Places && p.hasAux(now, permitID(job, w)) && p.writePermit(now, w, job) {
 			room--
 		}
 	}
@@ -160,8 +160,8 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 	p.tell(now, reqs, out)
 }
 
-// placeState fills in how a limit on what runs at once stands.
-func (t *tally) placeState(w *LimitRequest, now bucket.Instant, s *bucket.State) {
+// permitState fills in how a limit on what runs at once stands.
+func (t *tally) permitState(w *LimitRequest, now bucket.Instant, s *bucket.State) {
 	*s = bucket.State{Limit: w.Limit.Count, Remaining: t.remaining(w), Current: t.used}
 	if t.used > 0 {
 		s.Reset = within(t.ends-now, w.Limit.Window.Micros())

@@ -49,7 +49,7 @@ func TestPlaces(t *testing.T) {
 	if full < 1000 {
 		t.Errorf("only %d were denied", full)
 	}
-	if n := len(p.own.ofKey(placeKey(w.ID))); n > 1000 {
+	if n := len(p.own.ofKey(permitKey(w.ID))); n > 1000 {
 		t.Errorf("%d lines for %d places", n, most)
 	}
 }

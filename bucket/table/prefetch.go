@@ -26,13 +26,13 @@ const MaxPrefetch = 16
 // The second pass prefetches the lines, whose addresses depend on what the first pass has loaded.
 // Reading a partition's table needs its lock. If the lock is taken, the partition is in use, and
 // probably in the cache.
-func (t *Table) Prefetch(places []Location) {
-	for i := range places {
-		t.partitions[places[i].Partition].prefetch()
+func (t *Table) Prefetch(locations []Location) {
+	for i := range locations {
+		t.partitions[locations[i].Partition].prefetch()
 	}
-	for i := range places {
-		if p := &t.partitions[places[i].Partition]; p.mu.TryLock() {
-			p.own.prefetchEntry(places[i].Key)
+	for i := range locations {
+		if p := &t.partitions[locations[i].Partition]; p.mu.TryLock() {
+			p.own.prefetchEntry(locations[i].Key)
 			p.mu.Unlock()
 		}
 	}

@@ -64,7 +64,7 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 			p.reset(now, w)
 		case hits == 0 || isDuplicate(reqs, i):
 		case w.Limit.Unit == bucket.Places:
-			p.freePlaces(now, w, int(hits))
+			p.releasePermits(now, w, int(hits))
 		// of another epoch: somebody else may have brought the value, too
 		case w.Limit.Unit == bucket.Values && r != 0 && at < 0:
 		case w.Limit.Unit == bucket.Values:
@@ -79,7 +79,7 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
 	switch {
 	case w.Limit.Unit >= bucket.Places:
-		p.freePlaces(now, w, MaxPartitionEntries)
+		p.releasePermits(now, w, MaxPartitionEntries)
 	case w.Limit.Algorithm == bucket.TokenBucket:
 		for h := range p.generations {
 			if l := h.find(w.ID, tokenFamily); l != nil {
@@ -89,7 +89,7 @@ func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
 	default:
 		p.refundLocked(now, -1, w, math.MaxUint64)
 	}
-	p.forgetOffences(now, w)
+	p.resetViolations(now, w)
 }
 
 func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits uint64) {

@@ -24,7 +24,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, ts []tally, 
 		var s bucket.State
 		n := w.amount(n)
 		if w.Limit.Unit >= bucket.Places {
-			t.placeState(w, now, &s)
+			t.permitState(w, now, &s)
 		} else {
 			p.state(now, w, t, n, &s)
 		}

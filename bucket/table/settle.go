@@ -25,7 +25,7 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 		switch {
 		case isDuplicate(reqs, i):
 		case w.Limit.Unit == bucket.Places:
-			found = p.dropAux(now, placeID(job, w)) || found
+			found = p.dropAux(now, permitID(job, w)) || found
 		case w.Limit.Unit == bucket.Values:
 			found = found || p.hasAux(now, jobRecordID(job))
 			p.settleTicket(now, w, job, bucket.AsReserved)

@@ -56,7 +56,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		}
 	}
 	if exceeded && (hits > 0 || job.Op == bucket.Reserve) {
-		p.noteOffences(now, reqs, ts, job.Op, n)
+		p.recordViolations(now, reqs, ts, job.Op, n)
 	}
 	switch {
 	case hits == 0 && job.Op != bucket.Reserve:
@@ -78,7 +78,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		p.report(now, reqs, ts, n, out)
 		return
 	}
-	takePlaces(now, reqs, ts, job.Op)
+	countNewPermits(now, reqs, ts, job.Op)
 	p.report(now, reqs, ts, n, out)
 	p.writeAuxEntries(now, reqs, ts, job, hits, auxEntries)
 }

@@ -40,10 +40,10 @@ func (p *Partition) tally(now bucket.Instant, w *LimitRequest, job bucket.JobID,
 	}
 	switch w.Limit.Unit {
 	case bucket.Places:
-		p.countPlaces(now, w, job, t)
+		p.countPermits(now, w, job, t)
 		return
 	case bucket.Values:
-		p.countPlaces(now, w, bucket.JobID(w.Value), t)
+		p.countPermits(now, w, bucket.JobID(w.Value), t)
 		if t.used > uint64(w.Limit.Count) {
 			t.ends = p.valueFitsAt(now, w)
 		}

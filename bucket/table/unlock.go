@@ -5,12 +5,12 @@ import "github.com/stint-limiter/stint/bucket"
 // endLockouts forgets the violations of all wants.
 func (p *Partition) endLockouts(now bucket.Instant, reqs []LimitRequest) {
 	for i := range reqs {
-		p.forgetOffences(now, &reqs[i])
+		p.resetViolations(now, &reqs[i])
 	}
 }
 
-// forgetOffences ends the lockout under a want, whether it was earned in shadow mode or not.
-func (p *Partition) forgetOffences(now bucket.Instant, w *LimitRequest) {
+// resetViolations ends the lockout under a want, whether it was earned in shadow mode or not.
+func (p *Partition) resetViolations(now bucket.Instant, w *LimitRequest) {
 	if !w.Limit.LocksOut() {
 		return
 	}

@@ -33,7 +33,7 @@ func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, jo
 	if t.used > maxKeyEntries {
 		return false // only charges come so far, and the limit denies without this value
 	}
-	id, by := placeID(bucket.JobID(w.Value), w), max(uint64(job), seenOnce)
+	id, by := permitID(bucket.JobID(w.Value), w), max(uint64(job), seenOnce)
 	var end, firstBy uint64
 	p.eachAux(now, id, func(_ *generation, l *entry) {
 		if end == 0 {
@@ -47,7 +47,7 @@ func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, jo
 	l, added := p.writeAux(now, id, w.Limit.Window, by)
 	l.data[previousEnd], l.data[previousSource] = end, firstBy
 	l.setParam(firstHit) // see isOfJob
-	p.dropEndedPlaces(now, w)
+	p.dropExpiredPermits(now, w)
 	if t.used >= uint64(w.Limit.Count) {
 		p.markValuesDenying(w)
 	}
@@ -57,7 +57,7 @@ func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, jo
 // markValuesDenying marks the notes of a limit that denies new values, so that a full table drops none.
 func (p *Partition) markValuesDenying(w *LimitRequest) {
 	for h := range p.generations {
-		auxEntries := h.ofKey(placeKey(w.ID))
+		auxEntries := h.ofKey(permitKey(w.ID))
 		for i := range auxEntries {
 			p.markDenying(&auxEntries[i])
 		}
@@ -76,7 +76,7 @@ func (p *Partition) refundValue(now, at bucket.Instant, w *LimitRequest, job buc
 		return at < 0 || (by == seenOnce && began == at)
 	}
 	window := w.Limit.Window.Micros()
-	p.eachAux(now, placeID(bucket.JobID(w.Value), w), func(h *generation, l *entry) {
+	p.eachAux(now, permitID(bucket.JobID(w.Value), w), func(h *generation, l *entry) {
 		end := bucket.Instant(l.data[previousEnd])
 		renewed := end != 0 && l.data[fixedHits] == seenAgain
 		switch {
@@ -101,7 +101,7 @@ func (p *Partition) refundValue(now, at bucket.Instant, w *LimitRequest, job buc
 // valueFitsAt returns when a limit that has more than COUNT other values has room for the want's
 // value. COUNT may have been lowered.
 func (p *Partition) valueFitsAt(now bucket.Instant, w *LimitRequest) bucket.Instant {
-	own := placeID(bucket.JobID(w.Value), w)
+	own := permitID(bucket.JobID(w.Value), w)
 	var ends []bucket.Instant
 	for h := range p.generations {
 		auxEntries := h.ofKey(own.Key)
