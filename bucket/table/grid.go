@@ -9,7 +9,7 @@ import (
 // phaseBits is how finely a phase is stored: aux has as many bits.
 const phaseBits = 7
 
-// A grid says how a line's slots lie in time, and in the five words of the line that have their
+// A slotLayout says how a line's slots lie in time, and in the five words of the line that have their
 // hits (slots.go has the reasons):
 //
 //	kind     slots   in a word
@@ -21,65 +21,65 @@ const phaseBits = 7
 // `x & 3` and `x & 63` change nothing: they spare the compiler a check of the shift.
 // 64 bits each, so that a grid stays in registers: with narrower fields, building it took a third
 // of a check
-type grid struct {
+type slotLayout struct {
 	width, offset uint64 // µs
 	lanesLog      uint64 // log2 of how many slots are in a word: 3, 2 or 1
 }
 
-// gridOf returns the grid of a line. The window is one slot shorter than all slots, so that a hit
+// layoutOf returns the grid of a line. The window is one slot shorter than all slots, so that a hit
 // at the end of a slot counts long enough.
-func gridOf(k kind, span, aux uint64) grid {
-	var g grid
+func layoutOf(k kind, span, aux uint64) slotLayout {
+	var g slotLayout
 	switch k { // with constants, because dividing by a variable costs several times as much
 	case slots1:
-		g = grid{width: (span + 38) / 39, lanesLog: 3}
+		g = slotLayout{width: (span + 38) / 39, lanesLog: 3}
 	case slots2:
-		g = grid{width: (span + 18) / 19, lanesLog: 2}
+		g = slotLayout{width: (span + 18) / 19, lanesLog: 2}
 	default:
-		g = grid{width: (span + 8) / 9, lanesLog: 1}
+		g = slotLayout{width: (span + 8) / 9, lanesLog: 1}
 	}
 	g.offset = aux * g.width >> phaseBits
 	return g
 }
 
-func (g grid) slotCount() uint64 { return 5 << (g.lanesLog & 3) }
+func (g slotLayout) slotCount() uint64 { return 5 << (g.lanesLog & 3) }
 
 // lanes returns how many slots are in a word of marks.
-func (g grid) lanes() uint64 { return 1 << (g.lanesLog & 3) }
+func (g slotLayout) lanes() uint64 { return 1 << (g.lanesLog & 3) }
 
 // slot returns the number of the slot that t is in.
-func (g grid) slot(t bucket.Instant) uint64 { return (uint64(t+bias) - g.offset) / g.width }
+func (g slotLayout) slot(t bucket.Instant) uint64 { return (uint64(t+bias) - g.offset) / g.width }
 
 // start returns the first instant of slot s.
-func (g grid) start(s uint64) bucket.Instant { return bucket.Instant(s*g.width+g.offset) - bias }
+func (g slotLayout) start(s uint64) bucket.Instant { return bucket.Instant(s*g.width+g.offset) - bias }
 
 // leavesAt returns the instant at which the hits of slot s no longer count.
-func (g grid) leavesAt(s uint64) bucket.Instant { return g.start(s + g.slotCount()) }
+func (g slotLayout) leavesAt(s uint64) bucket.Instant { return g.start(s + g.slotCount()) }
 
 // bitsLog returns log2 of how many bits a slot has.
-func (g grid) bitsLog() uint64 { return 6 - g.lanesLog&3 }
+func (g slotLayout) bitsLog() uint64 { return 6 - g.lanesLog&3 }
 
 // maxHits returns how many hits fit in a slot.
-func (g grid) maxHits() uint64 { return 1<<(64>>(g.lanesLog&3)&63) - 1 }
+func (g slotLayout) maxHits() uint64 { return 1<<(64>>(g.lanesLog&3)&63) - 1 }
 
 // position returns in which word slot s is, and at which bit it begins.
-func (g grid) position(s uint64) (word, shift uint64) {
+func (g slotLayout) position(s uint64) (word, shift uint64) {
 	return s >> (g.lanesLog & 3) % 5, s & (g.lanes() - 1) << g.bitsLog()
 }
 
-func (g grid) hits(m *[5]uint64, s uint64) uint64 {
+func (g slotLayout) hits(m *[5]uint64, s uint64) uint64 {
 	w, shift := g.position(s)
 	return m[w] >> (shift & 63) & g.maxHits()
 }
 
 // setHits sets the hits of slot s to n, at most maxHits.
-func (g grid) setHits(m *[5]uint64, s, n uint64) {
+func (g slotLayout) setHits(m *[5]uint64, s, n uint64) {
 	w, shift := g.position(s)
 	m[w] = m[w]&^(g.maxHits()<<(shift&63)) | n<<(shift&63)
 }
 
 // rotated returns the ring turned so that it begins at slot s.
-func (g grid) rotated(m *[5]uint64, s uint64) (to [5]uint64) {
+func (g slotLayout) rotated(m *[5]uint64, s uint64) (to [5]uint64) {
 	w, shift := g.position(s)
 	for i := range uint64(5) { // a shift by 64 gives 0, as it should
 		to[i] = m[(w+i)%5]>>shift | m[(w+i+1)%5]<<(64-shift)
@@ -89,7 +89,7 @@ func (g grid) rotated(m *[5]uint64, s uint64) (to [5]uint64) {
 
 // sum returns the hits of all slots. It adds neighbours in lanes of twice their width, all lanes of
 // a word at once.
-func (g grid) sum(m *[5]uint64) uint64 {
+func (g slotLayout) sum(m *[5]uint64) uint64 {
 	var t uint64
 	switch g.lanesLog { // one loop for all would be slower
 	case 3:
@@ -116,7 +116,7 @@ const (
 )
 
 // addLanes returns the sum of t's lanes.
-func (g grid) addLanes(t uint64) uint64 {
+func (g slotLayout) addLanes(t uint64) uint64 {
 	switch g.lanesLog {
 	case 3:
 		return t * 0x0001000100010001 >> 48
@@ -128,7 +128,7 @@ func (g grid) addLanes(t uint64) uint64 {
 
 // clearPassed empties the slots after s, up to cur, which is not before s. Their places in the ring
 // still hold hits that no longer count.
-func (g grid) clearPassed(m *[5]uint64, s, cur uint64) {
+func (g slotLayout) clearPassed(m *[5]uint64, s, cur uint64) {
 	k := cur - s
 	if k >= g.slotCount() {
 		*m = [5]uint64{}
@@ -150,7 +150,7 @@ func (g grid) clearPassed(m *[5]uint64, s, cur uint64) {
 // wait returns the instant at which `need` of the hits no longer count, at the latest when the line
 // expires. It works without clearPassed: it looks from the oldest slot on, and finds enough hits
 // before it comes to those that no longer count.
-func (g grid) wait(m *[5]uint64, cur, need uint64, expiry bucket.Instant) bucket.Instant {
+func (g slotLayout) wait(m *[5]uint64, cur, need uint64, expiry bucket.Instant) bucket.Instant {
 	for s, n := g.oldest(m, cur-(g.slotCount()-1)); s <= cur; s, n = g.oldest(m, s+1) {
 		if n >= need {
 			return min(g.leavesAt(s), expiry)
@@ -164,7 +164,7 @@ func (g grid) wait(m *[5]uint64, cur, need uint64, expiry bucket.Instant) bucket
 }
 
 // oldest returns the first slot from s on that has hits, and how many. It looks once round the ring.
-func (g grid) oldest(m *[5]uint64, s uint64) (slot, hits uint64) {
+func (g slotLayout) oldest(m *[5]uint64, s uint64) (slot, hits uint64) {
 	w, shift := g.position(s)
 	at := s &^ (g.lanes() - 1) // the slot at the beginning of s's word
 	rest := m[w] >> (shift & 63) << (shift & 63)

@@ -29,7 +29,7 @@ func (r ring) gone(cur, k uint64) ring {
 	return r
 }
 
-func (r ring) wait(g grid, cur, need uint64, fresh bucket.Instant) bucket.Instant {
+func (r ring) wait(g slotLayout, cur, need uint64, fresh bucket.Instant) bucket.Instant {
 	for s := cur - uint64(len(r)-1); s <= cur; s++ {
 		if need <= *r.at(s) {
 			return min(g.leavesAt(s), fresh)
@@ -41,7 +41,7 @@ func (r ring) wait(g grid, cur, need uint64, fresh bucket.Instant) bucket.Instan
 
 // randomRing returns a ring with hits in some or all of its slots, and the marks of a line with the
 // same hits.
-func randomRing(r *rand.Rand, g grid) (ring, [5]uint64) {
+func randomRing(r *rand.Rand, g slotLayout) (ring, [5]uint64) {
 	to, m := make(ring, g.slotCount()), [5]uint64{}
 	filled, most := r.IntN(5), g.maxHits()>>r.Uint64N(64>>g.lanesLog)
 	for i := range to {
@@ -67,7 +67,7 @@ func TestGridAgainstPlainRing(t *testing.T) {
 				w = []bucket.Window{bucket.MinWindow, bucket.MaxWindow}[i%2]
 			}
 			span, aux := uint64(w.Micros()), uint64(i%128)
-			g := gridOf(k, span, aux)
+			g := layoutOf(k, span, aux)
 			if n := ns[k]; g.slotCount() != n || g.width*(n-1) < span || (g.width-1)*(n-1) >= span || g.offset != aux*g.width/128 {
 				t.Fatalf("kind %d, window %d, phase %d: %d slots %+v", k, w, aux, g.slotCount(), g)
 			}

@@ -79,7 +79,7 @@ func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits
 		}
 	}
 	if hits >= 0 {
-		p.decide(now, reqs, job, uint64(hits), out, p.tallies(len(reqs)))
+		p.decide(now, reqs, job, uint64(hits), out, p.evaluations(len(reqs)))
 		return
 	}
 	if reqs[0].Refundable == bucket.RefundableAll {
@@ -149,7 +149,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 func (p *Partition) tell(now bucket.Instant, reqs []LimitRequest, out *bucket.Outcome) {
 	p.deny(now, reqs, -1, out)
 	for i := range reqs {
-		if w, t := &reqs[i], &p.tallyBuf[i]; t.used >= uint64(w.Limit.Most()) {
+		if w, t := &reqs[i], &p.evaluationBuf[i]; t.used >= uint64(w.Limit.Most()) {
 			p.markAllDenying(w, t) // the limit still denies: the key is in debt, or COUNT was lowered
 		}
 	}
@@ -158,10 +158,10 @@ func (p *Partition) tell(now bucket.Instant, reqs []LimitRequest, out *bucket.Ou
 // deny says how the limits stand, to a check that want `by` denies; -1: it is allowed.
 func (p *Partition) deny(now bucket.Instant, reqs []LimitRequest, by int, out *bucket.Outcome) {
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: by < 0}
-	ts := p.tallies(len(reqs))
+	ts := p.evaluations(len(reqs))
 	for i := range reqs {
 		t := &ts[i]
-		p.tally(now, &reqs[i], 0, t)
+		p.evaluate(now, &reqs[i], 0, t)
 		t.fits = i != by
 	}
 	p.report(now, reqs, ts, 0, out)

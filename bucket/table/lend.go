@@ -58,9 +58,9 @@ func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, 
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
-	ts := p.tallies(len(reqs))
+	ts := p.evaluations(len(reqs))
 	for i := range reqs {
-		p.tally(now, &reqs[i], 0, &ts[i])
+		p.evaluate(now, &reqs[i], 0, &ts[i])
 	}
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: true}
 	n, d := p.leasable(now, reqs, ts, uint64(hits), min(bucket.Instant(most/time.Microsecond), maxLeaseTerm))
@@ -81,7 +81,7 @@ func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, 
 }
 
 // leasable returns how many hits can be lent, and for how long.
-func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
+func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, ts []evaluation, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
 	if len(p.others) > 0 {
 		return 0, 0
 	}
@@ -118,7 +118,7 @@ func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, ts []tally
 
 // longestTerm returns for how long hits of the want may be lent: until the last microsecond of
 // their slot or window.
-func (t *tally) longestTerm(now bucket.Instant, w *LimitRequest) bucket.Instant {
+func (t *evaluation) longestTerm(now bucket.Instant, w *LimitRequest) bucket.Instant {
 	l := t.own
 	switch w.Limit.Algorithm {
 	case bucket.TokenBucket:
@@ -137,17 +137,17 @@ func (t *tally) longestTerm(now bucket.Instant, w *LimitRequest) bucket.Instant 
 	}
 	// The grid that a new line will have.
 	if l == nil || now >= l.expiry() {
-		g := gridOf(kindFor(&w.Limit), uint64(w.ID.Window().Micros()), 0)
+		g := layoutOf(kindFor(&w.Limit), uint64(w.ID.Window().Micros()), 0)
 		return g.start(g.slot(now)+1) - 1 - now
 	}
-	if !t.slots.valid || now < t.slots.grid.start(t.slots.current) {
+	if !t.slots.valid || now < t.slots.layout.start(t.slots.current) {
 		return 0
 	}
-	return t.slots.grid.start(t.slots.current+1) - 1 - now
+	return t.slots.layout.start(t.slots.current+1) - 1 - now
 }
 
 // spendLeased spends the tally's amount, to be handed out until end.
-func (t *tally) spendLeased(now, end bucket.Instant, w *LimitRequest) {
+func (t *evaluation) spendLeased(now, end bucket.Instant, w *LimitRequest) {
 	switch {
 	case w.Limit.Algorithm == bucket.TokenBucket:
 		t.own.tokenLease(now, end, &w.Limit, t.amount)

@@ -124,7 +124,7 @@ func (p *Partition) removeReserved(at bucket.Instant, of ID, hits uint64) {
 
 // shortenWaits shortens Retry and Reset of a limit that denies or has nothing left, to the time at
 // which its loans may be back. n hits were asked for.
-func (p *Partition) shortenWaits(now bucket.Instant, w *LimitRequest, t *tally, n uint64, s *bucket.State) {
+func (p *Partition) shortenWaits(now bucket.Instant, w *LimitRequest, t *evaluation, n uint64, s *bucket.State) {
 	most := uint64(w.Limit.Most())
 	if s.Retry > 0 {
 		at := p.waitWithRefunds(now, w, t, t.used+n-most, s.Retry)
@@ -146,7 +146,7 @@ func (p *Partition) shortenWaits(now bucket.Instant, w *LimitRequest, t *tally, 
 //
 // Which loan brings back how much is not known, so the wait is until the last one is back. A job
 // may end at any moment.
-func (p *Partition) waitWithRefunds(now bucket.Instant, w *LimitRequest, t *tally, need uint64, alone time.Duration) time.Duration {
+func (p *Partition) waitWithRefunds(now bucket.Instant, w *LimitRequest, t *evaluation, need uint64, alone time.Duration) time.Duration {
 	var back uint64
 	var ends bucket.Instant
 	var wait time.Duration

@@ -177,7 +177,7 @@ func (p *Partition) writeTicket(now bucket.Instant, w *LimitRequest, job bucket.
 
 // writeAuxEntries writes the notes of a check that was just allowed, into the room that is reserved for
 // them.
-func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, ts []tally, job Job, hits uint64, room int) {
+func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, ts []evaluation, job Job, hits uint64, room int) {
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
 		added := false

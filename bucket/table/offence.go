@@ -71,7 +71,7 @@ func (p *Partition) lockedUntil(now bucket.Instant, w *LimitRequest) bucket.Inst
 
 // recordViolations locks the caller out under each want that the check has exceeded. If there is no
 // room for a note, the want denies as one without a lockout.
-func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.Op, n uint64) {
+func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ts []evaluation, op bucket.Op, n uint64) {
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
 		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) {
@@ -107,14 +107,14 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ts
 
 // justLowered reports whether the limit is used up although its line does not deny. Then COUNT was
 // higher at the last check, and the caller was last told that hits are left.
-func (t *tally) justLowered(w *LimitRequest) bool {
+func (t *evaluation) justLowered(w *LimitRequest) bool {
 	return t.generations == 0 && t.own != nil && !t.own.denying() && t.used >= uint64(w.Limit.Most())
 }
 
 // lockedState changes the state of a limit for a caller that is locked out, and has asked for n.
 // The caller must wait for both the lockout and the limit. Otherwise its retry would be the next
 // offence.
-func (t *tally) lockedState(now bucket.Instant, n uint64, s *bucket.State) {
+func (t *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State) {
 	if t.locked == 0 {
 		return
 	}

@@ -20,9 +20,9 @@ type Packed struct {
 	count int            // how many lines all partitions have
 	at    bucket.Instant // when they were exported, by the exporting node's clock
 
-	entries Export   // memory for changes that do not go from the table to bytes directly
-	arrived []entry  // memory for changes on their way from bytes to the table
-	turn    slotTurn // how their slots turn
+	entries  Export       // memory for changes that do not go from the table to bytes directly
+	arrived  []entry      // memory for changes on their way from bytes to the table
+	rotation slotRotation // how their slots turn
 }
 
 const (

@@ -229,7 +229,7 @@ func (x *Packed) readArrived(b []byte, now bucket.Instant) bool {
 		x.arrived = append(x.arrived, entry{})
 		l, ok := &x.arrived[len(x.arrived)-1], false
 		if stored {
-			ok = r.rawEntry(l, x.at) && l.turnSlots(&x.turn, now-x.at)
+			ok = r.rawEntry(l, x.at) && l.rotateSlots(&x.rotation, now-x.at)
 		} else {
 			*l, ok = r.entry(now)
 		}

@@ -66,9 +66,9 @@ type Partition struct {
 	// lines that left since preparedCount rose above 0; the table still counts them, as the
 	// Prepareds may need their room
 	freedWhilePrepared int
-	evictCursor        int     // the place at which the next search for a line to evict goes on
-	tallyBuf           []tally // scratch memory of a check with several wants
-	_                  [8]byte // fills the cache line
+	evictCursor        int          // the place at which the next search for a line to evict goes on
+	evaluationBuf      []evaluation // scratch memory of a check with several wants
+	_                  [8]byte      // fills the cache line
 }
 
 // SetState opens, freezes or shuts the partition, and sets its epoch. Take uses the same lock, so

@@ -29,7 +29,7 @@ func firstConcurrencyLimit(reqs []LimitRequest) int {
 }
 
 // countPermits counts the places that jobs other than this one have.
-func (p *Partition) countPermits(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *tally) {
+func (p *Partition) countPermits(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *evaluation) {
 	t.own = nil
 	t.generations = 0
 	t.slots.valid = false
@@ -109,7 +109,7 @@ func (p *Partition) hasPermits(now bucket.Instant, reqs []LimitRequest, job buck
 }
 
 // countNewPermits counts the places that a job is about to get, and the value that a check brings.
-func countNewPermits(now bucket.Instant, reqs []LimitRequest, ts []tally, op bucket.Op) {
+func countNewPermits(now bucket.Instant, reqs []LimitRequest, ts []evaluation, op bucket.Op) {
 	for i := range reqs {
 		if w, t := &reqs[i], &ts[i]; t.fits && ((w.Limit.Unit == bucket.Places && op == bucket.Reserve) || w.Limit.Unit == bucket.Values) {
 			t.used++
@@ -161,7 +161,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 }
 
 // permitState fills in how a limit on what runs at once stands.
-func (t *tally) permitState(w *LimitRequest, now bucket.Instant, s *bucket.State) {
+func (t *evaluation) permitState(w *LimitRequest, now bucket.Instant, s *bucket.State) {
 	*s = bucket.State{Limit: w.Limit.Count, Remaining: t.remaining(w), Current: t.used}
 	if t.used > 0 {
 		s.Reset = within(t.ends-now, w.Limit.Window.Micros())

@@ -16,14 +16,14 @@ func (p *Partition) takeQuickly(now bucket.Instant, w *LimitRequest, n uint64, o
 	if k := l.kind(); p.pending == nil && k >= slots1 && k <= slots4 && p.takeSlots(now, w, l, n, out) {
 		return true
 	}
-	t := tally{own: l, amount: n}
+	t := evaluation{own: l, amount: n}
 	t.countUsed(w, now)
 	most := uint64(w.Limit.Most())
 	t.fits = t.used+n <= most
 	resetOutcome(out)
 	out.By = 0
 	if t.fits {
-		p.spendTally(now, w, &t)
+		p.spendEvaluated(now, w, &t)
 		out.Receipt = receipt(now, p.epoch)
 	} else {
 		p.markDenying(l)
@@ -37,7 +37,7 @@ func (p *Partition) takeQuickly(now bucket.Instant, w *LimitRequest, n uint64, o
 // than one slot has passed or the line must change its kind.
 func (p *Partition) takeSlots(now bucket.Instant, w *LimitRequest, l *entry, n uint64, out *bucket.Outcome) bool {
 	span := w.ID.Window().Micros()
-	g := gridOf(l.kind(), uint64(span), l.aux())
+	g := layoutOf(l.kind(), uint64(span), l.aux())
 	m, expiry := &l.data, l.expiry()
 	last := expiry - span
 	cur := g.slot(max(now, last))

@@ -152,7 +152,7 @@ func (r *Record) entry(now bucket.Instant) (entry, bool) {
 		ok = ok && aux <= maxExact && l.exactFromRecord(last, aux)
 	case slots1, slots2, slots4:
 		// If hits are lent until an instant ahead, the line expires a window after that.
-		if g := gridOf(k, uint64(span), 0); left > span && left <= span+bucket.Instant(g.width) {
+		if g := layoutOf(k, uint64(span), 0); left > span && left <= span+bucket.Instant(g.width) {
 			ok = true
 		}
 		l.slotsFromRecord(last, aux)
@@ -197,14 +197,14 @@ func (l *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
 // If the last hit came before that, it counts as the first one of its slot.
 func (l *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 	span := l.span()
-	width := gridOf(l.kind(), uint64(span), 0).width
+	width := layoutOf(l.kind(), uint64(span), 0).width
 	begin := last - bucket.Instant(into*width>>8)
 	s, off := uint64(begin+bias)/width, uint64(begin+bias)%width // without a phase, it begins in our slot s
 	phase := (off<<phaseBits + width - 1) / width
 	if phase > paramMask { // the beginning of the next slot
 		s, phase = s+1, 0
 	}
-	g := gridOf(l.kind(), uint64(span), phase)
+	g := layoutOf(l.kind(), uint64(span), phase)
 	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
 	// slots, which is (n-1)*(s+1) forward.
 	l.data = g.rotated(&l.data, (g.slotCount()-1)*(s+1))

@@ -39,16 +39,16 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 // refundAndTell refunds hits. The outcome has the most that went back under any limit.
 func (p *Partition) refundAndTell(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
 	var before [bucket.MaxWants]uint64
-	ts := p.tallies(len(reqs))
+	ts := p.evaluations(len(reqs))
 	for i := range reqs {
-		p.tally(now, &reqs[i], 0, &ts[i])
+		p.evaluate(now, &reqs[i], 0, &ts[i])
 		before[i] = ts[i].used
 	}
 	p.refundAll(now, reqs, hits, r)
 	p.tell(now, reqs, out)
 	var refunded uint64
 	for i := range reqs {
-		refunded = max(refunded, subSat(before[i], p.tallyBuf[i].used))
+		refunded = max(refunded, subSat(before[i], p.evaluationBuf[i].used))
 	}
 	if isReset := hits == bucket.MaxHits && r == 0; !isReset && refunded > 0 {
 		setReplaced(out, min(refunded, hits))
@@ -93,7 +93,7 @@ func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
 }
 
 func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits uint64) {
-	var t tally
+	var t evaluation
 	p.findEntries(w, &t)
 	several := t.generations > 0
 	if several && at < 0 && w.Limit.Algorithm != bucket.TokenBucket {

@@ -8,7 +8,7 @@ import (
 
 // report fills in how the wants stand, and which of them decided; see Outcome.By. n is how many
 // hits were asked for.
-func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64, out *bucket.Outcome) {
+func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, ts []evaluation, n uint64, out *bucket.Outcome) {
 	each := len(out.Each) == len(reqs)
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
@@ -54,7 +54,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, ts []tally, 
 }
 
 // state fills in how one want's limit stands.
-func (p *Partition) state(now bucket.Instant, w *LimitRequest, t *tally, n uint64, s *bucket.State) {
+func (p *Partition) state(now bucket.Instant, w *LimitRequest, t *evaluation, n uint64, s *bucket.State) {
 	s.Reset, s.Retry = 0, 0
 	most := uint64(w.Limit.Most())
 	s.Limit = uint32(most)

@@ -17,7 +17,7 @@ import "github.com/stint-limiter/stint/bucket"
 // settle settles a job under all wants, and ends its places.
 func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, cost int64, out *bucket.Outcome) {
 	repeat, found := p.jobState(now, job) >= jobSettled, false
-	ts := p.tallies(len(reqs))
+	ts := p.evaluations(len(reqs))
 	reserved, isReserved := p.reservedBy(now, reqs, job)
 	for i := range reqs {
 		w := &reqs[i]
@@ -129,7 +129,7 @@ func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*entr
 }
 
 // reservedAtLeast reports whether so much of what a tally has counted belongs to open reservations.
-func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *tally, op bucket.Op, amount uint64) bool {
+func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *evaluation, op bucket.Op, amount uint64) bool {
 	if p.pending == nil && op != bucket.Reserve {
 		return false
 	}
@@ -215,7 +215,7 @@ func (l *entry) asFirstHits(at bucket.Instant, w *LimitRequest, hits uint64) (bu
 
 // charge spends the amounts of the tallies, whatever the limits say. If there is no room for a
 // line, its amount is not spent.
-func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, ts []tally) {
+func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, ts []evaluation) {
 	for i := range reqs {
 		p.findEntries(&reqs[i], &ts[i])
 		ts[i].countUsed(&reqs[i], now)

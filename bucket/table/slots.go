@@ -15,12 +15,12 @@ import "github.com/stint-limiter/stint/bucket"
 // line. A line that came from another node keeps the phase that its slots had there, rounded up. So
 // k moves make it stricter by k/128 of a slot, not by k slots.
 
-func (l *entry) grid() grid { return gridOf(l.kind(), uint64(l.span()), l.aux()) }
+func (l *entry) grid() slotLayout { return layoutOf(l.kind(), uint64(l.span()), l.aux()) }
 
 // A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A
 // check makes it once, and uses it to count, to spend and to tell a wait.
 type slotView struct {
-	grid    grid
+	layout  slotLayout
 	data    [5]uint64
 	current uint64 // the number of the slot that the instant is in
 	valid   bool   // false: the view was not made, or the line has changed since
@@ -28,29 +28,29 @@ type slotView struct {
 
 // view fills in v. If now is before the last hit, the view is of the last hit's instant.
 func (l *entry) view(v *slotView, now bucket.Instant) {
-	v.grid = l.grid()
+	v.layout = l.grid()
 	v.valid = true
 	v.data = l.data
 	last := l.expiry() - l.span()
 	if now <= last {
-		v.current = v.grid.slot(last)
+		v.current = v.layout.slot(last)
 		return
 	}
-	v.current = v.grid.slot(now)
-	if last >= v.grid.start(v.current) {
+	v.current = v.layout.slot(now)
+	if last >= v.layout.start(v.current) {
 		return
 	}
-	v.grid.clearPassed(&v.data, v.grid.slot(last), v.current)
+	v.layout.clearPassed(&v.data, v.layout.slot(last), v.current)
 }
 
 func (v *slotView) wait(need uint64, expiry bucket.Instant) bucket.Instant {
-	return v.grid.wait(&v.data, v.current, need, expiry)
+	return v.layout.wait(&v.data, v.current, need, expiry)
 }
 
 func (l *entry) slotsUsed(now bucket.Instant) uint64 {
 	var v slotView
 	l.view(&v, now)
-	return v.grid.sum(&v.data)
+	return v.layout.sum(&v.data)
 }
 
 func (l *entry) slotsWait(now bucket.Instant, need uint64) bucket.Instant {
@@ -71,18 +71,18 @@ func (l *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
 	now = max(now, l.expiry()-span)
 	l.setExpiry(now + span)
 	for {
-		n := addSat(v.grid.hits(&v.data, v.current), hits)
-		if n > v.grid.maxHits() {
-			if v.grid.lanesLog > 1 {
+		n := addSat(v.layout.hits(&v.data, v.current), hits)
+		if n > v.layout.maxHits() {
+			if v.layout.lanesLog > 1 {
 				// The slot is full: COUNT was raised on the live line, or copies were added up.
 				l.data = v.data
 				l.convert(max(l.kind()+1, slidingKind(n)), 0)
 				l.view(v, now)
 				continue
 			}
-			n = v.grid.maxHits()
+			n = v.layout.maxHits()
 		}
-		v.grid.setHits(&v.data, v.current, n)
+		v.layout.setHits(&v.data, v.current, n)
 		l.data = v.data
 		return
 	}
@@ -142,9 +142,9 @@ func (l *entry) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
 	}
 	var v slotView
 	l.view(&v, now)
-	for s := v.current - (v.grid.slotCount() - 1); s <= v.current; s++ {
-		if n := v.grid.hits(&v.data, s); n > 0 {
-			h = append(h, hitsAt{min(last, v.grid.start(s+1)-1), n})
+	for s := v.current - (v.layout.slotCount() - 1); s <= v.current; s++ {
+		if n := v.layout.hits(&v.data, s); n > 0 {
+			h = append(h, hitsAt{min(last, v.layout.start(s+1)-1), n})
 		}
 	}
 	return h
@@ -169,7 +169,7 @@ func (l *entry) setHits(k kind, aux uint64, last bucket.Instant, h []hitsAt) {
 	span := l.span()
 again:
 	for {
-		g := gridOf(k, uint64(span), aux)
+		g := layoutOf(k, uint64(span), aux)
 		var m [5]uint64
 		newest := g.slot(last)
 		for _, x := range h {

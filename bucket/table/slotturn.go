@@ -6,26 +6,26 @@ import "github.com/stint-limiter/stint/bucket"
 // clock. So when a line goes from a holder's table into that of a replica as it is, its ring must
 // be turned.
 
-// A slotTurn says how the slots of a line turn from the holder's clock to this node's. It is the
+// A slotRotation says how the slots of a line turn from the holder's clock to this node's. It is the
 // same for most lines of one message.
-type slotTurn struct {
+type slotRotation struct {
 	// These say which lines it is for.
 	window bucket.Window
 	layout uint64         // kind and phase, as in line.clock
 	ahead  bucket.Instant // this node's clock less the holder's
 
 	span  bucket.Instant
-	from  grid
+	from  slotLayout
 	turn  uint64 // the slot that the ring begins with here
 	phase uint64 // of the grid here, rounded up
 	late  uint64 // by how many µs each slot begins later because of that
 }
 
-// turnSlots makes a line of the holder's table one of this node's. It returns false if the last hit
+// rotateSlots makes a line of the holder's table one of this node's. It returns false if the last hit
 // would fall into the slot before its own. That is rare. Record.line can read such a line.
-func (l *entry) turnSlots(t *slotTurn, ahead bucket.Instant) bool {
+func (l *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
 	if layout := l.clock & (paramMask<<paramShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
-		*t = newSlotTurn(l, ahead)
+		*t = newSlotRotation(l, ahead)
 		t.layout = layout
 	}
 	last := l.expiry() - t.span
@@ -40,7 +40,7 @@ func (l *entry) turnSlots(t *slotTurn, ahead bucket.Instant) bool {
 	return true
 }
 
-func newSlotTurn(l *entry, ahead bucket.Instant) slotTurn {
+func newSlotRotation(l *entry, ahead bucket.Instant) slotRotation {
 	g := l.grid()
 	width, slots := int64(g.width), int64(g.slotCount())
 	shift := int64(g.offset) + int64(ahead)
@@ -52,5 +52,5 @@ func newSlotTurn(l *entry, ahead bucket.Instant) slotTurn {
 		phase = 0
 		moved++
 	}
-	return slotTurn{window: l.id.Window(), ahead: ahead, span: l.span(), from: g, turn: uint64((-moved%slots + slots) % slots), phase: phase, late: late}
+	return slotRotation{window: l.id.Window(), ahead: ahead, span: l.span(), from: g, turn: uint64((-moved%slots + slots) % slots), phase: phase, late: late}
 }

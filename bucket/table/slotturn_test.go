@@ -11,11 +11,11 @@ func TestTurnedSlotsCountAsTheHolders(t *testing.T) {
 	r := rand.New(rand.NewPCG(8, 1))
 	turned := 0
 	const tries = 20_000
-	var turn slotTurn
+	var turn slotRotation
 	for range tries {
 		l, sent, ahead := randomSlots(r)
 		here := l
-		if here.turnSlots(&turn, ahead) {
+		if here.rotateSlots(&turn, ahead) {
 			turned++
 			checkTravelled(t, &l, &here, sent, ahead)
 		}

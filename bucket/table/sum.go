@@ -15,7 +15,7 @@ import (
 // the other, in the order in which they were last written.
 
 // usedInAll returns how many hits count at now, of all histories.
-func (t *tally) usedInAll(w *LimitRequest, now bucket.Instant) uint64 {
+func (t *evaluation) usedInAll(w *LimitRequest, now bucket.Instant) uint64 {
 	ls := t.all[:t.generations]
 	if w.Limit.Algorithm == bucket.TokenBucket {
 		whole, frac := unrefilled(ls, now, w.Limit.Count)
@@ -33,7 +33,7 @@ func (t *tally) usedInAll(w *LimitRequest, now bucket.Instant) uint64 {
 
 // waitInAll returns the instant at which `need` of the used hits no longer count. It searches for
 // it by halves, which is fast enough for a rare case.
-func (t *tally) waitInAll(w *LimitRequest, now bucket.Instant, need uint64) bucket.Instant {
+func (t *evaluation) waitInAll(w *LimitRequest, now bucket.Instant, need uint64) bucket.Instant {
 	ls := t.all[:t.generations]
 	var last bucket.Instant // by then all lines have expired
 	if w.Limit.Algorithm == bucket.TokenBucket {
@@ -56,7 +56,7 @@ func (t *tally) waitInAll(w *LimitRequest, now bucket.Instant, need uint64) buck
 
 // spendWithOthers spends the tally's amount on the own line. It makes up for a clock that is behind
 // what the other histories have seen.
-func (t *tally) spendWithOthers(w *LimitRequest, now bucket.Instant) {
+func (t *evaluation) spendWithOthers(w *LimitRequest, now bucket.Instant) {
 	switch w.Limit.Algorithm {
 	case bucket.TokenBucket:
 		t.writeTokenSum(now, w.Limit.Count, t.amount, 0)
@@ -132,7 +132,7 @@ func fullAgainAt(ls []*entry) bucket.Instant {
 // in all, but never fewer than none. The own line is then the last one written, so the bucket
 // refills the others first. That is why what is missing of them is subtracted as if they were
 // alone.
-func (t *tally) writeTokenSum(now bucket.Instant, count uint32, spend, give uint64) {
+func (t *evaluation) writeTokenSum(now bucket.Instant, count uint32, spend, give uint64) {
 	ls := t.all[:t.generations]
 	for _, l := range ls {
 		now = max(now, l.writtenAt())
@@ -161,7 +161,7 @@ func (t *tally) writeTokenSum(now bucket.Instant, count uint32, spend, give uint
 
 // tokenRefundable returns how many of the hits that were spent at `at` the bucket has not refilled
 // since.
-func (t *tally) tokenRefundable(at bucket.Instant, count uint32, hits uint64) uint64 {
+func (t *evaluation) tokenRefundable(at bucket.Instant, count uint32, hits uint64) uint64 {
 	last := at
 	for _, l := range t.all[:t.generations] {
 		last = max(last, l.writtenAt())

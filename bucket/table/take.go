@@ -23,12 +23,12 @@ func (p *Partition) takeLocked(now bucket.Instant, reqs []LimitRequest, hits uin
 	if len(reqs) == 1 && p.takeQuickly(now, &reqs[0], uint64(hits), out) {
 		return
 	}
-	p.decide(now, reqs, Job{}, uint64(hits), out, p.tallies(len(reqs)))
+	p.decide(now, reqs, Job{}, uint64(hits), out, p.evaluations(len(reqs)))
 }
 
 // decide counts what is used under every want, spends on all of them or none, and reports how they
 // stand.
-func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome, ts []tally) {
+func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome, ts []evaluation) {
 	resetOutcome(out)
 	n := max(hits, 1)
 	exceeded, auxEntries := false, 0
@@ -37,7 +37,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	}
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
-		p.tally(now, w, job.ID, t)
+		p.evaluate(now, w, job.ID, t)
 		t.fits = (t.locked == 0 && t.used+w.amount(n) <= uint64(w.Limit.Most())) || job.Op == bucket.Charge
 		if t.fits {
 			t.amount = n
@@ -93,7 +93,7 @@ func (p *Partition) answerFull(out *bucket.Outcome, times uint32) {
 // insertMissing makes the lines that the wants need and do not have: all of them, or none if the
 // table is full. A shadow want never denies, so if there is only room for the others, the shadow
 // goes without a line. It also reserves room for notes of a job.
-func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []tally, auxEntries int) bool {
+func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []evaluation, auxEntries int) bool {
 	missing, needed := 0, 0
 	for i := range reqs {
 		if ts[i].amount > 0 && ts[i].own == nil {
@@ -138,7 +138,7 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []
 
 // spend spends the amount of every tally. lentUntil is above 0 if another member hands the hits out
 // until then.
-func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, ts []tally) {
+func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, ts []evaluation) {
 	for i := range reqs {
 		w, t := &reqs[i], &ts[i]
 		if t.amount == 0 {
@@ -156,13 +156,13 @@ func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, 
 			t.spendLeased(now, leasedUntil, w)
 			p.afterSpend(w, t)
 		} else {
-			p.spendTally(now, w, t)
+			p.spendEvaluated(now, w, t)
 		}
 	}
 }
 
-// spendTally spends the amount of one tally on its line.
-func (p *Partition) spendTally(now bucket.Instant, w *LimitRequest, t *tally) {
+// spendEvaluated spends the amount of one tally on its line.
+func (p *Partition) spendEvaluated(now bucket.Instant, w *LimitRequest, t *evaluation) {
 	switch {
 	case t.slots.valid:
 		t.own.slotsAdd(&t.slots, now, t.amount)
@@ -175,7 +175,7 @@ func (p *Partition) spendTally(now bucket.Instant, w *LimitRequest, t *tally) {
 }
 
 // afterSpend notes that the amount of a tally was spent on its line.
-func (p *Partition) afterSpend(w *LimitRequest, t *tally) {
+func (p *Partition) afterSpend(w *LimitRequest, t *evaluation) {
 	t.used += t.amount
 	if t.used >= uint64(w.Limit.Most()) {
 		t.own.setDenying()
@@ -189,7 +189,7 @@ func (p *Partition) afterSpend(w *LimitRequest, t *tally) {
 // spentEarlier reports whether want i has the line of an earlier want, which was spent on already.
 // Callers should merge such wants. If they did not, the hits are counted once, and the strictest
 // limit holds.
-func spentEarlier(ts []tally, i int) bool {
+func spentEarlier(ts []evaluation, i int) bool {
 	for j := range i {
 		if ts[j].own == ts[i].own && ts[j].amount > 0 {
 			return true
@@ -200,7 +200,7 @@ func spentEarlier(ts []tally, i int) bool {
 
 // afterDenial marks the lines that deny, so that they are not evicted, and counts the denied
 // attempts of wants that ask for it.
-func (p *Partition) afterDenial(now bucket.Instant, reqs []LimitRequest, ts []tally, n uint64) {
+func (p *Partition) afterDenial(now bucket.Instant, reqs []LimitRequest, ts []evaluation, n uint64) {
 	for i := range reqs {
 		if w, t := &reqs[i], &ts[i]; !t.fits && !w.Shadow {
 			p.markAllDenying(w, t)
@@ -221,7 +221,7 @@ func (p *Partition) afterDenial(now bucket.Instant, reqs []LimitRequest, ts []ta
 }
 
 // markAllDenying marks the lines of a want as denying, in all histories.
-func (p *Partition) markAllDenying(w *LimitRequest, t *tally) {
+func (p *Partition) markAllDenying(w *LimitRequest, t *evaluation) {
 	if w.Limit.Unit == bucket.Values {
 		p.markValuesDenying(w)
 	}

@@ -6,10 +6,10 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A tally is what a check finds out about one of its wants, a limit on its key, and what it then
+// A evaluation is what a check finds out about one of its wants, a limit on its key, and what it then
 // spends. After a split or a crash a partition has several histories (doc.go), and the want may
 // have a line in each.
-type tally struct {
+type evaluation struct {
 	own         *entry                 // the line to spend on; nil: there is none yet
 	all         [maxGenerations]*entry // the lines of all histories, if another one than the own has a line
 	generations int                    // how many there are in all; 0: at most the own one
@@ -22,18 +22,18 @@ type tally struct {
 	slots slotView
 }
 
-// tallies returns n tallies for one check. They still have what an earlier check found out, until
+// evaluations returns n tallies for one check. They still have what an earlier check found out, until
 // tally is called.
-func (p *Partition) tallies(n int) []tally {
-	if len(p.tallyBuf) < n {
-		p.tallyBuf = make([]tally, n)
+func (p *Partition) evaluations(n int) []evaluation {
+	if len(p.evaluationBuf) < n {
+		p.evaluationBuf = make([]evaluation, n)
 	}
-	return p.tallyBuf[:n]
+	return p.evaluationBuf[:n]
 }
 
-// tally counts what is used under a want. What the check itself has already counts for nothing: the
+// evaluate counts what is used under a want. What the check itself has already counts for nothing: the
 // place of its job, or its value.
-func (p *Partition) tally(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *tally) {
+func (p *Partition) evaluate(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *evaluation) {
 	t.locked = 0
 	if w.Limit.LocksOut() {
 		t.locked = p.lockedUntil(now, w)
@@ -62,7 +62,7 @@ func (w *LimitRequest) amount(hits uint64) uint64 {
 }
 
 // findEntries finds the want's lines in all histories.
-func (p *Partition) findEntries(w *LimitRequest, t *tally) {
+func (p *Partition) findEntries(w *LimitRequest, t *evaluation) {
 	f := familyOf(w.Limit.Algorithm)
 	t.own, t.generations = p.own.find(w.ID, f), 0
 	if len(p.others) == 0 {
@@ -73,7 +73,7 @@ func (p *Partition) findEntries(w *LimitRequest, t *tally) {
 	}
 }
 
-func (t *tally) countUsed(w *LimitRequest, now bucket.Instant) {
+func (t *evaluation) countUsed(w *LimitRequest, now bucket.Instant) {
 	t.slots.valid = false
 	switch l := t.own; {
 	case t.generations > 0:
@@ -82,13 +82,13 @@ func (t *tally) countUsed(w *LimitRequest, now bucket.Instant) {
 		t.used = 0
 	case l.family() == slidingFamily && l.kind() != exact:
 		l.view(&t.slots, now)
-		t.used = t.slots.grid.sum(&t.slots.data)
+		t.used = t.slots.layout.sum(&t.slots.data)
 	default:
 		t.used = l.used(now, w.Limit.Count)
 	}
 }
 
-func (t *tally) remaining(w *LimitRequest) uint32 {
+func (t *evaluation) remaining(w *LimitRequest) uint32 {
 	if t.locked != 0 {
 		return 0
 	}
@@ -97,7 +97,7 @@ func (t *tally) remaining(w *LimitRequest) uint32 {
 
 // timeUntil returns how long it takes until `need` of the used hits no longer count. need is above
 // 0, and at most t.used.
-func (t *tally) timeUntil(w *LimitRequest, now bucket.Instant, need uint64) time.Duration {
+func (t *evaluation) timeUntil(w *LimitRequest, now bucket.Instant, need uint64) time.Duration {
 	var at bucket.Instant
 	switch {
 	case t.slots.valid:

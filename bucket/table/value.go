@@ -29,7 +29,7 @@ const (
 )
 
 // writeValue notes the value of a check. It reports whether it has used room.
-func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *tally, job bucket.JobID) (added bool) {
+func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *evaluation, job bucket.JobID) (added bool) {
 	if t.used > maxKeyEntries {
 		return false // only charges come so far, and the limit denies without this value
 	}
