@@ -16,7 +16,7 @@ import (
 // at the end of a window it may be there already. 0 is the calendar in UTC.
 type Calendar uint64
 
-const minutesLong = Instant(time.Minute / time.Microsecond)
+const minuteMicros = Instant(time.Minute / time.Microsecond)
 
 func newCalendar(start, end, next time.Time) Calendar {
 	minutes := func(d time.Duration) uint64 { return uint64(d / time.Minute) }
@@ -24,14 +24,14 @@ func newCalendar(start, end, next time.Time) Calendar {
 }
 
 func (c Calendar) Lengths() (this, next Instant) {
-	return Instant(c>>16&0xffff) * minutesLong, Instant(c&0xffff) * minutesLong
+	return Instant(c>>16&0xffff) * minuteMicros, Instant(c&0xffff) * minuteMicros
 }
 
 // Bounds returns the window that t is in. Windows beyond those that c knows are as long as the
 // nearest one.
 func (c Calendar) Bounds(t Instant) (start, end Instant) {
 	this, next := c.Lengths()
-	end = Instant(c>>32) * minutesLong
+	end = Instant(c>>32) * minuteMicros
 	if t >= end {
 		return step(t, end, next)
 	}
@@ -52,18 +52,18 @@ func step(t, from, span Instant) (start, end Instant) {
 func (c Calendar) Fits(l *Limit) bool {
 	this, next := c.Lengths()
 	span := l.Window.Micros()
-	return l.isOfCalendar() && span/2 < min(this, next) && max(this, next) <= 2*span
+	return l.hasCalendarWindow() && span/2 < min(this, next) && max(this, next) <= 2*span
 }
 
-// isOfCalendar reports whether the limit's windows are days, weeks or months, so that they can
+// hasCalendarWindow reports whether the limit's windows are days, weeks or months, so that they can
 // follow a time zone.
-func (l *Limit) isOfCalendar() bool {
+func (l *Limit) hasCalendarWindow() bool {
 	return l.Algorithm == FixedWindow && (l.Window == day || l.Window == week || l.Window == Month)
 }
 
 // In returns the limit with its windows in a time zone, unless it has one, or other windows.
 func (l Limit) In(z TimeZone) Limit {
-	if l.TimeZone == 0 && l.isOfCalendar() {
+	if l.TimeZone == 0 && l.hasCalendarWindow() {
 		l.TimeZone = z
 	}
 	return l
@@ -97,7 +97,7 @@ func (l *Limit) calendarAt(now Instant) Calendar {
 	}
 	latest := &z.Latest[kind]
 	c := Calendar(latest.Load())
-	if this, _ := c.Lengths(); c == 0 || now >= Instant(c>>32)*minutesLong || now < Instant(c>>32)*minutesLong-this {
+	if this, _ := c.Lengths(); c == 0 || now >= Instant(c>>32)*minuteMicros || now < Instant(c>>32)*minuteMicros-this {
 		c = l.Window.calendar(time.UnixMicro(int64(now)).In(z.Location), l.RenewsOn)
 		latest.Store(uint64(c))
 	}

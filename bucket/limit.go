@@ -119,7 +119,7 @@ func (l Limit) Valid() bool {
 	if l.RenewsOn != 0 && !l.validRenewal() {
 		return false
 	}
-	return l.ValidWindow() && (l.Unit == Hits || l.validUnit()) && (!l.LocksOut() || (l.Unit != Places && l.Lockout.valid())) && (l.TimeZone == 0 || l.isOfCalendar())
+	return l.ValidWindow() && (l.Unit == Hits || l.validUnit()) && (!l.LocksOut() || (l.Unit != Places && l.Lockout.valid())) && (l.TimeZone == 0 || l.hasCalendarWindow())
 }
 
 // ValidWindow is Valid for all but the unit. Every check calls it, so it is short enough to be inlined.

@@ -51,7 +51,7 @@ func (p *parser) timeZone(l *Limit, w word) TimeZone {
 	z, err := ParseTimeZone(w.s[len(timeZoneWord):])
 	if bad, ok := err.(*ParseError); ok {
 		p.fail(w.at+len(timeZoneWord), bad.Len, bad.Msg, bad.Hint)
-	} else if p.err == nil && !l.isOfCalendar() {
+	} else if p.err == nil && !l.hasCalendarWindow() {
 		p.fail(w.at, len(w.s), "time_zone applies only to a fixed_window of a day, a week or a month", "such as 1000/day fixed_window "+w.s)
 	}
 	return z

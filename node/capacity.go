@@ -24,7 +24,7 @@ func (lp *loop) prepare(pr *table.Prepared, from string, partition int, lines *t
 		if err := part.PrepareInto(pr, now, lines); !errors.Is(err, table.ErrFull) {
 			return err
 		}
-		part.MakeRoomFor(now, lines.Len(), func(p int) bool { return !lp.isOpen(p) && r.Home(p) != lp.cfg.Name })
+		part.EvictFor(now, lines.Len(), func(p int) bool { return !lp.isOpen(p) && r.Home(p) != lp.cfg.Name })
 	}
 	return part.PrepareWhatFits(pr, now, lines)
 }
@@ -65,9 +65,9 @@ func (lp *loop) reportTable() {
 	}
 	fill := fillAfterLeave(int(s.Entries), most, serving, copies)
 	lp.figures.FillAfterLeave = fill
-	if lost := s.Evicted + s.LeftOut; lost > lp.lostLogged && lp.mayWarn("the table is full", warnFullEvery) {
+	if lost := s.Evicted + s.Skipped; lost > lp.lostLogged && lp.mayWarn("the table is full", warnFullEvery) {
 		lp.log.Warn("counter table is full",
-			"lines", s.Entries, "max_lines", most, "forgotten", s.Evicted, "without_copy", s.LeftOut,
+			"lines", s.Entries, "max_lines", most, "forgotten", s.Evicted, "without_copy", s.Skipped,
 			"hint", "counters are evicted early or not replicated, except those that are denying; raise --max-counters")
 		lp.lostLogged = lost
 	}

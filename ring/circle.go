@@ -34,7 +34,7 @@ func (c *circle) homes(names []string) []uint16 {
 	for i, name := range names {
 		index[name] = uint16(i)
 	}
-	c.become(index)
+	c.setMembers(index)
 	table := make([]uint16, Partitions)
 	for p := range table {
 		table[p] = index[c.members.GetPartitionOwner(p).String()]
@@ -42,8 +42,8 @@ func (c *circle) homes(names []string) []uint16 {
 	return table
 }
 
-// become gives the circle these members. The caller holds c.mu.
-func (c *circle) become(wanted map[string]uint16) {
+// setMembers gives the circle these members. The caller holds c.mu.
+func (c *circle) setMembers(wanted map[string]uint16) {
 	gone := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { _, stays := wanted[name]; return stays })
 	if len(c.names)-len(gone) < len(wanted)/2 { // few are there already
 		c.members = nil

@@ -22,25 +22,25 @@ import (
 func (r *Ring) Successors(p int) [2]string {
 	var names [2]string
 	for k, i := range r.successors[p] {
-		if i != nobody {
+		if i != noMember {
 			names[k] = r.names[i]
 		}
 	}
 	return names
 }
 
-// nobody stands for a successor that does not exist.
-const nobody = 1<<16 - 1
+// noMember stands for a successor that does not exist.
+const noMember = 1<<16 - 1
 
-// circular has the partitions in the order in which they lie on the circle. The library places them
+// circleOrder has the partitions in the order in which they lie on the circle. The library places them
 // by the same hash.
-var circular = func() []uint16 {
+var circleOrder = func() []uint16 {
 	order := make([]uint16, Partitions)
 	for p := range order {
 		order[p] = uint16(p)
 	}
-	place := func(p uint16) uint64 { return xxh3.Hash(binary.LittleEndian.AppendUint64(nil, uint64(p))) }
-	slices.SortFunc(order, func(a, b uint16) int { return cmp.Compare(place(a), place(b)) })
+	position := func(p uint16) uint64 { return xxh3.Hash(binary.LittleEndian.AppendUint64(nil, uint64(p))) }
+	slices.SortFunc(order, func(a, b uint16) int { return cmp.Compare(position(a), position(b)) })
 	return order
 }()
 
@@ -54,11 +54,11 @@ func (r *Ring) findSuccessors() {
 		zoneOf[i] = numbers[zone]
 	}
 	r.successors = make([][2]uint16, Partitions)
-	for at, p := range circular {
+	for at, p := range circleOrder {
 		home := r.homes[p]
 		first := r.after(at, func(i uint16) bool { return i != home && (len(numbers) < 2 || zoneOf[i] != zoneOf[home]) })
-		second := uint16(nobody)
-		if first != nobody && len(r.names) > 2 {
+		second := uint16(noMember)
+		if first != noMember && len(r.names) > 2 {
 			second = r.after(at, func(i uint16) bool {
 				return i != home && i != first && (len(numbers) < 3 || (zoneOf[i] != zoneOf[home] && zoneOf[i] != zoneOf[first]))
 			})
@@ -69,11 +69,11 @@ func (r *Ring) findSuccessors() {
 
 // after returns the first member that fits, among the homes of the partitions after this place in
 // circular.
-func (r *Ring) after(place int, fits func(member uint16) bool) uint16 {
-	for k := range circular {
-		if i := r.homes[circular[(place+k)%Partitions]]; fits(i) {
+func (r *Ring) after(position int, fits func(member uint16) bool) uint16 {
+	for k := range circleOrder {
+		if i := r.homes[circleOrder[(position+k)%Partitions]]; fits(i) {
 			return i
 		}
 	}
-	return nobody
+	return noMember
 }

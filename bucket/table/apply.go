@@ -112,7 +112,7 @@ func (p *Partition) Merge(pr *Prepared) {
 			continue
 		}
 		p.release(h.count)
-		p.dropRow(h)
+		p.freeEntries(h)
 		h.entryTable, h.seq = newEntryTable(c.entries), c.seq
 		p.table.bytes.Add(h.bytes())
 		put += h.count

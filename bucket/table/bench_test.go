@@ -96,7 +96,7 @@ const uniformParts = 4093
 
 func uniformWant(i int) LimitRequest {
 	l := sliding(1e9, time.Minute)
-	return LimitRequest{ID: ID{uint64(i) * 0x9e3779b97f4a7c15, uint64(l.Window)<<restBits | 7}, Limit: l}
+	return LimitRequest{ID: ID{uint64(i) * 0x9e3779b97f4a7c15, uint64(l.Window)<<hashBits | 7}, Limit: l}
 }
 
 // uniform keeps a table between benchmarks, because filling it takes longer than using it.

@@ -28,7 +28,7 @@ const _ = uint64(bucket.MinPlaceWindow - bucket.Window(MinReplicatedWindow/time.
 
 // minReplicatedID separates the two sorts: ID.Line is below it exactly if the window is below
 // BackupMinWindow.
-const minReplicatedID = uint64(MinReplicatedWindow/time.Millisecond) << restBits
+const minReplicatedID = uint64(MinReplicatedWindow/time.Millisecond) << hashBits
 
 func (id ID) short() bool { return id.Entry < minReplicatedID }
 

@@ -224,14 +224,14 @@ func (v *eviction) isRequested(l *entry) bool {
 	return false
 }
 
-// MakeRoomFor drops lines of other partitions, so that k lines can arrive in this one. This node is
+// EvictFor drops lines of other partitions, so that k lines can arrive in this one. This node is
 // about to hold it, so its lines are worth more than some that would only begin afresh. Lines that
 // deny are never dropped. The partitions for which first returns true lose lines first, then all
 // do. It returns how many lines it dropped.
 //
 // The caller must not hold the lock of a partition. Partitions that are locked at the moment are
 // passed over.
-func (p *Partition) MakeRoomFor(now bucket.Instant, k int, first func(partition int) bool) (dropped int) {
+func (p *Partition) EvictFor(now bucket.Instant, k int, first func(partition int) bool) (dropped int) {
 	now = clamp(now)
 	t := p.table
 	if t.nothingToEvict(now) {
@@ -249,7 +249,7 @@ func (p *Partition) MakeRoomFor(now bucket.Instant, k int, first func(partition 
 					return dropped + gained
 				}
 				if q := &t.partitions[at]; q != p && (all || first(int(at))) && q.mu.TryLock() {
-					gained += q.evictShare(now, evictPart, missing)
+					gained += q.evictFraction(now, evictStep, missing)
 					q.mu.Unlock()
 				}
 			}
@@ -258,8 +258,8 @@ func (p *Partition) MakeRoomFor(now bucket.Instant, k int, first func(partition 
 	return dropped
 }
 
-// evictShare drops a part (0 to 1) of the partition's lines, as long as needed returns true.
-func (p *Partition) evictShare(now bucket.Instant, part float64, needed func() bool) (dropped int) {
+// evictFraction drops a part (0 to 1) of the partition's lines, as long as needed returns true.
+func (p *Partition) evictFraction(now bucket.Instant, part float64, needed func() bool) (dropped int) {
 	for most := int(float64(p.lenLocked())*part) + 1; dropped < most && needed(); {
 		n, _ := p.evict(now, nil)
 		if n == 0 {
@@ -270,5 +270,5 @@ func (p *Partition) evictShare(now bucket.Instant, part float64, needed func() b
 	return dropped
 }
 
-// evictPart is how much a partition loses before the next one must give, so that none loses all.
-const evictPart = 1.0 / 16
+// evictStep is how much a partition loses before the next one must give, so that none loses all.
+const evictStep = 1.0 / 16

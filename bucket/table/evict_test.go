@@ -123,7 +123,7 @@ func TestSearchForRoomIsBounded(t *testing.T) {
 	key := uint64(0)
 	in := func(part uint64, l bucket.Limit) LimitRequest { // a want in this partition
 		key++
-		return LimitRequest{ID: ID{Key: key*0x9e3779b97f4a7c15&^(parts-1) | part, Entry: uint64(l.Window) << restBits}, Limit: l}
+		return LimitRequest{ID: ID{Key: key*0x9e3779b97f4a7c15&^(parts-1) | part, Entry: uint64(l.Window) << hashBits}, Limit: l}
 	}
 	for i := range uint64(entries - 1) {
 		takeOn(t, tab, noon, 1, in(i%parts, sliding(1, time.Hour)))
@@ -303,7 +303,7 @@ func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 		}
 	}
 	const wanted = 100
-	dropped := table.Partition(0).MakeRoomFor(now.Add(time.Second), wanted, func(p int) bool { return p == 7 })
+	dropped := table.Partition(0).EvictFor(now.Add(time.Second), wanted, func(p int) bool { return p == 7 })
 	if free := max - int(table.Stats().Entries); free < wanted || dropped < wanted || dropped > wanted+10 {
 		t.Errorf("%d lines were dropped, and %d are free; want %d", dropped, free, wanted)
 	}
@@ -312,7 +312,7 @@ func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 			t.Fatalf("key %d denied, and is allowed again: %v", i, err)
 		}
 	}
-	if dropped := table.Partition(0).MakeRoomFor(now.Add(time.Second), max, func(int) bool { return false }); int(table.Stats().Entries) < max/4 {
+	if dropped := table.Partition(0).EvictFor(now.Add(time.Second), max, func(int) bool { return false }); int(table.Stats().Entries) < max/4 {
 		t.Errorf("%d lines were dropped, and %d are left", dropped, table.Stats().Entries)
 	}
 }

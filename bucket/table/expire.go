@@ -65,7 +65,7 @@ func (t *Table) Trim(now bucket.Instant, n int) (dropped int) {
 func (p *Partition) trim(now bucket.Instant, part float64) (dropped int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	dropped = p.evictShare(now, part, func() bool { return true })
+	dropped = p.evictFraction(now, part, func() bool { return true })
 	for h := range p.generations {
 		p.shrink(&h.entryTable, 8)
 	}
@@ -80,7 +80,7 @@ func (p *Partition) shrink(t *entryTable, parts int) {
 	case t.count == 0:
 		t.drop()
 	case t.places() > need+need/parts:
-		t.respread(size, slack(size))
+		t.rehash(size, slack(size))
 	}
 	p.table.bytes.Add(t.bytes() - before)
 }

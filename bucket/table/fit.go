@@ -23,7 +23,7 @@ func (p *Partition) PrepareWhatFits(pr *Prepared, now bucket.Instant, ls *Export
 func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) bool {
 	t := p.table
 	for range 100 { // checks may take the room first
-		pr.reserved, _ = p.roomFor(pr)
+		pr.reserved, _ = p.capacityFor(pr)
 		if pr.reserved == 0 || t.reserve(pr.reserved) {
 			return true
 		}
@@ -31,13 +31,13 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 			return false
 		}
 		lacking := int(t.entries.Load()-t.maxEntries.Load()) + pr.reserved
-		if n := p.leaveOut(pr, lacking); n > 0 {
-			t.leftOut.Add(uint64(n))
+		if n := p.skipEntries(pr, lacking); n > 0 {
+			t.skipped.Add(uint64(n))
 			continue
 		}
 		for range lacking {
 			if n, _ := p.evict(now, nil); n == 0 && t.evictElsewhere(now, p) == 0 {
-				t.leftOut.Add(uint64(pr.reserved))
+				t.skipped.Add(uint64(pr.reserved))
 				return false
 			}
 		}
@@ -45,9 +45,9 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 	return false
 }
 
-// leaveOut takes up to k lines out of pr that deny nothing and that the partition does not have. It
+// skipEntries takes up to k lines out of pr that deny nothing and that the partition does not have. It
 // returns how many.
-func (p *Partition) leaveOut(pr *Prepared, k int) (n int) {
+func (p *Partition) skipEntries(pr *Prepared, k int) (n int) {
 	for i := range pr.generations {
 		c := &pr.generations[i]
 		h := p.generationNamed(c.name)

@@ -62,7 +62,7 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 				denied(t, to, noon, 1, want(sliding(5, time.Hour), fmt.Sprint("spent", i)))
 			}
 			s := tab.Stats()
-			if s.Entries != most || to.Len() < spent || s.LeftOut != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
+			if s.Entries != most || to.Len() < spent || s.Skipped != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
 				t.Errorf("%d lines have arrived: %+v", to.Len(), s)
 			}
 		})

@@ -50,7 +50,7 @@ func (p *Partition) compactOldest() {
 		}
 	}
 	p.release(fewer)
-	p.dropRow(from)
+	p.freeEntries(from)
 	twin := p.generationNamed(name)
 	to.name, to.seq = name, addSat(older.seq, newer.seq)
 	p.others = slices.DeleteFunc(p.others, func(h *generation) bool { return h == from })
@@ -61,7 +61,7 @@ func (p *Partition) compactOldest() {
 			twin = to
 		}
 		p.release(twin.count)
-		p.dropRow(twin)
+		p.freeEntries(twin)
 		p.others = slices.DeleteFunc(p.others, func(h *generation) bool { return h == twin })
 	}
 	p.addRetired(past...)
@@ -93,7 +93,7 @@ func (p *Partition) compactEntry(m, l *entry) {
 }
 
 func (l *entry) compactSliding(o *entry) {
-	var a, b [40]hitsAt
+	var a, b [40]timedHits
 	span := l.span()
 	newer := l
 	if o.expiry() > l.expiry() {
@@ -103,10 +103,10 @@ func (l *entry) compactSliding(o *entry) {
 	h := append(l.hits(l.expiry()-span, &a), o.hits(o.expiry()-span, &b)...)
 	k := max(l.kind(), o.kind())
 	if k == exact {
-		h = slices.DeleteFunc(h, func(x hitsAt) bool { return x.at+span <= last })
+		h = slices.DeleteFunc(h, func(x timedHits) bool { return x.at+span <= last })
 	}
 	if k == exact && len(h) <= maxExact {
-		slices.SortFunc(h, func(x, y hitsAt) int { return int(x.at - y.at) })
+		slices.SortFunc(h, func(x, y timedHits) int { return int(x.at - y.at) })
 		l.clear(exact)
 		for i, x := range h {
 			l.setExactStamp(uint64(i), uint32(exactUnits(x.at, exactShift(span))))

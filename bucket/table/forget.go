@@ -64,7 +64,7 @@ func (p *Partition) evictJobAux(now bucket.Instant) {
 		return
 	}
 	if oldest.auxActive(now) {
-		p.table.forgotten.Add(1)
+		p.table.jobsEvicted.Add(1)
 	}
 	p.dropEntry(now, in, oldest)
 }

@@ -115,7 +115,7 @@ func (p *Partition) generationNamed(name GenerationName) *generation {
 
 // retire notes an empty history as past. The caller takes it out of the partition.
 func (p *Partition) retire(h *generation) {
-	p.dropRow(h)
+	p.freeEntries(h)
 	p.addRetired(RetiredGeneration{h.name, h.seq})
 }
 

@@ -24,14 +24,14 @@ type ID struct {
 func (id ID) Partition(n int) int { return int(id.Key % uint64(n)) }
 
 // Window returns the window of the line's limit.
-func (id ID) Window() bucket.Window { return bucket.Window(id.Entry >> restBits) }
+func (id ID) Window() bucket.Window { return bucket.Window(id.Entry >> hashBits) }
 
 // Attempts returns the ID of the line that counts denied attempts beside this one (`count_denied`).
 func (id ID) Attempts() ID { return ID{id.Key, id.Entry ^ attemptsSalt} }
 
 const (
-	restBits     = 28
-	restMask     = 1<<restBits - 1
+	hashBits     = 28
+	hashMask     = 1<<hashBits - 1
 	attemptsSalt = 0x5a5a5a5
 )
 
@@ -52,7 +52,7 @@ func (k KeyHash) ID(w bucket.Window, scope uint64) ID {
 	// scopes agree in these bits would share a line for every key. So they do for one of 268
 	// million keys.
 	x := (k.rest ^ scope) * 0x9e3779b97f4a7c15
-	return ID{k.Key, uint64(w)<<restBits | x>>(64-restBits)}
+	return ID{k.Key, uint64(w)<<hashBits | x>>(64-hashBits)}
 }
 
 // Job returns the ID under which a job of this key is counted. Jobs of all keys in a partition are

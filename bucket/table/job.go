@@ -59,21 +59,21 @@ func (p *Partition) Do(now bucket.Instant, reqs []LimitRequest, job Job, hits in
 		}
 		p.undo(now, reqs, job.ID, uint64(hits), out)
 	default:
-		p.count(now, reqs, job, hits, out)
+		p.spendOnce(now, reqs, job, hits, out)
 	}
 	return nil
 }
 
-// count decides a check that spends, unless its job was counted before.
-func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) {
+// spendOnce decides a check that spends, unless its job was counted before.
+func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) {
 	if job.ID != 0 {
 		state, by := p.jobState(now, job.ID), -1
-		known := p.knows(now, reqs, job, state)
+		known := p.isRepeat(now, reqs, job, state)
 		if !known && state >= jobEnded {
 			by = firstConcurrencyLimit(reqs) // a late copy of a reservation must get no place
 		}
 		if known || by >= 0 {
-			p.deny(now, reqs, by, out)
+			p.reportWithoutSpending(now, reqs, by, out)
 			out.Repeat, out.Settled = true, state >= jobSettled
 			return
 		}
@@ -83,24 +83,24 @@ func (p *Partition) count(now bucket.Instant, reqs []LimitRequest, job Job, hits
 		return
 	}
 	if reqs[0].Refundable == bucket.RefundableAll {
-		p.tell(now, reqs, out)
+		p.reportAllowed(now, reqs, out)
 		return
 	}
 	if !p.reserveEvicting(now, reqs, 1) {
-		p.answerFull(out, 1)
+		p.reportFull(out, 1)
 		return
 	}
-	p.refundAndTell(now, reqs, uint64(-hits), 0, out)
+	p.refundAndReport(now, reqs, uint64(-hits), 0, out)
 	p.writeJobRecord(now, job.ID, jobCounted)
 }
 
-// knows reports whether a job was counted, so that a repeated check spends nothing. mark is what
+// isRepeat reports whether a job was counted, so that a repeated check spends nothing. mark is what
 // markOf says of it.
 //
 // The mark of a job lasts a minute, and its place may end sooner or later. Under a limit on what
 // runs at once only the place says that the job may run. So a job whose place has ended must take a
 // new one.
-func (p *Partition) knows(now bucket.Instant, reqs []LimitRequest, job Job, state uint64) bool {
+func (p *Partition) isRepeat(now bucket.Instant, reqs []LimitRequest, job Job, state uint64) bool {
 	if firstConcurrencyLimit(reqs) >= 0 {
 		return state < jobEnded && p.hasPermits(now, reqs, job.ID)
 	}
@@ -119,7 +119,7 @@ func (p *Partition) knows(now bucket.Instant, reqs []LimitRequest, job Job, stat
 // an unknown job, nor for a settled one, whose hits were given back already.
 func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, hits uint64, out *bucket.Outcome) {
 	if state := p.jobState(now, job); state >= jobEnded {
-		p.tell(now, reqs, out)
+		p.reportAllowed(now, reqs, out)
 		out.Repeat, out.Settled = true, state >= jobSettled
 		return
 	}
@@ -127,7 +127,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 		at, transferred := p.auxWrittenAt(l)
 		for i := range reqs {
 			if w := &reqs[i]; !isDuplicate(reqs, i) {
-				p.giveBack(now, at, transferred, w, w.spends(hits), h)
+				p.refundReserved(now, at, transferred, w, w.spends(hits), h)
 				p.removeReserved(at, w.ID, w.spends(hits))
 				if w.Limit.Unit == bucket.Values {
 					p.refundValue(now, at, w, job)
@@ -142,12 +142,12 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 			p.dropAux(now, permitID(job, &reqs[i]))
 		}
 	}
-	p.tell(now, reqs, out)
+	p.reportAllowed(now, reqs, out)
 }
 
-// tell says how the limits stand, to a check that is allowed and may have given hits back.
-func (p *Partition) tell(now bucket.Instant, reqs []LimitRequest, out *bucket.Outcome) {
-	p.deny(now, reqs, -1, out)
+// reportAllowed says how the limits stand, to a check that is allowed and may have given hits back.
+func (p *Partition) reportAllowed(now bucket.Instant, reqs []LimitRequest, out *bucket.Outcome) {
+	p.reportWithoutSpending(now, reqs, -1, out)
 	for i := range reqs {
 		if w, t := &reqs[i], &p.evaluationBuf[i]; t.used >= uint64(w.Limit.Most()) {
 			p.markAllDenying(w, t) // the limit still denies: the key is in debt, or COUNT was lowered
@@ -155,8 +155,8 @@ func (p *Partition) tell(now bucket.Instant, reqs []LimitRequest, out *bucket.Ou
 	}
 }
 
-// deny says how the limits stand, to a check that want `by` denies; -1: it is allowed.
-func (p *Partition) deny(now bucket.Instant, reqs []LimitRequest, by int, out *bucket.Outcome) {
+// reportWithoutSpending says how the limits stand, to a check that want `by` denies; -1: it is allowed.
+func (p *Partition) reportWithoutSpending(now bucket.Instant, reqs []LimitRequest, by int, out *bucket.Outcome) {
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: by < 0}
 	ts := p.evaluations(len(reqs))
 	for i := range reqs {

@@ -145,7 +145,7 @@ func TestIDsLeaveRoom(t *testing.T) {
 			now += step
 			do(t, p, now, Job{op, jobNumber(i)}, 1, w)
 		}
-		if n := p.Len(); n > maxJobEntries+100 || p.table.Stats().Forgotten == 0 || p.table.Stats().Evicted > 0 {
+		if n := p.Len(); n > maxJobEntries+100 || p.table.Stats().JobsEvicted == 0 || p.table.Stats().Evicted > 0 {
 			t.Errorf("%v: %d lines; %+v", op, n, p.table.Stats())
 		}
 		if out := do(t, p, now, Job{op, jobNumber(79_000)}, 1, w); !out.Repeat {
@@ -188,8 +188,8 @@ func TestBadJobs(t *testing.T) {
 // that of a ticket.
 func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
 	p, busy := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
-	places, values := scoped(placesLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<restBits)
-	do(t, p, noon, Job{bucket.Reserve, 1 << restBits}, 1, places)
+	places, values := scoped(placesLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<hashBits)
+	do(t, p, noon, Job{bucket.Reserve, 1 << hashBits}, 1, places)
 	allowed(t, p, noon, 1, values)
 	for i := range 2 * maxJobEntries {
 		do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, busy)

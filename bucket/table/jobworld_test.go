@@ -198,7 +198,7 @@ func (w *jobWorld) settle(s *jobSide, job bucket.JobID, cost uint64) {
 				continue
 			}
 			found = true
-			if left := w.giveBack(s, l, tickets, cost); left > 0 {
+			if left := w.refundReserved(s, l, tickets, cost); left > 0 {
 				l.hits = append(l.hits, jobHit{w.now, left, 0, s.bit, s.bit})
 			}
 		}
@@ -222,8 +222,8 @@ func (w *jobWorld) settle(s *jobSide, job bucket.JobID, cost uint64) {
 	w.compare(s, out.Each)
 }
 
-// giveBack takes out what a job has reserved beyond its cost, and returns what it has cost beyond that.
-func (w *jobWorld) giveBack(s *jobSide, l *jobLimit, tickets []*jobNote, left uint64) uint64 {
+// refundReserved takes out what a job has reserved beyond its cost, and returns what it has cost beyond that.
+func (w *jobWorld) refundReserved(s *jobSide, l *jobLimit, tickets []*jobNote, left uint64) uint64 {
 	for _, x := range tickets {
 		for i := range l.hits {
 			h := &l.hits[i]

@@ -56,16 +56,16 @@ func (t *entryTable) search(id ID) int {
 	for end := i + 8; t.at(i).before(id); {
 		i++
 		if i == end {
-			return t.searchByHalves(i, id)
+			return t.binarySearch(i, id)
 		}
 	}
 	return i
 }
 
-// searchByHalves continues a search from place i. That works because "the line there is before id"
+// binarySearch continues a search from place i. That works because "the line there is before id"
 // is true for every place up to the one sought, and false after it: behind a gap no line is before
 // id, as its home would be before the gap.
-func (t *entryTable) searchByHalves(i int, id ID) int {
+func (t *entryTable) binarySearch(i int, id ID) int {
 	return i + sort.Search(t.places()-1-i, func(k int) bool { return !t.at(i + k).before(id) })
 }
 
@@ -96,7 +96,7 @@ func (t *entryTable) insert(id ID, k kind) *entry {
 			end++
 		}
 		if end == t.places()-1 {
-			t.respread(t.homes, 2*(uint64(t.places())-t.homes))
+			t.rehash(t.homes, 2*(uint64(t.places())-t.homes))
 			continue
 		}
 		copy(t.Items[i+1:end+1], t.Items[i:end])
@@ -135,7 +135,7 @@ func (t *entryTable) grow(k int) {
 		return
 	}
 	size := max(t.homes+t.homes/16, n+n/6)
-	t.respread(size, slack(size))
+	t.rehash(size, slack(size))
 }
 
 // sizeFor returns how many places a row with so many homes has.
@@ -145,10 +145,10 @@ func sizeFor(size uint64) int { return offheap.Round[entry](int(size + slack(siz
 // are too few.
 func slack(size uint64) uint64 { return 4 + size/64 }
 
-// respread spreads the lines over a row of at least `size` homes and `slack` places behind them. It
+// rehash spreads the lines over a row of at least `size` homes and `slack` places behind them. It
 // first moves all lines to the end of the row, and from there to their places. A line never moves
 // up in the second step, so none is overwritten.
-func (t *entryTable) respread(size, slack uint64) {
+func (t *entryTable) rehash(size, slack uint64) {
 	for {
 		n := offheap.Round[entry](int(size + slack))
 		if n > t.places() {
@@ -202,7 +202,7 @@ func newEntryTable(a []entry) entryTable {
 	t.Resize(sizeFor(size))
 	copy(t.Items[t.places()-len(a):], a)
 	t.count = len(a)
-	t.respread(size, slack(size))
+	t.rehash(size, slack(size))
 	return t
 }
 

@@ -37,7 +37,7 @@ func TestLineTableAgainstMap(t *testing.T) {
 					}
 				}
 			case r.IntN(50) == 0:
-				ls.respread(uint64(ls.count+1), 2)
+				ls.rehash(uint64(ls.count+1), 2)
 			}
 			if err := ls.check(len(model)); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)

@@ -266,12 +266,12 @@ func FuzzMerge(f *testing.F) {
 	s.spend(60)
 	c := exportGeneration(f, s.p, s.now, s.name)
 	for _, r := range c.Records {
-		f.Add(r.ID.Entry>>restBits, r.Header, r.Data[0], r.Data[1], r.Data[2], r.Data[3], int64(noon))
+		f.Add(r.ID.Entry>>hashBits, r.Header, r.Data[0], r.Data[1], r.Data[2], r.Data[3], int64(noon))
 	}
 	f.Add(uint64(100), uint64(exact)|10<<recordParamShift, uint64(1)<<63, uint64(0), uint64(0), uint64(0), int64(0))
 	f.Add(uint64(bucket.Month), uint64(fixed)|1<<60, uint64(1)<<63, uint64(1)<<63, uint64(1)<<63, uint64(0), int64(-5))
 	f.Fuzz(func(t *testing.T, window, clock, a, b, c, d uint64, now int64) {
-		id := ID{Key: 5, Entry: window<<restBits | 77}
+		id := ID{Key: 5, Entry: window<<hashBits | 77}
 		cp := &GenerationExport{Name: GenerationName{Epoch: 9}, Seq: 1, Records: []Record{{ID: id, Header: clock, Data: [5]uint64{a, b, c, d}}}}
 		p := openPartition(10)
 		pr, err := p.Prepare(bucket.Instant(now), wholeOf(cp))

@@ -45,11 +45,11 @@ const (
 )
 
 func jobRecordID(job bucket.JobID) ID {
-	return ID{uint64(job), uint64(jobRecordWindow)<<restBits | jobRecordHash}
+	return ID{uint64(job), uint64(jobRecordWindow)<<hashBits | jobRecordHash}
 }
 
 func ticketID(job bucket.JobID, limit ID) ID {
-	return ID{uint64(job), uint64(ticketWindow)<<restBits | limit.Entry*0x9e3779b97f4a7c15>>(64-restBits)}
+	return ID{uint64(job), uint64(ticketWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }
 
 // permitKey returns the key that all places of one limit share.
@@ -61,8 +61,8 @@ func permitKey(limit ID) uint64 {
 }
 
 func permitID(job bucket.JobID, w *LimitRequest) ID {
-	span := uint64(w.Limit.Window) + uint64(job)>>restBits&1023
-	return ID{permitKey(w.ID), span<<restBits | uint64(job)&restMask}
+	span := uint64(w.Limit.Window) + uint64(job)>>hashBits&1023
+	return ID{permitKey(w.ID), span<<hashBits | uint64(job)&hashMask}
 }
 
 // auxActive reports whether a line is a note that still says something.

@@ -35,7 +35,7 @@ func (l *entry) lockoutEnd() bucket.Instant {
 }
 
 func lockoutID(limit ID) ID {
-	return ID{limit.Key, uint64(lockoutWindow)<<restBits | limit.Entry*0x9e3779b97f4a7c15>>(64-restBits)}
+	return ID{limit.Key, uint64(lockoutWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }
 
 // shadowSalt keeps the offences against a shadow limit apart, so that nobody is locked out when the
@@ -118,7 +118,7 @@ func (t *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State) 
 	if t.locked == 0 {
 		return
 	}
-	lockout, most := within(t.locked-now, bucket.MaxLockout.Micros()), uint64(s.Limit)
+	lockout, most := clampWait(t.locked-now, bucket.MaxLockout.Micros()), uint64(s.Limit)
 	if t.used < most {
 		s.Reset = 0
 	}

@@ -21,13 +21,13 @@ type Packed struct {
 	at    bucket.Instant // when they were exported, by the exporting node's clock
 
 	entries  Export       // memory for changes that do not go from the table to bytes directly
-	arrived  []entry      // memory for changes on their way from bytes to the table
+	received []entry      // memory for changes on their way from bytes to the table
 	rotation slotRotation // how their slots turn
 }
 
 const (
-	packedHead    = 4
-	packedChanges = 1 << 31 // set if changes of one history follow
+	packedHeaderSize = 4
+	packedChanges    = 1 << 31 // set if changes of one history follow
 )
 
 // Reset empties x. What is added next was exported at that instant, by the exporting node's clock.
@@ -56,7 +56,7 @@ func (x *Packed) end(entries int) {
 func (x *Packed) AddBytes(b []byte) {
 	x.bytes = append(x.bytes, b...)
 	n := 0
-	if len(b) >= packedHead {
+	if len(b) >= packedHeaderSize {
 		n = int(binary.LittleEndian.Uint32(b) &^ packedChanges)
 	}
 	x.end(min(n, MaxPartitionEntries))
@@ -83,12 +83,12 @@ func (x *Packed) Bytes(k int) []byte {
 // ReadInto reads the lines of partition k into ls, and reuses its memory. Its error is ErrBadLines.
 func (x *Packed) ReadInto(ls *Export, k int) error {
 	b := x.Bytes(k)
-	if len(b) < packedHead {
+	if len(b) < packedHeaderSize {
 		b = nil
 	} else if head := binary.LittleEndian.Uint32(b); head&packedChanges != 0 {
 		return x.readChanges(ls, b)
 	} else {
-		b = b[packedHead:]
+		b = b[packedHeaderSize:]
 	}
 	rest, err := ls.read(b)
 	if err == nil && len(rest) > 0 {

@@ -25,13 +25,13 @@ import (
 // turns the slots to its own clock. To that end the message says when it was exported (Packed.At).
 
 const (
-	changesHead = packedHead + 24
+	changesHeaderSize = packedHeaderSize + 24
 	// The byte before a line has a bit for each of its marks that follows, and these two.
 	sameWindow = 1 << 5
-	asStored   = 1 << 6 // slots as they lie in the holder's table
-	// leastChange and mostChange are the least and the largest number of bytes of a line.
-	leastChange = 1 + 8 + 4 + 8
-	mostChange  = 1 + recordBytes
+	rawSlots   = 1 << 6 // slots as they lie in the holder's table
+	// minChangeSize and mostChange are the least and the largest number of bytes of a line.
+	minChangeSize = 1 + 8 + 4 + 8
+	maxChangeSize = 1 + recordSize
 )
 
 // AddChanges exports the changes of the next partition, as Partition.ExportChanges does, and adds
@@ -65,12 +65,12 @@ func (p *Partition) appendChange(dst []byte, l *entry, now bucket.Instant, befor
 	head := byte(0)
 	if k := l.kind(); slots1 <= k && k <= slots4 && now < l.expiry() && l.expiry()-l.span() <= now {
 		r = Record{l.id, uint64(l.expiry()-now)<<expiryShift | l.aux()<<recordParamShift | l.clock&(denyingMask|kindMask), l.data}
-		head = asStored
+		head = rawSlots
 	} else {
 		r = p.record(l, now)
 	}
-	dst = slices.Grow(dst, mostChange)
-	b := dst[len(dst) : len(dst)+mostChange]
+	dst = slices.Grow(dst, maxChangeSize)
+	b := dst[len(dst) : len(dst)+maxChangeSize]
 	put := binary.LittleEndian.PutUint64
 	put(b[1:], r.ID.Key)
 	n := 9
@@ -98,7 +98,7 @@ func (p *Partition) appendChange(dst []byte, l *entry, now bucket.Instant, befor
 // are no line. r must be the line before. stored says that the slots lie as in the holder's table.
 func (r *Record) readChange(b []byte) (size int, stored bool) {
 	head := b[0]
-	size = leastChange + 8*bits.OnesCount8(head&(sameWindow-1))
+	size = minChangeSize + 8*bits.OnesCount8(head&(sameWindow-1))
 	if head&sameWindow == 0 {
 		size += 4
 	}
@@ -112,7 +112,7 @@ func (r *Record) readChange(b []byte) (size int, stored bool) {
 		r.ID.Entry = get(b)
 		b = b[8:]
 	} else {
-		r.ID.Entry = r.ID.Entry&^restMask | uint64(binary.LittleEndian.Uint32(b))&restMask
+		r.ID.Entry = r.ID.Entry&^hashMask | uint64(binary.LittleEndian.Uint32(b))&hashMask
 		b = b[4:]
 	}
 	r.Header = get(b)
@@ -124,7 +124,7 @@ func (r *Record) readChange(b []byte) (size int, stored bool) {
 			b = b[8:]
 		}
 	}
-	return size, head&asStored != 0
+	return size, head&rawSlots != 0
 }
 
 // rawEntry makes l the line as it is in the holder's table. It returns false for one that
@@ -148,15 +148,15 @@ func (x *Packed) readChanges(ls *Export, b []byte) error {
 	ls.at = x.at
 	ls.Retired = ls.Retired[:0]
 	ls.Generations = ls.Generations[:0]
-	if len(b) < changesHead {
+	if len(b) < changesHeaderSize {
 		return fmt.Errorf("read changes from %d bytes: %w", len(b), ErrBadExport)
 	}
 	get := binary.LittleEndian.Uint64
 	n := binary.LittleEndian.Uint32(b) &^ packedChanges
-	ls.Seq = get(b[packedHead:])
-	c := ls.add(GenerationName{get(b[packedHead+8:]), get(b[packedHead+16:])}, ls.Seq)
+	ls.Seq = get(b[packedHeaderSize:])
+	c := ls.add(GenerationName{get(b[packedHeaderSize+8:]), get(b[packedHeaderSize+16:])}, ls.Seq)
 	var r Record
-	for b = b[changesHead:]; len(b) > 0; {
+	for b = b[changesHeaderSize:]; len(b) > 0; {
 		size, stored := r.readChange(b)
 		as := r
 		ok := size > 0
@@ -190,24 +190,24 @@ func (x *Packed) readChanges(ls *Export, b []byte) error {
 func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool {
 	b, get := x.Bytes(k), binary.LittleEndian.Uint64
 	now = clamp(now)
-	if len(b) < changesHead || get(b[packedHead:]) != seq || !x.readArrived(b[changesHead:], now) || binary.LittleEndian.Uint32(b) != uint32(len(x.arrived))|packedChanges {
+	if len(b) < changesHeaderSize || get(b[packedHeaderSize:]) != seq || !x.readReceived(b[changesHeaderSize:], now) || binary.LittleEndian.Uint32(b) != uint32(len(x.received))|packedChanges {
 		return false
 	}
-	name := GenerationName{get(b[packedHead+8:]), get(b[packedHead+16:])}
+	name := GenerationName{get(b[packedHeaderSize+8:]), get(b[packedHeaderSize+16:])}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	room := len(x.arrived) // as if all of them were new
+	room := len(x.received) // as if all of them were new
 	if p.own.name != name || p.own.seq >= seq || p.lenLocked()+room > MaxPartitionEntries {
 		return false
 	}
 	if !p.table.reserve(room) {
-		room = (&preparedGeneration{entries: x.arrived}).missing(&p.own)
+		room = (&preparedGeneration{entries: x.received}).missing(&p.own)
 		if !p.table.reserve(room) {
 			return false
 		}
 	}
-	for i := range x.arrived {
-		room -= p.applyEntry(&p.own, &x.arrived[i], now, true)
+	for i := range x.received {
+		room -= p.applyEntry(&p.own, &x.received[i], now, true)
 	}
 	p.table.release(room)
 	p.own.seq = seq
@@ -215,19 +215,19 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	return true
 }
 
-// readArrived makes lines from bytes.
-func (x *Packed) readArrived(b []byte, now bucket.Instant) bool {
-	x.arrived = x.arrived[:0]
+// readReceived makes lines from bytes.
+func (x *Packed) readReceived(b []byte, now bucket.Instant) bool {
+	x.received = x.received[:0]
 	var r Record
 	for len(b) > 0 {
 		before := r.ID
 		size, stored := r.readChange(b)
-		if size == 0 || len(x.arrived) == maxKeyEntries || before.Key > r.ID.Key || (before.Key == r.ID.Key && before.Entry >= r.ID.Entry) {
+		if size == 0 || len(x.received) == maxKeyEntries || before.Key > r.ID.Key || (before.Key == r.ID.Key && before.Entry >= r.ID.Entry) {
 			return false
 		}
 		b = b[size:]
-		x.arrived = append(x.arrived, entry{})
-		l, ok := &x.arrived[len(x.arrived)-1], false
+		x.received = append(x.received, entry{})
+		l, ok := &x.received[len(x.received)-1], false
 		if stored {
 			ok = r.rawEntry(l, x.at) && l.rotateSlots(&x.rotation, now-x.at)
 		} else {

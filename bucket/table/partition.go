@@ -121,7 +121,7 @@ func (p *Partition) clearLocked() int {
 	n := 0
 	for h := range p.generations {
 		n += h.count
-		p.dropRow(h)
+		p.freeEntries(h)
 	}
 	p.own = generation{seq: p.own.seq}
 	p.others = nil
@@ -135,8 +135,8 @@ func (p *Partition) clearLocked() int {
 	return n
 }
 
-// dropRow frees the memory of a history's lines.
-func (p *Partition) dropRow(h *generation) {
+// freeEntries frees the memory of a history's lines.
+func (p *Partition) freeEntries(h *generation) {
 	p.table.bytes.Add(-h.bytes())
 	h.drop()
 }

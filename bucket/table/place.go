@@ -140,7 +140,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		id := permitID(job, w)
 		switch has := p.hasAux(now, id); {
 		case !has && !w.Shadow:
-			p.deny(now, reqs, i, out)
+			p.reportWithoutSpending(now, reqs, i, out)
 			out.Never, out.Retry = true, 0
 			return
 		case has && p.own.find(id, fixedFamily) == nil:
@@ -148,7 +148,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		}
 	}
 	if room > 0 && !p.reserveEvicting(now, reqs, room) {
-		p.answerFull(out, 1)
+		p.reportFull(out, 1)
 		return
 	}
 	for i := range reqs {
@@ -157,17 +157,17 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		}
 	}
 	p.table.release(room)
-	p.tell(now, reqs, out)
+	p.reportAllowed(now, reqs, out)
 }
 
 // permitState fills in how a limit on what runs at once stands.
 func (t *evaluation) permitState(w *LimitRequest, now bucket.Instant, s *bucket.State) {
 	*s = bucket.State{Limit: w.Limit.Count, Remaining: t.remaining(w), Current: t.used}
 	if t.used > 0 {
-		s.Reset = within(t.ends-now, w.Limit.Window.Micros())
+		s.Reset = clampWait(t.ends-now, w.Limit.Window.Micros())
 	}
 	if !t.fits {
-		s.Retry = within(t.ends-now, maxWait)
+		s.Retry = clampWait(t.ends-now, maxWait)
 		if w.Limit.Unit == bucket.Places {
 			s.Retry = min(s.Retry, jobRetry)
 		}

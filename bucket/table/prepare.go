@@ -80,10 +80,10 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Export, whatFi
 		p.preparedCount++
 		return nil
 	}
-	_, total := p.roomFor(pr)
+	_, total := p.capacityFor(pr)
 	if total > MaxPartitionEntries {
 		p.expireLocked(now)
-		_, total = p.roomFor(pr)
+		_, total = p.capacityFor(pr)
 	}
 	if total > MaxPartitionEntries || !p.reserveNew(now, pr, whatFits) {
 		return fmt.Errorf("prepare %d counters in addition to %d: %w", ls.Len(), p.lenLocked(), ErrFull)
@@ -137,9 +137,9 @@ func (c *GenerationExport) list(list []entry, now bucket.Instant, whole bool) ([
 	return list, nil
 }
 
-// roomFor returns how many lines the table will have more once pr is used, and how many the
+// capacityFor returns how many lines the table will have more once pr is used, and how many the
 // partition will have. It does not know how pr will be used, so it returns the most of all ways.
-func (p *Partition) roomFor(pr *Prepared) (more, total int) {
+func (p *Partition) capacityFor(pr *Prepared) (more, total int) {
 	have, n := p.lenLocked(), pr.len()
 	credit := p.preparedCount == 0 // else another Prepared may count on the room of the lines that are here
 	if !pr.full || (p.access == Closed && pr.seq == p.own.seq) {

@@ -89,7 +89,7 @@ func TestDiscardReleasesTheRoom(t *testing.T) {
 func TestBadLinesAreRefused(t *testing.T) {
 	p := openPartition(10)
 	rec := func(key, entry uint64) Record {
-		return Record{ID: ID{key, uint64(60000)<<restBits | entry}, Header: uint64(exact)}
+		return Record{ID: ID{key, uint64(60000)<<hashBits | entry}, Header: uint64(exact)}
 	}
 	long := GenerationExport{}
 	for i := range uint64(maxKeyEntries + 1) {

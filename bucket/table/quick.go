@@ -2,10 +2,10 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// takeQuickly decides a check of one plain limit whose line exists, as decide would. In batches
+// takeFast decides a check of one plain limit whose line exists, as decide would. In batches
 // most of the time goes into such checks. It returns false, and has changed nothing, if the check
 // is not that plain.
-func (p *Partition) takeQuickly(now bucket.Instant, w *LimitRequest, n uint64, out *bucket.Outcome) bool {
+func (p *Partition) takeFast(now bucket.Instant, w *LimitRequest, n uint64, out *bucket.Outcome) bool {
 	if n == 0 || w.Limit.Unit != bucket.Hits || w.Limit.LocksOut() || w.Shadow || w.CountDenied || len(p.others) > 0 || len(out.Each) == 1 {
 		return false
 	}
@@ -94,11 +94,11 @@ func (p *Partition) takeSlots(now bucket.Instant, w *LimitRequest, l *entry, n u
 	if used != there { // else all hits are in the current slot, and the search would go once round the ring
 		at = g.wait(m, cur, need, expiry)
 	}
-	out.Reset = within(at-now, span)
+	out.Reset = clampWait(at-now, span)
 	if !fits && n <= most {
 		out.Retry = out.Reset
 		if again := used + n - most; again != need {
-			out.Retry = within(g.wait(m, cur, again, expiry)-now, span)
+			out.Retry = clampWait(g.wait(m, cur, again, expiry)-now, span)
 		}
 	}
 	return true

@@ -78,16 +78,18 @@ func (l *entry) record(now bucket.Instant) Record {
 		aux = uint64(last-g.start(newest)) << 8 / g.width
 	case fixed:
 		aux = l.aux()
-		r.Data = [5]uint64{l.data[fixedHits], uint64(l.nearby(l.fixedEnd() - now)), uint64(l.nearby(now - l.fixedStart()))}
+		r.Data = [5]uint64{l.data[fixedHits], uint64(l.clampToTwoWindows(l.fixedEnd() - now)), uint64(l.clampToTwoWindows(now - l.fixedStart()))}
 	}
 	r.Header = uint64(max(l.expiry()-now, 0))<<expiryShift | aux<<recordParamShift | l.clock&(denyingMask|kindMask)
 	return r
 }
 
-// nearby cuts a time of a fixed window to two windows before or after the export. Nodes of the
+// clampToTwoWindows cuts a time of a fixed window to two windows before or after the export. Nodes of the
 // release before refuse a record with more, and with it the whole partition. A line has more if it
 // was folded, if it was just dropped (dropLine), or if the clock jumped back.
-func (l *entry) nearby(d bucket.Instant) bucket.Instant { return min(max(d, -2*l.span()), 2*l.span()) }
+func (l *entry) clampToTwoWindows(d bucket.Instant) bucket.Instant {
+	return min(max(d, -2*l.span()), 2*l.span())
+}
 
 // tokenRecord subtracts what was refilled. The bucket refills its histories one after the other
 // (sum.go), each for as long as its tokens take at the COUNT that its line was written under. So
@@ -216,7 +218,7 @@ func (l *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 // our window, it keeps the line until our own boundary (fixed.go).
 func (l *entry) fixedFromRecord(now bucket.Instant, aux uint64) {
 	// earlier releases have stored them uncut
-	until, since := l.nearby(bucket.Instant(l.data[1])), l.nearby(bucket.Instant(l.data[2]))
+	until, since := l.clampToTwoWindows(bucket.Instant(l.data[1])), l.clampToTwoWindows(bucket.Instant(l.data[2]))
 	end := now + until
 	l.data[fixedEnds], l.data[fixedBegan] = uint64(end), uint64(now-since)
 	expiry := end

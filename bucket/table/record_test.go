@@ -26,7 +26,7 @@ func TestSlotsTravel(t *testing.T) {
 // randomSlots returns a sliding window in slots, when it is sent, and by how much the other node's
 // clock is ahead.
 func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
-	l = entry{id: ID{Key: 1, Entry: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << restBits}, clock: uint64(slots1) + r.Uint64N(3)}
+	l = entry{id: ID{Key: 1, Entry: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << hashBits}, clock: uint64(slots1) + r.Uint64N(3)}
 	l.setParam(r.Uint64N(paramMask + 1))
 	g, last := l.grid(), noon+bucket.Instant(r.Int64N(int64(24*hour)))
 	if r.IntN(2) == 0 {

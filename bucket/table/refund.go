@@ -32,12 +32,12 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 	if isLease {
 		p.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
 	}
-	p.refundAndTell(now, reqs, uint64(hits), r, out)
+	p.refundAndReport(now, reqs, uint64(hits), r, out)
 	return nil
 }
 
-// refundAndTell refunds hits. The outcome has the most that went back under any limit.
-func (p *Partition) refundAndTell(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
+// refundAndReport refunds hits. The outcome has the most that went back under any limit.
+func (p *Partition) refundAndReport(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
 	var before [bucket.MaxWants]uint64
 	ts := p.evaluations(len(reqs))
 	for i := range reqs {
@@ -45,7 +45,7 @@ func (p *Partition) refundAndTell(now bucket.Instant, reqs []LimitRequest, hits 
 		before[i] = ts[i].used
 	}
 	p.refundAll(now, reqs, hits, r)
-	p.tell(now, reqs, out)
+	p.reportAllowed(now, reqs, out)
 	var refunded uint64
 	for i := range reqs {
 		refunded = max(refunded, subSat(before[i], p.evaluationBuf[i].used))

@@ -76,7 +76,7 @@ func TestGiveBackWithAnID(t *testing.T) {
 // A key that is still over its limit after a give-back is not evicted, however the hits came back.
 func TestGiveBackKeepsADenyingLine(t *testing.T) {
 	w := scoped(sliding(100, time.Hour), "debtor")
-	for name, giveBack := range map[string]func(p *Partition){
+	for name, refundReserved := range map[string]func(p *Partition){
 		"refund":       func(p *Partition) { refund(t, p, noon, 5, 0, w) },
 		"refund, once": func(p *Partition) { do(t, p, noon, Job{bucket.Once, jobNumber(2)}, -5, w) },
 		"settle":       func(p *Partition) { do(t, p, noon, Job{bucket.Settle, jobNumber(1)}, 5, w) },
@@ -90,7 +90,7 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 				p.SetGeneration(GenerationName{Epoch: 2})
 			}
 			denied(t, p, noon, 1, w)
-			giveBack(p)
+			refundReserved(p)
 			for i := range 50 {
 				take(t, p, noon+second, 1, want(sliding(5, 2*time.Hour), strconv.Itoa(i)))
 			}

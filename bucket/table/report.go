@@ -84,9 +84,9 @@ func (p *Partition) state(now bucket.Instant, w *LimitRequest, t *evaluation, n 
 	}
 }
 
-// within returns the time d as callers are told it: at least 1 µs, and not longer than the window.
+// clampWait returns the time d as callers are told it: at least 1 µs, and not longer than the window.
 // It would be longer only if the clock jumped back, if hits are lent, or if a fixed window was made
 // longer (fixed.go).
-func within(d, window bucket.Instant) time.Duration {
+func clampWait(d, window bucket.Instant) time.Duration {
 	return time.Duration(min(max(d, 1), window)) * time.Microsecond
 }

@@ -34,7 +34,7 @@ func TestReusedMemory(t *testing.T) {
 		now += bucket.Instant(r.IntN(20_000_000))
 		for range r.IntN(12) {
 			l := limits[r.IntN(len(limits))]
-			id := ID{Key: uint64(r.IntN(20)) << 58, Entry: uint64(l.Window)<<restBits | uint64(l.Algorithm)}
+			id := ID{Key: uint64(r.IntN(20)) << 58, Entry: uint64(l.Window)<<hashBits | uint64(l.Algorithm)}
 			var out bucket.Outcome
 			if err := from.Take(now, []LimitRequest{{ID: id, Limit: l}}, 1, &out); err != nil {
 				t.Fatal(err)

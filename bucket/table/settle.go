@@ -54,7 +54,7 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 			p.writeJobRecord(now, job, state)
 		}
 	}
-	p.tell(now, reqs, out)
+	p.reportAllowed(now, reqs, out)
 	out.Repeat, out.Settled = repeat, repeat || found
 	if isReserved && !repeat {
 		setReplaced(out, reserved)
@@ -97,7 +97,7 @@ func (p *Partition) settleTicket(now bucket.Instant, w *LimitRequest, job bucket
 		if cost == bucket.AsReserved {
 			return
 		}
-		p.giveBack(now, at, transferred, w, subSat(reserved, left), h)
+		p.refundReserved(now, at, transferred, w, subSat(reserved, left), h)
 		left = subSat(left, reserved)
 	})
 	if !found || cost == bucket.AsReserved {
@@ -167,9 +167,9 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *eval
 	return reserved >= amount
 }
 
-// giveBack takes hits that were spent at an instant out of the history that they were spent in. at
+// refundReserved takes hits that were spent at an instant out of the history that they were spent in. at
 // and travelled come from notedAt.
-func (p *Partition) giveBack(now, at bucket.Instant, transferred bool, w *LimitRequest, hits uint64, h *generation) {
+func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, w *LimitRequest, hits uint64, h *generation) {
 	l := h.find(w.ID, familyOf(w.Limit.Algorithm))
 	if l == nil || hits == 0 {
 		return

@@ -123,20 +123,20 @@ func (l *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 	return false
 }
 
-// hitsAt are hits of one line, and the latest time at which they may have been spent.
-type hitsAt struct {
+// timedHits are hits of one line, and the latest time at which they may have been spent.
+type timedHits struct {
 	at    bucket.Instant
 	count uint64
 }
 
 // hits lists the hits of a sliding line that count at now, oldest first.
-func (l *entry) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
+func (l *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
 	h := buf[:0]
 	span := l.span()
 	last := l.expiry() - span
 	if l.kind() == exact {
 		for i, n := l.exactExpired(now), l.aux(); i < n; i++ {
-			h = append(h, hitsAt{l.exactTime(i, last, exactShift(span)), 1})
+			h = append(h, timedHits{l.exactTime(i, last, exactShift(span)), 1})
 		}
 		return h
 	}
@@ -144,7 +144,7 @@ func (l *entry) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
 	l.view(&v, now)
 	for s := v.current - (v.layout.slotCount() - 1); s <= v.current; s++ {
 		if n := v.layout.hits(&v.data, s); n > 0 {
-			h = append(h, hitsAt{min(last, v.layout.start(s+1)-1), n})
+			h = append(h, timedHits{min(last, v.layout.start(s+1)-1), n})
 		}
 	}
 	return h
@@ -158,14 +158,14 @@ func (l *entry) hits(now bucket.Instant, buf *[40]hitsAt) []hitsAt {
 // which it may have been spent. So no hit leaves early, and none stays longer than one slot of the
 // new kind.
 func (l *entry) convert(k kind, aux uint64) {
-	var buf [40]hitsAt
+	var buf [40]timedHits
 	last := l.expiry() - l.span()
 	h := l.hits(last, &buf)
 	l.setHits(k, aux, last, h)
 }
 
 // setHits makes the line one of kind k or coarser, with these hits. last is the time of the last hit.
-func (l *entry) setHits(k kind, aux uint64, last bucket.Instant, h []hitsAt) {
+func (l *entry) setHits(k kind, aux uint64, last bucket.Instant, h []timedHits) {
 	span := l.span()
 again:
 	for {

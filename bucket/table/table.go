@@ -14,8 +14,8 @@ type Table struct {
 	entries, bytes atomic.Int64
 	// These only rise; see Stats.
 	expired, evicted, full atomic.Uint64
-	compacted, forgotten   atomic.Uint64
-	leftOut                atomic.Uint64
+	compacted, jobsEvicted atomic.Uint64
+	skipped                atomic.Uint64
 
 	// counts the partitions that Expire has visited, so the next call goes on from there
 	expireCursor atomic.Uint64
@@ -61,25 +61,25 @@ type Stats struct {
 	Expired uint64 // lines dropped after they expired
 	Evicted uint64 // lines dropped before they expired, to make room
 	Full    uint64 // checks that found no room
-	LeftOut uint64 // lines that arrived from other nodes and found no room; see PrepareWhatFits
-	// Forgotten counts marks and tickets of jobs that were dropped early, because a partition had
+	Skipped uint64 // lines that arrived from other nodes and found no room; see PrepareWhatFits
+	// JobsEvicted counts marks and tickets of jobs that were dropped early, because a partition had
 	// too many (forget.go).
-	Forgotten uint64
-	Compacted uint64 // how often two histories became one because a partition had too many
+	JobsEvicted uint64
+	Compacted   uint64 // how often two histories became one because a partition had too many
 }
 
 // Stats returns the table's counters.
 func (t *Table) Stats() Stats {
 	return Stats{
-		Entries:   t.entries.Load(),
-		Max:       t.maxEntries.Load(),
-		Bytes:     t.bytes.Load(),
-		Expired:   t.expired.Load(),
-		Evicted:   t.evicted.Load(),
-		Full:      t.full.Load(),
-		LeftOut:   t.leftOut.Load(),
-		Compacted: t.compacted.Load(),
-		Forgotten: t.forgotten.Load(),
+		Entries:     t.entries.Load(),
+		Max:         t.maxEntries.Load(),
+		Bytes:       t.bytes.Load(),
+		Expired:     t.expired.Load(),
+		Evicted:     t.evicted.Load(),
+		Full:        t.full.Load(),
+		Skipped:     t.skipped.Load(),
+		Compacted:   t.compacted.Load(),
+		JobsEvicted: t.jobsEvicted.Load(),
 	}
 }
 

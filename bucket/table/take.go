@@ -20,7 +20,7 @@ func (p *Partition) Take(now bucket.Instant, reqs []LimitRequest, hits uint32, o
 func clamp(now bucket.Instant) bucket.Instant { return min(max(now, 0), maxInstant) }
 
 func (p *Partition) takeLocked(now bucket.Instant, reqs []LimitRequest, hits uint32, out *bucket.Outcome) {
-	if len(reqs) == 1 && p.takeQuickly(now, &reqs[0], uint64(hits), out) {
+	if len(reqs) == 1 && p.takeFast(now, &reqs[0], uint64(hits), out) {
 		return
 	}
 	p.decide(now, reqs, Job{}, uint64(hits), out, p.evaluations(len(reqs)))
@@ -68,7 +68,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	case !out.Allowed:
 		p.afterDenial(now, reqs, ts, n)
 	case !p.insertMissing(now, reqs, ts, auxEntries):
-		p.answerFull(out, 1)
+		p.reportFull(out, 1)
 		return
 	default:
 		p.spend(now, 0, reqs, ts)
@@ -83,8 +83,8 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	p.writeAuxEntries(now, reqs, ts, job, hits, auxEntries)
 }
 
-// answerFull answers so many checks that the table is full.
-func (p *Partition) answerFull(out *bucket.Outcome, times uint32) {
+// reportFull answers so many checks that the table is full.
+func (p *Partition) reportFull(out *bucket.Outcome, times uint32) {
 	*out = bucket.Outcome{Each: out.Each, By: -1, Full: true}
 	clear(out.Each)
 	p.table.full.Add(uint64(times))

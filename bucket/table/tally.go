@@ -109,15 +109,15 @@ func (t *evaluation) timeUntil(w *LimitRequest, now bucket.Instant, need uint64)
 	}
 	switch {
 	case w.Limit.Algorithm == bucket.TokenBucket:
-		return within(at-now, maxWait)
+		return clampWait(at-now, maxWait)
 	case w.Calendar != 0: // a day may have 25 hours
 		this, next := w.Calendar.Lengths()
 		if w.ID.Window() == bucket.Month { // the line's month may have begun under another renewal day
 			this = max(this, bucket.Month.Micros())
 		}
-		return within(at-now, max(this, next))
+		return clampWait(at-now, max(this, next))
 	}
-	return within(at-now, w.ID.Window().Micros())
+	return clampWait(at-now, w.ID.Window().Micros())
 }
 
 // maxWait is a hundred years. It fits into a time.Duration.

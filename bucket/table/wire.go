@@ -18,7 +18,7 @@ const (
 	exportHeaderSize     = 16
 	retiredSize          = 24
 	generationHeaderSize = 32
-	recordBytes          = 64
+	recordSize           = 64
 )
 
 // ErrBadExport: these bytes were not made by AppendLines.
@@ -54,7 +54,7 @@ func (r *Record) append(dst []byte) []byte {
 }
 
 func (r *Record) read(b []byte) {
-	_ = b[recordBytes-1]
+	_ = b[recordSize-1]
 	r.ID = ID{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
 	r.Header = binary.LittleEndian.Uint64(b[16:])
 	for i := range r.Data {
@@ -105,7 +105,7 @@ func (ls *Export) read(b []byte) (rest []byte, err error) {
 		c := ls.add(GenerationName{get(b), get(b[8:])}, get(b[16:]))
 		n := get(b[24:])
 		b = b[generationHeaderSize:]
-		if n > left || n > uint64(len(b)/recordBytes) {
+		if n > left || n > uint64(len(b)/recordSize) {
 			return nil, fmt.Errorf("read %d records from %d bytes: %w", n, len(b), ErrBadExport)
 		}
 		left -= n
@@ -115,7 +115,7 @@ func (ls *Export) read(b []byte) (rest []byte, err error) {
 		c.Records = c.Records[:n]
 		for i := range c.Records {
 			c.Records[i].read(b)
-			b = b[recordBytes:]
+			b = b[recordSize:]
 		}
 	}
 	return b, nil

@@ -45,7 +45,7 @@ func TestReadLinesRefuses(t *testing.T) {
 	}
 	one := AppendExport(nil, &Export{Generations: []GenerationExport{{}}})
 	count := len(one) - 8
-	big := append(one[:len(one):len(one)], make([]byte, (MaxPartitionEntries+1)*recordBytes)...)
+	big := append(one[:len(one):len(one)], make([]byte, (MaxPartitionEntries+1)*recordSize)...)
 	for _, c := range []struct {
 		what string
 		b    []byte
@@ -71,7 +71,7 @@ func TestReadLinesRefuses(t *testing.T) {
 		}
 	}
 	binary.LittleEndian.PutUint64(big[count:], MaxPartitionEntries)
-	if ls, rest, err := ReadExport(big); err != nil || len(rest) != recordBytes || ls.Len() != MaxPartitionEntries {
+	if ls, rest, err := ReadExport(big); err != nil || len(rest) != recordSize || ls.Len() != MaxPartitionEntries {
 		t.Errorf("as many as a partition may have: %v, %d bytes left", err, len(rest))
 	}
 }

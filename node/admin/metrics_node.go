@@ -42,7 +42,7 @@ func (a *pages) collectNode(to scrape) {
 	to.metric("relays_total", "Checks relayed to the holder by another member for this node (out), or by this node for another member (in).", map[string]uint64{"out": s.Relayed, "in": s.RelayedForOthers}, "direction")
 	to.metric("jobs_total", "Checks with an ID or an operation that clients sent to this node. op is once, charge, reserve, settle or renew. result is allowed, denied, repeated (the ID was already counted) or unavailable.", s.Jobs, "op", "result")
 	to.metric("job_hits_total", "Hits of allowed checks that had an ID or an operation. reserve counts estimates, and settle counts actual costs.", s.JobHits, "op")
-	to.metric("ids_forgotten_total", "IDs and reservations evicted early because a partition had too many. A retried check may then count twice, and an evicted reservation stays spent.", s.Table.Forgotten)
+	to.metric("ids_forgotten_total", "IDs and reservations evicted early because a partition had too many. A retried check may then count twice, and an evicted reservation stays spent.", s.Table.JobsEvicted)
 
 	to.metric("lines", "Counters in memory. A counter is the state of one key under one limit.", s.Table.Entries)
 	to.metric("lines_max", "Maximum number of counters on this node: --max-counters, or as many as fit in its memory.", s.Table.Max)
@@ -50,7 +50,7 @@ func (a *pages) collectNode(to scrape) {
 	to.metric("lines_fill_after_leave", "Projected utilization of this node's counter table if a member left now and handed off its counters. 1 means full. 0 if there are no other members.", s.FillAfterLeave)
 	to.metric("lines_expired_total", "Counters removed because all of their hits had expired.", s.Table.Expired)
 	to.metric("lines_evicted_total", "Counters evicted early because the table was full. Their hits are lost.", s.Table.Evicted)
-	to.metric("lines_left_out_total", "Counters received from other nodes, mostly replicas, that were dropped because the table was full.", s.Table.LeftOut)
+	to.metric("lines_left_out_total", "Counters received from other nodes, mostly replicas, that were dropped because the table was full.", s.Table.Skipped)
 	to.metric("checks_full_total", "Checks for which no counter could be created because the table was full.", s.Table.Full)
 
 	collectPartitions(&s, to)

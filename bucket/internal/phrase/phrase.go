@@ -192,8 +192,8 @@ func letters(s string) (word, rest string) {
 
 // windowPhrase reads what follows the count, such as " requests per 15 minutes", "/min" or " rpm".
 func windowPhrase(s string) (window, rest string) {
-	const mostWords = 5 // "API calls per user per"
-	for range mostWords {
+	const maxWords = 5 // "API calls per user per"
+	for range maxWords {
 		word, after := letters(s)
 		switch {
 		case word == "":

@@ -15,7 +15,7 @@ import (
 //go:embed zones.txt
 var nameList string
 
-type all struct {
+type registry struct {
 	names []string
 	zones []atomic.Pointer[Zone] // nil: not needed yet
 }
@@ -28,9 +28,9 @@ type Zone struct {
 	Latest [3 + 31]atomic.Uint64
 }
 
-var known = sync.OnceValue(func() *all {
+var known = sync.OnceValue(func() *registry {
 	names := strings.Fields(nameList)
-	return &all{names, make([]atomic.Pointer[Zone], len(names))}
+	return &registry{names, make([]atomic.Pointer[Zone], len(names))}
 })
 
 // Find returns the number of the time zone with this name. Numbers are only good within this program.

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// leastSpace is how many bytes the shortest space has. Others have 4, 16, 64 or 256 times as
+	// minSpace is how many bytes the shortest space has. Others have 4, 16, 64 or 256 times as
 	// many, up to 8 MiB.
-	leastSpace = 32 << 10
+	minSpace   = 32 << 10
 	spaceSizes = 5 // how many lengths there are
 	// reservation is how many bytes of addresses are reserved at once. They take no memory.
 	reservation = 64 << 20
@@ -29,7 +29,7 @@ type spaceList struct {
 
 // take returns a space of at least n bytes, all 0. nil: there is none, and the caller uses the heap.
 func (s *spaceList) take(n int) []byte {
-	size, k := leastSpace, 0
+	size, k := minSpace, 0
 	for size < n {
 		size, k = size*4, k+1
 	}
@@ -61,7 +61,7 @@ func (s *spaceList) take(n int) []byte {
 func (s *spaceList) put(b []byte) {
 	freeMemory(b)
 	k := 0
-	for size := leastSpace; size < len(b); size *= 4 {
+	for size := minSpace; size < len(b); size *= 4 {
 		k++
 	}
 	s.mu.Lock()

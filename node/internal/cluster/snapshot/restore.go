@@ -63,7 +63,7 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 			"hint", "check whether the clock moved backward; the snapshot's hits count as if they were spent now")
 	}
 	after := s.cfg.Table.Stats()
-	if lost := after.Evicted + after.LeftOut - before.Evicted - before.LeftOut; lost > 0 {
+	if lost := after.Evicted + after.Skipped - before.Evicted - before.Skipped; lost > 0 {
 		log.Warn("snapshot does not fit in memory", "lines_lost", lost, "partitions_lost", full,
 			"hint", "counters that are denying were restored first; raise --max-counters to its previous value")
 	}
