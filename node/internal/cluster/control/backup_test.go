@@ -16,7 +16,7 @@ var backupMessages = []testMessage{
 	}, func(r random, p hold.PartitionID) hold.Message {
 		return &hold.DropCopy{PartitionID: p, Hold: r.hold(), Seq: r.number(), LastBackup: r.number(), Replica: r.name()}
 	}},
-	{Copies, nil, func(r random, _ hold.PartitionID) hold.Message {
+	{Copies, map[string]hold.Message{"copies": releasedCopies()}, func(r random, _ hold.PartitionID) hold.Message {
 		lines := new(table.Packed)
 		m := &hold.Copies{Number: r.number(), Sent: 1 + r.IntN(4), Lines: lines}
 		for range m.Sent {
@@ -25,13 +25,26 @@ var backupMessages = []testMessage{
 		}
 		return m
 	}},
-	{CopiesReply, nil, func(r random, _ hold.PartitionID) hold.Message {
+	{CopiesReply, map[string]hold.Message{
+		"copies-reply":                &hold.CopiesReply{Number: 5},
+		"copies-reply with a refusal": &hold.CopiesReply{Number: 5, Refused: []hold.RefusedCopy{{PartitionID: 7, Hold: holdOf2, Result: hold.StoreNoBase}}},
+	}, func(r random, _ hold.PartitionID) hold.Message {
 		m := &hold.CopiesReply{Number: r.number()}
 		for range r.IntN(3) {
 			m.Refused = append(m.Refused, hold.RefusedCopy{PartitionID: r.partition(), Hold: r.hold(), Result: hold.StoreSuperseded + hold.StoreResult(r.IntN(4))})
 		}
 		return m
 	}},
+}
+
+func releasedCopies() *hold.Copies {
+	lines := new(bucket.Packed)
+	lines.Reset(1 << 50)
+	lines.Add(releasedLines())
+	return &hold.Copies{
+		Number: 5, Sent: 1, Lines: lines,
+		List: []hold.Copy{{PartitionID: 7, Epoch: 301, BaseEpoch: 300, BaseSeq: 70000, Seq: 70001}},
+	}
 }
 
 // Members of the release before this one send a Backup to a member that has just started. It

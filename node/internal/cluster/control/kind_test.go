@@ -52,11 +52,11 @@ func releasedLines() *table.Export {
 
 // A cluster is upgraded node by node, so old and new nodes must read each other's packets. Each
 // message has the very bytes that the first release wrote for it.
-func TestMessagesHaveTheBytesOfTheFirstRelease(t *testing.T) {
+func TestMessagesMatchRecordedBytes(t *testing.T) {
 	packets := releasedPackets(t)
 	for _, x := range testMessages {
-		if len(x.released) == 0 && x.kind < Copies {
-			t.Errorf("%v: the first release had this kind, and its bytes are not tested", x.kind)
+		if len(x.released) == 0 {
+			t.Errorf("%v: testdata/released.txt has no recorded packet of this kind", x.kind)
 		}
 		for name, m := range x.released {
 			packet := packetOf(m)

@@ -12,17 +12,23 @@ var memberMessages = []testMessage{
 	}, func(random, hold.PartitionID) hold.Message {
 		return &Ping{}
 	}},
-	{Alives, nil, func(r random, _ hold.PartitionID) hold.Message {
+	{Alives, map[string]hold.Message{
+		"alive": &hold.Alive{Pace: hold.PaceSlow, Holds: 0x0102030405060708, Said: 0x1112131415161718},
+	}, func(r random, _ hold.PartitionID) hold.Message {
 		return &hold.Alive{Pace: hold.Pace(r.IntN(3)), Holds: r.Uint64(), Said: r.Uint64()}
 	}},
-	{Confirm, nil, func(r random, p hold.PartitionID) hold.Message {
+	{Confirm, map[string]hold.Message{
+		"confirm": &hold.Confirm{Round: 12, Holds: []hold.ConfirmedHold{{PartitionID: 7, Epoch: 300}, {PartitionID: 4092, Epoch: 3}}},
+	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.Confirm{Round: r.Uint64()}
 		for range r.IntN(5) {
 			m.Holds = append(m.Holds, hold.ConfirmedHold{PartitionID: p, Epoch: r.Uint64() >> r.IntN(64)})
 		}
 		return m
 	}},
-	{Confirmed, nil, func(r random, p hold.PartitionID) hold.Message {
+	{Confirmed, map[string]hold.Message{
+		"confirmed": &hold.Confirmed{Round: 12, Disputed: []hold.PartitionID{7, 4092}},
+	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.Confirmed{Round: r.Uint64()}
 		for range r.IntN(5) {
 			m.Disputed = append(m.Disputed, p)
