@@ -5,8 +5,6 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // noteAsked notes that somebody asks for a decision. Thousands of goroutines call it, so it writes
@@ -33,18 +31,12 @@ func (lp *loop) sayAlive(alive *hold.Alive) {
 			return // each try to reach a dead member costs a connection
 		}
 		c.triedAt = lp.lastTick
-		if m, _ := lp.view.Get(c.name); isOld(m, l.StartID) {
+		if m, _ := lp.view.Get(c.name); m.StartID != l.StartID { // gossip does not list this run yet
 			l.post(ping)
 		} else {
 			l.post(alive)
 		}
 	})
-}
-
-// isOld reports whether this run of a member does not understand a hold.Alive, or is not known to.
-// A member may have been started again with another release.
-func isOld(m members.Member, startID uint64) bool {
-	return !peer.SaysAlive(m.Wire) || m.StartID != startID
 }
 
 // SaysTheSame reports whether a member has lately said the same sum of what operators have said as

@@ -10,7 +10,6 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // An Explanation tells a person which member decides for a key, and how much is spent.
@@ -77,7 +76,7 @@ type LimitState struct {
 	// then the highest possible one.
 	DependsOn string `json:"depends_on,omitempty"`
 	// CountsOnly: the holder runs an older release, which has no lockouts and no time zones, and
-	// counts each request instead of different values.
+	// counts each request instead of distinct values. Only nodes of cdada140 set it.
 	CountsOnly bool `json:"counts_only,omitempty"`
 
 	line reservedLine // where the key's hits are, see reserved.go
@@ -155,20 +154,13 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 			x.Holder = d.Holder
 		}
 		x.Allowed, x.Spent, x.Remaining, x.ResetMS, x.RetryMS, x.Via = d.Allowed, d.Current, d.Remaining, millisUp(d.Reset), millisUp(d.Retry), d.Via.String()
-		x.LockedOut, x.CountsOnly = d.LockedOut, l.NeedsMore() && n.CountsOnly(d.Holder)
+		x.LockedOut = d.LockedOut
 		if x.Spent > 0 {
 			x.line = reservedLine{n.hasher.Load().Key([]byte(cmp.Or(x.Key, e.Key))).ID(l.Window, l.Scope), l.Text}
 		}
 		list = append(list, x)
 	}
 	return list
-}
-
-// CountsOnly reports whether a member runs an older release, which has no lockouts and no time
-// zones, and counts no different values.
-func (n *Node) CountsOnly(member string) bool {
-	m, ok := n.cfg.Gossip.View().Get(member)
-	return ok && m.Live() && member != n.cfg.Name && peer.Plain(m.Wire)
 }
 
 func (n *Node) explainLeases(key uint64) []LeaseEntry {

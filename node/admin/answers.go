@@ -52,7 +52,8 @@ type Member struct {
 	// Misread: this node and the member do not understand each other's messages.
 	Misread bool `json:"misread,omitempty"`
 	// CountsOnly: the member runs an older release. Where it is the holder, limits have no lockouts
-	// and no time zones, and count each request instead of different values.
+	// and no time zones, and count each request instead of distinct values. Only nodes of
+	// cdada140 set it.
 	CountsOnly bool `json:"counts_only,omitempty"`
 	// RoundTrip is the network round-trip time from this node, in microseconds. Left out if it is
 	// not known.

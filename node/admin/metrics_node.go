@@ -114,7 +114,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 func collectMail(s *node.Stats, to scrape) {
 	kinds := map[string]map[string]uint64{}
 	lost := map[string]uint64{"full": 0, "inbox": s.Mail.InboxFull.Load(), "bad": s.Mail.Bad.Load(), "undelivered": 0}
-	for k := control.Kind(1); k < control.KindCount; k++ {
+	for _, k := range control.Kinds() {
 		kinds[k.String()] = map[string]uint64{"out": s.Mail.Out[k].Load(), "in": s.Mail.In[k].Load()}
 		lost["full"] += s.Mail.Full[k].Load()
 	}

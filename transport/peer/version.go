@@ -7,9 +7,7 @@ import "fmt"
 //
 //	version | what a member of it understands
 //	--------+------------------------------------------------------------------------------------------
-//	      6 | all queries that there are today, and all batches and mail but those below. Mail of the kinds 9, 10 and 18 and signed messages (guard.go) are only received
-//	      7 | also limits that need more than a count (Plain), and mail of the kinds 21 to 23: what members say while nothing happens, and after a pause (SaysAlive).
-//	        | It sends a request again when it is asked to (statusAgain). A member of version 6 does so over a new connection
+//	      7 | everything that cdada140 sends
 //	      8 | also what the settlement of a reservation may refund (bucket.Refundable)
 //
 // Each member says in its gossip which versions it speaks, from the oldest to the newest. Two
@@ -20,13 +18,11 @@ import "fmt"
 // common version has it. Raise oldestWire when the code for a version is removed. Members that
 // speak no newer version can then not be in one cluster with this build.
 const (
-	oldestWire = 6
+	oldestWire = 7
 	newestWire = 8
 
 	// wireVersionMemory is the first version with limits that need more than a count.
 	wireVersionMemory = 7
-	// wireVersionAlive is the first version with hold.Alive.
-	wireVersionAlive = 7
 	// wireVersionRefundable is the first version with bucket.Refundable.
 	wireVersionRefundable = 8
 )
@@ -44,13 +40,6 @@ func Plain(said uint8) bool {
 func knowsRefundable(said uint8) bool {
 	_, newest := versionRange(said)
 	return newest >= wireVersionRefundable
-}
-
-// SaysAlive reports whether a member that says this of its versions sends and understands a
-// hold.Alive and a hold.Confirm.
-func SaysAlive(said uint8) bool {
-	_, newest := versionRange(said)
-	return newest >= wireVersionAlive
 }
 
 // WireVersions is what this build says of its versions. The lower five bits have the newest one.

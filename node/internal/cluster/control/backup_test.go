@@ -1,9 +1,7 @@
 package control
 
 import (
-	"bytes"
 	"errors"
-	"slices"
 	"testing"
 
 	"github.com/stint-limiter/stint/bucket/table"
@@ -38,7 +36,7 @@ var backupMessages = []testMessage{
 }
 
 func releasedCopies() *hold.Copies {
-	lines := new(bucket.Packed)
+	lines := new(table.Packed)
 	lines.Reset(1 << 50)
 	lines.Add(releasedLines())
 	return &hold.Copies{
@@ -47,38 +45,11 @@ func releasedCopies() *hold.Copies {
 	}
 }
 
-// Members of the release before this one send a Backup to a member that has just started. It
-// arrives as a Copies of one partition, and they understand the answers.
-func TestABackupIsACopies(t *testing.T) {
-	packets := releasedPackets(t)
-	for name, want := range map[string]struct {
-		base  hold.Version
-		lines *table.Export
-	}{"backup": {copyOf1, releasedLines()}, "backup without lines": {hold.Version{}, &table.Export{Seq: 70001, Full: true}}} {
-		got, err := read(packets[name])
-		if err != nil {
-			t.Fatal(name, err)
-		}
-		c := got[0].(*hold.Copies)
-		if x := (hold.Copy{PartitionID: 7, Epoch: 300, BaseEpoch: want.base.Epoch, BaseSeq: want.base.Seq, Seq: 70001}); c.Number != 5 || c.Sent != 1 || !slices.Equal(c.List, []hold.Copy{x}) {
-			t.Errorf("%s: %+v", name, c)
-		}
-		var lines table.Export
-		if err := PackedIn(c).ReadInto(&lines, 0); err != nil || !bytes.Equal(table.AppendExport(nil, &lines), table.AppendExport(nil, want.lines)) {
-			t.Errorf("%s: %+v, %v", name, lines, err)
-		}
-		stored := packetOf(&hold.CopiesReply{Number: c.Number, Backup: c.Backup})
-		if first := packets["acks"][3:6]; !bytes.Equal(stored, append([]byte{packetVersion, byte(BackupAcks), 1}, first...)) {
-			t.Errorf("%s: the answer that it is stored is %x", name, stored)
-		}
-		refused := packetOf(&hold.CopiesReply{Number: c.Number, Backup: c.Backup, Refused: []hold.RefusedCopy{{PartitionID: 7, Hold: holdOf2, Result: hold.StoreNoBase}}})
-		if !bytes.Equal(refused, packets["refused"]) {
-			t.Errorf("%s: the refusal is %x", name, refused)
-		}
-	}
-	for _, name := range []string{"acks", "refused"} {
-		if _, err := read(packets[name]); !errors.Is(err, errKind) {
-			t.Errorf("%s, though this node has sent no Backup: %v", name, err)
+// Releases before cdada140 sent one message for each partition. Their numbers must stay unused.
+func TestRetiredKindsAreRejected(t *testing.T) {
+	for _, kind := range []byte{9, 10, 18} {
+		if _, err := read([]byte{packetVersion, kind}); !errors.Is(err, errKind) {
+			t.Errorf("read(kind %d) = %v, want %v", kind, err, errKind)
 		}
 	}
 }

@@ -33,7 +33,6 @@ func copiesFields(f *fields, x *hold.Copies) {
 		}
 		x.Sent = int(n)
 		x.List = append(x.List[:0], make([]hold.Copy, n)...)
-		x.Backup = nil
 		lines.Reset(bucket.Instant(at))
 	}
 	for k := range x.List[:x.Sent] {

@@ -22,8 +22,8 @@ const (
 	ProbeReply
 	HolderInfo
 	HolderQuery
-	Backup
-	BackupRefused
+	_ // 9 is retired
+	_ // 10 is retired
 	DropCopy
 	Handoff
 	HandoffReply
@@ -31,7 +31,7 @@ const (
 	ReturnReply
 	Pings
 	Forgets
-	BackupAcks
+	_ // 18 is retired
 	Copies
 	CopiesReply
 	Alives
@@ -61,23 +61,28 @@ func of[M any, P interface {
 var kinds = map[reflect.Type]Kind{}
 
 func init() {
-	for _, k := range []Kind{Backup, Copies} {
-		codecs[k].make = func() hold.Message { return spareCopies.Get().(*hold.Copies) }
-	}
-	for k := range codecs {
-		// these three have the types of Copies and CopiesReply
-		if k := Kind(k); k > 0 && k != Backup && k != BackupAcks && k != BackupRefused {
-			kinds[reflect.TypeOf(codecs[k].make())] = k
-		}
+	codecs[Copies].make = func() hold.Message { return spareCopies.Get().(*hold.Copies) }
+	for _, k := range Kinds() {
+		kinds[reflect.TypeOf(codecs[k].make())] = k
 	}
 }
+
+// Kinds returns all kinds that are in use, in ascending order.
+func Kinds() []Kind {
+	var all []Kind
+	for k := range KindCount {
+		if k.isValid() {
+			all = append(all, k)
+		}
+	}
+	return all
+}
+
+func (k Kind) isValid() bool { return k < KindCount && codecs[k].make != nil }
 
 // KindOf returns the kind of a message. The message must be a pointer to a message of this package
 // or of package hold.
 func KindOf(m hold.Message) Kind {
-	if x, ok := m.(*hold.CopiesReply); ok && x.Backup != nil {
-		return kindForBackup(x)
-	}
 	k := kinds[reflect.TypeOf(m)]
 	if k == 0 {
 		panic(fmt.Sprintf("mail: no kind of message for %T", m))
@@ -87,7 +92,7 @@ func KindOf(m hold.Message) Kind {
 
 // String returns the word for the kind in logs and metrics.
 func (k Kind) String() string {
-	if k == 0 || k >= KindCount {
+	if !k.isValid() {
 		return fmt.Sprintf("kind %d", uint8(k))
 	}
 	return codecs[k].name
@@ -96,7 +101,7 @@ func (k Kind) String() string {
 // lane returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent,
 // though it has lines: nobody decides in its partition until it has arrived.
 func (k Kind) lane() peer.MailLane {
-	if k == Copies || k == Backup || k == Return {
+	if k == Copies || k == Return {
 		return peer.MailBulk
 	}
 	return peer.MailUrgent

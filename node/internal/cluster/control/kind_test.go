@@ -25,15 +25,7 @@ type testMessage struct {
 
 var testMessages = slices.Concat(claimMessages, holderMessages, backupMessages, handoffMessages, memberMessages)
 
-// sentKinds has the kinds that nodes of this release send each other.
-var sentKinds = func() (kinds []Kind) {
-	for kind := Kind(1); kind < KindCount; kind++ {
-		if kind != Backup && kind != BackupAcks && kind != BackupRefused {
-			kinds = append(kinds, kind)
-		}
-	}
-	return kinds
-}()
+var sentKinds = Kinds()
 
 // What the released messages are made of.
 var (
@@ -69,7 +61,7 @@ func TestMessagesMatchRecordedBytes(t *testing.T) {
 			delete(packets, name)
 		}
 	}
-	if len(packets) != 4 { // TestABackupIsACopies has the others
+	if len(packets) > 0 {
 		t.Errorf("no message is made for %v", packets)
 	}
 }
@@ -95,7 +87,7 @@ func releasedPackets(t *testing.T) map[string][]byte {
 // Every kind is in each list, with its own codec.
 func TestEachKindIsComplete(t *testing.T) {
 	names := map[string]bool{}
-	for kind := Kind(1); kind < KindCount; kind++ {
+	for _, kind := range sentKinds {
 		c := &codecs[kind]
 		if c.name == "" || c.make == nil || c.fields == nil || names[c.name] {
 			t.Errorf("kind %d (%q) has no codec of its own", kind, c.name)

@@ -5,9 +5,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A Ping is what members of the release before get and send in place of a hold.Alive. Its arrival
-// shows that its sender can be heard. The node handles it itself, and a Forget too: its state
-// machine never sees them.
+// A Ping is a heartbeat without content. It replaces hold.Alive for a member that has restarted,
+// until gossip lists the new run. Package node handles Ping and Forget itself: the state machine
+// never sees them.
 type Ping struct{}
 
 // Partition returns 0: a Ping is about no partition.
@@ -139,9 +139,6 @@ var codecs = [KindCount]codec{
 		f.number(&x.LastBackup)
 		f.name(&x.Replica)
 	}),
-	Backup:        of("backup", readBackup),
-	BackupAcks:    of("acks", writeBackupAck),
-	BackupRefused: of("refused", writeBackupRefused),
 
 	// Members.
 	Alives: of("alive", func(f *fields, x *hold.Alive) {

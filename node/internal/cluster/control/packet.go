@@ -89,8 +89,7 @@ func readPacket(b []byte, partitions int, take func(kind Kind, m hold.Message, s
 			at, kind := len(b)-len(f.b), Kind(f.next(1)[0])
 			var m hold.Message
 			f.size = 0
-			// this node has sent no Backup
-			if kind == 0 || kind >= KindCount || kind == BackupAcks || kind == BackupRefused {
+			if !kind.isValid() {
 				f.fail(errKind)
 			} else {
 				m = codecs[kind].make()

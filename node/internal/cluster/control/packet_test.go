@@ -100,7 +100,7 @@ func TestImpossibleFieldsAreRefused(t *testing.T) {
 		{"a name that ends outside", join(HolderInfo, part, h[:9], []byte{newName, 60}, []byte("ab")), errShort},
 		{"forgetting nobody", join(Forgets, []byte{0}, v[:8]), errName},
 		{"a flag that is no 1", join(ReturnReply, part, v[:8], []byte{2}, h), errFlag},
-		{"flags of a backup", join(Backup, part, h, v, u(1), u(1), []byte{2}), errFlag},
+		{"flags of a return", join(Return, part, h, v[:8], []byte{2}), errFlag},
 		{"flags of a flip", join(Handoff, part, h, h, v[:9], v, u(1), u(1), []byte{4}), errFlag},
 		{"a doubt before the world began", join(Handoff, part, h, h, v[:9], v, u(1), u(1<<63), []byte{0}), errNumber},
 		{"no verdict", join(ClaimReply, part, v[:8], []byte{0}, h, u(1), v, []byte{0, 0}), errCode},
@@ -182,9 +182,6 @@ func FuzzRead(f *testing.F) {
 			return
 		}
 		for _, m := range got {
-			if c, ok := m.(*hold.Copies); ok && c.Backup != nil {
-				return // it would be written as a Copies
-			}
 			if p := m.Partition(); p < 0 || p >= partitions {
 				t.Fatalf("%T of partition %d", m, p)
 			}

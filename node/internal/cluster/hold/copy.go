@@ -6,7 +6,7 @@ import "cmp"
 
 // onCopies stores lines of many partitions, and answers which ones it does not store.
 func (m *Machine) onCopies(from Peer, c *Copies) {
-	reply := &CopiesReply{Number: c.Number, Backup: c.Backup}
+	reply := &CopiesReply{Number: c.Number}
 	for k := range c.List {
 		x := &c.List[k]
 		if result := m.takeCopy(from, x, c.Number); result != StoreOK {

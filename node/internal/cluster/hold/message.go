@@ -154,20 +154,11 @@ type Copies struct {
 	// are not enough: an answer to an earlier message with the same counts does not say whether a
 	// copy was deleted meanwhile.
 	Number uint64
-	Backup *Backup // not nil: it came as a Backup. The answer repeats it
 	List   []Copy
 	// Sent says how many of List the holder sends: node writes it. The others did not fit, and come
 	// with the next Copies.
 	Sent  int
 	Lines // of all partitions in List. Node may use the memory of earlier lines that it finds here
-}
-
-// A Backup is what members of the release before this one send in place of a Copies to a member
-// that has just started: it brings lines of one partition. Package mail makes a Copies of it, and
-// turns the answer back.
-type Backup struct {
-	PartitionID
-	Hold Hold // of the sender
 }
 
 // A Copy says what the lines of one partition are: everything, or what changed.
@@ -194,7 +185,6 @@ func (c *Copy) Whole() bool { return c.BaseEpoch == 0 }
 type CopiesReply struct {
 	aboutMany
 	Number  uint64
-	Backup  *Backup
 	Refused []RefusedCopy
 }
 

@@ -22,7 +22,7 @@ type meta struct {
 	version   string // of the program
 	patience  uint32 // Config.Patience in thousandths
 	wire      uint8  // Config.Wire
-	zone      string // Config.Zone; 36f5374 has none
+	zone      string // Config.Zone
 	tzdata    string // Config.TZData; cdada140 has none
 }
 

@@ -60,14 +60,14 @@ func TestMetaIsSmall(t *testing.T) {
 	}
 }
 
-// The metadata of 36f5374 has no zone, but may have zeros there.
-func TestMetaWithoutZone(t *testing.T) {
-	m := meta{startID: 1, hashKey: publicHashKey, constants: testConstants, version: "v1"}
+// The metadata of cdada140 ends after the zone, with or without padding.
+func TestMetaWithoutTZData(t *testing.T) {
+	m := meta{startID: 1, hashKey: publicHashKey, constants: testConstants, version: "v1", zone: "z"}
 	b := m.encode()
 	b = b[:len(b)-m.pad()-1]
 	for pad := range maxPad {
 		if got, err := decodeMeta(append(b, make([]byte, pad)...)); err != nil || got != m {
-			t.Errorf("%d zeros: %+v, %v", pad, got, err)
+			t.Errorf("decodeMeta() with %d zeros of padding = %+v, %v; want %+v", pad, got, err, m)
 		}
 	}
 }
