@@ -280,7 +280,9 @@ func (s *steerer) Put(r overrides.Record) (told overrides.Told, err error) {
 	if err != nil {
 		return told, err
 	}
-	var stored struct{ Push int64 }
+	var stored struct {
+		Push int64 `json:"push"`
+	}
 	if err := json.Unmarshal(raw, &stored); err != nil {
 		return told, err
 	}

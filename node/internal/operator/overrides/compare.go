@@ -118,9 +118,12 @@ func (t *Table) newerThan(raws []json.RawMessage) []json.RawMessage {
 // winnerOver returns the entry of this table that wins against a record, or nil.
 func (t *Table) winnerOver(raw []byte) *entry {
 	var other struct { // without the files, which may be large
-		Kind, Key, Policy, Rule string
-		Stamp                   int64
-		Node                    uint64
+		Kind   string `json:"kind"`
+		Key    string `json:"key"`
+		Policy string `json:"policy"`
+		Rule   string `json:"rule"`
+		Stamp  int64  `json:"stamp"`
+		Node   uint64 `json:"node"`
 	}
 	if json.Unmarshal(raw, &other) != nil {
 		return nil

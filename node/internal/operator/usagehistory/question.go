@@ -16,43 +16,49 @@ import (
 
 // A Question asks one node for what it was asked.
 type Question struct {
-	Format   int // of blocks that the asker reads; 0 and 1: the first
-	Unit     Unit
-	From, To int64 // Unix seconds; blocks that began between them
-	Each     bool  // each unit for itself. Else all are one period
-	ByRule   bool  // the totals of rules alone
+	Format int   `msgpack:"Format"` // of blocks that the asker reads; 0 and 1: the first
+	Unit   Unit  `msgpack:"Unit"`
+	From   int64 `msgpack:"From"`   // Unix seconds; blocks that began between them
+	To     int64 `msgpack:"To"`     // Unix seconds; blocks that began between them
+	Each   bool  `msgpack:"Each"`   // each unit for itself. Else all are one period
+	ByRule bool  `msgpack:"ByRule"` // the totals of rules alone
 	// Key, Policy and Rule choose what is counted. "": all of them.
-	Key, Policy, Rule string
+	Key    string `msgpack:"Key"`
+	Policy string `msgpack:"Policy"`
+	Rule   string `msgpack:"Rule"`
 	// Part of Parts chooses keys by their hash. With Parts, the node drops no key, and says
 	// ManyKeys instead.
-	Part, Parts int
+	Part  int `msgpack:"Part"`
+	Parts int `msgpack:"Parts"`
 	// Runs lists the runs to count, as JSON. An earlier release sends none, and gets this node's own.
-	Runs []byte
+	Runs []byte `msgpack:"Runs"`
 
 	// With CatalogTo, the question is instead what the node holds of that time (plan.go).
-	CatalogFrom, CatalogTo int64
+	CatalogFrom int64 `msgpack:"CatalogFrom"`
+	CatalogTo   int64 `msgpack:"CatalogTo"`
 	// With Sync, it is instead a message of replication (receive.go).
-	Sync []byte
+	Sync []byte `msgpack:"Sync"`
 }
 
 // An Answer is that of one node.
 type Answer struct {
-	Begins  int64 // when the node's history begins, in Unix seconds. 0: it has none
-	OnDisk  bool
-	Failed  string // why the history on disk is missing in this answer
-	TooLong bool   // ask for less time at once
+	Begins  int64  `msgpack:"Begins"` // when the node's history begins, in Unix seconds. 0: it has none
+	OnDisk  bool   `msgpack:"OnDisk"`
+	Failed  string `msgpack:"Failed"`  // why the history on disk is missing in this answer
+	TooLong bool   `msgpack:"TooLong"` // ask for less time at once
 	// ManyKeys says that there are too many keys for one answer: ask for them in more parts.
-	ManyKeys bool
-	Periods  []Period
+	ManyKeys bool     `msgpack:"ManyKeys"`
+	Periods  []Period `msgpack:"Periods"`
 
 	// Catalog and Sync answer those kinds of questions, as JSON. An earlier release sends neither.
-	Catalog, Sync []byte
+	Catalog []byte `msgpack:"Catalog"`
+	Sync    []byte `msgpack:"Sync"`
 }
 
 // A Period is what was asked in one of the question's times.
 type Period struct {
-	Start int64
-	Block []byte // see block.go
+	Start int64  `msgpack:"Start"`
+	Block []byte `msgpack:"Block"` // see block.go
 }
 
 const (

@@ -1,0 +1,13 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/node/internal/operator/wiretest"
+)
+
+func TestRecordedMessages(t *testing.T) {
+	wiretest.JSON[trial](t, "trial-request")
+	wiretest.JSON[trialAnswer](t, "trial-response")
+	wiretest.JSON[nodeReport](t, "usage-response")
+}
