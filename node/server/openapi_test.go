@@ -37,7 +37,7 @@ func TestOpenAPIDescribesTheNode(t *testing.T) {
 	s := start(t, Config{Name: "a", Port: freeFamily(t), TokenFile: tokens, Policies: []string{policy}, Secret: []byte("a secret of the cluster"), CustomerPages: "https://limits.example.com"})
 	defer s.Close()
 
-	link, err := s.customerLink("ip=198.51.100.7", time.Now().Add(time.Hour))
+	link, err := s.portalLink("ip=198.51.100.7", time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}

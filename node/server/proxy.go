@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
@@ -124,30 +122,4 @@ func (s *Server) proxyStats() *proxy.Stats {
 	}
 	stats := s.proxy.Stats()
 	return &stats
-}
-
-// backendFaults returns a fault while backends of the API are down. It says which, and why. s may
-// be nil.
-func backendFaults(s *proxy.Stats) []admin.Fault {
-	if s == nil {
-		return nil
-	}
-	var down []string
-	for _, b := range s.Backends {
-		if !b.Up {
-			down = append(down, fmt.Sprintf("%s (%s)", b.Backend, b.Why))
-		}
-	}
-	if len(down) == 0 {
-		return nil
-	}
-	named := strings.Join(down[:min(len(down), namedMost)], ", ")
-	if others := len(down) - namedMost; others > 0 {
-		named += fmt.Sprintf(", and %d more", others)
-	}
-	means := "Requests go to the remaining backends."
-	if len(down) == len(s.Backends) {
-		means = "No backend is up, so requests are still sent to these and may fail."
-	}
-	return []admin.Fault{{Cause: "backend", Now: true, Count: uint64(len(down)), Text: fmt.Sprintf("The API has %s down: %s. %s", counted(len(down), "backend"), named, means)}}
 }

@@ -41,7 +41,7 @@ func (s *Server) SetSecrets(secret, accept []byte) error {
 }
 
 // hasCompany reports whether other nodes are there.
-func (s *Server) hasCompany() bool { return len(s.steerer.others()) > 0 }
+func (s *Server) hasCompany() bool { return len(s.manager.LivePeers()) > 0 }
 
 // peerStats returns the counters of the port for other nodes.
 func (s *Server) peerStats() admin.PeerStats {

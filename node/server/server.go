@@ -14,12 +14,14 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
-	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
+	"github.com/stint-limiter/stint/node/internal/operator/enforce"
+	"github.com/stint-limiter/stint/node/internal/operator/historyservice"
+	"github.com/stint-limiter/stint/node/internal/operator/manage"
 	"github.com/stint-limiter/stint/node/internal/operator/notify"
-	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
+	"github.com/stint-limiter/stint/node/internal/operator/portal"
+	"github.com/stint-limiter/stint/node/internal/operator/status"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
-	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/sys/certificate"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
@@ -42,20 +44,23 @@ type Server struct {
 	c   Config
 	log *slog.Logger
 
-	clock     *transport.Clock
-	limits    *transport.LimitCache
-	policies  *policyset.Set
-	doors     *doorSet
-	node      *node.Node
-	steerer   *steerer
-	records   *directory
-	notices   *notify.Noticer
-	access    *accessSet
-	checker   steered // the node, and what operators say
-	historian *historian
-	shares    resources.Shares
-	state     *resources.State
-	cert      *certificate.Certificate // nil: the ports speak no TLS
+	clock    *transport.Clock
+	limits   *transport.LimitCache
+	policies *policyset.Set
+	doors    *doorSet
+	node     *node.Node
+	manager  *manage.Manager
+	records  *enforce.Directory
+	notices  *notify.Noticer
+	access   *accessSet
+	checker  enforce.Checker // the node, and what operators say
+	usage    *usage.Recorder
+	history  *historyservice.Service
+	status   *status.Reporter
+	portal   *portal.Backend // nil without Config.CustomerPages
+	shares   resources.Shares
+	state    *resources.State
+	cert     *certificate.Certificate // nil: the ports speak no TLS
 
 	// Nil with Config.NoNetwork.
 	members *members.Members
@@ -70,7 +75,7 @@ type Server struct {
 	saving  sync.WaitGroup // the historian's stop
 	secrets sync.Mutex     // protects c.Secret and c.AcceptSecret
 
-	linkEpochOnce sync.Once // a second record of this node would replace the first
+	blockWatchers enforce.BlockWatchers
 
 	failed  chan error      // something that the node cannot live without has failed
 	running context.Context // until Stop
@@ -94,8 +99,8 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	s := &Server{c: c, log: c.Log, clock: transport.NewClock(), limits: transport.NewLimitCache(), failed: make(chan error, 4)}
 	s.running, s.end = context.WithCancel(context.Background())
-	override := func(c *transport.Check) { s.checker.override(c) }
-	s.records = &directory{hashKey: c.HashKey} // startNode completes it
+	override := func(c *transport.Check) { s.checker.Override(c) }
+	s.records = &enforce.Directory{HashKey: c.HashKey} // startNode completes it
 	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.records, c.Proxy != nil, c.Log)
 	if err != nil {
 		return nil, err
@@ -134,20 +139,21 @@ func Start(c Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.policies.Tell(s.node.SetPolicies)
-	s.checker = steered{s.node, s.records, usage.NewRecorder(time.Now(), usagehistory.Capacity(c.UsageKeys).Customers), s.notices, newDenialLog(c.LogDenials, time.Now(), s.logger("usage")), &s.steerer.watchers}
-	s.historian = s.startHistorian()
+	s.startChecker()
 	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
 	if c.GRPC {
 		s.doors.openGRPC(s.healthForGubernator)
 	}
+	s.status = s.newReporter()
 	go watch.Follow(s.node.SetMaxLines, s.node.LineBytes, func() int { return s.node.Gossip().View().CountLive() }, s.running.Done())
-	go s.steerer.run(s.running)
+	go s.manager.Run(s.running)
 	s.notices.Start(s.node, s.node.Gossip().View)
 	if c.NoNetwork {
 		s.awaitLoneStart()
 		return s, nil
 	}
-	s.openCustomers()
+	s.handlePeerQueries()
+	s.openPortal()
 	s.openProxy() // before the pages that show how it is
 	s.open(ports)
 	go s.hintToJoin(seeds)
@@ -158,21 +164,10 @@ func Start(c Config) (_ *Server, err error) {
 func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	c := &s.c
 	self := peer.Member{Name: c.Name, StartID: newStartID(c.Name, time.Now())}
-	s.steerer, err = newSteerer(c, self.StartID, s.logger("steering"))
-	if err != nil {
+	if err := s.loadOperatorState(self.StartID); err != nil {
 		return err
 	}
 	hashKey := c.agreeOnHashKey(self.StartID)
-	s.steerer.policies = s.policies
-	s.records.table, s.records.policies = s.steerer.table, s.policies.All
-	s.steerer.records = s.records
-	s.policies.Follow(s.steerer.table.Policies)
-	// What the node starts with is never refused, so the budget applies only from here on.
-	s.state.Track(s.steerer.table.Bytes, s.policies.Bytes)
-	s.steerer.table.SetBudget(s.state.Admit)
-	s.policies.SetBudget(s.state)
-	s.notices = notify.New(notify.Config{Self: eventqueue.Member{Name: c.Name, StartID: self.StartID}, Data: c.Data, Private: c.NotifyPrivate,
-		Policies: s.policies, Ending: s.certificateEnding, Log: s.logger("notices")})
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {
 		sockets, err := c.gossipTransport()
@@ -211,22 +206,17 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 			s.peers, err = peer.NewServer(p)
 			return s.peers, err
 		},
-		Said: s.steerer.table.Sum,
+		Said: s.manager.Table().Sum,
 	})
 	if err != nil {
 		gossip.Close()
 		return err
 	}
-	s.steerer.start(s.node)
+	s.manager.Start(s.node)
 	if c.NoNetwork {
 		return nil
 	}
 	s.node.SetObstacle(node.CauseSteering, "this node has not yet synchronized overrides and blocks with its peers")
-	s.peers.HandleQuery(peer.QuerySteering, peerjson.Answers(peerjson.MaxValues, s.steerer.answer))
-	s.peers.HandleQuery(peer.QueryUsage, peerjson.Answers(peerjson.MaxValues, s.answerUsage))
-	s.peers.HandleQuery(peer.QueryTrial, peerjson.Answers(maxTrialValues, s.steerer.answerTrial))
-	s.peers.HandleQuery(peer.QueryNotices, peerjson.Answers(eventqueue.MaxValues, s.notices.Answer))
-	s.peers.HandleQuery(peer.QueryHistory, s.answerHistory)
 	return nil
 }
 
@@ -234,7 +224,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 func (s *Server) open(ports listeners) {
 	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), Screen: s.doors.auth.Screen, MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.shares.Of(resources.Checks, resources.Connections), Bodies: s.shares.Of(resources.Checks, resources.Messages)})
-	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.override, Hash: s.records.hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.steerer, Link: s.customerLink, Persistent: s.c.Data != "", MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.usageOf, History: s.History, HistoryStats: s.historian.history.Stats, ReloadFailed: s.policies.Failed,
+	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.Override, Hash: s.records.Hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.manager, Link: s.portalLink, Persistent: s.c.Data != "", MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.status.Usage, History: s.History, HistoryStats: s.history.Stats, ReloadFailed: s.policies.Failed,
 		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
 		Requests: s.shares.Of(resources.Admin, resources.Requests), Messages: s.shares.Of(resources.Admin, resources.Messages), Shares: s.budgetStats})
 	if s.c.TLSClientCA != "" {

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/sys/saver"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
@@ -52,8 +51,8 @@ func (s *Server) Stop(drain time.Duration) error {
 	if !s.c.NoNetwork {
 		s.finishDoors(ctx, drain, keep)
 	}
-	s.historian.handOver(ctx, s.c.LeaveTimeout/5)
-	s.saving.Go(s.historian.stop)
+	s.history.HandOver(ctx, s.c.LeaveTimeout/5)
+	s.saving.Go(s.history.Stop)
 	s.notices.Stop(ctx)
 	keep(s.node.Leave(ctx))
 	if !s.c.NoNetwork {
@@ -61,7 +60,7 @@ func (s *Server) Stop(drain time.Duration) error {
 	}
 	// until here this node has heard operators and members. The next process may read the files
 	// once the node is closed
-	s.steerer.saver.Stop(saver.LastWait)
+	s.manager.Stop()
 	keep(s.node.Close())
 	if !s.c.NoNetwork {
 		keep(s.admin.Shutdown(ctx))

@@ -69,7 +69,7 @@ func TestOperatorDataOfCdada140Opens(t *testing.T) {
 			t.Errorf("active policies: got %v, want the pushed policy shop, which has a table", policies)
 		}
 		blocks := map[string]string{}
-		for _, r := range s.steerer.table.List(time.Now()) {
+		for _, r := range s.manager.Table().List(time.Now()) {
 			if r.Kind == overrides.Block {
 				blocks[r.Key] = r.Reason
 			}
@@ -100,7 +100,7 @@ func TestUsageOfCdada140Opens(t *testing.T) {
 
 func TestCustomerLinksOfCdada140(t *testing.T) {
 	withDataOfCdada140(t, func(t *testing.T, s *Server) {
-		s.openCustomers() // a node without a network does not
+		s.openPortal() // a node without a network does not
 		for _, c := range []struct {
 			what, link string
 			want       int

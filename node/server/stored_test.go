@@ -98,7 +98,7 @@ func TestDataOfFormat2Opens(t *testing.T) {
 			t.Errorf("the pushed policy is not in force: %v", p)
 		}
 		said := map[string]overrides.Record{}
-		for _, r := range s.steerer.table.List(time.Now()) {
+		for _, r := range s.manager.Table().List(time.Now()) {
 			said[r.Key] = r
 		}
 		for key, want := range map[string]overrides.Record{

@@ -123,7 +123,7 @@ func askDoor(handle fasthttp.RequestHandler, method, uri, body string) string {
 // checkUsage compares what is recorded of each rule, and of its only key.
 func checkUsage(t *testing.T, s *Server, want map[string]usage.Counts) {
 	t.Helper()
-	report := s.checker.usage.Report(time.Now(), nil)
+	report := s.usage.Report(time.Now(), nil)
 	for _, r := range report.Rules {
 		if r.Counts != want[r.Rule.Rule] {
 			t.Errorf("%s has %+v, want %+v", r.Rule.Rule, r.Counts, want[r.Rule.Rule])

@@ -1,4 +1,4 @@
-package server
+package manage
 
 import (
 	"context"
@@ -41,7 +41,7 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				s := &steerer{
+				s := &Manager{
 					view: func() *members.View {
 						other := members.Member{Name: "n1"}
 						if c.dies && time.Since(began) >= 5*time.Second {
@@ -87,7 +87,7 @@ func TestRefusedChecks(t *testing.T) {
 
 // Only live members that were asked for are asked.
 func TestWhoIsAskedForItsPolicies(t *testing.T) {
-	s := &steerer{
+	s := &Manager{
 		view: func() *members.View {
 			return &members.View{Self: "n0", Members: []members.Member{
 				{Name: "n0"}, {Name: "n1"}, {Name: "n2", State: members.Dead}, {Name: "n3"}}}

@@ -1,4 +1,4 @@
-package server
+package enforce
 
 import (
 	"maps"
@@ -9,38 +9,31 @@ import (
 )
 
 var (
-	_ transport.Blocker      = steered{}
-	_ transport.BlockWatcher = steered{}
-	_ transport.BlockWatcher = (*Server)(nil)
+	_ transport.Blocker      = Checker{}
+	_ transport.BlockWatcher = Checker{}
 )
 
 // Blocks implements transport.Blocker.
-func (s steered) Blocks(checks []transport.Check) bool { return s.blocks(checks) != nil }
+func (s Checker) Blocks(checks []transport.Check) bool { return s.blocks(checks) != nil }
 
 // WatchBlocks implements transport.BlockWatcher.
-func (s steered) WatchBlocks(changed func()) (stop func()) {
+func (s Checker) WatchBlocks(changed func()) (stop func()) {
 	stop = s.watchers.add(changed)
-	if !s.table.Empty() {
+	if !s.Table.Empty() {
 		changed() // a block may have come since the request was decided
 	}
 	return stop
 }
 
-// Blocks reports whether a block applies to one of the checks. See transport.BlockWatcher.
-func (s *Server) Blocks(checks []transport.Check) bool { return s.checker.Blocks(checks) }
-
-// WatchBlocks lets the middleware end the streams of blocked callers. See transport.BlockWatcher.
-func (s *Server) WatchBlocks(changed func()) (stop func()) { return s.checker.WatchBlocks(changed) }
-
-// blockWatchers are the functions to call when overrides or blocks change. The zero value has none.
-type blockWatchers struct {
+// BlockWatchers are the functions to call when overrides or blocks change. The zero value has none.
+type BlockWatchers struct {
 	mu      sync.Mutex // protects the following fields
 	all     map[*func()]struct{}
 	due     bool // there was a change since the last round of calls began
 	running bool // a goroutine calls them
 }
 
-func (w *blockWatchers) add(f func()) (remove func()) {
+func (w *BlockWatchers) add(f func()) (remove func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.all == nil {
@@ -54,8 +47,8 @@ func (w *blockWatchers) add(f func()) (remove func()) {
 	}
 }
 
-// notify has all watchers called soon. It does not block.
-func (w *blockWatchers) notify() {
+// Notify has all watchers called soon. It does not block.
+func (w *BlockWatchers) Notify() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.all) == 0 {
@@ -68,7 +61,7 @@ func (w *blockWatchers) notify() {
 	}
 }
 
-func (w *blockWatchers) run() {
+func (w *BlockWatchers) run() {
 	for {
 		w.mu.Lock()
 		if !w.due {

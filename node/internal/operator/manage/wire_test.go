@@ -1,4 +1,4 @@
-package server
+package manage
 
 import (
 	"testing"
@@ -9,5 +9,4 @@ import (
 func TestRecordedMessages(t *testing.T) {
 	wiretest.JSON[trial](t, "trial-request")
 	wiretest.JSON[trialAnswer](t, "trial-response")
-	wiretest.JSON[nodeReport](t, "usage-response")
 }

@@ -1,12 +1,9 @@
-package server
+package manage
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,16 +11,13 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/operator/enforce"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
-	"github.com/stint-limiter/stint/transport/peer"
 )
-
-// What operators say goes to all members at once. Whoever was away hears it by comparing: each node
-// compares its table with that of one other member, chosen by chance, once a second.
 
 const (
 	// compareEvery is how often a node compares its table with another one's, and how often it is
@@ -46,10 +40,10 @@ const (
 	startedTogether = 5 * time.Minute
 )
 
-// steerer keeps a node's table equal to those of others.
-type steerer struct {
+// Manager keeps a node's table equal to those of others.
+type Manager struct {
 	table    *overrides.Table
-	records  *directory
+	records  *enforce.Directory
 	policies *policyset.Set
 	node     *node.Node
 	// query is the node's Ask.
@@ -64,8 +58,6 @@ type steerer struct {
 	synchronized atomic.Bool
 	trials       trialCache
 
-	watchers blockWatchers
-
 	saving sync.Mutex // protects the following fields, and the file
 	saved  time.Time  // when the file was written or read; zero: there is none
 	// old has the records of a file older than 90 days, until it is known whether the cluster went
@@ -73,11 +65,24 @@ type steerer struct {
 	old []json.RawMessage
 }
 
-func newSteerer(c *Config, startID uint64, log *slog.Logger) (*steerer, error) {
-	s := &steerer{log: log}
-	s.table = overrides.NewTable(startID, func() {
+// A Config says for which node a Manager works.
+type Config struct {
+	Name      string
+	StartID   uint64
+	Data      string // the data directory; if it is empty, the table is not saved
+	Directory *enforce.Directory
+	Policies  *policyset.Set
+	// Changed is called after each change of the table. It must not block.
+	Changed func()
+	Log     *slog.Logger
+}
+
+// New loads the stored table. Call Start and Run once the node exists.
+func New(c Config) (*Manager, error) {
+	s := &Manager{records: c.Directory, policies: c.Policies, log: c.Log}
+	s.table = overrides.NewTable(c.StartID, func() {
 		s.unsaved.Store(true)
-		s.watchers.notify()
+		c.Changed()
 	})
 	if c.Data == "" {
 		return s, nil
@@ -93,14 +98,14 @@ func newSteerer(c *Config, startID uint64, log *slog.Logger) (*steerer, error) {
 		return nil, fmt.Errorf("--data: %w; move the file away to start without them", err)
 	}
 	if n > 0 {
-		log.Info("loaded overrides and blocks", "records", n, "file", s.path)
+		s.log.Info("loaded overrides and blocks", "records", n, "file", s.path)
 	}
 	s.unsaved.Store(false)
 	return s, nil
 }
 
-// start begins to save the table, until stop. The node is there now.
-func (s *steerer) start(n *node.Node) {
+// Start begins to save the table, until stop. The node is there now.
+func (s *Manager) Start(n *node.Node) {
 	s.node, s.query, s.view = n, n.Ask, n.Gossip().View
 	if s.path != "" {
 		s.saver = saver.Start("overrides and blocks", compareEvery, func(now time.Time, last bool) error {
@@ -109,91 +114,16 @@ func (s *steerer) start(n *node.Node) {
 	}
 }
 
-// run compares the table with those of others, until the node is stopped.
-func (s *steerer) run(running context.Context) {
-	began := time.Now()
-	hearing, cancel := context.WithTimeout(running, hearMost)
-	defer cancel()
-	heard := wait.Until(hearing, compareEvery/10, s.hear)
-	if running.Err() != nil {
-		return
-	}
-	s.begin(began)
-	if heard {
-		s.renewFile()
-	}
-	idle, pause := 0, compareEvery
-	next, forget := time.NewTimer(pause), time.NewTicker(time.Minute)
-	defer next.Stop()
-	defer forget.Stop()
-	for {
-		select {
-		case <-running.Done():
-			return
-		case now := <-forget.C:
-			s.table.Forget(now)
-			continue
-		case <-next.C:
-		}
-		switch changed, differed, err := s.compare(); {
-		case err != nil:
-			s.log.Debug("cannot synchronize overrides and blocks", "error", err)
-		case differed && !changed:
-			idle++
-		default:
-			idle, pause = 0, compareEvery
-		}
-		if idle > calmAfter {
-			pause = min(2*pause, calmest)
-		}
-		next.Reset(pause)
-	}
-}
+// Stop saves the table for the last time.
+func (s *Manager) Stop() { s.saver.Stop(saver.LastWait) }
 
-// hear reports whether this node knows what operators have said: it has compared its table with
-// that of another member, or is alone.
-func (s *steerer) hear() bool {
-	if len(s.others()) == 0 {
-		return s.node.Phase() != node.Starting
-	}
-	changed, differed, err := s.compare()
-	return err == nil && (changed || !differed)
-}
+// Table returns the node's table.
+func (s *Manager) Table() *overrides.Table { return s.table }
 
-// begin is called when this node knows what the others know, is alone, or has waited for long
-// enough. What an old file has counts if the whole cluster was stopped: nobody can have removed
-// anything since. Else the others have what is still in force.
-func (s *steerer) begin(began time.Time) {
-	s.saving.Lock()
-	old := s.old
-	s.old = nil
-	s.saving.Unlock()
-	if len(old) > 0 && s.wentOn(began) {
-		s.log.Warn("stored overrides and blocks are older than 90 days", "file", s.path,
-			"hint", "those of the other nodes are used instead")
-	} else if len(old) > 0 {
-		news, err := s.table.Merge(time.Now(), old)
-		if err != nil {
-			s.log.Error("cannot read some overrides and blocks", "file", s.path, "error", err)
-		}
-		s.tell(news, s.path)
-	}
-	s.synchronized.Store(true)
-	s.node.SetObstacle(node.CauseSteering, "")
-}
+// LivePeers returns the other members that are there.
+func (s *Manager) LivePeers() []string { return s.membersThat(members.Member.Live) }
 
-// wentOn reports whether another member has run for much longer than this node.
-func (s *steerer) wentOn(began time.Time) bool {
-	v := s.view()
-	return slices.ContainsFunc(v.Members, func(m members.Member) bool {
-		return m.Name != v.Self && m.Live() && m.StartID < uint64(began.Add(-startedTogether).UnixNano())
-	})
-}
-
-// others returns the other members that are there.
-func (s *steerer) others() []string { return s.membersThat(members.Member.Live) }
-
-func (s *steerer) membersThat(is func(members.Member) bool) (names []string) {
+func (s *Manager) membersThat(is func(members.Member) bool) (names []string) {
 	v := s.view()
 	for _, m := range v.Members {
 		if m.Name != v.Self && is(m) {
@@ -203,43 +133,8 @@ func (s *steerer) membersThat(is func(members.Member) bool) (names []string) {
 	return names
 }
 
-// compare makes the table equal to that of one other member, unless all say that theirs are equal
-// already. One comparison moves what fits some messages, so there are more until nothing moves.
-func (s *steerer) compare() (changed, differed bool, err error) {
-	others := slices.DeleteFunc(s.others(), s.node.SaysTheSame)
-	if len(others) == 0 {
-		return false, false, nil
-	}
-	with := others[rand.IntN(len(others))]
-	for {
-		taken := 0 // by the other member
-		news, differs, err := s.table.Compare(time.Now(), func(q overrides.Question) (overrides.Reply, error) {
-			r, err := s.ask(with, q)
-			taken += r.News
-			return r, err
-		})
-		s.tell(news, with)
-		moved := len(news) > 0 || taken > 0
-		changed, differed = changed || moved, differed || differs
-		if err != nil || !moved {
-			return changed, differed, err
-		}
-	}
-}
-
-func (s *steerer) ask(member string, q overrides.Question) (r overrides.Reply, err error) {
-	return r, s.query.Ask(context.Background(), member, peer.QuerySteering, q, &r, peerjson.MaxValues)
-}
-
-// answer answers another member.
-func (s *steerer) answer(from peer.Member, q *overrides.Question) (overrides.Reply, error) {
-	r, news, err := s.table.Answer(time.Now(), q)
-	s.tell(news, from.Name)
-	return r, err
-}
-
 // tell logs what was news, and applies pushed policies.
-func (s *steerer) tell(news []overrides.Record, from string) {
+func (s *Manager) tell(news []overrides.Record, from string) {
 	if len(news) > 0 {
 		defer s.policies.Follow(s.table.Policies)
 	}
@@ -251,7 +146,7 @@ func (s *steerer) tell(news []overrides.Record, from string) {
 	}
 }
 
-func (s *steerer) logRecord(r *overrides.Record, more ...any) {
+func (s *Manager) logRecord(r *overrides.Record, more ...any) {
 	what, args := r.Kind, []any{"key", r.Key}
 	if r.Kind == overrides.Policies {
 		args = []any{"push", r.Push, "files", len(r.Files)}
@@ -275,7 +170,7 @@ func (s *steerer) logRecord(r *overrides.Record, more ...any) {
 
 // Put takes in what an operator says, and tells all members. It returns once those that answer have
 // it. The others hear of it by comparing.
-func (s *steerer) Put(r overrides.Record) (told overrides.Told, err error) {
+func (s *Manager) Put(r overrides.Record) (told overrides.Told, err error) {
 	raw, err := s.table.Put(time.Now(), r)
 	if err != nil {
 		return told, err
@@ -320,18 +215,18 @@ func (s *steerer) Put(r overrides.Record) (told overrides.Told, err error) {
 }
 
 // Page returns a page of the active overrides and blocks.
-func (s *steerer) Page(after string, limit int) (overrides.Page, error) {
+func (s *Manager) Page(after string, limit int) (overrides.Page, error) {
 	return s.table.Page(time.Now(), after, limit)
 }
 
 // OfKey returns the active overrides and blocks that have exactly this key.
-func (s *steerer) OfKey(key string) []overrides.Record { return s.table.OfKey(time.Now(), key) }
+func (s *Manager) OfKey(key string) []overrides.Record { return s.table.OfKey(time.Now(), key) }
 
 // Find returns what is said of a key and of its groups, the most exact first. blocked is the block
 // that denies it, or nil.
-func (s *steerer) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
+func (s *Manager) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
 	now := time.Now()
-	all := s.records.ofProgram([]byte(key))
+	all := s.records.OfProgram([]byte(key))
 	for said := all; said != nil; said = said.Wider {
 		if said.Block != nil && said.Block.InForce(now) {
 			list = append(list, *said.Block)
@@ -343,42 +238,4 @@ func (s *steerer) Find(key string) (list []overrides.Record, blocked *overrides.
 		}
 	}
 	return list, all.BlockAt(now)
-}
-
-// save writes the table to disk if it has changed, or if the file grows old.
-func (s *steerer) save(now time.Time, last bool) error {
-	s.saving.Lock()
-	defer s.saving.Unlock()
-	if len(s.old) > 0 {
-		return nil // the file may still be needed
-	}
-	changed := s.unsaved.Swap(false)
-	isOld := !s.saved.IsZero() && now.Sub(s.saved) >= saveAgain
-	var err error
-	rewritten := true
-	switch {
-	case isOld, last && (changed || s.table.HasAppended()):
-		err = s.table.Save(s.path, now)
-	case changed:
-		rewritten, err = s.table.SaveChanges(s.path, now)
-	default:
-		return nil
-	}
-	if err != nil {
-		s.unsaved.Store(true)
-		return err
-	}
-	if rewritten {
-		s.saved = now
-	}
-	return nil
-}
-
-// renewFile gives the file today's date, now that the table is known to be the cluster's.
-func (s *steerer) renewFile() {
-	s.saving.Lock()
-	defer s.saving.Unlock()
-	if !s.saved.IsZero() {
-		s.unsaved.Store(true)
-	}
 }

@@ -1,4 +1,4 @@
-package server
+package enforce
 
 import (
 	"log/slog"

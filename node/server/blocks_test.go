@@ -1,8 +1,6 @@
 package server
 
 import (
-	"encoding/json"
-	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -11,40 +9,10 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
-
-// A file that is older than 90 days is not read: removals that it does not have are forgotten. So a
-// node that runs writes it again, though no operator says anything.
-func TestTheFileOfOverridesStaysYoung(t *testing.T) {
-	c := &Config{Name: "n0", Data: t.TempDir()}
-	open := func() *steerer {
-		s, err := newSteerer(c, 1, slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return s
-	}
-	began := time.Now().Add(-100 * 24 * time.Hour)
-	s := open()
-	if _, err := s.table.Put(began, overrides.Record{Kind: overrides.Block, Key: "k"}); err != nil {
-		t.Fatal(err)
-	}
-	for day := range 100 {
-		s.save(began.Add(time.Duration(day)*24*time.Hour), false)
-	}
-	s = open()
-	if len(s.table.List(time.Now())) != 1 {
-		t.Fatal("a block that was set 100 days ago is gone after a restart")
-	}
-	s.renewFile() // as after each start, once the node knows that it has what the others have
-	if !s.unsaved.Load() {
-		t.Error("the file of a node that starts every day is never written again")
-	}
-}
 
 // What was set for good is there again, however long the whole cluster was stopped. If the cluster
 // went on, its members know what was removed since.
@@ -62,35 +30,18 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := start(t, c)
-		for wait := time.Now().Add(10 * time.Second); len(s.steerer.table.List(time.Now())) != 2; time.Sleep(10 * time.Millisecond) {
+		for wait := time.Now().Add(10 * time.Second); len(s.manager.Table().List(time.Now())) != 2; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(wait) {
-				t.Fatalf("in force are %+v", s.steerer.table.List(time.Now()))
+				t.Fatalf("in force are %+v", s.manager.Table().List(time.Now()))
 			}
 		}
 
-		for how, x := range map[string]struct {
-			started time.Duration
-			records int
-		}{"with the others": {-time.Minute, 1}, "an hour after another one": {-time.Hour, 0}} {
-			now := time.Now()
-			raw, err := overrides.NewTable(3, func() {}).Put(before, overrides.Record{Kind: overrides.Block, Key: "k"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			o := &steerer{node: s.node, policies: s.policies, log: slog.New(slog.DiscardHandler), table: overrides.NewTable(2, func() {}), old: []json.RawMessage{raw}}
-			o.view = func() *members.View {
-				return &members.View{Self: "n0", Members: []members.Member{{Name: "n1", State: members.Alive, StartID: uint64(now.Add(x.started).UnixNano())}}}
-			}
-			o.begin(now)
-			if len(o.table.List(time.Now())) != x.records {
-				t.Errorf("a node that starts %s has %d records, want %d", how, len(o.table.List(time.Now())), x.records)
-			}
-		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := newSteerer(&c, 2, slog.New(slog.DiscardHandler)); err != nil || len(again.old) > 0 || len(again.table.List(time.Now())) != 2 {
-			t.Fatalf("the file is as old as before: %v", err)
+		saved := overrides.NewTable(2, func() {})
+		if _, stale, err := saved.Load(overrides.Path(c.Data, c.Name), time.Now()); err != nil || len(stale) > 0 || len(saved.List(time.Now())) != 2 {
+			t.Fatalf("Load() = %d stale records, %v; want a rewritten file with 2 active records", len(stale), err)
 		}
 	})
 }
@@ -101,7 +52,7 @@ func TestABlockedRequestAsksNoHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
 		defer s.Close()
-		if _, err := s.steerer.Put(overrides.Record{Kind: overrides.Block, Key: "user=7"}); err != nil {
+		if _, err := s.manager.Put(overrides.Record{Kind: overrides.Block, Key: "user=7"}); err != nil {
 			t.Fatal(err)
 		}
 		limit, err := bucket.Parse("5/1m")
@@ -115,7 +66,7 @@ func TestABlockedRequestAsksNoHolder(t *testing.T) {
 		if transport.Together(s.checker, &r) || len(r.Decisions) != 2 {
 			t.Fatalf("%+v", r.Decisions)
 		}
-		if other, blocked := r.Decisions[0], r.Decisions[1]; other.By != -1 || blocked.By != 0 || blocked.Retry != blockedRetry {
+		if other, blocked := r.Decisions[0], r.Decisions[1]; other.By != -1 || blocked.By != 0 || blocked.Retry != time.Minute {
 			t.Errorf("the other key is asked for: %+v, %+v", other, blocked)
 		}
 	})
@@ -131,10 +82,10 @@ func TestABlockedAddressGetsNothing(t *testing.T) {
 		}
 		s := start(t, Config{NoNetwork: true, Policies: []string{file}})
 		defer s.Close()
-		if _, err := s.steerer.Put(overrides.Record{Kind: overrides.Block, Key: "ip=192.0.2.0/24", Group: true}); err != nil {
+		if _, err := s.manager.Put(overrides.Record{Kind: overrides.Block, Key: "ip=192.0.2.0/24", Group: true}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.steerer.Put(overrides.Record{Kind: overrides.Override, Key: "user=7", Limits: []string{"9/1m"}}); err != nil {
+		if _, err := s.manager.Put(overrides.Record{Kind: overrides.Override, Key: "user=7", Limits: []string{"9/1m"}}); err != nil {
 			t.Fatal(err)
 		}
 		for address, allowed := range map[string]bool{"192.0.2.9": false, "198.51.100.9": true} {
@@ -154,37 +105,13 @@ func TestABlockedAddressGetsNothing(t *testing.T) {
 			}
 		}
 		denied := map[string]int64{}
-		for _, e := range s.checker.usage.Report(time.Now(), nil).Entries {
+		for _, e := range s.usage.Report(time.Now(), nil).Entries {
 			denied[e.Key] += e.Denied
 		}
 		if denied["ip=192.0.2.9"] != 2 || denied["user=7"] != 0 {
 			t.Errorf("the denials are counted for %v", denied)
 		}
 	})
-}
-
-// An override says how much a key may spend. How much may run at once stays as the policy has it,
-// and so does the time zone.
-func TestOverridesKeepPlacesAndTheTimeZone(t *testing.T) {
-	limits := func(texts ...string) (list []transport.Limit) {
-		for _, text := range texts {
-			l, err := bucket.Parse(text)
-			if err != nil {
-				t.Fatal(err)
-			}
-			list = append(list, transport.NewLimit("api", "exports", l))
-		}
-		return list
-	}
-	to := limits("1000/1m", "9/day fixed_window")
-	c := transport.Check{Limits: limits("2 concurrent max=5m", "5/1m", "50/1d")}
-	for i := range c.Limits {
-		c.Limits[i].PolicyZone, _ = bucket.ParseTimeZone("Asia/Shanghai")
-	}
-	replace(&c, &overrides.Said{Overrides: []overrides.Limits{{Record: &overrides.Record{Kind: overrides.Override}, Limits: []bucket.Limit{to[0].Limit, to[1].Limit}}}}, time.Now())
-	if len(c.Limits) != 3 || c.Limits[0].Text != "2 concurrent max=5m" || c.Limits[1].Text != "1000/1m" || c.Limits[2].Text != "9/1d fixed_window time_zone=Asia/Shanghai" {
-		t.Errorf("%+v", c.Limits)
-	}
 }
 
 // A reset forgets all that was spent, whatever the limit counts.
@@ -208,7 +135,7 @@ func TestResetOfEveryUnit(t *testing.T) {
 						passed++
 					}
 				}
-				if missed := s.steerer.Reset([]transport.Check{peek}); passed != 5 || len(missed) > 0 {
+				if missed := s.manager.Reset([]transport.Check{peek}); passed != 5 || len(missed) > 0 {
 					t.Errorf("%s: %d pass after %d resets, want 5; missed: %v", text, passed, round, missed)
 				}
 			}
@@ -229,7 +156,7 @@ func TestTheMostExactWordCountsForEverySpelling(t *testing.T) {
 			{Kind: overrides.Override, Key: "user=corp-*", Group: true, Limits: []string{"9/1m"}}, {Kind: overrides.Block, Key: "user=corp-ann"},
 			{Kind: overrides.Block, Key: "user=trial-*", Group: true}, {Kind: overrides.Override, Key: "user=trial-bob", Limits: []string{"9/1m"}},
 		} {
-			if _, err := s.steerer.Put(r); err != nil {
+			if _, err := s.manager.Put(r); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -246,11 +173,11 @@ func TestBlocksOfOthersAllocateNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
 		defer s.Close()
-		if _, err := s.steerer.Put(overrides.Record{Kind: overrides.Block, Key: "user=corp-*", Group: true}); err != nil {
+		if _, err := s.manager.Put(overrides.Record{Kind: overrides.Block, Key: "user=corp-*", Group: true}); err != nil {
 			t.Fatal(err)
 		}
 		checks := []transport.Check{{Key: []byte("user=7"), Hits: 1, Limits: []transport.Limit{{Policy: "api"}}}}
-		if n := testing.AllocsPerRun(1000, func() { s.checker.blocks(checks) }); n > 0 {
+		if n := testing.AllocsPerRun(1000, func() { s.checker.Blocks(checks) }); n > 0 {
 			t.Errorf("%v allocations", n)
 		}
 	})

@@ -1,4 +1,4 @@
-package server
+package manage
 
 import (
 	"math/rand/v2"
@@ -14,12 +14,12 @@ const resetTimeout = 2 * time.Second
 
 // Reset clears counters and ends their lockouts. Each peek has a key and one limit. It returns the
 // peeks whose holder does not respond.
-func (s *steerer) Reset(peeks []transport.Check) (missed []transport.Check) {
+func (s *Manager) Reset(peeks []transport.Check) (missed []transport.Check) {
 	return s.sendForEach(peeks, func(c *transport.Check) { c.Hits = -transport.MaxHits })
 }
 
 // EndLockouts is like Reset, but leaves the counters as they are.
-func (s *steerer) EndLockouts(peeks []transport.Check) (missed []transport.Check) {
+func (s *Manager) EndLockouts(peeks []transport.Check) (missed []transport.Check) {
 	return s.sendForEach(peeks, func(c *transport.Check) {
 		c.Op = bucket.Undo
 		c.Job = bucket.JobID(max(rand.Uint64(), 1))
@@ -28,7 +28,7 @@ func (s *steerer) EndLockouts(peeks []transport.Check) (missed []transport.Check
 }
 
 // sendForEach turns each peek into an operation and sends it to the key's holder.
-func (s *steerer) sendForEach(peeks []transport.Check, operation func(*transport.Check)) (missed []transport.Check) {
+func (s *Manager) sendForEach(peeks []transport.Check, operation func(*transport.Check)) (missed []transport.Check) {
 	for batch := range slices.Chunk(peeks, transport.MaxChecks) {
 		r := transport.Request{Deadline: time.Now().Add(resetTimeout)}
 		for _, c := range batch {

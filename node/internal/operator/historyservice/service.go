@@ -1,4 +1,4 @@
-package server
+package historyservice
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
@@ -15,12 +16,12 @@ import (
 // saveUsageEvery is how often the history is checked for what the disk lacks.
 const saveUsageEvery = 500 * time.Millisecond
 
-// A historian moves what the recorder has counted into the history, and from there to the disk and
+// A Service moves what the recorder has counted into the history, and from there to the disk and
 // to replicas. Each of these has its own goroutine, so that a slow one does not delay the others.
-type historian struct {
+type Service struct {
+	config     Config
 	history    *usagehistory.History
 	replicator *usagehistory.Replicator
-	members    func() []usagehistory.Member
 	saver      *saver.Saver
 	log        *slog.Logger
 
@@ -28,20 +29,31 @@ type historian struct {
 	working sync.WaitGroup // counting and replicating
 }
 
-func (s *Server) startHistorian() *historian {
-	c := &s.c
-	view := s.node.Gossip().View()
+// A Config says for which node a Service works.
+type Config struct {
+	Name     string
+	Node     *node.Node
+	Recorder *usage.Recorder
+	// Keys is the number of customers for which the history is exact.
+	Keys int
+	// Replicas is the number of other nodes that keep this node's history.
+	Replicas int
+	Data     string // the data directory; if it is empty, the history is only in memory
+	// LivePeers returns the names of the other live members.
+	LivePeers func() []string
+	Log       *slog.Logger
+}
+
+// Start begins to record, replicate and save the history. Call HandOver and then Stop to end it.
+func Start(c Config) *Service {
+	view := c.Node.Gossip().View()
 	self, _ := view.Get(view.Self)
-	config := usagehistory.Config{Self: usagehistory.RunID{Node: c.Name, Start: self.StartID}, Keys: c.UsageKeys, Recorder: s.checker.usage, Log: s.logger("usage")}
+	config := usagehistory.Config{Self: usagehistory.RunID{Node: c.Name, Start: self.StartID}, Keys: c.Keys, Recorder: c.Recorder, Log: c.Log}
 	if c.Data != "" {
 		config.Path = usagehistory.Path(c.Data, c.Name)
 	}
-	replicas := c.Copies
-	if c.NoBackups {
-		replicas = 0
-	}
-	h := &historian{history: usagehistory.New(config, time.Now()), members: s.historyMembers, log: config.Log}
-	h.replicator = usagehistory.NewReplicator(h.history, replicas)
+	h := &Service{config: c, history: usagehistory.New(config, time.Now()), log: config.Log}
+	h.replicator = usagehistory.NewReplicator(h.history, c.Replicas)
 	if config.Path != "" {
 		h.saver = saver.Start("usage history", saveUsageEvery, h.save, h.log)
 	}
@@ -62,7 +74,7 @@ func (s *Server) startHistorian() *historian {
 	return h
 }
 
-func (h *historian) save(now time.Time, isLast bool) error {
+func (h *Service) save(now time.Time, isLast bool) error {
 	err := h.history.Save(now)
 	if isLast {
 		err = errors.Join(err, h.history.Close())
@@ -71,7 +83,7 @@ func (h *historian) save(now time.Time, isLast bool) error {
 }
 
 // count ends each slice of the recorder by the clock, so that none belongs to two minutes.
-func (h *historian) count(ctx context.Context, toReplicate, toMaintain chan<- struct{}) {
+func (h *Service) count(ctx context.Context, toReplicate, toMaintain chan<- struct{}) {
 	defer close(toReplicate)
 	defer close(toMaintain)
 	notify := func(to chan<- struct{}) {
@@ -96,8 +108,8 @@ func (h *historian) count(ctx context.Context, toReplicate, toMaintain chan<- st
 	}
 }
 
-// handOver ends the history once nobody asks this node any more, and sends it to the members that stay.
-func (h *historian) handOver(ctx context.Context, timeout time.Duration) {
+// HandOver ends the history once nobody asks this node any more, and sends it to the members that stay.
+func (h *Service) HandOver(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	h.end()
@@ -108,5 +120,8 @@ func (h *historian) handOver(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// stop saves what is new.
-func (h *historian) stop() { h.saver.Stop(saver.LastWait) }
+// Stop saves what is new.
+func (h *Service) Stop() { h.saver.Stop(saver.LastWait) }
+
+// Stats returns nil if the history is only in memory.
+func (h *Service) Stats() *usagehistory.Stats { return h.history.Stats() }

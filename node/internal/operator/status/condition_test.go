@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"strings"
@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/proxy"
 )
 
 // What moves shows before what has moved. A sentence names few nodes, however many there are.
@@ -58,5 +59,33 @@ func TestFaultsSinceTheStart(t *testing.T) {
 		if f := got[i]; f.Cause != w.cause || f.Count != w.count || !strings.Contains(f.Text, w.text) {
 			t.Errorf("%+v, want %+v", f, w)
 		}
+	}
+}
+
+// The dashboard and `stint members` say which backends are down, why, and what that means.
+func TestBackendFaults(t *testing.T) {
+	up, down := proxy.BackendStats{Backend: "a:1", Up: true}, proxy.BackendStats{Backend: "unix:/b", Why: "no such file"}
+	for _, c := range []struct {
+		backends []proxy.BackendStats
+		want     string
+	}{
+		{[]proxy.BackendStats{up, up}, ""},
+		{[]proxy.BackendStats{up, down}, "The API has 1 backend down: unix:/b (no such file). Requests go to the remaining backends."},
+		{[]proxy.BackendStats{down}, "The API has 1 backend down: unix:/b (no such file). No backend is up, so requests are still sent to these and may fail."},
+		{[]proxy.BackendStats{up, down, down, down, down, down}, "The API has 5 backends down: unix:/b (no such file), unix:/b (no such file), unix:/b (no such file), unix:/b (no such file), and 1 more. Requests go to the remaining backends."},
+	} {
+		got := ""
+		for _, f := range backendFaults(&proxy.Stats{Backends: c.backends}) {
+			got += f.Text
+			if !f.Now {
+				t.Error("the fault does not say that it lasts")
+			}
+		}
+		if got != c.want {
+			t.Errorf("%q, want %q", got, c.want)
+		}
+	}
+	if got := backendFaults(nil); got != nil {
+		t.Errorf("a node without a proxy: %v", got)
 	}
 }

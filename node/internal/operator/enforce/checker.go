@@ -1,6 +1,7 @@
-package server
+package enforce
 
 import (
+	"log/slog"
 	"slices"
 	"time"
 
@@ -14,25 +15,49 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// steered is the node as all doors ask it: without the checks that operators have blocked. It
+// Checker is the node as all doors ask it: without the checks that operators have blocked. It
 // records how often each key is asked for.
-type steered struct {
+type Checker struct {
 	*node.Node
-	*directory
+	*Directory
 	usage *usage.Recorder
 	// notices hears of answers that webhooks want to know of.
 	notices  *notify.Noticer
 	denials  *denialLog
-	watchers *blockWatchers
+	watchers *BlockWatchers
+}
+
+// A Config has the parts of a Checker.
+type Config struct {
+	Node      *node.Node
+	Directory *Directory
+	Usage     *usage.Recorder
+	Notifier  *notify.Noticer
+	Watchers  *BlockWatchers
+	// LogDenials is the maximum number of denials logged per minute. With 0 or less, none are.
+	LogDenials int
+	Log        *slog.Logger
+}
+
+// New returns a Checker.
+func New(c Config) Checker {
+	return Checker{
+		Node:      c.Node,
+		Directory: c.Directory,
+		usage:     c.Usage,
+		notices:   c.Notifier,
+		denials:   newDenialLog(c.LogDenials, time.Now(), c.Log),
+		watchers:  c.Watchers,
+	}
 }
 
 // Check decides a request.
-func (s steered) Check(r *transport.Request) {
+func (s Checker) Check(r *transport.Request) {
 	s.check(r)
 	s.record(r)
 }
 
-func (s steered) check(r *transport.Request) {
+func (s Checker) check(r *transport.Request) {
 	s.overrideOwn(r.Checks)
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
@@ -59,7 +84,7 @@ func (s steered) check(r *transport.Request) {
 }
 
 // decide asks the node, and compares the answers with the marks of webhooks.
-func (s steered) decide(r *transport.Request) {
+func (s Checker) decide(r *transport.Request) {
 	if w := s.notices.Watcher(); w != nil {
 		w.Check(s.Node, r)
 		return
@@ -69,7 +94,7 @@ func (s steered) decide(r *transport.Request) {
 
 // Denied is transport.Denier's. A block is a denial that needs no holder, so a blocked caller costs
 // other keys nothing.
-func (s steered) Denied(r *transport.Request) bool {
+func (s Checker) Denied(r *transport.Request) bool {
 	denied := s.knownDenied(r)
 	if denied {
 		s.record(r)
@@ -77,7 +102,7 @@ func (s steered) Denied(r *transport.Request) bool {
 	return denied
 }
 
-func (s steered) knownDenied(r *transport.Request) bool {
+func (s Checker) knownDenied(r *transport.Request) bool {
 	s.overrideOwn(r.Checks)
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
@@ -102,8 +127,8 @@ func (s steered) knownDenied(r *transport.Request) bool {
 }
 
 // said returns the overrides and blocks of a check's caller and of its whole key, or nil.
-func (s steered) said(c *transport.Check) *overrides.Said {
-	if s.table.Empty() {
+func (s Checker) said(c *transport.Check) *overrides.Said {
+	if s.Table.Empty() {
 		return nil
 	}
 	var whole [][]byte
@@ -114,7 +139,7 @@ func (s steered) said(c *transport.Check) *overrides.Said {
 		return s.ofProbe(attribute)
 	}
 	if c.Limits[0].Policy == "" {
-		return s.ofProgram(c.Key[c.Caller:], whole...)
+		return s.OfProgram(c.Key[c.Caller:], whole...)
 	}
 	return s.ofRule(c.Key[c.Caller:], whole...)
 }
@@ -130,7 +155,7 @@ func shownKey(c *transport.Check) []byte {
 
 // deniedKey returns the key by which operators know whom a denial is for. If another key of the
 // request is blocked, it is that key.
-func (s steered) deniedKey(c *transport.Check) []byte {
+func (s Checker) deniedKey(c *transport.Check) []byte {
 	if len(c.Address) > 0 {
 		if now := time.Now(); s.said(c).BlockAt(now) == nil && s.ofRule(c.Address).BlockAt(now) != nil {
 			return c.Address
@@ -141,18 +166,18 @@ func (s steered) deniedKey(c *transport.Check) []byte {
 
 // overrideOwn does for checks of programs that apply a policy themselves what SetOverrides does for
 // those of this node's policies.
-func (s steered) overrideOwn(checks []transport.Check) {
+func (s Checker) overrideOwn(checks []transport.Check) {
 	for i := range checks {
 		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
-			s.override(c)
+			s.Override(c)
 		}
 	}
 }
 
 // blocks returns the blocks in force, by check. Nil: none is blocked. Checks that give hits back
 // are never blocked, nor those that tell the cost of admitted work.
-func (s steered) blocks(checks []transport.Check) (blocks []*overrides.Record) {
-	if s.table.Empty() {
+func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
+	if s.Table.Empty() {
 		return nil
 	}
 	now := time.Now()
@@ -172,18 +197,18 @@ func (s steered) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 
 // blockOf returns the block that denies a check, or nil. said has the records of the check's own
 // key. A block of any other key of the request denies it too.
-func (s steered) blockOf(c *transport.Check, said *overrides.Said, now time.Time) *overrides.Record {
+func (s Checker) blockOf(c *transport.Check, said *overrides.Said, now time.Time) *overrides.Record {
 	if b := said.BlockAt(now); b != nil || len(c.Address) == 0 {
 		return b
 	}
 	return s.ofRule(c.Address).BlockAt(now)
 }
 
-// override gives a check of a policy the limits that operators have set for its key. If the key is
+// Override gives a check of a policy the limits that operators have set for its key. If the key is
 // blocked and all its limits are in the shadow, the first steps out of it: a block denies all the
 // same.
-func (s steered) override(c *transport.Check) {
-	if s.table.Empty() {
+func (s Checker) Override(c *transport.Check) {
+	if s.Table.Empty() {
 		return
 	}
 	said, now := s.said(c), time.Now()
@@ -237,7 +262,7 @@ const blockedRetry = time.Minute
 
 // deny returns the answer to a blocked check, and has webhooks hear of it. The answer names the
 // first limit that may deny.
-func (s steered) deny(c *transport.Check, b *overrides.Record) transport.Decision {
+func (s Checker) deny(c *transport.Check, b *overrides.Record) transport.Decision {
 	if w := s.notices.Watcher(); w != nil {
 		w.Blocked(c, s.deniedKey(c), b)
 	}

@@ -1,28 +1,40 @@
-package server
+package portal
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/portal"
+	"github.com/stint-limiter/stint/node/internal/operator/enforce"
+	"github.com/stint-limiter/stint/node/internal/operator/manage"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// openCustomers makes the page for customers, if there is to be one.
-func (s *Server) openCustomers() {
-	if s.c.CustomerPages != "" {
-		s.doors.customers = portal.New(portal.Config{Sealer: s.auth, Revocation: s.records.revocation, Epoch: s.linkEpoch, Limits: s.limitsOf, Labels: s.labelsOf, History: s.History, Log: s.logger("doors")})
-	}
+// A Backend issues links, and supplies a Door with the node's limits, labels and revocations.
+type Backend struct {
+	// BaseURL is where customers reach the check port or the proxy.
+	BaseURL string
+	Sealer  Sealer
+	// Node is peeked at directly, so that a blocked customer still sees their counts.
+	Node      transport.Checker
+	NoNetwork bool
+	Manager   *manage.Manager
+	Directory *enforce.Directory
+	Policies  func() []*policy.Policy
+	// Callers returns the callers that a key names, with their limits.
+	Callers func(key string) []policy.Named
+
+	linkEpochOnce sync.Once // a second record of this node would replace the first
 }
 
-func (s *Server) labelsOf(policyName, key string) policy.Labels {
-	for _, p := range s.policies.All() {
+// Labels returns the names that a policy shows to the customer with this key.
+func (s *Backend) Labels(policyName, key string) policy.Labels {
+	for _, p := range s.Policies() {
 		if p.Name == policyName {
 			return p.LabelsFor(key)
 		}
@@ -30,36 +42,34 @@ func (s *Server) labelsOf(policyName, key string) policy.Labels {
 	return policy.Labels{}
 }
 
-func (s *Server) linkEpoch() (stamp int64, synchronized bool) {
-	synchronized = s.c.NoNetwork || s.steerer.synchronized.Load()
-	return s.steerer.table.LinkEpoch(), synchronized
+// Epoch implements Config.Epoch.
+func (s *Backend) Epoch() (stamp int64, synchronized bool) {
+	synchronized = s.NoNetwork || s.Manager.Synchronized()
+	return s.Manager.Table().LinkEpoch(), synchronized
 }
 
-// customerLink returns a link to the page of a customer's key.
-func (s *Server) customerLink(key string, ends time.Time) (string, error) {
-	if s.doors.customers == nil {
-		return "", errors.New("customer pages are disabled: start the nodes with --customer-pages URL")
-	}
-	table := s.steerer.table
+// NewLink returns a link to the page of a customer's key.
+func (s *Backend) NewLink(key string, ends time.Time) (string, error) {
+	table := s.Manager.Table()
 	var err error
 	s.linkEpochOnce.Do(func() {
 		if table.LinkEpoch() == 0 {
-			_, err = s.steerer.Put(table.NewLinkEpoch())
+			_, err = s.Manager.Put(table.NewLinkEpoch())
 		}
 	})
 	if err != nil {
 		return "", err
 	}
-	l := portal.Link{Key: key, Ends: ends, Revocation: max(s.records.revocation(key), table.LinkEpoch()), InEpoch: true}
-	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.c.CustomerPages, "/"), portal.Path, l.Seal(s.auth)), nil
+	l := Link{Key: key, Ends: ends, Revocation: max(s.Directory.Revocation(key), table.LinkEpoch()), InEpoch: true}
+	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.BaseURL, "/"), Path, l.Seal(s.Sealer)), nil
 }
 
-// limitsOf returns how the limits of a key stand, and whether an operator has blocked it. Of shadow
+// Limits returns how the limits of a key stand, and whether an operator has blocked it. Of shadow
 // limits it names only the rule.
-func (s *Server) limitsOf(key string) (limits []portal.Limit, blocked bool) {
-	_, block := s.steerer.Find(key)
+func (s *Backend) Limits(key string) (limits []Limit, blocked bool) {
+	_, block := s.Manager.Find(key)
 	blocked = block != nil
-	for _, n := range s.doors.callers(key) {
+	for _, n := range s.Callers(key) {
 		if slices.Contains(n.Keys, key) {
 			limits = append(limits, s.customerLimits(&n)...)
 			blocked = blocked || n.BlockedBy != ""
@@ -73,29 +83,29 @@ func (s *Server) limitsOf(key string) (limits []portal.Limit, blocked bool) {
 	return limits, blocked
 }
 
-func (s *Server) customerLimits(n *policy.Named) (limits []portal.Limit) {
+func (s *Backend) customerLimits(n *policy.Named) (limits []Limit) {
 	var peeks []transport.Check
 	for _, c := range n.Own {
 		l := &c.Limits[0]
 		rule := usage.Rule{Policy: l.Policy, Rule: l.Rule}
 		switch terms := n.Terms.Of(&c); {
 		case l.Shadow:
-			limits = append(limits, portal.Limit{Rule: rule, Shadow: true})
+			limits = append(limits, Limit{Rule: rule, Shadow: true})
 		case l.Text == transport.Blocked:
-			limits = append(limits, portal.Limit{Rule: rule, Limit: l.Text, Conditional: terms.Conditional})
+			limits = append(limits, Limit{Rule: rule, Limit: l.Text, Conditional: terms.Conditional})
 		case l.Count > 0:
 			c.Hits = terms.Cost
 			peeks = append(peeks, c)
 		}
 	}
-	decisions := transport.Peek(s.node, peeks, time.Now().Add(transport.DefaultTimeout))
+	decisions := transport.Peek(s.Node, peeks, time.Now().Add(transport.DefaultTimeout))
 	now := time.Now()
 	for i, d := range decisions {
 		if d.By < 0 {
 			continue
 		}
 		l, terms := &peeks[i].Limits[0], n.Terms.Of(&peeks[i])
-		limit := portal.Limit{
+		limit := Limit{
 			Rule:        usage.Rule{Policy: l.Policy, Rule: l.Rule},
 			Limit:       l.Text,
 			Parsed:      l.Limit,

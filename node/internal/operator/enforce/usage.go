@@ -1,30 +1,21 @@
-package server
+package enforce
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/node/internal/operator/overrides"
-	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer"
 )
-
-// usageTime is how long other nodes may take to report.
-const usageTime = time.Second
 
 // answerLists are for the answers of requests with many checks: the recorder takes many at once
 // quicker.
 var answerLists = sync.Pool{New: func() any { return new([128]usage.Answer) }}
 
 // record takes the answers of a request into the usage.
-func (s steered) record(r *transport.Request) {
+func (s Checker) record(r *transport.Request) {
 	if len(r.Checks) == 1 {
 		var few [2]usage.Answer // quicker than the pool
 		s.recordIn(few[:0], r)
@@ -37,7 +28,7 @@ func (s steered) record(r *transport.Request) {
 
 // recordIn records a request. It gathers answers in the memory of an empty list, which has no keys
 // when recordIn returns.
-func (s steered) recordIn(list []usage.Answer, r *transport.Request) {
+func (s Checker) recordIn(list []usage.Answer, r *transport.Request) {
 	for i := range min(len(r.Checks), len(r.Decisions)) {
 		c, d := &r.Checks[i], &r.Decisions[i]
 		if !r.Undo && (c.Op == bucket.Settle || c.GivesBack()) {
@@ -89,7 +80,7 @@ func (s steered) recordIn(list []usage.Answer, r *transport.Request) {
 }
 
 // recordCorrection records what a settlement or a refund has changed of the cost of earlier requests.
-func (s steered) recordCorrection(c *transport.Check, d *transport.Decision) {
+func (s Checker) recordCorrection(c *transport.Check, d *transport.Decision) {
 	correction, ok := correctionOf(c, d)
 	for k := range c.Limits {
 		if l := &c.Limits[k]; ok && (k == 0 || !sameRule(&c.Limits[k-1], l)) {
@@ -124,13 +115,13 @@ func countsHits(l transport.Limit) bool { return l.Unit == bucket.Hits }
 func sameRule(a, b *transport.Limit) bool { return a.Rule == b.Rule && a.Policy == b.Policy }
 
 // Unrecord is transport.Recorder's.
-func (s steered) Unrecord(checks []transport.Check) {
+func (s Checker) Unrecord(checks []transport.Check) {
 	s.record(&transport.Request{Checks: checks, Decisions: make([]transport.Decision, len(checks)), Undo: true})
 }
 
 // RecordDenial records a request that a door has denied itself, because others wait for their place
 // in front of it.
-func (s steered) RecordDenial(r *transport.Request) { s.record(r) }
+func (s Checker) RecordDenial(r *transport.Request) { s.record(r) }
 
 // decidedBy returns the limit that has decided a check, as an index into its limits. If
 // failure_mode or on_full has denied the check, it is the first limit that may deny. It is -1 if
@@ -143,56 +134,4 @@ func decidedBy(c *transport.Check, d *transport.Decision) int {
 		return -1
 	}
 	return max(slices.IndexFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow }), 0)
-}
-
-// A nodeReport is what a node answers to peer.QueryUsage.
-type nodeReport struct {
-	usage.Report
-	Condition *admin.Condition `json:"condition,omitempty"` // nil: the release is too old to say it
-	// Programs are the rules of programs that apply policies themselves.
-	Programs []admin.Program `json:"programs,omitempty"`
-}
-
-// answerUsage reports to another member. The question may have records: then only keys are reported
-// to which one applies. A node of an older release reports all.
-func (s *Server) answerUsage(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
-	return s.usageHere(*of), nil
-}
-
-func (s *Server) usageHere(of []overrides.Record) nodeReport {
-	return nodeReport{s.checker.usage.Report(time.Now(), overrides.Applies(of)), s.condition(), s.doors.programs()}
-}
-
-// Usage returns the cluster's traffic in the last minute, the status of each node, and the names of
-// the nodes that did not respond.
-func (s *Server) Usage(ctx context.Context) admin.Usage { return s.usageOf(ctx, nil) }
-
-// usageOf returns what all nodes were asked in the last minute, how they are, and the names of
-// nodes that have not reported. With records it has only keys to which one of them applies.
-func (s *Server) usageOf(ctx context.Context, of []overrides.Record) admin.Usage {
-	here := s.usageHere(of)
-	reports, programs := []usage.Report{here.Report}, here.Programs
-	conditions, copies := map[string]*admin.Condition{s.c.Name: here.Condition}, map[string]*node.CopyReport{s.c.Name: here.Condition.Copies}
-	ctx, cancel := context.WithTimeout(ctx, usageTime)
-	defer cancel()
-	others := s.steerer.others()
-	answers, errs := peerjson.AskAll[nodeReport](ctx, s.steerer.query, others, peer.QueryUsage, of, peerjson.MaxValues)
-	var missing []string
-	for i, r := range answers {
-		name := others[i]
-		if errs[i] != nil {
-			missing = append(missing, name)
-			continue
-		}
-		reports, programs = append(reports, r.Report), append(programs, r.Programs...)
-		copies[name] = nil
-		if r.Condition != nil {
-			conditions[name], copies[name] = r.Condition, r.Condition.Copies
-		}
-	}
-	u := admin.Usage{Report: usage.Merge(reports), Nodes: len(reports), Missing: missing, Conditions: conditions, Unsettled: s.node.Unsettled(copies), Programs: programs}
-	if applies := overrides.Applies(of); applies != nil {
-		u.Entries = slices.DeleteFunc(u.Entries, func(e usage.Entry) bool { return !applies(e.Key) })
-	}
-	return u
 }

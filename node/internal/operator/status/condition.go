@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"cmp"
@@ -11,61 +11,54 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
+	"github.com/stint-limiter/stint/node/internal/sys/certificate"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/proxy"
 )
 
 // namedMost is how many nodes a sentence about a move names at most.
 const namedMost = 4
 
 // condition says how this node is, for people at any node.
-func (s *Server) condition() *admin.Condition {
-	stats := s.node.Stats()
-	c := &counters{Stats: &stats, history: s.historian.history.Stats()}
-	if s.c.LogDropped != nil {
-		c.logDropped = s.c.LogDropped()
+func (s *Reporter) condition() *admin.Condition {
+	stats := s.Node.Stats()
+	c := &counters{Stats: &stats, history: s.HistoryStats()}
+	if s.LogDropped != nil {
+		c.logDropped = s.LogDropped()
 	}
-	results, _ := s.notices.Counts()
+	results, _ := s.Notifier.Counts()
 	for _, n := range results {
 		c.noticesLost += n["undelivered"] + n["dropped"]
 	}
-	faults := append(c.faults(), backendFaults(s.proxyStats())...)
-	for _, w := range s.node.Warnings() {
+	faults := append(c.faults(), backendFaults(s.ProxyStats())...)
+	for _, w := range s.Node.Warnings() {
 		faults = append(faults, admin.Fault{Cause: string(w.Cause), Now: true, Count: 1, Text: w.Text})
 	}
 	for _, m := range stats.Slow {
 		faults = append(faults, admin.Fault{Cause: "slow-member", Now: true, Count: m.Late, Text: fmt.Sprintf("%s is slow: %s of its responses took more than %s, which delays the checks that it decides. Check its CPU and the network.",
 			m.Member, m.Percent(), roughly(stats.LateAfter))})
 	}
-	if text := s.certificateEnding(time.Now()); text != "" {
+	if text := CertificateWarning(s.Certificate, s.CertificatePath, time.Now()); text != "" {
 		faults = append(faults, admin.Fault{Cause: "certificate", Now: true, Count: 1, Text: text})
 	}
-	_, _, tls := s.certificateStats()
-	for files, refused := range map[string]bool{"policy files": s.policies.Failed(), "token file": s.access.tokens.Failed(), "TLS files": tls} {
+	for files, refused := range s.FailedReloads() {
 		if refused {
-			faults = append(faults, admin.Fault{Cause: "reload", Now: true, Count: 1, Text: fmt.Sprintf("%s failed to reload its %s. The previous version stays active. See the log for the error.", s.c.Name, files)})
+			faults = append(faults, admin.Fault{Cause: "reload", Now: true, Count: 1, Text: fmt.Sprintf("%s failed to reload its %s. The previous version stays active. See the log for the error.", s.Name, files)})
 		}
 	}
-	return &admin.Condition{Coming: stats.Counts.HomeNotHeld, Move: describeMove(s.c.Name, &stats, time.Now()), Faults: faults, Copies: s.node.CopyReport()}
+	return &admin.Condition{Coming: stats.Counts.HomeNotHeld, Move: describeMove(s.Name, &stats, time.Now()), Faults: faults, Copies: s.Node.CopyReport()}
 }
 
-// certificateStats returns when the certificate ends, whether that is soon, and whether newer files
-// for TLS were refused: those of the certificate, or the authorities of backends. Without a
-// certificate the time is zero.
-func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
-	end, soon = s.cert.End(time.Now())
-	return end, soon, s.cert.Failed() || (s.proxy != nil && s.proxy.ReloadFailed())
-}
-
-// certificateEnding returns a sentence about a certificate that has ended or soon will. "": there
+// CertificateWarning returns a sentence about a certificate that has ended or soon will. "": there
 // is time.
-func (s *Server) certificateEnding(now time.Time) string {
-	switch end, soon := s.cert.End(now); {
+func CertificateWarning(cert *certificate.Certificate, path string, now time.Time) string {
+	switch end, soon := cert.End(now); {
 	case !soon:
 		return ""
 	case !now.Before(end):
-		return fmt.Sprintf("This node's certificate expired on %s, so clients reject the node. Renew %s.", end.UTC().Format("2 January"), s.c.TLSCert)
+		return fmt.Sprintf("This node's certificate expired on %s, so clients reject the node. Renew %s.", end.UTC().Format("2 January"), path)
 	default:
-		return fmt.Sprintf("This node's certificate expires in %s. Clients will then reject the node. Renew %s.", roughly(end.Sub(now)), s.c.TLSCert)
+		return fmt.Sprintf("This node's certificate expires in %s. Clients will then reject the node. Renew %s.", roughly(end.Sub(now)), path)
 	}
 }
 
@@ -167,4 +160,30 @@ func roughly(d time.Duration) string {
 		return fmt.Sprintf("%.0f hours", d.Hours())
 	}
 	return fmt.Sprintf("%.0f days", d.Hours()/24)
+}
+
+// backendFaults returns a fault while backends of the API are down. It says which, and why. s may
+// be nil.
+func backendFaults(s *proxy.Stats) []admin.Fault {
+	if s == nil {
+		return nil
+	}
+	var down []string
+	for _, b := range s.Backends {
+		if !b.Up {
+			down = append(down, fmt.Sprintf("%s (%s)", b.Backend, b.Why))
+		}
+	}
+	if len(down) == 0 {
+		return nil
+	}
+	named := strings.Join(down[:min(len(down), namedMost)], ", ")
+	if others := len(down) - namedMost; others > 0 {
+		named += fmt.Sprintf(", and %d more", others)
+	}
+	means := "Requests go to the remaining backends."
+	if len(down) == len(s.Backends) {
+		means = "No backend is up, so requests are still sent to these and may fail."
+	}
+	return []admin.Fault{{Cause: "backend", Now: true, Count: uint64(len(down)), Text: fmt.Sprintf("The API has %s down: %s. %s", counted(len(down), "backend"), named, means)}}
 }

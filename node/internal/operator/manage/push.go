@@ -1,4 +1,4 @@
-package server
+package manage
 
 import (
 	"context"
@@ -55,7 +55,7 @@ type trialAnswer struct {
 	Large bool `json:"large,omitempty"`
 }
 
-func (s *steerer) answerTrial(_ peer.Member, q *trial) (trialAnswer, error) {
+func (s *Manager) answerTrial(_ peer.Member, q *trial) (trialAnswer, error) {
 	a := trialAnswer{Running: s.policies.Running(), Large: true}
 	if len(q.Files) == 0 {
 		return a, nil
@@ -100,7 +100,7 @@ func (c *trialCache) result(files overrides.Files, try func([]overrides.File) er
 
 // PushPolicies makes the files of a record the policies of all nodes, or returns an error and
 // changes nothing.
-func (s *steerer) PushPolicies(ctx context.Context, r overrides.Record) (told overrides.Told, err error) {
+func (s *Manager) PushPolicies(ctx context.Context, r overrides.Record) (told overrides.Told, err error) {
 	if err := r.Valid(); err != nil {
 		return told, err
 	}
@@ -122,8 +122,8 @@ func (s *steerer) PushPolicies(ctx context.Context, r overrides.Record) (told ov
 }
 
 // tryAtOthers returns a overrides.RefusedError if a live member cannot use some files.
-func (s *steerer) tryAtOthers(ctx context.Context, files overrides.Files) error {
-	others := s.others()
+func (s *Manager) tryAtOthers(ctx context.Context, files overrides.Files) error {
+	others := s.LivePeers()
 	if len(others) == 0 {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (s *steerer) tryAtOthers(ctx context.Context, files overrides.Files) error 
 
 // tryAt returns why a member cannot use some files. "": it can, or it is gone. With large, the
 // member must also be of a release that reads large pushes.
-func (s *steerer) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
+func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
 	answered := wait.Until(ctx, trialAgain, func() bool {
 		var a trialAnswer
 		err := s.query.Ask(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
@@ -194,15 +194,15 @@ func refusedChecks(before, now []string) string {
 
 // Policies returns what operators have said last about all policies: pushed files, or their
 // removal. Nil: nothing.
-func (s *steerer) Policies() *overrides.Record { return s.table.Policies() }
+func (s *Manager) Policies() *overrides.Record { return s.table.Policies() }
 
 // Running says which policies this node applies.
-func (s *steerer) Running() overrides.Running { return s.policies.Running() }
+func (s *Manager) Running() overrides.Running { return s.policies.Running() }
 
 // RunningAt asks other members which policies they apply. Those that do not answer at once are left
 // out.
-func (s *steerer) RunningAt(ctx context.Context, members []string) map[string]overrides.Running {
-	names := s.others()
+func (s *Manager) RunningAt(ctx context.Context, members []string) map[string]overrides.Running {
+	names := s.LivePeers()
 	members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return !slices.Contains(names, name) })
 	members = members[:min(len(members), runningMost)]
 	ctx, cancel := context.WithTimeout(ctx, runningTime)

@@ -1,0 +1,34 @@
+package enforce
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// An override says how much a key may spend. How much may run at once stays as the policy has it,
+// and so does the time zone.
+func TestOverridesKeepPlacesAndTheTimeZone(t *testing.T) {
+	limits := func(texts ...string) (list []transport.Limit) {
+		for _, text := range texts {
+			l, err := bucket.Parse(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			list = append(list, transport.NewLimit("api", "exports", l))
+		}
+		return list
+	}
+	to := limits("1000/1m", "9/day fixed_window")
+	c := transport.Check{Limits: limits("2 concurrent max=5m", "5/1m", "50/1d")}
+	for i := range c.Limits {
+		c.Limits[i].PolicyZone, _ = bucket.ParseTimeZone("Asia/Shanghai")
+	}
+	replace(&c, &overrides.Said{Overrides: []overrides.Limits{{Record: &overrides.Record{Kind: overrides.Override}, Limits: []bucket.Limit{to[0].Limit, to[1].Limit}}}}, time.Now())
+	if len(c.Limits) != 3 || c.Limits[0].Text != "2 concurrent max=5m" || c.Limits[1].Text != "1000/1m" || c.Limits[2].Text != "9/1d fixed_window time_zone=Asia/Shanghai" {
+		t.Errorf("%+v", c.Limits)
+	}
+}

@@ -1,0 +1,72 @@
+package enforce
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// A Directory finds the overrides and blocks of a key. A key may have a secret in clear, while
+// records have only its hash, so the directory also looks for the key's other spellings. Checks and
+// the operator's views share it. It implements policy.Blocks.
+type Directory struct {
+	Table    *overrides.Table
+	Policies func() []*policy.Policy
+	HashKey  []byte
+}
+
+// ofRule returns the records for a key that a policy has written, or nil. keys are other names of
+// the same check, which come first.
+func (d *Directory) ofRule(key []byte, keys ...[]byte) *overrides.Said {
+	keys = append(append(make([][]byte, 0, 4), keys...), key)
+	for _, p := range d.Policies() {
+		if hashed := p.HashedKey(key); hashed != nil {
+			keys = append(keys, hashed)
+		}
+	}
+	return d.Table.Find(keys...)
+}
+
+// OfProgram is ofRule for a key that a program has written.
+func (d *Directory) OfProgram(key []byte, keys ...[]byte) *overrides.Said {
+	keys = append(append(make([][]byte, 0, 4), keys...), key)
+	for _, p := range d.Policies() {
+		for _, spelling := range p.KeysOf(key, 0) {
+			keys = append(keys, []byte(spelling))
+		}
+	}
+	if d.Table.HasHashedKeys() {
+		keys = append(keys, []byte(d.Hash(string(key))))
+	}
+	return d.Table.Find(keys...)
+}
+
+// anyBlock stands for the blocks of an attribute in the answer to a probe.
+var anyBlock = &overrides.Said{Block: &overrides.Record{Kind: overrides.Block}}
+
+// ofProbe answers a program that asks whether an attribute has blocks. See caller.BlockProbe.
+func (d *Directory) ofProbe(attribute []byte) *overrides.Said {
+	isSingle := func(names []string) bool { return len(names) == 1 }
+	if slices.ContainsFunc(d.Table.BlockedAttributes()[string(attribute)], isSingle) {
+		return anyBlock
+	}
+	return nil
+}
+
+// Hash returns the key under which a record is stored for a text that may be a secret.
+func (d *Directory) Hash(text string) string { return policy.HashSecret(d.HashKey, []byte(text)) }
+
+// Revocation returns the stamp of the newest revocation of a key's links, or 0.
+func (d *Directory) Revocation(key string) int64 {
+	beforeHashKey := policy.HashSecret(nil, []byte(key))
+	return max(d.Table.Revocation(key), d.Table.Revocation(d.Hash(key)), d.Table.Revocation(beforeHashKey))
+}
+
+func (d *Directory) Attributes() map[string][][]string { return d.Table.BlockedAttributes() }
+
+func (d *Directory) Blocked(key []byte) bool {
+	said := d.ofRule(key)
+	return said != nil && said.BlockAt(time.Now()) != nil
+}

@@ -1,0 +1,78 @@
+package historyservice
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+const (
+	// maxHistoryAnswer is what earlier releases read, less the head of an answer.
+	maxHistoryAnswer = 1<<20 - 4096
+	// historyTime is how long all nodes together may take to answer a person. The admin port gives
+	// up after 30 s.
+	historyTime = 25 * time.Second
+	// historyAnswerTime is how long this node may take to answer another one, which waits for two
+	// seconds.
+	historyAnswerTime = 1900 * time.Millisecond
+)
+
+// HandleQueries makes the node respond to its peers' history queries.
+func (h *Service) HandleQueries(server *peer.Server) {
+	server.HandleQuery(peer.QueryHistory, h.answerHistory)
+}
+
+// answerHistory answers another member.
+func (h *Service) answerHistory(_ peer.Member, question []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), historyAnswerTime)
+	defer cancel()
+	return h.history.Reply(ctx, question, maxHistoryAnswer)
+}
+
+// Query queries the usage history of all members. If the query is invalid, the result's Failed
+// field has the error.
+func (h *Service) Query(ctx context.Context, q *usagehistory.Query) usagehistory.Result {
+	if err := q.Check(); err != nil {
+		return usagehistory.Result{From: q.From, To: q.To, Failed: map[string]string{h.config.Name: err.Error()}, Periods: []usagehistory.ResultPeriod{}}
+	}
+	q.DayKeys = h.config.Keys
+	ctx, cancel := context.WithTimeout(ctx, historyTime)
+	defer cancel()
+	nodes := map[string]usagehistory.Source{h.config.Name: func(ctx context.Context, q usagehistory.Question) (usagehistory.Answer, error) {
+		return h.history.Answer(ctx, q, maxHistoryAnswer)
+	}}
+	for _, name := range h.config.LivePeers() {
+		nodes[name] = h.historySource(name)
+	}
+	var absent []string
+	for _, m := range h.config.Node.Gossip().View().Members {
+		if nodes[m.Name] == nil {
+			absent = append(absent, fmt.Sprintf("%s (%s)", m.Name, m.State))
+		}
+	}
+	return q.Ask(ctx, time.Now(), nodes, absent)
+}
+
+func (h *Service) historySource(member string) usagehistory.Source {
+	return usagehistory.AskBy(func(ctx context.Context, question []byte) ([]byte, error) {
+		return h.config.Node.Ask(ctx, member, peer.QueryHistory, question)
+	})
+}
+
+// members returns the members that have neither left nor been forgotten.
+func (h *Service) members() []usagehistory.Member {
+	var list []usagehistory.Member
+	for _, m := range h.config.Node.Gossip().View().Members {
+		if m.Live() || m.State == members.Dead {
+			list = append(list, usagehistory.Member{
+				RunID: usagehistory.RunID{Node: m.Name, Start: m.StartID},
+				Zone:  m.Zone, IsLive: m.Live(), IsLeaving: m.Leaving, Source: h.historySource(m.Name),
+			})
+		}
+	}
+	return list
+}

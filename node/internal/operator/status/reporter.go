@@ -1,0 +1,44 @@
+// Package status builds what the dashboard and the command line show about a cluster: the traffic
+// of the last minute, and each node's faults and rebalancing progress.
+package status
+
+import (
+	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/notify"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
+	"github.com/stint-limiter/stint/node/internal/sys/certificate"
+	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/proxy"
+)
+
+// A Reporter reports on one node, and collects the reports of its peers.
+type Reporter struct {
+	Name     string
+	Node     *node.Node
+	Recorder *usage.Recorder
+	Notifier *notify.Noticer
+	// Certificate is nil without TLS.
+	Certificate     *certificate.Certificate
+	CertificatePath string
+
+	// LivePeers returns the names of the other live members.
+	LivePeers func() []string
+	// Programs returns the rules of clients that apply policies themselves.
+	Programs func() []admin.Program
+	// HistoryStats returns nil if the usage history is only in memory.
+	HistoryStats func() *usagehistory.Stats
+	// ProxyStats returns nil without a proxy.
+	ProxyStats func() *proxy.Stats
+	// FailedReloads says for each kind of file whether its last reload failed.
+	FailedReloads func() map[string]bool
+	// LogDropped returns how many log lines were dropped. It may be nil.
+	LogDropped func() uint64
+}
+
+// HandleQueries makes the node respond to its peers' usage queries.
+func (s *Reporter) HandleQueries(server *peer.Server) {
+	server.HandleQuery(peer.QueryUsage, peerjson.Answers(peerjson.MaxValues, s.answerUsage))
+}

@@ -1,0 +1,65 @@
+package status
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// usageTime is how long other nodes may take to report.
+const usageTime = time.Second
+
+// A nodeReport is what a node answers to peer.QueryUsage.
+type nodeReport struct {
+	usage.Report
+	Condition *admin.Condition `json:"condition,omitempty"` // nil: the release is too old to say it
+	// Programs are the rules of programs that apply policies themselves.
+	Programs []admin.Program `json:"programs,omitempty"`
+}
+
+// answerUsage reports to another member. The question may have records: then only keys are reported
+// to which one applies. A node of an older release reports all.
+func (s *Reporter) answerUsage(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
+	return s.usageHere(*of), nil
+}
+
+func (s *Reporter) usageHere(of []overrides.Record) nodeReport {
+	return nodeReport{s.Recorder.Report(time.Now(), overrides.Applies(of)), s.condition(), s.Programs()}
+}
+
+// Usage returns what all nodes were asked in the last minute, how they are, and the names of
+// nodes that have not reported. With records it has only keys to which one of them applies.
+func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage {
+	here := s.usageHere(of)
+	reports, programs := []usage.Report{here.Report}, here.Programs
+	conditions, copies := map[string]*admin.Condition{s.Name: here.Condition}, map[string]*node.CopyReport{s.Name: here.Condition.Copies}
+	ctx, cancel := context.WithTimeout(ctx, usageTime)
+	defer cancel()
+	others := s.LivePeers()
+	answers, errs := peerjson.AskAll[nodeReport](ctx, s.Node.Ask, others, peer.QueryUsage, of, peerjson.MaxValues)
+	var missing []string
+	for i, r := range answers {
+		name := others[i]
+		if errs[i] != nil {
+			missing = append(missing, name)
+			continue
+		}
+		reports, programs = append(reports, r.Report), append(programs, r.Programs...)
+		copies[name] = nil
+		if r.Condition != nil {
+			conditions[name], copies[name] = r.Condition, r.Condition.Copies
+		}
+	}
+	u := admin.Usage{Report: usage.Merge(reports), Nodes: len(reports), Missing: missing, Conditions: conditions, Unsettled: s.Node.Unsettled(copies), Programs: programs}
+	if applies := overrides.Applies(of); applies != nil {
+		u.Entries = slices.DeleteFunc(u.Entries, func(e usage.Entry) bool { return !applies(e.Key) })
+	}
+	return u
+}

@@ -1,0 +1,11 @@
+package status
+
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/node/internal/operator/wiretest"
+)
+
+func TestRecordedMessages(t *testing.T) {
+	wiretest.JSON[nodeReport](t, "usage-response")
+}

@@ -1,0 +1,198 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/enforce"
+	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
+	"github.com/stint-limiter/stint/node/internal/operator/historyservice"
+	"github.com/stint-limiter/stint/node/internal/operator/manage"
+	"github.com/stint-limiter/stint/node/internal/operator/notify"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/portal"
+	"github.com/stint-limiter/stint/node/internal/operator/status"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// This file wires the packages under node/internal/operator, and exports what they offer.
+
+var _ transport.BlockWatcher = (*Server)(nil)
+
+// Blocks reports whether a block applies to one of the checks. See transport.BlockWatcher.
+func (s *Server) Blocks(checks []transport.Check) bool { return s.checker.Blocks(checks) }
+
+// WatchBlocks lets the middleware end the streams of blocked callers. See transport.BlockWatcher.
+func (s *Server) WatchBlocks(changed func()) (stop func()) { return s.checker.WatchBlocks(changed) }
+
+// Usage returns the cluster's traffic in the last minute, the status of each node, and the names of
+// the nodes that did not respond.
+func (s *Server) Usage(ctx context.Context) admin.Usage { return s.status.Usage(ctx, nil) }
+
+// These are the types of the query and the result of [Server.History].
+type (
+	HistoryQuery  = usagehistory.Query
+	HistoryResult = usagehistory.Result
+	HistoryPeriod = usagehistory.ResultPeriod
+	HistoryRow    = usagehistory.Row
+	HistoryGap    = usagehistory.Gap
+	HistoryUnit   = usagehistory.Unit
+)
+
+// The units of HistoryQuery.Unit.
+const (
+	HistoryMinute = usagehistory.Minute
+	HistoryHour   = usagehistory.Hour
+	HistoryDay    = usagehistory.Day
+	HistoryMonth  = usagehistory.Month
+)
+
+// History queries the usage history of all members. If the query is invalid, the result's Failed
+// field has the error.
+func (s *Server) History(ctx context.Context, q *HistoryQuery) HistoryResult {
+	return s.history.Query(ctx, q)
+}
+
+// loadOperatorState loads the overrides, blocks, pushed policies and pending webhook events.
+func (s *Server) loadOperatorState(startID uint64) (err error) {
+	c := &s.c
+	s.manager, err = manage.New(manage.Config{
+		Name:      c.Name,
+		StartID:   startID,
+		Data:      c.Data,
+		Directory: s.records,
+		Policies:  s.policies,
+		Changed:   s.blockWatchers.Notify,
+		Log:       s.logger("steering"),
+	})
+	if err != nil {
+		return err
+	}
+	records := s.manager.Table()
+	s.records.Table = records
+	s.records.Policies = s.policies.All
+	s.policies.Follow(records.Policies)
+	// What the node starts with is never rejected, so the budget applies only from here on.
+	s.state.Track(records.Bytes, s.policies.Bytes)
+	records.SetBudget(s.state.Admit)
+	s.policies.SetBudget(s.state)
+	s.notices = notify.New(notify.Config{
+		Self:     eventqueue.Member{Name: c.Name, StartID: startID},
+		Data:     c.Data,
+		Private:  c.NotifyPrivate,
+		Policies: s.policies,
+		Ending:   func(now time.Time) string { return status.CertificateWarning(s.cert, c.TLSCert, now) },
+		Log:      s.logger("notices"),
+	})
+	return nil
+}
+
+// startChecker wraps the node in the checker that integrations call, and starts to record usage.
+func (s *Server) startChecker() {
+	c := &s.c
+	s.usage = usage.NewRecorder(time.Now(), usagehistory.Capacity(c.UsageKeys).Customers)
+	s.checker = enforce.New(enforce.Config{
+		Node:       s.node,
+		Directory:  s.records,
+		Usage:      s.usage,
+		Notifier:   s.notices,
+		Watchers:   &s.blockWatchers,
+		LogDenials: c.LogDenials,
+		Log:        s.logger("usage"),
+	})
+	replicas := c.Copies
+	if c.NoBackups {
+		replicas = 0
+	}
+	s.history = historyservice.Start(historyservice.Config{
+		Name:      c.Name,
+		Node:      s.node,
+		Recorder:  s.usage,
+		Keys:      c.UsageKeys,
+		Replicas:  replicas,
+		Data:      c.Data,
+		LivePeers: s.manager.LivePeers,
+		Log:       s.logger("usage"),
+	})
+}
+
+func (s *Server) newReporter() *status.Reporter {
+	return &status.Reporter{
+		Name:            s.c.Name,
+		Node:            s.node,
+		Recorder:        s.usage,
+		Notifier:        s.notices,
+		Certificate:     s.cert,
+		CertificatePath: s.c.TLSCert,
+		LivePeers:       s.manager.LivePeers,
+		Programs:        s.doors.programs,
+		HistoryStats:    s.history.Stats,
+		ProxyStats:      s.proxyStats,
+		FailedReloads:   s.failedReloads,
+		LogDropped:      s.c.LogDropped,
+	}
+}
+
+func (s *Server) failedReloads() map[string]bool {
+	_, _, tls := s.certificateStats()
+	return map[string]bool{"policy files": s.policies.Failed(), "token file": s.access.tokens.Failed(), "TLS files": tls}
+}
+
+// certificateStats returns when the certificate ends, whether that is soon, and whether newer files
+// for TLS were refused: those of the certificate, or the authorities of backends. Without a
+// certificate the time is zero.
+func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
+	end, soon = s.cert.End(time.Now())
+	return end, soon, s.cert.Failed() || (s.proxy != nil && s.proxy.ReloadFailed())
+}
+
+// handlePeerQueries must be called before the peer port is served.
+func (s *Server) handlePeerQueries() {
+	s.manager.HandleQueries(s.peers)
+	s.status.HandleQueries(s.peers)
+	s.history.HandleQueries(s.peers)
+	s.peers.HandleQuery(peer.QueryNotices, peerjson.Answers(eventqueue.MaxValues, s.notices.Answer))
+}
+
+func (s *Server) newPortalBackend() *portal.Backend {
+	return &portal.Backend{
+		BaseURL:   s.c.CustomerPages,
+		Sealer:    s.auth,
+		Node:      s.node,
+		NoNetwork: s.c.NoNetwork,
+		Manager:   s.manager,
+		Directory: s.records,
+		Policies:  s.policies.All,
+		Callers:   s.doors.callers,
+	}
+}
+
+// openPortal creates the door for customer pages, if they are enabled.
+func (s *Server) openPortal() {
+	if s.c.CustomerPages == "" {
+		return
+	}
+	s.portal = s.newPortalBackend()
+	s.doors.customers = portal.New(portal.Config{
+		Sealer:     s.auth,
+		Revocation: s.records.Revocation,
+		Epoch:      s.portal.Epoch,
+		Limits:     s.portal.Limits,
+		Labels:     s.portal.Labels,
+		History:    s.History,
+		Log:        s.logger("doors"),
+	})
+}
+
+// portalLink returns a link to the page of a customer's key.
+func (s *Server) portalLink(key string, ends time.Time) (string, error) {
+	if s.portal == nil {
+		return "", errors.New("customer pages are disabled: start the nodes with --customer-pages URL")
+	}
+	return s.portal.NewLink(key, ends)
+}
