@@ -1,0 +1,268 @@
+package peer
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// A wireExchange is one request and its response.
+type wireExchange struct {
+	name   string
+	domain domain
+	packet string // a control packet to send, on the stream with this name
+	server func(*ServerConfig)
+	run    func(t *testing.T, p *Pipe)
+}
+
+func restartServer(sc *ServerConfig) { sc.Self.StartID++ }
+func otherCluster(sc *ServerConfig)  { sc.Cluster.HashKey++ }
+func refusePackets(sc *ServerConfig) {
+	sc.Mail = func(Member, []byte) error { return errors.New("not today") }
+}
+
+var wireExchanges = []wireExchange{
+	{name: "batch", domain: batchRequest, run: sendEveryKindOfCheck},
+	{name: "batch-relayed", domain: batchRequest, run: sendRelayedCheck},
+	{name: "batch-restarted", domain: batchRequest, server: restartServer, run: sendRelayedCheck},
+	{name: "batch-other-cluster", domain: batchRequest, server: otherCluster, run: sendRelayedCheck},
+	{name: "control-urgent", domain: mailRequest, packet: "urgent"},
+	{name: "control-bulk", domain: mailRequest, packet: "bulk"},
+	{name: "control-refused", domain: mailRequest, packet: "urgent", server: refusePackets},
+	{name: "query-policies", domain: queryRequest, run: sendPoliciesQuery},
+	{name: "query-refused", domain: queryRequest, run: func(t *testing.T, p *Pipe) { p.Query(t.Context(), 200, []byte("body")) }},
+}
+
+// In a rolling upgrade, nodes of two releases exchange these messages. testdata/cdada140.txt has
+// the bytes that release cdada140 sent and received: name, mode, request and response on each line.
+// This build must produce the same bytes. Nonces are random, so sealed messages are compared after
+// decryption.
+func TestMessagesMatchThePreviousRelease(t *testing.T) {
+	file, err := os.ReadFile("testdata/cdada140.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Sequence numbers depend on how many streams this process has created.
+	defer lanesMade.Add(lanesMade.Load())
+	for _, x := range wireExchanges {
+		for mode, secret := range map[string]string{"clear": "", "sealed": "secret"} {
+			t.Run(x.name+"/"+mode, func(t *testing.T) {
+				var got *recording
+				synctest.Test(t, func(t *testing.T) { got = x.record(t, secret) })
+				var want recording
+				_, line, _ := strings.Cut(string(file), x.name+" "+mode+" ")
+				if _, err := fmt.Sscanf(line, "%x %x", &want.sent, &want.answered); err != nil {
+					t.Fatalf("read the recorded exchange: %v", err)
+				}
+				if secret != "" {
+					got.decrypt(t, secret, x.domain)
+					want.decrypt(t, secret, x.domain)
+				}
+				if !bytes.Equal(got.sent, want.sent) {
+					t.Errorf("request:\ngot  %x\nwant %x", got.sent, want.sent)
+				}
+				if !bytes.Equal(got.answered, want.answered) {
+					t.Errorf("response:\ngot  %x\nwant %x", got.answered, want.answered)
+				}
+			})
+		}
+	}
+}
+
+// These numbers are sent on the wire, but not all of them occur in the recorded exchanges.
+func TestWireNumbersAreStable(t *testing.T) {
+	for _, c := range []struct{ name, got, want string }{
+		{"statuses", fmt.Sprint(statusDone, statusRestarted, statusSuperseded, statusStale, statusDiffers, statusBusy,
+			statusRefused, statusAgain), "1 2 3 4 5 6 7 8"},
+		{"codes", fmt.Sprint(Decided, Moved, TryAgain, Failed, Unsent), "1 2 3 5 7"},
+		{"query verdicts", fmt.Sprint(verdictAnswered, verdictRefused, verdictRestarted), "0 1 2"},
+		{"query kinds", fmt.Sprint(QueryPolicies, QuerySteering, QueryUsage, QueryTrial, QueryHistory, QueryNotices,
+			QueryReserved), "2 3 4 5 6 7 8"},
+	} {
+		if c.got != c.want {
+			t.Errorf("%s = %s, want %s", c.name, c.got, c.want)
+		}
+	}
+}
+
+// Customers keep their portal links across upgrades.
+func TestAPortalLinkOfThePreviousReleaseOpens(t *testing.T) {
+	sealed, err := hex.DecodeString("e56a4af022c5219abba9fd0b9b05d70b6434661fbfacb2c57b20a0f9b66c9831804cbe194fa3c0b80615fd3b82b7")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, ok := NewAuth([]byte("secret"), nil).OpenLink(sealed); !ok || string(text) != "a link" {
+		t.Errorf("OpenLink() = %q, %t; want \"a link\", true", text, ok)
+	}
+}
+
+// record runs the exchange and returns the bytes that crossed its connection.
+func (x wireExchange) record(t *testing.T, secret string) *recording {
+	lanesMade.Store(0)
+	conn, sent := new(recording), false
+	p := newPair(t, everyResult{newCounters()}, func(pc *PipeConfig, sc *ServerConfig) {
+		pc.Auth, sc.Auth = NewAuth([]byte(secret), nil), NewAuth([]byte(secret), nil)
+		dial := pc.Dial
+		pc.Dial = func(ctx context.Context, addr string) (_ net.Conn, err error) {
+			conn.Conn, err = dial(ctx, addr)
+			return conn, err
+		}
+		pc.NextMail = func(lane MailLane, dst []byte) []byte {
+			if lane.String() != x.packet || sent {
+				return dst
+			}
+			sent = true
+			return append(dst, "a packet"...)
+		}
+		sc.Mail = func(Member, []byte) error { return nil }
+		if x.server != nil {
+			x.server(sc)
+		}
+	})
+	p.pipe.Speaks(WireVersions)
+	synctest.Wait() // the streams are idle, so all checks go into one batch
+	if x.run != nil {
+		x.run(t, p.pipe)
+	}
+	p.close()
+	return conn
+}
+
+func sendPoliciesQuery(t *testing.T, p *Pipe) { p.AskPolicies(t.Context()) }
+
+func sendRelayedCheck(_ *testing.T, p *Pipe) {
+	c := GetCall(1)
+	defer c.Release()
+	check := fill(c, 0, 7, 1, want(7, 2))
+	check.Relay = true
+	p.Send(check)
+	c.Wait()
+}
+
+func sendEveryKindOfCheck(t *testing.T, p *Pipe) {
+	tokens := want(9, 10)
+	tokens.Limit.Algorithm, tokens.Limit.Burst = bucket.TokenBucket, 20
+	shadow := want(9, 5)
+	shadow.Shadow, shadow.CountDenied = true, true
+	shadow.ID.Line++
+	locking := want(40, 1)
+	locking.Limit.Lockout = lockout
+	distinct := want(41, 5)
+	distinct.Limit.Unit, distinct.Value = bucket.Values, 77
+	monthly, err := bucket.Parse("10/month fixed_window time_zone=Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
+	}
+	zoned := want(42, 10)
+	zoned.ID.Line = uint64(bucket.Month) << 28
+	zoned.Limit.Window, zoned.Limit.Algorithm = bucket.Month, bucket.FixedWindow
+	zoned.Calendar = monthly.CalendarAt(1e15)
+
+	c := GetCall(14)
+	defer c.Release()
+	fill(c, 0, 7, 1, want(7, 2))
+	fill(c, 1, 9, 2, tokens, shadow).AllStates = true
+	refund := fill(c, 2, 7, -1, want(7, 2))
+	refund.Receipt, refund.ReturnsLease = 55, true
+	moved := fill(c, 3, 20, 1, want(20, 1))
+	moved.HolderSilent, moved.OnSplit = true, 2
+	fill(c, 4, 21, 1, want(21, 1))
+	fill(c, 5, 22, 1, want(22, 1))
+	fill(c, 6, 23, 1, want(23, 1))
+	fill(c, 7, 30, 1, want(30, 100)).LeaseWanted = 60
+	fill(c, 8, 31, 0, want(31, 100))
+	fill(c, 9, 40, 2, locking)
+	fill(c, 10, 41, 1, distinct)
+	fill(c, 11, 42, 1, zoned)
+	fill(c, 12, 43, 3, want(43, 10)).Job = bucket.Job{Op: bucket.Reserve, ID: 99}
+	fill(c, 13, 44, 1, want(44, 1))
+	for i := range c.Checks {
+		c.Checks[i].Epoch = uint64(300 + i)
+		p.Send(&c.Checks[i])
+	}
+	c.Wait()
+}
+
+// everyResult is a decider that returns each code and sets each field of an outcome.
+type everyResult struct{ *counters }
+
+func (d everyResult) Decide(now bucket.Instant, e *Entry, a *Answer) {
+	d.counters.Decide(now, e, a)
+	if e.LeaseWanted > 0 {
+		a.Lease = Lease{Hits: 3, TTL: 50 * time.Millisecond, Receipt: 77}
+	}
+	switch e.Partition {
+	case 20:
+		*a = Answer{Code: Moved, Holder: "n2", HoldEpoch: 9, Via: transport.ViaHolder}
+	case 21:
+		*a = Answer{Code: TryAgain}
+	case 22:
+		*a = Answer{Code: Failed}
+	case 23:
+		*a = Answer{Code: Unsent}
+	case 40:
+		a.Denied.LockedOut, a.Denied.Retry = true, time.Minute
+	case 41:
+		a.Allowed.Full, a.Allowed.Reset = true, time.Hour
+	case 43:
+		a.Allowed.Repeat, a.Allowed.Shadowed = true, 1
+	case 44:
+		a.Allowed.Settled, a.Allowed.By = true, -1
+	}
+}
+
+func (d everyResult) Relay(now bucket.Instant, batch []RelayItem) {
+	for _, item := range batch {
+		d.Decide(now, item.Entry, item.Answer)
+		item.Holder = "n2"
+	}
+}
+
+func (everyResult) Policies() Policies {
+	return Policies{InForce: time.Hour, List: []PolicyDigest{{"shop", 7}, {"web", 1 << 60}}}
+}
+
+// decrypt replaces the body of the request and of the response with its key hint and plaintext.
+func (c *recording) decrypt(t *testing.T, secret string, d domain) {
+	t.Helper()
+	open := func(message []byte, d domain, requestNonce []byte) (decrypted, nonce []byte) {
+		head, body, _ := bytes.Cut(message, []byte(headEnd))
+		plaintext, nonce, ok := guard{NewAuth([]byte(secret), nil), true}.open(d, requestNonce, body)
+		if !ok {
+			t.Fatalf("cannot decrypt the message %q", head)
+		}
+		return bytes.Join([][]byte{head, nonce[:hintSize], plaintext}, nil), nonce
+	}
+	var nonce []byte
+	c.sent, nonce = open(c.sent, d, nil)
+	c.answered, _ = open(c.answered, d.answer(), nonce)
+}
+
+// A recording is a connection that keeps the bytes that crossed it.
+type recording struct {
+	net.Conn
+	sent, answered []byte
+}
+
+func (c *recording) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.sent = append(c.sent, b[:n]...)
+	return n, err
+}
+
+func (c *recording) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.answered = append(c.answered, b[:n]...)
+	return n, err
+}
