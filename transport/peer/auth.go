@@ -9,9 +9,6 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// macSize is the length of a MAC: HMAC-SHA256, cut to 128 bits.
-const macSize = 16
-
 // A domain is what a MAC is for. Each domain has a key of its own, so a message cannot be used as
 // one of another kind, or in the other direction.
 type domain uint8
@@ -55,7 +52,6 @@ type Auth struct {
 
 // An authKeys has the keys that are derived from one secret.
 type authKeys struct {
-	macs  [domains][]byte // the keys of MACs
 	seals [domains]cipher.AEAD
 	hint  [hintSize]byte // says which secret a message is sealed with, and nothing about the secret
 }
@@ -96,8 +92,7 @@ func newAuthKeys(secret []byte) *authKeys {
 		h.Write([]byte(purpose))
 		return h.Sum(nil)
 	}
-	for d := range k.macs {
-		k.macs[d] = derive("stint peer v1\x00" + domainNames[d])
+	for d := range k.seals {
 		// only fails for a key of another length
 		k.seals[d], _ = chacha20poly1305.NewX(derive("stint peer v2\x00" + domainNames[d]))
 	}
@@ -108,8 +103,7 @@ func newAuthKeys(secret []byte) *authKeys {
 // SealLink returns a text that only OpenLink can read, on each node of the cluster. There must be a
 // secret.
 func (a *Auth) SealLink(text []byte) []byte {
-	g := guard{a, true}
-	return g.protect(customerLink, nil, append(g.appendMark(nil), text...), nonceSize)
+	return a.protect(customerLink, nil, append(a.appendMark(nil), text...), nonceSize)
 }
 
 // OpenLink returns a text that SealLink has sealed with one of the secrets.
@@ -123,13 +117,4 @@ func (a *Auth) OpenLink(sealed []byte) (text []byte, ok bool) {
 		}
 	}
 	return nil, false
-}
-
-// mac returns the MAC of a frame. answers is empty or macSize long, so no length is needed between
-// the two parts.
-func (k *authKeys) mac(d domain, answers, frame []byte) []byte {
-	h := hmac.New(sha256.New, k.macs[d])
-	h.Write(answers)
-	h.Write(frame)
-	return h.Sum(nil)[:macSize]
 }

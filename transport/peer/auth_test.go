@@ -1,80 +1,37 @@
 package peer
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net"
-	"slices"
 	"testing"
 	"testing/synctest"
 )
 
-func TestAMACFitsOneMessageOnly(t *testing.T) {
-	a, b := NewAuth([]byte("secret"), nil), NewAuth([]byte("Secret"), nil)
-	frame, mac := []byte("a frame"), make([]byte, macSize)
-	sign(a, frame, mac)
-	if !check(a, batchRequest, nil, frame, mac) {
-		t.Fatal("its own MAC")
-	}
-	if !check(NewAuth([]byte("secret"), nil), batchRequest, nil, frame, mac) {
-		t.Fatal("the MAC of the same secret")
-	}
-	for what, ok := range map[string]bool{
-		"another secret":          check(b, batchRequest, nil, frame, mac),
-		"the other direction":     check(a, batchResponse, nil, frame, mac),
-		"the other path":          check(a, queryRequest, nil, frame, mac),
-		"another frame":           check(a, batchRequest, nil, []byte("a Frame"), mac),
-		"a shorter MAC":           check(a, batchRequest, nil, frame, mac[:15]),
-		"no MAC":                  check(a, batchRequest, nil, frame, nil),
-		"an answer to another":    check(a, batchRequest, mac, frame, mac),
-		"a MAC of zeros":          check(a, batchRequest, nil, frame, make([]byte, macSize)),
-		"bytes moved between two": check(a, batchRequest, []byte("a "), []byte("frame"), mac[:8]),
-	} {
-		if ok {
-			t.Errorf("%s is accepted", what)
+// During secret rotation, a node seals with one secret and accepts two.
+func TestTwoSecretsAreAccepted(t *testing.T) {
+	old, next := NewAuth([]byte("old"), nil), NewAuth([]byte("next"), nil)
+	both := NewAuth([]byte("old"), []byte("next"))
+	expect := func(what string, sender, receiver *Auth, want bool) {
+		t.Helper()
+		message := sender.protect(batchRequest, nil, append(sender.appendMark(nil), "a frame"...), nonceSize)
+		if _, _, ok := receiver.open(batchRequest, nil, message); ok != want {
+			t.Errorf("%s: accepted = %t, want %t", what, ok, want)
 		}
 	}
+	expect("the first secret", old, both, true)
+	expect("the second secret", next, both, true)
+	expect("a third secret", NewAuth([]byte("third"), nil), both, false)
+	if n := both.Second(); n != 1 {
+		t.Errorf("%d messages counted for the second secret, want 1", n)
+	}
+	expect("sealing uses the first secret", both, old, true)
+	both.SetSecrets([]byte("next"), nil)
+	expect("the old secret after rotation", old, both, false)
+	expect("the new secret after rotation", next, both, true)
 	if NewAuth(nil, nil) != nil {
-		t.Error("an empty secret is a secret")
+		t.Error("NewAuth() with an empty secret is not nil")
 	}
-}
-
-// While a cluster's secret is changed, a node sends with one secret and accepts two.
-func TestTwoSecretsAreAccepted(t *testing.T) {
-	old, next := []byte("old"), []byte("next")
-	both := NewAuth(old, next)
-	message := func(secret []byte) (frame, mac []byte) {
-		frame, mac = []byte("a frame"), make([]byte, macSize)
-		return frame, sign(NewAuth(secret, nil), frame, mac)
-	}
-	accepts := func(a *Auth, secret []byte) bool {
-		frame, mac := message(secret)
-		return check(a, batchRequest, nil, frame, mac)
-	}
-	if !accepts(both, old) || both.Second() != 0 || !accepts(both, next) || both.Second() != 1 || accepts(both, []byte("third")) {
-		t.Errorf("of old, next and a third secret, the first two are to be accepted; %d messages for the second", both.Second())
-	}
-	frame, want := message(old)
-	if mac := make([]byte, macSize); !bytes.Equal(sign(both, frame, mac), want) {
-		t.Error("it does not sign with the first secret")
-	}
-	both.SetSecrets(next, nil)
-	if accepts(both, old) || !accepts(both, next) {
-		t.Error("the old secret is still accepted, or the new one is not")
-	}
-}
-
-// sign writes the MAC of a batch.
-func sign(a *Auth, frame, mac []byte) []byte {
-	message := append(make([]byte, macSize), frame...)
-	copy(mac, guard{auth: a}.protect(batchRequest, nil, message, macSize))
-	return mac
-}
-
-func check(a *Auth, d domain, answers, frame, mac []byte) bool {
-	_, _, ok := guard{auth: a}.open(d, answers, append(bytes.Clone(mac), frame...))
-	return ok
 }
 
 func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
@@ -91,11 +48,11 @@ func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 		{"pipe has none", nil, secret, false},
 		{"server has none", secret, nil, false},
 	}
-	for i, x := range slices.Concat(rows, rows) {
+	for _, x := range rows {
 		synctest.Test(t, func(t *testing.T) {
 			d := newCounters()
 			p := newPair(t, d, func(pc *PipeConfig, sc *ServerConfig) {
-				pc.Auth, sc.Auth, pc.signs = x.pipe, x.server, i < len(rows)
+				pc.Auth, sc.Auth = x.pipe, x.server
 			})
 			defer p.close()
 			a := ask(t, p.pipe, 7, 1, 10)

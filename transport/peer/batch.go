@@ -68,25 +68,6 @@ func (b *batch) add(a *Check, place int, deadline int64, left uint16) bool {
 	return true
 }
 
-// plainCheck returns the check as a member can decide it that knows only the count of a limit.
-func plainCheck(a *Check) *Check {
-	if !slices.ContainsFunc(a.Wants, func(w table.LimitRequest) bool { return w.Limit.NeedsMore() || w.Calendar != 0 }) {
-		return a
-	}
-	wants := slices.Clone(a.Wants)
-	for i := range wants {
-		l := &wants[i].Limit
-		wants[i].Calendar = 0
-		l.Lockout = (bucket.Lockout{})
-		if l.Unit == bucket.Values {
-			l.Unit, wants[i].Value = bucket.Requests, 0
-		}
-	}
-	plain := &Check{Question: a.Question, Relayed: a.Relayed}
-	plain.Wants = wants
-	return plain
-}
-
 // withoutRefundable returns the check for a member that takes every reservation for an estimated cost.
 func withoutRefundable(a *Check) *Check {
 	if !slices.ContainsFunc(a.Wants, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {

@@ -53,31 +53,6 @@ var lockout = func() bucket.Lockout {
 	return l.Lockout
 }()
 
-// A member of an older release gets a check that it understands. The check itself stays as it is,
-// for the next member that is asked.
-func TestAnOldMemberGetsThePlainLimit(t *testing.T) {
-	c := GetCall(1)
-	defer c.Release()
-	w := want(3, 10)
-	w.Limit.Lockout = lockout
-	values := want(3, 5)
-	values.Limit.Unit, values.Value = bucket.Values, 77
-	inZone := want(3, 20)
-	inZone.Calendar = 1
-	a := fill(c, 0, 3, 1, want(3, 10), w, values, inZone)
-	if b := plainCheck(a); b.Wants[2].Limit.Unit != bucket.Requests || b.Wants[2].Value != 0 || b.Wants[1].Limit.LocksOut() || b.Wants[1].Limit.Count != 10 || b.Wants[3].Calendar != 0 || b.Partition != a.Partition || b.Hits != 1 {
-		t.Errorf("%+v", b)
-	}
-	if !a.Wants[1].Limit.LocksOut() {
-		t.Error("the lockout is gone")
-	}
-	for said, plain := range map[uint8]bool{WireVersions: false, speaks(1, 6): true, speaks(6, 7): false, 0: true} {
-		if Plain(said) != plain {
-			t.Errorf("versions %#x: plain %v", said, !plain)
-		}
-	}
-}
-
 func randomAsk(c *Call, i int, r *rand.Rand) *Check {
 	key := uint64(r.IntN(4))
 	wants := []table.LimitRequest{want(key, []uint32{5, 20, 60}[r.IntN(3)])}

@@ -112,18 +112,16 @@ func cpu() time.Duration {
 func BenchmarkGuard(b *testing.B) {
 	auth := NewAuth([]byte("secret"), nil)
 	for _, size := range []int{104, 2100, 64 << 10} {
-		for _, g := range []guard{{auth, false}, {auth, true}} {
-			b.Run(fmt.Sprintf("bytes=%d/sealed=%t", size, g.sealed), func(b *testing.B) {
-				b.ReportAllocs()
-				message := make([]byte, g.markSize()+size, size+maxGuard)
-				for b.Loop() {
-					out := g.protect(batchRequest, nil, message, g.markSize())
-					if _, _, ok := g.open(batchRequest, nil, out); !ok {
-						b.Fatal("not authentic")
-					}
+		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {
+			b.ReportAllocs()
+			message := make([]byte, nonceSize+size, size+maxGuard)
+			for b.Loop() {
+				sealed := auth.protect(batchRequest, nil, message, nonceSize)
+				if _, _, ok := auth.open(batchRequest, nil, sealed); !ok {
+					b.Fatal("cannot open the sealed message")
 				}
-			})
-		}
+			}
+		})
 	}
 }
 

@@ -13,34 +13,33 @@ import (
 // A sealed message is read by members alone, as what it was sent for, and only as it was sent.
 func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	secret, next := []byte("secret"), []byte("next")
-	g := guard{NewAuth(secret, nil), true}
+	auth := NewAuth(secret, nil)
 	frame, mark := []byte("a frame that nobody else reads"), []byte("the mark of a request...")
 	message := func() []byte {
-		b := g.appendMark(nil)
-		return g.protect(batchResponse, mark, append(b, frame...), len(b))
+		b := auth.appendMark(nil)
+		return auth.protect(batchResponse, mark, append(b, frame...), len(b))
 	}
 	sealed := message()
 	if len(sealed) != len(frame)+maxGuard || bytes.Contains(sealed, frame[:8]) || bytes.Equal(sealed[:nonceSize], message()[:nonceSize]) {
 		t.Errorf("%d bytes, %q", len(sealed), sealed)
 	}
 	open := func(a *Auth, d domain, answers, body []byte) bool {
-		got, _, ok := guard{a, true}.open(d, answers, bytes.Clone(body))
+		got, _, ok := a.open(d, answers, bytes.Clone(body))
 		return ok && bytes.Equal(got, frame)
 	}
 	both := NewAuth(next, secret)
-	if !open(g.auth, batchResponse, mark, sealed) || !open(both, batchResponse, mark, sealed) || both.Second() != 1 {
+	if !open(auth, batchResponse, mark, sealed) || !open(both, batchResponse, mark, sealed) || both.Second() != 1 {
 		t.Error("a member cannot read it")
 	}
 	for what, ok := range map[string]bool{
-		"another secret":         open(NewAuth(next, nil), batchResponse, mark, sealed),
-		"another domain":         open(g.auth, mailResponse, mark, sealed),
-		"the answer to another":  open(g.auth, batchResponse, sealed[:nonceSize], sealed),
-		"a request":              open(g.auth, batchResponse, nil, sealed),
-		"cut off":                open(g.auth, batchResponse, mark, sealed[:len(sealed)-1]),
-		"only a nonce":           open(g.auth, batchResponse, mark, sealed[:nonceSize]),
-		"less than a nonce":      open(g.auth, batchResponse, mark, sealed[:5]),
-		"nothing":                open(g.auth, batchResponse, mark, nil),
-		"a signed one, as it is": open(g.auth, batchResponse, mark, guard{auth: g.auth}.protect(batchResponse, mark, append(make([]byte, macSize), frame...), macSize)),
+		"another secret":        open(NewAuth(next, nil), batchResponse, mark, sealed),
+		"another domain":        open(auth, mailResponse, mark, sealed),
+		"the answer to another": open(auth, batchResponse, sealed[:nonceSize], sealed),
+		"a request":             open(auth, batchResponse, nil, sealed),
+		"cut off":               open(auth, batchResponse, mark, sealed[:len(sealed)-1]),
+		"only a nonce":          open(auth, batchResponse, mark, sealed[:nonceSize]),
+		"less than a nonce":     open(auth, batchResponse, mark, sealed[:5]),
+		"nothing":               open(auth, batchResponse, mark, nil),
 	} {
 		if ok {
 			t.Errorf("%s is accepted", what)
@@ -49,21 +48,21 @@ func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	for i := range sealed {
 		changed := bytes.Clone(sealed)
 		changed[i] ^= 1
-		if open(g.auth, batchResponse, mark, changed) {
+		if open(auth, batchResponse, mark, changed) {
 			t.Errorf("it is accepted with byte %d changed", i)
 		}
 	}
 }
 
-// With a secret, nothing readable goes over the wire. A member of the release before this one may
-// sign its checks, queries and mail, and is answered so.
+// With a secret, nothing readable crosses the wire.
 func TestAPipeSeals(t *testing.T) {
-	for _, sealed := range []bool{false, true} {
-		testSealing(t, sealed)
+	for _, secret := range []string{"", "secret"} {
+		testSealing(t, secret)
 	}
 }
 
-func testSealing(t *testing.T, sealed bool) {
+func testSealing(t *testing.T, secret string) {
+	sealed := secret != ""
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		const packet = "a packet that can be read"
@@ -72,7 +71,7 @@ func testSealing(t *testing.T, sealed bool) {
 		var next string
 		var delivered int
 		x := newPair(t, d, func(pc *PipeConfig, sc *ServerConfig) {
-			pc.Auth, sc.Auth, pc.signs = NewAuth([]byte("secret"), nil), NewAuth([]byte("secret"), nil), !sealed
+			pc.Auth, sc.Auth = NewAuth([]byte(secret), nil), NewAuth([]byte(secret), nil)
 			dial := pc.Dial
 			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 				c, err := dial(ctx, addr)

@@ -11,26 +11,32 @@ import (
 // Members speak HTTP to each other. Both ends are written here, so a head has the same bytes each
 // time, but for the digits of the length. Both ends also understand heads that others have written.
 const (
+	// The path of a request starts with sealedPaths if the cluster has a secret.
+	clearPaths, sealedPaths = "/peer/v1", "/peer/v2"
+
 	replyLine = "HTTP/1.1 200 OK\r\n"
 	headEnd   = "\r\n\r\n"
 )
 
 // beginRequest returns what a request has before its frame. path is the one without sealing.
-func beginRequest(path string, g guard) []byte {
-	return beginMessage(nil, "POST "+g.path(path)+" HTTP/1.1\r\nHost: stint\r\n", g)
+func beginRequest(path string, auth *Auth) []byte {
+	if auth != nil {
+		path = sealedPaths + path[len(clearPaths):]
+	}
+	return beginMessage(nil, "POST "+path+" HTTP/1.1\r\nHost: stint\r\n", auth)
 }
 
 // beginMessage appends the head of a message, and room for the mark. The frame follows.
-func beginMessage(b []byte, lines string, g guard) []byte {
-	return g.appendMark(append(append(b, lines...), "Content-Length: 0000000"+headEnd...))
+func beginMessage(b []byte, lines string, auth *Auth) []byte {
+	return auth.appendMark(append(append(b, lines...), "Content-Length: 0000000"+headEnd...))
 }
 
 // endMessage protects a message whose frame begins at `at`, and writes the length of the body into
 // the head. answers is the mark of the request that the message answers, or nil for a request. It
 // returns the whole message and its mark.
-func endMessage(message []byte, at int, g guard, d domain, answers []byte) (whole, mark []byte) {
-	message = g.protect(d, answers, message, at)
-	body := at - g.markSize()
+func endMessage(message []byte, at int, auth *Auth, d domain, answers []byte) (whole, mark []byte) {
+	message = auth.protect(d, answers, message, at)
+	body := at - auth.markSize()
 	for i, n := body-len(headEnd)-1, len(message)-body; n > 0; i, n = i-1, n/10 {
 		message[i] = byte('0' + n%10)
 	}

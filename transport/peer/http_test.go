@@ -90,7 +90,7 @@ func TestTheLargestBatch(t *testing.T) {
 			asks[i] = fill(c, i, uint64(i), 1, wants...)
 		}
 		own, other := both(batchTo(n1, 1, asks...))
-		if n := len(own) - len(beginRequest(BatchPath, guard{})); n > MaxBatch || n < MaxBatch-200 {
+		if n := len(own) - len(beginRequest(BatchPath, nil)); n > MaxBatch || n < MaxBatch-200 {
 			t.Fatalf("a batch of %d bytes", n)
 		}
 		status, first, closed := raw(t, x.net, own)
@@ -113,7 +113,7 @@ func TestTheLargestBatch(t *testing.T) {
 func TestARequestThatNeverEnds(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	for _, some := range []int{30, len(beginRequest(BatchPath, guard{})), len(beginRequest(BatchPath, guard{})) + 20} {
+	for _, some := range []int{30, len(beginRequest(BatchPath, nil)), len(beginRequest(BatchPath, nil)) + 20} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newPair(t, newCounters(), nil)
 			defer x.close()
@@ -132,8 +132,8 @@ func TestARequestThatNeverEnds(t *testing.T) {
 }
 
 func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
-	own := beginMessage(nil, replyLine, guard{})
-	own, _ = endMessage(append(own, "abc"...), len(own), guard{}, batchResponse, nil)
+	own := beginMessage(nil, replyLine, nil)
+	own, _ = endMessage(append(own, "abc"...), len(own), nil, batchResponse, nil)
 	for _, x := range []struct {
 		what, answer string
 		body         string
@@ -188,7 +188,7 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 
 // A pipe reads the same from an answer as net/http does.
 func FuzzReply(f *testing.F) {
-	f.Add(beginMessage(nil, replyLine, guard{}))
+	f.Add(beginMessage(nil, replyLine, nil))
 	f.Add([]byte("HTTP/1.1 403 Forbidden\r\nConnection: close\r\ncontent-length: 12\r\n\r\n"))
 	f.Add([]byte("HTTP/1.0 200 OK\r\nContent-Length: 3\r\nContent-Length: 3\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -229,7 +229,7 @@ func (l *lane) makeBatch() (end int) {
 	now := l.p.now()
 	b := &l.batch
 	b.begin(&l.template, l.pace.maxEntries)
-	plain, refundable := !l.p.remembers.Load(), l.p.refundable.Load()
+	refundable := l.p.refundable.Load()
 	b.madeAt, b.pauses = now, l.p.pauses.Load()
 	for end = l.done; end < len(l.flight); end++ {
 		s := &l.flight[end]
@@ -242,9 +242,6 @@ func (l *lane) makeBatch() (end int) {
 		}
 		left := uint16(min((s.deadline-now)/int64(time.Millisecond), maxLeft))
 		c := s.check
-		if plain {
-			c = plainCheck(c)
-		}
 		if !refundable {
 			c = withoutRefundable(c)
 		}

@@ -65,8 +65,6 @@ type PipeConfig struct {
 	// syscall.ECONNREFUSED.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	Log  *slog.Logger // nil logs nothing
-
-	signs bool // for tests: the pipe signs its messages, and does not seal them
 }
 
 // A Pipe leads to one start of one member. Any goroutine may call its methods. When the member
@@ -76,13 +74,11 @@ type Pipe struct {
 	stats *PipeStats
 	log   *slog.Logger
 	made  time.Time // now() counts from here
-	guard guard
 
 	circuitUntil atomic.Int64          // until when the circuit is open, by now(). 0: it is closed
 	ended        atomic.Pointer[error] // why the pipe has ended; nil: it has not
 	lastHeard    atomic.Int64          // when the member last answered, by now(); 0: never
 	pauses       atomic.Uint64         // how often WasPaused was called
-	remembers    atomic.Bool           // the member knows limits that remember more than a count (Speaks)
 	refundable   atomic.Bool           // the member knows bucket.Refundable (Speaks)
 
 	trips  roundTrips
@@ -141,7 +137,7 @@ func NewPipe(cfg PipeConfig) (*Pipe, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 	}
-	p := &Pipe{cfg: cfg, stats: new(PipeStats), log: cfg.Log.With("peer", cfg.Peer.Name), made: time.Now(), guard: guard{cfg.Auth, cfg.Auth != nil && !cfg.signs}}
+	p := &Pipe{cfg: cfg, stats: new(PipeStats), log: cfg.Log.With("peer", cfg.Peer.Name), made: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.queryTurn = make(chan struct{}, 1)
 	p.queryConn.Store(new(linkSlot))
@@ -204,7 +200,6 @@ func (p *Pipe) Send(a *Check) {
 // Speaks tells the pipe which versions of the wire the member speaks, as WireVersions has them.
 // Until then it sends what every member understands.
 func (p *Pipe) Speaks(said uint8) {
-	p.remembers.Store(!Plain(said))
 	p.refundable.Store(knowsRefundable(said))
 }
 

@@ -91,8 +91,8 @@ func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte, measu
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 
-	g := p.guard
-	request := beginRequest(QueryPath, g)
+	auth := p.cfg.Auth
+	request := beginRequest(QueryPath, auth)
 	at := len(request)
 	request = msgpack.AppendArray(request, 5)
 	request = msgpack.AppendUint(request, queryVersion)
@@ -104,7 +104,7 @@ func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte, measu
 	if n := len(request) - at + maxGuard; n > MaxQuery {
 		return nil, fmt.Errorf("query of %d bytes exceeds the maximum of %d", n, MaxQuery)
 	}
-	request, mark := endMessage(request, at, g, queryRequest, nil)
+	request, mark := endMessage(request, at, auth, queryRequest, nil)
 
 	select {
 	case p.queryTurn <- struct{}{}:
@@ -121,7 +121,7 @@ func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte, measu
 	if a.err != nil {
 		return nil, p.queryError(ctx, a.err)
 	}
-	frame, _, ok := g.open(queryRequest.answer(), mark, a.body)
+	frame, _, ok := auth.open(queryRequest.answer(), mark, a.body)
 	if !ok {
 		return nil, errors.New("response failed authentication: the cluster secrets differ, or another program is listening on that port")
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -155,7 +156,7 @@ func sendEveryKindOfCheck(t *testing.T, p *Pipe) {
 	tokens.Limit.Algorithm, tokens.Limit.Burst = bucket.TokenBucket, 20
 	shadow := want(9, 5)
 	shadow.Shadow, shadow.CountDenied = true, true
-	shadow.ID.Line++
+	shadow.ID.Entry++
 	locking := want(40, 1)
 	locking.Limit.Lockout = lockout
 	distinct := want(41, 5)
@@ -165,7 +166,7 @@ func sendEveryKindOfCheck(t *testing.T, p *Pipe) {
 		t.Fatal(err)
 	}
 	zoned := want(42, 10)
-	zoned.ID.Line = uint64(bucket.Month) << 28
+	zoned.ID.Entry = uint64(bucket.Month) << 28
 	zoned.Limit.Window, zoned.Limit.Algorithm = bucket.Month, bucket.FixedWindow
 	zoned.Calendar = monthly.CalendarAt(1e15)
 
@@ -185,7 +186,7 @@ func sendEveryKindOfCheck(t *testing.T, p *Pipe) {
 	fill(c, 9, 40, 2, locking)
 	fill(c, 10, 41, 1, distinct)
 	fill(c, 11, 42, 1, zoned)
-	fill(c, 12, 43, 3, want(43, 10)).Job = bucket.Job{Op: bucket.Reserve, ID: 99}
+	fill(c, 12, 43, 3, want(43, 10)).Job = table.Job{Op: bucket.Reserve, ID: 99}
 	fill(c, 13, 44, 1, want(44, 1))
 	for i := range c.Checks {
 		c.Checks[i].Epoch = uint64(300 + i)
@@ -238,7 +239,7 @@ func (c *recording) decrypt(t *testing.T, secret string, d domain) {
 	t.Helper()
 	open := func(message []byte, d domain, requestNonce []byte) (decrypted, nonce []byte) {
 		head, body, _ := bytes.Cut(message, []byte(headEnd))
-		plaintext, nonce, ok := guard{NewAuth([]byte(secret), nil), true}.open(d, requestNonce, body)
+		plaintext, nonce, ok := NewAuth([]byte(secret), nil).open(d, requestNonce, body)
 		if !ok {
 			t.Fatalf("cannot decrypt the message %q", head)
 		}

@@ -46,7 +46,7 @@ var lanesMade atomic.Uint64
 const sequenceBits = 42
 
 func (p *Pipe) newRequester(path string, d domain, lane uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
-	begin := beginRequest(path, p.guard)
+	begin := beginRequest(path, p.cfg.Auth)
 	h := frameHeader{lane: lane, cluster: p.cfg.Cluster.hash(), start: p.cfg.Self.StartID, target: p.cfg.Peer.StartID, name: []byte(p.cfg.Self.Name)}
 	return requester{p: p, lane: lane, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: lanesMade.Add(1) << sequenceBits}
 }
@@ -56,7 +56,7 @@ func (p *Pipe) newRequester(path string, d domain, lane uint8, timeout time.Dura
 func (r *requester) finish(request []byte) []byte {
 	r.sequence++
 	binary.LittleEndian.PutUint64(request[r.template.frameAt+frameSequence:], r.sequence)
-	request, r.mark = endMessage(request, r.template.frameAt, r.p.guard, r.domain, nil)
+	request, r.mark = endMessage(request, r.template.frameAt, r.p.cfg.Auth, r.domain, nil)
 	return request
 }
 
@@ -144,7 +144,7 @@ var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRe
 // openAnswer checks that an answer belongs to the latest request, and that the member has taken the
 // request. Else the error says why not.
 func (r *requester) openAnswer(body []byte, count int) ([]byte, error) {
-	frame, _, ok := r.p.guard.open(r.domain.answer(), r.mark, body)
+	frame, _, ok := r.p.cfg.Auth.open(r.domain.answer(), r.mark, body)
 	if !ok {
 		return nil, errAnswer
 	}

@@ -33,7 +33,7 @@ const (
 // A request is a request that has arrived whole.
 type request struct {
 	domain domain // batchRequest, queryRequest or mailRequest
-	guard  guard
+	sealed bool
 	body   []byte // good until release
 	keep   bool   // the connection goes on
 	old    bool   // it may be from before a pause of this node; see Server.WasPaused
@@ -167,15 +167,16 @@ func (q *requestReader) body(n int) (body []byte, status int) {
 func (s *Server) route(r *request, h *head) (status int) {
 	method, rest, _ := bytes.Cut(h.line, []byte(" "))
 	path, version, _ := bytes.Cut(rest, []byte(" "))
-	r.guard, r.keep = guard{s.cfg.Auth, s.cfg.Auth != nil && bytes.HasPrefix(path, []byte(sealedPaths))}, h.keep
+	r.sealed = s.cfg.Auth != nil && bytes.HasPrefix(path, []byte(sealedPaths))
+	r.keep = h.keep
 	most := 0
-	if r.guard.sealed || bytes.HasPrefix(path, []byte(signedPaths)) {
-		switch string(path[len(signedPaths):]) { // sealedPaths is as long
-		case BatchPath[len(signedPaths):]:
+	if r.sealed || bytes.HasPrefix(path, []byte(clearPaths)) {
+		switch string(path[len(clearPaths):]) { // sealedPaths is as long
+		case BatchPath[len(clearPaths):]:
 			r.domain, most = batchRequest, MaxBatch+maxGuard
-		case QueryPath[len(signedPaths):]:
+		case QueryPath[len(clearPaths):]:
 			r.domain, most = queryRequest, MaxQuery
-		case MailPath[len(signedPaths):]:
+		case MailPath[len(clearPaths):]:
 			r.domain, most = mailRequest, maxMailFrame
 		}
 	}

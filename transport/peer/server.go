@@ -101,11 +101,14 @@ func (s *Server) Stats() *ServerStats { return s.stats }
 // handle answers a request, and leaves the response in x.out. If the status is not 200, it has done
 // nothing, and the request is to be refused.
 func (s *Server) handle(x *scratch, c *serverConn, r *request, now time.Time) (status int) {
-	frame, mark, ok := r.guard.open(r.domain, nil, r.body)
+	if s.cfg.Auth != nil && !r.sealed {
+		return http.StatusForbidden
+	}
+	frame, mark, ok := s.cfg.Auth.open(r.domain, nil, r.body)
 	if !ok {
 		return http.StatusForbidden
 	}
-	x.out = beginMessage(x.out[:0], replyLine, r.guard)
+	x.out = beginMessage(x.out[:0], replyLine, s.cfg.Auth)
 	at := len(x.out)
 	switch r.domain {
 	case batchRequest:
@@ -116,7 +119,7 @@ func (s *Server) handle(x *scratch, c *serverConn, r *request, now time.Time) (s
 		status = s.answerQuery(x, frame)
 	}
 	if status == http.StatusOK {
-		x.out, _ = endMessage(x.out, at, r.guard, r.domain.answer(), mark)
+		x.out, _ = endMessage(x.out, at, s.cfg.Auth, r.domain.answer(), mark)
 	}
 	return status
 }

@@ -38,8 +38,8 @@ func raw(t *testing.T, n *network, request []byte) (status int, body []byte, clo
 }
 
 func post(path string, body []byte) []byte {
-	b := append(beginRequest(path, guard{}), body...)
-	b, _ = endMessage(b, len(b)-len(body), guard{}, batchRequest, nil)
+	b := append(beginRequest(path, nil), body...)
+	b, _ = endMessage(b, len(b)-len(body), nil, batchRequest, nil)
 	return b
 }
 

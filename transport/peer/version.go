@@ -27,14 +27,6 @@ const (
 	wireVersionRefundable = 8
 )
 
-// Plain reports whether a member that says this of its versions knows only the count of a limit. It
-// decides as if the limit had no lockout and no time zone, and counts each request where the limit
-// is on different values.
-func Plain(said uint8) bool {
-	_, newest := versionRange(said)
-	return newest < wireVersionMemory
-}
-
 // knowsRefundable reports whether a member that says this of its versions understands
 // bucket.Refundable.
 func knowsRefundable(said uint8) bool {

@@ -4,16 +4,19 @@ package hostile
 
 import (
 	"bytes"
+	"crypto/cipher"
 	"crypto/hkdf"
 	"crypto/hmac"
 	"crypto/sha256"
 	bin "encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 
 	"github.com/vmihailenco/msgpack/v5"
 	"github.com/zeebo/xxh3"
+	"golang.org/x/crypto/chacha20poly1305"
 
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/bucket"
@@ -61,16 +64,52 @@ func newPeersWeapon(a *arena) *peersWeapon {
 	return w
 }
 
-// sign puts the MAC before a frame, where there is a secret.
-func (w *peersWeapon) sign(path string, frame []byte) []byte {
+// seal encrypts a frame if the cluster has a secret.
+func (w *peersWeapon) seal(path string, frame []byte) []byte {
 	if w.secret == "" {
 		return frame
 	}
-	key := hmac.New(sha256.New, []byte(w.secret))
-	key.Write([]byte("stint peer v1\x00ask " + path))
-	mac := hmac.New(sha256.New, key.Sum(nil))
-	mac.Write(frame)
-	return append(mac.Sum(nil)[:16], frame...)
+	nonce := make([]byte, chacha20poly1305.NonceSizeX)
+	copy(nonce, w.derive("stint peer v2 hint")[:8])
+	bin.LittleEndian.PutUint64(nonce[8:], rand.Uint64())
+	return w.cipher("ask "+path).Seal(nonce, nonce, frame, nil)
+}
+
+// open decrypts the response to a sealed request. It returns nil if that fails.
+func (w *peersWeapon) open(s shot, body []byte) []byte {
+	const n = chacha20poly1305.NonceSizeX
+	_, request, _ := bytes.Cut(bytes.Join(s.pieces, nil), []byte("\r\n\r\n"))
+	if len(request) < n || len(body) < n {
+		return nil
+	}
+	for _, path := range []string{peer.BatchPath, peer.QueryPath} {
+		if frame, err := w.cipher("answer "+path).Open(nil, body[:n], body[n:], request[:n]); err == nil {
+			return frame
+		}
+	}
+	return nil
+}
+
+func (w *peersWeapon) cipher(domain string) cipher.AEAD {
+	aead, err := chacha20poly1305.NewX(w.derive("stint peer v2\x00" + domain))
+	if err != nil {
+		panic(err)
+	}
+	return aead
+}
+
+func (w *peersWeapon) derive(purpose string) []byte {
+	mac := hmac.New(sha256.New, []byte(w.secret))
+	mac.Write([]byte(purpose))
+	return mac.Sum(nil)
+}
+
+// path returns the path that the cluster expects for a kind of request.
+func (w *peersWeapon) path(clear string) string {
+	if w.secret == "" {
+		return clear
+	}
+	return strings.Replace(clear, "/v1/", "/v2/", 1)
 }
 
 // batch is the head of a batch from a stranger; what it says may lie.
@@ -124,9 +163,9 @@ func (w *peersWeapon) entry(key string) []byte {
 // goodBatch spends one hit by hand, sends the same bytes again, and looks that one was spent.
 func (w *peersWeapon) goodBatch(at *proc.Node) {
 	key := w.keyOf(at, "by-hand")
-	body := w.sign(peer.BatchPath, w.good(at, 1).bytes(w.entry(key)))
+	body := w.seal(peer.BatchPath, w.good(at, 1).bytes(w.entry(key)))
 	for range 3 {
-		replies := w.send("peers", at.Peers(), one("good batch", postBytes(peer.BatchPath, body)))
+		replies := w.send("peers", at.Peers(), one("good batch", postBytes(w.path(peer.BatchPath), body)))
 		if len(replies) != 1 || replies[0].status != 200 {
 			w.fail("peers: a good batch made by hand: %+v: the test does not know the wire", replies)
 			return
@@ -157,7 +196,7 @@ func (w *peersWeapon) fire(r *rand.Rand, at *proc.Node) {
 	default:
 		h := w.good(at, 1)
 		h.name = "trudy" // a mutated start ID may outdate all others of the name
-		s = strangeHTTP(r, pick(r, peer.BatchPath, peer.QueryPath), string(mutate(r, w.sign(peer.BatchPath, h.bytes(w.entry(fodder(r)))))))
+		s = strangeHTTP(r, w.path(pick(r, peer.BatchPath, peer.QueryPath)), string(mutate(r, w.seal(peer.BatchPath, h.bytes(w.entry(fodder(r)))))))
 	}
 	replies := w.send("peers", at.Peers(), s)
 	for _, p := range replies {
@@ -171,7 +210,7 @@ func (w *peersWeapon) fire(r *rand.Rand, at *proc.Node) {
 // status counts what an answer of 200 says.
 func (w *peersWeapon) status(s shot, body []byte) {
 	if w.secret != "" {
-		body = body[min(16, len(body)):]
+		body = w.open(s, body)
 	}
 	if len(body) > 4 && bytes.HasPrefix(body, []byte("Spa\x02")) {
 		w.count("peers", "status "+word(body[4], "?", "done", "restarted", "superseded", "stale", "differs", "busy"), 1)
@@ -195,7 +234,7 @@ func (w *peersWeapon) badBatch(r *rand.Rand, at *proc.Node) shot {
 	good := w.entry(w.sentinel(r))
 	h := w.good(at, 1)
 	body := func(what string, frame []byte) shot {
-		s := one(what, postBytes(peer.BatchPath, w.sign(peer.BatchPath, frame)))
+		s := one(what, postBytes(w.path(peer.BatchPath), w.seal(peer.BatchPath, frame)))
 		s.bad = true
 		return s
 	}
@@ -256,7 +295,7 @@ func (w *peersWeapon) badBatch(r *rand.Rand, at *proc.Node) shot {
 		h.count = 4096
 		return body("too large", h.bytes(many)[:256<<10+1+r.IntN(1000)])
 	default:
-		s := one("wrong MAC", postBytes(peer.BatchPath, append(random(r, 16), h.bytes(good)...)))
+		s := one("wrong MAC", postBytes(w.path(peer.BatchPath), append(random(r, 16), h.bytes(good)...)))
 		s.bad = true
 		if w.secret != "" {
 			s.want = 403
@@ -279,7 +318,7 @@ func (w *peersWeapon) refusedBatch(r *rand.Rand, at *proc.Node) shot {
 	case 3:
 		what, h.start = "from an earlier start", 6
 	}
-	return one(what, postBytes(peer.BatchPath, w.sign(peer.BatchPath, h.bytes(w.entry(w.sentinel(r))))))
+	return one(what, postBytes(w.path(peer.BatchPath), w.seal(peer.BatchPath, h.bytes(w.entry(w.sentinel(r))))))
 }
 
 // query is a question to another node.
@@ -296,7 +335,7 @@ func (w *peersWeapon) query(r *rand.Rand, at *proc.Node) shot {
 		return b.Bytes()
 	}
 	signed := func(what string, b []byte) shot {
-		return one(what, postBytes(peer.QueryPath, w.sign(peer.QueryPath, b)))
+		return one(what, postBytes(w.path(peer.QueryPath), w.seal(peer.QueryPath, b)))
 	}
 	name := pick(r, "mallory", "n\x00\x1b[31m", string(random(r, 64)), fmt.Sprint("m", r.Uint32()))
 	target := w.start[at.Name]
