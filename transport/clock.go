@@ -22,7 +22,7 @@ import (
 // Use [Clock.Wall] for timestamps shown to clients, such as a reset time in a header.
 type Clock struct {
 	wall    *func() time.Time // a pointer, so that Clock is comparable as it was released
-	follows bool              // the wall clock, wherever it is put
+	follows bool              // Now follows steps of the wall clock; see Wall
 	start   time.Time
 	base    bucket.Instant
 }

@@ -20,7 +20,7 @@ next:
 		for i := range out {
 			if o := &out[i]; SameLine(o, &l) {
 				if l.Count < o.Count || (l.Count == o.Count && !o.LocksOut()) {
-					o.Lockout = l.Lockout // nobody can exceed the greater limit, so its lockout never begins
+					o.Lockout = l.Lockout // the higher limit cannot be exceeded, so its lockout never starts
 				}
 				o.Count = min(o.Count, l.Count)
 				if o.Algorithm == bucket.TokenBucket {

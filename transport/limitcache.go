@@ -11,14 +11,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Applications send the same few limits with every check, as text. A LimitCache remembers what they
-// mean, so that a hot check parses, folds and hashes nothing.
+// Applications send the same few limits with every check, as text. A LimitCache keeps the parsed limits, so the hot path does not parse, merge or hash them.
 //
-// It works like a processor's cache: a hash of the texts names a set of four slots, a new entry
-// replaces one of them. Reading takes no lock and writing is one store, so callers who send a new
-// limit every time cost themselves a parse each and the others at worst one now and then. A
-// copy-on-write map would cost a copy of the map for each; a map with a lock would make every check
-// of the node pass through it.
+// The cache is set-associative, like a CPU cache: a hash of the texts selects a set of four slots, and a new entry replaces one of them. A read takes no lock, and a write is one atomic store. A caller that sends a new limit every time therefore pays for its own parsing, and only rarely evicts the entry of another caller. A copy-on-write map would be copied for each such limit, and a locked map would serialize all checks of the node.
 
 const (
 	// LimitCacheSize is the maximum number of entries in a LimitCache. A node typically sees tens
@@ -26,11 +21,9 @@ const (
 	LimitCacheSize = limitSets * limitWays
 	limitSets      = 1024
 	limitWays      = 4
-	// maxLimitText is the longest limit that can be right; bucket.Parse refuses longer ones too.
+	// maxLimitText is the length of the longest valid limit. bucket.Parse has the same maximum.
 	maxLimitText = 128
-	// maxCachedTexts is the room for the texts of one entry: 16 limits of an ordinary length.
-	// Longer lists are parsed each time, so an entry has at most this and 16 limits: the whole
-	// cache stays below 8 MiB.
+	// maxCachedTexts bounds the texts of one entry. It fits 16 limits of ordinary length, and keeps the whole cache below 8 MiB. Longer lists are parsed every time.
 	maxCachedTexts = 256
 )
 
@@ -47,10 +40,10 @@ type LimitCache struct {
 	rules *map[string][]Limit
 }
 
-// limitEntry is never changed once it is in a slot.
+// A limitEntry is immutable once it is stored in a slot.
 type limitEntry struct {
 	hash   uint64
-	texts  string // each with its length before it, so that no two lists read the same
+	texts  string // each text is prefixed with its length, so distinct lists have distinct keys
 	limits []Limit
 }
 
@@ -80,15 +73,13 @@ func (c *LimitCache) Limits(texts [][]byte) ([]Limit, error) {
 	}
 	limits, err := parseLimits(texts)
 	if err != nil {
-		return nil, err // not remembered: it is free to make up and nobody needs it to be fast
+		return nil, err // errors are not cached: invalid input must not evict valid entries
 	}
 	c.store(&limitEntry{hash, string(key), limits})
 	return limits, nil
 }
 
-// store puts an entry in an empty slot, else in the next in turn. Two callers may put the same
-// entry in two slots, or one of them over the other's: each has its own answer already, and both
-// are right.
+// store puts an entry into an empty slot, or else evicts one in round-robin order. Concurrent callers may store duplicates or overwrite each other. That is harmless, because each already has its result.
 func (c *LimitCache) store(e *limitEntry) {
 	set := &c.slots[e.hash%limitSets]
 	victim := &set[c.turn.Add(1)%limitWays]
@@ -105,7 +96,7 @@ func (c *LimitCache) store(e *limitEntry) {
 // They keep using the same counters. OfRule allocates only on a cache miss.
 func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 	var room [maxCachedTexts]byte
-	key := append(room[:0], 0) // no list of limits begins so
+	key := append(room[:0], 0) // no key of a plain list starts with 0
 	key = append(append(append(append(key, policy...), 0), rule...), 0)
 	for i := range limits {
 		key = append(append(key, limits[i].Text...), 0)
@@ -129,8 +120,7 @@ func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 	return own
 }
 
-// maxRules bounds the rules of programs, because a node keeps totals for each of them. The rest is
-// counted as inline.
+// maxRules bounds the rules that programs can name, because a node keeps totals for each. Further rules are counted as inline.
 const maxRules = 1000
 
 func (c *LimitCache) keepRule(name string, limits []Limit) bool {

@@ -30,7 +30,7 @@ func AppendLooks(to, checks []Check) []Check {
 // real check when it expects a denial. If a concurrent refund lets that check through, its hits are
 // refunded.
 func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Time) {
-	again := Request{Deadline: deadline, Undo: true} // with Undo it is not recorded
+	again := Request{Deadline: deadline, Undo: true} // Undo keeps the request out of the usage record
 	var of []int
 	for i := range checks {
 		d := &decisions[i]
@@ -47,8 +47,7 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 	}
 	c.Check(&again)
 	for n, i := range of {
-		// The second check ignores lockouts, so that it is no violation. A lockout may be the
-		// longer wait.
+		// The second check ignores lockouts, so that it does not count as a violation. The lockout that the peek saw may be the longer wait.
 		peek, full := &decisions[i], &again.Decisions[n]
 		locked := !peek.Allowed && checks[i].Limits[peek.By].LocksOut()
 		waitsLonger := !full.Allowed && (full.Never || full.Retry > peek.Retry)
@@ -60,7 +59,7 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 		}
 	}
 	if back := AppendGiveBack(nil, again.Checks, again.Decisions); len(back) > 0 {
-		// without Undo: there is no record to take back
+		// Undo is not set, because the request was never recorded.
 		c.Check(&Request{Checks: back, Deadline: GiveBackBy(deadline)})
 	}
 }

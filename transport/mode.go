@@ -2,7 +2,7 @@ package transport
 
 import "fmt"
 
-// The words that flags, files and policies have for a Mode and an OnSplit.
+// This file converts Mode and OnSplit to and from their names in flags, files and policies.
 
 // String returns "allow" or "deny", or "" for ByDefault.
 func (m Mode) String() string {

@@ -47,11 +47,11 @@ type Denier interface {
 // the longest wait does not depend on what c happens to know.
 func KnownDenied(c Checker, r *Request) bool {
 	if len(r.Checks) < 2 {
-		return false // Check looks for the same
+		return false // for a single check, Check does the same lookup
 	}
 	if !deniable(r.Checks) {
 		b, ok := c.(Blocker)
-		reports := func(k Check) bool { return k.Hits < 0 || !k.Op.Asks() } // these count whatever is blocked
+		reports := func(k Check) bool { return k.Hits < 0 || !k.Op.Asks() } // refunds and settlements apply even to a blocked caller
 		return ok && b.Blocks(r.Checks) && !slices.ContainsFunc(r.Checks, reports) && b.Denied(r)
 	}
 	d, ok := c.(Denier)
@@ -79,8 +79,7 @@ type BlockWatcher interface {
 	WatchBlocks(changed func()) (stop func())
 }
 
-// deniable reports whether a denial of one of several checks makes the others pointless: not where
-// one wants to know how all limits stand, or where an attempt is counted.
+// deniable reports whether the denial of one check makes the others unnecessary. It does not if a check needs the state of all its limits, or counts denied attempts.
 func deniable(checks []Check) bool {
 	for i := range checks {
 		if checks[i].Each || checks[i].Hits <= 0 || checks[i].Op != bucket.Ask {
@@ -130,7 +129,7 @@ func addLongerDenials(c Checker, r *Request) {
 	}
 }
 
-// MayDenyFor reports whether the limit could deny a check of so many hits for at least wait.
+// MayDenyFor reports whether the limit could deny a check of the given hits for at least wait.
 func (l *Limit) MayDenyFor(hits int64, wait time.Duration) bool {
 	switch {
 	case l.Shadow:
@@ -143,8 +142,7 @@ func (l *Limit) MayDenyFor(hits int64, wait time.Duration) bool {
 	return l.Window.Longest() >= wait
 }
 
-// giveBackTime is how long giving back may take at least: a round trip to any holder that answers,
-// and little beside a timeout.
+// minRefundTimeout is the minimum time allowed for a refund. It covers a round trip to any healthy holder, and is small compared with a request's timeout.
 const giveBackTime = 100 * time.Millisecond
 
 // GiveBackBy returns the deadline for refunding a request that had the given deadline. The result
@@ -193,8 +191,7 @@ func Unrecord(c Checker, checks []Check, decisions []Decision) {
 	}
 }
 
-// appendUndo appends what undoes the allowed checks: what they have not spent on a line, or all the
-// rest.
+// appendUndo appends the checks that undo the allowed checks. If unspentOnly is set, it covers the checks that spent nothing from a counter. Otherwise it covers all others.
 func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []Check {
 	for i := range decisions {
 		d := &decisions[i]
@@ -225,8 +222,7 @@ func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []
 	return back
 }
 
-// undoneLimits returns the limits that have spent, given the shadow limits that have not. With
-// withoutLine it returns instead the limits of the rules that have spent nothing at all.
+// undoneLimits returns the limits that spent hits. shadowed has a bit for each shadow limit that did not. If unspentOnly is set, it returns instead the limits of the rules that spent nothing at all.
 func undoneLimits(limits []Limit, shadowed uint64, withoutLine bool) []Limit {
 	var spent []Limit
 	for i := range limits {

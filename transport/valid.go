@@ -8,8 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// What a door lets in is checked here, once, before anything is decided: a request with one bad
-// check spends nothing.
+// Integrations validate their input once, before anything is decided. A request with one invalid check therefore spends nothing.
 
 // Valid returns an error if the check is invalid. A Checker may assume that its checks are valid.
 // Valid allocates only on error.
@@ -29,7 +28,7 @@ func (c *Check) Valid() error {
 	if len(c.Limits) > bucket.MaxWants {
 		return fmt.Errorf("limits: got %d; the maximum is %d", len(c.Limits), bucket.MaxWants)
 	}
-	// Pairs, because a check has one or two limits, seldom more; 64 of them cost about a microsecond.
+	// The quadratic loop is fine: a check usually has one or two limits, and 64 take about a microsecond.
 	for i := range c.Limits {
 		for j := range i {
 			if SameLine(&c.Limits[i], &c.Limits[j]) {

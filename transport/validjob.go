@@ -10,7 +10,7 @@ import (
 // ValidJob returns an error if the check's operation, job and limits are inconsistent. It allocates
 // only on error.
 func (c *Check) ValidJob() error {
-	places, values := -1, -1 // the limits on what runs at once, and on different values
+	places, values := -1, -1 // indexes of a concurrency limit and of a distinct limit
 	for i := range c.Limits {
 		switch c.Limits[i].Unit {
 		case bucket.Places:

@@ -10,85 +10,75 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Call is one request and its answer. NewCall returns one with the memory of an earlier call.
-// Release gives the memory back, and ends what the answer has, except for its strings and Work.
+// A Call is one API request and its response. Calls are pooled: see NewCall and Release.
 type Call struct {
-	// The door sets these before Gate.Ask.
+	// The integration sets these fields before Gate.Decide.
 
 	Request policy.Request
-	// what nodes may take to decide; it begins when the request is read. NewCall sets
-	// transport.DefaultTimeout
+	// Timeout is how long the nodes may take to decide. It starts once the request has been read. NewCall sets it to transport.DefaultTimeout.
 	Timeout time.Duration
-	// Again asks for the denial that the request got a moment ago. It counts nothing, and the
-	// answer is always a denial. nginx's error_page needs it: it would show a 200 to a client whose
-	// own request never reached the backend.
+	// RepeatDenial renders the denial that the request received a moment ago. It spends nothing, and the response is always a denial. nginx's error_page needs this: it would otherwise show a 200 to a client whose request never reached the backend.
 	Again bool
 
-	// Unread says why the request's body cannot be read, after policies have tried to. Such a
-	// request is refused, and spends nothing. nil: the door has all of the body.
+	// Unread reports why the request body could not be read, after the policies tried to read it. Such a request is rejected and spends nothing. It is nil if the integration has the whole body.
 	Unread interface{ Unread() *transport.Problem }
 
-	// Hold is called when the request begins to wait for its place (`delay`). It returns a channel
-	// that is closed when the client has gone, or nil if this request cannot wait. nil: the door
-	// does not hold requests.
+	// OnWait is called when the request is about to be queued under `delay`. It returns a channel that is closed when the client disconnects, or nil if this request cannot wait. OnWait is nil if the integration never queues requests.
 	Hold func() <-chan struct{}
 
-	Answer // Gate.Ask and Gate.Answer fill it in
+	Answer // set by Gate.Decide and Gate.DecideByName
 
 	round  Round
-	parts  []*part // by pointer, because plans point into themselves
+	parts  []*part // pointers, because a plan points into itself and must not move
 	merged []policy.Header
 }
 
-// PartialBody is the header with which Envoy says that it has sent the beginning of a body only.
-// Its value is then "true".
+// PartialBody is the header that Envoy sets to "true" when it sends only the start of a body.
 const PartialBody = "X-Envoy-Auth-Partial-Body"
 
-// An Answer is what the gate says to a request.
+// A Response is the result of a Call, independent of the protocol.
 type Answer struct {
 	Allowed bool
-	// 200 if the request is allowed; also for a denial that gRPC callers read, so look at Allowed
+	// Status is 200 if the request is allowed. A denial for a gRPC caller is 200 too, so use Allowed.
 	Status int
-	// to be set one after the other: a later one replaces an earlier one with the same name
+	// Headers must be set in order: a later header replaces an earlier one with the same name.
 	Headers []policy.Header
 	Body    []byte
-	// Problem is set for a denial for which no policy has headers and a body. The door writes it in
-	// its own form, with Retry-After 1.
+	// Problem is set for a denial that no policy renders. The integration encodes it in its own format, with Retry-After 1.
 	Problem *transport.Problem
-	// Work is what the door must settle at the end of an allowed request. It may be nil.
+	// Work is what the integration must settle when an allowed request ends. It may be nil.
 	Work *policy.Work
-	// Decision is the one that the headers are about, and By is its limit. Both are nil if no limit
-	// decided.
+	// Decision is the decision that the headers describe, and By is its limit. Both are nil if no limit decided.
 	Decision *transport.Decision
 	By       *transport.Limit
 	// WouldDeny are the shadow rules that would have denied an allowed request.
 	WouldDeny []string
 	Waited    Waited
 
-	BodyUnread  bool // the request was denied by its head, and its large body was not read
+	BodyUnread  bool // the request was denied based on its headers, and its large body was not read
 	Unmatched   bool // no rule counts the request
 	Unplanned   bool // a policy could not be applied in full
-	Unavailable bool // failure_mode made a decision, because no node could
+	Unavailable bool // no node could decide, so the failure mode applied
 }
 
-// A part is what one policy makes of a request.
+// A policyPart is the plan and the result of one policy for a request.
 type part struct {
 	policy   *policy.Policy
 	plan     policy.Plan
 	answer   policy.Answer
-	from, to int // its checks
+	from, to int // the range of its checks in the round
 }
 
 var pool = sync.Pool{New: func() any { return new(Call) }}
 
-// NewCall returns a call without a request.
+// NewCall returns an empty call from the pool.
 func NewCall() *Call {
 	c := pool.Get().(*Call)
 	c.Timeout = transport.DefaultTimeout
 	return c
 }
 
-// Release lets a later call use the memory of this one.
+// Release returns the call to the pool. Of its response, only strings and Work remain valid.
 func (c *Call) Release() {
 	c.Request = policy.Request{}
 	c.Again = false
@@ -100,24 +90,24 @@ func (c *Call) Release() {
 	pool.Put(c)
 }
 
-// forgetPlans lets the request be planned again.
+// resetPlans discards the plans, so that the request can be planned again.
 func (c *Call) forgetPlans() {
 	c.round.Reset()
 	c.parts = c.parts[:0]
 	c.Unplanned = false
 }
 
-// next returns the memory for one more policy.
+// appendPart adds a part for one more policy, reusing the memory of an earlier call.
 func (c *Call) next() *part {
 	n := len(c.parts)
 	c.parts = slices.Grow(c.parts, 1)[:n+1]
-	if c.parts[n] == nil { // no earlier request had as many
+	if c.parts[n] == nil { // no earlier call had this many policies
 		c.parts[n] = new(part)
 	}
 	return c.parts[n]
 }
 
-// render turns the decisions into the answer.
+// render builds the response from the decisions.
 func (c *Call) render(now bucket.Instant) {
 	decisions := c.round.Decisions
 	c.Unavailable = slices.ContainsFunc(decisions, func(d transport.Decision) bool { return d.Via == transport.ViaUnavailable })
@@ -125,7 +115,7 @@ func (c *Call) render(now bucket.Instant) {
 		c.renderDenial(now)
 		return
 	}
-	var least *policy.Answer // the one whose limit has the fewest hits left
+	var least *policy.Answer // the policy whose limit has the fewest hits remaining
 	c.merged = c.merged[:0]
 	for _, part := range c.parts {
 		own, a := decisions[part.from:part.to], &part.answer
@@ -149,7 +139,7 @@ func (c *Call) render(now bucket.Instant) {
 	c.Headers = c.merged
 }
 
-// renderDenial makes the answer the denial of the policy with the longest wait.
+// renderDenial responds with the denial of the policy that has the longest wait.
 func (c *Call) renderDenial(now bucket.Instant) {
 	var longest *part
 	for _, part := range c.parts {
@@ -175,12 +165,10 @@ func (c *Call) renderDenial(now bucket.Instant) {
 	c.By = a.By
 }
 
-// isDenial reports whether a limit has denied the check. Others may not have been decided: no node
-// could, or the denial made them pointless (transport.Denier).
+// isDenial reports whether a limit denied the check. A check can also be disallowed without a limit: no node could decide it, or another denial made it unnecessary (transport.Denier).
 func isDenial(d transport.Decision) bool { return !d.Allowed && d.By >= 0 }
 
-// unmatched answers a request that no limit decides. A denial that was made a moment ago stays one:
-// the policy may have changed since.
+// respondUnmatched responds to a request that no limit applies to. A repeated denial stays a denial, because the policy may have changed since.
 func (c *Call) unmatched() {
 	c.Unmatched = true
 	if c.Again {
@@ -194,7 +182,7 @@ func (c *Call) refuse(p *transport.Problem) {
 	c.Problem = p
 }
 
-// undecided answers a request to which no policy can be applied.
+// applyFailureMode responds to a request to which no policy can be applied.
 func (c *Call) undecided(mode transport.Mode) {
 	c.Unavailable = true
 	switch {
@@ -207,9 +195,7 @@ func (c *Call) undecided(mode transport.Mode) {
 	}
 }
 
-// denyAgain makes the decisions those of a denial that was made a moment ago. If the limits have
-// room again by now, the client is told to come back at once, but the answer is still a denial. It
-// returns false if no limit decided: no node could decide, or all rules are shadow rules.
+// forceDenial turns the decisions into a denial, for RepeatDenial. If the limits have capacity again, the response is still a denial, but tells the client to retry immediately. It returns false if no limit decided: no node could decide, or all rules are shadow rules.
 func (c *Call) denyAgain() bool {
 	decisions := c.round.Decisions
 	if !transport.AllAllowed(decisions) {

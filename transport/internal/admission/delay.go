@@ -8,11 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// This file decides a request that may wait under a rule with `delay`. The request joins a line
-// only if its forecast says that it will pass in time. So what cannot pass delays nobody.
+// This file decides requests that may wait under a rule with `delay`. A request is queued only if its forecast says that it will be allowed in time, so a hopeless request delays nobody.
 
-// decideOrQueue fills in the decisions of a request, after it has waited if it must. It returns a
-// problem if no decision answers it.
+// decideOrQueue decides a request, queueing it first if necessary. It returns a problem if the request ends without a decision.
 func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 	came := time.Now()
 	if !c.hasDelay() {
@@ -20,8 +18,7 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 		return nil
 	}
 	c.round.Waits = true
-	// Under a lockout a denied request must be asked only once, or it could be a violation the
-	// second time.
+	// Under a lockout a denied request must be checked only once, because the second check could count as a violation.
 	if !g.Lines.busy(c) && !slices.ContainsFunc(c.round.Checks, locksOut) {
 		if c.ask(g.Checker) {
 			return nil
@@ -32,7 +29,7 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 		}
 	}
 	for i := range c.round.Checks {
-		c.round.Checks[i].Each = true // from here on, every limit that denies matters
+		c.round.Checks[i].Each = true // the forecast needs the state of every limit
 	}
 	f := c.forecast(g.Checker)
 	if f.denied {
@@ -50,7 +47,7 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 		return g.wait(c, p, f.turn, gone)
 	}
 	if p != nil {
-		g.Lines.leave(p) // its own place must not count as a request ahead of it
+		g.Lines.leave(p) // it must not count as waiting behind itself
 	}
 	if g.Lines.busy(c) {
 		return c.refuseBehind(g.Checker, f)
@@ -69,11 +66,10 @@ func (c *Call) hasDelay() bool {
 	return false
 }
 
-// turnGrace is how long after its delay a request still waits for those ahead of it, if it was
-// predicted to pass. Its turn may come at the very end of the delay, together with theirs.
+// turnGrace is how long past its delay a request still waits for those ahead of it, if it was predicted to be allowed. Its turn may come at the very end of the delay, together with theirs.
 const turnGrace = 50 * time.Millisecond
 
-// wait lets a request wait in its line until it is decided.
+// wait blocks until the queued request is decided.
 func (g *Gate) wait(c *Call, p *place, turn *demand, gone <-chan struct{}) *transport.Problem {
 	c.Waited = ThenDenied
 	most, pause := turn.queue.Most, time.Duration(0)
@@ -108,8 +104,7 @@ func (g *Gate) wait(c *Call, p *place, turn *demand, gone <-chan struct{}) *tran
 	}
 }
 
-// sleep waits until a moment has come, at most for so long. It returns a problem if the request
-// must end instead.
+// sleep waits until ready is closed or maxWait has passed. It returns a problem if the client disconnects or the server shuts down.
 func (g *Gate) sleep(c *Call, moment, gone <-chan struct{}, most time.Duration) *transport.Problem {
 	late := time.NewTimer(most)
 	defer late.Stop()
@@ -123,17 +118,16 @@ func (g *Gate) sleep(c *Call, moment, gone <-chan struct{}, most time.Duration) 
 	select {
 	case <-gone:
 		c.Waited = ThenLeft
-		return &stopping // a client that still reads this has not left: its server has canceled the request
+		return &stopping // only a client whose request the server canceled can still read this
 	default:
 		return nil
 	}
 }
 
-// tryTurn asks for the first request in a line. If it is denied, next says whether it may go on
-// waiting.
+// tryTurn checks the request at the head of a queue. If it is denied, next says whether it may keep waiting.
 func (c *Call) tryTurn(checker transport.Checker, came time.Time) (next policy.Turn, allowed bool) {
 	waited := func() time.Duration { return max(time.Since(came), 1) }
-	if slices.ContainsFunc(c.round.Checks, locksOut) { // to ask before its turn could be a violation
+	if slices.ContainsFunc(c.round.Checks, locksOut) { // a real check before its turn could count as a violation
 		r := c.peek(checker)
 		transport.LookCosts(checker, r.Checks, r.Decisions, r.Deadline)
 		next = c.turn(r.Decisions, waited())
@@ -151,7 +145,7 @@ func locksOut(k transport.Check) bool {
 	return slices.ContainsFunc(k.Limits, func(l transport.Limit) bool { return l.LocksOut() })
 }
 
-// turn returns what the decisions of all policies mean for a request that has waited so long.
+// turn combines the decisions of all policies into whether, and where, the request may keep waiting.
 func (c *Call) turn(decisions []transport.Decision, waited time.Duration) policy.Turn {
 	turn := policy.Turn{Waited: waited}
 	for _, part := range c.parts {
@@ -168,8 +162,7 @@ func (c *Call) peek(checker transport.Checker) *transport.Request {
 	return r
 }
 
-// askFinally asks for a request that may not wait, or has waited in vain. Now its denial is one, so
-// nodes record it.
+// decideFinal decides a request that cannot wait, or cannot wait any longer. A denial is now final, so the nodes record it.
 func (c *Call) askFinally(checker transport.Checker) (allowed bool) {
 	c.round.Waits = false
 	return c.ask(checker)
@@ -185,9 +178,7 @@ func (c *Call) ask(checker transport.Checker) (allowed bool) {
 	return allowed
 }
 
-// newJobs gives the reservations of a denied request new ids. A client of nodes undoes a
-// reservation by settling it. Under the same id, the next one would be a repeat, and would spend
-// nothing.
+// newJobs gives the reservations of a denied request new IDs. A remote Checker undoes a reservation by settling it. With the same ID, the next attempt would be a repeat and spend nothing.
 func (c *Call) newJobs() {
 	for _, part := range c.parts {
 		for i := range part.plan.Checks {
@@ -199,8 +190,7 @@ func (c *Call) newJobs() {
 	}
 }
 
-// withoutCounting returns checks whose denials `count_denied` does not count: a request that waits
-// is one attempt, however often it asks.
+// withoutCountDenied returns the checks with `count_denied` turned off. A waiting request is one attempt, however often it is checked.
 func withoutCounting(checks []transport.Check) []transport.Check {
 	counts := func(l transport.Limit) bool { return l.CountDenied }
 	if !slices.ContainsFunc(checks, func(k transport.Check) bool { return slices.ContainsFunc(k.Limits, counts) }) {
@@ -217,9 +207,7 @@ func withoutCounting(checks []transport.Check) []transport.Check {
 	return checks
 }
 
-// refuseBehind makes the decisions those of a denial by the limit with the longest wait, and spends
-// nothing: what is left is for the requests in front. It returns a problem if no node could tell
-// how a limit stands.
+// denyBehindQueue denies the request by the limit with the longest wait. It spends nothing, because the remaining quota belongs to the requests ahead. It returns a problem if no node could report the state of a limit.
 func (c *Call) refuseBehind(checker transport.Checker, f *forecast) *transport.Problem {
 	longest := f.longest()
 	if longest == nil {

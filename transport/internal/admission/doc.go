@@ -1,15 +1,18 @@
-// Package admission is what all doors have in common. A door is its protocol, and nothing else: it
-// reads what is asked, and writes the answer.
+// Package admission is the code that all integrations (doors) share. An integration only implements
+// its protocol: it parses the request and encodes the response.
 //
-//	policies → plans → Round → Checker → decisions → Answer
+//	policies → plans → Round → Checker → decisions → Response
 //
-//	gate.go   finds the policy of a call, and says what answers if it cannot be applied
-//	round.go  has the checks of a call decided, all or nothing, and gives hits back
-//	call.go   a request to an API that may pass or not: for the doors that stand before one
-//	head.go   denies a request before its large body is read
-//	delay.go  lets a request wait under `delay`: line.go has the queues, and forecast.go says how long it would wait
-//	count.go  counts the answers
+// An integration that only knows keys and limits, such as the Redis protocol, adds its checks to a
+// [Round]. One that describes an API request fills in a [Call] and passes it to a [Gate].
 //
-// A door that only knows keys and limits, such as that for Redis clients, adds its checks to a
-// Round. One that describes a request to an API calls Gate.Answer. The gate knows no protocol.
+//	gate.go       selects the policy, and applies the failure mode if the policy cannot be applied
+//	call.go       one API request and its response
+//	round.go      decides groups of checks all-or-nothing, and refunds hits after a denial
+//	head.go       denies a request before its large body is read
+//	delay.go      makes a request wait under a rule with `delay`
+//	waitqueue.go  the queues of waiting requests
+//	forecast.go   predicts how long a request would wait
+//	blocks.go     reports when the caller of a running request is blocked
+//	counters.go   counts responses for metrics
 package admission

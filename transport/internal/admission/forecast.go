@@ -8,35 +8,33 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A forecast says how long a request would wait under each of its limits, if the requests in front
-// of it spend first and nobody else does.
+// A forecast predicts how long a request would wait under each of its limits. It assumes that the requests ahead of it spend first, and that nobody else spends.
 type forecast struct {
 	peek    *transport.Request
 	demands []demand
-	denied  bool    // the request is denied whatever is in front of it
-	turn    *demand // the one with the longest wait among those that queue; nil: none does
+	denied  bool    // the request is denied regardless of the queue
+	turn    *demand // the queueing demand with the longest wait; nil if none queues
 }
 
 type counterID struct{ key, scope uint64 }
 
-// A demand is what a request needs of one limit.
+// A demand is what a request needs from one limit.
 type demand struct {
 	amount
-	check, index int // of the limit in the call's checks
+	check, index int // positions of the check in the call, and of the limit in the check
 	limit        *transport.Limit
 	state        bucket.State
-	queue        policy.Wait // the zero value: the limit queues nothing
-	// predictable says that what the requests in front spend stays spent until it leaves the window.
+	queue        policy.Wait // zero if the limit does not queue
+	// predictable means that the requests ahead get no refunds: their hits stay spent until they leave the window.
 	predictable bool
 
 	wait time.Duration
-	// In a sliding window, wait is the time until it has room for `first`, and then `windows`. Only
-	// the holder knows that time exactly.
+	// In a sliding window, wait is the time until the window has capacity for `first` hits, plus `windows`. Only the holder knows the first part exactly.
 	first   uint64
 	windows time.Duration
 }
 
-// forecast peeks at the request's limits. Its waits are not worked out yet.
+// forecast peeks at the request's limits. The waits are computed later, by computeWaits.
 func (c *Call) forecast(checker transport.Checker) *forecast {
 	f := &forecast{peek: c.peek(checker)}
 	for _, part := range c.parts {
@@ -84,7 +82,7 @@ func (f *forecast) amounts() []amount {
 	return all
 }
 
-// behind works out the waits behind the requests in these lines, and finds the request's turn.
+// computeWaits computes the wait of each demand behind the queued requests, and sets f.turn.
 func (f *forecast) behind(lines map[string][]*place) {
 	for i := range f.demands {
 		d := &f.demands[i]
@@ -104,8 +102,7 @@ func (f *forecast) behind(lines map[string][]*place) {
 	}
 }
 
-// inTime reports whether a request that has waited so long gets its turn within each delay, and all
-// other limits have room by then.
+// inTime reports whether a request that has already waited this long gets its turn within each delay, and whether all other limits have capacity by then.
 func (f *forecast) inTime(waited time.Duration) bool {
 	latest := f.turn.wait
 	if !f.turn.predictable {
@@ -123,12 +120,10 @@ func (f *forecast) inTime(waited time.Duration) bool {
 	return true
 }
 
-// sameTime is how far two waits may differ that end together. Different holders have reported them,
-// at different times.
+// waitTolerance is how much two waits may differ and still count as equal. Different holders report them, at different times.
 const sameTime = 20 * time.Millisecond
 
-// longest returns the demand with the longest wait, and among equal ones the first that queues.
-// nil: there is none.
+// longest returns the demand with the longest wait, or nil if there is none. On a tie it prefers the first that queues.
 func (f *forecast) longest() (longest *demand) {
 	for i := range f.demands {
 		d := &f.demands[i]
@@ -140,8 +135,7 @@ func (f *forecast) longest() (longest *demand) {
 	return longest
 }
 
-// behind works out the wait behind the requests in a line. In a sliding window it may be too short
-// until refine.
+// computeWait computes the wait behind the requests in a queue. For a sliding window the result is a lower bound until refine has run.
 func (d *demand) behind(line []*place) {
 	var amounts []uint64
 	for _, p := range line {
@@ -163,7 +157,7 @@ func (d *demand) behind(line []*place) {
 	case d.limit.Unit == bucket.Values:
 		d.wait = d.state.Retry
 	case !d.predictable:
-		// a refund may come at any moment, which the holder takes into account
+		// A refund may come at any moment. The holder's retry time allows for that.
 		d.wait, d.first = d.state.Retry, d.n
 	case d.limit.Algorithm == bucket.TokenBucket:
 		d.inTokenBucket(total)
@@ -177,21 +171,20 @@ func (d *demand) behind(line []*place) {
 // longestForecast keeps waits within a time.Duration.
 const longestForecast = 100 * 365 * 24 * time.Hour
 
-// times returns n times a duration.
+// scaleDuration returns n × d, capped at longestForecast.
 func times(n float64, d time.Duration) time.Duration {
 	return time.Duration(min(n*float64(d), float64(longestForecast)))
 }
 
 func (d *demand) inTokenBucket(total uint64) {
 	missing := total - uint64(d.state.Remaining)
-	if d.state.Reset > 0 { // the next token is on its way
+	if d.state.Reset > 0 { // Reset already covers the next token
 		missing--
 	}
 	d.wait = d.state.Reset + times(float64(missing)/float64(d.limit.Count), d.limit.Window.Longest())
 }
 
-// inSlidingWindow goes back from the request: it passes one window after the last request that does
-// not fit beside it and those between them.
+// inSlidingWindow works backwards from the request. It is allowed one window after the last request that does not fit into the same window as it and those between them.
 func (d *demand) inSlidingWindow(amounts []uint64, total uint64) {
 	most, windows := uint64(d.state.Limit), 0
 	for last := len(amounts) - 1; total > most; windows++ {
@@ -226,7 +219,7 @@ func (d *demand) inFixedWindow(amounts []uint64) {
 	d.wait = ends + times(float64(windows-1), d.limit.Window.Longest())
 }
 
-// refine asks the holders for the waits that depend on more than the next hit to leave a window.
+// refine queries the holders for waits that depend on more than one hit leaving a window.
 func (f *forecast) refine(checker transport.Checker, timeout time.Duration) {
 	var asked []*demand
 	var checks []transport.Check
@@ -237,7 +230,7 @@ func (f *forecast) refine(checker transport.Checker, timeout time.Duration) {
 			continue
 		}
 		limit := *d.limit
-		limit.Unit = bucket.Hits // so that a limit on requests counts all of them
+		limit.Unit = bucket.Hits // a limit on requests would otherwise count only one
 		k := &f.peek.Checks[d.check]
 		checks = append(checks, transport.Check{Key: k.Key, Limits: []transport.Limit{limit}, Hits: int64(d.first), OnSplit: k.OnSplit})
 		decisions = append(decisions, transport.Decision{Outcome: bucket.Outcome{Allowed: true, State: d.state}})

@@ -12,32 +12,29 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Gate decides requests by policies. Many goroutines may use it.
+// A Gate applies policies to API requests, on behalf of one integration. It is safe for concurrent use.
 type Gate struct {
-	// Config has no empty fields (door.Config.Filled).
+	// Config must have its defaults filled in (door.Config.Filled).
 	door.Config
-	// Settles says that the door sees the API's answer, and settles Call.Work with it. Otherwise
-	// estimates stay spent, and limits on what runs at once cannot be applied.
+	// Settles means that the integration sees the API's response and settles Call.Work with it. Otherwise estimates stay spent, and concurrency limits cannot be applied.
 	Settles bool
-	// Count counts what the door answers.
+	// Count counts the integration's responses.
 	Count Counters
-	// Lines has the requests that wait. It is for doors that set Call.Hold.
+	// Queues holds the waiting requests of an integration that sets Call.OnWait.
 	Lines Lines
 }
 
-// These are the denials for which no policy has headers and a body.
+// Denials that no policy renders.
 var (
 	undecidable = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter is temporarily unavailable", Check: -1}
 	later       = transport.Problem{Status: http.StatusTooManyRequests, Detail: "too many requests; retry shortly", Check: -1}
 	stopping    = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the server is shutting down; retry the request", Check: -1}
 )
 
-// Pick returns the policy with this name, or the only one if the name is "". missing says which
-// policies the cluster has, and this node lacks; nil: none. For such a policy, Pick returns neither
-// a policy nor an error, and the gate's failure_mode answers.
+// Pick returns the named policy, or the only policy if name is empty. missing, which may be nil, reports whether the cluster has a policy that this node lacks. For such a policy Pick returns nil, nil, and the caller must apply the failure mode.
 func (g *Gate) Pick(policies []*policy.Policy, name string, missing func(policy string) bool) (*policy.Policy, error) {
 	p, err := door.Pick(policies, name)
-	// If several policies are loaded and the request names none, it is bad, whatever the cluster has.
+	// With several policies loaded, a request that names none is invalid regardless of the cluster.
 	if err == nil || (name == "" && len(policies) > 0) || !g.Lacks(name, missing) {
 		return p, err
 	}
@@ -54,18 +51,15 @@ func (g *Gate) Lacks(name string, missing func(policy string) bool) bool {
 	return true
 }
 
-// InPart returns what answers a request to which a policy cannot be applied in full, because of
-// err: it meets too many keys or limits, or a limit on what runs at once. This is for the operator:
-// the answer does not say more, because the policy may be secret. If the mode allows, the door must
-// still have the checks in the plan decided. Otherwise a client could send more headers, make the
-// plan fail, and have no limit.
+// PartialPlanMode returns the failure mode for a request to which a policy cannot be applied in full: it matches too many keys or limits, or a concurrency limit. Only the log has the reason, because the policy may be secret.
+//
+// If the mode allows, the integration must still decide the checks in the plan. Otherwise a client could escape all limits by sending enough headers to make the plan fail.
 func (g *Gate) InPart(p *policy.Policy, err error) transport.Mode {
 	g.Log.Debug("policy applied only in part", "policy", p.Name, "error", err)
 	return policy.FailureMode(err, g.FailureMode)
 }
 
-// Answer decides c.Request by the policy with this name, fills in the answer, and counts it. See
-// Pick. After an error, nothing was spent.
+// DecideByName decides c.Request under the named policy (see Pick), sets the response and counts it. After an error, nothing was spent.
 func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) error {
 	p, err := g.Pick(g.Policies(), name, missing)
 	if err != nil {
@@ -87,9 +81,7 @@ func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) er
 	return nil
 }
 
-// Ask decides c.Request by all of the policies, and fills in the answer. A request passes if all
-// policies allow it. Otherwise it spends nothing under any of them, and the one with the longest
-// wait has the answer.
+// Decide decides c.Request under all the policies and sets the response. The request is allowed if every policy allows it. Otherwise it spends nothing under any of them, and the policy with the longest wait renders the denial.
 func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	c.Answer = Answer{Allowed: true, Status: http.StatusOK}
 	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)
@@ -163,6 +155,5 @@ func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head po
 	return head, nil
 }
 
-// newJob returns the id for a reservation. It is never from the client: a client that sends an old
-// id would pay nothing.
+// newJob returns a random ID for a reservation. The ID never comes from the client, which could reuse an old one and pay nothing.
 func newJob() bucket.JobID { return bucket.JobID(max(rand.Uint64(), 1)) }

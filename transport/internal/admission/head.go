@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// deniesHead reports whether the checks that need no body deny the request. If so, the round has
-// their decisions. If not, nothing was spent.
+// deniesHead reports whether the checks that need no body deny the request. If so, the round has their decisions. Otherwise nothing was spent.
 func (g *Gate) deniesHead(c *Call) bool {
 	if len(c.round.Checks) == 0 {
 		return false
@@ -23,7 +22,7 @@ func (g *Gate) deniesHead(c *Call) bool {
 	return false
 }
 
-// expectsDenial peeks. It takes at most half of the request's time, because a decision must follow.
+// expectsDenial peeks at the checks. It uses at most half of the timeout, because a real decision must follow.
 func (g *Gate) expectsDenial(c *Call) bool {
 	checks := c.round.Checks
 	if b, ok := g.Checker.(transport.Blocker); ok && b.Blocks(checks) {
@@ -51,7 +50,7 @@ func (c *Call) confirmDenial(checker transport.Checker) bool {
 	if !transport.AllAllowed(r.Decisions) {
 		return true
 	}
-	// The limit has had room again since the peek. The request is decided anew with its body.
+	// Capacity was freed after the peek. Refund, and decide the request again with its body.
 	if back := transport.AppendGiveBack(nil, r.Checks, r.Decisions); len(back) > 0 {
 		checker.Check(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Undo: true})
 	}
@@ -59,8 +58,7 @@ func (c *Call) confirmDenial(checker transport.Checker) bool {
 	return false
 }
 
-// DeniesUnread is like [Gate.Answer] for a request whose body, of more than policy.SmallBody bytes,
-// has not arrived. If it returns false, nothing was spent, and the call has no answer.
+// DeniesBeforeBody is like [Gate.DecideByName] for a request whose body exceeds policy.SmallBody and has not arrived. If it returns false, nothing was spent and the call has no response.
 func (g *Gate) DeniesUnread(c *Call, name string) bool {
 	p, err := door.Pick(g.Policies(), name)
 	readsSmallOnly := g.MaxBody > 0 && g.MaxBody <= policy.SmallBody // then the plan would not wait for the body

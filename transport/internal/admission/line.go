@@ -6,18 +6,15 @@ import (
 	"time"
 )
 
-// This file has the queues of rules with `delay`.
+// This file implements the queues of rules with `delay`.
 //
-// Who waits for the same limit of the same caller stands in one line. Only the first in it asks, so
-// requests pass in the order in which they came. A new request joins the end of the line, and does
-// not ask before those in front of it.
+// Requests that wait for the same limit of the same caller share a queue. Only the request at its head sends checks, so requests are allowed in FIFO order.
 
-// These bound the requests that wait at a door, and those of one caller among them, because each
-// holds a connection.
+// Each waiting request holds a connection, so their number is bounded per integration and per caller.
 const (
 	maxWaiting  = 4096
-	waitingPart = 4 // one in so many of door.Config.Requests may wait, so that others find room
-	linePart    = 8 // and one in so many of these may be of one caller
+	waitingPart = 4 // 1/4 of door.Config.Requests may wait, which leaves capacity for the others
+	linePart    = 8 // 1/8 of those may be in one queue
 )
 
 func (g *Gate) mayWait() int {
@@ -27,28 +24,28 @@ func (g *Gate) mayWait() int {
 	return min(int(g.Requests.Stats().Most/waitingPart), maxWaiting)
 }
 
-// Waited says how a request got on that had to wait.
+// A WaitResult says how a request's wait ended.
 type Waited uint8
 
 const (
 	NotAtAll Waited = iota
 	ThenPassed
 	ThenDenied
-	ThenLeft // the client has gone
+	ThenLeft // the client disconnected
 )
 
-// Lines are the requests that wait at a door. The zero value is ready to use.
+// WaitQueues holds the waiting requests of an integration. The zero value is ready to use.
 type Lines struct {
 	mu      sync.Mutex
-	of      map[string][]*place // by policy.Wait.Line; never empty
+	of      map[string][]*place // keyed by the queue name in policy.Wait; no queue is empty
 	waiting int
 }
 
-// A place is one request in a line.
+// A waiter is one request in a queue.
 type place struct {
 	line    string
 	came    time.Time
-	first   chan struct{} // closed when nobody is in front
+	first   chan struct{} // closed when the request reaches the head of the queue
 	amounts []amount      // what the request will spend
 }
 
@@ -58,9 +55,7 @@ type amount struct {
 	n       uint64
 }
 
-// join works out the request's forecast and puts it at the end of the line in which it waits
-// longest. It returns nil if the request cannot pass in time, or if there is no room among the most
-// that may wait at the door.
+// join completes the request's forecast and appends it to the queue in which it waits longest. It returns nil if the request cannot be allowed in time, if that queue is full, or if maxWaiters requests are waiting already.
 func (l *Lines) join(f *forecast, came time.Time, most int) *place {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,8 +76,7 @@ func (l *Lines) join(f *forecast, came time.Time, most int) *place {
 	return p
 }
 
-// insert puts a request into a line by the time at which it came, but behind the first, which may
-// be asking.
+// insert adds a request to a queue in order of arrival. It never displaces the head, whose checks may be in flight.
 func (l *Lines) insert(p *place, name string) {
 	if l.of == nil {
 		l.of = map[string][]*place{}
@@ -120,7 +114,7 @@ func (l *Lines) leave(p *place) {
 	l.remove(p)
 }
 
-// move takes a request to another line, so that it does not hold up those who wait for something else.
+// move transfers a request to another queue, so that it does not block requests that wait for a different limit.
 func (l *Lines) move(p *place, to string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,7 +131,7 @@ func (p *place) isFirst() bool {
 	}
 }
 
-// busy reports whether others wait in one of the request's lines. It must then not ask before them.
+// hasWaiters reports whether others wait in one of the request's queues. The request must not overtake them.
 func (l *Lines) busy(c *Call) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

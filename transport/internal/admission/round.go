@@ -9,29 +9,28 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Round has the checks of one call at a door, and their decisions. All checks go to the Checker
-// in one batch, and the hits that have to be given back in a second one. The result must be the
-// same as if they were decided one after the other. It would not be if a check counted a hit that
-// is given back later:
+// A Round holds the checks of one call and their decisions. All checks go to the Checker in one
+// batch, and any refunds in a second one. The result must be the same as if the checks were decided
+// one by one. That would not hold if a check counted a hit that is refunded later:
 //
-//	A: login, keys token and e-mail    token takes, e-mail denies → token gets its hit back
-//	B: asset, key token                in the same batch as A it would count A's hit, and may be denied for it
+//	A: login, keys token and e-mail    token spends, e-mail denies → the token's hit is refunded
+//	B: asset, key token                in the same batch it would count A's hit, and could be denied
 //
-// So if a check has the key of a group before it, a new batch begins: A has its hits back before B
-// is decided. Nearly all calls have no such pair, and need one batch.
+// So a check that shares a key with an earlier group starts a new batch, and A is refunded before B
+// is decided. Almost no call has such a pair.
 type Round struct {
 	Checks    []transport.Check
 	Decisions []transport.Decision // one for each of Checks
 	Deadline  time.Time
-	Waits     bool // a denied check will be asked again (transport.Request)
+	Waits     bool // a denied check will be retried; see transport.Request
 
-	plans  []*policy.Plan      // those of NewPlan, and then more of earlier calls
-	used   int                 // how many of plans are of this call
-	groups []group             // checks that are all or nothing; each of the others stands alone
-	looks  []look              // the plans that only look
-	held   map[uint64]struct{} // sums of the keys in this batch whose hits may be given back
+	plans  []*policy.Plan // plans[:used] belong to this call; the rest are kept for reuse
+	used   int
+	groups []group             // all-or-nothing groups; checks outside them are independent
+	looks  []look              // the plans that only peek
+	held   map[uint64]struct{} // hashes of the keys in this batch whose hits may be refunded
 
-	batch, back transport.Request // what the Checker decides, and what gives hits back
+	batch, back transport.Request // reused for each batch and for its refunds
 }
 
 // A group is Checks[from:to].
@@ -42,10 +41,10 @@ type look struct {
 	plan *policy.Plan
 }
 
-// maxPlans is how many plans a round keeps. Each has memory for its keys.
+// maxPlans bounds the plans kept for reuse, because each retains memory for its keys.
 const maxPlans = 64
 
-// NewPlan returns a plan with the memory of an earlier call. It is valid until Reset.
+// NewPlan returns a plan that reuses the memory of an earlier call. It is valid until Reset.
 func (r *Round) NewPlan() *policy.Plan {
 	if r.used == len(r.plans) {
 		r.plans = append(r.plans, new(policy.Plan))
@@ -68,8 +67,7 @@ func (r *Round) Reset() {
 	r.Waits = false
 }
 
-// Add adds the checks of a plan, for so many requests: they are Checks[from:to]. 0: they only look,
-// and their decisions will say whether a request would pass that costs as much.
+// Add appends the checks of a plan, multiplied by the number of requests, as Checks[from:to]. With 0 requests the checks only peek: their decisions say whether one such request would be allowed.
 func (r *Round) Add(plan *policy.Plan, requests int64) (from, to int) {
 	from = len(r.Checks)
 	plan.Looks = requests == 0
@@ -85,8 +83,7 @@ func (r *Round) Add(plan *policy.Plan, requests int64) (from, to int) {
 	return from, len(r.Checks)
 }
 
-// AllOrNothing makes the checks from this one on a group: if one of them is denied, the others get
-// their hits back.
+// AllOrNothing makes Checks[from:] a group. If one of them is denied, the others are refunded.
 func (r *Round) AllOrNothing(from int) { r.groups = append(r.groups, group{from, len(r.Checks)}) }
 
 // Decide fills in Decisions.
@@ -125,7 +122,7 @@ func (r *Round) Decide(c transport.Checker) {
 	}
 }
 
-// decide has Checks[from:to] decided in one batch, and gives back what its denied groups took.
+// decide decides Checks[from:to] in one batch, and refunds what its denied groups spent.
 func (r *Round) decide(c transport.Checker, from, to int, groups []group) {
 	b := &r.batch
 	b.Checks = r.Checks[from:to]
@@ -139,7 +136,7 @@ func (r *Round) decide(c transport.Checker, from, to int, groups []group) {
 	if !known {
 		c.Check(b)
 	}
-	copy(r.Decisions[from:to], b.Decisions) // copies nothing, unless the Checker has used its own memory
+	copy(r.Decisions[from:to], b.Decisions) // needed only if the Checker replaced the slice
 	if known {
 		return
 	}
@@ -159,8 +156,7 @@ func (r *Round) decide(c transport.Checker, from, to int, groups []group) {
 
 var keySeed = maphash.MakeSeed()
 
-// keySum returns a number for a key. If two keys have the same number, the call only needs one more
-// batch.
+// hashKey hashes a key. A collision only costs the call one more batch.
 func keySum(key []byte) uint64 { return maphash.Bytes(keySeed, key) }
 
 func (r *Round) hold(checks []transport.Check) {

@@ -8,22 +8,20 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// WatchBlocks calls blocked when an operator blocks the caller of an allowed request, until stop is
-// called. It may call it more than once, and just after stop. header must have the request's headers,
-// which must not change any more. The call may be released meanwhile.
+// WatchBlocks calls blocked when an operator blocks the caller of an allowed request, until stop is called. It may call blocked more than once, and shortly after stop. header returns the request's headers, which must no longer change. c may be released while the watch continues.
 func (g *Gate) WatchBlocks(c *Call, header func(name string) []string, blocked func()) (stop func()) {
 	watcher := g.Checker.(transport.BlockWatcher)
 	request := c.Request
 	request.Header = header
 	request.Stream = nil
 	request.Body = nil
-	// The body is gone by the time of a block, so the keys that came from it are kept.
+	// The body is no longer available when a block arrives, so keep the keys that came from it.
 	checks := slices.Clone(c.round.Checks)
 	for i := range checks {
 		checks[i].Key = bytes.Clone(checks[i].Key)
 	}
 	return watcher.WatchBlocks(func() {
-		// A block may name an attribute by which no rule counts. Only a new plan finds that.
+		// A block may name an attribute that no rule counts by. Only planning again finds such a block.
 		blocksUnder := func(p *policy.Policy) bool {
 			again, plan := request, policy.Plan{Job: 1}
 			_ = p.Plan(&again, g.Clock.Now(), &plan) // the checks that fit are enough

@@ -1,4 +1,4 @@
-// Package histogram counts how long something took, in the form that Prometheus reads.
+// Package histogram records durations in the cumulative buckets that Prometheus uses.
 package histogram
 
 import (
@@ -6,12 +6,15 @@ import (
 	"time"
 )
 
-var bounds = [...]time.Duration{time.Millisecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond,
-	250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second, 30 * time.Second}
+var bounds = [...]time.Duration{
+	time.Millisecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
+	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond,
+	time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second, 30 * time.Second,
+}
 
-// A Histogram may be used by any goroutine. The zero Histogram has counted nothing.
+// A Histogram is safe for concurrent use. The zero value is empty.
 type Histogram struct {
-	counts      [len(bounds) + 1]atomic.Uint64 // by the first bound that is not exceeded
+	counts      [len(bounds) + 1]atomic.Uint64 // not cumulative; the last bucket has no upper bound
 	nanoseconds atomic.Uint64
 }
 
@@ -24,7 +27,7 @@ func (h *Histogram) Add(took time.Duration) {
 	h.nanoseconds.Add(uint64(took))
 }
 
-// Sums returns how many times were counted up to each bound in seconds, how many in all, and their sum.
+// Sums returns the cumulative count for each upper bound in seconds, the total count, and the sum of all durations.
 func (h *Histogram) Sums() (upTo map[float64]uint64, all uint64, seconds float64) {
 	upTo = map[float64]uint64{}
 	for i, most := range bounds {
@@ -34,8 +37,7 @@ func (h *Histogram) Sums() (upTo map[float64]uint64, all uint64, seconds float64
 	return upTo, all + h.counts[len(bounds)].Load(), time.Duration(h.nanoseconds.Load()).Seconds()
 }
 
-// Above returns how many times were longer than a bound, and how many were counted in all. The
-// bound is the next one from most on.
+// Above returns how many durations exceeded threshold, and the total count. threshold is rounded up to a bucket bound.
 func (h *Histogram) Above(most time.Duration) (above, all uint64) {
 	for i := range h.counts {
 		n := h.counts[i].Load()

@@ -1,5 +1,4 @@
-// Package local decides checks with real buckets in one process. Policies are tried with it, and
-// doors are tested.
+// Package local decides checks with real counters in one process, to try policies and to test integrations.
 package local
 
 import (
@@ -8,8 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A Node is a whole cluster: a transport.Checker that holds all keys, and whose clock only moves
-// when it is told to. One goroutine may use it.
+// A Node stands in for a whole cluster. It is a transport.Checker that holds all keys, and its clock moves only when Now is set. It is not safe for concurrent use.
 type Node struct {
 	Now   bucket.Instant
 	Table *table.Table
@@ -19,9 +17,14 @@ type Node struct {
 	wants      []table.LimitRequest
 }
 
-// New returns a node in which nothing is spent. It remembers at most maxLines buckets.
+// New returns a node with no counters and capacity for maxEntries of them.
 func New(now bucket.Instant, partitions, maxLines int) *Node {
-	n := &Node{Now: now, Table: table.NewTable(table.Config{Partitions: partitions, MaxEntries: maxLines}), partitions: partitions, hasher: table.NewHasher(nil)}
+	n := &Node{
+		Now:        now,
+		Table:      table.NewTable(table.Config{Partitions: partitions, MaxEntries: maxLines}),
+		partitions: partitions,
+		hasher:     table.NewHasher(nil),
+	}
 	for i := range partitions {
 		n.Table.Partition(i).SetState(table.Open, 1)
 	}
@@ -40,7 +43,15 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 	n.wants = n.wants[:0]
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		n.wants = append(n.wants, table.LimitRequest{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Value: key.Value(c.Value), Calendar: l.CalendarAt(n.Now)})
+		n.wants = append(n.wants, table.LimitRequest{
+			ID:          key.ID(l.Window, l.Scope),
+			Limit:       l.Limit,
+			Shadow:      l.Shadow,
+			CountDenied: l.CountDenied,
+			Refundable:  c.Refundable,
+			Value:       key.Value(c.Value),
+			Calendar:    l.CalendarAt(n.Now),
+		})
 	}
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))

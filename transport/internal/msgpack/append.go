@@ -1,16 +1,14 @@
-// Package msgpack writes and reads MessagePack: for the native API, for its client, and for queries
-// between nodes.
+// Package msgpack encodes and decodes MessagePack for the native API, its client, and queries between nodes.
 //
-// Each Append function appends one value to b in its shortest form and returns the longer slice.
-// Nothing is allocated but by a full slice.
+// Each Append function appends one value to b in its shortest encoding and returns the extended slice. It allocates only to grow b.
 package msgpack
 
 import "encoding/binary"
 
-// AppendMap begins a map of n fields, at most 65535. The fields follow, each as its name and its value.
+// AppendMap appends the header of a map of n fields, at most 65535. The caller appends each name and value.
 func AppendMap(b []byte, n int) []byte { return appendLength(b, 0x80, 0xde, n) }
 
-// AppendArray begins an array of n values, at most 65535. The values follow.
+// AppendArray appends the header of an array of n values, at most 65535.
 func AppendArray(b []byte, n int) []byte { return appendLength(b, 0x90, 0xdc, n) }
 
 func appendLength(b []byte, short, long byte, n int) []byte {
@@ -20,7 +18,7 @@ func appendLength(b []byte, short, long byte, n int) []byte {
 	return binary.BigEndian.AppendUint16(append(b, long), uint16(n))
 }
 
-// AppendString appends text.
+// AppendString appends a string.
 func AppendString[S string | []byte](b []byte, s S) []byte {
 	switch n := len(s); {
 	case n < 32:
@@ -43,7 +41,7 @@ func AppendBool(b []byte, v bool) []byte {
 	return append(b, 0xc2)
 }
 
-// AppendUint appends a number.
+// AppendUint appends an unsigned integer.
 func AppendUint(b []byte, n uint64) []byte {
 	switch {
 	case n < 1<<7:

@@ -5,24 +5,21 @@ import (
 	"fmt"
 )
 
-// A Reader reads values from the front of B. The first error stays in Err, and from then on every
-// method returns a zero value.
+// A Reader decodes values from the front of B. Errors are sticky: after the first one, Err keeps it and every method returns a zero value.
 //
-// It accepts any width of a number or a length, and bin instead of str, because some libraries
-// write byte strings. It accepts a length or a count only if enough bytes follow, so a caller may
-// allocate by it. It allocates nothing but errors.
+// It accepts integers and lengths of any width, and bin in place of str, because some libraries write byte strings. It accepts a length or a count only if enough bytes follow, so a caller can safely allocate by it. It allocates only errors.
 type Reader struct {
-	B   []byte // the bytes that are not read yet
+	B   []byte // the unread bytes
 	Err error
 }
 
-// Errors of a Reader, beside those that name a value of another kind.
+// Errors of a Reader. It also returns errors for values of an unexpected type.
 var (
 	ErrEnds  = errors.New("the body ends too early; it may be truncated")
 	ErrRange = errors.New("integer does not fit in 64 bits")
 )
 
-// maxSkip is how deep a value may nest that Skip ignores.
+// maxSkipDepth bounds the nesting of a value that Skip ignores.
 const maxSkip = 8
 
 // Fail sets Err, unless there was an error before.
@@ -32,14 +29,13 @@ func (r *Reader) Fail(err error) {
 	}
 }
 
-// Map begins a map, and returns the number of its fields. Each has at least two bytes.
+// Map reads the header of a map and returns its number of fields.
 func (r *Reader) Map() int { return r.begin("a map", " of %d fields", 0x80, 0xde, 2) }
 
-// Array begins an array, and returns the number of its values.
+// Array reads the header of an array and returns its number of values.
 func (r *Reader) Array() int { return r.begin("an array", " of %d", 0x90, 0xdc, 1) }
 
-// begin begins a map or an array. The byte short has the number of its members, or the byte long
-// comes before it. Each member has at least so many bytes.
+// header reads the header of a map or an array. short is the type whose low bits hold the count, and long is the first type with a separate count. Each element takes at least minSize bytes.
 func (r *Reader) begin(kind, size string, short, long byte, each uint64) int {
 	var n uint64
 	if len(r.B) > 0 && r.B[0]&0xf0 == short {
@@ -59,7 +55,7 @@ func (r *Reader) begin(kind, size string, short, long byte, each uint64) int {
 	return int(n)
 }
 
-// Text returns the bytes of a text, which need not be UTF-8. They are part of B.
+// Text reads a string, which need not be UTF-8. The result points into B.
 func (r *Reader) Text() []byte {
 	var n uint64
 	if len(r.B) > 0 && r.B[0]&0xe0 == 0xa0 {
@@ -82,8 +78,7 @@ func (r *Reader) Text() []byte {
 	return r.take(int(n))
 }
 
-// length reads a length behind the type byte first, or behind one of the next types, whose lengths
-// have twice the bytes each. It returns false if another value comes next.
+// length reads the length that follows the type byte first, or one of the next types, each of which doubles the width of the length. It returns false if the next value has another type.
 func (r *Reader) length(first byte, size int) (n uint64, ok bool) {
 	if len(r.B) == 0 || r.B[0] < first {
 		return 0, false
@@ -95,7 +90,7 @@ func (r *Reader) length(first byte, size int) (n uint64, ok bool) {
 	return bigEndian(r.take(1 + size)[1:]), true
 }
 
-// take returns the next n bytes, which must be there.
+// take consumes n bytes. The caller has checked that they exist.
 func (r *Reader) take(n int) []byte {
 	b := r.B[:n:n]
 	r.B = r.B[n:]
@@ -109,7 +104,7 @@ func bigEndian(b []byte) (n uint64) {
 	return n
 }
 
-// Int returns a whole number.
+// Int reads an integer.
 func (r *Reader) Int() int64 {
 	n, negative := r.number()
 	if !negative && int64(n) < 0 {
@@ -119,7 +114,7 @@ func (r *Reader) Int() int64 {
 	return int64(n)
 }
 
-// Uint returns a whole number that must not be negative.
+// Uint reads an integer that must not be negative.
 func (r *Reader) Uint() uint64 {
 	n, negative := r.number()
 	if negative {
@@ -129,7 +124,7 @@ func (r *Reader) Uint() uint64 {
 	return n
 }
 
-// number returns a whole number as its 64 bits.
+// number reads an integer and returns its two's complement bits.
 func (r *Reader) number() (n uint64, negative bool) {
 	if len(r.B) == 0 {
 		r.Fail(ErrEnds)
@@ -155,10 +150,10 @@ func (r *Reader) number() (n uint64, negative bool) {
 	return n, false
 }
 
-// IsBool reports whether true or false comes next.
+// IsBool reports whether the next value is a boolean.
 func (r *Reader) IsBool() bool { return len(r.B) > 0 && r.B[0]&0xfe == 0xc2 }
 
-// Bool returns true or false.
+// Bool reads a boolean.
 func (r *Reader) Bool() bool {
 	if !r.IsBool() {
 		r.wrong("true or false")
@@ -230,7 +225,7 @@ func (r *Reader) next() (kind string, size int) {
 	return "an extension", 0
 }
 
-// wrong fails for a value of another kind than due, or for one that is cut off.
+// failType fails because the next value is truncated or does not have the expected type.
 func (r *Reader) wrong(due string) {
 	is, _ := r.next()
 	if is == "" || is == due || (is == "a number" && due == "an integer") {

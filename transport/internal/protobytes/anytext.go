@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// AnyText returns the service with methods that accept requests whose texts are not UTF-8.
+// AllowInvalidUTF8 returns a copy of the service whose methods accept strings that are not UTF-8.
 func AnyText(s grpc.ServiceDesc) *grpc.ServiceDesc {
 	s.Methods = slices.Clone(s.Methods)
 	for i := range s.Methods {
@@ -22,7 +22,7 @@ func AnyText(s grpc.ServiceDesc) *grpc.ServiceDesc {
 	return &s
 }
 
-// read reads a message. Most are UTF-8, and the library reads them faster.
+// read decodes a message. It tries the library first, which is faster and handles valid UTF-8.
 func read(b []byte, into proto.Message) error {
 	if proto.Unmarshal(b, into) == nil {
 		return nil
@@ -31,11 +31,10 @@ func read(b []byte, into proto.Message) error {
 	return readFields(b, into.ProtoReflect(), maxDepth)
 }
 
-// maxDepth is how deep messages may lie in each other. What is deeper is left out.
+// maxDepth bounds the nesting of messages. Deeper messages are skipped.
 const maxDepth = 100
 
-// readFields reads the fields of a message, its texts as they are. The library reads all that has
-// no texts. A part that cannot be read is left out, and the rest counts.
+// readFields decodes a message without validating its strings. It leaves all other fields to the library. A field that cannot be decoded is skipped.
 func readFields(b []byte, m protoreflect.Message, depth int) error {
 	for depth > 0 && len(b) > 0 {
 		number, kind, tag := protowire.ConsumeTag(b)
@@ -72,12 +71,12 @@ func readFields(b []byte, m protoreflect.Message, depth int) error {
 	return nil
 }
 
-// readEntry reads an entry of a map from texts to texts. Others are left out: no door reads them.
+// readMapEntry decodes an entry of a map<string, string>. It skips other maps, which no integration reads.
 func readEntry(b []byte, field protoreflect.FieldDescriptor, to protoreflect.Map) {
 	if field.MapKey().Kind() != protoreflect.StringKind || field.MapValue().Kind() != protoreflect.StringKind {
 		return
 	}
-	var texts [3]string // by the number of the field: 1 is the key, and 2 the value
+	var texts [3]string // by field number: 1 is the key and 2 the value
 	for len(b) > 0 {
 		number, kind, tag := protowire.ConsumeTag(b)
 		if tag < 0 || kind != protowire.BytesType {

@@ -1,9 +1,6 @@
-// Package protobytes reads protobuf messages of gRPC calls as their bytes.
+// Package protobytes gives access to the raw bytes of protobuf messages in gRPC calls.
 //
-// The gRPC library refuses a whole call if one of its texts is not UTF-8. Callers can put any bytes
-// into a header, and proxies send headers on as they are. A proxy that gets an error lets the
-// request pass, so such a caller would have no limit. AnyText makes the doors of Envoy read these
-// texts as they come.
+// The gRPC library rejects a whole call if one of its strings is not UTF-8. Callers can put any bytes into a header, and proxies forward headers unchanged. A proxy that gets an error fails open, so such a caller would have no limit. AllowInvalidUTF8 lets the Envoy integrations accept these strings.
 package protobytes
 
 import (
@@ -12,14 +9,12 @@ import (
 	"google.golang.org/protobuf/runtime/protoiface"
 )
 
-// A Message is a protobuf message as its bytes. The gRPC library takes only types that implement
-// proto.Message. This one implements as much of it as reading and writing need: the library then
-// copies the bytes, and looks at nothing in them.
+// A Message is an encoded protobuf message. The gRPC library accepts only a proto.Message, so this type implements just enough of that interface for the library to copy the bytes without parsing them.
 type Message struct {
-	protoreflect.Message // nil: the gRPC library asks for no single field
+	protoreflect.Message // nil: the gRPC library never accesses individual fields
 	Bytes                []byte
 
-	into proto.Message // if it is set, the bytes are read into this message and not kept
+	into proto.Message // if set, the bytes are decoded into this message and not kept
 }
 
 // ProtoReflect implements proto.Message.
@@ -49,7 +44,7 @@ var methods = protoiface.Methods{
 		if m.into != nil {
 			return protoiface.UnmarshalOutput{Flags: protoiface.UnmarshalInitialized}, read(in.Buf, m.into)
 		}
-		m.Bytes = append(m.Bytes, in.Buf...) // in.Buf is used again after this
+		m.Bytes = append(m.Bytes, in.Buf...) // the library reuses in.Buf
 		return protoiface.UnmarshalOutput{Flags: protoiface.UnmarshalInitialized}, nil
 	},
 	CheckInitialized: func(protoiface.CheckInitializedInput) (protoiface.CheckInitializedOutput, error) {

@@ -1,4 +1,4 @@
-// Package sleep waits, and ends early with a context.
+// Package sleep provides a sleep that a context can cancel.
 package sleep
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// For waits for so long. It returns an error only if ctx has ended.
+// For sleeps for d. It returns an error only if ctx is done.
 func For(ctx context.Context, d time.Duration) error {
 	if err := ctx.Err(); err != nil || d <= 0 {
 		return err

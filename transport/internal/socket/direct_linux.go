@@ -11,15 +11,14 @@ import (
 	"unsafe"
 )
 
-// Direct returns the connection with direct reads and writes if it is a *net.TCPConn, else as it
-// is. Any goroutine may call its methods.
+// Direct wraps a *net.TCPConn so that it reads and writes with raw system calls. It returns any other connection unchanged. The result is safe for concurrent use.
 func Direct(c net.Conn) net.Conn {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
 		return c
 	}
 	raw, err := t.SyscallConn()
-	if err != nil { // the connection is closed, and the next read says so
+	if err != nil { // the connection is closed, which the next read reports
 		return c
 	}
 	q := &directConn{tcp: tcp{t}, raw: raw}
@@ -37,23 +36,21 @@ type directConn struct {
 	raw     syscall.RawConn
 	in, out transfer // in belongs to the reading goroutine, out to the writing one; an exchange uses both
 
-	// The following belong to the exchange under way.
-	turn    func(fd uintptr) (done bool) // the method writeThenRead
-	written bool                         // everything is written, and the answer is awaited
-	wrote   func()                       // is called once everything is written; may be nil
+	// State of the current exchange.
+	turn    func(fd uintptr) (done bool) // the bound method writeThenRead
+	written bool                         // the write is complete, and the response is awaited
+	wrote   func()                       // called when the write is complete; may be nil
 }
 
-// A transfer is a read or a write under way. It is part of the connection, so that no transfer
-// allocates.
+// A transfer is a read or a write in progress. It is embedded in the connection to avoid allocation.
 type transfer struct {
-	b   []byte        // the bytes to write, or the room for what is read
+	b   []byte        // the bytes to write, or the buffer to read into
 	n   int           // how many bytes were written or read so far
-	err syscall.Errno // how the transfer failed; 0: it did not
-	// the method read or write: a method value that is made for each call is allocated
+	err syscall.Errno // 0 unless the transfer failed
+	// try is the bound method read or write. Binding it for each call would allocate.
 	try func(fd uintptr) (done bool)
 
-	// a goroutine has this transfer. Another one that reads or writes at the same time does so in
-	// the plain way
+	// busy is set while a goroutine uses the transfer. A concurrent read or write falls back to package net.
 	busy atomic.Bool
 }
 
@@ -102,8 +99,7 @@ func (q *directConn) exchange(out, in []byte, wrote func()) (n int, sent bool, e
 	err = q.raw.Read(q.turn)
 	q.in.b, q.out.b, q.wrote = nil, nil, nil
 	if !q.written {
-		// The deadline has passed, there was an error, or the socket is full. Write deals with all
-		// of them.
+		// The deadline has passed, the write failed, or the send buffer is full. Write handles all three.
 		return plainExchange(q, out[q.out.n:], in, wrote)
 	}
 	n, err = q.in.result("read", err, q)
@@ -113,9 +109,7 @@ func (q *directConn) exchange(out, in []byte, wrote func()) (n int, sent bool, e
 	return n, true, err
 }
 
-// writeThenRead is called by the poller's wait. The first call writes, and returns false. So the
-// wait goes on until bytes come after the write. What came before, the poller has forgotten when
-// the wait began.
+// writeThenRead is the callback of RawConn.Read. The first call writes and returns false, so the poller waits for bytes that arrive after the write. The poller discards earlier readiness when the wait starts.
 func (q *directConn) writeThenRead(fd uintptr) bool {
 	if q.written {
 		return q.in.read(fd)
@@ -144,7 +138,7 @@ func (q *directConn) readEach(b []byte, each func(n int) bool) error {
 				return true
 			}
 			if n < len(b) {
-				return false // nothing is left; the poller tells of what came since
+				return false // the socket is drained; the poller reports new bytes
 			}
 		}
 	})
@@ -156,7 +150,7 @@ func (q *directConn) readEach(b []byte, each func(n int) bool) error {
 	return err
 }
 
-// do makes a transfer. wait calls try, and again each time the socket is ready, until try returns true.
+// do performs a transfer. wait calls try once, and again whenever the socket is ready, until try returns true.
 func (t *transfer) do(op string, wait func(func(uintptr) bool) error, b []byte, c net.Conn) (int, error) {
 	t.begin(b)
 	err := wait(t.try)

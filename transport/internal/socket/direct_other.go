@@ -4,9 +4,7 @@ package socket
 
 import "net"
 
-// Direct returns the connection as it is.
+// Direct returns the connection unchanged.
 //
-// It also does so with the race detector. Package syscall tells the detector that a write to a
-// socket comes before the read of the same bytes. A direct call does not. So the detector would
-// find races in a correct test that has both ends in one process.
+// Builds with the race detector use this version too. Package syscall tells the detector that a write to a socket happens before the read of the same bytes. A raw system call does not, so the detector would report false races in tests that have both ends in one process.
 func Direct(c net.Conn) net.Conn { return c }

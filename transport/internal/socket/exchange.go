@@ -2,16 +2,11 @@ package socket
 
 import "net"
 
-// Exchange writes out, and then reads into in once, as Write and Read would. sent says that all of
-// out was written. If wrote is not nil, it is called between the two.
+// Exchange writes out and then reads once into in, like Write followed by Read. sent reports whether all of out was written. If wrote is not nil, it is called between the two.
 //
-// Where the connection is direct, this takes a system call less: after the write it waits for an
-// answer instead of looking for one first.
+// On a direct connection this saves a system call, because it waits for the response without first trying to read it.
 //
-// Call it only if everything that came before has been read, and if the other end sends nothing
-// more before it has got out. Other bytes may stay unread until more bytes come, or until a
-// deadline. out and in must not be empty. While it runs, no other goroutine may call it, Read or
-// Write.
+// The caller must have read all earlier input, and the peer must not send before it has received out. Otherwise bytes may stay unread until more arrive or a deadline passes. out and in must not be empty. No other goroutine may call Exchange, Read or Write meanwhile.
 func Exchange(c net.Conn, out, in []byte, wrote func()) (n int, sent bool, err error) {
 	if q, ok := c.(exchanger); ok {
 		return q.exchange(out, in, wrote)
@@ -33,18 +28,11 @@ func plainExchange(c net.Conn, out, in []byte, wrote func()) (n int, sent bool, 
 	return n, true, err
 }
 
-// ReadEach reads into b and calls each with the number of bytes, again and again while each returns
-// true. Then it returns nil. At the end of the connection, or after an error, it returns the error
-// of Read.
+// ReadEach reads into b and calls each with the number of bytes, until each returns false. It then returns nil. If a read fails or the connection ends, it returns the error of Read.
 //
-// Where the connection is direct and a read does not fill b, it waits for more bytes without
-// looking for them first. This is a system call less if the other end sends only after it got an
-// answer. Bytes that come meanwhile are not missed, also while each runs. There is one exception:
-// an end of the connection that came together with the last bytes is seen only when something else
-// happens, or at a deadline.
+// On a direct connection, after a read that does not fill b, it waits for more bytes without first trying to read them. That saves a system call if the peer sends only after a response. It misses no bytes, even those that arrive while each runs. But an EOF that arrives together with the last bytes is seen only at the next event or deadline.
 //
-// each may write and set deadlines. It must not read from the connection or close it, because these
-// would wait for each.
+// each may write and set deadlines. It must not read from the connection or close it, which would deadlock.
 func ReadEach(c net.Conn, b []byte, each func(n int) bool) error {
 	if q, ok := c.(exchanger); ok {
 		return q.readEach(b, each)

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// Closing in stages. If a server closes a connection while the client is still sending, the
-// client's system drops the answer. The client only sees "connection reset", and never reads why
-// its request was refused. So the server closes in stages (RFC 9112, section 9.6):
+// If a server closes a connection while the client is still sending, the client's kernel discards
+// the response. The client sees "connection reset" and never learns why its request was rejected.
+// So the server closes in stages (RFC 9112, section 9.6):
 //
-//	answer ─► close the sending half ─► read and drop the rest of the request ─► close
+//	respond ─► close the sending half ─► discard the rest of the request ─► close
 //
 // The server reads until the client closes its end, or one of these limits is reached. They let a
 // client whose batch is several times too large read its 413.
@@ -20,21 +20,18 @@ import (
 const (
 	// LingerBytes limits the bytes that are read and dropped.
 	LingerBytes = 64 << 20
-	// lingerMost limits the time for that. It is the default ReadTimeout.
+	// maxLinger limits the total time. It equals the default ReadTimeout.
 	lingerMost = 10 * time.Second
-	// LingerSilence is how long the server waits for the next byte. A client that is silent for so
-	// long has sent everything, and will get its answer after a normal close.
+	// LingerSilence is how long the server waits for the next byte. A client that is silent this long has sent everything, and receives its response after a normal close.
 	LingerSilence = 500 * time.Millisecond
-	// LingerLast is the time for all of that if another connection needs the place.
+	// LingerLast limits the total time when the connection is evicted for a new one.
 	LingerLast = 200 * time.Millisecond
 )
 
-// dropped has the buffers into which the dropped bytes are read.
+// discardBuffers holds the buffers that discarded bytes are read into.
 var dropped = sync.Pool{New: func() any { return new([32 << 10]byte) }}
 
-// Linger closes the sending half of a connection. Then it reads until the client has closed the
-// other half or is silent, or until a limit is reached. If silence is below LingerSilence, it is
-// also the limit of the whole time. If the connection has no halves, Linger does nothing.
+// Linger closes the sending half of a connection. It then reads until the client closes the other half, is silent, or a limit is reached. A silence below LingerSilence also limits the total time. Linger does nothing if the connection does not support half-close.
 func Linger(c net.Conn, silence time.Duration) {
 	half, ok := c.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {
@@ -55,16 +52,14 @@ func Linger(c net.Conn, silence time.Duration) {
 		}
 		k, err := c.Read(b[:])
 		n += k
-		// Another goroutine may have woken the connection by a deadline. It is ending already, so
-		// it goes on.
+		// Another goroutine may have interrupted the read with a deadline, to end the connection. It is already ending, so keep reading.
 		if err != nil && !(IsTimeout(err) && time.Now().Before(silent)) {
 			return
 		}
 	}
 }
 
-// Abort has Close drop what the other side has not received yet. Without it, the system goes on
-// sending that for minutes.
+// Abort makes Close discard unsent data and reset the connection. Otherwise the kernel would keep retransmitting for minutes.
 func Abort(c net.Conn) {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
@@ -74,7 +69,7 @@ func Abort(c net.Conn) {
 	}
 }
 
-// IsTimeout reports whether an error says that a deadline has passed.
+// IsTimeout reports whether err is a timeout.
 func IsTimeout(err error) bool {
 	if err == nil {
 		return false // errors.As would allocate

@@ -4,6 +4,5 @@ package socket
 
 import "net"
 
-// Quiet reports whether a connection is open and nothing has come that was not read. It cannot tell
-// on this system, and returns true.
+// Quiet reports whether a connection is open and has no unread input. This system cannot tell, so it returns true.
 func Quiet(net.Conn) bool { return true }

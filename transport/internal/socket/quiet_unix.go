@@ -7,8 +7,7 @@ import (
 	"syscall"
 )
 
-// Quiet reports whether a connection over TCP or a Unix socket is open and nothing has come that
-// was not read. It does not wait.
+// Quiet reports whether a TCP or Unix connection is open and has no unread input. It does not block.
 func Quiet(c net.Conn) bool {
 	s, ok := c.(syscall.Conn)
 	if !ok {

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// Stuck returns a connection over which little arrives before CheckLost. What is sent waits in this
-// machine's system, as it does while a network is cut.
+// Stuck returns a connection that delivers almost nothing before CheckLost. What is written waits in the kernel's send buffer, as it does during a network partition.
 func Stuck(t *testing.T, room int) (near net.Conn, far *Far) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -61,10 +60,10 @@ func (c patientWriter) SetWriteDeadline(time.Time) error {
 // Far is the far end of a stuck connection.
 type Far struct{ conn net.Conn }
 
-// CheckLost lets all arrive that still can. The test fails if this is a whole request of so many bytes.
+// CheckLost reads everything that can still arrive. The test fails if that is a whole request of the given size.
 func (f *Far) CheckLost(t *testing.T, request int) {
 	t.Helper()
 	if arrived, err := io.ReadAll(f.conn); err == nil || len(arrived) >= request {
-		t.Errorf("%d of %d bytes have arrived, %v", len(arrived), request, err)
+		t.Errorf("received %d of %d bytes and error %v; want a truncated request and a reset", len(arrived), request, err)
 	}
 }

@@ -1,4 +1,4 @@
-// Package testnode decides with real buckets in one process, for the tests of doors.
+// Package testnode provides a Checker with real counters, for the tests of integrations.
 package testnode
 
 import (
@@ -10,39 +10,39 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/local"
 )
 
-// A Node is a transport.Checker that holds all keys. New makes it.
+// A Node is a transport.Checker that holds all keys. It is safe for concurrent use.
 type Node struct {
-	mu   sync.Mutex // protects all of it
+	mu   sync.Mutex // protects all fields
 	node *local.Node
 	down bool
 }
 
-// New returns a node in which nothing is spent.
+// New returns a node with no counters.
 func New() *Node { return &Node{node: local.New(0, 1, 1<<12)} }
 
-// SetDown makes the node answer like a cluster in which no node can decide.
+// SetDown makes the node behave like a cluster in which no node can decide.
 func (n *Node) SetDown(down bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.down = down
 }
 
-// SetMaxLines says how many buckets the node has room for. Beyond them it answers as a node with
-// on_full allow.
+// SetMaxEntries sets the capacity of the counter table. When it is full, the node behaves as with on_full allow.
 func (n *Node) SetMaxLines(most int) { n.node.Table.SetMaxEntries(most) }
 
-// Check decides a request. It panics if a door sends a check that is not valid.
+// Check decides a request. It panics if an integration sends an invalid check.
 func (n *Node) Check(r *transport.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	r.Decisions = nil // a test may keep the last ones
+	r.Decisions = nil // a test may have kept the previous slice
 	n.node.Now = bucket.Instant(time.Now().UnixMicro())
 	for i := range r.Checks {
 		if err := r.Checks[i].Valid(); err != nil {
 			panic(err)
 		}
 		if n.down {
-			r.Decisions = append(r.Decisions, transport.Decision{Outcome: bucket.Outcome{Allowed: r.Checks[i].Unavailable != transport.Deny, By: -1}, Via: transport.ViaUnavailable})
+			outcome := bucket.Outcome{Allowed: r.Checks[i].Unavailable != transport.Deny, By: -1}
+			r.Decisions = append(r.Decisions, transport.Decision{Outcome: outcome, Via: transport.ViaUnavailable})
 		}
 	}
 	if !n.down {

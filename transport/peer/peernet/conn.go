@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Buffer is how many bytes may be under way in one direction of a connection before writes block.
+// Buffer is how many bytes may be in flight in one direction of a connection before writes block.
 const Buffer = 256 << 10
 
 // A stream is one direction of a connection. Both ends use it. Net.mu protects it.
@@ -22,14 +22,14 @@ type stream struct {
 	dead  bool // no segment arrives any more
 }
 
-// A segment is some bytes, or the end of the stream.
+// A segment is a chunk of data, or the end of the stream.
 type segment struct {
-	at   time.Time // when it arrives, though it is not read before those in front of it
+	at   time.Time // arrival time; segments are still read in order
 	data []byte
 	end  error
 }
 
-// sendLocked puts a segment on its way. On a dead stream, it only fills the sender's buffer.
+// sendLocked sends a segment. On a dead stream, it only fills the sender's buffer.
 func (s *stream) sendLocked(g segment) {
 	s.size += len(g.data)
 	if !s.dead {
@@ -45,7 +45,7 @@ func (s *stream) endLocked(err error) {
 	}
 }
 
-// lostLocked reports whether a cut link keeps a segment back.
+// lostLocked reports whether a cut link prevents the segment from arriving.
 func (s *stream) lostLocked(g segment) bool {
 	at, cut := s.net.cut[s.link]
 	return cut && g.at.After(at)
@@ -76,7 +76,7 @@ type conn struct {
 	peer          *conn
 	dialed        bool // this is the end that has dialed
 	closed        bool
-	vanished      bool         // its host is gone, or was when the end was closed
+	vanished      bool         // its host has vanished, or had when this end was closed
 	until         [2]time.Time // the deadlines for reading and writing
 	changed       sync.Cond    // reads and writes wait here
 	timer         *time.Timer  // wakes them
@@ -112,7 +112,7 @@ func (c *conn) hostLocked() *host { return c.net.hostLocked(c.out.from) }
 func (c *conn) LocalAddr() net.Addr  { return c.local }
 func (c *conn) RemoteAddr() net.Addr { return c.remote }
 
-// mayLocked returns an error if this end cannot read or write any more.
+// usableLocked returns an error if this end is closed, or the deadline for op has passed.
 func (c *conn) mayLocked(what int, now time.Time) error {
 	switch {
 	case c.closed:
@@ -123,8 +123,7 @@ func (c *conn) mayLocked(what int, now time.Time) error {
 	return nil
 }
 
-// waitLocked waits for a change: of the network, of the other end, or because a deadline or the
-// next segment comes.
+// waitLocked waits until the network or the other end changes, a deadline passes, or the next segment arrives.
 func (c *conn) waitLocked(now time.Time) {
 	times := [3]time.Time{c.until[reading], c.until[writing]}
 	if len(c.in.queue) > 0 {
@@ -197,8 +196,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// sendLocked sends bytes to the other end. If that end is closed, and its host is there, the answer
-// is a reset.
+// sendLocked sends bytes to the other end. If that end is closed and its host is up, the reply is a reset.
 func (c *conn) sendLocked(b []byte) {
 	if !c.peer.closed || c.peer.hostLocked().gone {
 		c.out.sendLocked(segment{data: slices.Clone(b)})
@@ -209,8 +207,7 @@ func (c *conn) sendLocked(b []byte) {
 	}
 }
 
-// Close closes this end. The other end reads what is under way, and then the end of the stream. If
-// this end has left bytes unread, the other end gets a reset.
+// Close closes this end. The other end reads the bytes in flight, and then io.EOF. If this end has unread input, the other end gets a reset.
 func (c *conn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -236,7 +233,7 @@ func (c *conn) SetLinger(seconds int) error {
 	return nil
 }
 
-// lastWordLocked returns what the other end reads if this end closes now, or if its process ends.
+// closeErrorLocked returns the error that the other end reads if this end closes now, or if its process exits.
 func (c *conn) lastWordLocked() error {
 	if c.in.size > 0 && !c.in.dead {
 		return syscall.ECONNRESET
@@ -253,8 +250,7 @@ func (c *conn) closeLocked(end error) {
 	delete(c.hostLocked().conns, c)
 	c.timer.Stop()
 	if c.vanished {
-		// Bytes under way to other hosts have left and will arrive. Bytes under way to this host
-		// are never acknowledged.
+		// Outgoing bytes have left the host and will arrive. Incoming bytes are never acknowledged.
 		c.in.dead = true
 	} else {
 		c.out.endLocked(end)

@@ -6,32 +6,30 @@ import (
 	"time"
 )
 
-// resend is the longest time that a sender takes to notice that a link works again.
+// maxHealDelay is the longest that a sender takes to notice that a link works again.
 const resend = 200 * time.Millisecond
 
-// SetDelay sets how long packets take, one way. It counts for packets that are sent from now on.
+// SetDelay sets the range of one-way delays for packets that are sent from now on.
 func (n *Net) SetDelay(min, max time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.min, n.max = min, max
 }
 
-// The times after which Linux first retransmits a segment, and a request to connect.
+// Linux's initial retransmission timeouts for a segment and for a SYN.
 const (
 	retransmit    = 200 * time.Millisecond
 	synRetransmit = time.Second
 )
 
-// SetLoss sets the share of the packets that are lost, below 1. As with TCP, their bytes arrive with
-// a retransmission, and later bytes wait for them. Each write counts as one packet.
+// SetLoss sets the fraction of packets that are lost, which must be below 1. As with TCP, their bytes arrive with a retransmission, and later bytes wait for them. Each write counts as one packet.
 func (n *Net) SetLoss(share float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loss = share
 }
 
-// Cut cuts a link in both directions. Packets that are sent over it, or are under way, do not
-// arrive. Neither end is told.
+// Cut cuts a link in both directions. New packets and those in flight do not arrive. Neither end is notified.
 func (n *Net) Cut(a, b string) {
 	n.CutOneWay(a, b)
 	n.CutOneWay(b, a)
@@ -43,17 +41,17 @@ func (n *Net) CutOneWay(from, to string) {
 	defer n.mu.Unlock()
 	way := link{hostOf(from), hostOf(to)}
 	if _, cut := n.cut[way]; !cut {
-		n.cut[way] = time.Now().Add(-1) // what arrives at this very moment is lost, too
+		n.cut[way] = time.Now().Add(-1) // a packet that arrives at this instant is lost too
 	}
 }
 
-// Heal heals all links. Each connection that has lost bytes goes on, late, or it is dead.
+// Heal restores all links. Each connection that lost bytes either resumes after a delay or is dead.
 func (n *Net) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.connsLocked {
 		lost := slices.ContainsFunc(c.in.queue, c.in.lostLocked) || slices.ContainsFunc(c.out.queue, c.out.lostLocked)
-		if !lost || (!c.dialed && !c.peer.closed) { // else the other end decides
+		if !lost || (!c.dialed && !c.peer.closed) { // handle each connection once, at its dialing end
 			continue
 		}
 		dies, again := n.rand.IntN(2) == 0, time.Now().Add(n.tripLocked()+time.Duration(n.rand.Int64N(int64(resend))))
@@ -73,17 +71,16 @@ func (n *Net) Heal() {
 	n.changedLocked()
 }
 
-// A Firewall says what happens to connections that other hosts open to a host. Connections that the
-// host opens itself are not touched.
+// A Firewall controls a host's inbound connections. It does not affect outbound ones.
 type Firewall uint8
 
 const (
 	Open    Firewall = iota
 	Refuses          // new connections are refused, and open ones are reset
-	Drops            // packets get lost, and no host is told
+	Drops            // packets are dropped silently
 )
 
-// SetFirewall sets a host's firewall. It also counts for connections that are open.
+// SetFirewall sets a host's firewall. It also applies to open connections.
 func (n *Net) SetFirewall(host string, f Firewall) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -102,9 +99,7 @@ func (n *Net) SetFirewall(host string, f Firewall) {
 	n.changedLocked()
 }
 
-// Pause stops a host as SIGSTOP stops a process. No read, write or accept of the host returns
-// before Resume. Other hosts can still connect and send. Deadlines pass, and so do the timers of
-// the process, which this cannot stop.
+// Pause stops a host as SIGSTOP stops a process. No read, write or accept of the host returns before Resume. Other hosts can still connect and send. Deadlines still pass, and the timers of the process still fire.
 func (n *Net) Pause(host string) { n.pause(host, true) }
 
 // Resume ends a Pause.
@@ -121,8 +116,7 @@ func (n *Net) pause(host string, paused bool) {
 // new ones are refused. The host may Listen again.
 func (n *Net) Crash(host string) { n.end(host, false) }
 
-// Vanish takes a host off the network. No other host is told, and dials to it get no answer. The
-// host is back once it listens again.
+// Vanish takes a host off the network silently: dials to it get no response. The host is back once it listens again.
 func (n *Net) Vanish(host string) { n.end(host, true) }
 
 func (n *Net) end(name string, silent bool) {

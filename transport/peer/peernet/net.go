@@ -10,18 +10,16 @@ import (
 	"time"
 )
 
-// A Net is a network. A host is the part of an address before the port, or a whole address without
-// a port. It exists from the first time that it is named. Any goroutine may call the methods at any
-// time.
+// A Net is an in-memory network. A host is the part of an address before the port, or a whole address without a port. It exists from its first use. A Net is safe for concurrent use.
 type Net struct {
 	mu       sync.Mutex // protects all fields, also those of connections and listeners
 	rand     *rand.Rand
 	hosts    map[string]*host
-	cut      map[link]time.Time // when a link was cut: what would arrive later does not
-	min, max time.Duration      // how long packets take
-	loss     float64            // share of the packets that are lost
-	ports    int                // how many were given to dialing ends
-	changed  chan struct{}      // is closed and made anew when a fault comes or goes, or when a host listens
+	cut      map[link]time.Time // when each link was cut; packets due later do not arrive
+	min, max time.Duration      // range of one-way delays
+	loss     float64            // fraction of packets that are lost
+	ports    int                // number of ephemeral ports assigned
+	changed  chan struct{}      // closed and replaced when a fault starts or ends, or a host listens
 }
 
 // A link is one direction between two hosts.
@@ -29,7 +27,7 @@ type link struct{ from, to string }
 
 type host struct {
 	listeners map[string]*listener // by address
-	conns     map[*conn]bool       // its open ends of connections
+	conns     map[*conn]bool       // the host's open connection ends
 	gone      bool
 	paused    bool
 	firewall  Firewall
@@ -82,19 +80,18 @@ func (n *Net) changedLocked() {
 	}
 }
 
-// pathLocked reports whether packets get from one host to another.
+// reachableLocked reports whether packets get from one host to another.
 func (n *Net) pathLocked(from, to string) bool {
 	_, cut := n.cut[link{from, to}]
 	return !cut && !n.hostLocked(from).gone && !n.hostLocked(to).gone
 }
 
-// tripLocked draws how long a packet takes.
+// randomDelayLocked returns a random one-way delay.
 func (n *Net) tripLocked() time.Duration {
 	return n.min + time.Duration(n.rand.Int64N(int64(max(n.max-n.min, 0))+1))
 }
 
-// lossLocked draws how long TCP takes to make up for the loss of a packet. Mostly none is lost, and
-// it returns 0.
+// lossDelayLocked returns the random delay that retransmissions add to a packet. It is 0 if the packet is not lost.
 func (n *Net) lossLocked(timeout time.Duration) (delay time.Duration) {
 	for n.loss > 0 && n.rand.Float64() < n.loss {
 		delay += timeout
@@ -109,9 +106,7 @@ type addr string
 func (a addr) Network() string { return "mem" }
 func (a addr) String() string  { return string(a) }
 
-// Dialer returns the function that a host dials with. A dial takes a round trip. If the other host
-// is up and has no listener at the address, it refuses (syscall.ECONNREFUSED). If packets get lost
-// in either direction, the dial goes on until they arrive, or until the context ends.
+// Dialer returns the dial function of a host. A dial takes one round trip. If the other host is up and has no listener at the address, it fails with syscall.ECONNREFUSED. If packets are dropped in either direction, it retries until they arrive or the context is done.
 func (n *Net) Dialer(from string) func(ctx context.Context, address string) (net.Conn, error) {
 	from = hostOf(from)
 	return func(ctx context.Context, address string) (net.Conn, error) { return n.dial(ctx, from, address) }
@@ -119,7 +114,7 @@ func (n *Net) Dialer(from string) func(ctx context.Context, address string) (net
 
 func (n *Net) dial(ctx context.Context, from, address string) (net.Conn, error) {
 	to := hostOf(address)
-	var answered time.Time // when the answer comes to the packet that is under way; zero: none is
+	var answered time.Time // when the reply to the SYN in flight arrives; zero if none is in flight
 	for {
 		n.mu.Lock()
 		now, changed := time.Now(), n.changed
@@ -161,7 +156,7 @@ func (n *Net) connectLocked(from, address string) (net.Conn, error) {
 	return client, nil
 }
 
-// Listen takes an address. If its host was gone, the host is back.
+// Listen listens on an address. It brings back a host that had vanished.
 func (n *Net) Listen(address string) (net.Listener, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -175,8 +170,7 @@ func (n *Net) Listen(address string) (net.Listener, error) {
 	h.listeners[address] = l
 	if h.gone {
 		h.gone = false
-		// The host does not know its old connections. Their other ends learn it now if they have
-		// sent something, else when they send.
+		// The host has lost its old connections. Their other ends get a reset now if they have sent something, and otherwise when they send.
 		for c := range n.connsLocked {
 			if c.peer.vanished && c.out.to == name && c.out.size > 0 {
 				c.in.endLocked(syscall.ECONNRESET)
