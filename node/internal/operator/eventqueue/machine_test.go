@@ -13,7 +13,7 @@ import (
 // once, whichever nodes have seen the reason.
 func TestEachNoticeOnce(t *testing.T) {
 	for seed := range uint64(15) {
-		w := newWorld(t, seed)
+		w := newSimulation(t, seed)
 		w.lost = 0.05
 		for i := range 3 {
 			w.join(fmt.Sprint("n", i))
@@ -69,7 +69,7 @@ func TestEachNoticeOnce(t *testing.T) {
 // has room again. Each comes once, though a node dies.
 func TestRecovered(t *testing.T) {
 	for seed := range uint64(20) {
-		w := newWorld(t, seed)
+		w := newSimulation(t, seed)
 		for i := range 3 {
 			w.join(fmt.Sprint("n", i))
 		}
@@ -104,7 +104,7 @@ func TestRecovered(t *testing.T) {
 // A sliding window begins with its notice, not with a multiple of its length. So a key that is near
 // its limit for long brings no two notices in a moment.
 func TestSlidingWindows(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	n := w.join("n0")
 	began := w.now.Truncate(time.Hour).Add(time.Hour - time.Minute) // the next number begins in a minute
 	w.run(began.Sub(w.now))
@@ -121,7 +121,7 @@ func TestSlidingWindows(t *testing.T) {
 
 // A node that stops hands on what it has. The last one says what is left.
 func TestLeave(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	a, b := w.join("a"), w.join("b")
 	w.down = func() bool { return true }
 	w.run(10 * time.Second)
@@ -143,7 +143,7 @@ func TestLeave(t *testing.T) {
 // Members that are about to stop get no notices, however often gossip still lists them. When they
 // are gone, nobody waits to tell them something.
 func TestSeveralStop(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	m := New(Member{"a", 1}, w.random)
 	others := []Member{{"b", 1}, {"c", 1}, {"d", 1}}
 	m.SetMembers(w.now, others)
@@ -166,7 +166,7 @@ func TestSeveralStop(t *testing.T) {
 
 // A notice is known to be delivered for as long as another one may not follow.
 func TestDeliveredIsKeptLongEnough(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	m := New(Member{"a", 1}, w.random)
 	n := w.notice(1)
 	m.finish(w.now, n.ID(), w.now.Add(time.Hour).UnixMilli())
@@ -183,7 +183,7 @@ func TestDeliveredIsKeptLongEnough(t *testing.T) {
 // A webhook that fails is asked less and less, and does not hold up another one. What is too old is
 // given up.
 func TestFailingWebhook(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
 	tries := 0
 	given := 0
@@ -241,7 +241,7 @@ func TestIDs(t *testing.T) {
 
 // Members that have copies of each other's notices stop at the same time. None relies on the other.
 func TestLeaveTogether(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	a, b := w.join("a"), w.join("b")
 	w.down = func() bool { return true }
 	w.run(10 * time.Second)
@@ -266,7 +266,7 @@ func TestLeaveTogether(t *testing.T) {
 // arrives once, also if its reason lasts.
 func TestAllRestart(t *testing.T) {
 	for seed := range uint64(20) {
-		w := newWorld(t, seed)
+		w := newSimulation(t, seed)
 		for i := range 3 {
 			w.join(fmt.Sprint("n", i))
 		}
@@ -319,7 +319,7 @@ func TestAllRestart(t *testing.T) {
 // A node that comes back after hours does not deliver again what the others have delivered and
 // forgotten.
 func TestLateReturn(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	w.starts = uint64(w.now.UnixNano())
 	a := w.join("a")
 	w.join("b")
@@ -355,7 +355,7 @@ func TestLateReturn(t *testing.T) {
 // A webhook hears when a key has room again and how much it has used then, not what the first
 // notice said.
 func TestRecoveredBody(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
 	n := w.notice(1)
 	n.Mark = Recovered

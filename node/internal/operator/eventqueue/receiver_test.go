@@ -7,7 +7,7 @@ import (
 
 // sent has the machine do a step, answers each delivery, and returns how many there were and what
 // was given up.
-func sent(w *world, m *Machine, r Result, pause time.Duration) (sends int, given []GivenUp) {
+func sent(w *simulation, m *Machine, r Result, pause time.Duration) (sends int, given []GivenUp) {
 	work := m.Step(w.now)
 	for _, d := range work.Sends {
 		if givenUp, _ := m.Sent(w.now, &d, r, pause); givenUp {
@@ -19,7 +19,7 @@ func sent(w *world, m *Machine, r Result, pause time.Duration) (sends int, given
 
 // A webhook that names a pause is left alone for so long, also by notices that come meanwhile.
 func TestAPauseOfTheReceiver(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
 	m.Add(w.now, w.notice(0))
 	if n, _ := sent(w, m, Failed, time.Hour); n != 1 {
@@ -42,7 +42,7 @@ func TestAPauseOfTheReceiver(t *testing.T) {
 
 // A webhook that wants no more notices gets none, until the policies are read again.
 func TestAReceiverThatHasEnded(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
 	sends, given := 0, 0
 	for key := range 10 {
@@ -63,7 +63,7 @@ func TestAReceiverThatHasEnded(t *testing.T) {
 
 // The other members hear of it, so that the webhook gets one notice and not one from each.
 func TestAllHearOfAReceiverThatHasEnded(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	all := []*Machine{New(Member{"a", 1}, w.random), New(Member{"b", 2}, w.random), New(Member{"c", 3}, w.random)}
 	for _, m := range all {
 		var others []Member
@@ -107,7 +107,7 @@ func TestAllHearOfAReceiverThatHasEnded(t *testing.T) {
 // vanish.
 func TestALongStop(t *testing.T) {
 	for _, stop := range []time.Duration{25 * time.Hour, 48 * time.Hour, 400 * 24 * time.Hour} {
-		w := newWorld(t, 1)
+		w := newSimulation(t, 1)
 		m := New(Member{"n0", 1}, w.random)
 		m.Add(w.now, w.notice(0))
 		saved := m.Save(w.now)

@@ -15,18 +15,18 @@ func TestRecordedMessages(t *testing.T) {
 
 // Nodes of different releases must agree on an event's ID and on who delivers it.
 func TestRecordedEventIdentity(t *testing.T) {
-	event := wiretest.Sample[Notice]()
+	scheduled := wiretest.Sample[Notice]()
 	ranked := newRanking([]Member{{"n0", 1}, {"n1", 2}, {"n2", 3}, {"n3", 4}, {"n4", 5}})
-	got := fmt.Appendln(nil, event.ID(), TargetOf("https://hooks.example.com/a"), ranked.of(event.ID().Subject))
+	got := fmt.Appendln(nil, scheduled.ID(), TargetOf("https://hooks.example.com/a"), ranked.of(scheduled.ID().Subject))
 	wiretest.Bytes(t, "identity.txt", got)
 }
 
 func TestRecordedBodies(t *testing.T) {
-	event := wiretest.Sample[Notice]()
+	scheduled := wiretest.Sample[Notice]()
 	var got []byte
 	for _, trigger := range []string{"80%", "denied", "would-deny", "blocked", "recovered", "node-fault"} {
-		event.Mark = trigger
-		got = fmt.Appendf(got, "%s\n", event.Body())
+		scheduled.Mark = trigger
+		got = fmt.Appendf(got, "%s\n", scheduled.Body())
 	}
 	wiretest.Bytes(t, "bodies.jsonl", got)
 }

@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// A world is some nodes, a network that loses messages, and one webhook, in simulated time.
-type world struct {
+// A simulation is some nodes, a network that loses messages, and one webhook, in simulated time.
+type simulation struct {
 	t      *testing.T
 	random *rand.Rand
 	now    time.Time
-	later  []event // sorted by time
+	later  []scheduled // sorted by time
 	nodes  []*simNode
 	starts uint64
 
@@ -25,7 +25,7 @@ type world struct {
 	room    func(key string) bool
 }
 
-type event struct {
+type scheduled struct {
 	at time.Time
 	do func()
 }
@@ -37,14 +37,14 @@ type simNode struct {
 	noted time.Time // when the others notice that it came or died
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
-	return &world{t: t, random: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_800_000_000, 0), got: map[string]int{}, excused: map[string]bool{},
+func newSimulation(t *testing.T, seed uint64) *simulation {
+	return &simulation{t: t, random: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_800_000_000, 0), got: map[string]int{}, excused: map[string]bool{},
 		down: func() bool { return false }, room: func(string) bool { return true }}
 }
 
-func (w *world) in(d time.Duration, do func()) {
-	e := event{w.now.Add(d), do}
-	at, _ := slices.BinarySearchFunc(w.later, e, func(a, b event) int {
+func (w *simulation) in(d time.Duration, do func()) {
+	e := scheduled{w.now.Add(d), do}
+	at, _ := slices.BinarySearchFunc(w.later, e, func(a, b scheduled) int {
 		if a.at.After(b.at) {
 			return 1
 		}
@@ -53,9 +53,11 @@ func (w *world) in(d time.Duration, do func()) {
 	w.later = slices.Insert(w.later, at, e)
 }
 
-func (w *world) delay() time.Duration { return time.Duration(1+w.random.IntN(200)) * time.Millisecond }
+func (w *simulation) delay() time.Duration {
+	return time.Duration(1+w.random.IntN(200)) * time.Millisecond
+}
 
-func (w *world) run(d time.Duration) {
+func (w *simulation) run(d time.Duration) {
 	end := w.now.Add(d)
 	for len(w.later) > 0 && !w.later[0].at.After(end) {
 		e := w.later[0]
@@ -67,7 +69,7 @@ func (w *world) run(d time.Duration) {
 }
 
 // join starts a node, or starts one again.
-func (w *world) join(name string) *simNode {
+func (w *simulation) join(name string) *simNode {
 	w.starts++
 	n := &simNode{Member: Member{name, w.starts}, alive: true}
 	n.Machine = New(n.Member, rand.New(rand.NewPCG(w.starts, 2)))
@@ -85,7 +87,7 @@ func (w *world) join(name string) *simNode {
 }
 
 // kill ends a node at once. What it has delivered and not told yet may arrive again.
-func (w *world) kill(n *simNode) {
+func (w *simulation) kill(n *simNode) {
 	for _, ids := range n.tell {
 		for _, id := range ids {
 			w.excused[id.String()] = true
@@ -94,7 +96,7 @@ func (w *world) kill(n *simNode) {
 	n.alive, n.noted = false, w.now.Add(2*time.Second+10*w.delay())
 }
 
-func (w *world) live() (list []*simNode) {
+func (w *simulation) live() (list []*simNode) {
 	for _, n := range w.nodes {
 		if n.alive {
 			list = append(list, n)
@@ -103,7 +105,7 @@ func (w *world) live() (list []*simNode) {
 	return list
 }
 
-func (w *world) step(n *simNode) {
+func (w *simulation) step(n *simNode) {
 	var others []Member
 	for _, o := range w.nodes {
 		if o != n && o.Name != n.Name && o.alive != w.now.Before(o.noted) {
@@ -115,7 +117,7 @@ func (w *world) step(n *simNode) {
 	w.do(n, n.Step(w.now))
 }
 
-func (w *world) do(n *simNode, work Work) {
+func (w *simulation) do(n *simNode, work Work) {
 	for _, a := range work.Asks {
 		w.ask(n, a)
 	}
@@ -131,7 +133,7 @@ func (w *world) do(n *simNode, work Work) {
 }
 
 // ask carries a question and its answer, as JSON. Either may be lost.
-func (w *world) ask(n *simNode, a Ask) {
+func (w *simulation) ask(n *simNode, a Ask) {
 	question, err := json.Marshal(a.Question)
 	if err != nil {
 		w.t.Fatal(err)
@@ -165,7 +167,7 @@ func (w *world) ask(n *simNode, a Ask) {
 }
 
 // post delivers a notice. A node that dies before it hears of its success cannot tell the others.
-func (w *world) post(n *simNode, d Delivery) {
+func (w *simulation) post(n *simNode, d Delivery) {
 	if !n.alive {
 		return
 	}
@@ -191,7 +193,7 @@ func (w *world) post(n *simNode, d Delivery) {
 }
 
 // notice returns a notice of a key that is denied now, with windows of a minute.
-func (w *world) notice(key int) Notice {
+func (w *simulation) notice(key int) Notice {
 	n := Notice{Policy: "shop", Target: "t", Mark: "denied", Rule: "all", Key: fmt.Sprint("user=", key), Limit: "5/1m", Seen: w.now.UnixMilli()}
 	n.Window = n.Seen / 60_000
 	n.Until = (n.Window + 1) * 60_000
