@@ -81,7 +81,7 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 	s.state.Track(records.Bytes, s.policies.Bytes)
 	records.SetBudget(s.state.Admit)
 	s.policies.SetBudget(s.state)
-	s.notices = notify.New(notify.Config{
+	s.notifier = notify.New(notify.Config{
 		Self:     eventqueue.Member{Name: c.Name, StartID: startID},
 		Data:     c.Data,
 		Private:  c.NotifyPrivate,
@@ -100,7 +100,7 @@ func (s *Server) startChecker() {
 		Node:       s.node,
 		Directory:  s.records,
 		Usage:      s.usage,
-		Notifier:   s.notices,
+		Notifier:   s.notifier,
 		Watchers:   &s.blockWatchers,
 		LogDenials: c.LogDenials,
 		Log:        s.logger("usage"),
@@ -126,7 +126,7 @@ func (s *Server) newReporter() *status.Reporter {
 		Name:            s.c.Name,
 		Node:            s.node,
 		Recorder:        s.usage,
-		Notifier:        s.notices,
+		Notifier:        s.notifier,
 		Certificate:     s.cert,
 		CertificatePath: s.c.TLSCert,
 		LivePeers:       s.manager.LivePeers,
@@ -156,7 +156,7 @@ func (s *Server) handlePeerQueries() {
 	s.manager.HandleQueries(s.peers)
 	s.status.HandleQueries(s.peers)
 	s.history.HandleQueries(s.peers)
-	s.peers.HandleQuery(peer.QueryNotices, peerjson.Answers(eventqueue.MaxValues, s.notices.Answer))
+	s.peers.HandleQuery(peer.QueryNotices, peerjson.Answers(eventqueue.MaxValues, s.notifier.Answer))
 }
 
 func (s *Server) newPortalBackend() *portal.Backend {

@@ -51,7 +51,7 @@ type Server struct {
 	node     *node.Node
 	manager  *manage.Manager
 	records  *enforce.Directory
-	notices  *notify.Noticer
+	notifier *notify.Notifier
 	access   *accessSet
 	checker  enforce.Checker // the node, and what operators say
 	usage    *usage.Recorder
@@ -147,7 +147,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.status = s.newReporter()
 	go watch.Follow(s.node.SetMaxLines, s.node.LineBytes, func() int { return s.node.Gossip().View().CountLive() }, s.running.Done())
 	go s.manager.Run(s.running)
-	s.notices.Start(s.node, s.node.Gossip().View)
+	s.notifier.Start(s.node, s.node.Gossip().View)
 	if c.NoNetwork {
 		s.awaitLoneStart()
 		return s, nil
@@ -224,7 +224,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 func (s *Server) open(ports listeners) {
 	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), Screen: s.doors.auth.Screen, MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.shares.Of(resources.Checks, resources.Connections), Bodies: s.shares.Of(resources.Checks, resources.Messages)})
-	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.Override, Hash: s.records.Hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.manager, Link: s.portalLink, Persistent: s.c.Data != "", MissingSince: s.notices.MissingSince, Notices: s.notices, Usage: s.status.Usage, History: s.History, HistoryStats: s.history.Stats, ReloadFailed: s.policies.Failed,
+	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.Override, Hash: s.records.Hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.manager, Link: s.portalLink, Persistent: s.c.Data != "", MissingSince: s.notifier.MissingSince, Notices: s.notifier, Usage: s.status.Usage, History: s.History, HistoryStats: s.history.Stats, ReloadFailed: s.policies.Failed,
 		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
 		Requests: s.shares.Of(resources.Admin, resources.Requests), Messages: s.shares.Of(resources.Admin, resources.Messages), Shares: s.budgetStats})
 	if s.c.TLSClientCA != "" {

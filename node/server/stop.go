@@ -53,7 +53,7 @@ func (s *Server) Stop(drain time.Duration) error {
 	}
 	s.history.HandOver(ctx, s.c.LeaveTimeout/5)
 	s.saving.Go(s.history.Stop)
-	s.notices.Stop(ctx)
+	s.notifier.Stop(ctx)
 	keep(s.node.Leave(ctx))
 	if !s.c.NoNetwork {
 		keep(s.peers.Shutdown(ctx))

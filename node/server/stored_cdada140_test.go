@@ -77,7 +77,7 @@ func TestOperatorDataOfCdada140Opens(t *testing.T) {
 		if want := map[string]string{"user=13": "guesses passwords", "ip=203.0.113.0/24": ""}; !maps.Equal(blocks, want) {
 			t.Errorf("blocks and their reasons: got %v, want %v", blocks, want)
 		}
-		if saved := s.notices.Saved(time.Now()); len(saved.Waiting) != 1 {
+		if saved := s.notifier.Saved(time.Now()); len(saved.Waiting) != 1 {
 			t.Errorf("webhook events: got %+v, want one undelivered", saved)
 		}
 	})

@@ -113,7 +113,7 @@ func TestDataOfFormat2Opens(t *testing.T) {
 		}
 
 		// A notice that a webhook did not take is sent again, one that it took is not.
-		if saved := s.notices.Saved(time.Now()); len(saved.Waiting) != 5 || len(saved.Done) != 1 {
+		if saved := s.notifier.Saved(time.Now()); len(saved.Waiting) != 5 || len(saved.Done) != 1 {
 			t.Errorf("notices: %+v", saved)
 		}
 

@@ -21,8 +21,8 @@ type Checker struct {
 	*node.Node
 	*Directory
 	usage *usage.Recorder
-	// notices hears of answers that webhooks want to know of.
-	notices  *notify.Noticer
+	// notifier hears of answers that webhooks want to know of.
+	notifier *notify.Notifier
 	denials  *denialLog
 	watchers *BlockWatchers
 }
@@ -32,7 +32,7 @@ type Config struct {
 	Node      *node.Node
 	Directory *Directory
 	Usage     *usage.Recorder
-	Notifier  *notify.Noticer
+	Notifier  *notify.Notifier
 	Watchers  *BlockWatchers
 	// LogDenials is the maximum number of denials logged per minute. With 0 or less, none are.
 	LogDenials int
@@ -45,7 +45,7 @@ func New(c Config) Checker {
 		Node:      c.Node,
 		Directory: c.Directory,
 		usage:     c.Usage,
-		notices:   c.Notifier,
+		notifier:  c.Notifier,
 		denials:   newDenialLog(c.LogDenials, time.Now(), c.Log),
 		watchers:  c.Watchers,
 	}
@@ -85,7 +85,7 @@ func (s Checker) check(r *transport.Request) {
 
 // decide asks the node, and compares the answers with the marks of webhooks.
 func (s Checker) decide(r *transport.Request) {
-	if w := s.notices.Watcher(); w != nil {
+	if w := s.notifier.Watcher(); w != nil {
 		w.Check(s.Node, r)
 		return
 	}
@@ -107,7 +107,7 @@ func (s Checker) knownDenied(r *transport.Request) bool {
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
 		denied := s.Node.Denied(r)
-		if w := s.notices.Watcher(); denied && w != nil {
+		if w := s.notifier.Watcher(); denied && w != nil {
 			w.Look(r)
 		}
 		return denied
@@ -263,7 +263,7 @@ const blockedRetry = time.Minute
 // deny returns the answer to a blocked check, and has webhooks hear of it. The answer names the
 // first limit that may deny.
 func (s Checker) deny(c *transport.Check, b *overrides.Record) transport.Decision {
-	if w := s.notices.Watcher(); w != nil {
+	if w := s.notifier.Watcher(); w != nil {
 		w.Blocked(c, s.deniedKey(c), b)
 	}
 	by := 0

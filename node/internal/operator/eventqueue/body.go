@@ -34,32 +34,32 @@ type faultData struct {
 }
 
 // The marks that have a type of their own. All others are percentages.
-var types = map[string]string{"denied": "limit.denied", "would-deny": "limit.would-deny", "blocked": "key.blocked", Recovered: "limit.recovered", "node-fault": "node.fault"}
+var bodyTypes = map[string]string{"denied": "limit.denied", "would-deny": "limit.would-deny", "blocked": "key.blocked", Recovered: "limit.recovered", "node-fault": "node.fault"}
 
 // Body returns the JSON for the webhook.
-func (n *Notice) Body() []byte {
-	b := body{Type: types[n.Mark], Timestamp: shown(n.since().UnixMilli())}
-	if strings.HasSuffix(n.Mark, "%") {
+func (n *Event) Body() []byte {
+	b := body{Type: bodyTypes[n.Trigger], Timestamp: bodyTime(n.since().UnixMilli())}
+	if strings.HasSuffix(n.Trigger, "%") {
 		b.Type = "limit.near"
 	}
 	if b.Type == "node.fault" {
-		b.Data = faultData{Policy: n.Policy, At: n.Mark, Node: n.Key, Cause: n.Rule, Text: n.Text}
+		b.Data = faultData{Policy: n.Policy, At: n.Trigger, Node: n.Key, Cause: n.Rule, Text: n.Text}
 		return marshal(b)
 	}
-	data := limitData{Policy: n.Policy, Rule: n.Rule, Key: n.Key, Limit: n.Limit, At: n.Mark, Allowed: n.Most, Until: shown(n.Until)}
-	if n.Most > 0 {
-		left := n.Most - min(n.Used, n.Most)
+	data := limitData{Policy: n.Policy, Rule: n.Rule, Key: n.Key, Limit: n.Limit, At: n.Trigger, Allowed: n.Max, Until: bodyTime(n.Until)}
+	if n.Max > 0 {
+		left := n.Max - min(n.Used, n.Max)
 		data.Used, data.Remaining = &n.Used, &left
 	}
 	b.Data = data
 	return marshal(b)
 }
 
-// lastShown is the last time that JSON can have.
-var lastShown = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC).UnixMilli()
+// maxBodyTime is the last time that JSON can have.
+var maxBodyTime = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC).UnixMilli()
 
-// shown returns a time of a notice for its body. Another member or a file may have said any number.
-func shown(ms int64) time.Time { return time.UnixMilli(min(max(ms, 0), lastShown)).UTC() }
+// bodyTime returns a time of a notice for its body. Another member or a file may have said any number.
+func bodyTime(ms int64) time.Time { return time.UnixMilli(min(max(ms, 0), maxBodyTime)).UTC() }
 
 // TestBody returns the JSON of a message that only shows that a webhook works.
 func TestBody(now time.Time, policy, node string) []byte {

@@ -66,7 +66,7 @@ func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration
 
 // endOf returns the ID of a notice that no webhook gets. When it is done, the webhook wants no more
 // notices. So the members tell each other that a webhook has ended as they tell what was delivered.
-func endOf(target string) ID { return (&Notice{Target: target}).ID() }
+func endOf(target string) ID { return (&Event{Target: target}).ID() }
 
 // forEver is until when a webhook has ended, unless Reopen is called.
 const forEver = math.MaxInt64
@@ -90,14 +90,14 @@ func (m *Machine) giveUp(now time.Time, d *Delivery) {
 }
 
 // Peeked takes in how much of its limit a key has used, and whether it has room again.
-func (m *Machine) Peeked(now time.Time, d *Delivery, used uint32, hasRoom bool) {
+func (m *Machine) Peeked(now time.Time, d *Delivery, used uint32, hasRecovered bool) {
 	w := m.waiting[d.ID]
 	if w == nil {
 		return
 	}
 	w.peeking = false
-	if hasRoom {
-		w.next, w.Used, w.RoomSince = now, used, now.UnixMilli()
+	if hasRecovered {
+		w.next, w.Used, w.RecoveredAt = now, used, now.UnixMilli()
 		return
 	}
 	w.next = now.Add(w.pause)

@@ -138,7 +138,7 @@ func (m *Machine) Rest() (rest []Delivery, busy bool) {
 }
 
 // Add takes in a notice that this node has a reason for, unless it is known.
-func (m *Machine) Add(now time.Time, n Notice) {
+func (m *Machine) Add(now time.Time, n Event) {
 	id := n.ID()
 	if _, known := m.doneUntil(id, &n); !known && m.waiting[id] == nil && m.keep(now, id, n) == nil {
 		m.Count(n.Policy, "dropped", 1)
@@ -149,7 +149,7 @@ func (m *Machine) Add(now time.Time, n Notice) {
 // before, which was delivered or waits. A window that slides has no beginning, but the number in
 // the ID changes at fixed times. So a key that stays near its limit could otherwise get two notices
 // in a moment.
-func (m *Machine) doneUntil(id ID, n *Notice) (until int64, known bool) {
+func (m *Machine) doneUntil(id ID, n *Event) (until int64, known bool) {
 	before := ID{id.Subject, id.Window - 1}
 	until = max(m.done[id].until, m.done[before].until)
 	if w := m.waiting[before]; w != nil {
@@ -159,21 +159,21 @@ func (m *Machine) doneUntil(id ID, n *Notice) (until int64, known bool) {
 }
 
 // keep has a notice wait. It returns nil if there is no room.
-func (m *Machine) keep(now time.Time, id ID, n Notice) *waiting {
-	if n.Mark == Recovered { // a key that stays near its limit for long is to recover once
+func (m *Machine) keep(now time.Time, id ID, n Event) *waiting {
+	if n.Trigger == Recovered { // a key that stays near its limit for long is to recover once
 		if w := m.waiting[ID{id.Subject, id.Window - 1}]; w != nil {
 			m.finish(now, w.ID, w.Until)
 		}
 	}
 	t := m.target(n.Target)
-	if t.waiting[n.Mark == Recovered] >= maxPerTarget || len(m.waiting) >= maxWaiting {
+	if t.waiting[n.Trigger == Recovered] >= maxPerTarget || len(m.waiting) >= maxWaiting {
 		return nil
 	}
 	m.changes++
 	delete(m.done, id)
 	w := &waiting{Delivery: Delivery{id, n}, next: now}
 	m.waiting[id] = w
-	t.waiting[n.Mark == Recovered]++
+	t.waiting[n.Trigger == Recovered]++
 	return w
 }
 
@@ -182,7 +182,7 @@ func (m *Machine) drop(id ID) {
 	m.changes++
 	w := m.waiting[id]
 	delete(m.waiting, id)
-	m.target(w.Target).waiting[w.Mark == Recovered]--
+	m.target(w.Target).waiting[w.Trigger == Recovered]--
 }
 
 // finish forbids notices with this ID for reasons that were seen before a time: one was delivered
@@ -207,7 +207,7 @@ func (m *Machine) finish(now time.Time, id ID, until int64) {
 		return
 	}
 	m.drop(id)
-	if w.Below > 0 && w.Mark != Recovered { // the webhook also wants to hear when the key has room again
+	if w.Below > 0 && w.Trigger != Recovered { // the webhook also wants to hear when the key has room again
 		m.Add(now, w.recovery())
 	}
 }

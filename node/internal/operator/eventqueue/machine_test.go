@@ -217,14 +217,14 @@ func TestFailingWebhook(t *testing.T) {
 }
 
 func TestIDs(t *testing.T) {
-	n := Notice{Policy: "shop", Target: TargetOf("https://example.com"), Mark: "80%", Rule: "all", Key: "user=42", Limit: "5/1m", Window: 7}
+	n := Event{Policy: "shop", Target: TargetOf("https://example.com"), Trigger: "80%", Rule: "all", Key: "user=42", Limit: "5/1m", Window: 7}
 	text, err := n.ID().MarshalText()
 	var id ID
 	if err != nil || id.UnmarshalText(text) != nil || id != n.ID() {
 		t.Errorf("%s is read as %v", text, id)
 	}
-	for _, change := range []func(*Notice){
-		func(n *Notice) { n.Policy, n.Target = "shop"+n.Target[:1], n.Target[1:] }, func(n *Notice) { n.Mark = "90%" }, func(n *Notice) { n.Case = 1 }, func(n *Notice) { n.Window++ },
+	for _, change := range []func(*Event){
+		func(n *Event) { n.Policy, n.Target = "shop"+n.Target[:1], n.Target[1:] }, func(n *Event) { n.Trigger = "90%" }, func(n *Event) { n.Instance = 1 }, func(n *Event) { n.Window++ },
 	} {
 		other := n
 		change(&other)
@@ -358,8 +358,8 @@ func TestRecoveredBody(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
 	n := w.notice(1)
-	n.Mark = Recovered
-	n.Most = 5
+	n.Trigger = Recovered
+	n.Max = 5
 	n.Used = 4
 	m.Add(w.now, n)
 	for range 10 {
@@ -382,7 +382,7 @@ func TestRecoveredBody(t *testing.T) {
 // The times of a notice come from another member or from a file, so they may be anything.
 func TestABodyOfAnyTime(t *testing.T) {
 	for _, ms := range []int64{math.MinInt64, -1 << 50, 1 << 50, math.MaxInt64} {
-		n := Notice{Mark: "denied", Seen: ms, Until: ms, RoomSince: ms}
+		n := Event{Trigger: "denied", Seen: ms, Until: ms, RecoveredAt: ms}
 		if body := n.Body(); !json.Valid(body) {
 			t.Errorf("at %d: %s", ms, body)
 		}

@@ -10,28 +10,28 @@ import (
 	"time"
 )
 
-// A Notice is what one webhook is told once. Times are Unix milliseconds.
-type Notice struct {
-	Policy string `json:"policy"`
-	Target string `json:"target"`         // the hash of the webhook's URL, see TargetOf
-	Mark   string `json:"mark"`           // a word of `at`: 80%, denied, …
-	Rule   string `json:"rule,omitempty"` // of a fault: its cause
-	Key    string `json:"key,omitempty"`  // of a fault: the node's name
-	Limit  string `json:"limit,omitempty"`
-	// Case tells notices apart that are otherwise equal: two blocks of one key, or two runs of one
+// A Event is what one webhook is told once. Times are Unix milliseconds.
+type Event struct {
+	Policy  string `json:"policy"`
+	Target  string `json:"target"`         // the hash of the webhook's URL, see TargetOf
+	Trigger string `json:"mark"`           // a word of `at`: 80%, denied, …
+	Rule    string `json:"rule,omitempty"` // of a fault: its cause
+	Key     string `json:"key,omitempty"`  // of a fault: the node's name
+	Limit   string `json:"limit,omitempty"`
+	// Instance tells notices apart that are otherwise equal: two blocks of one key, or two runs of one
 	// node.
-	Case uint64 `json:"case,omitempty"`
+	Instance uint64 `json:"case,omitempty"`
 
 	// Window is the number of the limit's window. There is one notice for each.
 	Window int64 `json:"window,omitempty"`
 	// Seen is when a node saw the reason. Until Until there is no other notice of the same kind.
 	Seen  int64 `json:"seen"`
 	Until int64 `json:"until"`
-	// RoomSince is when a key was found to have room again. 0: it has none, or the notice is about
+	// RecoveredAt is when a key was found to have room again. 0: it has none, or the notice is about
 	// something else.
-	RoomSince int64 `json:"room_since,omitempty"`
+	RecoveredAt int64 `json:"room_since,omitempty"`
 
-	Most uint32 `json:"most,omitempty"` // hits that the limit allows
+	Max  uint32 `json:"most,omitempty"` // hits that the limit allows
 	Used uint32 `json:"used,omitempty"` // hits that were spent when the reason was seen
 	// Below is not 0 if another notice is to follow when less than so many percent are used.
 	Below int    `json:"below,omitempty"`
@@ -52,12 +52,12 @@ type ID struct {
 type Subject [16]byte
 
 // ID returns the notice's ID.
-func (n *Notice) ID() ID {
+func (n *Event) ID() ID {
 	var text []byte
-	for _, s := range []string{n.Policy, n.Target, n.Mark, n.Rule, n.Key, n.Limit} {
+	for _, s := range []string{n.Policy, n.Target, n.Trigger, n.Rule, n.Key, n.Limit} {
 		text = append(binary.AppendUvarint(text, uint64(len(s))), s...)
 	}
-	sum := sha256.Sum256(binary.BigEndian.AppendUint64(text, n.Case))
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(text, n.Instance))
 	return ID{Subject(sum[:16]), n.Window}
 }
 
@@ -94,17 +94,17 @@ func (id *ID) UnmarshalText(text []byte) error {
 }
 
 // window returns the length of the limit's window.
-func (n *Notice) window() time.Duration { return time.Duration(n.Until-n.Seen) * time.Millisecond }
+func (n *Event) window() time.Duration { return time.Duration(n.Until-n.Seen) * time.Millisecond }
 
 // deliverable reports whether the notice is true already.
-func (n *Notice) deliverable() bool { return n.Mark != Recovered || n.RoomSince > 0 }
+func (n *Event) deliverable() bool { return n.Trigger != Recovered || n.RecoveredAt > 0 }
 
 // since returns when the notice became true.
-func (n *Notice) since() time.Time { return time.UnixMilli(max(n.Seen, n.RoomSince)) }
+func (n *Event) since() time.Time { return time.UnixMilli(max(n.Seen, n.RecoveredAt)) }
 
 // recovery returns the notice that follows this one.
-func (n *Notice) recovery() Notice {
+func (n *Event) recovery() Event {
 	r := *n
-	r.Mark = Recovered
+	r.Trigger = Recovered
 	return r
 }

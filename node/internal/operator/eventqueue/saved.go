@@ -17,10 +17,10 @@ import (
 
 // Saved is what a node keeps on disk, so that a cluster whose nodes all stop sends each notice once.
 type Saved struct {
-	Format  int      `json:"stint_notices"` // 1
-	SavedMS int64    `json:"saved_ms"`
-	Waiting []Notice `json:"waiting"`
-	Done    []Done   `json:"done"`
+	Format  int     `json:"stint_notices"` // 1
+	SavedMS int64   `json:"saved_ms"`
+	Waiting []Event `json:"waiting"`
+	Done    []Done  `json:"done"`
 }
 
 // Changes grows with each change of what Save returns.
@@ -32,7 +32,7 @@ func (m *Machine) Save(now time.Time) Saved {
 	// them. So they keep their date.
 	s := Saved{Format: 1, SavedMS: cmp.Or(m.restored.SavedMS, now.UnixMilli()), Waiting: slices.Clone(m.restored.Waiting)}
 	for _, w := range m.waiting {
-		s.Waiting = append(s.Waiting, w.Notice)
+		s.Waiting = append(s.Waiting, w.Event)
 	}
 	for id, d := range m.done {
 		s.Done = append(s.Done, Done{id, d.until})

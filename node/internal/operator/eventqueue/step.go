@@ -38,7 +38,7 @@ type Ask struct {
 // A Delivery is a notice with its ID.
 type Delivery struct {
 	ID ID
-	Notice
+	Event
 }
 
 // A GivenUp is a notice that is not delivered any more.
@@ -134,8 +134,8 @@ const tooOld = "the event expired"
 func (m *Machine) mayDeliver(now time.Time, w *waiting) bool {
 	p := m.ranking.of(w.ID.Subject)
 	if p.first != m.self {
-		if a := m.ask(p.first.Name); a != nil && len(a.Notices) < maxBatch {
-			a.Notices = append(a.Notices, w.Notice)
+		if a := m.ask(p.first.Name); a != nil && len(a.Events) < maxBatch {
+			a.Events = append(a.Events, w.Event)
 			w.next = now.Add(min(handInFirst<<min(w.asked, 10), handInMost))
 			w.asked++
 		}
@@ -148,7 +148,7 @@ func (m *Machine) mayDeliver(now time.Time, w *waiting) bool {
 		return true
 	}
 	if a := m.ask(p.second.Name); a != nil && len(a.Claims) < maxBatch {
-		a.Claims = append(a.Claims, w.Notice)
+		a.Claims = append(a.Claims, w.Event)
 		w.next = now.Add(claimPause)
 		w.asked++
 	}

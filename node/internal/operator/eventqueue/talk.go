@@ -7,11 +7,11 @@ import (
 
 // A Question is what one member tells another, and what it wants to know.
 type Question struct {
-	// Notices are for the other member to deliver.
-	Notices []Notice `json:"notices,omitempty"`
+	// Events are for the other member to deliver.
+	Events []Event `json:"notices,omitempty"`
 	// Claims are notices that the sender is about to deliver, unless the answer says that they are
 	// done or busy.
-	Claims []Notice `json:"claims,omitempty"`
+	Claims []Event `json:"claims,omitempty"`
 	// Done were delivered.
 	Done []Done `json:"done,omitempty"`
 }
@@ -35,8 +35,8 @@ func (m *Machine) Answer(now time.Time, q *Question) (r Reply) {
 	for _, d := range q.Done {
 		m.finish(now, d.ID, d.Until)
 	}
-	for i, n := range slices.Concat(q.Notices, q.Claims) {
-		id, claimed := n.ID(), i >= len(q.Notices)
+	for i, n := range slices.Concat(q.Events, q.Claims) {
+		id, claimed := n.ID(), i >= len(q.Events)
 		w := m.waiting[id]
 		if until, known := m.doneUntil(id, &n); known {
 			r.Done = append(r.Done, Done{id, until})
@@ -51,7 +51,7 @@ func (m *Machine) Answer(now time.Time, q *Question) (r Reply) {
 		}
 		switch {
 		case claimed && w != nil:
-			w.Notice, w.yield, w.next = n, now.Add(yieldTime), now.Add(handInFirst)
+			w.Event, w.yield, w.next = n, now.Add(yieldTime), now.Add(handInFirst)
 		case w == nil && !m.leaving && !claimed:
 			m.Count(n.Policy, "dropped", 1)
 			r.Done = append(r.Done, Done{id, n.Until})
@@ -85,7 +85,7 @@ func (m *Machine) Heard(now time.Time, a *Ask, r *Reply) {
 		m.rank(now)
 		return
 	}
-	for i, n := range slices.Concat(a.Claims, a.Notices) {
+	for i, n := range slices.Concat(a.Claims, a.Events) {
 		w := m.waiting[n.ID()]
 		switch {
 		case w == nil:

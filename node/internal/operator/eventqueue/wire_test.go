@@ -15,17 +15,17 @@ func TestRecordedMessages(t *testing.T) {
 
 // Nodes of different releases must agree on an event's ID and on who delivers it.
 func TestRecordedEventIdentity(t *testing.T) {
-	scheduled := wiretest.Sample[Notice]()
+	scheduled := wiretest.Sample[Event]()
 	ranked := newRanking([]Member{{"n0", 1}, {"n1", 2}, {"n2", 3}, {"n3", 4}, {"n4", 5}})
 	got := fmt.Appendln(nil, scheduled.ID(), TargetOf("https://hooks.example.com/a"), ranked.of(scheduled.ID().Subject))
 	wiretest.Bytes(t, "identity.txt", got)
 }
 
 func TestRecordedBodies(t *testing.T) {
-	scheduled := wiretest.Sample[Notice]()
+	scheduled := wiretest.Sample[Event]()
 	var got []byte
 	for _, trigger := range []string{"80%", "denied", "would-deny", "blocked", "recovered", "node-fault"} {
-		scheduled.Mark = trigger
+		scheduled.Trigger = trigger
 		got = fmt.Appendf(got, "%s\n", scheduled.Body())
 	}
 	wiretest.Bytes(t, "bodies.jsonl", got)

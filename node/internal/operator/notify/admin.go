@@ -21,7 +21,7 @@ const (
 )
 
 // Test sends a message to each webhook of the policies, once.
-func (n *Noticer) Test(ctx context.Context) []admin.NoticeTest {
+func (n *Notifier) Test(ctx context.Context) []admin.NoticeTest {
 	ctx, cancel := context.WithTimeout(ctx, testMost)
 	defer cancel()
 	var tests []admin.NoticeTest
@@ -44,7 +44,7 @@ func (n *Noticer) Test(ctx context.Context) []admin.NoticeTest {
 }
 
 // Counts returns the counters of each policy.
-func (n *Noticer) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
+func (n *Notifier) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.machine.Counts()

@@ -10,7 +10,7 @@ import (
 )
 
 // checkSecrets warns of files that cannot be used, before the first notice needs them.
-func (n *Noticer) checkSecrets(all []*policy.Policy) {
+func (n *Notifier) checkSecrets(all []*policy.Policy) {
 	for _, p := range all {
 		for _, to := range p.Notify() {
 			if to.SecretFile == "" {
@@ -25,7 +25,7 @@ func (n *Noticer) checkSecrets(all []*policy.Policy) {
 }
 
 // deliver sends a notice once.
-func (n *Noticer) deliver(d eventqueue.Delivery) {
+func (n *Notifier) deliver(d eventqueue.Delivery) {
 	result, why := eventqueue.Stranger, "no policy on this node has this webhook"
 	busy := &webhook.BusyError{}
 	if to := n.find(&d); to != nil {
@@ -60,7 +60,7 @@ func (n *Noticer) deliver(d eventqueue.Delivery) {
 }
 
 // find returns the webhook of a notice; nil: the policy has it no more, or not yet.
-func (n *Noticer) find(d *eventqueue.Delivery) *policy.Notification {
+func (n *Notifier) find(d *eventqueue.Delivery) *policy.Notification {
 	for _, p := range n.c.Policies.All() {
 		if p.Name != d.Policy {
 			continue
@@ -75,7 +75,7 @@ func (n *Noticer) find(d *eventqueue.Delivery) *policy.Notification {
 }
 
 // hostOf returns as much of a notice's webhook as may be shown.
-func (n *Noticer) hostOf(d *eventqueue.Delivery) string {
+func (n *Notifier) hostOf(d *eventqueue.Delivery) string {
 	if to := n.find(d); to != nil {
 		return webhook.Host(to.URL)
 	}
@@ -83,15 +83,15 @@ func (n *Noticer) hostOf(d *eventqueue.Delivery) string {
 }
 
 // giveUp writes down a notice that could not be delivered.
-func (n *Noticer) giveUp(d *eventqueue.Delivery, why string) {
+func (n *Notifier) giveUp(d *eventqueue.Delivery, why string) {
 	log := n.c.Log.With("policy", d.Policy, "webhook", n.hostOf(d), "why", why)
 	if n.undelivered == nil {
-		log.Error("webhook event dropped", "key", d.Key, "at", d.Mark,
+		log.Error("webhook event dropped", "key", d.Key, "at", d.Trigger,
 			"hint", "set --data to keep undelivered events")
 		return
 	}
 	if err := n.undelivered.Add(time.Now(), n.hostOf(d), why, webhook.Message{ID: d.ID.String(), Body: d.Body()}); err != nil {
-		log.Error("webhook event dropped", "key", d.Key, "at", d.Mark, "error", err)
+		log.Error("webhook event dropped", "key", d.Key, "at", d.Trigger, "error", err)
 		return
 	}
 	n.sayGivenUp.Do(func() { log.Warn("undelivered webhook events written to file", "file", n.undelivered.Path()) })

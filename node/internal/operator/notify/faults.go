@@ -27,9 +27,9 @@ type faults struct {
 
 // look returns all faults that have lasted for so long that people want to know. Each names its
 // node, the run of the node, the cause and a text.
-func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle) (list []eventqueue.Notice) {
+func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle) (list []eventqueue.Event) {
 	live, since := map[string]uint64{}, map[[2]string]time.Time{}
-	add := func(x eventqueue.Notice, after time.Duration) {
+	add := func(x eventqueue.Event, after time.Duration) {
 		of := [2]string{x.Key, x.Rule}
 		since[of] = f.since[of]
 		if since[of].IsZero() {
@@ -47,13 +47,13 @@ func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle)
 			live[m.Name] = m.StartID
 		case m.State == members.Dead && seen: // it said no goodbye, and nobody has given it up
 			live[m.Name] = startID
-			add(eventqueue.Notice{Key: m.Name, Case: startID, Rule: missing, Text: "the node stopped responding without a graceful shutdown"}, missingAfter)
+			add(eventqueue.Event{Key: m.Name, Instance: startID, Rule: missing, Text: "the node stopped responding without a graceful shutdown"}, missingAfter)
 		}
 	}
 	self, _ := v.Get(v.Self)
 	for _, o := range obstacles {
 		if o.Cause != node.CauseLeaving {
-			add(eventqueue.Notice{Key: v.Self, Case: self.StartID, Rule: string(o.Cause), Text: o.Text}, unreadyAfter)
+			add(eventqueue.Event{Key: v.Self, Instance: self.StartID, Rule: string(o.Cause), Text: o.Text}, unreadyAfter)
 		}
 	}
 	f.live, f.since = live, since

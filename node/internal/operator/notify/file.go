@@ -10,11 +10,11 @@ import (
 // With Config.Data a node keeps on disk which notices wait and which were delivered. Without that,
 // a cluster that is stopped whole would forget the first, and send the second again.
 
-// saveNoticesEvery is how often that is written at most.
-const saveNoticesEvery = time.Second
+// saveInterval is how often that is written at most.
+const saveInterval = time.Second
 
 // restore reads what the node knew before it was stopped.
-func (n *Noticer) restore(path string) {
+func (n *Notifier) restore(path string) {
 	n.path = path
 	saved, err := eventqueue.Read(path)
 	if err != nil {
@@ -33,14 +33,14 @@ func (n *Noticer) restore(path string) {
 }
 
 // Saved returns what the node is to know after a restart.
-func (n *Noticer) Saved(now time.Time) eventqueue.Saved {
+func (n *Notifier) Saved(now time.Time) eventqueue.Saved {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.machine.Save(now)
 }
 
 // save writes what has changed since the last time.
-func (n *Noticer) save(now time.Time, _ bool) error {
+func (n *Notifier) save(now time.Time, _ bool) error {
 	n.mu.Lock()
 	changes := n.machine.Changes()
 	n.mu.Unlock()

@@ -37,8 +37,8 @@ import (
 )
 
 const (
-	// noticeEvery is how often the noticer looks at what was seen.
-	noticeEvery = 250 * time.Millisecond
+	// stepInterval is how often the noticer looks at what was seen.
+	stepInterval = 250 * time.Millisecond
 	// faultsEvery is how often it looks for faults.
 	faultsEvery = time.Second
 	// handOverMost is how long a node that stops waits for the answers of webhooks, and for members
@@ -65,8 +65,8 @@ type Node interface {
 	Obstacles() []node.Obstacle
 }
 
-// A Noticer sends the notices of one node.
-type Noticer struct {
+// A Notifier sends the notices of one node.
+type Notifier struct {
 	c           Config
 	node        Node
 	view        func() *members.View
@@ -96,8 +96,8 @@ type Noticer struct {
 }
 
 // New reads the notices that were saved. Nothing is sent before Start.
-func New(c Config) *Noticer {
-	n := &Noticer{
+func New(c Config) *Notifier {
+	n := &Notifier{
 		c: c, sender: webhook.NewSender(c.Private),
 		machine:    eventqueue.New(c.Self, rand.New(rand.NewPCG(c.Self.StartID, rand.Uint64()))),
 		sayGivenUp: rate.Sometimes{Interval: time.Minute}, again: make(chan struct{}, 1), ended: make(chan struct{}),
@@ -111,20 +111,20 @@ func New(c Config) *Noticer {
 }
 
 // Start begins to look. view has the members.
-func (n *Noticer) Start(of Node, view func() *members.View) {
+func (n *Notifier) Start(of Node, view func() *members.View) {
 	n.node, n.view = of, view
 	n.follow()
 	n.running.Go(n.run)
 	if n.path != "" {
-		n.saver = saver.Start("notices", saveNoticesEvery, n.save, n.c.Log)
+		n.saver = saver.Start("notices", saveInterval, n.save, n.c.Log)
 	}
 }
 
 // Watcher returns what is to see the answers to checks. Nil: no policy has webhooks for its keys.
-func (n *Noticer) Watcher() *Watcher { return n.watch.Load() }
+func (n *Notifier) Watcher() *Watcher { return n.watch.Load() }
 
-func (n *Noticer) run() {
-	tick := time.NewTicker(noticeEvery)
+func (n *Notifier) run() {
+	tick := time.NewTicker(stepInterval)
 	defer tick.Stop()
 	var looked time.Time
 	for {
@@ -146,7 +146,7 @@ func (n *Noticer) run() {
 }
 
 // follow takes in which policies and members there are now.
-func (n *Noticer) follow() {
+func (n *Notifier) follow() {
 	if all := n.c.Policies.All(); !slices.Equal(all, n.known) || n.known == nil {
 		n.known = slices.Clone(all)
 		n.takeIn(time.Now(), n.watch.Swap(newWatcher(all)))
@@ -172,7 +172,7 @@ func (n *Noticer) follow() {
 }
 
 // takeIn makes notices of what a watcher has seen.
-func (n *Noticer) takeIn(now time.Time, w *Watcher) {
+func (n *Notifier) takeIn(now time.Time, w *Watcher) {
 	if w == nil {
 		return
 	}
@@ -182,19 +182,19 @@ func (n *Noticer) takeIn(now time.Time, w *Watcher) {
 		n.machine.Count(p.name, "dropped", p.dropped.Swap(0))
 	}
 	for _, s := range w.take() {
-		for _, notice := range s.notices() {
-			n.machine.Add(now, notice)
+		for _, event := range s.events() {
+			n.machine.Add(now, event)
 		}
 	}
 }
 
-func (n *Noticer) lookForFaults(now time.Time) {
+func (n *Notifier) lookForFaults(now time.Time) {
 	obstacles := n.node.Obstacles()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	list := n.faults.look(now, n.seen, obstacles)
 	if text := n.c.Ending(now); text != "" {
-		list = append(list, eventqueue.Notice{Key: n.c.Self.Name, Case: n.c.Self.StartID, Rule: "certificate", Text: text})
+		list = append(list, eventqueue.Event{Key: n.c.Self.Name, Instance: n.c.Self.StartID, Rule: "certificate", Text: text})
 	}
 	for _, p := range n.known {
 		for _, to := range p.Notify() {
@@ -202,7 +202,7 @@ func (n *Noticer) lookForFaults(now time.Time) {
 				continue
 			}
 			for _, f := range list {
-				f.Policy, f.Target, f.Mark, f.Seen = p.Name, eventqueue.TargetOf(to.URL), policy.MarkNodeFault, now.UnixMilli()
+				f.Policy, f.Target, f.Trigger, f.Seen = p.Name, eventqueue.TargetOf(to.URL), policy.MarkNodeFault, now.UnixMilli()
 				f.Window, f.Until = sliding(day, now)
 				n.machine.Add(now, f)
 			}
@@ -211,14 +211,14 @@ func (n *Noticer) lookForFaults(now time.Time) {
 }
 
 // MissingSince returns when a member stopped answering, or zero.
-func (n *Noticer) MissingSince(member string) time.Time {
+func (n *Notifier) MissingSince(member string) time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.faults.since[[2]string{member, missing}]
 }
 
 // step does what the machine says.
-func (n *Noticer) step() {
+func (n *Notifier) step() {
 	n.mu.Lock()
 	work := n.machine.Step(time.Now())
 	n.mu.Unlock()
@@ -237,7 +237,7 @@ func (n *Noticer) step() {
 }
 
 // stepSoon makes run call step.
-func (n *Noticer) stepSoon() {
+func (n *Notifier) stepSoon() {
 	select {
 	case n.again <- struct{}{}:
 	default:
@@ -245,7 +245,7 @@ func (n *Noticer) stepSoon() {
 }
 
 // ask asks another member.
-func (n *Noticer) ask(a eventqueue.Ask) {
+func (n *Notifier) ask(a eventqueue.Ask) {
 	reply := &eventqueue.Reply{}
 	if err := peerjson.Asker(n.node.Ask).Ask(n.sending, a.To, peer.QueryNotices, a.Question, reply, eventqueue.MaxValues); err != nil {
 		reply = nil
@@ -260,18 +260,18 @@ func (n *Noticer) ask(a eventqueue.Ask) {
 }
 
 // Answer answers another member.
-func (n *Noticer) Answer(_ peer.Member, q *eventqueue.Question) (eventqueue.Reply, error) {
+func (n *Notifier) Answer(_ peer.Member, q *eventqueue.Question) (eventqueue.Reply, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	reply := n.machine.Answer(time.Now(), q)
-	if len(q.Notices) > 0 {
+	if len(q.Events) > 0 {
 		n.stepSoon()
 	}
 	return reply, nil
 }
 
 // peek looks whether keys have room again.
-func (n *Noticer) peek(list []eventqueue.Delivery) {
+func (n *Notifier) peek(list []eventqueue.Delivery) {
 	now := time.Now()
 	used, room := n.room(list)
 	n.mu.Lock()
@@ -283,7 +283,7 @@ func (n *Noticer) peek(list []eventqueue.Delivery) {
 
 // room returns for each notice how much of the limit its key has used, and whether that is less
 // than the lowest mark. It is false where nobody can say. It spends nothing.
-func (n *Noticer) room(list []eventqueue.Delivery) (used []uint32, room []bool) {
+func (n *Notifier) room(list []eventqueue.Delivery) (used []uint32, room []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
 	var of []int // the notice of each check
 	for i := range list {
@@ -306,7 +306,7 @@ func (n *Noticer) room(list []eventqueue.Delivery) (used []uint32, room []bool) 
 
 // Stop hands all notices to the other members. If there are none, they stay in the file until the
 // next start.
-func (n *Noticer) Stop(leave context.Context) {
+func (n *Notifier) Stop(leave context.Context) {
 	close(n.ended)
 	n.running.Wait()
 	n.takeIn(time.Now(), n.watch.Swap(nil))
@@ -320,7 +320,7 @@ func (n *Noticer) Stop(leave context.Context) {
 	n.machine.Leave(time.Now())
 	n.mu.Unlock()
 	var rest []eventqueue.Delivery
-	wait.Until(ctx, noticeEvery/10, func() bool {
+	wait.Until(ctx, stepInterval/10, func() bool {
 		n.step()
 		n.mu.Lock()
 		defer n.mu.Unlock()

@@ -64,9 +64,9 @@ func shop(t *testing.T, more string) *policyset.Set {
 }
 
 // watching returns the watcher of a policy that has a webhook for these marks. A watcher sends nothing.
-func watching(t *testing.T, marks string) *Watcher {
+func watching(t *testing.T, triggers string) *Watcher {
 	t.Helper()
-	return newWatcher(shop(t, "notify: [{ url: 'http://127.0.0.1:1', at: ["+marks+"] }]").All())
+	return newWatcher(shop(t, "notify: [{ url: 'http://127.0.0.1:1', at: ["+triggers+"] }]").All())
 }
 
 // shopCheck returns a request of a user, as the policy makes it.
@@ -83,10 +83,10 @@ func shopCheck(t *testing.T, user string) *transport.Request {
 	return &transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{{Key: []byte("user=" + user), Hits: 1, Limits: limits}}}
 }
 
-func marks(w *Watcher) (all []string) {
+func triggers(w *Watcher) (all []string) {
 	for _, s := range w.take() {
-		for _, n := range s.notices() {
-			all = append(all, n.Limit+" "+n.Mark)
+		for _, n := range s.events() {
+			all = append(all, n.Limit+" "+n.Trigger)
 		}
 	}
 	return all
@@ -110,8 +110,8 @@ func TestShadowNamesItsVictims(t *testing.T) {
 		w.Check(checker, victim)
 		now = now.Add(20 * time.Second) // so that it is noted again
 		for _, s := range w.take() {
-			for _, n := range s.notices() {
-				ids[n.ID()] = n.Key + " " + n.Limit + " " + n.Mark
+			for _, n := range s.events() {
+				ids[n.ID()] = n.Key + " " + n.Limit + " " + n.Trigger
 			}
 		}
 	}
@@ -132,7 +132,7 @@ func TestMarksOfAllLimits(t *testing.T) {
 		if r.Checks[0].Each {
 			t.Fatal("the request was changed")
 		}
-		got := marks(w)
+		got := triggers(w)
 		if len(got) != len(want) {
 			t.Fatalf("after request %d: %q, want %q", i+1, got, want)
 		}
@@ -173,16 +173,16 @@ func TestSightingsAreBounded(t *testing.T) {
 
 // A key has room again when it has used less than the lowest mark.
 func TestRoomAgain(t *testing.T) {
-	n := &Noticer{c: Config{Policies: shop(t, "")}, node: lone{StartNode(t)}}
+	n := &Notifier{c: Config{Policies: shop(t, "")}, node: lone{StartNode(t)}}
 	for range 4 {
 		n.node.Check(shopCheck(t, "42"))
 	}
-	list := []eventqueue.Delivery{{Notice: eventqueue.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 80}}, {Notice: eventqueue.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 90}}}
+	list := []eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 80}}, {Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 90}}}
 	if used, room := n.room(list); used[1] != 4 || room[0] || !room[1] {
 		t.Errorf("with 4 of 5 used: %v, %v", used, room)
 	}
 	for _, limit := range []string{transport.Blocked, "5/1m of_a_later_release"} {
-		if _, room := n.room([]eventqueue.Delivery{{Notice: eventqueue.Notice{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); room[0] {
+		if _, room := n.room([]eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); room[0] {
 			t.Errorf("there is room under the limit %q", limit)
 		}
 	}
@@ -295,7 +295,7 @@ func TestEachPolicyHearsOfAKey(t *testing.T) {
 		w.Blocked(&c, c.Key, &overrides.Record{Stamp: 7})
 		w.compare(&c, 0, &bucket.State{Limit: 5}, true)
 	}
-	if got, want := marks(w), []string{" blocked", "5/1m denied", " blocked", "5/1m denied"}; !slices.Equal(got, want) {
+	if got, want := triggers(w), []string{" blocked", "5/1m denied", " blocked", "5/1m denied"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

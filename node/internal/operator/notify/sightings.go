@@ -62,11 +62,11 @@ type watched struct {
 
 // A sighting is a state of a key that may need notices.
 type sighting struct {
-	policy            *watched
-	eventqueue.Notice // what all of them say
-	limit             bucket.Limit
-	denied, shadow    bool
-	block             uint64 // the stamp of the operator's block; 0: none
+	policy           *watched
+	eventqueue.Event // what all of them say
+	limit            bucket.Limit
+	denied, shadow   bool
+	block            uint64 // the stamp of the operator's block; 0: none
 }
 
 // newWatcher returns nil if no policy has webhooks for its keys.
@@ -182,14 +182,14 @@ func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied
 		reached += 100
 	}
 	if reached > 0 {
-		w.note(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, sighting{policy: p, limit: l.Limit, denied: denied, Notice: eventqueue.Notice{Limit: l.Text, Most: s.Limit, Used: used}})
+		w.note(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, sighting{policy: p, limit: l.Limit, denied: denied, Event: eventqueue.Event{Limit: l.Text, Max: s.Limit, Used: used}})
 	}
 }
 
 // shadowed notes that a limit in the shadow would have denied a check.
 func (w *Watcher) shadowed(c *transport.Check, l *transport.Limit) {
 	if p := w.find(l.Policy); p != nil && p.shadow {
-		w.note(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, sighting{policy: p, shadow: true, Notice: eventqueue.Notice{Limit: l.Text}})
+		w.note(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, sighting{policy: p, shadow: true, Event: eventqueue.Event{Limit: l.Text}})
 	}
 }
 
@@ -240,14 +240,14 @@ func (w *Watcher) take() []sighting {
 	return seen
 }
 
-// notices returns the notices that a sighting needs.
-func (s *sighting) notices() (list []eventqueue.Notice) {
+// events returns the notices that a sighting needs.
+func (s *sighting) events() (list []eventqueue.Event) {
 	at := time.UnixMilli(s.Seen)
 	for _, to := range s.policy.to {
-		n := s.Notice
-		n.Target, n.Case = eventqueue.TargetOf(to.URL), s.block
-		add := func(mark string) {
-			n.Mark = mark
+		n := s.Event
+		n.Target, n.Instance = eventqueue.TargetOf(to.URL), s.block
+		add := func(trigger string) {
+			n.Trigger = trigger
 			list = append(list, n)
 		}
 		if s.block != 0 || s.shadow {
@@ -268,7 +268,7 @@ func (s *sighting) notices() (list []eventqueue.Notice) {
 			}
 		}
 		for _, p := range to.Percent {
-			if uint64(s.Used)*100 >= uint64(p)*uint64(s.Most) {
+			if uint64(s.Used)*100 >= uint64(p)*uint64(s.Max) {
 				add(strconv.Itoa(p) + "%")
 			}
 		}

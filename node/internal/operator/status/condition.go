@@ -28,7 +28,7 @@ func (s *Reporter) condition() *admin.Condition {
 	}
 	results, _ := s.Notifier.Counts()
 	for _, n := range results {
-		c.noticesLost += n["undelivered"] + n["dropped"]
+		c.eventsLost += n["undelivered"] + n["dropped"]
 	}
 	faults := append(c.faults(), backendFaults(s.ProxyStats())...)
 	for _, w := range s.Node.Warnings() {
@@ -101,9 +101,9 @@ func origins(from map[string]int) string {
 // counters are what a node has counted since it started.
 type counters struct {
 	*node.Stats
-	history     *usagehistory.Stats // nil: the history is in memory alone
-	logDropped  uint64
-	noticesLost uint64
+	history    *usagehistory.Stats // nil: the history is in memory alone
+	logDropped uint64
+	eventsLost uint64
 }
 
 // faults returns a sentence or three for each kind of fault that has happened. There are as many
@@ -134,7 +134,7 @@ func (c *counters) faults() []admin.Fault {
 	if c.history != nil {
 		add("history", c.history.Failures, "Saving the usage history failed "+counted(c.history.Failures, "time")+". Limits are not affected, but a crash may lose usage data. Check the disk under --data.")
 	}
-	add("notices", c.noticesLost, counted(c.noticesLost, "webhook event")+" could not be delivered, and this node has stopped retrying. Limits are not affected. Check the webhooks with stint notify test.")
+	add("notices", c.eventsLost, counted(c.eventsLost, "webhook event")+" could not be delivered, and this node has stopped retrying. Limits are not affected. Check the webhooks with stint notify test.")
 	add("log", c.logDropped, "The log dropped "+counted(c.logDropped, "line")+" because its reader was too slow. Limits are not affected. Check the log collector.")
 	return list
 }

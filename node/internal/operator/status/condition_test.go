@@ -42,7 +42,7 @@ func TestFaultsSinceTheStart(t *testing.T) {
 	}
 	s.Decisions[transport.ViaUnavailable] = [2]uint64{1, 2}
 	s.Decisions[transport.ViaHolder] = [2]uint64{100, 100}
-	got := (&counters{Stats: &s, history: &usagehistory.Stats{Failures: 8}, logDropped: 1, noticesLost: 10}).faults()
+	got := (&counters{Stats: &s, history: &usagehistory.Stats{Failures: 8}, logDropped: 1, eventsLost: 10}).faults()
 	want := []struct {
 		cause string
 		count uint64

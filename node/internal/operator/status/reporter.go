@@ -19,7 +19,7 @@ type Reporter struct {
 	Name     string
 	Node     *node.Node
 	Recorder *usage.Recorder
-	Notifier *notify.Noticer
+	Notifier *notify.Notifier
 	// Certificate is nil without TLS.
 	Certificate     *certificate.Certificate
 	CertificatePath string
