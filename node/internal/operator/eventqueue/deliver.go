@@ -10,10 +10,10 @@ import (
 type Result uint8
 
 const (
-	Delivered Result = iota
-	Failed           // to be tried again
-	Ended            // the webhook wants no more notices
-	Stranger         // no policy of this node has the webhook
+	Delivered      Result = iota
+	Failed                // to be tried again
+	Gone                  // the webhook wants no more notices
+	UnknownWebhook        // no policy of this node has the webhook
 )
 
 // Sent takes in how a delivery ended. pause is how long the webhook wants to be left alone; 0: it
@@ -27,17 +27,17 @@ func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration
 		m.Count(d.Policy, "sent", 1)
 		changed = t.failures > 0
 		t.failures, t.next = 0, time.Time{}
-	case Ended:
-		m.finish(now, endOf(d.Target), forEver)
+	case Gone:
+		m.finish(now, goneID(d.Target), forever)
 		for _, o := range m.ranking.members {
-			m.tellDone(o, endOf(d.Target))
+			m.announceDone(o, goneID(d.Target))
 		}
 	case Failed:
 		m.Count(d.Policy, "failed", 1)
 		changed = t.failures == 0
 		if !now.Before(t.next) { // others that began at the same time do not count
 			t.failures++
-			t.next = now.Add(m.after(t.failures))
+			t.next = now.Add(m.backoff(t.failures))
 		}
 		if asked := now.Add(min(pause, giveUpAfter)); asked.After(t.next) {
 			t.next = asked
@@ -52,36 +52,36 @@ func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration
 	case r == Delivered:
 		m.end(now, d)
 		return false, changed
-	case r == Ended, r == Stranger && w != nil && w.tries >= maxStrangers:
+	case r == Gone, r == UnknownWebhook && w != nil && w.tries >= maxUnknownWebhookTries:
 		m.giveUp(now, d)
 		return true, changed
 	case w == nil: // another member has delivered it
-	case r == Stranger:
-		w.next = now.Add(strangerPause)
+	case r == UnknownWebhook:
+		w.next = now.Add(unknownWebhookPause)
 	default:
-		w.next = now.Add(m.after(w.tries))
+		w.next = now.Add(m.backoff(w.tries))
 	}
 	return false, changed
 }
 
-// endOf returns the ID of a notice that no webhook gets. When it is done, the webhook wants no more
+// goneID returns the ID of a notice that no webhook gets. When it is done, the webhook wants no more
 // notices. So the members tell each other that a webhook has ended as they tell what was delivered.
-func endOf(target string) ID { return (&Event{Target: target}).ID() }
+func goneID(target string) ID { return (&Event{Target: target}).ID() }
 
-// forEver is until when a webhook has ended, unless Reopen is called.
-const forEver = math.MaxInt64
+// forever is until when a webhook has ended, unless Reopen is called.
+const forever = math.MaxInt64
 
 // Reopen has webhooks that have ended get notices again.
 func (m *Machine) Reopen() {
-	maps.DeleteFunc(m.done, func(_ ID, d done) bool { return d.until == forEver })
+	maps.DeleteFunc(m.done, func(_ ID, d done) bool { return d.until == forever })
 }
 
 // end finishes a notice, and tells the member that is to know.
 func (m *Machine) end(now time.Time, d *Delivery) {
 	m.finish(now, d.ID, d.Until)
 	p := m.ranking.of(d.ID.Subject)
-	m.tellDone(p.first, d.ID)
-	m.tellDone(p.second, d.ID)
+	m.announceDone(p.first, d.ID)
+	m.announceDone(p.second, d.ID)
 }
 
 func (m *Machine) giveUp(now time.Time, d *Delivery) {
@@ -101,5 +101,5 @@ func (m *Machine) Peeked(now time.Time, d *Delivery, used uint32, hasRecovered b
 		return
 	}
 	w.next = now.Add(w.pause)
-	w.pause = min(w.pause*3/2, peekMost)
+	w.pause = min(w.pause*3/2, maxPeekInterval)
 }

@@ -18,24 +18,24 @@ const (
 // A Machine decides for one node what it does about notices (doc.go shows the messages between
 // nodes). It has no clock and no network. It is not safe for concurrent use.
 type Machine struct {
-	self     Member
-	random   *rand.Rand
-	others   []Member  // all other live members
-	stopping []Member  // those of them that are about to stop, and take no notices
-	leaving  bool      // this node is about to stop
-	ranking  ranking   // of the members that take notices
-	settled  time.Time // until then, the others may still be telling this node what they delivered before it came
-	restored Saved     // what was waiting before a restart, until the node has settled
-	changes  uint64    // grows with everything that a restart must not forget
-	counts   map[string]map[string]uint64
+	self        Member
+	random      *rand.Rand
+	others      []Member  // all other live members
+	stopping    []Member  // those of them that are about to stop, and take no notices
+	leaving     bool      // this node is about to stop
+	ranking     ranking   // of the members that take notices
+	settleUntil time.Time // until then, the others may still be telling this node what they delivered before it came
+	restored    Saved     // what was waiting before a restart, until the node has settled
+	changes     uint64    // grows with everything that a restart must not forget
+	counts      map[string]map[string]uint64
 
 	waiting map[ID]*waiting
 	done    map[ID]done
 	targets map[string]*target
 
 	// By the name of a member:
-	asks map[string]*Ask // the question that it has yet to answer
-	tell map[string][]ID // notices that were delivered, and it does not know yet
+	calls       map[string]*Call // the question that it has yet to answer
+	pendingDone map[string][]ID  // notices that were delivered, and it does not know yet
 }
 
 // A waiting notice is not delivered yet, as far as this node knows.
@@ -45,9 +45,9 @@ type waiting struct {
 
 	// Another member must have a copy of the notice: the one that is to deliver it, or if that is
 	// this node, the second one.
-	asked  int       // how often this node has asked it to take the copy
-	holder Member    // it has the copy
-	yield  time.Time // it is about to deliver the notice, and this node does not before
+	attempts   int       // how often this node has asked it to take the copy
+	replica    Member    // it has the copy
+	yieldUntil time.Time // it is about to deliver the notice, and this node does not before
 
 	// If this node delivers it:
 	sending bool
@@ -59,19 +59,19 @@ type waiting struct {
 	pause   time.Duration // between two peeks
 }
 
-// askAnew makes this node look for a member that has a copy.
-func (w *waiting) askAnew(now time.Time) { w.next, w.asked, w.holder = now, 0, Member{} }
+// resetReplica makes this node look for a member that has a copy.
+func (w *waiting) resetReplica(now time.Time) { w.next, w.attempts, w.replica = now, 0, Member{} }
 
 type done struct {
-	until  int64     // as in Notice
-	forget time.Time // copies of the notice may be on their way until then
+	until   int64     // as in Notice
+	expires time.Time // copies of the notice may be on their way until then
 }
 
 // New returns the machine of a node.
 func New(self Member, random *rand.Rand) *Machine {
 	return &Machine{
 		self: self, random: random, ranking: newRanking([]Member{self}),
-		waiting: map[ID]*waiting{}, done: map[ID]done{}, targets: map[string]*target{}, asks: map[string]*Ask{}, tell: map[string][]ID{}, counts: map[string]map[string]uint64{},
+		waiting: map[ID]*waiting{}, done: map[ID]done{}, targets: map[string]*target{}, calls: map[string]*Call{}, pendingDone: map[string][]ID{}, counts: map[string]map[string]uint64{},
 	}
 }
 
@@ -79,7 +79,7 @@ func New(self Member, random *rand.Rand) *Machine {
 func (m *Machine) SetMembers(now time.Time, others []Member) {
 	m.others = slices.Clone(others)
 	m.stopping = slices.DeleteFunc(m.stopping, func(o Member) bool { return !slices.Contains(others, o) })
-	maps.DeleteFunc(m.tell, func(name string, _ []ID) bool {
+	maps.DeleteFunc(m.pendingDone, func(name string, _ []ID) bool {
 		return !slices.ContainsFunc(others, func(o Member) bool { return o.Name == name })
 	})
 	m.rank(now)
@@ -96,7 +96,7 @@ func (m *Machine) rank(now time.Time) {
 		return
 	}
 	if wasAlone := len(m.ranking.members) == 1; wasAlone && len(all) > 1 {
-		m.settled = later(m.settled, now.Add(settleTime))
+		m.settleUntil = later(m.settleUntil, now.Add(settleTime))
 	}
 	old := m.ranking
 	m.ranking = newRanking(all)
@@ -104,13 +104,13 @@ func (m *Machine) rank(now time.Time) {
 		was, is := old.of(id.Subject), m.ranking.of(id.Subject)
 		for _, o := range []Member{is.first, is.second} {
 			if !was.has(o) {
-				m.tellDone(o, id)
+				m.announceDone(o, id)
 			}
 		}
 	}
 	for _, w := range m.waiting {
 		if old.of(w.ID.Subject) != m.ranking.of(w.ID.Subject) {
-			w.askAnew(now)
+			w.resetReplica(now)
 		}
 	}
 }
@@ -120,27 +120,27 @@ func (m *Machine) Leave(now time.Time) {
 	m.leaving = true
 	m.rank(now)
 	for _, w := range m.waiting {
-		w.askAnew(now) // members that have a copy may leave too
+		w.resetReplica(now) // members that have a copy may leave too
 	}
 }
 
-// Rest returns the notices that would be lost with this node, after Leave. busy is true while
+// Remaining returns the notices that would be lost with this node, after Leave. busy is true while
 // others may still take them.
-func (m *Machine) Rest() (rest []Delivery, busy bool) {
+func (m *Machine) Remaining() (rest []Delivery, busy bool) {
 	for _, w := range m.waiting {
-		handed := slices.Contains(m.ranking.members, w.holder)
+		handed := slices.Contains(m.ranking.members, w.replica)
 		busy = busy || w.sending || (!handed && len(m.ranking.members) > 0)
 		if !handed && w.deliverable() {
 			rest = append(rest, w.Delivery)
 		}
 	}
-	return rest, busy || len(m.tell) > 0
+	return rest, busy || len(m.pendingDone) > 0
 }
 
 // Add takes in a notice that this node has a reason for, unless it is known.
 func (m *Machine) Add(now time.Time, n Event) {
 	id := n.ID()
-	if _, known := m.doneUntil(id, &n); !known && m.waiting[id] == nil && m.keep(now, id, n) == nil {
+	if _, known := m.doneUntil(id, &n); !known && m.waiting[id] == nil && m.enqueue(now, id, n) == nil {
 		m.Count(n.Policy, "dropped", 1)
 	}
 }
@@ -158,8 +158,8 @@ func (m *Machine) doneUntil(id ID, n *Event) (until int64, known bool) {
 	return until, until > n.Seen
 }
 
-// keep has a notice wait. It returns nil if there is no room.
-func (m *Machine) keep(now time.Time, id ID, n Event) *waiting {
+// enqueue has a notice wait. It returns nil if there is no room.
+func (m *Machine) enqueue(now time.Time, id ID, n Event) *waiting {
 	if n.Trigger == Recovered { // a key that stays near its limit for long is to recover once
 		if w := m.waiting[ID{id.Subject, id.Window - 1}]; w != nil {
 			m.finish(now, w.ID, w.Until)
@@ -200,7 +200,7 @@ func (m *Machine) finish(now time.Time, id ID, until int64) {
 		}
 	}
 	d.until = max(d.until, until)
-	d.forget = later(now, time.UnixMilli(d.until)).Add(copiesLive)
+	d.expires = later(now, time.UnixMilli(d.until)).Add(replicaLifetime)
 	m.done[id] = d
 	m.changes++
 	if w == nil {
@@ -219,10 +219,10 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// tellDone has a member hear that a notice was delivered.
-func (m *Machine) tellDone(o Member, id ID) {
-	if o.Name != "" && o != m.self && len(m.tell[o.Name]) < maxDone {
-		m.tell[o.Name] = append(m.tell[o.Name], id)
+// announceDone has a member hear that a notice was delivered.
+func (m *Machine) announceDone(o Member, id ID) {
+	if o.Name != "" && o != m.self && len(m.pendingDone[o.Name]) < maxDone {
+		m.pendingDone[o.Name] = append(m.pendingDone[o.Name], id)
 	}
 }
 

@@ -131,7 +131,7 @@ func TestLeave(t *testing.T) {
 	for i, n := range []*simNode{a, b} {
 		n.Leave(w.now)
 		w.run(3 * time.Second)
-		rest, busy := n.Rest()
+		rest, busy := n.Remaining()
 		if want := 20 * i; len(rest) != want || busy {
 			t.Errorf("%s has %d notices that no other node has, want %d; busy: %v", n.Name, len(rest), want, busy)
 		}
@@ -148,8 +148,8 @@ func TestSeveralStop(t *testing.T) {
 	others := []Member{{"b", 1}, {"c", 1}, {"d", 1}}
 	m.SetMembers(w.now, others)
 	for _, name := range []string{"b", "c"} {
-		m.tell[name] = []ID{{}}
-		m.Heard(w.now, &Ask{To: name}, &Reply{Leaving: true})
+		m.pendingDone[name] = []ID{{}}
+		m.HandleResponse(w.now, &Call{To: name}, &Response{Leaving: true})
 		m.SetMembers(w.now, others)
 	}
 	m.Leave(w.now)
@@ -157,10 +157,10 @@ func TestSeveralStop(t *testing.T) {
 	if got := m.ranking.members; len(got) != 1 || got[0].Name != "d" {
 		t.Errorf("these get notices: %v, want d alone", got)
 	}
-	m.tell["b"] = []ID{{}}
+	m.pendingDone["b"] = []ID{{}}
 	m.SetMembers(w.now, others[2:])
-	if _, busy := m.Rest(); busy || len(m.tell) > 0 {
-		t.Errorf("b and c are gone, and are yet to be told %v; busy: %v", m.tell, busy)
+	if _, busy := m.Remaining(); busy || len(m.pendingDone) > 0 {
+		t.Errorf("b and c are gone, and are yet to be told %v; busy: %v", m.pendingDone, busy)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestDeliveredIsKeptLongEnough(t *testing.T) {
 	m.finish(w.now, n.ID(), w.now.Add(time.Hour).UnixMilli())
 	m.finish(w.now, n.ID(), w.now.Add(time.Minute).UnixMilli())
 	w.now = w.now.Add(59 * time.Minute)
-	m.forget(w.now)
+	m.removeExpired(w.now)
 	n.Seen = w.now.UnixMilli()
 	m.Add(w.now, n)
 	if len(m.waiting) != 0 {
@@ -251,12 +251,12 @@ func TestLeaveTogether(t *testing.T) {
 	w.run(10 * time.Second)
 	a.Leave(w.now)
 	b.Leave(w.now)
-	if _, busy := a.Rest(); !busy {
+	if _, busy := a.Remaining(); !busy {
 		t.Error("a does not ask whether b keeps its copies")
 	}
 	w.run(3 * time.Second)
 	for _, n := range []*simNode{a, b} {
-		if rest, busy := n.Rest(); len(rest) != 20 || busy {
+		if rest, busy := n.Remaining(); len(rest) != 20 || busy {
 			t.Errorf("%s has %d notices that no other node keeps, want 20; busy: %v", n.Name, len(rest), busy)
 		}
 	}

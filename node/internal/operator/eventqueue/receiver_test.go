@@ -47,7 +47,7 @@ func TestAReceiverThatHasEnded(t *testing.T) {
 	sends, given := 0, 0
 	for key := range 10 {
 		m.Add(w.now, w.notice(key))
-		n, g := sent(w, m, Ended, 0)
+		n, g := sent(w, m, Gone, 0)
 		sends, given = sends+n, given+len(g)
 		w.now = w.now.Add(time.Hour)
 	}
@@ -84,11 +84,11 @@ func TestAllHearOfAReceiverThatHasEnded(t *testing.T) {
 			given += len(work.GivenUp)
 			for _, d := range work.Sends {
 				sends++
-				m.Sent(w.now, &d, Ended, 0)
+				m.Sent(w.now, &d, Gone, 0)
 			}
-			for _, a := range work.Asks {
-				r := all[a.To[0]-'a'].Answer(w.now, &a.Question)
-				m.Heard(w.now, &a, &r)
+			for _, a := range work.Calls {
+				r := all[a.To[0]-'a'].HandleRequest(w.now, &a.Request)
+				m.HandleResponse(w.now, &a, &r)
 			}
 		}
 		w.now = w.now.Add(250 * time.Millisecond)
@@ -97,8 +97,8 @@ func TestAllHearOfAReceiverThatHasEnded(t *testing.T) {
 		t.Errorf("%d deliveries, %d given up", sends, given)
 	}
 	for _, m := range all {
-		if len(m.tell) > 0 {
-			t.Errorf("%s still tells %v", m.self.Name, m.tell)
+		if len(m.pendingDone) > 0 {
+			t.Errorf("%s still tells %v", m.self.Name, m.pendingDone)
 		}
 	}
 }

@@ -46,15 +46,15 @@ func (m *Machine) Restore(now time.Time, s Saved) {
 		m.finish(now, d.ID, d.Until)
 	}
 	m.restored = s
-	m.settled = now.Add(restartTime)
+	m.settleUntil = now.Add(restartTime)
 }
 
-// takeBack takes in the notices that were waiting when the node was stopped. If the cluster went on
+// requeueRestored takes in the notices that were waiting when the node was stopped. If the cluster went on
 // for long without this node, the others have delivered them, and may have forgotten that.
-func (m *Machine) takeBack(now time.Time) {
+func (m *Machine) requeueRestored(now time.Time) {
 	saved := time.UnixMilli(m.restored.SavedMS)
 	older := func(o Member) bool { return o.StartID < uint64(saved.UnixNano()) }
-	if now.Sub(saved) < copiesLive || !slices.ContainsFunc(m.ranking.members, older) {
+	if now.Sub(saved) < replicaLifetime || !slices.ContainsFunc(m.ranking.members, older) {
 		for _, n := range m.restored.Waiting {
 			m.Add(now, n)
 		}

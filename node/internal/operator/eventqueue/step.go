@@ -21,18 +21,18 @@ const (
 
 // Work is what a node is to do after a step.
 type Work struct {
-	Asks    []Ask
+	Calls   []Call
 	Sends   []Delivery // call Sent with the result
 	Peeks   []Delivery // look how much of the limit the key has used, and call Peeked
 	GivenUp []GivenUp  // these could not be delivered
 }
 
-// An Ask is a question to another member. Call Heard with its answer.
-type Ask struct {
+// An Call is a question to another member. Call Heard with its answer.
+type Call struct {
 	To string
-	Question
-	told int  // how many of m.tell are in Done, or are out of date
-	sent bool // it has left this node
+	Request
+	doneCount int  // how many of m.tell are in Done, or are out of date
+	sent      bool // it has left this node
 }
 
 // A Delivery is a notice with its ID.
@@ -65,14 +65,14 @@ func (t *target) ready(now time.Time) bool {
 
 // Step returns what is to be done now. Call it a few times a second, and after each answer.
 func (m *Machine) Step(now time.Time) (work Work) {
-	if m.restored.Format > 0 && !now.Before(m.settled) {
-		m.takeBack(now)
+	if m.restored.Format > 0 && !now.Before(m.settleUntil) {
+		m.requeueRestored(now)
 	}
 	var due []*waiting
 	for _, w := range m.waiting {
 		switch {
 		case now.Before(w.next) || w.sending || w.peeking:
-		case w.holder != (Member{}) && now.Sub(time.UnixMilli(w.Seen)) > giveUpAfter+2*w.window()+copiesLive:
+		case w.replica != (Member{}) && now.Sub(time.UnixMilli(w.Seen)) > giveUpAfter+2*w.window()+replicaLifetime:
 			m.drop(w.ID) // a copy of something that all others have forgotten
 		case m.mayDeliver(now, w):
 			due = append(due, w)
@@ -80,7 +80,7 @@ func (m *Machine) Step(now time.Time) (work Work) {
 	}
 	slices.SortFunc(due, func(a, c *waiting) int { return cmp.Or(a.next.Compare(c.next), cmp.Compare(a.Seen, c.Seen)) })
 	for _, w := range due {
-		t, why := m.target(w.Target), m.hopeless(now, w)
+		t, why := m.target(w.Target), m.giveUpReason(now, w)
 		switch {
 		case !w.deliverable():
 			if len(work.Peeks) < maxPeeks {
@@ -95,14 +95,14 @@ func (m *Machine) Step(now time.Time) (work Work) {
 			work.Sends = append(work.Sends, w.Delivery)
 		}
 	}
-	m.tellAll()
-	for _, a := range m.asks {
+	m.flushDone()
+	for _, a := range m.calls {
 		if !a.sent {
 			a.sent = true
-			work.Asks = append(work.Asks, *a)
+			work.Calls = append(work.Calls, *a)
 		}
 	}
-	m.forget(now)
+	m.removeExpired(now)
 	return work
 }
 
@@ -116,12 +116,12 @@ func (m *Machine) target(name string) *target {
 	return t
 }
 
-// hopeless returns why a notice will not be delivered. "": it may be.
-func (m *Machine) hopeless(now time.Time, w *waiting) string {
+// giveUpReason returns why a notice will not be delivered. "": it may be.
+func (m *Machine) giveUpReason(now time.Time, w *waiting) string {
 	if now.Sub(w.since()) > giveUpAfter {
 		return tooOld
 	}
-	if _, ended := m.done[endOf(w.Target)]; ended {
+	if _, ended := m.done[goneID(w.Target)]; ended {
 		return "the webhook responded with 410 Gone"
 	}
 	return ""
@@ -134,23 +134,23 @@ const tooOld = "the event expired"
 func (m *Machine) mayDeliver(now time.Time, w *waiting) bool {
 	p := m.ranking.of(w.ID.Subject)
 	if p.first != m.self {
-		if a := m.ask(p.first.Name); a != nil && len(a.Events) < maxBatch {
+		if a := m.callTo(p.first.Name); a != nil && len(a.Events) < maxBatch {
 			a.Events = append(a.Events, w.Event)
-			w.next = now.Add(min(handInFirst<<min(w.asked, 10), handInMost))
-			w.asked++
+			w.next = now.Add(min(minForwardInterval<<min(w.attempts, 10), maxForwardInterval))
+			w.attempts++
 		}
 		return false
 	}
-	if now.Before(m.settled) || now.Before(w.yield) {
+	if now.Before(m.settleUntil) || now.Before(w.yieldUntil) {
 		return false
 	}
-	if p.second.Name == "" || w.holder == p.second || w.asked >= maxClaims {
+	if p.second.Name == "" || w.replica == p.second || w.attempts >= maxClaims {
 		return true
 	}
-	if a := m.ask(p.second.Name); a != nil && len(a.Claims) < maxBatch {
+	if a := m.callTo(p.second.Name); a != nil && len(a.Claims) < maxBatch {
 		a.Claims = append(a.Claims, w.Event)
 		w.next = now.Add(claimPause)
-		w.asked++
+		w.attempts++
 	}
 	return false
 }
@@ -158,13 +158,13 @@ func (m *Machine) mayDeliver(now time.Time, w *waiting) bool {
 // peek begins to look whether a key has room again.
 func (m *Machine) peek(now time.Time, w *waiting, work *Work) {
 	if w.pause == 0 {
-		w.pause = min(max(w.window()/10, peekFirst), peekMost)
+		w.pause = min(max(w.window()/10, minPeekInterval), maxPeekInterval)
 		if first := time.UnixMilli(w.Seen).Add(w.pause); now.Before(first) {
 			w.next = first
 			return
 		}
 	}
-	if now.Sub(time.UnixMilli(w.Seen)) > 2*w.window()+peekMost {
+	if now.Sub(time.UnixMilli(w.Seen)) > 2*w.window()+maxPeekInterval {
 		m.finish(now, w.ID, w.Until) // a later notice has brought another one like this
 		return
 	}
@@ -172,11 +172,11 @@ func (m *Machine) peek(now time.Time, w *waiting, work *Work) {
 	work.Peeks = append(work.Peeks, w.Delivery)
 }
 
-// forget drops what no copy can refer to any more.
-func (m *Machine) forget(now time.Time) {
+// removeExpired drops what no copy can refer to any more.
+func (m *Machine) removeExpired(now time.Time) {
 	seen := 0
 	for id, d := range m.done { // in random order, so all have their turn
-		if now.After(d.forget) {
+		if now.After(d.expires) {
 			delete(m.done, id)
 		}
 		seen++
@@ -191,13 +191,13 @@ func (m *Machine) forget(now time.Time) {
 	}
 }
 
-// ask returns the question that a member gets with this step. Nil: there is no such member, or it
+// callTo returns the question that a member gets with this step. Nil: there is no such member, or it
 // has yet to answer the last one.
-func (m *Machine) ask(member string) *Ask {
-	a := m.asks[member]
+func (m *Machine) callTo(member string) *Call {
+	a := m.calls[member]
 	if a == nil && member != "" {
-		a = &Ask{To: member}
-		m.asks[member] = a
+		a = &Call{To: member}
+		m.calls[member] = a
 	}
 	if a == nil || a.sent {
 		return nil
@@ -205,15 +205,15 @@ func (m *Machine) ask(member string) *Ask {
 	return a
 }
 
-// tellAll has the members hear what was delivered.
-func (m *Machine) tellAll() {
-	for name, ids := range m.tell {
-		a := m.ask(name)
+// flushDone has the members hear what was delivered.
+func (m *Machine) flushDone() {
+	for name, ids := range m.pendingDone {
+		a := m.callTo(name)
 		if a == nil {
 			continue
 		}
-		a.told = min(len(ids), maxBatchDone)
-		for _, id := range ids[:a.told] {
+		a.doneCount = min(len(ids), maxBatchDone)
+		for _, id := range ids[:a.doneCount] {
 			if d, ok := m.done[id]; ok {
 				a.Done = append(a.Done, Done{id, d.until})
 			}

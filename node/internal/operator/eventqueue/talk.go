@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A Question is what one member tells another, and what it wants to know.
-type Question struct {
+// A Request is what one member tells another, and what it wants to know.
+type Request struct {
 	// Events are for the other member to deliver.
 	Events []Event `json:"notices,omitempty"`
 	// Claims are notices that the sender is about to deliver, unless the answer says that they are
@@ -22,16 +22,16 @@ type Done struct {
 	Until int64 `json:"until"`
 }
 
-// A Reply answers a Question.
-type Reply struct {
+// A Response answers a Question.
+type Response struct {
 	Done []Done `json:"done,omitempty"`
 	Busy []ID   `json:"busy,omitempty"` // the other member is delivering these
 	// Leaving: the other member is about to stop, and has taken nothing.
 	Leaving bool `json:"leaving,omitempty"`
 }
 
-// Answer answers another member.
-func (m *Machine) Answer(now time.Time, q *Question) (r Reply) {
+// HandleRequest answers another member.
+func (m *Machine) HandleRequest(now time.Time, q *Request) (r Response) {
 	for _, d := range q.Done {
 		m.finish(now, d.ID, d.Until)
 	}
@@ -47,11 +47,11 @@ func (m *Machine) Answer(now time.Time, q *Question) (r Reply) {
 			continue
 		}
 		if w == nil && !m.leaving {
-			w = m.keep(now, id, n)
+			w = m.enqueue(now, id, n)
 		}
 		switch {
 		case claimed && w != nil:
-			w.Event, w.yield, w.next = n, now.Add(yieldTime), now.Add(handInFirst)
+			w.Event, w.yieldUntil, w.next = n, now.Add(yieldTime), now.Add(minForwardInterval)
 		case w == nil && !m.leaving && !claimed:
 			m.Count(n.Policy, "dropped", 1)
 			r.Done = append(r.Done, Done{id, n.Until})
@@ -61,16 +61,16 @@ func (m *Machine) Answer(now time.Time, q *Question) (r Reply) {
 	return r
 }
 
-// Heard takes in what a member has answered. nil: it has not.
-func (m *Machine) Heard(now time.Time, a *Ask, r *Reply) {
-	delete(m.asks, a.To)
+// HandleResponse takes in what a member has answered. nil: it has not.
+func (m *Machine) HandleResponse(now time.Time, a *Call, r *Response) {
+	delete(m.calls, a.To)
 	if r == nil {
 		return // the timers of the notices ask again
 	}
-	if told := m.tell[a.To]; len(told) > a.told {
-		m.tell[a.To] = told[a.told:]
+	if told := m.pendingDone[a.To]; len(told) > a.doneCount {
+		m.pendingDone[a.To] = told[a.doneCount:]
 	} else {
-		delete(m.tell, a.To)
+		delete(m.pendingDone, a.To)
 	}
 	for _, d := range r.Done {
 		m.finish(now, d.ID, d.Until)
@@ -90,9 +90,9 @@ func (m *Machine) Heard(now time.Time, a *Ask, r *Reply) {
 		switch {
 		case w == nil:
 		case slices.Contains(r.Busy, w.ID):
-			w.asked = 0 // it answers, so this node waits for it
+			w.attempts = 0 // it answers, so this node waits for it
 		default:
-			w.holder = to
+			w.replica = to
 			if i < len(a.Claims) {
 				w.next = now
 			}

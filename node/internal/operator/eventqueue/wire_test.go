@@ -8,8 +8,8 @@ import (
 )
 
 func TestRecordedMessages(t *testing.T) {
-	wiretest.JSON[Question](t, "request")
-	wiretest.JSON[Reply](t, "response")
+	wiretest.JSON[Request](t, "request")
+	wiretest.JSON[Response](t, "response")
 	wiretest.JSON[Saved](t, "stored")
 }
 

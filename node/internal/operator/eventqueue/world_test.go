@@ -88,7 +88,7 @@ func (w *simulation) join(name string) *simNode {
 
 // kill ends a node at once. What it has delivered and not told yet may arrive again.
 func (w *simulation) kill(n *simNode) {
-	for _, ids := range n.tell {
+	for _, ids := range n.pendingDone {
 		for _, id := range ids {
 			w.excused[id.String()] = true
 		}
@@ -118,7 +118,7 @@ func (w *simulation) step(n *simNode) {
 }
 
 func (w *simulation) do(n *simNode, work Work) {
-	for _, a := range work.Asks {
+	for _, a := range work.Calls {
 		w.ask(n, a)
 	}
 	for _, d := range work.Sends {
@@ -133,14 +133,14 @@ func (w *simulation) do(n *simNode, work Work) {
 }
 
 // ask carries a question and its answer, as JSON. Either may be lost.
-func (w *simulation) ask(n *simNode, a Ask) {
-	question, err := json.Marshal(a.Question)
+func (w *simulation) ask(n *simNode, a Call) {
+	question, err := json.Marshal(a.Request)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	heard := func(r *Reply) {
+	heard := func(r *Response) {
 		if n.alive {
-			n.Heard(w.now, &a, r)
+			n.HandleResponse(w.now, &a, r)
 			w.do(n, n.Step(w.now))
 		}
 	}
@@ -150,11 +150,11 @@ func (w *simulation) ask(n *simNode, a Ask) {
 			w.in(2*time.Second, func() { heard(nil) })
 			return
 		}
-		var q Question
+		var q Request
 		if err := json.Unmarshal(question, &q); err != nil {
 			w.t.Fatal(err)
 		}
-		r := w.live()[at].Answer(w.now, &q)
+		r := w.live()[at].HandleRequest(w.now, &q)
 		if dropped := w.live()[at].counts["shop"]["dropped"]; dropped > 0 {
 			w.t.Errorf("dropped: %d", dropped)
 		}

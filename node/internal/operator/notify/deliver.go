@@ -26,7 +26,7 @@ func (n *Notifier) checkSecrets(all []*policy.Policy) {
 
 // deliver sends a notice once.
 func (n *Notifier) deliver(d eventqueue.Delivery) {
-	result, why := eventqueue.Stranger, "no policy on this node has this webhook"
+	result, why := eventqueue.UnknownWebhook, "no policy on this node has this webhook"
 	busy := &webhook.BusyError{}
 	if to := n.find(&d); to != nil {
 		err := n.sender.Send(n.sending, to.URL, to.SecretFile, webhook.Message{ID: d.ID.String(), Body: d.Body()})
@@ -34,7 +34,7 @@ func (n *Notifier) deliver(d eventqueue.Delivery) {
 		case err == nil:
 			result = eventqueue.Delivered
 		case err == webhook.ErrGone:
-			result, why = eventqueue.Ended, err.Error()
+			result, why = eventqueue.Gone, err.Error()
 		default:
 			result, why = eventqueue.Failed, err.Error()
 			errors.As(err, &busy)
@@ -45,7 +45,7 @@ func (n *Notifier) deliver(d eventqueue.Delivery) {
 	n.mu.Unlock()
 	log := n.c.Log.With("policy", d.Policy, "webhook", n.hostOf(&d))
 	switch {
-	case result == eventqueue.Ended:
+	case result == eventqueue.Gone:
 		log.Warn("webhook disabled after 410 Gone", "hint", "reload the policies (SIGHUP) to enable it again")
 	case !changed || n.sending.Err() != nil:
 	case result == eventqueue.Failed:

@@ -222,7 +222,7 @@ func (n *Notifier) step() {
 	n.mu.Lock()
 	work := n.machine.Step(time.Now())
 	n.mu.Unlock()
-	for _, a := range work.Asks {
+	for _, a := range work.Calls {
 		n.tasks.Go(func() { n.ask(a) })
 	}
 	for _, d := range work.Sends {
@@ -245,14 +245,14 @@ func (n *Notifier) stepSoon() {
 }
 
 // ask asks another member.
-func (n *Notifier) ask(a eventqueue.Ask) {
-	reply := &eventqueue.Reply{}
-	if err := peerjson.Asker(n.node.Ask).Ask(n.sending, a.To, peer.QueryNotices, a.Question, reply, eventqueue.MaxValues); err != nil {
+func (n *Notifier) ask(a eventqueue.Call) {
+	reply := &eventqueue.Response{}
+	if err := peerjson.Asker(n.node.Ask).Ask(n.sending, a.To, peer.QueryNotices, a.Request, reply, eventqueue.MaxValues); err != nil {
 		reply = nil
 		n.c.Log.Debug("cannot replicate webhook events", "member", a.To, "error", err)
 	}
 	n.mu.Lock()
-	n.machine.Heard(time.Now(), &a, reply)
+	n.machine.HandleResponse(time.Now(), &a, reply)
 	n.mu.Unlock()
 	if reply != nil {
 		n.stepSoon()
@@ -260,10 +260,10 @@ func (n *Notifier) ask(a eventqueue.Ask) {
 }
 
 // Answer answers another member.
-func (n *Notifier) Answer(_ peer.Member, q *eventqueue.Question) (eventqueue.Reply, error) {
+func (n *Notifier) Answer(_ peer.Member, q *eventqueue.Request) (eventqueue.Response, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	reply := n.machine.Answer(time.Now(), q)
+	reply := n.machine.HandleRequest(time.Now(), q)
 	if len(q.Events) > 0 {
 		n.stepSoon()
 	}
@@ -325,7 +325,7 @@ func (n *Notifier) Stop(leave context.Context) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		var busy bool
-		rest, busy = n.machine.Rest()
+		rest, busy = n.machine.Remaining()
 		return !busy
 	})
 	n.cancel()
