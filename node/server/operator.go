@@ -82,12 +82,12 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 	records.SetBudget(s.state.Admit)
 	s.policies.SetBudget(s.state)
 	s.notifier = notify.New(notify.Config{
-		Self:     eventqueue.Member{Name: c.Name, StartID: startID},
-		Data:     c.Data,
-		Private:  c.NotifyPrivate,
-		Policies: s.policies,
-		Ending:   func(now time.Time) string { return status.CertificateWarning(s.cert, c.TLSCert, now) },
-		Log:      s.logger("notices"),
+		Self:               eventqueue.Member{Name: c.Name, StartID: startID},
+		Data:               c.Data,
+		Private:            c.NotifyPrivate,
+		Policies:           s.policies,
+		CertificateWarning: func(now time.Time) string { return status.CertificateWarning(s.cert, c.TLSCert, now) },
+		Log:                s.logger("notices"),
 	})
 	return nil
 }

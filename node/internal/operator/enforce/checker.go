@@ -108,7 +108,7 @@ func (s Checker) knownDenied(r *transport.Request) bool {
 	if blocks == nil {
 		denied := s.Node.Denied(r)
 		if w := s.notifier.Watcher(); denied && w != nil {
-			w.Look(r)
+			w.Observe(r)
 		}
 		return denied
 	}

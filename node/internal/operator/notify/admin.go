@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// testMost is how long all tests may take, so that the operator gets an answer. testsAtOnce
+	// testTimeout is how long all tests may take, so that the operator gets an answer. testsAtOnce
 	// bounds the connections.
-	testMost    = 8 * time.Second
-	testsAtOnce = 32
+	testTimeout      = 8 * time.Second
+	maxParallelTests = 32
 )
 
 // Test sends a message to each webhook of the policies, once.
 func (n *Notifier) Test(ctx context.Context) []admin.NoticeTest {
-	ctx, cancel := context.WithTimeout(ctx, testMost)
+	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
 	var tests []admin.NoticeTest
 	var hooks []policy.Notification
@@ -32,7 +32,7 @@ func (n *Notifier) Test(ctx context.Context) []admin.NoticeTest {
 			hooks = append(hooks, to)
 		}
 	}
-	wait.All(len(tests), testsAtOnce, func(i int) {
+	wait.All(len(tests), maxParallelTests, func(i int) {
 		t, began := &tests[i], time.Now()
 		m := webhook.Message{ID: fmt.Sprintf("msg_test_%016x", rand.Uint64()), Body: eventqueue.TestBody(began, t.Policy, n.c.Self.Name)}
 		if err := n.sender.Send(ctx, hooks[i].URL, hooks[i].SecretFile, m); err != nil {

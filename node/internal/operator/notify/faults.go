@@ -25,9 +25,9 @@ type faults struct {
 	since map[[2]string]time.Time // when a fault was first seen, by node and cause
 }
 
-// look returns all faults that have lasted for so long that people want to know. Each names its
+// poll returns all faults that have lasted for so long that people want to know. Each names its
 // node, the run of the node, the cause and a text.
-func (f *faults) look(now time.Time, v *members.View, obstacles []node.Obstacle) (list []eventqueue.Event) {
+func (f *faults) poll(now time.Time, v *members.View, obstacles []node.Obstacle) (list []eventqueue.Event) {
 	live, since := map[string]uint64{}, map[[2]string]time.Time{}
 	add := func(x eventqueue.Event, after time.Duration) {
 		of := [2]string{x.Key, x.Rule}

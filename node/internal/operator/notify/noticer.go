@@ -39,12 +39,12 @@ import (
 const (
 	// stepInterval is how often the noticer looks at what was seen.
 	stepInterval = 250 * time.Millisecond
-	// faultsEvery is how often it looks for faults.
-	faultsEvery = time.Second
-	// handOverMost is how long a node that stops waits for the answers of webhooks, and for members
+	// faultPollInterval is how often it looks for faults.
+	faultPollInterval = time.Second
+	// maxHandoffWait is how long a node that stops waits for the answers of webhooks, and for members
 	// that take its notices. It is never more than a quarter of the time that is left: counts are
 	// more important.
-	handOverMost = 2 * time.Second
+	maxHandoffWait = 2 * time.Second
 )
 
 // A Config says for which node a Noticer works.
@@ -53,9 +53,9 @@ type Config struct {
 	Data     string // the directory for its files; "": it has none
 	Private  bool   // webhooks may have private addresses
 	Policies *policyset.Set
-	// Ending returns a sentence if the node's certificate ends soon, or "".
-	Ending func(now time.Time) string
-	Log    *slog.Logger
+	// CertificateWarning returns a sentence if the node's certificate ends soon, or "".
+	CertificateWarning func(now time.Time) string
+	Log                *slog.Logger
 }
 
 // A Node is what a Noticer needs of a node.Node.
@@ -126,7 +126,7 @@ func (n *Notifier) Watcher() *Watcher { return n.watch.Load() }
 func (n *Notifier) run() {
 	tick := time.NewTicker(stepInterval)
 	defer tick.Stop()
-	var looked time.Time
+	var polled time.Time
 	for {
 		select {
 		case <-n.ended:
@@ -136,8 +136,8 @@ func (n *Notifier) run() {
 		}
 		now := time.Now()
 		n.follow()
-		if now.Sub(looked) >= faultsEvery {
-			looked = now
+		if now.Sub(polled) >= faultPollInterval {
+			polled = now
 			n.lookForFaults(now)
 		}
 		n.takeIn(now, n.watch.Load())
@@ -181,7 +181,7 @@ func (n *Notifier) takeIn(now time.Time, w *Watcher) {
 	for _, p := range w.policies {
 		n.machine.Count(p.name, "dropped", p.dropped.Swap(0))
 	}
-	for _, s := range w.take() {
+	for _, s := range w.drain() {
 		for _, event := range s.events() {
 			n.machine.Add(now, event)
 		}
@@ -192,8 +192,8 @@ func (n *Notifier) lookForFaults(now time.Time) {
 	obstacles := n.node.Obstacles()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	list := n.faults.look(now, n.seen, obstacles)
-	if text := n.c.Ending(now); text != "" {
+	list := n.faults.poll(now, n.seen, obstacles)
+	if text := n.c.CertificateWarning(now); text != "" {
 		list = append(list, eventqueue.Event{Key: n.c.Self.Name, Instance: n.c.Self.StartID, Rule: "certificate", Text: text})
 	}
 	for _, p := range n.known {
@@ -273,17 +273,17 @@ func (n *Notifier) Answer(_ peer.Member, q *eventqueue.Request) (eventqueue.Resp
 // peek looks whether keys have room again.
 func (n *Notifier) peek(list []eventqueue.Delivery) {
 	now := time.Now()
-	used, room := n.room(list)
+	used, recovered := n.recovered(list)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for i := range list {
-		n.machine.Peeked(now, &list[i], used[i], room[i])
+		n.machine.Peeked(now, &list[i], used[i], recovered[i])
 	}
 }
 
-// room returns for each notice how much of the limit its key has used, and whether that is less
+// recovered returns for each notice how much of the limit its key has used, and whether that is less
 // than the lowest mark. It is false where nobody can say. It spends nothing.
-func (n *Notifier) room(list []eventqueue.Delivery) (used []uint32, room []bool) {
+func (n *Notifier) recovered(list []eventqueue.Delivery) (used []uint32, recovered []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
 	var of []int // the notice of each check
 	for i := range list {
@@ -295,13 +295,13 @@ func (n *Notifier) room(list []eventqueue.Delivery) (used []uint32, room []bool)
 		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{n.c.Policies.Limit(list[i].Policy, list[i].Rule, l)}})
 	}
 	n.node.Check(&r)
-	used, room = make([]uint32, len(list)), make([]bool, len(list))
+	used, recovered = make([]uint32, len(list)), make([]bool, len(list))
 	for k, i := range of {
 		d := &r.Decisions[k]
 		used[i] = d.Limit - min(d.Remaining, d.Limit)
-		room[i] = d.By == 0 && d.Via != transport.ViaUnavailable && uint64(used[i])*100 < uint64(list[i].Below)*uint64(d.Limit)
+		recovered[i] = d.By == 0 && d.Via != transport.ViaUnavailable && uint64(used[i])*100 < uint64(list[i].Below)*uint64(d.Limit)
 	}
-	return used, room
+	return used, recovered
 }
 
 // Stop hands all notices to the other members. If there are none, they stay in the file until the
@@ -310,7 +310,7 @@ func (n *Notifier) Stop(leave context.Context) {
 	close(n.ended)
 	n.running.Wait()
 	n.takeIn(time.Now(), n.watch.Swap(nil))
-	most := handOverMost
+	most := maxHandoffWait
 	if end, ok := leave.Deadline(); ok {
 		most = min(most, time.Until(end)/4)
 	}

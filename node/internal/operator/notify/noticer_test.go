@@ -84,7 +84,7 @@ func shopCheck(t *testing.T, user string) *transport.Request {
 }
 
 func triggers(w *Watcher) (all []string) {
-	for _, s := range w.take() {
+	for _, s := range w.drain() {
 		for _, n := range s.events() {
 			all = append(all, n.Limit+" "+n.Trigger)
 		}
@@ -109,7 +109,7 @@ func TestShadowNamesItsVictims(t *testing.T) {
 	for range 20 {
 		w.Check(checker, victim)
 		now = now.Add(20 * time.Second) // so that it is noted again
-		for _, s := range w.take() {
+		for _, s := range w.drain() {
 			for _, n := range s.events() {
 				ids[n.ID()] = n.Key + " " + n.Limit + " " + n.Trigger
 			}
@@ -142,9 +142,9 @@ func TestMarksOfAllLimits(t *testing.T) {
 			}
 		}
 	}
-	var changed asked
+	var changed checkSet
 	r.Decisions[0].Each = nil
-	if n := testing.AllocsPerRun(100, func() { w.look(r, &changed) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { w.observe(r, &changed) }); n > 0 {
 		t.Errorf("a state that was noted takes %v allocations", n)
 	}
 	if newWatcher(shop(t, "").All()) != nil {
@@ -157,16 +157,16 @@ func TestSightingsAreBounded(t *testing.T) {
 	w := watching(t, "80%, denied")
 	r := shopCheck(t, "42")
 	w.compare(&r.Checks[0], 0, &bucket.State{}, false)
-	if len(w.take()) > 0 {
+	if len(w.drain()) > 0 {
 		t.Error("a limit that was not looked at has reached a mark")
 	}
 	r.Decisions = []transport.Decision{{Outcome: bucket.Outcome{State: bucket.State{Limit: 5}}}}
-	var changed asked
-	for i := range 3 * maxSightings {
+	var changed checkSet
+	for i := range 3 * maxObservations {
 		r.Checks[0].Key = []byte{byte(i), byte(i >> 8)}
-		w.look(r, &changed)
+		w.observe(r, &changed)
 	}
-	if n, dropped := len(w.take()), w.policies[0].dropped.Load(); n != maxSightings || dropped < maxSightings {
+	if n, dropped := len(w.drain()), w.policies[0].dropped.Load(); n != maxObservations || dropped < maxObservations {
 		t.Errorf("%d are kept and %d dropped", n, dropped)
 	}
 }
@@ -178,11 +178,11 @@ func TestRoomAgain(t *testing.T) {
 		n.node.Check(shopCheck(t, "42"))
 	}
 	list := []eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 80}}, {Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 90}}}
-	if used, room := n.room(list); used[1] != 4 || room[0] || !room[1] {
-		t.Errorf("with 4 of 5 used: %v, %v", used, room)
+	if used, recovered := n.recovered(list); used[1] != 4 || recovered[0] || !recovered[1] {
+		t.Errorf("with 4 of 5 used: %v, %v", used, recovered)
 	}
 	for _, limit := range []string{transport.Blocked, "5/1m of_a_later_release"} {
-		if _, room := n.room([]eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); room[0] {
+		if _, recovered := n.recovered([]eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); recovered[0] {
 			t.Errorf("there is room under the limit %q", limit)
 		}
 	}
@@ -227,7 +227,7 @@ func TestFaults(t *testing.T) {
 	}
 	look := func(after time.Duration, v *members.View, obstacles ...node.Obstacle) (found string) {
 		now = now.Add(after)
-		for _, x := range f.look(now, v, obstacles) {
+		for _, x := range f.poll(now, v, obstacles) {
 			found += x.Key + " " + x.Rule + ";"
 		}
 		return found
@@ -262,7 +262,7 @@ func TestNoticeOfAFault(t *testing.T) {
 	}))
 	defer hook.Close()
 	policies := shop(t, fmt.Sprintf("notify: [{ url: %q, at: node-fault }]", hook.URL))
-	n := New(Config{Self: eventqueue.Member{Name: "a", StartID: 1}, Private: true, Policies: policies, Ending: func(time.Time) string { return "" }, Log: slog.New(slog.DiscardHandler)})
+	n := New(Config{Self: eventqueue.Member{Name: "a", StartID: 1}, Private: true, Policies: policies, CertificateWarning: func(time.Time) string { return "" }, Log: slog.New(slog.DiscardHandler)})
 	n.faults = faults{live: map[string]uint64{"b": 7}, since: map[[2]string]time.Time{{"b", missing}: time.Now().Add(-missingAfter)}}
 	view := &members.View{Self: "a", Members: []members.Member{{Name: "a"}, {Name: "b", StartID: 7, State: members.Dead}}}
 	n.Start(lone{StartNode(t)}, func() *members.View { return view })

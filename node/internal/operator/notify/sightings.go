@@ -22,34 +22,34 @@ import (
 // second.
 
 const (
-	maxSightings = 2000 // between two looks of the noticer
-	// sightEvery is how often the same state of a key is noted again. The notice may have been lost
+	maxObservations = 2000 // between two looks of the noticer
+	// reobserveInterval is how often the same state of a key is noted again. The notice may have been lost
 	// with a node.
-	sightEvery = 10 * time.Second
-	// recentSightings is the size of the table that knows what was noted already.
-	recentSightings = 1 << 14
-	// shortest is the shortest window for notices. A key that is always over a limit of 10/1s would
+	reobserveInterval = 10 * time.Second
+	// dedupeTableSize is the size of the table that knows what was noted already.
+	dedupeTableSize = 1 << 14
+	// minEventWindow is the shortest window for notices. A key that is always over a limit of 10/1s would
 	// get one each second.
-	shortest = time.Minute
-	day      = 24 * time.Hour
+	minEventWindow = time.Minute
+	day            = 24 * time.Hour
 )
 
 // A Watcher compares answers with the marks of some policies. It does not change, except for what
 // it has noted.
 type Watcher struct {
-	policies []watched
+	policies []watchedPolicy
 	percent  bool // a policy has a mark such as 80%
 	now      func() time.Time
 	seed     maphash.Seed
-	recent   [recentSightings]atomic.Uint64
+	recent   [dedupeTableSize]atomic.Uint64
 
-	full atomic.Bool
-	mu   sync.Mutex // protects seen
-	seen []sighting
+	full         atomic.Bool
+	mu           sync.Mutex // protects seen
+	observations []observation
 }
 
-// watched is a policy with webhooks for its keys.
-type watched struct {
+// watchedPolicy is a policy with webhooks for its keys.
+type watchedPolicy struct {
 	name    string
 	salt    uint64 // makes what is noted of a key differ by policy
 	to      []policy.Notification
@@ -60,9 +60,9 @@ type watched struct {
 	dropped *atomic.Uint64 // sightings that found no room
 }
 
-// A sighting is a state of a key that may need notices.
-type sighting struct {
-	policy           *watched
+// A observation is a state of a key that may need notices.
+type observation struct {
+	policy           *watchedPolicy
 	eventqueue.Event // what all of them say
 	limit            bucket.Limit
 	denied, shadow   bool
@@ -71,10 +71,10 @@ type sighting struct {
 
 // newWatcher returns nil if no policy has webhooks for its keys.
 func newWatcher(policies []*policy.Policy) *Watcher {
-	var watch []watched
+	var watch []watchedPolicy
 	percent := false
 	for _, p := range policies {
-		of := watched{name: p.Name, salt: rand.Uint64(), to: p.Notify(), dropped: new(atomic.Uint64)}
+		of := watchedPolicy{name: p.Name, salt: rand.Uint64(), to: p.Notify(), dropped: new(atomic.Uint64)}
 		for _, to := range of.to {
 			of.percent = append(of.percent, to.Percent...)
 			of.denied = of.denied || to.Denied
@@ -93,7 +93,7 @@ func newWatcher(policies []*policy.Policy) *Watcher {
 	return &Watcher{policies: watch, percent: percent, now: time.Now, seed: maphash.MakeSeed()}
 }
 
-func (w *Watcher) find(policy string) *watched {
+func (w *Watcher) find(policy string) *watchedPolicy {
 	for i := range w.policies {
 		if w.policies[i].name == policy {
 			return &w.policies[i]
@@ -104,23 +104,23 @@ func (w *Watcher) find(policy string) *watched {
 
 // Check has a request decided, and compares the answers with the marks.
 func (w *Watcher) Check(by transport.Checker, r *transport.Request) {
-	var changed asked
+	var changed checkSet
 	if w.percent {
-		changed = w.askEach(r.Checks)
+		changed = w.requestAllStates(r.Checks)
 	}
 	by.Check(r)
-	w.look(r, &changed)
+	w.observe(r, &changed)
 }
 
-// Look compares the answers of a request that is decided already.
-func (w *Watcher) Look(r *transport.Request) { w.look(r, &asked{}) }
+// Observe compares the answers of a request that is decided already.
+func (w *Watcher) Observe(r *transport.Request) { w.observe(r, &checkSet{}) }
 
-// asked has a bit for each check of a request.
-type asked [(transport.MaxChecks + 63) / 64]uint64
+// checkSet has a bit for each check of a request.
+type checkSet [(transport.MaxChecks + 63) / 64]uint64
 
-// askEach asks for the states of all limits where a policy has a mark such as 80%. The state of the
+// requestAllStates asks for the states of all limits where a policy has a mark such as 80%. The state of the
 // deciding limit is not enough: of 100/1m and 5000/1d that is nearly always the first.
-func (w *Watcher) askEach(checks []transport.Check) (changed asked) {
+func (w *Watcher) requestAllStates(checks []transport.Check) (changed checkSet) {
 	for i := range checks[:min(len(checks), transport.MaxChecks)] {
 		c := &checks[i]
 		if len(c.Limits) < 2 || c.Each || c.Hits <= 0 {
@@ -137,9 +137,9 @@ func (w *Watcher) askEach(checks []transport.Check) (changed asked) {
 	return changed
 }
 
-// look compares the answers of a request with the marks. changed is what askEach has returned; the
+// observe compares the answers of a request with the marks. changed is what askEach has returned; the
 // checks are then as they were.
-func (w *Watcher) look(r *transport.Request, changed *asked) {
+func (w *Watcher) observe(r *transport.Request, changed *checkSet) {
 	for i := range r.Decisions[:min(len(r.Checks), len(r.Decisions))] {
 		c, d := &r.Checks[i], &r.Decisions[i]
 		if i < transport.MaxChecks && changed[i/64]&(1<<(i%64)) != 0 {
@@ -182,14 +182,14 @@ func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied
 		reached += 100
 	}
 	if reached > 0 {
-		w.note(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, sighting{policy: p, limit: l.Limit, denied: denied, Event: eventqueue.Event{Limit: l.Text, Max: s.Limit, Used: used}})
+		w.record(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, observation{policy: p, limit: l.Limit, denied: denied, Event: eventqueue.Event{Limit: l.Text, Max: s.Limit, Used: used}})
 	}
 }
 
 // shadowed notes that a limit in the shadow would have denied a check.
 func (w *Watcher) shadowed(c *transport.Check, l *transport.Limit) {
 	if p := w.find(l.Policy); p != nil && p.shadow {
-		w.note(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, sighting{policy: p, shadow: true, Event: eventqueue.Event{Limit: l.Text}})
+		w.record(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, observation{policy: p, shadow: true, Event: eventqueue.Event{Limit: l.Text}})
 	}
 }
 
@@ -201,18 +201,18 @@ func (w *Watcher) Blocked(c *transport.Check, key []byte, b *overrides.Record) {
 			continue
 		}
 		if p := w.find(l.Policy); p != nil && p.blocked {
-			w.note(key, uint64(b.Stamp), l.Rule, sighting{policy: p, block: uint64(b.Stamp)})
+			w.record(key, uint64(b.Stamp), l.Rule, observation{policy: p, block: uint64(b.Stamp)})
 		}
 	}
 }
 
-// note keeps a sighting of a key, unless the same state was noted in the last seconds. If there is
+// record keeps a sighting of a key, unless the same state was noted in the last seconds. If there is
 // no room, it is dropped.
-func (w *Watcher) note(key []byte, state uint64, rule string, s sighting) {
+func (w *Watcher) record(key []byte, state uint64, rule string, s observation) {
 	now := w.now()
 	h := maphash.Bytes(w.seed, key) ^ s.policy.salt ^ state*0x9e3779b97f4a7c15
-	known := &w.recent[h%recentSightings]
-	tag := h + uint64(now.Unix())/uint64(sightEvery/time.Second)*0xbf58476d1ce4e5b9
+	known := &w.recent[h%dedupeTableSize]
+	tag := h + uint64(now.Unix())/uint64(reobserveInterval/time.Second)*0xbf58476d1ce4e5b9
 	if known.Load() == tag {
 		return
 	}
@@ -224,24 +224,24 @@ func (w *Watcher) note(key []byte, state uint64, rule string, s sighting) {
 	s.Policy, s.Rule, s.Key, s.Seen = s.policy.name, rule, string(key), now.UnixMilli()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.seen = append(w.seen, s)
-	if len(w.seen) >= maxSightings {
+	w.observations = append(w.observations, s)
+	if len(w.observations) >= maxObservations {
 		w.full.Store(true)
 	}
 }
 
-// take returns what was noted since the last call.
-func (w *Watcher) take() []sighting {
+// drain returns what was noted since the last call.
+func (w *Watcher) drain() []observation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	seen := w.seen
-	w.seen = nil
+	seen := w.observations
+	w.observations = nil
 	w.full.Store(false)
 	return seen
 }
 
 // events returns the notices that a sighting needs.
-func (s *sighting) events() (list []eventqueue.Event) {
+func (s *observation) events() (list []eventqueue.Event) {
 	at := time.UnixMilli(s.Seen)
 	for _, to := range s.policy.to {
 		n := s.Event
@@ -281,11 +281,11 @@ func (s *sighting) events() (list []eventqueue.Event) {
 
 // windowOf returns the number of the limit's window, and until when there is one notice.
 func windowOf(l bucket.Limit, at time.Time) (number, until int64) {
-	if l.Algorithm == bucket.FixedWindow && l.Window.Longest() >= shortest {
+	if l.Algorithm == bucket.FixedWindow && l.Window.Longest() >= minEventWindow {
 		number, end := l.Aligned(at)
 		return number, end.UnixMilli()
 	}
-	return sliding(max(l.Window.Longest(), shortest), at)
+	return sliding(max(l.Window.Longest(), minEventWindow), at)
 }
 
 // sliding is windowOf for a window that begins with the notice.
