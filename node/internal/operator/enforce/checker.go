@@ -126,8 +126,8 @@ func (s Checker) knownDenied(r *transport.Request) bool {
 	return true
 }
 
-// said returns the overrides and blocks of a check's caller and of its whole key, or nil.
-func (s Checker) said(c *transport.Check) *overrides.Said {
+// match returns the overrides and blocks of a check's caller and of its whole key, or nil.
+func (s Checker) match(c *transport.Check) *overrides.Match {
 	if s.Table.Empty() {
 		return nil
 	}
@@ -157,7 +157,7 @@ func shownKey(c *transport.Check) []byte {
 // request is blocked, it is that key.
 func (s Checker) deniedKey(c *transport.Check) []byte {
 	if len(c.Address) > 0 {
-		if now := time.Now(); s.said(c).BlockAt(now) == nil && s.ofRule(c.Address).BlockAt(now) != nil {
+		if now := time.Now(); s.match(c).BlockAt(now) == nil && s.ofRule(c.Address).BlockAt(now) != nil {
 			return c.Address
 		}
 	}
@@ -185,7 +185,7 @@ func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 		if checks[i].Hits < 0 || !checks[i].Op.Asks() {
 			continue
 		}
-		if b := s.blockOf(&checks[i], s.said(&checks[i]), now); b != nil {
+		if b := s.blockOf(&checks[i], s.match(&checks[i]), now); b != nil {
 			if blocks == nil {
 				blocks = make([]*overrides.Record, len(checks))
 			}
@@ -197,8 +197,8 @@ func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 
 // blockOf returns the block that denies a check, or nil. said has the records of the check's own
 // key. A block of any other key of the request denies it too.
-func (s Checker) blockOf(c *transport.Check, said *overrides.Said, now time.Time) *overrides.Record {
-	if b := said.BlockAt(now); b != nil || len(c.Address) == 0 {
+func (s Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Time) *overrides.Record {
+	if b := match.BlockAt(now); b != nil || len(c.Address) == 0 {
 		return b
 	}
 	return s.ofRule(c.Address).BlockAt(now)
@@ -211,11 +211,11 @@ func (s Checker) Override(c *transport.Check) {
 	if s.Table.Empty() {
 		return
 	}
-	said, now := s.said(c), time.Now()
-	if said != nil {
-		replace(c, said, now)
+	match, now := s.match(c), time.Now()
+	if match != nil {
+		replace(c, match, now)
 	}
-	if s.blockOf(c, said, now) != nil && !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow }) {
+	if s.blockOf(c, match, now) != nil && !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow }) {
 		c.Limits = slices.Clone(c.Limits)
 		c.Limits[0].Shadow = false
 	}
@@ -223,13 +223,13 @@ func (s Checker) Override(c *transport.Check) {
 
 // replace replaces the limits of each rule that an override is for. Of the overrides that fit, the
 // most specific one counts.
-func replace(c *transport.Check, said *overrides.Said, now time.Time) {
+func replace(c *transport.Check, match *overrides.Match, now time.Time) {
 	var limits []transport.Limit
 	replaced := false
 	for rest := c.Limits; len(rest) > 0; {
 		rule := ofRule(rest)
 		rest = rest[len(rule):]
-		if o := overrideOf(&rule[0], said, now); o != nil {
+		if o := overrideOf(&rule[0], match, now); o != nil {
 			rule, _ = policy.Overridden(rule, o.Limits, o.KeepOthers)
 			replaced = true
 		}
@@ -249,11 +249,11 @@ func ofRule(limits []transport.Limit) []transport.Limit {
 	return limits[:n]
 }
 
-func overrideOf(l *transport.Limit, said *overrides.Said, now time.Time) *overrides.Limits {
+func overrideOf(l *transport.Limit, match *overrides.Match, now time.Time) *overrides.Limits {
 	if l.Policy == "" {
 		return nil // it came with the request
 	}
-	return said.LimitsAt(l.Policy, l.Rule, now)
+	return match.LimitsAt(l.Policy, l.Rule, now)
 }
 
 // blockedRetry is how long a blocked caller is told to wait at most. The block may be taken back

@@ -43,11 +43,11 @@ func namesOf(key string) string {
 
 // countNames adds n to the number of blocks that have the same names as the block in said, which
 // may be nil. It reports whether the names have appeared or disappeared.
-func (t *Table) countNames(said *Said, n int) (changed bool) {
-	if said == nil || said.Block == nil {
+func (t *Table) countNames(match *Match, n int) (changed bool) {
+	if match == nil || match.Block == nil {
 		return false
 	}
-	names := namesOf(said.Block.Key)
+	names := namesOf(match.Block.Key)
 	if names == "" {
 		return false
 	}

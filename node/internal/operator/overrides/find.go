@@ -36,19 +36,19 @@ type index struct {
 	attributes map[string][][]string // see Table.BlockedAttributes
 	hashedKeys bool                  // see Table.HasHashedKeys
 	addresses  bool                  // there is a place of a network
-	groups     []saidOfGroup         // with stars, the most exact first
+	groups     []groupMatch          // with stars, the most exact first
 }
 
-type saidOfGroup struct {
+type groupMatch struct {
 	caller.Group
-	said *Said
+	match *Match
 }
 
-// Said is what operators have said of one key, or of a group that it is in. It never changes.
-type Said struct {
+// Match is what operators have said of one key, or of a group that it is in. It never changes.
+type Match struct {
 	Block     *Record
 	Overrides []Limits // the most special rule first
-	Wider     *Said    // of the next wider group; nil: there is none
+	Wider     *Match   // of the next wider group; nil: there is none
 }
 
 // Limits are an override's.
@@ -59,7 +59,7 @@ type Limits struct {
 
 // BlockAt returns the block that is in force, or nil. The most exact word counts: an override for
 // all rules frees one caller of a blocked network.
-func (s *Said) BlockAt(now time.Time) *Record {
+func (s *Match) BlockAt(now time.Time) *Record {
 	for ; s != nil; s = s.Wider {
 		if s.Block != nil && s.Block.InForce(now) {
 			return s.Block
@@ -72,7 +72,7 @@ func (s *Said) BlockAt(now time.Time) *Record {
 }
 
 // LimitsAt returns the override for a rule that is in force, or nil.
-func (s *Said) LimitsAt(policy, rule string, now time.Time) *Limits {
+func (s *Match) LimitsAt(policy, rule string, now time.Time) *Limits {
 	for ; s != nil; s = s.Wider {
 		for i := range s.Overrides {
 			if o := &s.Overrides[i]; (o.Policy == "" || o.Policy == policy) && (o.Rule == "" || o.Rule == rule) && o.InForce(now) {
@@ -84,7 +84,7 @@ func (s *Said) LimitsAt(policy, rule string, now time.Time) *Limits {
 }
 
 // Then returns s with what is said of a wider group behind it.
-func (s *Said) Then(wider *Said) *Said {
+func (s *Match) Then(wider *Match) *Match {
 	if s == nil || wider == nil {
 		return cmp.Or(s, wider)
 	}
@@ -131,41 +131,41 @@ func (t *Table) Empty() bool { return t.index.Load().places.Len() == 0 }
 
 // Find returns what operators have said of a caller and of its groups, the most exact first, or
 // nil. keys are the ways to write the caller. Records in it may be over by now.
-func (t *Table) Find(keys ...[]byte) (said *Said) {
+func (t *Table) Find(keys ...[]byte) (match *Match) {
 	x := t.index.Load()
 	if x.places.Len() == 0 {
 		return nil
 	}
 	for _, key := range keys {
 		if exact, ok := x.places.Get(key); ok {
-			said = said.Then(exact.(*Said))
+			match = match.Then(exact.(*Match))
 		}
 	}
 	if x.addresses {
 		for _, key := range keys {
-			said = said.Then(x.ofAddress(key))
+			match = match.Then(x.ofAddress(key))
 		}
 	}
 	for i := range x.groups {
 		if g := &x.groups[i]; slices.ContainsFunc(keys, g.Has) {
-			said = said.Then(g.said)
+			match = match.Then(g.match)
 		}
 	}
-	return said
+	return match
 }
 
 // ofAddress returns what is said of the address that a key names, and of its networks.
-func (x *index) ofAddress(key []byte) (said *Said) {
+func (x *index) ofAddress(key []byte) (match *Match) {
 	at, ok := caller.Address(key)
 	if !ok {
 		return nil
 	}
 	var place [maxNetworkPlace]byte
 	x.places.Root().WalkPath(appendNetworkPlace(place[:0], at), func(_ []byte, of any) bool {
-		said = of.(*Said).Then(said) // the widest network comes first
+		match = of.(*Match).Then(match) // the widest network comes first
 		return false
 	})
-	return said
+	return match
 }
 
 // publish has Find return what is said now at the places that have changed.
@@ -177,14 +177,14 @@ func (t *Table) publish() {
 	names := false
 	for _, place := range t.touched {
 		var old any
-		said := t.said(place)
-		if said != nil {
-			old, _ = places.Insert([]byte(place), said)
+		match := t.match(place)
+		if match != nil {
+			old, _ = places.Insert([]byte(place), match)
 		} else {
 			old, _ = places.Delete([]byte(place))
 		}
-		was, _ := old.(*Said)
-		added, removed := t.countNames(said, 1), t.countNames(was, -1)
+		was, _ := old.(*Match)
+		added, removed := t.countNames(match, 1), t.countNames(was, -1)
 		names = names || added || removed
 		stars = stars || hasStar(place)
 	}
@@ -198,19 +198,19 @@ func (t *Table) publish() {
 	})
 	if stars {
 		next.groups = nil
-		next.places.Root().WalkPrefix([]byte{ofStars}, func(place []byte, said any) bool {
-			next.groups = append(next.groups, saidOfGroup{caller.ReadGroup(string(place[1:])), said.(*Said)})
+		next.places.Root().WalkPrefix([]byte{ofStars}, func(place []byte, match any) bool {
+			next.groups = append(next.groups, groupMatch{caller.ReadGroup(string(place[1:])), match.(*Match)})
 			return false
 		})
-		slices.SortFunc(next.groups, func(a, b saidOfGroup) int { return cmp.Compare(b.Exactness(), a.Exactness()) })
+		slices.SortFunc(next.groups, func(a, b groupMatch) int { return cmp.Compare(b.Exactness(), a.Exactness()) })
 	}
 	t.index.Store(&next)
 	t.changed()
 }
 
-// said returns what the records at a place say, or nil.
-func (t *Table) said(place string) *Said {
-	s := &Said{}
+// match returns what the records at a place say, or nil.
+func (t *Table) match(place string) *Match {
+	s := &Match{}
 	for _, e := range t.at[place] {
 		switch {
 		case e.over:

@@ -72,7 +72,7 @@ func (t *Table) exceeded(old, e *entry) error {
 		return ErrFull
 	case old == nil && len(t.all) >= 2*MaxRecords:
 		return errManyOver
-	case hasStar(e.place) && len(t.index.Load().groups) >= maxStars && t.said(e.place) == nil:
+	case hasStar(e.place) && len(t.index.Load().groups) >= maxStars && t.match(e.place) == nil:
 		return errStars
 	case t.admit == nil || !e.isListed(): // a link can be revoked however little memory is left
 		return nil

@@ -119,8 +119,8 @@ func TestTablesConverge(t *testing.T) {
 		put(t, tables[i], noon, Record{Kind: Block, Key: "user=1", Reason: "last"})
 		for k := range tables {
 			compare(t, noon, tables[k], tables[i])
-			if said := tables[k].Find([]byte("user=1")); said == nil || said.Block.Reason != "last" {
-				t.Fatalf("seed %d: %+v", seed, said)
+			if match := tables[k].Find([]byte("user=1")); match == nil || match.Block.Reason != "last" {
+				t.Fatalf("seed %d: %+v", seed, match)
 			}
 		}
 	}
@@ -135,16 +135,16 @@ func TestFind(t *testing.T) {
 	put(t, x, noon, Record{Kind: Override, Key: "user=42", Policy: "api", Rule: "search", Limits: []string{"20/1m", "100/1h"}})
 	put(t, x, noon, Record{Kind: Override, Key: "user=42", Policy: "api", Limits: []string{"30/1m"}})
 	put(t, x, noon, Record{Kind: Block, Key: "user=42", Expires: noon.Add(time.Minute).UnixMilli()})
-	said := x.Find([]byte("user=42"))
-	if said == nil || said.Block == nil || len(said.Overrides) != 3 || said.Overrides[0].Rule != "search" || said.Overrides[1].Policy != "api" || len(said.Overrides[0].Limits) != 2 {
-		t.Fatalf("%+v", said)
+	match := x.Find([]byte("user=42"))
+	if match == nil || match.Block == nil || len(match.Overrides) != 3 || match.Overrides[0].Rule != "search" || match.Overrides[1].Policy != "api" || len(match.Overrides[0].Limits) != 2 {
+		t.Fatalf("%+v", match)
 	}
-	if !said.Block.InForce(noon) || said.Block.InForce(noon.Add(time.Minute)) {
+	if !match.Block.InForce(noon) || match.Block.InForce(noon.Add(time.Minute)) {
 		t.Error("a block does not end at its time")
 	}
 	put(t, x, noon, Record{Kind: Block, Key: "user=42", Removed: true})
-	if said := x.Find([]byte("user=42")); said.Block != nil || len(said.Overrides) != 3 {
-		t.Errorf("after the block was removed: %+v", said)
+	if match := x.Find([]byte("user=42")); match.Block != nil || len(match.Overrides) != 3 {
+		t.Errorf("after the block was removed: %+v", match)
 	}
 }
 
