@@ -22,17 +22,17 @@ import (
 // The first byte of the first two is in no key, because keys are UTF-8.
 
 const (
-	ofNetwork = 0xff
-	ofStars   = 0xfe
+	networkPrefix  = 0xff
+	wildcardPrefix = 0xfe
 )
 
-// maxStars bounds the groups with a star, because each check of such an attribute is compared with
+// maxWildcards bounds the groups with a star, because each check of such an attribute is compared with
 // all of them.
-const maxStars = 256
+const maxWildcards = 256
 
 // An index has what is to be found. It never changes.
 type index struct {
-	places     *iradix.Tree          // *Said by place
+	tree       *iradix.Tree          // *Said by place
 	attributes map[string][][]string // see Table.BlockedAttributes
 	hashedKeys bool                  // see Table.HasHashedKeys
 	addresses  bool                  // there is a place of a network
@@ -93,33 +93,33 @@ func (s *Match) Then(wider *Match) *Match {
 	return &both
 }
 
-// placeOf returns where Find looks for a record.
-func placeOf(r *Record) string {
+// indexKeyOf returns where Find looks for a record.
+func indexKeyOf(r *Record) string {
 	if r.Kind != Override && r.Kind != Block {
 		return r.Key
 	}
 	if len(r.Key) > 3 && r.Key[:3] == "ip=" {
 		if p, ok := caller.ParseNetwork(r.Key[3:]); ok && (r.Group || p.IsSingleIP()) {
-			var b [maxNetworkPlace]byte
-			return string(appendNetworkPlace(b[:0], p))
+			var b [maxNetworkKey]byte
+			return string(appendNetworkKey(b[:0], p))
 		}
 	}
 	if r.Group {
-		return string([]byte{ofStars}) + r.Key
+		return string([]byte{wildcardPrefix}) + r.Key
 	}
 	return r.Key
 }
 
-// hasStar reports whether a place is that of a group with a star.
-func hasStar(place string) bool { return place != "" && place[0] == ofStars }
+// isWildcard reports whether a place is that of a group with a star.
+func isWildcard(indexKey string) bool { return indexKey != "" && indexKey[0] == wildcardPrefix }
 
-// maxNetworkPlace is how long the place of an IPv6 address is.
-const maxNetworkPlace = 2 + 128
+// maxNetworkKey is how long the place of an IPv6 address is.
+const maxNetworkKey = 2 + 128
 
-// appendNetworkPlace appends a byte for each bit of a network.
-func appendNetworkPlace(b []byte, p netip.Prefix) []byte {
+// appendNetworkKey appends a byte for each bit of a network.
+func appendNetworkKey(b []byte, p netip.Prefix) []byte {
 	ip, length := p.Addr().As16(), p.Addr().BitLen()
-	b = append(b, ofNetwork, byte(length))
+	b = append(b, networkPrefix, byte(length))
 	for i := 128 - length; i < 128-length+p.Bits(); i++ { // an IPv4 address is at the end of the 16 bytes
 		b = append(b, ip[i/8]>>(7-i%8)&1)
 	}
@@ -127,17 +127,17 @@ func appendNetworkPlace(b []byte, p netip.Prefix) []byte {
 }
 
 // Empty reports whether there is nothing to find.
-func (t *Table) Empty() bool { return t.index.Load().places.Len() == 0 }
+func (t *Table) Empty() bool { return t.index.Load().tree.Len() == 0 }
 
 // Find returns what operators have said of a caller and of its groups, the most exact first, or
 // nil. keys are the ways to write the caller. Records in it may be over by now.
 func (t *Table) Find(keys ...[]byte) (match *Match) {
 	x := t.index.Load()
-	if x.places.Len() == 0 {
+	if x.tree.Len() == 0 {
 		return nil
 	}
 	for _, key := range keys {
-		if exact, ok := x.places.Get(key); ok {
+		if exact, ok := x.tree.Get(key); ok {
 			match = match.Then(exact.(*Match))
 		}
 	}
@@ -160,8 +160,8 @@ func (x *index) ofAddress(key []byte) (match *Match) {
 	if !ok {
 		return nil
 	}
-	var place [maxNetworkPlace]byte
-	x.places.Root().WalkPath(appendNetworkPlace(place[:0], at), func(_ []byte, of any) bool {
+	var indexKey [maxNetworkKey]byte
+	x.tree.Root().WalkPath(appendNetworkKey(indexKey[:0], at), func(_ []byte, of any) bool {
 		match = of.(*Match).Then(match) // the widest network comes first
 		return false
 	})
@@ -173,33 +173,33 @@ func (t *Table) publish() {
 	if len(t.touched) == 0 {
 		return
 	}
-	next, places, stars := *t.index.Load(), t.index.Load().places.Txn(), false
+	next, tree, wildcardsChanged := *t.index.Load(), t.index.Load().tree.Txn(), false
 	names := false
-	for _, place := range t.touched {
+	for _, indexKey := range t.touched {
 		var old any
-		match := t.match(place)
+		match := t.match(indexKey)
 		if match != nil {
-			old, _ = places.Insert([]byte(place), match)
+			old, _ = tree.Insert([]byte(indexKey), match)
 		} else {
-			old, _ = places.Delete([]byte(place))
+			old, _ = tree.Delete([]byte(indexKey))
 		}
 		was, _ := old.(*Match)
 		added, removed := t.countNames(match, 1), t.countNames(was, -1)
 		names = names || added || removed
-		stars = stars || hasStar(place)
+		wildcardsChanged = wildcardsChanged || isWildcard(indexKey)
 	}
 	if names {
 		t.indexNames(&next)
 	}
-	t.touched, next.places, next.addresses = nil, places.Commit(), false
-	next.places.Root().WalkPrefix([]byte{ofNetwork}, func([]byte, any) bool {
+	t.touched, next.tree, next.addresses = nil, tree.Commit(), false
+	next.tree.Root().WalkPrefix([]byte{networkPrefix}, func([]byte, any) bool {
 		next.addresses = true
 		return true
 	})
-	if stars {
+	if wildcardsChanged {
 		next.groups = nil
-		next.places.Root().WalkPrefix([]byte{ofStars}, func(place []byte, match any) bool {
-			next.groups = append(next.groups, groupMatch{caller.ReadGroup(string(place[1:])), match.(*Match)})
+		next.tree.Root().WalkPrefix([]byte{wildcardPrefix}, func(indexKey []byte, match any) bool {
+			next.groups = append(next.groups, groupMatch{caller.ReadGroup(string(indexKey[1:])), match.(*Match)})
 			return false
 		})
 		slices.SortFunc(next.groups, func(a, b groupMatch) int { return cmp.Compare(b.Exactness(), a.Exactness()) })
@@ -209,9 +209,9 @@ func (t *Table) publish() {
 }
 
 // match returns what the records at a place say, or nil.
-func (t *Table) match(place string) *Match {
+func (t *Table) match(indexKey string) *Match {
 	s := &Match{}
-	for _, e := range t.at[place] {
+	for _, e := range t.byIndexKey[indexKey] {
 		switch {
 		case e.over:
 		case e.Kind == Block:
@@ -241,7 +241,7 @@ func Applies(of []Record) func(key string) bool {
 	t := NewTable(0, func() {})
 	for i := range of {
 		e := &entry{Record: Record{Kind: Block, Key: of[i].Key, Group: of[i].Group}}
-		e.id, e.place = uint64(i), placeOf(&e.Record)
+		e.id, e.indexKey = uint64(i), indexKeyOf(&e.Record)
 		t.store(nil, e)
 	}
 	t.publish()

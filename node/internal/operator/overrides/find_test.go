@@ -51,14 +51,14 @@ func TestFindGroups(t *testing.T) {
 		put(t, x, noon.Add(time.Second), Record{Kind: r.Kind, Key: r.Key, Rule: r.Rule, Removed: true})
 	}
 	if left := x.index.Load(); !x.Empty() || left.addresses || len(left.groups) > 0 {
-		t.Errorf("after all was removed there are still %d places, %+v", left.places.Len(), left)
+		t.Errorf("after all was removed there are still %d places, %+v", left.tree.Len(), left)
 	}
 }
 
 // Each check is compared with each star, so there are not many.
 func TestStarsAreBounded(t *testing.T) {
 	x := newTable(1)
-	for i := range maxStars {
+	for i := range maxWildcards {
 		put(t, x, noon, Record{Kind: Block, Key: fmt.Sprintf("user=%d-*", i), Group: true})
 	}
 	if _, err := x.Put(noon, Record{Kind: Block, Key: "user=more-*", Group: true}); err == nil || !strings.Contains(err.Error(), "wildcard") {
@@ -85,7 +85,7 @@ func TestFindAllocatesNothing(t *testing.T) {
 // checks any time.
 func TestStarsThatAreOverMakeRoom(t *testing.T) {
 	x := newTable(1)
-	for i := range maxStars {
+	for i := range maxWildcards {
 		put(t, x, noon, Record{Kind: Block, Key: fmt.Sprintf("user=%d-*", i), Group: true, Expires: noon.Add(time.Minute).UnixMilli()})
 	}
 	put(t, x, noon.Add(time.Hour), Record{Kind: Block, Key: "user=more-*", Group: true, Expires: noon.Add(2 * time.Hour).UnixMilli()})
@@ -93,7 +93,7 @@ func TestStarsThatAreOverMakeRoom(t *testing.T) {
 		t.Errorf("checks are compared with %d stars", n)
 	}
 	x.Forget(noon.Add(3 * time.Hour))
-	if !x.Empty() || len(x.all) != maxStars+1 {
+	if !x.Empty() || len(x.all) != maxWildcards+1 {
 		t.Errorf("all are over: empty %v, %d records are kept", x.Empty(), len(x.all))
 	}
 	x.Forget(noon)

@@ -171,11 +171,11 @@ func (r *Record) parseLimits() ([]bucket.Limit, error) {
 // An entry is a record as the table has it.
 type entry struct {
 	Record
-	place string // where Find looks for it
-	raw   []byte // as it came
-	id    uint64 // hash of its identity
-	sum   uint64 // hash of raw
-	over  bool   // it is a removal, or Forget has found that it has expired. The index does not have it
+	indexKey string // where Find looks for it
+	raw      []byte // as it came
+	id       uint64 // hash of its identity
+	sum      uint64 // hash of raw
+	over     bool   // it is a removal, or Forget has found that it has expired. The index does not have it
 }
 
 // keepOthersMark ends the limits of an override with KeepOthers, on the wire and on disk. Older
@@ -214,7 +214,7 @@ func readEntry(raw []byte) (*entry, error) {
 	if e.KeepOthers {
 		e.Limits = slices.DeleteFunc(e.Limits, func(text string) bool { return text == keepOthersMark })
 	}
-	e.id, e.place = hash(e.identity()), placeOf(&e.Record)
+	e.id, e.indexKey = hash(e.identity()), indexKeyOf(&e.Record)
 	return e, nil
 }
 

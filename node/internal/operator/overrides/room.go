@@ -16,8 +16,8 @@ var (
 	// ErrFull is returned by Put when MaxRecords are in force.
 	ErrFull = fmt.Errorf("the maximum of %d overrides and blocks is reached: remove some first", MaxRecords)
 
-	errStars    = fmt.Errorf("the maximum of %d wildcard overrides and blocks is reached: remove some first", maxStars)
-	errManyOver = fmt.Errorf("the maximum of %d overrides and blocks, including expired and removed ones, is reached: nodes retain those for up to 90 days", 2*MaxRecords)
+	errWildcards = fmt.Errorf("the maximum of %d wildcard overrides and blocks is reached: remove some first", maxWildcards)
+	errManyOver  = fmt.Errorf("the maximum of %d overrides and blocks, including expired and removed ones, is reached: nodes retain those for up to 90 days", 2*MaxRecords)
 )
 
 // What a record takes on the heap beside its texts. TestBytesCoverTheHeap compares them with it.
@@ -34,7 +34,7 @@ func (e *entry) bytes() int64 {
 		n += cap(f.Text)
 	}
 	if e.isListed() && !e.over {
-		n += indexBytes + 2*len(e.place) + limitBytes*len(e.Limits)
+		n += indexBytes + 2*len(e.indexKey) + limitBytes*len(e.Limits)
 	}
 	return int64(n)
 }
@@ -72,8 +72,8 @@ func (t *Table) exceeded(old, e *entry) error {
 		return ErrFull
 	case old == nil && len(t.all) >= 2*MaxRecords:
 		return errManyOver
-	case hasStar(e.place) && len(t.index.Load().groups) >= maxStars && t.match(e.place) == nil:
-		return errStars
+	case isWildcard(e.indexKey) && len(t.index.Load().groups) >= maxWildcards && t.match(e.indexKey) == nil:
+		return errWildcards
 	case t.admit == nil || !e.isListed(): // a link can be revoked however little memory is left
 		return nil
 	case !isNew && growth <= smallGrowth:

@@ -29,7 +29,7 @@ type Table struct {
 
 	mu         sync.Mutex            // protects the following fields
 	all        map[uint64]*entry     // by id
-	at         map[string][]*entry   // the same by place
+	byIndexKey map[string][]*entry   // the same by place
 	touched    []string              // places that have changed since the last publish
 	names      map[string]int        // how many blocks have a key with these attribute names
 	sums       [parts]uint64         // sum of the hashes of each part's records
@@ -47,10 +47,10 @@ type Table struct {
 // NewTable returns an empty table of a node with a start ID. It calls changed after each change;
 // changed must not block.
 func NewTable(node uint64, changed func()) *Table {
-	t := &Table{node: node, changed: changed, all: map[uint64]*entry{}, at: map[string][]*entry{}, names: map[string]int{}}
+	t := &Table{node: node, changed: changed, all: map[uint64]*entry{}, byIndexKey: map[string][]*entry{}, names: map[string]int{}}
 	t.listed = btree.NewG(32, listedBefore)
 	t.nextExpiry = math.MaxInt64
-	t.index.Store(&index{places: iradix.New()})
+	t.index.Store(&index{tree: iradix.New()})
 	return t
 }
 
@@ -123,7 +123,7 @@ func (t *Table) store(old, e *entry) {
 		t.remove(old)
 	}
 	t.all[e.id], e.over = e, e.Removed
-	t.at[e.place], t.touched = append(t.at[e.place], e), append(t.touched, e.place)
+	t.byIndexKey[e.indexKey], t.touched = append(t.byIndexKey[e.indexKey], e), append(t.touched, e.indexKey)
 	t.sums[e.id%parts] += e.sum
 	t.highest, t.pushes = max(t.highest, e.Stamp), max(t.pushes, e.Push)
 	t.count(e)
@@ -137,12 +137,12 @@ func (t *Table) store(old, e *entry) {
 func (t *Table) remove(e *entry) {
 	delete(t.all, e.id)
 	t.uncount(e)
-	t.touched = append(t.touched, e.place)
+	t.touched = append(t.touched, e.indexKey)
 	t.sums[e.id%parts] -= e.sum
-	rest := slices.DeleteFunc(t.at[e.place], func(o *entry) bool { return o == e })
-	t.at[e.place] = rest
+	rest := slices.DeleteFunc(t.byIndexKey[e.indexKey], func(o *entry) bool { return o == e })
+	t.byIndexKey[e.indexKey] = rest
 	if len(rest) == 0 {
-		delete(t.at, e.place)
+		delete(t.byIndexKey, e.indexKey)
 	}
 }
 
@@ -163,7 +163,7 @@ func (t *Table) forgetLocked(now time.Time) {
 			t.uncount(e)
 			e.over = over
 			t.count(e)
-			t.touched = append(t.touched, e.place)
+			t.touched = append(t.touched, e.indexKey)
 		case !over && e.Expires > 0:
 			t.nextExpiry = min(t.nextExpiry, e.Expires)
 		}
