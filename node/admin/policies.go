@@ -37,7 +37,7 @@ func (a *pages) push(remove bool) jsonPage {
 		for _, f := range p.Files {
 			r.Files = append(r.Files, overrides.File{Name: f.Name, Text: []byte(f.Text)})
 		}
-		var told overrides.Told
+		var told overrides.PutResult
 		var refused overrides.RefusedError
 		var err error
 		switch {

@@ -38,8 +38,8 @@ func (s steered) RunningAt(_ context.Context, names []string) map[string]overrid
 	return asked
 }
 
-func (s steered) Put(overrides.Record) (overrides.Told, error) {
-	return overrides.Told{Push: 4, Missed: []string{"n1"}}, nil
+func (s steered) Put(overrides.Record) (overrides.PutResult, error) {
+	return overrides.PutResult{Push: 4, Missed: []string{"n1"}}, nil
 }
 
 // The list of members says what each applies. A member that cannot use the last push shows, also if

@@ -20,7 +20,7 @@ import (
 // Steering has the overrides and blocks that operators have set, on all members.
 type Steering interface {
 	// Put stores a record and tells all members.
-	Put(r overrides.Record) (overrides.Told, error)
+	Put(r overrides.Record) (overrides.PutResult, error)
 	// Page returns at most limit active overrides and blocks that follow a cursor.
 	Page(after string, limit int) (overrides.Page, error)
 	// OfKey returns those that have exactly this key.
@@ -36,7 +36,7 @@ type Steering interface {
 
 	// PushPolicies makes the files of a record the policies of all members, or changes nothing. A
 	// overrides.RefusedError names the members that cannot use them.
-	PushPolicies(ctx context.Context, r overrides.Record) (overrides.Told, error)
+	PushPolicies(ctx context.Context, r overrides.Record) (overrides.PutResult, error)
 	// Policies returns the last push or its removal, or nil.
 	Policies() *overrides.Record
 	// Running says which policies this node applies.

@@ -138,7 +138,7 @@ func Start(c Config) (_ *Server, err error) {
 		ports.close()
 		return nil, err
 	}
-	s.policies.Tell(s.node.SetPolicies)
+	s.policies.Subscribe(s.node.SetPolicies)
 	s.startChecker()
 	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
 	if c.GRPC {
@@ -206,7 +206,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 			s.peers, err = peer.NewServer(p)
 			return s.peers, err
 		},
-		Said: s.manager.Table().Sum,
+		Said: s.manager.Table().Checksum,
 	})
 	if err != nil {
 		gossip.Close()

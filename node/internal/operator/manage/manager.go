@@ -20,21 +20,21 @@ import (
 )
 
 const (
-	// compareEvery is how often a node compares its table with another one's, and how often it is
+	// syncInterval is how often a node compares its table with another one's, and how often it is
 	// saved at most.
-	compareEvery = time.Second
-	// calmAfter is how many comparisons in a row may find tables that differ and change nothing.
+	syncInterval = time.Second
+	// backOffAfter is how many comparisons in a row may find tables that differ and change nothing.
 	// Then each next one waits twice as long, up to calmest.
-	calmAfter = 3
-	calmest   = time.Minute
-	// hearMost is how long a node that starts is unready at most because no other member has told
+	backOffAfter    = 3
+	maxSyncInterval = time.Minute
+	// initialSyncTimeout is how long a node that starts is unready at most because no other member has told
 	// it what operators said.
-	hearMost = 3 * time.Second
-	// pushAtOnce bounds the members that are told at the same time.
-	pushAtOnce = 32
-	// saveAgain is when a table that has not changed is saved again. The date in the file must not
+	initialSyncTimeout = 3 * time.Second
+	// maxParallelPushes bounds the members that are told at the same time.
+	maxParallelPushes = 32
+	// rewriteInterval is when a table that has not changed is saved again. The date in the file must not
 	// grow old: see overrides.Table.Load.
-	saveAgain = 24 * time.Hour
+	rewriteInterval = 24 * time.Hour
 	// startedTogether is how much earlier than this node another one may have started if all were
 	// stopped.
 	startedTogether = 5 * time.Minute
@@ -42,10 +42,10 @@ const (
 
 // Manager keeps a node's table equal to those of others.
 type Manager struct {
-	table    *overrides.Table
-	records  *enforce.Directory
-	policies *policyset.Set
-	node     *node.Node
+	table     *overrides.Table
+	directory *enforce.Directory
+	policies  *policyset.Set
+	node      *node.Node
 	// query is the node's Ask.
 	query peerjson.Asker
 	view  func() *members.View
@@ -60,9 +60,9 @@ type Manager struct {
 
 	saving sync.Mutex // protects the following fields, and the file
 	saved  time.Time  // when the file was written or read; zero: there is none
-	// old has the records of a file older than 90 days, until it is known whether the cluster went
+	// stale has the records of a file older than 90 days, until it is known whether the cluster went
 	// on without this node.
-	old []json.RawMessage
+	stale []json.RawMessage
 }
 
 // A Config says for which node a Manager works.
@@ -79,7 +79,7 @@ type Config struct {
 
 // New loads the stored table. Call Start and Run once the node exists.
 func New(c Config) (*Manager, error) {
-	s := &Manager{records: c.Directory, policies: c.Policies, log: c.Log}
+	s := &Manager{directory: c.Directory, policies: c.Policies, log: c.Log}
 	s.table = overrides.NewTable(c.StartID, func() {
 		s.unsaved.Store(true)
 		c.Changed()
@@ -90,7 +90,7 @@ func New(c Config) (*Manager, error) {
 	s.path = overrides.Path(c.Data, c.Name)
 	now := time.Now()
 	n, old, err := s.table.Load(s.path, now)
-	s.old = old
+	s.stale = old
 	if n > 0 || len(old) > 0 {
 		s.saved = now
 	}
@@ -108,7 +108,7 @@ func New(c Config) (*Manager, error) {
 func (s *Manager) Start(n *node.Node) {
 	s.node, s.query, s.view = n, n.Ask, n.Gossip().View
 	if s.path != "" {
-		s.saver = saver.Start("overrides and blocks", compareEvery, func(now time.Time, last bool) error {
+		s.saver = saver.Start("overrides and blocks", syncInterval, func(now time.Time, last bool) error {
 			return s.save(now, last)
 		}, s.log)
 	}
@@ -133,16 +133,16 @@ func (s *Manager) membersThat(is func(members.Member) bool) (names []string) {
 	return names
 }
 
-// tell logs what was news, and applies pushed policies.
-func (s *Manager) tell(news []overrides.Record, from string) {
-	if len(news) > 0 {
+// applyAccepted logs what was news, and applies pushed policies.
+func (s *Manager) applyAccepted(accepted []overrides.Record, from string) {
+	if len(accepted) > 0 {
 		defer s.policies.Follow(s.table.Policies)
 	}
-	for i := range news[:min(len(news), 100)] {
-		s.logRecord(&news[i], "from", from)
+	for i := range accepted[:min(len(accepted), 100)] {
+		s.logRecord(&accepted[i], "from", from)
 	}
-	if len(news) > 100 {
-		s.log.Info("operator: more overrides and blocks", "records", len(news)-100, "from", from)
+	if len(accepted) > 100 {
+		s.log.Info("operator: more overrides and blocks", "records", len(accepted)-100, "from", from)
 	}
 }
 
@@ -170,48 +170,48 @@ func (s *Manager) logRecord(r *overrides.Record, more ...any) {
 
 // Put takes in what an operator says, and tells all members. It returns once those that answer have
 // it. The others hear of it by comparing.
-func (s *Manager) Put(r overrides.Record) (told overrides.Told, err error) {
+func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error) {
 	raw, err := s.table.Put(time.Now(), r)
 	if err != nil {
-		return told, err
+		return result, err
 	}
 	var stored struct {
 		Push int64 `json:"push"`
 	}
 	if err := json.Unmarshal(raw, &stored); err != nil {
-		return told, err
+		return result, err
 	}
 	r.Push = stored.Push // pushed policies have their number now
-	told.Push = r.Push
+	result.Push = r.Push
 	s.logRecord(&r, "from", "this node")
 	before := s.policies.Names()
 	s.policies.Follow(s.table.Policies)
-	told.Refused = refusedChecks(before, s.policies.Names())
+	result.Refused = refusedChecks(before, s.policies.Names())
 	// A member that gossip takes for dead may only have stood still, and still answer its callers.
 	others := s.membersThat(func(m members.Member) bool { return m.Live() || m.State == members.Dead })
-	replies, errs := make([]overrides.Reply, len(others)), make([]error, len(others))
-	wait.All(len(others), pushAtOnce, func(i int) { replies[i], errs[i] = s.ask(others[i], overrides.Push(raw)) })
+	replies, errs := make([]overrides.Response, len(others)), make([]error, len(others))
+	wait.All(len(others), maxParallelPushes, func(i int) { replies[i], errs[i] = s.call(others[i], overrides.Push(raw)) })
 	for i, err := range errs {
 		if err != nil {
-			told.Missed = append(told.Missed, others[i])
+			result.Missed = append(result.Missed, others[i])
 			s.log.Warn("cannot send operator change to peer", "member", others[i], "error", err,
 				"hint", "the peer synchronizes within seconds once it responds again")
 			continue
 		}
 		if !replies[i].Groups {
-			told.NoGroups = append(told.NoGroups, others[i])
+			result.NoGroups = append(result.NoGroups, others[i])
 		}
 		if replies[i].Revision < overrides.Revision {
-			told.Outdated = append(told.Outdated, others[i])
+			result.Outdated = append(result.Outdated, others[i])
 		}
-		news, err := s.table.Merge(time.Now(), replies[i].Records)
+		accepted, err := s.table.Merge(time.Now(), replies[i].Records)
 		if err != nil {
 			s.log.Warn("peer sent an unreadable record", "member", others[i], "error", err)
 		}
-		s.tell(news, others[i])
+		s.applyAccepted(accepted, others[i])
 	}
-	told.Newer = s.table.Newer(raw)
-	return told, nil
+	result.Newer = s.table.Newer(raw)
+	return result, nil
 }
 
 // Page returns a page of the active overrides and blocks.
@@ -226,13 +226,13 @@ func (s *Manager) OfKey(key string) []overrides.Record { return s.table.OfKey(ti
 // that denies it, or nil.
 func (s *Manager) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
 	now := time.Now()
-	all := s.records.OfProgram([]byte(key))
+	all := s.directory.OfProgram([]byte(key))
 	for said := all; said != nil; said = said.Wider {
-		if said.Block != nil && said.Block.InForce(now) {
+		if said.Block != nil && said.Block.IsActive(now) {
 			list = append(list, *said.Block)
 		}
 		for _, o := range said.Overrides {
-			if o.InForce(now) {
+			if o.IsActive(now) {
 				list = append(list, *o.Record)
 			}
 		}

@@ -56,11 +56,11 @@ func TestAnOldFileIsIgnoredIfTheClusterKeptRunning(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o := &Manager{policies: policies, log: slog.New(slog.DiscardHandler), table: overrides.NewTable(2, func() {}), old: []json.RawMessage{raw}}
+		o := &Manager{policies: policies, log: slog.New(slog.DiscardHandler), table: overrides.NewTable(2, func() {}), stale: []json.RawMessage{raw}}
 		o.view = func() *members.View {
 			return &members.View{Self: "n0", Members: []members.Member{{Name: "n1", State: members.Alive, StartID: uint64(now.Add(x.started).UnixNano())}}}
 		}
-		o.begin(now)
+		o.finishStartup(now)
 		if len(o.table.List(time.Now())) != x.records {
 			t.Errorf("a node that starts %s has %d records, want %d", how, len(o.table.List(time.Now())), x.records)
 		}

@@ -27,15 +27,15 @@ import (
 // it cannot use the files, it goes on with the policies that it has.
 
 const (
-	// trialMost is how long a member may be silent before a push is refused for it. After a crash,
+	// trialTimeout is how long a member may be silent before a push is refused for it. After a crash,
 	// gossip takes 4 to 6 s to call the member dead.
-	trialMost = 8 * time.Second
-	// trialAgain is the time between two questions to a silent member.
-	trialAgain = 200 * time.Millisecond
-	// runningTime is how long other members may take to say which policies they apply.
-	runningTime = 500 * time.Millisecond
-	// runningMost bounds the members that are asked for it at a time.
-	runningMost = 100
+	trialTimeout = 8 * time.Second
+	// trialRetryInterval is the time between two questions to a silent member.
+	trialRetryInterval = 200 * time.Millisecond
+	// runningTimeout is how long other members may take to say which policies they apply.
+	runningTimeout = 500 * time.Millisecond
+	// maxRunningQueries bounds the members that are asked for it at a time.
+	maxRunningQueries = 100
 	// maxTrialValues is more than the JSON of a trial or its answer has.
 	maxTrialValues = 1000
 )
@@ -46,22 +46,22 @@ type trial struct {
 	Files overrides.Files `json:"files,omitempty"`
 }
 
-// A trialAnswer answers a trial.
-type trialAnswer struct {
+// A trialResponse answers a trial.
+type trialResponse struct {
 	overrides.Running
-	// No says why the member cannot use the files. "": it can.
-	No string `json:"no,omitempty"`
+	// Rejection says why the member cannot use the files. "": it can.
+	Rejection string `json:"no,omitempty"`
 	// Large says that the member reads pushes up to overrides.MaxPolicies.
 	Large bool `json:"large,omitempty"`
 }
 
-func (s *Manager) answerTrial(_ peer.Member, q *trial) (trialAnswer, error) {
-	a := trialAnswer{Running: s.policies.Running(), Large: true}
+func (s *Manager) handleTrial(_ peer.Member, q *trial) (trialResponse, error) {
+	a := trialResponse{Running: s.policies.Running(), Large: true}
 	if len(q.Files) == 0 {
 		return a, nil
 	}
 	if err := s.trials.result(q.Files, s.policies.Try); err != nil {
-		a.No = err.Error()
+		a.Rejection = err.Error()
 	}
 	return a, nil
 }
@@ -93,36 +93,36 @@ func (c *trialCache) result(files overrides.Files, try func([]overrides.File) er
 	}
 	err := try(files)
 	if time.Since(began) >= slowTrial {
-		c.sum, c.err, c.until = sum, err, time.Now().Add(trialMost)
+		c.sum, c.err, c.until = sum, err, time.Now().Add(trialTimeout)
 	}
 	return err
 }
 
 // PushPolicies makes the files of a record the policies of all nodes, or returns an error and
 // changes nothing.
-func (s *Manager) PushPolicies(ctx context.Context, r overrides.Record) (told overrides.Told, err error) {
+func (s *Manager) PushPolicies(ctx context.Context, r overrides.Record) (result overrides.PutResult, err error) {
 	if err := r.Valid(); err != nil {
-		return told, err
+		return result, err
 	}
 	var inClear []string
 	r.Files, inClear, err = s.policies.HashSecrets(r.Files)
 	if err != nil {
-		return told, overrides.RefusedError(s.node.Name() + ": " + err.Error())
+		return result, overrides.RefusedError(s.node.Name() + ": " + err.Error())
 	}
 	if err := r.Valid(); err != nil {
-		return told, fmt.Errorf("with each secret replaced by its hash, %w", err)
+		return result, fmt.Errorf("with each secret replaced by its hash, %w", err)
 	}
-	if err := s.tryAtOthers(ctx, r.Files); err != nil {
+	if err := s.tryAtPeers(ctx, r.Files); err != nil {
 		s.log.Warn("policy push rejected", "author", r.Author, "error", err)
-		return told, err
+		return result, err
 	}
-	told, err = s.Put(r)
-	told.InClear = inClear
-	return told, err
+	result, err = s.Put(r)
+	result.InClear = inClear
+	return result, err
 }
 
-// tryAtOthers returns a overrides.RefusedError if a live member cannot use some files.
-func (s *Manager) tryAtOthers(ctx context.Context, files overrides.Files) error {
+// tryAtPeers returns a overrides.RefusedError if a live member cannot use some files.
+func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 	others := s.LivePeers()
 	if len(others) == 0 {
 		return nil
@@ -131,10 +131,10 @@ func (s *Manager) tryAtOthers(ctx context.Context, files overrides.Files) error 
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, trialMost)
+	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
-	no := make([]string, len(others))
-	wait.All(len(others), pushAtOnce, func(i int) {
+	rejections := make([]string, len(others))
+	wait.All(len(others), maxParallelPushes, func(i int) {
 		why := ""
 		if !files.FitOlderReleases(len(question)) {
 			why = s.tryAt(ctx, others[i], json.RawMessage("{}"), true)
@@ -143,12 +143,12 @@ func (s *Manager) tryAtOthers(ctx context.Context, files overrides.Files) error 
 			why = s.tryAt(ctx, others[i], question, false)
 		}
 		if why != "" {
-			no[i] = others[i] + ": " + why
+			rejections[i] = others[i] + ": " + why
 		}
 	})
-	no = slices.DeleteFunc(no, func(s string) bool { return s == "" })
-	if len(no) > 0 {
-		return overrides.RefusedError(strings.Join(no[:min(len(no), 5)], "; "))
+	rejections = slices.DeleteFunc(rejections, func(s string) bool { return s == "" })
+	if len(rejections) > 0 {
+		return overrides.RefusedError(strings.Join(rejections[:min(len(rejections), 5)], "; "))
 	}
 	return nil
 }
@@ -156,11 +156,11 @@ func (s *Manager) tryAtOthers(ctx context.Context, files overrides.Files) error 
 // tryAt returns why a member cannot use some files. "": it can, or it is gone. With large, the
 // member must also be of a release that reads large pushes.
 func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
-	answered := wait.Until(ctx, trialAgain, func() bool {
-		var a trialAnswer
+	answered := wait.Until(ctx, trialRetryInterval, func() bool {
+		var a trialResponse
 		err := s.query.Ask(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
 		if err == nil {
-			why = a.No
+			why = a.Rejection
 			if large && !a.Large {
 				why = "its older release accepts at most 4 MiB of files that compress to about 1 MiB: upgrade it, or push less"
 			}
@@ -204,10 +204,10 @@ func (s *Manager) Running() overrides.Running { return s.policies.Running() }
 func (s *Manager) RunningAt(ctx context.Context, members []string) map[string]overrides.Running {
 	names := s.LivePeers()
 	members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return !slices.Contains(names, name) })
-	members = members[:min(len(members), runningMost)]
-	ctx, cancel := context.WithTimeout(ctx, runningTime)
+	members = members[:min(len(members), maxRunningQueries)]
+	ctx, cancel := context.WithTimeout(ctx, runningTimeout)
 	defer cancel()
-	answers, errs := peerjson.AskAll[trialAnswer](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
+	answers, errs := peerjson.AskAll[trialResponse](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
 	running := map[string]overrides.Running{}
 	for i, a := range answers {
 		if errs[i] == nil {

@@ -35,7 +35,7 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 		{name: "it cannot", answer: `{"push":0,"no":"shop.yaml:3:1: unknown field"}`, want: "n1: shop.yaml:3:1: unknown field"},
 		{name: "it does not know the question", err: fmt.Errorf("%w: unknown kind", peer.ErrRefused), want: "unknown kind"},
 		{name: "its process has ended", err: fmt.Errorf("connect: %w", syscall.ECONNREFUSED)},
-		{name: "it hangs", err: context.DeadlineExceeded, want: "n1: no response", takes: trialMost},
+		{name: "it hangs", err: context.DeadlineExceeded, want: "n1: no response", takes: trialTimeout},
 		{name: "it is cut off, and dead soon", err: context.DeadlineExceeded, dies: true, takes: 5 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 						return []byte(c.answer), c.err
 					},
 				}
-				err := s.tryAtOthers(t.Context(), []overrides.File{shopFile("5/1m")})
+				err := s.tryAtPeers(t.Context(), []overrides.File{shopFile("5/1m")})
 				var refused overrides.RefusedError
 				if (c.want != "") != errors.As(err, &refused) || !strings.Contains(string(refused), c.want) {
 					t.Errorf("got %v, want %q", err, c.want)

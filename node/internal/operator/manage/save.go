@@ -7,29 +7,29 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// begin is called when this node knows what the others know, is alone, or has waited for long
+// finishStartup is called when this node knows what the others know, is alone, or has waited for long
 // enough. What an old file has counts if the whole cluster was stopped: nobody can have removed
 // anything since. Else the others have what is still in force.
-func (s *Manager) begin(began time.Time) {
+func (s *Manager) finishStartup(began time.Time) {
 	s.saving.Lock()
-	old := s.old
-	s.old = nil
+	old := s.stale
+	s.stale = nil
 	s.saving.Unlock()
-	if len(old) > 0 && s.wentOn(began) {
+	if len(old) > 0 && s.clusterKeptRunning(began) {
 		s.log.Warn("stored overrides and blocks are older than 90 days", "file", s.path,
 			"hint", "those of the other nodes are used instead")
 	} else if len(old) > 0 {
-		news, err := s.table.Merge(time.Now(), old)
+		accepted, err := s.table.Merge(time.Now(), old)
 		if err != nil {
 			s.log.Error("cannot read some overrides and blocks", "file", s.path, "error", err)
 		}
-		s.tell(news, s.path)
+		s.applyAccepted(accepted, s.path)
 	}
 	s.synchronized.Store(true)
 }
 
-// wentOn reports whether another member has run for much longer than this node.
-func (s *Manager) wentOn(began time.Time) bool {
+// clusterKeptRunning reports whether another member has run for much longer than this node.
+func (s *Manager) clusterKeptRunning(began time.Time) bool {
 	v := s.view()
 	return slices.ContainsFunc(v.Members, func(m members.Member) bool {
 		return m.Name != v.Self && m.Live() && m.StartID < uint64(began.Add(-startedTogether).UnixNano())
@@ -40,11 +40,11 @@ func (s *Manager) wentOn(began time.Time) bool {
 func (s *Manager) save(now time.Time, last bool) error {
 	s.saving.Lock()
 	defer s.saving.Unlock()
-	if len(s.old) > 0 {
+	if len(s.stale) > 0 {
 		return nil // the file may still be needed
 	}
 	changed := s.unsaved.Swap(false)
-	isOld := !s.saved.IsZero() && now.Sub(s.saved) >= saveAgain
+	isOld := !s.saved.IsZero() && now.Sub(s.saved) >= rewriteInterval
 	var err error
 	rewritten := true
 	switch {

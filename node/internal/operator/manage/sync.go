@@ -16,58 +16,58 @@ import (
 // Run compares the table with those of others, until the node is stopped.
 func (s *Manager) Run(running context.Context) {
 	began := time.Now()
-	hearing, cancel := context.WithTimeout(running, hearMost)
+	startup, cancel := context.WithTimeout(running, initialSyncTimeout)
 	defer cancel()
-	heard := wait.Until(hearing, compareEvery/10, s.hear)
+	synced := wait.Until(startup, syncInterval/10, s.initialSync)
 	if running.Err() != nil {
 		return
 	}
-	s.begin(began)
+	s.finishStartup(began)
 	s.node.SetObstacle(node.CauseSteering, "")
-	if heard {
+	if synced {
 		s.renewFile()
 	}
-	idle, pause := 0, compareEvery
-	next, forget := time.NewTimer(pause), time.NewTicker(time.Minute)
+	idle, pause := 0, syncInterval
+	next, prune := time.NewTimer(pause), time.NewTicker(time.Minute)
 	defer next.Stop()
-	defer forget.Stop()
+	defer prune.Stop()
 	for {
 		select {
 		case <-running.Done():
 			return
-		case now := <-forget.C:
-			s.table.Forget(now)
+		case now := <-prune.C:
+			s.table.Prune(now)
 			continue
 		case <-next.C:
 		}
-		switch changed, differed, err := s.compare(); {
+		switch changed, differed, err := s.syncWithPeer(); {
 		case err != nil:
 			s.log.Debug("cannot synchronize overrides and blocks", "error", err)
 		case differed && !changed:
 			idle++
 		default:
-			idle, pause = 0, compareEvery
+			idle, pause = 0, syncInterval
 		}
-		if idle > calmAfter {
-			pause = min(2*pause, calmest)
+		if idle > backOffAfter {
+			pause = min(2*pause, maxSyncInterval)
 		}
 		next.Reset(pause)
 	}
 }
 
-// hear reports whether this node knows what operators have said: it has compared its table with
+// initialSync reports whether this node knows what operators have said: it has compared its table with
 // that of another member, or is alone.
-func (s *Manager) hear() bool {
+func (s *Manager) initialSync() bool {
 	if len(s.LivePeers()) == 0 {
 		return s.node.Phase() != node.Starting
 	}
-	changed, differed, err := s.compare()
+	changed, differed, err := s.syncWithPeer()
 	return err == nil && (changed || !differed)
 }
 
-// compare makes the table equal to that of one other member, unless all say that theirs are equal
+// syncWithPeer makes the table equal to that of one other member, unless all say that theirs are equal
 // already. One comparison moves what fits some messages, so there are more until nothing moves.
-func (s *Manager) compare() (changed, differed bool, err error) {
+func (s *Manager) syncWithPeer() (changed, differed bool, err error) {
 	others := slices.DeleteFunc(s.LivePeers(), s.node.SaysTheSame)
 	if len(others) == 0 {
 		return false, false, nil
@@ -75,13 +75,13 @@ func (s *Manager) compare() (changed, differed bool, err error) {
 	with := others[rand.IntN(len(others))]
 	for {
 		taken := 0 // by the other member
-		news, differs, err := s.table.Compare(time.Now(), func(q overrides.Question) (overrides.Reply, error) {
-			r, err := s.ask(with, q)
-			taken += r.News
+		accepted, differs, err := s.table.Sync(time.Now(), func(q overrides.Request) (overrides.Response, error) {
+			r, err := s.call(with, q)
+			taken += r.Accepted
 			return r, err
 		})
-		s.tell(news, with)
-		moved := len(news) > 0 || taken > 0
+		s.applyAccepted(accepted, with)
+		moved := len(accepted) > 0 || taken > 0
 		changed, differed = changed || moved, differed || differs
 		if err != nil || !moved {
 			return changed, differed, err
@@ -89,21 +89,21 @@ func (s *Manager) compare() (changed, differed bool, err error) {
 	}
 }
 
-func (s *Manager) ask(member string, q overrides.Question) (r overrides.Reply, err error) {
+func (s *Manager) call(member string, q overrides.Request) (r overrides.Response, err error) {
 	return r, s.query.Ask(context.Background(), member, peer.QuerySteering, q, &r, peerjson.MaxValues)
 }
 
-// answer answers another member.
-func (s *Manager) answer(from peer.Member, q *overrides.Question) (overrides.Reply, error) {
-	r, news, err := s.table.Answer(time.Now(), q)
-	s.tell(news, from.Name)
+// handleRequest answers another member.
+func (s *Manager) handleRequest(from peer.Member, q *overrides.Request) (overrides.Response, error) {
+	r, accepted, err := s.table.HandleRequest(time.Now(), q)
+	s.applyAccepted(accepted, from.Name)
 	return r, err
 }
 
 // HandleQueries makes the node respond to its peers' queries about overrides and pushed policies.
 func (s *Manager) HandleQueries(server *peer.Server) {
-	server.HandleQuery(peer.QuerySteering, peerjson.Answers(peerjson.MaxValues, s.answer))
-	server.HandleQuery(peer.QueryTrial, peerjson.Answers(maxTrialValues, s.answerTrial))
+	server.HandleQuery(peer.QuerySteering, peerjson.Answers(peerjson.MaxValues, s.handleRequest))
+	server.HandleQuery(peer.QueryTrial, peerjson.Answers(maxTrialValues, s.handleTrial))
 }
 
 // Synchronized reports whether the node has compared its table with a peer's, or has given up.

@@ -8,5 +8,5 @@ import (
 
 func TestRecordedMessages(t *testing.T) {
 	wiretest.JSON[trial](t, "trial-request")
-	wiretest.JSON[trialAnswer](t, "trial-response")
+	wiretest.JSON[trialResponse](t, "trial-response")
 }

@@ -21,14 +21,14 @@ import (
 // larger. Both fit peer.MaxQuery together with maxVersions ids.
 const maxMessage = 512 << 10
 
-// A page has the records of one message.
-type page struct {
+// A batch has the records of one message.
+type batch struct {
 	raws []json.RawMessage
 	size int
 }
 
 // add takes a record if it fits.
-func (p *page) add(raw []byte) {
+func (p *batch) add(raw []byte) {
 	if len(p.raws) == 0 || p.size+len(raw) <= maxMessage {
 		p.raws, p.size = append(p.raws, raw), p.size+len(raw)
 	}
@@ -37,21 +37,21 @@ func (p *page) add(raw []byte) {
 // maxVersions bounds the versions in one question, 80 bytes each.
 const maxVersions = 8000
 
-// A Question is what one member asks another.
-type Question struct {
+// A Request is what one member asks another.
+type Request struct {
 	Sum      *uint64            `json:"sum,omitempty"`      // of all records
 	Parts    []int              `json:"parts,omitempty"`    // whose versions follow
 	Versions map[uint64]version `json:"versions,omitempty"` // by id
 	Records  []json.RawMessage  `json:"records,omitempty"`  // to be taken in
 }
 
-// A Reply answers a Question.
-type Reply struct {
-	Sums    []uint64          `json:"sums,omitempty"`    // of the parts; none: the tables are equal
-	Records []json.RawMessage `json:"records,omitempty"` // that the asker lacks
-	Wanted  []uint64          `json:"wanted,omitempty"`  // ids of those that the answerer lacks
-	News    int               `json:"news,omitempty"`    // of the records that it was to take in
-	Groups  bool              `json:"groups,omitempty"`  // it knows groups of callers (Record.Group)
+// A Response answers a Question.
+type Response struct {
+	Sums     []uint64          `json:"sums,omitempty"`    // of the parts; none: the tables are equal
+	Records  []json.RawMessage `json:"records,omitempty"` // that the asker lacks
+	Wanted   []uint64          `json:"wanted,omitempty"`  // ids of those that the answerer lacks
+	Accepted int               `json:"news,omitempty"`    // of the records that it was to take in
+	Groups   bool              `json:"groups,omitempty"`  // it knows groups of callers (Record.Group)
 	// Revision is the answerer's. Releases before the first revision leave it out.
 	Revision int `json:"revision,omitempty"`
 }
@@ -61,20 +61,20 @@ type Reply struct {
 const Revision = 1
 
 // Push returns the question that has another member take in records.
-func Push(raws ...json.RawMessage) Question { return Question{Records: raws} }
+func Push(raws ...json.RawMessage) Request { return Request{Records: raws} }
 
-// Answer answers another member's question, and returns the records in it that were news.
-func (t *Table) Answer(now time.Time, q *Question) (r Reply, news []Record, err error) {
+// HandleRequest answers another member's question, and returns the records in it that were news.
+func (t *Table) HandleRequest(now time.Time, q *Request) (r Response, accepted []Record, err error) {
 	if len(q.Records) > 0 {
-		news, err = t.Merge(now, q.Records)
-		r.News, r.Records, r.Groups = len(news), t.newerThan(q.Records), true
+		accepted, err = t.Merge(now, q.Records)
+		r.Accepted, r.Records, r.Groups = len(accepted), t.newerThan(q.Records), true
 		r.Revision = Revision
-		return r, news, err
+		return r, accepted, err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if q.Sum != nil {
-		if *q.Sum != t.sumLocked() {
+		if *q.Sum != t.checksumLocked() {
 			r.Sums = slices.Clone(t.sums[:])
 		}
 		return r, nil, nil
@@ -86,7 +86,7 @@ func (t *Table) Answer(now time.Time, q *Question) (r Reply, news []Record, err 
 		}
 		asked[p] = true
 	}
-	var lacking page
+	var lacking batch
 	for id, e := range t.all {
 		if !asked[id%parts] {
 			continue
@@ -106,7 +106,7 @@ func (t *Table) Answer(now time.Time, q *Question) (r Reply, news []Record, err 
 
 // newerThan returns the records of this table that win against some others, as many as fit a message.
 func (t *Table) newerThan(raws []json.RawMessage) []json.RawMessage {
-	var newer page
+	var newer batch
 	for _, raw := range raws {
 		if e := t.winnerOver(raw); e != nil {
 			newer.add(e.raw)
@@ -138,26 +138,26 @@ func (t *Table) winnerOver(raw []byte) *entry {
 	return nil
 }
 
-// Sum returns a sum of all records. Tables with the same sum are equal.
-func (t *Table) Sum() uint64 {
+// Checksum returns a sum of all records. Tables with the same sum are equal.
+func (t *Table) Checksum() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.sumLocked()
+	return t.checksumLocked()
 }
 
-func (t *Table) sumLocked() (sum uint64) {
+func (t *Table) checksumLocked() (sum uint64) {
 	for i, s := range t.sums {
 		sum += s * (2*uint64(i) + 1) // so that a record in another part counts differently
 	}
 	return sum
 }
 
-// Compare makes this table and that of another member equal, as far as fits some messages. ask
+// Sync makes this table and that of another member equal, as far as fits some messages. ask
 // sends a question to that member. It returns the records that were news here, and whether the
 // tables differed.
-func (t *Table) Compare(now time.Time, ask func(Question) (Reply, error)) (news []Record, differed bool, err error) {
-	sum := t.Sum()
-	r, err := ask(Question{Sum: &sum})
+func (t *Table) Sync(now time.Time, ask func(Request) (Response, error)) (accepted []Record, differed bool, err error) {
+	sum := t.Checksum()
+	r, err := ask(Request{Sum: &sum})
 	if err != nil || len(r.Sums) == 0 {
 		return nil, false, err
 	}
@@ -167,37 +167,37 @@ func (t *Table) Compare(now time.Time, ask func(Question) (Reply, error)) (news 
 	for _, q := range t.versions(r.Sums) {
 		got, err := ask(q)
 		if err != nil {
-			return news, true, err
+			return accepted, true, err
 		}
 		more, err := t.Merge(now, got.Records)
-		news = append(news, more...)
+		accepted = append(accepted, more...)
 		if err != nil {
-			return news, true, err
+			return accepted, true, err
 		}
 		if give := t.records(got.Wanted); len(give) > 0 {
 			if _, err := ask(Push(give...)); err != nil {
-				return news, true, err
+				return accepted, true, err
 			}
 		}
 	}
-	return news, true, nil
+	return accepted, true, nil
 }
 
 // versions returns questions with the versions in parts that differ.
-func (t *Table) versions(sums []uint64) (questions []Question) {
+func (t *Table) versions(sums []uint64) (questions []Request) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var of [parts][]*entry
 	for id, e := range t.all {
 		of[id%parts] = append(of[id%parts], e)
 	}
-	var q *Question
+	var q *Request
 	for p := range parts {
 		if sums[p] == t.sums[p] {
 			continue
 		}
 		if q == nil || len(q.Versions)+len(of[p]) > maxVersions {
-			questions = append(questions, Question{Versions: map[uint64]version{}})
+			questions = append(questions, Request{Versions: map[uint64]version{}})
 			q = &questions[len(questions)-1]
 		}
 		q.Parts = append(q.Parts, p)
@@ -212,7 +212,7 @@ func (t *Table) versions(sums []uint64) (questions []Question) {
 func (t *Table) records(ids []uint64) []json.RawMessage {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var wanted page
+	var wanted batch
 	for _, id := range ids {
 		if e := t.all[id]; e != nil {
 			wanted.add(e.raw)

@@ -19,8 +19,8 @@ import (
 // The table on disk: a head and then the records, each a line of JSON as it came. Later changes
 // may follow the records that the head counts.
 
-// A diskHead is the first line.
-type diskHead struct {
+// A fileHeader is the first line.
+type fileHeader struct {
 	Format  int   `json:"stint_steering"` // 1
 	SavedMS int64 `json:"saved_ms"`
 	Records int   `json:"records"`
@@ -31,22 +31,22 @@ func Path(dir, node string) string { return filepath.Join(dir, node+".steering")
 
 // A journal has the records that have changed since the file was written.
 type journal struct {
-	// room is how many more records may be appended. With 0, the next save rewrites the file.
-	room    int
-	pending []json.RawMessage
+	// capacity is how many more records may be appended. With 0, the next save rewrites the file.
+	capacity int
+	pending  []json.RawMessage
 	// appended reports that the file has records beyond the count in its head.
 	appended bool
 }
 
-// leastToAppend is the size of a table below which its file is always rewritten.
-const leastToAppend = 1000
+// minRecordsToAppend is the size of a table below which its file is always rewritten.
+const minRecordsToAppend = 1000
 
 func (j *journal) add(e *entry) {
-	if j.room == 0 || e.Kind == Policies { // the previous push should leave the disk
-		j.room, j.pending = 0, nil
+	if j.capacity == 0 || e.Kind == Policies { // the previous push should leave the disk
+		j.capacity, j.pending = 0, nil
 		return
 	}
-	j.room--
+	j.capacity--
 	j.pending = append(j.pending, e.raw)
 }
 
@@ -55,12 +55,12 @@ func (t *Table) Save(path string, now time.Time) error {
 	t.mu.Lock()
 	records := t.rawRecords()
 	t.journal = journal{}
-	if len(records) >= leastToAppend {
-		t.journal.room = len(records) / 4
+	if len(records) >= minRecordsToAppend {
+		t.journal.capacity = len(records) / 4
 	}
 	t.mu.Unlock()
 	err := datafile.Replace(path, func(w io.Writer) error {
-		if err := json.NewEncoder(w).Encode(diskHead{1, now.UnixMilli(), len(records)}); err != nil {
+		if err := json.NewEncoder(w).Encode(fileHeader{1, now.UnixMilli(), len(records)}); err != nil {
 			return err
 		}
 		return writeLines(w, records)
@@ -89,7 +89,7 @@ func (t *Table) SaveChanges(path string, now time.Time) (rewritten bool, err err
 	changes := t.journal
 	t.journal.pending, t.journal.appended = nil, true
 	t.mu.Unlock()
-	if changes.room > 0 && appendLines(path, changes.pending) == nil {
+	if changes.capacity > 0 && appendLines(path, changes.pending) == nil {
 		return false, nil
 	}
 	return true, t.Save(path, now)
@@ -139,7 +139,7 @@ func (t *Table) Load(path string, now time.Time) (n int, old []json.RawMessage, 
 	}
 	defer f.Close()
 	d := json.NewDecoder(f)
-	var head diskHead
+	var head fileHeader
 	if err := d.Decode(&head); err != nil || head.Format != 1 {
 		return 0, nil, fmt.Errorf("read overrides and blocks from %s: unrecognized format, possibly from a newer release (%v)", path, err)
 	}
@@ -162,8 +162,8 @@ func (t *Table) Load(path string, now time.Time) (n int, old []json.RawMessage, 
 		return 0, records, nil
 	}
 	for batch := range slices.Chunk(records, 1000) { // Merge copies what it returns
-		news, bad := t.Merge(now, batch)
-		n += len(news)
+		accepted, bad := t.Merge(now, batch)
+		n += len(accepted)
 		err = cmp.Or(err, bad)
 	}
 	return n, nil, err

@@ -61,10 +61,10 @@ type Limits struct {
 // all rules frees one caller of a blocked network.
 func (s *Match) BlockAt(now time.Time) *Record {
 	for ; s != nil; s = s.Wider {
-		if s.Block != nil && s.Block.InForce(now) {
+		if s.Block != nil && s.Block.IsActive(now) {
 			return s.Block
 		}
-		if slices.ContainsFunc(s.Overrides, func(o Limits) bool { return o.Policy == "" && o.Rule == "" && o.InForce(now) }) {
+		if slices.ContainsFunc(s.Overrides, func(o Limits) bool { return o.Policy == "" && o.Rule == "" && o.IsActive(now) }) {
 			return nil
 		}
 	}
@@ -75,7 +75,7 @@ func (s *Match) BlockAt(now time.Time) *Record {
 func (s *Match) LimitsAt(policy, rule string, now time.Time) *Limits {
 	for ; s != nil; s = s.Wider {
 		for i := range s.Overrides {
-			if o := &s.Overrides[i]; (o.Policy == "" || o.Policy == policy) && (o.Rule == "" || o.Rule == rule) && o.InForce(now) {
+			if o := &s.Overrides[i]; (o.Policy == "" || o.Policy == policy) && (o.Rule == "" || o.Rule == rule) && o.IsActive(now) {
 				return o
 			}
 		}
@@ -213,7 +213,7 @@ func (t *Table) match(indexKey string) *Match {
 	s := &Match{}
 	for _, e := range t.byIndexKey[indexKey] {
 		switch {
-		case e.over:
+		case e.inactive:
 		case e.Kind == Block:
 			s.Block = &e.Record
 		case e.Kind == Override:

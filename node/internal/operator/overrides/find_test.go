@@ -92,11 +92,11 @@ func TestStarsThatAreOverMakeRoom(t *testing.T) {
 	if n := len(x.index.Load().groups); n != 1 {
 		t.Errorf("checks are compared with %d stars", n)
 	}
-	x.Forget(noon.Add(3 * time.Hour))
+	x.Prune(noon.Add(3 * time.Hour))
 	if !x.Empty() || len(x.all) != maxWildcards+1 {
 		t.Errorf("all are over: empty %v, %d records are kept", x.Empty(), len(x.all))
 	}
-	x.Forget(noon)
+	x.Prune(noon)
 	if x.Find([]byte("user=7-a")).BlockAt(noon) == nil {
 		t.Error("the clock was wrong and is put back, and the block is gone")
 	}

@@ -41,25 +41,25 @@ func (t *Table) Page(now time.Time, after string, limit int) (Page, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.expire(now)
-	page := Page{Total: t.listed.Len()}
+	batch := Page{Total: t.listed.Len()}
 	t.listed.AscendGreaterOrEqual(start, func(e *entry) bool {
 		if !listedBefore(start, e) {
 			return true
 		}
-		if len(page.Records) == limit {
-			page.Next = cursorOf(&page.Records[limit-1])
+		if len(batch.Records) == limit {
+			batch.Next = cursorOf(&batch.Records[limit-1])
 			return false
 		}
-		page.Records = append(page.Records, e.Record)
+		batch.Records = append(batch.Records, e.Record)
 		return true
 	})
-	return page, nil
+	return batch, nil
 }
 
 // List returns a copy of all active overrides and blocks. A node uses Page, whose memory is bounded.
 func (t *Table) List(now time.Time) []Record {
-	page, _ := t.Page(now, "", math.MaxInt) // the empty cursor is valid
-	return page.Records
+	batch, _ := t.Page(now, "", math.MaxInt) // the empty cursor is valid
+	return batch.Records
 }
 
 // OfKey returns the active overrides and blocks that have exactly this key.
@@ -67,7 +67,7 @@ func (t *Table) OfKey(now time.Time, key string) (list []Record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.listed.AscendGreaterOrEqual(&entry{Record: Record{Key: key}}, func(e *entry) bool {
-		if e.Key == key && e.InForce(now) {
+		if e.Key == key && e.IsActive(now) {
 			list = append(list, e.Record)
 		}
 		return e.Key == key

@@ -20,11 +20,11 @@ const (
 	MaxPolicies = 8 << 20
 	// Releases up to cdada140 read at most so many bytes of files, in a record of at most this size.
 	olderMaxPolicies, olderMaxRecord = 4 << 20, 1536 << 10
-	// plainText is the longest text that a record has as it is. Nodes of the neighbour release read
+	// maxUncompressed is the longest text that a record has as it is. Nodes of the neighbour release read
 	// no other, and push at most so much.
-	plainText   = 512 << 10
-	maxFiles    = 100
-	maxFileName = 64
+	maxUncompressed = 512 << 10
+	maxFiles        = 100
+	maxFileName     = 64
 )
 
 // PoliciesKey is the key of the only record of pushed policies.
@@ -45,7 +45,7 @@ type fileRecord struct {
 
 func (f File) MarshalJSON() ([]byte, error) {
 	r := fileRecord{Name: f.Name, Text: f.Text}
-	if len(f.Text) > plainText {
+	if len(f.Text) > maxUncompressed {
 		var packed bytes.Buffer
 		w := gzip.NewWriter(&packed)
 		if _, err := w.Write(f.Text); err != nil {
@@ -161,8 +161,8 @@ func validFileName(name string) error {
 	return nil
 }
 
-// pushOf returns the number of a record that an operator says to this node.
-func (t *Table) pushOf(r *Record) int64 {
+// nextPush returns the number of a record that an operator says to this node.
+func (t *Table) nextPush(r *Record) int64 {
 	switch {
 	case r.Kind != Policies:
 		return 0

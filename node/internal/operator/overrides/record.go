@@ -82,8 +82,8 @@ const (
 	maxStamp = 1 << 53
 )
 
-// Told says what came of a record that its node has told the other members.
-type Told struct {
+// PutResult says what came of a record that its node has told the other members.
+type PutResult struct {
 	Push   int64    // the number of pushed policies
 	Missed []string // members that did not answer
 	// NoGroups are members of a release that does not know groups of callers.
@@ -99,14 +99,14 @@ type Told struct {
 	Newer *Record
 }
 
-// InForce says whether the record has an effect at a time.
-func (r *Record) InForce(now time.Time) bool {
+// IsActive says whether the record has an effect at a time.
+func (r *Record) IsActive(now time.Time) bool {
 	return !r.Removed && (r.Expires == 0 || now.UnixMilli() < r.Expires)
 }
 
-// forgetAfter is when members may forget the record. If they forgot it earlier, a member that was
+// retainUntil is when members may forget the record. If they forgot it earlier, a member that was
 // away could bring back what it replaces.
-func (r *Record) forgetAfter() time.Time {
+func (r *Record) retainUntil() time.Time {
 	switch {
 	case r.Removed && r.Kept != 0:
 		return time.UnixMilli(r.Kept)
@@ -175,18 +175,18 @@ type entry struct {
 	raw      []byte // as it came
 	id       uint64 // hash of its identity
 	sum      uint64 // hash of raw
-	over     bool   // it is a removal, or Forget has found that it has expired. The index does not have it
+	inactive bool   // it is a removal, or Forget has found that it has expired. The index does not have it
 }
 
-// keepOthersMark ends the limits of an override with KeepOthers, on the wire and on disk. Older
+// keepOthersSentinel ends the limits of an override with KeepOthers, on the wire and on disk. Older
 // releases ignore an override with a limit that they cannot parse. Without the mark they would
 // apply it, and lift the other limits.
-const keepOthersMark = "keep_others"
+const keepOthersSentinel = "keep_others"
 
 func newEntry(r *Record) (*entry, error) {
 	stored := *r
 	if r.KeepOthers {
-		stored.Limits = append(slices.Clone(r.Limits), keepOthersMark)
+		stored.Limits = append(slices.Clone(r.Limits), keepOthersSentinel)
 	}
 	raw, err := json.Marshal(&stored)
 	if err != nil {
@@ -212,7 +212,7 @@ func readEntry(raw []byte) (*entry, error) {
 		return nil, errors.New("read record: missing kind, key or time")
 	}
 	if e.KeepOthers {
-		e.Limits = slices.DeleteFunc(e.Limits, func(text string) bool { return text == keepOthersMark })
+		e.Limits = slices.DeleteFunc(e.Limits, func(text string) bool { return text == keepOthersSentinel })
 	}
 	e.id, e.indexKey = hash(e.identity()), indexKeyOf(&e.Record)
 	return e, nil

@@ -53,7 +53,7 @@ func TestAttributesAreBlockedOnlyWhileABlockNamesThem(t *testing.T) {
 			t.Errorf("after %+v, BlockedAttributes() = %s, want %s", step.record, got, step.want)
 		}
 	}
-	table.Forget(now.Add(2 * time.Hour))
+	table.Prune(now.Add(2 * time.Hour))
 	if got := table.BlockedAttributes(); len(got) > 0 {
 		t.Errorf("after the last block has expired, BlockedAttributes() = %v, want none", got)
 	}

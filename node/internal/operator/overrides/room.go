@@ -16,8 +16,8 @@ var (
 	// ErrFull is returned by Put when MaxRecords are in force.
 	ErrFull = fmt.Errorf("the maximum of %d overrides and blocks is reached: remove some first", MaxRecords)
 
-	errWildcards = fmt.Errorf("the maximum of %d wildcard overrides and blocks is reached: remove some first", maxWildcards)
-	errManyOver  = fmt.Errorf("the maximum of %d overrides and blocks, including expired and removed ones, is reached: nodes retain those for up to 90 days", 2*MaxRecords)
+	errWildcards       = fmt.Errorf("the maximum of %d wildcard overrides and blocks is reached: remove some first", maxWildcards)
+	errTooManyRetained = fmt.Errorf("the maximum of %d overrides and blocks, including expired and removed ones, is reached: nodes retain those for up to 90 days", 2*MaxRecords)
 )
 
 // What a record takes on the heap beside its texts. TestBytesCoverTheHeap compares them with it.
@@ -33,7 +33,7 @@ func (e *entry) bytes() int64 {
 	for _, f := range e.Files {
 		n += cap(f.Text)
 	}
-	if e.isListed() && !e.over {
+	if e.isListed() && !e.inactive {
 		n += indexBytes + 2*len(e.indexKey) + limitBytes*len(e.Limits)
 	}
 	return int64(n)
@@ -46,8 +46,8 @@ func (t *Table) Bytes() int64 { return t.bytes.Load() }
 // error. admit must not call the table, except for Bytes. Call SetBudget before the first Put.
 func (t *Table) SetBudget(admit func(bytes int64) error) { t.admit = admit }
 
-// roomFor returns an error if there is no room for e in the place of old, which may be nil.
-func (t *Table) roomFor(now time.Time, old, e *entry) error {
+// checkCapacity returns an error if there is no room for e in the place of old, which may be nil.
+func (t *Table) checkCapacity(now time.Time, old, e *entry) error {
 	if e.Removed || !e.isCounted() {
 		return nil
 	}
@@ -66,12 +66,12 @@ func (t *Table) exceeded(old, e *entry) error {
 	if old != nil {
 		growth -= old.bytes()
 	}
-	isNew := old == nil || old.over
+	isNew := old == nil || old.inactive
 	switch {
 	case isNew && t.active >= MaxRecords:
 		return ErrFull
 	case old == nil && len(t.all) >= 2*MaxRecords:
-		return errManyOver
+		return errTooManyRetained
 	case isWildcard(e.indexKey) && len(t.index.Load().groups) >= maxWildcards && t.match(e.indexKey) == nil:
 		return errWildcards
 	case t.admit == nil || !e.isListed(): // a link can be revoked however little memory is left
@@ -89,7 +89,7 @@ const smallGrowth = 64
 // count adds an entry to the totals and the list. Call uncount before its field over changes.
 func (t *Table) count(e *entry) {
 	t.bytes.Add(e.bytes())
-	if e.over {
+	if e.inactive {
 		return
 	}
 	if e.isCounted() {
@@ -105,7 +105,7 @@ func (t *Table) count(e *entry) {
 
 func (t *Table) uncount(e *entry) {
 	t.bytes.Add(-e.bytes())
-	if e.over {
+	if e.inactive {
 		return
 	}
 	if e.isCounted() {
@@ -120,7 +120,7 @@ func (t *Table) uncount(e *entry) {
 func (t *Table) expire(now time.Time) bool {
 	due := now.UnixMilli() >= t.nextExpiry
 	if due {
-		t.forgetLocked(now)
+		t.pruneLocked(now)
 	}
 	return due
 }

@@ -58,8 +58,8 @@ func TestBudgetRefusesOnlyGrowth(t *testing.T) {
 	mustPut(t, x, userBlock(1))
 	full := errors.New("full")
 	x.SetBudget(func(int64) error { return full })
-	sum := x.Sum()
-	if _, err := x.Put(noon, userBlock(2)); !errors.Is(err, full) || x.Sum() != sum {
+	sum := x.Checksum()
+	if _, err := x.Put(noon, userBlock(2)); !errors.Is(err, full) || x.Checksum() != sum {
 		t.Errorf("Put of a new block = %v, want %v and an unchanged table", err, full)
 	}
 	mustPut(t, x, userBlock(1))
@@ -82,12 +82,12 @@ func TestPagesHaveEachRecordOnce(t *testing.T) {
 	want := x.List(now)
 	var got []Record
 	for after := ""; ; {
-		page, err := x.Page(now, after, 3)
-		if err != nil || page.Total != 20-len(got)/3 {
-			t.Fatalf("Page(%q) has the total %d and the error %v, want %d and nil", after, page.Total, err, 20-len(got)/3)
+		batch, err := x.Page(now, after, 3)
+		if err != nil || batch.Total != 20-len(got)/3 {
+			t.Fatalf("Page(%q) has the total %d and the error %v, want %d and nil", after, batch.Total, err, 20-len(got)/3)
 		}
-		got = append(got, page.Records...)
-		after = page.Next
+		got = append(got, batch.Records...)
+		after = batch.Next
 		if after == "" {
 			break
 		}
@@ -105,7 +105,7 @@ func TestPagesHaveEachRecordOnce(t *testing.T) {
 func TestOneChangeIsAppendedToTheFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "n.steering")
 	x := newTable(1)
-	for i := range leastToAppend {
+	for i := range minRecordsToAppend {
 		mustPut(t, x, userBlock(i))
 	}
 	saveChanges := func(wantRewritten bool) []byte {
@@ -130,7 +130,7 @@ func TestOneChangeIsAppendedToTheFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	loaded := newTable(2)
-	if _, _, err := loaded.Load(path, noon); err != nil || loaded.Sum() != x.Sum() {
+	if _, _, err := loaded.Load(path, noon); err != nil || loaded.Checksum() != x.Checksum() {
 		t.Errorf("Load of a file with a torn last line = %v, want nil and an equal table", err)
 	}
 	late := noon.Add(2 * keepReplaced)
@@ -139,7 +139,7 @@ func TestOneChangeIsAppendedToTheFile(t *testing.T) {
 	if _, err := revived.Merge(late, old); err != nil || len(revived.OfKey(late, "user=7")) > 0 {
 		t.Errorf("Merge of an old file = %v with %v, want the removed block to stay removed", err, revived.OfKey(late, "user=7"))
 	}
-	for i := range leastToAppend / 4 {
+	for i := range minRecordsToAppend / 4 {
 		mustPut(t, x, userBlock(i))
 	}
 	saveChanges(true)

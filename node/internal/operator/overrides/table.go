@@ -33,7 +33,7 @@ type Table struct {
 	touched    []string              // places that have changed since the last publish
 	names      map[string]int        // how many blocks have a key with these attribute names
 	sums       [parts]uint64         // sum of the hashes of each part's records
-	highest    int64                 // stamp
+	maxStamp   int64                 // stamp
 	pushes     int64                 // highest Record.Push
 	listed     *btree.BTreeG[*entry] // the overrides and blocks that are not over, by key
 	active     int                   // records that count toward MaxRecords
@@ -61,19 +61,19 @@ func (t *Table) Put(now time.Time, r Record) (raw []byte, err error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r.Stamp, r.Node, r.Kept, r.Push = max(now.UnixMilli(), t.highest+1), t.node, 0, t.pushOf(&r)
+	r.Stamp, r.Node, r.Kept, r.Push = max(now.UnixMilli(), t.maxStamp+1), t.node, 0, t.nextPush(&r)
 	old := t.all[hash(r.identity())]
 	if r.Removed && (old == nil || old.Removed) {
 		return nil, ErrNone
 	}
 	if old != nil {
-		r.Kept = min(old.forgetAfter().UnixMilli(), r.Stamp+keepReplaced.Milliseconds())
+		r.Kept = min(old.retainUntil().UnixMilli(), r.Stamp+keepReplaced.Milliseconds())
 	}
 	e, err := newEntry(&r)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.roomFor(now, old, e); err != nil {
+	if err := t.checkCapacity(now, old, e); err != nil {
 		return nil, err
 	}
 	t.store(t.all[e.id], e) // roomFor may have forgotten the old one
@@ -91,7 +91,7 @@ func (t *Table) Newer(than json.RawMessage) *Record {
 
 // Merge takes in records of another member, or from disk, and returns those that were news. The
 // error is that of the first one that cannot be read.
-func (t *Table) Merge(now time.Time, raws []json.RawMessage) (news []Record, err error) {
+func (t *Table) Merge(now time.Time, raws []json.RawMessage) (accepted []Record, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, raw := range raws {
@@ -104,17 +104,17 @@ func (t *Table) Merge(now time.Time, raws []json.RawMessage) (news []Record, err
 		if old != nil && !e.version().newer(old.version()) {
 			continue
 		}
-		if now.After(e.forgetAfter()) {
+		if now.After(e.retainUntil()) {
 			if old != nil { // a file can have both a record and its removal
 				t.remove(old)
 			}
 			continue
 		}
 		t.store(old, e)
-		news = append(news, e.Record)
+		accepted = append(accepted, e.Record)
 	}
 	t.publish()
-	return news, err
+	return accepted, err
 }
 
 // store puts an entry in the place of an old one of its identity, which may be nil. Then publish.
@@ -122,10 +122,10 @@ func (t *Table) store(old, e *entry) {
 	if old != nil {
 		t.remove(old)
 	}
-	t.all[e.id], e.over = e, e.Removed
+	t.all[e.id], e.inactive = e, e.Removed
 	t.byIndexKey[e.indexKey], t.touched = append(t.byIndexKey[e.indexKey], e), append(t.touched, e.indexKey)
 	t.sums[e.id%parts] += e.sum
-	t.highest, t.pushes = max(t.highest, e.Stamp), max(t.pushes, e.Push)
+	t.maxStamp, t.pushes = max(t.maxStamp, e.Stamp), max(t.pushes, e.Push)
 	t.count(e)
 	t.journal.add(e)
 	if e.Kind == LinkEpoch && (t.linkEpoch == 0 || e.Stamp < t.linkEpoch) {
@@ -146,22 +146,22 @@ func (t *Table) remove(e *entry) {
 	}
 }
 
-// Forget drops records that are over for everybody. Those that are over and still kept leave the index.
-func (t *Table) Forget(now time.Time) {
+// Prune drops records that are over for everybody. Those that are over and still kept leave the index.
+func (t *Table) Prune(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.forgetLocked(now)
+	t.pruneLocked(now)
 }
 
-func (t *Table) forgetLocked(now time.Time) {
+func (t *Table) pruneLocked(now time.Time) {
 	t.nextExpiry = math.MaxInt64
 	for _, e := range t.all {
-		switch over := !e.InForce(now); {
-		case now.After(e.forgetAfter()):
+		switch over := !e.IsActive(now); {
+		case now.After(e.retainUntil()):
 			t.remove(e)
-		case over != e.over:
+		case over != e.inactive:
 			t.uncount(e)
-			e.over = over
+			e.inactive = over
 			t.count(e)
 			t.touched = append(t.touched, e.indexKey)
 		case !over && e.Expires > 0:

@@ -29,13 +29,13 @@ func put(t testing.TB, at *Table, now time.Time, r Record) json.RawMessage {
 }
 
 // compare makes two tables equal, as two members do.
-func compare(t *testing.T, now time.Time, a, b *Table) (news int, differed bool) {
+func compare(t *testing.T, now time.Time, a, b *Table) (accepted int, differed bool) {
 	t.Helper()
-	got, differed, err := a.Compare(now, func(q Question) (Reply, error) {
-		var there Question
+	got, differed, err := a.Sync(now, func(q Request) (Response, error) {
+		var there Request
 		copyJSON(t, &there, q)
-		r, _, err := b.Answer(now, &there)
-		var back Reply
+		r, _, err := b.HandleRequest(now, &there)
+		var back Response
 		copyJSON(t, &back, r)
 		return back, err
 	})
@@ -71,8 +71,8 @@ func fill(t testing.TB, x *Table, records int) {
 		}
 		raws[i] = e.raw
 	}
-	if news, err := x.Merge(noon, raws); err != nil || len(news) != records {
-		t.Fatalf("%d records, %v", len(news), err)
+	if accepted, err := x.Merge(noon, raws); err != nil || len(accepted) != records {
+		t.Fatalf("%d records, %v", len(accepted), err)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestTablesConverge(t *testing.T) {
 			if r.IntN(3) > 0 {
 				raw, err := tables[i].Put(now.Add(ahead[i]), Record{Kind: Block, Key: fmt.Sprint("user=", r.IntN(5)), Removed: r.IntN(3) == 0, Reason: fmt.Sprint(step)})
 				if err == nil && r.IntN(2) == 0 && i != k { // half of the pushes are lost
-					if _, _, err := tables[k].Answer(now, &Question{Records: []json.RawMessage{raw}}); err != nil {
+					if _, _, err := tables[k].HandleRequest(now, &Request{Records: []json.RawMessage{raw}}); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -139,7 +139,7 @@ func TestFind(t *testing.T) {
 	if match == nil || match.Block == nil || len(match.Overrides) != 3 || match.Overrides[0].Rule != "search" || match.Overrides[1].Policy != "api" || len(match.Overrides[0].Limits) != 2 {
 		t.Fatalf("%+v", match)
 	}
-	if !match.Block.InForce(noon) || match.Block.InForce(noon.Add(time.Minute)) {
+	if !match.Block.IsActive(noon) || match.Block.IsActive(noon.Add(time.Minute)) {
 		t.Error("a block does not end at its time")
 	}
 	put(t, x, noon, Record{Kind: Block, Key: "user=42", Removed: true})
@@ -196,8 +196,8 @@ func TestPutRefuses(t *testing.T) {
 func TestUnknownRecords(t *testing.T) {
 	a, b := newTable(1), newTable(2)
 	later := json.RawMessage(`{"kind":"greeting","key":"k","text":"hello","stamp":5,"node":9}`)
-	if news, err := a.Merge(noon, []json.RawMessage{later, json.RawMessage(`{}`), json.RawMessage(`{"kind":"block","key":"k","stamp":9007199254740993,"node":1}`)}); len(news) != 1 || err == nil {
-		t.Errorf("%v, %v", news, err)
+	if accepted, err := a.Merge(noon, []json.RawMessage{later, json.RawMessage(`{}`), json.RawMessage(`{"kind":"block","key":"k","stamp":9007199254740993,"node":1}`)}); len(accepted) != 1 || err == nil {
+		t.Errorf("%v, %v", accepted, err)
 	}
 	compare(t, noon, b, a)
 	if got := b.rawRecords(); len(got) != 1 || string(got[0]) != string(later) {
@@ -227,8 +227,8 @@ func TestDisk(t *testing.T) {
 	if n != 0 || len(old) != 2 || err != nil {
 		t.Errorf("of an old file %d records were taken in, %d returned, %v", n, len(old), err)
 	}
-	if news, err := z.Merge(late, old); len(news) != 1 || err != nil || text(z, late) != text(x, late) {
-		t.Errorf("%v, %v: %s", news, err, text(z, late))
+	if accepted, err := z.Merge(late, old); len(accepted) != 1 || err != nil || text(z, late) != text(x, late) {
+		t.Errorf("%v, %v: %s", accepted, err, text(z, late))
 	}
 	if n, _, err := newTable(3).Load(path+"x", noon); n != 0 || err != nil {
 		t.Errorf("without a file: %d, %v", n, err)
@@ -259,7 +259,7 @@ func TestForget(t *testing.T) {
 		left  int
 	}{{time.Hour, 2}, {26 * time.Hour, 1}, {keepReplaced + time.Hour, 0}} {
 		now := noon.Add(c.after)
-		x.Forget(now)
+		x.Prune(now)
 		compare(t, now, x, away)
 		if n := len(x.rawRecords()); n != c.left {
 			t.Errorf("after %v there are %d records, want %d", c.after, n, c.left)
@@ -280,7 +280,7 @@ func TestWhatWasReplacedStaysAway(t *testing.T) {
 		compare(t, noon, away, x)
 		put(t, x, noon, then)
 		now := noon.Add(80 * 24 * time.Hour)
-		x.Forget(now)
+		x.Prune(now)
 		compare(t, now, away, x)
 		if list := away.List(now); len(list) != 0 {
 			t.Errorf("%s is forgotten, and the old block is back: %+v", name, list)
@@ -290,7 +290,7 @@ func TestWhatWasReplacedStaysAway(t *testing.T) {
 	x := newTable(1)
 	put(t, x, noon, Record{Kind: Block, Key: "a", Expires: noon.Add(time.Hour).UnixMilli()})
 	put(t, x, noon, Record{Kind: Block, Key: "a", Removed: true})
-	x.Forget(noon.Add(26 * time.Hour))
+	x.Prune(noon.Add(26 * time.Hour))
 	if len(x.rawRecords()) != 0 {
 		t.Error("the removal of a short block is kept for long")
 	}
@@ -308,7 +308,7 @@ func TestALoserHearsOfIt(t *testing.T) {
 		newer    bool
 	}{{x, y, lost, true}, {y, x, won, false}} {
 		q := Push(c.raw)
-		r, _, err := c.to.Answer(noon, &q)
+		r, _, err := c.to.HandleRequest(noon, &q)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 func TestRecordedMessages(t *testing.T) {
-	wiretest.JSON[Question](t, "request")
-	wiretest.JSON[Reply](t, "response")
+	wiretest.JSON[Request](t, "request")
+	wiretest.JSON[Response](t, "response")
 	wiretest.JSON[Record](t, "record")
 	wiretest.JSON[fileRecord](t, "compressed-file")
 }
@@ -39,6 +39,6 @@ func TestRecordedFileAndChecksum(t *testing.T) {
 			t.Fatal(err)
 		}
 		wiretest.Bytes(t, r.Kind+".jsonl", file)
-		wiretest.Bytes(t, r.Kind+".hashes.txt", fmt.Appendln(nil, hash(r.identity()), table.Sum()))
+		wiretest.Bytes(t, r.Kind+".hashes.txt", fmt.Appendln(nil, hash(r.identity()), table.Checksum()))
 	}
 }

@@ -25,30 +25,30 @@ type Set struct {
 	override func(*transport.Check)
 	// blocks has the callers that operators have blocked. It may be nil.
 	blocks policy.Blocks
-	// seesAnswers says that the node has a door that sees the API's answers.
-	seesAnswers bool
+	// seesResponses says that the node has a door that sees the API's answers.
+	seesResponses bool
 
-	now                   atomic.Pointer[[]*policy.Policy]
+	active                atomic.Pointer[[]*policy.Policy]
 	failed                atomic.Bool
 	ownBytes, pushedBytes atomic.Int64
 	state                 atomic.Pointer[overrides.Running]
 
-	mu     sync.Mutex                // protects the following fields, and changes of now and state
-	budget Budget                    // nil: memory is not limited
-	own    []*policy.Policy          // of the node's files
-	pushed *overrides.Record         // nil: the node's own files are to be in force
-	told   func([]peer.PolicyDigest) // the node's; nil: there is none yet
+	mu       sync.Mutex                // protects the following fields, and changes of now and state
+	budget   Budget                    // nil: memory is not limited
+	own      []*policy.Policy          // of the node's files
+	pushed   *overrides.Record         // nil: the node's own files are to be in force
+	onChange func([]peer.PolicyDigest) // the node's; nil: there is none yet
 }
 
 // A PolicyError says that policy files have mistakes.
 type PolicyError struct{ Problems policy.Problems }
 
-// mistakesNamed bounds the mistakes in an error. One mistake often causes others.
-const mistakesNamed = 3
+// maxProblemsShown bounds the mistakes in an error. One mistake often causes others.
+const maxProblemsShown = 3
 
 func (e *PolicyError) Error() string {
 	var texts []string
-	for _, p := range e.Problems[:min(len(e.Problems), mistakesNamed)] {
+	for _, p := range e.Problems[:min(len(e.Problems), maxProblemsShown)] {
 		texts = append(texts, fmt.Sprintf("%s:%d:%d: %s", p.File, p.Line, p.Col, p.Message))
 	}
 	if more := len(e.Problems) - len(texts); more > 0 {
@@ -59,8 +59,8 @@ func (e *PolicyError) Error() string {
 
 // New reads the policy files that a node is started with. A mistake in any refuses the start.
 // Warnings are logged.
-func New(paths []string, hashKey []byte, override func(*transport.Check), blocks policy.Blocks, seesAnswers bool, log *slog.Logger) (*Set, error) {
-	s := &Set{paths: paths, hashKey: hashKey, override: override, blocks: blocks, seesAnswers: seesAnswers, log: log}
+func New(paths []string, hashKey []byte, override func(*transport.Check), blocks policy.Blocks, seesResponses bool, log *slog.Logger) (*Set, error) {
+	s := &Set{paths: paths, hashKey: hashKey, override: override, blocks: blocks, seesResponses: seesResponses, log: log}
 	policies, problems := s.load()
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(policy.Error)}
@@ -146,7 +146,7 @@ func (s *Set) apply() {
 
 // use puts policies in force. push is their number, or 0 for those of the node's own files.
 func (s *Set) use(policies []*policy.Policy, push int64) {
-	s.now.Store(&policies)
+	s.active.Store(&policies)
 	if push > 0 {
 		s.pushedBytes.Store(bytesOf(policies))
 	} else {
@@ -157,25 +157,25 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 		for _, t := range p.Tables() {
 			s.log.Info("table loaded", "policy", p.Name, "table", t.Name, "file", t.File, "rows", t.Rows)
 		}
-		if texts := p.WithoutAnswers(); len(texts) > 0 && !s.seesAnswers {
+		if texts := p.WithoutAnswers(); len(texts) > 0 && !s.seesResponses {
 			s.log.Info("rules depend on API responses", "policy", p.Name, "rules", strings.Join(texts, ". "),
 				"hint", "they need an integration that sees responses, such as stint proxy or the Go middleware; the rules attribute says what /v1/auth and /v1/check do instead")
 		}
 	}
-	if s.told != nil {
-		s.told(s.digests())
+	if s.onChange != nil {
+		s.onChange(s.digests())
 	}
 }
 
 // Running says which policies are in force.
 func (s *Set) Running() overrides.Running { return *s.state.Load() }
 
-// Tell tells the node which policies are in force, now and after each change, for the members to
+// Subscribe tells the node which policies are in force, now and after each change, for the members to
 // compare.
-func (s *Set) Tell(node func([]peer.PolicyDigest)) {
+func (s *Set) Subscribe(node func([]peer.PolicyDigest)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.told = node
+	s.onChange = node
 	node(s.digests())
 }
 
@@ -188,7 +188,7 @@ func (s *Set) digests() []peer.PolicyDigest {
 }
 
 // All returns the policies in force.
-func (s *Set) All() []*policy.Policy { return *s.now.Load() }
+func (s *Set) All() []*policy.Policy { return *s.active.Load() }
 
 // Limit returns a limit that counts on the line of a policy's rule.
 func (s *Set) Limit(policyName, rule string, of bucket.Limit) transport.Limit {

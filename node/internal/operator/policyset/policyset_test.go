@@ -29,7 +29,7 @@ func TestTheNodeHearsOfPolicies(t *testing.T) {
 	}
 	s.Reload() // before there is a node
 	var told [][]peer.PolicyDigest
-	s.Tell(func(list []peer.PolicyDigest) { told = append(told, list) })
+	s.Subscribe(func(list []peer.PolicyDigest) { told = append(told, list) })
 	for _, text := range []string{"# the same\n" + text, text + "  more: ", text + "count_denied: true\n"} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
