@@ -121,7 +121,7 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.server.HandleQuery(peer.QueryReserved, peerjson.Answers(2+8*maxReservedLines, n.answerReserved))
+	n.server.HandleQuery(peer.QueryReserved, peerjson.Handler(2+8*maxReservedLines, n.answerReserved))
 	n.saver = lp.newSaver()
 	if n.saver != nil {
 		lp.restore()

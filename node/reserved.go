@@ -55,7 +55,7 @@ func (n *Node) askReserved(holder string, lines []reservedLine) []uint64 {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	var hits []uint64
-	if peerjson.Asker(n.Ask).Ask(ctx, holder, peer.QueryReserved, lines, &hits, 2+maxReservedLines) != nil || len(hits) != len(lines) {
+	if peerjson.Client(n.Ask).Query(ctx, holder, peer.QueryReserved, lines, &hits, 2+maxReservedLines) != nil || len(hits) != len(lines) {
 		return nil
 	}
 	return hits

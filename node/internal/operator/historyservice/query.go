@@ -11,26 +11,26 @@ import (
 )
 
 const (
-	// maxHistoryAnswer is what earlier releases read, less the head of an answer.
-	maxHistoryAnswer = 1<<20 - 4096
-	// historyTime is how long all nodes together may take to answer a person. The admin port gives
+	// maxResponseBytes is what earlier releases read, less the head of an answer.
+	maxResponseBytes = 1<<20 - 4096
+	// queryTimeout is how long all nodes together may take to answer a person. The admin port gives
 	// up after 30 s.
-	historyTime = 25 * time.Second
-	// historyAnswerTime is how long this node may take to answer another one, which waits for two
+	queryTimeout = 25 * time.Second
+	// handleTimeout is how long this node may take to answer another one, which waits for two
 	// seconds.
-	historyAnswerTime = 1900 * time.Millisecond
+	handleTimeout = 1900 * time.Millisecond
 )
 
 // HandleQueries makes the node respond to its peers' history queries.
 func (h *Service) HandleQueries(server *peer.Server) {
-	server.HandleQuery(peer.QueryHistory, h.answerHistory)
+	server.HandleQuery(peer.QueryHistory, h.handleRequest)
 }
 
-// answerHistory answers another member.
-func (h *Service) answerHistory(_ peer.Member, question []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), historyAnswerTime)
+// handleRequest answers another member.
+func (h *Service) handleRequest(_ peer.Member, request []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), handleTimeout)
 	defer cancel()
-	return h.history.Reply(ctx, question, maxHistoryAnswer)
+	return h.history.HandleEncoded(ctx, request, maxResponseBytes)
 }
 
 // Query queries the usage history of all members. If the query is invalid, the result's Failed
@@ -40,13 +40,13 @@ func (h *Service) Query(ctx context.Context, q *usagehistory.Query) usagehistory
 		return usagehistory.Result{From: q.From, To: q.To, Failed: map[string]string{h.config.Name: err.Error()}, Periods: []usagehistory.ResultPeriod{}}
 	}
 	q.DayKeys = h.config.Keys
-	ctx, cancel := context.WithTimeout(ctx, historyTime)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	nodes := map[string]usagehistory.Source{h.config.Name: func(ctx context.Context, q usagehistory.Question) (usagehistory.Answer, error) {
-		return h.history.Answer(ctx, q, maxHistoryAnswer)
+	nodes := map[string]usagehistory.Source{h.config.Name: func(ctx context.Context, q usagehistory.Request) (usagehistory.Response, error) {
+		return h.history.Handle(ctx, q, maxResponseBytes)
 	}}
 	for _, name := range h.config.LivePeers() {
-		nodes[name] = h.historySource(name)
+		nodes[name] = h.source(name)
 	}
 	var absent []string
 	for _, m := range h.config.Node.Gossip().View().Members {
@@ -57,9 +57,9 @@ func (h *Service) Query(ctx context.Context, q *usagehistory.Query) usagehistory
 	return q.Ask(ctx, time.Now(), nodes, absent)
 }
 
-func (h *Service) historySource(member string) usagehistory.Source {
-	return usagehistory.AskBy(func(ctx context.Context, question []byte) ([]byte, error) {
-		return h.config.Node.Ask(ctx, member, peer.QueryHistory, question)
+func (h *Service) source(member string) usagehistory.Source {
+	return usagehistory.RemoteSource(func(ctx context.Context, request []byte) ([]byte, error) {
+		return h.config.Node.Ask(ctx, member, peer.QueryHistory, request)
 	})
 }
 
@@ -70,7 +70,7 @@ func (h *Service) members() []usagehistory.Member {
 		if m.Live() || m.State == members.Dead {
 			list = append(list, usagehistory.Member{
 				RunID: usagehistory.RunID{Node: m.Name, Start: m.StartID},
-				Zone:  m.Zone, IsLive: m.Live(), IsLeaving: m.Leaving, Source: h.historySource(m.Name),
+				Zone:  m.Zone, IsLive: m.Live(), IsLeaving: m.Leaving, Source: h.source(m.Name),
 			})
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 )
 
-// saveUsageEvery is how often the history is checked for what the disk lacks.
-const saveUsageEvery = 500 * time.Millisecond
+// saveInterval is how often the history is checked for what the disk lacks.
+const saveInterval = 500 * time.Millisecond
 
 // A Service moves what the recorder has counted into the history, and from there to the disk and
 // to replicas. Each of these has its own goroutine, so that a slow one does not delay the others.
@@ -55,7 +55,7 @@ func Start(c Config) *Service {
 	h := &Service{config: c, history: usagehistory.New(config, time.Now()), log: config.Log}
 	h.replicator = usagehistory.NewReplicator(h.history, c.Replicas)
 	if config.Path != "" {
-		h.saver = saver.Start("usage history", saveUsageEvery, h.save, h.log)
+		h.saver = saver.Start("usage history", saveInterval, h.save, h.log)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	h.end = cancel

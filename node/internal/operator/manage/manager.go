@@ -47,7 +47,7 @@ type Manager struct {
 	policies  *policyset.Set
 	node      *node.Node
 	// query is the node's Ask.
-	query peerjson.Asker
+	query peerjson.Client
 	view  func() *members.View
 	log   *slog.Logger
 

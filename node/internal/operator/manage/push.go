@@ -158,7 +158,7 @@ func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
 	answered := wait.Until(ctx, trialRetryInterval, func() bool {
 		var a trialResponse
-		err := s.query.Ask(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
+		err := s.query.Query(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
 		if err == nil {
 			why = a.Rejection
 			if large && !a.Large {
@@ -207,7 +207,7 @@ func (s *Manager) RunningAt(ctx context.Context, members []string) map[string]ov
 	members = members[:min(len(members), maxRunningQueries)]
 	ctx, cancel := context.WithTimeout(ctx, runningTimeout)
 	defer cancel()
-	answers, errs := peerjson.AskAll[trialResponse](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
+	answers, errs := peerjson.QueryAll[trialResponse](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
 	running := map[string]overrides.Running{}
 	for i, a := range answers {
 		if errs[i] == nil {

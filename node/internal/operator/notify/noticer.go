@@ -247,7 +247,7 @@ func (n *Notifier) stepSoon() {
 // ask asks another member.
 func (n *Notifier) ask(a eventqueue.Call) {
 	reply := &eventqueue.Response{}
-	if err := peerjson.Asker(n.node.Ask).Ask(n.sending, a.To, peer.QueryNotices, a.Request, reply, eventqueue.MaxValues); err != nil {
+	if err := peerjson.Client(n.node.Ask).Query(n.sending, a.To, peer.QueryNotices, a.Request, reply, eventqueue.MaxValues); err != nil {
 		reply = nil
 		n.c.Log.Debug("cannot replicate webhook events", "member", a.To, "error", err)
 	}

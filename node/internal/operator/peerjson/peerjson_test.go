@@ -9,7 +9,7 @@ func TestUnmarshal(t *testing.T) {
 	for text, want := range map[string]int{
 		`1`: 1, `[]`: 2, `[1,2,3]`: 4, `{"a":1,"b":[{}]}`: 5, `["a,[{\",","\\",1]`: 4, `"`: 1, `"\`: 1,
 	} {
-		if got := values([]byte(text)); got != want {
+		if got := countValues([]byte(text)); got != want {
 			t.Errorf("%s has %d values, want %d", text, got, want)
 		}
 	}

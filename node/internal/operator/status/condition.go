@@ -16,8 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-// namedMost is how many nodes a sentence about a move names at most.
-const namedMost = 4
+// maxNamed is how many nodes a sentence about a move names at most.
+const maxNamed = 4
 
 // condition says how this node is, for people at any node.
 func (s *Reporter) condition() *admin.Condition {
@@ -66,7 +66,7 @@ func CertificateWarning(cert *certificate.Certificate, path string, now time.Tim
 // came last. "": none has.
 func describeMove(name string, s *node.Stats, now time.Time) string {
 	if n := s.Counts.HomeNotHeld; n > 0 {
-		return fmt.Sprintf("%s is taking over %s%s.", name, counted(n, "partition"), origins(s.Coming))
+		return fmt.Sprintf("%s is taking over %s%s.", name, plural(n, "partition"), origins(s.Coming))
 	}
 	if len(s.LastMove.From) == 0 {
 		return ""
@@ -75,7 +75,7 @@ func describeMove(name string, s *node.Stats, now time.Time) string {
 	for _, count := range s.LastMove.From {
 		n += count
 	}
-	return fmt.Sprintf("%s took over %s%s, finishing %s ago.", name, counted(n, "partition"), origins(s.LastMove.From), roughly(max(now.Sub(s.LastMove.At), time.Second)))
+	return fmt.Sprintf("%s took over %s%s, finishing %s ago.", name, plural(n, "partition"), origins(s.LastMove.From), roughly(max(now.Sub(s.LastMove.At), time.Second)))
 }
 
 // origins returns ": 12 from n0, 3 from n1", or "" if no holder is known.
@@ -86,7 +86,7 @@ func origins(from map[string]int) string {
 		switch {
 		case holder == "" && len(from) == 1:
 			return ""
-		case holder == "" || i >= namedMost:
+		case holder == "" || i >= maxNamed:
 			others += from[holder]
 		default:
 			parts = append(parts, fmt.Sprintf("%d from %s", from[holder], holder))
@@ -116,31 +116,31 @@ func (c *counters) faults() []admin.Fault {
 		}
 	}
 	resets := c.Resets["crash"] + c.Resets["unknown"]
-	add("reset", resets, counted(resets, "partition")+" restarted empty on this node because no reachable node had a replica. Affected callers may have been granted their limit again. See this node's log for the time.")
+	add("reset", resets, plural(resets, "partition")+" restarted empty on this node because no reachable node had a replica. Affected callers may have been granted their limit again. See this node's log for the time.")
 	rehashed := c.Resets["hash-key"]
-	add("hash-key", rehashed, counted(rehashed, "partition")+" restarted empty because this node started apart from the cluster and then adopted its hash key. The hits that it counted alone are lost, so callers may have been granted their limit again.")
+	add("hash-key", rehashed, plural(rehashed, "partition")+" restarted empty because this node started apart from the cluster and then adopted its hash key. The hits that it counted alone are lost, so callers may have been granted their limit again.")
 	copied := c.HeldBecause["copied"] - min(c.Restarted, c.HeldBecause["copied"]) // they are read at two moments
-	add("takeover", copied, "This node took over "+counted(copied, "partition")+" from unresponsive nodes, using replicas. The last hits that those nodes allowed may be lost. Check whether they crashed or stalled.")
-	add("pause", c.Pauses, "This node stalled "+counted(c.Pauses, "time")+", for "+roughly(c.PausedFor)+" in total. It was paused or starved of CPU, and confirmed its partitions with its peers before resuming. Hits at that moment may have exceeded a limit. Give it more CPU, or raise --patience on all nodes.")
+	add("takeover", copied, "This node took over "+plural(copied, "partition")+" from unresponsive nodes, using replicas. The last hits that those nodes allowed may be lost. Check whether they crashed or stalled.")
+	add("pause", c.Pauses, "This node stalled "+plural(c.Pauses, "time")+", for "+roughly(c.PausedFor)+" in total. It was paused or starved of CPU, and confirmed its partitions with its peers before resuming. Hits at that moment may have exceeded a limit. Give it more CPU, or raise --patience on all nodes.")
 	undecided := c.Decisions[transport.ViaUnavailable][0] + c.Decisions[transport.ViaUnavailable][1]
-	add("undecided", undecided, counted(undecided, "check")+" could not be decided in time, so failure_mode applied and no limit counted them. If the number grows, add nodes or look for unresponsive ones.")
-	add("forgotten", c.Table.Evicted, counted(c.Table.Evicted, "counter")+" had to be evicted to make room. None was denying, but those keys may have been granted their limit again. Raise --max-counters or add a node.")
-	add("full", c.Table.Full, counted(c.Table.Full, "check")+" found the counter table full, so --on-full applied. Raise --max-counters or add a node.")
+	add("undecided", undecided, plural(undecided, "check")+" could not be decided in time, so failure_mode applied and no limit counted them. If the number grows, add nodes or look for unresponsive ones.")
+	add("forgotten", c.Table.Evicted, plural(c.Table.Evicted, "counter")+" had to be evicted to make room. None was denying, but those keys may have been granted their limit again. Raise --max-counters or add a node.")
+	add("full", c.Table.Full, plural(c.Table.Full, "check")+" found the counter table full, so --on-full applied. Raise --max-counters or add a node.")
 	if c.Snapshot != nil {
-		add("snapshot", c.Snapshot.Failures, counted(c.Snapshot.Failures, "snapshot")+" could not be saved. Limits are not affected unless all nodes stop, which would lose the newer hits. Check the disk under --data.")
+		add("snapshot", c.Snapshot.Failures, plural(c.Snapshot.Failures, "snapshot")+" could not be saved. Limits are not affected unless all nodes stop, which would lose the newer hits. Check the disk under --data.")
 		lost := uint64(c.Snapshot.Lost)
-		add("restore", lost, counted(lost, "partition")+" of the last snapshot could not be restored at startup. Affected callers may have been granted their limit again. See this node's log for the cause.")
+		add("restore", lost, plural(lost, "partition")+" of the last snapshot could not be restored at startup. Affected callers may have been granted their limit again. See this node's log for the cause.")
 	}
 	if c.history != nil {
-		add("history", c.history.Failures, "Saving the usage history failed "+counted(c.history.Failures, "time")+". Limits are not affected, but a crash may lose usage data. Check the disk under --data.")
+		add("history", c.history.Failures, "Saving the usage history failed "+plural(c.history.Failures, "time")+". Limits are not affected, but a crash may lose usage data. Check the disk under --data.")
 	}
-	add("notices", c.eventsLost, counted(c.eventsLost, "webhook event")+" could not be delivered, and this node has stopped retrying. Limits are not affected. Check the webhooks with stint notify test.")
-	add("log", c.logDropped, "The log dropped "+counted(c.logDropped, "line")+" because its reader was too slow. Limits are not affected. Check the log collector.")
+	add("notices", c.eventsLost, plural(c.eventsLost, "webhook event")+" could not be delivered, and this node has stopped retrying. Limits are not affected. Check the webhooks with stint notify test.")
+	add("log", c.logDropped, "The log dropped "+plural(c.logDropped, "line")+" because its reader was too slow. Limits are not affected. Check the log collector.")
 	return list
 }
 
-// counted returns "1 check" or "2 checks".
-func counted[N int | uint64](n N, what string) string {
+// plural returns "1 check" or "2 checks".
+func plural[N int | uint64](n N, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
@@ -177,13 +177,13 @@ func backendFaults(s *proxy.Stats) []admin.Fault {
 	if len(down) == 0 {
 		return nil
 	}
-	named := strings.Join(down[:min(len(down), namedMost)], ", ")
-	if others := len(down) - namedMost; others > 0 {
+	named := strings.Join(down[:min(len(down), maxNamed)], ", ")
+	if others := len(down) - maxNamed; others > 0 {
 		named += fmt.Sprintf(", and %d more", others)
 	}
 	means := "Requests go to the remaining backends."
 	if len(down) == len(s.Backends) {
 		means = "No backend is up, so requests are still sent to these and may fail."
 	}
-	return []admin.Fault{{Cause: "backend", Now: true, Count: uint64(len(down)), Text: fmt.Sprintf("The API has %s down: %s. %s", counted(len(down), "backend"), named, means)}}
+	return []admin.Fault{{Cause: "backend", Now: true, Count: uint64(len(down)), Text: fmt.Sprintf("The API has %s down: %s. %s", plural(len(down), "backend"), named, means)}}
 }

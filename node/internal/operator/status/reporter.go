@@ -40,5 +40,5 @@ type Reporter struct {
 
 // HandleQueries makes the node respond to its peers' usage queries.
 func (s *Reporter) HandleQueries(server *peer.Server) {
-	server.HandleQuery(peer.QueryUsage, peerjson.Answers(peerjson.MaxValues, s.answerUsage))
+	server.HandleQuery(peer.QueryUsage, peerjson.Handler(peerjson.MaxValues, s.handleRequest))
 }

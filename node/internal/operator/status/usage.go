@@ -13,8 +13,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// usageTime is how long other nodes may take to report.
-const usageTime = time.Second
+// queryTimeout is how long other nodes may take to report.
+const queryTimeout = time.Second
 
 // A nodeReport is what a node answers to peer.QueryUsage.
 type nodeReport struct {
@@ -24,26 +24,26 @@ type nodeReport struct {
 	Programs []admin.Program `json:"programs,omitempty"`
 }
 
-// answerUsage reports to another member. The question may have records: then only keys are reported
+// handleRequest reports to another member. The question may have records: then only keys are reported
 // to which one applies. A node of an older release reports all.
-func (s *Reporter) answerUsage(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
-	return s.usageHere(*of), nil
+func (s *Reporter) handleRequest(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
+	return s.localReport(*of), nil
 }
 
-func (s *Reporter) usageHere(of []overrides.Record) nodeReport {
+func (s *Reporter) localReport(of []overrides.Record) nodeReport {
 	return nodeReport{s.Recorder.Report(time.Now(), overrides.Applies(of)), s.condition(), s.Programs()}
 }
 
 // Usage returns what all nodes were asked in the last minute, how they are, and the names of
 // nodes that have not reported. With records it has only keys to which one of them applies.
 func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage {
-	here := s.usageHere(of)
+	here := s.localReport(of)
 	reports, programs := []usage.Report{here.Report}, here.Programs
 	conditions, copies := map[string]*admin.Condition{s.Name: here.Condition}, map[string]*node.CopyReport{s.Name: here.Condition.Copies}
-	ctx, cancel := context.WithTimeout(ctx, usageTime)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	others := s.LivePeers()
-	answers, errs := peerjson.AskAll[nodeReport](ctx, s.Node.Ask, others, peer.QueryUsage, of, peerjson.MaxValues)
+	answers, errs := peerjson.QueryAll[nodeReport](ctx, s.Node.Ask, others, peer.QueryUsage, of, peerjson.MaxValues)
 	var missing []string
 	for i, r := range answers {
 		name := others[i]

@@ -24,7 +24,7 @@ type holding struct {
 	Horizons [unitCount]int64 `json:"horizons"`
 }
 
-func (h *History) catalog(from, to int64) (Answer, error) {
+func (h *History) catalog(from, to int64) (Response, error) {
 	from = Day.startOf(from)
 	h.mu.Lock()
 	c := catalog{Self: h.Self, Runs: h.runsSince(from)}
@@ -35,7 +35,7 @@ func (h *History) catalog(from, to int64) (Answer, error) {
 		maps.DeleteFunc(r.Slices, func(day int64, _ int) bool { return day < from || day >= to })
 	}
 	encoded, err := json.Marshal(&c)
-	return Answer{Catalog: encoded}, err
+	return Response{Catalog: encoded}, err
 }
 
 const secondsPerDay = int64(day / time.Second)

@@ -46,8 +46,8 @@ type Config struct {
 // A History keeps the blocks of this node and replicas of others'. It is safe for concurrent use.
 type History struct {
 	Config
-	disk  *disk         // nil: the history is in memory alone
-	turns chan struct{} // has an entry for each question that is being answered
+	disk     *disk         // nil: the history is in memory alone
+	inFlight chan struct{} // has an entry for each question that is being answered
 
 	// reading is shared by those who read blocks outside mu. No block is dropped meanwhile.
 	reading sync.RWMutex
@@ -66,7 +66,7 @@ type History struct {
 
 // New returns an empty history that begins now. It does not touch the disk yet.
 func New(c Config, now time.Time) *History {
-	h := &History{Config: c, turns: make(chan struct{}, answering), runs: runSet{}, blocks: map[blockID]*block{}, incoming: map[blockID][]byte{}}
+	h := &History{Config: c, inFlight: make(chan struct{}, maxConcurrentRequests), runs: runSet{}, blocks: map[blockID]*block{}, incoming: map[blockID][]byte{}}
 	h.runs[c.Self] = &run{RunID: c.Self, Began: now.Unix(), Through: now.Unix()}
 	if c.Path != "" {
 		h.disk = &disk{path: c.Path, node: c.Self.Node, max: h.scaled(MaxFile), log: c.Log}

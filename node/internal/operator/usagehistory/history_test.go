@@ -55,12 +55,14 @@ func newRun(node, path string, keys int) *History {
 }
 
 func sourceOf(h *History) Source {
-	return AskBy(func(ctx context.Context, question []byte) ([]byte, error) { return h.Reply(ctx, question, room) })
+	return RemoteSource(func(ctx context.Context, question []byte) ([]byte, error) {
+		return h.HandleEncoded(ctx, question, room)
+	})
 }
 
 // asEarlierRelease returns a source that ignores what releases without replicas do not read.
 func asEarlierRelease(h *History, format int) Source {
-	return func(ctx context.Context, q Question) (Answer, error) {
+	return func(ctx context.Context, q Request) (Response, error) {
 		q.Format = format
 		q.Runs = nil
 		q.Sync = nil
@@ -69,7 +71,7 @@ func asEarlierRelease(h *History, format int) Source {
 		if format < 2 {
 			q.Parts = 0
 		}
-		return h.Answer(ctx, q, room)
+		return h.Handle(ctx, q, room)
 	}
 }
 
@@ -170,8 +172,8 @@ func TestSilentNode(t *testing.T) {
 	h.add(slice(monday, "user=1", search, 5))
 	q := Query{From: monday, To: monday.Add(time.Hour)}
 	r := q.Ask(t.Context(), q.To, map[string]Source{
-		"here":   func(ctx context.Context, q Question) (Answer, error) { return h.Answer(ctx, q, room) },
-		"silent": func(context.Context, Question) (Answer, error) { return Answer{}, errors.New("no answer") },
+		"here":   func(ctx context.Context, q Request) (Response, error) { return h.Handle(ctx, q, room) },
+		"silent": func(context.Context, Request) (Response, error) { return Response{}, errors.New("no answer") },
 	}, nil)
 	if r.Nodes != 1 || fmt.Sprint(r.Absent) != "[silent (no response)]" || r.Complete || rows(r, "15") != "00 user=1 search 5/1/10" {
 		t.Errorf("%+v", r)
@@ -374,9 +376,9 @@ func TestLongAnswers(t *testing.T) {
 	now := monday.Add(hours * time.Hour)
 	q := Query{From: monday, To: now, Each: true, Unit: Hour}
 	questions := 0
-	r := q.Ask(t.Context(), now, map[string]Source{"n0": AskBy(func(ctx context.Context, question []byte) ([]byte, error) {
+	r := q.Ask(t.Context(), now, map[string]Source{"n0": RemoteSource(func(ctx context.Context, question []byte) ([]byte, error) {
 		questions++
-		answer, err := h.Reply(ctx, question, 10_000)
+		answer, err := h.HandleEncoded(ctx, question, 10_000)
 		if len(answer) > 10_000 {
 			t.Errorf("an answer has %d bytes", len(answer))
 		}
@@ -391,7 +393,7 @@ func TestLongAnswers(t *testing.T) {
 	}
 	// One hour alone is too long for 1,000 bytes: the heaviest keys are there, and the error says
 	// what may be missing.
-	a, err := h.Answer(t.Context(), Question{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1}, 1000)
+	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1}, 1000)
 	if err != nil || len(a.Periods) != 1 {
 		t.Fatal(err, a)
 	}

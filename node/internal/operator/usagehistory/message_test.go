@@ -14,12 +14,12 @@ import (
 )
 
 func TestMessagesOfOtherNodes(t *testing.T) {
-	want := Answer{Begins: 7, OnDisk: true, Periods: []Period{{60, []byte("block")}, {120, nil}}}
+	want := Response{Begins: 7, OnDisk: true, Periods: []Period{{60, []byte("block")}, {120, nil}}}
 	b, err := msgpack.Marshal(&want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got Answer
+	var got Response
 	if err := read(b, &got); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -38,7 +38,7 @@ func TestMessagesOfOtherNodes(t *testing.T) {
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		err := read(bad, new(Answer))
+		err := read(bad, new(Response))
 		runtime.ReadMemStats(&after)
 		if took := after.TotalAlloc - before.TotalAlloc; err == nil || took > 8<<20 {
 			t.Errorf("%s: %v after %d MiB", what, err, took>>20)
@@ -84,10 +84,10 @@ func TestBlocksUnfoldToABound(t *testing.T) {
 }
 
 func FuzzMessage(f *testing.F) {
-	b, _ := msgpack.Marshal(&Answer{Periods: []Period{{60, encode(&usage.Sums{}, blockFormat)}}})
+	b, _ := msgpack.Marshal(&Response{Periods: []Period{{60, encode(&usage.Sums{}, blockFormat)}}})
 	f.Add(b)
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		var a Answer
+		var a Response
 		if read(b, &a) == nil {
 			for _, p := range a.Periods {
 				_, _ = decode(p.Block, func(string, usage.Rule) bool { return true }, newBounds())

@@ -14,7 +14,7 @@ type plan struct {
 	from, to int64
 	catalogs map[string]*catalog
 	// older has the nodes of earlier releases. Each answers for all that it has.
-	older map[string]*Answer
+	older map[string]*Response
 	runs  runSet
 	// sources has the node that answers for each run.
 	sources map[RunID]string
@@ -22,13 +22,13 @@ type plan struct {
 
 // makePlan asks all nodes for their catalogs. It returns the names of those that fail.
 func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) (p *plan, silent []string) {
-	p = &plan{from: from.Unix(), to: to.Unix() + 1, catalogs: map[string]*catalog{}, older: map[string]*Answer{}, runs: runSet{}, sources: map[RunID]string{}}
+	p = &plan{from: from.Unix(), to: to.Unix() + 1, catalogs: map[string]*catalog{}, older: map[string]*Response{}, runs: runSet{}, sources: map[RunID]string{}}
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for name, source := range nodes {
 		all.Go(func() {
 			// An earlier release ignores the range of the catalog, and answers for no time at all.
-			answer, err := source(ctx, Question{CatalogFrom: p.from, CatalogTo: p.to})
+			answer, err := source(ctx, Request{CatalogFrom: p.from, CatalogTo: p.to})
 			var c catalog
 			if err == nil && answer.Catalog != nil {
 				err = json.Unmarshal(answer.Catalog, &c)

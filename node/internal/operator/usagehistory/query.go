@@ -42,7 +42,7 @@ func (q *Query) maxRows() int {
 }
 
 // A Source asks a node.
-type Source func(context.Context, Question) (Answer, error)
+type Source func(context.Context, Request) (Response, error)
 
 // A Result answers a query.
 type Result struct {
@@ -101,9 +101,9 @@ func (q *Query) Check() error {
 	return nil
 }
 
-// stretches returns the query's time. Each stretch gets a total, or has units for which each node
+// intervals returns the query's time. Each stretch gets a total, or has units for which each node
 // answers one by one. Its spans are what nodes are asked for at once.
-func (q *Query) stretches(now time.Time) (list [][]Span) {
+func (q *Query) intervals(now time.Time) (list [][]Span) {
 	switch {
 	case !q.Each:
 		return [][]Span{Cover(q.From, q.To, now)}
@@ -141,13 +141,13 @@ func (q *Query) cut(s Span, keys int) (list []Span) {
 // Ask asks all nodes, by their names, and adds up their answers. A node that fails to answer once is
 // not asked again. absent has the members that cannot be asked, each as "NAME (STATE)".
 func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source, absent []string) Result {
-	stretches := q.stretches(now)
-	spans := slices.Concat(stretches...)
+	intervals := q.intervals(now)
+	spans := slices.Concat(intervals...)
 	to := spans[len(spans)-1].To
 	if to.After(now) {
 		to = now // the present hour or day has not ended
 	}
-	g := gathering{query: q, nodes: maps.Clone(nodes), absent: map[string]string{}, parts: map[string]int{}, totals: map[int64]*usage.Total{}}
+	g := aggregator{query: q, nodes: maps.Clone(nodes), absent: map[string]string{}, parts: map[string]int{}, totals: map[int64]*usage.Total{}}
 	g.result = Result{From: spans[0].From.UTC(), To: to.UTC(), Failed: map[string]string{}}
 	for _, member := range absent {
 		name, state, _ := strings.Cut(strings.TrimSuffix(member, ")"), " (")
@@ -163,10 +163,10 @@ func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source,
 		g.result.Per = q.Unit.String()
 	}
 	g.rowsLeft = q.maxRows()
-	for _, spans := range stretches {
+	for _, spans := range intervals {
 		g.start = spans[0].From.Unix()
 		for _, s := range spans {
-			g.ask(ctx, s)
+			g.queryAll(ctx, s)
 		}
 		g.finish(spans[len(spans)-1].To)
 	}
@@ -185,7 +185,7 @@ const noResponse = "no response"
 
 // nameGaps fills in what the result lacks. A member that cannot be asked is missing only where no
 // replica stands in for it.
-func (g *gathering) nameGaps(spans []Span, now time.Time) {
+func (g *aggregator) nameGaps(spans []Span, now time.Time) {
 	r := &g.result
 	gaps := append(r.Gaps, g.plan.gaps(spans, now)...)
 	for name, why := range r.Failed {
@@ -207,8 +207,8 @@ func (g *gathering) nameGaps(spans []Span, now time.Time) {
 	r.Absent = slices.Compact(r.Absent)
 }
 
-// A gathering is a query that is being answered.
-type gathering struct {
+// A aggregator is a query that is being answered.
+type aggregator struct {
 	query    *Query
 	plan     *plan
 	nodes    map[string]Source
@@ -222,8 +222,8 @@ type gathering struct {
 	result Result
 }
 
-// ask asks all nodes for some time at once.
-func (g *gathering) ask(ctx context.Context, s Span) {
+// queryAll asks all nodes for some time at once.
+func (g *aggregator) queryAll(ctx context.Context, s Span) {
 	var all sync.WaitGroup
 	var silent []string
 	for name, source := range g.nodes {
@@ -233,7 +233,7 @@ func (g *gathering) ask(ctx context.Context, s Span) {
 				spans = g.query.cut(s, 8*keysAtOnce)
 			}
 			for _, span := range spans {
-				if err := g.askOne(ctx, name, source, span); err != nil {
+				if err := g.queryNode(ctx, name, source, span); err != nil {
 					g.mu.Lock()
 					defer g.mu.Unlock()
 					silent = append(silent, name)
@@ -251,11 +251,11 @@ func (g *gathering) ask(ctx context.Context, s Span) {
 	}
 }
 
-// askOne asks one node. If its answer is too long for one message, it asks for each half of the
+// queryNode asks one node. If its answer is too long for one message, it asks for each half of the
 // time, and then for some of the keys at a time.
-func (g *gathering) askOne(ctx context.Context, name string, source Source, s Span) error {
+func (g *aggregator) queryNode(ctx context.Context, name string, source Source, s Span) error {
 	q := g.query
-	ask := Question{Format: blockFormat, Unit: s.Unit, From: s.From.Unix(), To: s.To.Unix(), Each: q.eachUnit(), ByRule: q.ByRule, Key: q.Key, Policy: q.Policy, Rule: q.Rule}
+	ask := Request{Format: blockFormat, Unit: s.Unit, From: s.From.Unix(), To: s.To.Unix(), Each: q.eachUnit(), ByRule: q.ByRule, Key: q.Key, Policy: q.Policy, Rule: q.Rule}
 	ask.Runs = g.plan.runsFor(name)
 	if q.Rows == 0 {
 		g.mu.Lock()
@@ -273,10 +273,10 @@ func (g *gathering) askOne(ctx context.Context, name string, source Source, s Sp
 			return fmt.Errorf("the response of %s for a single %s is too large", name, s.Unit)
 		case a.TooLong:
 			half := s.From.Add(s.To.Sub(s.From) / 2).Truncate(s.Unit.Length())
-			if err := g.askOne(ctx, name, source, Span{s.Unit, s.From, half}); err != nil {
+			if err := g.queryNode(ctx, name, source, Span{s.Unit, s.From, half}); err != nil {
 				return err
 			}
-			return g.askOne(ctx, name, source, Span{s.Unit, half, s.To})
+			return g.queryNode(ctx, name, source, Span{s.Unit, half, s.To})
 		case a.ManyKeys && ask.Parts < maxParts:
 			ask.Part, ask.Parts = 0, 4*ask.Parts
 			clear(sums)
@@ -289,7 +289,7 @@ func (g *gathering) askOne(ctx context.Context, name string, source Source, s Sp
 		ask.Part++
 		if ask.Part >= ask.Parts {
 			a.Failed = failed
-			g.take(name, &a, sums, ask.Parts)
+			g.merge(name, &a, sums, ask.Parts)
 			return nil
 		}
 	}
@@ -300,7 +300,7 @@ func (q *Query) eachUnit() bool { return q.Each && q.Unit != Month }
 
 // read adds the periods of an answer to the sums of its node. The answers of one question have
 // other keys each, and the same rules.
-func (g *gathering) read(a *Answer, s Span, sums map[int64]*usage.Sums) error {
+func (g *aggregator) read(a *Response, s Span, sums map[int64]*usage.Sums) error {
 	all := newBounds() // of the whole answer
 	for _, p := range a.Periods {
 		start := p.Start
@@ -322,8 +322,8 @@ func (g *gathering) read(a *Answer, s Span, sums map[int64]*usage.Sums) error {
 	return nil
 }
 
-// take adds what a node has answered to the result.
-func (g *gathering) take(name string, a *Answer, sums map[int64]*usage.Sums, parts int) {
+// merge adds what a node has answered to the result.
+func (g *aggregator) merge(name string, a *Response, sums map[int64]*usage.Sums, parts int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.parts[name] = parts
@@ -346,7 +346,7 @@ func (g *gathering) take(name string, a *Answer, sums map[int64]*usage.Sums, par
 }
 
 // finish makes periods of the result of what was added up for a stretch, which ends at end.
-func (g *gathering) finish(end time.Time) {
+func (g *aggregator) finish(end time.Time) {
 	q := g.query
 	for _, start := range slices.Sorted(maps.Keys(g.totals)) {
 		p := ResultPeriod{From: time.Unix(start, 0).UTC(), Entries: []Row{}}
@@ -368,7 +368,7 @@ func (g *gathering) finish(end time.Time) {
 		default:
 			s = g.totals[start].All()
 			s.CutAddressesFirst(rows)
-			g.noteInexact(&s, p.From, end)
+			g.addInexactGap(&s, p.From, end)
 		}
 		g.rowsLeft -= len(s.Entries)
 		p.Unseen, p.UnseenHits = s.Unseen, s.UnseenHits
@@ -383,8 +383,8 @@ func (g *gathering) finish(end time.Time) {
 	clear(g.totals)
 }
 
-// noteInexact adds a gap if a period that should list every customer does not, or lists one inexactly.
-func (g *gathering) noteInexact(s *usage.Sums, from, end time.Time) {
+// addInexactGap adds a gap if a period that should list every customer does not, or lists one inexactly.
+func (g *aggregator) addInexactGap(s *usage.Sums, from, end time.Time) {
 	q := g.query
 	hasError := slices.ContainsFunc(s.Entries, func(e usage.Entry) bool {
 		isAskedFor := q.Key != "" || !usage.IsAddress(e.Key)

@@ -14,8 +14,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// A Question asks one node for what it was asked.
-type Question struct {
+// A Request asks one node for what it was asked.
+type Request struct {
 	Format int   `msgpack:"Format"` // of blocks that the asker reads; 0 and 1: the first
 	Unit   Unit  `msgpack:"Unit"`
 	From   int64 `msgpack:"From"`   // Unix seconds; blocks that began between them
@@ -40,8 +40,8 @@ type Question struct {
 	Sync []byte `msgpack:"Sync"`
 }
 
-// An Answer is that of one node.
-type Answer struct {
+// An Response is that of one node.
+type Response struct {
 	Begins  int64  `msgpack:"Begins"` // when the node's history begins, in Unix seconds. 0: it has none
 	OnDisk  bool   `msgpack:"OnDisk"`
 	Failed  string `msgpack:"Failed"`  // why the history on disk is missing in this answer
@@ -62,8 +62,8 @@ type Period struct {
 }
 
 const (
-	// answering is how many questions a node answers at the same time.
-	answering = 2
+	// maxConcurrentRequests is how many questions a node answers at the same time.
+	maxConcurrentRequests = 2
 	// keysAtOnce bounds the keys of one period while it is added up. Lighter ones are dropped, and
 	// the errors say so.
 	keysAtOnce = 20_000
@@ -76,16 +76,16 @@ const (
 )
 
 // wants reports whether a rule is asked for.
-func (q *Question) wants(r usage.Rule) bool {
+func (q *Request) wants(r usage.Rule) bool {
 	return (q.Policy == "" || q.Policy == r.Policy) && (q.Rule == "" || q.Rule == r.Rule)
 }
 
-func (q *Question) wantsKey(key string, r usage.Rule) bool {
+func (q *Request) wantsKey(key string, r usage.Rule) bool {
 	return (q.Key == "" || usage.Is(key, q.Key)) && q.wants(r) && (q.Parts < 2 || int(crc32.ChecksumIEEE([]byte(key))%uint32(q.Parts)) == q.Part)
 }
 
-// Answer answers a question, with at most so many bytes. It gives up when ctx ends: a disk may hang.
-func (h *History) Answer(ctx context.Context, q Question, most int) (Answer, error) {
+// Handle answers a question, with at most so many bytes. It gives up when ctx ends: a disk may hang.
+func (h *History) Handle(ctx context.Context, q Request, most int) (Response, error) {
 	if q.Sync != nil {
 		return h.sync(q.Sync)
 	}
@@ -93,30 +93,30 @@ func (h *History) Answer(ctx context.Context, q Question, most int) (Answer, err
 		return h.catalog(q.CatalogFrom, q.CatalogTo)
 	}
 	select {
-	case h.turns <- struct{}{}:
+	case h.inFlight <- struct{}{}:
 	case <-ctx.Done():
-		return Answer{}, errors.New("too many concurrent usage queries on this node")
+		return Response{}, errors.New("too many concurrent usage queries on this node")
 	}
 	type result struct {
-		answer Answer
+		answer Response
 		err    error
 	}
 	done := make(chan result, 1)
 	go func() {
-		defer func() { <-h.turns }()
-		a, err := h.answer(&q, most)
+		defer func() { <-h.inFlight }()
+		a, err := h.respond(&q, most)
 		done <- result{a, err}
 	}()
 	select {
 	case r := <-done:
 		return r.answer, r.err
 	case <-ctx.Done():
-		return Answer{}, errors.New("timed out reading the usage history from disk")
+		return Response{}, errors.New("timed out reading the usage history from disk")
 	}
 }
 
 // selection returns which entries the question is about.
-func (q *Question) selection() selection {
+func (q *Request) selection() selection {
 	sel := selection{hasEntry: q.wantsKey, capacity: usage.Capacity{Addresses: keysAtOnce, Customers: keysAtOnce}}
 	switch {
 	case q.ByRule:
@@ -131,7 +131,7 @@ func (q *Question) selection() selection {
 }
 
 // hasRun returns a function that reports whether a run is asked for.
-func (q *Question) hasRun(self RunID) (func(RunID) bool, error) {
+func (q *Request) hasRun(self RunID) (func(RunID) bool, error) {
 	if q.Runs == nil {
 		return func(id RunID) bool { return id.Node == self.Node }, nil
 	}
@@ -145,7 +145,7 @@ func (q *Question) hasRun(self RunID) (func(RunID) bool, error) {
 }
 
 // blocksFor returns the blocks that a question is about, with one for the slice that has not ended.
-func (h *History) blocksFor(q *Question, hasRun func(RunID) bool, now time.Time) (blocks []block, begins int64) {
+func (h *History) blocksFor(q *Request, hasRun func(RunID) bool, now time.Time) (blocks []block, begins int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	blocks, begins = h.cover(q.Unit, q.From, q.To, hasRun), h.begins()
@@ -164,7 +164,7 @@ func (h *History) blocksFor(q *Question, hasRun func(RunID) bool, now time.Time)
 
 // isTooMuchWork reports whether the asker should split the question. bytesPerEntry is typical of a
 // stored block.
-func (q *Question) isTooMuchWork(blocks []block) bool {
+func (q *Request) isTooMuchWork(blocks []block) bool {
 	const bytesPerEntry = 8
 	if q.Key != "" || q.ByRule || q.Runs == nil {
 		return false
@@ -177,7 +177,7 @@ func (q *Question) isTooMuchWork(blocks []block) bool {
 	return entries > maxEntriesRead || (q.Each && entries > maxEntriesHeld)
 }
 
-func (h *History) answer(q *Question, most int) (a Answer, err error) {
+func (h *History) respond(q *Request, most int) (a Response, err error) {
 	hasRun, err := q.hasRun(h.Self)
 	isValidPart := q.Parts >= 0 && q.Parts <= maxParts && q.Part >= 0 && q.Part < max(q.Parts, 1)
 	if err != nil || q.Unit >= unitCount || q.To < q.From || !isValidPart {
@@ -218,7 +218,7 @@ func (h *History) answer(q *Question, most int) (a Answer, err error) {
 }
 
 // sumPeriods adds up blocks for each period of a question, and notes in a what cannot be read.
-func (h *History) sumPeriods(q *Question, blocks []block, a *Answer) map[int64]*summed {
+func (h *History) sumPeriods(q *Request, blocks []block, a *Response) map[int64]*summed {
 	if h.disk != nil {
 		a.OnDisk = true
 		if err := h.disk.failure(); err != nil {
@@ -247,7 +247,7 @@ func (h *History) sumPeriods(q *Question, blocks []block, a *Answer) map[int64]*
 
 // pack makes the periods of the answer, each with at most so many keys. It returns how many bytes
 // they take, and whether keys are missing.
-func (a *Answer) pack(periods map[int64]*summed, keys int, q *Question) (size int, dropped bool) {
+func (a *Response) pack(periods map[int64]*summed, keys int, q *Request) (size int, dropped bool) {
 	a.Periods = nil
 	for start, s := range periods {
 		s.dropped = s.dropped || len(s.Entries) > keys
@@ -265,23 +265,23 @@ func (a *Answer) pack(periods map[int64]*summed, keys int, q *Question) (size in
 	return size, dropped
 }
 
-// Reply answers another node: question and answer are MessagePack.
-func (h *History) Reply(ctx context.Context, question []byte, most int) ([]byte, error) {
-	var q Question
+// HandleEncoded answers another node: question and answer are MessagePack.
+func (h *History) HandleEncoded(ctx context.Context, question []byte, most int) ([]byte, error) {
+	var q Request
 	if err := read(question, &q); err != nil {
 		return nil, err
 	}
-	a, err := h.Answer(ctx, q, most)
+	a, err := h.Handle(ctx, q, most)
 	if err != nil {
 		return nil, err
 	}
 	return msgpack.Marshal(&a)
 }
 
-// AskBy returns a Source that asks another node by a function that takes a question there, and
+// RemoteSource returns a Source that asks another node by a function that takes a question there, and
 // returns the answer.
-func AskBy(send func(ctx context.Context, question []byte) ([]byte, error)) Source {
-	return func(ctx context.Context, q Question) (a Answer, err error) {
+func RemoteSource(send func(ctx context.Context, question []byte) ([]byte, error)) Source {
+	return func(ctx context.Context, q Request) (a Response, err error) {
 		question, err := msgpack.Marshal(&q)
 		if err != nil {
 			return a, err

@@ -22,7 +22,7 @@ type chunk struct {
 	Data   []byte  `json:"data"`
 }
 
-type syncReply struct {
+type syncResponse struct {
 	Want     []blockID `json:"want,omitempty"`
 	IsBusy   bool      `json:"busy,omitempty"`
 	HasEnded bool      `json:"ended,omitempty"`
@@ -46,20 +46,20 @@ func (id blockID) isValid() bool {
 }
 
 // sync handles a message of replication.
-func (h *History) sync(message []byte) (Answer, error) {
+func (h *History) sync(message []byte) (Response, error) {
 	var request syncRequest
 	if err := json.Unmarshal(message, &request); err != nil {
-		return Answer{}, fmt.Errorf("read usage message: %w", err)
+		return Response{}, fmt.Errorf("read usage message: %w", err)
 	}
 	reply, err := h.accept(&request)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	encoded, err := json.Marshal(&reply)
-	return Answer{Sync: encoded}, err
+	return Response{Sync: encoded}, err
 }
 
-func (h *History) accept(request *syncRequest) (reply syncReply, err error) {
+func (h *History) accept(request *syncRequest) (reply syncResponse, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := range request.Runs {

@@ -239,7 +239,7 @@ func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due 
 	h.mu.Unlock()
 	slices.SortFunc(news, func(a, b *block) int { return cmp.Compare(a.arrival, b.arrival) })
 
-	call := func(request *syncRequest) (syncReply, error) {
+	call := func(request *syncRequest) (syncResponse, error) {
 		reply, err := callSync(ctx, m.Source, request)
 		peer.isOlder = errors.Is(err, errOlder)
 		return reply, err
@@ -263,7 +263,7 @@ func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due 
 }
 
 // offer names blocks to a member, and sends those that it wants.
-func (r *Replicator) offer(blocks []*block, call func(*syncRequest) (syncReply, error)) error {
+func (r *Replicator) offer(blocks []*block, call func(*syncRequest) (syncResponse, error)) error {
 	var request syncRequest
 	for _, b := range blocks {
 		request.Offer = append(request.Offer, b.blockID)
@@ -296,12 +296,12 @@ func (r *Replicator) offer(blocks []*block, call func(*syncRequest) (syncReply, 
 	return err
 }
 
-func callSync(ctx context.Context, source Source, request *syncRequest) (reply syncReply, err error) {
+func callSync(ctx context.Context, source Source, request *syncRequest) (reply syncResponse, err error) {
 	encoded, err := json.Marshal(request)
 	if err != nil {
 		return reply, err
 	}
-	answer, err := source(ctx, Question{Sync: encoded})
+	answer, err := source(ctx, Request{Sync: encoded})
 	if err != nil {
 		return reply, err
 	}

@@ -119,7 +119,7 @@ func TestWhoWouldBeDenied(t *testing.T) {
 	if len(e) != 1 || e[0].Key != "user=1" || e[0].WouldDeny != 8 || e[0].Since != monday.Add(usage.SliceTime).UnixMilli() {
 		t.Errorf("%+v", e)
 	}
-	a, err := h.Answer(t.Context(), Question{Unit: Hour, From: monday.Unix(), To: now.Unix()}, room)
+	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: now.Unix()}, room)
 	if err != nil || len(a.Periods) != 1 {
 		t.Fatalf("%+v, %v", a, err)
 	}

@@ -15,12 +15,12 @@ import (
 )
 
 func TestRecordedMessages(t *testing.T) {
-	wiretest.Message[Question](t, "request.msgpack", msgpack.Marshal, read)
-	wiretest.Message[Answer](t, "response.msgpack", msgpack.Marshal, read)
+	wiretest.Message[Request](t, "request.msgpack", msgpack.Marshal, read)
+	wiretest.Message[Response](t, "response.msgpack", msgpack.Marshal, read)
 	wiretest.JSON[catalog](t, "catalog")
 	wiretest.JSON[[]RunID](t, "runs")
 	wiretest.JSON[syncRequest](t, "sync-request")
-	wiretest.JSON[syncReply](t, "sync-response")
+	wiretest.JSON[syncResponse](t, "sync-response")
 	wiretest.JSON[state](t, "stored-state")
 }
 

@@ -29,9 +29,9 @@ import (
 const (
 	// timeout bounds a request, with its answer.
 	timeout = 15 * time.Second
-	// maxAnswer bounds what is read of an answer. Only its status matters; the rest is read so that
+	// maxResponseBytes bounds what is read of an answer. Only its status matters; the rest is read so that
 	// the connection can be used again.
-	maxAnswer = 64 << 10
+	maxResponseBytes = 64 << 10
 	// maxSecrets bounds a file with secrets.
 	maxSecrets = 64 << 10
 )
@@ -65,7 +65,7 @@ func NewSender(private bool) *Sender {
 		Timeout: timeout,
 		Transport: &http.Transport{
 			DialContext: dialer.DialContext, TLSHandshakeTimeout: timeout / 3, ForceAttemptHTTP2: true,
-			MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxAnswer,
+			MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxResponseBytes,
 		},
 		// A redirect could lead anywhere.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -116,7 +116,7 @@ func (s *Sender) Send(ctx context.Context, to, secretFile string, m Message) err
 		return withoutURL(err)
 	}
 	defer resp.Body.Close()
-	_, _ = io.CopyN(io.Discard, resp.Body, maxAnswer)
+	_, _ = io.CopyN(io.Discard, resp.Body, maxResponseBytes)
 	switch status := resp.StatusCode; {
 	case status >= 200 && status < 300:
 		return nil
