@@ -10,25 +10,25 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// answerLists are for the answers of requests with many checks: the recorder takes many at once
+// decisionBuffers are for the answers of requests with many checks: the recorder takes many at once
 // quicker.
-var answerLists = sync.Pool{New: func() any { return new([128]usage.Answer) }}
+var decisionBuffers = sync.Pool{New: func() any { return new([128]usage.Decision) }}
 
 // record takes the answers of a request into the usage.
 func (s Checker) record(r *transport.Request) {
 	if len(r.Checks) == 1 {
-		var few [2]usage.Answer // quicker than the pool
+		var few [2]usage.Decision // quicker than the pool
 		s.recordIn(few[:0], r)
 		return
 	}
-	many := answerLists.Get().(*[128]usage.Answer)
+	many := decisionBuffers.Get().(*[128]usage.Decision)
 	s.recordIn(many[:0], r)
-	answerLists.Put(many)
+	decisionBuffers.Put(many)
 }
 
 // recordIn records a request. It gathers answers in the memory of an empty list, which has no keys
 // when recordIn returns.
-func (s Checker) recordIn(list []usage.Answer, r *transport.Request) {
+func (s Checker) recordIn(list []usage.Decision, r *transport.Request) {
 	for i := range min(len(r.Checks), len(r.Decisions)) {
 		c, d := &r.Checks[i], &r.Decisions[i]
 		if !r.Undo && (c.Op == bucket.Settle || c.GivesBack()) {
@@ -61,7 +61,7 @@ func (s Checker) recordIn(list []usage.Answer, r *transport.Request) {
 				clear(list)
 				list = list[:0]
 			}
-			a := usage.Answer{Key: key, Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Allowed: true, Undone: r.Undo, Hits: max(c.Hits, -c.Hits)}
+			a := usage.Decision{Key: key, Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Allowed: true, Undone: r.Undo, Hits: max(c.Hits, -c.Hits)}
 			if decides := by >= 0 && c.Limits[by].Rule == l.Rule && c.Limits[by].Policy == l.Policy; decides && !r.Undo {
 				a.Allowed = d.Allowed
 				a.Limit = d.Limit
@@ -90,8 +90,8 @@ func (s Checker) recordCorrection(c *transport.Check, d *transport.Decision) {
 	}
 }
 
-func correctionOf(c *transport.Check, d *transport.Decision) (a usage.Answer, ok bool) {
-	a = usage.Answer{Key: shownKey(c), Corrects: true}
+func correctionOf(c *transport.Check, d *transport.Decision) (a usage.Decision, ok bool) {
+	a = usage.Decision{Key: shownKey(c), Corrects: true}
 	replaced, isKnown := d.Replaced()
 	switch {
 	case c.Op != bucket.Settle:

@@ -99,7 +99,7 @@ func (h *Service) count(ctx context.Context, toReplicate, toMaintain chan<- stru
 			return
 		}
 		now := time.Now()
-		h.history.Turn(now)
+		h.history.Rotate(now)
 		notify(toReplicate)
 		if !now.Truncate(time.Minute).Equal(minute) {
 			minute = now.Truncate(time.Minute)

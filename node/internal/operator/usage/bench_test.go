@@ -33,10 +33,10 @@ func BenchmarkAdd(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				binary.LittleEndian.PutUint64(key[5:], order[i%len(order)])
-				r.Add(&Answer{Key: key, Rule: search, Allowed: true, Hits: 1})
+				r.Add(&Decision{Key: key, Rule: search, Allowed: true, Hits: 1})
 				i++
 				if i%perSlice == 0 {
-					r.Turn(noon)
+					r.Rotate(noon)
 				}
 			}
 		})

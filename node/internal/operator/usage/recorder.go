@@ -24,8 +24,8 @@ const (
 	recentEntries = 4096
 )
 
-// An Answer is what is recorded of one decision.
-type Answer struct {
+// An Decision is what is recorded of one decision.
+type Decision struct {
 	Key     []byte
 	Rule    Rule
 	Allowed bool
@@ -55,11 +55,11 @@ type Recorder struct {
 }
 
 type part struct {
-	mu      sync.Mutex // protects present and before
-	present *summary
-	before  *summary // the slice that ended last. Only its takenBack changes
-	spare   *summary // is empty, and takes the place of the present one. Recorder.mu protects it
-	_       [32]byte // the next part is in another cache line
+	mu       sync.Mutex // protects present and before
+	current  *summary
+	previous *summary // the slice that ended last. Only its takenBack changes
+	spare    *summary // is empty, and takes the place of the present one. Recorder.mu protects it
+	_        [32]byte // the next part is in another cache line
 }
 
 // A Slice is what was asked from one moment to another.
@@ -75,7 +75,7 @@ func NewRecorder(now time.Time, customerEntries int) *Recorder {
 	share := customerEntries / partsPerClass
 	for i := range partsPerClass {
 		p := &r.parts[int(customers)*partsPerClass+i]
-		for _, s := range []**summary{&p.present, &p.before, &p.spare} {
+		for _, s := range []**summary{&p.current, &p.previous, &p.spare} {
 			*s = newSummary(r.seed, firstCustomers)
 			(*s).capacity = min(max(share+share/16, perPart), maxCounters) // keys do not spread evenly
 		}
@@ -87,7 +87,7 @@ func newRecorder(now time.Time, perPart int) *Recorder {
 	r := &Recorder{seed: maphash.MakeSeed(), began: now, denied: streaks{}}
 	for i := range r.parts {
 		p := &r.parts[i]
-		p.present, p.before, p.spare = newSummary(r.seed, perPart), newSummary(r.seed, perPart), newSummary(r.seed, perPart)
+		p.current, p.previous, p.spare = newSummary(r.seed, perPart), newSummary(r.seed, perPart), newSummary(r.seed, perPart)
 	}
 	return r
 }
@@ -97,23 +97,23 @@ func partOf(key []byte, hash uint64) int {
 }
 
 // Add records an answer.
-func (r *Recorder) Add(a *Answer) {
+func (r *Recorder) Add(a *Decision) {
 	hash := maphash.Bytes(r.seed, a.Key)
 	p := &r.parts[partOf(a.Key, hash)]
 	p.mu.Lock()
-	p.present.add(hash, a, p.before)
+	p.current.add(hash, a, p.previous)
 	p.mu.Unlock()
 }
 
 // AddAll records the answers of a request. It takes the lock of each part once for up to 64 of them.
-func (r *Recorder) AddAll(answers []Answer) {
-	if len(answers) == 1 {
-		r.Add(&answers[0])
+func (r *Recorder) AddAll(decisions []Decision) {
+	if len(decisions) == 1 {
+		r.Add(&decisions[0])
 		return
 	}
-	for len(answers) > 0 {
-		some := answers[:min(len(answers), 64)]
-		answers = answers[len(some):]
+	for len(decisions) > 0 {
+		some := decisions[:min(len(decisions), 64)]
+		decisions = decisions[len(some):]
 		var hashes [64]uint64
 		var of [parts]uint64 // has a bit for each answer of a part
 		for i := range some {
@@ -126,33 +126,33 @@ func (r *Recorder) AddAll(answers []Answer) {
 			}
 			p := &r.parts[i]
 			p.mu.Lock()
-			p.present.prefetch(&hashes, left)
+			p.current.prefetch(&hashes, left)
 			for ; left != 0; left &= left - 1 {
 				k := bits.TrailingZeros64(left)
-				p.present.add(hashes[k], &some[k], p.before)
+				p.current.add(hashes[k], &some[k], p.previous)
 			}
 			p.mu.Unlock()
 		}
 	}
 }
 
-// Turn ends the present slice and returns it. Add never waits for more than the exchange of pointers.
-func (r *Recorder) Turn(now time.Time) Slice {
+// Rotate ends the present slice and returns it. Add never waits for more than the exchange of pointers.
+func (r *Recorder) Rotate(now time.Time) Slice {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := Slice{Begins: r.began, Ends: now}
 	r.began = now
 	s.Sums = r.join(func(p *part) Sums {
 		p.mu.Lock()
-		ended, before := p.present, p.before
-		p.present, p.before = p.spare, ended
+		ended, before := p.current, p.previous
+		p.current, p.previous = p.spare, ended
 		p.mu.Unlock()
 		sums := ended.sums(before)
 		before.clear()
 		p.spare = before
 		return sums
 	})
-	r.denied.mark(&s)
+	r.denied.annotate(&s)
 	r.totals = addRules(r.totals, s.Rules)
 	recent := Slice{s.Begins, s.Ends, s.heaviest(recentEntries)}
 	recent.trim(MaxEntries)
@@ -172,7 +172,7 @@ func (r *Recorder) join(of func(*part) Sums) Sums {
 	for i := range r.parts {
 		s := of(&r.parts[i])
 		entries[i], rules[i] = s.Entries, s.Rules
-		all.TakenBack = append(all.TakenBack, s.TakenBack...)
+		all.Refunds = append(all.Refunds, s.Refunds...)
 		bound := &bounds[i/partsPerClass]
 		*bound = bound.max(Bound{s.Unseen, s.UnseenHits})
 	}
@@ -181,19 +181,19 @@ func (r *Recorder) join(of func(*part) Sums) Sums {
 	return all
 }
 
-// Present returns what was counted since the last turn, and goes on counting.
-func (r *Recorder) Present(now time.Time) Slice {
+// Current returns what was counted since the last turn, and goes on counting.
+func (r *Recorder) Current(now time.Time) Slice {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.presentLocked(now)
+	return r.currentLocked(now)
 }
 
-func (r *Recorder) presentLocked(now time.Time) Slice {
+func (r *Recorder) currentLocked(now time.Time) Slice {
 	s := Slice{r.began, now, r.join(func(p *part) Sums {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return p.present.sums(p.before)
+		return p.current.sums(p.previous)
 	})}
-	r.denied.mark(&s)
+	r.denied.annotate(&s)
 	return s
 }

@@ -28,7 +28,7 @@ type Report struct {
 func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	present := r.presentLocked(now)
+	present := r.currentLocked(now)
 	recent := NewTotal(0)
 	began := r.began
 	for i := range r.ended {
@@ -57,7 +57,7 @@ func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 // Merge adds up the reports of several nodes for a person.
 func Merge(reports []Report) (out Report) {
 	recent := NewTotal(0)
-	recent.leastLeft = true
+	recent.useMinRemaining = true
 	var since [][]RuleTotal
 	for i := range reports {
 		r := &reports[i]

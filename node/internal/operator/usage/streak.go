@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// calm is how long a key is not denied until its streak is over.
-	calm = 10 * time.Minute
+	// streakTimeout is how long a key is not denied until its streak is over.
+	streakTimeout = 10 * time.Minute
 	// maxStreaks bounds the memory. A key for which there is no room is denied since the slice that
 	// says so.
 	maxStreaks = 20_000
@@ -19,9 +19,9 @@ type streak struct{ begins, ends time.Time }
 
 type streaks map[entryID]streak
 
-// mark says of the entries of a slice since when they are denied.
-func (all streaks) mark(s *Slice) {
-	maps.DeleteFunc(all, func(_ entryID, k streak) bool { return s.Begins.Sub(k.ends) > calm })
+// annotate says of the entries of a slice since when they are denied.
+func (all streaks) annotate(s *Slice) {
+	maps.DeleteFunc(all, func(_ entryID, k streak) bool { return s.Begins.Sub(k.ends) > streakTimeout })
 	for i := range s.Entries {
 		e := &s.Entries[i]
 		if e.Denied+e.WouldDeny == 0 {

@@ -38,16 +38,16 @@ type summary struct {
 	extraHits []int64
 	counters  []counter // up to its capacity
 	keys      [][]byte  // of the counters. Those behind the last counter keep their memory
-	light     uint32
+	threshold uint32
 	capacity  int // to which counters may grow
 	hand      int // the counter that drop has looked at last
-	// takenBack is what was taken back during the next slice from keys that have a counter here, by
+	// refunds is what was taken back during the next slice from keys that have a counter here, by
 	// the counter's place.
-	takenBack map[int]Counts
+	refunds map[int]Counts
 
-	rules      []countedRule
-	rulePlaces map[Rule]int
-	last       int // the rule of the last answer, which is often that of the next one
+	rules     []countedRule
+	ruleIndex map[Rule]int
+	last      int // the rule of the last answer, which is often that of the next one
 }
 
 // A cell stands for all ids that have some bits in common. There are eight in a cache line.
@@ -56,7 +56,7 @@ type cell struct {
 	first    uint16 // its newest counter, counted from 1. 0: it has none
 	// has a bit for each of its counters (mark), so that most keys without one are known without a
 	// look at counters
-	marks uint16
+	filter uint16
 }
 
 // A counter is what is counted of one key under one rule. It fills a cache line.
@@ -78,11 +78,11 @@ type countedRule struct {
 
 // newSummary returns a summary with room for size keys, a power of two.
 func newSummary(seed maphash.Seed, size int) *summary {
-	return &summary{seed: seed, capacity: size, cells: make([]cell, cellsPerCounter*size), extraHits: make([]int64, cellsPerCounter*size), counters: make([]counter, 0, size), keys: make([][]byte, size), rulePlaces: map[Rule]int{}, takenBack: map[int]Counts{}}
+	return &summary{seed: seed, capacity: size, cells: make([]cell, cellsPerCounter*size), extraHits: make([]int64, cellsPerCounter*size), counters: make([]counter, 0, size), keys: make([][]byte, size), ruleIndex: map[Rule]int{}, refunds: map[int]Counts{}}
 }
 
 // add counts an answer. hash is that of its key. before is the summary of the slice before.
-func (s *summary) add(hash uint64, a *Answer, before *summary) {
+func (s *summary) add(hash uint64, a *Decision, before *summary) {
 	rule := s.rule(&a.Rule)
 	total := &s.rules[rule]
 	id := hash ^ total.salt
@@ -104,7 +104,7 @@ func (s *summary) add(hash uint64, a *Answer, before *summary) {
 	i := s.find(id)
 	if i < 0 {
 		at := s.cell(id)
-		if cell := &s.cells[at]; cell.requests < s.light && !a.Corrects {
+		if cell := &s.cells[at]; cell.requests < s.threshold && !a.Corrects {
 			cell.requests++
 			if n.Hits > 1 {
 				s.extraHits[at] += n.Hits - 1
@@ -139,7 +139,7 @@ func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 	}
 	for left := of; left != 0; left &= left - 1 {
 		id := hashes[bits.TrailingZeros64(left)] ^ salt
-		if cell := &s.cells[s.cell(id)]; cell.marks&mark(id) != 0 && cell.first > 0 {
+		if cell := &s.cells[s.cell(id)]; cell.filter&filterBit(id) != 0 && cell.first > 0 {
 			table.PrefetchAt(unsafe.Pointer(&s.counters[cell.first-1]))
 		}
 	}
@@ -153,15 +153,15 @@ func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 // Else the answer can only be in a counter of this slice. The bounds of cells stay: another key may
 // have had as much.
 func (s *summary) undo(id uint64, hits int64, before *summary) {
-	answer := Counts{Allowed: 1, Hits: hits}
+	refund := Counts{Allowed: 1, Hits: hits}
 	if i := before.find(id); i >= 0 {
-		n := before.takenBack[i]
-		n.add(&answer)
-		before.takenBack[i] = n
+		n := before.refunds[i]
+		n.add(&refund)
+		before.refunds[i] = n
 	} else if i := s.find(id); i >= 0 {
 		c := &s.counters[i]
 		isCounted := c.Allowed > 0
-		if left := c.takeBack(answer); isCounted && c.missed == 0 {
+		if left := c.subtract(refund); isCounted && c.missed == 0 {
 			c.Hits -= left.Hits // a refund of an earlier request has made the sum smaller than this one
 		}
 	}
@@ -173,13 +173,13 @@ func (s *summary) cell(id uint64) int { return int(id >> 32 & uint64(len(s.cells
 // hits returns the most hits that a key of a cell can have had without a counter.
 func (s *summary) hits(cell int) int64 { return int64(s.cells[cell].requests) + s.extraHits[cell] }
 
-// mark returns the bit of an id in cell.marks.
-func mark(id uint64) uint16 { return 1 << (id >> 60) }
+// filterBit returns the bit of an id in cell.marks.
+func filterBit(id uint64) uint16 { return 1 << (id >> 60) }
 
 // find returns the place of an id's counter. -1: it has none.
 func (s *summary) find(id uint64) int {
 	cell := &s.cells[s.cell(id)]
-	if cell.marks&mark(id) == 0 {
+	if cell.filter&filterBit(id) == 0 {
 		return -1
 	}
 	i := int(cell.first) - 1
@@ -200,11 +200,11 @@ func (s *summary) rule(r *Rule) int {
 			return i
 		}
 	}
-	i, ok := s.rulePlaces[*r]
+	i, ok := s.ruleIndex[*r]
 	if !ok {
 		i = len(s.rules)
 		s.rules = append(s.rules, countedRule{RuleTotal{Rule: *r}, maphash.Comparable(s.seed, *r)})
-		s.rulePlaces[*r] = i
+		s.ruleIndex[*r] = i
 	}
 	s.last = i
 	return i
@@ -219,13 +219,13 @@ func (s *summary) insert(id uint64, rule int, key []byte) int {
 	if i < cap(s.counters) {
 		s.counters = s.counters[:i+1]
 	} else {
-		i = s.drop()
+		i = s.evict()
 	}
 	s.keys[i] = append(s.keys[i][:0], key...)
 	at := s.cell(id)
 	cell := &s.cells[at]
 	s.counters[i] = counter{id: id, rule: uint32(rule), missed: cell.requests, missedHits: s.hits(at), next: cell.first}
-	cell.first, cell.marks = uint16(i+1), cell.marks|mark(id)
+	cell.first, cell.filter = uint16(i+1), cell.filter|filterBit(id)
 	return i
 }
 
@@ -243,12 +243,12 @@ func (s *summary) grow() {
 		cell := &s.cells[s.cell(c.id)]
 		c.next = cell.first
 		cell.first = uint16(i + 1)
-		cell.marks |= mark(c.id)
+		cell.filter |= filterBit(c.id)
 	}
 }
 
-// drop takes the counter from a light key, and returns its place.
-func (s *summary) drop() int {
+// evict takes the counter from a light key, and returns its place.
+func (s *summary) evict() int {
 	for {
 		lightest := uint32(math.MaxUint32)
 		for range s.counters {
@@ -258,7 +258,7 @@ func (s *summary) drop() int {
 			}
 			c := &s.counters[s.hand]
 			requests := uint32(c.Requests()) + c.missed
-			if requests > s.light {
+			if requests > s.threshold {
 				lightest = min(lightest, requests)
 				continue
 			}
@@ -269,20 +269,20 @@ func (s *summary) drop() int {
 			s.unlink(cell, s.hand)
 			return s.hand
 		}
-		s.light = max(lightest, s.light+s.light/2)
+		s.threshold = max(lightest, s.threshold+s.threshold/2)
 	}
 }
 
 // unlink takes a counter out of its cell.
 func (s *summary) unlink(of *cell, counter int) {
-	of.marks = 0
+	of.filter = 0
 	for link := &of.first; *link > 0; {
 		c := &s.counters[*link-1]
 		if int(*link) == counter+1 {
 			*link = c.next
 			continue
 		}
-		of.marks |= mark(c.id)
+		of.filter |= filterBit(c.id)
 		link = &c.next
 	}
 }
@@ -297,13 +297,13 @@ func (s *summary) sums(before *summary) Sums {
 		c := &s.counters[i]
 		out.Entries[i] = Entry{Key: string(s.keys[i]), Rule: s.rules[c.rule].Rule, Counts: c.Counts, Error: int64(c.missed), HitsError: c.missedHits, Limit: c.limit, Remaining: c.remaining, WouldDeny: int64(c.wouldDeny)}
 	}
-	for i, n := range before.takenBack {
+	for i, n := range before.refunds {
 		c := &before.counters[i]
 		if k := s.find(c.id); k >= 0 {
-			n = out.Entries[k].takeBack(n)
+			n = out.Entries[k].subtract(n)
 		}
 		if n != (Counts{}) {
-			out.TakenBack = append(out.TakenBack, TakenBack{Key: string(before.keys[i]), Rule: before.rules[c.rule].Rule, Counts: n})
+			out.Refunds = append(out.Refunds, Refund{Key: string(before.keys[i]), Rule: before.rules[c.rule].Rule, Counts: n})
 		}
 	}
 	for i := range s.rules {
@@ -317,11 +317,11 @@ func (s *summary) clear() {
 	clear(s.cells)
 	clear(s.extraHits)
 	clear(s.rules)
-	clear(s.rulePlaces)
-	clear(s.takenBack)
+	clear(s.ruleIndex)
+	clear(s.refunds)
 	s.counters = s.counters[:0]
 	s.rules = s.rules[:0]
 	s.last = 0
-	s.light = 0
+	s.threshold = 0
 	s.hand = 0
 }

@@ -20,12 +20,12 @@ func TestBounds(t *testing.T) {
 			rand.NewZipf(rng, 1.05+rng.Float64(), 1+10*rng.Float64(), keys).Uint64,
 		}[seed%2]
 		undone, denied := rng.IntN(60), rng.IntN(100) // percent
-		type answer struct {
+		type refund struct {
 			key  string
 			hits int64
 			turn int
 		}
-		var allowed []answer // in this slice and the one before
+		var allowed []refund // in this slice and the one before
 		truth := counts{}
 		total := NewTotal(0)
 		short := NewTotal(20)
@@ -38,7 +38,7 @@ func TestBounds(t *testing.T) {
 					a := allowed[i]
 					allowed[i], allowed = allowed[last], allowed[:last]
 					truth[a.key].add(&Counts{Allowed: -1, Hits: -a.hits})
-					r.Add(&Answer{Key: []byte(a.key), Rule: search, Undone: true, Hits: a.hits})
+					r.Add(&Decision{Key: []byte(a.key), Rule: search, Undone: true, Hits: a.hits})
 					continue
 				}
 				burst--
@@ -48,7 +48,7 @@ func TestBounds(t *testing.T) {
 						burst = rng.IntN(500)
 					}
 				}
-				a := answer{fmt.Sprint("user=", key), 1 + rng.Int64N(3), turn}
+				a := refund{fmt.Sprint("user=", key), 1 + rng.Int64N(3), turn}
 				if rng.IntN(50) == 0 {
 					a.hits = rng.Int64N(1 << 32)
 				}
@@ -57,10 +57,10 @@ func TestBounds(t *testing.T) {
 					allowed = append(allowed, a)
 				}
 				truth.add(a.key, ok, a.hits)
-				r.Add(&Answer{Key: []byte(a.key), Rule: search, Allowed: ok, Hits: a.hits})
+				r.Add(&Decision{Key: []byte(a.key), Rule: search, Allowed: ok, Hits: a.hits})
 			}
-			allowed = slices.DeleteFunc(allowed, func(a answer) bool { return a.turn < turn })
-			s := r.Turn(noon)
+			allowed = slices.DeleteFunc(allowed, func(a refund) bool { return a.turn < turn })
+			s := r.Rotate(noon)
 			total.Add(&s.Sums)
 			short.Add(&s.Sums)
 			few := short.Sums(10)
@@ -81,15 +81,15 @@ func TestBounds(t *testing.T) {
 // Errors are small: of a million answers to a million keys, some much busier than most, the busiest
 // thousand are nearly exact.
 func TestErrorsAreSmall(t *testing.T) {
-	const answers, busiest = 1_000_000, 1000
+	const decisions, busiest = 1_000_000, 1000
 	zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 1)), 1.1, 10, 1_000_000) // the smaller a key, the busier it is
 	r := NewRecorder(noon, 0)
 	key := []byte("user=12345678")
-	for range answers {
+	for range decisions {
 		binary.BigEndian.PutUint64(key[5:], zipf.Uint64())
-		r.Add(&Answer{Key: key, Rule: search, Allowed: true, Hits: 1})
+		r.Add(&Decision{Key: key, Rule: search, Allowed: true, Hits: 1})
 	}
-	s := r.Turn(noon)
+	s := r.Rotate(noon)
 	var found, errors int64
 	for _, e := range s.Entries {
 		if binary.BigEndian.Uint64([]byte(e.Key[5:])) < busiest {
@@ -104,19 +104,19 @@ func TestErrorsAreSmall(t *testing.T) {
 
 // Many answers at once are counted like one after the other.
 func TestAddAll(t *testing.T) {
-	const keys, answers = 50, 1000
+	const keys, decisions = 50, 1000
 	r := NewRecorder(noon, 0)
-	var all []Answer
-	for i := range answers {
-		all = append(all, Answer{Key: fmt.Append(nil, "user=", i%keys), Rule: search, Allowed: true, Hits: 2, Limit: answers, Remaining: uint32(i)})
+	var all []Decision
+	for i := range decisions {
+		all = append(all, Decision{Key: fmt.Append(nil, "user=", i%keys), Rule: search, Allowed: true, Hits: 2, Limit: decisions, Remaining: uint32(i)})
 	}
 	r.AddAll(all)
-	s := r.Turn(noon)
+	s := r.Rotate(noon)
 	if len(s.Entries) != keys {
 		t.Fatalf("%d entries, want %d", len(s.Entries), keys)
 	}
 	for _, e := range s.Entries {
-		if e.Counts != (Counts{Allowed: answers / keys, Hits: 2 * answers / keys}) || e.Remaining < answers-keys {
+		if e.Counts != (Counts{Allowed: decisions / keys, Hits: 2 * decisions / keys}) || e.Remaining < decisions-keys {
 			t.Errorf("%+v", e)
 		}
 	}

@@ -35,8 +35,8 @@ func (c *Counts) add(other *Counts) {
 	c.Hits += other.Hits
 }
 
-// takeBack subtracts n, but nothing goes below zero. It returns what is left of n.
-func (c *Counts) takeBack(n Counts) (left Counts) {
+// subtract subtracts n, but nothing goes below zero. It returns what is left of n.
+func (c *Counts) subtract(n Counts) (left Counts) {
 	allowed, hits := min(n.Allowed, c.Allowed), min(n.Hits, c.Hits)
 	c.Allowed -= allowed
 	c.Hits -= hits
@@ -72,11 +72,13 @@ type Entry struct {
 	Blocked bool `json:"blocked,omitempty"`
 }
 
-// most returns the most requests and hits that the key can have had.
-func (e *Entry) most() (requests, hits int64) { return e.Requests() + e.Error, e.Hits + e.HitsError }
+// upperBound returns the most requests and hits that the key can have had.
+func (e *Entry) upperBound() (requests, hits int64) {
+	return e.Requests() + e.Error, e.Hits + e.HitsError
+}
 
-// TakenBack says by how much the count of a key is too high in the time before.
-type TakenBack struct {
+// Refund says by how much the count of a key is too high in the time before.
+type Refund struct {
 	Key string
 	Rule
 	Counts
@@ -84,10 +86,10 @@ type TakenBack struct {
 
 // Sums are what was asked in some time.
 type Sums struct {
-	// TakenBack is to be subtracted from the time before. If that has no entry for the key, nothing
+	// Refunds is to be subtracted from the time before. If that has no entry for the key, nothing
 	// needs to be.
-	TakenBack []TakenBack
-	Entries   []Entry // the heaviest keys
+	Refunds []Refund
+	Entries []Entry // the heaviest keys
 	// Unseen and UnseenHits are the most requests and hits that a key without an entry can have had.
 	Unseen, UnseenHits int64
 	// UnseenCustomers is a lower bound than Unseen for keys that are not addresses, or nil.
@@ -190,7 +192,7 @@ func (s *Sums) sort() {
 
 // leaveOut raises the bound of an entry's class to what its key can have had.
 func leaveOut(bounds *[classes]Bound, e *Entry) {
-	requests, hits := e.most()
+	requests, hits := e.upperBound()
 	bound := &bounds[classOf(e.Key)]
 	*bound = bound.max(Bound{requests, hits})
 }
@@ -198,20 +200,20 @@ func leaveOut(bounds *[classes]Bound, e *Entry) {
 // trim drops entries that hardly say more than Unseen does, and keeps the `most` ones with the most
 // requests in any case. Where all keys are equal, nearly all entries are such ones, and they would
 // only cost those time that add up slices.
-func (s *Sums) trim(most int) {
-	if s.Unseen == 0 || len(s.Entries) <= most {
+func (s *Sums) trim(maxEntries int) {
+	if s.Unseen == 0 || len(s.Entries) <= maxEntries {
 		return
 	}
 	s.sort()
 	bounds := s.bounds()
 	light := s.Unseen + s.Unseen/4 + 1
-	kept := slices.DeleteFunc(s.Entries[most:], func(e Entry) bool {
-		requests, _ := e.most()
+	kept := slices.DeleteFunc(s.Entries[maxEntries:], func(e Entry) bool {
+		requests, _ := e.upperBound()
 		if requests <= light {
 			leaveOut(&bounds, &e)
 		}
 		return requests <= light
 	})
 	s.setBounds(bounds)
-	s.Entries = slices.Clone(s.Entries[:most+len(kept)])
+	s.Entries = slices.Clone(s.Entries[:maxEntries+len(kept)])
 }

@@ -16,10 +16,10 @@ type Total struct {
 	entries map[entryID]*addedEntry
 	rules   map[Rule]Counts
 	// unseen is the most that a key can have had which is not in entries.
-	unseen             [classes]Bound
-	sizes              [classes]int
-	capacity           Capacity
-	leastLeft, dropped bool
+	unseen                   [classes]Bound
+	sizes                    [classes]int
+	capacity                 Capacity
+	useMinRemaining, dropped bool
 }
 
 type entryID struct {
@@ -39,8 +39,8 @@ func idOf(key string, rule Rule) entryID {
 // HasRuleName reports whether a key begins with the names of a rule, which a Total removes.
 func HasRuleName(key string) bool { return idOf(key, Rule{}).key != key }
 
-// Is reports whether a key that was counted is this one, whichever node has counted it.
-func Is(counted, key string) bool { return counted == key || idOf(counted, Rule{}).key == key }
+// SameKey reports whether a key that was counted is this one, whichever node has counted it.
+func SameKey(counted, key string) bool { return counted == key || idOf(counted, Rule{}).key == key }
 
 // addedEntry is an Entry whose Error lacks what the key may have had in sums without it: that is
 // Total.unseen - present.
@@ -50,7 +50,7 @@ type addedEntry struct {
 }
 
 // NewTotal returns an empty total with the same capacity for both classes of keys. 0 is unlimited.
-func NewTotal(most int) *Total { return NewTotalFor(Capacity{most, most}) }
+func NewTotal(maxEntries int) *Total { return NewTotalFor(Capacity{maxEntries, maxEntries}) }
 
 // NewTotalFor returns an empty total. Of each class it keeps at least the heaviest entries that
 // fit its capacity, and at most twice as many.
@@ -60,10 +60,10 @@ func NewTotalFor(capacity Capacity) *Total {
 
 // Add adds sums. Those of a later time come later.
 func (t *Total) Add(s *Sums) {
-	for i := range s.TakenBack {
-		b := &s.TakenBack[i]
+	for i := range s.Refunds {
+		b := &s.Refunds[i]
 		if a := t.entries[idOf(b.Key, b.Rule)]; a != nil {
-			a.takeBack(b.Counts)
+			a.subtract(b.Counts)
 		}
 	}
 	bounds := s.bounds()
@@ -93,13 +93,13 @@ func (t *Total) Add(s *Sums) {
 			a.Since = e.Since
 		}
 		a.present = a.present.plus(bounds[classOf(id.key)])
-		if e.Limit > 0 && (!t.leastLeft || a.Limit == 0 || e.Remaining < a.Remaining) {
+		if e.Limit > 0 && (!t.useMinRemaining || a.Limit == 0 || e.Remaining < a.Remaining) {
 			a.Limit, a.Remaining = e.Limit, e.Remaining
 		}
 	}
 	for class := range classes {
-		if most := t.capacity.of(class); most > 0 && t.sizes[class] > 2*most {
-			t.cut(class, most)
+		if maxEntries := t.capacity.of(class); maxEntries > 0 && t.sizes[class] > 2*maxEntries {
+			t.cut(class, maxEntries)
 		}
 	}
 }
@@ -116,22 +116,22 @@ func (t *Total) entry(a *addedEntry) Entry {
 
 // cut drops all but the heaviest entries of a class. A dropped key may come back, so unseen grows to
 // what it can have had.
-func (t *Total) cut(class class, most int) {
+func (t *Total) cut(class class, maxEntries int) {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(a *addedEntry) bool { return classOf(a.Key) != class })
 	// by the most requests that each can have had. t.unseen is the same for all
 	slices.SortFunc(all, func(a, b *addedEntry) int {
 		return cmp.Compare(b.Requests()+b.Error-b.present.Requests, a.Requests()+a.Error-a.present.Requests)
 	})
 	raised := t.unseen
-	for _, a := range all[most:] {
+	for _, a := range all[maxEntries:] {
 		e := t.entry(a)
 		leaveOut(&raised, &e)
 		delete(t.entries, entryID{a.Key, a.Rule})
 	}
-	for _, a := range all[:most] { // what these keys have had does not change
+	for _, a := range all[:maxEntries] { // what these keys have had does not change
 		a.present = a.present.plus(raised[class].minus(t.unseen[class]))
 	}
-	t.unseen, t.sizes[class], t.dropped = raised, most, true
+	t.unseen, t.sizes[class], t.dropped = raised, maxEntries, true
 }
 
 // HasDropped reports whether more entries were added than the total keeps.

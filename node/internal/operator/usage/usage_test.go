@@ -78,10 +78,10 @@ func TestMillionKeys(t *testing.T) {
 				allowed := i%4 > 0
 				hits := int64(1 + rng.IntN(5)*rng.IntN(5))
 				truth.add(key, allowed, hits)
-				recorders[i%nodes].Add(&Answer{Key: []byte(key), Rule: search, Allowed: allowed, Hits: hits})
+				recorders[i%nodes].Add(&Decision{Key: []byte(key), Rule: search, Allowed: allowed, Hits: hits})
 				if (i+1)%(requests/turns) == 0 {
 					for _, r := range recorders {
-						s := r.Turn(noon)
+						s := r.Rotate(noon)
 						total.Add(&s.Sums)
 					}
 				}
@@ -89,8 +89,8 @@ func TestMillionKeys(t *testing.T) {
 			for _, n := range truth {
 				all.add(n)
 			}
-			for _, most := range []int{1 << 30, 1000, 20} {
-				s := total.Sums(most)
+			for _, maxEntries := range []int{1 << 30, 1000, 20} {
+				s := total.Sums(maxEntries)
 				missing := truth.check(t, &s)
 				if len(s.Rules) != 1 || s.Rules[0].Counts != all {
 					t.Errorf("the rule has %+v, want %+v", s.Rules, all)
@@ -113,12 +113,12 @@ func TestFewKeysAreExact(t *testing.T) {
 	r := NewRecorder(noon, 0)
 	for i := range 3000 {
 		key := []byte(fmt.Sprint("user=", i%100))
-		r.Add(&Answer{Key: key, Rule: search, Allowed: true, Hits: 3, Limit: 9, Remaining: uint32(i)})
-		r.Add(&Answer{Key: key, Rule: login, Allowed: i%3 == 0, Hits: 1})
+		r.Add(&Decision{Key: key, Rule: search, Allowed: true, Hits: 3, Limit: 9, Remaining: uint32(i)})
+		r.Add(&Decision{Key: key, Rule: login, Allowed: i%3 == 0, Hits: 1})
 	}
 	// another key of the request was denied
-	r.Add(&Answer{Key: []byte("user=7"), Rule: search, Undone: true, Hits: 3})
-	s := r.Turn(noon.Add(SliceTime))
+	r.Add(&Decision{Key: []byte("user=7"), Rule: search, Undone: true, Hits: 3})
+	s := r.Rotate(noon.Add(SliceTime))
 	if len(s.Entries) != 200 || s.Unseen != 0 {
 		t.Fatalf("%d entries, %d unseen", len(s.Entries), s.Unseen)
 	}
@@ -142,9 +142,9 @@ func TestThousandsOfKeysAreExact(t *testing.T) {
 	for range 10 { // each recorder has hashes of its own
 		r := NewRecorder(noon, 0)
 		for i := range keys {
-			r.Add(&Answer{Key: fmt.Append(nil, "user=", i), Rule: search, Allowed: true, Hits: 1})
+			r.Add(&Decision{Key: fmt.Append(nil, "user=", i), Rule: search, Allowed: true, Hits: 1})
 		}
-		if s := r.Turn(noon); len(s.Entries) != keys || s.Unseen != 0 {
+		if s := r.Rotate(noon); len(s.Entries) != keys || s.Unseen != 0 {
 			t.Fatalf("%d entries, and any other key has at most %d requests", len(s.Entries), s.Unseen)
 		}
 	}
@@ -164,7 +164,7 @@ func TestConcurrentUse(t *testing.T) {
 				return
 			default:
 				r.Report(noon, nil)
-				s := r.Turn(noon)
+				s := r.Rotate(noon)
 				total.Add(&s.Sums)
 			}
 		}
@@ -172,13 +172,13 @@ func TestConcurrentUse(t *testing.T) {
 	for c := range callers {
 		all.Go(func() {
 			for i := range requests {
-				a := []Answer{
+				a := []Decision{
 					{Key: fmt.Append(nil, "user=", i%keys), Rule: search, Allowed: true, Hits: 2},
 					{Key: fmt.Append(nil, "ip=", c), Rule: login, Allowed: i%4 > 0, Hits: 1},
 				}
 				r.AddAll(a)
 				if i%4 == 0 { // the second key was denied
-					r.Add(&Answer{Key: a[0].Key, Rule: search, Undone: true, Hits: 2})
+					r.Add(&Decision{Key: a[0].Key, Rule: search, Undone: true, Hits: 2})
 				}
 			}
 		})
@@ -186,7 +186,7 @@ func TestConcurrentUse(t *testing.T) {
 	all.Wait()
 	close(done)
 	turns.Wait()
-	s := r.Turn(noon)
+	s := r.Rotate(noon)
 	total.Add(&s.Sums)
 	const allowed = callers * requests * 3 / 4
 	want := []RuleTotal{{login, Counts{allowed, callers * requests / 4, allowed}}, {search, Counts{allowed, 0, 2 * allowed}}}
@@ -200,16 +200,16 @@ func TestOldRequestsAreForgotten(t *testing.T) {
 	r := NewRecorder(noon, 0)
 	for s := range 200 {
 		if s%10 == 0 && s > 0 {
-			r.Turn(noon.Add(time.Duration(s) * time.Second))
+			r.Rotate(noon.Add(time.Duration(s) * time.Second))
 		}
-		r.Add(&Answer{Key: []byte("k"), Rule: search, Allowed: true, Limit: 9, Remaining: uint32(s)})
+		r.Add(&Decision{Key: []byte("k"), Rule: search, Allowed: true, Limit: 9, Remaining: uint32(s)})
 	}
 	got := r.Report(noon.Add(199*time.Second), nil)
 	if got.Allowed != 60 || got.Seconds != 59 || got.Entries[0].Remaining != 199 || got.Rules[0].Allowed != 200 {
 		t.Errorf("%+v", got)
 	}
 	for s := 200; s < 300; s += 10 {
-		r.Turn(noon.Add(time.Duration(s) * time.Second))
+		r.Rotate(noon.Add(time.Duration(s) * time.Second))
 	}
 	if got := r.Report(noon.Add(300*time.Second), nil); got.Allowed != 0 || len(got.Entries) != 0 || got.Rules[0].Allowed != 200 {
 		t.Errorf("later: %+v", got)
@@ -221,9 +221,9 @@ func TestSinceWhen(t *testing.T) {
 	r := NewRecorder(noon, 0)
 	now := noon
 	turn := func(after time.Duration, denied bool) {
-		r.Add(&Answer{Key: []byte("k"), Rule: search, Allowed: !denied})
+		r.Add(&Decision{Key: []byte("k"), Rule: search, Allowed: !denied})
 		now = now.Add(after)
-		r.Turn(now)
+		r.Rotate(now)
 	}
 	since := func(want time.Duration) {
 		t.Helper()
@@ -258,11 +258,11 @@ func TestMerge(t *testing.T) {
 // one is in the report. It has the rule below zero.
 func TestNoReportIsNegative(t *testing.T) {
 	r := NewRecorder(noon, 0)
-	r.Add(&Answer{Key: []byte("k"), Rule: search, Allowed: true, Hits: 1})
-	r.Turn(noon.Add(SliceTime))
-	r.Add(&Answer{Key: []byte("k"), Rule: search, Undone: true, Hits: 1})
+	r.Add(&Decision{Key: []byte("k"), Rule: search, Allowed: true, Hits: 1})
+	r.Rotate(noon.Add(SliceTime))
+	r.Add(&Decision{Key: []byte("k"), Rule: search, Undone: true, Hits: 1})
 	for s := range time.Duration(recentSlices) {
-		r.Turn(noon.Add((s + 2) * SliceTime))
+		r.Rotate(noon.Add((s + 2) * SliceTime))
 	}
 	got := Merge([]Report{r.Report(noon.Add((recentSlices+1)*SliceTime+time.Second), nil)})
 	if len(got.Entries) != 0 || got.Allowed != 0 {

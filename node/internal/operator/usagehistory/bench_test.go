@@ -24,11 +24,11 @@ func BenchmarkTurn(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
 				for range answers {
-					r.Add(&usage.Answer{Key: fmt.Append(nil, "user=", draw()), Rule: search, Allowed: true, Hits: 1})
+					r.Add(&usage.Decision{Key: fmt.Append(nil, "user=", draw()), Rule: search, Allowed: true, Hits: 1})
 				}
 				now = now.Add(usage.SliceTime)
 				b.StartTimer()
-				h.Turn(now)
+				h.Rotate(now)
 			}
 		})
 	}

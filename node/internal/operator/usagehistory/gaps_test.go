@@ -68,25 +68,25 @@ func TestAnEndedRunIsSummedByItsHolders(t *testing.T) {
 
 func TestCorrectionsAreExactOrAGap(t *testing.T) {
 	h := newHistory("", DayKeys)
-	record := func(a usage.Answer) {
+	record := func(a usage.Decision) {
 		a.Key, a.Rule = []byte("user=1"), search
 		h.Recorder.Add(&a)
 	}
-	record(usage.Answer{Allowed: true, Hits: 8000})
+	record(usage.Decision{Allowed: true, Hits: 8000})
 	for i := range time.Duration(3) {
-		h.Turn(monday.Add((i + 1) * usage.SliceTime))
+		h.Rotate(monday.Add((i + 1) * usage.SliceTime))
 	}
-	record(usage.Answer{Corrects: true, Hits: -7950})
-	record(usage.Answer{Allowed: true, Hits: 8000})
-	record(usage.Answer{Undone: true, Hits: 8000})
+	record(usage.Decision{Corrects: true, Hits: -7950})
+	record(usage.Decision{Allowed: true, Hits: 8000})
+	record(usage.Decision{Undone: true, Hits: 8000})
 	now := monday.Add(time.Minute)
-	h.Turn(now)
+	h.Rotate(now)
 	q := Query{From: monday, To: now}
 	if r := ask(t, now, q, h); rows(r, "") != "user=1 search 1/0/50" || !r.Complete {
 		t.Errorf("the report has %q and the gaps %v, want 50 hits and none", rows(r, ""), r.Gaps)
 	}
-	record(usage.Answer{Corrects: true, IsUnknown: true, Hits: 90_000})
+	record(usage.Decision{Corrects: true, IsUnknown: true, Hits: 90_000})
 	q.To = now.Add(time.Minute)
-	h.Turn(q.To)
+	h.Rotate(q.To)
 	wantGap(t, ask(t, q.To, q, h), reasonInexact)
 }

@@ -77,18 +77,18 @@ func New(c Config, now time.Time) *History {
 // scaled returns a size for the default number of customers, raised for this history's.
 func (h *History) scaled(bytes int64) int64 { return bytes * int64(max(h.Keys, DayKeys)) / DayKeys }
 
-// Turn ends a slice of the recorder and makes a block of it.
-func (h *History) Turn(now time.Time) {
+// Rotate ends a slice of the recorder and makes a block of it.
+func (h *History) Rotate(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.addSlice(new(h.Recorder.Turn(now)))
+	h.addSlice(new(h.Recorder.Rotate(now)))
 }
 
 // End is the last Turn of a node that stops.
 func (h *History) End(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.addSlice(new(h.Recorder.Turn(now)))
+	h.addSlice(new(h.Recorder.Rotate(now)))
 	h.runs[h.Self].Ended = true
 	h.saving.hasNews = true
 }
@@ -116,18 +116,18 @@ func (h *History) sliceID(s *usage.Slice) blockID {
 // negative counts. The earlier block cannot change any more.
 func netSums(s *usage.Slice) usage.Sums {
 	own := s.Sums
-	if len(s.TakenBack) == 0 && !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return usage.HasRuleName(e.Key) }) {
+	if len(s.Refunds) == 0 && !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return usage.HasRuleName(e.Key) }) {
 		return own
 	}
-	own.TakenBack = nil
-	var takenBack usage.Sums
-	for _, t := range s.TakenBack {
+	own.Refunds = nil
+	var refunds usage.Sums
+	for _, t := range s.Refunds {
 		negative := usage.Counts{Allowed: -t.Allowed, Hits: -t.Hits}
-		takenBack.Entries = append(takenBack.Entries, usage.Entry{Key: t.Key, Rule: t.Rule, Counts: negative})
+		refunds.Entries = append(refunds.Entries, usage.Entry{Key: t.Key, Rule: t.Rule, Counts: negative})
 	}
 	total := usage.NewTotal(0)
 	total.Add(&own)
-	total.Add(&takenBack)
+	total.Add(&refunds)
 	return total.All()
 }
 

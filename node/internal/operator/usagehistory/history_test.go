@@ -143,7 +143,7 @@ func TestTakenBackAfterTheMinute(t *testing.T) {
 	h := newHistory("", DayKeys)
 	r := h.Recorder
 	now := monday.Add(2 * time.Minute)
-	answer := usage.Answer{Key: []byte("user=x"), Rule: search, Allowed: true, Hits: 5000}
+	answer := usage.Decision{Key: []byte("user=x"), Rule: search, Allowed: true, Hits: 5000}
 	check := func(when string) {
 		t.Helper()
 		for _, p := range ask(t, now.Add(time.Hour), Query{From: monday, To: now, Key: "user=x"}, h).Periods {
@@ -155,14 +155,14 @@ func TestTakenBackAfterTheMinute(t *testing.T) {
 		}
 	}
 	r.Add(&answer)
-	h.Turn(monday.Add(time.Minute))
+	h.Rotate(monday.Add(time.Minute))
 	answer.Allowed, answer.Undone = false, true
 	r.Add(&answer)
 	check("in the present slice")
 	for i := range 3000 {
-		r.Add(&usage.Answer{Key: fmt.Append(nil, "user=", i), Rule: search, Allowed: true, Hits: 1})
+		r.Add(&usage.Decision{Key: fmt.Append(nil, "user=", i), Rule: search, Allowed: true, Hits: 1})
 	}
-	h.Turn(now)
+	h.Rotate(now)
 	check("when the next minute has begun")
 }
 

@@ -81,7 +81,7 @@ func (q *Request) wants(r usage.Rule) bool {
 }
 
 func (q *Request) wantsKey(key string, r usage.Rule) bool {
-	return (q.Key == "" || usage.Is(key, q.Key)) && q.wants(r) && (q.Parts < 2 || int(crc32.ChecksumIEEE([]byte(key))%uint32(q.Parts)) == q.Part)
+	return (q.Key == "" || usage.SameKey(key, q.Key)) && q.wants(r) && (q.Parts < 2 || int(crc32.ChecksumIEEE([]byte(key))%uint32(q.Parts)) == q.Part)
 }
 
 // Handle answers a question, with at most so many bytes. It gives up when ctx ends: a disk may hang.
@@ -152,7 +152,7 @@ func (h *History) blocksFor(q *Request, hasRun func(RunID) bool, now time.Time) 
 	if !hasRun(h.Self) {
 		return blocks, begins
 	}
-	present := h.Recorder.Present(now)
+	present := h.Recorder.Current(now)
 	id := h.sliceID(&present)
 	if start := q.Unit.startOf(id.Start); len(present.Rules) > 0 && q.From <= start && start < q.To {
 		present.Entries = slices.DeleteFunc(present.Entries, func(e usage.Entry) bool { return q.ByRule || !q.wantsKey(e.Key, e.Rule) })

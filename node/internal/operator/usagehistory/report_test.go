@@ -78,15 +78,15 @@ func TestAddressesDoNotPushCustomersOut(t *testing.T) {
 	rules := []usage.Rule{search, login, {Policy: "shop", Rule: "all"}}
 	for i := range addresses {
 		for range 2 { // each is busier than a customer
-			h.Recorder.Add(&usage.Answer{Key: fmt.Appendf(nil, "ip=10.0.%d.%d", i/256, i%256), Rule: search, Allowed: true, Hits: 1})
+			h.Recorder.Add(&usage.Decision{Key: fmt.Appendf(nil, "ip=10.0.%d.%d", i/256, i%256), Rule: search, Allowed: true, Hits: 1})
 		}
 		if i < customers*len(rules) {
-			h.Recorder.Add(&usage.Answer{Key: fmt.Append(nil, "customer=", i/len(rules)), Rule: rules[i%len(rules)], Allowed: true, Hits: 1})
+			h.Recorder.Add(&usage.Decision{Key: fmt.Append(nil, "customer=", i/len(rules)), Rule: rules[i%len(rules)], Allowed: true, Hits: 1})
 		}
 	}
 	for _, end := range []time.Duration{usage.SliceTime, 2 * time.Minute, 2 * day} {
 		now := monday.Add(end)
-		h.Turn(now)
+		h.Rotate(now)
 		h.Maintain(now)
 		r := ask(t, now, Query{From: monday, To: now}, h)
 		exact := 0
@@ -109,10 +109,10 @@ func TestWhoWouldBeDenied(t *testing.T) {
 	shadow := usage.Rule{Policy: "shop", Rule: "new"}
 	for i := range 3 {
 		for range 4 {
-			r.Add(&usage.Answer{Key: []byte("user=1"), Rule: shadow, Allowed: true, Hits: 1, WouldDeny: i > 0})
-			r.Add(&usage.Answer{Key: []byte("user=2"), Rule: shadow, Allowed: true, Hits: 1})
+			r.Add(&usage.Decision{Key: []byte("user=1"), Rule: shadow, Allowed: true, Hits: 1, WouldDeny: i > 0})
+			r.Add(&usage.Decision{Key: []byte("user=2"), Rule: shadow, Allowed: true, Hits: 1})
 		}
-		h.Turn(monday.Add(time.Duration(i+1) * usage.SliceTime))
+		h.Rotate(monday.Add(time.Duration(i+1) * usage.SliceTime))
 	}
 	now := monday.Add(time.Hour)
 	e := ask(t, now, Query{From: monday, To: now, Denied: true}, h).Periods[0].Entries
