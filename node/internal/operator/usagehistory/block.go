@@ -34,11 +34,11 @@ const (
 )
 
 // Bounds are how much blocks may still unfold to.
-type bounds struct{ bytes, totals int64 }
+type decodeLimits struct{ bytes, totals int64 }
 
-func newBounds() *bounds { return &bounds{maxInflated, maxTotals} }
+func newDecodeLimits() *decodeLimits { return &decodeLimits{maxInflated, maxTotals} }
 
-var errRoom = errors.New("decompressed size exceeds the limit")
+var errTooLarge = errors.New("decompressed size exceeds the limit")
 
 // keyFields is how many fields each key has, by format.
 var keyFields = [...]int{1: 7, 2: 9, 3: 9}
@@ -54,9 +54,9 @@ var compressors = sync.Pool{New: func() any {
 
 // encode returns the block of some sums.
 func encode(s *usage.Sums, format int) []byte {
-	places := make(map[usage.Rule]int64, len(s.Rules))
+	ruleIndex := make(map[usage.Rule]int64, len(s.Rules))
 	for i := range s.Rules {
-		places[s.Rules[i].Rule] = int64(i)
+		ruleIndex[s.Rules[i].Rule] = int64(i)
 	}
 	var out bytes.Buffer // takes everything, so none of the errors below can be
 	e := msgpack.NewEncoder(&out)
@@ -81,7 +81,7 @@ func encode(s *usage.Sums, format int) []byte {
 	for i := range s.Entries {
 		k := &s.Entries[i]
 		_ = e.EncodeString(k.Key)
-		ints(places[k.Rule], k.Allowed, k.Denied, k.Hits, k.Error, k.HitsError)
+		ints(ruleIndex[k.Rule], k.Allowed, k.Denied, k.Hits, k.Error, k.HitsError)
 		if format > 1 {
 			ints(k.WouldDeny, k.Since)
 		}
@@ -101,7 +101,7 @@ func compress(plain []byte) []byte {
 
 // decode reads a block, and takes what it unfolds to from the bounds. Of its keys it returns those
 // that are wanted.
-func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *bounds) (s usage.Sums, err error) {
+func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *decodeLimits) (s usage.Sums, err error) {
 	z, err := zlib.NewReader(bytes.NewReader(block))
 	if err != nil {
 		return s, fmt.Errorf("read usage history block: %w", err)
@@ -111,7 +111,7 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *boun
 	d := msgpack.NewDecoder(in)
 	fail := func(e error) {
 		if e != nil && in.N <= 0 {
-			e = errRoom
+			e = errTooLarge
 		}
 		if err == nil && e != nil {
 			err = fmt.Errorf("read usage history block: %w", e)
@@ -130,7 +130,7 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *boun
 	total := func() {
 		left.totals--
 		if left.totals < 0 {
-			fail(errRoom)
+			fail(errTooLarge)
 		}
 	}
 	text := func() string {
@@ -160,17 +160,17 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *boun
 	for n := array(); n > 0 && err == nil; n -= keyFields[format] {
 		total()
 		e := usage.Entry{Key: text()}
-		place := number()
+		index := number()
 		e.Counts = usage.Counts{Allowed: number(), Denied: number(), Hits: number()}
 		e.Error, e.HitsError = number(), number()
 		if format > 1 {
 			e.WouldDeny, e.Since = number(), number()
 		}
-		if place < 0 || place >= int64(len(s.Rules)) {
+		if index < 0 || index >= int64(len(s.Rules)) {
 			fail(errors.New("a key refers to an unknown rule"))
 			break
 		}
-		e.Rule = s.Rules[place].Rule
+		e.Rule = s.Rules[index].Rule
 		if wanted(e.Key, e.Rule) {
 			s.Entries = append(s.Entries, e)
 		}

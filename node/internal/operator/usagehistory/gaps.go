@@ -67,7 +67,7 @@ func (p *plan) findGapsAround(r *run, now int64, add addGap) {
 	case !r.Silent && !r.Ended && !isAnswering:
 		add(r.Through, end, reasonStopped)
 	}
-	if r.Through > now+int64(late/time.Second) {
+	if r.Through > now+int64(maxRequestDelay/time.Second) {
 		add(r.Began, end, reasonClock)
 	}
 	if r.LostFile && !p.hasRun(func(other *run) bool { return other.Node == r.Node && other.Start < r.Start }) {

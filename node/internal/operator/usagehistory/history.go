@@ -90,7 +90,7 @@ func (h *History) End(now time.Time) {
 	defer h.mu.Unlock()
 	h.addSlice(new(h.Recorder.Rotate(now)))
 	h.runs[h.Self].Ended = true
-	h.saving.hasNews = true
+	h.saving.dirty = true
 }
 
 func (h *History) addSlice(s *usage.Slice) {
@@ -99,7 +99,7 @@ func (h *History) addSlice(s *usage.Slice) {
 		id := h.sliceID(s)
 		h.put(id, pack(new(netSums(s)), 1), 1)
 		self.addSlices(Day.startOf(id.Start), 1)
-		h.dropToFit(false)
+		h.evictToFit(false)
 	}
 	self.Through = max(self.Through, s.Ends.Unix())
 }
@@ -138,7 +138,7 @@ func (h *History) put(id blockID, data []byte, slices int) {
 	}
 	h.index(id, slices, len(data)).data = data
 	h.unsavedBytes += int64(len(data))
-	h.saving.hasNews = true
+	h.saving.dirty = true
 }
 
 func (h *History) index(id blockID, slices, size int) *block {

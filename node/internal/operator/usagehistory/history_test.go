@@ -25,7 +25,7 @@ var (
 	monday = time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
 )
 
-const room = 1 << 20 // for an answer
+const responseLimit = 1 << 20 // for an answer
 
 // slice returns some seconds in which a key had some allowed requests under a rule, of two hits
 // each, and one that was denied.
@@ -56,7 +56,7 @@ func newRun(node, path string, keys int) *History {
 
 func sourceOf(h *History) Source {
 	return RemoteSource(func(ctx context.Context, question []byte) ([]byte, error) {
-		return h.HandleEncoded(ctx, question, room)
+		return h.HandleEncoded(ctx, question, responseLimit)
 	})
 }
 
@@ -71,7 +71,7 @@ func asEarlierRelease(h *History, format int) Source {
 		if format < 2 {
 			q.Parts = 0
 		}
-		return h.Handle(ctx, q, room)
+		return h.Handle(ctx, q, responseLimit)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestSilentNode(t *testing.T) {
 	h.add(slice(monday, "user=1", search, 5))
 	q := Query{From: monday, To: monday.Add(time.Hour)}
 	r := q.Ask(t.Context(), q.To, map[string]Source{
-		"here":   func(ctx context.Context, q Request) (Response, error) { return h.Handle(ctx, q, room) },
+		"here":   func(ctx context.Context, q Request) (Response, error) { return h.Handle(ctx, q, responseLimit) },
 		"silent": func(context.Context, Request) (Response, error) { return Response{}, errors.New("no answer") },
 	}, nil)
 	if r.Nodes != 1 || fmt.Sprint(r.Absent) != "[silent (no response)]" || r.Complete || rows(r, "15") != "00 user=1 search 5/1/10" {
@@ -397,7 +397,7 @@ func TestLongAnswers(t *testing.T) {
 	if err != nil || len(a.Periods) != 1 {
 		t.Fatal(err, a)
 	}
-	s, err := decode(a.Periods[0].Block, func(string, usage.Rule) bool { return true }, newBounds())
+	s, err := decode(a.Periods[0].Block, func(string, usage.Rule) bool { return true }, newDecodeLimits())
 	if err != nil || len(s.Entries) == 0 || len(s.Entries) >= keys || s.Unseen != s.Entries[len(s.Entries)-1].Allowed-1 {
 		t.Errorf("%d entries, %d unseen, %v", len(s.Entries), s.Unseen, err)
 	}
@@ -439,16 +439,16 @@ func TestBlock(t *testing.T) {
 		Entries: []usage.Entry{{Key: "k\x00\"é", Rule: search, Counts: usage.Counts{Allowed: 5, Denied: 6, Hits: 7}, Error: 8, HitsError: 9}}}
 	block := encode(&s, blockFormat)
 	everything := func(string, usage.Rule) bool { return true }
-	if got, err := decode(block, everything, newBounds()); err != nil || !reflect.DeepEqual(got, s) {
+	if got, err := decode(block, everything, newDecodeLimits()); err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("%+v, %v\nwant %+v", got, err, s)
 	}
 	for i := range block {
 		bad := append([]byte(nil), block...)
 		bad[i] ^= 0x10
-		if got, err := decode(bad, everything, newBounds()); err == nil && !reflect.DeepEqual(got, s) {
+		if got, err := decode(bad, everything, newDecodeLimits()); err == nil && !reflect.DeepEqual(got, s) {
 			t.Errorf("with byte %d changed it is read as %+v", i, got)
 		}
-		if _, err := decode(block[:i], everything, newBounds()); err == nil {
+		if _, err := decode(block[:i], everything, newDecodeLimits()); err == nil {
 			t.Errorf("%d bytes of %d are a block", i, len(block))
 		}
 	}

@@ -46,8 +46,8 @@ func TestMessagesOfOtherNodes(t *testing.T) {
 	}
 }
 
-// squeezed returns the block with this text.
-func squeezed(text []byte) []byte {
+// compressed returns the block with this text.
+func compressed(text []byte) []byte {
 	var out bytes.Buffer
 	z, _ := zlib.NewWriterLevel(&out, zlib.BestSpeed) // it fails only for an unknown level
 	z.Write(text)
@@ -63,19 +63,19 @@ func TestBlocksUnfoldToABound(t *testing.T) {
 	entry := []byte{0xa0, 0, 1, 1, 1, 0, 0}
 	many := func(n int) []byte {
 		keys := n * keyFields[1]
-		return squeezed(append(append(head[:len(head):len(head)], 0xdd, byte(keys>>24), byte(keys>>16), byte(keys>>8), byte(keys)), bytes.Repeat(entry, n)...))
+		return compressed(append(append(head[:len(head):len(head)], 0xdd, byte(keys>>24), byte(keys>>16), byte(keys>>8), byte(keys)), bytes.Repeat(entry, n)...))
 	}
-	if s, err := decode(many(1000), everything, newBounds()); err != nil || len(s.Entries) != 1000 {
+	if s, err := decode(many(1000), everything, newDecodeLimits()); err != nil || len(s.Entries) != 1000 {
 		t.Fatalf("%d keys, %v", len(s.Entries), err)
 	}
-	if _, err := decode(many(maxTotals), everything, newBounds()); !errors.Is(err, errRoom) {
+	if _, err := decode(many(maxTotals), everything, newDecodeLimits()); !errors.Is(err, errTooLarge) {
 		t.Errorf("too many keys: %v", err)
 	}
-	long := squeezed(append([]byte{0x95, 1, 0, 0, 0x95, 0xdb, 0x7f, 0xff, 0xff, 0xff}, make([]byte, maxInflated)...))
-	if _, err := decode(long, everything, newBounds()); !errors.Is(err, errRoom) {
+	long := compressed(append([]byte{0x95, 1, 0, 0, 0x95, 0xdb, 0x7f, 0xff, 0xff, 0xff}, make([]byte, maxInflated)...))
+	if _, err := decode(long, everything, newDecodeLimits()); !errors.Is(err, errTooLarge) {
 		t.Errorf("a name of %d bytes from %d: %v", maxInflated, len(long), err)
 	}
-	all, fifth := newBounds(), many(maxTotals/5)
+	all, fifth := newDecodeLimits(), many(maxTotals/5)
 	for i := range 10 {
 		if _, err := decode(fifth, everything, all); (err == nil) != (i < 4) {
 			t.Errorf("block %d: %v", i, err)
@@ -90,7 +90,7 @@ func FuzzMessage(f *testing.F) {
 		var a Response
 		if read(b, &a) == nil {
 			for _, p := range a.Periods {
-				_, _ = decode(p.Block, func(string, usage.Rule) bool { return true }, newBounds())
+				_, _ = decode(p.Block, func(string, usage.Rule) bool { return true }, newDecodeLimits())
 			}
 		}
 	})

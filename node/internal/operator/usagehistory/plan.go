@@ -53,15 +53,15 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 // chooseSources gives each run to the node that holds most of it. A live run has the newest counts
 // itself, so it gives way only to a replica that has more of its blocks.
 func (p *plan) chooseSources() {
-	most := map[RunID]int{}
+	maxSlices := map[RunID]int{}
 	for name, c := range p.catalogs {
 		p.sources[c.Self] = name
 		for i := range c.Runs {
 			p.runs.learn(&c.Runs[i])
 		}
-		most[c.Self] = sumOf(c.holdingOf(c.Self).Slices)
-		if own := c.runOf(c.Self); own == nil || most[c.Self] >= sumOf(own.Slices) {
-			most[c.Self] = maxBlock // it lacks nothing, even if a later catalog has a newer block
+		maxSlices[c.Self] = sumOf(c.holdingOf(c.Self).Slices)
+		if own := c.runOf(c.Self); own == nil || maxSlices[c.Self] >= sumOf(own.Slices) {
+			maxSlices[c.Self] = maxBlock // it lacks nothing, even if a later catalog has a newer block
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.catalogs)) {
@@ -70,9 +70,9 @@ func (p *plan) chooseSources() {
 				continue // the node was rolled back, and answers for these blocks itself
 			}
 			n, best := sumOf(held.Slices), p.sources[held.Run]
-			keepsLonger := n == most[held.Run] && best != "" && held.Horizons[Minute] < p.catalogs[best].holdingOf(held.Run).Horizons[Minute]
-			if n > most[held.Run] || best == "" || keepsLonger {
-				p.sources[held.Run], most[held.Run] = name, n
+			keepsLonger := n == maxSlices[held.Run] && best != "" && held.Horizons[Minute] < p.catalogs[best].holdingOf(held.Run).Horizons[Minute]
+			if n > maxSlices[held.Run] || best == "" || keepsLonger {
+				p.sources[held.Run], maxSlices[held.Run] = name, n
 			}
 		}
 	}

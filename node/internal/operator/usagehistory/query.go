@@ -118,7 +118,7 @@ func (q *Query) intervals(now time.Time) (list [][]Span) {
 		}
 		return list
 	}
-	for _, s := range q.cut(Span{q.Unit, q.Unit.begin(q.From), q.Unit.end(q.To)}, 3*keysAtOnce) {
+	for _, s := range q.cut(Span{q.Unit, q.Unit.begin(q.From), q.Unit.end(q.To)}, 3*maxKeysPerPeriod) {
 		list = append(list, []Span{s})
 	}
 	return list
@@ -230,7 +230,7 @@ func (g *aggregator) queryAll(ctx context.Context, s Span) {
 		all.Go(func() {
 			spans := []Span{s}
 			if g.plan.older[name] != nil {
-				spans = g.query.cut(s, 8*keysAtOnce)
+				spans = g.query.cut(s, 8*maxKeysPerPeriod)
 			}
 			for _, span := range spans {
 				if err := g.queryNode(ctx, name, source, span); err != nil {
@@ -301,7 +301,7 @@ func (q *Query) eachUnit() bool { return q.Each && q.Unit != Month }
 // read adds the periods of an answer to the sums of its node. The answers of one question have
 // other keys each, and the same rules.
 func (g *aggregator) read(a *Response, s Span, sums map[int64]*usage.Sums) error {
-	all := newBounds() // of the whole answer
+	all := newDecodeLimits() // of the whole answer
 	for _, p := range a.Periods {
 		start := p.Start
 		if !g.query.eachUnit() {

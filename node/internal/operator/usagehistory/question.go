@@ -64,9 +64,9 @@ type Period struct {
 const (
 	// maxConcurrentRequests is how many questions a node answers at the same time.
 	maxConcurrentRequests = 2
-	// keysAtOnce bounds the keys of one period while it is added up. Lighter ones are dropped, and
+	// maxKeysPerPeriod bounds the keys of one period while it is added up. Lighter ones are dropped, and
 	// the errors say so.
-	keysAtOnce = 20_000
+	maxKeysPerPeriod = 20_000
 	// maxParts is more than a month of the most keys needs.
 	maxParts = 64
 	// maxEntriesRead bounds the work for one answer, which the asker awaits for two seconds.
@@ -85,7 +85,7 @@ func (q *Request) wantsKey(key string, r usage.Rule) bool {
 }
 
 // Handle answers a question, with at most so many bytes. It gives up when ctx ends: a disk may hang.
-func (h *History) Handle(ctx context.Context, q Request, most int) (Response, error) {
+func (h *History) Handle(ctx context.Context, q Request, maxBytes int) (Response, error) {
 	if q.Sync != nil {
 		return h.sync(q.Sync)
 	}
@@ -104,7 +104,7 @@ func (h *History) Handle(ctx context.Context, q Request, most int) (Response, er
 	done := make(chan result, 1)
 	go func() {
 		defer func() { <-h.inFlight }()
-		a, err := h.respond(&q, most)
+		a, err := h.respond(&q, maxBytes)
 		done <- result{a, err}
 	}()
 	select {
@@ -117,7 +117,7 @@ func (h *History) Handle(ctx context.Context, q Request, most int) (Response, er
 
 // selection returns which entries the question is about.
 func (q *Request) selection() selection {
-	sel := selection{hasEntry: q.wantsKey, capacity: usage.Capacity{Addresses: keysAtOnce, Customers: keysAtOnce}}
+	sel := selection{hasEntry: q.wantsKey, capacity: usage.Capacity{Addresses: maxKeysPerPeriod, Customers: maxKeysPerPeriod}}
 	switch {
 	case q.ByRule:
 		sel.hasEntry = nil
@@ -177,7 +177,7 @@ func (q *Request) isTooMuchWork(blocks []block) bool {
 	return entries > maxEntriesRead || (q.Each && entries > maxEntriesHeld)
 }
 
-func (h *History) respond(q *Request, most int) (a Response, err error) {
+func (h *History) respond(q *Request, maxBytes int) (a Response, err error) {
 	hasRun, err := q.hasRun(h.Self)
 	isValidPart := q.Parts >= 0 && q.Parts <= maxParts && q.Part >= 0 && q.Part < max(q.Parts, 1)
 	if err != nil || q.Unit >= unitCount || q.To < q.From || !isValidPart {
@@ -197,13 +197,13 @@ func (h *History) respond(q *Request, most int) (a Response, err error) {
 		}
 	}
 	periods := h.sumPeriods(q, blocks, &a)
-	for keys := keysAtOnce; ; keys /= 2 {
+	for keys := maxKeysPerPeriod; ; keys /= 2 {
 		size, dropped := a.pack(periods, keys, q)
-		if size <= most && (mayDrop || !dropped) {
+		if size <= maxBytes && (mayDrop || !dropped) {
 			return a, nil
 		}
 		a.Periods = nil
-		if len(periods) > 1 && size > most {
+		if len(periods) > 1 && size > maxBytes {
 			a.TooLong = true
 			return a, nil
 		}
@@ -266,12 +266,12 @@ func (a *Response) pack(periods map[int64]*summed, keys int, q *Request) (size i
 }
 
 // HandleEncoded answers another node: question and answer are MessagePack.
-func (h *History) HandleEncoded(ctx context.Context, question []byte, most int) ([]byte, error) {
+func (h *History) HandleEncoded(ctx context.Context, question []byte, maxBytes int) ([]byte, error) {
 	var q Request
 	if err := read(question, &q); err != nil {
 		return nil, err
 	}
-	a, err := h.Handle(ctx, q, most)
+	a, err := h.Handle(ctx, q, maxBytes)
 	if err != nil {
 		return nil, err
 	}

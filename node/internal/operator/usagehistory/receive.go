@@ -64,9 +64,9 @@ func (h *History) accept(request *syncRequest) (reply syncResponse, err error) {
 	defer h.mu.Unlock()
 	for i := range request.Runs {
 		r := &request.Runs[i]
-		hasRoom := len(h.runs) < maxKnownRuns || h.runs[r.RunID] != nil
-		if r.isValid() && r.RunID != h.Self && hasRoom && h.runs.learn(r) {
-			h.saving.hasNews = true
+		hasCapacity := len(h.runs) < maxKnownRuns || h.runs[r.RunID] != nil
+		if r.isValid() && r.RunID != h.Self && hasCapacity && h.runs.learn(r) {
+			h.saving.dirty = true
 		}
 	}
 	if len(request.Offer)+len(request.Chunks) == 0 {
@@ -89,7 +89,7 @@ func (h *History) accept(request *syncRequest) (reply syncResponse, err error) {
 			return reply, err
 		}
 	}
-	h.dropToFit(false)
+	h.evictToFit(false)
 	return reply, nil
 }
 

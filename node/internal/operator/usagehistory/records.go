@@ -40,8 +40,8 @@ type fileIndex struct {
 	isOfEarlierRelease bool
 }
 
-// place returns the bucket and the key of a block.
-func (d *disk) place(id blockID) (bucket, key []byte) {
+// locate returns the bucket and the key of a block.
+func (d *disk) locate(id blockID) (bucket, key []byte) {
 	order := binary.BigEndian
 	if id.Run == (RunID{Node: d.node}) {
 		return []byte(id.Unit.String()), order.AppendUint64(order.AppendUint64(nil, uint64(id.Start)), id.Serial)
@@ -136,7 +136,7 @@ func (d *disk) update(tx *bbolt.Tx, dropped []blockID, blocks []block, s *state)
 		return bucket.Put(key, value)
 	}
 	for _, id := range dropped {
-		name, key := d.place(id)
+		name, key := d.locate(id)
 		if bucket := tx.Bucket(name); bucket != nil {
 			if err := bucket.Delete(key); err != nil {
 				return err
@@ -144,7 +144,7 @@ func (d *disk) update(tx *bbolt.Tx, dropped []blockID, blocks []block, s *state)
 		}
 	}
 	for _, b := range blocks {
-		name, key := d.place(b.blockID)
+		name, key := d.locate(b.blockID)
 		if err := put(name, key, b.data); err != nil {
 			return err
 		}
@@ -168,7 +168,7 @@ func (d *disk) read(ids []blockID, f func(data [][]byte)) error {
 		return d.db.View(func(tx *bbolt.Tx) (err error) {
 			data := make([][]byte, len(ids))
 			for i, id := range ids {
-				name, key := d.place(id)
+				name, key := d.locate(id)
 				if bucket := tx.Bucket(name); bucket != nil {
 					data[i] = bucket.Get(key)
 				}

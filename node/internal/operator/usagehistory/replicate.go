@@ -34,7 +34,7 @@ type Replicator struct {
 // A peerState is what one member has accepted.
 type peerState struct {
 	offered                    map[RunID]uint64 // for each run, up to which arrival its blocks were offered
-	toldAt                     time.Time        // when the member was last told of this run
+	announcedAt                time.Time        // when the member was last told of this run
 	failingSince, offeredAllAt time.Time
 	// knowsAll is set once the member was told of all runs.
 	knowsAll bool
@@ -88,7 +88,7 @@ func (r *Replicator) Replicate(ctx context.Context, members []Member, now time.T
 func (r *Replicator) HandOver(ctx context.Context, members []Member, now time.Time) error {
 	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.RunID == r.history.Self || !m.IsLive })
 	for _, p := range r.peers {
-		p.toldAt = time.Time{}
+		p.announcedAt = time.Time{}
 	}
 	var err error
 	for len(members) > 0 {
@@ -137,7 +137,7 @@ func (r *Replicator) send(ctx context.Context, members []Member, now time.Time) 
 	var all sync.WaitGroup
 	for _, m := range live {
 		peer := r.peers[m.RunID]
-		isDue := len(due[m.RunID]) > 0 || now.Sub(peer.toldAt) >= announceEvery
+		isDue := len(due[m.RunID]) > 0 || now.Sub(peer.announcedAt) >= announceEvery
 		switch {
 		case m.RunID == r.history.Self || !isDue:
 		case peer.isOlder:
@@ -173,7 +173,7 @@ func (r *Replicator) assign(live []Member) map[RunID][]RunID {
 			continue
 		}
 		if byNode[id.Node] == nil {
-			byNode[id.Node] = holders(id.Node, candidates, 1+r.replicas)
+			byNode[id.Node] = replicaNodes(id.Node, candidates, 1+r.replicas)
 		}
 		for _, m := range byNode[id.Node] {
 			if m.RunID != id {
@@ -184,9 +184,9 @@ func (r *Replicator) assign(live []Member) map[RunID][]RunID {
 	return due
 }
 
-// holders returns the n members that should hold the runs of a node: the node itself, then members of
+// replicaNodes returns the n members that should hold the runs of a node: the node itself, then members of
 // other zones, in the order of rendezvous hashing.
-func holders(node string, candidates []Member, n int) []Member {
+func replicaNodes(node string, candidates []Member, n int) []Member {
 	zone := ""
 	if i := slices.IndexFunc(candidates, func(m Member) bool { return m.Node == node }); i >= 0 {
 		zone = candidates[i].Zone
@@ -223,28 +223,28 @@ const (
 func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due []RunID, now time.Time) error {
 	h := r.history
 	h.mu.Lock()
-	var news []*block
+	var unsent []*block
 	for _, b := range h.blocks {
 		if b.arrival > peer.offered[b.Run] && slices.Contains(due, b.Run) {
-			news = append(news, b)
+			unsent = append(unsent, b)
 		}
 	}
 	runs := []run{h.runs[h.Self].clone()}
 	for id, known := range h.runs {
-		hasNews := slices.ContainsFunc(news, func(b *block) bool { return b.Run == id })
-		if id != h.Self && (!peer.knowsAll || hasNews) {
+		hasUnsent := slices.ContainsFunc(unsent, func(b *block) bool { return b.Run == id })
+		if id != h.Self && (!peer.knowsAll || hasUnsent) {
 			runs = append(runs, known.clone())
 		}
 	}
 	h.mu.Unlock()
-	slices.SortFunc(news, func(a, b *block) int { return cmp.Compare(a.arrival, b.arrival) })
+	slices.SortFunc(unsent, func(a, b *block) int { return cmp.Compare(a.arrival, b.arrival) })
 
 	call := func(request *syncRequest) (syncResponse, error) {
 		reply, err := callSync(ctx, m.Source, request)
 		peer.isOlder = errors.Is(err, errOlder)
 		return reply, err
 	}
-	for offer := range slices.Chunk(news, maxOffer) {
+	for offer := range slices.Chunk(unsent, maxOffer) {
 		if err := r.offer(offer, call); err != nil {
 			return err
 		}
@@ -258,7 +258,7 @@ func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due 
 			return err
 		}
 	}
-	peer.toldAt, peer.knowsAll = now, true
+	peer.announcedAt, peer.knowsAll = now, true
 	return nil
 }
 
@@ -275,7 +275,7 @@ func (r *Replicator) offer(blocks []*block, call func(*syncRequest) (syncRespons
 	var batch syncRequest
 	size := 0
 	for _, id := range reply.Want {
-		data := r.history.copyOf(id)
+		data := r.history.blockData(id)
 		for offset := 0; offset < len(data); {
 			end := min(offset+maxChunk-size, len(data))
 			batch.Chunks = append(batch.Chunks, chunk{ID: id, Offset: offset, IsLast: end == len(data), Data: data[offset:end]})
@@ -335,8 +335,8 @@ func (h *History) heldRuns() []RunID {
 	return list
 }
 
-// copyOf returns the data of a block, or nil if it is gone or cannot be read.
-func (h *History) copyOf(id blockID) (data []byte) {
+// blockData returns the data of a block, or nil if it is gone or cannot be read.
+func (h *History) blockData(id blockID) (data []byte) {
 	h.reading.RLock()
 	defer h.reading.RUnlock()
 	h.mu.Lock()
@@ -361,12 +361,12 @@ func (h *History) observe(members []Member, now time.Time) {
 		isMember[m.RunID] = true
 		began := min(int64(m.Start/uint64(time.Second)), now.Unix()) // start IDs are times
 		if m.IsLive && h.runs.learn(&run{RunID: m.RunID, Began: began, Through: now.Unix(), Silent: true}) {
-			h.saving.hasNews = true
+			h.saving.dirty = true
 		}
 	}
 	for id, r := range h.runs {
 		if !isMember[id] && !r.Ended && r.GoneAt == 0 {
-			r.GoneAt, h.saving.hasNews = now.Unix(), true
+			r.GoneAt, h.saving.dirty = now.Unix(), true
 		}
 	}
 }

@@ -160,7 +160,7 @@ func TestACrashIsNamedWithItsPeriod(t *testing.T) {
 func TestLosingAllCopiesIsNamed(t *testing.T) {
 	c := newCluster(t, "a", "b", "c")
 	c.serve(13)
-	replica := holders("a", c.members(), 2)[1].Node
+	replica := replicaNodes("a", c.members(), 2)[1].Node
 	c.crash("a")
 	c.crash(replica)
 	c.serve(1)
@@ -197,7 +197,7 @@ func TestReplicasAndGapsSurviveARestartOfAll(t *testing.T) {
 func TestLargeBlocksAreReplicatedInChunks(t *testing.T) {
 	c := newCluster(t, "a", "b")
 	const keys = 50_000
-	c.nodes[0].add(crowd(c.now, keys))
+	c.nodes[0].add(sliceWithKeys(c.now, keys))
 	c.now = c.now.Add(time.Minute)
 	if size := c.nodes[0].bytes; size <= maxChunk {
 		t.Fatalf("the block has %d bytes, want more than a chunk", size)

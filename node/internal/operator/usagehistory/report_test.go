@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// crowd returns a slice in which many keys had some allowed requests each.
-func crowd(begins time.Time, keys int) *usage.Slice {
+// sliceWithKeys returns a slice in which many keys had some allowed requests each.
+func sliceWithKeys(begins time.Time, keys int) *usage.Slice {
 	s := &usage.Slice{Begins: begins, Ends: begins.Add(usage.SliceTime)}
 	total := usage.RuleTotal{Rule: search}
 	for i := range keys {
@@ -58,7 +58,7 @@ func TestMoreKeysOfADay(t *testing.T) {
 	now := monday.Add(day)
 	for keys, isExact := range map[int]bool{45_000: true, 110_000: false} {
 		h := newHistory("", DayKeys)
-		h.add(crowd(monday, keys))
+		h.add(sliceWithKeys(monday, keys))
 		h.add(slice(now, "user=1", login, 1)) // ends the day
 		r := ask(t, now, Query{From: monday, To: now, Each: true, Unit: Month}, h)
 		p := &r.Periods[0]
@@ -119,11 +119,11 @@ func TestWhoWouldBeDenied(t *testing.T) {
 	if len(e) != 1 || e[0].Key != "user=1" || e[0].WouldDeny != 8 || e[0].Since != monday.Add(usage.SliceTime).UnixMilli() {
 		t.Errorf("%+v", e)
 	}
-	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: now.Unix()}, room)
+	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: now.Unix()}, responseLimit)
 	if err != nil || len(a.Periods) != 1 {
 		t.Fatalf("%+v, %v", a, err)
 	}
-	s, err := decode(a.Periods[0].Block, func(string, usage.Rule) bool { return true }, newBounds())
+	s, err := decode(a.Periods[0].Block, func(string, usage.Rule) bool { return true }, newDecodeLimits())
 	if err != nil || len(s.Entries) != 2 || s.Entries[0].Allowed != 12 || s.Entries[0].WouldDeny != 0 {
 		t.Errorf("a question without a format is answered with %+v, %v", s, err)
 	}

@@ -11,7 +11,7 @@ func (h *History) retention(u Unit) time.Duration {
 	if h.disk != nil {
 		return units[u].onDisk
 	}
-	return units[u].inMemory + u.Length() + late // a unit stays while a part of it may be asked for
+	return units[u].inMemory + u.Length() + maxRequestDelay // a unit stays while a part of it may be asked for
 }
 
 // isRedundant reports whether the requests of a block are also in a coarser one.
@@ -19,8 +19,8 @@ func (h *History) isRedundant(id blockID) bool {
 	return h.isCovered(id, Day) || (id.Run.isLegacy() && id.Unit != Day)
 }
 
-// dropOld drops what has outlived its retention. Blocks that were never summed stay as long as days do.
-func (h *History) dropOld(now time.Time) {
+// evictExpired drops what has outlived its retention. Blocks that were never summed stay as long as days do.
+func (h *History) evictExpired(now time.Time) {
 	var old []*block
 	for id, b := range h.blocks {
 		retention := h.retention(Day)
@@ -37,7 +37,7 @@ func (h *History) dropOld(now time.Time) {
 		}
 	}
 	for _, b := range old {
-		h.drop(b)
+		h.evict(b)
 	}
 	for id, r := range h.runs {
 		if id != h.Self && r.Through < now.Add(-units[Day].onDisk-day).Unix() {
@@ -49,10 +49,10 @@ func (h *History) dropOld(now time.Time) {
 // maxMemory bounds the blocks that are in memory, for the default number of customers.
 const maxMemory = 24 << 20
 
-// dropToFit drops blocks until the rest fits the file and the memory. Minutes go first, then hours,
+// evictToFit drops blocks until the rest fits the file and the memory. Minutes go first, then hours,
 // and last the only blocks that have their requests, each the oldest first. Only a caller that
 // has locked h.reading may drop from the disk.
-func (h *History) dropToFit(fromDisk bool) {
+func (h *History) evictToFit(fromDisk bool) {
 	exceedsMemory := func() bool {
 		if h.disk != nil && !h.saving.isFailing {
 			return h.unsavedBytes > 2*h.scaled(maxMemory) // the disk hangs
@@ -78,17 +78,17 @@ func (h *History) dropToFit(fromDisk bool) {
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.Start, b.Start)) })
 	for _, c := range candidates {
 		if exceedsFile() || (exceedsMemory() && c.data != nil) {
-			h.drop(c.block)
+			h.evict(c.block)
 		}
 	}
 }
 
-func (h *History) drop(b *block) {
+func (h *History) evict(b *block) {
 	isRedundant := h.isRedundant(b.blockID)
 	h.unindex(b)
 	if h.disk != nil {
 		h.saving.dropped = append(h.saving.dropped, b.blockID)
-		h.saving.hasNews = true
+		h.saving.dirty = true
 	}
 	for u := range unitCount {
 		if u == b.Unit || !isRedundant {

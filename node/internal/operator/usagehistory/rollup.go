@@ -20,8 +20,8 @@ func (h *History) Maintain(now time.Time) {
 	defer h.reading.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.dropOld(now)
-	h.dropToFit(true)
+	h.evictExpired(now)
+	h.evictToFit(true)
 }
 
 // abandonedAfter is how long after a run has gone it is assumed not to return from a partition.

@@ -20,7 +20,7 @@ type Stats struct {
 type saveState struct {
 	stats     Stats
 	isLoaded  bool // the index has the blocks of the file
-	hasNews   bool
+	dirty     bool
 	isFailing bool
 	dropped   []blockID
 	writtenAt time.Time // of the last attempt
@@ -60,12 +60,12 @@ func (h *History) Save(now time.Time) error {
 		return nil
 	}
 	h.saving.stats.Failures++
-	h.saving.hasNews = true
+	h.saving.dirty = true
 	if errors.Is(err, bbolterrors.ErrMaxSizeReached) {
 		h.saving.fragmentation = min(h.saving.fragmentation+h.disk.max/16, h.disk.max/2)
 	}
 	if errors.Is(err, errDamaged) {
-		h.forgetFile()
+		h.unindexFile()
 	}
 	return err
 }
@@ -104,13 +104,13 @@ func (h *History) load(now time.Time) error {
 		h.horizons[u] = max(h.horizons[u], stored.Horizons[u])
 	}
 	h.runs[h.Self].LostFile = h.disk.wasSetAside
-	h.saving.isLoaded, h.saving.hasNews = true, true
+	h.saving.isLoaded, h.saving.dirty = true, true
 	return nil
 }
 
 func (h *History) write(now time.Time) error {
 	h.mu.Lock()
-	if !h.saving.hasNews && now.Sub(h.saving.writtenAt) < idleSaveEvery {
+	if !h.saving.dirty && now.Sub(h.saving.writtenAt) < idleSaveEvery {
 		h.mu.Unlock()
 		return nil
 	}
@@ -122,7 +122,7 @@ func (h *History) write(now time.Time) error {
 	}
 	dropped := slices.Clone(h.saving.dropped)
 	state := state{Runs: h.runsSince(0), Horizons: h.horizons}
-	h.saving.hasNews, h.saving.writtenAt = false, now
+	h.saving.dirty, h.saving.writtenAt = false, now
 	h.mu.Unlock()
 
 	if err := h.disk.write(dropped, blocks, &state, now); err != nil {
@@ -144,9 +144,9 @@ func (h *History) write(now time.Time) error {
 	return nil
 }
 
-// forgetFile removes the blocks of a file that was set aside from the index. Their runs stay, so
+// unindexFile removes the blocks of a file that was set aside from the index. Their runs stay, so
 // that reports use the replicas or name the gap.
-func (h *History) forgetFile() {
+func (h *History) unindexFile() {
 	for _, b := range h.blocks {
 		if b.data == nil {
 			h.unindex(b)

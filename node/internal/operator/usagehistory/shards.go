@@ -107,7 +107,7 @@ type selection struct {
 // It reports whether entries were dropped. With an error, the sums lack the shards that it is about.
 func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err error) {
 	add := func(to *usage.Total, shard []byte) {
-		s, failed := decode(shard, sel.hasEntry, newBounds())
+		s, failed := decode(shard, sel.hasEntry, newDecodeLimits())
 		if failed != nil {
 			err = failed
 			return

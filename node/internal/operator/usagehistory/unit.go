@@ -106,16 +106,16 @@ type Span struct {
 // disk too.
 func finest(ago time.Duration) Unit {
 	for u := range Day {
-		if ago <= units[u].inMemory+late {
+		if ago <= units[u].inMemory+maxRequestDelay {
 			return u
 		}
 	}
 	return Day
 }
 
-// late is more than a question takes to get here. So one about the last 7 days is not about a
+// maxRequestDelay is more than a question takes to get here. So one about the last 7 days is not about a
 // little more.
-const late = time.Minute
+const maxRequestDelay = time.Minute
 
 // Cover returns spans that make up the time between two moments, with as few units as possible. The
 // time grows to whole units: to minutes if it begins in the last two hours, to hours if it begins

@@ -57,7 +57,7 @@ func TestRecordedStoredBlock(t *testing.T) {
 	if err != nil || stored.slices != 12 || stored.entries != 1 || len(stored.shards) != 1 {
 		t.Fatalf("unpack() = %+v, %v; want 12 slices, 1 entry and 1 shard", stored, err)
 	}
-	got, err := decode(stored.shards[0], func(string, usage.Rule) bool { return true }, newBounds())
+	got, err := decode(stored.shards[0], func(string, usage.Rule) bool { return true }, newDecodeLimits())
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("decode() = %+v, %v; want %+v", got, err, want)
 	}
@@ -73,7 +73,7 @@ func TestRecordedDatabaseKeys(t *testing.T) {
 		{RunID{"n1", 1}, Day, 86400, 0},
 		{RunID{"n0", 0}, Hour, 3600, 4}, // of a legacy run
 	} {
-		bucket, key := d.place(id)
+		bucket, key := d.locate(id)
 		got = fmt.Appendf(got, "%s %x\n", bucket, key)
 	}
 	wiretest.Bytes(t, "database-keys.txt", got)
