@@ -60,7 +60,7 @@ func (s *Backend) NewLink(key string, ends time.Time) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	l := Link{Key: key, Ends: ends, Revocation: max(s.Directory.Revocation(key), table.LinkEpoch()), InEpoch: true}
+	l := Link{Key: key, ExpiresAt: ends, Revocation: max(s.Directory.Revocation(key), table.LinkEpoch()), InEpoch: true}
 	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.BaseURL, "/"), Path, l.Seal(s.Sealer)), nil
 }
 
@@ -111,7 +111,7 @@ func (s *Backend) customerLimits(n *policy.Named) (limits []Limit) {
 			Parsed:      l.Limit,
 			ResetsAt:    resetTime(l, &d, terms.UnknownRenewal, now),
 			Conditional: terms.Conditional,
-			Most:        d.Limit,
+			Max:         d.Limit,
 			Used:        d.Current,
 			Left:        d.Remaining,
 			AtMost:      terms.DependsOn != "",

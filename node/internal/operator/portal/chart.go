@@ -9,7 +9,7 @@ import (
 // plot, from its top left corner, so the labels keep their size on any screen.
 type chart struct {
 	Heading, Period string // "Last 30 days", "day"
-	Total           Use
+	Total           PeriodUsage
 	// YTitle names what the bars measure: the rule's unit, or else requests.
 	YTitle         string
 	ShowsDenials   bool
@@ -25,7 +25,7 @@ type tick struct {
 }
 
 type bar struct {
-	Use
+	PeriodUsage
 	Label                 string
 	X                     float64
 	Top, Height           float64
@@ -44,9 +44,9 @@ func (r *Rule) Charts() (charts []chart) {
 }
 
 // chart labels the last bar, and every labelEvery-th before it, in a layout of [time.Time.Format].
-func (r *Rule) chart(uses []Use, heading, period, layout string, labelEvery int) chart {
+func (r *Rule) chart(uses []PeriodUsage, heading, period, layout string, labelEvery int) chart {
 	c := chart{Heading: heading, Period: period, YTitle: cmp.Or(r.Unit, "Requests"), ShowsDenials: r.Unit == "", Rule: r}
-	heights := func(u Use) (spent, denied int64) {
+	heights := func(u PeriodUsage) (spent, denied int64) {
 		if c.ShowsDenials {
 			return u.Allowed, u.Denied
 		}
@@ -67,7 +67,7 @@ func (r *Rule) chart(uses []Use, heading, period, layout string, labelEvery int)
 	c.BarWidth = 0.8 * slot
 	for i, u := range uses {
 		spent, denied := heights(u)
-		b := bar{Use: u, Label: u.From.In(time.UTC).Format(layout), X: (float64(i) + 0.1) * slot}
+		b := bar{PeriodUsage: u, Label: u.From.In(time.UTC).Format(layout), X: (float64(i) + 0.1) * slot}
 		b.Top, b.Height = 100-percent(spent), percent(spent)
 		b.DeniedTop, b.DeniedSize = 100-percent(spent+denied), percent(denied)
 		c.Bars = append(c.Bars, b)

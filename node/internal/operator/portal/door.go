@@ -40,14 +40,14 @@ type Config struct {
 // A Door answers customers.
 type Door struct {
 	Config
-	turn  chan struct{}    // has an entry while a page is made
-	pasts map[string]*past // by key; only the request that has the turn uses it
-	stats struct{ shown, refused, busy atomic.Uint64 }
+	renderLock chan struct{}           // has an entry while a page is made
+	cache      map[string]*cachedUsage // by key; only the request that has the turn uses it
+	stats      struct{ shown, refused, busy atomic.Uint64 }
 }
 
 // New returns a door.
 func New(c Config) *Door {
-	return &Door{Config: c, turn: make(chan struct{}, 1), pasts: map[string]*past{}}
+	return &Door{Config: c, renderLock: make(chan struct{}, 1), cache: map[string]*cachedUsage{}}
 }
 
 // Stats returns how many requests were answered in which way.
@@ -56,13 +56,13 @@ func (d *Door) Stats() map[string]uint64 {
 }
 
 const (
-	// waitMost is how long a request waits for those of others, and makeMost how long the nodes may
+	// queueTimeout is how long a request waits for those of others, and makeMost how long the nodes may
 	// take for their history.
-	waitMost, makeMost = 5 * time.Second, 10 * time.Second
-	// noPage is the answer to each link that is not good. It does not say why, so nobody learns
+	queueTimeout, historyTimeout = 5 * time.Second, 10 * time.Second
+	// invalidLinkText is the answer to each link that is not good. It does not say why, so nobody learns
 	// which customers there are.
-	noPage  = "This link is invalid or has expired. Ask your API provider for a new one.\n"
-	tooBusy = "The server is busy. Try again in a few seconds.\n"
+	invalidLinkText = "This link is invalid or has expired. Ask your API provider for a new one.\n"
+	busyText        = "The server is busy. Try again in a few seconds.\n"
 )
 
 // A response is what either port sends.
@@ -126,19 +126,19 @@ func (d *Door) respond(isRead bool, link []byte, format string) response {
 		return d.refuseAsBusy()
 	}
 	outlived := l.InEpoch && (epoch == 0 || l.Revocation < epoch)
-	if !ok || outlived || !now.Before(l.Ends) || d.Revocation(l.Key) > l.Revocation || !isRead {
+	if !ok || outlived || !now.Before(l.ExpiresAt) || d.Revocation(l.Key) > l.Revocation || !isRead {
 		d.stats.refused.Add(1)
-		return response{status: http.StatusNotFound, contentType: plainText, body: []byte(noPage)}
+		return response{status: http.StatusNotFound, contentType: plainText, body: []byte(invalidLinkText)}
 	}
-	late := time.NewTimer(waitMost)
+	late := time.NewTimer(queueTimeout)
 	defer late.Stop()
 	select {
-	case d.turn <- struct{}{}:
-		defer func() { <-d.turn }()
+	case d.renderLock <- struct{}{}:
+		defer func() { <-d.renderLock }()
 	case <-late.C:
 		return d.refuseAsBusy()
 	}
-	making, cancel := context.WithTimeout(context.Background(), makeMost)
+	making, cancel := context.WithTimeout(context.Background(), historyTimeout)
 	defer cancel()
 	p := d.page(making, &l, now)
 	d.stats.shown.Add(1)
@@ -170,5 +170,5 @@ func (d *Door) render(p *Page, link, format string) response {
 
 func (d *Door) refuseAsBusy() response {
 	d.stats.busy.Add(1)
-	return response{status: http.StatusServiceUnavailable, contentType: plainText, body: []byte(tooBusy), headers: [][2]string{{"Retry-After", "5"}}}
+	return response{status: http.StatusServiceUnavailable, contentType: plainText, body: []byte(busyText), headers: [][2]string{{"Retry-After", "5"}}}
 }

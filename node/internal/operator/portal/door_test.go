@@ -23,22 +23,22 @@ var (
 	trial  = usage.Rule{Policy: "shop", Rule: "trial"} // in the shadow
 )
 
-// A world has what the door asks.
-type world struct {
+// A fixture has what the door asks.
+type fixture struct {
 	*Door
 	revocations map[string]int64
 	asked       int // questions about the history
 	key         string
 }
 
-func newWorld(secret string) *world {
-	w := &world{revocations: map[string]int64{}}
+func newFixture(secret string) *fixture {
+	w := &fixture{revocations: map[string]int64{}}
 	w.Door = New(Config{
 		Sealer: peer.NewAuth([]byte(secret), nil), Log: slog.New(slog.DiscardHandler),
 		Revocation: func(key string) int64 { return w.revocations[key] },
 		Epoch:      func() (int64, bool) { return 0, true },
 		Limits: func(string) ([]Limit, bool) {
-			return []Limit{{Rule: search, Limit: "1000/1h", Parsed: bucket.Limit{Count: 1000, Window: 3600_000}, Most: 1000, Used: 730, Left: 270}, {Rule: usage.Rule{Policy: "shop", Rule: "other-plan"}, Limit: "9/1h", Most: 9, Left: 9}, {Rule: trial, Shadow: true}}, false
+			return []Limit{{Rule: search, Limit: "1000/1h", Parsed: bucket.Limit{Count: 1000, Window: 3600_000}, Max: 1000, Used: 730, Left: 270}, {Rule: usage.Rule{Policy: "shop", Rule: "other-plan"}, Limit: "9/1h", Max: 9, Left: 9}, {Rule: trial, Shadow: true}}, false
 		},
 		Labels: func(string, string) policy.Labels { return policy.Labels{} },
 		History: func(_ context.Context, q *usagehistory.Query) usagehistory.Result {
@@ -55,7 +55,7 @@ func newWorld(secret string) *world {
 }
 
 // get asks for the page by a link.
-func (w *world) get(link, more string) *fasthttp.Response {
+func (w *fixture) get(link, more string) *fasthttp.Response {
 	var ctx fasthttp.RequestCtx
 	var r fasthttp.Request
 	r.SetRequestURI(Path + "?link=" + link + more)
@@ -64,12 +64,12 @@ func (w *world) get(link, more string) *fasthttp.Response {
 	return &ctx.Response
 }
 
-func link(key string) *Link { return &Link{Key: key, Ends: time.Now().Add(time.Hour)} }
+func link(key string) *Link { return &Link{Key: key, ExpiresAt: time.Now().Add(time.Hour)} }
 
 // A customer sees their limits and use as a page and as JSON. Their key is text. The history is not
 // asked for each time.
 func TestPage(t *testing.T) {
-	w := newWorld("a secret of the cluster")
+	w := newFixture("a secret of the cluster")
 	const key = `user=<script>alert("x")</script>`
 	sealed := link(key).Seal(w.Sealer)
 	html := w.get(sealed, "")
@@ -99,10 +99,10 @@ func TestPage(t *testing.T) {
 // A link that is guessed, changed, of another cluster, ended or revoked gets the same answer as any
 // other, and asks nobody for anything.
 func TestBadLinks(t *testing.T) {
-	w := newWorld("a secret of the cluster")
+	w := newFixture("a secret of the cluster")
 	good := link("user=42").Seal(w.Sealer)
-	ended := Link{Key: "user=42", Ends: time.Now().Add(-time.Second)}
-	other := newWorld("a secret of another cluster")
+	ended := Link{Key: "user=42", ExpiresAt: time.Now().Add(-time.Second)}
+	other := newFixture("a secret of another cluster")
 	bad := map[string]string{
 		"none": "", "a guess": "user=42", "another cluster's": link("user=42").Seal(other.Sealer), "an ended one": ended.Seal(w.Sealer),
 		"a cut one": good[:len(good)-1], "a long one": good + strings.Repeat("A", 4000), "a short one": "AAAA", "a changed one": "B" + good[1:],
@@ -127,7 +127,7 @@ func TestBadLinks(t *testing.T) {
 	if w.asked != 0 {
 		t.Errorf("the history was asked %d times", w.asked)
 	}
-	later := &Link{Key: "user=42", Ends: time.Now().Add(time.Hour), Revocation: 7}
+	later := &Link{Key: "user=42", ExpiresAt: time.Now().Add(time.Hour), Revocation: 7}
 	if got := w.get(later.Seal(w.Sealer), ""); got.StatusCode() != 200 {
 		t.Errorf("a link that was made after the revocation: %s", got)
 	}
@@ -135,7 +135,7 @@ func TestBadLinks(t *testing.T) {
 
 // Both secrets open a link while the cluster's secret is changed.
 func TestLinkWhileTheSecretChanges(t *testing.T) {
-	w := newWorld("an old secret")
+	w := newFixture("an old secret")
 	sealed := link("user=42").Seal(w.Sealer)
 	for accept, want := range map[string]int{"an old secret": 200, "": 404} {
 		w.Sealer = peer.NewAuth([]byte("a new secret"), []byte(accept))

@@ -85,7 +85,7 @@ func (r *Rule) Quotas() (quotas []quota) {
 }
 
 func (r *Rule) quota(l Limit) quota {
-	q := quota{Limit: l, Nearly: uint64(l.Most) * 9 / 10}
+	q := quota{Limit: l, Nearly: uint64(l.Max) * 9 / 10}
 	if l.Parsed.Count == 0 {
 		return q
 	}

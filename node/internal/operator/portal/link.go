@@ -14,8 +14,8 @@ type Sealer interface {
 
 // A Link opens the page of one customer, without a token.
 type Link struct {
-	Key  string
-	Ends time.Time
+	Key       string
+	ExpiresAt time.Time
 	// Revocation is the stamp of the newest revocation of the key's links that was known when the
 	// link was made. 0: there was none. A newer one ends the link.
 	Revocation int64
@@ -24,9 +24,9 @@ type Link struct {
 	InEpoch bool
 }
 
-// inEpochMark pads the first varint of a link with a zero byte. Older releases read the same
+// flagInEpoch pads the first varint of a link with a zero byte. Older releases read the same
 // number, so they can open the link.
-func inEpochMark(varint []byte) []byte {
+func flagInEpoch(varint []byte) []byte {
 	varint[len(varint)-1] |= 0x80
 	return append(varint, 0)
 }
@@ -39,9 +39,9 @@ const maxLink = 1024
 
 // Seal returns the link as the page's URL has it.
 func (l *Link) Seal(s Sealer) string {
-	text := binary.AppendVarint(nil, l.Ends.Unix())
+	text := binary.AppendVarint(nil, l.ExpiresAt.Unix())
 	if l.InEpoch {
-		text = inEpochMark(text)
+		text = flagInEpoch(text)
 	}
 	text = binary.AppendVarint(text, l.Revocation)
 	return encoding.EncodeToString(s.SealLink(append(text, l.Key...)))
@@ -66,5 +66,5 @@ func open(s Sealer, sent []byte) (l Link, ok bool) {
 		return l, false
 	}
 	inEpoch := n > 1 && text[n-1] == 0
-	return Link{Key: string(text[n+m:]), Ends: time.Unix(ends, 0), Revocation: revocation, InEpoch: inEpoch}, true
+	return Link{Key: string(text[n+m:]), ExpiresAt: time.Unix(ends, 0), Revocation: revocation, InEpoch: inEpoch}, true
 }

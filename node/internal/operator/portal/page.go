@@ -16,10 +16,10 @@ import (
 type Page struct {
 	Key string `json:"key"`
 	// Provider and Customer are the names that the policy gives, if any.
-	Provider string    `json:"provider,omitempty"`
-	Customer string    `json:"customer,omitempty"`
-	At       time.Time `json:"at"`
-	Ends     time.Time `json:"link_ends"`
+	Provider  string    `json:"provider,omitempty"`
+	Customer  string    `json:"customer,omitempty"`
+	At        time.Time `json:"at"`
+	ExpiresAt time.Time `json:"link_ends"`
 	// Blocked says that all requests are denied now.
 	Blocked bool   `json:"blocked"`
 	Rules   []Rule `json:"rules"`
@@ -39,12 +39,12 @@ type Rule struct {
 	ID   usage.Rule `json:"-"`
 	Name string     `json:"name"`
 	// Title, Unit and HitsPerUnit are as in policy.RuleLabel. Title is never empty.
-	Title       string  `json:"title"`
-	Unit        string  `json:"unit,omitempty"`
-	HitsPerUnit int64   `json:"hits_per_unit,omitempty"`
-	Limits      []Limit `json:"limits"`
-	Hours       []Use   `json:"hours"` // the last 24
-	Days        []Use   `json:"days"`  // the last 30
+	Title       string        `json:"title"`
+	Unit        string        `json:"unit,omitempty"`
+	HitsPerUnit int64         `json:"hits_per_unit,omitempty"`
+	Limits      []Limit       `json:"limits"`
+	Hours       []PeriodUsage `json:"hours"` // the last 24
+	Days        []PeriodUsage `json:"days"`  // the last 30
 }
 
 // A Limit is how one limit of the customer stands.
@@ -53,7 +53,7 @@ type Limit struct {
 	Limit string     `json:"limit"` // as the policy has it: 1000/1h
 	// Parsed is the zero value if the rule denies every request.
 	Parsed bucket.Limit `json:"-"`
-	Most   uint32       `json:"most"`
+	Max    uint32       `json:"most"`
 	Used   uint64       `json:"used"`
 	Left   uint32       `json:"left"`
 	// Cost is the number of hits of a request, if that is more than 1.
@@ -70,34 +70,34 @@ type Limit struct {
 	Shadow bool `json:"-"`
 }
 
-// Use is what the customer has asked in an hour or a day.
-type Use struct {
+// PeriodUsage is what the customer has asked in an hour or a day.
+type PeriodUsage struct {
 	From time.Time `json:"from"`
 	usage.Counts
 }
 
-// past is what the history says of a customer.
-type past struct {
+// cachedUsage is what the history says of a customer.
+type cachedUsage struct {
 	read  time.Time
 	rules []Rule // without their limits
 	gaps  []Gap
 }
 
 const (
-	// pastEvery is how often the history is asked for a customer.
-	pastEvery = time.Minute
-	// maxPasts bounds the memory for what was read: some KB for each customer.
-	maxPasts = 2000
+	// cacheTTL is how often the history is asked for a customer.
+	cacheTTL = time.Minute
+	// maxCacheEntries bounds the memory for what was read: some KB for each customer.
+	maxCacheEntries = 2000
 )
 
 // read asks all nodes for the history of a customer.
-func (d *Door) read(ctx context.Context, key string, now time.Time) *past {
-	p := &past{read: now}
+func (d *Door) read(ctx context.Context, key string, now time.Time) *cachedUsage {
+	p := &cachedUsage{read: now}
 	for _, x := range []struct {
 		unit usagehistory.Unit
 		n    int
-		of   func(*Rule) *[]Use
-	}{{usagehistory.Hour, 24, func(r *Rule) *[]Use { return &r.Hours }}, {usagehistory.Day, 30, func(r *Rule) *[]Use { return &r.Days }}} {
+		of   func(*Rule) *[]PeriodUsage
+	}{{usagehistory.Hour, 24, func(r *Rule) *[]PeriodUsage { return &r.Hours }}, {usagehistory.Day, 30, func(r *Rule) *[]PeriodUsage { return &r.Days }}} {
 		first := now.UTC().Truncate(x.unit.Length()).Add(-time.Duration(x.n-1) * x.unit.Length())
 		result := d.History(ctx, &usagehistory.Query{From: first, To: now, Each: true, Unit: x.unit, Key: key})
 		for _, gap := range result.Gaps {
@@ -111,9 +111,9 @@ func (d *Door) read(ctx context.Context, key string, now time.Time) *past {
 				}
 				uses := x.of(p.rule(e.Rule))
 				for len(*uses) < x.n {
-					*uses = append(*uses, Use{From: first.Add(time.Duration(len(*uses)) * x.unit.Length())})
+					*uses = append(*uses, PeriodUsage{From: first.Add(time.Duration(len(*uses)) * x.unit.Length())})
 				}
-				(*uses)[i] = Use{period.From, e.Counts}
+				(*uses)[i] = PeriodUsage{period.From, e.Counts}
 				if e.Error > 0 || e.HitsError > 0 {
 					p.gaps = append(p.gaps, Gap{period.From, period.From.Add(x.unit.Length())})
 				}
@@ -141,11 +141,11 @@ func mergeGaps(gaps []Gap) (merged []Gap) {
 }
 
 // rule returns a rule of the past, and adds it if it is not there.
-func (p *past) rule(id usage.Rule) *Rule {
+func (p *cachedUsage) rule(id usage.Rule) *Rule {
 	i := slices.IndexFunc(p.rules, func(r Rule) bool { return r.ID == id })
 	if i < 0 {
 		i = len(p.rules)
-		p.rules = append(p.rules, Rule{ID: id, Name: id.Rule, Limits: []Limit{}, Hours: []Use{}, Days: []Use{}})
+		p.rules = append(p.rules, Rule{ID: id, Name: id.Rule, Limits: []Limit{}, Hours: []PeriodUsage{}, Days: []PeriodUsage{}})
 	}
 	return &p.rules[i]
 }
@@ -153,16 +153,16 @@ func (p *past) rule(id usage.Rule) *Rule {
 // page returns what the customer of a link sees now. Limits that have never counted the customer
 // may be those of another plan. They are left out, unless the rule has a label and surely applies.
 func (d *Door) page(ctx context.Context, l *Link, now time.Time) *Page {
-	was := d.pasts[l.Key]
-	if was == nil || now.Sub(was.read) >= pastEvery {
-		was = d.read(ctx, l.Key, now)
-		if len(d.pasts) >= maxPasts {
-			clear(d.pasts)
+	cached := d.cache[l.Key]
+	if cached == nil || now.Sub(cached.read) >= cacheTTL {
+		cached = d.read(ctx, l.Key, now)
+		if len(d.cache) >= maxCacheEntries {
+			clear(d.cache)
 		}
-		d.pasts[l.Key] = was
+		d.cache[l.Key] = cached
 	}
 	limits, blocked := d.Limits(l.Key)
-	all := past{rules: slices.DeleteFunc(slices.Clone(was.rules), func(r Rule) bool {
+	all := cachedUsage{rules: slices.DeleteFunc(slices.Clone(cached.rules), func(r Rule) bool {
 		return slices.ContainsFunc(limits, func(l Limit) bool { return l.Shadow && l.Rule == r.ID })
 	})}
 	for _, limit := range limits {
@@ -171,12 +171,12 @@ func (d *Door) page(ctx context.Context, l *Link, now time.Time) *Page {
 		}
 		_, hasLabel := d.Labels(limit.Rule.Policy, l.Key).Rules[limit.Rule.Rule]
 		isOffered := hasLabel && !limit.Conditional
-		if limit.Used > 0 || isOffered || slices.ContainsFunc(was.rules, func(r Rule) bool { return r.ID == limit.Rule }) {
+		if limit.Used > 0 || isOffered || slices.ContainsFunc(cached.rules, func(r Rule) bool { return r.ID == limit.Rule }) {
 			r := all.rule(limit.Rule)
 			r.Limits = append(slices.Clip(r.Limits), limit)
 		}
 	}
-	p := &Page{Key: l.Key, At: now.UTC().Truncate(time.Second), Ends: l.Ends.UTC(), Blocked: blocked, Rules: append([]Rule{}, all.rules...), Incomplete: len(was.gaps) > 0, Gaps: was.gaps}
+	p := &Page{Key: l.Key, At: now.UTC().Truncate(time.Second), ExpiresAt: l.ExpiresAt.UTC(), Blocked: blocked, Rules: append([]Rule{}, all.rules...), Incomplete: len(cached.gaps) > 0, Gaps: cached.gaps}
 	d.label(p, limits)
 	return p
 }

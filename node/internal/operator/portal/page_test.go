@@ -13,16 +13,16 @@ import (
 )
 
 // newProvider returns a world with a budget in dollars, and with two overlapping gaps at gapStart.
-func newProvider(t *testing.T, gapStart time.Time) *world {
+func newProvider(t *testing.T, gapStart time.Time) *fixture {
 	t.Helper()
-	w := newWorld("a secret of the cluster")
+	w := newFixture("a secret of the cluster")
 	budget, err := bucket.Parse("50000000/month fixed_window time_zone=America/New_York renews_on=31")
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.Limits = func(string) ([]Limit, bool) {
 		reset := time.Date(2027, time.February, 28, 5, 0, 0, 0, time.UTC)
-		return []Limit{{Rule: search, Parsed: budget, Most: budget.Count, Used: 12_500_000, Left: 37_500_000, ResetsAt: reset}, {Rule: trial, Shadow: true}}, false
+		return []Limit{{Rule: search, Parsed: budget, Max: budget.Count, Used: 12_500_000, Left: 37_500_000, ResetsAt: reset}, {Rule: trial, Shadow: true}}, false
 	}
 	w.Labels = func(string, string) policy.Labels {
 		label := policy.RuleLabel{Title: "=Models, <all>", Unit: "USD", HitsPerUnit: 1_000_000}
@@ -74,9 +74,9 @@ func TestNameInKey(t *testing.T) {
 }
 
 func TestInterceptLeavesOtherRequestsToTheAPI(t *testing.T) {
-	w := newWorld("a secret of the cluster")
+	w := newFixture("a secret of the cluster")
 	valid := link("user=42").Seal(w.Sealer)
-	expired := (&Link{Key: "user=42", Ends: time.Now().Add(-time.Hour)}).Seal(w.Sealer)
+	expired := (&Link{Key: "user=42", ExpiresAt: time.Now().Add(-time.Hour)}).Seal(w.Sealer)
 	for target, want := range map[string]int{Path + "?link=" + valid: 200, Path + "?link=" + expired: 404, Path: 0, Path + "?link=7": 0, "/orders?link=" + valid: 0} {
 		recorder, got := httptest.NewRecorder(), 0
 		if w.Intercept(recorder, httptest.NewRequest("GET", target, nil)) {

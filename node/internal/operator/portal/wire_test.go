@@ -15,7 +15,7 @@ func (plainSealer) OpenLink(sealed []byte) ([]byte, bool) { return sealed, true 
 
 func TestRecordedLinks(t *testing.T) {
 	for name, inEpoch := range map[string]bool{"link.txt": true, "link-without-epoch.txt": false} {
-		want := Link{Key: "user=7", Ends: time.Unix(1_700_000_000, 0), Revocation: 1_600_000_000_000, InEpoch: inEpoch}
+		want := Link{Key: "user=7", ExpiresAt: time.Unix(1_700_000_000, 0), Revocation: 1_600_000_000_000, InEpoch: inEpoch}
 		sealed := []byte(want.Seal(plainSealer{}))
 		wiretest.Bytes(t, name, sealed)
 		if got, ok := open(plainSealer{}, sealed); !ok || got != want {
