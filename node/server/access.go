@@ -20,7 +20,7 @@ type accessSet struct {
 }
 
 // An openPort lets everybody do something who reaches it.
-type openPort struct{ text, repair string }
+type openPort struct{ text, hint string }
 
 func (c *Config) newAccess() (*accessSet, error) {
 	s := &accessSet{guards: map[string]*access.Guard{}}
@@ -28,17 +28,17 @@ func (c *Config) newAccess() (*accessSet, error) {
 		var err error
 		s.tokens, err = access.Open(c.TokenFile)
 		if err != nil {
-			return nil, wrong("token-file: %w", err)
+			return nil, configError("token-file: %w", err)
 		}
 	}
 	hosts := access.NewHosts(c.hostNames()...)
 	for _, p := range c.ports() {
-		if p.may == "" {
+		if p.risk == "" {
 			continue
 		}
 		s.guards[p.name] = access.NewGuard(s.tokens, hosts)
 		if s.tokens == nil && c.TLSClientCA == "" && !net.ParseIP(p.bind).IsLoopback() {
-			s.open = append(s.open, openPort{fmt.Sprintf("any host that reaches %s can %s", hostPort(p.bind, c.Port+p.offset), p.may),
+			s.open = append(s.open, openPort{fmt.Sprintf("any host that reaches %s can %s", hostPort(p.bind, c.Port+p.offset), p.risk),
 				"set --token-file on the nodes, or restrict the port to your own hosts"})
 		}
 	}
@@ -55,7 +55,7 @@ func (c *Config) newAccess() (*accessSet, error) {
 func (c *Config) openCertificate() (*certificate.Certificate, error) {
 	cert, err := certificate.Open(c.TLSCert, c.TLSKey, c.TLSClientCA, c.Log)
 	if err != nil {
-		return nil, wrong("%w", err)
+		return nil, configError("%w", err)
 	}
 	return cert, nil
 }
@@ -78,7 +78,7 @@ func (c *Config) hostNames() []string {
 // warn logs what is open to everybody.
 func (s *accessSet) warn(log *slog.Logger) {
 	for _, p := range s.open {
-		log.Warn("port is open without authentication", "risk", p.text, "hint", p.repair)
+		log.Warn("port is open without authentication", "risk", p.text, "hint", p.hint)
 	}
 }
 

@@ -171,7 +171,7 @@ func TestOpenPorts(t *testing.T) {
 		s, err := config.newAccess()
 		open := 0 // without the ports for nodes
 		for _, p := range s.open {
-			if strings.Contains(p.repair, "--token-file") {
+			if strings.Contains(p.hint, "--token-file") {
 				open++
 			}
 		}

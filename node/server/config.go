@@ -191,18 +191,18 @@ var ErrConfig = errors.New("invalid setting")
 // A PolicyError reports invalid policy files. Its Problems field lists every problem.
 type PolicyError = policyset.PolicyError
 
-// A markedError wraps an error such as ErrConfig that says what to do, but its text is only that of
+// A taggedError wraps an error such as ErrConfig that says what to do, but its text is only that of
 // its cause.
-type markedError struct {
+type taggedError struct {
 	error
-	mark error
+	sentinel error
 }
 
-func (e markedError) Is(target error) bool { return target == e.mark }
-func (e markedError) Unwrap() error        { return e.error }
+func (e taggedError) Is(target error) bool { return target == e.sentinel }
+func (e taggedError) Unwrap() error        { return e.error }
 
-func wrong(format string, args ...any) error {
-	return markedError{fmt.Errorf(format, args...), ErrConfig}
+func configError(format string, args ...any) error {
+	return taggedError{fmt.Errorf(format, args...), ErrConfig}
 }
 
 // fill sets the defaults, and returns an error if a value cannot be used.
@@ -225,7 +225,7 @@ func (c *Config) fill() error {
 	c.OnSplit = cmp.Or(c.OnSplit, transport.SplitFull)
 	c.MaxBody = cmp.Or(c.MaxBody, policy.DefaultMaxBody)
 	c.Log = cmp.Or(c.Log, slog.Default())
-	for _, check := range []func() error{c.fillName, c.checkBinds, c.checkBounds, c.closeNodePorts, c.checkCustomerPages, c.fillProxy} {
+	for _, check := range []func() error{c.fillName, c.checkBinds, c.checkBounds, c.requireSecretWithTokens, c.checkCustomerPages, c.fillProxy} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -236,34 +236,34 @@ func (c *Config) fill() error {
 func (c *Config) checkBounds() error {
 	switch {
 	case c.Port < 1 || c.Port > maxPort:
-		return wrong("port %d: want 1 to %d, because the node also uses the following ports", c.Port, maxPort)
+		return configError("port %d: want 1 to %d, because the node also uses the following ports", c.Port, maxPort)
 	case len(c.AcceptSecret) > 0 && len(c.Secret) == 0:
-		return wrong("accept-secret-file: requires --secret-file, which has the secret that the node sends with")
+		return configError("accept-secret-file: requires --secret-file, which has the secret that the node sends with")
 	case c.JoinWait < 0:
-		return wrong("join-wait %v: want more than 0", c.JoinWait)
+		return configError("join-wait %v: want more than 0", c.JoinWait)
 	case c.LeaveTimeout < 0:
-		return wrong("leave-timeout %v: want more than 0", c.LeaveTimeout)
+		return configError("leave-timeout %v: want more than 0", c.LeaveTimeout)
 	case c.IdleTimeout < 0:
-		return wrong("idle-timeout %v: want more than 0", c.IdleTimeout)
+		return configError("idle-timeout %v: want more than 0", c.IdleTimeout)
 	case c.MaxLines < 0:
-		return wrong("max-counters %d: want at least 1, or 0 to fit the available memory", c.MaxLines)
+		return configError("max-counters %d: want at least 1, or 0 to fit the available memory", c.MaxLines)
 	case c.MaxBody < 0 || c.MaxBody > maxBody:
-		return wrong("max-body %d: want 1 byte to 1GB", c.MaxBody)
+		return configError("max-body %d: want 1 byte to 1GB", c.MaxBody)
 	case c.LogDenials < -1 || c.LogDenials > maxLogDenials:
-		return wrong("log-denials %d: want 0 to %d lines per minute", c.LogDenials, maxLogDenials)
+		return configError("log-denials %d: want 0 to %d lines per minute", c.LogDenials, maxLogDenials)
 	case c.UsageKeys < usagehistory.DayKeys || c.UsageKeys > usagehistory.MaxDayKeys:
-		return wrong("usage-keys %d: want %d to %d", c.UsageKeys, usagehistory.DayKeys, usagehistory.MaxDayKeys)
+		return configError("usage-keys %d: want %d to %d", c.UsageKeys, usagehistory.DayKeys, usagehistory.MaxDayKeys)
 	case !(c.Patience >= minPatience && c.Patience <= maxPatience): // written so that it refuses NaN too
-		return wrong("patience %v: want %v to %v", c.Patience, minPatience, maxPatience)
+		return configError("patience %v: want %v to %v", c.Patience, minPatience, maxPatience)
 	case c.Copies < 0 || c.Copies > hold.MaxCopies:
-		return wrong("replicas %d: want 0 to %d", c.Copies, hold.MaxCopies)
+		return configError("replicas %d: want 0 to %d", c.Copies, hold.MaxCopies)
 	case !members.ValidZone(c.Zone):
-		return wrong("zone %.40q: want up to %d letters, digits, dots, dashes and underscores, starting with a letter or digit", c.Zone, members.MaxZone)
+		return configError("zone %.40q: want up to %d letters, digits, dots, dashes and underscores, starting with a letter or digit", c.Zone, members.MaxZone)
 	case c.RESP && c.NoNetwork:
-		return wrong("resp: cannot open the Redis port with NoNetwork")
+		return configError("resp: cannot open the Redis port with NoNetwork")
 	}
 	if err := c.timers().Check(); err != nil {
-		return wrong("patience %v: %w", c.Patience, err)
+		return configError("patience %v: %w", c.Patience, err)
 	}
 	return nil
 }
@@ -273,23 +273,23 @@ func (c *Config) checkCustomerPages() error {
 		return nil
 	}
 	if u, err := url.Parse(c.CustomerPages); err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
-		return wrong("customer-pages %q: want the URL at which customers reach the check port or the proxy, such as https://limits.example.com", c.CustomerPages)
+		return configError("customer-pages %q: want the URL at which customers reach the check port or the proxy, such as https://limits.example.com", c.CustomerPages)
 	}
 	if len(c.Secret) == 0 || c.ownSecret {
-		return wrong("customer-pages: requires --secret-file, because links are encrypted with the cluster secret")
+		return configError("customer-pages: requires --secret-file, because links are encrypted with the cluster secret")
 	}
 	return nil
 }
 
-// closeNodePorts sees to it that a node with tokens has a secret. Without one, everybody who
+// requireSecretWithTokens sees to it that a node with tokens has a secret. Without one, everybody who
 // reaches the ports for nodes could do without a token what others need one for. A node that joins
 // nobody gets a secret that nobody else knows.
-func (c *Config) closeNodePorts() error {
+func (c *Config) requireSecretWithTokens() error {
 	if c.TokenFile == "" || len(c.Secret) > 0 || c.NoNetwork {
 		return nil
 	}
 	if len(c.Join) > 0 {
-		return wrong("token-file: requires --secret-file on all nodes; without it, anyone who reaches the peer and gossip ports can bypass the tokens")
+		return configError("token-file: requires --secret-file on all nodes; without it, anyone who reaches the peer and gossip ports can bypass the tokens")
 	}
 	c.Secret, c.ownSecret = []byte(rand.Text()), true
 	return nil
@@ -310,7 +310,7 @@ func (c *Config) fillName() error {
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
-			return wrong("name is not set and the hostname is unavailable: %w", err)
+			return configError("name is not set and the hostname is unavailable: %w", err)
 		}
 		c.Name = host
 		if c.Port != DefaultPort {
@@ -318,7 +318,7 @@ func (c *Config) fillName() error {
 		}
 	}
 	if len(c.Name) > 64 {
-		return wrong("name %.20q…: %d bytes; the maximum is 64", c.Name, len(c.Name))
+		return configError("name %.20q…: %d bytes; the maximum is 64", c.Name, len(c.Name))
 	}
 	return nil
 }

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// lastMoments is what a node may take beyond LeaveTimeout until its process has ended.
-	lastMoments = time.Second
-	// diskPause is when the log first says that the disk under Config.Data has not answered yet. It
+	// exitGrace is what a node may take beyond LeaveTimeout until its process has ended.
+	exitGrace = time.Second
+	// slowDiskWarning is when the log first says that the disk under Config.Data has not answered yet. It
 	// says so again after twice the time, and so on.
-	diskPause = 2 * time.Second
+	slowDiskWarning = 2 * time.Second
 )
 
 // reserveData makes the directory for snapshots, and refuses the start where counts that are stored
@@ -21,7 +21,7 @@ func (c *Config) reserveData() error {
 	reserved := make(chan error, 1)
 	go func() { reserved <- c.reserve() }()
 	began := time.Now()
-	for pause := diskPause; ; pause *= 2 {
+	for pause := slowDiskWarning; ; pause *= 2 {
 		select {
 		case err := <-reserved:
 			return err
@@ -33,11 +33,11 @@ func (c *Config) reserveData() error {
 
 func (c *Config) reserve() error {
 	if err := snapshot.PrepareDir(c.Data); err != nil {
-		return wrong("data: %w", err)
+		return configError("data: %w", err)
 	}
-	most := c.LeaveTimeout + lastMoments
-	err := snapshot.Reserve(c.Data, c.Name, most, func(used *snapshot.InUseError) {
-		c.Log.Warn("waiting for snapshot lock", "pid", used.PID, "file", used.Path, "at_most", most.String(),
+	maxWait := c.LeaveTimeout + exitGrace
+	err := snapshot.Reserve(c.Data, c.Name, maxWait, func(used *snapshot.InUseError) {
+		c.Log.Warn("waiting for snapshot lock", "pid", used.PID, "file", used.Path, "at_most", maxWait.String(),
 			"hint", "another process holds it and may be about to exit")
 	})
 	if err != nil {

@@ -27,7 +27,7 @@ type doorSet struct {
 	guber *gubernator.Door // nil without Config.GRPC
 	envoy *envoy.Door      // nil without Config.GRPC
 
-	customers *portal.Door // nil without Config.CustomerPages
+	portal *portal.Door // nil without Config.CustomerPages
 }
 
 // newDoors makes the doors. missing says that another member has a policy which this node lacks.
@@ -42,8 +42,8 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 	if d.guber != nil {
 		maps.Copy(routes, d.guber.Routes())
 	}
-	if d.customers != nil {
-		routes[portal.Path] = d.customers.Handle
+	if d.portal != nil {
+		routes[portal.Path] = d.portal.Handle
 	}
 	return routes
 }
@@ -83,26 +83,26 @@ func (d *doorSet) programs() (list []admin.Program) {
 // doorStats returns the counters of all doors that only answer questions.
 func (s *Server) doorStats() []admin.DoorStats {
 	d := s.doors
-	all := []admin.DoorStats{ofBatches("check", d.check.Stats()), ofRequests("auth", d.auth.Stats())}
+	all := []admin.DoorStats{batchStats("check", d.check.Stats()), requestStats("auth", d.auth.Stats())}
 	if d.guber != nil {
-		all = append(all, ofBatches("gubernator", d.guber.Stats()), ofRequests("envoy-rls", d.rls.Stats()), ofRequests("ext-authz", d.envoy.Stats()))
+		all = append(all, batchStats("gubernator", d.guber.Stats()), requestStats("envoy-rls", d.rls.Stats()), requestStats("ext-authz", d.envoy.Stats()))
 	}
-	if d.customers != nil {
-		all = append(all, admin.DoorStats{Door: "customer", Answers: d.customers.Stats()})
+	if d.portal != nil {
+		all = append(all, admin.DoorStats{Door: "customer", Answers: d.portal.Stats()})
 	}
 	if s.resp != nil {
-		all = append(all, ofRequests("resp", s.resp.Stats().Stats))
+		all = append(all, requestStats("resp", s.resp.Stats().Stats))
 	}
 	return all
 }
 
-// ofRequests returns the counters of a door whose requests are allowed or denied, and ofBatches
+// requestStats returns the counters of a door whose requests are allowed or denied, and ofBatches
 // those of one whose requests have several checks.
-func ofRequests(name string, s door.Stats) admin.DoorStats {
+func requestStats(name string, s door.Stats) admin.DoorStats {
 	return admin.DoorStats{Door: name, Answers: map[string]uint64{"ok": s.Allowed, "denied": s.Denied, "bad": s.Bad, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
 }
 
-func ofBatches(name string, s door.Stats) admin.DoorStats {
+func batchStats(name string, s door.Stats) admin.DoorStats {
 	return admin.DoorStats{Door: name, Answers: map[string]uint64{"ok": s.OK, "bad": s.Bad, "too-large": s.TooLarge, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
 }
 

@@ -17,7 +17,7 @@ import (
 func (s *Server) openGRPC(l net.Listener) {
 	c := grpcserver.Config{
 		Services: []grpcserver.Service{s.doors.envoy, s.doors.rls, s.doors.guber}, Ready: s.node.Ready, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
-		Connections: s.shares.Of(resources.GRPC, resources.Connections), Requests: s.shares.Of(resources.GRPC, resources.Requests), Messages: s.shares.Of(resources.GRPC, resources.Messages),
+		Connections: s.budgets.Of(resources.GRPC, resources.Connections), Requests: s.budgets.Of(resources.GRPC, resources.Requests), Messages: s.budgets.Of(resources.GRPC, resources.Messages),
 		TLS: s.cert.Settings(resources.GRPC),
 	}
 	// without tokens there is nothing to refuse, because no page can make a browser speak gRPC
@@ -30,7 +30,7 @@ func (s *Server) openGRPC(l net.Listener) {
 	}
 	s.grpc = grpcserver.New(c)
 	s.serve("gRPC", func() error {
-		s.letItBegin()
+		s.awaitStartup()
 		return s.grpc.Serve(acceptqueue.Listen(l))
 	})
 }

@@ -32,10 +32,10 @@ func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 	return hashkey.FromSecret(c.Secret, startID)
 }
 
-// sayPublicHashKey says once what it means that the cluster can have no random hash key, if other
+// logPublicHashKey says once what it means that the cluster can have no random hash key, if other
 // machines reach the checks. With a secret the nodes agree on a key later, and package node says so
 // if it is public.
-func (c *Config) sayPublicHashKey() {
+func (c *Config) logPublicHashKey() {
 	if len(c.HashKey) > 0 || len(c.Secret) > 0 || net.ParseIP(c.ChecksBind).IsLoopback() {
 		return
 	}

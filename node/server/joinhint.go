@@ -9,10 +9,10 @@ import (
 // joinHintEvery is how often a node without --join looks whether it is still alone.
 const joinHintEvery = time.Second
 
-// hintToJoin warns once where others have joined a node that has nobody to --join itself: after a
+// warnOfMissingJoin warns once where others have joined a node that has nobody to --join itself: after a
 // restart it would begin alone, and grant again what is spent.
-func (s *Server) hintToJoin(seeds []string) {
-	if len(seeds) > 0 || !wait.Until(s.running, joinHintEvery, s.hasCompany) {
+func (s *Server) warnOfMissingJoin(seeds []string) {
+	if len(seeds) > 0 || !wait.Until(s.running, joinHintEvery, s.hasPeers) {
 		return
 	}
 	for _, m := range s.members.View().Members {

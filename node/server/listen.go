@@ -19,7 +19,7 @@ type port struct {
 	name   string // as package resources has it
 	bind   string
 	offset int    // from Config.Port
-	may    string // what everybody may do who reaches it, if no token is needed. "": the port is for nodes
+	risk   string // what everybody may do who reaches it, if no token is needed. "": the port is for nodes
 }
 
 // ports returns those that are open.
@@ -58,13 +58,13 @@ func (c *Config) checkBinds() error {
 			continue
 		}
 		if host, port, err := net.SplitHostPort(given); err == nil && net.ParseIP(host) != nil {
-			return wrong("%s %q: want only the IP address, %s; set the port with --port %s", a.name, given, host, port)
+			return configError("%s %q: want only the IP address, %s; set the port with --port %s", a.name, given, host, port)
 		}
-		return wrong("%s %q: want an IP address, such as 127.0.0.1 or 0.0.0.0", a.name, given)
+		return configError("%s %q: want an IP address, such as 127.0.0.1 or 0.0.0.0", a.name, given)
 	}
 	peers, gossip := net.ParseIP(c.PeersBind), net.ParseIP(c.GossipBind)
 	if c.Advertise == "" && !peers.Equal(gossip) && !peers.IsUnspecified() {
-		return wrong("peers-bind %s: differs from --gossip-bind %s, but other nodes use one address for both ports: bind both to the same address, or set --advertise to an address that reaches both",
+		return configError("peers-bind %s: differs from --gossip-bind %s, but other nodes use one address for both ports: bind both to the same address, or set --advertise to an address that reaches both",
 			c.PeersBind, c.GossipBind)
 	}
 	return nil
@@ -111,7 +111,7 @@ func (c *Config) seeds() ([]string, error) {
 		if err != nil { // there is no port, or there are colons that are no IPv6 address
 			host, port = strings.Trim(j, "[]"), own
 			if _, bad := netip.ParseAddr(host); bad != nil && strings.Contains(host, ":") {
-				return nil, wrong("join %q: want HOST or HOST:GOSSIPPORT: %w", j, err)
+				return nil, configError("join %q: want HOST or HOST:GOSSIPPORT: %w", j, err)
 			}
 		}
 		if port == own && (host == c.GossipBind || host == c.Name) {

@@ -57,7 +57,7 @@ func TestTheLogNamesThePublicHashKey(t *testing.T) {
 		if err := x.c.fill(); err != nil {
 			t.Fatal(err)
 		}
-		x.c.sayPublicHashKey()
+		x.c.logPublicHashKey()
 		if got := strings.Count(log.String(), "--hash-key-file"); got != x.said {
 			t.Errorf("%+v: said %d times: %s", x.c, got, log.String())
 		}

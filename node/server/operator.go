@@ -65,7 +65,7 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 		Name:      c.Name,
 		StartID:   startID,
 		Data:      c.Data,
-		Directory: s.records,
+		Directory: s.directory,
 		Policies:  s.policies,
 		Changed:   s.blockWatchers.Notify,
 		Log:       s.logger("steering"),
@@ -74,13 +74,13 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 		return err
 	}
 	records := s.manager.Table()
-	s.records.Table = records
-	s.records.Policies = s.policies.All
+	s.directory.Table = records
+	s.directory.Policies = s.policies.All
 	s.policies.Follow(records.Policies)
 	// What the node starts with is never rejected, so the budget applies only from here on.
-	s.state.Track(records.Bytes, s.policies.Bytes)
-	records.SetBudget(s.state.Admit)
-	s.policies.SetBudget(s.state)
+	s.stateBudget.Track(records.Bytes, s.policies.Bytes)
+	records.SetBudget(s.stateBudget.Admit)
+	s.policies.SetBudget(s.stateBudget)
 	s.notifier = notify.New(notify.Config{
 		Self:               eventqueue.Member{Name: c.Name, StartID: startID},
 		Data:               c.Data,
@@ -98,7 +98,7 @@ func (s *Server) startChecker() {
 	s.usage = usage.NewRecorder(time.Now(), usagehistory.Capacity(c.UsageKeys).Customers)
 	s.checker = enforce.New(enforce.Config{
 		Node:       s.node,
-		Directory:  s.records,
+		Directory:  s.directory,
 		Usage:      s.usage,
 		Notifier:   s.notifier,
 		Watchers:   &s.blockWatchers,
@@ -166,7 +166,7 @@ func (s *Server) newPortalBackend() *portal.Backend {
 		Node:      s.node,
 		NoNetwork: s.c.NoNetwork,
 		Manager:   s.manager,
-		Directory: s.records,
+		Directory: s.directory,
 		Policies:  s.policies.All,
 		Callers:   s.doors.callers,
 	}
@@ -178,9 +178,9 @@ func (s *Server) openPortal() {
 		return
 	}
 	s.portal = s.newPortalBackend()
-	s.doors.customers = portal.New(portal.Config{
+	s.doors.portal = portal.New(portal.Config{
 		Sealer:     s.auth,
-		Revocation: s.records.Revocation,
+		Revocation: s.directory.Revocation,
 		Epoch:      s.portal.Epoch,
 		Limits:     s.portal.Limits,
 		Labels:     s.portal.Labels,

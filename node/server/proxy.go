@@ -21,11 +21,11 @@ func (c *Config) fillProxy() error {
 		return nil
 	}
 	if c.NoNetwork {
-		return wrong("listen: cannot run the reverse proxy with NoNetwork; use package transport/middleware")
+		return configError("listen: cannot run the reverse proxy with NoNetwork; use package transport/middleware")
 	}
 	own := *c.Proxy
 	if err := own.Fill(); err != nil {
-		return wrong("%w", err)
+		return configError("%w", err)
 	}
 	c.Proxy = &own
 	l, err := c.listenForAPI()
@@ -49,11 +49,11 @@ func (s *Server) openProxy() {
 		return
 	}
 	own := *s.c.Proxy
-	own.Shares = proxy.Shares{Connections: s.shares.Of(resources.API, resources.Connections), Requests: s.shares.Of(resources.API, resources.Requests), Messages: s.shares.Of(resources.API, resources.Messages)}
-	if s.doors.customers != nil {
-		own.Intercept = s.doors.customers.Intercept
+	own.Shares = proxy.Shares{Connections: s.budgets.Of(resources.API, resources.Connections), Requests: s.budgets.Of(resources.API, resources.Requests), Messages: s.budgets.Of(resources.API, resources.Messages)}
+	if s.doors.portal != nil {
+		own.Intercept = s.doors.portal.Intercept
 	}
-	s.proxy = proxy.New(own, middleware.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: s.c.FailureMode, Log: s.logger("proxy"), Bodies: s.shares.Of(resources.API, resources.Messages), MaxBody: s.c.MaxBody})
+	s.proxy = proxy.New(own, middleware.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: s.c.FailureMode, Log: s.logger("proxy"), Bodies: s.budgets.Of(resources.API, resources.Messages), MaxBody: s.c.MaxBody})
 	s.node.SetOpening(true)
 	s.serve("the proxy", func() error {
 		if !s.canDecide() {
@@ -70,8 +70,8 @@ func (s *Server) openProxy() {
 	})
 }
 
-// aNeighbour is an address that `private` trusts, and that no policy names by itself.
-var aNeighbour = netip.MustParseAddr("172.31.254.253")
+// samplePrivateAddress is an address that `private` trusts, and that no policy names by itself.
+var samplePrivateAddress = netip.MustParseAddr("172.31.254.253")
 
 // warnOfTrust warns if clients that reach the API from a private network, or through a router that
 // hides their address, can say where they come from. It also warns if nobody can say which plan a
@@ -83,7 +83,7 @@ func (s *Server) warnOfTrust(at net.Addr) {
 			s.log.Warn("untrusted header selects limits", "policy", p.Name, "header", header,
 				"hint", "it cannot raise a caller's limits until the gateway that sets it is listed in client_ip.trusted_proxies")
 		}
-		if ok && !tcp.IP.IsLoopback() && p.TrustsPeer(aNeighbour) {
+		if ok && !tcp.IP.IsLoopback() && p.TrustsPeer(samplePrivateAddress) {
 			s.log.Warn("policy trusts all private addresses as proxies",
 				"policy", p.Name, "listen", at.String(),
 				"hint", "clients on a private network can spoof their IP address; list your proxies in client_ip.trusted_proxies, or set it to [] if there are none")
@@ -91,16 +91,16 @@ func (s *Server) warnOfTrust(at net.Addr) {
 	}
 }
 
-// readyMost is how long the API waits for a node that has begun, but is not ready. Such a node can
+// maxReadyWait is how long the API waits for a node that has begun, but is not ready. Such a node can
 // decide by asking others.
-const readyMost = 5 * time.Second
+const maxReadyWait = 5 * time.Second
 
 // canDecide waits until the node can decide. It returns false if the node is stopped before.
 func (s *Server) canDecide() bool {
-	wait.Until(s.running, lookAgain, s.hasBegun)
-	ready, cancel := context.WithTimeout(s.running, readyMost)
+	wait.Until(s.running, pollInterval, s.hasStarted)
+	ready, cancel := context.WithTimeout(s.running, maxReadyWait)
 	defer cancel()
-	wait.Until(ready, lookAgain, s.node.MayOpen)
+	wait.Until(ready, pollInterval, s.node.MayOpen)
 	return s.running.Err() == nil
 }
 
@@ -109,7 +109,7 @@ func (s *Server) stopProxy(ctx context.Context, drain time.Duration) error {
 	if s.proxy == nil {
 		return nil
 	}
-	draining, cancel := context.WithTimeout(ctx, max(drain, min(lastAnswers, s.c.LeaveTimeout/5)))
+	draining, cancel := context.WithTimeout(ctx, max(drain, min(lastResponseWait, s.c.LeaveTimeout/5)))
 	defer cancel()
 	s.proxy.Drain(draining)
 	return s.proxy.Shutdown(ctx)

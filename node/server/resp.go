@@ -12,7 +12,7 @@ import (
 
 // openRESP serves Redis clients.
 func (s *Server) openRESP(l net.Listener) {
-	c := resp.Config{Checker: s.checker, IdleTimeout: s.c.IdleTimeout, Connections: s.shares.Of(resources.RESP, resources.Connections), Log: s.logger("resp")}
+	c := resp.Config{Checker: s.checker, IdleTimeout: s.c.IdleTimeout, Connections: s.budgets.Of(resources.RESP, resources.Connections), Log: s.logger("resp")}
 	if s.access.tokens != nil {
 		c.Guard = func(token string) *transport.Problem {
 			return s.access.guards[resources.RESP].AllowToken(token, access.Check)
@@ -21,7 +21,7 @@ func (s *Server) openRESP(l net.Listener) {
 	s.resp = resp.New(c)
 	s.log.Info("redis port listening", "resp", l.Addr().String())
 	s.serve("Redis clients", func() error {
-		s.letItBegin()
+		s.awaitStartup()
 		return s.resp.Serve(s.cert.Listen(acceptqueue.Listen(l), resources.RESP))
 	})
 }

@@ -24,7 +24,7 @@ func (s *Server) SetSecrets(secret, accept []byte) error {
 		return nil
 	case len(s.c.Secret) == 0 || len(secret) == 0:
 		return errors.New("cannot add or remove the secret while the node is running: restart it")
-	case !bytes.Equal(secret, s.c.Secret) && !bytes.Equal(secret, s.c.AcceptSecret) && s.hasCompany():
+	case !bytes.Equal(secret, s.c.Secret) && !bytes.Equal(secret, s.c.AcceptSecret) && s.hasPeers():
 		return errors.New("this node does not accept the new secret yet, so its peers may not either and would reject it: add the secret to --accept-secret-file on all nodes first")
 	}
 	if s.members != nil {
@@ -40,8 +40,8 @@ func (s *Server) SetSecrets(secret, accept []byte) error {
 	return nil
 }
 
-// hasCompany reports whether other nodes are there.
-func (s *Server) hasCompany() bool { return len(s.manager.LivePeers()) > 0 }
+// hasPeers reports whether other nodes are there.
+func (s *Server) hasPeers() bool { return len(s.manager.LivePeers()) > 0 }
 
 // peerStats returns the counters of the port for other nodes.
 func (s *Server) peerStats() admin.PeerStats {

@@ -23,7 +23,7 @@ func TestSecretChangesInRounds(t *testing.T) {
 	b := start(t, Config{Name: "b", Port: freeFamily(t), Secret: old, Join: []string{net.JoinHostPort("127.0.0.1", strconv.Itoa(a.c.Port+GossipOffset))}})
 	defer b.Close()
 	// Only the loop of a node is signalled when its members change, so the test looks again and again.
-	for deadline := time.Now().Add(time.Minute); !a.hasCompany(); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !a.hasPeers(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("a does not see b")
 		}

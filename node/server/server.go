@@ -44,23 +44,23 @@ type Server struct {
 	c   Config
 	log *slog.Logger
 
-	clock    *transport.Clock
-	limits   *transport.LimitCache
-	policies *policyset.Set
-	doors    *doorSet
-	node     *node.Node
-	manager  *manage.Manager
-	records  *enforce.Directory
-	notifier *notify.Notifier
-	access   *accessSet
-	checker  enforce.Checker // the node, and what operators say
-	usage    *usage.Recorder
-	history  *historyservice.Service
-	status   *status.Reporter
-	portal   *portal.Backend // nil without Config.CustomerPages
-	shares   resources.Shares
-	state    *resources.State
-	cert     *certificate.Certificate // nil: the ports speak no TLS
+	clock       *transport.Clock
+	limits      *transport.LimitCache
+	policies    *policyset.Set
+	doors       *doorSet
+	node        *node.Node
+	manager     *manage.Manager
+	directory   *enforce.Directory
+	notifier    *notify.Notifier
+	access      *accessSet
+	checker     enforce.Checker // the node, and what operators say
+	usage       *usage.Recorder
+	history     *historyservice.Service
+	status      *status.Reporter
+	portal      *portal.Backend // nil without Config.CustomerPages
+	budgets     resources.Shares
+	stateBudget *resources.State
+	cert        *certificate.Certificate // nil: the ports speak no TLS
 
 	// Nil with Config.NoNetwork.
 	members *members.Members
@@ -100,8 +100,8 @@ func Start(c Config) (_ *Server, err error) {
 	s := &Server{c: c, log: c.Log, clock: transport.NewClock(), limits: transport.NewLimitCache(), failed: make(chan error, 4)}
 	s.running, s.end = context.WithCancel(context.Background())
 	override := func(c *transport.Check) { s.checker.Override(c) }
-	s.records = &enforce.Directory{HashKey: c.HashKey} // startNode completes it
-	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.records, c.Proxy != nil, c.Log)
+	s.directory = &enforce.Directory{HashKey: c.HashKey} // startNode completes it
+	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.directory, c.Proxy != nil, c.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func Start(c Config) (_ *Server, err error) {
 		}()
 	}
 	watch := resources.NewWatch(&resources.Config{Open: c.isOpen, MaxBody: c.MaxBody, MaxLines: c.MaxLines, ExtraUsageKeys: c.UsageKeys - DefaultUsageKeys, OwnsProcess: c.OwnsProcess, Log: c.Log})
-	s.shares, s.state = watch.Shares, watch.State
+	s.budgets, s.stateBudget = watch.Shares, watch.State
 	var ports listeners
 	if !c.NoNetwork {
 		ports, err = c.listen()
@@ -132,7 +132,7 @@ func Start(c Config) (_ *Server, err error) {
 			return nil, err
 		}
 		s.access.warn(c.Log)
-		c.sayPublicHashKey()
+		c.logPublicHashKey()
 	}
 	if err := s.startNode(seeds, watch.MaxLines()); err != nil {
 		ports.close()
@@ -156,7 +156,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.openPortal()
 	s.openProxy() // before the pages that show how it is
 	s.open(ports)
-	go s.hintToJoin(seeds)
+	go s.warnOfMissingJoin(seeds)
 	return s, nil
 }
 
@@ -181,7 +181,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 			PeerPort: uint16(c.Port + PeersOffset), DataPort: uint16(c.Port),
 			Seeds: seeds, Secret: c.Secret, AcceptSecret: c.AcceptSecret, Constants: ring.Constants(), HashKey: hashKey, Version: c.Version,
 			Patience: c.Patience, Wire: peer.WireVersions, Zone: c.Zone, TZData: bucket.TimeZoneVersion(), Log: s.logger("members"),
-			Streams: s.shares.Of(resources.Gossip, resources.Connections), Messages: s.shares.Of(resources.Gossip, resources.Messages),
+			Streams: s.budgets.Of(resources.Gossip, resources.Connections), Messages: s.budgets.Of(resources.Gossip, resources.Messages),
 			Clock: func() int64 { return int64(s.clock.Now()) },
 		})
 		if err != nil {
@@ -202,7 +202,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 			return peer.NewPipe(p)
 		},
 		Server: func(p peer.ServerConfig) (_ *peer.Server, err error) {
-			p.Auth, p.Log, p.Connections, p.Messages = s.auth, s.logger("peer"), s.shares.Of(resources.Peers, resources.Connections), s.shares.Of(resources.Peers, resources.Messages)
+			p.Auth, p.Log, p.Connections, p.Messages = s.auth, s.logger("peer"), s.budgets.Of(resources.Peers, resources.Connections), s.budgets.Of(resources.Peers, resources.Messages)
 			s.peers, err = peer.NewServer(p)
 			return s.peers, err
 		},
@@ -223,10 +223,10 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 // open serves the ports.
 func (s *Server) open(ports listeners) {
 	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), Screen: s.doors.auth.Screen, MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
-		Connections: s.shares.Of(resources.Checks, resources.Connections), Bodies: s.shares.Of(resources.Checks, resources.Messages)})
-	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.Override, Hash: s.records.Hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.manager, Link: s.portalLink, Persistent: s.c.Data != "", MissingSince: s.notifier.MissingSince, Notices: s.notifier, Usage: s.status.Usage, History: s.History, HistoryStats: s.history.Stats, ReloadFailed: s.policies.Failed,
+		Connections: s.budgets.Of(resources.Checks, resources.Connections), Bodies: s.budgets.Of(resources.Checks, resources.Messages)})
+	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.Override, Hash: s.directory.Hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Steering: s.manager, Link: s.portalLink, Persistent: s.c.Data != "", MissingSince: s.notifier.MissingSince, Notices: s.notifier, Usage: s.status.Usage, History: s.History, HistoryStats: s.history.Stats, ReloadFailed: s.policies.Failed,
 		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
-		Requests: s.shares.Of(resources.Admin, resources.Requests), Messages: s.shares.Of(resources.Admin, resources.Messages), Shares: s.budgetStats})
+		Requests: s.budgets.Of(resources.Admin, resources.Requests), Messages: s.budgets.Of(resources.Admin, resources.Messages), Shares: s.budgetStats})
 	if s.c.TLSClientCA != "" {
 		s.admin.Handler = admin.WantCertificate(s.admin.Handler)
 	}
@@ -234,7 +234,7 @@ func (s *Server) open(ports listeners) {
 		go s.cert.Follow(s.running)
 	}
 	s.serve("checks", func() error {
-		s.letItBegin()
+		s.awaitStartup()
 		return s.checks.Serve(s.cert.Listen(acceptqueue.Listen(ports[resources.Checks]), resources.Checks))
 	})
 	if s.c.GRPC {
@@ -245,7 +245,7 @@ func (s *Server) open(ports listeners) {
 	}
 	s.serve("peers", func() error { return s.peers.Serve(ports[resources.Peers]) })
 	s.serve("admin", func() error {
-		if err := s.admin.Serve(s.cert.Listen(budget.Listen(ports[resources.Admin], s.shares.Of(resources.Admin, resources.Connections)), resources.Admin)); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.admin.Serve(s.cert.Listen(budget.Listen(ports[resources.Admin], s.budgets.Of(resources.Admin, resources.Connections)), resources.Admin)); !errors.Is(err, http.ErrServerClosed) {
 			return err
 		}
 		return nil
@@ -254,29 +254,29 @@ func (s *Server) open(ports listeners) {
 		select {
 		case err, ok := <-s.members.Fatal():
 			if ok && err != nil {
-				s.failed <- noteLaterStart(s.c.Name, err)
+				s.failed <- recordLaterStart(s.c.Name, err)
 			}
 		case <-s.running.Done():
 		}
 	}()
 }
 
-// lookAgain is how often the node looks whether it has begun, or is ready.
-const lookAgain = 5 * time.Millisecond
+// pollInterval is how often the node looks whether it has begun, or is ready.
+const pollInterval = 5 * time.Millisecond
 
-// startMost is how long callers of a node that has just started wait for it to begin, times patience.
-const startMost = 500 * time.Millisecond
+// maxStartupWait is how long callers of a node that has just started wait for it to begin, times patience.
+const maxStartupWait = 500 * time.Millisecond
 
-// letItBegin waits until the node can decide, but not for long. Callers that come before wait in
+// awaitStartup waits until the node can decide, but not for long. Callers that come before wait in
 // the port's queue. A load balancer that does not ask /readyz sends them as soon as the port is
 // open, and failure_mode would answer them all.
-func (s *Server) letItBegin() {
-	ctx, cancel := context.WithTimeout(s.running, time.Duration(float64(startMost)*s.c.Patience))
+func (s *Server) awaitStartup() {
+	ctx, cancel := context.WithTimeout(s.running, time.Duration(float64(maxStartupWait)*s.c.Patience))
 	defer cancel()
-	wait.Until(ctx, lookAgain, s.hasBegun)
+	wait.Until(ctx, pollInterval, s.hasStarted)
 }
 
-func (s *Server) hasBegun() bool { return s.node.Phase() != node.Starting }
+func (s *Server) hasStarted() bool { return s.node.Phase() != node.Starting }
 
 // serve runs one of the servers; that it ends of itself is fatal.
 func (s *Server) serve(what string, f func() error) {
@@ -287,9 +287,11 @@ func (s *Server) serve(what string, f func() error) {
 	}()
 }
 
-func (s *Server) budgetStats() []budget.Stats { return append(s.shares.Stats(), s.state.Stats()) }
+func (s *Server) budgetStats() []budget.Stats {
+	return append(s.budgets.Stats(), s.stateBudget.Stats())
+}
 
-func (s *Server) logger(room string) *slog.Logger { return s.log.With("room", room) }
+func (s *Server) logger(component string) *slog.Logger { return s.log.With("room", component) }
 
 // Failed returns a channel that receives a fatal error, such as a duplicate node name or a failed
 // listener. Close the server when that happens. If the error wraps [ErrStartAgain], start it again
@@ -334,7 +336,7 @@ func (s *Server) Addr() string { return hostPort(s.c.ChecksBind, s.c.Port) }
 // WaitReady blocks until the node holds its partitions. If ctx ends first, it returns an error that
 // wraps the context's error.
 func (s *Server) WaitReady(ctx context.Context) error {
-	if !wait.Until(ctx, lookAgain, s.node.Ready) {
+	if !wait.Until(ctx, pollInterval, s.node.Ready) {
 		return fmt.Errorf("the node is not ready: %w", ctx.Err())
 	}
 	return nil

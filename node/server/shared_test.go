@@ -39,10 +39,10 @@ rules:
 			return ask.Decisions[0]
 		}
 		for _, c := range []struct {
-			user string
-			most uint32
+			user    string
+			maxWait uint32
 		}{{"42", 2}, {"big", 3}} {
-			if d := byPolicy("POST", c.user); !d.Allowed || d.Remaining != c.most-1 {
+			if d := byPolicy("POST", c.user); !d.Allowed || d.Remaining != c.maxWait-1 {
 				t.Errorf("%s: the first export: %+v", c.user, d)
 			}
 			if d, err := s.Allow("user="+c.user, "100/1h"); err != nil || d.Remaining != 98 {

@@ -30,12 +30,12 @@ func newStartID(name string, now time.Time) uint64 {
 	return id
 }
 
-// noteLaterStart sees to it that the next start of a node succeeds if an error of its membership
+// recordLaterStart sees to it that the next start of a node succeeds if an error of its membership
 // says that other nodes know a later one.
-func noteLaterStart(name string, err error) error {
+func recordLaterStart(name string, err error) error {
 	if later := (*members.LaterStartError)(nil); errors.As(err, &later) {
 		laterStarts.Store(name, later.StartID)
-		return markedError{err, ErrStartAgain}
+		return taggedError{err, ErrStartAgain}
 	}
 	return err
 }

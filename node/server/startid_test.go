@@ -17,10 +17,10 @@ func TestStartIDsRise(t *testing.T) {
 	if id == other {
 		t.Errorf("two nodes that start at the same time both get the start ID %d", id)
 	}
-	if err := noteLaterStart("startid-a", errors.New("its name is taken")); errors.Is(err, ErrStartAgain) || newStartID("startid-a", now) != id {
+	if err := recordLaterStart("startid-a", errors.New("its name is taken")); errors.Is(err, ErrStartAgain) || newStartID("startid-a", now) != id {
 		t.Errorf("after %v: %d", err, newStartID("startid-a", now))
 	}
-	if err := noteLaterStart("startid-a", &members.LaterStartError{StartID: id + 5}); !errors.Is(err, ErrStartAgain) {
+	if err := recordLaterStart("startid-a", &members.LaterStartError{StartID: id + 5}); !errors.Is(err, ErrStartAgain) {
 		t.Error(err)
 	}
 	if a, b, later := newStartID("startid-a", now), newStartID("startid-b", now), newStartID("startid-a", now.Add(time.Hour)); a != id+6 || b != other || later != id+uint64(time.Hour) {

@@ -23,10 +23,10 @@ import (
 // the same time would hand them to each other, and the callers of the last drain could find no
 // holder.
 
-// lastAnswers is how long kept connections get for a last answer when there is no drain. Without it
+// lastResponseWait is how long kept connections get for a last answer when there is no drain. Without it
 // a caller that sends a request just as its idle connection is closed would not know whether the
 // request was counted.
-const lastAnswers = 500 * time.Millisecond
+const lastResponseWait = 500 * time.Millisecond
 
 // Close stops the node without draining. Use it when no load balancer sends requests to the node.
 func (s *Server) Close() error { return s.Stop(0) }
@@ -103,7 +103,7 @@ func (s *Server) drainDoors(ctx context.Context, drain time.Duration) {
 		s.checks.Drain(ctx)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(lastAnswers, s.c.LeaveTimeout/5))
+	ctx, cancel := context.WithTimeout(ctx, min(lastResponseWait, s.c.LeaveTimeout/5))
 	defer cancel()
 	go func() {
 		wait.Until(ctx, 10*time.Millisecond, func() bool { return s.checks.Stats().Connections == 0 })

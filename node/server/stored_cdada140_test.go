@@ -112,7 +112,7 @@ func TestCustomerLinksOfCdada140(t *testing.T) {
 			request.SetRequestURI("/v1/customer?format=json&link=" + c.link)
 			var ctx fasthttp.RequestCtx
 			ctx.Init(&request, nil, nil)
-			s.doors.customers.Handle(&ctx)
+			s.doors.portal.Handle(&ctx)
 			if got := ctx.Response.StatusCode(); got != c.want {
 				t.Errorf("GET the %s link: status %d, want %d", c.what, got, c.want)
 			}

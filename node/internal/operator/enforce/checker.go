@@ -58,7 +58,7 @@ func (s Checker) Check(r *transport.Request) {
 }
 
 func (s Checker) check(r *transport.Request) {
-	s.overrideOwn(r.Checks)
+	s.overrideClientChecks(r.Checks)
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
 		s.decide(r)
@@ -103,7 +103,7 @@ func (s Checker) Denied(r *transport.Request) bool {
 }
 
 func (s Checker) knownDenied(r *transport.Request) bool {
-	s.overrideOwn(r.Checks)
+	s.overrideClientChecks(r.Checks)
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
 		denied := s.Node.Denied(r)
@@ -136,12 +136,12 @@ func (s Checker) match(c *transport.Check) *overrides.Match {
 		whole = [][]byte{c.Key}
 	}
 	if attribute, ok := caller.CutBlockProbe(c.Key); ok && c.Hits == 0 {
-		return s.ofProbe(attribute)
+		return s.forProbe(attribute)
 	}
 	if c.Limits[0].Policy == "" {
-		return s.OfProgram(c.Key[c.Caller:], whole...)
+		return s.ForClientKey(c.Key[c.Caller:], whole...)
 	}
-	return s.ofRule(c.Key[c.Caller:], whole...)
+	return s.forPolicyKey(c.Key[c.Caller:], whole...)
 }
 
 // shownKey returns the key by which operators know the caller of a check. Names that a program puts
@@ -157,16 +157,16 @@ func shownKey(c *transport.Check) []byte {
 // request is blocked, it is that key.
 func (s Checker) deniedKey(c *transport.Check) []byte {
 	if len(c.Address) > 0 {
-		if now := time.Now(); s.match(c).BlockAt(now) == nil && s.ofRule(c.Address).BlockAt(now) != nil {
+		if now := time.Now(); s.match(c).BlockAt(now) == nil && s.forPolicyKey(c.Address).BlockAt(now) != nil {
 			return c.Address
 		}
 	}
 	return shownKey(c)
 }
 
-// overrideOwn does for checks of programs that apply a policy themselves what SetOverrides does for
+// overrideClientChecks does for checks of programs that apply a policy themselves what SetOverrides does for
 // those of this node's policies.
-func (s Checker) overrideOwn(checks []transport.Check) {
+func (s Checker) overrideClientChecks(checks []transport.Check) {
 	for i := range checks {
 		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
 			s.Override(c)
@@ -201,7 +201,7 @@ func (s Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Ti
 	if b := match.BlockAt(now); b != nil || len(c.Address) == 0 {
 		return b
 	}
-	return s.ofRule(c.Address).BlockAt(now)
+	return s.forPolicyKey(c.Address).BlockAt(now)
 }
 
 // Override gives a check of a policy the limits that operators have set for its key. If the key is
@@ -213,7 +213,7 @@ func (s Checker) Override(c *transport.Check) {
 	}
 	match, now := s.match(c), time.Now()
 	if match != nil {
-		replace(c, match, now)
+		applyOverrides(c, match, now)
 	}
 	if s.blockOf(c, match, now) != nil && !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow }) {
 		c.Limits = slices.Clone(c.Limits)
@@ -221,13 +221,13 @@ func (s Checker) Override(c *transport.Check) {
 	}
 }
 
-// replace replaces the limits of each rule that an override is for. Of the overrides that fit, the
+// applyOverrides replaces the limits of each rule that an override is for. Of the overrides that fit, the
 // most specific one counts.
-func replace(c *transport.Check, match *overrides.Match, now time.Time) {
+func applyOverrides(c *transport.Check, match *overrides.Match, now time.Time) {
 	var limits []transport.Limit
 	replaced := false
 	for rest := c.Limits; len(rest) > 0; {
-		rule := ofRule(rest)
+		rule := firstRuleLimits(rest)
 		rest = rest[len(rule):]
 		if o := overrideOf(&rule[0], match, now); o != nil {
 			rule, _ = policy.Overridden(rule, o.Limits, o.KeepOthers)
@@ -240,8 +240,8 @@ func replace(c *transport.Check, match *overrides.Match, now time.Time) {
 	}
 }
 
-// ofRule returns the limits at the beginning of a list that are of one rule.
-func ofRule(limits []transport.Limit) []transport.Limit {
+// firstRuleLimits returns the limits at the beginning of a list that are of one rule.
+func firstRuleLimits(limits []transport.Limit) []transport.Limit {
 	n := 1
 	for n < len(limits) && sameRule(&limits[n], &limits[0]) {
 		n++

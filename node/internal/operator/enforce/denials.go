@@ -11,9 +11,9 @@ import (
 // A denialLog writes a log line for a few of the denied checks, and says for how many denials each
 // line stands.
 type denialLog struct {
-	log   *slog.Logger
-	pause time.Duration // between two lines
-	began time.Time
+	log      *slog.Logger
+	interval time.Duration // between two lines
+	began    time.Time
 
 	since atomic.Int64 // denials since the last line
 	next  atomic.Int64 // when the next line may come, in nanoseconds since began
@@ -24,14 +24,14 @@ func newDenialLog(linesPerMinute int, now time.Time, log *slog.Logger) *denialLo
 	if linesPerMinute <= 0 {
 		return nil
 	}
-	return &denialLog{log: log, pause: time.Minute / time.Duration(linesPerMinute), began: now}
+	return &denialLog{log: log, interval: time.Minute / time.Duration(linesPerMinute), began: now}
 }
 
 // denied takes note of a denial by a limit. Nearly always it only counts.
 func (d *denialLog) denied(now time.Time, key []byte, l *transport.Limit, blocked func() bool) {
 	n := d.since.Add(1)
 	at, next := int64(now.Sub(d.began)), d.next.Load()
-	if at < next || !d.next.CompareAndSwap(next, at+int64(d.pause)) {
+	if at < next || !d.next.CompareAndSwap(next, at+int64(d.interval)) {
 		return
 	}
 	d.since.Add(-n)

@@ -17,9 +17,9 @@ type Directory struct {
 	HashKey  []byte
 }
 
-// ofRule returns the records for a key that a policy has written, or nil. keys are other names of
+// forPolicyKey returns the records for a key that a policy has written, or nil. keys are other names of
 // the same check, which come first.
-func (d *Directory) ofRule(key []byte, keys ...[]byte) *overrides.Match {
+func (d *Directory) forPolicyKey(key []byte, keys ...[]byte) *overrides.Match {
 	keys = append(append(make([][]byte, 0, 4), keys...), key)
 	for _, p := range d.Policies() {
 		if hashed := p.HashedKey(key); hashed != nil {
@@ -29,8 +29,8 @@ func (d *Directory) ofRule(key []byte, keys ...[]byte) *overrides.Match {
 	return d.Table.Find(keys...)
 }
 
-// OfProgram is ofRule for a key that a program has written.
-func (d *Directory) OfProgram(key []byte, keys ...[]byte) *overrides.Match {
+// ForClientKey is ofRule for a key that a program has written.
+func (d *Directory) ForClientKey(key []byte, keys ...[]byte) *overrides.Match {
 	keys = append(append(make([][]byte, 0, 4), keys...), key)
 	for _, p := range d.Policies() {
 		for _, spelling := range p.KeysOf(key, 0) {
@@ -46,8 +46,8 @@ func (d *Directory) OfProgram(key []byte, keys ...[]byte) *overrides.Match {
 // anyBlock stands for the blocks of an attribute in the answer to a probe.
 var anyBlock = &overrides.Match{Block: &overrides.Record{Kind: overrides.Block}}
 
-// ofProbe answers a program that asks whether an attribute has blocks. See caller.BlockProbe.
-func (d *Directory) ofProbe(attribute []byte) *overrides.Match {
+// forProbe answers a program that asks whether an attribute has blocks. See caller.BlockProbe.
+func (d *Directory) forProbe(attribute []byte) *overrides.Match {
 	isSingle := func(names []string) bool { return len(names) == 1 }
 	if slices.ContainsFunc(d.Table.BlockedAttributes()[string(attribute)], isSingle) {
 		return anyBlock
@@ -67,6 +67,6 @@ func (d *Directory) Revocation(key string) int64 {
 func (d *Directory) Attributes() map[string][][]string { return d.Table.BlockedAttributes() }
 
 func (d *Directory) Blocked(key []byte) bool {
-	match := d.ofRule(key)
+	match := d.forPolicyKey(key)
 	return match != nil && match.BlockAt(time.Now()) != nil
 }

@@ -226,7 +226,7 @@ func (s *Manager) OfKey(key string) []overrides.Record { return s.table.OfKey(ti
 // that denies it, or nil.
 func (s *Manager) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
 	now := time.Now()
-	all := s.directory.OfProgram([]byte(key))
+	all := s.directory.ForClientKey([]byte(key))
 	for said := all; said != nil; said = said.Wider {
 		if said.Block != nil && said.Block.IsActive(now) {
 			list = append(list, *said.Block)
