@@ -156,7 +156,7 @@ func (s *Server) handlePeerQueries() {
 	s.manager.HandleQueries(s.peers)
 	s.status.HandleQueries(s.peers)
 	s.history.HandleQueries(s.peers)
-	s.peers.HandleQuery(peer.QueryNotices, peerjson.Handler(eventqueue.MaxValues, s.notifier.Answer))
+	s.peers.HandleQuery(peer.QueryNotices, peerjson.Handler(eventqueue.MaxValues, s.notifier.HandleRequest))
 }
 
 func (s *Server) newPortalBackend() *portal.Backend {

@@ -27,7 +27,7 @@ func TestEachNoticeOnce(t *testing.T) {
 			w.in(time.Duration(w.random.IntN(180))*time.Second, func() {
 				for i := range 10 {
 					w.in(time.Duration(i)*3*time.Second, func() {
-						n, at := w.notice(key), w.live()[w.random.IntN(len(w.live()))]
+						n, at := w.newEvent(key), w.live()[w.random.IntN(len(w.live()))]
 						seen[n.ID().String()] = true
 						at.Add(w.now, n)
 						// a node that dies before takes the notice along, until another one has a
@@ -78,7 +78,7 @@ func TestRecovered(t *testing.T) {
 		w.room = func(string) bool { return !busy }
 		for i := range 20 {
 			w.in(time.Duration(i)*10*time.Second, func() {
-				n := w.notice(1)
+				n := w.newEvent(1)
 				n.Below = 80
 				w.live()[i%len(w.live())].Add(w.now, n)
 			})
@@ -109,7 +109,7 @@ func TestSlidingWindows(t *testing.T) {
 	began := w.now.Truncate(time.Hour).Add(time.Hour - time.Minute) // the next number begins in a minute
 	w.run(began.Sub(w.now))
 	for w.now.Before(began.Add(150 * time.Minute)) {
-		notice := w.notice(1)
+		notice := w.newEvent(1)
 		notice.Window, notice.Until = notice.Seen/time.Hour.Milliseconds(), w.now.Add(time.Hour).UnixMilli()
 		n.Add(w.now, notice)
 		w.run(10 * time.Second)
@@ -126,7 +126,7 @@ func TestLeave(t *testing.T) {
 	w.down = func() bool { return true }
 	w.run(10 * time.Second)
 	for key := range 20 {
-		a.Add(w.now, w.notice(key))
+		a.Add(w.now, w.newEvent(key))
 	}
 	for i, n := range []*simNode{a, b} {
 		n.Leave(w.now)
@@ -168,7 +168,7 @@ func TestSeveralStop(t *testing.T) {
 func TestDeliveredIsKeptLongEnough(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"a", 1}, w.random)
-	n := w.notice(1)
+	n := w.newEvent(1)
 	m.finish(w.now, n.ID(), w.now.Add(time.Hour).UnixMilli())
 	m.finish(w.now, n.ID(), w.now.Add(time.Minute).UnixMilli())
 	w.now = w.now.Add(59 * time.Minute)
@@ -189,13 +189,13 @@ func TestFailingWebhook(t *testing.T) {
 	given := 0
 	delivered := 0
 	for key := range 2 * maxPerTarget {
-		n := w.notice(key)
+		n := w.newEvent(key)
 		m.Add(w.now, n)
 		if dropped := m.counts["shop"]["dropped"]; dropped != uint64(max(key+1-maxPerTarget, 0)) {
 			t.Fatalf("after notice %d of a webhook %d are dropped", key, dropped)
 		}
 	}
-	other := w.notice(0)
+	other := w.newEvent(0)
 	other.Target = "other"
 	m.Add(w.now, other)
 	for began := w.now; w.now.Sub(began) < 25*time.Hour; w.now = w.now.Add(time.Minute) {
@@ -246,7 +246,7 @@ func TestLeaveTogether(t *testing.T) {
 	w.down = func() bool { return true }
 	w.run(10 * time.Second)
 	for key := range 20 {
-		[]*simNode{a, b}[key%2].Add(w.now, w.notice(key))
+		[]*simNode{a, b}[key%2].Add(w.now, w.newEvent(key))
 	}
 	w.run(10 * time.Second)
 	a.Leave(w.now)
@@ -273,7 +273,7 @@ func TestAllRestart(t *testing.T) {
 		w.run(10 * time.Second)
 		see := func() {
 			for key := range 20 {
-				n := w.notice(key)
+				n := w.newEvent(key)
 				n.Window, n.Until = 7, w.now.Truncate(24*time.Hour).Add(24*time.Hour).UnixMilli()
 				w.live()[w.random.IntN(len(w.live()))].Add(w.now, n)
 			}
@@ -326,7 +326,7 @@ func TestLateReturn(t *testing.T) {
 	w.run(10 * time.Second)
 	w.down = func() bool { return true }
 	for key := range 20 {
-		a.Add(w.now, w.notice(key))
+		a.Add(w.now, w.newEvent(key))
 	}
 	w.run(10 * time.Second)
 	saved := a.Save(w.now)
@@ -357,7 +357,7 @@ func TestLateReturn(t *testing.T) {
 func TestRecoveredBody(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
-	n := w.notice(1)
+	n := w.newEvent(1)
 	n.Trigger = Recovered
 	n.Max = 5
 	n.Used = 4

@@ -21,13 +21,13 @@ func sent(w *simulation, m *Machine, r Result, pause time.Duration) (sends int, 
 func TestAPauseOfTheReceiver(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
-	m.Add(w.now, w.notice(0))
+	m.Add(w.now, w.newEvent(0))
 	if n, _ := sent(w, m, Failed, time.Hour); n != 1 {
 		t.Fatalf("%d deliveries", n)
 	}
 	began := w.now
 	for ; w.now.Sub(began) < time.Hour; w.now = w.now.Add(time.Minute) {
-		m.Add(w.now, w.notice(int(w.now.Sub(began)/time.Minute)))
+		m.Add(w.now, w.newEvent(int(w.now.Sub(began)/time.Minute)))
 		if n, _ := sent(w, m, Failed, 0); n != 0 {
 			t.Fatalf("it is asked again after %v", w.now.Sub(began))
 		}
@@ -46,7 +46,7 @@ func TestAReceiverThatHasEnded(t *testing.T) {
 	m := New(Member{"n0", 1}, w.random)
 	sends, given := 0, 0
 	for key := range 10 {
-		m.Add(w.now, w.notice(key))
+		m.Add(w.now, w.newEvent(key))
 		n, g := sent(w, m, Gone, 0)
 		sends, given = sends+n, given+len(g)
 		w.now = w.now.Add(time.Hour)
@@ -55,7 +55,7 @@ func TestAReceiverThatHasEnded(t *testing.T) {
 		t.Errorf("%d deliveries, and %d notices given up", sends, given)
 	}
 	m.Reopen()
-	m.Add(w.now, w.notice(10))
+	m.Add(w.now, w.newEvent(10))
 	if n, g := sent(w, m, Delivered, 0); n != 1 || len(g) != 0 {
 		t.Errorf("after the policies were read again: %d deliveries, %v", n, g)
 	}
@@ -77,7 +77,7 @@ func TestAllHearOfAReceiverThatHasEnded(t *testing.T) {
 	sends, given := 0, 0
 	for i := range 600 {
 		if i%20 == 0 {
-			all[i/20%3].Add(w.now, w.notice(i))
+			all[i/20%3].Add(w.now, w.newEvent(i))
 		}
 		for _, m := range all {
 			work := m.Step(w.now)
@@ -109,7 +109,7 @@ func TestALongStop(t *testing.T) {
 	for _, stop := range []time.Duration{25 * time.Hour, 48 * time.Hour, 400 * 24 * time.Hour} {
 		w := newSimulation(t, 1)
 		m := New(Member{"n0", 1}, w.random)
-		m.Add(w.now, w.notice(0))
+		m.Add(w.now, w.newEvent(0))
 		saved := m.Save(w.now)
 		w.now = w.now.Add(stop)
 		m = New(Member{"n0", uint64(w.now.UnixNano())}, w.random)

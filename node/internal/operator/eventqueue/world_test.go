@@ -192,8 +192,8 @@ func (w *simulation) post(n *simNode, d Delivery) {
 	}
 }
 
-// notice returns a notice of a key that is denied now, with windows of a minute.
-func (w *simulation) notice(key int) Event {
+// newEvent returns a notice of a key that is denied now, with windows of a minute.
+func (w *simulation) newEvent(key int) Event {
 	n := Event{Policy: "shop", Target: "t", Trigger: "denied", Rule: "all", Key: fmt.Sprint("user=", key), Limit: "5/1m", Seen: w.now.UnixMilli()}
 	n.Window = n.Seen / 60_000
 	n.Until = (n.Window + 1) * 60_000

@@ -94,5 +94,5 @@ func (n *Notifier) giveUp(d *eventqueue.Delivery, why string) {
 		log.Error("webhook event dropped", "key", d.Key, "at", d.Trigger, "error", err)
 		return
 	}
-	n.sayGivenUp.Do(func() { log.Warn("undelivered webhook events written to file", "file", n.undelivered.Path()) })
+	n.undeliveredLog.Do(func() { log.Warn("undelivered webhook events written to file", "file", n.undelivered.Path()) })
 }

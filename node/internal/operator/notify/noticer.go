@@ -67,27 +67,27 @@ type Node interface {
 
 // A Notifier sends the notices of one node.
 type Notifier struct {
-	c           Config
-	node        Node
-	view        func() *members.View
-	sender      *webhook.Sender
-	undelivered *webhook.Undelivered // nil: there is no directory for it
-	sayGivenUp  rate.Sometimes       // for the log, which names the file of undelivered notices
-	path        string               // of the file of notices; "": they are not saved
-	saver       *saver.Saver         // nil until start, and without a path
-	written     uint64               // the changes of the machine that are in the file; only the saver uses it
+	c              Config
+	node           Node
+	view           func() *members.View
+	sender         *webhook.Sender
+	undelivered    *webhook.Undelivered // nil: there is no directory for it
+	undeliveredLog rate.Sometimes       // for the log, which names the file of undelivered notices
+	path           string               // of the file of notices; "": they are not saved
+	saver          *saver.Saver         // nil until start, and without a path
+	written        uint64               // the changes of the machine that are in the file; only the saver uses it
 
 	watch atomic.Pointer[Watcher]
 
 	// Only run uses these.
-	known []*policy.Policy // that watch was made of
-	seen  *members.View    // that the machine knows
+	lastPolicies []*policy.Policy // that watch was made of
+	lastView     *members.View    // that the machine knows
 
 	mu      sync.Mutex // protects the following fields
 	machine *eventqueue.Machine
 	faults  faults
 
-	again   chan struct{} // has a value when a step is due at once
+	wake    chan struct{} // has a value when a step is due at once
 	tasks   sync.WaitGroup
 	sending context.Context // of tasks
 	cancel  context.CancelFunc
@@ -99,8 +99,8 @@ type Notifier struct {
 func New(c Config) *Notifier {
 	n := &Notifier{
 		c: c, sender: webhook.NewSender(c.Private),
-		machine:    eventqueue.New(c.Self, rand.New(rand.NewPCG(c.Self.StartID, rand.Uint64()))),
-		sayGivenUp: rate.Sometimes{Interval: time.Minute}, again: make(chan struct{}, 1), ended: make(chan struct{}),
+		machine:        eventqueue.New(c.Self, rand.New(rand.NewPCG(c.Self.StartID, rand.Uint64()))),
+		undeliveredLog: rate.Sometimes{Interval: time.Minute}, wake: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	n.sending, n.cancel = context.WithCancel(context.Background())
 	if c.Data != "" {
@@ -113,7 +113,7 @@ func New(c Config) *Notifier {
 // Start begins to look. view has the members.
 func (n *Notifier) Start(of Node, view func() *members.View) {
 	n.node, n.view = of, view
-	n.follow()
+	n.refresh()
 	n.running.Go(n.run)
 	if n.path != "" {
 		n.saver = saver.Start("notices", saveInterval, n.save, n.c.Log)
@@ -132,34 +132,34 @@ func (n *Notifier) run() {
 		case <-n.ended:
 			return
 		case <-tick.C:
-		case <-n.again:
+		case <-n.wake:
 		}
 		now := time.Now()
-		n.follow()
+		n.refresh()
 		if now.Sub(polled) >= faultPollInterval {
 			polled = now
-			n.lookForFaults(now)
+			n.pollFaults(now)
 		}
-		n.takeIn(now, n.watch.Load())
+		n.enqueueObserved(now, n.watch.Load())
 		n.step()
 	}
 }
 
-// follow takes in which policies and members there are now.
-func (n *Notifier) follow() {
-	if all := n.c.Policies.All(); !slices.Equal(all, n.known) || n.known == nil {
-		n.known = slices.Clone(all)
-		n.takeIn(time.Now(), n.watch.Swap(newWatcher(all)))
+// refresh takes in which policies and members there are now.
+func (n *Notifier) refresh() {
+	if all := n.c.Policies.All(); !slices.Equal(all, n.lastPolicies) || n.lastPolicies == nil {
+		n.lastPolicies = slices.Clone(all)
+		n.enqueueObserved(time.Now(), n.watch.Swap(newWatcher(all)))
 		n.checkSecrets(all)
 		n.mu.Lock()
 		n.machine.Reopen()
 		n.mu.Unlock()
 	}
 	v := n.view()
-	if v == n.seen {
+	if v == n.lastView {
 		return
 	}
-	n.seen = v
+	n.lastView = v
 	var others []eventqueue.Member
 	for _, m := range v.Members {
 		if m.Name != v.Self && m.Live() && !m.Leaving && !m.Unreached {
@@ -171,8 +171,8 @@ func (n *Notifier) follow() {
 	n.machine.SetMembers(time.Now(), others)
 }
 
-// takeIn makes notices of what a watcher has seen.
-func (n *Notifier) takeIn(now time.Time, w *Watcher) {
+// enqueueObserved makes notices of what a watcher has seen.
+func (n *Notifier) enqueueObserved(now time.Time, w *Watcher) {
 	if w == nil {
 		return
 	}
@@ -188,15 +188,15 @@ func (n *Notifier) takeIn(now time.Time, w *Watcher) {
 	}
 }
 
-func (n *Notifier) lookForFaults(now time.Time) {
+func (n *Notifier) pollFaults(now time.Time) {
 	obstacles := n.node.Obstacles()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	list := n.faults.poll(now, n.seen, obstacles)
+	list := n.faults.poll(now, n.lastView, obstacles)
 	if text := n.c.CertificateWarning(now); text != "" {
 		list = append(list, eventqueue.Event{Key: n.c.Self.Name, Instance: n.c.Self.StartID, Rule: "certificate", Text: text})
 	}
-	for _, p := range n.known {
+	for _, p := range n.lastPolicies {
 		for _, to := range p.Notify() {
 			if !to.NodeFault {
 				continue
@@ -223,7 +223,7 @@ func (n *Notifier) step() {
 	work := n.machine.Step(time.Now())
 	n.mu.Unlock()
 	for _, a := range work.Calls {
-		n.tasks.Go(func() { n.ask(a) })
+		n.tasks.Go(func() { n.call(a) })
 	}
 	for _, d := range work.Sends {
 		n.tasks.Go(func() { n.deliver(d) })
@@ -239,13 +239,13 @@ func (n *Notifier) step() {
 // stepSoon makes run call step.
 func (n *Notifier) stepSoon() {
 	select {
-	case n.again <- struct{}{}:
+	case n.wake <- struct{}{}:
 	default:
 	}
 }
 
-// ask asks another member.
-func (n *Notifier) ask(a eventqueue.Call) {
+// call asks another member.
+func (n *Notifier) call(a eventqueue.Call) {
 	reply := &eventqueue.Response{}
 	if err := peerjson.Client(n.node.Ask).Query(n.sending, a.To, peer.QueryNotices, a.Request, reply, eventqueue.MaxValues); err != nil {
 		reply = nil
@@ -259,8 +259,8 @@ func (n *Notifier) ask(a eventqueue.Call) {
 	}
 }
 
-// Answer answers another member.
-func (n *Notifier) Answer(_ peer.Member, q *eventqueue.Request) (eventqueue.Response, error) {
+// HandleRequest answers another member.
+func (n *Notifier) HandleRequest(_ peer.Member, q *eventqueue.Request) (eventqueue.Response, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	reply := n.machine.HandleRequest(time.Now(), q)
@@ -309,7 +309,7 @@ func (n *Notifier) recovered(list []eventqueue.Delivery) (used []uint32, recover
 func (n *Notifier) Stop(leave context.Context) {
 	close(n.ended)
 	n.running.Wait()
-	n.takeIn(time.Now(), n.watch.Swap(nil))
+	n.enqueueObserved(time.Now(), n.watch.Swap(nil))
 	most := maxHandoffWait
 	if end, ok := leave.Deadline(); ok {
 		most = min(most, time.Until(end)/4)
