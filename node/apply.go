@@ -26,11 +26,11 @@ func (lp *loop) apply(effects []hold.Effect) {
 			lp.endFreeze(e.Partition)
 		case hold.StopHolding:
 			lp.stopHolding(e)
-		case hold.StoreCopies:
-			lp.storeCopies(e.Copies)
-		case hold.CopiesStored:
-			last := e.Copies.List[e.Copies.Sent-1]
-			lp.fullCopyAcked = lp.fullCopyAcked || last.Whole() || e.Copies.Sent < len(e.Copies.List)
+		case hold.StoreBatch:
+			lp.storeCopies(e.Batch)
+		case hold.BatchAcknowledged:
+			last := e.Batch.List[e.Batch.Sent-1]
+			lp.fullCopyAcked = lp.fullCopyAcked || last.IsFull() || e.Batch.Sent < len(e.Batch.List)
 		case hold.MergeReturn:
 			for _, lines := range lp.prepared {
 				lp.table.Partition(e.Partition).Merge(lines)
@@ -89,9 +89,9 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 	lp.endFreeze(e.Partition)
 	lp.figures.HeldBecause[e.Reason.String()]++
 	switch known := e.Previous.Known(); {
-	case e.Reason == hold.ReasonClaimedWithCopy && !known:
+	case e.Reason == hold.ReasonClaimedWithReplica && !known:
 		lp.figures.Restarted++
-	case e.Reason == hold.ReasonClaimedWithoutCopy:
+	case e.Reason == hold.ReasonClaimedWithoutReplica:
 		lp.figures.Resets["crash"]++
 	}
 	lp.events.claims[claimKey{e.Reason, e.Previous.Holder}]++

@@ -57,7 +57,7 @@ func onLoopback() *testNetwork {
 	timers.HandoffResend = usual.HandoffResend
 	timers.RefusedPause = usual.RefusedPause
 	timers.RebalanceEvery = usual.RebalanceEvery
-	timers.BackupEvery = usual.BackupEvery
+	timers.ReplicateEvery = usual.ReplicateEvery
 	timers.AnnounceEvery = usual.AnnounceEvery
 	timing := fastGossip
 	timing.ProbeInterval = 2 * testTimeout

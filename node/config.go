@@ -109,8 +109,8 @@ func (c *Config) fill() error {
 		return fmt.Errorf("node: start ID is required")
 	case c.Gossip == nil || c.Pipe == nil:
 		return fmt.Errorf("node: gossip and peer connections are required")
-	case c.Copies < 0 || c.Copies > hold.MaxCopies:
-		return fmt.Errorf("node: replicas %d: want 1 to %d", c.Copies, hold.MaxCopies)
+	case c.Copies < 0 || c.Copies > hold.MaxReplicas:
+		return fmt.Errorf("node: replicas %d: want 1 to %d", c.Copies, hold.MaxReplicas)
 	case c.MaxLines < 0:
 		return fmt.Errorf("node: max-counters %d: must not be negative", c.MaxLines)
 	}

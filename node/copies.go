@@ -35,13 +35,13 @@ type copies struct {
 
 // exportedChanges are the changes k of a message.
 type exportedChanges struct {
-	in *hold.Copies
+	in *hold.ReplicaBatch
 	k  int
 }
 
 // sendCopies exports the lines of a message, and sends it. If not all of them fit, Sent says how
 // many did.
-func (lp *loop) sendCopies(to string, m *hold.Copies) {
+func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
 	if m.Lines == nil {
 		m.Lines = new(table.Packed)
 	}
@@ -50,10 +50,10 @@ func (lp *loop) sendCopies(to string, m *hold.Copies) {
 	room := max(copiesSize-lp.copies.exported, leastCopiesSize)
 	for k := range m.List {
 		c := &m.List[k]
-		if c.Whole() {
+		if c.IsFull() {
 			part := lp.table.Partition(c.Partition())
 			export := part.Snapshot
-			if !c.Beside {
+			if !c.KeepDirty {
 				export = part.ExportAll
 			}
 			lines := export(now, false)
@@ -74,7 +74,7 @@ func (lp *loop) sendCopies(to string, m *hold.Copies) {
 
 // addChanges adds the changes k to a message. If the message for another replica has them already,
 // it copies them: an export takes the marks away.
-func (lp *loop) addChanges(m *hold.Copies, k int) (seq uint64) {
+func (lp *loop) addChanges(m *hold.ReplicaBatch, k int) (seq uint64) {
 	p := m.List[k].Partition()
 	if x := lp.copies.changes[p]; x.in != nil {
 		control.PackedIn(m).AddBytes(control.PackedIn(x.in).Bytes(x.k))
@@ -87,7 +87,7 @@ func (lp *loop) addChanges(m *hold.Copies, k int) (seq uint64) {
 // handleCopies stores lines of other holders, and tells the machine. It stores changes of a copy
 // that this node has at once. All others it only prepares, because the machine decides what becomes
 // of them.
-func (lp *loop) handleCopies(it *control.Delivery, m *hold.Copies) {
+func (lp *loop) handleCopies(it *control.Delivery, m *hold.ReplicaBatch) {
 	pauses := lp.figures.Pauses
 	lp.tickIfDue()
 	if lp.figures.Pauses != pauses {
@@ -97,7 +97,7 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.Copies) {
 	for k := range m.List {
 		c := &m.List[k]
 		var pr *table.Prepared
-		if !lp.machine.ExtendsCopy(it.From, it.StartID, c) || !packed.Apply(k, lp.table.Partition(c.Partition()), c.Seq, now) {
+		if !lp.machine.ExtendsReplica(it.From, it.StartID, c) || !packed.Apply(k, lp.table.Partition(c.Partition()), c.Seq, now) {
 			var err error
 			pr, err = lp.prepareCopy(it, m, k)
 			if err != nil {
@@ -108,19 +108,19 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.Copies) {
 		lp.prepared = append(lp.prepared, pr)
 	}
 	lp.deliver(it, true)
-	lp.inbox.RecycleCopies(m)
+	lp.inbox.RecycleBatch(m)
 }
 
 // prepareCopy returns the lines k of a message prepared, or nil if it has stored them.
-func (lp *loop) prepareCopy(it *control.Delivery, m *hold.Copies, k int) (*table.Prepared, error) {
+func (lp *loop) prepareCopy(it *control.Delivery, m *hold.ReplicaBatch, k int) (*table.Prepared, error) {
 	c, lines := &m.List[k], &lp.copies.lines
 	if err := control.PackedIn(m).ReadInto(lines, k); err != nil {
 		return nil, err
 	}
-	if lines.Seq != c.Seq || (c.Whole() && !lines.Full) {
+	if lines.Seq != c.Seq || (c.IsFull() && !lines.Full) {
 		return nil, fmt.Errorf("replica of partition %d: %w", c.Partition(), table.ErrBadExport)
 	}
-	if lines.Full || !lp.machine.ExtendsCopy(it.From, it.StartID, c) {
+	if lines.Full || !lp.machine.ExtendsReplica(it.From, it.StartID, c) {
 		pr := new(table.Prepared)
 		return pr, lp.prepare(pr, it.From, c.Partition(), lines)
 	}
@@ -131,11 +131,11 @@ func (lp *loop) prepareCopy(it *control.Delivery, m *hold.Copies, k int) (*table
 }
 
 // storeCopies stores the lines that handleCopies has only prepared.
-func (lp *loop) storeCopies(m *hold.Copies) {
+func (lp *loop) storeCopies(m *hold.ReplicaBatch) {
 	for k, pr := range lp.prepared {
 		switch c := &m.List[k]; {
 		case pr == nil || c.Ignored:
-		case c.Whole():
+		case c.IsFull():
 			lp.table.Partition(c.Partition()).Replace(pr)
 		default:
 			lp.table.Partition(c.Partition()).Apply(pr)
@@ -146,9 +146,9 @@ func (lp *loop) storeCopies(m *hold.Copies) {
 // resend marks lines that may be lost as changed. So the next message has them again.
 func (lp *loop) resend(e hold.Unacknowledged) {
 	lines := new(table.Export)
-	if e.Copies == nil {
+	if e.Batch == nil {
 		lines = control.LinesIn(e.Handoff)
-	} else if err := control.PackedIn(e.Copies).ReadInto(lines, e.Index); err != nil {
+	} else if err := control.PackedIn(e.Batch).ReadInto(lines, e.Index); err != nil {
 		return
 	}
 	if lines != nil {

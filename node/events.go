@@ -39,11 +39,11 @@ var claimTexts = [...]struct {
 	level slog.Level
 	text  string
 }{
-	hold.ReasonBegan:              {slog.LevelInfo, "initialized new partitions"},
-	hold.ReasonHandedOver:         {slog.LevelInfo, "received partitions by handoff"},
-	hold.ReasonClaimedWithCopy:    {slog.LevelWarn, "failover: restored partitions from replicas"},
-	hold.ReasonClaimedWithoutCopy: {slog.LevelWarn, "failover: no replica, counters lost"},
-	hold.ReasonResumed:            {slog.LevelInfo, "resumed partitions"},
+	hold.ReasonBegan:                 {slog.LevelInfo, "initialized new partitions"},
+	hold.ReasonHandedOver:            {slog.LevelInfo, "received partitions by handoff"},
+	hold.ReasonClaimedWithReplica:    {slog.LevelWarn, "failover: restored partitions from replicas"},
+	hold.ReasonClaimedWithoutReplica: {slog.LevelWarn, "failover: no replica, counters lost"},
+	hold.ReasonResumed:               {slog.LevelInfo, "resumed partitions"},
 }
 
 // logEvents logs the summary, and starts a new one.
@@ -55,7 +55,7 @@ func (lp *loop) logEvents() {
 	}
 	for _, c := range slices.SortedFunc(maps.Keys(s.claims), func(a, b claimKey) int { return cmp.Compare(a.why, b.why) }) {
 		t := claimTexts[c.why]
-		if c.why == hold.ReasonClaimedWithCopy && c.holder == "" {
+		if c.why == hold.ReasonClaimedWithReplica && c.holder == "" {
 			t.level, t.text = slog.LevelInfo, "restored partitions after a full cluster restart"
 		}
 		args := []any{"partitions", s.claims[c], "holds", holds}

@@ -98,7 +98,7 @@ func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 		e.State = x.State.String()
 		e.Unsure = x.Unsure
 		e.Backup = x.Replica
-		e.Pending = x.BackupPending
+		e.Pending = x.UnderReplicated
 	}
 	e.Leases = n.explainLeases(hash.Key)
 	if rt.claimedAt != 0 {

@@ -14,7 +14,7 @@ func (lp *loop) sendMessage(s *hold.Send) {
 		lp.notices.runInLoop(func(lp *loop) { lp.sendReturn(s.To, m) })
 	case *hold.Handoff:
 		lp.sendHandoff(s.To, m)
-	case *hold.Copies:
+	case *hold.ReplicaBatch:
 		lp.sendCopies(s.To, m)
 	default:
 		lp.post(s.To, m)
@@ -49,7 +49,7 @@ func (lp *loop) sendReturn(to string, m *hold.Return) {
 // continueBackUp sends further full copies as soon as some have arrived. The machine sends only a
 // few at a time, and a new member needs all.
 func (lp *loop) continueBackUp() {
-	if lp.fullCopyAcked && lp.pulse.now()-lp.lastBackup >= lp.cfg.Timers.BackupEvery/fullCopiesPerBackup {
+	if lp.fullCopyAcked && lp.pulse.now()-lp.lastBackup >= lp.cfg.Timers.ReplicateEvery/fullCopiesPerBackup {
 		lp.backUp()
 	}
 }
@@ -58,7 +58,7 @@ func (lp *loop) continueBackUp() {
 func (lp *loop) backUp() {
 	lp.fullCopyAcked, lp.lastBackup, lp.copies.exported, lp.copies.at = false, lp.pulse.now(), 0, lp.clock.Now()
 	clear(lp.copies.changes[:])
-	lp.step(hold.BackupDue{Seq: lp.changes})
+	lp.step(hold.ReplicationDue{Seq: lp.changes})
 }
 
 // changes returns the count of changes of a partition.

@@ -107,7 +107,7 @@ func (lp *loop) run() {
 	t := &lp.cfg.Timers
 	tick := time.NewTicker(t.Tick)
 	defer tick.Stop()
-	backup := time.NewTicker(t.BackupEvery)
+	backup := time.NewTicker(t.ReplicateEvery)
 	defer backup.Stop()
 	timers := time.NewTimer(time.Hour)
 	defer timers.Stop()
@@ -121,7 +121,7 @@ func (lp *loop) run() {
 				backup.Reset(logEvery)
 			} else {
 				lp.backUp()
-				backup.Reset(t.BackupEvery)
+				backup.Reset(t.ReplicateEvery)
 			}
 		}
 		if !armed && (lp.fullCopyAcked || lp.machine.HasTimers()) {

@@ -21,7 +21,7 @@ const moveGap = 10 * time.Second
 func (m *Move) next(came map[claimKey]int, now time.Time) *Move {
 	from := map[string]int{}
 	for c, count := range came {
-		if c.holder != "" && (c.why == hold.ReasonHandedOver || c.why == hold.ReasonClaimedWithCopy || c.why == hold.ReasonClaimedWithoutCopy) {
+		if c.holder != "" && (c.why == hold.ReasonHandedOver || c.why == hold.ReasonClaimedWithReplica || c.why == hold.ReasonClaimedWithoutReplica) {
 			from[c.holder] += count
 		}
 	}

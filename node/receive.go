@@ -95,7 +95,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		lp.deliver(it, true)
 	case *control.Forget:
 		lp.forget(m.Name, m.StartID, byOther)
-	case *hold.Copies:
+	case *hold.ReplicaBatch:
 		lp.handleCopies(it, m)
 	default:
 		// The lines are prepared first, because that may fail. Once the machine has decided to

@@ -22,9 +22,9 @@ func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
 		took := make(chan string)
 		a.notices.runInLoop(func(lp *loop) {
 			for p := range ring.Partitions {
-				base := lp.machine.CopyVersion(p)
+				base := lp.machine.ReplicaVersion(p)
 				h, state := lp.machine.Hold(p)
-				if state != hold.StateCopy || base.StartID != h.StartID {
+				if state != hold.StateReplica || base.StartID != h.StartID {
 					continue
 				}
 				m := &hold.Handoff{PartitionID: hold.PartitionID(p), SenderHold: h, Hold: hold.Hold{Epoch: h.Epoch + 101, StartID: a.start, Holder: "a"},

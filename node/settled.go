@@ -25,7 +25,7 @@ type CopyReport struct {
 func (n *Node) CopyReport() *CopyReport {
 	stats := n.Stats()
 	counts := stats.Counts
-	r := &CopyReport{Pending: counts.BackupPending, Unheld: stats.Unheld}
+	r := &CopyReport{Pending: counts.UnderReplicated, Unheld: stats.Unheld}
 	if n.cfg.NoBackups {
 		r.Pending = counts.Held
 	}

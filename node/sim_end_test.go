@@ -122,7 +122,7 @@ func (s *sim) partitionOf(why string) int {
 	}
 	for _, x := range s.live() {
 		for p := range ring.Partitions {
-			if e, _ := x.explainPartition(p); e.BackupPending {
+			if e, _ := x.explainPartition(p); e.UnderReplicated {
 				return p
 			}
 		}

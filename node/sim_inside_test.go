@@ -12,7 +12,7 @@ func (x *simNode) holds(p int) bool { return x.routes[p].Load().here() }
 // withoutCopy returns how many partitions of this node have no full copy on another member.
 func (x *simNode) withoutCopy() int {
 	c := make(chan int, 1)
-	x.notices.runInLoop(func(lp *loop) { c <- lp.machine.Counts().BackupPending })
+	x.notices.runInLoop(func(lp *loop) { c <- lp.machine.Counts().UnderReplicated })
 	select {
 	case n := <-c:
 		return n

@@ -117,7 +117,7 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 		switch e := e.(type) {
 		case hold.Tick:
 			cost += costOfTick
-		case hold.BackupDue:
+		case hold.ReplicationDue:
 			cost += costOfTick
 		case hold.ViewChanged:
 			cost += costOfView
@@ -155,9 +155,9 @@ func (l *simLarge) costOfLines(m hold.Message, room int) time.Duration {
 	defer l.mu.Unlock()
 	lines := 0
 	switch m := m.(type) {
-	case *hold.Copies:
+	case *hold.ReplicaBatch:
 		for i := range m.List {
-			if m.List[i].Whole() {
+			if m.List[i].IsFull() {
 				lines += chargedLines
 			}
 		}

@@ -52,7 +52,7 @@ func (lp *loop) restore() {
 func (n *Node) versions() (list []hold.Version) {
 	n.inLoop(forever, func(lp *loop) {
 		for p := range ring.Partitions {
-			list = append(list, lp.machine.CopyVersion(p))
+			list = append(list, lp.machine.ReplicaVersion(p))
 		}
 	})
 	return list

@@ -155,7 +155,7 @@ func (lp *loop) publishFigures() {
 	if lp.Phase() == Serving {
 		s.Unheld = lp.machine.Unheld()
 	}
-	_, s.BackupLag = lp.machine.BackupLag(lp.changes)
+	_, s.BackupLag = lp.machine.ReplicationLag(lp.changes)
 	s.Whole = len(lp.wholeCluster.members)
 	s.Visible = s.Whole
 	if x := lp.split.Load(); x != nil {

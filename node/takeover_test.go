@@ -45,8 +45,8 @@ func waitCopied(t *testing.T, nodes ...*testNode) {
 			done := make(chan bool)
 			n.notices.runInLoop(func(lp *loop) {
 				lp.backUp()
-				behind, _ := lp.machine.BackupLag(lp.changes)
-				done <- behind+lp.machine.Counts().BackupPending == 0
+				behind, _ := lp.machine.ReplicationLag(lp.changes)
+				done <- behind+lp.machine.Counts().UnderReplicated == 0
 			})
 			if !<-done {
 				return false

@@ -91,7 +91,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 	c := &s.Counts
 	to.metric("partitions_held", "Partitions that this node holds and therefore decides checks for.", s.Held)
 	to.metric("partitions", "Partitions on this node, by state: held, copy (a replica), frozen (handoff in progress), returning (another member took over and has not yet received all hits) or unsure (held, but being confirmed with other members after a stall).",
-		map[string]int{"held": c.Held, "copy": c.Copies, "frozen": c.Frozen, "returning": c.Returning, "unsure": c.Unsure}, "state")
+		map[string]int{"held": c.Held, "copy": c.Replicas, "frozen": c.Frozen, "returning": c.Returning, "unsure": c.Unsure}, "state")
 	to.metric("partitions_away", "Partitions whose home is this node but that another member still holds.", c.HomeNotHeld)
 	to.metric("partitions_unheld", "Partitions that have no holder, as far as this node knows. failure_mode decides their checks until a member takes them over.", s.Unheld)
 	to.metric("partitions_opened_total", "Partitions that this node started to hold, by reason: began (new), handed (handoff), copied (failover to a replica), reset (failover without a replica) or resumed (kept after a stall).", s.HeldBecause, "why")
@@ -102,7 +102,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("longest_freeze_seconds", "Longest time that a partition was frozen, during a handoff or after a stall.", s.LongestFreeze)
 	to.metric("returns_merged_total", "Messages with hits from a partition's former holder that this node merged.", s.Merges)
 	to.metric("histories_folded_total", "Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
-	to.metric("backup_pending", "Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now.", c.BackupPending)
+	to.metric("backup_pending", "Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now.", c.UnderReplicated)
 	to.metric("backup_lag_seconds", "Replication lag: the age of the oldest change that no other member has acknowledged.", s.BackupLag)
 	to.metric("lines_sent_total", "Counters sent to other members for replication, in handoffs, or to a new holder after a failover.", s.LinesSent)
 	to.metric("wakes_total", "Stalls of this node that exceeded its timeouts. After each, it confirmed its partitions with the other members before it decided checks again.", s.Pauses)

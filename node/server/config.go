@@ -255,8 +255,8 @@ func (c *Config) checkBounds() error {
 		return configError("usage-keys %d: want %d to %d", c.UsageKeys, usagehistory.DayKeys, usagehistory.MaxDayKeys)
 	case !(c.Patience >= minPatience && c.Patience <= maxPatience): // written so that it refuses NaN too
 		return configError("patience %v: want %v to %v", c.Patience, minPatience, maxPatience)
-	case c.Copies < 0 || c.Copies > hold.MaxCopies:
-		return configError("replicas %d: want 0 to %d", c.Copies, hold.MaxCopies)
+	case c.Copies < 0 || c.Copies > hold.MaxReplicas:
+		return configError("replicas %d: want 0 to %d", c.Copies, hold.MaxReplicas)
 	case !members.ValidZone(c.Zone):
 		return configError("zone %.40q: want up to %d letters, digits, dots, dashes and underscores, starting with a letter or digit", c.Zone, members.MaxZone)
 	case c.RESP && c.NoNetwork:

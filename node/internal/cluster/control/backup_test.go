@@ -8,38 +8,38 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-var backupMessages = []testMessage{
-	{DropCopy, map[string]hold.Message{
-		"drop": &hold.DropCopy{PartitionID: 7, Hold: holdOf1, Seq: 70001, LastBackup: 6, Replica: "node-2"},
+var replicationMessages = []testMessage{
+	{KindDropReplica, map[string]hold.Message{
+		"drop": &hold.DropReplica{PartitionID: 7, Hold: holdOf1, Seq: 70001, LastBatch: 6, Replica: "node-2"},
 	}, func(r random, p hold.PartitionID) hold.Message {
-		return &hold.DropCopy{PartitionID: p, Hold: r.hold(), Seq: r.number(), LastBackup: r.number(), Replica: r.name()}
+		return &hold.DropReplica{PartitionID: p, Hold: r.hold(), Seq: r.number(), LastBatch: r.number(), Replica: r.name()}
 	}},
-	{Copies, map[string]hold.Message{"copies": releasedCopies()}, func(r random, _ hold.PartitionID) hold.Message {
+	{KindReplicaBatch, map[string]hold.Message{"copies": releasedBatch()}, func(r random, _ hold.PartitionID) hold.Message {
 		lines := new(table.Packed)
-		m := &hold.Copies{Number: r.number(), Sent: 1 + r.IntN(4), Lines: lines}
+		m := &hold.ReplicaBatch{Number: r.number(), Sent: 1 + r.IntN(4), Lines: lines}
 		for range m.Sent {
 			lines.Add(&table.Export{Generations: []table.GenerationExport{r.history(r.IntN(3))}})
 			m.List = append(m.List, hold.Copy{PartitionID: r.partition(), Epoch: r.number(), BaseEpoch: r.number(), BaseSeq: r.number(), Seq: r.number()})
 		}
 		return m
 	}},
-	{CopiesReply, map[string]hold.Message{
-		"copies-reply":                &hold.CopiesReply{Number: 5},
-		"copies-reply with a refusal": &hold.CopiesReply{Number: 5, Refused: []hold.RefusedCopy{{PartitionID: 7, Hold: holdOf2, Result: hold.StoreNoBase}}},
+	{KindReplicaBatchReply, map[string]hold.Message{
+		"copies-reply":                &hold.ReplicaBatchReply{Number: 5},
+		"copies-reply with a refusal": &hold.ReplicaBatchReply{Number: 5, Refused: []hold.RefusedUpdate{{PartitionID: 7, Hold: holdOf2, Result: hold.StoreNoBase}}},
 	}, func(r random, _ hold.PartitionID) hold.Message {
-		m := &hold.CopiesReply{Number: r.number()}
+		m := &hold.ReplicaBatchReply{Number: r.number()}
 		for range r.IntN(3) {
-			m.Refused = append(m.Refused, hold.RefusedCopy{PartitionID: r.partition(), Hold: r.hold(), Result: hold.StoreSuperseded + hold.StoreResult(r.IntN(4))})
+			m.Refused = append(m.Refused, hold.RefusedUpdate{PartitionID: r.partition(), Hold: r.hold(), Result: hold.StoreSuperseded + hold.StoreResult(r.IntN(4))})
 		}
 		return m
 	}},
 }
 
-func releasedCopies() *hold.Copies {
+func releasedBatch() *hold.ReplicaBatch {
 	lines := new(table.Packed)
 	lines.Reset(1 << 50)
 	lines.Add(releasedLines())
-	return &hold.Copies{
+	return &hold.ReplicaBatch{
 		Number: 5, Sent: 1, Lines: lines,
 		List: []hold.Copy{{PartitionID: 7, Epoch: 301, BaseEpoch: 300, BaseSeq: 70000, Seq: 70001}},
 	}

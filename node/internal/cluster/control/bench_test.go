@@ -17,7 +17,7 @@ func answers() []hold.Message {
 	for p := range partitions {
 		h := hold.Hold{Epoch: 300, StartID: 1763780000123456789, Holder: "node-1"}
 		all = append(all, &hold.ClaimReply{PartitionID: hold.PartitionID(p), Round: uint64(p), Verdict: hold.VerdictPromise, Hold: h, Floor: 300,
-			Copy: hold.Version{Epoch: 300, StartID: h.StartID, Seq: 12345}, Replica: "node-2"})
+			Version: hold.Version{Epoch: 300, StartID: h.StartID, Seq: 12345}, Replica: "node-2"})
 	}
 	return all
 }

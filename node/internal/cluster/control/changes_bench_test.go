@@ -45,7 +45,7 @@ func BenchmarkChanges(b *testing.B) {
 			}
 			var packet []byte
 			packed := new(table.Packed)
-			msg := &hold.Copies{Lines: packed}
+			msg := &hold.ReplicaBatch{Lines: packed}
 			turn := 0
 			b.ReportAllocs()
 			b.ResetTimer()
@@ -71,13 +71,13 @@ func BenchmarkChanges(b *testing.B) {
 				if err := in.Deliver(n1, packet); err != nil {
 					b.Fatal(err)
 				}
-				got := in.Take()[0].Message.(*hold.Copies)
+				got := in.Take()[0].Message.(*hold.ReplicaBatch)
 				for k := range got.List {
 					if !PackedIn(got).Apply(k, to.Partition(k), got.List[k].Seq, now+1000) {
 						b.Fatal("changes of one history take the general way")
 					}
 				}
-				in.RecycleCopies(got)
+				in.RecycleBatch(got)
 			}
 		})
 	}

@@ -11,17 +11,17 @@ var claimMessages = []testMessage{
 		return &hold.ClaimRequest{PartitionID: p, Round: r.Uint64(), Target: r.hold(), InFlight: r.bool(), Epoch: r.number()}
 	}},
 	{ClaimReply, map[string]hold.Message{
-		"answer": &hold.ClaimReply{PartitionID: 4092, Round: 12, Verdict: hold.VerdictPromise, Hold: holdOf1, Floor: 299, Copy: copyOf1, Claimer: "node-2", Replica: "node-1"},
+		"answer": &hold.ClaimReply{PartitionID: 4092, Round: 12, Verdict: hold.VerdictPromise, Hold: holdOf1, Floor: 299, Version: versionOf1, Claimer: "node-2", Replica: "node-1"},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		return &hold.ClaimReply{PartitionID: p, Round: r.Uint64(), Verdict: hold.Verdict(1 + r.IntN(int(hold.VerdictPromise))), Hold: r.hold(), Floor: r.number(),
-			Copy: r.version(), Claimer: r.name(), Replica: r.name()}
+			Version: r.version(), Claimer: r.name(), Replica: r.name()}
 	}},
 	{Nominate, map[string]hold.Message{
-		"nominate": &hold.Nominate{PartitionID: 7, Target: holdOf1, PromisedEpoch: 301, Epoch: 302, RoundTrip: 1500000, StaleCopies: []string{"node-3", "node-1"}},
+		"nominate": &hold.Nominate{PartitionID: 7, Target: holdOf1, PromisedEpoch: 301, Epoch: 302, RoundTrip: 1500000, StaleReplicas: []string{"node-3", "node-1"}},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.Nominate{PartitionID: p, Target: r.hold(), PromisedEpoch: r.number(), Epoch: r.number(), RoundTrip: r.duration()}
 		for range r.IntN(4) {
-			m.StaleCopies = append(m.StaleCopies, r.name())
+			m.StaleReplicas = append(m.StaleReplicas, r.name())
 		}
 		return m
 	}},

@@ -13,21 +13,21 @@ import (
 // lines stay bytes until the loop stores them.
 
 const (
-	// leastCopy and leastRefusal are the least numbers of bytes that an entry of the two lists takes.
-	leastCopy    = 2 + 5
-	leastRefusal = 2 + 1 + 8 + 1 + 1
+	// minUpdateSize and leastRefusal are the least numbers of bytes that an entry of the two lists takes.
+	minUpdateSize  = 2 + 5
+	minRefusalSize = 2 + 1 + 8 + 1 + 1
 	// keepPacked is the capacity, in bytes, up to which the memory of a Copies is kept.
 	keepPacked = 2 << 20
 )
 
-func copiesFields(f *fields, x *hold.Copies) {
+func batchFields(f *fields, x *hold.ReplicaBatch) {
 	lines := PackedIn(x)
 	at, n := uint64(lines.At()), uint64(x.Sent)
 	f.number(&x.Number)
 	f.number(&at)
 	f.number(&n)
 	if f.mode == reading {
-		if n == 0 || n > uint64(f.partitions) || n > uint64(len(f.b))/leastCopy {
+		if n == 0 || n > uint64(f.partitions) || n > uint64(len(f.b))/minUpdateSize {
 			f.fail(errList)
 			return
 		}
@@ -58,9 +58,9 @@ func copiesFields(f *fields, x *hold.Copies) {
 	}
 }
 
-func copiesReplyFields(f *fields, x *hold.CopiesReply) {
+func batchReplyFields(f *fields, x *hold.ReplicaBatchReply) {
 	f.number(&x.Number)
-	entries(f, &x.Refused, leastRefusal, func(x *hold.RefusedCopy) {
+	entries(f, &x.Refused, minRefusalSize, func(x *hold.RefusedUpdate) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.Hold)
 		code(f, &x.Result, hold.StoreSuperseded, hold.StoreNotReady)
@@ -68,15 +68,15 @@ func copiesReplyFields(f *fields, x *hold.CopiesReply) {
 }
 
 // PackedIn returns the lines of a Copies.
-func PackedIn(x *hold.Copies) *table.Packed { return x.Lines.(*table.Packed) }
+func PackedIn(x *hold.ReplicaBatch) *table.Packed { return x.Lines.(*table.Packed) }
 
-// spareCopies has messages whose memory the next packets use.
-var spareCopies = sync.Pool{New: func() any { return &hold.Copies{Lines: new(table.Packed)} }}
+// batchPool has messages whose memory the next packets use.
+var batchPool = sync.Pool{New: func() any { return &hold.ReplicaBatch{Lines: new(table.Packed)} }}
 
-// RecycleCopies gives the memory of a message to the next packets. The caller must not use the
+// RecycleBatch gives the memory of a message to the next packets. The caller must not use the
 // message any more.
-func (in *Inbox) RecycleCopies(x *hold.Copies) {
+func (in *Inbox) RecycleBatch(x *hold.ReplicaBatch) {
 	if PackedIn(x).Capacity() <= keepPacked {
-		spareCopies.Put(x)
+		batchPool.Put(x)
 	}
 }

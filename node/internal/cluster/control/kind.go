@@ -24,7 +24,7 @@ const (
 	HolderQuery
 	_ // 9 is retired
 	_ // 10 is retired
-	DropCopy
+	KindDropReplica
 	Handoff
 	HandoffReply
 	Return
@@ -32,8 +32,8 @@ const (
 	Pings
 	Forgets
 	_ // 18 is retired
-	Copies
-	CopiesReply
+	KindReplicaBatch
+	KindReplicaBatchReply
 	Alives
 	Confirm
 	Confirmed
@@ -61,7 +61,7 @@ func of[M any, P interface {
 var kinds = map[reflect.Type]Kind{}
 
 func init() {
-	codecs[Copies].make = func() hold.Message { return spareCopies.Get().(*hold.Copies) }
+	codecs[KindReplicaBatch].make = func() hold.Message { return batchPool.Get().(*hold.ReplicaBatch) }
 	for _, k := range Kinds() {
 		kinds[reflect.TypeOf(codecs[k].make())] = k
 	}
@@ -101,7 +101,7 @@ func (k Kind) String() string {
 // lane returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent,
 // though it has lines: nobody decides in its partition until it has arrived.
 func (k Kind) lane() peer.MailLane {
-	if k == Copies || k == Return {
+	if k == KindReplicaBatch || k == Return {
 		return peer.MailBulk
 	}
 	return peer.MailUrgent
@@ -111,7 +111,7 @@ func (k Kind) lane() peer.MailLane {
 // partition that such messages are about. The sender has given an older Copies up, and sends its
 // lines again.
 func (k Kind) onlyLatest() bool {
-	return k == HolderInfo || k == Copies || k == Alives || k == Pings || k == HolderQuery || k == Confirm || k == Confirmed
+	return k == HolderInfo || k == KindReplicaBatch || k == Alives || k == Pings || k == HolderQuery || k == Confirm || k == Confirmed
 }
 
 // LaneOf returns the lane that a message goes in.

@@ -23,15 +23,15 @@ type testMessage struct {
 	random func(r random, p hold.PartitionID) hold.Message
 }
 
-var testMessages = slices.Concat(claimMessages, holderMessages, backupMessages, handoffMessages, memberMessages)
+var testMessages = slices.Concat(claimMessages, holderMessages, replicationMessages, handoffMessages, memberMessages)
 
 var sentKinds = Kinds()
 
 // What the released messages are made of.
 var (
-	holdOf1 = hold.Hold{Epoch: 300, StartID: 1763780000123456789, Holder: "node-1"}
-	holdOf2 = hold.Hold{Epoch: 301, StartID: 1763780000987654321, Holder: "node-2"}
-	copyOf1 = hold.Version{Epoch: 300, StartID: 1763780000123456789, Seq: 70000}
+	holdOf1    = hold.Hold{Epoch: 300, StartID: 1763780000123456789, Holder: "node-1"}
+	holdOf2    = hold.Hold{Epoch: 301, StartID: 1763780000987654321, Holder: "node-2"}
+	versionOf1 = hold.Version{Epoch: 300, StartID: 1763780000123456789, Seq: 70000}
 )
 
 func releasedLines() *table.Export {

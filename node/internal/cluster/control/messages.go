@@ -22,10 +22,10 @@ type Forget struct {
 // Partition returns 0: a Forget is about no partition.
 func (Forget) Partition() int { return 0 }
 
-// maxStaleCopies bounds the members that a Nominate names. They have copies of one partition: two
+// maxStaleReplicas bounds the members that a Nominate names. They have copies of one partition: two
 // or three members, and more only after many failures in a row. A member that is left out keeps its
 // copy until the next DropCopy.
-const maxStaleCopies = 256
+const maxStaleReplicas = 256
 
 // codecs has the name and the fields of each kind.
 var codecs = [KindCount]codec{
@@ -44,7 +44,7 @@ var codecs = [KindCount]codec{
 		code(f, &x.Verdict, hold.VerdictHold, hold.VerdictPromise)
 		f.hold(&x.Hold)
 		f.number(&x.Floor)
-		f.version(&x.Copy)
+		f.version(&x.Version)
 		f.name(&x.Claimer)
 		f.name(&x.Replica)
 	}),
@@ -54,7 +54,7 @@ var codecs = [KindCount]codec{
 		f.number(&x.PromisedEpoch)
 		f.number(&x.Epoch)
 		f.duration(&x.RoundTrip)
-		f.nameList(&x.StaleCopies, maxStaleCopies)
+		f.nameList(&x.StaleReplicas, maxStaleReplicas)
 	}),
 	Release: of("release", func(f *fields, x *hold.Release) {
 		f.partition(&x.PartitionID)
@@ -130,13 +130,13 @@ var codecs = [KindCount]codec{
 	}),
 
 	// Copies for a crash.
-	Copies:      of("copies", copiesFields),
-	CopiesReply: of("copies-reply", copiesReplyFields),
-	DropCopy: of("drop", func(f *fields, x *hold.DropCopy) {
+	KindReplicaBatch:      of("copies", batchFields),
+	KindReplicaBatchReply: of("copies-reply", batchReplyFields),
+	KindDropReplica: of("drop", func(f *fields, x *hold.DropReplica) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.Hold)
 		f.number(&x.Seq)
-		f.number(&x.LastBackup)
+		f.number(&x.LastBatch)
 		f.name(&x.Replica)
 	}),
 

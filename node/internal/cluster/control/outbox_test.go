@@ -79,7 +79,7 @@ func TestLanes(t *testing.T) {
 	for _, kind := range sentKinds {
 		m := r.message(kind)
 		put(t, o, m)
-		if kind == Return || kind == Copies {
+		if kind == Return || kind == KindReplicaBatch {
 			bulk = append(bulk, m)
 		} else {
 			urgent = append(urgent, m)
@@ -324,10 +324,10 @@ func TestManyGoroutines(t *testing.T) {
 // that takes no mail costs no more memory.
 func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	o := NewOutbox(new(Stats))
-	copies := func(number uint64, lines int) *hold.Copies {
+	copies := func(number uint64, lines int) *hold.ReplicaBatch {
 		packed := new(table.Packed)
 		packed.Add(linesOfN(lines))
-		return &hold.Copies{Number: number, Sent: 1, List: []hold.Copy{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Lines: packed}
+		return &hold.ReplicaBatch{Number: number, Sent: 1, List: []hold.Copy{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Lines: packed}
 	}
 	other := &hold.Return{PartitionID: 8, Number: 1}
 	put(t, o, copies(1, 30), other, copies(2, 20))

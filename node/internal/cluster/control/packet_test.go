@@ -105,13 +105,13 @@ func TestImpossibleFieldsAreRefused(t *testing.T) {
 		{"a doubt before the world began", join(Handoff, part, h, h, v[:9], v, u(1), u(1<<63), []byte{0}), errNumber},
 		{"no verdict", join(ClaimReply, part, v[:8], []byte{0}, h, u(1), v, []byte{0, 0}), errCode},
 		{"verdict 6", join(ClaimReply, part, v[:8], []byte{6}, h, u(1), v, []byte{0, 0}), errCode},
-		{"no copies", join(Copies, u(1), u(1), u(0)), errList},
-		{"more copies than bytes", join(Copies, u(1), u(1), u(9), make([]byte, 9*leastCopy-1)), errList},
-		{"more lines than bytes", join(Copies, u(1), u(1), u(1), part, u(1), u(0), u(0), u(1), u(17), make([]byte, 16)), errShort},
-		{"more refusals than bytes", join(CopiesReply, u(1), u(9), make([]byte, 9*leastRefusal-1)), errList},
-		{"refused, and stored again", join(CopiesReply, u(1), u(1), part, h, []byte{byte(hold.StoreOK)}), errCode},
+		{"no copies", join(KindReplicaBatch, u(1), u(1), u(0)), errList},
+		{"more copies than bytes", join(KindReplicaBatch, u(1), u(1), u(9), make([]byte, 9*minUpdateSize-1)), errList},
+		{"more lines than bytes", join(KindReplicaBatch, u(1), u(1), u(1), part, u(1), u(0), u(0), u(1), u(17), make([]byte, 16)), errShort},
+		{"more refusals than bytes", join(KindReplicaBatchReply, u(1), u(9), make([]byte, 9*minRefusalSize-1)), errList},
+		{"refused, and stored again", join(KindReplicaBatchReply, u(1), u(1), part, h, []byte{byte(hold.StoreOK)}), errCode},
 		{"code 6", join(HandoffReply, part, h, []byte{0, 6}, h, u(1)), errCode},
-		{"too many names", join(Nominate, part, h, u(1), u(1), u(1), u(maxStaleCopies+1), make([]byte, maxStaleCopies+1)), errNames},
+		{"too many names", join(Nominate, part, h, u(1), u(1), u(1), u(maxStaleReplicas+1), make([]byte, maxStaleReplicas+1)), errNames},
 		{"more names than bytes", join(Nominate, part, h, u(1), u(1), u(1), u(9), make([]byte, 8)), errNames},
 	}
 	for _, test := range tests {
@@ -125,15 +125,15 @@ func TestImpossibleFieldsAreRefused(t *testing.T) {
 // The longest lists and names that are sent can be read.
 func TestTheLimitsThemselvesAreGood(t *testing.T) {
 	name := strings.Repeat("x", peer.MaxName)
-	m := &hold.Nominate{Target: hold.Hold{Epoch: 1, Holder: name}, StaleCopies: make([]string, maxStaleCopies)}
-	for i := range m.StaleCopies {
-		m.StaleCopies[i] = fmt.Sprintf("%064d", i)
+	m := &hold.Nominate{Target: hold.Hold{Epoch: 1, Holder: name}, StaleReplicas: make([]string, maxStaleReplicas)}
+	for i := range m.StaleReplicas {
+		m.StaleReplicas[i] = fmt.Sprintf("%064d", i)
 	}
 	if got, err := read(packetOf(m)); err != nil || !reflect.DeepEqual(got[0], m) {
 		t.Fatal(got, err)
 	}
 	cut := *m
-	cut.StaleCopies = append(m.StaleCopies, "one more")
+	cut.StaleReplicas = append(m.StaleReplicas, "one more")
 	if got, err := read(packetOf(&cut)); err != nil || !reflect.DeepEqual(got[0], m) {
 		t.Fatal("what is too much is left out", got, err)
 	}

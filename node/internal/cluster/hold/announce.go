@@ -62,7 +62,7 @@ func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 		m.announceTo(i, []string{from.Name})
 		return
 	}
-	m.noteLeftOver(p, info.Replica)
+	m.markOrphaned(p, info.Replica)
 	if info.Replica != "" && info.Replica != p.replica && !p.holding() {
 		p.replica = info.Replica
 		m.noteRoute(i) // the replica is also the successor

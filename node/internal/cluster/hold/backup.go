@@ -27,28 +27,28 @@ import (
 //   - A whole copy for one replica takes away no marks if the other one follows the changes
 //     (Copy.Beside).
 
-// MaxCopies is the most members that have a copy of a partition for a crash.
-const MaxCopies = 2
+// MaxReplicas is the most members that have a copy of a partition for a crash.
+const MaxReplicas = 2
 
 // A replication is the holder's view of its replica.
 type replication struct {
-	to       string // the replica
-	startID  uint64
-	member   *peer   // the same member; its start ID may be a later one
-	complete bool    // the replica has acknowledged a whole copy
-	acked    Version // the replica has at least this version; valid if complete
-	inCopies uint64  // number of the Copies under way that has lines of this partition; 0: none has
-	place    int     // of these lines in its list
-	// lacksSince is since when the replica does not have all changes. It stays if another member
+	to          string // the replica
+	startID     uint64
+	member      *peer   // the same member; its start ID may be a later one
+	complete    bool    // the replica has acknowledged a whole copy
+	acked       Version // the replica has at least this version; valid if complete
+	batchNumber uint64  // number of the Copies under way that has lines of this partition; 0: none has
+	batchIndex  int     // of these lines in its list
+	// behindSince is since when the replica does not have all changes. It stays if another member
 	// becomes the replica. 0: this one has them.
-	lacksSince time.Duration
+	behindSince time.Duration
 }
 
 const (
 	// The holder waits ackPatience × Timers.AckTimeout for the answer to a Copies, and
 	// ackPatienceWhole × Timers.AckTimeout if it has whole copies.
-	ackPatience      = 3
-	ackPatienceWhole = 10
+	ackTimeouts         = 3
+	fullSyncAckTimeouts = 10
 	// After maxMissedAcks missing answers in a row, another member becomes the replica. This one is
 	// avoided for Timers.RefusedPause, and for twice as long each time, at most maxDoublings times:
 	// each new try costs time in which no other member gets the changes.
@@ -59,49 +59,49 @@ const (
 // lastChangesFor is how long a deaf node goes on sending what has changed.
 const lastChangesFor = 10 // Timers.AckTimeout
 
-// backupDue sends changes to the replicas.
-func (m *Machine) backupDue(e BackupDue) {
+// replicateAll sends changes to the replicas.
+func (m *Machine) replicateAll(e ReplicationDue) {
 	if !m.mayHold {
 		return
 	}
-	m.backedUpAt = m.now
-	m.checkCopies()
+	m.replicatedAt = m.now
+	m.expireBatches()
 	// Not all changes may fit into a message. So each time another partition is the first, and all
 	// get their turn.
-	m.backupFrom = (m.backupFrom + 997) % len(m.partitions)
+	m.replicateFrom = (m.replicateFrom + 997) % len(m.partitions)
 	for k := range m.partitions {
-		i := (m.backupFrom + k) % len(m.partitions)
+		i := (m.replicateFrom + k) % len(m.partitions)
 		switch p := &m.partitions[i]; {
 		case p.state != StateHeld:
 		case !p.unsure:
-			m.backUp(i, e.Seq(i))
+			m.replicate(i, e.Seq(i))
 		case m.deaf && m.now-m.deafSince < lastChangesFor*m.timers.AckTimeout:
 			m.sendLastChanges(i, e.Seq(i))
 		}
 	}
-	m.sendCopies()
+	m.sendBatches()
 }
 
-// backUp sends the replicas what they lack, up to the count of changes seq. If other members should
+// replicate sends the replicas what they lack, up to the count of changes seq. If other members should
 // be replicas, these get everything.
-func (m *Machine) backUp(i int, seq uint64) {
+func (m *Machine) replicate(i int, seq uint64) {
 	p := &m.partitions[i]
 	to := m.replicasFor(i)
 	for _, rep := range p.replicas {
 		if rep.hasAll(seq) {
-			rep.lacksSince = 0
+			rep.behindSince = 0
 		} else {
-			rep.lacksSince = cmp.Or(rep.lacksSince, m.now)
+			rep.behindSince = cmp.Or(rep.behindSince, m.now)
 		}
 	}
 	if len(to) == 0 {
-		if m.cfg.NoBackups {
-			m.dropAllCopies(i)
+		if m.cfg.NoReplicas {
+			m.dropAllReplicas(i)
 		}
 		return
 	}
 	m.setReplicas(i, to, seq)
-	if first := p.replicas[0]; first.hasAll(seq) && !first.underWay() && !m.staysHere(i) {
+	if first := p.replicas[0]; first.hasAll(seq) && !first.inFlight() && !m.staysHere(i) {
 		m.handOver(i)
 		if p.state != StateHeld {
 			return
@@ -109,8 +109,8 @@ func (m *Machine) backUp(i int, seq uint64) {
 	}
 	wait := len(p.replicas) > 1 && m.mustWait(p)
 	for _, rep := range p.replicas {
-		if !rep.underWay() && !rep.hasAll(seq) && !(wait && rep.complete) {
-			m.addCopy(i, rep)
+		if !rep.inFlight() && !rep.hasAll(seq) && !(wait && rep.complete) {
+			m.addUpdate(i, rep)
 		}
 	}
 }
@@ -122,9 +122,9 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 	if slices.EqualFunc(p.replicas, names, is) {
 		return
 	}
-	old, lacksSince := p.replicas, m.now
+	old, behindSince := p.replicas, m.now
 	if len(old) > 0 {
-		lacksSince = cmp.Or(old[0].lacksSince, m.now)
+		behindSince = cmp.Or(old[0].behindSince, m.now)
 	}
 	p.replicas = nil
 	for _, name := range names {
@@ -132,8 +132,8 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 			p.replicas = append(p.replicas, old[k])
 			continue
 		}
-		rep := &replication{to: name, startID: m.startIDOf(name), member: m.peers[name], lacksSince: lacksSince}
-		if !m.keeps(RuleWholeCopyFirst) {
+		rep := &replication{to: name, startID: m.startIDOf(name), member: m.peers[name], behindSince: behindSince}
+		if !m.keeps(RuleFullSyncFirst) {
 			rep.complete, rep.acked = true, Version{p.hold.Epoch, p.hold.StartID, seq}
 		}
 		p.replicas = append(p.replicas, rep)
@@ -142,10 +142,10 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 		if slices.Contains(p.replicas, rep) {
 			continue
 		}
-		m.cancelBackup(rep)
-		p.staleCopies = withName(p.staleCopies, rep.to)
-		if !m.keeps(RuleKeepStaleCopy) {
-			m.dropStaleCopies(i, rep.acked.Seq, names[0])
+		m.cancelUpdate(rep)
+		p.staleReplicas = withName(p.staleReplicas, rep.to)
+		if !m.keeps(RuleKeepStaleReplica) {
+			m.dropStaleReplicas(i, rep.acked.Seq, names[0])
 		}
 	}
 }
@@ -154,26 +154,26 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 // If its answer is late, they need not.
 func (m *Machine) mustWait(p *partition) bool {
 	for _, rep := range p.replicas {
-		if to := &rep.member.copies; rep.complete && to.sent != nil && to.startID == rep.startID && m.now-to.sentAt <= m.timers.AckTimeout {
+		if to := &rep.member.sender; rep.complete && to.sent != nil && to.startID == rep.startID && m.now-to.sentAt <= m.timers.AckTimeout {
 			return true
 		}
 	}
 	for _, rep := range p.replicas {
-		m.repay(rep)
+		m.markDirtyForOthers(rep)
 	}
 	return false
 }
 
-// repay marks the lines under way to a replica as changed again if another replica has not been
+// markDirtyForOthers marks the lines under way to a replica as changed again if another replica has not been
 // sent them.
-func (m *Machine) repay(rep *replication) {
-	x := rep.linesUnderWay()
-	if x == nil || x.Beside { // then they are marked still
+func (m *Machine) markDirtyForOthers(rep *replication) {
+	x := rep.updateInFlight()
+	if x == nil || x.KeepDirty { // then they are marked still
 		return
 	}
 	for _, o := range m.partitions[x.PartitionID].replicas {
 		if o != rep && o.misses(x.Seq) {
-			m.emit(Unacknowledged{Partition: x.Partition(), Copies: rep.member.copies.sent, Index: rep.place})
+			m.emit(Unacknowledged{Partition: x.Partition(), Batch: rep.member.sender.sent, Index: rep.batchIndex})
 			return
 		}
 	}
@@ -182,7 +182,7 @@ func (m *Machine) repay(rep *replication) {
 // misses reports whether the replica neither has the changes up to seq nor will get them with the
 // lines under way. One that waits for its whole copy misses nothing.
 func (rep *replication) misses(seq uint64) bool {
-	if x := rep.linesUnderWay(); x != nil {
+	if x := rep.updateInFlight(); x != nil {
 		return x.Seq < seq
 	}
 	return rep.complete && rep.acked.Seq < seq
@@ -200,63 +200,63 @@ func (m *Machine) staysHere(i int) bool { return m.home(i) == m.self.Name && !m.
 func (m *Machine) sendLastChanges(i int, seq uint64) {
 	for _, rep := range m.partitions[i].replicas {
 		if !rep.hasAll(seq) && rep.startID == rep.member.StartID {
-			m.addCopy(i, rep)
+			m.addUpdate(i, rep)
 		}
 	}
 }
 
-// cancelBackup gives up the lines under way. They count as changed again.
-func (m *Machine) cancelBackup(rep *replication) {
-	if x := rep.linesUnderWay(); x != nil && !x.Beside && m.keeps(RuleResendUnacknowledged) {
-		m.emit(Unacknowledged{Partition: x.Partition(), Copies: rep.member.copies.sent, Index: rep.place})
+// cancelUpdate gives up the lines under way. They count as changed again.
+func (m *Machine) cancelUpdate(rep *replication) {
+	if x := rep.updateInFlight(); x != nil && !x.KeepDirty && m.keeps(RuleResendUnacknowledged) {
+		m.emit(Unacknowledged{Partition: x.Partition(), Batch: rep.member.sender.sent, Index: rep.batchIndex})
 	}
-	rep.inCopies = 0
+	rep.batchNumber = 0
 }
 
-// copyAnew has all replicas get a whole copy.
-func (m *Machine) copyAnew(i int) {
+// requireFullSync has all replicas get a whole copy.
+func (m *Machine) requireFullSync(i int) {
 	for _, rep := range m.partitions[i].replicas {
 		rep.complete = false
-		m.cancelBackup(rep)
+		m.cancelUpdate(rep)
 	}
 }
 
-// dropAllCopies deletes the copies of a node that keeps no backups. A copy that served a handoff is
+// dropAllReplicas deletes the copies of a node that keeps no backups. A copy that served a handoff is
 // old soon, and after a crash a claimer would take it for the newest.
-func (m *Machine) dropAllCopies(i int) {
+func (m *Machine) dropAllReplicas(i int) {
 	p := &m.partitions[i]
 	for _, rep := range p.replicas {
-		m.cancelBackup(rep)
-		p.staleCopies = withName(p.staleCopies, rep.to)
+		m.cancelUpdate(rep)
+		p.staleReplicas = withName(p.staleReplicas, rep.to)
 	}
 	p.replicas = nil
-	if len(p.staleCopies) > 0 {
+	if len(p.staleReplicas) > 0 {
 		p.replica = ""
 		m.announce(i)
-		m.dropStaleCopies(i, math.MaxUint64, "")
+		m.dropStaleReplicas(i, math.MaxUint64, "")
 	}
 }
 
-// dropStaleCopies deletes the older copies, except those of members that have the current copy
+// dropStaleReplicas deletes the older copies, except those of members that have the current copy
 // again. replica has the changes up to seq.
-func (m *Machine) dropStaleCopies(i int, seq uint64, replica string) {
+func (m *Machine) dropStaleReplicas(i int, seq uint64, replica string) {
 	p := &m.partitions[i]
-	for _, o := range p.staleCopies {
+	for _, o := range p.staleReplicas {
 		if !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return rep.to == o }) {
-			m.send(o, &DropCopy{PartitionID(i), p.hold, seq, m.lastNumber, replica})
+			m.send(o, &DropReplica{PartitionID(i), p.hold, seq, m.lastNumber, replica})
 		}
 	}
-	p.staleCopies = nil
+	p.staleReplicas = nil
 }
 
-// backupStored notes that the replica has this version.
-func (m *Machine) backupStored(i int, rep *replication, v Version) {
+// updateAcknowledged notes that the replica has this version.
+func (m *Machine) updateAcknowledged(i int, rep *replication, v Version) {
 	p := &m.partitions[i]
 	rep.acked = v
 	rep.complete = true
-	rep.lacksSince = 0
+	rep.behindSince = 0
 	first := p.replicas[slices.IndexFunc(p.replicas, func(rep *replication) bool { return rep.complete })]
-	drop := len(p.staleCopies) > 0 && len(p.replicas) >= m.copiesDue() && !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return !rep.complete })
+	drop := len(p.staleReplicas) > 0 && len(p.replicas) >= m.requiredReplicas() && !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return !rep.complete })
 	if p.replica != first.to || drop {
 		// Announce the new replica before the older copies go: a claimer must always find one.
 		p.replica = first.to
@@ -264,7 +264,7 @@ func (m *Machine) backupStored(i int, rep *replication, v Version) {
 			m.announce(i)
 		}
 		if drop {
-			m.dropStaleCopies(i, v.Seq, first.to)
+			m.dropStaleReplicas(i, v.Seq, first.to)
 		}
 	}
 	if !m.staysHere(i) {
@@ -272,10 +272,10 @@ func (m *Machine) backupStored(i int, rep *replication, v Version) {
 	}
 }
 
-// refused handles the replica's refusal to store what was sent. known is the highest hold that the
+// updateRefused handles the replica's refusal to store what was sent. known is the highest hold that the
 // replica knows.
-func (m *Machine) refused(i int, rep *replication, known Hold, why StoreResult) {
-	m.cancelBackup(rep)
+func (m *Machine) updateRefused(i int, rep *replication, known Hold, why StoreResult) {
+	m.cancelUpdate(rep)
 	switch {
 	case why == StoreNoBase:
 		rep.complete = false

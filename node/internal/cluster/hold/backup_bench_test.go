@@ -7,9 +7,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// BenchmarkBackup measures the work of two machines for changes of one partition: the holder sends
+// BenchmarkReplication measures the work of two machines for changes of one partition: the holder sends
 // them, the replica stores and acknowledges them, and the holder handles the acknowledgement.
-func BenchmarkBackup(b *testing.B) {
+func BenchmarkReplication(b *testing.B) {
 	const parts = 1364
 	now := time.Hour
 	view := func(others ...hold.Peer) hold.ViewChanged {
@@ -35,13 +35,13 @@ func BenchmarkBackup(b *testing.B) {
 		}
 	}
 	seq := uint64(1)
-	due := hold.BackupDue{Seq: func(int) uint64 { return seq }}
+	due := hold.ReplicationDue{Seq: func(int) uint64 { return seq }}
 	round := func() (sent int) {
 		mail = mail[:0]
 		collect(&mail, holder.Step(now, due))
 		for _, m := range mail {
 			switch m := m.(type) {
-			case *hold.Copies:
+			case *hold.ReplicaBatch:
 				sent += m.Sent
 				for k := range m.List {
 					m.List[k].Seq = seq
@@ -57,12 +57,12 @@ func BenchmarkBackup(b *testing.B) {
 		}
 		return sent
 	}
-	for copied := 0; copied < parts; { // first the whole copies, a few at a time
+	for replicaState := 0; replicaState < parts; { // first the whole copies, a few at a time
 		n := round()
 		if n == 0 {
 			b.Fatal("nothing is sent")
 		}
-		copied += n
+		replicaState += n
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -77,7 +77,7 @@ func BenchmarkQuiet(b *testing.B) {
 	const parts = 4093
 	m := hold.New(hold.Config{Name: "b", StartID: 2, Partitions: parts, Timers: hold.Patience(1)})
 	m.Step(time.Hour, hold.Tick{})
-	due := hold.BackupDue{Seq: func(int) uint64 { return 1 }}
+	due := hold.ReplicationDue{Seq: func(int) uint64 { return 1 }}
 	for _, e := range m.Step(time.Hour, hold.ViewChanged{Home: func(int) string { return "b" }, Successors: func(int) [2]string { return [2]string{"c"} }, Members: []hold.Peer{{Name: "c", StartID: 3, Serving: true}}, MayHold: true}) {
 		if s, ok := e.(*hold.Send); ok {
 			if req, ok := s.Message.(*hold.ClaimRequest); ok {
@@ -89,12 +89,12 @@ func BenchmarkQuiet(b *testing.B) {
 		sent = false
 		for _, e := range m.Step(time.Hour, due) {
 			if s, ok := e.(*hold.Send); ok {
-				if c, ok := s.Message.(*hold.Copies); ok {
+				if c, ok := s.Message.(*hold.ReplicaBatch); ok {
 					sent = true
 					for k := range c.List {
 						c.List[k].Seq = 1
 					}
-					m.Step(time.Hour, &hold.Received{From: "c", StartID: 3, Message: &hold.CopiesReply{Number: c.Number}})
+					m.Step(time.Hour, &hold.Received{From: "c", StartID: 3, Message: &hold.ReplicaBatchReply{Number: c.Number}})
 				}
 			}
 		}

@@ -14,7 +14,7 @@ func (m *Machine) leave(i int) *partition {
 	}
 	m.stopReturn(p)
 	p.holder = holder{}
-	p.copied = copied{}
+	p.replicaState = replicaState{}
 	p.pendingReturn = pendingReturn{}
 	m.noteRoute(i)
 	return p
@@ -67,24 +67,24 @@ func (m *Machine) becomeThawed(i int) {
 	}
 }
 
-// becomeCopy keeps lines for the case that the holder crashes.
-func (m *Machine) becomeCopy(i int, x copied) {
+// becomeReplica keeps lines for the case that the holder crashes.
+func (m *Machine) becomeReplica(i int, x replicaState) {
 	p := &m.partitions[i]
-	if p.state != StateCopy {
+	if p.state != StateReplica {
 		m.leave(i)
 	}
-	p.state, p.copied = StateCopy, x
+	p.state, p.replicaState = StateReplica, x
 }
 
 // becomeReturning returns the lines of this node to the new holder.
 func (m *Machine) becomeReturning(i int) {
 	p := &m.partitions[i]
-	x := p.copied
-	if x.copyVersion == (Version{}) { // this node was the holder
-		x.copyVersion = Version{Epoch: 1} // older than the next holder's lines, newer than nothing
+	x := p.replicaState
+	if x.version == (Version{}) { // this node was the holder
+		x.version = Version{Epoch: 1} // older than the next holder's lines, newer than nothing
 	}
 	m.leave(i)
-	p.state, p.copied = StateReturning, x
+	p.state, p.replicaState = StateReturning, x
 	m.sendReturn(i)
 }
 

@@ -38,15 +38,15 @@ func (m *Machine) mayAsk(name string) bool {
 // most Config.Copies. The list is valid until the next call.
 func (m *Machine) replicasFor(i int) []string {
 	to := m.replicaNames[:0]
-	first := m.replicaFor(i)
+	first := m.firstReplicaFor(i)
 	if first == "" {
 		return to
 	}
 	to = append(to, first)
-	if m.cfg.Copies < 2 {
+	if m.cfg.Replicas < 2 {
 		return to
 	}
-	may := func(name string) bool { return name != first && m.mayKeepBackup(name) }
+	may := func(name string) bool { return name != first && m.mayKeepReplica(name) }
 	firstHas, second := false, "" // whether the first one has a complete copy, and another member that has one
 	for _, rep := range m.partitions[i].replicas {
 		switch {
@@ -59,7 +59,7 @@ func (m *Machine) replicasFor(i int) []string {
 	}
 	// A complete copy is kept current until the first one is complete, or the partition is handed over.
 	if (second == "" && !m.leaving) || (firstHas && m.staysHere(i)) {
-		second = m.bestFor(i, may)
+		second = m.bestReplicaFor(i, may)
 	}
 	if second != "" {
 		to = append(to, second)
@@ -67,25 +67,25 @@ func (m *Machine) replicasFor(i int) []string {
 	return to
 }
 
-// replicaFor returns the first of them.
-func (m *Machine) replicaFor(i int) string {
+// firstReplicaFor returns the first of them.
+func (m *Machine) firstReplicaFor(i int) string {
 	home := m.home(i)
-	if m.cfg.NoBackups && home == m.self.Name && !m.leaving {
+	if m.cfg.NoReplicas && home == m.self.Name && !m.leaving {
 		return ""
 	}
 	if home != m.self.Name && m.mayReceive(home) {
 		return home
 	}
-	may := m.mayKeepBackup
+	may := m.mayKeepReplica
 	if m.leaving {
 		may = m.mayReceive // also with a full table: the member will hold the partition, and makes room for it
 	}
-	return m.bestFor(i, may)
+	return m.bestReplicaFor(i, may)
 }
 
-// bestFor returns the member that should have a copy, among those that may allows, "" for none.
+// bestReplicaFor returns the member that should have a copy, among those that may allows, "" for none.
 // Members in other zones come first.
-func (m *Machine) bestFor(i int, may func(string) bool) string {
+func (m *Machine) bestReplicaFor(i int, may func(string) bool) string {
 	if m.otherZones {
 		elsewhere := func(name string) bool { return may(name) && m.peers[name].Zone != m.self.Zone }
 		if name := m.firstChoice(i, elsewhere); name != "" {
@@ -111,9 +111,9 @@ func (m *Machine) mayReceive(name string) bool {
 	return m.canHold(name) && m.peers[name].avoidUntil <= m.now
 }
 
-// mayKeepBackup reports whether a member may be sent a copy for a crash. A member whose table is
+// mayKeepReplica reports whether a member may be sent a copy for a crash. A member whose table is
 // full may not.
-func (m *Machine) mayKeepBackup(name string) bool {
+func (m *Machine) mayKeepReplica(name string) bool {
 	return m.mayReceive(name) && m.peers[name].fullUntil <= m.now
 }
 

@@ -139,8 +139,8 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 		return
 	}
 	v := c.voter(from.Name)
-	if v != nil && v.reply != nil && v.reply.Verdict == VerdictPromise && reply.Copy.Compare(v.reply.Copy) > 0 {
-		v.reply.Copy = reply.Copy
+	if v != nil && v.reply != nil && v.reply.Verdict == VerdictPromise && reply.Version.Compare(v.reply.Version) > 0 {
+		v.reply.Version = reply.Version
 	}
 	if v == nil || v.reply != nil {
 		return

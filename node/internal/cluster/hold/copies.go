@@ -7,42 +7,42 @@ import "time"
 // Until it is answered, later changes stay in the table, marked as changed. So a slow member costs
 // the holder no memory, and the next message has each line once, as it is then.
 
-// copiesTo is what the holder knows of the copies at one member.
-type copiesTo struct {
-	sent      *Copies // waits for its answer; nil: nothing does
-	startID   uint64  // of the member that it was sent to
-	sentAt    time.Duration
-	missed    int     // answers that did not come, in a row
-	next      *Copies // backupDue fills it; nil: it has nothing for this member yet
-	spare     *Copies // was answered; its memory is used again
-	wholes    []Copy  // the whole copies in the latest message. They come behind all changes
-	mostWhole int     // how many of them fit into a message; 0: not known yet
+// batchSender is what the holder knows of the copies at one member.
+type batchSender struct {
+	sent         *ReplicaBatch // waits for its answer; nil: nothing does
+	startID      uint64        // of the member that it was sent to
+	sentAt       time.Duration
+	missed       int           // answers that did not come, in a row
+	next         *ReplicaBatch // backupDue fills it; nil: it has nothing for this member yet
+	spare        *ReplicaBatch // was answered; its memory is used again
+	fullSyncs    []Copy        // the whole copies in the latest message. They come behind all changes
+	maxFullSyncs int           // how many of them fit into a message; 0: not known yet
 }
 
-// linesUnderWay returns what was sent to the replica and is not acknowledged; nil: nothing, or the
+// updateInFlight returns what was sent to the replica and is not acknowledged; nil: nothing, or the
 // message had no room for it.
-func (rep *replication) linesUnderWay() *Copy {
-	if c := rep.member.copies.sent; c != nil && c.Number == rep.inCopies && rep.place < c.Sent {
-		return &c.List[rep.place]
+func (rep *replication) updateInFlight() *Copy {
+	if c := rep.member.sender.sent; c != nil && c.Number == rep.batchNumber && rep.batchIndex < c.Sent {
+		return &c.List[rep.batchIndex]
 	}
 	return nil
 }
 
-// underWay reports whether the replica has yet to answer a message about the partition.
-func (rep *replication) underWay() bool { return rep.inCopies != 0 }
+// inFlight reports whether the replica has yet to answer a message about the partition.
+func (rep *replication) inFlight() bool { return rep.batchNumber != 0 }
 
 // missesAcks reports whether the replica did not answer in time when it was last sent lines.
 func (rep *replication) missesAcks() bool {
-	to := &rep.member.copies
+	to := &rep.member.sender
 	return to.missed > 0 && to.startID == rep.startID
 }
 
-// addCopy adds a partition to the next Copies for its replica. If that member has yet to answer the
+// addUpdate adds a partition to the next Copies for its replica. If that member has yet to answer the
 // last one, the partition waits. So does a whole copy if the message has enough of them.
-func (m *Machine) addCopy(i int, rep *replication) {
-	to := &rep.member.copies
+func (m *Machine) addUpdate(i int, rep *replication) {
+	to := &rep.member.sender
 	if to.startID != rep.startID {
-		m.loseCopies(rep.member) // it went to an earlier start of this member
+		m.abandonBatch(rep.member) // it went to an earlier start of this member
 	}
 	if to.sent != nil {
 		return
@@ -50,12 +50,12 @@ func (m *Machine) addCopy(i int, rep *replication) {
 	if to.next == nil {
 		to.next, to.spare = to.spare, nil
 		if to.next == nil {
-			to.next = &Copies{}
+			to.next = &ReplicaBatch{}
 		}
 		m.lastNumber++
 		to.next.Number = m.lastNumber
 		to.next.List = to.next.List[:0]
-		to.wholes = to.wholes[:0]
+		to.fullSyncs = to.fullSyncs[:0]
 		m.collecting = append(m.collecting, rep.member)
 	}
 	x := Copy{PartitionID: PartitionID(i), Epoch: m.partitions[i].hold.Epoch}
@@ -63,34 +63,34 @@ func (m *Machine) addCopy(i int, rep *replication) {
 	case rep.complete:
 		x.BaseEpoch, x.BaseSeq = rep.acked.Epoch, rep.acked.Seq
 		to.next.List = append(to.next.List, x)
-	case len(to.wholes) >= m.mostWholeTo(to):
+	case len(to.fullSyncs) >= m.fullSyncLimit(to):
 		return
 	default:
-		x.Beside = m.followsOther(i, rep)
-		to.wholes = append(to.wholes, x)
+		x.KeepDirty = m.otherReplicaGetsChanges(i, rep)
+		to.fullSyncs = append(to.fullSyncs, x)
 	}
-	rep.inCopies = to.next.Number
+	rep.batchNumber = to.next.Number
 }
 
-// followsOther reports whether another replica of the partition than rep gets its changes. If both
+// otherReplicaGetsChanges reports whether another replica of the partition than rep gets its changes. If both
 // need a whole copy, the first one counts.
-func (m *Machine) followsOther(i int, rep *replication) bool {
+func (m *Machine) otherReplicaGetsChanges(i int, rep *replication) bool {
 	for k, o := range m.partitions[i].replicas {
-		if o != rep && (o.complete || (k == 0 && o.underWay())) {
+		if o != rep && (o.complete || (k == 0 && o.inFlight())) {
 			return true
 		}
 	}
 	return false
 }
 
-// sendCopies sends what backupDue has collected.
-func (m *Machine) sendCopies() {
+// sendBatches sends what backupDue has collected.
+func (m *Machine) sendBatches() {
 	for _, member := range m.collecting {
-		to := &member.copies
+		to := &member.sender
 		c := to.next
-		c.List = append(c.List, to.wholes...)
+		c.List = append(c.List, to.fullSyncs...)
 		for k := range c.List {
-			m.replicaIn(c, c.List[k].PartitionID).place = k
+			m.replicationIn(c, c.List[k].PartitionID).batchIndex = k
 		}
 		c.Sent = len(c.List)
 		to.sent = c
@@ -102,26 +102,26 @@ func (m *Machine) sendCopies() {
 	m.collecting = m.collecting[:0]
 }
 
-// replicaIn returns the replication that waits for the answer to this Copies, or nil.
-func (m *Machine) replicaIn(c *Copies, p PartitionID) *replication {
+// replicationIn returns the replication that waits for the answer to this Copies, or nil.
+func (m *Machine) replicationIn(c *ReplicaBatch, p PartitionID) *replication {
 	for _, rep := range m.partitions[p].replicas {
-		if rep.inCopies == c.Number {
+		if rep.batchNumber == c.Number {
 			return rep
 		}
 	}
 	return nil
 }
 
-// onCopiesReply handles the answer to a Copies. A late one changes nothing.
-func (m *Machine) onCopiesReply(from Peer, reply *CopiesReply) {
+// onReplicaBatchReply handles the answer to a Copies. A late one changes nothing.
+func (m *Machine) onReplicaBatchReply(from Peer, reply *ReplicaBatchReply) {
 	member := m.peers[from.Name]
-	to := &member.copies
+	to := &member.sender
 	c := to.sent
 	inTime := c != nil && c.Number == reply.Number && to.startID == from.StartID
 	for _, r := range reply.Refused {
 		if inTime {
-			if rep := m.replicaIn(c, r.PartitionID); rep != nil {
-				m.refused(r.Partition(), rep, r.Hold, r.Result)
+			if rep := m.replicationIn(c, r.PartitionID); rep != nil {
+				m.updateRefused(r.Partition(), rep, r.Hold, r.Result)
 			}
 		}
 		m.learnHold(r.Partition(), r.Hold)
@@ -133,67 +133,67 @@ func (m *Machine) onCopiesReply(from Peer, reply *CopiesReply) {
 	// answer
 	to.missed = 0
 	to.measure(c)
-	m.emit(CopiesStored{c})
+	m.emit(BatchAcknowledged{c})
 	for k := range c.List {
 		x := &c.List[k]
-		rep := m.replicaIn(c, x.PartitionID)
+		rep := m.replicationIn(c, x.PartitionID)
 		if rep == nil {
 			continue
 		}
-		m.repay(rep)
-		rep.inCopies = 0
+		m.markDirtyForOthers(rep)
+		rep.batchNumber = 0
 		if k < c.Sent {
-			m.backupStored(x.Partition(), rep, Version{x.Epoch, m.self.StartID, x.Seq})
+			m.updateAcknowledged(x.Partition(), rep, Version{x.Epoch, m.self.StartID, x.Seq})
 		}
 	}
 	to.sent = nil
-	if len(to.wholes) == 0 {
+	if len(to.fullSyncs) == 0 {
 		to.spare = c
 	}
 }
 
-// checkCopies gives up each Copies that was not answered in time. A deaf node hears no answers. So
+// expireBatches gives up each Copies that was not answered in time. A deaf node hears no answers. So
 // it gives up all of them, and does not count them as missed.
-func (m *Machine) checkCopies() {
+func (m *Machine) expireBatches() {
 	for _, name := range m.peerNames {
 		member := m.peers[name]
-		to := &member.copies
-		patience := time.Duration(ackPatience)
-		if len(to.wholes) > 0 && !m.silentSince(name, to.sentAt) {
-			patience = ackPatienceWhole
+		to := &member.sender
+		patience := time.Duration(ackTimeouts)
+		if len(to.fullSyncs) > 0 && !m.silentSince(name, to.sentAt) {
+			patience = fullSyncAckTimeouts
 		}
 		if m.deaf {
-			m.loseCopies(member)
+			m.abandonBatch(member)
 		} else if m.now-to.sentAt > patience*m.timers.AckTimeout {
-			m.copiesMissed(member)
+			m.batchTimedOut(member)
 		}
 	}
 }
 
-// copiesMissed handles an answer that did not come.
-func (m *Machine) copiesMissed(member *peer) {
-	to := &member.copies
+// batchTimedOut handles an answer that did not come.
+func (m *Machine) batchTimedOut(member *peer) {
+	to := &member.sender
 	if to.sent == nil {
 		return
 	}
-	m.loseCopies(member)
+	m.abandonBatch(member)
 	to.missed++
-	if len(to.wholes) > 0 || to.missed >= maxMissedAcks {
+	if len(to.fullSyncs) > 0 || to.missed >= maxMissedAcks {
 		m.avoid(member, m.timers.RefusedPause<<min(to.missed-1, maxDoublings))
 	}
 }
 
-// loseCopies gives up the Copies under way to a member, if there is one. Its lines count as changed
+// abandonBatch gives up the Copies under way to a member, if there is one. Its lines count as changed
 // again.
-func (m *Machine) loseCopies(member *peer) {
-	c := member.copies.sent
+func (m *Machine) abandonBatch(member *peer) {
+	c := member.sender.sent
 	if c == nil {
 		return
 	}
 	for k := range c.List {
-		if rep := m.replicaIn(c, c.List[k].PartitionID); rep != nil {
-			m.cancelBackup(rep)
+		if rep := m.replicationIn(c, c.List[k].PartitionID); rep != nil {
+			m.cancelUpdate(rep)
 		}
 	}
-	member.copies.sent = nil // and no spare one: it may still wait to be written
+	member.sender.sent = nil // and no spare one: it may still wait to be written
 }

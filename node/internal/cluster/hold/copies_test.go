@@ -10,9 +10,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A copier is the machine of member b, with eight partitions. If b is their home, it holds them, a
+// A replicator is the machine of member b, with eight partitions. If b is their home, it holds them, a
 // is the replica of all, and c is the next choice. The test plays a and c.
-type copier struct {
+type replicator struct {
 	t    *testing.T
 	m    *hold.Machine
 	now  time.Duration
@@ -20,8 +20,8 @@ type copier struct {
 	lost []int // partitions whose lines count as changed again, in the last step
 }
 
-func newCopier(t *testing.T, home string) *copier {
-	x := &copier{t: t, now: time.Hour, m: hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 8, Timers: hold.Patience(1)})}
+func newReplicator(t *testing.T, home string) *replicator {
+	x := &replicator{t: t, now: time.Hour, m: hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 8, Timers: hold.Patience(1)})}
 	x.step(hold.Tick{})
 	members := []hold.Peer{{Name: "a", StartID: 1, Serving: true}, {Name: "c", StartID: 3, Serving: true}}
 	asks := x.step(hold.ViewChanged{Home: func(int) string { return home }, Successors: func(int) [2]string { return [2]string{"a"} }, Members: members, MayHold: true})
@@ -33,7 +33,7 @@ func newCopier(t *testing.T, home string) *copier {
 	return x
 }
 
-func (x *copier) step(e hold.Event) (sent []hold.Send) {
+func (x *replicator) step(e hold.Event) (sent []hold.Send) {
 	x.lost = nil
 	for _, effect := range x.m.Step(x.now, e) {
 		switch effect := effect.(type) {
@@ -46,28 +46,28 @@ func (x *copier) step(e hold.Event) (sent []hold.Send) {
 	return sent
 }
 
-func (x *copier) from(name string, m hold.Message) []hold.Send {
+func (x *replicator) from(name string, m hold.Message) []hold.Send {
 	return x.step(&hold.Received{From: name, StartID: startOf(name), Message: m})
 }
 
-func (x *copier) change(partitions ...int) {
+func (x *replicator) change(partitions ...int) {
 	for _, p := range partitions {
 		x.seq[p]++
 	}
 }
 
-func (x *copier) count(partition int) uint64 { return x.seq[partition] }
+func (x *replicator) count(partition int) uint64 { return x.seq[partition] }
 
 // due lets 50 ms pass, and returns the copies that are sent then, and to which member.
-func (x *copier) due() (c *hold.Copies, to string) {
+func (x *replicator) due() (c *hold.ReplicaBatch, to string) {
 	x.t.Helper()
 	for range 5 {
 		x.now += 10 * ms
 		x.step(hold.Tick{})
 	}
-	sent := x.step(hold.BackupDue{Seq: x.count})
+	sent := x.step(hold.ReplicationDue{Seq: x.count})
 	for _, s := range sent {
-		m, ok := s.Message.(*hold.Copies)
+		m, ok := s.Message.(*hold.ReplicaBatch)
 		if !ok || c != nil {
 			x.t.Fatalf("sends %T to %s", s.Message, s.To)
 		}
@@ -81,21 +81,21 @@ func (x *copier) due() (c *hold.Copies, to string) {
 
 // expect checks what is sent: "a 3 0w" is the changes of partition 3 and the whole of partition 0,
 // to member a. Each message begins with another partition, so their order is not compared.
-func (x *copier) expect(want string) *hold.Copies {
+func (x *replicator) expect(want string) *hold.ReplicaBatch {
 	x.t.Helper()
 	c, got := x.due()
 	if c != nil {
-		var changes, wholes []string
+		var changes, fullSyncs []string
 		for _, y := range c.List {
-			if y.Whole() {
-				wholes = append(wholes, fmt.Sprint(" ", y.PartitionID, "w"))
-			} else if changes = append(changes, fmt.Sprint(" ", y.PartitionID)); len(wholes) > 0 {
+			if y.IsFull() {
+				fullSyncs = append(fullSyncs, fmt.Sprint(" ", y.PartitionID, "w"))
+			} else if changes = append(changes, fmt.Sprint(" ", y.PartitionID)); len(fullSyncs) > 0 {
 				x.t.Errorf("changes of partition %d behind a whole copy", y.PartitionID)
 			}
 		}
 		slices.Sort(changes)
-		slices.Sort(wholes)
-		got += strings.Join(append(changes, wholes...), "")
+		slices.Sort(fullSyncs)
+		got += strings.Join(append(changes, fullSyncs...), "")
 	}
 	if got != want {
 		x.t.Fatalf("sends %q, want %q", got, want)
@@ -103,20 +103,20 @@ func (x *copier) expect(want string) *hold.Copies {
 	return c
 }
 
-func (x *copier) stored(name string, c *hold.Copies, refused ...hold.RefusedCopy) {
-	x.from(name, &hold.CopiesReply{Number: c.Number, Refused: refused})
+func (x *replicator) stored(name string, c *hold.ReplicaBatch, refused ...hold.RefusedUpdate) {
+	x.from(name, &hold.ReplicaBatchReply{Number: c.Number, Refused: refused})
 }
 
-const allWhole = "a 0w 1w 2w 3w 4w 5w 6w 7w"
+const allFull = "a 0w 1w 2w 3w 4w 5w 6w 7w"
 
 // settled returns a copier whose replica has everything.
-func settled(t *testing.T) *copier {
-	x := newCopier(t, "b")
-	x.stored("a", x.expect(allWhole))
+func settled(t *testing.T) *replicator {
+	x := newReplicator(t, "b")
+	x.stored("a", x.expect(allFull))
 	return x
 }
 
-func TestCopiesHaveWhatChanged(t *testing.T) {
+func TestBatchHasOnlyChangedPartitions(t *testing.T) {
 	x := settled(t)
 	x.expect("")
 	x.change(1, 6)
@@ -134,15 +134,15 @@ func TestCopiesHaveWhatChanged(t *testing.T) {
 
 // After a split the home may refuse all that it is sent, because it holds these partitions itself.
 // It has answered all the same, so it gets the others.
-func TestAHomeThatRefusesCopiesIsHandedTheRest(t *testing.T) {
+func TestHomeThatRefusesABatchGetsOtherHandoffs(t *testing.T) {
 	x := settled(t)
 	x.change(1)
 	x.expect("a 1")
-	var c *hold.Copies
+	var c *hold.ReplicaBatch
 	for c == nil { // the answer does not come
 		c, _ = x.due()
 	}
-	x.stored("a", c, hold.RefusedCopy{PartitionID: 1, Hold: hold.Hold{Epoch: 9, StartID: 1, Holder: "a"}, Result: hold.StoreSuperseded})
+	x.stored("a", c, hold.RefusedUpdate{PartitionID: 1, Hold: hold.Hold{Epoch: 9, StartID: 1, Holder: "a"}, Result: hold.StoreSuperseded})
 	handed := 0
 	for _, s := range x.step(hold.ViewChanged{Home: func(int) string { return "a" }, Successors: func(int) [2]string { return [2]string{"b"} }, Members: []hold.Peer{{Name: "a", StartID: 1, Serving: true}}, MayHold: true}) {
 		if _, ok := s.Message.(*hold.Handoff); ok && s.To == "a" {
@@ -156,7 +156,7 @@ func TestAHomeThatRefusesCopiesIsHandedTheRest(t *testing.T) {
 
 // Not all changes have room in a message. Still no partition waits for ever, though all change all
 // the time.
-func TestCopiesThatDidNotFit(t *testing.T) {
+func TestUpdatesThatDidNotFitAreSentLater(t *testing.T) {
 	x := settled(t)
 	sent := map[hold.PartitionID]int{}
 	for range 40 {
@@ -181,10 +181,10 @@ func TestCopiesThatDidNotFit(t *testing.T) {
 	x.expect("")
 }
 
-func TestRefusedCopies(t *testing.T) {
+func TestRefusedUpdateCausesFullSync(t *testing.T) {
 	x := settled(t)
 	x.change(1, 2, 3)
-	x.stored("a", x.expect("a 1 2 3"), hold.RefusedCopy{PartitionID: 2, Result: hold.StoreNoBase})
+	x.stored("a", x.expect("a 1 2 3"), hold.RefusedUpdate{PartitionID: 2, Result: hold.StoreNoBase})
 	if !slices.Equal(x.lost, []int{2}) {
 		t.Errorf("%v count as changed again", x.lost)
 	}
@@ -193,26 +193,26 @@ func TestRefusedCopies(t *testing.T) {
 }
 
 // Changes that no member has room for count as waiting, from the first one on.
-func TestLagOfRefusedCopies(t *testing.T) {
+func TestRefusedUpdatesCountAsLag(t *testing.T) {
 	x := settled(t)
 	x.change(1)
 	began := x.now
 	for range 100 {
 		if c, to := x.due(); c != nil {
-			x.stored(to, c, hold.RefusedCopy{PartitionID: 1, Result: hold.StoreNoRoom})
+			x.stored(to, c, hold.RefusedUpdate{PartitionID: 1, Result: hold.StoreNoRoom})
 		}
 		for _, p := range x.lost {
 			x.change(p)
 		}
 	}
-	if behind, lag := x.m.BackupLag(x.count); behind != 1 || lag < x.now-began-100*ms {
+	if behind, lag := x.m.ReplicationLag(x.count); behind != 1 || lag < x.now-began-100*ms {
 		t.Errorf("%d partitions lack changes, for %v of %v", behind, lag, x.now-began)
 	}
 }
 
 // A message without an answer is lost: all its lines count as changed again. A late answer changes
 // nothing.
-func TestLostCopies(t *testing.T) {
+func TestLostBatch(t *testing.T) {
 	x := settled(t)
 	x.change(1, 2)
 	c := x.expect("a 1 2")
@@ -222,18 +222,18 @@ func TestLostCopies(t *testing.T) {
 			t.Fatal("never given up")
 		}
 		x.step(hold.Tick{})
-		x.step(hold.BackupDue{Seq: x.count})
+		x.step(hold.ReplicationDue{Seq: x.count})
 	}
 	slices.Sort(x.lost)
 	if !slices.Equal(x.lost, []int{1, 2}) {
 		t.Fatalf("%v count as changed again", x.lost)
 	}
-	if behind, lag := x.m.BackupLag(x.count); behind != 2 || lag < 300*ms {
+	if behind, lag := x.m.ReplicationLag(x.count); behind != 2 || lag < 300*ms {
 		t.Errorf("%d partitions lack changes, for %v", behind, lag)
 	}
 	x.change(1, 2) // that is what node does with such lines
 	x.stored("a", c)
-	if behind, _ := x.m.BackupLag(x.count); behind != 2 {
+	if behind, _ := x.m.ReplicationLag(x.count); behind != 2 {
 		t.Errorf("%d partitions lack changes after a late answer", behind)
 	}
 }
@@ -247,7 +247,7 @@ func TestSlowReplicaIsReplaced(t *testing.T) {
 		x.change(1, 2, 3)
 		c, to := x.due()
 		if to == "c" {
-			if messages > 2 || !c.List[0].Whole() {
+			if messages > 2 || !c.List[0].IsFull() {
 				t.Errorf("%d messages to the slow member, then %+v", messages, c.List)
 			}
 			return
@@ -263,8 +263,8 @@ func TestSlowReplicaIsReplaced(t *testing.T) {
 }
 
 // A replica stores changes only to what it has, and answers for all partitions at once.
-func TestReplicaAnswersOnce(t *testing.T) {
-	x := newCopier(t, "a")
+func TestReplicaRepliesOncePerBatch(t *testing.T) {
+	x := newReplicator(t, "a")
 	whole := func(p int, seq uint64) hold.Copy {
 		return hold.Copy{PartitionID: hold.PartitionID(p), Epoch: 9, Seq: seq}
 	}
@@ -281,9 +281,9 @@ func TestReplicaAnswersOnce(t *testing.T) {
 		{[]hold.Copy{changes(1, 5, 6), changes(2, 5, 6)}, []bool{true, false}, "[]"}, // the first came twice
 		{[]hold.Copy{{PartitionID: 1, Epoch: 9, BaseEpoch: 9, BaseSeq: 6, Seq: 8, NoRoom: true}}, []bool{true}, "[1 no room]"},
 	} {
-		c := &hold.Copies{Number: 4, List: step.list, Sent: len(step.list)}
+		c := &hold.ReplicaBatch{Number: 4, List: step.list, Sent: len(step.list)}
 		sent := x.from("a", c)
-		reply, ok := sent[len(sent)-1].Message.(*hold.CopiesReply)
+		reply, ok := sent[len(sent)-1].Message.(*hold.ReplicaBatchReply)
 		if !ok || reply.Number != 4 {
 			t.Fatalf("answers %+v", sent)
 		}
@@ -309,30 +309,30 @@ func (s sized) Bytes(int) []byte { return make([]byte, s) }
 
 // A member stores a message in one go, and lets Handoffs wait. So it gets few whole copies at a
 // time, and each partition gets its turn.
-func TestLargeWholeCopiesComeInSeveralMessages(t *testing.T) {
-	x := newCopier(t, "b")
-	c := x.expect(allWhole) // nobody knows yet how large they are
+func TestLargeFullSyncsAreSpreadOverBatches(t *testing.T) {
+	x := newReplicator(t, "b")
+	c := x.expect(allFull) // nobody knows yet how large they are
 	c.Lines = sized(50_000)
 	x.stored("a", c)
 	x.step(hold.LinesVoid{})
-	copied := map[hold.PartitionID]bool{}
+	replicaState := map[hold.PartitionID]bool{}
 	for i := range 5 {
 		c, _ := x.due()
-		var refused []hold.RefusedCopy
+		var refused []hold.RefusedUpdate
 		if len(c.List) != 2 {
 			t.Fatalf("message %d has %d copies", i, len(c.List))
 		}
 		c.Lines = sized(50_000)
 		if i == 1 { // these two come again
-			refused = []hold.RefusedCopy{{PartitionID: c.List[0].PartitionID, Result: hold.StoreNoBase}, {PartitionID: c.List[1].PartitionID, Result: hold.StoreNoBase}}
+			refused = []hold.RefusedUpdate{{PartitionID: c.List[0].PartitionID, Result: hold.StoreNoBase}, {PartitionID: c.List[1].PartitionID, Result: hold.StoreNoBase}}
 		}
 		for _, y := range c.List {
-			copied[y.PartitionID] = copied[y.PartitionID] || (y.Whole() && i != 1)
+			replicaState[y.PartitionID] = replicaState[y.PartitionID] || (y.IsFull() && i != 1)
 		}
 		x.stored("a", c, refused...)
 	}
 	for p := range hold.PartitionID(8) {
-		if !copied[p] {
+		if !replicaState[p] {
 			t.Errorf("partition %d has no copy", p)
 		}
 	}
@@ -354,7 +354,7 @@ func TestRestartedMemberIsNotLate(t *testing.T) {
 	again := func(m hold.Message) { x.step(&hold.Received{From: "a", StartID: 11, Message: m}) }
 	again(&hold.HolderQuery{})
 	view("b")
-	again(&hold.CopiesReply{Number: x.expect(allWhole).Number})
+	again(&hold.ReplicaBatchReply{Number: x.expect(allFull).Number})
 	for _, s := range view("a") {
 		if _, ok := s.Message.(*hold.Handoff); ok {
 			return
@@ -365,7 +365,7 @@ func TestRestartedMemberIsNotLate(t *testing.T) {
 
 // The first node of a large cluster holds all partitions, and all members hear of each new copy.
 // The loop must not stand still meanwhile.
-func TestCopiesOfTheFirstNodeOfMany(t *testing.T) {
+func TestFullSyncsAreLimitedInLargeCluster(t *testing.T) {
 	const parts, members = 4093, 300
 	m, now := hold.New(hold.Config{Name: "b", StartID: 2, Partitions: parts, Timers: hold.Patience(1)}), time.Hour
 	view := hold.ViewChanged{Home: func(int) string { return "b" }, Successors: func(int) [2]string { return [2]string{"m100"} }, MayHold: true}
@@ -375,16 +375,16 @@ func TestCopiesOfTheFirstNodeOfMany(t *testing.T) {
 		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("m", 100+i), StartID: uint64(100 + i), Serving: true})
 	}
 	m.Step(now, view)
-	copied := 0
+	replicaState := 0
 	for range 1000 {
 		now += 10 * ms
 		m.Step(now, hold.Tick{})
-		for _, e := range slices.Clone(m.Step(now, hold.BackupDue{Seq: func(int) uint64 { return 1 }})) {
+		for _, e := range slices.Clone(m.Step(now, hold.ReplicationDue{Seq: func(int) uint64 { return 1 }})) {
 			s, _ := e.(*hold.Send)
 			if s == nil {
 				continue
 			}
-			c, ok := s.Message.(*hold.Copies)
+			c, ok := s.Message.(*hold.ReplicaBatch)
 			if !ok {
 				continue
 			}
@@ -392,13 +392,13 @@ func TestCopiesOfTheFirstNodeOfMany(t *testing.T) {
 				c.List[k].Seq = 1
 			}
 			c.Lines = sized(0)
-			copied += len(c.List)
-			if n := len(m.Step(now, &hold.Received{From: "m100", StartID: 100, Message: &hold.CopiesReply{Number: c.Number}})); n > 10_000 {
+			replicaState += len(c.List)
+			if n := len(m.Step(now, &hold.Received{From: "m100", StartID: 100, Message: &hold.ReplicaBatchReply{Number: c.Number}})); n > 10_000 {
 				t.Fatalf("an answer for %d partitions has %d effects", len(c.List), n)
 			}
 		}
 	}
-	if copied != parts {
-		t.Errorf("%d of %d partitions have a copy", copied, parts)
+	if replicaState != parts {
+		t.Errorf("%d of %d partitions have a copy", replicaState, parts)
 	}
 }

@@ -4,30 +4,30 @@ import "cmp"
 
 // The replica's side of a backup: this node keeps a copy of a partition that another member holds.
 
-// onCopies stores lines of many partitions, and answers which ones it does not store.
-func (m *Machine) onCopies(from Peer, c *Copies) {
-	reply := &CopiesReply{Number: c.Number}
+// onReplicaBatch stores lines of many partitions, and answers which ones it does not store.
+func (m *Machine) onReplicaBatch(from Peer, c *ReplicaBatch) {
+	reply := &ReplicaBatchReply{Number: c.Number}
 	for k := range c.List {
 		x := &c.List[k]
-		if result := m.takeCopy(from, x, c.Number); result != StoreOK {
-			reply.Refused = append(reply.Refused, RefusedCopy{x.PartitionID, m.partitions[x.PartitionID].hold, result})
+		if result := m.acceptUpdate(from, x, c.Number); result != StoreOK {
+			reply.Refused = append(reply.Refused, RefusedUpdate{x.PartitionID, m.partitions[x.PartitionID].hold, result})
 		}
 	}
-	m.emit(StoreCopies{c})
+	m.emit(StoreBatch{c})
 	m.send(from.Name, reply)
 }
 
-// ExtendsCopy reports whether the machine will store these changes for sure, if it gets them now:
+// ExtendsReplica reports whether the machine will store these changes for sure, if it gets them now:
 // this node has the copy that they change. from and startID name the sender.
-func (m *Machine) ExtendsCopy(from string, startID uint64, c *Copy) bool {
+func (m *Machine) ExtendsReplica(from string, startID uint64, c *Copy) bool {
 	p := &m.partitions[c.PartitionID]
-	return m.mayHold && !m.hasQuit && !c.Whole() && p.state == StateCopy && p.hold == Hold{c.Epoch, startID, from} &&
-		p.hasCopyOf(Version{c.BaseEpoch, startID, c.BaseSeq}) && p.copyVersion.Compare(Version{c.Epoch, startID, c.Seq}) < 0
+	return m.mayHold && !m.hasQuit && !c.IsFull() && p.state == StateReplica && p.hold == Hold{c.Epoch, startID, from} &&
+		p.hasVersion(Version{c.BaseEpoch, startID, c.BaseSeq}) && p.version.Compare(Version{c.Epoch, startID, c.Seq}) < 0
 }
 
-// takeCopy decides what becomes of lines from the partition's holder. number is that of their
+// acceptUpdate decides what becomes of lines from the partition's holder. number is that of their
 // message. With StoreOK and Copy.Ignored, this node has them already.
-func (m *Machine) takeCopy(from Peer, x *Copy, number uint64) StoreResult {
+func (m *Machine) acceptUpdate(from Peer, x *Copy, number uint64) StoreResult {
 	i := x.Partition()
 	p := &m.partitions[i]
 	x.Ignored = true
@@ -37,25 +37,25 @@ func (m *Machine) takeCopy(from Peer, x *Copy, number uint64) StoreResult {
 	h, v := Hold{x.Epoch, from.StartID, from.Name}, Version{x.Epoch, from.StartID, x.Seq}
 	m.learnHold(i, h)
 	switch {
-	case h.less(p.hold), p.state != StateNone && p.state != StateCopy:
+	case h.less(p.hold), p.state != StateNone && p.state != StateReplica:
 		return StoreSuperseded
-	case v.Compare(p.copyVersion) <= 0: // the lines came twice, or late
-		p.copyNumber = max(p.copyNumber, number)
+	case v.Compare(p.version) <= 0: // the lines came twice, or late
+		p.fromBatch = max(p.fromBatch, number)
 		return StoreOK
-	case !x.Whole() && m.keeps(RuleWholeCopyFirst) && !p.hasCopyOf(Version{x.BaseEpoch, from.StartID, x.BaseSeq}):
+	case !x.IsFull() && m.keeps(RuleFullSyncFirst) && !p.hasVersion(Version{x.BaseEpoch, from.StartID, x.BaseSeq}):
 		return StoreNoBase
 	case x.NoRoom:
 		return StoreNoRoom
 	}
-	m.becomeCopy(i, copied{copyVersion: v, copyNumber: number})
-	m.tellNewerCopy(i)
+	m.becomeReplica(i, replicaState{version: v, fromBatch: number})
+	m.reportNewerReplica(i)
 	x.Ignored = false
 	return StoreOK
 }
 
-// onDropCopy deletes a copy that the holder no longer needs. A leaving node keeps it for its last
+// onDropReplica deletes a copy that the holder no longer needs. A leaving node keeps it for its last
 // snapshot.
-func (m *Machine) onDropCopy(msg *DropCopy) {
+func (m *Machine) onDropReplica(msg *DropReplica) {
 	i := msg.Partition()
 	p := &m.partitions[i]
 	if msg.Hold.Compare(p.hold) >= 0 && msg.Replica != "" && msg.Replica != p.replica {
@@ -65,32 +65,32 @@ func (m *Machine) onDropCopy(msg *DropCopy) {
 	if m.leaving {
 		return
 	}
-	if p.copyVersion.StartID == msg.Hold.StartID && p.copyNumber > msg.LastBackup {
+	if p.version.StartID == msg.Hold.StartID && p.fromBatch > msg.LastBatch {
 		return // the DropCopy is late: this node has got the copy again since
 	}
-	if (p.state == StateCopy || p.state == StateNone) && msg.Hold.Compare(p.hold) >= 0 && p.copyVersion.Compare(Version{msg.Hold.Epoch, msg.Hold.StartID, msg.Seq}) <= 0 {
-		if p.state == StateCopy {
+	if (p.state == StateReplica || p.state == StateNone) && msg.Hold.Compare(p.hold) >= 0 && p.version.Compare(Version{msg.Hold.Epoch, msg.Hold.StartID, msg.Seq}) <= 0 {
+		if p.state == StateReplica {
 			m.emit(ClearLines{i})
 		}
 		m.becomeNone(i)
 	}
 }
 
-// leftOverFor is how long a copy stays after its holder has handed the partition over.
-const leftOverFor = 10 // Timers.AnnounceEvery
+// orphanLifetime is how long a copy stays after its holder has handed the partition over.
+const orphanLifetime = 10 // Timers.AnnounceEvery
 
-// noteLeftOver notes that nobody may need this node's copy any more. A holder with two replicas
+// markOrphaned notes that nobody may need this node's copy any more. A holder with two replicas
 // hands the partition over to one of them or to a third member. The next holder may choose other
 // replicas, and does not know of this copy. replica is the one that it announces.
-func (m *Machine) noteLeftOver(p *partition, replica string) {
-	if p.state == StateCopy && !p.ownLines && p.copyVersion.Epoch != p.hold.Epoch && replica != "" && replica != m.self.Name {
-		p.leftAt = cmp.Or(p.leftAt, m.now)
+func (m *Machine) markOrphaned(p *partition, replica string) {
+	if p.state == StateReplica && !p.ownLines && p.version.Epoch != p.hold.Epoch && replica != "" && replica != m.self.Name {
+		p.orphanedAt = cmp.Or(p.orphanedAt, m.now)
 	}
 }
 
-// dropLeftOver deletes such a copy after a time, unless the holder has sent a new one.
-func (m *Machine) dropLeftOver(i int) {
-	if p := &m.partitions[i]; p.leftAt != 0 && m.now-p.leftAt >= leftOverFor*m.timers.AnnounceEvery && !m.leaving {
+// dropOrphaned deletes such a copy after a time, unless the holder has sent a new one.
+func (m *Machine) dropOrphaned(i int) {
+	if p := &m.partitions[i]; p.orphanedAt != 0 && m.now-p.orphanedAt >= orphanLifetime*m.timers.AnnounceEvery && !m.leaving {
 		m.emit(ClearLines{i})
 		m.becomeNone(i)
 	}
@@ -99,8 +99,8 @@ func (m *Machine) dropLeftOver(i int) {
 // clearLines clears all partitions. This node goes on holding its own.
 func (m *Machine) clearLines() {
 	for i := range m.partitions {
-		m.copyAnew(i)
-		if m.partitions[i].state == StateCopy {
+		m.requireFullSync(i)
+		if m.partitions[i].state == StateReplica {
 			m.becomeNone(i)
 		}
 		m.emit(ClearLines{i})

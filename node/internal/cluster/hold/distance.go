@@ -60,7 +60,7 @@ func (m *Machine) window() int { return min(max(int(m.roundTrip/windowStep), 1),
 // usualReplicationLag returns how long a change may wait for its acknowledgement while all is well: for
 // the next BackupDue, for the reply to the Copies before it, and for its own.
 func (m *Machine) usualReplicationLag() time.Duration {
-	return m.timers.BackupEvery + 2*exchangeTrips*m.roundTrip
+	return m.timers.ReplicateEvery + 2*exchangeTrips*m.roundTrip
 }
 
 // lastSignOfLife returns when a packet last went to or came from the member, or 0 if none has.

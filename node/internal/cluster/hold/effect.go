@@ -42,11 +42,11 @@ type StartHolding struct {
 type Reason uint8
 
 const (
-	ReasonBegan              Reason = iota // as far as anybody knows, nobody ever held it
-	ReasonHandedOver                       // the last holder handed it over
-	ReasonClaimedWithCopy                  // the last holder was silent; a copy had what it spent
-	ReasonClaimedWithoutCopy               // the last holder was silent, and nobody had a copy
-	ReasonResumed                          // this node held it before a pause, and nobody has claimed it since
+	ReasonBegan                 Reason = iota // as far as anybody knows, nobody ever held it
+	ReasonHandedOver                          // the last holder handed it over
+	ReasonClaimedWithReplica                  // the last holder was silent; a copy had what it spent
+	ReasonClaimedWithoutReplica               // the last holder was silent, and nobody had a copy
+	ReasonResumed                             // this node held it before a pause, and nobody has claimed it since
 )
 
 var reasonNames = [...]string{"began", "handed", "copied", "reset", "resumed"}
@@ -69,12 +69,12 @@ type StopHolding struct {
 	HandedOver bool
 }
 
-// StoreCopies stores the lines of the Copies that the machine is handling, except those with
+// StoreBatch stores the lines of the Copies that the machine is handling, except those with
 // Copy.Ignored. A whole copy replaces what is there. Changes are added to it.
-type StoreCopies struct{ Copies *Copies }
+type StoreBatch struct{ Batch *ReplicaBatch }
 
-// CopiesStored says that another member has what was sent in this Copies.
-type CopiesStored struct{ Copies *Copies }
+// BatchAcknowledged says that another member has what was sent in this Copies.
+type BatchAcknowledged struct{ Batch *ReplicaBatch }
 
 // MergeReturn merges the lines of the message that the machine is handling into a partition that
 // this node holds, history by history.
@@ -93,7 +93,7 @@ type RouteChanged struct{ Partition int }
 // next ones.
 type Unacknowledged struct {
 	Partition int
-	Copies    *Copies // has the lines, under this index of its list; nil: they are in Handoff
+	Batch     *ReplicaBatch // has the lines, under this index of its list; nil: they are in Handoff
 	Index     int
 	Handoff   *Handoff
 }
@@ -102,15 +102,15 @@ type Unacknowledged struct {
 // is old.
 type WasPaused struct{ For time.Duration }
 
-func (*Send) effect()          {}
-func (StartHolding) effect()   {}
-func (Freeze) effect()         {}
-func (Thaw) effect()           {}
-func (StopHolding) effect()    {}
-func (StoreCopies) effect()    {}
-func (CopiesStored) effect()   {}
-func (MergeReturn) effect()    {}
-func (ClearLines) effect()     {}
-func (RouteChanged) effect()   {}
-func (Unacknowledged) effect() {}
-func (WasPaused) effect()      {}
+func (*Send) effect()             {}
+func (StartHolding) effect()      {}
+func (Freeze) effect()            {}
+func (Thaw) effect()              {}
+func (StopHolding) effect()       {}
+func (StoreBatch) effect()        {}
+func (BatchAcknowledged) effect() {}
+func (MergeReturn) effect()       {}
+func (ClearLines) effect()        {}
+func (RouteChanged) effect()      {}
+func (Unacknowledged) effect()    {}
+func (WasPaused) effect()         {}

@@ -73,8 +73,8 @@ type CheckFailed struct {
 // RelayFound says that another member reaches a holder, and this node does not.
 type RelayFound struct{ Holder, Through string }
 
-// BackupDue comes every Timers.BackupEvery. The machine then sends changes to the replicas.
-type BackupDue struct {
+// ReplicationDue comes every Timers.BackupEvery. The machine then sends changes to the replicas.
+type ReplicationDue struct {
 	// Seq returns the partition's count of changes.
 	Seq func(partition int) uint64
 }
@@ -100,16 +100,16 @@ type Quit struct{}
 // claim what it held.
 type Forget struct{ Name string }
 
-func (Tick) event()        {}
-func (RunTimers) event()   {}
-func (ViewChanged) event() {}
-func (*Received) event()   {}
-func (Unreachable) event() {}
-func (CheckFailed) event() {}
-func (RelayFound) event()  {}
-func (BackupDue) event()   {}
-func (Restored) event()    {}
-func (LinesVoid) event()   {}
-func (Leave) event()       {}
-func (Quit) event()        {}
-func (Forget) event()      {}
+func (Tick) event()           {}
+func (RunTimers) event()      {}
+func (ViewChanged) event()    {}
+func (*Received) event()      {}
+func (Unreachable) event()    {}
+func (CheckFailed) event()    {}
+func (RelayFound) event()     {}
+func (ReplicationDue) event() {}
+func (Restored) event()       {}
+func (LinesVoid) event()      {}
+func (Leave) event()          {}
+func (Quit) event()           {}
+func (Forget) event()         {}

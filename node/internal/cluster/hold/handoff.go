@@ -26,7 +26,7 @@ func (m *Machine) handOver(i int) {
 		return
 	}
 	rep := p.replicas[0]
-	if !rep.complete || rep.underWay() || rep.missesAcks() {
+	if !rep.complete || rep.inFlight() || rep.missesAcks() {
 		return
 	}
 	to := m.home(i)
@@ -46,7 +46,7 @@ func (m *Machine) handOver(i int) {
 		History: p.history, Base: rep.acked, Leaving: m.leaving, ClaimedAgo: m.claimedAgo(p),
 	}
 	for _, o := range p.replicas[1:] {
-		m.repay(o) // the receiver may lack these lines
+		m.markDirtyForOthers(o) // the receiver may lack these lines
 	}
 	m.becomeFrozen(i, &pendingHandoff{msg: msg, startedAt: m.now, sentAt: m.now})
 	m.send(to, msg)
@@ -91,7 +91,7 @@ func (m *Machine) onHandoff(from Peer, msg *Handoff, fits bool) {
 		sender.Leaving = true
 	}
 	// The sender keeps its lines, so it is the first replica.
-	x := holder{history: msg.History, staleCopies: []string{from.Name}, replicas: []*replication{{
+	x := holder{history: msg.History, staleReplicas: []string{from.Name}, replicas: []*replication{{
 		to: from.Name, startID: from.StartID, member: m.peers[from.Name], complete: true, acked: Version{h.Epoch, h.StartID, msg.Seq},
 	}}}
 	if msg.ClaimedAgo > 0 {
@@ -115,7 +115,7 @@ func (m *Machine) judgeHandoff(msg *Handoff, fits bool) StoreResult {
 		return StoreSuperseded
 	case m.keeps(RuleEpochFloor) && (h.Epoch < p.floor || p.promise.epoch == h.Epoch || (p.claim != nil && p.claim.epoch == h.Epoch)):
 		return StoreNotReady
-	case !p.hasCopyOf(msg.Base):
+	case !p.hasVersion(msg.Base):
 		return StoreNoBase
 	case !fits:
 		return StoreNoRoom
@@ -159,7 +159,7 @@ func (m *Machine) onHandoffReply(from Peer, reply *HandoffReply) {
 func (m *Machine) handoffTaken(i int) {
 	p := &m.partitions[i]
 	msg := p.handoff.msg
-	m.becomeCopy(i, copied{copyVersion: Version{msg.Hold.Epoch, msg.Hold.StartID, msg.Seq}})
+	m.becomeReplica(i, replicaState{version: Version{msg.Hold.Epoch, msg.Hold.StartID, msg.Seq}})
 	p.replica = m.self.Name
 	m.emit(StopHolding{i, msg.Hold, true})
 }

@@ -49,7 +49,7 @@ type State uint8
 const (
 	StateNone      State = iota // no lines
 	StateHeld                   // this node decides, unless it is unsure
-	StateCopy                   // a copy, for the case that the holder crashes
+	StateReplica                // a copy, for the case that the holder crashes
 	StateFrozen                 // a handoff is under way: nobody decides
 	StateReturning              // another member holds the partition; this node still has to return what it spent
 )

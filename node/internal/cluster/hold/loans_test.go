@@ -23,7 +23,7 @@ var loansBack = loanTerm + hold.Patience(1).LoanReturnTime
 func TestHandoffWaitsForLoans(t *testing.T) {
 	b := lender(t)
 	b.bringTo("held")
-	due := hold.BackupDue{Seq: func(int) uint64 { return 5 }}
+	due := hold.ReplicationDue{Seq: func(int) uint64 { return 5 }}
 	if !b.m.Route(0).MayLend {
 		t.Fatal("the home does not lend")
 	}
@@ -52,7 +52,7 @@ func TestHandoffWaitsForLoans(t *testing.T) {
 func TestHomeChangesTwice(t *testing.T) {
 	b := lender(t)
 	b.bringTo("held")
-	due := hold.BackupDue{Seq: func(int) uint64 { return 5 }}
+	due := hold.ReplicationDue{Seq: func(int) uint64 { return 5 }}
 	b.handOverToC(due)
 	b.wait(loansBack - 20*ms)
 	b.home = "b"
@@ -89,9 +89,9 @@ func TestNoWaitAfterClaim(t *testing.T) {
 	if _, s := b.m.Hold(0); s != hold.StateHeld || b.m.Route(0).MayLend {
 		t.Fatalf("%v, %+v", s, b.m.Route(0))
 	}
-	b.do(hold.BackupDue{Seq: func(int) uint64 { return 5 }})
-	k := lastSent[*hold.Copies](b, "a")
-	effects := b.from("a", &hold.CopiesReply{Number: k.Number})
+	b.do(hold.ReplicationDue{Seq: func(int) uint64 { return 5 }})
+	k := lastSent[*hold.ReplicaBatch](b, "a")
+	effects := b.from("a", &hold.ReplicaBatchReply{Number: k.Number})
 	if !slices.Contains(effects, "a: handoff 2 by a") {
 		t.Errorf("%q", effects)
 	}

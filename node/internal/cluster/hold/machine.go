@@ -14,8 +14,8 @@ type Config struct {
 	Timers     Timers
 	Rand       *rand.Rand    // spreads retries; nil: seeded with StartID
 	LoanTerm   time.Duration // longest time for which this node lends hits; 0: it lends none
-	NoBackups  bool          // make copies for handoffs only: a crash forgets what was spent
-	Copies     int           // how many other members have a copy for a crash: 1 or MaxCopies; 0: 1
+	NoReplicas bool          // make copies for handoffs only: a crash forgets what was spent
+	Replicas   int           // how many other members have a copy for a crash: 1 or MaxCopies; 0: 1
 	Disabled   Rules         // rules to leave out, for tests
 }
 
@@ -30,14 +30,14 @@ type Machine struct {
 	rand       *rand.Rand
 	partitions []partition
 
-	now         time.Duration // time of the present Step; it never goes back
-	started     bool          // the first Step has come
-	lastTick    time.Duration
-	rebalanceAt time.Duration // next rebalance
-	backedUpAt  time.Duration // last BackupDue
-	announceAt  time.Duration // next announceAll to members of the release before
-	stirredAt   time.Duration // when an event came that may have changed more than the time
-	lastNumber  uint64        // numbers rounds, probes, backups and returns, so that a late answer is recognised
+	now          time.Duration // time of the present Step; it never goes back
+	started      bool          // the first Step has come
+	lastTick     time.Duration
+	rebalanceAt  time.Duration // next rebalance
+	replicatedAt time.Duration // last BackupDue
+	announceAt   time.Duration // next announceAll to members of the release before
+	stirredAt    time.Duration // when an event came that may have changed more than the time
+	lastNumber   uint64        // numbers rounds, probes, backups and returns, so that a late answer is recognised
 
 	// What the last ViewChanged said. See there.
 	home       func(int) string
@@ -75,8 +75,8 @@ type Machine struct {
 	bulkTransfers    map[string]int // returns under way, by member; at most maxBulkTransfers each
 	returnsSent      int            // in the present Step; at most maxReturnsAtOnce
 	collecting       []*peer        // members with a Copies that backupDue fills
-	backupFrom       int            // the partition that the last BackupDue began with
-	replicaNames     [MaxCopies]string
+	replicateFrom    int            // the partition that the last BackupDue began with
+	replicaNames     [MaxReplicas]string
 
 	timersNeeded []uint64 // one bit per partition: something in it waits for a time
 
@@ -90,7 +90,7 @@ func New(cfg Config) *Machine {
 	if cfg.Rand == nil {
 		cfg.Rand = rand.New(rand.NewPCG(cfg.StartID, uint64(len(cfg.Name))))
 	}
-	cfg.Copies = max(cfg.Copies, 1)
+	cfg.Replicas = max(cfg.Replicas, 1)
 	words := (cfg.Partitions + 63) / 64 // for one bit per partition
 	return &Machine{
 		cfg: cfg, timers: cfg.Timers, rand: cfg.Rand, self: Peer{Name: cfg.Name, StartID: cfg.StartID},
@@ -159,8 +159,8 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.checkFailed(e)
 	case RelayFound:
 		m.relayThrough(e.Holder, e.Through)
-	case BackupDue:
-		m.backupDue(e)
+	case ReplicationDue:
+		m.replicateAll(e)
 	case Restored:
 		m.restored(e)
 	case LinesVoid:
@@ -188,7 +188,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 // isRoutine reports whether an event comes again and again, also if nothing happens.
 func isRoutine(e Event) bool {
 	switch e := e.(type) {
-	case Tick, BackupDue:
+	case Tick, ReplicationDue:
 		return true
 	case *Received:
 		_, alive := e.Message.(*Alive)
@@ -200,7 +200,7 @@ func isRoutine(e Event) bool {
 // AtRest reports whether nothing has happened for a while, and no answer is due. Then it is enough
 // to look at all partitions once a second.
 func (m *Machine) AtRest() bool {
-	return m.now-m.stirredAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peerNames, func(name string) bool { return m.peers[name].copies.sent != nil })
+	return m.now-m.stirredAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peerNames, func(name string) bool { return m.peers[name].sender.sent != nil })
 }
 
 func (m *Machine) emit(e Effect) { m.effects = append(m.effects, e) }
@@ -227,7 +227,7 @@ func (m *Machine) onMessage(e *Received) {
 	}
 	if !m.mayHold {
 		switch msg := e.Message.(type) {
-		case *ClaimRequest, *ClaimReply, *Probe, *Copies, *Alive, *Confirm:
+		case *ClaimRequest, *ClaimReply, *Probe, *ReplicaBatch, *Alive, *Confirm:
 		case *Handoff:
 			m.refuseHandoff(from, msg, StoreSuperseded)
 			return
@@ -242,10 +242,10 @@ func (m *Machine) onMessage(e *Received) {
 		m.onClaimReply(from, msg)
 	case *Probe:
 		m.onProbe(from, msg)
-	case *Copies:
-		m.onCopies(from, msg)
-	case *CopiesReply:
-		m.onCopiesReply(from, msg)
+	case *ReplicaBatch:
+		m.onReplicaBatch(from, msg)
+	case *ReplicaBatchReply:
+		m.onReplicaBatchReply(from, msg)
 	case *Alive:
 		m.onAlive(from, msg)
 	case *Confirm:
@@ -262,8 +262,8 @@ func (m *Machine) onMessage(e *Received) {
 		m.onHolderInfo(from, msg)
 	case *HolderQuery:
 		m.onHolderQuery(from)
-	case *DropCopy:
-		m.onDropCopy(msg)
+	case *DropReplica:
+		m.onDropReplica(msg)
 	case *Handoff:
 		m.onHandoff(from, msg, e.LinesFit)
 	case *HandoffReply:
@@ -294,7 +294,7 @@ func (m *Machine) installed(msg Message) Hold {
 		return msg.Hold
 	case *HolderInfo:
 		return msg.Hold
-	case *DropCopy:
+	case *DropReplica:
 		return msg.Hold
 	case *HandoffReply:
 		if msg.OK {

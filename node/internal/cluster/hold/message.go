@@ -80,7 +80,7 @@ type ClaimReply struct {
 	Verdict Verdict
 	Hold    Hold    // the highest hold that the member knows
 	Floor   uint64  // the member's floor, as it was before the request
-	Copy    Version // of the member's copy; zero if it has none or holds the partition
+	Version Version // of the member's copy; zero if it has none or holds the partition
 	// VerdictBusy: who claims the partition. VerdictPromise: the last holder, if it has told the
 	// member that it does not decide
 	Claimer string
@@ -97,8 +97,8 @@ type Nominate struct {
 	// RoundTrip is the time between the claimer's request to this member and the reply. It tells
 	// the receiver how old the promises can be.
 	RoundTrip time.Duration
-	// StaleCopies are all members that have a copy.
-	StaleCopies []string
+	// StaleReplicas are all members that have a copy.
+	StaleReplicas []string
 }
 
 // Release tells the voters that the claimer's round is over. They are free of their promise.
@@ -147,8 +147,8 @@ const (
 	StoreNotReady
 )
 
-// Copies brings lines of many partitions from their holder to a replica.
-type Copies struct {
+// ReplicaBatch brings lines of many partitions from their holder to a replica.
+type ReplicaBatch struct {
 	aboutMany
 	// Number rises with every Copies of a holder, and the answer repeats it. The counts of changes
 	// are not enough: an answer to an earlier message with the same counts does not say whether a
@@ -167,9 +167,9 @@ type Copy struct {
 	// NoRoom and Ignored are for the member that receives the lines. Node writes NoRoom if it
 	// cannot store them. The machine writes Ignored if it must not.
 	NoRoom, Ignored bool
-	// Beside is for node at the holder: another member follows the changes too. So the export of a
+	// KeepDirty is for node at the holder: another member follows the changes too. So the export of a
 	// whole copy must leave them marked.
-	Beside bool
+	KeepDirty bool
 
 	Epoch uint64 // of the sender's hold
 	// The lines are the changes since the version with this epoch and Seq. Epoch 0: they are
@@ -178,32 +178,32 @@ type Copy struct {
 	Seq                uint64 // the count of changes that the lines include; node writes it together with them
 }
 
-// Whole reports whether the Copy has all lines of the partition.
-func (c *Copy) Whole() bool { return c.BaseEpoch == 0 }
+// IsFull reports whether the Copy has all lines of the partition.
+func (c *Copy) IsFull() bool { return c.BaseEpoch == 0 }
 
-// CopiesReply answers a Copies. What it does not refuse is stored.
-type CopiesReply struct {
+// ReplicaBatchReply answers a Copies. What it does not refuse is stored.
+type ReplicaBatchReply struct {
 	aboutMany
 	Number  uint64
-	Refused []RefusedCopy
+	Refused []RefusedUpdate
 }
 
-// A RefusedCopy says why the lines of a partition were not stored.
-type RefusedCopy struct {
+// A RefusedUpdate says why the lines of a partition were not stored.
+type RefusedUpdate struct {
 	PartitionID
 	Hold   Hold        // the highest hold that the member knows
 	Result StoreResult // never StoreOK
 }
 
-// DropCopy tells a member to delete its copy, because the holder has a complete copy elsewhere.
-type DropCopy struct {
+// DropReplica tells a member to delete its copy, because the holder has a complete copy elsewhere.
+type DropReplica struct {
 	PartitionID
 	Hold Hold
 	Seq  uint64 // the new replica has the changes up to here
-	// LastBackup is the number of the sender's last Copies. If the member's copy is from a later
+	// LastBatch is the number of the sender's last Copies. If the member's copy is from a later
 	// one, it has the copy again, and keeps it.
-	LastBackup uint64
-	Replica    string
+	LastBatch uint64
+	Replica   string
 }
 
 // Handoff hands a partition over to a member that has the whole copy already. It brings the last

@@ -21,7 +21,7 @@ type partition struct {
 	unheld  bool   // a serving member has said that it knows no holder
 
 	holder        // StateHeld, StateFrozen
-	copied        // StateCopy, StateReturning
+	replicaState  // StateCopy, StateReturning
 	pendingReturn // StateReturning
 
 	// This node as a voter (vote.go).
@@ -45,9 +45,9 @@ type holder struct {
 	history    table.GenerationName // that it writes into
 	heldSince  time.Duration        // when this node got the hold
 	// when a part of the lines was last claimed, 0: never. Some hits may be missing since then
-	claimedAt   time.Duration
-	replicas    []*replication // at most Config.Copies. The first one gets the partition if it is handed over
-	staleCopies []string       // members with older copies, kept until the replicas have everything
+	claimedAt     time.Duration
+	replicas      []*replication // at most Config.Copies. The first one gets the partition if it is handed over
+	staleReplicas []string       // members with older copies, kept until the replicas have everything
 
 	mayLend      bool            // the partition is to stay here, so this node may lend hits of it
 	loansBackAt  time.Duration   // no handoff before: what this node lent is not back yet
@@ -56,22 +56,22 @@ type holder struct {
 	handoff      *pendingHandoff // not nil exactly in StateFrozen
 }
 
-// A copied says which lines of another holder this node has.
-type copied struct {
-	copyVersion Version
-	copyNumber  uint64        // number of the Copies that the copy is from; 0: from none
-	ownLines    bool          // it has lines that were spent or restored here; the next holder must get them too
-	leftAt      time.Duration // when this node heard that the next holder has another replica; 0: it has not
+// A replicaState says which lines of another holder this node has.
+type replicaState struct {
+	version    Version
+	fromBatch  uint64        // number of the Copies that the copy is from; 0: from none
+	ownLines   bool          // it has lines that were spent or restored here; the next holder must get them too
+	orphanedAt time.Duration // when this node heard that the next holder has another replica; 0: it has not
 }
 
 // holding reports whether this node has the hold of the partition. It may still be unsure, or hand
 // the partition over.
 func (p *partition) holding() bool { return p.state == StateHeld || p.state == StateFrozen }
 
-// hasCopyOf reports whether this node's copy includes the version base, so that changes since then
+// hasVersion reports whether this node's copy includes the version base, so that changes since then
 // can be added.
-func (p *partition) hasCopyOf(base Version) bool {
-	return p.state == StateCopy && p.copyVersion.Epoch == base.Epoch && p.copyVersion.StartID == base.StartID && p.copyVersion.Seq >= base.Seq
+func (p *partition) hasVersion(base Version) bool {
+	return p.state == StateReplica && p.version.Epoch == base.Epoch && p.version.StartID == base.StartID && p.version.Seq >= base.Seq
 }
 
 // noteRoute has Step emit RouteChanged for the partition.

@@ -34,7 +34,7 @@ type peer struct {
 	// will be handed over.
 	fullUntil time.Duration
 
-	copies copiesTo // the copies for a crash that this member has
+	sender batchSender // the copies for a crash that this member has
 }
 
 // heardLatelyTicks is how many ticks a member is still asked in rounds after its last message,
@@ -221,7 +221,7 @@ func (m *Machine) unreachable(e Unreachable) {
 		m.endConfirmIfSettled()
 	}
 	if member := m.peers[e.Name]; member != nil {
-		m.copiesMissed(member)
+		m.batchTimedOut(member)
 	}
 	for _, name := range m.peerNames {
 		member := m.peers[name]

@@ -11,7 +11,7 @@ func (m *Machine) rebalance() {
 	}
 	for i := range m.partitions {
 		p := &m.partitions[i]
-		m.dropLeftOver(i)
+		m.dropOrphaned(i)
 		switch {
 		case p.state == StateHeld && !p.unsure:
 			if !m.staysHere(i) {

@@ -30,13 +30,13 @@ func TestChangesGoToTheReplica(t *testing.T) {
 			}
 			seq++
 			b.sent = nil
-			b.do(hold.BackupDue{Seq: func(int) uint64 { return seq }})
+			b.do(hold.ReplicationDue{Seq: func(int) uint64 { return seq }})
 			for _, s := range b.sent {
-				k, ok := s.Message.(*hold.Copies)
+				k, ok := s.Message.(*hold.ReplicaBatch)
 				if !ok {
 					continue
 				}
-				if !k.List[0].Whole() {
+				if !k.List[0].IsFull() {
 					changes++
 					if s.To != replica {
 						t.Fatalf("seed %d: changes go to %s, but %q has the copy", seed, s.To, replica)
@@ -45,9 +45,9 @@ func TestChangesGoToTheReplica(t *testing.T) {
 				switch r.IntN(8) {
 				case 0: // the answer gets lost
 				case 1:
-					b.from(s.To, &hold.CopiesReply{Number: k.Number, Refused: []hold.RefusedCopy{{Hold: hold.Hold{}, Result: hold.StoreNotReady}}})
+					b.from(s.To, &hold.ReplicaBatchReply{Number: k.Number, Refused: []hold.RefusedUpdate{{Hold: hold.Hold{}, Result: hold.StoreNotReady}}})
 				default:
-					b.from(s.To, &hold.CopiesReply{Number: k.Number})
+					b.from(s.To, &hold.ReplicaBatchReply{Number: k.Number})
 					if replica != s.To {
 						replica = s.To
 						moves++
@@ -70,11 +70,11 @@ func TestLateMemberIsAvoided(t *testing.T) {
 	to := func() string {
 		seq++
 		b.sent = nil
-		b.do(hold.BackupDue{Seq: func(int) uint64 { return seq }})
+		b.do(hold.ReplicationDue{Seq: func(int) uint64 { return seq }})
 		for _, s := range b.sent {
-			if k, ok := s.Message.(*hold.Copies); ok {
+			if k, ok := s.Message.(*hold.ReplicaBatch); ok {
 				if s.To == "c" { // it is the replica meanwhile, and acknowledges in time
-					b.from("c", &hold.CopiesReply{Number: k.Number})
+					b.from("c", &hold.ReplicaBatchReply{Number: k.Number})
 				}
 				return s.To
 			}
@@ -88,11 +88,11 @@ func TestLateMemberIsAvoided(t *testing.T) {
 			b.from("a", &hold.HolderInfo{Hold: hold.Hold{}}) // a is there
 			sent = to()
 			if sent == "a" {
-				late = lastSent[*hold.Copies](b, "a").Number
+				late = lastSent[*hold.ReplicaBatch](b, "a").Number
 			}
 		}
 		began := b.now
-		b.from("a", &hold.CopiesReply{Number: late})
+		b.from("a", &hold.ReplicaBatchReply{Number: late})
 		for to() != "a" {
 			b.from("a", &hold.HolderInfo{Hold: hold.Hold{}})
 			b.wait(20 * ms)
@@ -113,13 +113,13 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	b := newBench(t)
 	b.bringTo("held")
 	seq := uint64(5)
-	copyTo := func() (string, *hold.Copies) {
+	copyTo := func() (string, *hold.ReplicaBatch) {
 		seq++
 		b.sent = nil
 		b.wait(20 * ms)
-		b.do(hold.BackupDue{Seq: func(int) uint64 { return seq }})
+		b.do(hold.ReplicationDue{Seq: func(int) uint64 { return seq }})
 		for _, s := range b.sent {
-			if k, ok := s.Message.(*hold.Copies); ok {
+			if k, ok := s.Message.(*hold.ReplicaBatch); ok {
 				return s.To, k
 			}
 		}
@@ -129,37 +129,37 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	if full == "" {
 		t.Fatal("no copy was sent")
 	}
-	b.from(full, &hold.CopiesReply{Number: k.Number, Refused: []hold.RefusedCopy{{Hold: heldBy("b", k.List[0].Epoch), Result: hold.StoreNoRoom}}})
+	b.from(full, &hold.ReplicaBatchReply{Number: k.Number, Refused: []hold.RefusedUpdate{{Hold: heldBy("b", k.List[0].Epoch), Result: hold.StoreNoRoom}}})
 	for range 5 {
 		other, k := copyTo()
 		if other == full {
 			t.Fatalf("%s is full, but was sent a copy again", full)
 		}
 		if k != nil {
-			b.from(other, &hold.CopiesReply{Number: k.Number})
+			b.from(other, &hold.ReplicaBatchReply{Number: k.Number})
 		}
 	}
 	b.home = full
 	b.view()
 	to, k := copyTo()
-	if to != full || !k.List[0].Whole() {
+	if to != full || !k.List[0].IsFull() {
 		t.Fatalf("the home is %s, but the lines went to %q", full, to)
 	}
-	b.from(full, &hold.CopiesReply{Number: k.Number})
+	b.from(full, &hold.ReplicaBatchReply{Number: k.Number})
 	lastSent[*hold.Handoff](b, full)
 }
 
 // A machine without backups makes copies only for handoffs, and deletes those that are no longer
 // needed.
-func TestNoBackups(t *testing.T) {
+func TestNoReplicas(t *testing.T) {
 	b := newBench(t)
-	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, NoBackups: true})
+	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, NoReplicas: true})
 	b.do(hold.Tick{})
 	b.view()
 	b.bringTo("held")
-	due := hold.BackupDue{Seq: func(int) uint64 { return 5 }}
-	if effects := b.do(due); len(effects) > 0 || b.m.Counts().BackupPending != 0 {
-		t.Errorf("at home: %q, %d pending", effects, b.m.Counts().BackupPending)
+	due := hold.ReplicationDue{Seq: func(int) uint64 { return 5 }}
+	if effects := b.do(due); len(effects) > 0 || b.m.Counts().UnderReplicated != 0 {
+		t.Errorf("at home: %q, %d pending", effects, b.m.Counts().UnderReplicated)
 	}
 	b.home = "c"
 	b.view()
@@ -171,13 +171,13 @@ func TestNoBackups(t *testing.T) {
 	if effects := b.do(due); !slices.Contains(effects, "c: drop copy") {
 		t.Errorf("home is b again: %q", effects)
 	}
-	if msg := lastSent[*hold.DropCopy](b, "c"); msg.Replica != "" || msg.Hold != heldBy("b", 1) {
+	if msg := lastSent[*hold.DropReplica](b, "c"); msg.Replica != "" || msg.Hold != heldBy("b", 1) {
 		t.Errorf("%+v", msg)
 	}
 	if effects := b.do(due); len(effects) > 0 {
 		t.Errorf("and again: %q", effects)
 	}
-	b.from("c", &hold.CopiesReply{Number: lastSent[*hold.Copies](b, "c").Number}) // late: b is the home again
+	b.from("c", &hold.ReplicaBatchReply{Number: lastSent[*hold.ReplicaBatch](b, "c").Number}) // late: b is the home again
 	b.handOverToC(due)
 	if _, s := b.m.Hold(0); s != hold.StateFrozen {
 		t.Errorf("%v, not frozen for a handoff", s)
@@ -185,10 +185,10 @@ func TestNoBackups(t *testing.T) {
 }
 
 // handOverToC makes c the home, and lets it store the copy.
-func (b *bench) handOverToC(due hold.BackupDue) {
+func (b *bench) handOverToC(due hold.ReplicationDue) {
 	b.home = "c"
 	b.view()
 	b.do(due)
-	k := lastSent[*hold.Copies](b, "c")
-	b.from("c", &hold.CopiesReply{Number: k.Number})
+	k := lastSent[*hold.ReplicaBatch](b, "c")
+	b.from("c", &hold.ReplicaBatchReply{Number: k.Number})
 }

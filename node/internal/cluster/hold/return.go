@@ -60,8 +60,8 @@ func (m *Machine) onReturn(from Peer, msg *Return, fits bool) {
 	ok := p.state == StateHeld && !p.unsure && fits
 	if ok {
 		m.emit(MergeReturn{i, msg})
-		m.copyAnew(i) // the merged lines do not count as changes
-		p.staleCopies = withName(p.staleCopies, from.Name)
+		m.requireFullSync(i) // the merged lines do not count as changes
+		p.staleReplicas = withName(p.staleReplicas, from.Name)
 	}
 	m.send(from.Name, &ReturnReply{PartitionID(i), msg.Number, ok, p.hold})
 }
@@ -75,12 +75,12 @@ func (m *Machine) onReturnReply(from Peer, reply *ReturnReply) {
 	if !reply.OK {
 		return // the lines are sent again
 	}
-	if !m.keeps(RuleKeepReturnedCopy) {
+	if !m.keeps(RuleKeepReturnedEntries) {
 		m.becomeNone(i)
 		m.emit(ClearLines{i})
 		return
 	}
 	// The lines stay here as a copy until the holder sends a DropCopy. If it crashes before, they
 	// are not lost.
-	m.becomeCopy(i, copied{copyVersion: Version{Epoch: 1}, ownLines: true})
+	m.becomeReplica(i, replicaState{version: Version{Epoch: 1}, ownLines: true})
 }

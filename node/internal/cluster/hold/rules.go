@@ -14,10 +14,10 @@ const (
 	RuleFreeze                          // nobody decides between a Handoff and its answer
 	// after a Handoff without an answer the sender claims; it does not just go on
 	RuleClaimBack
-	RuleKeepStaleCopy        // the old copy stays until the new one is complete
-	RuleNewestCopyClaims     // the member with the newest copy becomes the holder
+	RuleKeepStaleReplica     // the old copy stays until the new one is complete
+	RuleNewestReplicaClaims  // the member with the newest copy becomes the holder
 	RuleResendUnacknowledged // changes without an acknowledgement are sent again
-	RuleWholeCopyFirst       // a new replica gets everything first
+	RuleFullSyncFirst        // a new replica gets everything first
 	RuleAnnounceReplica      // the holder announces its replica, and every round asks it
 	// a hold that was only offered in a Handoff is not known to be installed
 	RuleInFlightIsNoFact
@@ -25,7 +25,7 @@ const (
 	RuleHomeAgrees       // only a member whose own ring makes it the home takes a handoff
 	RuleTrustFoundHolder // no new round right after one that found the holder
 	// returned lines stay as a copy, and the next holder gets them again
-	RuleKeepReturnedCopy
+	RuleKeepReturnedEntries
 	RuleAwaitLoans       // a handoff waits until lent hits are back
 	RulePresence         // silence is not absence: see reach.go
 	RuleFirstEpoch       // only a node that began alone claims epoch 1

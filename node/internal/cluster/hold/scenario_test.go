@@ -67,7 +67,7 @@ type scenario struct {
 	base, later []string
 	ring        []string
 	limit       int
-	copies      int           // replicas of the partition; 0: one
+	replicas    int           // replicas of the partition; 0: one
 	rtt         time.Duration // between all members; 0: a message takes 1 ms
 	shows       []string      // rules that the scenario fails without
 	off         hold.Rules    // rules that it is always played without
@@ -98,7 +98,7 @@ func (s *scenario) play(off hold.Rules) []string {
 	w.scripted = true
 	w.old = s.old
 	w.limit = [2]int{s.limit, s.limit}
-	w.copies = s.copies
+	w.replicas = s.replicas
 	w.net.least = ms
 	w.net.most = ms
 	w.net.slow = map[link]time.Duration{}
@@ -146,7 +146,7 @@ func readScenario(t *testing.T, text string) *scenario {
 		case "limit":
 			s.limit = number(t, i, words[1])
 		case "replicas":
-			s.copies = number(t, i, words[1])
+			s.replicas = number(t, i, words[1])
 		case "rtt":
 			s.rtt = time.Duration(number(t, i, words[1])) * ms
 		case "shows":

@@ -129,8 +129,8 @@ var rounds = []row{
 	{"the round finds nobody and no copy", "none", claiming(answers(promise, promise)), "start holding 3 by b, reset; a: holds 3 by b; c: holds 3 by b", "held, here"},
 	{"the round finds nobody", "copy", claiming(answers(promise, promise)), "start holding 3 by b, copied; a: holds 3 by b; c: holds 3 by b", "held, here"},
 	{"the round finds a floor", "copy", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Floor: 6})), "start holding 7 by b, copied; a: holds 7 by b; c: holds 7 by b", "held, here"},
-	{"the round finds a newer copy", "none", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Copy: hold.Version{Epoch: 1, StartID: 1, Seq: 5}})), "c: nominate 3", "none, forward a"},
-	{"the round finds an older copy", "copy", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Copy: hold.Version{Epoch: 1, StartID: 1, Seq: 4}})), "start holding 3 by b, copied; a: holds 3 by b; c: holds 3 by b", "held, here"},
+	{"the round finds a newer copy", "none", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Version: hold.Version{Epoch: 1, StartID: 1, Seq: 5}})), "c: nominate 3", "none, forward a"},
+	{"the round finds an older copy", "copy", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Version: hold.Version{Epoch: 1, StartID: 1, Seq: 4}})), "start holding 3 by b, copied; a: holds 3 by b; c: holds 3 by b", "held, here"},
 	{"the round ends by its time", "copy", claiming(func(b *bench) []string {
 		b.from("c", &hold.ClaimReply{Round: lastSent[*hold.ClaimRequest](b, "c").Round, Verdict: hold.VerdictPromise})
 		b.wait(120 * ms)
@@ -159,7 +159,7 @@ var rounds = []row{
 	{"nominated", "copy", func(b *bench) []string {
 		b.from("c", claimFor(heldBy("a", 1), 3))
 		b.from("a", &hold.ProbeReply{ID: lastSent[*hold.Probe](b, "a").ID})
-		return b.from("c", &hold.Nominate{Target: heldBy("a", 1), PromisedEpoch: 3, Epoch: 5, RoundTrip: 10 * ms, StaleCopies: []string{"b"}})
+		return b.from("c", &hold.Nominate{Target: heldBy("a", 1), PromisedEpoch: 3, Epoch: 5, RoundTrip: 10 * ms, StaleReplicas: []string{"b"}})
 	}, "start holding 5 by b, copied; a: holds 5 by b; c: holds 5 by b", "held, here"},
 	{"nominated, too late", "copy", func(b *bench) []string {
 		b.from("c", claimFor(heldBy("a", 1), 3))

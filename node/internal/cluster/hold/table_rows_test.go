@@ -66,49 +66,49 @@ var hearsay = []row{
 	{"a check failed", "frozen", func(b *bench) []string { return b.do(hold.CheckFailed{Epoch: 1}) }, "", "frozen, wait"},
 }
 
-func wholeCopy(epoch, seq uint64) *hold.Copies { return changesSince(epoch, 0, seq) }
+func fullSync(epoch, seq uint64) *hold.ReplicaBatch { return changesSince(epoch, 0, seq) }
 
 // changesSince returns a message with changes; base 0: with everything.
-func changesSince(epoch, base, seq uint64) *hold.Copies {
+func changesSince(epoch, base, seq uint64) *hold.ReplicaBatch {
 	c := hold.Copy{Epoch: epoch, BaseSeq: base, Seq: seq}
 	if base > 0 {
 		c.BaseEpoch = epoch
 	}
-	return &hold.Copies{Number: 10, List: []hold.Copy{c}}
+	return &hold.ReplicaBatch{Number: 10, List: []hold.Copy{c}}
 }
 
 var copies = []row{
-	{"a copy", "none", receives("a", wholeCopy(1, 4)), "store copy; a: copy stored", "copy, forward a"},
-	{"a newer copy", "copy", receives("a", wholeCopy(1, 6)), "store copy; a: copy stored", "copy, forward a"},
-	{"the same copy twice", "copy", receives("a", wholeCopy(1, 5)), "a: copy stored", "copy, forward a"},
+	{"a copy", "none", receives("a", fullSync(1, 4)), "store copy; a: copy stored", "copy, forward a"},
+	{"a newer copy", "copy", receives("a", fullSync(1, 6)), "store copy; a: copy stored", "copy, forward a"},
+	{"the same copy twice", "copy", receives("a", fullSync(1, 5)), "a: copy stored", "copy, forward a"},
 	{"changes to the copy", "copy", receives("a", changesSince(1, 5, 6)), "store copy; a: copy stored", "copy, forward a"},
 	{"changes to a copy that it does not have", "copy", receives("a", changesSince(1, 6, 7)), "a: copy refused, not base", "copy, forward a"},
 	{"changes, without a copy", "none", receives("a", changesSince(1, 5, 6)), "a: copy refused, not base", "none, forward a"},
-	{"a copy of a later holder", "copy", receives("c", wholeCopy(3, 1)), "store copy; c: copy stored", "copy, forward c"},
-	{"a copy of a later holder", "held", receives("c", wholeCopy(3, 1)), "stop holding for 3 by c; c: return to 3 by c; c: copy refused, superseded", "returning, forward c"},
-	{"a copy of an earlier holder", "held", receives("a", wholeCopy(1, 1)), "a: copy refused, superseded", "held, here"},
-	{"a copy of an earlier holder", "frozen", receives("a", wholeCopy(1, 1)), "a: copy refused, superseded", "frozen, wait"},
-	{"a copy", "returning", receives("c", wholeCopy(3, 1)), "c: copy refused, superseded", "returning, forward c"},
+	{"a copy of a later holder", "copy", receives("c", fullSync(3, 1)), "store copy; c: copy stored", "copy, forward c"},
+	{"a copy of a later holder", "held", receives("c", fullSync(3, 1)), "stop holding for 3 by c; c: return to 3 by c; c: copy refused, superseded", "returning, forward c"},
+	{"a copy of an earlier holder", "held", receives("a", fullSync(1, 1)), "a: copy refused, superseded", "held, here"},
+	{"a copy of an earlier holder", "frozen", receives("a", fullSync(1, 1)), "a: copy refused, superseded", "frozen, wait"},
+	{"a copy", "returning", receives("c", fullSync(3, 1)), "c: copy refused, superseded", "returning, forward c"},
 	{"a copy that does not fit", "none", func(b *bench) []string {
-		c := wholeCopy(1, 4)
+		c := fullSync(1, 4)
 		c.List[0].NoRoom = true
 		return b.from("a", c)
 	}, "a: copy refused, no room", "none, forward a"},
 
-	{"a drop", "copy", receives("a", &hold.DropCopy{Hold: heldBy("a", 1), Seq: 5, LastBackup: 9, Replica: "c"}), "clear lines", "none, forward a"},
-	{"a drop for an older copy", "copy", receives("a", &hold.DropCopy{Hold: heldBy("a", 1), Seq: 4, LastBackup: 9, Replica: "c"}), "", "copy, forward a"},
-	{"a drop that comes late", "copy", receives("a", &hold.DropCopy{Hold: heldBy("a", 1), Seq: 5, LastBackup: 8, Replica: "c"}), "", "copy, forward a"},
-	{"a drop", "held", receives("a", &hold.DropCopy{Hold: heldBy("a", 1), Seq: 5, Replica: "c"}), "", "held, here"},
-	{"a drop of a later holder", "returning", receives("c", &hold.DropCopy{Hold: heldBy("c", 3), Seq: 5, Replica: "a"}), "", "returning, forward c"},
+	{"a drop", "copy", receives("a", &hold.DropReplica{Hold: heldBy("a", 1), Seq: 5, LastBatch: 9, Replica: "c"}), "clear lines", "none, forward a"},
+	{"a drop for an older copy", "copy", receives("a", &hold.DropReplica{Hold: heldBy("a", 1), Seq: 4, LastBatch: 9, Replica: "c"}), "", "copy, forward a"},
+	{"a drop that comes late", "copy", receives("a", &hold.DropReplica{Hold: heldBy("a", 1), Seq: 5, LastBatch: 8, Replica: "c"}), "", "copy, forward a"},
+	{"a drop", "held", receives("a", &hold.DropReplica{Hold: heldBy("a", 1), Seq: 5, Replica: "c"}), "", "held, here"},
+	{"a drop of a later holder", "returning", receives("c", &hold.DropReplica{Hold: heldBy("c", 3), Seq: 5, Replica: "a"}), "", "returning, forward c"},
 
 	{"changes are due", "held", func(b *bench) []string {
-		return b.do(hold.BackupDue{Seq: func(int) uint64 { return 1 }})
+		return b.do(hold.ReplicationDue{Seq: func(int) uint64 { return 1 }})
 	}, "a: copy, whole", "held, here"},
 	{"changes are due", "unsure", func(b *bench) []string {
-		return b.do(hold.BackupDue{Seq: func(int) uint64 { return 1 }})
+		return b.do(hold.ReplicationDue{Seq: func(int) uint64 { return 1 }})
 	}, "", "held, wait"},
 	{"changes are due", "copy", func(b *bench) []string {
-		return b.do(hold.BackupDue{Seq: func(int) uint64 { return 1 }})
+		return b.do(hold.ReplicationDue{Seq: func(int) uint64 { return 1 }})
 	}, "", "copy, forward a"},
 
 	{"a return", "held", receives("a", &hold.Return{Hold: heldBy("b", 1), Number: 4}), "merge return; a: returned true", "held, here"},
@@ -177,11 +177,11 @@ var handoffs = []row{
 	{"a handoff", "returning", receives("a", handoffFromA(heldBy("b", 4))), "a: handoff refused, superseded", "returning, forward c"},
 
 	{"the home is another, and has the whole copy", "held", func(b *bench) []string {
-		b.do(hold.BackupDue{Seq: func(int) uint64 { return 5 }})
+		b.do(hold.ReplicationDue{Seq: func(int) uint64 { return 5 }})
 		b.home = "a"
-		k := lastSent[*hold.Copies](b, "a")
+		k := lastSent[*hold.ReplicaBatch](b, "a")
 		b.view()
-		return b.from("a", &hold.CopiesReply{Number: k.Number})
+		return b.from("a", &hold.ReplicaBatchReply{Number: k.Number})
 	}, "acknowledged; a: holds 1 by b; c: holds 1 by b; freeze; a: handoff 2 by a", "frozen, wait"},
 	{"the handoff is acknowledged", "frozen", func(b *bench) []string {
 		return b.from("c", &hold.HandoffReply{Offered: heldBy("c", 2), OK: true, Hold: heldBy("c", 2)})

@@ -38,7 +38,7 @@ func (b *bench) do(e hold.Event) []string {
 		if s, ok := x.(*hold.Send); ok {
 			b.sent = append(b.sent, *s)
 			switch m := s.Message.(type) {
-			case *hold.Copies:
+			case *hold.ReplicaBatch:
 				m.List[0].Seq, m.Lines = 5, "lines"
 			case *hold.Handoff:
 				m.Seq, m.Lines = 7, "lines"
@@ -101,7 +101,7 @@ func (b *bench) bringTo(state string) {
 	case "none":
 		b.from("a", &hold.HolderInfo{Hold: heldBy("a", 1)})
 	case "copy":
-		b.from("a", &hold.Copies{Number: 9, List: []hold.Copy{{Epoch: 1, Seq: 5}}})
+		b.from("a", &hold.ReplicaBatch{Number: 9, List: []hold.Copy{{Epoch: 1, Seq: 5}}})
 	case "held", "unsure", "frozen", "returning":
 		b.home = "b"
 		b.view()
@@ -116,9 +116,9 @@ func (b *bench) bringTo(state string) {
 	case "frozen":
 		b.home = "c"
 		b.view()
-		b.do(hold.BackupDue{Seq: func(int) uint64 { return 5 }})
-		k := lastSent[*hold.Copies](b, "c")
-		b.from("c", &hold.CopiesReply{Number: k.Number})
+		b.do(hold.ReplicationDue{Seq: func(int) uint64 { return 5 }})
+		k := lastSent[*hold.ReplicaBatch](b, "c")
+		b.from("c", &hold.ReplicaBatchReply{Number: k.Number})
 	case "returning":
 		b.from("c", &hold.HolderInfo{Hold: heldBy("c", 3)})
 	}
@@ -151,12 +151,12 @@ func describe(x hold.Effect) string {
 		return fmt.Sprintf("stop holding for %v", x.NewHold)
 	case hold.WasPaused:
 		return "paused"
-	case hold.StoreCopies:
-		if x.Copies.List[0].Ignored {
+	case hold.StoreBatch:
+		if x.Batch.List[0].Ignored {
 			return ""
 		}
 		return "store copy"
-	case hold.CopiesStored:
+	case hold.BatchAcknowledged:
 		return "acknowledged"
 	case hold.MergeReturn:
 		return "merge return"
@@ -185,7 +185,7 @@ func describeMessage(m hold.Message) string {
 		if m.Verdict == hold.VerdictBusy {
 			s += " with " + m.Claimer
 		}
-		if m.Copy != (hold.Version{}) {
+		if m.Version != (hold.Version{}) {
 			s += ", copy"
 		}
 		return s
@@ -197,17 +197,17 @@ func describeMessage(m hold.Message) string {
 		return fmt.Sprintf("decides %v", m.Decides)
 	case *hold.HolderInfo:
 		return fmt.Sprintf("holds %v", m.Hold)
-	case *hold.Copies:
-		if m.List[0].Whole() {
+	case *hold.ReplicaBatch:
+		if m.List[0].IsFull() {
 			return "copy, whole"
 		}
 		return "copy"
-	case *hold.CopiesReply:
+	case *hold.ReplicaBatchReply:
 		if len(m.Refused) == 0 {
 			return "copy stored"
 		}
 		return "copy refused, " + storeResults[m.Refused[0].Result]
-	case *hold.DropCopy:
+	case *hold.DropReplica:
 		return "drop copy"
 	case *hold.Handoff:
 		return fmt.Sprintf("handoff %v", m.Hold)

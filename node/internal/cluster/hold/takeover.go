@@ -17,16 +17,16 @@ func (m *Machine) winRound(i int) {
 	c := p.claim
 	epoch := c.epoch
 	var best *voter
-	var copies []string
+	var replicas []string
 	for k := range c.voters {
 		v := &c.voters[k]
 		if v.reply == nil {
 			continue
 		}
 		epoch = max(epoch, claimEpoch(v.reply.Floor))
-		if v.reply.Copy != (Version{}) {
-			copies = append(copies, v.name)
-			if best == nil || v.reply.Copy.Compare(best.reply.Copy) > 0 {
+		if v.reply.Version != (Version{}) {
+			replicas = append(replicas, v.name)
+			if best == nil || v.reply.Version.Compare(best.reply.Version) > 0 {
 				best = v
 			}
 		}
@@ -38,23 +38,23 @@ func (m *Machine) winRound(i int) {
 		m.retryClaim(i, m.timers.ClaimRetry)
 		return
 	}
-	if !p.holding() && m.awaitCopy(p, c) {
+	if !p.holding() && m.awaitReplica(p, c) {
 		m.retryClaim(i, m.timers.Tick)
 		return
 	}
-	if best != nil && !p.holding() && best.reply.Copy.Compare(p.copyVersion) > 0 && m.keeps(RuleNewestCopyClaims) {
-		if p.copyVersion != (Version{}) {
-			copies = append(copies, m.self.Name)
+	if best != nil && !p.holding() && best.reply.Version.Compare(p.version) > 0 && m.keeps(RuleNewestReplicaClaims) {
+		if p.version != (Version{}) {
+			replicas = append(replicas, m.self.Name)
 		}
 		m.send(best.name, &Nominate{
 			PartitionID: PartitionID(i), Target: c.target, PromisedEpoch: c.epoch, Epoch: epoch,
-			RoundTrip: best.roundTrip, StaleCopies: copies,
+			RoundTrip: best.roundTrip, StaleReplicas: replicas,
 		})
 		p.claim, p.floor = nil, max(p.floor, epoch)
 		p.promise = promise{claimer: Peer{Name: best.name, StartID: m.startIDOf(best.name)}, epoch: epoch, until: m.now + m.timers.PromiseTime}
 		return
 	}
-	m.startHolding(i, epoch, copies)
+	m.startHolding(i, epoch, replicas)
 }
 
 // A member that may have the newest copy gets so many rounds to answer before its copy counts as
@@ -68,16 +68,16 @@ const (
 	maxSlowRounds = 5
 )
 
-// awaitCopy reports whether to ask again instead of claiming without the newest copy. That is so
+// awaitReplica reports whether to ask again instead of claiming without the newest copy. That is so
 // while a member that may have it has neither replied nor refused: the announced replica, or any
 // member if nobody knows a holder. The second replica is not announced, so it may be any member
 // too.
-func (m *Machine) awaitCopy(p *partition, c *claim) bool {
+func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 	if !m.keeps(RuleAnnounceReplica) {
 		return false
 	}
 	begins := !c.target.Known()
-	seeksSecond := m.cfg.Copies > 1 && m.keeps(RuleAwaitSecondReplica) && !foundCurrentCopy(p, c)
+	seeksSecond := m.cfg.Replicas > 1 && m.keeps(RuleAwaitSecondReplica) && !foundCurrentReplica(p, c)
 	rounds := 0
 	for _, v := range c.voters {
 		if v.reply != nil || v.silent || v.name == c.target.Holder {
@@ -103,11 +103,11 @@ func (m *Machine) awaitCopy(p *partition, c *claim) bool {
 	return p.silentRounds < rounds
 }
 
-// foundCurrentCopy reports whether this node or a voter has a copy that was made under the hold
+// foundCurrentReplica reports whether this node or a voter has a copy that was made under the hold
 // that the round would replace.
-func foundCurrentCopy(p *partition, c *claim) bool {
+func foundCurrentReplica(p *partition, c *claim) bool {
 	current := func(v Version) bool { return v.Epoch == c.target.Epoch && v.StartID == c.target.StartID }
-	return current(p.copyVersion) || slices.ContainsFunc(c.voters, func(v voter) bool { return v.reply != nil && current(v.reply.Copy) })
+	return current(p.version) || slices.ContainsFunc(c.voters, func(v voter) bool { return v.reply != nil && current(v.reply.Version) })
 }
 
 // onNominate makes this node the holder, in place of a claimer that has an older copy. The promises
@@ -126,16 +126,16 @@ func (m *Machine) onNominate(from Peer, msg *Nominate) {
 		return
 	}
 	onWay := max(msg.RoundTrip-(q.answeredAt-q.madeAt), 0)
-	if m.now-q.madeAt+onWay > m.timers.MaxClaimAge || (p.state != StateCopy && p.state != StateReturning) || p.claim != nil {
+	if m.now-q.madeAt+onWay > m.timers.MaxClaimAge || (p.state != StateReplica && p.state != StateReturning) || p.claim != nil {
 		return
 	}
 	p.promise = promise{}
-	copies := slices.DeleteFunc(slices.Clone(msg.StaleCopies), func(s string) bool { return s == m.self.Name })
-	m.startHolding(i, msg.Epoch, copies)
+	replicas := slices.DeleteFunc(slices.Clone(msg.StaleReplicas), func(s string) bool { return s == m.self.Name })
+	m.startHolding(i, msg.Epoch, replicas)
 }
 
 // startHolding makes this node the holder after a round.
-func (m *Machine) startHolding(i int, epoch uint64, copies []string) {
+func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 	p := &m.partitions[i]
 	h := Hold{epoch, m.self.StartID, m.self.Name}
 	p.claim = nil // it is won, so the voters keep their promises
@@ -151,20 +151,20 @@ func (m *Machine) startHolding(i int, epoch uint64, copies []string) {
 			// noteLeftOver
 			rep.acked.Seq = 0
 		}
-		for _, o := range copies {
-			x.staleCopies = withName(x.staleCopies, o)
+		for _, o := range replicas {
+			x.staleReplicas = withName(x.staleReplicas, o)
 		}
 		m.becomeHolder(i, h, x, StartHolding{ResumeHistory: true, Reason: ReasonResumed})
 	} else {
-		reason := ReasonClaimedWithCopy
+		reason := ReasonClaimedWithReplica
 		switch {
 		// nor does any voter know of a holder, or the round would not be won
 		case p.state == StateNone && !p.hold.Known():
 			reason = ReasonBegan
 		case p.state == StateNone:
-			reason = ReasonClaimedWithoutCopy
+			reason = ReasonClaimedWithoutReplica
 		}
-		x := holder{history: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleCopies: copies}
+		x := holder{history: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleReplicas: replicas}
 		if reason != ReasonBegan || m.alone {
 			x.claimedAt = max(m.now, 1)
 		}

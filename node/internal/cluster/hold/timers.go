@@ -34,7 +34,7 @@ type Timers struct {
 	RefusedPause   time.Duration
 	RebalanceEvery time.Duration // [100 ms] between two searches for partitions to hand over or claim
 
-	BackupEvery time.Duration // [50 ms] between two copies for a crash (BackupDue events)
+	ReplicateEvery time.Duration // [50 ms] between two copies for a crash (BackupDue events)
 	// [100 ms] unit of the time that the holder waits for acknowledgements: see ackPatience
 	AckTimeout     time.Duration
 	AnnounceEvery  time.Duration // [1 s] between two announcements of what a member holds
@@ -49,7 +49,7 @@ func Patience(factor float64) Timers {
 	return Timers{
 		Tick: ms(20), MaxTickAge: ms(80), CheckTimeout: ms(100), ProbeTimeout: ms(100), RoundTimeout: ms(130), MaxClaimAge: ms(200), PromiseTime: ms(300),
 		HandoffTimeout: ms(130), HandoffResend: ms(40), CircuitOpen: ms(300), TrustHolder: ms(300), RelayTime: ms(1000), RefusedPause: ms(1000), ClaimRetry: ms(60),
-		RebalanceEvery: ms(100), BackupEvery: ms(50), AckTimeout: ms(100), AnnounceEvery: ms(1000), LoanReturnTime: ms(125),
+		RebalanceEvery: ms(100), ReplicateEvery: ms(50), AckTimeout: ms(100), AnnounceEvery: ms(1000), LoanReturnTime: ms(125),
 	}
 }
 

@@ -87,15 +87,15 @@ func (m *Machine) replyToClaim(i int, to Peer, req *ClaimRequest, v Verdict, flo
 	p := &m.partitions[i]
 	reply := &ClaimReply{PartitionID: PartitionID(i), Round: req.Round, Verdict: v, Hold: p.hold, Floor: floor, Claimer: by, Replica: p.replica}
 	if !p.holding() {
-		reply.Copy = p.copyVersion
+		reply.Version = p.version
 	}
 	m.send(to.Name, reply)
 }
 
-// tellNewerCopy tells the claimer that has this node's promise of a copy that came after the
+// reportNewerReplica tells the claimer that has this node's promise of a copy that came after the
 // promise. The holder lives, but the claimer does not reach it. Without this, the claimer could
 // begin with an older copy.
-func (m *Machine) tellNewerCopy(i int) {
+func (m *Machine) reportNewerReplica(i int) {
 	p := &m.partitions[i]
 	if q := &p.promise; q.until > m.now && q.probe == 0 && q.request != nil {
 		m.replyToClaim(i, q.claimer, q.request, VerdictPromise, p.floor, "")

@@ -18,12 +18,12 @@ import "cmp"
 // each of them in one go.
 
 const (
-	// wholeCopiesSize is how many bytes of whole copies a message should have: about 4000 lines.
+	// fullSyncBytes is how many bytes of whole copies a message should have: about 4000 lines.
 	// One partition may have more.
-	wholeCopiesSize = 128 << 10
-	// firstWholeCopies is how many whole copies a message has while the holder does not know their
+	fullSyncBytes = 128 << 10
+	// initialFullSyncs is how many whole copies a message has while the holder does not know their
 	// size.
-	firstWholeCopies = 16
+	initialFullSyncs = 16
 )
 
 // Sized are the Lines of a Copies that tell how large they are.
@@ -32,22 +32,22 @@ type Sized interface {
 	Bytes(k int) []byte
 }
 
-// mostWholeTo returns how many whole copies the next message to a member may have.
-func (m *Machine) mostWholeTo(to *copiesTo) int {
-	return min(cmp.Or(to.mostWhole, firstWholeCopies)*m.window(), max(maxAnnouncements/max(len(m.peerNames), 1), 1))
+// fullSyncLimit returns how many whole copies the next message to a member may have.
+func (m *Machine) fullSyncLimit(to *batchSender) int {
+	return min(cmp.Or(to.maxFullSyncs, initialFullSyncs)*m.window(), max(maxAnnouncements/max(len(m.peerNames), 1), 1))
 }
 
 // measure learns from a message how large whole copies are.
-func (to *copiesTo) measure(c *Copies) {
+func (to *batchSender) measure(c *ReplicaBatch) {
 	lines, ok := c.Lines.(Sized)
 	n, size := 0, 0
 	for k := range c.List[:c.Sent] {
-		if ok && c.List[k].Whole() {
+		if ok && c.List[k].IsFull() {
 			n++
 			size += len(lines.Bytes(k))
 		}
 	}
 	if n > 0 {
-		to.mostWhole = max(n*wholeCopiesSize/max(size, 1), 1)
+		to.maxFullSyncs = max(n*fullSyncBytes/max(size, 1), 1)
 	}
 }

@@ -224,9 +224,9 @@ func planAt(d distance, c class, seed uint64, off hold.Rules) *world {
 	w := newWorld(seed, c.name, off, names[:n], names[n:n+2], parts)
 	most := pick(w, 30, 100, 300, 1000)
 	w.limit, w.refuses, w.restartsNoticed = [2]int{most, max(3, most/10)}, w.chance(.6), w.chance(.6)
-	w.copies = 1
+	w.replicas = 1
 	if c.name == "atonce" || seed%3 == 1 {
-		w.copies = 2
+		w.replicas = 2
 	}
 	w.setDistance(d)
 	w.begin()

@@ -65,7 +65,7 @@ func (w *world) longerWait(d time.Duration) time.Duration {
 
 // replicationLag returns the age of the oldest change that a replica may lack.
 func (w *world) replicationLag() time.Duration {
-	lag := w.timers.BackupEvery + 5*ms
+	lag := w.timers.ReplicateEvery + 5*ms
 	if w.distance.rtt > 0 {
 		// A change waits for the reply to the Copies before it, and then travels itself.
 		lag += 5 * w.distance.rtt

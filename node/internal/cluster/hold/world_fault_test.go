@@ -20,7 +20,7 @@ func (w *world) fault(format string, args ...any) {
 func (w *world) excuse(n *node, forGood bool) {
 	for p := range w.parts {
 		_, s := n.machine.Hold(p)
-		if s == hold.StateNone || (s == hold.StateCopy && !w.nobodyHas(p)) {
+		if s == hold.StateNone || (s == hold.StateReplica && !w.nobodyHas(p)) {
 			continue
 		}
 		for key := range w.keys {
@@ -51,7 +51,7 @@ func (w *world) excuse(n *node, forGood bool) {
 // left.
 func (w *world) nobodyHas(p int) bool {
 	for _, n := range w.alive() {
-		if _, s := n.machine.Hold(p); !n.paused && s != hold.StateNone && s != hold.StateCopy {
+		if _, s := n.machine.Hold(p); !n.paused && s != hold.StateNone && s != hold.StateReplica {
 			return false
 		}
 	}

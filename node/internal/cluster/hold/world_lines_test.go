@@ -36,11 +36,11 @@ type exported struct {
 	past []exportedPast // sorted by name
 }
 
-// exportedCopies are the lines of a Copies, by the index of its list. They are so large that a
+// exportedBatch are the lines of a Copies, by the index of its list. They are so large that a
 // message has few whole ones.
-type exportedCopies []*exported
+type exportedBatch []*exported
 
-func (exportedCopies) Bytes(int) []byte { return largeCopy[:] }
+func (exportedBatch) Bytes(int) []byte { return largeCopy[:] }
 
 var largeCopy [60_000]byte
 

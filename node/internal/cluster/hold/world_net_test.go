@@ -167,7 +167,7 @@ func (n *node) post(to string, m hold.Message) {
 		}, func() {})
 		d.packetFrom(n.name)
 		m := m
-		if c, ok := m.(*hold.Copies); ok {
+		if c, ok := m.(*hold.ReplicaBatch); ok {
 			m = w.received(c)
 		}
 		d.step(&hold.Received{From: n.name, StartID: n.start, Message: m, LinesFit: !w.chance(w.noRoom)})
@@ -211,12 +211,12 @@ func (n *node) ping() {
 }
 
 // received returns a message as one member gets it. Some of its lines find no room there.
-func (w *world) received(c *hold.Copies) *hold.Copies {
+func (w *world) received(c *hold.ReplicaBatch) *hold.ReplicaBatch {
 	list := slices.Clone(c.List[:c.Sent])
 	for k := range list {
 		list[k].NoRoom = w.chance(w.noRoom)
 	}
-	return &hold.Copies{Number: c.Number, List: list, Sent: len(list), Lines: c.Lines}
+	return &hold.ReplicaBatch{Number: c.Number, List: list, Sent: len(list), Lines: c.Lines}
 }
 
 // withLines adds the present lines to a message that needs them and has none. It returns a copy of
@@ -224,19 +224,19 @@ func (w *world) received(c *hold.Copies) *hold.Copies {
 func (n *node) withLines(m hold.Message) hold.Message {
 	l := n.partitions[m.Partition()].lines
 	switch m := m.(type) {
-	case *hold.Copies:
+	case *hold.ReplicaBatch:
 		if len(m.List) > 1 && n.w.chance(.1) {
 			m.Sent = 1 + n.w.rng.IntN(len(m.List)-1)
 		}
-		var lines exportedCopies
+		var lines exportedBatch
 		for k := range m.List[:m.Sent] {
 			c := &m.List[k]
 			p := &n.partitions[c.Partition()]
 			var x *exported
 			switch {
-			case c.Beside:
+			case c.KeepDirty:
 				x = p.lines.copy()
-			case c.Whole():
+			case c.IsFull():
 				x = p.lines.whole()
 			case p.shared != nil:
 				x = p.shared

@@ -99,7 +99,7 @@ func newNode(w *world, name string) *node {
 	}
 	n.clockOffset = w.between(0, time.Hour) - w.now
 	n.machine = hold.New(hold.Config{
-		Name: name, StartID: n.start, Partitions: w.parts, Timers: w.timers, LoanTerm: loanTermOf(w.class), Copies: w.copies, Disabled: w.disabled, Rand: rand.New(rand.NewPCG(w.seed, n.start)),
+		Name: name, StartID: n.start, Partitions: w.parts, Timers: w.timers, LoanTerm: loanTermOf(w.class), Replicas: w.replicas, Disabled: w.disabled, Rand: rand.New(rand.NewPCG(w.seed, n.start)),
 	})
 	n.machine.SetRoundTrip(w.distance.rtt)
 	for i := range n.partitions {
@@ -134,11 +134,11 @@ func (n *node) loops() {
 		n.lastTick = n.w.now
 	})
 	n.ping()
-	n.every(t.BackupEvery, func() {
+	n.every(t.ReplicateEvery, func() {
 		for p := range n.partitions {
 			n.partitions[p].shared = nil
 		}
-		n.step(hold.BackupDue{Seq: func(p int) uint64 { return n.partitions[p].lines.seq }})
+		n.step(hold.ReplicationDue{Seq: func(p int) uint64 { return n.partitions[p].lines.seq }})
 	})
 }
 
@@ -177,7 +177,7 @@ func (n *node) step(e hold.Event) {
 
 func isTimer(e hold.Event) bool {
 	switch e := e.(type) {
-	case hold.Tick, hold.RunTimers, hold.BackupDue:
+	case hold.Tick, hold.RunTimers, hold.ReplicationDue:
 		return true
 	case *hold.Received:
 		_, alive := e.Message.(*hold.Alive)
@@ -191,7 +191,7 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 	w := n.w
 	switch x := x.(type) {
 	case *hold.Send:
-		if _, drop := x.Message.(*hold.DropCopy); drop {
+		if _, drop := x.Message.(*hold.DropReplica); drop {
 			acked := n.partitions[x.Message.Partition()].acked
 			for by, has := range acked {
 				for other, more := range acked { // else the member should have kept its copy
@@ -232,11 +232,11 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 	case hold.StopHolding:
 		n.partitions[x.Partition].thawed(w)
 		n.partitions[x.Partition].gate = shut
-	case hold.StoreCopies:
-		for k, c := range x.Copies.List {
-			lines := x.Copies.Lines.(exportedCopies)[k]
+	case hold.StoreBatch:
+		for k, c := range x.Batch.List {
+			lines := x.Batch.Lines.(exportedBatch)[k]
 			if p := &n.partitions[c.Partition()]; c.Ignored {
-			} else if c.Whole() {
+			} else if c.IsFull() {
 				p.lines.replace(lines)
 			} else {
 				p.lines.apply(lines)
@@ -251,16 +251,16 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 	case hold.ClearLines:
 		n.partitions[x.Partition].lines.clear()
 	case hold.Unacknowledged:
-		if x.Copies != nil {
-			n.partitions[x.Partition].lines.unacknowledged(x.Copies.Lines.(exportedCopies)[x.Index])
+		if x.Batch != nil {
+			n.partitions[x.Partition].lines.unacknowledged(x.Batch.Lines.(exportedBatch)[x.Index])
 		} else {
 			n.partitions[x.Partition].lines.unacknowledged(x.Handoff.Lines.(*exported))
 		}
-	case hold.CopiesStored:
+	case hold.BatchAcknowledged:
 		r := e.(*hold.Received)
-		for _, c := range x.Copies.List[:x.Copies.Sent] {
+		for _, c := range x.Batch.List[:x.Batch.Sent] {
 			p := &n.partitions[c.Partition()]
-			if !slices.ContainsFunc(r.Message.(*hold.CopiesReply).Refused, func(f hold.RefusedCopy) bool { return f.PartitionID == c.PartitionID }) {
+			if !slices.ContainsFunc(r.Message.(*hold.ReplicaBatchReply).Refused, func(f hold.RefusedUpdate) bool { return f.PartitionID == c.PartitionID }) {
 				p.acked[process{r.From, r.StartID}] = p.sent[c.Seq]
 			}
 			maps.DeleteFunc(p.sent, func(seq uint64, _ [2]int) bool { return seq < c.Seq })

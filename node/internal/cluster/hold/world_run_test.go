@@ -66,7 +66,7 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 		longest = max(longest, w.longestWait)
 		freeze = max(freeze, w.longestFreeze)
 		histories = max(histories, w.histories)
-		claims += w.claims[hold.ReasonClaimedWithCopy] + w.claims[hold.ReasonClaimedWithoutCopy]
+		claims += w.claims[hold.ReasonClaimedWithReplica] + w.claims[hold.ReasonClaimedWithoutReplica]
 		if len(wrong) > 0 {
 			bad++
 			t.Errorf("seed %d: %s\n\tgo test ./node/internal/cluster/hold -run '%s$' -world.seeds 1 -world.first %d -world.trace -v",

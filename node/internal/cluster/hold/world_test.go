@@ -44,7 +44,7 @@ type world struct {
 	refuses         bool   // connections to a dead node are refused; otherwise they get no answer
 	restartsNoticed bool   // a node that was restarted refuses messages to its former start
 
-	copies      int                // Config.Copies of all nodes
+	replicas    int                // Config.Copies of all nodes
 	spentAt     [2][]time.Duration // by key: when its hits were spent
 	spent       tally              // hits that were taken from lines, on any node
 	admitted    tally              // hits whose caller got the answer in time
@@ -238,7 +238,7 @@ func brief(v any) string {
 		s = fmt.Sprintf("from %s%d %T%+v", v.From, v.StartID, v.Message, v.Message)
 	case *hold.Send:
 		s = fmt.Sprintf("to %s %T%+v", v.To, v.Message, v.Message)
-	case hold.StoreCopies, hold.MergeReturn, hold.BackupDue, hold.ViewChanged:
+	case hold.StoreBatch, hold.MergeReturn, hold.ReplicationDue, hold.ViewChanged:
 		s = fmt.Sprintf("%T", v)
 	}
 	return strings.NewReplacer("hold.", "", "*", "", "&", "").Replace(s)

@@ -60,7 +60,7 @@ func judge(c class, w *world) (bad []string) {
 		if home := h.home(p); home != h.name {
 			say("AWAY %s holds what is home at %s", h.name, home)
 		}
-		if len(w.alive()) > 1 && h.machine.Explain(p).BackupPending {
+		if len(w.alive()) > 1 && h.machine.Explain(p).UnderReplicated {
 			say("BACKUP of %s is not whole", h.name)
 		}
 		for key := range w.keys {
