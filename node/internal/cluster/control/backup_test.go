@@ -19,7 +19,7 @@ var replicationMessages = []testMessage{
 		m := &hold.ReplicaBatch{Number: r.number(), Sent: 1 + r.IntN(4), Lines: lines}
 		for range m.Sent {
 			lines.Add(&table.Export{Generations: []table.GenerationExport{r.history(r.IntN(3))}})
-			m.List = append(m.List, hold.Copy{PartitionID: r.partition(), Epoch: r.number(), BaseEpoch: r.number(), BaseSeq: r.number(), Seq: r.number()})
+			m.List = append(m.List, hold.ReplicaUpdate{PartitionID: r.partition(), Epoch: r.number(), BaseEpoch: r.number(), BaseSeq: r.number(), Seq: r.number()})
 		}
 		return m
 	}},
@@ -41,7 +41,7 @@ func releasedBatch() *hold.ReplicaBatch {
 	lines.Add(releasedLines())
 	return &hold.ReplicaBatch{
 		Number: 5, Sent: 1, Lines: lines,
-		List: []hold.Copy{{PartitionID: 7, Epoch: 301, BaseEpoch: 300, BaseSeq: 70000, Seq: 70001}},
+		List: []hold.ReplicaUpdate{{PartitionID: 7, Epoch: 301, BaseEpoch: 300, BaseSeq: 70000, Seq: 70001}},
 	}
 }
 

@@ -63,7 +63,7 @@ func BenchmarkChanges(b *testing.B) {
 				packed.Reset(now)
 				for p := range held {
 					seq := packed.AddChanges(from.Partition(p))
-					msg.List = append(msg.List, hold.Copy{PartitionID: hold.PartitionID(p), Epoch: 1, BaseEpoch: 1, Seq: seq})
+					msg.List = append(msg.List, hold.ReplicaUpdate{PartitionID: hold.PartitionID(p), Epoch: 1, BaseEpoch: 1, Seq: seq})
 				}
 				msg.Sent = held
 				out.Put(msg)

@@ -32,7 +32,7 @@ func batchFields(f *fields, x *hold.ReplicaBatch) {
 			return
 		}
 		x.Sent = int(n)
-		x.List = append(x.List[:0], make([]hold.Copy, n)...)
+		x.List = append(x.List[:0], make([]hold.ReplicaUpdate, n)...)
 		lines.Reset(bucket.Instant(at))
 	}
 	for k := range x.List[:x.Sent] {

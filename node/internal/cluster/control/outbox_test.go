@@ -327,7 +327,7 @@ func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	copies := func(number uint64, lines int) *hold.ReplicaBatch {
 		packed := new(table.Packed)
 		packed.Add(linesOfN(lines))
-		return &hold.ReplicaBatch{Number: number, Sent: 1, List: []hold.Copy{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Lines: packed}
+		return &hold.ReplicaBatch{Number: number, Sent: 1, List: []hold.ReplicaUpdate{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Lines: packed}
 	}
 	other := &hold.Return{PartitionID: 8, Number: 1}
 	put(t, o, copies(1, 30), other, copies(2, 20))

@@ -12,16 +12,16 @@ type batchSender struct {
 	sent         *ReplicaBatch // waits for its answer; nil: nothing does
 	startID      uint64        // of the member that it was sent to
 	sentAt       time.Duration
-	missed       int           // answers that did not come, in a row
-	next         *ReplicaBatch // backupDue fills it; nil: it has nothing for this member yet
-	spare        *ReplicaBatch // was answered; its memory is used again
-	fullSyncs    []Copy        // the whole copies in the latest message. They come behind all changes
-	maxFullSyncs int           // how many of them fit into a message; 0: not known yet
+	missed       int             // answers that did not come, in a row
+	next         *ReplicaBatch   // backupDue fills it; nil: it has nothing for this member yet
+	spare        *ReplicaBatch   // was answered; its memory is used again
+	fullSyncs    []ReplicaUpdate // the whole copies in the latest message. They come behind all changes
+	maxFullSyncs int             // how many of them fit into a message; 0: not known yet
 }
 
 // updateInFlight returns what was sent to the replica and is not acknowledged; nil: nothing, or the
 // message had no room for it.
-func (rep *replication) updateInFlight() *Copy {
+func (rep *replication) updateInFlight() *ReplicaUpdate {
 	if c := rep.member.sender.sent; c != nil && c.Number == rep.batchNumber && rep.batchIndex < c.Sent {
 		return &c.List[rep.batchIndex]
 	}
@@ -58,7 +58,7 @@ func (m *Machine) addUpdate(i int, rep *replication) {
 		to.fullSyncs = to.fullSyncs[:0]
 		m.collecting = append(m.collecting, rep.member)
 	}
-	x := Copy{PartitionID: PartitionID(i), Epoch: m.partitions[i].hold.Epoch}
+	x := ReplicaUpdate{PartitionID: PartitionID(i), Epoch: m.partitions[i].hold.Epoch}
 	switch {
 	case rep.complete:
 		x.BaseEpoch, x.BaseSeq = rep.acked.Epoch, rep.acked.Seq

@@ -125,7 +125,7 @@ func TestBatchHasOnlyChangedPartitions(t *testing.T) {
 	x.expect("") // one message at a time
 	x.stored("a", c)
 	c = x.expect("a 3 6")
-	if k := slices.IndexFunc(c.List, func(y hold.Copy) bool { return y.PartitionID == 6 }); c.List[k].BaseSeq != 1 || c.List[k].Seq != 2 {
+	if k := slices.IndexFunc(c.List, func(y hold.ReplicaUpdate) bool { return y.PartitionID == 6 }); c.List[k].BaseSeq != 1 || c.List[k].Seq != 2 {
 		t.Errorf("changes since %d to %d", c.List[k].BaseSeq, c.List[k].Seq)
 	}
 	x.stored("a", c)
@@ -265,21 +265,21 @@ func TestSlowReplicaIsReplaced(t *testing.T) {
 // A replica stores changes only to what it has, and answers for all partitions at once.
 func TestReplicaRepliesOncePerBatch(t *testing.T) {
 	x := newReplicator(t, "a")
-	whole := func(p int, seq uint64) hold.Copy {
-		return hold.Copy{PartitionID: hold.PartitionID(p), Epoch: 9, Seq: seq}
+	whole := func(p int, seq uint64) hold.ReplicaUpdate {
+		return hold.ReplicaUpdate{PartitionID: hold.PartitionID(p), Epoch: 9, Seq: seq}
 	}
-	changes := func(p int, base, seq uint64) hold.Copy {
-		return hold.Copy{PartitionID: hold.PartitionID(p), Epoch: 9, BaseEpoch: 9, BaseSeq: base, Seq: seq}
+	changes := func(p int, base, seq uint64) hold.ReplicaUpdate {
+		return hold.ReplicaUpdate{PartitionID: hold.PartitionID(p), Epoch: 9, BaseEpoch: 9, BaseSeq: base, Seq: seq}
 	}
 	for _, step := range []struct {
-		list    []hold.Copy
+		list    []hold.ReplicaUpdate
 		ignored []bool
 		refused string
 	}{
-		{[]hold.Copy{whole(1, 5), whole(2, 5)}, []bool{false, false}, "[]"},
-		{[]hold.Copy{changes(1, 5, 6), changes(2, 6, 7), changes(3, 1, 2)}, []bool{false, true, true}, "[2 not base 3 not base]"},
-		{[]hold.Copy{changes(1, 5, 6), changes(2, 5, 6)}, []bool{true, false}, "[]"}, // the first came twice
-		{[]hold.Copy{{PartitionID: 1, Epoch: 9, BaseEpoch: 9, BaseSeq: 6, Seq: 8, NoRoom: true}}, []bool{true}, "[1 no room]"},
+		{[]hold.ReplicaUpdate{whole(1, 5), whole(2, 5)}, []bool{false, false}, "[]"},
+		{[]hold.ReplicaUpdate{changes(1, 5, 6), changes(2, 6, 7), changes(3, 1, 2)}, []bool{false, true, true}, "[2 not base 3 not base]"},
+		{[]hold.ReplicaUpdate{changes(1, 5, 6), changes(2, 5, 6)}, []bool{true, false}, "[]"}, // the first came twice
+		{[]hold.ReplicaUpdate{{PartitionID: 1, Epoch: 9, BaseEpoch: 9, BaseSeq: 6, Seq: 8, NoRoom: true}}, []bool{true}, "[1 no room]"},
 	} {
 		c := &hold.ReplicaBatch{Number: 4, List: step.list, Sent: len(step.list)}
 		sent := x.from("a", c)

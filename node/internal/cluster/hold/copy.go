@@ -19,7 +19,7 @@ func (m *Machine) onReplicaBatch(from Peer, c *ReplicaBatch) {
 
 // ExtendsReplica reports whether the machine will store these changes for sure, if it gets them now:
 // this node has the copy that they change. from and startID name the sender.
-func (m *Machine) ExtendsReplica(from string, startID uint64, c *Copy) bool {
+func (m *Machine) ExtendsReplica(from string, startID uint64, c *ReplicaUpdate) bool {
 	p := &m.partitions[c.PartitionID]
 	return m.mayHold && !m.hasQuit && !c.IsFull() && p.state == StateReplica && p.hold == Hold{c.Epoch, startID, from} &&
 		p.hasVersion(Version{c.BaseEpoch, startID, c.BaseSeq}) && p.version.Compare(Version{c.Epoch, startID, c.Seq}) < 0
@@ -27,7 +27,7 @@ func (m *Machine) ExtendsReplica(from string, startID uint64, c *Copy) bool {
 
 // acceptUpdate decides what becomes of lines from the partition's holder. number is that of their
 // message. With StoreOK and Copy.Ignored, this node has them already.
-func (m *Machine) acceptUpdate(from Peer, x *Copy, number uint64) StoreResult {
+func (m *Machine) acceptUpdate(from Peer, x *ReplicaUpdate, number uint64) StoreResult {
 	i := x.Partition()
 	p := &m.partitions[i]
 	x.Ignored = true

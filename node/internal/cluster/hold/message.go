@@ -154,15 +154,15 @@ type ReplicaBatch struct {
 	// are not enough: an answer to an earlier message with the same counts does not say whether a
 	// copy was deleted meanwhile.
 	Number uint64
-	List   []Copy
+	List   []ReplicaUpdate
 	// Sent says how many of List the holder sends: node writes it. The others did not fit, and come
 	// with the next Copies.
 	Sent  int
 	Lines // of all partitions in List. Node may use the memory of earlier lines that it finds here
 }
 
-// A Copy says what the lines of one partition are: everything, or what changed.
-type Copy struct {
+// A ReplicaUpdate says what the lines of one partition are: everything, or what changed.
+type ReplicaUpdate struct {
 	PartitionID
 	// NoRoom and Ignored are for the member that receives the lines. Node writes NoRoom if it
 	// cannot store them. The machine writes Ignored if it must not.
@@ -179,7 +179,7 @@ type Copy struct {
 }
 
 // IsFull reports whether the Copy has all lines of the partition.
-func (c *Copy) IsFull() bool { return c.BaseEpoch == 0 }
+func (c *ReplicaUpdate) IsFull() bool { return c.BaseEpoch == 0 }
 
 // ReplicaBatchReply answers a Copies. What it does not refuse is stored.
 type ReplicaBatchReply struct {

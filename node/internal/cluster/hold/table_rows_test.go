@@ -70,11 +70,11 @@ func fullSync(epoch, seq uint64) *hold.ReplicaBatch { return changesSince(epoch,
 
 // changesSince returns a message with changes; base 0: with everything.
 func changesSince(epoch, base, seq uint64) *hold.ReplicaBatch {
-	c := hold.Copy{Epoch: epoch, BaseSeq: base, Seq: seq}
+	c := hold.ReplicaUpdate{Epoch: epoch, BaseSeq: base, Seq: seq}
 	if base > 0 {
 		c.BaseEpoch = epoch
 	}
-	return &hold.ReplicaBatch{Number: 10, List: []hold.Copy{c}}
+	return &hold.ReplicaBatch{Number: 10, List: []hold.ReplicaUpdate{c}}
 }
 
 var copies = []row{

@@ -101,7 +101,7 @@ func (b *bench) bringTo(state string) {
 	case "none":
 		b.from("a", &hold.HolderInfo{Hold: heldBy("a", 1)})
 	case "copy":
-		b.from("a", &hold.ReplicaBatch{Number: 9, List: []hold.Copy{{Epoch: 1, Seq: 5}}})
+		b.from("a", &hold.ReplicaBatch{Number: 9, List: []hold.ReplicaUpdate{{Epoch: 1, Seq: 5}}})
 	case "held", "unsure", "frozen", "returning":
 		b.home = "b"
 		b.view()
