@@ -38,7 +38,7 @@ func (lp *loop) apply(effects []hold.Effect) {
 			lp.figures.Merges++
 			lp.healing.lastMerge = lp.pulse.now()
 			lp.events.merges++
-		case hold.ClearLines:
+		case hold.ClearEntries:
 			lp.table.Partition(e.Partition).Clear()
 		case hold.Unacknowledged:
 			lp.resend(e)

@@ -42,8 +42,8 @@ type exportedChanges struct {
 // sendCopies exports the lines of a message, and sends it. If not all of them fit, Sent says how
 // many did.
 func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
-	if m.Lines == nil {
-		m.Lines = new(table.Packed)
+	if m.Entries == nil {
+		m.Entries = new(table.Packed)
 	}
 	now, packed := lp.copies.at, control.PackedIn(m)
 	packed.Reset(now)
@@ -147,7 +147,7 @@ func (lp *loop) storeCopies(m *hold.ReplicaBatch) {
 func (lp *loop) resend(e hold.Unacknowledged) {
 	lines := new(table.Export)
 	if e.Batch == nil {
-		lines = control.LinesIn(e.Handoff)
+		lines = control.EntriesIn(e.Handoff)
 	} else if err := control.PackedIn(e.Batch).ReadInto(lines, e.Index); err != nil {
 		return
 	}

@@ -28,9 +28,9 @@ func (lp *loop) sendMessage(s *hold.Send) {
 //  2. This node has sent a higher Seq with the second message.
 //  3. The new holder's next changes look old to this node, and it ignores them.
 func (lp *loop) sendHandoff(to string, f *hold.Handoff) {
-	if f.Lines == nil {
+	if f.Entries == nil {
 		lines := lp.table.Partition(f.Partition()).ExportChanges(lp.clock.Now(), true)
-		f.Lines, f.Seq = lines, lines.Seq
+		f.Entries, f.Seq = lines, lines.Seq
 		lp.figures.LinesSent += uint64(lines.Len())
 	}
 	lp.post(to, f)
@@ -40,7 +40,7 @@ func (lp *loop) sendHandoff(to string, f *hold.Handoff) {
 func (lp *loop) sendReturn(to string, m *hold.Return) {
 	if h, state := lp.machine.Hold(m.Partition()); state == hold.StateReturning && h == m.Hold {
 		lines := lp.table.Partition(m.Partition()).ExportAll(lp.clock.Now(), true)
-		m.Lines = lines
+		m.Entries = lines
 		lp.figures.LinesSent += uint64(lines.Len())
 		lp.post(to, m)
 	}

@@ -45,7 +45,7 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 		lp.log.Warn("counters discarded: the cluster uses a different hash key", "lines", lines)
 		lp.figures.Resets["hash-key"] += uint64(lp.figures.Held)
 	}
-	lp.step(hold.LinesVoid{})
+	lp.step(hold.HashKeyChanged{})
 	lp.leases.Drop()
 }
 

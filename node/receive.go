@@ -101,7 +101,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		// The lines are prepared first, because that may fail. Once the machine has decided to
 		// store them, nothing may fail.
 		fit := false
-		if lines := control.LinesIn(m); lines != nil {
+		if lines := control.EntriesIn(m); lines != nil {
 			pr := new(table.Prepared)
 			err := lp.prepare(pr, it.From, m.Partition(), lines)
 			fit = err == nil
@@ -116,7 +116,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 
 // deliver tells the machine a message. Its effects store the lines in lp.prepared, or do not.
 func (lp *loop) deliver(it *control.Delivery, linesFit bool) {
-	lp.received = hold.Received{From: it.From, StartID: it.StartID, Message: it.Message, LinesFit: linesFit}
+	lp.received = hold.Received{From: it.From, StartID: it.StartID, Message: it.Message, EntriesFit: linesFit}
 	lp.step(&lp.received)
 	for _, lines := range lp.prepared {
 		lines.Discard()

@@ -29,7 +29,7 @@ func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
 				}
 				m := &hold.Handoff{PartitionID: hold.PartitionID(p), SenderHold: h, Hold: hold.Hold{Epoch: h.Epoch + 101, StartID: a.start, Holder: "a"},
 					History: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, Base: base, Seq: base.Seq, Leaving: true}
-				m.Lines = &table.Export{Seq: base.Seq, Generations: []table.GenerationExport{{Name: m.History}}}
+				m.Entries = &table.Export{Seq: base.Seq, Generations: []table.GenerationExport{{Name: m.History}}}
 				time.Sleep(500 * time.Millisecond)
 				lp.handleDelivery(&control.Delivery{From: h.Holder, StartID: h.StartID, Message: m})
 				now, state := lp.machine.Hold(p)

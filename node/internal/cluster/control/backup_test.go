@@ -16,7 +16,7 @@ var replicationMessages = []testMessage{
 	}},
 	{KindReplicaBatch, map[string]hold.Message{"copies": releasedBatch()}, func(r random, _ hold.PartitionID) hold.Message {
 		lines := new(table.Packed)
-		m := &hold.ReplicaBatch{Number: r.number(), Sent: 1 + r.IntN(4), Lines: lines}
+		m := &hold.ReplicaBatch{Number: r.number(), Sent: 1 + r.IntN(4), Entries: lines}
 		for range m.Sent {
 			lines.Add(&table.Export{Generations: []table.GenerationExport{r.history(r.IntN(3))}})
 			m.List = append(m.List, hold.ReplicaUpdate{PartitionID: r.partition(), Epoch: r.number(), BaseEpoch: r.number(), BaseSeq: r.number(), Seq: r.number()})
@@ -38,9 +38,9 @@ var replicationMessages = []testMessage{
 func releasedBatch() *hold.ReplicaBatch {
 	lines := new(table.Packed)
 	lines.Reset(1 << 50)
-	lines.Add(releasedLines())
+	lines.Add(releasedExport())
 	return &hold.ReplicaBatch{
-		Number: 5, Sent: 1, Lines: lines,
+		Number: 5, Sent: 1, Entries: lines,
 		List: []hold.ReplicaUpdate{{PartitionID: 7, Epoch: 301, BaseEpoch: 300, BaseSeq: 70000, Seq: 70001}},
 	}
 }

@@ -61,7 +61,7 @@ func BenchmarkIn(b *testing.B) {
 func BenchmarkLines(b *testing.B) {
 	const lines = 10_000
 	o, in := NewOutbox(new(Stats)), NewInbox(partitions, new(Stats))
-	m := &hold.Return{Lines: linesOfN(lines)}
+	m := &hold.Return{Entries: linesOfN(lines)}
 	var buf []byte
 	b.ReportAllocs()
 	for b.Loop() {

@@ -45,7 +45,7 @@ func BenchmarkChanges(b *testing.B) {
 			}
 			var packet []byte
 			packed := new(table.Packed)
-			msg := &hold.ReplicaBatch{Lines: packed}
+			msg := &hold.ReplicaBatch{Entries: packed}
 			turn := 0
 			b.ReportAllocs()
 			b.ResetTimer()

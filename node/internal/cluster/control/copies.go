@@ -68,10 +68,10 @@ func batchReplyFields(f *fields, x *hold.ReplicaBatchReply) {
 }
 
 // PackedIn returns the lines of a Copies.
-func PackedIn(x *hold.ReplicaBatch) *table.Packed { return x.Lines.(*table.Packed) }
+func PackedIn(x *hold.ReplicaBatch) *table.Packed { return x.Entries.(*table.Packed) }
 
 // batchPool has messages whose memory the next packets use.
-var batchPool = sync.Pool{New: func() any { return &hold.ReplicaBatch{Lines: new(table.Packed)} }}
+var batchPool = sync.Pool{New: func() any { return &hold.ReplicaBatch{Entries: new(table.Packed)} }}
 
 // RecycleBatch gives the memory of a message to the next packets. The caller must not use the
 // message any more.

@@ -257,15 +257,15 @@ func entries[T any](f *fields, v *[]T, least int, entry func(*T)) {
 
 // The bits of the byte before lines.
 const (
-	flagLines = 1 // there are lines
-	flagOther = 2 // the message's own flag
+	flagEntries = 1 // there are lines
+	flagOther   = 2 // the message's own flag
 )
 
-// lines is for the lines of a message. The byte before them also has room for a flag of the message
+// export is for the lines of a message. The byte before them also has room for a flag of the message
 // itself; other is nil if it has none.
-func (f *fields) lines(v *hold.Lines, other *bool) {
-	lines := linesIn(*v)
-	known, flags := byte(flagLines), byte(0)
+func (f *fields) export(v *hold.Entries, other *bool) {
+	lines := asExport(*v)
+	known, flags := byte(flagEntries), byte(0)
 	if other != nil {
 		known |= flagOther
 		if *other {
@@ -273,7 +273,7 @@ func (f *fields) lines(v *hold.Lines, other *bool) {
 		}
 	}
 	if lines != nil {
-		flags |= flagLines
+		flags |= flagEntries
 	}
 	f.bits(&flags, known)
 	switch {
@@ -283,7 +283,7 @@ func (f *fields) lines(v *hold.Lines, other *bool) {
 		if other != nil {
 			*other = flags&flagOther != 0
 		}
-		if flags&flagLines == 0 || f.err != nil {
+		if flags&flagEntries == 0 || f.err != nil {
 			break
 		}
 		var err error
@@ -299,7 +299,7 @@ func (f *fields) lines(v *hold.Lines, other *bool) {
 	}
 }
 
-func linesIn(v hold.Lines) *table.Export {
+func asExport(v hold.Entries) *table.Export {
 	lines, _ := v.(*table.Export)
 	return lines
 }

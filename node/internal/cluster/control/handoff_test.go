@@ -8,12 +8,12 @@ import (
 var handoffMessages = []testMessage{
 	{Handoff, map[string]hold.Message{
 		"flip": &hold.Handoff{PartitionID: 7, SenderHold: holdOf1, Hold: holdOf2, History: table.GenerationName{Epoch: 300, StartID: 4}, Base: versionOf1, Seq: 70001,
-			Leaving: true, ClaimedAgo: 2000000, Lines: releasedLines()},
+			Leaving: true, ClaimedAgo: 2000000, Entries: releasedExport()},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.Handoff{PartitionID: p, SenderHold: r.hold(), Hold: r.hold(), History: table.GenerationName{Epoch: r.number(), StartID: r.Uint64()}, Base: r.version(),
 			Seq: r.number(), Leaving: r.bool(), ClaimedAgo: r.duration()}
 		if l := r.lines(); l != nil {
-			m.Lines = l
+			m.Entries = l
 		}
 		return m
 	}},
@@ -28,11 +28,11 @@ var handoffMessages = []testMessage{
 		return m
 	}},
 	{Return, map[string]hold.Message{
-		"return": &hold.Return{PartitionID: 7, Hold: holdOf2, Number: 8, Lines: releasedLines()},
+		"return": &hold.Return{PartitionID: 7, Hold: holdOf2, Number: 8, Entries: releasedExport()},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.Return{PartitionID: p, Hold: r.hold(), Number: r.Uint64()}
 		if l := r.lines(); l != nil {
-			m.Lines = l
+			m.Entries = l
 		}
 		return m
 	}},

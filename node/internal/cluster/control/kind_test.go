@@ -34,7 +34,7 @@ var (
 	versionOf1 = hold.Version{Epoch: 300, StartID: 1763780000123456789, Seq: 70000}
 )
 
-func releasedLines() *table.Export {
+func releasedExport() *table.Export {
 	return &table.Export{Seq: 70001, Full: true,
 		Retired: []table.RetiredGeneration{{Name: table.GenerationName{Epoch: 1, StartID: 2}, Seq: 3}},
 		Generations: []table.GenerationExport{{Name: table.GenerationName{Epoch: 300, StartID: 4}, Seq: 5, Records: []table.Record{

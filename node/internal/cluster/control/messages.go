@@ -106,7 +106,7 @@ var codecs = [KindCount]codec{
 		f.version(&x.Base)
 		f.number(&x.Seq)
 		f.duration(&x.ClaimedAgo)
-		f.lines(&x.Lines, &x.Leaving)
+		f.export(&x.Entries, &x.Leaving)
 	}),
 	HandoffReply: of("flipped", func(f *fields, x *hold.HandoffReply) {
 		f.partition(&x.PartitionID)
@@ -120,7 +120,7 @@ var codecs = [KindCount]codec{
 		f.partition(&x.PartitionID)
 		f.hold(&x.Hold)
 		f.fixed(&x.Number)
-		f.lines(&x.Lines, nil)
+		f.export(&x.Entries, nil)
 	}),
 	ReturnReply: of("returned", func(f *fields, x *hold.ReturnReply) {
 		f.partition(&x.PartitionID)
@@ -156,13 +156,13 @@ var codecs = [KindCount]codec{
 	}),
 }
 
-// LinesIn returns the lines of a Handoff or Return; nil if it has none, and for all other messages.
-func LinesIn(m hold.Message) *table.Export {
+// EntriesIn returns the lines of a Handoff or Return; nil if it has none, and for all other messages.
+func EntriesIn(m hold.Message) *table.Export {
 	switch m := m.(type) {
 	case *hold.Handoff:
-		return linesIn(m.Lines)
+		return asExport(m.Entries)
 	case *hold.Return:
-		return linesIn(m.Lines)
+		return asExport(m.Entries)
 	}
 	return nil
 }

@@ -158,7 +158,7 @@ func TestOnePingIsEnough(t *testing.T) {
 func TestLinesAreCounted(t *testing.T) {
 	stats := new(Stats)
 	o := NewOutbox(stats)
-	m := &hold.Return{PartitionID: 1, Hold: hold.Hold{Epoch: 1, Holder: "n1"}, Lines: linesOfN(3)}
+	m := &hold.Return{PartitionID: 1, Hold: hold.Hold{Epoch: 1, Holder: "n1"}, Entries: linesOfN(3)}
 	put(t, o, m)
 	same(t, sent(t, o, peer.MailBulk), m)
 	if returns := stats.Out[Return].Load(); returns != 1 {
@@ -194,7 +194,7 @@ func TestAPacketIsBounded(t *testing.T) {
 
 	// A message that is longer than a packet should be goes alone, and in its order.
 	short, long := &hold.Handoff{PartitionID: 1, Hold: hold.Hold{Epoch: 2}}, &hold.Handoff{PartitionID: 1, Hold: hold.Hold{Epoch: 3}}
-	long.Lines = linesOfN(1 << 15)
+	long.Entries = linesOfN(1 << 15)
 	put(t, o, short, long, short)
 	same(t, sent(t, o, peer.MailUrgent), short)
 	same(t, sent(t, o, peer.MailUrgent), long)
@@ -205,10 +205,10 @@ func TestAFullOutboxRefuses(t *testing.T) {
 	for _, lane := range []peer.MailLane{peer.MailUrgent, peer.MailBulk} {
 		stats := new(Stats)
 		o := NewOutbox(stats)
-		var m hold.Message = &hold.Handoff{Lines: linesOfN(1000)}
+		var m hold.Message = &hold.Handoff{Entries: linesOfN(1000)}
 		most := maxPackets * urgentPacket
 		if lane == peer.MailBulk {
-			m, most = &hold.Return{Lines: linesOfN(1000)}, maxPackets*bulkPacket
+			m, most = &hold.Return{Entries: linesOfN(1000)}, maxPackets*bulkPacket
 		}
 		n := 0
 		for o.Put(m) {
@@ -327,7 +327,7 @@ func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	copies := func(number uint64, lines int) *hold.ReplicaBatch {
 		packed := new(table.Packed)
 		packed.Add(linesOfN(lines))
-		return &hold.ReplicaBatch{Number: number, Sent: 1, List: []hold.ReplicaUpdate{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Lines: packed}
+		return &hold.ReplicaBatch{Number: number, Sent: 1, List: []hold.ReplicaUpdate{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Entries: packed}
 	}
 	other := &hold.Return{PartitionID: 8, Number: 1}
 	put(t, o, copies(1, 30), other, copies(2, 20))

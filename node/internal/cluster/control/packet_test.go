@@ -161,7 +161,7 @@ func TestALongestReturnFitsAPacket(t *testing.T) {
 	for range 4 {
 		lines.Generations = append(lines.Generations, table.GenerationExport{Records: make([]table.Record, table.MaxPartitionEntries/4)})
 	}
-	m.Lines = lines
+	m.Entries = lines
 	if n := len(packetOf(m)); n > peer.MaxMail {
 		t.Fatalf("%d bytes", n)
 	}

@@ -50,7 +50,7 @@ func BenchmarkReplication(b *testing.B) {
 				continue
 			}
 			back = back[:0]
-			collect(&back, replica.Step(now, &hold.Received{From: "b", StartID: 2, Message: m, LinesFit: true}))
+			collect(&back, replica.Step(now, &hold.Received{From: "b", StartID: 2, Message: m, EntriesFit: true}))
 			for _, m := range back {
 				holder.Step(now, &hold.Received{From: "c", StartID: 3, Message: m})
 			}

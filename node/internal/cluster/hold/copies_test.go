@@ -312,9 +312,9 @@ func (s sized) Bytes(int) []byte { return make([]byte, s) }
 func TestLargeFullSyncsAreSpreadOverBatches(t *testing.T) {
 	x := newReplicator(t, "b")
 	c := x.expect(allFull) // nobody knows yet how large they are
-	c.Lines = sized(50_000)
+	c.Entries = sized(50_000)
 	x.stored("a", c)
-	x.step(hold.LinesVoid{})
+	x.step(hold.HashKeyChanged{})
 	replicaState := map[hold.PartitionID]bool{}
 	for i := range 5 {
 		c, _ := x.due()
@@ -322,7 +322,7 @@ func TestLargeFullSyncsAreSpreadOverBatches(t *testing.T) {
 		if len(c.List) != 2 {
 			t.Fatalf("message %d has %d copies", i, len(c.List))
 		}
-		c.Lines = sized(50_000)
+		c.Entries = sized(50_000)
 		if i == 1 { // these two come again
 			refused = []hold.RefusedUpdate{{PartitionID: c.List[0].PartitionID, Result: hold.StoreNoBase}, {PartitionID: c.List[1].PartitionID, Result: hold.StoreNoBase}}
 		}
@@ -391,7 +391,7 @@ func TestFullSyncsAreLimitedInLargeCluster(t *testing.T) {
 			for k := range c.List {
 				c.List[k].Seq = 1
 			}
-			c.Lines = sized(0)
+			c.Entries = sized(0)
 			replicaState += len(c.List)
 			if n := len(m.Step(now, &hold.Received{From: "m100", StartID: 100, Message: &hold.ReplicaBatchReply{Number: c.Number}})); n > 10_000 {
 				t.Fatalf("an answer for %d partitions has %d effects", len(c.List), n)

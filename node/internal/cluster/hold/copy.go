@@ -70,7 +70,7 @@ func (m *Machine) onDropReplica(msg *DropReplica) {
 	}
 	if (p.state == StateReplica || p.state == StateNone) && msg.Hold.Compare(p.hold) >= 0 && p.version.Compare(Version{msg.Hold.Epoch, msg.Hold.StartID, msg.Seq}) <= 0 {
 		if p.state == StateReplica {
-			m.emit(ClearLines{i})
+			m.emit(ClearEntries{i})
 		}
 		m.becomeNone(i)
 	}
@@ -83,7 +83,7 @@ const orphanLifetime = 10 // Timers.AnnounceEvery
 // hands the partition over to one of them or to a third member. The next holder may choose other
 // replicas, and does not know of this copy. replica is the one that it announces.
 func (m *Machine) markOrphaned(p *partition, replica string) {
-	if p.state == StateReplica && !p.ownLines && p.version.Epoch != p.hold.Epoch && replica != "" && replica != m.self.Name {
+	if p.state == StateReplica && !p.hasOwnEntries && p.version.Epoch != p.hold.Epoch && replica != "" && replica != m.self.Name {
 		p.orphanedAt = cmp.Or(p.orphanedAt, m.now)
 	}
 }
@@ -91,18 +91,18 @@ func (m *Machine) markOrphaned(p *partition, replica string) {
 // dropOrphaned deletes such a copy after a time, unless the holder has sent a new one.
 func (m *Machine) dropOrphaned(i int) {
 	if p := &m.partitions[i]; p.orphanedAt != 0 && m.now-p.orphanedAt >= orphanLifetime*m.timers.AnnounceEvery && !m.leaving {
-		m.emit(ClearLines{i})
+		m.emit(ClearEntries{i})
 		m.becomeNone(i)
 	}
 }
 
-// clearLines clears all partitions. This node goes on holding its own.
-func (m *Machine) clearLines() {
+// clearEntries clears all partitions. This node goes on holding its own.
+func (m *Machine) clearEntries() {
 	for i := range m.partitions {
 		m.requireFullSync(i)
 		if m.partitions[i].state == StateReplica {
 			m.becomeNone(i)
 		}
-		m.emit(ClearLines{i})
+		m.emit(ClearEntries{i})
 	}
 }

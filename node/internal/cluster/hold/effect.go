@@ -83,8 +83,8 @@ type MergeReturn struct {
 	Return    *Return
 }
 
-// ClearLines deletes all lines of the partition.
-type ClearLines struct{ Partition int }
+// ClearEntries deletes all lines of the partition.
+type ClearEntries struct{ Partition int }
 
 // RouteChanged says that Machine.Route may return another route for the partition.
 type RouteChanged struct{ Partition int }
@@ -110,7 +110,7 @@ func (StopHolding) effect()       {}
 func (StoreBatch) effect()        {}
 func (BatchAcknowledged) effect() {}
 func (MergeReturn) effect()       {}
-func (ClearLines) effect()        {}
+func (ClearEntries) effect()      {}
 func (RouteChanged) effect()      {}
 func (Unacknowledged) effect()    {}
 func (WasPaused) effect()         {}

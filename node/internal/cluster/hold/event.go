@@ -50,9 +50,9 @@ type Received struct {
 	From    string
 	StartID uint64 // of the sender
 	Message Message
-	// LinesFit says that node can store the lines that came with the message. For a Copies, each
+	// EntriesFit says that node can store the lines that came with the message. For a Copies, each
 	// Copy.NoRoom says it.
-	LinesFit bool
+	EntriesFit bool
 }
 
 // Unreachable says that nobody listens at the member's address. This start of the member will not
@@ -86,8 +86,8 @@ type Restored struct {
 	Version   Version
 }
 
-// LinesVoid says that the lines of this node are of no use, because it has taken over another hash key.
-type LinesVoid struct{}
+// HashKeyChanged says that the lines of this node are of no use, because it has taken over another hash key.
+type HashKeyChanged struct{}
 
 // Leave tells the machine to hand over everything that this node holds.
 type Leave struct{}
@@ -109,7 +109,7 @@ func (CheckFailed) event()    {}
 func (RelayFound) event()     {}
 func (ReplicationDue) event() {}
 func (Restored) event()       {}
-func (LinesVoid) event()      {}
+func (HashKeyChanged) event() {}
 func (Leave) event()          {}
 func (Quit) event()           {}
 func (Forget) event()         {}

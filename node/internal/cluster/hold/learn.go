@@ -37,7 +37,7 @@ func (m *Machine) learnHold(i int, h Hold) {
 		m.becomeReturning(i)
 	case p.state == StateReturning:
 		m.becomeReturning(i) // to another member
-	case p.state == StateReplica && m.keeps(RuleKeepReturnedEntries) && (p.ownLines || (p.replica == m.self.Name && !asked)):
+	case p.state == StateReplica && m.keeps(RuleKeepReturnedEntries) && (p.hasOwnEntries || (p.replica == m.self.Name && !asked)):
 		// The new holder may lack lines that this node has. Either these lines were spent or
 		// restored here, and at most an earlier holder got them. Or this node was the replica, and
 		// the new holder claimed without asking it.
@@ -50,7 +50,7 @@ func (m *Machine) learnHold(i int, h Hold) {
 func (m *Machine) restored(e Restored) {
 	p := &m.partitions[e.Partition]
 	if p.state == StateNone && !p.hold.Known() {
-		m.becomeReplica(e.Partition, replicaState{version: e.Version, ownLines: true})
+		m.becomeReplica(e.Partition, replicaState{version: e.Version, hasOwnEntries: true})
 		p.floor = max(p.floor, e.Version.Epoch)
 	}
 }

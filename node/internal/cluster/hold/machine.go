@@ -163,8 +163,8 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.replicateAll(e)
 	case Restored:
 		m.restored(e)
-	case LinesVoid:
-		m.clearLines()
+	case HashKeyChanged:
+		m.clearEntries()
 	case Leave:
 		m.leaving, m.mayQuitAt = true, m.whenLoansAreBack()
 		for i := range m.partitions {
@@ -265,11 +265,11 @@ func (m *Machine) onMessage(e *Received) {
 	case *DropReplica:
 		m.onDropReplica(msg)
 	case *Handoff:
-		m.onHandoff(from, msg, e.LinesFit)
+		m.onHandoff(from, msg, e.EntriesFit)
 	case *HandoffReply:
 		m.onHandoffReply(from, msg)
 	case *Return:
-		m.onReturn(from, msg, e.LinesFit)
+		m.onReturn(from, msg, e.EntriesFit)
 	case *ReturnReply:
 		m.onReturnReply(from, msg)
 	}

@@ -23,8 +23,8 @@ type aboutMany struct{}
 
 func (aboutMany) Partition() int { return 0 }
 
-// Lines are the lines of a partition that travel with a message. The machine does not look into them.
-type Lines any
+// Entries are the lines of a partition that travel with a message. The machine does not look into them.
+type Entries any
 
 // ClaimRequest asks every member before a claim: do you hold the partition, do you reach its
 // holder, do you claim it too?
@@ -157,8 +157,8 @@ type ReplicaBatch struct {
 	List   []ReplicaUpdate
 	// Sent says how many of List the holder sends: node writes it. The others did not fit, and come
 	// with the next Copies.
-	Sent  int
-	Lines // of all partitions in List. Node may use the memory of earlier lines that it finds here
+	Sent    int
+	Entries // of all partitions in List. Node may use the memory of earlier lines that it finds here
 }
 
 // A ReplicaUpdate says what the lines of one partition are: everything, or what changed.
@@ -217,7 +217,7 @@ type Handoff struct {
 	Seq        uint64        // node writes it together with the lines
 	Leaving    bool          // the sender leaves: it may choose a receiver that is not the home
 	ClaimedAgo time.Duration // see StartHolding
-	Lines
+	Entries
 }
 
 // HandoffReply answers a Handoff.
@@ -235,7 +235,7 @@ type Return struct {
 	PartitionID
 	Hold   Hold // of the holder that gets the lines
 	Number uint64
-	Lines
+	Entries
 }
 
 // ReturnReply answers a Return.

@@ -58,10 +58,10 @@ type holder struct {
 
 // A replicaState says which lines of another holder this node has.
 type replicaState struct {
-	version    Version
-	fromBatch  uint64        // number of the Copies that the copy is from; 0: from none
-	ownLines   bool          // it has lines that were spent or restored here; the next holder must get them too
-	orphanedAt time.Duration // when this node heard that the next holder has another replica; 0: it has not
+	version       Version
+	fromBatch     uint64        // number of the Copies that the copy is from; 0: from none
+	hasOwnEntries bool          // it has lines that were spent or restored here; the next holder must get them too
+	orphanedAt    time.Duration // when this node heard that the next holder has another replica; 0: it has not
 }
 
 // holding reports whether this node has the hold of the partition. It may still be unsure, or hand

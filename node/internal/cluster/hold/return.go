@@ -77,10 +77,10 @@ func (m *Machine) onReturnReply(from Peer, reply *ReturnReply) {
 	}
 	if !m.keeps(RuleKeepReturnedEntries) {
 		m.becomeNone(i)
-		m.emit(ClearLines{i})
+		m.emit(ClearEntries{i})
 		return
 	}
 	// The lines stay here as a copy until the holder sends a DropCopy. If it crashes before, they
 	// are not lost.
-	m.becomeReplica(i, replicaState{version: Version{Epoch: 1}, ownLines: true})
+	m.becomeReplica(i, replicaState{version: Version{Epoch: 1}, hasOwnEntries: true})
 }

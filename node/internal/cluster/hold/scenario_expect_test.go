@@ -50,7 +50,7 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 	case "has": // has NAME N: the node's lines count N hits
 		n := num(3)
 		return func(p *play) {
-			if got := p.nodes[words[1]].partitions[0].lines.total(0); got != n {
+			if got := p.nodes[words[1]].partitions[0].entries.total(0); got != n {
 				p.failf("%s counts %d, not %d", words[1], got, n)
 			}
 		}
@@ -118,7 +118,7 @@ func (p *play) count(what string) int {
 	lost := p.spent[0][0]
 	for _, n := range p.world.alive() {
 		if n.holds(0) {
-			return lost - n.partitions[0].lines.total(0)
+			return lost - n.partitions[0].entries.total(0)
 		}
 	}
 	return lost

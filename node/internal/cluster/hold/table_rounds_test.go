@@ -217,7 +217,7 @@ func TestTheHomeMostlyWaitsForTheReplica(t *testing.T) {
 
 // Member c has claimed the partition from b, and is gone before b has returned its lines. Nobody
 // has a copy. So b, the home, claims the partition back, also if no check comes.
-func TestLinesGoBackToAHolderThatIsGone(t *testing.T) {
+func TestReturnToAHolderThatIsGone(t *testing.T) {
 	b := newBench(t)
 	b.bringTo("returning")
 	b.members = b.members[:1]

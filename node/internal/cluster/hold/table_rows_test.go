@@ -12,7 +12,7 @@ func tickTooOld(b *bench) []string {
 	return b.do(hold.Tick{})
 }
 
-func linesVoid(b *bench) []string { return b.do(hold.LinesVoid{}) }
+func hashKeyChanged(b *bench) []string { return b.do(hold.HashKeyChanged{}) }
 
 func receives(name string, m hold.Message) func(b *bench) []string {
 	return func(b *bench) []string { return b.from(name, m) }
@@ -36,9 +36,9 @@ var hearsay = []row{
 		return b.from("c", &hold.HolderInfo{Hold: heldBy("c", 3)})
 	}, "paused; freeze; a: confirm 1; c: confirm 1", "held, wait"},
 
-	{"the lines are void", "none", linesVoid, "clear lines", "none, forward a"},
-	{"the lines are void", "copy", linesVoid, "clear lines", "none, forward a"},
-	{"the lines are void", "held", linesVoid, "clear lines", "held, here"},
+	{"the lines are void", "none", hashKeyChanged, "clear lines", "none, forward a"},
+	{"the lines are void", "copy", hashKeyChanged, "clear lines", "none, forward a"},
+	{"the lines are void", "held", hashKeyChanged, "clear lines", "held, here"},
 
 	{"a higher hold", "none", receives("c", &hold.HolderInfo{Hold: heldBy("c", 3)}), "", "none, forward c"},
 	{"a higher hold", "copy", receives("c", &hold.HolderInfo{Hold: heldBy("c", 3)}), "", "copy, forward c"},

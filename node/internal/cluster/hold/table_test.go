@@ -39,9 +39,9 @@ func (b *bench) do(e hold.Event) []string {
 			b.sent = append(b.sent, *s)
 			switch m := s.Message.(type) {
 			case *hold.ReplicaBatch:
-				m.List[0].Seq, m.Lines = 5, "lines"
+				m.List[0].Seq, m.Entries = 5, "lines"
 			case *hold.Handoff:
-				m.Seq, m.Lines = 7, "lines"
+				m.Seq, m.Entries = 7, "lines"
 			}
 		}
 		if s := describe(x); s != "" {
@@ -61,7 +61,7 @@ func (b *bench) view() []string {
 
 // from steps the machine with a message from a member.
 func (b *bench) from(name string, m hold.Message) []string {
-	return b.do(&hold.Received{From: name, StartID: startOf(name), Message: m, LinesFit: true})
+	return b.do(&hold.Received{From: name, StartID: startOf(name), Message: m, EntriesFit: true})
 }
 
 func startOf(name string) uint64 { return uint64(name[0]-'a') + 1 }
@@ -160,7 +160,7 @@ func describe(x hold.Effect) string {
 		return "acknowledged"
 	case hold.MergeReturn:
 		return "merge return"
-	case hold.ClearLines:
+	case hold.ClearEntries:
 		return "clear lines"
 	}
 	return strings.ToLower(strings.TrimPrefix(strings.TrimPrefix(fmt.Sprintf("%T", x), "*"), "hold."))

@@ -39,12 +39,12 @@ func (m *Machine) fullSyncLimit(to *batchSender) int {
 
 // measure learns from a message how large whole copies are.
 func (to *batchSender) measure(c *ReplicaBatch) {
-	lines, ok := c.Lines.(Sized)
+	entries, ok := c.Entries.(Sized)
 	n, size := 0, 0
 	for k := range c.List[:c.Sent] {
 		if ok && c.List[k].IsFull() {
 			n++
-			size += len(lines.Bytes(k))
+			size += len(entries.Bytes(k))
 		}
 	}
 	if n > 0 {

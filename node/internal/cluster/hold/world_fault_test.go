@@ -24,10 +24,10 @@ func (w *world) excuse(n *node, forGood bool) {
 			continue
 		}
 		for key := range w.keys {
-			mine, best := n.partitions[p].lines, 0
+			mine, best := n.partitions[p].entries, 0
 			for _, o := range w.alive() {
 				if o != n && !o.paused && !o.gone && len(w.net.cut) == 0 {
-					best = max(best, mine.common(o.partitions[p].lines, key))
+					best = max(best, mine.common(o.partitions[p].entries, key))
 					if n.holds(p) {
 						// that node has acknowledged them, and must keep them until another node
 						// has them
@@ -114,7 +114,7 @@ func (w *world) reboot() {
 		versions := map[int]hold.Version{}
 		for p := range w.parts {
 			if h, s := n.machine.Hold(p); s == hold.StateHeld || s == hold.StateFrozen || s == hold.StateReturning {
-				saved[p] = n.partitions[p].lines.copy()
+				saved[p] = n.partitions[p].entries.copy()
 				versions[p] = hold.Version{Epoch: h.Epoch, StartID: h.StartID, Seq: saved[p].seq}
 			}
 		}
@@ -122,7 +122,7 @@ func (w *world) reboot() {
 			w.start(n.name)
 			for p := range w.parts {
 				if saved[p] != nil {
-					w.nodes[n.name].partitions[p].lines.replace(saved[p])
+					w.nodes[n.name].partitions[p].entries.replace(saved[p])
 					w.nodes[n.name].step(hold.Restored{Partition: p, Version: versions[p]})
 				}
 			}

@@ -9,10 +9,10 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// lines are a node's counts of one partition: for each history, the hits on each key. They are a
+// entries are a node's counts of one partition: for each history, the hits on each key. They are a
 // simple form of package bucket: no window ends, nothing is full, and a newer copy of a history
 // replaces an older one.
-type lines struct {
+type entries struct {
 	own   table.GenerationName
 	past  map[table.GenerationName]*past
 	seq   uint64 // count of changes
@@ -66,15 +66,15 @@ func (x *exported) String() string {
 	return s
 }
 
-func newLines() *lines { return &lines{past: map[table.GenerationName]*past{}} }
+func newEntries() *entries { return &entries{past: map[table.GenerationName]*past{}} }
 
-func (l *lines) names() []table.GenerationName {
+func (l *entries) names() []table.GenerationName {
 	return slices.SortedFunc(maps.Keys(l.past), func(a, b table.GenerationName) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.StartID, b.StartID))
 	})
 }
 
-func (l *lines) total(key int) int {
+func (l *entries) total(key int) int {
 	n := 0
 	for _, h := range l.past {
 		n += h.n[key]
@@ -82,10 +82,10 @@ func (l *lines) total(key int) int {
 	return n
 }
 
-func (l *lines) totals() [2]int { return [2]int{l.total(0), l.total(1)} }
+func (l *entries) totals() [2]int { return [2]int{l.total(0), l.total(1)} }
 
 // common returns how many of the hits in l are also in o.
-func (l *lines) common(o *lines, key int) int {
+func (l *entries) common(o *entries, key int) int {
 	n := 0
 	for name, h := range l.past {
 		if g := o.past[name]; g != nil {
@@ -95,7 +95,7 @@ func (l *lines) common(o *lines, key int) int {
 	return n
 }
 
-func (l *lines) take(key int) {
+func (l *entries) take(key int) {
 	h := l.past[l.own]
 	h.n[key]++
 	h.seq++
@@ -103,20 +103,20 @@ func (l *lines) take(key int) {
 	l.dirty.keys[key] = true
 }
 
-func (l *lines) setHistory(name table.GenerationName) {
+func (l *entries) setHistory(name table.GenerationName) {
 	l.own = name
 	if l.past[name] == nil {
 		l.past[name] = &past{}
 	}
 }
 
-func (l *lines) whole() *exported {
+func (l *entries) whole() *exported {
 	l.dirty = changed{}
 	return l.copy()
 }
 
 // copy exports everything, without noting that it was sent.
-func (l *lines) copy() *exported {
+func (l *entries) copy() *exported {
 	x := &exported{seq: l.seq}
 	for _, name := range l.names() {
 		h := l.past[name]
@@ -125,7 +125,7 @@ func (l *lines) copy() *exported {
 	return x
 }
 
-func (l *lines) changes() *exported {
+func (l *entries) changes() *exported {
 	x, dirty := l.copy(), l.dirty
 	l.dirty = changed{}
 	if !dirty.others {
@@ -140,7 +140,7 @@ func (l *lines) changes() *exported {
 }
 
 // unacknowledged marks what was exported as changed again.
-func (l *lines) unacknowledged(x *exported) {
+func (l *entries) unacknowledged(x *exported) {
 	for _, h := range x.past {
 		for k := range h.keys {
 			l.dirty.keys[k] = l.dirty.keys[k] || (h.keys[k] && h.name == l.own)
@@ -150,16 +150,16 @@ func (l *lines) unacknowledged(x *exported) {
 	l.seq++
 }
 
-func (l *lines) clear() { *l = *newLines() }
+func (l *entries) clear() { *l = *newEntries() }
 
 // replace replaces all lines by a whole copy.
-func (l *lines) replace(x *exported) {
+func (l *entries) replace(x *exported) {
 	l.clear()
 	l.apply(x)
 }
 
 // apply adds changes to a copy.
-func (l *lines) apply(x *exported) {
+func (l *entries) apply(x *exported) {
 	for _, h := range x.past {
 		g := l.past[h.name]
 		if g == nil {
@@ -180,7 +180,7 @@ func (l *lines) apply(x *exported) {
 }
 
 // absorb merges returned lines into those of the holder. It returns what is wrong, "" if nothing is.
-func (l *lines) absorb(x *exported) (wrong string) {
+func (l *entries) absorb(x *exported) (wrong string) {
 	for _, h := range x.past {
 		g := l.past[h.name]
 		switch {

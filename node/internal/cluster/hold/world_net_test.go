@@ -149,7 +149,7 @@ func (n *node) post(to string, m hold.Message) {
 	w := n.w
 	kind := reflect.TypeOf(m).Elem().Name()
 	w.sentMessages[kind]++
-	m = n.withLines(m)
+	m = n.withEntries(m)
 	if w.net.dropped[link{n.name, to}][strings.ToLower(kind)] {
 		return
 	}
@@ -170,7 +170,7 @@ func (n *node) post(to string, m hold.Message) {
 		if c, ok := m.(*hold.ReplicaBatch); ok {
 			m = w.received(c)
 		}
-		d.step(&hold.Received{From: n.name, StartID: n.start, Message: m, LinesFit: !w.chance(w.noRoom)})
+		d.step(&hold.Received{From: n.name, StartID: n.start, Message: m, EntriesFit: !w.chance(w.noRoom)})
 	}, refused)
 }
 
@@ -216,49 +216,49 @@ func (w *world) received(c *hold.ReplicaBatch) *hold.ReplicaBatch {
 	for k := range list {
 		list[k].NoRoom = w.chance(w.noRoom)
 	}
-	return &hold.ReplicaBatch{Number: c.Number, List: list, Sent: len(list), Lines: c.Lines}
+	return &hold.ReplicaBatch{Number: c.Number, List: list, Sent: len(list), Entries: c.Entries}
 }
 
-// withLines adds the present lines to a message that needs them and has none. It returns a copy of
+// withEntries adds the present lines to a message that needs them and has none. It returns a copy of
 // the message, so that sender and receiver share nothing.
-func (n *node) withLines(m hold.Message) hold.Message {
-	l := n.partitions[m.Partition()].lines
+func (n *node) withEntries(m hold.Message) hold.Message {
+	l := n.partitions[m.Partition()].entries
 	switch m := m.(type) {
 	case *hold.ReplicaBatch:
 		if len(m.List) > 1 && n.w.chance(.1) {
 			m.Sent = 1 + n.w.rng.IntN(len(m.List)-1)
 		}
-		var lines exportedBatch
+		var entries exportedBatch
 		for k := range m.List[:m.Sent] {
 			c := &m.List[k]
 			p := &n.partitions[c.Partition()]
 			var x *exported
 			switch {
 			case c.KeepDirty:
-				x = p.lines.copy()
+				x = p.entries.copy()
 			case c.IsFull():
-				x = p.lines.whole()
+				x = p.entries.whole()
 			case p.shared != nil:
 				x = p.shared
 			default:
-				x = p.lines.changes()
+				x = p.entries.changes()
 				p.shared = x
 			}
 			c.Seq = x.seq
 			if x != p.shared || p.sent[x.seq] == [2]int{} {
-				p.sent[x.seq] = p.lines.totals()
+				p.sent[x.seq] = p.entries.totals()
 			}
-			lines = append(lines, x)
+			entries = append(entries, x)
 		}
-		m.Lines = lines
+		m.Entries = entries
 		return n.w.received(m)
 	case *hold.Handoff:
-		if m.Lines == nil {
-			m.Lines, m.Seq = l.changes(), l.seq
+		if m.Entries == nil {
+			m.Entries, m.Seq = l.changes(), l.seq
 		}
 	case *hold.Return:
-		if m.Lines == nil {
-			m.Lines = l.copy()
+		if m.Entries == nil {
+			m.Entries = l.copy()
 		}
 	}
 	c := reflect.New(reflect.TypeOf(m).Elem())

@@ -62,7 +62,7 @@ type seen struct {
 
 type partition struct {
 	gate      gate
-	lines     *lines
+	entries   *entries
 	frozenAt  time.Duration
 	decisions map[uint64]bool   // by ask, what this node decided, for asks that come twice
 	sent      map[uint64][2]int // by Seq of a backup, the hits that it included
@@ -103,7 +103,7 @@ func newNode(w *world, name string) *node {
 	})
 	n.machine.SetRoundTrip(w.distance.rtt)
 	for i := range n.partitions {
-		n.partitions[i] = partition{lines: newLines(), decisions: map[uint64]bool{}, sent: map[uint64][2]int{}, acked: map[process][2]int{}}
+		n.partitions[i] = partition{entries: newEntries(), decisions: map[uint64]bool{}, sent: map[uint64][2]int{}, acked: map[process][2]int{}}
 	}
 	return n
 }
@@ -138,7 +138,7 @@ func (n *node) loops() {
 		for p := range n.partitions {
 			n.partitions[p].shared = nil
 		}
-		n.step(hold.ReplicationDue{Seq: func(p int) uint64 { return n.partitions[p].lines.seq }})
+		n.step(hold.ReplicationDue{Seq: func(p int) uint64 { return n.partitions[p].entries.seq }})
 	})
 }
 
@@ -205,23 +205,23 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 	case hold.StartHolding:
 		p := &n.partitions[x.Partition]
 		if x.Handoff != nil {
-			p.lines.apply(x.Handoff.Lines.(*exported))
+			p.entries.apply(x.Handoff.Entries.(*exported))
 		}
-		if x.ResumeHistory && p.lines.past[x.History] == nil {
+		if x.ResumeHistory && p.entries.past[x.History] == nil {
 			w.wrongf("%s goes on with history %v and does not have it", n.name, x.History)
 		}
-		p.lines.setHistory(x.History)
-		p.lines.seq = max(p.lines.seq, x.Seq)
+		p.entries.setHistory(x.History)
+		p.entries.seq = max(p.entries.seq, x.Seq)
 		p.thawed(w)
 		p.gate = open
 		if r, ok := e.(*hold.Received); ok && x.Handoff != nil {
-			p.acked = map[process][2]int{{r.From, r.StartID}: p.lines.totals()}
+			p.acked = map[process][2]int{{r.From, r.StartID}: p.entries.totals()}
 		} else if x.Reason != hold.ReasonResumed {
 			clear(p.acked)
 		}
-		w.histories = max(w.histories, len(p.lines.past))
+		w.histories = max(w.histories, len(p.entries.past))
 		w.claims[x.Reason]++
-		w.tracef("    %s%d holds partition %d as %v (%v): %v", n.name, n.start, x.Partition, x.Hold, x.Reason, p.lines.copy())
+		w.tracef("    %s%d holds partition %d as %v (%v): %v", n.name, n.start, x.Partition, x.Hold, x.Reason, p.entries.copy())
 	case hold.Freeze:
 		p := &n.partitions[x.Partition]
 		p.gate, p.frozenAt = frozen, w.now
@@ -234,27 +234,27 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 		n.partitions[x.Partition].gate = shut
 	case hold.StoreBatch:
 		for k, c := range x.Batch.List {
-			lines := x.Batch.Lines.(exportedBatch)[k]
+			entries := x.Batch.Entries.(exportedBatch)[k]
 			if p := &n.partitions[c.Partition()]; c.Ignored {
 			} else if c.IsFull() {
-				p.lines.replace(lines)
+				p.entries.replace(entries)
 			} else {
-				p.lines.apply(lines)
+				p.entries.apply(entries)
 			}
 		}
 	case hold.MergeReturn:
 		p := &n.partitions[x.Partition]
-		if wrong := p.lines.absorb(x.Return.Lines.(*exported)); wrong != "" {
+		if wrong := p.entries.absorb(x.Return.Entries.(*exported)); wrong != "" {
 			w.wrongf("%s: %s", n.name, wrong)
 		}
-		w.histories = max(w.histories, len(p.lines.past))
-	case hold.ClearLines:
-		n.partitions[x.Partition].lines.clear()
+		w.histories = max(w.histories, len(p.entries.past))
+	case hold.ClearEntries:
+		n.partitions[x.Partition].entries.clear()
 	case hold.Unacknowledged:
 		if x.Batch != nil {
-			n.partitions[x.Partition].lines.unacknowledged(x.Batch.Lines.(exportedBatch)[x.Index])
+			n.partitions[x.Partition].entries.unacknowledged(x.Batch.Entries.(exportedBatch)[x.Index])
 		} else {
-			n.partitions[x.Partition].lines.unacknowledged(x.Handoff.Lines.(*exported))
+			n.partitions[x.Partition].entries.unacknowledged(x.Handoff.Entries.(*exported))
 		}
 	case hold.BatchAcknowledged:
 		r := e.(*hold.Received)

@@ -139,10 +139,10 @@ func (n *node) take(id uint64, partition, key int) verdict {
 		w.lateDecisions = append(w.lateDecisions, fmt.Sprintf("at %v %s decides as %v after %v has", w.now, n.name, h, top))
 		w.tracef("!! stale: %s", w.lateDecisions[len(w.lateDecisions)-1])
 	}
-	if p.lines.total(key) >= w.limit[key] {
+	if p.entries.total(key) >= w.limit[key] {
 		return denied
 	}
-	p.lines.take(key)
+	p.entries.take(key)
 	w.spent[partition][key]++
 	w.spentAt[key] = append(w.spentAt[key], w.now)
 	return allowed

@@ -64,10 +64,10 @@ func judge(c class, w *world) (bad []string) {
 			say("BACKUP of %s is not whole", h.name)
 		}
 		for key := range w.keys {
-			count, best := h.partitions[p].lines.total(key), 0
+			count, best := h.partitions[p].entries.total(key), 0
 			for _, o := range w.alive() {
 				if o != h {
-					best = max(best, h.partitions[p].lines.common(o.partitions[p].lines, key))
+					best = max(best, h.partitions[p].entries.common(o.partitions[p].entries, key))
 				}
 			}
 			if best < count && len(w.alive()) > 1 {
