@@ -79,7 +79,7 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 			part.Apply(lines)
 		}
 	}
-	part.SetGeneration(e.History)
+	part.SetGeneration(e.Generation)
 	part.SetSeq(e.Seq)
 	if !lp.isOpen(e.Partition) {
 		lp.figures.Held++

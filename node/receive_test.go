@@ -28,8 +28,8 @@ func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
 					continue
 				}
 				m := &hold.Handoff{PartitionID: hold.PartitionID(p), SenderHold: h, Hold: hold.Hold{Epoch: h.Epoch + 101, StartID: a.start, Holder: "a"},
-					History: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, Base: base, Seq: base.Seq, Leaving: true}
-				m.Entries = &table.Export{Seq: base.Seq, Generations: []table.GenerationExport{{Name: m.History}}}
+					Generation: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, Base: base, Seq: base.Seq, Leaving: true}
+				m.Entries = &table.Export{Seq: base.Seq, Generations: []table.GenerationExport{{Name: m.Generation}}}
 				time.Sleep(500 * time.Millisecond)
 				lp.handleDelivery(&control.Delivery{From: h.Holder, StartID: h.StartID, Message: m})
 				now, state := lp.machine.Hold(p)

@@ -7,10 +7,10 @@ import (
 
 var handoffMessages = []testMessage{
 	{Handoff, map[string]hold.Message{
-		"flip": &hold.Handoff{PartitionID: 7, SenderHold: holdOf1, Hold: holdOf2, History: table.GenerationName{Epoch: 300, StartID: 4}, Base: versionOf1, Seq: 70001,
+		"flip": &hold.Handoff{PartitionID: 7, SenderHold: holdOf1, Hold: holdOf2, Generation: table.GenerationName{Epoch: 300, StartID: 4}, Base: versionOf1, Seq: 70001,
 			Leaving: true, ClaimedAgo: 2000000, Entries: releasedExport()},
 	}, func(r random, p hold.PartitionID) hold.Message {
-		m := &hold.Handoff{PartitionID: p, SenderHold: r.hold(), Hold: r.hold(), History: table.GenerationName{Epoch: r.number(), StartID: r.Uint64()}, Base: r.version(),
+		m := &hold.Handoff{PartitionID: p, SenderHold: r.hold(), Hold: r.hold(), Generation: table.GenerationName{Epoch: r.number(), StartID: r.Uint64()}, Base: r.version(),
 			Seq: r.number(), Leaving: r.bool(), ClaimedAgo: r.duration()}
 		if l := r.lines(); l != nil {
 			m.Entries = l

@@ -30,7 +30,7 @@ func (m *Machine) becomeHolder(i int, h Hold, x holder, start StartHolding) {
 	start.Partition = i
 	start.Hold = h
 	start.Previous = p.hold
-	start.History = x.history
+	start.Generation = x.generation
 	p.state, p.holder = StateHeld, x
 	p.hold = h
 	p.floor = max(p.floor, h.Epoch)

@@ -109,7 +109,7 @@ func (m *Machine) endConfirmIfSettled() {
 		if p := &m.partitions[i]; p.state == StateHeld && p.unsure && !p.needsRound {
 			x := p.holder
 			x.unsure = false
-			m.becomeHolder(i, p.hold, x, StartHolding{ResumeHistory: true, Reason: ReasonResumed})
+			m.becomeHolder(i, p.hold, x, StartHolding{ResumeGeneration: true, Reason: ReasonResumed})
 			m.handOver(i)
 		}
 	}

@@ -25,14 +25,14 @@ type Send struct {
 // merged the lines that came with a Handoff. Without it, node begins a new history, and what the
 // copy has counts beside it.
 type StartHolding struct {
-	Partition     int
-	Hold          Hold
-	History       table.GenerationName
-	ResumeHistory bool
-	Seq           uint64   // the partition's count of changes goes on from here
-	Handoff       *Handoff // has the last lines of a handoff; nil after a claim
-	Reason        Reason
-	Previous      Hold // the hold that this one replaces
+	Partition        int
+	Hold             Hold
+	Generation       table.GenerationName
+	ResumeGeneration bool
+	Seq              uint64   // the partition's count of changes goes on from here
+	Handoff          *Handoff // has the last lines of a handoff; nil after a claim
+	Reason           Reason
+	Previous         Hold // the hold that this one replaces
 	// ClaimedAgo says how long ago a part of the lines was claimed, 0 for never. Until a window has
 	// passed since then, answers may miss some hits.
 	ClaimedAgo time.Duration

@@ -43,7 +43,7 @@ func (m *Machine) handOver(i int) {
 	}
 	msg := &Handoff{
 		PartitionID: PartitionID(i), SenderHold: p.hold, Hold: Hold{handoffEpoch(max(p.hold.Epoch, p.floor)), rep.startID, to},
-		History: p.history, Base: rep.acked, Leaving: m.leaving, ClaimedAgo: m.claimedAgo(p),
+		Generation: p.generation, Base: rep.acked, Leaving: m.leaving, ClaimedAgo: m.claimedAgo(p),
 	}
 	for _, o := range p.replicas[1:] {
 		m.markDirtyForOthers(o) // the receiver may lack these lines
@@ -91,14 +91,14 @@ func (m *Machine) onHandoff(from Peer, msg *Handoff, fits bool) {
 		sender.Leaving = true
 	}
 	// The sender keeps its lines, so it is the first replica.
-	x := holder{history: msg.History, staleReplicas: []string{from.Name}, replicas: []*replication{{
+	x := holder{generation: msg.Generation, staleReplicas: []string{from.Name}, replicas: []*replication{{
 		to: from.Name, startID: from.StartID, member: m.peers[from.Name], complete: true, acked: Version{h.Epoch, h.StartID, msg.Seq},
 	}}}
 	if msg.ClaimedAgo > 0 {
 		x.claimedAt = max(m.now-msg.ClaimedAgo, 1)
 	}
 	p.replica = from.Name
-	m.becomeHolder(i, h, x, StartHolding{ResumeHistory: true, Seq: msg.Seq, Handoff: msg, Reason: ReasonHandedOver})
+	m.becomeHolder(i, h, x, StartHolding{ResumeGeneration: true, Seq: msg.Seq, Handoff: msg, Reason: ReasonHandedOver})
 	m.send(from.Name, &HandoffReply{PartitionID(i), h, true, StoreOK, h, p.floor})
 	m.announce(i)
 }

@@ -212,7 +212,7 @@ type Handoff struct {
 	PartitionID
 	SenderHold Hold
 	Hold       Hold // the receiver's new hold
-	History    table.GenerationName
+	Generation table.GenerationName
 	Base       Version       // the receiver must have this version; Lines are the changes since
 	Seq        uint64        // node writes it together with the lines
 	Leaving    bool          // the sender leaves: it may choose a receiver that is not the home

@@ -42,7 +42,7 @@ type partition struct {
 type holder struct {
 	unsure     bool                 // it must ask the others before it decides: it was paused or deaf
 	needsRound bool                 // it is unsure, and a Confirm is not enough
-	history    table.GenerationName // that it writes into
+	generation table.GenerationName // that it writes into
 	heldSince  time.Duration        // when this node got the hold
 	// when a part of the lines was last claimed, 0: never. Some hits may be missing since then
 	claimedAt     time.Duration

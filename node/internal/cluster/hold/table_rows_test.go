@@ -129,7 +129,7 @@ var copies = []row{
 
 // handoffFromA hands the partition over from a to b, which has the copy up to change 5.
 func handoffFromA(h hold.Hold) *hold.Handoff {
-	return &hold.Handoff{SenderHold: heldBy("a", 1), Hold: h, History: historyOf(heldBy("a", 1)), Base: hold.Version{Epoch: 1, StartID: 1, Seq: 5}, Seq: 7}
+	return &hold.Handoff{SenderHold: heldBy("a", 1), Hold: h, Generation: generationOf(heldBy("a", 1)), Base: hold.Version{Epoch: 1, StartID: 1, Seq: 5}, Seq: 7}
 }
 
 func withHomeHere(do func(b *bench) []string) func(b *bench) []string {

@@ -251,7 +251,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// historyOf returns the history that begins with a hold.
-func historyOf(h hold.Hold) table.GenerationName {
+// generationOf returns the history that begins with a hold.
+func generationOf(h hold.Hold) table.GenerationName {
 	return table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}
 }

@@ -154,7 +154,7 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 		for _, o := range replicas {
 			x.staleReplicas = withName(x.staleReplicas, o)
 		}
-		m.becomeHolder(i, h, x, StartHolding{ResumeHistory: true, Reason: ReasonResumed})
+		m.becomeHolder(i, h, x, StartHolding{ResumeGeneration: true, Reason: ReasonResumed})
 	} else {
 		reason := ReasonClaimedWithReplica
 		switch {
@@ -164,7 +164,7 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 		case p.state == StateNone:
 			reason = ReasonClaimedWithoutReplica
 		}
-		x := holder{history: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleReplicas: replicas}
+		x := holder{generation: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleReplicas: replicas}
 		if reason != ReasonBegan || m.alone {
 			x.claimedAt = max(m.now, 1)
 		}

@@ -33,7 +33,7 @@ type changed struct {
 // exported are lines that travel with a message.
 type exported struct {
 	seq  uint64
-	past []exportedPast // sorted by name
+	past []exportedGeneration // sorted by name
 }
 
 // exportedBatch are the lines of a Copies, by the index of its list. They are so large that a
@@ -44,7 +44,7 @@ func (exportedBatch) Bytes(int) []byte { return largeCopy[:] }
 
 var largeCopy [60_000]byte
 
-type exportedPast struct {
+type exportedGeneration struct {
 	name table.GenerationName
 	seq  uint64
 	keys [2]bool // the keys that are included
@@ -103,7 +103,7 @@ func (l *entries) take(key int) {
 	l.dirty.keys[key] = true
 }
 
-func (l *entries) setHistory(name table.GenerationName) {
+func (l *entries) setGeneration(name table.GenerationName) {
 	l.own = name
 	if l.past[name] == nil {
 		l.past[name] = &past{}
@@ -120,7 +120,7 @@ func (l *entries) copy() *exported {
 	x := &exported{seq: l.seq}
 	for _, name := range l.names() {
 		h := l.past[name]
-		x.past = append(x.past, exportedPast{name, h.seq, [2]bool{true, true}, h.n})
+		x.past = append(x.past, exportedGeneration{name, h.seq, [2]bool{true, true}, h.n})
 	}
 	return x
 }
@@ -129,7 +129,7 @@ func (l *entries) changes() *exported {
 	x, dirty := l.copy(), l.dirty
 	l.dirty = changed{}
 	if !dirty.others {
-		x.past = slices.DeleteFunc(x.past, func(h exportedPast) bool { return h.name != l.own })
+		x.past = slices.DeleteFunc(x.past, func(h exportedGeneration) bool { return h.name != l.own })
 	}
 	for k := range x.past {
 		if h := &x.past[k]; h.name == l.own {

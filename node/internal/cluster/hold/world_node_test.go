@@ -207,10 +207,10 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 		if x.Handoff != nil {
 			p.entries.apply(x.Handoff.Entries.(*exported))
 		}
-		if x.ResumeHistory && p.entries.past[x.History] == nil {
-			w.wrongf("%s goes on with history %v and does not have it", n.name, x.History)
+		if x.ResumeGeneration && p.entries.past[x.Generation] == nil {
+			w.wrongf("%s goes on with history %v and does not have it", n.name, x.Generation)
 		}
-		p.entries.setHistory(x.History)
+		p.entries.setGeneration(x.Generation)
 		p.entries.seq = max(p.entries.seq, x.Seq)
 		p.thawed(w)
 		p.gate = open
@@ -219,7 +219,7 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 		} else if x.Reason != hold.ReasonResumed {
 			clear(p.acked)
 		}
-		w.histories = max(w.histories, len(p.entries.past))
+		w.generations = max(w.generations, len(p.entries.past))
 		w.claims[x.Reason]++
 		w.tracef("    %s%d holds partition %d as %v (%v): %v", n.name, n.start, x.Partition, x.Hold, x.Reason, p.entries.copy())
 	case hold.Freeze:
@@ -247,7 +247,7 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 		if wrong := p.entries.absorb(x.Return.Entries.(*exported)); wrong != "" {
 			w.wrongf("%s: %s", n.name, wrong)
 		}
-		w.histories = max(w.histories, len(p.entries.past))
+		w.generations = max(w.generations, len(p.entries.past))
 	case hold.ClearEntries:
 		n.partitions[x.Partition].entries.clear()
 	case hold.Unacknowledged:

@@ -54,7 +54,7 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 	checks := 0
 	failed := 0
 	claims := 0
-	histories := 0
+	generations := 0
 	var longest, freeze time.Duration
 	for seed := *worldFirst; seed < *worldFirst+uint64(seeds); seed++ {
 		w := planAt(d, c, seed, 0)
@@ -65,7 +65,7 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 		checks, failed = checks+w.checks, failed+w.failures
 		longest = max(longest, w.longestWait)
 		freeze = max(freeze, w.longestFreeze)
-		histories = max(histories, w.histories)
+		generations = max(generations, w.generations)
 		claims += w.claims[hold.ReasonClaimedWithReplica] + w.claims[hold.ReasonClaimedWithoutReplica]
 		if len(wrong) > 0 {
 			bad++
@@ -74,7 +74,7 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 		}
 	}
 	t.Logf("| %-10s | %5d | %4d | %8d | %5d | %6v | %5d | %6v | %d | %s", c.name, seeds, bad, checks, failed,
-		longest.Round(ms), claims, freeze.Round(ms), histories, fmt.Sprint(time.Since(began).Round(ms)))
+		longest.Round(ms), claims, freeze.Round(ms), generations, fmt.Sprint(time.Since(began).Round(ms)))
 }
 
 // Each of these runs once broke a promise.

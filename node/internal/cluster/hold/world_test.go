@@ -75,7 +75,7 @@ type world struct {
 	failedWhilePaused int           // checks that failed at a paused node
 	loans             int
 	lateReturns       []hold.Hold // holds of loans whose unused hits came back too late
-	histories         int
+	generations       int
 	claims            map[hold.Reason]int
 	longestFreeze     time.Duration // the longest freeze
 	sentMessages      map[string]int
