@@ -36,7 +36,7 @@ func (m *Machine) becomeHolder(i int, h Hold, x holder, start StartHolding) {
 	p.floor = max(p.floor, h.Epoch)
 	p.promise = promise{}
 	p.silentRounds = 0
-	m.updateLending(i)
+	m.updateLeasing(i)
 	start.ClaimedAgo = m.claimedAgo(p)
 	m.emit(start)
 }

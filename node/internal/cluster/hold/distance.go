@@ -33,7 +33,7 @@ func (t Timers) ForRoundTrip(rtt time.Duration) Timers {
 	t.ClaimRetry += extra / 4
 	t.TrustHolder += 2 * extra
 	t.AckTimeout += extra / 2
-	t.LoanReturnTime += extra / 2
+	t.LeaseReturnTime += extra / 2
 
 	// A round is one exchange around a probe. A nomination may follow the round, and the new holder's
 	// announcement must arrive before the promises end.

@@ -20,24 +20,24 @@ import "time"
 // price: while the home is still starting, or has no room, every check of the partition goes to the
 // holder.
 
-// updateLending decides whether this node may lend from the partition: only while the partition is
+// updateLeasing decides whether this node may lend from the partition: only while the partition is
 // to stay here. Call it whenever that may have changed.
-func (m *Machine) updateLending(i int) {
+func (m *Machine) updateLeasing(i int) {
 	p := &m.partitions[i]
 	if !p.holding() {
 		return
 	}
 	stays := m.home(i) == m.self.Name && !m.leaving
-	if p.mayLend && !stays {
-		p.loansBackAt = m.whenLoansAreBack()
+	if p.mayLease && !stays {
+		p.leasesReturnedAt = m.leaseReturnDeadline()
 	}
-	p.mayLend = stays
+	p.mayLease = stays
 }
 
-// whenLoansAreBack returns the time when everything lent up to now is back.
-func (m *Machine) whenLoansAreBack() time.Duration {
-	if m.cfg.LoanTerm == 0 || !m.keeps(RuleAwaitLoans) {
+// leaseReturnDeadline returns the time when everything lent up to now is back.
+func (m *Machine) leaseReturnDeadline() time.Duration {
+	if m.cfg.LeaseTerm == 0 || !m.keeps(RuleAwaitLeases) {
 		return 0
 	}
-	return m.now + m.cfg.LoanTerm + m.timers.LoanReturnTime
+	return m.now + m.cfg.LeaseTerm + m.timers.LeaseReturnTime
 }

@@ -7,31 +7,31 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// lender returns a bench whose machine lends hits.
-func lender(t *testing.T) *bench {
+// newLeasingFixture returns a bench whose machine lends hits.
+func newLeasingFixture(t *testing.T) *bench {
 	b := newBench(t)
-	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, LoanTerm: loanTerm})
+	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, LeaseTerm: leaseTerm})
 	b.do(hold.Tick{})
 	b.view()
 	return b
 }
 
-var loansBack = loanTerm + hold.Patience(1).LoanReturnTime
+var leaseWait = leaseTerm + hold.Patience(1).LeaseReturnTime
 
 // While another member is the home, the holder lends nothing. It hands the partition over when
 // earlier loans are back.
-func TestHandoffWaitsForLoans(t *testing.T) {
-	b := lender(t)
+func TestHandoffWaitsForLeases(t *testing.T) {
+	b := newLeasingFixture(t)
 	b.bringTo("held")
 	due := hold.ReplicationDue{Seq: func(int) uint64 { return 5 }}
-	if !b.m.Route(0).MayLend {
+	if !b.m.Route(0).MayLease {
 		t.Fatal("the home does not lend")
 	}
 	b.handOverToC(due)
-	if _, s := b.m.Hold(0); s != hold.StateHeld || b.m.Route(0).MayLend {
+	if _, s := b.m.Hold(0); s != hold.StateHeld || b.m.Route(0).MayLease {
 		t.Fatalf("another member is the home: %v, %+v", s, b.m.Route(0))
 	}
-	if effects := b.wait(loansBack - ms); len(effects) > 0 {
+	if effects := b.wait(leaseWait - ms); len(effects) > 0 {
 		t.Errorf("before the loans are back: %q", effects)
 	}
 	b.now += ms
@@ -40,7 +40,7 @@ func TestHandoffWaitsForLoans(t *testing.T) {
 	}
 	// A refused handoff is repeated without a new wait, because nothing was lent since.
 	b.from("c", &hold.HandoffReply{Offered: heldBy("c", 2), Result: hold.StoreNotReady, Floor: 5})
-	if b.m.Route(0).MayLend {
+	if b.m.Route(0).MayLease {
 		t.Error("it lends after a refused handoff")
 	}
 	if effects := b.wait(100 * ms); !slices.Contains(effects, "c: handoff 6 by c") {
@@ -50,14 +50,14 @@ func TestHandoffWaitsForLoans(t *testing.T) {
 
 // A holder that is the home again lends again. The next handoff waits for these loans too.
 func TestHomeChangesTwice(t *testing.T) {
-	b := lender(t)
+	b := newLeasingFixture(t)
 	b.bringTo("held")
 	due := hold.ReplicationDue{Seq: func(int) uint64 { return 5 }}
 	b.handOverToC(due)
-	b.wait(loansBack - 20*ms)
+	b.wait(leaseWait - 20*ms)
 	b.home = "b"
 	b.view()
-	if !b.m.Route(0).MayLend {
+	if !b.m.Route(0).MayLease {
 		t.Error("home again, but it does not lend")
 	}
 	if effects := b.wait(40 * ms); len(effects) > 0 {
@@ -65,7 +65,7 @@ func TestHomeChangesTwice(t *testing.T) {
 	}
 	b.home = "c"
 	b.view()
-	if effects := b.wait(loansBack - 20*ms); len(effects) > 0 {
+	if effects := b.wait(leaseWait - 20*ms); len(effects) > 0 {
 		t.Errorf("before the second loans are back: %q", effects)
 	}
 	// Another change of the home does not prolong the wait.
@@ -81,12 +81,12 @@ func TestHomeChangesTwice(t *testing.T) {
 // After a claim there are no loans that could come back to the new holder. If it is not the home,
 // it need not wait.
 func TestNoWaitAfterClaim(t *testing.T) {
-	b := lender(t)
+	b := newLeasingFixture(t)
 	b.do(hold.CheckFailed{})
 	for _, name := range []string{"a", "c"} {
 		b.from(name, &hold.ClaimReply{Round: lastSent[*hold.ClaimRequest](b, name).Round, Verdict: hold.VerdictPromise})
 	}
-	if _, s := b.m.Hold(0); s != hold.StateHeld || b.m.Route(0).MayLend {
+	if _, s := b.m.Hold(0); s != hold.StateHeld || b.m.Route(0).MayLease {
 		t.Fatalf("%v, %+v", s, b.m.Route(0))
 	}
 	b.do(hold.ReplicationDue{Seq: func(int) uint64 { return 5 }})
@@ -99,9 +99,9 @@ func TestNoWaitAfterClaim(t *testing.T) {
 
 // A leaving node waits for its loans, even if nobody takes its partitions: the last snapshot must
 // have the unused hits.
-func TestLeavingWaitsForLoans(t *testing.T) {
+func TestLeavingWaitsForLeases(t *testing.T) {
 	for _, alone := range []bool{false, true} {
-		b := lender(t)
+		b := newLeasingFixture(t)
 		b.bringTo("held")
 		for i := range b.members {
 			b.members[i].Leaving = true
@@ -111,10 +111,10 @@ func TestLeavingWaitsForLoans(t *testing.T) {
 		}
 		b.view()
 		b.do(hold.Leave{})
-		if b.m.Route(0).MayLend {
+		if b.m.Route(0).MayLease {
 			t.Error("a leaving node lends")
 		}
-		b.wait(loansBack - ms)
+		b.wait(leaseWait - ms)
 		if b.m.MayQuit() != alone {
 			t.Errorf("alone %v: left %v before its loans are back", alone, b.m.MayQuit())
 		}

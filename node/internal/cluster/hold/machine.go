@@ -13,7 +13,7 @@ type Config struct {
 	Partitions int
 	Timers     Timers
 	Rand       *rand.Rand    // spreads retries; nil: seeded with StartID
-	LoanTerm   time.Duration // longest time for which this node lends hits; 0: it lends none
+	LeaseTerm  time.Duration // longest time for which this node lends hits; 0: it lends none
 	NoReplicas bool          // make copies for handoffs only: a crash forgets what was spent
 	Replicas   int           // how many other members have a copy for a crash: 1 or MaxCopies; 0: 1
 	Disabled   Rules         // rules to leave out, for tests
@@ -166,9 +166,9 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	case HashKeyChanged:
 		m.clearEntries()
 	case Leave:
-		m.leaving, m.mayQuitAt = true, m.whenLoansAreBack()
+		m.leaving, m.mayQuitAt = true, m.leaseReturnDeadline()
 		for i := range m.partitions {
-			m.updateLending(i)
+			m.updateLeasing(i)
 			m.noteRoute(i)
 		}
 		m.rebalance()

@@ -49,11 +49,11 @@ type holder struct {
 	replicas      []*replication // at most Config.Copies. The first one gets the partition if it is handed over
 	staleReplicas []string       // members with older copies, kept until the replicas have everything
 
-	mayLend      bool            // the partition is to stay here, so this node may lend hits of it
-	loansBackAt  time.Duration   // no handoff before: what this node lent is not back yet
-	refusedUntil time.Duration   // no handoff before: the last one was refused
-	handoffDue   bool            // the handoff is ready, and waits only for other handoffs or for loans
-	handoff      *pendingHandoff // not nil exactly in StateFrozen
+	mayLease         bool            // the partition is to stay here, so this node may lend hits of it
+	leasesReturnedAt time.Duration   // no handoff before: what this node lent is not back yet
+	refusedUntil     time.Duration   // no handoff before: the last one was refused
+	handoffDue       bool            // the handoff is ready, and waits only for other handoffs or for loans
+	handoff          *pendingHandoff // not nil exactly in StateFrozen
 }
 
 // A replicaState says which lines of another holder this node has.
@@ -132,7 +132,7 @@ func (m *Machine) runTimersOf(i int) {
 	if p.handoff != nil && p.claim == nil {
 		m.runHandoffTimers(i)
 	}
-	if p.handoffDue && m.now >= p.loansBackAt && m.handoffs < maxHandoffs*m.window() {
+	if p.handoffDue && m.now >= p.leasesReturnedAt && m.handoffs < maxHandoffs*m.window() {
 		m.handOver(i)
 	}
 	switch {

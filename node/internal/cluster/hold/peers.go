@@ -119,7 +119,7 @@ func (m *Machine) viewChanged(e ViewChanged) {
 		}
 	}
 	for i := range m.partitions {
-		m.updateLending(i)
+		m.updateLeasing(i)
 		m.noteRoute(i)
 	}
 	m.rebalance()

@@ -11,7 +11,7 @@ type Route struct {
 	To        string
 	Successor string        // WayForward: the member that claims if the holder is silent; it may be this node
 	ClaimedAt time.Duration // WayHere: when a part of the lines was claimed, 0 for never
-	MayLend   bool          // WayHere: this node may lend hits
+	MayLease  bool          // WayHere: this node may lend hits
 }
 
 // A Way is what a node does with a check.
@@ -42,7 +42,7 @@ func (m *Machine) Route(i int) Route {
 	case p.state == StateHeld && !p.unsure, p.state == StateFrozen && !p.unsure && !m.keeps(RuleFreeze):
 		r.Way = WayHere
 		r.ClaimedAt = p.claimedAt
-		r.MayLend = p.mayLend && m.cfg.LoanTerm > 0
+		r.MayLease = p.mayLease && m.cfg.LeaseTerm > 0
 	case p.unsure || p.state == StateFrozen || p.claim != nil: // wait for the end of the round or the handoff
 	case !p.hold.Known() && !m.hasQuit:
 		r.Way, r.To = WayFailover, m.self.Name

@@ -26,7 +26,7 @@ const (
 	RuleTrustFoundHolder // no new round right after one that found the holder
 	// returned lines stay as a copy, and the next holder gets them again
 	RuleKeepReturnedEntries
-	RuleAwaitLoans       // a handoff waits until lent hits are back
+	RuleAwaitLeases      // a handoff waits until lent hits are back
 	RulePresence         // silence is not absence: see reach.go
 	RuleFirstEpoch       // only a node that began alone claims epoch 1
 	RuleMeasureRoundTrip // the timers follow the measured round-trip time: see distance.go

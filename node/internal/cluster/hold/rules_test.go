@@ -33,7 +33,7 @@ var ruleNames = []struct {
 	{"home agrees", hold.RuleHomeAgrees},
 	{"trust found holder", hold.RuleTrustFoundHolder},
 	{"keep returned copy", hold.RuleKeepReturnedEntries},
-	{"await loans", hold.RuleAwaitLoans},
+	{"await loans", hold.RuleAwaitLeases},
 	{"presence", hold.RulePresence},
 	{"first epoch", hold.RuleFirstEpoch},
 	{"measure round trip", hold.RuleMeasureRoundTrip},

@@ -144,8 +144,8 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 		x := p.holder
 		x.unsure = false
 		x.needsRound = false
-		x.mayLend = false
-		x.loansBackAt = 0
+		x.mayLease = false
+		x.leasesReturnedAt = 0
 		for _, rep := range x.replicas[min(1, len(x.replicas)):] {
 			// it gets the new epoch with a change, or it would take its copy for an old one: see
 			// noteLeftOver

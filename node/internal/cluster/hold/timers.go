@@ -36,9 +36,9 @@ type Timers struct {
 
 	ReplicateEvery time.Duration // [50 ms] between two copies for a crash (BackupDue events)
 	// [100 ms] unit of the time that the holder waits for acknowledgements: see ackPatience
-	AckTimeout     time.Duration
-	AnnounceEvery  time.Duration // [1 s] between two announcements of what a member holds
-	LoanReturnTime time.Duration // [125 ms] after a loan ended, its unused hits are back within this time
+	AckTimeout      time.Duration
+	AnnounceEvery   time.Duration // [1 s] between two announcements of what a member holds
+	LeaseReturnTime time.Duration // [125 ms] after a loan ended, its unused hits are back within this time
 }
 
 // Patience returns the timers scaled by a factor. Use more than 1 for machines that stall for
@@ -49,7 +49,7 @@ func Patience(factor float64) Timers {
 	return Timers{
 		Tick: ms(20), MaxTickAge: ms(80), CheckTimeout: ms(100), ProbeTimeout: ms(100), RoundTimeout: ms(130), MaxClaimAge: ms(200), PromiseTime: ms(300),
 		HandoffTimeout: ms(130), HandoffResend: ms(40), CircuitOpen: ms(300), TrustHolder: ms(300), RelayTime: ms(1000), RefusedPause: ms(1000), ClaimRetry: ms(60),
-		RebalanceEvery: ms(100), ReplicateEvery: ms(50), AckTimeout: ms(100), AnnounceEvery: ms(1000), LoanReturnTime: ms(125),
+		RebalanceEvery: ms(100), ReplicateEvery: ms(50), AckTimeout: ms(100), AnnounceEvery: ms(1000), LeaseReturnTime: ms(125),
 	}
 }
 
@@ -76,8 +76,8 @@ func (t Timers) Check() error {
 		{t.MaxClaimAge + t.MaxTickAge + rt, t.PromiseTime, "MaxClaimAge + MaxTickAge + round trip ≤ PromiseTime: a promise lasts until its claimer can no longer win"},
 		{t.RoundTimeout, t.HandoffTimeout, "RoundTimeout ≤ HandoffTimeout: the sender of a handoff gives up on the receiver no earlier than a claimer would"},
 		{t.RoundTimeout + t.ClaimRetry, t.TrustHolder, "RoundTimeout + ClaimRetry ≤ TrustHolder: the holder's own round fits between the rounds of others"},
-		{t.CheckTimeout + t.Tick, t.LoanReturnTime, "CheckTimeout + Tick ≤ LoanReturnTime: a lease with a slow response is returned before the handoff"},
-		{t.MaxTickAge + rt, t.LoanReturnTime, "MaxTickAge + round trip ≤ LoanReturnTime: a lease of a node with a late tick is returned before the handoff"},
+		{t.CheckTimeout + t.Tick, t.LeaseReturnTime, "CheckTimeout + Tick ≤ LoanReturnTime: a lease with a slow response is returned before the handoff"},
+		{t.MaxTickAge + rt, t.LeaseReturnTime, "MaxTickAge + round trip ≤ LoanReturnTime: a lease of a node with a late tick is returned before the handoff"},
 		{t.CheckTimeout + t.RoundTimeout, t.CheckTimeout * 5 / 2, "CheckTimeout + RoundTimeout ≤ 2.5 × CheckTimeout: a failover takes one round"},
 	} {
 		if c.less > c.more {

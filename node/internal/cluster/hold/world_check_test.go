@@ -47,11 +47,11 @@ type ask struct {
 }
 
 type reply struct {
-	code   code
-	yes    bool
-	lends  bool
-	holder string
-	epoch  uint64
+	code        code
+	yes         bool
+	grantsLease bool
+	holder      string
+	epoch       uint64
 }
 
 type code uint8

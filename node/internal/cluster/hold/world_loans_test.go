@@ -6,20 +6,20 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// loanTerm is how long nodes lend hits: as long as in package lease.
-const loanTerm = 200 * ms
+// leaseTerm is how long nodes lend hits: as long as in package lease.
+const leaseTerm = 200 * ms
 
-// lend grants a loan together with an allowed ask, if the route allows lending. The term counts
+// grantLease grants a loan together with an allowed ask, if the route allows lending. The term counts
 // from when the ask was sent. After it, with the borrower's next tick, the unused hits come back.
 // They must find the hold that granted the loan.
-func (n *node) lend(a *ask, from string, start uint64, r hold.Route) {
+func (n *node) grantLease(a *ask, from string, start uint64, r hold.Route) {
 	w := n.w
-	if !r.MayLend || a.through {
+	if !r.MayLease || a.through {
 		return
 	}
-	w.loans++
+	w.leases++
 	x := w.nodes[from]
-	w.after(a.sent+loanTerm-w.now+w.between(0, w.timers.Tick+ms), func() {
+	w.after(a.sent+leaseTerm-w.now+w.between(0, w.timers.Tick+ms), func() {
 		if !x.alive || x.gone || x.start != start {
 			return // it returned the hits before it left, or it crashed
 		}
@@ -32,13 +32,13 @@ func (n *node) lend(a *ask, from string, start uint64, r hold.Route) {
 	})
 }
 
-// noLostLoans are the classes in which no node dies, pauses or is cut off. No loan may be lost there.
-var noLostLoans = map[string]bool{"calm": true, "delay": true, "join": true, "leave": true, "roll": true, "full": true}
+// noLostLeases are the classes in which no node dies, pauses or is cut off. No loan may be lost there.
+var noLostLeases = map[string]bool{"calm": true, "delay": true, "join": true, "leave": true, "roll": true, "full": true}
 
-// loanTermOf returns how long the nodes of a class lend hits.
-func loanTermOf(class string) time.Duration {
+// leaseTermOf returns how long the nodes of a class lend hits.
+func leaseTermOf(class string) time.Duration {
 	if class == "scenario" {
 		return 0 // scenarios decide when a handoff happens, so nothing may delay it
 	}
-	return loanTerm
+	return leaseTerm
 }

@@ -90,8 +90,8 @@ func (n *node) onAsk(a *ask, from string, start uint64) {
 		return
 	}
 	r := n.decide(a)
-	if r.lends {
-		n.lend(a, from, start, n.machine.Route(a.partition))
+	if r.grantsLease {
+		n.grantLease(a, from, start, n.machine.Route(a.partition))
 	}
 	switch {
 	case a.through && r.code == moved && r.epoch == a.epoch:
@@ -109,7 +109,7 @@ func (n *node) decide(a *ask) reply {
 	switch {
 	case r.Way == hold.WayHere && n.young():
 		out.code, out.yes = decided, n.take(a.check, a.partition, a.key) == allowed
-		out.lends = out.yes && r.MayLend
+		out.grantsLease = out.yes && r.MayLease
 		n.partitions[a.partition].decisions[a.id] = out.yes
 	case r.Way == hold.WayForward && (r.Hold.Epoch < a.epoch || r.Hold.Holder == n.name):
 		if a.failed {

@@ -73,7 +73,7 @@ type world struct {
 	splitUntil        time.Duration // see wasSplit
 	violations        []string      // what must never happen, whatever the faults
 	failedWhilePaused int           // checks that failed at a paused node
-	loans             int
+	leases            int
 	lateReturns       []hold.Hold // holds of loans whose unused hits came back too late
 	generations       int
 	claims            map[hold.Reason]int

@@ -94,8 +94,8 @@ func judge(c class, w *world) (bad []string) {
 	if c.allAnswered && w.failures > 0 {
 		say("FAILED %d checks", w.failures)
 	}
-	if noLostLoans[c.name] && len(w.lateReturns) > 0 {
-		say("RESTS %d of %d loans came back in vain", len(w.lateReturns), w.loans)
+	if noLostLeases[c.name] && len(w.lateReturns) > 0 {
+		say("RESTS %d of %d loans came back in vain", len(w.lateReturns), w.leases)
 	}
 	if c.longestWait > 0 && w.longestWait > w.longerWait(c.longestWait) {
 		say("SLOW %v", w.longestWait)
