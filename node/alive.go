@@ -23,7 +23,7 @@ func (lp *loop) isIdle() bool {
 // learns whether they are.
 func (lp *loop) sayAlive(alive *hold.Alive) {
 	if lp.cfg.Said != nil {
-		alive.Said = lp.cfg.Said()
+		alive.OverridesChecksum = lp.cfg.Said()
 	}
 	ping := &control.Ping{}
 	lp.contacts.eachLink(func(c *contact, l *link) {

@@ -204,7 +204,7 @@ func (lp *loop) tick() {
 	}
 	lp.handle(lp.lastTick, hold.Tick{Idle: lp.isIdle()})
 	lp.pulse.publishTick(began)
-	if alive := lp.machine.Alive(lp.lastTick); alive != nil {
+	if alive := lp.machine.NextHeartbeat(lp.lastTick); alive != nil {
 		lp.sayAlive(alive)
 	}
 	lp.sweepLeases()

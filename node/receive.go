@@ -91,7 +91,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	switch m := it.Message.(type) {
 	case *control.Ping:
 	case *hold.Alive:
-		lp.contacts.get(it.From).said.Store(&said{m.Said, time.Now()})
+		lp.contacts.get(it.From).said.Store(&said{m.OverridesChecksum, time.Now()})
 		lp.deliver(it, true)
 	case *control.Forget:
 		lp.forget(m.Name, m.StartID, byOther)

@@ -44,7 +44,7 @@ func (lp *loop) measureSilentMembers() {
 		return
 	}
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		if c.goneAt != 0 || time.Since(l.pipe.LastHeard()) < measureEvery+lp.machine.Slow() {
+		if c.goneAt != 0 || time.Since(l.pipe.LastHeard()) < measureEvery+lp.machine.HeartbeatSlack() {
 			return
 		}
 		lp.pipeUsers.Go(func() {

@@ -34,7 +34,7 @@ const (
 	_ // 18 is retired
 	KindReplicaBatch
 	KindReplicaBatchReply
-	Alives
+	KindHeartbeat
 	Confirm
 	Confirmed
 
@@ -111,7 +111,7 @@ func (k Kind) lane() peer.MailLane {
 // partition that such messages are about. The sender has given an older Copies up, and sends its
 // lines again.
 func (k Kind) onlyLatest() bool {
-	return k == HolderInfo || k == KindReplicaBatch || k == Alives || k == Pings || k == HolderQuery || k == Confirm || k == Confirmed
+	return k == HolderInfo || k == KindReplicaBatch || k == KindHeartbeat || k == Pings || k == HolderQuery || k == Confirm || k == Confirmed
 }
 
 // LaneOf returns the lane that a message goes in.

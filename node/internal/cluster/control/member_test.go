@@ -12,10 +12,10 @@ var memberMessages = []testMessage{
 	}, func(random, hold.PartitionID) hold.Message {
 		return &Ping{}
 	}},
-	{Alives, map[string]hold.Message{
-		"alive": &hold.Alive{Pace: hold.PaceSlow, Holds: 0x0102030405060708, Said: 0x1112131415161718},
+	{KindHeartbeat, map[string]hold.Message{
+		"alive": &hold.Alive{Pace: hold.PaceSlow, HoldsChecksum: 0x0102030405060708, OverridesChecksum: 0x1112131415161718},
 	}, func(r random, _ hold.PartitionID) hold.Message {
-		return &hold.Alive{Pace: hold.Pace(r.IntN(3)), Holds: r.Uint64(), Said: r.Uint64()}
+		return &hold.Alive{Pace: hold.Pace(r.IntN(3)), HoldsChecksum: r.Uint64(), OverridesChecksum: r.Uint64()}
 	}},
 	{Confirm, map[string]hold.Message{
 		"confirm": &hold.Confirm{Round: 12, Holds: []hold.ConfirmedHold{{PartitionID: 7, Epoch: 300}, {PartitionID: 4092, Epoch: 3}}},

@@ -141,10 +141,10 @@ var codecs = [KindCount]codec{
 	}),
 
 	// Members.
-	Alives: of("alive", func(f *fields, x *hold.Alive) {
+	KindHeartbeat: of("alive", func(f *fields, x *hold.Alive) {
 		code(f, &x.Pace, hold.PaceBusy, hold.PaceSlow)
-		f.fixed(&x.Holds)
-		f.fixed(&x.Said)
+		f.fixed(&x.HoldsChecksum)
+		f.fixed(&x.OverridesChecksum)
 	}),
 	Pings: of("ping", func(*fields, *Ping) {}),
 	Forgets: of("forget", func(f *fields, x *Forget) {

@@ -17,11 +17,11 @@ import "time"
 type Alive struct {
 	aboutMany
 	Pace Pace
-	// Holds is the sum of holdHash for all partitions that the sender holds. Whoever finds another
+	// HoldsChecksum is the sum of holdHash for all partitions that the sender holds. Whoever finds another
 	// sum has missed an announcement.
-	Holds uint64
-	// Said is a sum of what operators have said, as far as the sender knows. Node writes and reads it.
-	Said uint64
+	HoldsChecksum uint64
+	// OverridesChecksum is a sum of what operators have said, as far as the sender knows. Node writes and reads it.
+	OverridesChecksum uint64
 }
 
 // A Pace says how often a member sends an Alive.
@@ -34,25 +34,25 @@ const (
 )
 
 const (
-	// slowPings is how many times rarer a slow member sends an Alive.
-	slowPings = 5
-	// toldSlow is how often a member says that it will be slow before it is, in case a message is lost.
-	toldSlow = 3
+	// slowFactor is how many times rarer a slow member sends an Alive.
+	slowFactor = 5
+	// slowAnnouncements is how often a member says that it will be slow before it is, in case a message is lost.
+	slowAnnouncements = 3
 )
 
-// Alive returns what to tell all members now, or nil if the next message is not due. Node asks with
+// NextHeartbeat returns what to tell all members now, or nil if the next message is not due. Node asks with
 // each tick.
-func (m *Machine) Alive(now time.Duration) *Alive {
-	if now+m.timers.Tick/2 < m.aliveAt {
+func (m *Machine) NextHeartbeat(now time.Duration) *Alive {
+	if now+m.timers.Tick/2 < m.nextHeartbeatAt {
 		return nil
 	}
 	pause := m.timers.CheckTimeout
-	if m.pace == PaceSlow && now-m.paceSince > toldSlow*pause {
-		pause *= slowPings
+	if m.pace == PaceSlow && now-m.paceSince > slowAnnouncements*pause {
+		pause *= slowFactor
 	}
-	m.aliveAt = max(m.aliveAt, now-m.timers.Tick) + pause
+	m.nextHeartbeatAt = max(m.nextHeartbeatAt, now-m.timers.Tick) + pause
 	m.addUpHolds()
-	return &Alive{Pace: m.pace, Holds: m.holds[m.self.StartID]}
+	return &Alive{Pace: m.pace, HoldsChecksum: m.holds[m.self.StartID]}
 }
 
 // choosePace runs with each tick.
@@ -70,7 +70,7 @@ func (m *Machine) choosePace(idle bool) {
 		return
 	}
 	if m.pace == PaceSlow {
-		m.slowEndedAt, m.aliveAt = m.now, m.now // the others hear at once that checks come
+		m.slowEndedAt, m.nextHeartbeatAt = m.now, m.now // the others hear at once that checks come
 	}
 	m.pace, m.paceSince = pace, m.now
 }
@@ -78,31 +78,31 @@ func (m *Machine) choosePace(idle bool) {
 // slack returns how much longer than usual a member may be silent.
 func (m *Machine) slack(member *peer) time.Duration {
 	if member.pace == PaceSlow {
-		return (slowPings - 1) * m.timers.CheckTimeout
+		return (slowFactor - 1) * m.timers.CheckTimeout
 	}
 	return 0
 }
 
-// Slow returns how much longer than usual no answer may come from other members, because this node
+// HeartbeatSlack returns how much longer than usual no answer may come from other members, because this node
 // says so rarely that it is there.
-func (m *Machine) Slow() time.Duration {
+func (m *Machine) HeartbeatSlack() time.Duration {
 	if m.pace == PaceSlow || (m.slowEndedAt > 0 && m.now-m.slowEndedAt < acceptingFor*m.timers.CheckTimeout) {
-		return (slowPings - 1) * m.timers.CheckTimeout
+		return (slowFactor - 1) * m.timers.CheckTimeout
 	}
 	return 0
 }
 
-// onAlive compares what the sender holds with what this node believes that it holds. If they differ
+// onHeartbeat compares what the sender holds with what this node believes that it holds. If they differ
 // twice in the same way, no announcement is on its way any more: this node has missed one.
-func (m *Machine) onAlive(from Peer, msg *Alive) {
+func (m *Machine) onHeartbeat(from Peer, msg *Alive) {
 	member := m.peers[from.Name]
 	member.pace = msg.Pace
 	if m.holdsChanged {
 		return
 	}
-	difference := msg.Holds - m.holds[from.StartID]
-	if difference != 0 && difference == member.difference && m.now-member.askedAt >= m.timers.AnnounceEvery {
-		member.askedAt = m.now
+	difference := msg.HoldsChecksum - m.holds[from.StartID]
+	if difference != 0 && difference == member.checksumDiff && m.now-member.queriedAt >= m.timers.AnnounceEvery {
+		member.queriedAt = m.now
 		m.send(from.Name, &HolderQuery{})
 		for i := range m.partitions { // the error may be the sender's
 			if m.partitions[i].hold.StartID == from.StartID {
@@ -110,7 +110,7 @@ func (m *Machine) onAlive(from Peer, msg *Alive) {
 			}
 		}
 	}
-	member.difference = difference
+	member.checksumDiff = difference
 }
 
 // addUpHolds brings Machine.holds up to date.

@@ -63,9 +63,9 @@ func (m *Machine) usualReplicationLag() time.Duration {
 	return m.timers.ReplicateEvery + 2*exchangeTrips*m.roundTrip
 }
 
-// lastSignOfLife returns when a packet last went to or came from the member, or 0 if none has.
+// lastContact returns when a packet last went to or came from the member, or 0 if none has.
 // The time that this node was paused does not count as silence.
-func (m *Machine) lastSignOfLife(member *peer) time.Duration {
+func (m *Machine) lastContact(member *peer) time.Duration {
 	at := max(member.packetArrivedAt, member.packetAcceptedAt)
 	if at == 0 {
 		return 0
@@ -77,8 +77,8 @@ func (m *Machine) lastSignOfLife(member *peer) time.Duration {
 // probes too: if the member has missed one, its time runs from when that one was due.
 func (m *Machine) probeDeadline(name string, askedAt time.Duration) time.Duration {
 	if member := m.peers[name]; member != nil && m.keeps(RuleMeasureRoundTrip) {
-		if last := m.lastSignOfLife(member); last != 0 {
-			heartbeatDue := last + m.timers.CheckTimeout + max(m.slack(member), m.Slow())
+		if last := m.lastContact(member); last != 0 {
+			heartbeatDue := last + m.timers.CheckTimeout + max(m.slack(member), m.HeartbeatSlack())
 			askedAt = min(askedAt, heartbeatDue)
 		}
 	}
@@ -104,7 +104,7 @@ func (m *Machine) timeIsUp(c *claim) bool {
 		if v.reply != nil || restarted {
 			continue
 		}
-		if member := m.peers[v.name]; member != nil && m.lastSignOfLife(member) > c.sentAt {
+		if member := m.peers[v.name]; member != nil && m.lastContact(member) > c.sentAt {
 			return false
 		}
 		if m.now < m.probeDeadline(v.name, c.sentAt) {

@@ -54,12 +54,12 @@ type Machine struct {
 	lastPauseAt time.Duration // when this node last noticed a pause
 
 	// See alive.go.
-	pace         Pace
-	paceSince    time.Duration
-	slowEndedAt  time.Duration     // when this node was last slow; 0: never
-	aliveAt      time.Duration     // when the next Alive is due
-	holds        map[uint64]uint64 // by start ID, the sum of holdHash for what each member holds
-	holdsChanged bool              // holds is to be added up again
+	pace            Pace
+	paceSince       time.Duration
+	slowEndedAt     time.Duration     // when this node was last slow; 0: never
+	nextHeartbeatAt time.Duration     // when the next Alive is due
+	holds           map[uint64]uint64 // by start ID, the sum of holdHash for what each member holds
+	holdsChanged    bool              // holds is to be added up again
 
 	peers     map[string]*peer
 	peerNames []string // sorted names of the peers that are not gone; a map has no order that a seed could repeat
@@ -247,7 +247,7 @@ func (m *Machine) onMessage(e *Received) {
 	case *ReplicaBatchReply:
 		m.onReplicaBatchReply(from, msg)
 	case *Alive:
-		m.onAlive(from, msg)
+		m.onHeartbeat(from, msg)
 	case *Confirm:
 		m.onConfirm(from, msg)
 	case *Confirmed:

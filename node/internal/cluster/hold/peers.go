@@ -16,8 +16,8 @@ type peer struct {
 	silentSince      time.Duration // when the last message before that silence came
 	packetAcceptedAt time.Duration // when it last accepted a packet from this node
 	pace             Pace          // as its last Alive said
-	difference       uint64        // between what that said of its holds, and what this node knew of them; 0: none
-	askedAt          time.Duration // when this node last asked it what it holds; 0: never
+	checksumDiff     uint64        // between what that said of its holds, and what this node knew of them; 0: none
+	queriedAt        time.Duration // when this node last asked it what it holds; 0: never
 	// replacedAt is when this node last learned that a partition of the member was claimed; 0: never.
 	replacedAt time.Duration
 	// unreachedSince is when a round first found that nobody reaches the member though its packets
@@ -113,8 +113,8 @@ func (m *Machine) viewChanged(e ViewChanged) {
 	slices.Sort(m.peerNames)
 	m.alone = (m.alone || (first && e.Alone)) && len(m.peerNames) == 0
 	for _, name := range m.peerNames {
-		if member := m.peers[name]; m.mayHold && !m.hasQuit && member.askedAt == 0 {
-			member.askedAt = max(m.now, 1)
+		if member := m.peers[name]; m.mayHold && !m.hasQuit && member.queriedAt == 0 {
+			member.queriedAt = max(m.now, 1)
 			m.send(name, &HolderQuery{})
 		}
 	}

@@ -32,7 +32,7 @@ const (
 func (m *Machine) deafHolderStopsAfter() time.Duration {
 	t := &m.timers
 	after := deafAfter*t.CheckTimeout + t.MaxTickAge + t.Tick + m.roundTrip/2
-	if slack := (slowPings - 1) * t.CheckTimeout; m.pace == PaceSlow || (m.slowEndedAt > 0 && m.now-m.slowEndedAt < after+2*slack) {
+	if slack := (slowFactor - 1) * t.CheckTimeout; m.pace == PaceSlow || (m.slowEndedAt > 0 && m.now-m.slowEndedAt < after+2*slack) {
 		after += slack
 	}
 	return after
@@ -81,7 +81,7 @@ func (m *Machine) hears(name string, start uint64) bool {
 
 // acceptsPackets reports whether a member has accepted packets lately.
 func (m *Machine) acceptsPackets(member *peer) bool {
-	return member.packetAcceptedAt > 0 && m.now-member.packetAcceptedAt < acceptingFor*m.timers.CheckTimeout+m.Slow()
+	return member.packetAcceptedAt > 0 && m.now-member.packetAcceptedAt < acceptingFor*m.timers.CheckTimeout+m.HeartbeatSlack()
 }
 
 func (m *Machine) isDeaf() bool {

@@ -56,12 +56,12 @@ func (m *Machine) isBeingReplaced(h Hold) bool {
 	if member == nil || member.replacedAt == 0 {
 		return false
 	}
-	return member.replacedAt > m.lastSignOfLife(member) && m.isLongSilent(member)
+	return member.replacedAt > m.lastContact(member) && m.isLongSilent(member)
 }
 
 // isLongSilent reports whether a member that was heard before has been silent for longSilence.
 func (m *Machine) isLongSilent(member *peer) bool {
-	last := m.lastSignOfLife(member)
+	last := m.lastContact(member)
 	return last != 0 && m.now-last >= longSilence*m.timers.CheckTimeout+m.slack(member)
 }
 

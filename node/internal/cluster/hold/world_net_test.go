@@ -185,7 +185,7 @@ func (n *node) packetFrom(from string) {
 func (n *node) ping() {
 	w := n.w
 	n.after(w.timers.CheckTimeout, n.ping)
-	alive := n.machine.Alive(w.now + n.clockOffset)
+	alive := n.machine.NextHeartbeat(w.now + n.clockOffset)
 	if alive == nil {
 		return
 	}
