@@ -21,7 +21,7 @@ func (lp *loop) isIdle() bool {
 
 // sayAlive tells all members that this node is there. Each of them answers, so this node also
 // learns whether they are.
-func (lp *loop) sayAlive(alive *hold.Alive) {
+func (lp *loop) sayAlive(alive *hold.Heartbeat) {
 	if lp.cfg.Said != nil {
 		alive.OverridesChecksum = lp.cfg.Said()
 	}

@@ -13,9 +13,9 @@ var memberMessages = []testMessage{
 		return &Ping{}
 	}},
 	{KindHeartbeat, map[string]hold.Message{
-		"alive": &hold.Alive{Pace: hold.PaceSlow, HoldsChecksum: 0x0102030405060708, OverridesChecksum: 0x1112131415161718},
+		"alive": &hold.Heartbeat{Pace: hold.PaceSlow, HoldsChecksum: 0x0102030405060708, OverridesChecksum: 0x1112131415161718},
 	}, func(r random, _ hold.PartitionID) hold.Message {
-		return &hold.Alive{Pace: hold.Pace(r.IntN(3)), HoldsChecksum: r.Uint64(), OverridesChecksum: r.Uint64()}
+		return &hold.Heartbeat{Pace: hold.Pace(r.IntN(3)), HoldsChecksum: r.Uint64(), OverridesChecksum: r.Uint64()}
 	}},
 	{Confirm, map[string]hold.Message{
 		"confirm": &hold.Confirm{Round: 12, Holds: []hold.ConfirmedHold{{PartitionID: 7, Epoch: 300}, {PartitionID: 4092, Epoch: 3}}},

@@ -141,7 +141,7 @@ var codecs = [KindCount]codec{
 	}),
 
 	// Members.
-	KindHeartbeat: of("alive", func(f *fields, x *hold.Alive) {
+	KindHeartbeat: of("alive", func(f *fields, x *hold.Heartbeat) {
 		code(f, &x.Pace, hold.PaceBusy, hold.PaceSlow)
 		f.fixed(&x.HoldsChecksum)
 		f.fixed(&x.OverridesChecksum)

@@ -13,8 +13,8 @@ import "time"
 // A slow member is heard less often, so its silence proves something later. slack says by how much.
 // Nobody has to wait for that while checks come: the first one ends the slow pace of all members.
 
-// An Alive says that its sender is there.
-type Alive struct {
+// An Heartbeat says that its sender is there.
+type Heartbeat struct {
 	aboutMany
 	Pace Pace
 	// HoldsChecksum is the sum of holdHash for all partitions that the sender holds. Whoever finds another
@@ -42,7 +42,7 @@ const (
 
 // NextHeartbeat returns what to tell all members now, or nil if the next message is not due. Node asks with
 // each tick.
-func (m *Machine) NextHeartbeat(now time.Duration) *Alive {
+func (m *Machine) NextHeartbeat(now time.Duration) *Heartbeat {
 	if now+m.timers.Tick/2 < m.nextHeartbeatAt {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (m *Machine) NextHeartbeat(now time.Duration) *Alive {
 	}
 	m.nextHeartbeatAt = max(m.nextHeartbeatAt, now-m.timers.Tick) + pause
 	m.addUpHolds()
-	return &Alive{Pace: m.pace, HoldsChecksum: m.holds[m.self.StartID]}
+	return &Heartbeat{Pace: m.pace, HoldsChecksum: m.holds[m.self.StartID]}
 }
 
 // choosePace runs with each tick.
@@ -94,7 +94,7 @@ func (m *Machine) HeartbeatSlack() time.Duration {
 
 // onHeartbeat compares what the sender holds with what this node believes that it holds. If they differ
 // twice in the same way, no announcement is on its way any more: this node has missed one.
-func (m *Machine) onHeartbeat(from Peer, msg *Alive) {
+func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat) {
 	member := m.peers[from.Name]
 	member.pace = msg.Pace
 	if m.holdsChanged {

@@ -191,7 +191,7 @@ func isRoutine(e Event) bool {
 	case Tick, ReplicationDue:
 		return true
 	case *Received:
-		_, alive := e.Message.(*Alive)
+		_, alive := e.Message.(*Heartbeat)
 		return alive
 	}
 	return false
@@ -227,7 +227,7 @@ func (m *Machine) onMessage(e *Received) {
 	}
 	if !m.mayHold {
 		switch msg := e.Message.(type) {
-		case *ClaimRequest, *ClaimReply, *Probe, *ReplicaBatch, *Alive, *Confirm:
+		case *ClaimRequest, *ClaimReply, *Probe, *ReplicaBatch, *Heartbeat, *Confirm:
 		case *Handoff:
 			m.refuseHandoff(from, msg, StoreSuperseded)
 			return
@@ -246,7 +246,7 @@ func (m *Machine) onMessage(e *Received) {
 		m.onReplicaBatch(from, msg)
 	case *ReplicaBatchReply:
 		m.onReplicaBatchReply(from, msg)
-	case *Alive:
+	case *Heartbeat:
 		m.onHeartbeat(from, msg)
 	case *Confirm:
 		m.onConfirm(from, msg)

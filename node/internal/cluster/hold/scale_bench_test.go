@@ -57,7 +57,7 @@ func BenchmarkCluster(b *testing.B) {
 			}
 		})
 		run("tick", func(int) { now += 20 * time.Millisecond; m.Step(now, hold.Tick{}) })
-		run("alive", func(i int) { hear(i%parts, &hold.Alive{}) })
+		run("alive", func(i int) { hear(i%parts, &hold.Heartbeat{}) })
 		run("announcement", func(i int) { hear(1, info(1, uint64(6+2*i))) })
 	}
 }

@@ -201,7 +201,7 @@ func TestTheHomeMostlyWaitsForTheReplica(t *testing.T) {
 	rounds := map[uint64]bool{}
 	for range 100 {
 		b.sent = nil
-		b.from("c", &hold.Alive{})
+		b.from("c", &hold.Heartbeat{})
 		b.wait(100 * ms)
 		for _, s := range b.sent {
 			if k, ok := s.Message.(*hold.ClaimRequest); ok && !rounds[k.Round] {

@@ -180,7 +180,7 @@ func isTimer(e hold.Event) bool {
 	case hold.Tick, hold.RunTimers, hold.ReplicationDue:
 		return true
 	case *hold.Received:
-		_, alive := e.Message.(*hold.Alive)
+		_, alive := e.Message.(*hold.Heartbeat)
 		return alive
 	}
 	return false
