@@ -36,7 +36,7 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Answer) {
 	}
 	a.Code = peer.TryAgain
 	switch rt.way {
-	case hold.WayForward:
+	case hold.RouteForward:
 		// If this node has just asked the other members, and its route still leads to the holder,
 		// the holder is alive, and this node can relay.
 		newer := rt.epoch > e.Epoch
@@ -46,11 +46,11 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Answer) {
 		if alive && rt.epoch >= e.Epoch && rt.holderName != n.cfg.Name {
 			a.Code, a.Holder = peer.Moved, rt.holderName
 		}
-	case hold.WayThrough:
+	case hold.RouteRelay:
 		if rt.epoch > e.Epoch {
 			a.Code, a.Holder = peer.Moved, rt.holderName
 		}
-	case hold.WayFailover:
+	case hold.RouteFailover:
 		if rt.askInstead == nil || e.HolderSilent {
 			n.notices.checkFailed(int(e.Partition), rt.epoch)
 		}
@@ -107,9 +107,9 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	for i := range batch {
 		e, a := batch[i].Entry, batch[i].Answer
 		rt := n.routes[e.Partition].Load()
-		if rt.way != hold.WayForward {
+		if rt.way != hold.RouteForward {
 			n.Decide(now, e, a)
-			if a.Code == peer.TryAgain && rt.way == hold.WayThrough {
+			if a.Code == peer.TryAgain && rt.way == hold.RouteRelay {
 				a.Code = peer.Unsent // this node does not reach the holder either
 			}
 			continue

@@ -155,7 +155,7 @@ func (w *workspace) mustWait(f *forwardedCheck, rt *route, first bool) bool {
 // now, it decides the check itself.
 func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now bucket.Instant) {
 	c, rt := &r.Checks[f.index], f.route
-	if s := n.split.Load(); (s != nil && s.decidesNothing(n.onSplit(c.OnSplit))) || (rt.way == hold.WayWait && n.cannotDecide.Load()) {
+	if s := n.split.Load(); (s != nil && s.decidesNothing(n.onSplit(c.OnSplit))) || (rt.way == hold.RouteWait && n.cannotDecide.Load()) {
 		n.answerUnavailable(c, &r.Decisions[f.index]) // no member on this side will decide before the deadline
 		f.answered = true
 		return
@@ -175,14 +175,14 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	case f.movedTo != nil:
 		f.sendTo(f.movedTo, toHolder)
 		f.movedTo = nil
-	case rt.way == hold.WayThrough:
+	case rt.way == hold.RouteRelay:
 		f.sendTo(rt.askInstead, toRelay)
-	case rt.way == hold.WayFailover:
+	case rt.way == hold.RouteFailover:
 		f.silentEpoch = rt.epoch
 		n.askSuccessor(f, rt.askInstead)
-	case rt.way == hold.WayForward && f.silentEpoch != 0:
+	case rt.way == hold.RouteForward && f.silentEpoch != 0:
 		n.askSuccessor(f, rt.successor)
-	case rt.way == hold.WayForward:
+	case rt.way == hold.RouteForward:
 		f.sendTo(rt.holder, toHolder)
 	}
 }
@@ -190,7 +190,7 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 // holderIsBack reports whether the holder that did not answer the check has responded to something
 // since.
 func (f *forwardedCheck) holderIsBack(rt *route) bool {
-	if f.silentSince.IsZero() || rt.way != hold.WayForward {
+	if f.silentSince.IsZero() || rt.way != hold.RouteForward {
 		return false
 	}
 	pipe := rt.holder.pipe()
@@ -207,7 +207,7 @@ func (n *Node) askSuccessor(f *forwardedCheck, to *contact) {
 	if n.notices.checkFailed(f.partition, f.silentEpoch) && f.silentEpoch != 0 {
 		// The loop has asked the other members, and the route still leads to the same holder. So
 		// the holder is alive: try it again.
-		if rt := n.routes[f.partition].Load(); rt.way == hold.WayForward && rt.epoch >= f.silentEpoch {
+		if rt := n.routes[f.partition].Load(); rt.way == hold.RouteForward && rt.epoch >= f.silentEpoch {
 			f.silentEpoch, f.successorSilent = 0, false
 		}
 	}
@@ -278,7 +278,7 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 		case toSuccessor:
 			f.successorSilent, f.retryNow = true, true
 		case toRelay: // the route says which one, and only the loop can change that
-			if rt := n.routes[f.partition].Load(); rt.way == hold.WayThrough {
+			if rt := n.routes[f.partition].Load(); rt.way == hold.RouteRelay {
 				n.notices.checkFailed(f.partition, rt.epoch)
 			}
 		}

@@ -22,12 +22,12 @@ type route struct {
 }
 
 // here reports whether this node decides.
-func (rt *route) here() bool { return rt.way == hold.WayHere }
+func (rt *route) here() bool { return rt.way == hold.RouteLocal }
 
 // updateRoute replaces a partition's route if the machine has a new one.
 func (lp *loop) updateRoute(p int) {
 	r := lp.machine.Route(p)
-	next := route{way: r.Way, holderName: r.Hold.Holder, epoch: r.Hold.Epoch, mayLend: r.MayLease}
+	next := route{way: r.Kind, holderName: r.Hold.Holder, epoch: r.Hold.Epoch, mayLend: r.MayLease}
 	if next.holderName != lp.cfg.Name {
 		next.holder = lp.contacts.get(next.holderName)
 	}

@@ -30,7 +30,7 @@ func (s *sim) cutUntilRelayed(x, holder *simNode) {
 	key := s.keyHeldBy(holder, "probe")
 	for range 20 {
 		s.request(x, check(key, 0, limit(s.t, "1/1h")))
-		if x.routes[s.hasher.Key([]byte(key)).Partition(ring.Partitions)].Load().way == hold.WayThrough {
+		if x.routes[s.hasher.Key([]byte(key)).Partition(ring.Partitions)].Load().way == hold.RouteRelay {
 			return
 		}
 		time.Sleep(10 * time.Millisecond)

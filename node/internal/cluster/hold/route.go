@@ -4,7 +4,7 @@ import "time"
 
 // A Route says where the checks of a partition go.
 type Route struct {
-	Way  Way
+	Kind Way
 	Hold Hold // the highest known hold
 	// To is the member to ask. WayForward: the holder. WayThrough: a member that reaches the
 	// holder. WayFailover: the member that will claim the partition, which may be this node.
@@ -18,16 +18,16 @@ type Route struct {
 type Way uint8
 
 const (
-	WayWait     Way = iota // nobody decides now; try again in a moment
-	WayHere                // decide here
-	WayForward             // ask the holder
-	WayThrough             // ask the holder through another member
-	WayFailover            // there is no holder; tell the member that will claim the partition
+	RouteWait     Way = iota // nobody decides now; try again in a moment
+	RouteLocal               // decide here
+	RouteForward             // ask the holder
+	RouteRelay               // ask the holder through another member
+	RouteFailover            // there is no holder; tell the member that will claim the partition
 )
 
-var wayNames = [...]string{"wait", "here", "forward", "through", "failover"}
+var routeKindNames = [...]string{"wait", "here", "forward", "through", "failover"}
 
-func (w Way) String() string { return wayNames[w] }
+func (w Way) String() string { return routeKindNames[w] }
 
 // Route returns the route of a partition's checks. It changes only when a Step returns RouteChanged.
 func (m *Machine) Route(i int) Route {
@@ -37,28 +37,28 @@ func (m *Machine) Route(i int) Route {
 	case !m.mayHold || m.deaf:
 		// A node that is starting or deaf decides nothing. Another member answers its checks.
 		if to := m.relayFor(i); to != "" && !m.hasQuit {
-			r.Way, r.To = WayThrough, to
+			r.Kind, r.To = RouteRelay, to
 		}
 	case p.state == StateHeld && !p.unsure, p.state == StateFrozen && !p.unsure && !m.keeps(RuleFreeze):
-		r.Way = WayHere
+		r.Kind = RouteLocal
 		r.ClaimedAt = p.claimedAt
 		r.MayLease = p.mayLease && m.cfg.LeaseTerm > 0
 	case p.unsure || p.state == StateFrozen || p.claim != nil: // wait for the end of the round or the handoff
 	case !p.hold.Known() && !m.hasQuit:
-		r.Way, r.To = WayFailover, m.self.Name
+		r.Kind, r.To = RouteFailover, m.self.Name
 	case m.hasQuit && (!p.hold.Known() || p.hold.StartID == m.self.StartID):
 		r.To = m.successor(i)
 		if r.To != m.self.Name {
-			r.Way = WayFailover
+			r.Kind = RouteFailover
 		}
 	// others think that this node holds the partition; rebalance begins a round
 	case p.hold.StartID == m.self.StartID:
 	case m.isOver(p.hold):
-		r.Way, r.To = WayFailover, m.successor(i)
+		r.Kind, r.To = RouteFailover, m.successor(i)
 	case m.relayTo(p.hold) != "":
-		r.Way, r.To = WayThrough, m.relayTo(p.hold)
+		r.Kind, r.To = RouteRelay, m.relayTo(p.hold)
 	default:
-		r.Way, r.To, r.Successor = WayForward, p.hold.Holder, m.successor(i)
+		r.Kind, r.To, r.Successor = RouteForward, p.hold.Holder, m.successor(i)
 	}
 	return r
 }

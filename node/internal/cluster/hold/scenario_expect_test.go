@@ -35,7 +35,7 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 	case "route":
 		return func(p *play) {
 			r := p.nodes[words[1]].machine.Route(0)
-			if got := strings.TrimSpace(r.Way.String() + " " + r.To); got != strings.Join(words[2:], " ") {
+			if got := strings.TrimSpace(r.Kind.String() + " " + r.To); got != strings.Join(words[2:], " ") {
 				p.failf("the route at %s is %q", words[1], got)
 			}
 		}

@@ -243,7 +243,7 @@ func TestTable(t *testing.T) {
 			got := strings.Join(r.do(b), "; ")
 			_, s := b.m.Hold(0)
 			route := b.m.Route(0)
-			then := strings.TrimSpace(fmt.Sprintf("%v, %v %s", s, route.Way, route.To))
+			then := strings.TrimSpace(fmt.Sprintf("%v, %v %s", s, route.Kind, route.To))
 			if got != r.want || then != r.then {
 				t.Errorf("\n got %q, then %q\nwant %q, then %q", got, then, r.want, r.then)
 			}

@@ -148,7 +148,7 @@ func (n *node) try(c *check) {
 		return
 	}
 	r := n.machine.Route(c.partition)
-	holderIsBack := r.Way == hold.WayForward && n.answeredAt[process{r.To, n.pipes[r.To]}] > c.silentAt
+	holderIsBack := r.Kind == hold.RouteForward && n.answeredAt[process{r.To, n.pipes[r.To]}] > c.silentAt
 	if r.Hold.Epoch > c.silent || holderIsBack {
 		c.silent = 0
 		c.failoverAt = 0
@@ -156,7 +156,7 @@ func (n *node) try(c *check) {
 	}
 	c.epoch = max(c.epoch, r.Hold.Epoch)
 	switch {
-	case r.Way == hold.WayHere:
+	case r.Kind == hold.RouteLocal:
 		if n.young() {
 			n.answer(c, n.take(c.id, c.partition, c.key))
 		} else {
@@ -165,14 +165,14 @@ func (n *node) try(c *check) {
 	case c.hint != "":
 		c.holder, c.hint = c.hint, ""
 		n.put(c, c.holder, &ask{})
-	case r.Way == hold.WayThrough:
+	case r.Kind == hold.RouteRelay:
 		n.put(c, r.To, &ask{through: true})
-	case r.Way == hold.WayFailover:
+	case r.Kind == hold.RouteFailover:
 		c.silent, c.holder = r.Hold.Epoch, r.Hold.Holder
 		n.failover(c, r.To)
-	case r.Way == hold.WayForward && c.silent != 0:
+	case r.Kind == hold.RouteForward && c.silent != 0:
 		n.failover(c, r.Successor)
-	case r.Way == hold.WayForward:
+	case r.Kind == hold.RouteForward:
 		c.holder = r.Hold.Holder
 		n.put(c, c.holder, &ask{})
 	default:
@@ -195,7 +195,7 @@ func (n *node) failover(c *check, to string) {
 	if n.checkFailed(c.partition, c.silent) && c.silent != 0 {
 		// The machine has asked the others, and the route still leads to that holder. So the holder
 		// is alive: try it again.
-		if r := n.machine.Route(c.partition); r.Way == hold.WayForward && r.Hold.Epoch >= c.silent {
+		if r := n.machine.Route(c.partition); r.Kind == hold.RouteForward && r.Hold.Epoch >= c.silent {
 			c.silent = 0
 			c.failoverAt = 0
 			c.successorSilent = false
@@ -265,7 +265,7 @@ func (n *node) moved(c *check, a *ask, r *reply) {
 func (n *node) notAnswered(c *check, a *ask) {
 	switch {
 	case a.through:
-		if r := n.machine.Route(c.partition); r.Way == hold.WayThrough && r.To == a.to.name {
+		if r := n.machine.Route(c.partition); r.Kind == hold.RouteRelay && r.To == a.to.name {
 			n.checkFailed(c.partition, r.Hold.Epoch)
 		}
 		n.later(c)

@@ -78,7 +78,7 @@ func (n *node) onAsk(a *ask, from string, start uint64) {
 		back(reply{code: decided, yes: yes})
 		return
 	}
-	if r := n.machine.Route(a.partition); a.through && r.Way == hold.WayForward && n.pipes[r.To] != 0 {
+	if r := n.machine.Route(a.partition); a.through && r.Kind == hold.RouteForward && n.pipes[r.To] != 0 {
 		w.lastAsk++
 		n.send(r.To, &ask{id: w.lastAsk, check: a.check, partition: a.partition, key: a.key, epoch: max(a.epoch, r.Hold.Epoch)}, func(r *reply) {
 			if r == nil {
@@ -96,7 +96,7 @@ func (n *node) onAsk(a *ask, from string, start uint64) {
 	switch {
 	case a.through && r.code == moved && r.epoch == a.epoch:
 		r.code = wait
-	case a.through && r.code == wait && n.machine.Route(a.partition).Way == hold.WayThrough:
+	case a.through && r.code == wait && n.machine.Route(a.partition).Kind == hold.RouteRelay:
 		r.code = broken // this node does not reach the holder either
 	}
 	back(r)
@@ -107,19 +107,19 @@ func (n *node) decide(a *ask) reply {
 	r := n.machine.Route(a.partition)
 	out := reply{holder: r.Hold.Holder, epoch: r.Hold.Epoch}
 	switch {
-	case r.Way == hold.WayHere && n.young():
+	case r.Kind == hold.RouteLocal && n.young():
 		out.code, out.yes = decided, n.take(a.check, a.partition, a.key) == allowed
 		out.grantsLease = out.yes && r.MayLease
 		n.partitions[a.partition].decisions[a.id] = out.yes
-	case r.Way == hold.WayForward && (r.Hold.Epoch < a.epoch || r.Hold.Holder == n.name):
+	case r.Kind == hold.RouteForward && (r.Hold.Epoch < a.epoch || r.Hold.Holder == n.name):
 		if a.failed {
 			n.checkFailed(a.partition, a.epoch)
 		}
-	case r.Way == hold.WayForward && (!a.failed || r.Hold.Epoch > a.epoch || n.checkFailed(a.partition, a.epoch)):
+	case r.Kind == hold.RouteForward && (!a.failed || r.Hold.Epoch > a.epoch || n.checkFailed(a.partition, a.epoch)):
 		out.code = moved // if the asking node found the holder silent, this means: I reach it
-	case r.Way == hold.WayThrough && r.Hold.Epoch > a.epoch:
+	case r.Kind == hold.RouteRelay && r.Hold.Epoch > a.epoch:
 		out.code = moved
-	case r.Way == hold.WayFailover && (a.failed || r.To == n.name):
+	case r.Kind == hold.RouteFailover && (a.failed || r.To == n.name):
 		n.checkFailed(a.partition, r.Hold.Epoch)
 	}
 	return out
