@@ -103,7 +103,7 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.ReplicaBatch) {
 			if err != nil {
 				lp.events.refused[it.From] = err
 			}
-			c.NoRoom = err != nil
+			c.NoCapacity = err != nil
 		}
 		lp.prepared = append(lp.prepared, pr)
 	}

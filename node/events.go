@@ -39,7 +39,7 @@ var claimTexts = [...]struct {
 	level slog.Level
 	text  string
 }{
-	hold.ReasonBegan:                 {slog.LevelInfo, "initialized new partitions"},
+	hold.ReasonInitial:               {slog.LevelInfo, "initialized new partitions"},
 	hold.ReasonHandedOver:            {slog.LevelInfo, "received partitions by handoff"},
 	hold.ReasonClaimedWithReplica:    {slog.LevelWarn, "failover: restored partitions from replicas"},
 	hold.ReasonClaimedWithoutReplica: {slog.LevelWarn, "failover: no replica, counters lost"},

@@ -115,7 +115,7 @@ func (lp *loop) run() {
 	lp.tick()
 	lp.updateView()
 	for {
-		if rests := lp.isIdle() && lp.machine.AtRest(); rests != resting {
+		if rests := lp.isIdle() && lp.machine.IsQuiescent(); rests != resting {
 			resting = rests
 			if rests {
 				backup.Reset(logEvery)

@@ -87,7 +87,7 @@ func (lp *loop) viewChanged(r *ring.Ring) hold.ViewChanged {
 			if l := lp.contacts.get(m.Name).link.Load(); l != nil {
 				p.StartID = max(p.StartID, l.StartID)
 			}
-			p.Old = p.StartID != m.StartID
+			p.Unlisted = p.StartID != m.StartID
 			e.Members = append(e.Members, p)
 		}
 	}

@@ -18,7 +18,7 @@ func TestMovesAreCountedTogether(t *testing.T) {
 		came  map[claimKey]int
 		want  map[string]int // nil: there is no news
 	}{
-		{0, map[claimKey]int{{hold.ReasonBegan, ""}: 4093, {hold.ReasonResumed, "n0"}: 3, {hold.ReasonClaimedWithoutReplica, ""}: 2}, nil},
+		{0, map[claimKey]int{{hold.ReasonInitial, ""}: 4093, {hold.ReasonResumed, "n0"}: 3, {hold.ReasonClaimedWithoutReplica, ""}: 2}, nil},
 		{time.Second, map[claimKey]int{{hold.ReasonHandedOver, "n1"}: 5, {hold.ReasonHandedOver, "n2"}: 1}, map[string]int{"n1": 5, "n2": 1}},
 		{time.Second, nil, nil},
 		{time.Second, map[claimKey]int{{hold.ReasonClaimedWithReplica, "n1"}: 2, {hold.ReasonClaimedWithoutReplica, "n1"}: 1}, map[string]int{"n1": 8, "n2": 1}},

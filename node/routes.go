@@ -9,7 +9,7 @@ import (
 // in place of names. A route never changes: the loop replaces it. A check that has read an old
 // route meets a closed gate, here or at the former holder.
 type route struct {
-	way        hold.Way
+	way        hold.RouteKind
 	holder     *contact // nil: this node, or not known
 	holderName string   // "": not known
 	epoch      uint64   // the hold's epoch

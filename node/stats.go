@@ -141,7 +141,7 @@ type Pipe struct {
 // those that were never counted.
 func newFigures() Stats {
 	s := Stats{HeldBecause: map[string]uint64{}, Resets: map[string]uint64{"crash": 0, "unknown": 0, "hash-key": 0}}
-	for why := hold.ReasonBegan; why <= hold.ReasonResumed; why++ {
+	for why := hold.ReasonInitial; why <= hold.ReasonResumed; why++ {
 		s.HeldBecause[why.String()] = 0
 	}
 	return s
@@ -151,7 +151,7 @@ func newFigures() Stats {
 func (lp *loop) publishFigures() {
 	s := lp.figures
 	s.HeldBecause, s.Resets = maps.Clone(s.HeldBecause), maps.Clone(s.Resets)
-	s.Counts, s.Coming = lp.machine.Counts(), lp.machine.Coming()
+	s.Counts, s.Coming = lp.machine.Counts(), lp.machine.IncomingByHolder()
 	if lp.Phase() == Serving {
 		s.Unheld = lp.machine.Unheld()
 	}

@@ -18,7 +18,7 @@ var handoffMessages = []testMessage{
 		return m
 	}},
 	{HandoffReply, map[string]hold.Message{
-		"flipped":      &hold.HandoffReply{PartitionID: 7, Offered: holdOf2, Result: hold.StoreNoRoom, Hold: holdOf1, Floor: 300},
+		"flipped":      &hold.HandoffReply{PartitionID: 7, Offered: holdOf2, Result: hold.StoreNoCapacity, Hold: holdOf1, Floor: 300},
 		"flipped well": &hold.HandoffReply{PartitionID: 7, Offered: holdOf2, OK: true, Hold: holdOf2, Floor: 301},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.HandoffReply{PartitionID: p, Offered: r.hold(), OK: r.bool(), Hold: r.hold(), Floor: r.number()}

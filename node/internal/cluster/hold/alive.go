@@ -15,7 +15,7 @@ import "time"
 
 // An Heartbeat says that its sender is there.
 type Heartbeat struct {
-	aboutMany
+	noPartition
 	Pace Pace
 	// HoldsChecksum is the sum of holdHash for all partitions that the sender holds. Whoever finds another
 	// sum has missed an announcement.
@@ -61,7 +61,7 @@ func (m *Machine) choosePace(idle bool) {
 	if idle && m.mayHold && !m.leaving && !m.deaf {
 		pace = PaceSlow
 		for _, name := range m.peerNames {
-			if member := m.peers[name]; member.inGossip && (member.pace == PaceBusy || member.Old) {
+			if member := m.peers[name]; member.inGossip && (member.pace == PaceBusy || member.Unlisted) {
 				pace = PaceIdle
 			}
 		}

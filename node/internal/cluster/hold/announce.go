@@ -14,14 +14,14 @@ func (m *Machine) announceAll(everySecond bool) {
 	sent := 0
 	for _, name := range m.peerNames {
 		member := m.peers[name]
-		member.isBack = member.isBack || (everySecond && member.Old)
-		if !member.isBack || sent >= maxAnnouncements {
+		member.needsAnnouncements = member.needsAnnouncements || (everySecond && member.Unlisted)
+		if !member.needsAnnouncements || sent >= maxAnnouncements {
 			continue
 		}
-		member.isBack = false
+		member.needsAnnouncements = false
 		since := member.silentSince - acceptingFor*m.timers.CheckTimeout // what was sent last may not have arrived
 		for i := range m.partitions {
-			if p := &m.partitions[i]; m.mayHold && p.holding() && (member.Old || p.heldSince >= since) {
+			if p := &m.partitions[i]; m.mayHold && p.holding() && (member.Unlisted || p.heldSince >= since) {
 				m.announceTo(i, []string{name})
 				sent++
 			}
@@ -65,6 +65,6 @@ func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 	m.markOrphaned(p, info.Replica)
 	if info.Replica != "" && info.Replica != p.replica && !p.holding() {
 		p.replica = info.Replica
-		m.noteRoute(i) // the replica is also the successor
+		m.markRouteChanged(i) // the replica is also the successor
 	}
 }

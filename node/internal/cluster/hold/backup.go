@@ -133,7 +133,7 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 			continue
 		}
 		rep := &replication{to: name, startID: m.startIDOf(name), member: m.peers[name], behindSince: behindSince}
-		if !m.keeps(RuleFullSyncFirst) {
+		if !m.ruleEnabled(RuleFullSyncFirst) {
 			rep.complete, rep.acked = true, Version{p.hold.Epoch, p.hold.StartID, seq}
 		}
 		p.replicas = append(p.replicas, rep)
@@ -143,8 +143,8 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 			continue
 		}
 		m.cancelUpdate(rep)
-		p.staleReplicas = withName(p.staleReplicas, rep.to)
-		if !m.keeps(RuleKeepStaleReplica) {
+		p.staleReplicas = appendUnique(p.staleReplicas, rep.to)
+		if !m.ruleEnabled(RuleKeepStaleReplica) {
 			m.dropStaleReplicas(i, rep.acked.Seq, names[0])
 		}
 	}
@@ -207,7 +207,7 @@ func (m *Machine) sendLastChanges(i int, seq uint64) {
 
 // cancelUpdate gives up the lines under way. They count as changed again.
 func (m *Machine) cancelUpdate(rep *replication) {
-	if x := rep.updateInFlight(); x != nil && !x.KeepDirty && m.keeps(RuleResendUnacknowledged) {
+	if x := rep.updateInFlight(); x != nil && !x.KeepDirty && m.ruleEnabled(RuleResendUnacknowledged) {
 		m.emit(Unacknowledged{Partition: x.Partition(), Batch: rep.member.sender.sent, Index: rep.batchIndex})
 	}
 	rep.batchNumber = 0
@@ -227,7 +227,7 @@ func (m *Machine) dropAllReplicas(i int) {
 	p := &m.partitions[i]
 	for _, rep := range p.replicas {
 		m.cancelUpdate(rep)
-		p.staleReplicas = withName(p.staleReplicas, rep.to)
+		p.staleReplicas = appendUnique(p.staleReplicas, rep.to)
 	}
 	p.replicas = nil
 	if len(p.staleReplicas) > 0 {
@@ -260,7 +260,7 @@ func (m *Machine) updateAcknowledged(i int, rep *replication, v Version) {
 	if p.replica != first.to || drop {
 		// Announce the new replica before the older copies go: a claimer must always find one.
 		p.replica = first.to
-		if m.keeps(RuleAnnounceReplica) {
+		if m.ruleEnabled(RuleAnnounceReplica) {
 			m.announce(i)
 		}
 		if drop {
@@ -280,7 +280,7 @@ func (m *Machine) updateRefused(i int, rep *replication, known Hold, why StoreRe
 	case why == StoreNoBase:
 		rep.complete = false
 	// else it makes room when it hears that it will hold the partition
-	case why == StoreNoRoom && !m.leaving && m.home(i) != rep.to:
+	case why == StoreNoCapacity && !m.leaving && m.home(i) != rep.to:
 		rep.member.fullUntil = m.now + 5*m.timers.RefusedPause
 	// else another member holds the partition
 	case why != StoreSuperseded || known.Compare(m.partitions[i].hold) <= 0:

@@ -3,8 +3,8 @@ package hold
 // A partition changes its state here, and nowhere else. Each function sets everything that the new
 // state needs, and ends what only the old one did.
 
-// leave ends the present state, and the round of this node.
-func (m *Machine) leave(i int) *partition {
+// exitState ends the present state, and the round of this node.
+func (m *Machine) exitState(i int) *partition {
 	p := &m.partitions[i]
 	if p.claim != nil {
 		m.endClaim(i)
@@ -16,16 +16,16 @@ func (m *Machine) leave(i int) *partition {
 	p.holder = holder{}
 	p.replicaState = replicaState{}
 	p.pendingReturn = pendingReturn{}
-	m.noteRoute(i)
+	m.markRouteChanged(i)
 	return p
 }
 
 // becomeHolder makes this node the holder. start says why, and what node needs to know.
 func (m *Machine) becomeHolder(i int, h Hold, x holder, start StartHolding) {
-	p := m.leave(i)
+	p := m.exitState(i)
 	if h != p.hold {
 		x.heldSince = m.now
-		m.noteReplaced(p.hold, h)
+		m.recordTakeover(p.hold, h)
 	}
 	start.Partition = i
 	start.Hold = h
@@ -49,8 +49,8 @@ func (m *Machine) becomeFrozen(i int, x *pendingHandoff) {
 	p.handoffDue = false
 	m.handoffs++
 	m.needTimers(i)
-	m.noteRoute(i)
-	if m.keeps(RuleFreeze) {
+	m.markRouteChanged(i)
+	if m.ruleEnabled(RuleFreeze) {
 		m.emit(Freeze{i})
 	}
 }
@@ -61,7 +61,7 @@ func (m *Machine) becomeThawed(i int) {
 	m.emit(Unacknowledged{Partition: i, Handoff: p.handoff.msg})
 	p.state, p.handoff = StateHeld, nil
 	m.handoffs--
-	m.noteRoute(i)
+	m.markRouteChanged(i)
 	if !p.unsure {
 		m.emit(Thaw{i})
 	}
@@ -71,7 +71,7 @@ func (m *Machine) becomeThawed(i int) {
 func (m *Machine) becomeReplica(i int, x replicaState) {
 	p := &m.partitions[i]
 	if p.state != StateReplica {
-		m.leave(i)
+		m.exitState(i)
 	}
 	p.state, p.replicaState = StateReplica, x
 }
@@ -83,10 +83,10 @@ func (m *Machine) becomeReturning(i int) {
 	if x.version == (Version{}) { // this node was the holder
 		x.version = Version{Epoch: 1} // older than the next holder's lines, newer than nothing
 	}
-	m.leave(i)
+	m.exitState(i)
 	p.state, p.replicaState = StateReturning, x
 	m.sendReturn(i)
 }
 
 // becomeNone keeps nothing.
-func (m *Machine) becomeNone(i int) { m.leave(i).state = StateNone }
+func (m *Machine) becomeNone(i int) { m.exitState(i).state = StateNone }

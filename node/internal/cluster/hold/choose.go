@@ -13,7 +13,7 @@ func (m *Machine) votersFor(target Hold, replica string) []string {
 	var list []string
 	for _, name := range m.peerNames {
 		member := m.peers[name]
-		if member.StartID > m.gone[name] && (member.inGossip || (member.heardAt > 0 && m.now-member.heardAt < heardLatelyTicks*m.timers.Tick)) {
+		if member.StartID > m.gone[name] && (member.inGossip || (member.heardAt > 0 && m.now-member.heardAt < heardRecentlyTicks*m.timers.Tick)) {
 			list = append(list, name)
 		}
 	}
@@ -23,7 +23,7 @@ func (m *Machine) votersFor(target Hold, replica string) []string {
 		}
 	}
 	add(target.Holder)
-	if m.keeps(RuleAnnounceReplica) {
+	if m.ruleEnabled(RuleAnnounceReplica) {
 		add(replica)
 	}
 	return list
@@ -103,7 +103,7 @@ func (m *Machine) firstChoice(i int, may func(string) bool) string {
 			return name
 		}
 	}
-	return choose(i, m.able(), may)
+	return rendezvous(i, m.eligible(), may)
 }
 
 // mayReceive reports whether a member may be sent a copy that prepares a handoff.
@@ -127,7 +127,7 @@ func (m *Machine) successor(i int) string {
 	can := func(name string) bool {
 		return name != p.hold.Holder && ((name == m.self.Name && m.mayHold && !m.leaving) || m.canHold(name))
 	}
-	if can(p.replica) && m.keeps(RuleAnnounceReplica) {
+	if can(p.replica) && m.ruleEnabled(RuleAnnounceReplica) {
 		return p.replica
 	}
 	next := m.successors(i)
@@ -136,13 +136,13 @@ func (m *Machine) successor(i int) string {
 			return name
 		}
 	}
-	return cmp.Or(choose(i, []string{m.self.Name, choose(i, m.able(), can)}, can), m.self.Name)
+	return cmp.Or(rendezvous(i, []string{m.self.Name, rendezvous(i, m.eligible(), can)}, can), m.self.Name)
 }
 
-// able returns the other members that can hold partitions. It looks for them once for each event
+// eligible returns the other members that can hold partitions. It looks for them once for each event
 // and once for its effects: to ask each member about each partition would take longer than a tick
 // while a cluster of 300 starts.
-func (m *Machine) able() []string {
+func (m *Machine) eligible() []string {
 	if !m.ableKnown {
 		m.ableKnown, m.ableNames = true, m.ableNames[:0]
 		for _, name := range m.peerNames {
@@ -154,9 +154,9 @@ func (m *Machine) able() []string {
 	return m.ableNames
 }
 
-// choose returns one of the names that may allows, "" for none. Each partition has its own order of
+// rendezvous returns one of the names that may allows, "" for none. Each partition has its own order of
 // names (rendezvous hashing, Thaler and Ravishankar 1998).
-func choose(i int, names []string, may func(string) bool) string {
+func rendezvous(i int, names []string, may func(string) bool) string {
 	best, most := "", uint64(0)
 	for _, name := range names {
 		if !may(name) {

@@ -43,7 +43,7 @@ func (c *claim) voter(name string) *voter {
 func (m *Machine) newClaim(target Hold, replica string) *claim {
 	m.lastNumber++
 	c := &claim{round: m.lastNumber, target: target, sentAt: m.now}
-	if m.keeps(RuleAskFirst) {
+	if m.ruleEnabled(RuleAskFirst) {
 		for _, name := range m.votersFor(target, replica) {
 			c.voters = append(c.voters, voter{name: name})
 		}
@@ -90,14 +90,14 @@ func (m *Machine) startClaim(i int) {
 		p.nextClaimAt = m.now + m.timers.ClaimRetry // no answer would arrive
 		return
 	}
-	if p.promise.until > m.now && m.keeps(RulePromise) {
+	if p.promise.until > m.now && m.ruleEnabled(RulePromise) {
 		p.nextClaimAt = max(p.nextClaimAt, min(p.promise.until, m.now+m.timers.ClaimRetry/2))
 		return
 	}
 	if m.now < p.nextClaimAt {
 		return
 	}
-	if !p.holding() && p.hold.Known() && p.foundHold == p.hold && p.foundUntil > m.now && !m.isOver(p.hold) && m.keeps(RuleTrustFoundHolder) {
+	if !p.holding() && p.hold.Known() && p.foundHold == p.hold && p.foundUntil > m.now && !m.hasEnded(p.hold) && m.ruleEnabled(RuleTrustFoundHolder) {
 		return
 	}
 	target := p.hold
@@ -109,7 +109,7 @@ func (m *Machine) startClaim(i int) {
 	p.claim, p.floor = c, c.epoch
 	m.rounds++
 	m.needTimers(i)
-	m.noteRoute(i)
+	m.markRouteChanged(i)
 	for _, v := range c.voters {
 		m.requestClaim(i, v.name)
 	}
@@ -152,7 +152,7 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 		// this same round.
 		v.askAgainAt = m.now + m.timers.Tick/4
 	}
-	if early && m.keeps(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.mayAsk(reply.Replica) {
+	if early && m.ruleEnabled(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.mayAsk(reply.Replica) {
 		c.voters = append(c.voters, voter{name: reply.Replica})
 		m.requestClaim(i, reply.Replica)
 	}
@@ -176,7 +176,7 @@ func (m *Machine) runClaimTimers(i int) {
 			m.requestClaim(i, v.name)
 		}
 	}
-	if m.timeIsUp(c) {
+	if m.timedOut(c) {
 		m.endRound(i)
 		return
 	}
@@ -192,20 +192,20 @@ func (m *Machine) endRoundIfSettled(i int) {
 	settled := func(v voter) bool {
 		return v.reply != nil && (v.reply.Verdict == VerdictHold || v.reply.Verdict == VerdictKnows || v.reply.Verdict == VerdictReach)
 	}
-	if slices.ContainsFunc(c.voters, settled) || !m.waits(c) {
+	if slices.ContainsFunc(c.voters, settled) || !m.awaitsReplies(c) {
 		m.endRound(i)
 	}
 }
 
-// waits reports whether a reply may still come.
-func (m *Machine) waits(c *claim) bool {
-	return slices.ContainsFunc(c.voters, func(v voter) bool { return !v.silent && (v.reply == nil || v.askAgainAt != 0) }) || m.mayStillAnswer(c)
+// awaitsReplies reports whether a reply may still come.
+func (m *Machine) awaitsReplies(c *claim) bool {
+	return slices.ContainsFunc(c.voters, func(v voter) bool { return !v.silent && (v.reply == nil || v.askAgainAt != 0) }) || m.mayStillReply(c)
 }
 
-// findings returns what the replies to a round say, taken together: the highest hold of another
+// summarizeReplies returns what the replies to a round say, taken together: the highest hold of another
 // member, whether its holder itself replied, a member that reaches the target of the claim, and
 // whether another member claims the partition.
-func (m *Machine) findings(c *claim) (found Hold, fromHolder bool, relay string, busy bool) {
+func (m *Machine) summarizeReplies(c *claim) (found Hold, fromHolder bool, relay string, busy bool) {
 	for _, v := range c.voters {
 		if v.reply == nil {
 			continue
@@ -229,8 +229,8 @@ func (m *Machine) findings(c *claim) (found Hold, fromHolder bool, relay string,
 func (m *Machine) endRound(i int) {
 	p := &m.partitions[i]
 	c := p.claim
-	found, fromHolder, relay, busy := m.findings(c)
-	m.learnPace(c)
+	found, fromHolder, relay, busy := m.summarizeReplies(c)
+	m.adjustRoundLimit(c)
 	switch {
 	case found.Known() && !found.less(c.target):
 		m.endClaim(i)
@@ -251,14 +251,14 @@ func (m *Machine) endRound(i int) {
 		}
 		m.relayThrough(c.target.Holder, relay)
 		p.foundHold, p.foundUntil = c.target, m.now+m.timers.TrustHolder
-	case busy && m.keeps(RulePromise):
-		m.retryClaim(i, m.timers.ClaimRetry/6+m.upTo(m.timers.ClaimRetry*5/6))
+	case busy && m.ruleEnabled(RulePromise):
+		m.retryClaim(i, m.timers.ClaimRetry/6+m.jitter(m.timers.ClaimRetry*5/6))
 	case m.now-c.sentAt > m.timers.MaxClaimAge:
-		m.retryClaim(i, m.upTo(m.timers.ClaimRetry/2))
+		m.retryClaim(i, m.jitter(m.timers.ClaimRetry/2))
 	default:
 		m.winRound(i)
 	}
-	m.noteRoute(i)
+	m.markRouteChanged(i)
 }
 
 // retryClaim ends a round. The next one may begin after a pause.
@@ -267,8 +267,10 @@ func (m *Machine) retryClaim(i int, pause time.Duration) {
 	m.partitions[i].nextClaimAt = m.now + pause
 }
 
-// upTo returns a random time, so that members do not try again at the same moments.
-func (m *Machine) upTo(d time.Duration) time.Duration { return time.Duration(m.rand.Int64N(int64(d))) }
+// jitter returns a random time, so that members do not try again at the same moments.
+func (m *Machine) jitter(d time.Duration) time.Duration {
+	return time.Duration(m.rand.Int64N(int64(d)))
+}
 
 // endClaim ends a round without a new holder, and releases the voters from their promises.
 func (m *Machine) endClaim(i int) {
@@ -277,5 +279,5 @@ func (m *Machine) endClaim(i int) {
 		m.send(v.name, &Release{PartitionID(i), p.claim.epoch})
 	}
 	p.claim = nil
-	m.noteRoute(i)
+	m.markRouteChanged(i)
 }

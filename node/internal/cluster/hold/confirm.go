@@ -26,14 +26,14 @@ func (m *Machine) confirm() {
 	rounds := len(c.voters) == 0
 	for k := range c.voters {
 		member := m.peers[c.voters[k].name]
-		rounds = rounds || member.Old || !member.inGossip
+		rounds = rounds || member.Unlisted || !member.inGossip
 	}
 	for i := range m.partitions {
 		p := &m.partitions[i]
 		switch {
 		case !p.unsure || p.needsRound:
 		case rounds:
-			m.askInRound(i)
+			m.requireRound(i)
 		default:
 			msg.Holds = append(msg.Holds, ConfirmedHold{PartitionID(i), p.hold.Epoch})
 		}
@@ -47,26 +47,26 @@ func (m *Machine) confirm() {
 	}
 }
 
-// askInRound has a round find out who holds a partition of which this node is unsure.
-func (m *Machine) askInRound(i int) {
+// requireRound has a round find out who holds a partition of which this node is unsure.
+func (m *Machine) requireRound(i int) {
 	m.partitions[i].needsRound = true
-	m.startRound(i)
+	m.startBackgroundClaim(i)
 }
 
 // onConfirm tells a member that was paused in which of its partitions it may no longer decide.
 func (m *Machine) onConfirm(from Peer, msg *Confirm) {
 	reply := &Confirmed{Round: msg.Round}
 	for _, x := range msg.Holds {
-		if i := x.Partition(); i < len(m.partitions) && m.mayHold && m.knowsMore(i, Hold{x.Epoch, from.StartID, from.Name}) {
+		if i := x.Partition(); i < len(m.partitions) && m.mayHold && m.disputes(i, Hold{x.Epoch, from.StartID, from.Name}) {
 			reply.Disputed = append(reply.Disputed, x.PartitionID)
 		}
 	}
 	m.send(from.Name, reply)
 }
 
-// knowsMore reports whether another member has the partition, or may get it, though the holder of h
+// disputes reports whether another member has the partition, or may get it, though the holder of h
 // is there.
-func (m *Machine) knowsMore(i int, h Hold) bool {
+func (m *Machine) disputes(i int, h Hold) bool {
 	m.learnHold(i, h)
 	p := &m.partitions[i]
 	if p.claim != nil && p.claim.target.StartID == h.StartID {
@@ -85,7 +85,7 @@ func (m *Machine) onConfirmed(from Peer, msg *Confirmed) {
 	}
 	for _, id := range msg.Disputed {
 		if i := id.Partition(); i < len(m.partitions) && m.partitions[i].unsure && !m.partitions[i].needsRound {
-			m.askInRound(i)
+			m.requireRound(i)
 		}
 	}
 	m.endConfirmIfSettled()
@@ -97,12 +97,12 @@ func (m *Machine) endConfirmIfSettled() {
 	if c == nil {
 		return
 	}
-	if m.waits(c) && !m.timeIsUp(c) {
+	if m.awaitsReplies(c) && !m.timedOut(c) {
 		return
 	}
 	m.confirming = nil
 	if m.now-c.sentAt > m.timers.MaxClaimAge || !m.mayWinDespiteSilence(nil, c) {
-		m.confirmAt = m.now + m.upTo(m.timers.ClaimRetry)
+		m.confirmAt = m.now + m.jitter(m.timers.ClaimRetry)
 		return
 	}
 	for i := range m.partitions {

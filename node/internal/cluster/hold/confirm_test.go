@@ -10,7 +10,7 @@ import (
 
 // Nodes with too little processor time are paused again and again. A pause costs one question to
 // each member. Nobody has to hear of a new epoch.
-func TestPauseCostsOneQuestionForEachMember(t *testing.T) {
+func TestPauseCostsOneRequestPerMember(t *testing.T) {
 	const others = 23
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
 	now := time.Hour

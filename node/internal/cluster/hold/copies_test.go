@@ -24,8 +24,8 @@ func newReplicator(t *testing.T, home string) *replicator {
 	x := &replicator{t: t, now: time.Hour, m: hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 8, Timers: hold.Patience(1)})}
 	x.step(hold.Tick{})
 	members := []hold.Peer{{Name: "a", StartID: 1, Serving: true}, {Name: "c", StartID: 3, Serving: true}}
-	asks := x.step(hold.ViewChanged{Home: func(int) string { return home }, Successors: func(int) [2]string { return [2]string{"a"} }, Members: members, MayHold: true})
-	for _, s := range asks {
+	requests := x.step(hold.ViewChanged{Home: func(int) string { return home }, Successors: func(int) [2]string { return [2]string{"a"} }, Members: members, MayHold: true})
+	for _, s := range requests {
 		if q, ok := s.Message.(*hold.ClaimRequest); ok {
 			x.from(s.To, &hold.ClaimReply{PartitionID: q.PartitionID, Round: q.Round, Verdict: hold.VerdictPromise})
 		}
@@ -199,7 +199,7 @@ func TestRefusedUpdatesCountAsLag(t *testing.T) {
 	began := x.now
 	for range 100 {
 		if c, to := x.due(); c != nil {
-			x.stored(to, c, hold.RefusedUpdate{PartitionID: 1, Result: hold.StoreNoRoom})
+			x.stored(to, c, hold.RefusedUpdate{PartitionID: 1, Result: hold.StoreNoCapacity})
 		}
 		for _, p := range x.lost {
 			x.change(p)
@@ -279,7 +279,7 @@ func TestReplicaRepliesOncePerBatch(t *testing.T) {
 		{[]hold.ReplicaUpdate{whole(1, 5), whole(2, 5)}, []bool{false, false}, "[]"},
 		{[]hold.ReplicaUpdate{changes(1, 5, 6), changes(2, 6, 7), changes(3, 1, 2)}, []bool{false, true, true}, "[2 not base 3 not base]"},
 		{[]hold.ReplicaUpdate{changes(1, 5, 6), changes(2, 5, 6)}, []bool{true, false}, "[]"}, // the first came twice
-		{[]hold.ReplicaUpdate{{PartitionID: 1, Epoch: 9, BaseEpoch: 9, BaseSeq: 6, Seq: 8, NoRoom: true}}, []bool{true}, "[1 no room]"},
+		{[]hold.ReplicaUpdate{{PartitionID: 1, Epoch: 9, BaseEpoch: 9, BaseSeq: 6, Seq: 8, NoCapacity: true}}, []bool{true}, "[1 no room]"},
 	} {
 		c := &hold.ReplicaBatch{Number: 4, List: step.list, Sent: len(step.list)}
 		sent := x.from("a", c)

@@ -42,10 +42,10 @@ func (m *Machine) acceptUpdate(from Peer, x *ReplicaUpdate, number uint64) Store
 	case v.Compare(p.version) <= 0: // the lines came twice, or late
 		p.fromBatch = max(p.fromBatch, number)
 		return StoreOK
-	case !x.IsFull() && m.keeps(RuleFullSyncFirst) && !p.hasVersion(Version{x.BaseEpoch, from.StartID, x.BaseSeq}):
+	case !x.IsFull() && m.ruleEnabled(RuleFullSyncFirst) && !p.hasVersion(Version{x.BaseEpoch, from.StartID, x.BaseSeq}):
 		return StoreNoBase
-	case x.NoRoom:
-		return StoreNoRoom
+	case x.NoCapacity:
+		return StoreNoCapacity
 	}
 	m.becomeReplica(i, replicaState{version: v, fromBatch: number})
 	m.reportNewerReplica(i)
@@ -60,7 +60,7 @@ func (m *Machine) onDropReplica(msg *DropReplica) {
 	p := &m.partitions[i]
 	if msg.Hold.Compare(p.hold) >= 0 && msg.Replica != "" && msg.Replica != p.replica {
 		p.replica = msg.Replica
-		m.noteRoute(i)
+		m.markRouteChanged(i)
 	}
 	if m.leaving {
 		return

@@ -24,7 +24,7 @@ func (t Timers) MaxRoundTrip() time.Duration { return t.CheckTimeout * 2 / 5 }
 // ForRoundTrip returns the timers for a cluster whose members are at most rtt apart. Beyond
 // twice CheckTimeout they grow no further.
 func (t Timers) ForRoundTrip(rtt time.Duration) Timers {
-	extra := max(exchangeTrips*min(rtt, 2*t.CheckTimeout)-t.networkShare(), 0)
+	extra := max(exchangeTrips*min(rtt, 2*t.CheckTimeout)-t.networkAllowance(), 0)
 
 	// These wait for one exchange, or for a part of one.
 	t.ProbeTimeout += extra
@@ -45,7 +45,7 @@ func (t Timers) ForRoundTrip(rtt time.Duration) Timers {
 
 // SetRoundTrip tells the machine the round-trip time to the farthest member.
 func (m *Machine) SetRoundTrip(rtt time.Duration) {
-	if m.keeps(RuleMeasureRoundTrip) {
+	if m.ruleEnabled(RuleMeasureRoundTrip) {
 		m.roundTrip = min(rtt, 2*m.cfg.Timers.CheckTimeout)
 		m.timers = m.cfg.Timers.ForRoundTrip(rtt)
 	}
@@ -76,7 +76,7 @@ func (m *Machine) lastContact(member *peer) time.Duration {
 // probeDeadline returns when a member that was asked at askedAt counts as silent. Heartbeats are
 // probes too: if the member has missed one, its time runs from when that one was due.
 func (m *Machine) probeDeadline(name string, askedAt time.Duration) time.Duration {
-	if member := m.peers[name]; member != nil && m.keeps(RuleMeasureRoundTrip) {
+	if member := m.peers[name]; member != nil && m.ruleEnabled(RuleMeasureRoundTrip) {
 		if last := m.lastContact(member); last != 0 {
 			heartbeatDue := last + m.timers.CheckTimeout + max(m.slack(member), m.HeartbeatSlack())
 			askedAt = min(askedAt, heartbeatDue)
@@ -85,9 +85,9 @@ func (m *Machine) probeDeadline(name string, askedAt time.Duration) time.Duratio
 	return askedAt + m.timers.ProbeTimeout
 }
 
-// timeIsUp reports whether a round or a Confirm has waited long enough. The extra time for distance
+// timedOut reports whether a round or a Confirm has waited long enough. The extra time for distance
 // is only for voters that show signs of life, so a dead member does not delay a failover by all of it.
-func (m *Machine) timeIsUp(c *claim) bool {
+func (m *Machine) timedOut(c *claim) bool {
 	age := m.now - c.sentAt
 	if age >= m.timers.RoundTimeout {
 		return true
@@ -100,7 +100,7 @@ func (m *Machine) timeIsUp(c *claim) bool {
 		if v.askAgainAt != 0 {
 			return false
 		}
-		restarted := v.name == c.target.Holder && m.isOver(c.target)
+		restarted := v.name == c.target.Holder && m.hasEnded(c.target)
 		if v.reply != nil || restarted {
 			continue
 		}

@@ -42,7 +42,7 @@ type StartHolding struct {
 type Reason uint8
 
 const (
-	ReasonBegan                 Reason = iota // as far as anybody knows, nobody ever held it
+	ReasonInitial               Reason = iota // as far as anybody knows, nobody ever held it
 	ReasonHandedOver                          // the last holder handed it over
 	ReasonClaimedWithReplica                  // the last holder was silent; a copy had what it spent
 	ReasonClaimedWithoutReplica               // the last holder was silent, and nobody had a copy

@@ -28,7 +28,7 @@ func (m *Machine) epochToClaim(above uint64) uint64 {
 	switch {
 	case m.alone:
 		return aloneEpoch
-	case m.keeps(RuleFirstEpoch):
+	case m.ruleEnabled(RuleFirstEpoch):
 		return max(claimEpoch(above), firstEpoch)
 	}
 	return claimEpoch(above)

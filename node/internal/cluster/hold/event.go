@@ -38,10 +38,10 @@ type Peer struct {
 	StartID uint64
 	Leaving bool // it is in no ring any more
 	Serving bool // it has started, and may hold partitions
-	// Old: this run is known only from its messages, because gossip does not list it yet. The two
+	// Unlisted: this run is known only from its messages, because gossip does not list it yet. The two
 	// nodes exchange pings instead of Alive and Confirm, and announce all holds once a second.
-	Old  bool
-	Zone string
+	Unlisted bool
+	Zone     string
 }
 
 // Received is a message from another member. The machine drops messages from an earlier start of

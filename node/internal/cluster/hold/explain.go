@@ -92,8 +92,8 @@ func (m *Machine) Unheld() (n int) {
 	return n
 }
 
-// Coming counts the partitions of Counts.HomeNotHeld by holder. "": this node knows none.
-func (m *Machine) Coming() map[string]int {
+// IncomingByHolder counts the partitions of Counts.HomeNotHeld by holder. "": this node knows none.
+func (m *Machine) IncomingByHolder() map[string]int {
 	coming := map[string]int{}
 	for i := range m.partitions {
 		if m.homeNotHeld(i) {

@@ -58,8 +58,8 @@ func (m *Machine) runHandoffTimers(i int) {
 	p := &m.partitions[i]
 	pending := p.handoff
 	switch {
-	case m.isOver(pending.msg.Hold) || m.now-pending.startedAt > m.timers.HandoffTimeout:
-		if !m.keeps(RuleClaimBack) {
+	case m.hasEnded(pending.msg.Hold) || m.now-pending.startedAt > m.timers.HandoffTimeout:
+		if !m.ruleEnabled(RuleClaimBack) {
 			m.becomeThawed(i)
 			return
 		}
@@ -80,7 +80,7 @@ func (m *Machine) onHandoff(from Peer, msg *Handoff, fits bool) {
 		m.send(from.Name, &HandoffReply{PartitionID(i), msg.Hold, true, StoreOK, p.hold, p.floor})
 		return
 	}
-	if result := m.judgeHandoff(msg, fits); result != StoreOK {
+	if result := m.checkHandoff(msg, fits); result != StoreOK {
 		m.refuseHandoff(from, msg, result)
 		return
 	}
@@ -103,22 +103,22 @@ func (m *Machine) onHandoff(from Peer, msg *Handoff, fits bool) {
 	m.announce(i)
 }
 
-// judgeHandoff returns StoreOK if this node may take the partition, or the reason why not.
-func (m *Machine) judgeHandoff(msg *Handoff, fits bool) StoreResult {
+// checkHandoff returns StoreOK if this node may take the partition, or the reason why not.
+func (m *Machine) checkHandoff(msg *Handoff, fits bool) StoreResult {
 	i := msg.Partition()
 	p := &m.partitions[i]
 	h := msg.Hold
 	switch {
 	case m.leaving, h.StartID != m.self.StartID, p.hold.Compare(h) >= 0, p.holding(), p.state == StateReturning:
 		return StoreSuperseded
-	case !msg.Leaving && m.home(i) != m.self.Name && m.keeps(RuleHomeAgrees):
+	case !msg.Leaving && m.home(i) != m.self.Name && m.ruleEnabled(RuleHomeAgrees):
 		return StoreSuperseded
-	case m.keeps(RuleEpochFloor) && (h.Epoch < p.floor || p.promise.epoch == h.Epoch || (p.claim != nil && p.claim.epoch == h.Epoch)):
+	case m.ruleEnabled(RuleEpochFloor) && (h.Epoch < p.floor || p.promise.epoch == h.Epoch || (p.claim != nil && p.claim.epoch == h.Epoch)):
 		return StoreNotReady
 	case !p.hasVersion(msg.Base):
 		return StoreNoBase
 	case !fits:
-		return StoreNoRoom
+		return StoreNoCapacity
 	}
 	return StoreOK
 }
@@ -155,8 +155,8 @@ func (m *Machine) onHandoffReply(from Peer, reply *HandoffReply) {
 	m.becomeThawed(i)
 }
 
-// handoffTaken ends a handoff that the receiver has taken.
-func (m *Machine) handoffTaken(i int) {
+// completeHandoff ends a handoff that the receiver has taken.
+func (m *Machine) completeHandoff(i int) {
 	p := &m.partitions[i]
 	msg := p.handoff.msg
 	m.becomeReplica(i, replicaState{version: Version{msg.Hold.Epoch, msg.Hold.StartID, msg.Seq}})

@@ -11,11 +11,11 @@ func (m *Machine) learnHold(i int, h Hold) {
 	if !h.Known() || h.Compare(p.hold) <= 0 {
 		return
 	}
-	m.noteReplaced(p.hold, h)
+	m.recordTakeover(p.hold, h)
 	p.hold = h
 	p.floor = max(p.floor, h.Epoch)
 	p.silentRounds = 0
-	m.noteRoute(i)
+	m.markRouteChanged(i)
 	asked := p.promise.claimer.StartID == h.StartID
 	if asked {
 		p.promise = promise{} // the claimer has become the holder
@@ -28,16 +28,16 @@ func (m *Machine) learnHold(i int, h Hold) {
 	}
 	switch {
 	case p.handoff != nil && p.handoff.msg.Hold == h:
-		m.handoffTaken(i)
+		m.completeHandoff(i)
 	case p.holding():
-		if !m.keeps(RuleStepDown) {
+		if !m.ruleEnabled(RuleStepDown) {
 			return
 		}
 		m.emit(StopHolding{i, h, false})
 		m.becomeReturning(i)
 	case p.state == StateReturning:
 		m.becomeReturning(i) // to another member
-	case p.state == StateReplica && m.keeps(RuleKeepReturnedEntries) && (p.hasOwnEntries || (p.replica == m.self.Name && !asked)):
+	case p.state == StateReplica && m.ruleEnabled(RuleKeepReturnedEntries) && (p.hasOwnEntries || (p.replica == m.self.Name && !asked)):
 		// The new holder may lack lines that this node has. Either these lines were spent or
 		// restored here, and at most an earlier holder got them. Or this node was the replica, and
 		// the new holder claimed without asking it.
@@ -80,8 +80,8 @@ func (m *Machine) becomeUnsure() {
 	for i := range m.partitions {
 		p := &m.partitions[i]
 		if p.claim != nil {
-			p.claim, m.questionsAllowed = nil, 0 // the replies took all the time that this node had
-			m.noteRoute(i)
+			p.claim, m.requestsAllowed = nil, 0 // the replies took all the time that this node had
+			m.markRouteChanged(i)
 		}
 		p.promise.probe = 0 // the round's time is over
 		if p.holding() {
@@ -92,9 +92,9 @@ func (m *Machine) becomeUnsure() {
 			p.needsRound = false
 			p.nextClaimAt = 0
 			m.needTimers(i)
-			m.noteRoute(i)
+			m.markRouteChanged(i)
 			if p.state == StateFrozen {
-				m.askInRound(i) // the receiver of the handoff may have the partition
+				m.requireRound(i) // the receiver of the handoff may have the partition
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (m *Machine) updateLeasing(i int) {
 
 // leaseReturnDeadline returns the time when everything lent up to now is back.
 func (m *Machine) leaseReturnDeadline() time.Duration {
-	if m.cfg.LeaseTerm == 0 || !m.keeps(RuleAwaitLeases) {
+	if m.cfg.LeaseTerm == 0 || !m.ruleEnabled(RuleAwaitLeases) {
 		return 0
 	}
 	return m.now + m.cfg.LeaseTerm + m.timers.LeaseReturnTime

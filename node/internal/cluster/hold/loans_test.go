@@ -8,8 +8,8 @@ import (
 )
 
 // newLeasingFixture returns a bench whose machine lends hits.
-func newLeasingFixture(t *testing.T) *bench {
-	b := newBench(t)
+func newLeasingFixture(t *testing.T) *fixture {
+	b := newFixture(t)
 	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, LeaseTerm: leaseTerm})
 	b.do(hold.Tick{})
 	b.view()

@@ -30,14 +30,14 @@ type Machine struct {
 	rand       *rand.Rand
 	partitions []partition
 
-	now          time.Duration // time of the present Step; it never goes back
-	started      bool          // the first Step has come
-	lastTick     time.Duration
-	rebalanceAt  time.Duration // next rebalance
-	replicatedAt time.Duration // last BackupDue
-	announceAt   time.Duration // next announceAll to members of the release before
-	stirredAt    time.Duration // when an event came that may have changed more than the time
-	lastNumber   uint64        // numbers rounds, probes, backups and returns, so that a late answer is recognised
+	now            time.Duration // time of the present Step; it never goes back
+	started        bool          // the first Step has come
+	lastTick       time.Duration
+	rebalanceAt    time.Duration // next rebalance
+	replicatedAt   time.Duration // last BackupDue
+	announceAt     time.Duration // next announceAll to members of the release before
+	lastActivityAt time.Duration // when an event came that may have changed more than the time
+	lastNumber     uint64        // numbers rounds, probes, backups and returns, so that a late answer is recognised
 
 	// What the last ViewChanged said. See there.
 	home       func(int) string
@@ -67,21 +67,21 @@ type Machine struct {
 	ableKnown bool
 	gone      map[string]uint64 // by name, the last start that said goodbye or was given up
 
-	rounds           int            // number of partitions with a claim, at least since the last runTimers
-	questionsAllowed int            // to be under way: see questions.go
-	confirming       *claim         // the Confirm that is under way; nil: there is none
-	confirmAt        time.Duration  // no other one before
-	handoffs         int            // number of partitions with a pendingHandoff; at most maxHandoffs
-	bulkTransfers    map[string]int // returns under way, by member; at most maxBulkTransfers each
-	returnsSent      int            // in the present Step; at most maxReturnsAtOnce
-	collecting       []*peer        // members with a Copies that backupDue fills
-	replicateFrom    int            // the partition that the last BackupDue began with
-	replicaNames     [MaxReplicas]string
+	rounds          int            // number of partitions with a claim, at least since the last runTimers
+	requestsAllowed int            // to be under way: see questions.go
+	confirming      *claim         // the Confirm that is under way; nil: there is none
+	confirmAt       time.Duration  // no other one before
+	handoffs        int            // number of partitions with a pendingHandoff; at most maxHandoffs
+	bulkTransfers   map[string]int // returns under way, by member; at most maxBulkTransfers each
+	returnsSent     int            // in the present Step; at most maxReturnsAtOnce
+	collecting      []*peer        // members with a Copies that backupDue fills
+	replicateFrom   int            // the partition that the last BackupDue began with
+	replicaNames    [MaxReplicas]string
 
 	timersNeeded []uint64 // one bit per partition: something in it waits for a time
 
-	effects     []Effect // of the present Step
-	routesNoted []int    // partitions for which the present Step will emit RouteChanged
+	effects       []Effect // of the present Step
+	changedRoutes []int    // partitions for which the present Step will emit RouteChanged
 
 }
 
@@ -96,7 +96,7 @@ func New(cfg Config) *Machine {
 		cfg: cfg, timers: cfg.Timers, rand: cfg.Rand, self: Peer{Name: cfg.Name, StartID: cfg.StartID},
 		partitions: make([]partition, cfg.Partitions), timersNeeded: make([]uint64, words),
 		home: func(int) string { return "" }, successors: func(int) [2]string { return [2]string{} },
-		peers: map[string]*peer{}, gone: map[string]uint64{}, holds: map[uint64]uint64{}, bulkTransfers: map[string]int{}, questionsAllowed: leastQuestions,
+		peers: map[string]*peer{}, gone: map[string]uint64{}, holds: map[uint64]uint64{}, bulkTransfers: map[string]int{}, requestsAllowed: minRequests,
 	}
 }
 
@@ -109,7 +109,7 @@ func New(cfg Config) *Machine {
 func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	m.now = max(m.now, now)
 	m.effects = m.effects[:0]
-	m.routesNoted = m.routesNoted[:0]
+	m.changedRoutes = m.changedRoutes[:0]
 	m.ableKnown = false
 	m.returnsSent = 0
 	if _, view := e.(ViewChanged); m.hasQuit && !view {
@@ -118,7 +118,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	if !m.started {
 		m.started, m.lastTick = true, m.now
 	}
-	if late := m.now - m.lastTick; late > m.timers.MaxTickAge && !m.hasQuit && m.keeps(RuleAskAfterPause) {
+	if late := m.now - m.lastTick; late > m.timers.MaxTickAge && !m.hasQuit && m.ruleEnabled(RuleAskAfterPause) {
 		m.paused(late)
 		m.lastTick = m.now
 		if _, message := e.(*Received); message {
@@ -126,7 +126,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		}
 	}
 	if !isRoutine(e) {
-		m.stirredAt, m.rebalanceAt = m.now, min(m.rebalanceAt, m.now+m.timers.RebalanceEvery)
+		m.lastActivityAt, m.rebalanceAt = m.now, min(m.rebalanceAt, m.now+m.timers.RebalanceEvery)
 	}
 	switch e := e.(type) {
 	case Tick:
@@ -137,14 +137,14 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.runTimers()
 		if m.now >= m.rebalanceAt {
 			m.rebalanceAt = m.now + m.timers.RebalanceEvery
-			if m.AtRest() {
+			if m.IsQuiescent() {
 				m.rebalanceAt = m.now + m.timers.AnnounceEvery
 			}
 			m.rebalance()
 		}
 		everySecond := m.now >= m.announceAt
 		if everySecond {
-			m.announceAt = m.now + m.timers.AnnounceEvery*9/10 + m.upTo(m.timers.AnnounceEvery/5)
+			m.announceAt = m.now + m.timers.AnnounceEvery*9/10 + m.jitter(m.timers.AnnounceEvery/5)
 		}
 		m.announceAll(everySecond)
 	case RunTimers:
@@ -169,7 +169,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.leaving, m.mayQuitAt = true, m.leaseReturnDeadline()
 		for i := range m.partitions {
 			m.updateLeasing(i)
-			m.noteRoute(i)
+			m.markRouteChanged(i)
 		}
 		m.rebalance()
 	case Quit:
@@ -178,8 +178,8 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.forget(e.Name)
 	}
 	m.ableKnown = false
-	for _, i := range m.routesNoted {
-		m.partitions[i].routeNoted = false
+	for _, i := range m.changedRoutes {
+		m.partitions[i].routeChanged = false
 		m.emit(RouteChanged{i})
 	}
 	return m.effects
@@ -197,10 +197,10 @@ func isRoutine(e Event) bool {
 	return false
 }
 
-// AtRest reports whether nothing has happened for a while, and no answer is due. Then it is enough
+// IsQuiescent reports whether nothing has happened for a while, and no answer is due. Then it is enough
 // to look at all partitions once a second.
-func (m *Machine) AtRest() bool {
-	return m.now-m.stirredAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peerNames, func(name string) bool { return m.peers[name].sender.sent != nil })
+func (m *Machine) IsQuiescent() bool {
+	return m.now-m.lastActivityAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peerNames, func(name string) bool { return m.peers[name].sender.sent != nil })
 }
 
 func (m *Machine) emit(e Effect) { m.effects = append(m.effects, e) }
@@ -223,7 +223,7 @@ func (m *Machine) onMessage(e *Received) {
 	}
 	from := Peer{Name: e.From, StartID: e.StartID}
 	if m.mayHold {
-		m.learnHold(e.Message.Partition(), m.installed(e.Message))
+		m.learnHold(e.Message.Partition(), m.installedHold(e.Message))
 	}
 	if !m.mayHold {
 		switch msg := e.Message.(type) {
@@ -275,19 +275,19 @@ func (m *Machine) onMessage(e *Received) {
 	}
 }
 
-// installed returns the hold that a message states as a fact: a member has installed it. The zero
+// installedHold returns the hold that a message states as a fact: a member has installed it. The zero
 // Hold: it states none. So each message is judged by the sender's start (heardFrom) and by its hold
 // here, before its handler sees it. Three kinds are missing:
 //
 //   - A Handoff only offers a hold.
 //   - What a ClaimReply says counts when its round ends.
 //   - A Copies has a hold for each partition (takeCopy), and a CopiesReply too.
-func (m *Machine) installed(msg Message) Hold {
+func (m *Machine) installedHold(msg Message) Hold {
 	switch msg := msg.(type) {
 	case *ClaimRequest:
 		// The target may be only an offer of the claimer. And this node knows best what it holds
 		// itself.
-		if (!msg.InFlight || !m.keeps(RuleInFlightIsNoFact)) && msg.Target.StartID != m.self.StartID {
+		if (!msg.InFlight || !m.ruleEnabled(RuleInFlightIsNoFact)) && msg.Target.StartID != m.self.StartID {
 			return msg.Target
 		}
 	case *ProbeReply:

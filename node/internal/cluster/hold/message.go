@@ -17,11 +17,11 @@ type PartitionID uint16
 // Partition returns the number of the partition.
 func (p PartitionID) Partition() int { return int(p) }
 
-// aboutMany is in the messages that are about no partition or about a list of them. Their Partition
+// noPartition is in the messages that are about no partition or about a list of them. Their Partition
 // is 0.
-type aboutMany struct{}
+type noPartition struct{}
 
-func (aboutMany) Partition() int { return 0 }
+func (noPartition) Partition() int { return 0 }
 
 // Entries are the lines of a partition that travel with a message. The machine does not look into them.
 type Entries any
@@ -40,7 +40,7 @@ type ClaimRequest struct {
 
 // Confirm comes from a member that was paused: has anybody claimed one of these partitions meanwhile?
 type Confirm struct {
-	aboutMany
+	noPartition
 	Round uint64 // the reply repeats it
 	Holds []ConfirmedHold
 }
@@ -53,7 +53,7 @@ type ConfirmedHold struct {
 
 // Confirmed answers a Confirm. Nobody has claimed the other partitions, as far as the member knows.
 type Confirmed struct {
-	aboutMany
+	noPartition
 	Round    uint64
 	Disputed []PartitionID
 }
@@ -133,7 +133,7 @@ type HolderInfo struct {
 }
 
 // HolderQuery asks a member for the HolderInfo of all partitions.
-type HolderQuery struct{ aboutMany }
+type HolderQuery struct{ noPartition }
 
 // A StoreResult says what became of lines that were sent to a member.
 type StoreResult uint8
@@ -142,14 +142,14 @@ const (
 	StoreOK         StoreResult = iota + 1
 	StoreSuperseded             // the member knows a higher hold, or holds the partition itself
 	StoreNoBase                 // the member does not have what these are changes to: send everything
-	StoreNoRoom                 // the member's table is full
+	StoreNoCapacity             // the member's table is full
 	// the member starts or leaves; in a HandoffReply: only the epoch is too low, see Floor
 	StoreNotReady
 )
 
 // ReplicaBatch brings lines of many partitions from their holder to a replica.
 type ReplicaBatch struct {
-	aboutMany
+	noPartition
 	// Number rises with every Copies of a holder, and the answer repeats it. The counts of changes
 	// are not enough: an answer to an earlier message with the same counts does not say whether a
 	// copy was deleted meanwhile.
@@ -164,9 +164,9 @@ type ReplicaBatch struct {
 // A ReplicaUpdate says what the lines of one partition are: everything, or what changed.
 type ReplicaUpdate struct {
 	PartitionID
-	// NoRoom and Ignored are for the member that receives the lines. Node writes NoRoom if it
+	// NoCapacity and Ignored are for the member that receives the lines. Node writes NoRoom if it
 	// cannot store them. The machine writes Ignored if it must not.
-	NoRoom, Ignored bool
+	NoCapacity, Ignored bool
 	// KeepDirty is for node at the holder: another member follows the changes too. So the export of a
 	// whole copy must leave them marked.
 	KeepDirty bool
@@ -183,7 +183,7 @@ func (c *ReplicaUpdate) IsFull() bool { return c.BaseEpoch == 0 }
 
 // ReplicaBatchReply answers a Copies. What it does not refuse is stored.
 type ReplicaBatchReply struct {
-	aboutMany
+	noPartition
 	Number  uint64
 	Refused []RefusedUpdate
 }

@@ -10,8 +10,8 @@ import (
 // A partition is what the machine knows of one partition. What only one state needs is in the
 // struct of that state. It is zero in all others: the become… functions (become.go) see to that.
 type partition struct {
-	state      State
-	routeNoted bool // the partition is in Machine.routesNoted
+	state        State
+	routeChanged bool // the partition is in Machine.routesNoted
 
 	hold Hold // the highest hold known to be installed; it never gets lower
 	// floor is the highest epoch seen in any message. It is never below hold.Epoch. A handoff below
@@ -74,12 +74,12 @@ func (p *partition) hasVersion(base Version) bool {
 	return p.state == StateReplica && p.version.Epoch == base.Epoch && p.version.StartID == base.StartID && p.version.Seq >= base.Seq
 }
 
-// noteRoute has Step emit RouteChanged for the partition.
-func (m *Machine) noteRoute(i int) {
+// markRouteChanged has Step emit RouteChanged for the partition.
+func (m *Machine) markRouteChanged(i int) {
 	m.holdsChanged = true
-	if p := &m.partitions[i]; !p.routeNoted {
-		p.routeNoted = true
-		m.routesNoted = append(m.routesNoted, i)
+	if p := &m.partitions[i]; !p.routeChanged {
+		p.routeChanged = true
+		m.changedRoutes = append(m.changedRoutes, i)
 	}
 }
 
@@ -139,7 +139,7 @@ func (m *Machine) runTimersOf(i int) {
 	case p.unsure && !p.needsRound:
 		m.confirm()
 	case p.unsure && p.claim == nil && m.now >= p.nextClaimAt:
-		m.startRound(i)
+		m.startBackgroundClaim(i)
 	}
 	if p.state == StateReturning {
 		m.sendReturn(i)

@@ -11,13 +11,13 @@ type peer struct {
 	inGossip bool          // gossip lists it as alive
 	heardAt  time.Duration // when its last message came, 0: never
 
-	packetArrivedAt  time.Duration // when its last packet arrived here: see reach.go
-	isBack           bool          // its last packet came after a silence: see PacketArrived
-	silentSince      time.Duration // when the last message before that silence came
-	packetAcceptedAt time.Duration // when it last accepted a packet from this node
-	pace             Pace          // as its last Alive said
-	checksumDiff     uint64        // between what that said of its holds, and what this node knew of them; 0: none
-	queriedAt        time.Duration // when this node last asked it what it holds; 0: never
+	packetArrivedAt    time.Duration // when its last packet arrived here: see reach.go
+	needsAnnouncements bool          // its last packet came after a silence: see PacketArrived
+	silentSince        time.Duration // when the last message before that silence came
+	packetAcceptedAt   time.Duration // when it last accepted a packet from this node
+	pace               Pace          // as its last Alive said
+	checksumDiff       uint64        // between what that said of its holds, and what this node knew of them; 0: none
+	queriedAt          time.Duration // when this node last asked it what it holds; 0: never
 	// replacedAt is when this node last learned that a partition of the member was claimed; 0: never.
 	replacedAt time.Duration
 	// unreachedSince is when a round first found that nobody reaches the member though its packets
@@ -37,17 +37,17 @@ type peer struct {
 	sender batchSender // the copies for a crash that this member has
 }
 
-// heardLatelyTicks is how many ticks a member is still asked in rounds after its last message,
+// heardRecentlyTicks is how many ticks a member is still asked in rounds after its last message,
 // though gossip does not list it. Gossip may learn of a new or returned member seconds later.
-const heardLatelyTicks = 100 // ticks
+const heardRecentlyTicks = 100 // ticks
 
-func (m *Machine) heardLately(member *peer) bool {
+func (m *Machine) heardRecently(member *peer) bool {
 	at := max(member.heardAt, member.packetArrivedAt)
-	return at > 0 && m.now-at < heardLatelyTicks*m.timers.Tick
+	return at > 0 && m.now-at < heardRecentlyTicks*m.timers.Tick
 }
 
-// noteBack notes that a member is new, or back after a long silence.
-func (m *Machine) noteBack(member *peer) {
+// markReturned notes that a member is new, or back after a long silence.
+func (m *Machine) markReturned(member *peer) {
 	member.avoidUntil = 0
 	if i, ok := slices.BinarySearch(m.peerNames, member.Name); !ok && member.StartID > m.gone[member.Name] {
 		m.peerNames = slices.Insert(m.peerNames, i, member.Name)
@@ -106,7 +106,7 @@ func (m *Machine) viewChanged(e ViewChanged) {
 	}
 	m.peerNames = m.peerNames[:0]
 	for name, member := range m.peers {
-		if member.StartID > m.gone[name] && (member.inGossip || m.heardLately(member)) {
+		if member.StartID > m.gone[name] && (member.inGossip || m.heardRecently(member)) {
 			m.peerNames = append(m.peerNames, name)
 		}
 	}
@@ -120,7 +120,7 @@ func (m *Machine) viewChanged(e ViewChanged) {
 	}
 	for i := range m.partitions {
 		m.updateLeasing(i)
-		m.noteRoute(i)
+		m.markRouteChanged(i)
 	}
 	m.rebalance()
 }
@@ -132,7 +132,7 @@ func (m *Machine) heardFrom(name string, start uint64) bool {
 		return false
 	}
 	member := m.peer(name)
-	if start < member.StartID && m.keeps(RuleStartID) {
+	if start < member.StartID && m.ruleEnabled(RuleStartID) {
 		return false
 	}
 	if start <= m.gone[name] {
@@ -142,18 +142,18 @@ func (m *Machine) heardFrom(name string, start uint64) bool {
 		// The member was started again, and gossip does not know yet. What the earlier start held
 		// can be claimed.
 		// until gossip says of which release it is
-		member.Peer = Peer{Name: name, StartID: start, Serving: member.Serving, Old: true}
+		member.Peer = Peer{Name: name, StartID: start, Serving: member.Serving, Unlisted: true}
 		member.fullUntil = 0
 		member.relay = ""
 		member.pace = PaceBusy
 		for i := range m.partitions {
 			if m.partitions[i].hold.Holder == name {
-				m.noteRoute(i)
+				m.markRouteChanged(i)
 			}
 		}
 	}
-	if !m.heardLately(member) {
-		m.noteBack(member)
+	if !m.heardRecently(member) {
+		m.markReturned(member)
 	}
 	member.heardAt = m.now + 1
 	return true
@@ -167,8 +167,8 @@ func (m *Machine) startIDOf(name string) uint64 {
 	return 0
 }
 
-// present reports whether gossip lists the member.
-func (m *Machine) present(name string) bool {
+// isListed reports whether gossip lists the member.
+func (m *Machine) isListed(name string) bool {
 	member := m.peers[name]
 	return name == m.self.Name || (member != nil && member.inGossip && member.StartID > m.gone[name])
 }
@@ -179,10 +179,10 @@ func (m *Machine) canHold(name string) bool {
 	return member != nil && member.inGossip && member.Serving && !member.Leaving && member.StartID > m.gone[name]
 }
 
-// isOver reports whether the holder's process has certainly ended: it said goodbye, or a later
+// hasEnded reports whether the holder's process has certainly ended: it said goodbye, or a later
 // start of it is known.
-func (m *Machine) isOver(h Hold) bool {
-	if !m.keeps(RuleStartID) {
+func (m *Machine) hasEnded(h Hold) bool {
+	if !m.ruleEnabled(RuleStartID) {
 		return m.gone[h.Holder] >= h.StartID && h.Known()
 	}
 	if h.Holder == m.self.Name {
@@ -192,7 +192,7 @@ func (m *Machine) isOver(h Hold) bool {
 }
 
 // isGone reports whether the holder's process has ended, or gossip does not list it.
-func (m *Machine) isGone(h Hold) bool { return m.isOver(h) || !m.present(h.Holder) }
+func (m *Machine) isGone(h Hold) bool { return m.hasEnded(h) || !m.isListed(h.Holder) }
 
 // unreachable gives up everything that waits for an answer from this member.
 func (m *Machine) unreachable(e Unreachable) {

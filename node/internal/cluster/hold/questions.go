@@ -8,39 +8,39 @@ package hold
 // This holds for rounds that can wait. A check that finds no holder begins its round at once.
 
 const (
-	// leastQuestions is how many questions may be under way after replies came in time: one packet
+	// minRequests is how many questions may be under way after replies came in time: one packet
 	// for each member in a large cluster, and most partitions in a small one. Each further reply
 	// allows one more.
-	leastQuestions = 256
-	// maxQuestions is how many may be under way at all. A node that was paused asks about each
+	minRequests = 256
+	// maxRequests is how many may be under way at all. A node that was paused asks about each
 	// partition that it holds. In a cluster of 40, one with all partitions would ask 160,000
 	// questions at once. That takes longer than MaxTickAge, so it would take itself for paused
 	// again, for ever. So many take half a tick.
-	maxQuestions = 12 << 10
+	maxRequests = 12 << 10
 )
 
-// startRound begins a round that can wait, if not too many are under way. It is tried again with
+// startBackgroundClaim begins a round that can wait, if not too many are under way. It is tried again with
 // the next timers, or the next rebalance.
-func (m *Machine) startRound(i int) {
-	if m.rounds > 0 && m.rounds*len(m.peerNames) >= m.questionsAllowed {
+func (m *Machine) startBackgroundClaim(i int) {
+	if m.rounds > 0 && m.rounds*len(m.peerNames) >= m.requestsAllowed {
 		m.rebalanceAt = min(m.rebalanceAt, m.now+m.timers.Tick)
 		return
 	}
 	m.startClaim(i)
 }
 
-// learnPace learns from a round that ends how much this node may ask.
-func (m *Machine) learnPace(c *claim) {
-	if m.now-c.sentAt >= m.timers.RoundTimeout && m.someAreSlow(c) {
-		m.questionsAllowed = 0
+// adjustRoundLimit learns from a round that ends how much this node may ask.
+func (m *Machine) adjustRoundLimit(c *claim) {
+	if m.now-c.sentAt >= m.timers.RoundTimeout && m.hasSlowVoter(c) {
+		m.requestsAllowed = 0
 	} else {
-		m.questionsAllowed = min(max(m.questionsAllowed, leastQuestions)+len(c.voters), maxQuestions)
+		m.requestsAllowed = min(max(m.requestsAllowed, minRequests)+len(c.voters), maxRequests)
 	}
 }
 
-// someAreSlow reports whether a voter of the round is there, and has not replied. The silence of
+// hasSlowVoter reports whether a voter of the round is there, and has not replied. The silence of
 // the claim's target proves nothing.
-func (m *Machine) someAreSlow(c *claim) bool {
+func (m *Machine) hasSlowVoter(c *claim) bool {
 	for k := range c.voters {
 		v := &c.voters[k]
 		if v.reply == nil && !v.silent && v.name != c.target.Holder && m.hears(v.name, m.startIDOf(v.name)) {

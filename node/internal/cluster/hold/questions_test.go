@@ -12,7 +12,7 @@ import (
 // A node that holds everything in a cluster of 100 was paused. The others are of the release
 // before, so there is a round for each partition. It asks about its partitions in portions: if one
 // step took as long as a pause, the node would be paused for ever.
-func TestQuestionsComeInPortions(t *testing.T) {
+func TestClaimRequestsAreLimitedPerStep(t *testing.T) {
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
 	now := time.Hour
 	view := hold.ViewChanged{Home: func(int) string { return "a" }, MayHold: true}
@@ -22,7 +22,7 @@ func TestQuestionsComeInPortions(t *testing.T) {
 		t.Fatalf("alone, it holds %d partitions", held)
 	}
 	for i := range 99 {
-		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Old: true})
+		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Unlisted: true})
 	}
 	m.Step(now, view)
 	asked := 0
@@ -40,7 +40,7 @@ func TestQuestionsComeInPortions(t *testing.T) {
 
 // All members are starved: they say that they are there, and reply to nothing. A node that was
 // paused asks less and less. As soon as they reply, it soon holds all of its partitions again.
-func TestQuestionsBackOff(t *testing.T) {
+func TestClaimRequestsBackOff(t *testing.T) {
 	const others = 23
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
 	now := time.Hour
@@ -48,7 +48,7 @@ func TestQuestionsBackOff(t *testing.T) {
 	m.Step(now, hold.Tick{})
 	m.Step(now, view)
 	for i := range others {
-		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Old: true})
+		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Unlisted: true})
 	}
 	m.Step(now, view)
 	now += time.Second

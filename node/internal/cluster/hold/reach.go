@@ -45,11 +45,11 @@ func (m *Machine) deafHolderStopsAfter() time.Duration {
 // the next tick what it holds since then.
 func (m *Machine) PacketArrived(name string, now time.Duration) {
 	if member := m.peers[name]; member != nil {
-		if !m.heardLately(member) {
-			m.noteBack(member)
+		if !m.heardRecently(member) {
+			m.markReturned(member)
 		}
-		if !member.isBack && now-member.packetArrivedAt >= acceptingFor*m.timers.CheckTimeout+m.slack(member) {
-			member.isBack, member.silentSince = true, member.heardAt
+		if !member.needsAnnouncements && now-member.packetArrivedAt >= acceptingFor*m.timers.CheckTimeout+m.slack(member) {
+			member.needsAnnouncements, member.silentSince = true, member.heardAt
 		}
 		member.packetArrivedAt = max(member.packetArrivedAt, now)
 	}
@@ -104,7 +104,7 @@ func (m *Machine) isDeaf() bool {
 
 // checkDeaf finds out with each tick whether this node has become deaf, or hears again.
 func (m *Machine) checkDeaf() {
-	deaf := m.keeps(RulePresence) && m.isDeaf()
+	deaf := m.ruleEnabled(RulePresence) && m.isDeaf()
 	if deaf == m.deaf {
 		return
 	}
@@ -114,13 +114,13 @@ func (m *Machine) checkDeaf() {
 		m.becomeUnsure()
 	}
 	for i := range m.partitions {
-		m.noteRoute(i)
+		m.markRouteChanged(i)
 	}
 }
 
-// decisiveSilent calls f for each voter whose missing reply may forbid a claim. The last holder's
+// forEachRequiredVoter calls f for each voter whose missing reply may forbid a claim. The last holder's
 // own reply is not needed if it has told a voter that it does not decide.
-func (m *Machine) decisiveSilent(c *claim, f func(member *peer)) {
+func (m *Machine) forEachRequiredVoter(c *claim, f func(member *peer)) {
 	answered, denied := false, false
 	for k := range c.voters {
 		v := &c.voters[k]
@@ -141,14 +141,14 @@ func (m *Machine) decisiveSilent(c *claim, f func(member *peer)) {
 
 // mayWinDespiteSilence reports whether this node may win the round though some voters did not reply.
 func (m *Machine) mayWinDespiteSilence(p *partition, c *claim) bool {
-	if !m.keeps(RulePresence) {
+	if !m.ruleEnabled(RulePresence) {
 		return true
 	}
 	if m.mayBeHeld(p, c) {
 		return false
 	}
 	may := true
-	m.decisiveSilent(c, func(member *peer) {
+	m.forEachRequiredVoter(c, func(member *peer) {
 		switch {
 		case member.packetAcceptedAt > c.sentAt:
 			may = false
@@ -167,16 +167,16 @@ func (m *Machine) mayWinDespiteSilence(p *partition, c *claim) bool {
 // and no serving member has said that it knows none.
 func (m *Machine) mayBeHeld(p *partition, c *claim) bool {
 	return !c.target.Known() && !p.unheld && slices.ContainsFunc(c.voters, func(v voter) bool {
-		return !v.silent && m.present(v.name) && m.peers[v.name].Serving
+		return !v.silent && m.isListed(v.name) && m.peers[v.name].Serving
 	})
 }
 
-// mayStillAnswer reports whether a voter refuses connections, but was heard so lately that it may
+// mayStillReply reports whether a voter refuses connections, but was heard so lately that it may
 // still be there. Then the round lasts its full time, to see whether the voter is heard again.
-func (m *Machine) mayStillAnswer(c *claim) bool {
+func (m *Machine) mayStillReply(c *claim) bool {
 	show := false
-	if m.keeps(RulePresence) && m.now-c.sentAt < m.timers.RoundTimeout {
-		m.decisiveSilent(c, func(member *peer) {
+	if m.ruleEnabled(RulePresence) && m.now-c.sentAt < m.timers.RoundTimeout {
+		m.forEachRequiredVoter(c, func(member *peer) {
 			show = show || (member.packetArrivedAt > 0 && m.now-member.packetArrivedAt < acceptingFor*m.timers.CheckTimeout+m.slack(member))
 		})
 	}
@@ -185,7 +185,7 @@ func (m *Machine) mayStillAnswer(c *claim) bool {
 
 // ReachesMembers reports whether a serving member accepts what this node sends. It is also true if
 // no other member serves.
-func (m *Machine) ReachesMembers() bool { return len(m.able()) == 0 || m.HasRelay() }
+func (m *Machine) ReachesMembers() bool { return len(m.eligible()) == 0 || m.HasRelay() }
 
 // HasRelay reports whether another member can answer checks for this node.
 func (m *Machine) HasRelay() bool { return m.relayFor(0) != "" }
@@ -193,7 +193,7 @@ func (m *Machine) HasRelay() bool { return m.relayFor(0) != "" }
 // relayFor returns a serving member that accepts this node's packets, and so can answer checks for
 // it; "" if there is none.
 func (m *Machine) relayFor(i int) string {
-	return choose(i, m.able(), func(name string) bool { return m.acceptsPackets(m.peers[name]) })
+	return rendezvous(i, m.eligible(), func(name string) bool { return m.acceptsPackets(m.peers[name]) })
 }
 
 // relayThrough has the checks for a member go through another one, because only that one reaches
@@ -210,7 +210,7 @@ func (m *Machine) relayThrough(name, by string) {
 	}
 	for i := range m.partitions {
 		if m.partitions[i].hold.Holder == name {
-			m.noteRoute(i)
+			m.markRouteChanged(i)
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (m *Machine) relayTo(h Hold) string {
 func (m *Machine) endRelays() {
 	for _, name := range m.peerNames {
 		member := m.peers[name]
-		if member.relay != "" && (m.now-member.relaySince >= m.timers.RelayTime || member.packetAcceptedAt > member.relaySince || !m.present(member.relay)) {
+		if member.relay != "" && (m.now-member.relaySince >= m.timers.RelayTime || member.packetAcceptedAt > member.relaySince || !m.isListed(member.relay)) {
 			m.relayThrough(name, "")
 		}
 	}

@@ -20,16 +20,16 @@ func (m *Machine) rebalance() {
 		case p.claim != nil || p.state == StateFrozen:
 		case !p.hold.Known():
 			if m.home(i) == m.self.Name {
-				m.startRound(i)
+				m.startBackgroundClaim(i)
 			}
 		case p.hold.StartID == m.self.StartID:
-			m.startRound(i) // this node does not hold the partition, though others think so
+			m.startBackgroundClaim(i) // this node does not hold the partition, though others think so
 		case m.isGone(p.hold), m.isBeingReplaced(p.hold):
 			// Both may claim, in case one of them sees other members than the rest. If both began
 			// at the same moments, each would take promises that the other one needs, for ever: so
 			// the home mostly waits.
 			if m.successor(i) == m.self.Name || (m.home(i) == m.self.Name && m.rand.IntN(4) == 0) {
-				m.startRound(i)
+				m.startBackgroundClaim(i)
 			}
 		}
 	}
@@ -40,8 +40,8 @@ func (m *Machine) rebalance() {
 // a shorter stall it is likely to be back soon.
 const longSilence = 5
 
-// noteReplaced notes that a hold follows another one.
-func (m *Machine) noteReplaced(old, next Hold) {
+// recordTakeover notes that a hold follows another one.
+func (m *Machine) recordTakeover(old, next Hold) {
 	claimed := next.Epoch%2 == 1 && next.Holder != old.Holder
 	if member := m.peers[old.Holder]; claimed && member != nil && member.StartID == old.StartID {
 		member.replacedAt = m.now
@@ -73,7 +73,7 @@ func (m *Machine) MayQuit() bool {
 	}
 	for i := range m.partitions {
 		if p := &m.partitions[i]; p.holding() || p.state == StateReturning {
-			return len(m.able()) == 0
+			return len(m.eligible()) == 0
 		}
 	}
 	return true

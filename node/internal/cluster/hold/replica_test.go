@@ -17,7 +17,7 @@ func TestChangesGoToTheReplica(t *testing.T) {
 	changes, moves := 0, 0
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		b := newBench(t)
+		b := newFixture(t)
 		b.bringTo("held")
 		b.sent = nil
 		replica, seq := "", uint64(5)
@@ -64,7 +64,7 @@ func TestChangesGoToTheReplica(t *testing.T) {
 // A member that acknowledges too late is avoided, for longer each time. Each new try costs time in
 // which no member has the latest changes.
 func TestLateMemberIsAvoided(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.bringTo("held") // the home is a, so a is the first choice
 	seq := uint64(5)
 	to := func() string {
@@ -110,7 +110,7 @@ func TestLateMemberIsAvoided(t *testing.T) {
 // A member with a full table gets no copies for a crash. But it gets the partitions that it is the
 // home of, at once, and makes room for them.
 func TestFullMemberIsHandedItsPartitions(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.bringTo("held")
 	seq := uint64(5)
 	copyTo := func() (string, *hold.ReplicaBatch) {
@@ -129,7 +129,7 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	if full == "" {
 		t.Fatal("no copy was sent")
 	}
-	b.from(full, &hold.ReplicaBatchReply{Number: k.Number, Refused: []hold.RefusedUpdate{{Hold: heldBy("b", k.List[0].Epoch), Result: hold.StoreNoRoom}}})
+	b.from(full, &hold.ReplicaBatchReply{Number: k.Number, Refused: []hold.RefusedUpdate{{Hold: heldBy("b", k.List[0].Epoch), Result: hold.StoreNoCapacity}}})
 	for range 5 {
 		other, k := copyTo()
 		if other == full {
@@ -152,7 +152,7 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 // A machine without backups makes copies only for handoffs, and deletes those that are no longer
 // needed.
 func TestNoReplicas(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, NoReplicas: true})
 	b.do(hold.Tick{})
 	b.view()
@@ -185,7 +185,7 @@ func TestNoReplicas(t *testing.T) {
 }
 
 // handOverToC makes c the home, and lets it store the copy.
-func (b *bench) handOverToC(due hold.ReplicationDue) {
+func (b *fixture) handOverToC(due hold.ReplicationDue) {
 	b.home = "c"
 	b.view()
 	b.do(due)

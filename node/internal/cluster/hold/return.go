@@ -15,13 +15,13 @@ type pendingReturn struct {
 	wait   time.Duration // between the last two; it doubles each time
 }
 
-// maxBulkTransfers limits the whole copies and returns under way to one member. More would only
+// maxReturnsPerMember limits the whole copies and returns under way to one member. More would only
 // wait in queues, on both sides.
-const maxBulkTransfers = 32
+const maxReturnsPerMember = 32
 
-// maxReturnsAtOnce limits the returns that one Step sends to all members together. Each has all
+// maxReturnsPerStep limits the returns that one Step sends to all members together. Each has all
 // lines of a partition, and node collects them before it does anything else.
-const maxReturnsAtOnce = 32
+const maxReturnsPerStep = 32
 
 // sendReturn sends the lines to the holder, if it is time to send them again.
 func (m *Machine) sendReturn(i int) {
@@ -32,7 +32,7 @@ func (m *Machine) sendReturn(i int) {
 		return
 	}
 	m.stopReturn(p)
-	if m.bulkTransfers[p.hold.Holder] >= maxBulkTransfers*m.window() || m.returnsSent >= maxReturnsAtOnce {
+	if m.bulkTransfers[p.hold.Holder] >= maxReturnsPerMember*m.window() || m.returnsSent >= maxReturnsPerStep {
 		return
 	}
 	m.bulkTransfers[p.hold.Holder]++
@@ -61,7 +61,7 @@ func (m *Machine) onReturn(from Peer, msg *Return, fits bool) {
 	if ok {
 		m.emit(MergeReturn{i, msg})
 		m.requireFullSync(i) // the merged lines do not count as changes
-		p.staleReplicas = withName(p.staleReplicas, from.Name)
+		p.staleReplicas = appendUnique(p.staleReplicas, from.Name)
 	}
 	m.send(from.Name, &ReturnReply{PartitionID(i), msg.Number, ok, p.hold})
 }
@@ -75,7 +75,7 @@ func (m *Machine) onReturnReply(from Peer, reply *ReturnReply) {
 	if !reply.OK {
 		return // the lines are sent again
 	}
-	if !m.keeps(RuleKeepReturnedEntries) {
+	if !m.ruleEnabled(RuleKeepReturnedEntries) {
 		m.becomeNone(i)
 		m.emit(ClearEntries{i})
 		return

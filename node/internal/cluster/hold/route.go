@@ -4,7 +4,7 @@ import "time"
 
 // A Route says where the checks of a partition go.
 type Route struct {
-	Kind Way
+	Kind RouteKind
 	Hold Hold // the highest known hold
 	// To is the member to ask. WayForward: the holder. WayThrough: a member that reaches the
 	// holder. WayFailover: the member that will claim the partition, which may be this node.
@@ -14,20 +14,20 @@ type Route struct {
 	MayLease  bool          // WayHere: this node may lend hits
 }
 
-// A Way is what a node does with a check.
-type Way uint8
+// A RouteKind is what a node does with a check.
+type RouteKind uint8
 
 const (
-	RouteWait     Way = iota // nobody decides now; try again in a moment
-	RouteLocal               // decide here
-	RouteForward             // ask the holder
-	RouteRelay               // ask the holder through another member
-	RouteFailover            // there is no holder; tell the member that will claim the partition
+	RouteWait     RouteKind = iota // nobody decides now; try again in a moment
+	RouteLocal                     // decide here
+	RouteForward                   // ask the holder
+	RouteRelay                     // ask the holder through another member
+	RouteFailover                  // there is no holder; tell the member that will claim the partition
 )
 
 var routeKindNames = [...]string{"wait", "here", "forward", "through", "failover"}
 
-func (w Way) String() string { return routeKindNames[w] }
+func (w RouteKind) String() string { return routeKindNames[w] }
 
 // Route returns the route of a partition's checks. It changes only when a Step returns RouteChanged.
 func (m *Machine) Route(i int) Route {
@@ -39,7 +39,7 @@ func (m *Machine) Route(i int) Route {
 		if to := m.relayFor(i); to != "" && !m.hasQuit {
 			r.Kind, r.To = RouteRelay, to
 		}
-	case p.state == StateHeld && !p.unsure, p.state == StateFrozen && !p.unsure && !m.keeps(RuleFreeze):
+	case p.state == StateHeld && !p.unsure, p.state == StateFrozen && !p.unsure && !m.ruleEnabled(RuleFreeze):
 		r.Kind = RouteLocal
 		r.ClaimedAt = p.claimedAt
 		r.MayLease = p.mayLease && m.cfg.LeaseTerm > 0
@@ -53,7 +53,7 @@ func (m *Machine) Route(i int) Route {
 		}
 	// others think that this node holds the partition; rebalance begins a round
 	case p.hold.StartID == m.self.StartID:
-	case m.isOver(p.hold):
+	case m.hasEnded(p.hold):
 		r.Kind, r.To = RouteFailover, m.successor(i)
 	case m.relayTo(p.hold) != "":
 		r.Kind, r.To = RouteRelay, m.relayTo(p.hold)

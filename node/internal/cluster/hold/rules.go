@@ -35,5 +35,5 @@ const (
 	RuleReachIsNoPromise // a voter that reaches the holder promises nothing in that round
 )
 
-// keeps reports whether the machine keeps a rule.
-func (m *Machine) keeps(r Rules) bool { return m.cfg.Disabled&r == 0 }
+// ruleEnabled reports whether the machine keeps a rule.
+func (m *Machine) ruleEnabled(r Rules) bool { return m.cfg.Disabled&r == 0 }

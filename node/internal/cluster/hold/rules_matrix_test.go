@@ -17,7 +17,7 @@ var (
 
 // mustBreak reports whether the seeds of this run include those that show a rule in a class.
 func mustBreak(rule, class string) bool {
-	for _, x := range shown {
+	for _, x := range ruleWitnesses {
 		if x.rule == rule && x.class == class {
 			return *worldFirst == 0 && uint64(*rulesSeeds) >= x.seeds
 		}
@@ -41,7 +41,7 @@ func TestRulesMatrix(t *testing.T) {
 			first := ""
 			kinds := map[string]int{}
 			for seed := *worldFirst; seed < *worldFirst+uint64(*rulesSeeds); seed++ {
-				wrong := judge(c, plan(c, seed, r.rule))
+				wrong := verify(c, plan(c, seed, r.rule))
 				if len(wrong) == 0 {
 					continue
 				}

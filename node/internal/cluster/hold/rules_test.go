@@ -41,9 +41,9 @@ var ruleNames = []struct {
 	{"reach is no promise", hold.RuleReachIsNoPromise},
 }
 
-// shown lists the rules whose absence a class of fault schedules reveals: the class, and how many
+// ruleWitnesses lists the rules whose absence a class of fault schedules reveals: the class, and how many
 // of its seeds are enough.
-var shown = []struct {
+var ruleWitnesses = []struct {
 	rule, class string
 	seeds       uint64
 }{
@@ -64,12 +64,12 @@ var shown = []struct {
 // or in a scenario of TestScenarios.
 func TestRules(t *testing.T) {
 	seen := map[string]bool{}
-	for _, x := range shown {
+	for _, x := range ruleWitnesses {
 		seen[x.rule] = true
 		c := classes[slices.IndexFunc(classes, func(c class) bool { return c.name == x.class })]
 		t.Run(x.rule, func(t *testing.T) {
 			for seed := range x.seeds {
-				if wrong := judge(c, plan(c, seed, ruleNamed(t, x.rule))); len(wrong) > 0 {
+				if wrong := verify(c, plan(c, seed, ruleNamed(t, x.rule))); len(wrong) > 0 {
 					t.Logf("%s, seed %d: %s", x.class, seed, wrong[0])
 					return
 				}

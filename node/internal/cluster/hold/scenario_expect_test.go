@@ -81,7 +81,7 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 			}
 		}
 	case "why":
-		reasons := []hold.Reason{hold.ReasonBegan, hold.ReasonHandedOver, hold.ReasonClaimedWithReplica, hold.ReasonClaimedWithoutReplica, hold.ReasonResumed}
+		reasons := []hold.Reason{hold.ReasonInitial, hold.ReasonHandedOver, hold.ReasonClaimedWithReplica, hold.ReasonClaimedWithoutReplica, hold.ReasonResumed}
 		i := slices.IndexFunc(reasons, func(y hold.Reason) bool { return y.String() == words[1] })
 		if i < 0 {
 			break

@@ -71,7 +71,7 @@ type scenario struct {
 	rtt         time.Duration // between all members; 0: a message takes 1 ms
 	shows       []string      // rules that the scenario fails without
 	off         hold.Rules    // rules that it is always played without
-	old         bool          // the members are of the release before
+	unlisted    bool          // the members are of the release before
 	steps       []scenarioStep
 }
 
@@ -96,11 +96,11 @@ func (p *play) failf(format string, args ...any) {
 func (s *scenario) play(off hold.Rules) []string {
 	w := newWorld(1, "scenario", off|s.off, s.base, s.later, 1)
 	w.scripted = true
-	w.old = s.old
+	w.unlisted = s.unlisted
 	w.limit = [2]int{s.limit, s.limit}
 	w.replicas = s.replicas
-	w.net.least = ms
-	w.net.most = ms
+	w.net.minDelay = ms
+	w.net.maxDelay = ms
 	w.net.slow = map[link]time.Duration{}
 	w.net.dropped = map[link]map[string]bool{}
 	w.setDistance(distance{rtt: s.rtt})
@@ -142,7 +142,7 @@ func readScenario(t *testing.T, text string) *scenario {
 		case "ring":
 			s.ring = words[1:]
 		case "old":
-			s.old = true
+			s.unlisted = true
 		case "limit":
 			s.limit = number(t, i, words[1])
 		case "replicas":
@@ -253,7 +253,7 @@ func scenarioCommand(t *testing.T, line int, words []string) func(p *play) {
 		n, at := num(1), arg(3)
 		return func(p *play) {
 			for range n {
-				p.ask(p.nodes[at], 0, 0, func(verdict) {})
+				p.sendCheck(p.nodes[at], 0, 0, func(verdict) {})
 			}
 		}
 	case "every":
@@ -297,7 +297,7 @@ func (p *play) callers(every time.Duration, at []string) {
 	}
 	for _, name := range at {
 		if n := p.nodes[name]; n != nil && n.alive && !n.gone {
-			p.ask(n, 0, 0, func(verdict) {})
+			p.sendCheck(n, 0, 0, func(verdict) {})
 		}
 	}
 	p.after(every, func() { p.callers(every, at) })

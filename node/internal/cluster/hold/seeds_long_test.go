@@ -2,6 +2,6 @@
 
 package hold_test
 
-// ordinarySeeds is how many seeds of each class TestWorld runs.
+// defaultSeeds is how many seeds of each class TestWorld runs.
 // All classes together take about two minutes.
-const ordinarySeeds = 300
+const defaultSeeds = 300

@@ -11,9 +11,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A bench has one machine, that of member b. The test plays the members a and c. There is one
+// A fixture has one machine, that of member b. The test plays the members a and c. There is one
 // partition, 0.
-type bench struct {
+type fixture struct {
 	t       *testing.T
 	m       *hold.Machine
 	now     time.Duration
@@ -23,8 +23,8 @@ type bench struct {
 	sent    []hold.Send
 }
 
-func newBench(t *testing.T) *bench {
-	b := &bench{t: t, now: time.Hour, home: "a", gone: map[string]uint64{}, members: []hold.Peer{{Name: "a", StartID: 1, Serving: true}, {Name: "c", StartID: 3, Serving: true}}}
+func newFixture(t *testing.T) *fixture {
+	b := &fixture{t: t, now: time.Hour, home: "a", gone: map[string]uint64{}, members: []hold.Peer{{Name: "a", StartID: 1, Serving: true}, {Name: "c", StartID: 3, Serving: true}}}
 	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch})
 	b.do(hold.Tick{})
 	b.view()
@@ -32,7 +32,7 @@ func newBench(t *testing.T) *bench {
 }
 
 // do steps the machine with an event, and returns a short description of each effect.
-func (b *bench) do(e hold.Event) []string {
+func (b *fixture) do(e hold.Event) []string {
 	var out []string
 	for _, x := range b.m.Step(b.now, e) {
 		if s, ok := x.(*hold.Send); ok {
@@ -51,7 +51,7 @@ func (b *bench) do(e hold.Event) []string {
 	return out
 }
 
-func (b *bench) view() []string {
+func (b *fixture) view() []string {
 	return b.do(hold.ViewChanged{
 		Home:       func(int) string { return b.home },
 		Successors: func(int) [2]string { return [2]string{"b"} },
@@ -60,14 +60,14 @@ func (b *bench) view() []string {
 }
 
 // from steps the machine with a message from a member.
-func (b *bench) from(name string, m hold.Message) []string {
+func (b *fixture) from(name string, m hold.Message) []string {
 	return b.do(&hold.Received{From: name, StartID: startOf(name), Message: m, EntriesFit: true})
 }
 
 func startOf(name string) uint64 { return uint64(name[0]-'a') + 1 }
 
 // wait lets time pass, with a tick every 20 ms.
-func (b *bench) wait(d time.Duration) []string {
+func (b *fixture) wait(d time.Duration) []string {
 	var out []string
 	for end := b.now + d; b.now < end; {
 		b.now += min(20*ms, end-b.now)
@@ -81,7 +81,7 @@ func heldBy(name string, epoch uint64) hold.Hold {
 }
 
 // lastSent returns the last message of this type that the machine sent to a member.
-func lastSent[M hold.Message](b *bench, to string) M {
+func lastSent[M hold.Message](b *fixture, to string) M {
 	b.t.Helper()
 	for _, s := range slices.Backward(b.sent) {
 		if m, ok := s.Message.(M); ok && s.To == to {
@@ -95,7 +95,7 @@ func lastSent[M hold.Message](b *bench, to string) M {
 
 // bringTo brings the machine into a state. What it holds, it holds under epoch 1. In the other
 // states, a is the holder under epoch 1.
-func (b *bench) bringTo(state string) {
+func (b *fixture) bringTo(state string) {
 	b.t.Helper()
 	switch state {
 	case "none":
@@ -224,21 +224,21 @@ func describeMessage(m hold.Message) string {
 	return fmt.Sprintf("%T", m)
 }
 
-var storeResults = map[hold.StoreResult]string{hold.StoreOK: "stored", hold.StoreSuperseded: "superseded", hold.StoreNoBase: "not base", hold.StoreNoRoom: "no room", hold.StoreNotReady: "not ready"}
+var storeResults = map[hold.StoreResult]string{hold.StoreOK: "stored", hold.StoreSuperseded: "superseded", hold.StoreNoBase: "not base", hold.StoreNoCapacity: "no room", hold.StoreNotReady: "not ready"}
 
 // A row says what the machine does when an event happens in a state, and what its state is then.
 type row struct {
 	event string
 	state string
-	do    func(b *bench) []string
+	do    func(b *fixture) []string
 	want  string // the effects, separated by "; "
 	then  string // the new state, and the route of checks
 }
 
 func TestTable(t *testing.T) {
-	for _, r := range slices.Concat(hearsay, copies, handoffs, rounds) {
+	for _, r := range slices.Concat(holdRows, copies, handoffs, rounds) {
 		t.Run(r.event+"/"+r.state, func(t *testing.T) {
-			b := newBench(t)
+			b := newFixture(t)
 			b.bringTo(r.state)
 			got := strings.Join(r.do(b), "; ")
 			_, s := b.m.Hold(0)

@@ -42,7 +42,7 @@ func (m *Machine) winRound(i int) {
 		m.retryClaim(i, m.timers.Tick)
 		return
 	}
-	if best != nil && !p.holding() && best.reply.Version.Compare(p.version) > 0 && m.keeps(RuleNewestReplicaClaims) {
+	if best != nil && !p.holding() && best.reply.Version.Compare(p.version) > 0 && m.ruleEnabled(RuleNewestReplicaClaims) {
 		if p.version != (Version{}) {
 			replicas = append(replicas, m.self.Name)
 		}
@@ -73,11 +73,11 @@ const (
 // member if nobody knows a holder. The second replica is not announced, so it may be any member
 // too.
 func (m *Machine) awaitReplica(p *partition, c *claim) bool {
-	if !m.keeps(RuleAnnounceReplica) {
+	if !m.ruleEnabled(RuleAnnounceReplica) {
 		return false
 	}
 	begins := !c.target.Known()
-	seeksSecond := m.cfg.Replicas > 1 && m.keeps(RuleAwaitSecondReplica) && !foundCurrentReplica(p, c)
+	seeksSecond := m.cfg.Replicas > 1 && m.ruleEnabled(RuleAwaitSecondReplica) && !foundCurrentReplica(p, c)
 	rounds := 0
 	for _, v := range c.voters {
 		if v.reply != nil || v.silent || v.name == c.target.Holder {
@@ -125,7 +125,7 @@ func (m *Machine) onNominate(from Peer, msg *Nominate) {
 	if q.claimer.StartID != from.StartID || q.epoch != msg.PromisedEpoch || msg.Target.less(p.hold) || msg.Epoch < p.floor {
 		return
 	}
-	onWay := max(msg.RoundTrip-(q.answeredAt-q.madeAt), 0)
+	onWay := max(msg.RoundTrip-(q.repliedAt-q.madeAt), 0)
 	if m.now-q.madeAt+onWay > m.timers.MaxClaimAge || (p.state != StateReplica && p.state != StateReturning) || p.claim != nil {
 		return
 	}
@@ -152,7 +152,7 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 			rep.acked.Seq = 0
 		}
 		for _, o := range replicas {
-			x.staleReplicas = withName(x.staleReplicas, o)
+			x.staleReplicas = appendUnique(x.staleReplicas, o)
 		}
 		m.becomeHolder(i, h, x, StartHolding{ResumeGeneration: true, Reason: ReasonResumed})
 	} else {
@@ -160,12 +160,12 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 		switch {
 		// nor does any voter know of a holder, or the round would not be won
 		case p.state == StateNone && !p.hold.Known():
-			reason = ReasonBegan
+			reason = ReasonInitial
 		case p.state == StateNone:
 			reason = ReasonClaimedWithoutReplica
 		}
 		x := holder{generation: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleReplicas: replicas}
-		if reason != ReasonBegan || m.alone {
+		if reason != ReasonInitial || m.alone {
 			x.claimedAt = max(m.now, 1)
 		}
 		if p.handoff != nil {
@@ -186,7 +186,7 @@ func (m *Machine) claimedAgo(p *partition) time.Duration {
 	return max(m.now-p.claimedAt, 1)
 }
 
-func withName(list []string, name string) []string {
+func appendUnique(list []string, name string) []string {
 	if slices.Contains(list, name) {
 		return list
 	}

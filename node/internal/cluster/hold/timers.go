@@ -56,14 +56,14 @@ func Patience(factor float64) Timers {
 // roundTrip is what the network and the scheduler may take of an inequality at Patience(1).
 const roundTrip = 15 * time.Millisecond
 
-// networkShare returns roundTrip, scaled like the timers.
-func (t Timers) networkShare() time.Duration {
+// networkAllowance returns roundTrip, scaled like the timers.
+func (t Timers) networkAllowance() time.Duration {
 	return time.Duration(float64(roundTrip) * float64(t.RoundTimeout) / float64(130*time.Millisecond))
 }
 
 // Check returns an error that names the first broken inequality of the configured timers.
 func (t Timers) Check() error {
-	rt := t.networkShare()
+	rt := t.networkAllowance()
 	for _, c := range []struct {
 		less, more time.Duration
 		what       string

@@ -13,10 +13,10 @@ type promise struct {
 	epoch       uint64        // that the claimer wants
 	floorBefore uint64        // this node's floor before the request, for the reply
 	// number of the Probe that must end before the request is answered; 0: it was answered
-	probe      uint64
-	madeAt     time.Duration // when the request came
-	answeredAt time.Duration // later than madeAt if this node probed the target first
-	until      time.Duration
+	probe     uint64
+	madeAt    time.Duration // when the request came
+	repliedAt time.Duration // later than madeAt if this node probed the target first
+	until     time.Duration
 }
 
 // A released names a round whose Release has overtaken its ClaimRequest. A promise to it would make
@@ -49,7 +49,7 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 	if c := p.claim; c != nil {
 		if c.target.StartID == from.StartID {
 			m.endClaim(i) // the target of this node's round is alive: it asks itself
-		} else if m.keeps(RulePromise) {
+		} else if m.ruleEnabled(RulePromise) {
 			if m.self.Name < from.Name {
 				reply(VerdictBusy, m.self.Name)
 				return
@@ -57,7 +57,7 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 			m.retryClaim(i, m.timers.ClaimRetry)
 		}
 	}
-	if p.promise.until > m.now && p.promise.claimer.StartID != from.StartID && m.keeps(RulePromise) {
+	if p.promise.until > m.now && p.promise.claimer.StartID != from.StartID && m.ruleEnabled(RulePromise) {
 		reply(VerdictBusy, p.promise.claimer.Name)
 		return
 	}
@@ -67,9 +67,9 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 	}
 
 	// Promise the partition to the claimer. But first find out whether this node reaches the target.
-	p.promise = promise{claimer: from, request: req, epoch: req.Epoch, floorBefore: floor, madeAt: m.now, answeredAt: m.now, until: m.now + m.timers.PromiseTime}
+	p.promise = promise{claimer: from, request: req, epoch: req.Epoch, floorBefore: floor, madeAt: m.now, repliedAt: m.now, until: m.now + m.timers.PromiseTime}
 	p.floor = max(p.floor, req.Epoch)
-	if !target.Known() || ownHold || target.Holder == from.Name || target.Holder == m.self.Name || m.isOver(target) || !m.keeps(RuleProbeTarget) {
+	if !target.Known() || ownHold || target.Holder == from.Name || target.Holder == m.self.Name || m.hasEnded(target) || !m.ruleEnabled(RuleProbeTarget) {
 		reply(VerdictPromise, "")
 		return
 	}
@@ -107,12 +107,12 @@ func (m *Machine) reportNewerReplica(i int) {
 func (m *Machine) endProbe(i int, v Verdict, denied string) {
 	p := &m.partitions[i]
 	q := &p.promise
-	q.probe, q.answeredAt = 0, m.now
+	q.probe, q.repliedAt = 0, m.now
 	if (v == VerdictPromise || v == VerdictReach) && q.request.Target.less(p.hold) {
 		v, denied = VerdictKnows, ""
 	}
 	m.replyToClaim(i, q.claimer, q.request, v, q.floorBefore, denied)
-	if v != VerdictPromise && m.keeps(RuleReachIsNoPromise) {
+	if v != VerdictPromise && m.ruleEnabled(RuleReachIsNoPromise) {
 		// Otherwise tellNewerCopy would send a promise, and the claimer would win with it if this
 		// reply is lost.
 		p.promise = promise{}

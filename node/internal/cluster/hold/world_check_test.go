@@ -64,12 +64,12 @@ const (
 )
 
 const (
-	deadline  = time.Second
-	mostMoves = 3
+	deadline = time.Second
+	maxMoves = 3
 )
 
-// ask sends a check to a node, as a caller would.
-func (w *world) ask(n *node, partition, key int, done func(verdict)) {
+// sendCheck sends a check to a node, as a caller would.
+func (w *world) sendCheck(n *node, partition, key int, done func(verdict)) {
 	w.checks++
 	c := &check{id: uint64(w.checks), node: n, partition: partition, key: key, askedAt: w.now, deadline: w.now + w.longerWait(deadline), done: done}
 	n.do("", func() { n.try(c) })
@@ -82,7 +82,7 @@ func (w *world) traffic() {
 	}
 	if al := w.callable(); len(al) > 0 {
 		n := al[w.rng.IntN(len(al))]
-		w.ask(n, w.rng.IntN(w.parts), w.rng.IntN(4)/3, func(verdict) {})
+		w.sendCheck(n, w.rng.IntN(w.parts), w.rng.IntN(4)/3, func(verdict) {})
 	}
 	near := false
 	for _, t := range w.faults[max(0, len(w.faults)-6):] {
@@ -135,8 +135,8 @@ func (n *node) answer(c *check, v verdict) {
 	done(v)
 }
 
-// young reports whether the last tick is recent enough to decide.
-func (n *node) young() bool { return n.w.now-n.lastTick <= n.w.timers.MaxTickAge }
+// tickIsFresh reports whether the last tick is recent enough to decide.
+func (n *node) tickIsFresh() bool { return n.w.now-n.lastTick <= n.w.timers.MaxTickAge }
 
 // try sends a check where its route leads.
 func (n *node) try(c *check) {
@@ -148,7 +148,7 @@ func (n *node) try(c *check) {
 		return
 	}
 	r := n.machine.Route(c.partition)
-	holderIsBack := r.Kind == hold.RouteForward && n.answeredAt[process{r.To, n.pipes[r.To]}] > c.silentAt
+	holderIsBack := r.Kind == hold.RouteForward && n.repliedAt[process{r.To, n.pipes[r.To]}] > c.silentAt
 	if r.Hold.Epoch > c.silent || holderIsBack {
 		c.silent = 0
 		c.failoverAt = 0
@@ -157,7 +157,7 @@ func (n *node) try(c *check) {
 	c.epoch = max(c.epoch, r.Hold.Epoch)
 	switch {
 	case r.Kind == hold.RouteLocal:
-		if n.young() {
+		if n.tickIsFresh() {
 			n.answer(c, n.take(c.id, c.partition, c.key))
 		} else {
 			n.later(c)
@@ -223,8 +223,8 @@ func (n *node) checkFailed(partition int, epoch uint64) (asked bool) {
 // put sends a check to another node, and handles the answer.
 func (n *node) put(c *check, to string, a *ask) {
 	w := n.w
-	w.lastAsk++
-	a.id, a.check, a.partition, a.key, a.epoch = w.lastAsk, c.id, c.partition, c.key, c.epoch
+	w.lastRequestID++
+	a.id, a.check, a.partition, a.key, a.epoch = w.lastRequestID, c.id, c.partition, c.key, c.epoch
 	n.send(to, a, func(r *reply) {
 		switch {
 		case c.done == nil:
@@ -253,7 +253,7 @@ func (n *node) moved(c *check, a *ask, r *reply) {
 		return
 	}
 	c.moves++
-	if c.moves <= mostMoves && r.epoch >= a.epoch && r.holder != n.name && r.epoch != c.silent {
+	if c.moves <= maxMoves && r.epoch >= a.epoch && r.holder != n.name && r.epoch != c.silent {
 		c.hint, c.epoch = r.holder, max(c.epoch, r.epoch)
 		n.try(c)
 		return

@@ -149,12 +149,12 @@ var classes = []class{
 		})
 	}},
 	{"full", true, true, 600 * ms, func(w *world, at time.Duration) {
-		w.noRoom = pick(w, .1, .5, .9)
+		w.fullRate = pick(w, .1, .5, .9)
 		w.joins(at)
 		if w.chance(.5) {
 			w.later(at+w.between(0, 600*ms), func() { w.leave(w.mostlyHolder()) })
 		}
-		w.later(at+w.between(500*ms, 6*time.Second), func() { w.noRoom = 0 })
+		w.later(at+w.between(500*ms, 6*time.Second), func() { w.fullRate = 0 })
 	}},
 	{"reboot", true, false, 0, func(w *world, at time.Duration) {
 		w.later(at, w.reboot)
@@ -172,7 +172,7 @@ func (w *world) whileIdle(at time.Duration) {
 	name := pick(w, "crash", "crash_rst", "restart", "pause1", "suspend", "link", "oneway", "closed", "split", "join_kill")
 	w.idleFor = pick(w, 100*ms, 700*ms, 2*time.Second, time.Hour)
 	classes[slices.IndexFunc(classes, func(c class) bool { return c.name == name })].plan(w, at)
-	w.refuses, w.old = false, false
+	w.refuses, w.unlisted = false, false
 }
 
 func (w *world) mix(at time.Duration) {

@@ -34,17 +34,17 @@ func (w *world) setDistance(d distance) {
 	}
 	w.distance = d
 	w.timers = hold.Patience(cmp.Or(d.patience, 1))
-	w.net.least, w.net.most = d.rtt/2, d.rtt/2+d.rtt/20
+	w.net.minDelay, w.net.maxDelay = d.rtt/2, d.rtt/2+d.rtt/20
 }
 
-// sendMail is send for a machine's message. A pipe has one packet of mail in flight, so the message
+// sendControl is send for a machine's message. A pipe has one packet of mail in flight, so the message
 // first waits for up to a round trip.
-func (t *network) sendMail(from *node, to string, start uint64, deliver func(d *node), gone func()) {
+func (t *network) sendControl(from *node, to string, start uint64, deliver func(d *node), gone func()) {
 	if t.w.distance.rtt == 0 {
 		t.send(from, to, start, deliver, gone)
 		return
 	}
-	from.after(t.w.between(0, 2*t.most), func() { t.send(from, to, start, deliver, gone) })
+	from.after(t.w.between(0, 2*t.maxDelay), func() { t.send(from, to, start, deliver, gone) })
 }
 
 // scaled multiplies a time by the patience.

@@ -87,7 +87,7 @@ func (w *world) crashWithReplica() {
 			}
 		}
 		if lost > recent {
-			w.wrongf("two crashes at once forget %d hits, and %d were spent since the last copies", lost, recent)
+			w.violationf("two crashes at once forget %d hits, and %d were spent since the last copies", lost, recent)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func (n *node) die() {
 	if w.refuses { // the others notice that its connections close
 		for _, d := range w.alive() {
 			if w.net.up(n.name, d.name) {
-				w.after(w.net.least, func() { d.do("", func() { d.machine.ConnectionsClosed(n.name, n.start) }) })
+				w.after(w.net.minDelay, func() { d.do("", func() { d.machine.ConnectionsClosed(n.name, n.start) }) })
 			}
 		}
 	}

@@ -117,7 +117,7 @@ func (n *node) join() {
 	}
 	for _, name := range w.names {
 		if y := w.nodes[name]; name != n.name && y != nil && y.alive && !y.leaving && w.net.up(n.name, name) && w.net.up(name, n.name) {
-			w.after(w.between(w.net.least, w.net.most), func() { y.do("", func() { y.greet(n) }) })
+			w.after(w.between(w.net.minDelay, w.net.maxDelay), func() { y.do("", func() { y.greet(n) }) })
 		}
 	}
 	// If all nodes are starting, they begin when they agree, or the one with the lowest name begins.
@@ -142,7 +142,7 @@ func (y *node) greet(n *node) {
 	delete(y.goodbyes, n.name)
 	y.meet(n.name, n.start)
 	y.viewChanged()
-	n.w.after(n.w.between(n.w.net.least, n.w.net.most), func() {
+	n.w.after(n.w.between(n.w.net.minDelay, n.w.net.maxDelay), func() {
 		n.do("", func() {
 			for _, name := range n.w.names {
 				s := y.view[name]
@@ -215,10 +215,10 @@ func (w *world) leave(name string) {
 	})
 }
 
-const leaveMost = 4 * time.Second
+const leaveTimeout = 4 * time.Second
 
 func (n *node) left() {
-	if !n.machine.MayQuit() && n.w.now-n.leaveAt < leaveMost {
+	if !n.machine.MayQuit() && n.w.now-n.leaveAt < leaveTimeout {
 		n.after(30*ms, n.left)
 		return
 	}

@@ -11,27 +11,27 @@ import (
 
 // A network delivers every message by itself, after a time of its own.
 type network struct {
-	w           *world
-	cut         map[link]bool
-	closed      map[string]bool // nodes that accept no connections
-	least, most time.Duration   // delay of a message
-	spike       float64         // share of the messages that take up to late longer
-	late        time.Duration
-	dup, loss   float64 // share of the messages that arrive twice, or never
-	keep        float64 // share of the messages on a cut link that arrive after it is whole again
-	kept        []func()
-	slow        map[link]time.Duration
-	dropped     map[link]map[string]bool // message types that get lost
+	w                  *world
+	cut                map[link]bool
+	closed             map[string]bool // nodes that accept no connections
+	minDelay, maxDelay time.Duration   // delay of a message
+	spike              float64         // share of the messages that take up to late longer
+	late               time.Duration
+	dup, loss          float64 // share of the messages that arrive twice, or never
+	keep               float64 // share of the messages on a cut link that arrive after it is whole again
+	kept               []func()
+	slow               map[link]time.Duration
+	dropped            map[link]map[string]bool // message types that get lost
 }
 
 type link struct{ from, to string }
 
 func (t *network) up(from, to string) bool { return !t.cut[link{from, to}] }
 
-// knock reports whether a member accepts connections. If it refuses, the sender is told.
-func (t *network) knock(from *node, to string, gone func()) bool {
+// acceptsConnection reports whether a member accepts connections. If it refuses, the sender is told.
+func (t *network) acceptsConnection(from *node, to string, gone func()) bool {
 	if t.closed[to] && t.w.refuses {
-		t.w.after(t.w.between(2*t.least, 2*t.most), func() { from.do("", gone) })
+		t.w.after(t.w.between(2*t.minDelay, 2*t.maxDelay), func() { from.do("", gone) })
 	}
 	return !t.closed[to]
 }
@@ -46,21 +46,21 @@ func (t *network) send(from *node, to string, start uint64, deliver func(d *node
 	d := w.nodes[to]
 	if !t.up(from.name, to) {
 		if w.chance(t.keep) {
-			t.kept = append(t.kept, func() { t.travel(from, d, start, deliver, gone) })
+			t.kept = append(t.kept, func() { t.transmit(from, d, start, deliver, gone) })
 		}
 		return
 	}
 	if w.chance(t.loss) {
 		return
 	}
-	t.travel(from, d, start, deliver, gone)
+	t.transmit(from, d, start, deliver, gone)
 }
 
-func (t *network) travel(from, d *node, start uint64, deliver func(d *node), gone func()) {
+func (t *network) transmit(from, d *node, start uint64, deliver func(d *node), gone func()) {
 	w := t.w
 	if d == nil || !d.alive || d.start != start {
 		if back := d != nil && d.alive; ((back && w.restartsNoticed) || (!back && w.refuses)) && d != nil && t.up(d.name, from.name) {
-			w.after(w.between(2*t.least, 2*t.most), func() { from.do("", gone) })
+			w.after(w.between(2*t.minDelay, 2*t.maxDelay), func() { from.do("", gone) })
 		}
 		return
 	}
@@ -70,7 +70,7 @@ func (t *network) travel(from, d *node, start uint64, deliver func(d *node), gon
 		copies = 2
 	}
 	for range copies {
-		delay := w.between(t.least, t.most) + t.slow[link{from.name, d.name}]
+		delay := w.between(t.minDelay, t.maxDelay) + t.slow[link{from.name, d.name}]
 		if w.chance(t.spike) {
 			delay += w.between(0, t.late)
 		}
@@ -137,7 +137,7 @@ func (n *node) couldKnowBetter(partition int) bool {
 	h, _ := n.machine.Hold(partition)
 	for name := range n.w.reach(n.name) {
 		o := n.w.nodes[name]
-		if newer, _ := o.machine.Hold(partition); newer.Compare(h) > 0 && (o.wokeAt == 0 || n.w.now-o.wokeAt > n.w.net.most) {
+		if newer, _ := o.machine.Hold(partition); newer.Compare(h) > 0 && (o.wokeAt == 0 || n.w.now-o.wokeAt > n.w.net.maxDelay) {
 			return true
 		}
 	}
@@ -155,10 +155,10 @@ func (n *node) post(to string, m hold.Message) {
 	}
 	start := n.pipes[to]
 	refused := func() { n.step(hold.Unreachable{Name: to, StartID: start}) }
-	if !w.net.knock(n, to, refused) {
+	if !w.net.acceptsConnection(n, to, refused) {
 		return
 	}
-	w.net.sendMail(n, to, start, func(d *node) {
+	w.net.sendControl(n, to, start, func(d *node) {
 		d.meetStart(n.name, n.start)
 		// When the sender learns that the message was accepted, it knows that the member is there.
 		w.net.send(d, n.name, n.start, func(*node) {
@@ -170,7 +170,7 @@ func (n *node) post(to string, m hold.Message) {
 		if c, ok := m.(*hold.ReplicaBatch); ok {
 			m = w.received(c)
 		}
-		d.step(&hold.Received{From: n.name, StartID: n.start, Message: m, EntriesFit: !w.chance(w.noRoom)})
+		d.step(&hold.Received{From: n.name, StartID: n.start, Message: m, EntriesFit: !w.chance(w.fullRate)})
 	}, refused)
 }
 
@@ -194,17 +194,17 @@ func (n *node) ping() {
 		if to == n.name || d == nil || start != d.start || w.net.closed[to] || !w.net.up(n.name, to) || w.chance(w.distance.loss) {
 			continue
 		}
-		late := w.net.least + w.net.slow[link{n.name, to}]
+		late := w.net.minDelay + w.net.slow[link{n.name, to}]
 		w.after(late, func() {
-			if !d.alive || d.paused || !d.young() {
+			if !d.alive || d.paused || !d.tickIsFresh() {
 				return // a paused node accepts nothing
 			}
 			d.packetFrom(n.name)
-			if !w.old {
+			if !w.unlisted {
 				d.step(&hold.Received{From: n.name, StartID: n.start, Message: alive})
 			}
 			if w.net.up(to, n.name) {
-				w.after(w.net.least, func() { n.do("", func() { n.machine.PacketAccepted(to, w.now+n.clockOffset) }) })
+				w.after(w.net.minDelay, func() { n.do("", func() { n.machine.PacketAccepted(to, w.now+n.clockOffset) }) })
 			}
 		})
 	}
@@ -214,7 +214,7 @@ func (n *node) ping() {
 func (w *world) received(c *hold.ReplicaBatch) *hold.ReplicaBatch {
 	list := slices.Clone(c.List[:c.Sent])
 	for k := range list {
-		list[k].NoRoom = w.chance(w.noRoom)
+		list[k].NoCapacity = w.chance(w.fullRate)
 	}
 	return &hold.ReplicaBatch{Number: c.Number, List: list, Sent: len(list), Entries: c.Entries}
 }

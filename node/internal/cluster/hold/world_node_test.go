@@ -44,9 +44,9 @@ type node struct {
 	downAt  map[string]time.Duration  // when gossip will say that the member is dead
 	learnAt map[process]time.Duration // when gossip will say that it is there
 
-	asks       map[uint64]*ask
-	circuit    map[process]time.Duration
-	answeredAt map[process]time.Duration // when it last answered
+	requests  map[uint64]*ask
+	circuit   map[process]time.Duration
+	repliedAt map[process]time.Duration // when it last answered
 }
 
 type process struct {
@@ -61,20 +61,20 @@ type seen struct {
 }
 
 type partition struct {
-	gate      gate
-	entries   *entries
-	frozenAt  time.Duration
-	decisions map[uint64]bool   // by ask, what this node decided, for asks that come twice
-	sent      map[uint64][2]int // by Seq of a backup, the hits that it included
+	accessState accessState
+	entries     *entries
+	frozenAt    time.Duration
+	decisions   map[uint64]bool   // by ask, what this node decided, for asks that come twice
+	sent        map[uint64][2]int // by Seq of a backup, the hits that it included
 	considered
 	acked  map[process][2]int // the hits that each replica has acknowledged
 	shared *exported          // the changes that this BackupDue has exported. Another replica gets the same
 }
 
-type gate uint8
+type accessState uint8
 
 const (
-	shut gate = iota
+	shut accessState = iota
 	open
 	frozen
 )
@@ -91,7 +91,7 @@ func newNode(w *world, name string) *node {
 	n := &node{
 		w: w, name: name, start: w.lastStartID, alive: true, starting: true, partitions: make([]partition, w.parts),
 		view: map[string]*seen{}, met: map[string]bool{}, goodbyes: map[string]uint64{}, pipes: map[string]uint64{}, connections: map[string]int{},
-		downAt: map[string]time.Duration{}, learnAt: map[process]time.Duration{}, asks: map[uint64]*ask{}, circuit: map[process]time.Duration{}, answeredAt: map[process]time.Duration{},
+		downAt: map[string]time.Duration{}, learnAt: map[process]time.Duration{}, requests: map[uint64]*ask{}, circuit: map[process]time.Duration{}, repliedAt: map[process]time.Duration{},
 		lastTick: w.now,
 	}
 	if old := w.nodes[name]; old != nil && ruleOff(w.disabled, hold.RuleStartID) {
@@ -164,7 +164,7 @@ func (n *node) step(e hold.Event) {
 		if _, ok := x.(hold.RouteChanged); !ok && n.w.trace != nil {
 			n.w.tracef("    %s%d → %s", n.name, n.start, brief(x))
 		}
-		n.carry(x, e)
+		n.applyEffect(x, e)
 	}
 	if n.machine.HasTimers() && !n.timersSet {
 		n.timersSet = true
@@ -186,8 +186,8 @@ func isTimer(e hold.Event) bool {
 	return false
 }
 
-// carry carries out an effect.
-func (n *node) carry(x hold.Effect, e hold.Event) {
+// applyEffect carries out an effect.
+func (n *node) applyEffect(x hold.Effect, e hold.Event) {
 	w := n.w
 	switch x := x.(type) {
 	case *hold.Send:
@@ -208,12 +208,12 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 			p.entries.apply(x.Handoff.Entries.(*exported))
 		}
 		if x.ResumeGeneration && p.entries.past[x.Generation] == nil {
-			w.wrongf("%s goes on with history %v and does not have it", n.name, x.Generation)
+			w.violationf("%s goes on with history %v and does not have it", n.name, x.Generation)
 		}
 		p.entries.setGeneration(x.Generation)
 		p.entries.seq = max(p.entries.seq, x.Seq)
 		p.thawed(w)
-		p.gate = open
+		p.accessState = open
 		if r, ok := e.(*hold.Received); ok && x.Handoff != nil {
 			p.acked = map[process][2]int{{r.From, r.StartID}: p.entries.totals()}
 		} else if x.Reason != hold.ReasonResumed {
@@ -224,14 +224,14 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 		w.tracef("    %s%d holds partition %d as %v (%v): %v", n.name, n.start, x.Partition, x.Hold, x.Reason, p.entries.copy())
 	case hold.Freeze:
 		p := &n.partitions[x.Partition]
-		p.gate, p.frozenAt = frozen, w.now
+		p.accessState, p.frozenAt = frozen, w.now
 	case hold.Thaw:
 		n.partitions[x.Partition].thawed(w)
 		p := &n.partitions[x.Partition]
-		p.gate = open
+		p.accessState = open
 	case hold.StopHolding:
 		n.partitions[x.Partition].thawed(w)
-		n.partitions[x.Partition].gate = shut
+		n.partitions[x.Partition].accessState = shut
 	case hold.StoreBatch:
 		for k, c := range x.Batch.List {
 			entries := x.Batch.Entries.(exportedBatch)[k]
@@ -245,7 +245,7 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 	case hold.MergeReturn:
 		p := &n.partitions[x.Partition]
 		if wrong := p.entries.absorb(x.Return.Entries.(*exported)); wrong != "" {
-			w.wrongf("%s: %s", n.name, wrong)
+			w.violationf("%s: %s", n.name, wrong)
 		}
 		w.generations = max(w.generations, len(p.entries.past))
 	case hold.ClearEntries:
@@ -269,12 +269,12 @@ func (n *node) carry(x hold.Effect, e hold.Event) {
 		for _, name := range w.names {
 			n.connections[name]++
 		}
-		n.after(0, n.failAllAsks)
+		n.after(0, n.failAllRequests)
 	}
 }
 
 func (p *partition) thawed(w *world) {
-	if p.gate == frozen {
+	if p.accessState == frozen {
 		w.longestFreeze = max(w.longestFreeze, w.now-p.frozenAt)
 	}
 }
@@ -290,7 +290,7 @@ func (n *node) viewChanged() {
 	}
 	for _, name := range n.w.names {
 		if s := n.view[name]; s != nil {
-			e.Members = append(e.Members, hold.Peer{Name: name, StartID: s.start, Leaving: s.leaving, Serving: s.serving, Old: n.w.old})
+			e.Members = append(e.Members, hold.Peer{Name: name, StartID: s.start, Leaving: s.leaving, Serving: s.serving, Unlisted: n.w.unlisted})
 		}
 	}
 	ring := n.ring()

@@ -18,26 +18,26 @@ func (n *node) send(to string, a *ask, done func(*reply)) {
 		return
 	}
 	a.done, a.sent = done, w.now
-	n.asks[a.id] = a
+	n.requests[a.id] = a
 	w.tracef("  check %d: %s%d asks %s%d (epoch %d, failed %v, through %v)", a.check, n.name, n.start, to, a.to.start, a.epoch, a.failed, a.through)
 	sent := w.now
 	fail := func() {
-		if n.asks[a.id] == a {
-			delete(n.asks, a.id)
-			if n.answeredAt[a.to] < sent {
+		if n.requests[a.id] == a {
+			delete(n.requests, a.id)
+			if n.repliedAt[a.to] < sent {
 				n.circuit[a.to] = w.now + w.timers.CircuitOpen
 			}
 			done(nil)
 		}
 	}
-	if w.net.knock(n, to, fail) {
+	if w.net.acceptsConnection(n, to, fail) {
 		w.net.send(n, to, a.to.start, func(d *node) {
 			d.meetStart(n.name, n.start)
-			d.onAsk(a, n.name, n.start)
+			d.onRequest(a, n.name, n.start)
 		}, fail)
 	}
 	n.after(w.timers.CheckTimeout+w.distance.rtt, func() {
-		if w.distance.rtt > 0 && n.answeredAt[a.to] > sent+w.distance.rtt+w.timers.CheckTimeout/10 {
+		if w.distance.rtt > 0 && n.repliedAt[a.to] > sent+w.distance.rtt+w.timers.CheckTimeout/10 {
 			n.after(w.timers.CheckTimeout, fail) // as a pipe does, it waits on for a member that is heard
 		} else {
 			fail()
@@ -48,27 +48,27 @@ func (n *node) send(to string, a *ask, done func(*reply)) {
 // memberAnswered notes that a member has answered, so asks may go there again.
 func (n *node) memberAnswered(r process) {
 	delete(n.circuit, r)
-	n.answeredAt[r] = n.w.now
+	n.repliedAt[r] = n.w.now
 }
 
-// failAllAsks fails all asks under way, because the connections were dropped.
-func (n *node) failAllAsks() {
-	for _, id := range slices.Sorted(maps.Keys(n.asks)) {
-		if a := n.asks[id]; a != nil {
-			delete(n.asks, id)
+// failAllRequests fails all asks under way, because the connections were dropped.
+func (n *node) failAllRequests() {
+	for _, id := range slices.Sorted(maps.Keys(n.requests)) {
+		if a := n.requests[id]; a != nil {
+			delete(n.requests, id)
 			a.done(nil)
 		}
 	}
 }
 
-// onAsk answers an ask from another node.
-func (n *node) onAsk(a *ask, from string, start uint64) {
+// onRequest answers an ask from another node.
+func (n *node) onRequest(a *ask, from string, start uint64) {
 	w := n.w
 	back := func(r reply) {
 		w.net.send(n, from, start, func(d *node) {
 			d.meetStart(n.name, n.start)
-			if d.asks[a.id] == a {
-				delete(d.asks, a.id)
+			if d.requests[a.id] == a {
+				delete(d.requests, a.id)
 				d.memberAnswered(a.to)
 				a.done(&r)
 			}
@@ -79,8 +79,8 @@ func (n *node) onAsk(a *ask, from string, start uint64) {
 		return
 	}
 	if r := n.machine.Route(a.partition); a.through && r.Kind == hold.RouteForward && n.pipes[r.To] != 0 {
-		w.lastAsk++
-		n.send(r.To, &ask{id: w.lastAsk, check: a.check, partition: a.partition, key: a.key, epoch: max(a.epoch, r.Hold.Epoch)}, func(r *reply) {
+		w.lastRequestID++
+		n.send(r.To, &ask{id: w.lastRequestID, check: a.check, partition: a.partition, key: a.key, epoch: max(a.epoch, r.Hold.Epoch)}, func(r *reply) {
 			if r == nil {
 				n.checkFailed(a.partition, a.epoch)
 				r = &reply{code: broken}
@@ -107,7 +107,7 @@ func (n *node) decide(a *ask) reply {
 	r := n.machine.Route(a.partition)
 	out := reply{holder: r.Hold.Holder, epoch: r.Hold.Epoch}
 	switch {
-	case r.Kind == hold.RouteLocal && n.young():
+	case r.Kind == hold.RouteLocal && n.tickIsFresh():
 		out.code, out.yes = decided, n.take(a.check, a.partition, a.key) == allowed
 		out.grantsLease = out.yes && r.MayLease
 		n.partitions[a.partition].decisions[a.id] = out.yes
@@ -130,8 +130,8 @@ func (n *node) take(id uint64, partition, key int) verdict {
 	w := n.w
 	h, state := n.machine.Hold(partition)
 	p := &n.partitions[partition]
-	if state == hold.StateHeld && p.gate != open {
-		w.wrongf("%s%d is to decide for partition %d and its gate is not open", n.name, n.start, partition)
+	if state == hold.StateHeld && p.accessState != open {
+		w.violationf("%s%d is to decide for partition %d and its gate is not open", n.name, n.start, partition)
 	}
 	if top := w.highestDecided[partition]; h.Compare(top) > 0 {
 		w.highestDecided[partition] = h

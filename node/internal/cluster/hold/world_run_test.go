@@ -24,7 +24,7 @@ var (
 func TestWorld(t *testing.T) {
 	seeds := *worldSeeds
 	if seeds == 0 {
-		seeds = ordinarySeeds
+		seeds = defaultSeeds
 	}
 	for _, c := range classes {
 		if *worldClass != "" && !slices.Contains(strings.Split(*worldClass, ","), c.name) {
@@ -37,7 +37,7 @@ func TestWorld(t *testing.T) {
 // TestWorldAtDistance runs every class with latency, jitter and packet loss, each with a fifth of
 // the seeds.
 func TestWorldAtDistance(t *testing.T) {
-	seeds := max(cmp.Or(*worldSeeds, ordinarySeeds)/5, 1)
+	seeds := max(cmp.Or(*worldSeeds, defaultSeeds)/5, 1)
 	for _, d := range distances {
 		for _, c := range classes {
 			if *worldClass == "" || slices.Contains(strings.Split(*worldClass, ","), c.name) {
@@ -61,7 +61,7 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 		if *worldTrace {
 			w.trace = os.Stdout
 		}
-		wrong := judge(c, w)
+		wrong := verify(c, w)
 		checks, failed = checks+w.checks, failed+w.failures
 		longest = max(longest, w.longestWait)
 		freeze = max(freeze, w.longestFreeze)
@@ -92,7 +92,7 @@ func TestWorldsThatFailed(t *testing.T) {
 	} {
 		c := classes[slices.IndexFunc(classes, func(c class) bool { return c.name == x.class })]
 		for _, seed := range x.seeds {
-			if wrong := judge(c, plan(c, seed, 0)); len(wrong) > 0 {
+			if wrong := verify(c, plan(c, seed, 0)); len(wrong) > 0 {
 				t.Errorf("%s, seed %d: %s (%s)", x.class, seed, strings.Join(wrong, "; "), x.why)
 			}
 		}

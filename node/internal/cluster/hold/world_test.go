@@ -46,25 +46,25 @@ type world struct {
 
 	replicas    int                // Config.Copies of all nodes
 	spentAt     [2][]time.Duration // by key: when its hits were spent
-	spent       tally              // hits that were taken from lines, on any node
-	admitted    tally              // hits whose caller got the answer in time
-	excusedOver tally              // hits that crashes and pauses allow to be admitted again
-	excusedLost tally              // hits that crashes allow to be forgotten
+	spent       hitCounts          // hits that were taken from lines, on any node
+	admitted    hitCounts          // hits whose caller got the answer in time
+	excusedOver hitCounts          // hits that crashes and pauses allow to be admitted again
+	excusedLost hitCounts          // hits that crashes allow to be forgotten
 	sides       int                // the number of sides that a split may have
 	faults      []time.Duration
 	lastFault   time.Duration // time of the last fault
 
 	// all members are of the release before: they announce every second what they hold
-	old bool
+	unlisted bool
 	// nodes believe for so long that nobody asks them, and then for as long the truth; 0: always
 	// the truth
 	idleFor           time.Duration
 	quiet             bool    // callers have stopped
-	noRoom            float64 // share of the lines that find no room
+	fullRate          float64 // share of the lines that find no room
 	scripted          bool    // a scenario decides the order of the ring, and what gossip says
 	agreeOnStart      bool    // nodes that start together agree within a second
 	withoutSeed       bool    // starting nodes do not wait for a seed
-	lastAsk           uint64
+	lastRequestID     uint64
 	checks, failures  int
 	failedChecks      []failure
 	longestWait       time.Duration
@@ -81,8 +81,8 @@ type world struct {
 	sentMessages      map[string]int
 }
 
-// A tally counts hits by partition and key.
-type tally [][2]int
+// A hitCounts counts hits by partition and key.
+type hitCounts [][2]int
 
 type failure struct {
 	at, since time.Duration
@@ -99,10 +99,10 @@ func newWorld(seed uint64, class string, off hold.Rules, names, joiners []string
 		seed: seed, class: class, disabled: off, rng: rand.New(rand.NewPCG(seed, h.Sum64())), timers: hold.Patience(1),
 		base: names, joiners: joiners, names: slices.Sorted(slices.Values(slices.Concat(names, joiners))), nodes: map[string]*node{},
 		parts: partitions, keys: 2, limit: [2]int{100, 10}, sides: 1, claims: map[hold.Reason]int{}, sentMessages: map[string]int{}, refuses: true, restartsNoticed: true,
-		spent: make(tally, partitions), admitted: make(tally, partitions), excusedOver: make(tally, partitions), excusedLost: make(tally, partitions), highestDecided: make([]hold.Hold, partitions),
+		spent: make(hitCounts, partitions), admitted: make(hitCounts, partitions), excusedOver: make(hitCounts, partitions), excusedLost: make(hitCounts, partitions), highestDecided: make([]hold.Hold, partitions),
 	}
-	w.agreeOnStart, w.old = w.chance(.5), seed%2 == 0
-	w.net = network{w: w, cut: map[link]bool{}, closed: map[string]bool{}, least: 200 * time.Microsecond, most: 2 * ms}
+	w.agreeOnStart, w.unlisted = w.chance(.5), seed%2 == 0
+	w.net = network{w: w, cut: map[link]bool{}, closed: map[string]bool{}, minDelay: 200 * time.Microsecond, maxDelay: 2 * ms}
 	for range partitions {
 		rank := map[string]float64{}
 		for _, n := range w.names {
@@ -202,7 +202,7 @@ func (w *world) tracef(format string, args ...any) {
 	}
 }
 
-func (w *world) wrongf(format string, args ...any) {
+func (w *world) violationf(format string, args ...any) {
 	s := fmt.Sprintf("%.1f ", float64(w.now)/float64(ms)) + fmt.Sprintf(format, args...)
 	w.violations = append(w.violations, s)
 	w.tracef("!! %s", s)

@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// judge runs a world to its end, and returns the broken promises.
-func judge(c class, w *world) (bad []string) {
+// verify runs a world to its end, and returns the broken promises.
+func verify(c class, w *world) (bad []string) {
 	for end := time.Duration(-1); end < w.lastFault; {
 		end = w.lastFault
 		w.run(end)
@@ -110,7 +110,7 @@ func (w *world) everywhere() map[verdict]int {
 		for _, n := range w.callable() {
 			for p := range w.parts {
 				for key := range w.keys {
-					w.ask(n, p, key, func(v verdict) { answers[v]++ })
+					w.sendCheck(n, p, key, func(v verdict) { answers[v]++ })
 				}
 			}
 		}
