@@ -19,7 +19,7 @@ var (
 func mustBreak(rule, class string) bool {
 	for _, x := range ruleWitnesses {
 		if x.rule == rule && x.class == class {
-			return *worldFirst == 0 && uint64(*rulesSeeds) >= x.seeds
+			return *simFirst == 0 && uint64(*rulesSeeds) >= x.seeds
 		}
 	}
 	return false
@@ -34,13 +34,13 @@ func TestRulesMatrix(t *testing.T) {
 		}
 		broke := false
 		for _, c := range classes {
-			if *worldClass != "" && !slices.Contains(strings.Split(*worldClass, ","), c.name) {
+			if *simClass != "" && !slices.Contains(strings.Split(*simClass, ","), c.name) {
 				continue
 			}
 			bad := 0
 			first := ""
 			kinds := map[string]int{}
-			for seed := *worldFirst; seed < *worldFirst+uint64(*rulesSeeds); seed++ {
+			for seed := *simFirst; seed < *simFirst+uint64(*rulesSeeds); seed++ {
 				wrong := verify(c, plan(c, seed, r.rule))
 				if len(wrong) == 0 {
 					continue

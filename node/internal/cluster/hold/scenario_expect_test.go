@@ -17,7 +17,7 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 	case "holder": // exactly this one
 		return func(p *play) {
 			var holders []string
-			for _, n := range p.world.alive() {
+			for _, n := range p.simulation.alive() {
 				if n.holds(0) && !n.paused {
 					holders = append(holders, n.name)
 				}
@@ -41,7 +41,7 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 		}
 	case "replica":
 		return func(p *play) {
-			for _, n := range p.world.alive() {
+			for _, n := range p.simulation.alive() {
 				if n.holds(0) && n.machine.Explain(0).Replica != words[1] {
 					p.failf("%s has the replica %q, not %s", n.name, n.machine.Explain(0).Replica, words[1])
 				}
@@ -116,7 +116,7 @@ func (p *play) count(what string) int {
 		return n
 	}
 	lost := p.spent[0][0]
-	for _, n := range p.world.alive() {
+	for _, n := range p.simulation.alive() {
 		if n.holds(0) {
 			return lost - n.partitions[0].entries.total(0)
 		}

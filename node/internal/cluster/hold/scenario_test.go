@@ -83,7 +83,7 @@ type scenarioStep struct {
 
 // A play is a running scenario.
 type play struct {
-	*world
+	*simulation
 	line  int
 	wrong []string
 }
@@ -94,7 +94,7 @@ func (p *play) failf(format string, args ...any) {
 
 // play runs the scenario without some rules, and returns the expectations that failed.
 func (s *scenario) play(off hold.Rules) []string {
-	w := newWorld(1, "scenario", off|s.off, s.base, s.later, 1)
+	w := newSimulation(1, "scenario", off|s.off, s.base, s.later, 1)
 	w.scripted = true
 	w.unlisted = s.unlisted
 	w.limit = [2]int{s.limit, s.limit}
@@ -115,7 +115,7 @@ func (s *scenario) play(off hold.Rules) []string {
 	if *scenarioTrace {
 		w.trace = &log
 	}
-	p := &play{world: w}
+	p := &play{simulation: w}
 	w.begin()
 	for _, step := range s.steps {
 		w.at(step.at, func() { p.line = step.line; step.do(p) })

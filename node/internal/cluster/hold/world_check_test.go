@@ -69,14 +69,14 @@ const (
 )
 
 // sendCheck sends a check to a node, as a caller would.
-func (w *world) sendCheck(n *node, partition, key int, done func(verdict)) {
+func (w *simulation) sendCheck(n *node, partition, key int, done func(verdict)) {
 	w.checks++
 	c := &check{id: uint64(w.checks), node: n, partition: partition, key: key, askedAt: w.now, deadline: w.now + w.longerWait(deadline), done: done}
 	n.do("", func() { n.try(c) })
 }
 
 // traffic sends checks to random nodes, more of them around faults.
-func (w *world) traffic() {
+func (w *simulation) traffic() {
 	if w.quiet {
 		return
 	}
@@ -96,7 +96,7 @@ func (w *world) traffic() {
 }
 
 // callable returns the nodes that callers may ask.
-func (w *world) callable() []*node {
+func (w *simulation) callable() []*node {
 	var out []*node
 	for _, n := range w.alive() {
 		if !n.gone && !n.starting {

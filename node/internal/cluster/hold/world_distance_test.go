@@ -28,7 +28,7 @@ var distances = []distance{
 const resendTrips = 3
 
 // setDistance must be called before begin.
-func (w *world) setDistance(d distance) {
+func (w *simulation) setDistance(d distance) {
 	if d.rtt == 0 {
 		return
 	}
@@ -48,13 +48,13 @@ func (t *network) sendControl(from *node, to string, start uint64, deliver func(
 }
 
 // scaled multiplies a time by the patience.
-func (w *world) scaled(d time.Duration) time.Duration {
+func (w *simulation) scaled(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * cmp.Or(w.distance.patience, 1))
 }
 
 // longerWait returns what a promise about a wait in one data centre becomes at this distance. Every
 // 100 ms of it stand for a step of the protocol, which takes up to four round trips longer.
-func (w *world) longerWait(d time.Duration) time.Duration {
+func (w *simulation) longerWait(d time.Duration) time.Duration {
 	steps := float64(d) / float64(100*ms)
 	wait := w.scaled(d) + time.Duration(steps*4*float64(w.distance.rtt))
 	if w.distance.loss > 0 {
@@ -64,7 +64,7 @@ func (w *world) longerWait(d time.Duration) time.Duration {
 }
 
 // replicationLag returns the age of the oldest change that a replica may lack.
-func (w *world) replicationLag() time.Duration {
+func (w *simulation) replicationLag() time.Duration {
 	lag := w.timers.ReplicateEvery + 5*ms
 	if w.distance.rtt > 0 {
 		// A change waits for the reply to the Copies before it, and then travels itself.

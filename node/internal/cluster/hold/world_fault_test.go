@@ -9,7 +9,7 @@ import (
 )
 
 // fault notes that a fault happens now.
-func (w *world) fault(format string, args ...any) {
+func (w *simulation) fault(format string, args ...any) {
 	w.wasSplit()
 	w.faults = append(w.faults, w.now)
 	w.tracef("FAULT %s", fmt.Sprintf(format, args...))
@@ -17,7 +17,7 @@ func (w *world) fault(format string, args ...any) {
 
 // excuse notes what a crash (forGood) or a pause of a node may cost: the hits that were spent there
 // and that no other node has or has acknowledged. All other hits must be found again.
-func (w *world) excuse(n *node, forGood bool) {
+func (w *simulation) excuse(n *node, forGood bool) {
 	for p := range w.parts {
 		_, s := n.machine.Hold(p)
 		if s == hold.StateNone || (s == hold.StateReplica && !w.nobodyHas(p)) {
@@ -49,7 +49,7 @@ func (w *world) excuse(n *node, forGood bool) {
 
 // nobodyHas reports whether the partition has no holder and no former holder. Then only copies are
 // left.
-func (w *world) nobodyHas(p int) bool {
+func (w *simulation) nobodyHas(p int) bool {
 	for _, n := range w.alive() {
 		if _, s := n.machine.Hold(p); !n.paused && s != hold.StateNone && s != hold.StateReplica {
 			return false
@@ -59,7 +59,7 @@ func (w *world) nobodyHas(p int) bool {
 }
 
 // crash kills a node, and starts it again after the time back, unless that is 0.
-func (w *world) crash(name string, back time.Duration) {
+func (w *simulation) crash(name string, back time.Duration) {
 	n := w.nodes[name]
 	if n == nil || !n.alive {
 		return
@@ -74,7 +74,7 @@ func (w *world) crash(name string, back time.Duration) {
 
 // crashWithReplica kills a holder and the member with its first copy. That may forget what was
 // spent since the last copies went out, and no more.
-func (w *world) crashWithReplica() {
+func (w *simulation) crashWithReplica() {
 	holder, late := w.holder(0), w.now-w.replicationLag()
 	replica := w.nodes[holder].machine.Explain(0).Replica
 	w.crash(holder, 0)
@@ -106,7 +106,7 @@ func (n *node) die() {
 }
 
 // reboot stops all nodes at once, and starts them again with snapshots of what they held.
-func (w *world) reboot() {
+func (w *simulation) reboot() {
 	w.fault("reboot")
 	for _, n := range w.alive() {
 		n.die()
@@ -131,7 +131,7 @@ func (w *world) reboot() {
 }
 
 // pause stops a node as SIGSTOP does. Messages and its own timers wait until it runs again.
-func (w *world) pause(name string, d time.Duration) {
+func (w *simulation) pause(name string, d time.Duration) {
 	n := w.nodes[name]
 	if n == nil || !n.alive || n.paused {
 		return
@@ -153,7 +153,7 @@ const knowsPause = 200 * ms
 
 // suspend suspends a node's virtual machine with all its clocks. Nothing that was sent meanwhile
 // arrives.
-func (w *world) suspend(name string, d time.Duration) {
+func (w *simulation) suspend(name string, d time.Duration) {
 	n := w.nodes[name]
 	if n == nil || !n.alive || n.paused {
 		return
@@ -167,7 +167,7 @@ func (w *world) suspend(name string, d time.Duration) {
 	})
 }
 
-func (w *world) wake(n *node) {
+func (w *simulation) wake(n *node) {
 	w.fault("wake %s%d", n.name, n.start)
 	n.paused, n.wokeAt = false, w.now
 	if w.splitUntil > n.pausedAt {
@@ -184,7 +184,7 @@ func (w *world) wake(n *node) {
 }
 
 // cut cuts a link, in one direction or both.
-func (w *world) cut(a, b string, both bool) {
+func (w *simulation) cut(a, b string, both bool) {
 	w.fault("cut %s %s both=%v", a, b, both)
 	w.net.cut[link{a, b}] = true
 	if both {
@@ -195,7 +195,7 @@ func (w *world) cut(a, b string, both bool) {
 
 // excuseAgain is for a cut right after a crash: the copy may be out of reach before anybody has
 // claimed it.
-func (w *world) excuseAgain() {
+func (w *simulation) excuseAgain() {
 	for _, n := range w.all() {
 		if !n.alive && w.now-n.diedAt < time.Second {
 			w.excuse(n, true)
@@ -204,13 +204,13 @@ func (w *world) excuseAgain() {
 }
 
 // shutPort closes or opens a node's port for other members.
-func (w *world) shutPort(name string, shut bool) {
+func (w *simulation) shutPort(name string, shut bool) {
 	w.fault("port of %s closed=%v", name, shut)
 	w.net.closed[name] = shut
 }
 
 // split cuts all links between the nodes of one side and the others.
-func (w *world) split(side []string) {
+func (w *simulation) split(side []string) {
 	w.fault("split %v", side)
 	in := map[string]bool{}
 	for _, name := range side {
@@ -226,7 +226,7 @@ func (w *world) split(side []string) {
 	w.excuseAgain()
 }
 
-func (w *world) heal() {
+func (w *simulation) heal() {
 	w.fault("heal")
 	if w.splitUntil > 0 {
 		w.splitUntil = w.now + healTime // what waited on a cut link may tell of the other side only now
@@ -235,7 +235,7 @@ func (w *world) heal() {
 }
 
 // anybody returns a random running node.
-func (w *world) anybody() string {
+func (w *simulation) anybody() string {
 	al := w.alive()
 	if len(al) == 0 {
 		return pick(w, w.names...)
@@ -244,7 +244,7 @@ func (w *world) anybody() string {
 }
 
 // holder returns the holder of a partition, or a random node if there is none.
-func (w *world) holder(p int) string {
+func (w *simulation) holder(p int) string {
 	var best *node
 	var top hold.Hold
 	for _, n := range w.alive() {

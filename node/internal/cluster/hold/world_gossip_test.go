@@ -12,7 +12,7 @@ import (
 // times. A quick restart does not look like a death. Gossip never says who holds what.
 const gossipEvery = 200 * ms
 
-func (w *world) gossip() {
+func (w *simulation) gossip() {
 	if w.scripted {
 		return
 	}
@@ -84,7 +84,7 @@ func (n *node) meetStart(name string, start uint64) {
 }
 
 // start starts a node, for the first time or again.
-func (w *world) start(name string) {
+func (w *simulation) start(name string) {
 	if n := w.nodes[name]; n != nil && n.alive {
 		return
 	}
@@ -100,7 +100,7 @@ func (w *world) start(name string) {
 }
 
 // startAlone starts a node that could call no other node, and begins alone.
-func (w *world) startAlone(name string) {
+func (w *simulation) startAlone(name string) {
 	w.fault("start %s alone", name)
 	n := newNode(w, name)
 	w.nodes[name] = n
@@ -199,7 +199,7 @@ func (n *node) spread(what func(*seen)) {
 }
 
 // leave stops a node in order: it hands over, says goodbye and ends.
-func (w *world) leave(name string) {
+func (w *simulation) leave(name string) {
 	n := w.nodes[name]
 	staying := slices.DeleteFunc(w.alive(), func(n *node) bool { return n.leaving })
 	if n == nil || !n.alive || n.leaving || n.starting || len(staying) <= 2 {

@@ -11,7 +11,7 @@ import (
 
 // A network delivers every message by itself, after a time of its own.
 type network struct {
-	w                  *world
+	w                  *simulation
 	cut                map[link]bool
 	closed             map[string]bool // nodes that accept no connections
 	minDelay, maxDelay time.Duration   // delay of a message
@@ -96,7 +96,7 @@ func (t *network) heal() {
 }
 
 // reach returns the nodes that can exchange messages with from, perhaps through others.
-func (w *world) reach(from string) map[string]bool {
+func (w *simulation) reach(from string) map[string]bool {
 	seen := map[string]bool{from: true}
 	for todo := []string{from}; len(todo) > 0; {
 		a := todo[0]
@@ -118,7 +118,7 @@ const healTime = 1500 * ms
 // wasSplit reports whether the cluster is split, or was so until a moment ago: some nodes that
 // serve reach each other neither directly nor through a third one. Then each of them may find
 // another one that decides.
-func (w *world) wasSplit() bool {
+func (w *simulation) wasSplit() bool {
 	running := slices.DeleteFunc(w.alive(), func(n *node) bool { return n.paused || n.starting || n.gone })
 	linked := func(a, b *node) bool { return a == b || (w.net.up(a.name, b.name) && w.net.up(b.name, a.name)) }
 	for _, a := range running {
@@ -211,7 +211,7 @@ func (n *node) ping() {
 }
 
 // received returns a message as one member gets it. Some of its lines find no room there.
-func (w *world) received(c *hold.ReplicaBatch) *hold.ReplicaBatch {
+func (w *simulation) received(c *hold.ReplicaBatch) *hold.ReplicaBatch {
 	list := slices.Clone(c.List[:c.Sent])
 	for k := range list {
 		list[k].NoCapacity = w.chance(w.fullRate)

@@ -12,7 +12,7 @@ import (
 
 // A node is one start of a member: a machine, and the simplest possible node around it.
 type node struct {
-	w           *world
+	w           *simulation
 	name        string
 	start       uint64
 	machine     *hold.Machine
@@ -86,7 +86,7 @@ type waiting struct {
 	do   func()
 }
 
-func newNode(w *world, name string) *node {
+func newNode(w *simulation, name string) *node {
 	w.lastStartID++
 	n := &node{
 		w: w, name: name, start: w.lastStartID, alive: true, starting: true, partitions: make([]partition, w.parts),
@@ -273,7 +273,7 @@ func (n *node) applyEffect(x hold.Effect, e hold.Event) {
 	}
 }
 
-func (p *partition) thawed(w *world) {
+func (p *partition) thawed(w *simulation) {
 	if p.accessState == frozen {
 		w.longestFreeze = max(w.longestFreeze, w.now-p.frozenAt)
 	}

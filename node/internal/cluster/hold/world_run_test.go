@@ -14,33 +14,33 @@ import (
 )
 
 var (
-	worldSeeds = flag.Int("world.seeds", 0, "number of seeds of each class (0: a few, or 300 with the tag long)")
-	worldFirst = flag.Uint64("world.first", 0, "the first seed")
-	worldClass = flag.String("world.class", "", "run only these classes, separated by commas")
-	worldTrace = flag.Bool("world.trace", false, "print each step")
+	simSeeds = flag.Int("world.seeds", 0, "number of seeds of each class (0: a few, or 300 with the tag long)")
+	simFirst = flag.Uint64("world.first", 0, "the first seed")
+	simClass = flag.String("world.class", "", "run only these classes, separated by commas")
+	simTrace = flag.Bool("world.trace", false, "print each step")
 )
 
-// TestWorld runs some seeds of every class of faults, and compares the results with the promises.
-func TestWorld(t *testing.T) {
-	seeds := *worldSeeds
+// TestSimulation runs some seeds of every class of faults, and compares the results with the promises.
+func TestSimulation(t *testing.T) {
+	seeds := *simSeeds
 	if seeds == 0 {
 		seeds = defaultSeeds
 	}
 	for _, c := range classes {
-		if *worldClass != "" && !slices.Contains(strings.Split(*worldClass, ","), c.name) {
+		if *simClass != "" && !slices.Contains(strings.Split(*simClass, ","), c.name) {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) { runClass(t, distance{}, c, seeds) })
 	}
 }
 
-// TestWorldAtDistance runs every class with latency, jitter and packet loss, each with a fifth of
+// TestSimulationAtDistance runs every class with latency, jitter and packet loss, each with a fifth of
 // the seeds.
-func TestWorldAtDistance(t *testing.T) {
-	seeds := max(cmp.Or(*worldSeeds, defaultSeeds)/5, 1)
+func TestSimulationAtDistance(t *testing.T) {
+	seeds := max(cmp.Or(*simSeeds, defaultSeeds)/5, 1)
 	for _, d := range distances {
 		for _, c := range classes {
-			if *worldClass == "" || slices.Contains(strings.Split(*worldClass, ","), c.name) {
+			if *simClass == "" || slices.Contains(strings.Split(*simClass, ","), c.name) {
 				t.Run(d.name+"/"+c.name, func(t *testing.T) { runClass(t, d, c, seeds) })
 			}
 		}
@@ -56,9 +56,9 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 	claims := 0
 	generations := 0
 	var longest, freeze time.Duration
-	for seed := *worldFirst; seed < *worldFirst+uint64(seeds); seed++ {
+	for seed := *simFirst; seed < *simFirst+uint64(seeds); seed++ {
 		w := planAt(d, c, seed, 0)
-		if *worldTrace {
+		if *simTrace {
 			w.trace = os.Stdout
 		}
 		wrong := verify(c, w)
@@ -78,7 +78,7 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 }
 
 // Each of these runs once broke a promise.
-func TestWorldsThatFailed(t *testing.T) {
+func TestSimulationRegressions(t *testing.T) {
 	for _, x := range []struct {
 		class string
 		seeds []uint64

@@ -13,11 +13,11 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A world is a cluster of real Machines with one clock. Everything around a machine is as simple as
+// A simulation is a cluster of real Machines with one clock. Everything around a machine is as simple as
 // possible: lines, gates, ticks, connections, the way of a check, gossip. All faults come from one
 // seed, so a run can be replayed step by step. The world knows all hits that were spent and
 // admitted, and compares them with the promises at the end: see judge.
-type world struct {
+type simulation struct {
 	seed     uint64
 	class    string
 	disabled hold.Rules
@@ -92,10 +92,10 @@ type failure struct {
 
 const ms = time.Millisecond
 
-func newWorld(seed uint64, class string, off hold.Rules, names, joiners []string, partitions int) *world {
+func newSimulation(seed uint64, class string, off hold.Rules, names, joiners []string, partitions int) *simulation {
 	h := fnv.New64a()
 	io.WriteString(h, class)
-	w := &world{
+	w := &simulation{
 		seed: seed, class: class, disabled: off, rng: rand.New(rand.NewPCG(seed, h.Sum64())), timers: hold.Patience(1),
 		base: names, joiners: joiners, names: slices.Sorted(slices.Values(slices.Concat(names, joiners))), nodes: map[string]*node{},
 		parts: partitions, keys: 2, limit: [2]int{100, 10}, sides: 1, claims: map[hold.Reason]int{}, sentMessages: map[string]int{}, refuses: true, restartsNoticed: true,
@@ -114,7 +114,7 @@ func newWorld(seed uint64, class string, off hold.Rules, names, joiners []string
 }
 
 // begin starts the first nodes. They know each other, and nobody holds anything.
-func (w *world) begin() {
+func (w *simulation) begin() {
 	for _, name := range w.base {
 		w.nodes[name] = newNode(w, name)
 	}
@@ -136,7 +136,7 @@ func (w *world) begin() {
 }
 
 // all returns all nodes that were started, also dead ones, sorted by name.
-func (w *world) all() []*node {
+func (w *simulation) all() []*node {
 	var out []*node
 	for _, name := range w.names {
 		if n := w.nodes[name]; n != nil {
@@ -146,12 +146,12 @@ func (w *world) all() []*node {
 	return out
 }
 
-func (w *world) alive() []*node {
+func (w *simulation) alive() []*node {
 	return slices.DeleteFunc(w.all(), func(n *node) bool { return !n.alive })
 }
 
 // run runs the world until that time.
-func (w *world) run(until time.Duration) {
+func (w *simulation) run(until time.Duration) {
 	for len(w.queue) > 0 && w.queue[0].at <= until {
 		x := heap.Pop(&w.queue).(queued)
 		w.now = x.at
@@ -160,23 +160,23 @@ func (w *world) run(until time.Duration) {
 	w.now = until
 }
 
-func (w *world) at(t time.Duration, do func()) {
+func (w *simulation) at(t time.Duration, do func()) {
 	w.queuedSoFar++
 	heap.Push(&w.queue, queued{max(t, w.now), w.queuedSoFar, do})
 }
 
-func (w *world) after(d time.Duration, do func()) { w.at(w.now+d, do) }
+func (w *simulation) after(d time.Duration, do func()) { w.at(w.now+d, do) }
 
 // between returns a random duration.
-func (w *world) between(least, most time.Duration) time.Duration {
+func (w *simulation) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(w.rng.Float64()*float64(most-least))
 }
 
-func (w *world) chance(p float64) bool { return p > 0 && w.rng.Float64() < p }
+func (w *simulation) chance(p float64) bool { return p > 0 && w.rng.Float64() < p }
 
 // order sorts the members of a partition's ring: the first is the home. As with a consistent hash,
 // other members sometimes change the order.
-func (w *world) order(partition int, names []string, rank map[string]float64) []string {
+func (w *simulation) order(partition int, names []string, rank map[string]float64) []string {
 	if rank == nil {
 		rank = w.rank[partition]
 	}
@@ -196,13 +196,13 @@ func (w *world) order(partition int, names []string, rank map[string]float64) []
 	return out
 }
 
-func (w *world) tracef(format string, args ...any) {
+func (w *simulation) tracef(format string, args ...any) {
 	if w.trace != nil {
 		fmt.Fprintf(w.trace, "%9.1f  %s\n", float64(w.now)/float64(ms), fmt.Sprintf(format, args...))
 	}
 }
 
-func (w *world) violationf(format string, args ...any) {
+func (w *simulation) violationf(format string, args ...any) {
 	s := fmt.Sprintf("%.1f ", float64(w.now)/float64(ms)) + fmt.Sprintf(format, args...)
 	w.violations = append(w.violations, s)
 	w.tracef("!! %s", s)

@@ -8,7 +8,7 @@ import (
 )
 
 // verify runs a world to its end, and returns the broken promises.
-func verify(c class, w *world) (bad []string) {
+func verify(c class, w *simulation) (bad []string) {
 	for end := time.Duration(-1); end < w.lastFault; {
 		end = w.lastFault
 		w.run(end)
@@ -104,7 +104,7 @@ func verify(c class, w *world) (bad []string) {
 }
 
 // everywhere sends checks of all partitions to all nodes for half a second, and counts the verdicts.
-func (w *world) everywhere() map[verdict]int {
+func (w *simulation) everywhere() map[verdict]int {
 	answers := map[verdict]int{}
 	for range 10 {
 		for _, n := range w.callable() {

@@ -28,7 +28,7 @@ func TestClockOff(t *testing.T) {
 		{"started with a wrong clock that was set right since", 0, hour, "clock_ahead=0s windows_ahead=1h0m0s"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			simulate(t, func(w *simulation) {
 				all := w.cluster(3)
 				m := w.start("n9", 9, clocksAhead(c.wall, c.windows), 0)
 				time.Sleep(30 * time.Second)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestForget(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(4)
 		for _, name := range []string{"n3", "n0", "n9"} {
 			if all[0].Forget(name) {
@@ -54,7 +54,7 @@ func TestForget(t *testing.T) {
 // An operator may forget a member that is only on the other side of a split. After the split it
 // comes back with the same start ID, because its side still calls this one.
 func TestForgottenMemberComesBack(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(4)
 		apart := func(a netip.AddrPort) bool { return a == at(3) }
 		w.net.Link(func(from, to netip.AddrPort) bool { return apart(from) == apart(to) })

@@ -12,7 +12,7 @@ import (
 )
 
 func TestLeave(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		before := all[0].View()
 		began := time.Now()
@@ -48,7 +48,7 @@ func TestLeave(t *testing.T) {
 }
 
 func TestLeaveAloneIsQuick(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		m := w.start("n0", 0, nil)
 		began := time.Now()
 		if err := m.Leave(10 * time.Second); err != nil {
@@ -63,7 +63,7 @@ func TestLeaveAloneIsQuick(t *testing.T) {
 // The node that leaves cannot reach one member. That member first takes it for dead, and then
 // learns of the goodbye from another.
 func TestGoodbyeThroughAnotherMember(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(4)
 		w.net.Link(func(from, to netip.AddrPort) bool {
 			return !((from == at(3) && to == at(1)) || (from == at(1) && to == at(3)))
@@ -82,7 +82,7 @@ func TestGoodbyeThroughAnotherMember(t *testing.T) {
 
 // A node that leaves but reaches no member stops after the timeout.
 func TestLeaveInTime(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		w.net.Link(func(from, to netip.AddrPort) bool { return false })
 		began := time.Now()
@@ -100,7 +100,7 @@ func TestLeaveInTime(t *testing.T) {
 // that its last run has left. Memberlist applies that to the next run, until this one objects. So
 // what a member lists as left has said no goodbye.
 func TestTheLastRunsGoodbyeIsNotTheNextOnes(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		listed := &memberlist.Node{Name: "n2", Addr: all[2].addr.Addr().AsSlice(), Port: all[2].addr.Port(), Meta: all[2].selfMeta(), State: memberlist.StateLeft}
 		if err := (delegate{all[0]}).NotifyMerge([]*memberlist.Node{listed}); err != nil {

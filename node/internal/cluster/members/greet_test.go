@@ -40,7 +40,7 @@ func TestGreetings(t *testing.T) {
 		{"UDP is closed", false, true, "UDP"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			simulate(t, func(w *simulation) {
 				w.cluster(3)
 				w.net.Ports(func(_, to netip.AddrPort, tcp bool) bool { return to != at(9) || (tcp && c.tcp) || (!tcp && c.udp) })
 				m := w.start("n9", 9, nil, 0)
@@ -68,7 +68,7 @@ func TestGreetings(t *testing.T) {
 // A node that advertises a wrong address can join, because it calls the others. But their gossip
 // does not reach it.
 func TestWrongAddress(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		w.cluster(2)
 		m := w.start("n9", 9, advertises(7), 0)
 		await(t, m, 5*time.Second, func(v *View) bool { return live(v) == 3 })
@@ -84,7 +84,7 @@ func TestWrongAddress(t *testing.T) {
 
 // If two members advertise one address, the one that answers there stays, even if it came second.
 func TestOneAddressForTwo(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(2)
 		b := w.start("b", 9, advertises(1), 0) // it advertises the address of n1
 		time.Sleep(10 * time.Second)
@@ -105,7 +105,7 @@ func TestOneAddressForTwo(t *testing.T) {
 
 // A new member gets the address of one that has just crashed. The others accept it at once.
 func TestAddressOfACrashedMember(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		all[2].Close()
 		b := w.start("b", 2, nil, 0)
@@ -153,7 +153,7 @@ func TestSomeMembersGreet(t *testing.T) {
 
 // A greeting from the network may contain anything.
 func TestHandleGreeting(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		m, other := w.start("a", 0, nil), w.start("b", 1, nil)
 		good := other.greetingMessage(greetHello, m.cfg.StartID)
 		for _, b := range [][]byte{good[:5], good[:10], m.greetingMessage(greetHello, m.cfg.StartID), other.greetingMessage(greetHello, 99), append(good[:10:10], "\x1b[31m"...)} {

@@ -44,7 +44,7 @@ func begin(m *Members, alone bool) {
 }
 
 func TestNewcomersTakeTheHashKey(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		n0, n1 := w.start("n0", 0, fromSecret("one"), 0, 1), w.start("n1", 1, fromSecret("one"), 0, 1)
 		for _, m := range []*Members{n0, n1} {
 			sharesHashKey(t, m, 2, "one")
@@ -66,7 +66,7 @@ func TestNewcomersTakeTheHashKey(t *testing.T) {
 
 // A node that could not call its cluster begins with the key of its own secret.
 func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		lone := w.start("n2", 2, fromSecret("two"), 0)
 		begin(lone, true)
 		decides := func(c *Config) {
@@ -82,7 +82,7 @@ func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
 // Several nodes that began together, while they could not reach the others, take the key of the
 // older side.
 func TestTwoSidesTakeOneHashKey(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		older := []*Members{w.start("n0", 0, fromSecret("one"), 1), w.start("n1", 1, fromSecret("one"), 0)}
 		newer := []*Members{w.start("n2", 2, fromSecret("two"), 3), w.start("n3", 3, fromSecret("two"), 2)}
 		for _, m := range older {

@@ -12,7 +12,7 @@ import (
 func TestClockWentBackBeforeTheStart(t *testing.T) {
 	for _, goodbye := range []bool{true, false} {
 		for _, away := range []time.Duration{time.Second, 10 * time.Minute} {
-			inWorld(t, func(w *world) {
+			simulate(t, func(w *simulation) {
 				all := w.cluster(3)
 				ahead := w.start("n3", 3, func(c *Config) { c.StartID = 1000 }, 0, 1)
 				await(t, all[0], 5*time.Second, hasState("n3", Alive))

@@ -10,7 +10,7 @@ import (
 )
 
 func TestJoin(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		first := w.start("n0", 0, nil, 0)
 		if first.Seeded() || !first.Alone() {
 			t.Errorf("a node whose only seed is itself: seeded %v, alone %v", first.Seeded(), first.Alone())
@@ -37,7 +37,7 @@ func TestJoin(t *testing.T) {
 
 // A node that starts before its seed joins soon after the seed has started.
 func TestSeedComesLater(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		m := w.start("n1", 1, nil, 0)
 		time.Sleep(time.Minute)
 		if m.Seeded() {
@@ -55,7 +55,7 @@ func TestSeedComesLater(t *testing.T) {
 // node of a cluster calls them only every 5 s.
 func TestAloneCallsOften(t *testing.T) {
 	for _, alone := range []bool{true, false} {
-		inWorld(t, func(w *world) {
+		simulate(t, func(w *simulation) {
 			m := w.start("n1", 1, nil, 0)
 			m.SetLocal(Local{Serving: true, BeganAlone: alone})
 			time.Sleep(time.Minute)
@@ -75,7 +75,7 @@ func TestAloneCallsOften(t *testing.T) {
 }
 
 func TestCrash(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		before := all[0].View()
 		all[2].Close()
@@ -94,7 +94,7 @@ func TestCrash(t *testing.T) {
 
 // A suspect that answers again is alive again.
 func TestSuspectRecovers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(2)
 		w.net.Link(func(from, to netip.AddrPort) bool { return false })
 		await(t, all[0], 5*time.Second, hasState("n1", Suspect))
@@ -105,7 +105,7 @@ func TestSuspectRecovers(t *testing.T) {
 
 // A node that is back within 200 ms was never found dead. Only its new start ID shows the restart.
 func TestQuickRestart(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		before := all[0].View()
 		old, _ := before.Get("n2")
@@ -132,7 +132,7 @@ func TestQuickRestart(t *testing.T) {
 
 // A crashed node may come back at another address as soon as the others have found it dead.
 func TestRestartElsewhere(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		all[2].Close()
 		again := w.start("n2", 9, nil, 0, 1)
@@ -154,7 +154,7 @@ func TestRestartElsewhere(t *testing.T) {
 // After a split of minutes each side has found the other dead, and memberlist has forgotten it. The
 // calls of this package heal the split.
 func TestHealAfterSplit(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(4)
 		side := func(a netip.AddrPort) bool { return a == at(0) || a == at(1) }
 		w.net.Link(func(from, to netip.AddrPort) bool { return side(from) == side(to) })
@@ -171,7 +171,7 @@ func TestHealAfterSplit(t *testing.T) {
 
 // A split also heals if neither side has a seed on the other side.
 func TestHealWithoutSeeds(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		a := w.start("a", 0, nil)
 		b := w.start("b", 1, nil, 0)
 		await(t, a, 5*time.Second, hasState("b", Alive))
@@ -189,7 +189,7 @@ func TestHealWithoutSeeds(t *testing.T) {
 }
 
 func TestSetLocal(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		all[0].SetLocal(Local{Serving: true, RingID: 1})
 		all[0].SetLocal(Local{Serving: true, RingID: 77})
@@ -208,7 +208,7 @@ func TestSetLocal(t *testing.T) {
 // The others keep suspecting a node, and it refutes that with new incarnations. Its changed
 // metadata reaches them all the same.
 func TestSetLocalWhileAccused(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		cut := func(from, to netip.AddrPort) bool { return from != at(0) }
 		for i := range uint64(20) {
@@ -226,7 +226,7 @@ func TestSetLocalWhileAccused(t *testing.T) {
 
 // While nothing changes, the members send only probes and a few exchanges of state.
 func TestQuiet(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
 		all[0].SetLocal(Local{Serving: true, RingID: 1})
 		time.Sleep(30 * time.Second)

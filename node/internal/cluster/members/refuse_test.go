@@ -19,7 +19,7 @@ func TestOtherConstants(t *testing.T) {
 		{func(c *Config) { c.Constants = "" }, "hash is xxh3 here and nothing there"},
 		{func(c *Config) { c.HashKey = otherHashKey() }, "different hash key"},
 	} {
-		inWorld(t, func(w *world) {
+		simulate(t, func(w *simulation) {
 			all := w.cluster(2)
 			other := w.start("n9", 9, c.change, 0)
 			time.Sleep(time.Minute)
@@ -42,7 +42,7 @@ func TestOtherConstants(t *testing.T) {
 
 func TestSecret(t *testing.T) {
 	secret := func(s string) func(*Config) { return func(c *Config) { c.Secret = []byte(s) } }
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		a, b := w.start("a", 0, secret("one"), 0), w.start("b", 1, secret("one"), 0)
 		await(t, a, 5*time.Second, hasState("b", Alive))
 		await(t, b, 5*time.Second, hasState("a", Alive))
@@ -59,7 +59,7 @@ func TestSecret(t *testing.T) {
 func TestTheSecretIsChanged(t *testing.T) {
 	old, next := []byte("the old secret"), []byte("the new secret")
 	secret := func(s []byte) func(*Config) { return func(c *Config) { c.Secret = s } }
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		var all []*Members
 		for i, name := range []string{"a", "b", "c"} {
 			all = append(all, w.start(name, i, secret(old), 0))
@@ -104,7 +104,7 @@ func (s stray) GetBroadcasts(int, int) [][]byte { return nil }
 func (s stray) LocalState(bool) []byte          { return nil }
 func (s stray) MergeRemoteState([]byte, bool)   {}
 func (s stray) NotifyMsg([]byte)                {}
-func (w *world) stray(name, label string, host int, meta []byte) *memberlist.Memberlist {
+func (w *simulation) stray(name, label string, host int, meta []byte) *memberlist.Memberlist {
 	tr, err := w.net.Listen(at(host))
 	if err != nil {
 		w.Fatal(err)
@@ -138,7 +138,7 @@ func TestStrays(t *testing.T) {
 		{"a long name", strings.Repeat("x", 65), "stint", good},
 		{"another program", "x", "", good},
 	} {
-		inWorld(t, func(w *world) {
+		simulate(t, func(w *simulation) {
 			all := w.cluster(2)
 			s := w.stray(c.name, c.label, 9, c.meta)
 			s.Join([]string{at(0).String(), at(1).String()})
@@ -152,7 +152,7 @@ func TestStrays(t *testing.T) {
 		})
 	}
 	// With good metadata and a good name the same node gets in.
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(2)
 		s := w.stray("x", "stint", 9, good)
 		s.Join([]string{at(0).String()})
@@ -191,7 +191,7 @@ func TestWire(t *testing.T) {
 		{"one that is too new", speaks(1, 2), speaks(3, 5), [2]string{"it supports peer protocol versions 3 to 5", "it supports peer protocol versions 1 to 2"}},
 		{"one that says nothing and is too old", speaks(2, 3), 0, [2]string{"it supports peer protocol version 1,", "it supports peer protocol versions 2 to 3"}},
 	} {
-		inWorld(t, func(w *world) {
+		simulate(t, func(w *simulation) {
 			wire := func(v uint8) func(*Config) { return func(c *Config) { c.Wire = v } }
 			a := w.start("a", 0, wire(c.here))
 			b := w.start("b", 1, wire(c.there), 0)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestNameIsTaken(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(2)
 		for _, m := range all {
 			m.SetLocal(Local{Serving: true})
@@ -41,7 +41,7 @@ func TestNameIsTaken(t *testing.T) {
 // A node whose name is taken must stop even if its start ID is lower and no node serves yet: the
 // others tell it of its rival, and never tell the rival of it.
 func TestNameIsTakenByAnEarlierOne(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(2)
 		late := w.start("n1", 9, func(c *Config) { c.StartID = 1 }, 0)
 		select {
@@ -62,7 +62,7 @@ func TestNameIsTakenByAnEarlierOne(t *testing.T) {
 
 // If two nodes with one name know only each other, the one with the higher start ID stops at once.
 func TestNamesakesAlone(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		a, b := w.start("n1", 1, nil, 2), w.start("n1", 2, nil, 1)
 		select {
 		case <-b.Fatal():
@@ -80,7 +80,7 @@ func TestNamesakesAlone(t *testing.T) {
 // Two nodes with one name both serve alone, because they reached no member. When they meet, exactly
 // one of them stops.
 func TestNamesakesThatServeAlone(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		w.net.Link(func(from, to netip.AddrPort) bool { return from == to })
 		a, b := w.start("n1", 1, nil, 2), w.start("n1", 2, nil, 1)
 		for _, m := range []*Members{a, b} {
@@ -105,7 +105,7 @@ func TestNamesakesThatServeAlone(t *testing.T) {
 
 // A node that serves alone stops if it meets a cluster that has its name, even if it is the older one.
 func TestServingAloneGivesWay(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		w.net.Link(func(from, to netip.AddrPort) bool { return (from == at(9)) == (to == at(9)) })
 		b := w.start("n1", 9, nil, 0)
 		b.SetLocal(Local{Serving: true, BeganAlone: true})
@@ -125,7 +125,7 @@ func TestServingAloneGivesWay(t *testing.T) {
 func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 	for _, seeds := range [][]int{{0}, {0, 1, 2}, {1, 2}, {2, 1}} {
 		t.Run(fmt.Sprint(seeds), func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			simulate(t, func(w *simulation) {
 				n0 := w.start("n0", 0, nil, seeds...)
 				a, b := w.start("n1", 1, nil, seeds...), w.start("n1", 2, nil, seeds...)
 				gone := 0
@@ -175,7 +175,7 @@ func TestCrashedNodesComeBackElsewhere(t *testing.T) {
 // comesBackElsewhere returns how long it takes until all see each other again, after some nodes of
 // a cluster have crashed and started anew.
 func comesBackElsewhere(t *testing.T, nodes, crashes int) (took time.Duration) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		all := w.cluster(nodes)
 		for _, m := range all {
 			m.SetLocal(Local{Serving: true})

@@ -51,7 +51,7 @@ func TestSeedStates(t *testing.T) {
 		{"the name is taken", nil, func(c *Config) { c.Name = "n0" }, false, SeedNameTaken, "already has a member n0"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			simulate(t, func(w *simulation) {
 				w.start("n0", 0, c.there)
 				if c.cut {
 					w.net.Link(func(from, to netip.AddrPort) bool { return from == to })
@@ -71,7 +71,7 @@ func TestSeedStates(t *testing.T) {
 
 // The state of a seed follows DNS and the nodes behind the name.
 func TestSeedStateFollows(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		var dns atomic.Pointer[names]
 		is := func(n names) { dns.Store(&n) }
 		is(names{"stint": nil})
@@ -99,7 +99,7 @@ func TestSeedStateFollows(t *testing.T) {
 // A seed that is this node's own address makes it alone. A name in DNS that has only this node's
 // address does not.
 func TestAloneByAddress(t *testing.T) {
-	inWorld(t, func(w *world) {
+	simulate(t, func(w *simulation) {
 		only := names{"stint": {at(1).Addr()}, "localhost": {at(1).Addr()}}
 		for _, c := range []struct {
 			seed  string

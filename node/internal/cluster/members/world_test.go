@@ -18,9 +18,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const testConstants = "partitions=4093 factor=100 load=1.1 hash=xxh3 library=consistent-1.0.0"
 
-// A world is a cluster in one synctest bubble. It runs the real memberlist with its real timers,
+// A simulation is a cluster in one synctest bubble. It runs the real memberlist with its real timers,
 // over MemNet and in fake time.
-type world struct {
+type simulation struct {
 	*testing.T
 	net   MemNet
 	runs  uint64
@@ -28,12 +28,12 @@ type world struct {
 	log   logBuffer
 }
 
-func inWorld(t *testing.T, f func(w *world)) {
+func simulate(t *testing.T, f func(w *simulation)) {
 	// With the race detector and two processors, go1.26.8 can crash in a bubble with many tickers:
 	// see inBubble in package node.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{T: t}
+		w := &simulation{T: t}
 		defer func() {
 			for _, stop := range w.stops {
 				stop()
@@ -72,7 +72,7 @@ func at(i int) netip.AddrPort {
 }
 
 // start starts a node on host i. Its seeds are the hosts with these numbers.
-func (w *world) start(name string, i int, change func(*Config), seeds ...int) *Members {
+func (w *simulation) start(name string, i int, change func(*Config), seeds ...int) *Members {
 	w.Helper()
 	m, err := w.tryStart(name, i, change, seeds...)
 	if err != nil {
@@ -81,7 +81,7 @@ func (w *world) start(name string, i int, change func(*Config), seeds ...int) *M
 	return m
 }
 
-func (w *world) tryStart(name string, i int, change func(*Config), seeds ...int) (*Members, error) {
+func (w *simulation) tryStart(name string, i int, change func(*Config), seeds ...int) (*Members, error) {
 	t, err := w.net.Listen(at(i))
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (w *world) tryStart(name string, i int, change func(*Config), seeds ...int)
 }
 
 // cluster starts n nodes n0, n1… on hosts of the same numbers and waits until they see each other.
-func (w *world) cluster(n int) []*Members {
+func (w *simulation) cluster(n int) []*Members {
 	w.Helper()
 	var all []*Members
 	for i := range n {
