@@ -16,11 +16,11 @@ const (
 	// minUpdateSize and leastRefusal are the least numbers of bytes that an entry of the two lists takes.
 	minUpdateSize  = 2 + 5
 	minRefusalSize = 2 + 1 + 8 + 1 + 1
-	// keepPacked is the capacity, in bytes, up to which the memory of a Copies is kept.
-	keepPacked = 2 << 20
+	// maxPooledBatch is the capacity, in bytes, up to which the memory of a Copies is kept.
+	maxPooledBatch = 2 << 20
 )
 
-func batchFields(f *fields, x *hold.ReplicaBatch) {
+func batchFields(f *visitor, x *hold.ReplicaBatch) {
 	lines := PackedIn(x)
 	at, n := uint64(lines.At()), uint64(x.Sent)
 	f.number(&x.Number)
@@ -58,9 +58,9 @@ func batchFields(f *fields, x *hold.ReplicaBatch) {
 	}
 }
 
-func batchReplyFields(f *fields, x *hold.ReplicaBatchReply) {
+func batchReplyFields(f *visitor, x *hold.ReplicaBatchReply) {
 	f.number(&x.Number)
-	entries(f, &x.Refused, minRefusalSize, func(x *hold.RefusedUpdate) {
+	partitionList(f, &x.Refused, minRefusalSize, func(x *hold.RefusedUpdate) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.Hold)
 		code(f, &x.Result, hold.StoreSuperseded, hold.StoreNotReady)
@@ -76,7 +76,7 @@ var batchPool = sync.Pool{New: func() any { return &hold.ReplicaBatch{Entries: n
 // RecycleBatch gives the memory of a message to the next packets. The caller must not use the
 // message any more.
 func (in *Inbox) RecycleBatch(x *hold.ReplicaBatch) {
-	if PackedIn(x).Capacity() <= keepPacked {
+	if PackedIn(x).Capacity() <= maxPooledBatch {
 		batchPool.Put(x)
 	}
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// fields goes through the fields of messages in their order on the wire. It writes them, reads
+// visitor goes through the fields of messages in their order on the wire. It writes them, reads
 // them, or only adds up their size. So the list of the fields exists once for each message
 // (messages.go), and the form of a field exists once for each type.
 //
 // A method changes the field only where it reads: the same message may be written for several
 // members at once.
-type fields struct {
+type visitor struct {
 	mode mode
 	b    []byte // writing: the packet so far; reading: what has not been read
 	size int    // an upper bound on the bytes of the message's fields so far. They take about as much in memory
@@ -49,7 +49,7 @@ var (
 )
 
 // fail keeps the first error, and leaves nothing to read.
-func (f *fields) fail(err error) {
+func (f *visitor) fail(err error) {
 	if f.err == nil {
 		f.err, f.b = err, nil
 	}
@@ -60,7 +60,7 @@ var zeros [8]byte
 
 // next returns the next n bytes to read. They belong to the packet. If there are fewer, it returns
 // at most 8 zeros.
-func (f *fields) next(n uint64) []byte {
+func (f *visitor) next(n uint64) []byte {
 	if n > uint64(len(f.b)) {
 		f.fail(errShort)
 		return zeros[:min(n, 8)]
@@ -70,7 +70,7 @@ func (f *fields) next(n uint64) []byte {
 	return b
 }
 
-func (f *fields) partition(v *hold.PartitionID) {
+func (f *visitor) partition(v *hold.PartitionID) {
 	f.size += 2
 	switch f.mode {
 	case writing:
@@ -83,7 +83,7 @@ func (f *fields) partition(v *hold.PartitionID) {
 	}
 }
 
-func (f *fields) fixed(v *uint64) {
+func (f *visitor) fixed(v *uint64) {
 	f.size += 8
 	switch f.mode {
 	case writing:
@@ -93,7 +93,7 @@ func (f *fields) fixed(v *uint64) {
 	}
 }
 
-func (f *fields) number(v *uint64) {
+func (f *visitor) number(v *uint64) {
 	f.size += binary.MaxVarintLen64
 	switch f.mode {
 	case writing:
@@ -112,7 +112,7 @@ func (f *fields) number(v *uint64) {
 }
 
 // duration is for nanoseconds. There are none below 0.
-func (f *fields) duration(v *time.Duration) {
+func (f *visitor) duration(v *time.Duration) {
 	n := uint64(max(*v, 0))
 	f.number(&n)
 	if n > math.MaxInt64 {
@@ -123,7 +123,7 @@ func (f *fields) duration(v *time.Duration) {
 }
 
 // bits is for a byte that may have only the known bits.
-func (f *fields) bits(v *byte, known byte) {
+func (f *visitor) bits(v *byte, known byte) {
 	f.size++
 	switch f.mode {
 	case writing:
@@ -136,7 +136,7 @@ func (f *fields) bits(v *byte, known byte) {
 	}
 }
 
-func (f *fields) flag(v *bool) {
+func (f *visitor) flag(v *bool) {
 	var b byte
 	if *v {
 		b = 1
@@ -148,14 +148,14 @@ func (f *fields) flag(v *bool) {
 }
 
 // code is for a field that has a value from least to most.
-func code[T ~uint8](f *fields, v *T, least, most T) {
+func code[T ~uint8](f *visitor, v *T, lowest, highest T) {
 	f.size++
 	switch f.mode {
 	case writing:
 		f.b = append(f.b, byte(*v))
 	case reading:
 		*v = T(f.next(1)[0])
-		if *v < least || *v > most {
+		if *v < lowest || *v > highest {
 			f.fail(errCode)
 		}
 	}
@@ -163,7 +163,7 @@ func code[T ~uint8](f *fields, v *T, least, most T) {
 
 // name is for a member's name. It has at most peer.MaxName bytes: package members lets no longer
 // one in.
-func (f *fields) name(v *string) {
+func (f *visitor) name(v *string) {
 	switch f.mode {
 	case writing:
 		f.writeName(*v)
@@ -173,7 +173,7 @@ func (f *fields) name(v *string) {
 	f.size += 2 + len(*v)
 }
 
-func (f *fields) writeName(s string) {
+func (f *visitor) writeName(s string) {
 	if i, known := f.index[s]; known || s == "" {
 		f.b = append(f.b, i)
 		return
@@ -184,7 +184,7 @@ func (f *fields) writeName(s string) {
 	f.b = append(append(f.b, newName, byte(len(s))), s...)
 }
 
-func (f *fields) readName() string {
+func (f *visitor) readName() string {
 	i := int(f.next(1)[0])
 	switch {
 	case i == 0:
@@ -207,24 +207,24 @@ func (f *fields) readName() string {
 	return name
 }
 
-func (f *fields) hold(v *hold.Hold) {
+func (f *visitor) hold(v *hold.Hold) {
 	f.number(&v.Epoch)
 	f.fixed(&v.StartID)
 	f.name(&v.Holder)
 }
 
-func (f *fields) version(v *hold.Version) {
+func (f *visitor) version(v *hold.Version) {
 	f.number(&v.Epoch)
 	f.fixed(&v.StartID)
 	f.number(&v.Seq)
 }
 
 // nameList is for a list of names. Those beyond the limit are left out.
-func (f *fields) nameList(v *[]string, most int) {
-	n := uint64(min(len(*v), most))
+func (f *visitor) nameList(v *[]string, limit int) {
+	n := uint64(min(len(*v), limit))
 	f.number(&n)
 	if f.mode == reading {
-		if n > uint64(most) || n > uint64(len(f.b)) {
+		if n > uint64(limit) || n > uint64(len(f.b)) {
 			f.fail(errNames)
 			return
 		}
@@ -238,13 +238,13 @@ func (f *fields) nameList(v *[]string, most int) {
 	}
 }
 
-// entries is for a list with at most one entry for each partition. An entry takes at least so many
+// partitionList is for a list with at most one entry for each partition. An entry takes at least so many
 // bytes.
-func entries[T any](f *fields, v *[]T, least int, entry func(*T)) {
+func partitionList[T any](f *visitor, v *[]T, lowest int, entry func(*T)) {
 	n := uint64(len(*v))
 	f.number(&n)
 	if f.mode == reading && n > 0 {
-		if n > uint64(f.partitions) || n > uint64(len(f.b)/least) {
+		if n > uint64(f.partitions) || n > uint64(len(f.b)/lowest) {
 			f.fail(errList)
 			return
 		}
@@ -263,7 +263,7 @@ const (
 
 // export is for the lines of a message. The byte before them also has room for a flag of the message
 // itself; other is nil if it has none.
-func (f *fields) export(v *hold.Entries, other *bool) {
+func (f *visitor) export(v *hold.Entries, other *bool) {
 	lines := asExport(*v)
 	known, flags := byte(flagEntries), byte(0)
 	if other != nil {

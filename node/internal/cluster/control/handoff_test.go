@@ -6,7 +6,7 @@ import (
 )
 
 var handoffMessages = []testMessage{
-	{Handoff, map[string]hold.Message{
+	{KindHandoff, map[string]hold.Message{
 		"flip": &hold.Handoff{PartitionID: 7, SenderHold: holdOf1, Hold: holdOf2, Generation: table.GenerationName{Epoch: 300, StartID: 4}, Base: versionOf1, Seq: 70001,
 			Leaving: true, ClaimedAgo: 2000000, Entries: releasedExport()},
 	}, func(r random, p hold.PartitionID) hold.Message {
@@ -17,7 +17,7 @@ var handoffMessages = []testMessage{
 		}
 		return m
 	}},
-	{HandoffReply, map[string]hold.Message{
+	{KindHandoffReply, map[string]hold.Message{
 		"flipped":      &hold.HandoffReply{PartitionID: 7, Offered: holdOf2, Result: hold.StoreNoCapacity, Hold: holdOf1, Floor: 300},
 		"flipped well": &hold.HandoffReply{PartitionID: 7, Offered: holdOf2, OK: true, Hold: holdOf2, Floor: 301},
 	}, func(r random, p hold.PartitionID) hold.Message {
@@ -27,7 +27,7 @@ var handoffMessages = []testMessage{
 		}
 		return m
 	}},
-	{Return, map[string]hold.Message{
+	{KindReturn, map[string]hold.Message{
 		"return": &hold.Return{PartitionID: 7, Hold: holdOf2, Number: 8, Entries: releasedExport()},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.Return{PartitionID: p, Hold: r.hold(), Number: r.Uint64()}
@@ -36,7 +36,7 @@ var handoffMessages = []testMessage{
 		}
 		return m
 	}},
-	{ReturnReply, map[string]hold.Message{
+	{KindReturnReply, map[string]hold.Message{
 		"returned": &hold.ReturnReply{PartitionID: 7, Number: 8, OK: true, Hold: holdOf2},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		return &hold.ReturnReply{PartitionID: p, Number: r.Uint64(), OK: r.bool(), Hold: r.hold()}

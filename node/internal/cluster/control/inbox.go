@@ -14,9 +14,9 @@ import (
 var ErrInboxFull = errors.New("mail: inbox is full")
 
 const (
-	// maxIn bounds the mail that waits for the loop in each lane, in bytes, from all members
+	// maxInboxBytes bounds the mail that waits for the loop in each lane, in bytes, from all members
 	// together. All members may answer one HolderQuery about every partition at once.
-	maxIn = 64 << 20
+	maxInboxBytes = 64 << 20
 
 	// takeItems and takeBytes bound what one Take returns, so that the loop looks at its clock in
 	// between.
@@ -49,13 +49,13 @@ type Inbox struct {
 	// The following belong to the loop, which takes all that has arrived in a lane at once, and
 	// handles it piece by piece.
 
-	lanes  [2][]Delivery // what is left of it
-	memory [2][]Delivery // all of it
-	taken  []Delivery    // what the last Take returned
+	streams [2][]Delivery // what is left of it
+	memory  [2][]Delivery // all of it
+	taken   []Delivery    // what the last Take returned
 }
 
-// arrivals has memory for the messages of a packet, by lane.
-var arrivals = sync.Pool{New: func() any { return new([2][]Delivery) }}
+// deliveryPool has memory for the messages of a packet, by lane.
+var deliveryPool = sync.Pool{New: func() any { return new([2][]Delivery) }}
 
 // NewInbox returns an empty inbox. Its messages are about partitions below the given number.
 func NewInbox(partitions int, stats *Stats) *Inbox {
@@ -66,26 +66,26 @@ func NewInbox(partitions int, stats *Stats) *Inbox {
 // them. It works in the caller's goroutine, and keeps nothing of the packet. The error wraps
 // ErrUnreadable or ErrInboxFull.
 func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
-	arrived := arrivals.Get().(*[2][]Delivery)
+	arrived := deliveryPool.Get().(*[2][]Delivery)
 	defer func() {
 		arrived[0], arrived[1] = reuse(arrived[0]), reuse(arrived[1])
-		arrivals.Put(arrived)
+		deliveryPool.Put(arrived)
 	}()
 	var charged [2]int64 // for them, by lane
-	var t tally
+	var t kindCounts
 	err := readPacket(packet, in.partitions, func(kind Kind, m hold.Message, fields int) error {
-		lane, size := kind.lane(), int64(itemSize+fields)
-		charged[lane] += size
-		if in.bytes[lane].Add(size) > maxIn {
-			return fmt.Errorf("%w: %d MiB queued; the sender will retry", ErrInboxFull, maxIn>>20)
+		stream, size := kind.stream(), int64(itemSize+fields)
+		charged[stream] += size
+		if in.bytes[stream].Add(size) > maxInboxBytes {
+			return fmt.Errorf("%w: %d MiB queued; the sender will retry", ErrInboxFull, maxInboxBytes>>20)
 		}
 		t[kind]++
-		arrived[lane] = append(arrived[lane], Delivery{From: from.Name, StartID: from.StartID, Message: m, size: size})
+		arrived[stream] = append(arrived[stream], Delivery{From: from.Name, StartID: from.StartID, Message: m, size: size})
 		return nil
 	})
 	if err != nil {
-		for lane, n := range charged {
-			in.bytes[lane].Add(-n)
+		for stream, n := range charged {
+			in.bytes[stream].Add(-n)
 		}
 		if errors.Is(err, ErrInboxFull) {
 			in.stats.InboxFull.Add(1)
@@ -95,8 +95,8 @@ func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 		return fmt.Errorf("deliver control messages from %q: %w", from.Name, err)
 	}
 	in.mu.Lock()
-	for lane, messages := range arrived {
-		in.arrived[lane] = append(in.arrived[lane], messages...)
+	for stream, messages := range arrived {
+		in.arrived[stream] = append(in.arrived[stream], messages...)
 	}
 	in.mu.Unlock()
 	t.addTo(&in.stats.In)
@@ -121,27 +121,27 @@ func (in *Inbox) Take() []Delivery {
 	clear(in.taken) // so that messages that were handled need no memory while others wait behind them
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for lane := range in.lanes {
-		if len(in.lanes[lane]) == 0 {
-			in.lanes[lane], in.arrived[lane] = in.arrived[lane], reuse(in.memory[lane])
-			in.memory[lane] = in.lanes[lane]
+	for stream := range in.streams {
+		if len(in.streams[stream]) == 0 {
+			in.streams[stream], in.arrived[stream] = in.arrived[stream], reuse(in.memory[stream])
+			in.memory[stream] = in.streams[stream]
 		}
 	}
-	lane := peer.MailUrgent
-	if len(in.lanes[peer.MailUrgent]) == 0 {
-		lane = peer.MailBulk
+	stream := peer.MailUrgent
+	if len(in.streams[peer.MailUrgent]) == 0 {
+		stream = peer.MailBulk
 	}
 	n, bytes := 0, int64(0)
-	for _, d := range in.lanes[lane] {
+	for _, d := range in.streams[stream] {
 		if n == takeItems || bytes >= takeBytes {
 			break
 		}
 		bytes += d.size
 		n++
 	}
-	in.taken, in.lanes[lane] = in.lanes[lane][:n], in.lanes[lane][n:]
-	in.bytes[lane].Add(-bytes)
-	if len(in.lanes[0])+len(in.lanes[1])+len(in.arrived[0])+len(in.arrived[1]) > 0 {
+	in.taken, in.streams[stream] = in.streams[stream][:n], in.streams[stream][n:]
+	in.bytes[stream].Add(-bytes)
+	if len(in.streams[0])+len(in.streams[1])+len(in.arrived[0])+len(in.arrived[1]) > 0 {
 		in.wake()
 	}
 	if n == 0 {
@@ -155,12 +155,12 @@ func (in *Inbox) Take() []Delivery {
 func (in *Inbox) Clear() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for _, all := range []*[2][]Delivery{&in.lanes, &in.arrived} {
-		for lane, messages := range all {
+	for _, all := range []*[2][]Delivery{&in.streams, &in.arrived} {
+		for stream, messages := range all {
 			for _, d := range messages {
-				in.bytes[lane].Add(-d.size)
+				in.bytes[stream].Add(-d.size)
 			}
-			all[lane] = nil
+			all[stream] = nil
 		}
 	}
 }

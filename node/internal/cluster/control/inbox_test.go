@@ -68,7 +68,7 @@ func TestADeliveryNamesItsSender(t *testing.T) {
 	if in.Take() != nil {
 		t.Error("something came twice")
 	}
-	if stats.In[HolderQuery].Load() != 1 || stats.In[Return].Load() != 1 {
+	if stats.In[KindHolderQuery].Load() != 1 || stats.In[KindReturn].Load() != 1 {
 		t.Error("not counted")
 	}
 }
@@ -78,7 +78,7 @@ func TestUrgentMailComesFirst(t *testing.T) {
 	for range 3 {
 		deliver(t, in, n1, &hold.Return{PartitionID: 1, Entries: linesOfN(10_000)})
 	}
-	if items := in.Take(); len(items) != 1 || KindOf(items[0].Message) != Return {
+	if items := in.Take(); len(items) != 1 || KindOf(items[0].Message) != KindReturn {
 		t.Fatalf("%d items: long ones come one by one", len(items))
 	}
 	deliver(t, in, n1, &hold.Release{PartitionID: 1})
@@ -117,7 +117,7 @@ func TestABadPacketIsRefusedWhole(t *testing.T) {
 	if kicked(in) || in.Take() != nil {
 		t.Fatal("a part of it was delivered")
 	}
-	if stats.Bad.Load() != 1 || stats.In[HolderQuery].Load() != 0 {
+	if stats.Bad.Load() != 1 || stats.In[KindHolderQuery].Load() != 0 {
 		t.Error("counted wrongly")
 	}
 	empty(t, in)
@@ -129,9 +129,9 @@ func TestABadPacketIsRefusedWhole(t *testing.T) {
 // empty fails if the inbox counts bytes though it is empty.
 func empty(t *testing.T, in *Inbox) {
 	t.Helper()
-	for lane := range in.bytes {
-		if n := in.bytes[lane].Load(); n != 0 {
-			t.Errorf("%d bytes in lane %d of an empty inbox", n, lane)
+	for stream := range in.bytes {
+		if n := in.bytes[stream].Load(); n != 0 {
+			t.Errorf("%d bytes in lane %d of an empty inbox", n, stream)
 		}
 	}
 }
@@ -139,23 +139,23 @@ func empty(t *testing.T, in *Inbox) {
 func TestAFullInboxRefuses(t *testing.T) {
 	bulk := packetOf(&hold.Return{PartitionID: 1, Entries: linesOfN(10_000)})
 	urgent := packetOf(&hold.Handoff{PartitionID: 1, Entries: linesOfN(10_000)})
-	for lane, packet := range map[peer.MailLane][]byte{peer.MailUrgent: urgent, peer.MailBulk: bulk} {
+	for stream, packet := range map[peer.MailLane][]byte{peer.MailUrgent: urgent, peer.MailBulk: bulk} {
 		stats := new(Stats)
 		in := NewInbox(partitions, stats)
 		n := 0
 		var err error
 		for ; err == nil; n++ {
 			if n > 200 {
-				t.Fatalf("lane %d: no bound", lane)
+				t.Fatalf("lane %d: no bound", stream)
 			}
 			err = in.Deliver(n1, packet)
 		}
 		if !errors.Is(err, ErrInboxFull) || stats.InboxFull.Load() != 1 || n < 10 {
-			t.Fatalf("lane %d: %v after %d", lane, err, n)
+			t.Fatalf("lane %d: %v after %d", stream, err, n)
 		}
 		// A full lane does not fill the other one. It takes mail again when the loop has taken some.
 		other := bulk
-		if lane == peer.MailBulk {
+		if stream == peer.MailBulk {
 			other = urgent
 		}
 		if err := in.Deliver(n1, other); err != nil {
@@ -178,7 +178,7 @@ func TestAFullInboxRefuses(t *testing.T) {
 func TestARefusedPacketTakesNoRoom(t *testing.T) {
 	in := NewInbox(partitions, new(Stats))
 	var many []hold.Message
-	for range maxIn/itemSize + 1 {
+	for range maxInboxBytes/itemSize + 1 {
 		many = append(many, &hold.Release{PartitionID: 1})
 	}
 	packet := packetOf(many...)

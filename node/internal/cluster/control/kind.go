@@ -14,29 +14,29 @@ type Kind uint8
 
 // The kinds of messages. messages.go has their names and fields.
 const (
-	ClaimRequest Kind = iota + 1
-	ClaimReply
-	Nominate
-	Release
-	Probe
-	ProbeReply
-	HolderInfo
-	HolderQuery
+	KindClaimRequest Kind = iota + 1
+	KindClaimReply
+	KindNominate
+	KindRelease
+	KindProbe
+	KindProbeReply
+	KindHolderInfo
+	KindHolderQuery
 	_ // 9 is retired
 	_ // 10 is retired
 	KindDropReplica
-	Handoff
-	HandoffReply
-	Return
-	ReturnReply
-	Pings
-	Forgets
+	KindHandoff
+	KindHandoffReply
+	KindReturn
+	KindReturnReply
+	KindPing
+	KindForget
 	_ // 18 is retired
 	KindReplicaBatch
 	KindReplicaBatchReply
 	KindHeartbeat
-	Confirm
-	Confirmed
+	KindConfirm
+	KindConfirmed
 
 	// KindCount is one more than the highest kind: the length of an array by kind.
 	KindCount
@@ -46,15 +46,15 @@ const (
 type codec struct {
 	name   string // the word for the kind in logs and metrics
 	make   func() hold.Message
-	fields func(f *fields, m hold.Message)
+	fields func(f *visitor, m hold.Message)
 }
 
-// of returns the codec of the messages *M.
-func of[M any, P interface {
+// newCodec returns the codec of the messages *M.
+func newCodec[M any, P interface {
 	*M
 	hold.Message
-}](name string, visit func(f *fields, m P)) codec {
-	return codec{name, func() hold.Message { return P(new(M)) }, func(f *fields, m hold.Message) { visit(f, m.(P)) }}
+}](name string, visit func(f *visitor, m P)) codec {
+	return codec{name, func() hold.Message { return P(new(M)) }, func(f *visitor, m hold.Message) { visit(f, m.(P)) }}
 }
 
 // kinds has the kind of each type of message.
@@ -98,10 +98,10 @@ func (k Kind) String() string {
 	return codecs[k].name
 }
 
-// lane returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent,
+// stream returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent,
 // though it has lines: nobody decides in its partition until it has arrived.
-func (k Kind) lane() peer.MailLane {
-	if k == KindReplicaBatch || k == Return {
+func (k Kind) stream() peer.MailLane {
+	if k == KindReplicaBatch || k == KindReturn {
 		return peer.MailBulk
 	}
 	return peer.MailUrgent
@@ -111,8 +111,8 @@ func (k Kind) lane() peer.MailLane {
 // partition that such messages are about. The sender has given an older Copies up, and sends its
 // lines again.
 func (k Kind) onlyLatest() bool {
-	return k == HolderInfo || k == KindReplicaBatch || k == KindHeartbeat || k == Pings || k == HolderQuery || k == Confirm || k == Confirmed
+	return k == KindHolderInfo || k == KindReplicaBatch || k == KindHeartbeat || k == KindPing || k == KindHolderQuery || k == KindConfirm || k == KindConfirmed
 }
 
-// LaneOf returns the lane that a message goes in.
-func LaneOf(m hold.Message) peer.MailLane { return KindOf(m).lane() }
+// StreamOf returns the lane that a message goes in.
+func StreamOf(m hold.Message) peer.MailLane { return KindOf(m).stream() }

@@ -7,7 +7,7 @@ import (
 )
 
 var memberMessages = []testMessage{
-	{Pings, map[string]hold.Message{
+	{KindPing, map[string]hold.Message{
 		"ping": &Ping{},
 	}, func(random, hold.PartitionID) hold.Message {
 		return &Ping{}
@@ -17,7 +17,7 @@ var memberMessages = []testMessage{
 	}, func(r random, _ hold.PartitionID) hold.Message {
 		return &hold.Heartbeat{Pace: hold.Pace(r.IntN(3)), HoldsChecksum: r.Uint64(), OverridesChecksum: r.Uint64()}
 	}},
-	{Confirm, map[string]hold.Message{
+	{KindConfirm, map[string]hold.Message{
 		"confirm": &hold.Confirm{Round: 12, Holds: []hold.ConfirmedHold{{PartitionID: 7, Epoch: 300}, {PartitionID: 4092, Epoch: 3}}},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.Confirm{Round: r.Uint64()}
@@ -26,7 +26,7 @@ var memberMessages = []testMessage{
 		}
 		return m
 	}},
-	{Confirmed, map[string]hold.Message{
+	{KindConfirmed, map[string]hold.Message{
 		"confirmed": &hold.Confirmed{Round: 12, Disputed: []hold.PartitionID{7, 4092}},
 	}, func(r random, p hold.PartitionID) hold.Message {
 		m := &hold.Confirmed{Round: r.Uint64()}
@@ -35,7 +35,7 @@ var memberMessages = []testMessage{
 		}
 		return m
 	}},
-	{Forgets, map[string]hold.Message{
+	{KindForget, map[string]hold.Message{
 		"forget": &Forget{Name: "node-3", StartID: 1763780000123456789},
 	}, func(r random, _ hold.PartitionID) hold.Message {
 		return &Forget{Name: "n" + fmt.Sprint(r.IntN(9)), StartID: r.Uint64()}

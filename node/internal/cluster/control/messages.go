@@ -31,14 +31,14 @@ const maxStaleReplicas = 256
 var codecs = [KindCount]codec{
 	// A claim: a member whose holder does not answer asks the others whether it may take the
 	// partition over.
-	ClaimRequest: of("ask", func(f *fields, x *hold.ClaimRequest) {
+	KindClaimRequest: newCodec("ask", func(f *visitor, x *hold.ClaimRequest) {
 		f.partition(&x.PartitionID)
 		f.fixed(&x.Round)
 		f.hold(&x.Target)
 		f.flag(&x.InFlight)
 		f.number(&x.Epoch)
 	}),
-	ClaimReply: of("answer", func(f *fields, x *hold.ClaimReply) {
+	KindClaimReply: newCodec("answer", func(f *visitor, x *hold.ClaimReply) {
 		f.partition(&x.PartitionID)
 		f.fixed(&x.Round)
 		code(f, &x.Verdict, hold.VerdictHold, hold.VerdictPromise)
@@ -48,7 +48,7 @@ var codecs = [KindCount]codec{
 		f.name(&x.Claimer)
 		f.name(&x.Replica)
 	}),
-	Nominate: of("nominate", func(f *fields, x *hold.Nominate) {
+	KindNominate: newCodec("nominate", func(f *visitor, x *hold.Nominate) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.Target)
 		f.number(&x.PromisedEpoch)
@@ -56,17 +56,17 @@ var codecs = [KindCount]codec{
 		f.duration(&x.RoundTrip)
 		f.nameList(&x.StaleReplicas, maxStaleReplicas)
 	}),
-	Release: of("release", func(f *fields, x *hold.Release) {
+	KindRelease: newCodec("release", func(f *visitor, x *hold.Release) {
 		f.partition(&x.PartitionID)
 		f.number(&x.Epoch)
 	}),
-	Probe: of("probe", func(f *fields, x *hold.Probe) {
+	KindProbe: newCodec("probe", func(f *visitor, x *hold.Probe) {
 		f.partition(&x.PartitionID)
 		f.fixed(&x.ID)
 		f.hold(&x.Target)
 		f.number(&x.Epoch)
 	}),
-	ProbeReply: of("probed", func(f *fields, x *hold.ProbeReply) {
+	KindProbeReply: newCodec("probed", func(f *visitor, x *hold.ProbeReply) {
 		f.partition(&x.PartitionID)
 		f.fixed(&x.ID)
 		f.flag(&x.Decides)
@@ -75,29 +75,29 @@ var codecs = [KindCount]codec{
 	}),
 
 	// A member that was paused asks what has become of its partitions.
-	Confirm: of("confirm", func(f *fields, x *hold.Confirm) {
+	KindConfirm: newCodec("confirm", func(f *visitor, x *hold.Confirm) {
 		f.fixed(&x.Round)
-		entries(f, &x.Holds, 3, func(x *hold.ConfirmedHold) {
+		partitionList(f, &x.Holds, 3, func(x *hold.ConfirmedHold) {
 			f.partition(&x.PartitionID)
 			f.number(&x.Epoch)
 		})
 	}),
-	Confirmed: of("confirmed", func(f *fields, x *hold.Confirmed) {
+	KindConfirmed: newCodec("confirmed", func(f *visitor, x *hold.Confirmed) {
 		f.fixed(&x.Round)
-		entries(f, &x.Disputed, 2, f.partition)
+		partitionList(f, &x.Disputed, 2, f.partition)
 	}),
 
 	// Who holds what.
-	HolderInfo: of("holds", func(f *fields, x *hold.HolderInfo) {
+	KindHolderInfo: newCodec("holds", func(f *visitor, x *hold.HolderInfo) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.Hold)
 		f.name(&x.Replica)
 	}),
-	HolderQuery: of("who", func(*fields, *hold.HolderQuery) {}),
+	KindHolderQuery: newCodec("who", func(*visitor, *hold.HolderQuery) {}),
 
 	// A partition moves: its holder hands it over, or brings what was spent to the member that has
 	// claimed it meanwhile.
-	Handoff: of("flip", func(f *fields, x *hold.Handoff) {
+	KindHandoff: newCodec("flip", func(f *visitor, x *hold.Handoff) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.SenderHold)
 		f.hold(&x.Hold)
@@ -108,7 +108,7 @@ var codecs = [KindCount]codec{
 		f.duration(&x.ClaimedAgo)
 		f.export(&x.Entries, &x.Leaving)
 	}),
-	HandoffReply: of("flipped", func(f *fields, x *hold.HandoffReply) {
+	KindHandoffReply: newCodec("flipped", func(f *visitor, x *hold.HandoffReply) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.Offered)
 		f.flag(&x.OK)
@@ -116,13 +116,13 @@ var codecs = [KindCount]codec{
 		f.hold(&x.Hold)
 		f.number(&x.Floor)
 	}),
-	Return: of("return", func(f *fields, x *hold.Return) {
+	KindReturn: newCodec("return", func(f *visitor, x *hold.Return) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.Hold)
 		f.fixed(&x.Number)
 		f.export(&x.Entries, nil)
 	}),
-	ReturnReply: of("returned", func(f *fields, x *hold.ReturnReply) {
+	KindReturnReply: newCodec("returned", func(f *visitor, x *hold.ReturnReply) {
 		f.partition(&x.PartitionID)
 		f.fixed(&x.Number)
 		f.flag(&x.OK)
@@ -130,9 +130,9 @@ var codecs = [KindCount]codec{
 	}),
 
 	// Copies for a crash.
-	KindReplicaBatch:      of("copies", batchFields),
-	KindReplicaBatchReply: of("copies-reply", batchReplyFields),
-	KindDropReplica: of("drop", func(f *fields, x *hold.DropReplica) {
+	KindReplicaBatch:      newCodec("copies", batchFields),
+	KindReplicaBatchReply: newCodec("copies-reply", batchReplyFields),
+	KindDropReplica: newCodec("drop", func(f *visitor, x *hold.DropReplica) {
 		f.partition(&x.PartitionID)
 		f.hold(&x.Hold)
 		f.number(&x.Seq)
@@ -141,13 +141,13 @@ var codecs = [KindCount]codec{
 	}),
 
 	// Members.
-	KindHeartbeat: of("alive", func(f *fields, x *hold.Heartbeat) {
+	KindHeartbeat: newCodec("alive", func(f *visitor, x *hold.Heartbeat) {
 		code(f, &x.Pace, hold.PaceBusy, hold.PaceSlow)
 		f.fixed(&x.HoldsChecksum)
 		f.fixed(&x.OverridesChecksum)
 	}),
-	Pings: of("ping", func(*fields, *Ping) {}),
-	Forgets: of("forget", func(f *fields, x *Forget) {
+	KindPing: newCodec("ping", func(*visitor, *Ping) {}),
+	KindForget: newCodec("forget", func(f *visitor, x *Forget) {
 		f.name(&x.Name)
 		if x.Name == "" && f.mode == reading {
 			f.fail(errName)

@@ -22,8 +22,8 @@ const (
 	itemSize = 160
 )
 
-func packetSize(lane peer.MailLane) int {
-	if lane == peer.MailBulk {
+func packetSize(stream peer.MailLane) int {
+	if stream == peer.MailBulk {
 		return bulkPacket
 	}
 	return urgentPacket
@@ -32,17 +32,17 @@ func packetSize(lane peer.MailLane) int {
 // An Outbox has the mail that waits for one member. Many goroutines may use it. Its zero value is
 // of no use: see NewOutbox.
 type Outbox struct {
-	stats *Stats
-	lanes [2]outLane // by peer.MailLane
+	stats   *Stats
+	streams [2]outQueue // by peer.MailLane
 }
 
-// An outLane is the mail that waits in one lane.
-type outLane struct {
-	mu      sync.Mutex      // protects following fields
-	waiting []outMessage    // the oldest first
-	taken   int             // how many were taken before: waiting[0] has this number
-	bytes   int             // the sum of size + itemSize of the messages that wait
-	latest  map[subject]int // the numbers of those with Kind.onlyLatest
+// An outQueue is the mail that waits in one lane.
+type outQueue struct {
+	mu      sync.Mutex        // protects following fields
+	waiting []outMessage      // the oldest first
+	taken   int               // how many were taken before: waiting[0] has this number
+	bytes   int               // the sum of size + itemSize of the messages that wait
+	latest  map[dedupeKey]int // the numbers of those with Kind.onlyLatest
 }
 
 // An outMessage is a message that waits to be sent.
@@ -52,8 +52,8 @@ type outMessage struct {
 	kind Kind
 }
 
-// A subject is what only one message that waits is about, if the kind says so.
-type subject struct {
+// A dedupeKey is what only one message that waits is about, if the kind says so.
+type dedupeKey struct {
 	kind      Kind
 	partition int
 }
@@ -74,10 +74,10 @@ func NewOutbox(stats *Stats) *Outbox { return &Outbox{stats: stats} }
 // After Put, tell the pipe that there is mail in LaneOf(m).
 func (o *Outbox) Put(m hold.Message) bool {
 	kind := KindOf(m)
-	l, size := &o.lanes[kind.lane()], sizeOf(kind, m)
+	l, size := &o.streams[kind.stream()], sizeOf(kind, m)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	about := subject{kind, m.Partition()}
+	about := dedupeKey{kind, m.Partition()}
 	if n, ok := l.latest[about]; ok {
 		old := &l.waiting[n-l.taken]
 		if !isOlder(m, old.m) {
@@ -87,14 +87,14 @@ func (o *Outbox) Put(m hold.Message) bool {
 		o.stats.Replaced.Add(1)
 		return true
 	}
-	if l.bytes+size+itemSize > maxPackets*packetSize(kind.lane()) {
+	if l.bytes+size+itemSize > maxPackets*packetSize(kind.stream()) {
 		o.stats.Full[kind].Add(1)
 		return false
 	}
 	l.bytes += size + itemSize
 	if kind.onlyLatest() {
 		if l.latest == nil {
-			l.latest = map[subject]int{}
+			l.latest = map[dedupeKey]int{}
 		}
 		l.latest[about] = l.taken + len(l.waiting)
 	}
@@ -112,13 +112,13 @@ func isOlder(m, than hold.Message) bool {
 // NextPacket appends to dst a packet of the oldest messages in a lane. It appends nothing if no
 // message waits. Only one goroutine at a time may call it for one lane: it is made for
 // peer.PipeConfig.NextMail. The messages count as sent. If the packet is lost, they are lost.
-func (o *Outbox) NextPacket(lane peer.MailLane, dst []byte) []byte {
-	l := &o.lanes[lane]
-	messages := l.take(packetSize(lane))
+func (o *Outbox) NextPacket(stream peer.MailLane, dst []byte) []byte {
+	l := &o.streams[stream]
+	messages := l.take(packetSize(stream))
 	if len(messages) == 0 {
 		return dst
 	}
-	var t tally
+	var t kindCounts
 	for _, m := range messages {
 		t[m.kind]++
 	}
@@ -135,17 +135,17 @@ func (o *Outbox) NextPacket(lane peer.MailLane, dst []byte) []byte {
 
 // take takes the oldest messages: as many as fit into a packet of most bytes, and at least one.
 // They are written afterwards without the lock, so that Put does not wait for it.
-func (l *outLane) take(most int) []outMessage {
+func (l *outQueue) take(maxBytes int) []outMessage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n, size := 0, 1
 	for i, m := range l.waiting {
 		size += m.size
-		if size > most && i > 0 {
+		if size > maxBytes && i > 0 {
 			break
 		}
 		l.bytes -= m.size + itemSize
-		delete(l.latest, subject{m.kind, m.m.Partition()})
+		delete(l.latest, dedupeKey{m.kind, m.m.Partition()})
 		n++
 	}
 	l.taken += n
@@ -157,15 +157,15 @@ func (l *outLane) take(most int) []outMessage {
 	return messages
 }
 
-// keepQueue is the capacity, in elements, up to which the memory of a queue is used again: two for
+// maxReusedQueue is the capacity, in elements, up to which the memory of a queue is used again: two for
 // each partition.
-const keepQueue = 8192
+const maxReusedQueue = 8192
 
 // reuse returns an empty slice with the memory of a slice whose elements are no longer needed. A
 // crowd's memory goes.
 func reuse[T any](s []T) []T {
 	clear(s)
-	if cap(s) > keepQueue {
+	if cap(s) > maxReusedQueue {
 		return nil
 	}
 	return s[:0]
@@ -173,8 +173,8 @@ func reuse[T any](s []T) []T {
 
 // Clear drops all mail that waits.
 func (o *Outbox) Clear() {
-	for i := range o.lanes {
-		l := &o.lanes[i]
+	for i := range o.streams {
+		l := &o.streams[i]
 		l.mu.Lock()
 		l.waiting = nil
 		l.bytes = 0

@@ -12,9 +12,9 @@ import (
 )
 
 // sent returns the messages of the lane's next packet.
-func sent(t *testing.T, o *Outbox, lane peer.MailLane) []hold.Message {
+func sent(t *testing.T, o *Outbox, stream peer.MailLane) []hold.Message {
 	t.Helper()
-	b := o.NextPacket(lane, []byte("head"))
+	b := o.NextPacket(stream, []byte("head"))
 	if string(b[:4]) != "head" {
 		t.Fatal("what was there is gone")
 	}
@@ -79,7 +79,7 @@ func TestLanes(t *testing.T) {
 	for _, kind := range sentKinds {
 		m := r.message(kind)
 		put(t, o, m)
-		if kind == Return || kind == KindReplicaBatch {
+		if kind == KindReturn || kind == KindReplicaBatch {
 			bulk = append(bulk, m)
 		} else {
 			urgent = append(urgent, m)
@@ -138,7 +138,7 @@ func TestAHolderInfoIsReplacedBehindAFullPacket(t *testing.T) {
 		same(t, got, all[:len(got)]...)
 		all = all[len(got):]
 	}
-	if o.lanes[peer.MailUrgent].waiting != nil {
+	if o.streams[peer.MailUrgent].waiting != nil {
 		t.Error("an empty lane keeps the memory of a crowd")
 	}
 }
@@ -161,7 +161,7 @@ func TestLinesAreCounted(t *testing.T) {
 	m := &hold.Return{PartitionID: 1, Hold: hold.Hold{Epoch: 1, Holder: "n1"}, Entries: linesOfN(3)}
 	put(t, o, m)
 	same(t, sent(t, o, peer.MailBulk), m)
-	if returns := stats.Out[Return].Load(); returns != 1 {
+	if returns := stats.Out[KindReturn].Load(); returns != 1 {
 		t.Fatalf("%d returns counted", returns)
 	}
 }
@@ -202,12 +202,12 @@ func TestAPacketIsBounded(t *testing.T) {
 }
 
 func TestAFullOutboxRefuses(t *testing.T) {
-	for _, lane := range []peer.MailLane{peer.MailUrgent, peer.MailBulk} {
+	for _, stream := range []peer.MailLane{peer.MailUrgent, peer.MailBulk} {
 		stats := new(Stats)
 		o := NewOutbox(stats)
 		var m hold.Message = &hold.Handoff{Entries: linesOfN(1000)}
 		most := maxPackets * urgentPacket
-		if lane == peer.MailBulk {
+		if stream == peer.MailBulk {
 			m, most = &hold.Return{Entries: linesOfN(1000)}, maxPackets*bulkPacket
 		}
 		n := 0
@@ -222,11 +222,11 @@ func TestAFullOutboxRefuses(t *testing.T) {
 		}
 		// The other lane has room, and this one again when a packet has gone.
 		other := hold.Message(&hold.Return{})
-		if lane == peer.MailBulk {
+		if stream == peer.MailBulk {
 			other = &hold.HolderQuery{}
 		}
 		put(t, o, other)
-		gone := len(sent(t, o, lane))
+		gone := len(sent(t, o, stream))
 		for range gone {
 			put(t, o, m)
 		}
@@ -251,7 +251,7 @@ func TestBytesAreCountedOnce(t *testing.T) {
 		}
 	}
 	o.NextPacket(peer.MailUrgent, nil)
-	if n := o.lanes[peer.MailUrgent].bytes; n != 0 {
+	if n := o.streams[peer.MailUrgent].bytes; n != 0 {
 		t.Fatalf("%d bytes in an empty outbox", n)
 	}
 }
@@ -279,10 +279,10 @@ func TestManyGoroutines(t *testing.T) {
 	}
 	done := make(chan struct{})
 	var got [2][writers]uint64
-	for _, lane := range []peer.MailLane{peer.MailUrgent, peer.MailBulk} {
+	for _, stream := range []peer.MailLane{peer.MailUrgent, peer.MailBulk} {
 		sending.Go(func() {
 			for last := false; ; {
-				b := o.NextPacket(lane, nil)
+				b := o.NextPacket(stream, nil)
 				if len(b) == 0 {
 					if last {
 						return
@@ -299,9 +299,9 @@ func TestManyGoroutines(t *testing.T) {
 					t.Error(err)
 				}
 				for _, m := range messages {
-					n := &got[lane][m.Partition()]
+					n := &got[stream][m.Partition()]
 					if i := count(m); i != *n {
-						t.Errorf("lane %d: %d came after %d others", lane, i, *n)
+						t.Errorf("lane %d: %d came after %d others", stream, i, *n)
 					}
 					*n++
 				}
@@ -311,10 +311,10 @@ func TestManyGoroutines(t *testing.T) {
 	putting.Wait()
 	close(done)
 	sending.Wait()
-	for lane := range got {
-		for w, n := range got[lane] {
+	for stream := range got {
+		for w, n := range got[stream] {
 			if n != each {
-				t.Errorf("lane %d: %d of writer %d", lane, n, w)
+				t.Errorf("lane %d: %d of writer %d", stream, n, w)
 			}
 		}
 	}
@@ -332,8 +332,8 @@ func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	other := &hold.Return{PartitionID: 8, Number: 1}
 	put(t, o, copies(1, 30), other, copies(2, 20))
 	same(t, sent(t, o, peer.MailBulk), copies(2, 20), other)
-	if o.lanes[peer.MailBulk].bytes != 0 {
-		t.Errorf("%d bytes are counted in an empty lane", o.lanes[peer.MailBulk].bytes)
+	if o.streams[peer.MailBulk].bytes != 0 {
+		t.Errorf("%d bytes are counted in an empty lane", o.streams[peer.MailBulk].bytes)
 	}
 	put(t, o, copies(3, 10))
 	same(t, sent(t, o, peer.MailBulk), copies(3, 10))

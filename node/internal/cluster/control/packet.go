@@ -36,13 +36,13 @@ var (
 	errKind    = errors.New("unknown message type")
 )
 
-// spareFields has the memory of earlier packets. After a pause, a node writes and reads thousands
+// visitorPool has the memory of earlier packets. After a pause, a node writes and reads thousands
 // of messages at once.
-var spareFields = sync.Pool{New: func() any { return &fields{index: map[string]byte{}} }}
+var visitorPool = sync.Pool{New: func() any { return &visitor{index: map[string]byte{}} }}
 
-// withFields calls use with fields that begin at the given bytes.
-func withFields(how mode, b []byte, use func(f *fields)) {
-	f := spareFields.Get().(*fields)
+// withVisitor calls use with fields that begin at the given bytes.
+func withVisitor(how mode, b []byte, use func(f *visitor)) {
+	f := visitorPool.Get().(*visitor)
 	f.mode = how
 	f.b = b
 	f.err = nil
@@ -51,12 +51,12 @@ func withFields(how mode, b []byte, use func(f *fields)) {
 	clear(f.index)
 	use(f)
 	f.b = nil
-	spareFields.Put(f)
+	visitorPool.Put(f)
 }
 
 // appendPacket appends a packet of messages to dst.
 func appendPacket(dst []byte, messages []outMessage) []byte {
-	withFields(writing, append(dst, packetVersion), func(f *fields) {
+	withVisitor(writing, append(dst, packetVersion), func(f *visitor) {
 		for i := range messages {
 			m := &messages[i]
 			f.b = append(f.b, byte(m.kind))
@@ -69,7 +69,7 @@ func appendPacket(dst []byte, messages []outMessage) []byte {
 
 // sizeOf returns an upper bound on the bytes of a message in a packet.
 func sizeOf(kind Kind, m hold.Message) (size int) {
-	withFields(sizing, nil, func(f *fields) {
+	withVisitor(sizing, nil, func(f *visitor) {
 		codecs[kind].fields(f, m)
 		size = 1 + f.size
 	})
@@ -83,7 +83,7 @@ func readPacket(b []byte, partitions int, take func(kind Kind, m hold.Message, s
 	if len(b) == 0 || b[0] != packetVersion {
 		return fmt.Errorf("%w: %w; check that all members run the same release", ErrUnreadable, errVersion)
 	}
-	withFields(reading, b[1:], func(f *fields) {
+	withVisitor(reading, b[1:], func(f *visitor) {
 		f.partitions = partitions
 		for len(f.b) > 0 && err == nil {
 			at, kind := len(b)-len(f.b), Kind(f.next(1)[0])

@@ -12,11 +12,11 @@ type Stats struct {
 	Bad       atomic.Uint64            // packets that could not be read
 }
 
-// A tally counts the messages of one packet by kind, so that each shared counter is changed once a
+// A kindCounts counts the messages of one packet by kind, so that each shared counter is changed once a
 // packet.
-type tally [KindCount]uint64
+type kindCounts [KindCount]uint64
 
-func (t *tally) addTo(kinds *[KindCount]atomic.Uint64) {
+func (t *kindCounts) addTo(kinds *[KindCount]atomic.Uint64) {
 	for k, n := range t {
 		if n > 0 {
 			kinds[k].Add(n)
