@@ -21,7 +21,7 @@ func (lp *loop) followHashKey() {
 	if k.Hasher != lp.hashKey.Hasher {
 		lp.changeHashKey(k)
 	}
-	if lp.Phase() == Serving && k.Open() && lp.mayWarn("the hash key is public", forever) {
+	if lp.Phase() == Serving && k.IsExposed() && lp.mayWarn("the hash key is public", forever) {
 		lp.log.Info("hash key is public",
 			"hint", "the cluster was started without a secret or on an older release; callers that choose their own keys can force the eviction of other keys' counters")
 	}

@@ -21,7 +21,7 @@ type Agreement struct {
 	startID uint64
 
 	mu     sync.Mutex // protects following fields
-	own    Claim
+	own    Proposal
 	hasher table.Hasher
 }
 
@@ -35,12 +35,12 @@ type Choice struct {
 	Agreed bool
 }
 
-// Open reports whether everybody knows the key, though the cluster has a secret.
-func (c Choice) Open() bool { return c.Agreed && c.Key == Public }
+// IsExposed reports whether everybody knows the key, though the cluster has a secret.
+func (c Choice) IsExposed() bool { return c.Agreed && c.Key == Public }
 
 // Fixed returns an Agreement that always has this hasher. Nodes with another one are refused.
 func Fixed(h table.Hasher) *Agreement {
-	return &Agreement{hasher: h, own: Claim{Standing: Configured, Fingerprint: h.Fingerprint()}}
+	return &Agreement{hasher: h, own: Proposal{Priority: Configured, Fingerprint: h.Fingerprint()}}
 }
 
 // FromSecret returns the Agreement of a node that has stored no key.
@@ -58,36 +58,36 @@ func FromData(k Key, stored time.Time, startID uint64) *Agreement {
 	return newAgreement(Stored, uint64(max(stored.UnixMicro(), 0)), k, startID)
 }
 
-func newAgreement(s Standing, rank uint64, k Key, startID uint64) *Agreement {
+func newAgreement(s Priority, rank uint64, k Key, startID uint64) *Agreement {
 	h := k.Hasher()
-	return &Agreement{startID: startID, hasher: h, own: Claim{Standing: s, Rank: rank, Key: k, Fingerprint: h.Fingerprint()}}
+	return &Agreement{startID: startID, hasher: h, own: Proposal{Priority: s, Rank: rank, Key: k, Fingerprint: h.Fingerprint()}}
 }
 
-// Now returns the key to use, and what this node says about it.
-func (a *Agreement) Now() (Choice, Claim) {
+// Current returns the key to use, and what this node says about it.
+func (a *Agreement) Current() (Choice, Proposal) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return Choice{a.hasher, a.own.Key, a.own.Standing != Configured}, a.own
+	return Choice{a.hasher, a.own.Key, a.own.Priority != Configured}, a.own
 }
 
 // Choice returns the first part of Now, and Claim the second.
-func (a *Agreement) Choice() Choice { choice, _ := a.Now(); return choice }
-func (a *Agreement) Claim() Claim   { _, claim := a.Now(); return claim }
+func (a *Agreement) Choice() Choice     { choice, _ := a.Current(); return choice }
+func (a *Agreement) Proposal() Proposal { _, proposal := a.Current(); return proposal }
 
-// Clashes reports whether this node and one with that claim can never have the same key.
-func (a *Agreement) Clashes(c Claim) bool {
-	own := a.Claim()
+// ConflictsWith reports whether this node and one with that claim can never have the same key.
+func (a *Agreement) ConflictsWith(c Proposal) bool {
+	own := a.Proposal()
 	if own.Fingerprint == c.Fingerprint {
 		return false
 	}
-	return own.Standing == Configured || c.Standing == Configured
+	return own.Priority == Configured || c.Priority == Configured
 }
 
-// Hear takes in the claim of a live member. It reports whether this node's own claim has changed.
-func (a *Agreement) Hear(c Claim) (changed bool) {
+// Observe takes in the claim of a live member. It reports whether this node's own claim has changed.
+func (a *Agreement) Observe(c Proposal) (changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.own.Standing == Configured || c.Standing == Configured || !c.beats(a.own) {
+	if a.own.Priority == Configured || c.Priority == Configured || !c.outranks(a.own) {
 		return false
 	}
 	if c.Fingerprint != a.own.Fingerprint {
@@ -110,8 +110,8 @@ func (a *Agreement) Begin(h table.Hasher) bool {
 }
 
 func (a *Agreement) beginLocked() {
-	if !a.own.Standing.decides() {
-		a.own.Standing++
+	if !a.own.Priority.decides() {
+		a.own.Priority++
 		a.own.Rank = ^a.startID // the older one of two keeps its key, because it has counted more
 	}
 }
@@ -120,8 +120,8 @@ func (a *Agreement) beginLocked() {
 func (a *Agreement) Confirm(h table.Hasher) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.hasher == h && a.own.Standing < InForce {
+	if a.hasher == h && a.own.Priority < Active {
 		a.beginLocked()
-		a.own.Standing = InForce
+		a.own.Priority = Active
 	}
 }

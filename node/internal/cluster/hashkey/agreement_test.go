@@ -31,7 +31,7 @@ func TestDerive(t *testing.T) {
 
 // meet lets two nodes hear of each other until neither changes its mind, as gossip does.
 func meet(a, b *Agreement) {
-	for a.Hear(b.Claim()) || b.Hear(a.Claim()) {
+	for a.Observe(b.Proposal()) || b.Observe(a.Proposal()) {
 	}
 }
 
@@ -69,12 +69,12 @@ func TestMeeting(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			clash := x.want == table.Hasher{}
-			if x.a.Clashes(x.b.Claim()) != clash || x.b.Clashes(x.a.Claim()) != clash {
+			if x.a.ConflictsWith(x.b.Proposal()) != clash || x.b.ConflictsWith(x.a.Proposal()) != clash {
 				t.Fatalf("they clash: want %v", clash)
 			}
 			meet(x.a, x.b)
 			if a, b := x.a.Choice().Hasher, x.b.Choice().Hasher; (!clash && (a != x.want || b != x.want)) || (clash && a == b) {
-				t.Errorf("%+v and %+v, want the fingerprint %d", x.a.Claim(), x.b.Claim(), x.want.Fingerprint())
+				t.Errorf("%+v and %+v, want the fingerprint %d", x.a.Proposal(), x.b.Proposal(), x.want.Fingerprint())
 			}
 		})
 	}
@@ -103,22 +103,22 @@ func TestAllAgree(t *testing.T) {
 			case a == b:
 			case rng.IntN(4) == 0:
 				alone(a)
-			case a.Claim().Fingerprint == b.Claim().Fingerprint && a.Claim().Standing.decides() && b.Claim().Standing.decides():
+			case a.Proposal().Fingerprint == b.Proposal().Fingerprint && a.Proposal().Priority.decides() && b.Proposal().Priority.decides():
 				a.Confirm(a.Choice().Hasher)
 			default:
-				a.Hear(b.Claim())
+				a.Observe(b.Proposal())
 			}
 		}
 		for range nodes { // and at last each hears of all
 			for _, a := range nodes {
 				for _, b := range nodes {
-					a.Hear(b.Claim())
+					a.Observe(b.Proposal())
 				}
 			}
 		}
 		keys := map[table.Hasher]string{}
 		for i, n := range nodes {
-			keys[n.Choice().Hasher] += fmt.Sprintf(" %d:%+v", i, n.Claim())
+			keys[n.Choice().Hasher] += fmt.Sprintf(" %d:%+v", i, n.Proposal())
 		}
 		if len(keys) != 1 {
 			t.Fatalf("seed %d: %v", seed, keys)
@@ -129,14 +129,14 @@ func TestAllAgree(t *testing.T) {
 func TestBegin(t *testing.T) {
 	a := FromSecret(newer, 2)
 	was := a.Choice()
-	if a.Claim().Standing.decides() {
+	if a.Proposal().Priority.decides() {
 		t.Error("settled before the node has begun or met a cluster")
 	}
-	a.Hear(inForce(FromSecret(secret, 1)).Claim())
+	a.Observe(inForce(FromSecret(secret, 1)).Proposal())
 	if a.Begin(was.Hasher) {
 		t.Error("the node begins with a key that the cluster does not have")
 	}
-	if c := a.Choice(); !a.Claim().Standing.decides() || c.Hasher == was.Hasher || !a.Begin(c.Hasher) {
+	if c := a.Choice(); !a.Proposal().Priority.decides() || c.Hasher == was.Hasher || !a.Begin(c.Hasher) {
 		t.Errorf("%+v", c)
 	}
 }

@@ -33,7 +33,7 @@ func (d delegate) memberSeen(n *memberlist.Node) {
 		return // cannot happen: NotifyAlive refuses such metadata
 	}
 	d.table.setLive(n.Name, hostPort(n.Addr, n.Port), m)
-	if d.cfg.HashKey.Hear(m.hashKey) {
+	if d.cfg.HashKey.Observe(m.hashKey) {
 		signal(d.selfChanged)
 	}
 	signal(d.tableChanged)
@@ -107,7 +107,7 @@ func (d delegate) admit(n *memberlist.Node) error {
 		why, state = explainConstants(d.cfg.Constants, m.constants), SeedConstants
 	case wireErr != nil:
 		why = wireErr.Error()
-	case d.cfg.HashKey.Clashes(m.hashKey):
+	case d.cfg.HashKey.ConflictsWith(m.hashKey):
 		why, state = "it has a different hash key: give both nodes the same --hash-key-file", SeedHashKey
 	case d.table.full(n.Name):
 		why = fmt.Sprintf("the cluster is full: it has %d members", maxMembers)

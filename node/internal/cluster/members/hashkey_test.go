@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 )
 
-var publicHashKey = hashkey.Fixed(hashkey.Public.Hasher()).Claim()
+var publicHashKey = hashkey.Fixed(hashkey.Public.Hasher()).Proposal()
 
 // otherHashKey is that of a node with a --hash-key-file.
 func otherHashKey() *hashkey.Agreement {
@@ -28,7 +28,7 @@ func sharesHashKey(t testing.TB, m *Members, members int, secret string) {
 	t.Helper()
 	want := hashkey.Derive([]byte(secret)).Hasher()
 	v := await(t, m, 10*time.Second, func(v *View) bool { return live(v) == members && v.HashKey.Hasher == want })
-	if v.HashKey.Open() {
+	if v.HashKey.IsExposed() {
 		t.Error("the key is public")
 	}
 }

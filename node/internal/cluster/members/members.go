@@ -241,7 +241,7 @@ func (m *Members) publish() {
 	m.mu.Lock()
 	self := (&peer{addr: m.addr, meta: m.self}).member(m.cfg.Name)
 	m.mu.Unlock()
-	choice, claim := m.cfg.HashKey.Now()
+	choice, claim := m.cfg.HashKey.Current()
 	next := &View{Self: m.cfg.Name, HashKey: choice}
 	next.Members, next.Refused = m.table.snapshot(self, claim)
 	m.describeSeeds(next)

@@ -17,7 +17,7 @@ type meta struct {
 	startID            uint64
 	peerPort, dataPort uint16 // for requests from members, and for checks
 	Local
-	hashKey   hashkey.Claim
+	hashKey   hashkey.Proposal
 	constants string // Config.Constants
 	version   string // of the program
 	patience  uint32 // Config.Patience in thousandths
@@ -42,7 +42,7 @@ type metaTail struct {
 	Patience    uint32
 	Wire        uint8
 	Policies    uint64
-	KeyStanding hashkey.Standing
+	KeyStanding hashkey.Priority
 	KeyRank     uint64
 	Key         hashkey.Key
 }
@@ -82,7 +82,7 @@ func (m meta) encode() []byte {
 	b, _ := binary.Append(nil, binary.BigEndian, metaHead{metaVersion, m.startID, m.peerPort, m.dataPort, flags, m.RingID, m.hashKey.Fingerprint})
 	b = appendText(b, m.constants, maxConstants)
 	b = appendText(b, m.version, maxVersion)
-	b, _ = binary.Append(b, binary.BigEndian, metaTail{m.patience, m.wire, m.Policies, m.hashKey.Standing, m.hashKey.Rank, m.hashKey.Key})
+	b, _ = binary.Append(b, binary.BigEndian, metaTail{m.patience, m.wire, m.Policies, m.hashKey.Priority, m.hashKey.Rank, m.hashKey.Key})
 	b = appendText(b, m.zone, MaxZone)
 	b = appendText(b, m.tzdata, maxTZData)
 	return append(b, make([]byte, m.pad())...)
@@ -112,7 +112,7 @@ func decodeMeta(b []byte) (meta, error) {
 	m := meta{
 		startID: head.StartID, peerPort: head.PeerPort, dataPort: head.DataPort, constants: constants, version: version, patience: tail.Patience, wire: tail.Wire,
 		Local:   Local{RingID: head.RingID, Policies: tail.Policies},
-		hashKey: hashkey.Read(tail.KeyStanding, tail.KeyRank, tail.Key, head.KeyFingerprint),
+		hashKey: hashkey.FromGossip(tail.KeyStanding, tail.KeyRank, tail.Key, head.KeyFingerprint),
 	}
 	for i, is := range m.flags() {
 		*is = head.Flags>>i&1 != 0

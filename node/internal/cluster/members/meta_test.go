@@ -29,7 +29,7 @@ func TestEncodeMeta(t *testing.T) {
 		}
 		var key hashkey.Key
 		copy(key[:], rapid.SliceOfN(rapid.Byte(), len(key), len(key)).Draw(t, "hash key"))
-		m.hashKey = hashkey.Read(hashkey.Standing(rapid.Byte().Draw(t, "standing")), rapid.Uint64().Draw(t, "rank"), key, rapid.Uint64().Draw(t, "fingerprint"))
+		m.hashKey = hashkey.FromGossip(hashkey.Priority(rapid.Byte().Draw(t, "standing")), rapid.Uint64().Draw(t, "rank"), key, rapid.Uint64().Draw(t, "fingerprint"))
 		b := m.encode()
 		// Later builds may append fields.
 		for _, b := range [][]byte{b, append(b, 1, 2, 3)} {
@@ -76,7 +76,7 @@ func TestMetaWithoutTZData(t *testing.T) {
 func TestMetaStays(t *testing.T) {
 	m := meta{
 		startID: 1, peerPort: 2, dataPort: 3, Local: Local{Serving: true, Unreached: true, RingID: 4, Policies: 5}, constants: "c=1", version: "v2",
-		hashKey: hashkey.Claim{Standing: hashkey.Stored, Rank: 6, Key: hashkey.Key{7, 15: 8}, Fingerprint: 9}, patience: 10, wire: 11, zone: "z", tzdata: "t",
+		hashKey: hashkey.Proposal{Priority: hashkey.Stored, Rank: 6, Key: hashkey.Key{7, 15: 8}, Fingerprint: 9}, patience: 10, wire: 11, zone: "z", tzdata: "t",
 	}
 	const want = "01" + "0000000000000001" + "0002" + "0003" + "05" + "0000000000000004" + "0000000000000009" + "03633d31" + "027632" +
 		"0000000a" + "0b" + "0000000000000005" + "03" + "0000000000000006" + "07000000000000000000000000000008" + "017a" +

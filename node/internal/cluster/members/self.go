@@ -44,7 +44,7 @@ func (m *Members) selfMeta() []byte {
 	defer m.mu.Unlock()
 	self := m.self
 	self.BeganAlone = self.BeganAlone && !m.Seeded()
-	self.hashKey = m.cfg.HashKey.Claim()
+	self.hashKey = m.cfg.HashKey.Proposal()
 	return self.encode()
 }
 

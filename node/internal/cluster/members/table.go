@@ -211,7 +211,7 @@ func (t *table) full(name string) bool {
 //
 // Members with another hash key are left out, unless they decide nothing yet and are about to take
 // this node's.
-func (t *table) snapshot(self Member, hashKey hashkey.Claim) ([]Member, []Refusal) {
+func (t *table) snapshot(self Member, hashKey hashkey.Proposal) ([]Member, []Refusal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	list := make([]Member, 0, len(t.peers)+1)
