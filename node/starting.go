@@ -104,7 +104,7 @@ func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beg
 // seed that answers, but does not let this node in, belongs to a cluster: the operator must correct
 // that. If the node began beside it, both would admit the same limits.
 func (s *starting) seedsSilent(now time.Duration, alone bool, seeds []members.Seed, wait time.Duration) bool {
-	answered := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State.Answered() })
+	answered := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State.Responded() })
 	noDNS := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State == members.SeedNoDNS })
 	silent, silentDNS := s.silent.look(now, alone && !answered), s.silentDNS.look(now, alone && !answered && !noDNS)
 	return silentDNS >= wait || silent >= max(wait, noDNSWait)

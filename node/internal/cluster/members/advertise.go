@@ -17,9 +17,9 @@ import (
 // has to choose one. It takes the address from which this machine calls the seeds, because the
 // seeds can reply to it. If no seed can be looked up yet, the node guesses, and logs the guess.
 
-// namesTime limits the look-ups of all seeds for this purpose. The node does not gossip before they
+// seedLookupTimeout limits the look-ups of all seeds for this purpose. The node does not gossip before they
 // end.
-const namesTime = 500 * time.Millisecond
+const seedLookupTimeout = 500 * time.Millisecond
 
 // findAdvertiseAddr returns the address that the others are told.
 func (m *Members) findAdvertiseAddr() (netip.Addr, error) {
@@ -37,7 +37,7 @@ func (m *Members) findAdvertiseAddr() (netip.Addr, error) {
 		return m.bindAddr, nil
 	}
 	sources := m.seedSources()
-	a, why := chooseAddr(m.bindAddr, sources, m.localAddrs)
+	a, why := chooseAdvertiseAddr(m.bindAddr, sources, m.localAddrs)
 	if !a.IsValid() {
 		return a, errors.New("cannot choose an address to advertise: the node is bound to all addresses and this host has only loopback; set --advertise")
 	}
@@ -47,10 +47,10 @@ func (m *Members) findAdvertiseAddr() (netip.Addr, error) {
 	return a, nil
 }
 
-// chooseAddr returns the address for a node that is bound to a wildcard, and the reason for the
+// chooseAdvertiseAddr returns the address for a node that is bound to a wildcard, and the reason for the
 // log. The sources are the addresses from which this machine calls the seeds, in the order of the
 // seeds.
-func chooseAddr(bind netip.Addr, sources []netip.Addr, local []localAddr) (a netip.Addr, why string) {
+func chooseAdvertiseAddr(bind netip.Addr, sources []netip.Addr, local []localAddr) (a netip.Addr, why string) {
 	fits := func(a netip.Addr) bool { return a.Is4() || bind.Is6() }
 	for _, a := range sources {
 		if fits(a) && !a.IsLoopback() {
@@ -79,7 +79,7 @@ func chooseAddr(bind netip.Addr, sources []netip.Addr, local []localAddr) (a net
 
 // seedSources returns the addresses from which this machine calls the seeds, in the order of the seeds.
 func (m *Members) seedSources() (sources []netip.Addr) {
-	ctx, cancel := context.WithTimeout(m.ctx, namesTime)
+	ctx, cancel := context.WithTimeout(m.ctx, seedLookupTimeout)
 	defer cancel()
 	addrs := make([][]netip.AddrPort, len(m.seeds))
 	var lookups sync.WaitGroup
@@ -106,9 +106,9 @@ func sourceAddr(to netip.AddrPort) netip.Addr {
 	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap().WithZone("")
 }
 
-// checkGuess warns if this node has guessed its address, and a seed that can be looked up now shows
+// checkGuessedAddr warns if this node has guessed its address, and a seed that can be looked up now shows
 // that the guess was wrong. Memberlist cannot change the address of a running node.
-func (m *Members) checkGuess(s *seed, addrs []netip.AddrPort) {
+func (m *Members) checkGuessedAddr(s *seed, addrs []netip.AddrPort) {
 	if !m.addrGuessed {
 		return
 	}
@@ -185,15 +185,15 @@ func uplinks(table string) []string {
 	return names
 }
 
-// lookupTime limits one look-up of a host name.
-const lookupTime = 2 * time.Second
+// lookupTimeout limits one look-up of a host name.
+const lookupTimeout = 2 * time.Second
 
 // hostAddr returns the address of a host name or IP address. It prefers IPv4.
 func hostAddr(host string) (netip.Addr, error) {
 	if a, err := netip.ParseAddr(host); err == nil {
 		return a.Unmap(), nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), lookupTime)
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {

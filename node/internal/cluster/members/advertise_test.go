@@ -43,7 +43,7 @@ func TestChooseAddress(t *testing.T) {
 	} {
 		sources, _ := addrs(c.sources)
 		_, local := addrs(c.local)
-		if got, why := chooseAddr(netip.MustParseAddr(c.bind), sources, local); got.String() != c.want {
+		if got, why := chooseAdvertiseAddr(netip.MustParseAddr(c.bind), sources, local); got.String() != c.want {
 			t.Errorf("bound to %s, seeds called from %q, addresses %q: %s because %s, want %s", c.bind, c.sources, c.local, got, why, c.want)
 		}
 	}
@@ -97,7 +97,7 @@ func TestAdvertisedBySeeds(t *testing.T) {
 		}
 		m.addr = netip.AddrPortFrom(got, 7072)
 		m.cfg.resolve = names{"n0": {ip("10.2.0.9")}}.resolve
-		m.checkGuess(m.seeds[0], m.lookUp(t.Context(), m.seeds[0], m.isOther))
+		m.checkGuessedAddr(m.seeds[0], m.lookUp(t.Context(), m.seeds[0], m.isOther))
 		if warned := strings.Contains(log.String(), "level=WARN"); warned != c.warned {
 			t.Errorf("told %s, calls from 10.2.0.1: warned %v", c.want, warned)
 		}

@@ -15,33 +15,33 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// headTime is how long an HTTP server may take to refuse what is no HTTP.
-const headTime = 500 * time.Millisecond
+// httpProbeTimeout is how long an HTTP server may take to refuse what is no HTTP.
+const httpProbeTimeout = 500 * time.Millisecond
 
-// A callTrace records what happened on the connection of one call. Memberlist returns the error of
+// A joinTrace records what happened on the connection of one call. Memberlist returns the error of
 // a call only as text, so the cause is recorded here, below memberlist. A callTrace needs no lock,
 // because memberlist dials, writes and reads on the goroutine that called Join.
-type callTrace struct {
+type joinTrace struct {
 	dialErr   error // nil: the connection was opened
-	answered  bool  // the other side sent at least one byte
+	responded bool  // the other side sent at least one byte
 	firstByte byte  // of the answer, if answered
 }
 
 // A tracingTransport fills in the callTrace of each call that Members.call makes.
 type tracingTransport struct {
 	memberlist.NodeAwareTransport
-	calls *sync.Map // Members.calls
+	joins *sync.Map // Members.calls
 }
 
 func (w tracingTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	conn, err := w.NodeAwareTransport.DialAddressTimeout(a, timeout)
 	to, _ := netip.ParseAddrPort(a.Addr)
-	call, ok := w.calls.Load(to)
+	call, ok := w.joins.Load(to)
 	if a.Name != "" || !ok { // only Join calls an address without a name
 		return conn, err
 	}
-	t := call.(*callTrace)
-	*t = callTrace{dialErr: err}
+	t := call.(*joinTrace)
+	*t = joinTrace{dialErr: err}
 	if err != nil {
 		return nil, err
 	}
@@ -51,13 +51,13 @@ func (w tracingTransport) DialAddressTimeout(a memberlist.Address, timeout time.
 // A tracedConn is a connection whose first byte is recorded.
 type tracedConn struct {
 	net.Conn
-	trace *callTrace
+	trace *joinTrace
 }
 
 func (h *tracedConn) Read(b []byte) (int, error) {
 	n, err := h.Conn.Read(b)
-	if n > 0 && !h.trace.answered {
-		h.trace.answered, h.trace.firstByte = true, b[0]
+	if n > 0 && !h.trace.responded {
+		h.trace.responded, h.trace.firstByte = true, b[0]
 	}
 	return n, err
 }
@@ -66,7 +66,7 @@ func (h *tracedConn) Read(b []byte) (int, error) {
 // the end of a head, which no gossip has. A member of the cluster ignores what comes after a
 // message.
 func (h *tracedConn) Close() error {
-	if !h.trace.answered && h.SetDeadline(time.Now().Add(headTime)) == nil {
+	if !h.trace.responded && h.SetDeadline(time.Now().Add(httpProbeTimeout)) == nil {
 		if _, err := io.WriteString(h.Conn, "\r\n\r\n"); err == nil {
 			_, _ = h.Read(make([]byte, 1))
 		}
@@ -74,21 +74,21 @@ func (h *tracedConn) Close() error {
 	return h.Conn.Close()
 }
 
-// callOutcome returns the outcome of a call that ended with err.
-func (m *Members) callOutcome(a netip.AddrPort, t *callTrace, err error) Seed {
+// joinOutcome returns the outcome of a call that ended with err.
+func (m *Members) joinOutcome(a netip.AddrPort, t *joinTrace, err error) Seed {
 	var errno syscall.Errno
 	switch {
-	case err == nil && m.Seeded():
-		return outcome(SeedLetIn, "%s admitted this node", a)
+	case err == nil && m.Admitted():
+		return outcome(SeedAdmitted, "%s admitted this node", a)
 	case err == nil:
-		return outcome(SeedNotLetIn, "%s responds but has not admitted this node yet", a)
+		return outcome(SeedNotAdmitted, "%s responds but has not admitted this node yet", a)
 	case errors.Is(t.dialErr, syscall.ECONNREFUSED):
 		return outcome(SeedDown, "%s refused the connection: check that a node is running there and that this is its gossip port (--port plus 2)", a)
 	case errors.As(t.dialErr, &errno) && !errno.Timeout():
 		return outcome(SeedSilent, "%s is unreachable: %v", a, errno)
 	case t.dialErr != nil:
 		return outcome(SeedSilent, "%s timed out: check that the host is up and that firewalls allow TCP and UDP to this port", a)
-	case !t.answered:
+	case !t.responded:
 		return outcome(SeedSilent, "%s accepts the connection but does not respond: check that a node is running there and that this is its gossip port (--port plus 2)", a)
 	case t.firstByte >= ' ' && t.firstByte <= '~':
 		return outcome(SeedForeign, "%s is not a gossip port: use a member's --port plus 2", a)
@@ -97,10 +97,10 @@ func (m *Members) callOutcome(a netip.AddrPort, t *callTrace, err error) Seed {
 		o.Why = a.String() + " responds, but " + o.Why
 		return o
 	}
-	if len(m.cfg.Secret) > 0 || t.firstByte == encryptedMark {
+	if len(m.cfg.Secret) > 0 || t.firstByte == encryptedType {
 		return outcome(SeedSecret, "%s uses a different secret: give all nodes the same --secret-file", a)
 	}
-	return outcome(SeedNotLetIn, "%s sent an unrecognized response: run the same release of stint on both nodes", a)
+	return outcome(SeedNotAdmitted, "%s sent an unrecognized response: run the same release of stint on both nodes", a)
 }
 
 // refusalPrefix begins the errors with which this node keeps another one out.

@@ -46,10 +46,10 @@ func closerToZero(a, b time.Duration) time.Duration {
 	return b
 }
 
-// ClockOff returns how far this node's wall clock, and its clock for windows (Config.Clock), are
+// ClockSkew returns how far this node's wall clock, and its clock for windows (Config.Clock), are
 // ahead of the median of the other members' wall clocks. It returns 0, 0 until the clocks of more
 // than half of the other members are known.
-func (m *Members) ClockOff() (wall, windows time.Duration) {
+func (m *Members) ClockSkew() (wall, windows time.Duration) {
 	all, known := m.table.clocks()
 	if !known {
 		return 0, 0
@@ -72,7 +72,7 @@ func (m *Members) recordClocks(name string, a probeReply, took time.Duration) {
 	if !known {
 		return // it is not known yet whose clock is wrong
 	}
-	wall, windows := m.ClockOff()
+	wall, windows := m.ClockSkew()
 	const do = "correct the clock, then restart the node: it aligns windows to the clock as it was at startup"
 	if max(wall.Abs(), windows.Abs()) >= clockWarnAt {
 		names := slices.Sorted(maps.Keys(all))
@@ -87,8 +87,8 @@ func (m *Members) recordClocks(name string, a probeReply, took time.Duration) {
 // timeAhead returns how far one time in µs is after another, but at most a century: a reply from
 // the network may have any value.
 func timeAhead(there, here int64) time.Duration {
-	const most = 100 * 366 * 24 * int64(time.Hour/time.Microsecond)
-	return time.Duration(min(max(there, here-most), here+most)-here) * time.Microsecond
+	const limit = 100 * 366 * 24 * int64(time.Hour/time.Microsecond)
+	return time.Duration(min(max(there, here-limit), here+limit)-here) * time.Microsecond
 }
 
 func roundTenths(d time.Duration) string { return d.Round(100 * time.Millisecond).String() }

@@ -33,10 +33,10 @@ func TestClockOff(t *testing.T) {
 				m := w.start("n9", 9, clocksAhead(c.wall, c.windows), 0)
 				time.Sleep(30 * time.Second)
 				near := func(a, b time.Duration) bool { return (a - b).Abs() < 10*time.Millisecond }
-				if wall, windows := m.ClockOff(); !near(wall, c.wall) || !near(windows, c.windows) {
+				if wall, windows := m.ClockSkew(); !near(wall, c.wall) || !near(windows, c.windows) {
 					t.Errorf("n9 is off by %v and %v, and says %v and %v", c.wall, c.windows, wall, windows)
 				}
-				if wall, windows := all[0].ClockOff(); !near(wall, 0) || !near(windows, 0) {
+				if wall, windows := all[0].ClockSkew(); !near(wall, 0) || !near(windows, 0) {
 					t.Errorf("n0 is right, and says that it is off by %v and %v", wall, windows)
 				}
 				log := w.log.String()

@@ -162,7 +162,7 @@ func (m *Members) memberlistConfig(t memberlist.NodeAwareTransport) *memberlist.
 	c := memberlist.DefaultLANConfig()
 	c.Name = m.cfg.Name
 	c.Label = gossipLabel
-	c.Transport = tracingTransport{t, &m.calls}
+	c.Transport = tracingTransport{t, &m.joins}
 	c.BindAddr, c.BindPort = m.bindAddr.String(), int(m.addr.Port())
 	c.AdvertiseAddr, c.AdvertisePort = m.addr.Addr().String(), int(m.addr.Port())
 	c.Keyring = m.keyring

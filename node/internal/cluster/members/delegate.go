@@ -71,10 +71,10 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 		m, err := decodeMeta(n.Meta)
 		switch {
 		case n.Name == d.cfg.Name && there && addr != d.addr:
-			d.table.setRival(rival{addr: addr, startID: m.startID, settled: m.settled()}, time.Now())
+			d.table.setRival(rival{addr: addr, startID: m.startID, established: m.established()}, time.Now())
 			refused = refusal(SeedNameTaken, "the cluster already has a member %s at %s; this node is admitted a few seconds after that member stops", n.Name, addr)
 		case n.Name == d.cfg.Name: // this run of the node, or an earlier one
-			d.ownRunKnown(m.startID)
+			d.checkOwnRun(m.startID)
 			if there && m.startID == d.cfg.StartID {
 				d.table.listed.Store(true)
 				signal(d.tableChanged)
@@ -93,7 +93,7 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 func (d delegate) admit(n *memberlist.Node) error {
 	m, err := decodeMeta(n.Meta)
 	_, wireErr := peers.CommonWireVersion(d.cfg.Wire, m.wire)
-	why, state := "", SeedNotLetIn
+	why, state := "", SeedNotAdmitted
 	switch {
 	case !validName(n.Name):
 		why = "its name is not a valid node name"
@@ -160,7 +160,7 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	addr := hostPort(other.Addr, other.Port)
 	if existing.Name == d.cfg.Name {
 		if err == nil {
-			d.table.setRival(rival{addr: addr, startID: m.startID, settled: m.settled()}, time.Now())
+			d.table.setRival(rival{addr: addr, startID: m.startID, established: m.established()}, time.Now())
 		}
 		return
 	}
@@ -172,7 +172,7 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 // probeUnanswered marks a member as suspect. Memberlist calls it when a direct probe got no answer,
 // to learn whether it should not try TCP. Memberlist reports such a probe in no other way.
 func (d delegate) probeUnanswered(name string) (disable bool) {
-	if d.table.setAnswers(name, false) {
+	if d.table.setResponsive(name, false) {
 		signal(d.tableChanged)
 	}
 	return false
@@ -186,7 +186,7 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, took time.Duration, pay
 		// replies for that member arrive here, and the numbers of the probes may be equal.
 		return
 	}
-	if d.table.setAnswers(n.Name, true) {
+	if d.table.setResponsive(n.Name, true) {
 		signal(d.tableChanged)
 	}
 	d.recordClocks(n.Name, a, took)

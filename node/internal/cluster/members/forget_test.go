@@ -27,10 +27,10 @@ func TestForget(t *testing.T) {
 			await(t, m, 2*time.Minute, hasState("n3", Forgotten)) // the next exchange of state says so
 		}
 		for _, m := range all[:3] {
-			if lost := m.table.toCall(true); len(lost) != 2 {
+			if lost := m.table.toRejoin(true); len(lost) != 2 {
 				t.Errorf("%v would be called, want the two others", lost)
 			}
-			if lost := m.table.toCall(false); len(lost) != 0 {
+			if lost := m.table.toRejoin(false); len(lost) != 0 {
 				t.Errorf("%v is called though n3 is forgotten", lost)
 			}
 		}

@@ -26,8 +26,8 @@ type endedRun struct {
 
 const (
 	endedRunsVersion = 2
-	// forgottenMark is a bit in the byte with the length of the name, which is at most 64.
-	forgottenMark = 0x80
+	// forgottenBit is a bit in the byte with the length of the name, which is at most 64.
+	forgottenBit = 0x80
 	// maxEndedRuns limits the runs in one message. If a table has more, each message has others of
 	// them.
 	maxEndedRuns = maxGone
@@ -41,7 +41,7 @@ func encodeEndedRuns(list []endedRun) []byte {
 		b = binary.BigEndian.AppendUint64(b, run.startID)
 		mark := byte(0)
 		if run.forgotten {
-			mark = forgottenMark
+			mark = forgottenBit
 		}
 		b = append(b, byte(len(run.name))|mark)
 		b = append(b, run.name...)
@@ -58,10 +58,10 @@ func decodeEndedRuns(b []byte) ([]endedRun, error) {
 	}
 	var list []endedRun
 	for b = b[1:]; len(b) > 0; {
-		if len(list) == maxEndedRuns || len(b) < 9 || len(b) < 9+int(b[8]&^forgottenMark) {
+		if len(list) == maxEndedRuns || len(b) < 9 || len(b) < 9+int(b[8]&^forgottenBit) {
 			return nil, errEndedRuns
 		}
-		run := endedRun{string(b[9 : 9+int(b[8]&^forgottenMark)]), binary.BigEndian.Uint64(b), b[8]&forgottenMark != 0}
+		run := endedRun{string(b[9 : 9+int(b[8]&^forgottenBit)]), binary.BigEndian.Uint64(b), b[8]&forgottenBit != 0}
 		if !validName(run.name) {
 			return nil, errEndedRuns
 		}
@@ -80,7 +80,7 @@ func (m *Members) handleEndedRuns(b []byte) {
 	}
 	for _, run := range list {
 		if run.name == m.cfg.Name {
-			m.ownRunKnown(run.startID)
+			m.checkOwnRun(run.startID)
 		}
 		if m.table.setEnded(run) {
 			signal(m.tableChanged)
@@ -88,14 +88,14 @@ func (m *Members) handleEndedRuns(b []byte) {
 	}
 }
 
-// sayGoodbye tells the other members that this node leaves, and then lets memberlist leave.
+// announceLeave tells the other members that this node leaves, and then lets memberlist leave.
 //
 // Memberlist may fail to send its own message. The sequence: it makes the message with incarnation 5.
 // Before it records the message, news arrives that this node is dead, and memberlist refutes that
 // with incarnation 6. Now 5 is too old, nothing is sent, and Leave waits in vain. So the wait is no
 // longer than sending takes. If all members got the goodbye, the failure does not matter: they know
 // that this node left, and will notice that it answers no probes.
-func (m *Members) sayGoodbye(timeout time.Duration) error {
+func (m *Members) announceLeave(timeout time.Duration) error {
 	start := time.Now()
 	missed := m.sendToAll(encodeEndedRuns([]endedRun{{name: m.cfg.Name, startID: m.cfg.StartID}}), timeout/2)
 	wait := min(timeout-time.Since(start), leaveIntervals*m.cfg.Timing.GossipInterval)
@@ -114,7 +114,7 @@ const leaveIntervals = 10
 // timeout.
 func (m *Members) sendToAll(msg []byte, timeout time.Duration) (missed int) {
 	members := m.table.liveAddrs()
-	slots, got := make(chan struct{}, maxCalls), make(chan bool, len(members))
+	slots, got := make(chan struct{}, maxJoins), make(chan bool, len(members))
 	for name, addr := range members {
 		m.wg.Go(func() {
 			slots <- struct{}{}
@@ -162,8 +162,8 @@ func (t *table) setEnded(run endedRun) bool {
 	case !known && p != nil && p.gone:
 		p.meta.startID = run.startID
 	case !known:
-		if len(t.earlyGoodbyes) < maxGone || t.earlyGoodbyes[run.name] != 0 {
-			t.earlyGoodbyes[run.name] = max(t.earlyGoodbyes[run.name], run.startID)
+		if len(t.earlyLeaves) < maxGone || t.earlyLeaves[run.name] != 0 {
+			t.earlyLeaves[run.name] = max(t.earlyLeaves[run.name], run.startID)
 		}
 		return false
 	case p.meta.startID != run.startID || p.state == Left:

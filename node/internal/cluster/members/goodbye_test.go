@@ -34,7 +34,7 @@ func TestLeave(t *testing.T) {
 			if got, _ := m.View().Get("n2"); got.State != Left {
 				t.Errorf("n2 is %v two minutes after its goodbye", got.State)
 			}
-			if lost := m.table.toCall(false); len(lost) > 0 {
+			if lost := m.table.toRejoin(false); len(lost) > 0 {
 				t.Errorf("%v is called after its goodbye", lost)
 			}
 		}
@@ -122,7 +122,7 @@ func TestLateGoodbye(t *testing.T) {
 	if tab.setEnded(endedRun{name: "a", startID: 6}) || tab.setEnded(endedRun{name: "b", startID: 7}) || tab.peers["a"].state != Dead {
 		t.Error("the goodbye of another run or member was taken for this one")
 	}
-	if !tab.setEnded(endedRun{name: "a", startID: 7}) || tab.peers["a"].state != Left || len(tab.toCall(true)) != 0 {
+	if !tab.setEnded(endedRun{name: "a", startID: 7}) || tab.peers["a"].state != Left || len(tab.toRejoin(true)) != 0 {
 		t.Error("the goodbye was ignored")
 	}
 	if tab.setEnded(endedRun{name: "a", startID: 7}) {
@@ -209,7 +209,7 @@ func TestGoodbyeOfAnUnknownRun(t *testing.T) {
 	for i := range 10 * maxGone {
 		tb.setEnded(endedRun{name: fmt.Sprint("x", i), startID: 1})
 	}
-	if len(tb.earlyGoodbyes) > maxGone {
-		t.Errorf("%d goodbyes of unknown members are kept, want at most %d", len(tb.earlyGoodbyes), maxGone)
+	if len(tb.earlyLeaves) > maxGone {
+		t.Errorf("%d goodbyes of unknown members are kept, want at most %d", len(tb.earlyLeaves), maxGone)
 	}
 }

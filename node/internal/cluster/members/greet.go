@@ -66,14 +66,14 @@ func (m *Members) greet(name string, to run) {
 	for began, pause := time.Now(), greetPause; ; {
 		if m.ping(name, to.addr) {
 			udp = true
-			if m.table.setAnswers(name, true) {
+			if m.table.setResponsive(name, true) {
 				signal(m.tableChanged)
 			}
 		}
 		if m.ml.SendReliable(asNode(name, to.addr), m.greetingMessage(greetHello, to.startID)) == nil {
 			tcp = true
 		}
-		there, disputed := m.table.isThere(name, to)
+		there, disputed := m.table.isLive(name, to)
 		if !there || (udp && tcp) || m.ctx.Err() != nil {
 			return
 		}
@@ -205,8 +205,8 @@ func (t *table) toGreet() map[string]run {
 	return due
 }
 
-// isThere reports whether a run of a member is still there, and whether its address is disputed.
-func (t *table) isThere(name string, r run) (there, disputed bool) {
+// isLive reports whether a run of a member is still there, and whether its address is disputed.
+func (t *table) isLive(name string, r run) (there, disputed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.peers[name]

@@ -115,7 +115,7 @@ func TestAddressOfACrashedMember(t *testing.T) {
 		}
 		await(t, b, time.Second, func(v *View) bool { return live(v) > 1 && !v.NoGossip })
 		time.Sleep(time.Minute)
-		if v := b.View(); live(v) != 3 || v.Seeds[0].State != SeedLetIn {
+		if v := b.View(); live(v) != 3 || v.Seeds[0].State != SeedAdmitted {
 			t.Errorf("b sees %v, %v", v.Members, v.Seeds)
 		}
 		if strings.Contains(w.log.String(), "refused") {

@@ -22,14 +22,14 @@ const (
 	// freeStream is how much a stream may bring without a part of Config.Messages: the state of 50
 	// members.
 	freeStream = 24 << 10
-	// copies is how much memory a byte of a message takes while the message is decrypted, inflated
+	// memoryPerByte is how much memory a byte of a message takes while the message is decrypted, inflated
 	// and read.
-	copies = 8
+	memoryPerByte = 8
 )
 
 var (
 	errStreamTooLong = errors.New("gossip stream exceeds the size limit")
-	errNoRoom        = errors.New("too many large gossip messages at once")
+	errMemoryBudget  = errors.New("too many large gossip messages at once")
 )
 
 // An inbound is a stream that another node has opened. It takes memory for what has come, until it
@@ -37,25 +37,25 @@ var (
 type inbound struct {
 	net.Conn
 	messages *budget.Share
-	came     int   // bytes
-	taken    int64 // of messages
+	received int   // bytes
+	reserved int64 // of messages
 }
 
 func (c *inbound) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.came += n
-	if c.came > freeStream {
-		if !c.messages.Take(int64(n * copies)) {
-			return 0, errNoRoom
+	c.received += n
+	if c.received > freeStream {
+		if !c.messages.Take(int64(n * memoryPerByte)) {
+			return 0, errMemoryBudget
 		}
-		c.taken += int64(n * copies)
+		c.reserved += int64(n * memoryPerByte)
 	}
 	return n, err
 }
 
 // Close may be called more than once.
 func (c *inbound) Close() error {
-	c.messages.Give(c.taken)
-	c.taken = 0
+	c.messages.Give(c.reserved)
+	c.reserved = 0
 	return c.Conn.Close()
 }

@@ -32,9 +32,9 @@ func TestInboundStreamsAreLimited(t *testing.T) {
 func TestInboundBytesAreLimited(t *testing.T) {
 	for _, x := range []struct {
 		memory int64
-		most   int
+		limit  int
 		err    error
-	}{{1 << 30, maxStream, errStreamTooLong}, {0, freeStream, errNoRoom}} {
+	}{{1 << 30, maxStream, errStreamTooLong}, {0, freeStream, errMemoryBudget}} {
 		memory := budget.NewShare("gossip", "messages", x.memory, nil)
 		here, there := net.Pipe()
 		done := make(chan struct{})
@@ -43,9 +43,9 @@ func TestInboundBytesAreLimited(t *testing.T) {
 			there.Write(bytes.Repeat([]byte{1}, maxStream+1))
 		}()
 		in := &inbound{Conn: here, messages: memory}
-		b, err := io.ReadAll(&limited{in, maxStream})
-		if len(b) > x.most || len(b) < x.most-4096 || !errors.Is(err, x.err) {
-			t.Errorf("a stream of %d bytes brought %d and then %v, want %d and %v", maxStream+1, len(b), err, x.most, x.err)
+		b, err := io.ReadAll(&limitedReader{in, maxStream})
+		if len(b) > x.limit || len(b) < x.limit-4096 || !errors.Is(err, x.err) {
+			t.Errorf("a stream of %d bytes brought %d and then %v, want %d and %v", maxStream+1, len(b), err, x.limit, x.err)
 		}
 		for range 2 { // memberlist may close a stream twice
 			in.Close()

@@ -16,8 +16,8 @@ func (e *LaterStartError) Error() string {
 	return fmt.Sprintf("the cluster knows a later start of this node (start ID %d): the clock has moved backward since then", e.StartID)
 }
 
-// ownRunKnown takes a run of this node that another member knows. It never blocks.
-func (m *Members) ownRunKnown(startID uint64) {
+// checkOwnRun takes a run of this node that another member knows. It never blocks.
+func (m *Members) checkOwnRun(startID uint64) {
 	if startID <= m.cfg.StartID {
 		return
 	}

@@ -21,9 +21,9 @@ type recentLogs struct {
 	last map[string]time.Time
 }
 
-// seenLately reports whether the entry was logged within repeatAfter. If not, it notes that the
+// seenRecently reports whether the entry was logged within repeatAfter. If not, it notes that the
 // entry is logged now.
-func (r *recentLogs) seenLately(key string, now time.Time) bool {
+func (r *recentLogs) seenRecently(key string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if last, ok := r.last[key]; ok && now.Sub(last) < repeatAfter {
@@ -38,7 +38,7 @@ func (r *recentLogs) seenLately(key string, now time.Time) bool {
 
 // logOnce logs a text. The same text with the same key is logged once a minute.
 func (m *Members) logOnce(level slog.Level, key, text string, args ...any) {
-	if !m.recentLogs.seenLately(text+key, time.Now()) {
+	if !m.recentLogs.seenRecently(text+key, time.Now()) {
 		m.cfg.Log.Log(context.Background(), level, text, args...)
 	}
 }

@@ -26,21 +26,21 @@ type Members struct {
 	addrGuessed bool           // addr is not configured, and no seed could be looked up to find it
 	localAddrs  []localAddr    // all addresses of this machine; nil with Config.Transport
 	seeds       []*seed        // as in Config.Seeds, in the same order
-	callSlots   chan struct{}  // has one element for each call under way; its capacity is maxCalls
+	joinSlots   chan struct{}  // has one element for each call under way; its capacity is maxCalls
 
 	ml      *memberlist.Memberlist
 	keyring *memberlist.Keyring // nil: the cluster has no secret
 	table   *table              // what memberlist's callbacks reported
-	calls   sync.Map            // those to seeds and missing members under way: netip.AddrPort → *callTrace
+	joins   sync.Map            // those to seeds and missing members under way: netip.AddrPort → *callTrace
 	seedsMu sync.Mutex          // protects what changes of seeds; taken before mu
 
 	recentLogs recentLogs // what logOnce has logged
 
 	view    atomic.Pointer[View]   // never nil after New
 	applied atomic.Pointer[string] // this node's metadata as memberlist has it now; never nil after New
-	// answersOwnAddr: this node has called addr and answered itself, though addr is no address of
+	// respondsAtOwnAddr: this node has called addr and answered itself, though addr is no address of
 	// this machine (NAT).
-	answersOwnAddr atomic.Bool
+	respondsAtOwnAddr atomic.Bool
 
 	heardUDP, heardTCP atomic.Bool // gossip of other members has arrived at addr by this protocol (greet.go)
 
@@ -73,7 +73,7 @@ func New(cfg Config) (*Members, error) {
 		cfg: cfg, table: newTable(cfg.Name),
 		viewChanged: make(chan struct{}, 1), tableChanged: make(chan struct{}, 1), memberJoined: make(chan struct{}, 1), selfChanged: make(chan struct{}, 1),
 		fatal:     make(chan error, 1),
-		callSlots: make(chan struct{}, maxCalls),
+		joinSlots: make(chan struct{}, maxJoins),
 		self: meta{
 			Local:   Local{Unreached: true}, // until SetLocal says otherwise
 			startID: cfg.StartID, peerPort: cfg.PeerPort, dataPort: cfg.DataPort,
@@ -92,7 +92,7 @@ func New(cfg Config) (*Members, error) {
 		m.cancel()
 		return nil, err
 	}
-	if err := m.begin(t); err != nil {
+	if err := m.start(t); err != nil {
 		m.cancel()
 		t.Shutdown()
 		return nil, err
@@ -100,14 +100,14 @@ func New(cfg Config) (*Members, error) {
 	m.publish()
 	m.wg.Go(m.viewLoop)
 	m.wg.Go(m.selfLoop)
-	m.wg.Go(m.callLoop)
+	m.wg.Go(m.joinLoop)
 	m.wg.Go(m.greetLoop)
 	m.wg.Go(m.udpLoop)
 	return m, nil
 }
 
-// begin finds out the address that the others are told, and starts memberlist.
-func (m *Members) begin(t memberlist.NodeAwareTransport) error {
+// start finds out the address that the others are told, and starts memberlist.
+func (m *Members) start(t memberlist.NodeAwareTransport) error {
 	for _, text := range m.cfg.Seeds {
 		s, err := m.newSeed(text)
 		if err != nil {
@@ -155,7 +155,7 @@ func (m *Members) listen() (memberlist.NodeAwareTransport, error) {
 		})
 		if err == nil {
 			m.addr = netip.AddrPortFrom(m.bindAddr, uint16(t.GetAutoBindPort()))
-			return newSockets(m.ctx, t, unfolder{m.keyring}, m.cfg.Streams, m.cfg.Messages), nil
+			return newSockets(m.ctx, t, validator{m.keyring}, m.cfg.Streams, m.cfg.Messages), nil
 		}
 	}
 	return nil, fmt.Errorf("cannot bind gossip to %s: %w; if another node runs there, use a different --port", netip.AddrPortFrom(m.bindAddr, m.cfg.BindPort), err)
@@ -179,9 +179,9 @@ func (m *Members) Addr() netip.AddrPort { return m.addr }
 // Alone returns View.Alone.
 func (m *Members) Alone() bool { return m.View().Alone }
 
-// Seeded reports whether another member has let this node in since it started. Until then a view
+// Admitted reports whether another member has let this node in since it started. Until then a view
 // shows only this node: it has reached no member yet, or the members keep it out.
-func (m *Members) Seeded() bool { return m.table.joined() }
+func (m *Members) Admitted() bool { return m.table.joined() }
 
 // Close stops at once, without a goodbye. The other members see a crash.
 func (m *Members) Close() error {
@@ -205,7 +205,7 @@ func (m *Members) Close() error {
 func (m *Members) Leave(timeout time.Duration) error {
 	m.leaveOnce.Do(func() {
 		if m.ctx.Err() == nil {
-			m.leaveErr = m.sayGoodbye(timeout)
+			m.leaveErr = m.announceLeave(timeout)
 		}
 		m.leaveErr = errors.Join(m.leaveErr, m.Close())
 	})

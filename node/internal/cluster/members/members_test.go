@@ -12,8 +12,8 @@ import (
 func TestJoin(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		first := w.start("n0", 0, nil, 0)
-		if first.Seeded() || !first.Alone() {
-			t.Errorf("a node whose only seed is itself: seeded %v, alone %v", first.Seeded(), first.Alone())
+		if first.Admitted() || !first.Alone() {
+			t.Errorf("a node whose only seed is itself: seeded %v, alone %v", first.Admitted(), first.Alone())
 		}
 		second := w.start("n1", 1, nil, 0)
 		if second.Alone() {
@@ -28,7 +28,7 @@ func TestJoin(t *testing.T) {
 			if !slices.Equal(v.Members, want) {
 				t.Errorf("%s sees %v, want %v", v.Self, v.Members, want)
 			}
-			if !m.Seeded() {
+			if !m.Admitted() {
 				t.Errorf("%s sees another member and is not seeded", v.Self)
 			}
 		}
@@ -40,7 +40,7 @@ func TestSeedComesLater(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		m := w.start("n1", 1, nil, 0)
 		time.Sleep(time.Minute)
-		if m.Seeded() {
+		if m.Admitted() {
 			t.Error("no member is up, and the node says that it is seeded")
 		}
 		if s := m.View().Seeds; len(s) != 1 || s[0].State != SeedDown {
@@ -59,15 +59,15 @@ func TestAloneCallsOften(t *testing.T) {
 			m := w.start("n1", 1, nil, 0)
 			m.SetLocal(Local{Serving: true, BeganAlone: alone})
 			time.Sleep(time.Minute)
-			var calls atomic.Int32
-			w.net.Ports(func(_, to netip.AddrPort, tcp bool) bool { calls.Add(1); return true })
+			var joins atomic.Int32
+			w.net.Ports(func(_, to netip.AddrPort, tcp bool) bool { joins.Add(1); return true })
 			time.Sleep(20 * time.Second)
-			if n, want := int(calls.Load()), map[bool]int{true: 20, false: 4}[alone]; n < want-1 || n > want+1 {
+			if n, want := int(joins.Load()), map[bool]int{true: 20, false: 4}[alone]; n < want-1 || n > want+1 {
 				t.Errorf("alone %v: %d calls in 20 s, want %d", alone, n, want)
 			}
 			w.start("n0", 0, nil)
 			v := await(t, m, 6*time.Second, hasState("n0", Alive))
-			if meta, err := decodeMeta(m.selfMeta()); err != nil || !meta.settled() || len(v.Members) != 2 {
+			if meta, err := decodeMeta(m.selfMeta()); err != nil || !meta.established() || len(v.Members) != 2 {
 				t.Errorf("it has met another member, and still says that it began alone: %+v", meta)
 			}
 		})

@@ -26,7 +26,7 @@ type meta struct {
 	tzdata    string // Config.TZData; cdada140 has none
 }
 
-type metaHead struct {
+type metaHeader struct {
 	Version            uint8
 	StartID            uint64
 	PeerPort, DataPort uint16
@@ -38,7 +38,7 @@ type metaHead struct {
 // The hash key itself is in the metadata, because a node cannot derive it if the cluster's secret
 // has changed. Gossip is encrypted if there is a secret, and without one there is only the public
 // key.
-type metaTail struct {
+type metaTrailer struct {
 	Patience    uint32
 	Wire        uint8
 	Policies    uint64
@@ -79,10 +79,10 @@ func (m meta) encode() []byte {
 			flags |= 1 << i
 		}
 	}
-	b, _ := binary.Append(nil, binary.BigEndian, metaHead{metaVersion, m.startID, m.peerPort, m.dataPort, flags, m.RingID, m.hashKey.Fingerprint})
+	b, _ := binary.Append(nil, binary.BigEndian, metaHeader{metaVersion, m.startID, m.peerPort, m.dataPort, flags, m.RingID, m.hashKey.Fingerprint})
 	b = appendText(b, m.constants, maxConstants)
 	b = appendText(b, m.version, maxVersion)
-	b, _ = binary.Append(b, binary.BigEndian, metaTail{m.patience, m.wire, m.Policies, m.hashKey.Priority, m.hashKey.Rank, m.hashKey.Key})
+	b, _ = binary.Append(b, binary.BigEndian, metaTrailer{m.patience, m.wire, m.Policies, m.hashKey.Priority, m.hashKey.Rank, m.hashKey.Key})
 	b = appendText(b, m.zone, MaxZone)
 	b = appendText(b, m.tzdata, maxTZData)
 	return append(b, make([]byte, m.pad())...)
@@ -97,8 +97,8 @@ func decodeMeta(b []byte) (meta, error) {
 	if len(b) > 0 && b[0] != metaVersion {
 		return meta{}, fmt.Errorf("its metadata has version %d and this node reads version %d: run the same release of stint on both nodes", b[0], metaVersion)
 	}
-	var head metaHead
-	var tail metaTail
+	var head metaHeader
+	var tail metaTrailer
 	n, err := binary.Decode(b, binary.BigEndian, &head)
 	constants, b, ok := cutText(b[n:], maxConstants)
 	version, b, ok2 := cutText(b, maxVersion)
@@ -128,15 +128,15 @@ func decodeMeta(b []byte) (meta, error) {
 }
 
 // appendText appends the length of a text and at most so many of its bytes.
-func appendText(b []byte, s string, most int) []byte {
-	s = s[:min(len(s), most)]
+func appendText(b []byte, s string, limit int) []byte {
+	s = s[:min(len(s), limit)]
 	return append(append(b, byte(len(s))), s...)
 }
 
 // cutText reads what appendText wrote, and returns what follows. The text must be printable,
 // because pages and logs show it.
-func cutText(b []byte, most int) (s string, rest []byte, ok bool) {
-	if len(b) == 0 || int(b[0]) > min(most, len(b)-1) {
+func cutText(b []byte, limit int) (s string, rest []byte, ok bool) {
+	if len(b) == 0 || int(b[0]) > min(limit, len(b)-1) {
 		return "", nil, false
 	}
 	s, rest = string(b[1:1+b[0]]), b[1+b[0]:]

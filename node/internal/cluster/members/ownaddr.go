@@ -12,7 +12,7 @@ func (m *Members) isOwnAddr(a netip.AddrPort) bool { return a == m.addr || m.lis
 // this node advertises the address: an operator may have copied the address from another member's
 // settings.
 func (m *Members) isOther(a netip.AddrPort) bool {
-	return !m.listensAt(a) && (a != m.addr || !m.answersOwnAddr.Load())
+	return !m.listensAt(a) && (a != m.addr || !m.respondsAtOwnAddr.Load())
 }
 
 // listensAt reports whether this node listens at an address of this machine.
@@ -36,7 +36,7 @@ func (m *Members) listensAt(a netip.AddrPort) bool {
 // machine, but leads back to it. That is so behind a NAT that lets a node call itself.
 func (m *Members) probeOwnAddr() {
 	if m.ping(m.cfg.Name, m.addr) {
-		m.answersOwnAddr.Store(true)
+		m.respondsAtOwnAddr.Store(true)
 		signal(m.tableChanged)
 	}
 }

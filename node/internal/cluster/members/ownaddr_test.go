@@ -25,7 +25,7 @@ func TestIsSelf(t *testing.T) {
 		{"10.0.0.1", "10.0.0.1:7072", "10.0.0.9:7072", false, false},
 	} {
 		m := &Members{bindAddr: netip.MustParseAddr(c.bind), addr: netip.MustParseAddrPort(c.addr), localAddrs: []localAddr{{ip: netip.MustParseAddr("10.0.0.9")}}}
-		m.answersOwnAddr.Store(c.answers)
+		m.respondsAtOwnAddr.Store(c.answers)
 		if got := !m.isOther(netip.MustParseAddrPort(c.call)); got != c.want {
 			t.Errorf("bound to %s, known as %s: a call to %s reaches itself: %v", c.bind, c.addr, c.call, got)
 		}

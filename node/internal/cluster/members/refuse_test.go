@@ -23,7 +23,7 @@ func TestOtherConstants(t *testing.T) {
 			all := w.cluster(2)
 			other := w.start("n9", 9, c.change, 0)
 			time.Sleep(time.Minute)
-			if live(all[0].View()) != 2 || live(all[1].View()) != 2 || live(other.View()) != 1 || other.Seeded() {
+			if live(all[0].View()) != 2 || live(all[1].View()) != 2 || live(other.View()) != 1 || other.Admitted() {
 				t.Errorf("n9 was let in: %v", all[0].View().Members)
 			}
 			refused := all[0].View().Refused
@@ -48,8 +48,8 @@ func TestSecret(t *testing.T) {
 		await(t, b, 5*time.Second, hasState("a", Alive))
 		other, none := w.start("c", 2, secret("two"), 0), w.start("d", 3, nil, 0)
 		time.Sleep(time.Minute)
-		if live(a.View()) != 2 || other.Seeded() || none.Seeded() {
-			t.Errorf("a sees %v; with another secret seeded %v, without one %v", a.View().Members, other.Seeded(), none.Seeded())
+		if live(a.View()) != 2 || other.Admitted() || none.Admitted() {
+			t.Errorf("a sees %v; with another secret seeded %v, without one %v", a.View().Members, other.Admitted(), none.Admitted())
 		}
 	})
 }
@@ -84,7 +84,7 @@ func TestTheSecretIsChanged(t *testing.T) {
 		}
 		late, later := w.start("d", 3, secret(old), 0), w.start("e", 4, secret(next), 0)
 		await(t, later, 20*time.Second, func(v *View) bool { return live(v) == 4 })
-		if late.Seeded() {
+		if late.Admitted() {
 			t.Error("the old secret still lets a node in")
 		}
 		if err := all[0].SetSecrets(nil, nil); err == nil {

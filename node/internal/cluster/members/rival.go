@@ -21,23 +21,23 @@ import (
 //   - The rival may be this node's own last run at another address, which the others have not found
 //     dead yet. It answers no ping, and this node waits until the others find it dead.
 type rival struct {
-	addr    netip.AddrPort
-	startID uint64
-	settled bool // as far as its gossip says
+	addr        netip.AddrPort
+	startID     uint64
+	established bool // as far as its gossip says
 	// firstSeen and lastSeen are when a member reported the rival, or when it answered a ping.
 	firstSeen, lastSeen time.Time
 }
 
 const (
-	// rivalForgottenAfter: a rival that no member has reported and that has answered no ping for so
+	// rivalExpiry: a rival that no member has reported and that has answered no ping for so
 	// long is gone.
-	rivalForgottenAfter = 15 * time.Second
+	rivalExpiry = 15 * time.Second
 	// rivalGiveUpAfter is how long a node with the lower start ID waits for its rival to stop.
 	rivalGiveUpAfter = 10 * time.Second
-	// ghostGiveUpAfter is how long this node waits if the rival does not answer it but the others
+	// silentRivalGiveUpAfter is how long this node waits if the rival does not answer it but the others
 	// report the rival as alive. Gossip finds a crashed member in less, so after this time the
 	// rival is alive.
-	ghostGiveUpAfter = 45 * time.Second
+	silentRivalGiveUpAfter = 45 * time.Second
 )
 
 // setRival records that a member reported this rival, or that the rival answered a ping. It returns
@@ -46,7 +46,7 @@ func (t *table) setRival(r rival, now time.Time) rival {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.firstSeen, r.lastSeen = now, now
-	if old := t.rival; old != nil && old.addr == r.addr && now.Sub(old.lastSeen) < rivalForgottenAfter {
+	if old := t.rival; old != nil && old.addr == r.addr && now.Sub(old.lastSeen) < rivalExpiry {
 		r.firstSeen = old.firstSeen
 	}
 	t.rival = &r
@@ -57,16 +57,16 @@ func (t *table) setRival(r rival, now time.Time) rival {
 func (t *table) currentRival(now time.Time) (rival, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.rival == nil || now.Sub(t.rival.lastSeen) >= rivalForgottenAfter {
+	if t.rival == nil || now.Sub(t.rival.lastSeen) >= rivalExpiry {
 		t.rival = nil
 		return rival{}, false
 	}
 	return *t.rival, true
 }
 
-// settleName pings the rival, if there is one, and reports whether this node has to stop. If so,
+// resolveNameConflict pings the rival, if there is one, and reports whether this node has to stop. If so,
 // the error is sent to Fatal.
-func (m *Members) settleName() bool {
+func (m *Members) resolveNameConflict() bool {
 	r, ok := m.table.currentRival(time.Now())
 	if !ok {
 		return false
@@ -76,15 +76,15 @@ func (m *Members) settleName() bool {
 		r = m.table.setRival(r, time.Now())
 	}
 	knownFor := r.lastSeen.Sub(r.firstSeen)
-	if m.settled() {
+	if m.established() {
 		if answers {
 			m.logOnce(slog.LevelError, r.addr.String(), "duplicate node name", "name", m.cfg.Name, "addr", r.addr,
 				"hint", "the other node should exit; give it a different --name")
 		}
 		return false
 	}
-	mustStop := answers && (r.settled || r.startID < m.cfg.StartID || knownFor >= rivalGiveUpAfter)
-	if !mustStop && knownFor < ghostGiveUpAfter {
+	mustStop := answers && (r.established || r.startID < m.cfg.StartID || knownFor >= rivalGiveUpAfter)
+	if !mustStop && knownFor < silentRivalGiveUpAfter {
 		return false
 	}
 	select {
@@ -97,9 +97,9 @@ func (m *Members) settleName() bool {
 	return true
 }
 
-// settled reports whether this node keeps its name if there is a rival.
-func (m *Members) settled() bool {
+// established reports whether this node keeps its name if there is a rival.
+func (m *Members) established() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.self.settled() || m.Seeded()
+	return m.self.established() || m.Admitted()
 }

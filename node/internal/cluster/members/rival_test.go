@@ -49,7 +49,7 @@ func TestNameIsTakenByAnEarlierOne(t *testing.T) {
 		case <-time.After(20 * time.Second):
 			t.Error("a second n1 was let in")
 		}
-		if late.Seeded() || len(late.View().Members) != 1 {
+		if late.Admitted() || len(late.View().Members) != 1 {
 			t.Error("no member let the second n1 in, and it says that it is seeded")
 		}
 		for _, m := range all {
@@ -87,7 +87,7 @@ func TestNamesakesThatServeAlone(t *testing.T) {
 			m.SetLocal(Local{Serving: true, BeganAlone: true})
 		}
 		time.Sleep(time.Minute)
-		if a.settled() || b.settled() {
+		if a.established() || b.established() {
 			t.Error("a node that serves alone counts as settled")
 		}
 		w.net.Link(nil)
@@ -130,7 +130,7 @@ func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 				a, b := w.start("n1", 1, nil, seeds...), w.start("n1", 2, nil, seeds...)
 				gone := 0
 				time.Sleep(500 * time.Millisecond)
-				if a.Seeded() && b.Seeded() {
+				if a.Admitted() && b.Admitted() {
 					t.Error("both say that they are seeded")
 				}
 				late := time.After(time.Minute)
@@ -165,9 +165,9 @@ func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 // at once as after one. From eight nodes on, memberlist waits for members that confirm a suspicion.
 func TestCrashedNodesComeBackElsewhere(t *testing.T) {
 	for _, nodes := range []int{4, 9} {
-		one, most := comesBackElsewhere(t, nodes, 1), comesBackElsewhere(t, nodes, nodes-1)
-		if most > one+time.Duration(nodes)*time.Second { // gossip probes one member after the other, two a second
-			t.Errorf("%d nodes: after one crash it takes %v, after %d %v", nodes, one, nodes-1, most)
+		one, limit := comesBackElsewhere(t, nodes, 1), comesBackElsewhere(t, nodes, nodes-1)
+		if limit > one+time.Duration(nodes)*time.Second { // gossip probes one member after the other, two a second
+			t.Errorf("%d nodes: after one crash it takes %v, after %d %v", nodes, one, nodes-1, limit)
 		}
 	}
 }

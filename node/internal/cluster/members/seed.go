@@ -62,7 +62,7 @@ func (m *Members) lookUp(ctx context.Context, s *seed, missing func(netip.AddrPo
 	if (s.fixed && addrs != nil) || (len(addrs) > 0 && !slices.ContainsFunc(addrs, missing)) {
 		return addrs
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	ips, err := m.cfg.resolve(ctx, s.host)
 	m.seedsMu.Lock()
@@ -130,7 +130,7 @@ func (m *Members) seedState(s *seed) Seed {
 	case s.addrs != nil:
 		now = outcome(SeedNoName, "the name %q resolves only to this node. %s", s.host, headlessHint)
 	}
-	if other, addr, ok := m.table.memberAtOwnAddr(); ok && now.State == SeedLetIn {
+	if other, addr, ok := m.table.memberAtOwnAddr(); ok && now.State == SeedAdmitted {
 		now = outcome(SeedAddrTaken, "%s responds, but %s advertises %s, which is this node's address: give each node its own address with --advertise", s.text, other, addr)
 	}
 	now.Name = s.text
@@ -141,8 +141,8 @@ func (m *Members) seedState(s *seed) Seed {
 // starts, package node logs what it waits for.
 const seedWarnAfter = 8 * time.Second
 
-// recordCall records the outcome of a call for the seeds that have this address.
-func (m *Members) recordCall(a netip.AddrPort, o Seed) {
+// recordJoin records the outcome of a call for the seeds that have this address.
+func (m *Members) recordJoin(a netip.AddrPort, o Seed) {
 	m.seedsMu.Lock()
 	defer m.seedsMu.Unlock()
 	for _, s := range m.seeds {
@@ -151,11 +151,11 @@ func (m *Members) recordCall(a netip.AddrPort, o Seed) {
 		}
 		s.outcomes[a] = o
 		switch {
-		case o.State == SeedLetIn:
+		case o.State == SeedAdmitted:
 			s.silentSince = time.Time{}
 		case s.silentSince.IsZero():
 			s.silentSince = time.Now()
-		case time.Since(s.silentSince) >= seedWarnAfter && m.settled():
+		case time.Since(s.silentSince) >= seedWarnAfter && m.established():
 			m.warn("seed "+s.text, "cannot join through seed", "seed", s.text, "cause", o.State.String(), "why", o.Why)
 		}
 	}

@@ -35,7 +35,7 @@ func TestSeedStates(t *testing.T) {
 		state SeedState
 		why   string
 	}{
-		{"let in", nil, nil, false, SeedLetIn, "10.0.0.0:7072 admitted this node"},
+		{"let in", nil, nil, false, SeedAdmitted, "10.0.0.0:7072 admitted this node"},
 		{"nobody there", nil, func(c *Config) { c.Seeds = []string{"10.0.0.7:7072"} }, false, SeedDown, "10.0.0.7:7072 refused the connection"},
 		{"cut off", nil, nil, true, SeedSilent, "10.0.0.0:7072 timed out"},
 		{"no such name", nil, func(c *Config) { c.Seeds, c.resolve = []string{"n0"}, names{}.resolve }, false, SeedNoName, `the name "n0" does not resolve`},
@@ -61,7 +61,7 @@ func TestSeedStates(t *testing.T) {
 				if s := v.Seeds[0]; !strings.Contains(s.Why, c.why) {
 					t.Errorf("the text is %q, want %q in it", s.Why, c.why)
 				}
-				if got := v.Seeds[0].State.Answered(); got != (c.state >= SeedForeign) || (got && m.Alone()) {
+				if got := v.Seeds[0].State.Responded(); got != (c.state >= SeedForeign) || (got && m.Alone()) {
 					t.Errorf("answered: %v", got)
 				}
 			})
@@ -88,7 +88,7 @@ func TestSeedStateFollows(t *testing.T) {
 		is(names{"stint": {at(1).Addr(), at(2).Addr(), at(3).Addr()}})
 		want(SeedDown, 2)
 		n2 := w.start("n2", 2, nil)
-		want(SeedLetIn, 2)
+		want(SeedAdmitted, 2)
 		n2.Close()
 		want(SeedDown, 2)
 		is(names{"stint": {at(4).Addr()}}) // the name has a new pod, and the old ones may still live

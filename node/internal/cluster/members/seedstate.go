@@ -16,15 +16,15 @@ const (
 
 	// From here on a program answers at the address. All but SeedLetIn say why the node is not let in.
 
-	SeedForeign    // not a member's gossip port
-	SeedSecret     // the secrets differ
-	SeedConstants  // the ring constants differ
-	SeedHashKey    // the hash keys differ
-	SeedAddrTaken  // another member answers at the address that this node advertises
-	SeedNameTaken  // another member has this node's name
-	SeedNotLetIn   // any other reason
-	SeedLetIn      // it let this node in
-	seedStateCount = iota
+	SeedForeign     // not a member's gossip port
+	SeedSecret      // the secrets differ
+	SeedConstants   // the ring constants differ
+	SeedHashKey     // the hash keys differ
+	SeedAddrTaken   // another member answers at the address that this node advertises
+	SeedNameTaken   // another member has this node's name
+	SeedNotAdmitted // any other reason
+	SeedAdmitted    // it let this node in
+	seedStateCount  = iota
 )
 
 var seedStateNames = [seedStateCount]string{
@@ -35,10 +35,10 @@ var seedStateNames = [seedStateCount]string{
 // String returns the state in one word, for logs.
 func (s SeedState) String() string { return seedStateNames[s] }
 
-// Answered reports whether a program answered the call. If so, this node must not begin to serve
+// Responded reports whether a program answered the call. If so, this node must not begin to serve
 // alone: there may be a cluster. Either the cluster lets the node in, or an operator has to correct
 // a setting.
-func (s SeedState) Answered() bool { return s >= SeedForeign }
+func (s SeedState) Responded() bool { return s >= SeedForeign }
 
 // A Seed is one entry of Config.Seeds and the outcome of the last call to it.
 type Seed struct {

@@ -23,9 +23,9 @@ func (l *Local) flags() [4]*bool {
 	return [...]*bool{&l.Serving, &l.Leaving, &l.Unreached, &l.BeganAlone}
 }
 
-// settled reports whether a node keeps its name if there is a rival: it serves, and did not begin
+// established reports whether a node keeps its name if there is a rival: it serves, and did not begin
 // alone.
-func (l Local) settled() bool { return l.Serving && !l.BeganAlone }
+func (l Local) established() bool { return l.Serving && !l.BeganAlone }
 
 // SetLocal changes what this node says about itself. This node's own view has it after
 // Timing.Debounce, and gossip carries it to the others. If changes follow each other quickly, only
@@ -43,7 +43,7 @@ func (m *Members) selfMeta() []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	self := m.self
-	self.BeganAlone = self.BeganAlone && !m.Seeded()
+	self.BeganAlone = self.BeganAlone && !m.Admitted()
 	self.hashKey = m.cfg.HashKey.Proposal()
 	return self.encode()
 }

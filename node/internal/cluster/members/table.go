@@ -39,9 +39,9 @@ type table struct {
 	listed atomic.Bool // another node's list of members had this run of this node; see joined
 	rival  *rival      // another node with this node's name; nil: none is known
 
-	// earlyGoodbyes has the start ID of each run that said goodbye before this node had learned of
+	// earlyLeaves has the start ID of each run that said goodbye before this node had learned of
 	// it, by name; at most maxGone.
-	earlyGoodbyes map[string]uint64
+	earlyLeaves map[string]uint64
 }
 
 // A peer is what this node knows about another member. If the member comes back with a new start
@@ -82,7 +82,7 @@ func (p *peer) member(name string) Member {
 }
 
 func newTable(self string) *table {
-	return &table{self: self, isOwnAddr: func(netip.AddrPort) bool { return false }, peers: map[string]*peer{}, earlyGoodbyes: map[string]uint64{}}
+	return &table{self: self, isOwnAddr: func(netip.AddrPort) bool { return false }, peers: map[string]*peer{}, earlyLeaves: map[string]uint64{}}
 }
 
 // setLive records that a member is live, with this address and metadata.
@@ -113,11 +113,11 @@ func (t *table) setLive(name string, addr netip.AddrPort, m meta) {
 		}
 	}
 	p.greeted = sameAddr && was.greeted && !was.gone
-	if start, ok := t.earlyGoodbyes[name]; ok && start <= m.startID {
+	if start, ok := t.earlyLeaves[name]; ok && start <= m.startID {
 		if start == m.startID {
 			p.state = Left
 		}
-		delete(t.earlyGoodbyes, name)
+		delete(t.earlyLeaves, name)
 	}
 }
 
@@ -141,7 +141,7 @@ func (t *table) setGone(name string) {
 
 // keepLastLocked keeps so many of the members that have gone and have one of these states. It
 // removes those that went first.
-func (t *table) keepLastLocked(most int, states ...State) {
+func (t *table) keepLastLocked(limit int, states ...State) {
 	var names []string
 	for name, p := range t.peers {
 		if p.gone && slices.Contains(states, p.state) {
@@ -149,15 +149,15 @@ func (t *table) keepLastLocked(most int, states ...State) {
 		}
 	}
 	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(t.peers[a].departure, t.peers[b].departure) })
-	for _, name := range names[:max(len(names)-most, 0)] {
+	for _, name := range names[:max(len(names)-limit, 0)] {
 		delete(t.peers, name)
 	}
 }
 
-// setAnswers records whether a member answered a direct probe. It reports whether that changed
+// setResponsive records whether a member answered a direct probe. It reports whether that changed
 // anything: a member that does not answer is suspect, and the address of one that answers is not
 // disputed.
-func (t *table) setAnswers(name string, answers bool) (changed bool) {
+func (t *table) setResponsive(name string, answers bool) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p, state := t.peers[name], Suspect
@@ -231,13 +231,13 @@ const (
 	// Members that died in the last callAllFor are all called. Of the others, most never come back.
 	// After a split one call is enough: gossip then brings back the others that it had cut off. So
 	// only callOld of them are called at a time, by chance.
-	callAllFor = time.Minute
-	callOld    = 3
+	rejoinAllFor     = time.Minute
+	rejoinSampleSize = 3
 )
 
-// toCall returns the addresses of dead members to call now, and those of live members if liveToo
+// toRejoin returns the addresses of dead members to call now, and those of live members if liveToo
 // says so. Members that left or were forgotten are not called.
-func (t *table) toCall(liveToo bool) []netip.AddrPort {
+func (t *table) toRejoin(liveToo bool) []netip.AddrPort {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var list []netip.AddrPort
@@ -246,9 +246,9 @@ func (t *table) toCall(liveToo bool) []netip.AddrPort {
 		if p.addrDisputed || (p.state != Dead && !(liveToo && p.state.live())) {
 			continue
 		}
-		if p.state == Dead && time.Since(p.wentAt) > callAllFor {
+		if p.state == Dead && time.Since(p.wentAt) > rejoinAllFor {
 			old++
-			if old > callOld {
+			if old > rejoinSampleSize {
 				continue
 			}
 		}

@@ -16,7 +16,7 @@ import (
 // are limited (inbound.go). All messages are checked (unfold.go).
 type sockets struct {
 	*memberlist.NetTransport
-	unfolder
+	validator
 	ctx     context.Context
 	streams chan net.Conn
 	packets chan *memberlist.Packet
@@ -29,13 +29,13 @@ type sockets struct {
 //
 // The listeners end only after somebody has taken what they have. So Shutdown needs both
 // goroutines, also if memberlist does not read. The context must end before Shutdown.
-func newSockets(ctx context.Context, t *memberlist.NetTransport, u unfolder, streams, messages *budget.Share) *sockets {
-	s := &sockets{NetTransport: t, unfolder: u, ctx: ctx, streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), done: make(chan struct{})}
+func newSockets(ctx context.Context, t *memberlist.NetTransport, u validator, streams, messages *budget.Share) *sockets {
+	s := &sockets{NetTransport: t, validator: u, ctx: ctx, streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), done: make(chan struct{})}
 	s.wg.Go(func() {
 		for {
 			select {
 			case p := <-t.PacketCh():
-				if s.packet(p.Buf) != nil {
+				if s.checkPacket(p.Buf) != nil {
 					continue // no member sends it
 				}
 				select {
@@ -54,7 +54,7 @@ func newSockets(ctx context.Context, t *memberlist.NetTransport, u unfolder, str
 				return
 			}
 			select {
-			case s.streams <- &checkedStream{Conn: &inbound{Conn: c, messages: messages}, unfolder: u}:
+			case s.streams <- &checkedStream{Conn: &inbound{Conn: c, messages: messages}, validator: u}:
 			case <-ctx.Done():
 				c.Close()
 			}
@@ -95,7 +95,7 @@ func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 	if err != nil {
 		return nil, err
 	}
-	return closeWith(s.ctx, &checkedStream{Conn: conn, unfolder: s.unfolder}), nil
+	return closeWith(s.ctx, &checkedStream{Conn: conn, validator: s.validator}), nil
 }
 
 // closeWith returns the connection, which now closes when the context ends.

@@ -35,7 +35,7 @@ func (m *Members) checkUDP(name string, r run) {
 	answersPing := func(tries int) bool {
 		for range tries {
 			if m.ping(name, r.addr) {
-				if m.table.setAnswers(name, true) {
+				if m.table.setResponsive(name, true) {
 					signal(m.tableChanged)
 				}
 				return true

@@ -32,32 +32,32 @@ const (
 	// maxPacket bounds an inflated packet. Nodes write packets of up to 1400 bytes, and then
 	// compress them.
 	maxPacket = 64 << 10
-	// maxMessageHead is more than the type of a message and its numbers take.
-	maxMessageHead = 64
+	// maxMessageHeader is more than the type of a message and its numbers take.
+	maxMessageHeader = 64
 
 	gossipLabel = "stint" // gossip of other programs built on memberlist is dropped
-	labelHead   = "\xf4\x05" + gossipLabel
+	labelHeader = "\xf4\x05" + gossipLabel
 )
 
 // The first bytes of memberlist's messages.
 const (
-	pushPullMark = 6
-	compoundMark = 7
-	userMark     = 8
-	compressMark = 9
-	// encryptedMark is also the first byte of an encrypted answer.
-	encryptedMark = 10
-	crcMark       = 12
+	pushPullType = 6
+	compoundType = 7
+	userType     = 8
+	compressType = 9
+	// encryptedType is also the first byte of an encrypted answer.
+	encryptedType = 10
+	crcType       = 12
 )
 
 var (
-	errHead    = errors.New("declared message length exceeds the limit")
-	errSealed  = errors.New("cannot decrypt the message with this node's secret: give all nodes the same --secret-file")
-	errInflate = errors.New("invalid message compression")
+	errHeader      = errors.New("declared message length exceeds the limit")
+	errDecrypt     = errors.New("cannot decrypt the message with this node's secret: give all nodes the same --secret-file")
+	errCompression = errors.New("invalid message compression")
 )
 
-// An unfolder checks messages before memberlist reads them.
-type unfolder struct {
+// An validator checks messages before memberlist reads them.
+type validator struct {
 	keyring *memberlist.Keyring // nil: the cluster has no secret
 }
 
@@ -65,7 +65,7 @@ type unfolder struct {
 // read it.
 type checkedStream struct {
 	net.Conn
-	unfolder
+	validator
 	message io.Reader // nil: nothing was read yet
 	err     error
 }
@@ -73,7 +73,7 @@ type checkedStream struct {
 func (c *checkedStream) Read(b []byte) (int, error) {
 	// what was silent may still answer
 	if c.message == nil && (c.err == nil || errors.Is(c.err, os.ErrDeadlineExceeded)) {
-		c.message, c.err = c.stream(c.Conn)
+		c.message, c.err = c.checkStream(c.Conn)
 	}
 	if c.message != nil {
 		if n, err := c.message.Read(b); n > 0 || c.err == nil {
@@ -83,13 +83,13 @@ func (c *checkedStream) Read(b []byte) (int, error) {
 	return 0, c.err
 }
 
-// stream returns the message of a stream. A compressed message is inflated while memberlist reads
+// checkStream returns the message of a stream. A compressed message is inflated while memberlist reads
 // it. With an error it returns the label and the first byte. So memberlist answers a caller that
 // has another secret, and the caller sees that it was answered.
-func (u unfolder) stream(from io.Reader) (io.Reader, error) {
-	in := bufio.NewReader(&limited{from, maxStream})
-	label, _ := in.Peek(len(labelHead))
-	if string(label) != labelHead { // an answer has none, and memberlist drops messages with another one
+func (u validator) checkStream(from io.Reader) (io.Reader, error) {
+	in := bufio.NewReader(&limitedReader{from, maxStream})
+	label, _ := in.Peek(len(labelHeader))
+	if string(label) != labelHeader { // an answer has none, and memberlist drops messages with another one
 		label = nil
 	}
 	in.Discard(len(label))
@@ -101,18 +101,18 @@ func (u unfolder) stream(from io.Reader) (io.Reader, error) {
 	var message io.Reader = in
 	switch {
 	case u.keyring == nil:
-		message, err = inflated(in)
-	case mark[0] == encryptedMark:
-		message, err = u.sealed(in)
+		message, err = checkPlaintext(in)
+	case mark[0] == encryptedType:
+		message, err = u.checkEncrypted(in)
 	}
 	if err != nil {
 		message = strings.NewReader(mark)
 	}
-	return io.MultiReader(strings.NewReader(labelHead[:len(label)]), message), err
+	return io.MultiReader(strings.NewReader(labelHeader[:len(label)]), message), err
 }
 
-// sealed checks what an encrypted message has inside, and returns it as it came.
-func (u unfolder) sealed(in *bufio.Reader) (io.Reader, error) {
+// checkEncrypted checks what an encrypted message has inside, and returns it as it came.
+func (u validator) checkEncrypted(in *bufio.Reader) (io.Reader, error) {
 	head := make([]byte, 5)
 	if _, err := io.ReadFull(in, head); err != nil {
 		return nil, err
@@ -125,22 +125,22 @@ func (u unfolder) sealed(in *bufio.Reader) (io.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	plain, err := u.open(body, append(head[:5:5], gossipLabel...))
+	plain, err := u.decrypt(body, append(head[:5:5], gossipLabel...))
 	if err != nil {
 		return nil, err
 	}
-	inside, err := inflated(bufio.NewReader(bytes.NewReader(plain)))
+	inside, err := checkPlaintext(bufio.NewReader(bytes.NewReader(plain)))
 	if err == nil {
 		_, err = io.Copy(io.Discard, inside)
 	}
 	return io.MultiReader(bytes.NewReader(head), bytes.NewReader(body)), err
 }
 
-// open decrypts what memberlist has encrypted: a version, a nonce and the text.
-func (u unfolder) open(b, data []byte) ([]byte, error) {
+// decrypt decrypts what memberlist has encrypted: a version, a nonce and the text.
+func (u validator) decrypt(b, data []byte) ([]byte, error) {
 	const version, nonce = 1, 12
 	if len(b) <= 1+nonce || b[0] != version {
-		return nil, errSealed
+		return nil, errDecrypt
 	}
 	for _, key := range u.keyring.GetKeys() {
 		block, err := aes.NewCipher(key)
@@ -155,76 +155,76 @@ func (u unfolder) open(b, data []byte) ([]byte, error) {
 			return plain, nil
 		}
 	}
-	return nil, errSealed
+	return nil, errDecrypt
 }
 
-// inflated returns a message that is not compressed any more, and whose head claims nothing that
+// checkPlaintext returns a message that is not compressed any more, and whose head claims nothing that
 // cannot be.
-func inflated(in *bufio.Reader) (io.Reader, error) {
+func checkPlaintext(in *bufio.Reader) (io.Reader, error) {
 	first, err := in.Peek(1)
 	if err != nil {
 		return nil, err
 	}
-	if first[0] == compressMark {
-		inside, err := inflate(in)
+	if first[0] == compressType {
+		inside, err := decompress(in)
 		if err != nil {
 			return nil, err
 		}
-		in = bufio.NewReader(&limited{inside, maxStream})
+		in = bufio.NewReader(&limitedReader{inside, maxStream})
 		first, err = in.Peek(1)
 		if err != nil {
 			return nil, err
 		}
-		if first[0] == compressMark { // memberlist would inflate it once more
-			return nil, errInflate
+		if first[0] == compressType { // memberlist would inflate it once more
+			return nil, errCompression
 		}
 	}
-	if first[0] != pushPullMark && first[0] != userMark {
+	if first[0] != pushPullType && first[0] != userType {
 		return in, nil
 	}
 	// Where the message is shorter, Peek returns all of it. An error comes again when memberlist reads.
-	head, _ := in.Peek(maxMessageHead)
-	return in, checkHead(head[1:])
+	head, _ := in.Peek(maxMessageHeader)
+	return in, checkHeader(head[1:])
 }
 
-// compressHead is the beginning of a compressed message: its type, and the map {Algo: 0, Buf:
+// compressHeader is the beginning of a compressed message: its type, and the map {Algo: 0, Buf:
 // bytes} up to the bytes.
-const compressHead = "\x09\x82\xa4Algo\x00\xa3Buf"
+const compressHeader = "\x09\x82\xa4Algo\x00\xa3Buf"
 
-// inflate returns a reader of what a compressed message inflates to.
-func inflate(in *bufio.Reader) (io.Reader, error) {
-	head := make([]byte, len(compressHead))
-	if _, err := io.ReadFull(in, head); err != nil || string(head) != compressHead {
-		return nil, errInflate
+// decompress returns a reader of what a compressed message inflates to.
+func decompress(in *bufio.Reader) (io.Reader, error) {
+	head := make([]byte, len(compressHeader))
+	if _, err := io.ReadFull(in, head); err != nil || string(head) != compressHeader {
+		return nil, errCompression
 	}
 	n, err := msgpack.NewDecoder(in).DecodeBytesLen() // it reads no byte too many from a bufio.Reader
 	if err != nil || n < 0 {
-		return nil, errInflate
+		return nil, errCompression
 	}
 	return lzw.NewReader(io.LimitReader(in, int64(n)), lzw.LSB, 8), nil
 }
 
-// checkHead checks the map with which a message says how many members, and how many bytes it
+// checkHeader checks the map with which a message says how many members, and how many bytes it
 // brings. b may go on behind it.
-func checkHead(b []byte) error {
+func checkHeader(b []byte) error {
 	d := msgpack.NewDecoder(bytes.NewReader(b))
 	fields, err := d.DecodeMapLen()
 	for ; err == nil && fields > 0; fields-- {
-		var n, most int64
+		var n, limit int64
 		switch key := readKey(d); key {
 		case "Join":
 			_, err = d.DecodeBool()
 			continue
 		case "Nodes":
-			most = maxStates
+			limit = maxStates
 		case "UserStateLen", "UserMsgLen":
-			most = maxUserData
+			limit = maxUserData
 		default:
-			return errHead
+			return errHeader
 		}
 		n, err = d.DecodeInt64()
-		if n < 0 || n > most {
-			return errHead
+		if n < 0 || n > limit {
+			return errHeader
 		}
 	}
 	return err
@@ -240,46 +240,46 @@ func readKey(d *msgpack.Decoder) string {
 	return string(b[:n])
 }
 
-// packet checks a packet. Those that this node cannot open are left to memberlist, which drops them.
-func (u unfolder) packet(b []byte) error {
-	b = bytes.TrimPrefix(b, []byte(labelHead))
+// checkPacket checks a packet. Those that this node cannot open are left to memberlist, which drops them.
+func (u validator) checkPacket(b []byte) error {
+	b = bytes.TrimPrefix(b, []byte(labelHeader))
 	if u.keyring != nil {
-		plain, err := u.open(b, []byte(gossipLabel))
+		plain, err := u.decrypt(b, []byte(gossipLabel))
 		if err != nil {
 			return nil
 		}
 		b = plain
 	}
-	if len(b) > 5 && b[0] == crcMark {
+	if len(b) > 5 && b[0] == crcType {
 		b = b[5:]
 	}
-	if len(b) > 0 && b[0] == compressMark {
-		inside, err := inflate(bufio.NewReader(bytes.NewReader(b)))
+	if len(b) > 0 && b[0] == compressType {
+		inside, err := decompress(bufio.NewReader(bytes.NewReader(b)))
 		if err != nil {
 			return err
 		}
-		b, err = io.ReadAll(&limited{inside, maxPacket})
+		b, err = io.ReadAll(&limitedReader{inside, maxPacket})
 		if err != nil {
 			return err
 		}
 	}
-	if packed(b) {
-		return errInflate
+	if hasNestedCompression(b) {
+		return errCompression
 	}
 	return nil
 }
 
-// packed reports whether something in a message is compressed once more, which no member does.
-func packed(b []byte) bool {
-	if len(b) == 0 || b[0] != compoundMark {
-		return len(b) > 0 && b[0] == compressMark
+// hasNestedCompression reports whether something in a message is compressed once more, which no member does.
+func hasNestedCompression(b []byte) bool {
+	if len(b) == 0 || b[0] != compoundType {
+		return len(b) > 0 && b[0] == compressType
 	}
 	if len(b) < 2 || len(b) < 2+2*int(b[1]) {
 		return false // memberlist refuses it
 	}
 	lengths, parts := b[2:2+2*int(b[1])], b[2+2*int(b[1]):]
 	for ; len(lengths) > 0 && len(parts) > 0; lengths = lengths[2:] {
-		if parts[0] == compressMark || parts[0] == compoundMark {
+		if parts[0] == compressType || parts[0] == compoundType {
 			return true
 		}
 		parts = parts[min(int(binary.BigEndian.Uint16(lengths)), len(parts)):]
@@ -287,13 +287,13 @@ func packed(b []byte) bool {
 	return false
 }
 
-// A limited reader fails after so many bytes.
-type limited struct {
+// A limitedReader reader fails after so many bytes.
+type limitedReader struct {
 	io.Reader
 	left int
 }
 
-func (r *limited) Read(b []byte) (int, error) {
+func (r *limitedReader) Read(b []byte) (int, error) {
 	if r.left == 0 {
 		return 0, errStreamTooLong
 	}

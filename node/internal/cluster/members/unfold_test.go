@@ -24,7 +24,7 @@ func gossipHead(nodes, bytes int) []byte {
 		Nodes, UserStateLen int
 		Join                bool
 	}{nodes, bytes, true})
-	return append([]byte{pushPullMark}, b...)
+	return append([]byte{pushPullType}, b...)
 }
 
 // squeeze compresses a message as memberlist does.
@@ -37,7 +37,7 @@ func squeeze(message []byte) []byte {
 		Algo int
 		Buf  string
 	}{0, out.String()})
-	return append([]byte{compressMark}, b...)
+	return append([]byte{compressType}, b...)
 }
 
 // seal encrypts a message as memberlist does in a stream.
@@ -52,20 +52,20 @@ func seal(t testing.TB, secret string, message []byte) []byte {
 		t.Fatal(err)
 	}
 	body := append([]byte{1}, make([]byte, 12)...)
-	head := binary.BigEndian.AppendUint32([]byte{encryptedMark}, uint32(len(body)+len(message)+gcm.Overhead()))
+	head := binary.BigEndian.AppendUint32([]byte{encryptedType}, uint32(len(body)+len(message)+gcm.Overhead()))
 	return append(head, gcm.Seal(body, body[1:], message, append(head[:5:5], gossipLabel...))...)
 }
 
 func labelled(message []byte) []byte {
-	return append([]byte(labelHead), message...)
+	return append([]byte(labelHeader), message...)
 }
 
-func TestClaimsOfGossipAreChecked(t *testing.T) {
+func TestDeclaredLengthsAreChecked(t *testing.T) {
 	ring, err := newKeyring([]byte("a secret"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	greeting := append([]byte{userMark, 0x81, 0xaa}, "UserMsgLen\x03abc"...)
+	greeting := append([]byte{userType, 0x81, 0xaa}, "UserMsgLen\x03abc"...)
 	long := append(gossipHead(1, 0), make([]byte, 3*maxStream)...)
 	for _, x := range []struct {
 		what    string
@@ -78,26 +78,26 @@ func TestClaimsOfGossipAreChecked(t *testing.T) {
 		{"a million members", gossipHead(1<<20, 0), false},
 		{"fewer than no members", gossipHead(-1, 0), false},
 		{"20 MB of data", gossipHead(1, 20<<20), false},
-		{"a user message of 20 MB", append([]byte{userMark, 0x81, 0xaa}, "UserMsgLen\xce\x01\x30\x00\x00"...), false},
-		{"a head that is an array", []byte{pushPullMark, 0x93, 0xce, 0, 0x10, 0, 0, 0, 0xc3}, false},
-		{"a head with an unknown field", append([]byte{pushPullMark, 0x81, 0xa4}, "Many\x01"...), false},
+		{"a user message of 20 MB", append([]byte{userType, 0x81, 0xaa}, "UserMsgLen\xce\x01\x30\x00\x00"...), false},
+		{"a head that is an array", []byte{pushPullType, 0x93, 0xce, 0, 0x10, 0, 0, 0, 0xc3}, false},
+		{"a head with an unknown field", append([]byte{pushPullType, 0x81, 0xa4}, "Many\x01"...), false},
 		{"what inflates to 6 MB", squeeze(long), false},
 	} {
 		for how, c := range map[string]struct {
-			unfolder
+			validator
 			message []byte
 		}{
-			"plain":                    {unfolder{}, x.message},
-			"labelled":                 {unfolder{}, labelled(x.message)},
-			"compressed":               {unfolder{}, labelled(squeeze(x.message))},
-			"encrypted":                {unfolder{ring}, labelled(seal(t, "a secret", x.message))},
-			"compressed and encrypted": {unfolder{ring}, seal(t, "a secret", squeeze(x.message))},
+			"plain":                    {validator{}, x.message},
+			"labelled":                 {validator{}, labelled(x.message)},
+			"compressed":               {validator{}, labelled(squeeze(x.message))},
+			"encrypted":                {validator{ring}, labelled(seal(t, "a secret", x.message))},
+			"compressed and encrypted": {validator{ring}, seal(t, "a secret", squeeze(x.message))},
 		} {
-			in, err := c.stream(bytes.NewReader(c.message))
+			in, err := c.checkStream(bytes.NewReader(c.message))
 			if err == nil {
 				var got []byte
 				got, err = io.ReadAll(in)
-				if want := x.message; err == nil && how != "compressed" && c.keyring == nil && !bytes.HasSuffix(got, want) && want[0] != compressMark {
+				if want := x.message; err == nil && how != "compressed" && c.keyring == nil && !bytes.HasSuffix(got, want) && want[0] != compressType {
 					t.Errorf("%s, %s: memberlist reads another message", x.what, how)
 				}
 			}
@@ -106,15 +106,15 @@ func TestClaimsOfGossipAreChecked(t *testing.T) {
 			}
 		}
 	}
-	if _, err := (unfolder{ring}).stream(bytes.NewReader(seal(t, "another", greeting))); err != errSealed {
+	if _, err := (validator{ring}).checkStream(bytes.NewReader(seal(t, "another", greeting))); err != errDecrypt {
 		t.Errorf("a message with another secret: %v", err)
 	}
 }
 
-func TestPacketsInflateOnce(t *testing.T) {
+func TestPacketsAreDecompressedOnce(t *testing.T) {
 	ping := []byte{0, 0x81, 0xa5, 'S', 'e', 'q', 'N', 'o', 7}
 	two := func(a, b []byte) []byte {
-		head := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16([]byte{compoundMark, 2}, uint16(len(a))), uint16(len(b)))
+		head := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16([]byte{compoundType, 2}, uint16(len(a))), uint16(len(b)))
 		return append(append(head, a...), b...)
 	}
 	bomb := squeeze(make([]byte, 30<<20))
@@ -126,17 +126,17 @@ func TestPacketsInflateOnce(t *testing.T) {
 		{"a ping", ping, true},
 		{"a compressed ping", squeeze(ping), true},
 		{"two pings", squeeze(two(ping, ping)), true},
-		{"with a checksum", append([]byte{crcMark, 1, 2, 3, 4}, squeeze(ping)...), true},
+		{"with a checksum", append([]byte{crcType, 1, 2, 3, 4}, squeeze(ping)...), true},
 		{"30 MB", bomb, false},
-		{"30 MB behind a checksum", append([]byte{crcMark, 1, 2, 3, 4}, bomb...), false},
+		{"30 MB behind a checksum", append([]byte{crcType, 1, 2, 3, 4}, bomb...), false},
 		{"compressed twice", squeeze(squeeze(ping)), false},
 		{"compressed within", two(ping, squeeze(ping)), false},
 		{"compressed within, twice", squeeze(two(ping, squeeze(ping))), false},
 		{"nothing", nil, true},
-		{"a list without its lengths", []byte{compoundMark, 200, 1}, true},
+		{"a list without its lengths", []byte{compoundType, 200, 1}, true},
 	} {
 		for _, packet := range [][]byte{x.packet, labelled(x.packet)} {
-			if err := (unfolder{}).packet(packet); (err == nil) != x.good {
+			if err := (validator{}).checkPacket(packet); (err == nil) != x.good {
 				t.Errorf("%s: %v", x.what, err)
 			}
 		}
@@ -145,7 +145,7 @@ func TestPacketsInflateOnce(t *testing.T) {
 
 // A node takes no memory for what the streams of strangers claim, and goes on serving members, with
 // and without a secret.
-func TestStrangersClaimMuch(t *testing.T) {
+func TestOversizedHeadersAllocateNothing(t *testing.T) {
 	for _, secret := range []string{"", "a secret"} {
 		t.Run(fmt.Sprintf("secret=%q", secret), func(t *testing.T) {
 			m := onLoopback(t, "n0", 1, func(c *Config) { c.Secret = []byte(secret) })
@@ -180,11 +180,11 @@ func TestStrangersClaimMuch(t *testing.T) {
 func FuzzGossip(f *testing.F) {
 	f.Add(labelled(squeeze(gossipHead(3, 5))))
 	f.Add(gossipHead(1<<20, 5))
-	f.Add(squeeze([]byte{compoundMark, 1, 0, 1, 0}))
+	f.Add(squeeze([]byte{compoundType, 1, 0, 1, 0}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var u unfolder
-		_ = u.packet(b)
-		in, err := u.stream(bytes.NewReader(b))
+		var u validator
+		_ = u.checkPacket(b)
+		in, err := u.checkStream(bytes.NewReader(b))
 		if err != nil {
 			return
 		}
@@ -193,10 +193,10 @@ func FuzzGossip(f *testing.F) {
 		if err != nil || len(rest) == 0 {
 			return
 		}
-		if rest[0] == compressMark {
+		if rest[0] == compressType {
 			t.Error("memberlist would inflate it")
 		}
-		if rest[0] != pushPullMark {
+		if rest[0] != pushPullType {
 			return
 		}
 		var head struct{ Nodes, UserStateLen int }

@@ -30,8 +30,8 @@ func TestOldestDeparturesAreRemoved(t *testing.T) {
 		t.Errorf("%d are remembered, %d of them live", len(tab.peers), tab.live)
 	}
 	tab.setLive("m50", at(50), meta{startID: 2})
-	if tab.live != 1 || len(tab.toCall(false)) != maxDead-1 || tab.memberAt(at(50)) != "m50" || tab.memberAt(at(51)) != "" {
-		t.Errorf("after one came back: %d live, %d lost", tab.live, len(tab.toCall(false)))
+	if tab.live != 1 || len(tab.toRejoin(false)) != maxDead-1 || tab.memberAt(at(50)) != "m50" || tab.memberAt(at(51)) != "" {
+		t.Errorf("after one came back: %d live, %d lost", tab.live, len(tab.toRejoin(false)))
 	}
 	tab.setEnded(endedRun{"m5", 1, true})
 	depart("last", 0, true)
@@ -43,7 +43,7 @@ func TestOldestDeparturesAreRemoved(t *testing.T) {
 func TestNextRunIsNotSuspect(t *testing.T) {
 	tab := newTable("me")
 	tab.setLive("a", at(1), meta{startID: 7})
-	tab.setAnswers("a", false)
+	tab.setResponsive("a", false)
 	tab.setLive("a", at(1), meta{startID: 7, Local: Local{RingID: 1}})
 	if tab.peers["a"].state != Suspect {
 		t.Error("after an update the member is no longer suspect")
