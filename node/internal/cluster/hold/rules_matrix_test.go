@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	rulesOnly  = flag.String("world.without", "", "TestRulesMatrix turns off only these rules, separated by commas")
-	rulesSeeds = flag.Int("world.rules", 30, "how many seeds of every class TestRulesMatrix runs without each rule")
+	rulesOnly  = flag.String("sim.without", "", "TestRulesMatrix turns off only these rules, separated by commas")
+	rulesSeeds = flag.Int("sim.rules", 30, "how many seeds of every class TestRulesMatrix runs without each rule")
 )
 
 // mustBreak reports whether the seeds of this run include those that show a rule in a class.

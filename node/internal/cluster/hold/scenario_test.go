@@ -50,7 +50,7 @@ func TestScenarios(t *testing.T) {
 }
 
 // droppable are the messages that a scenario can drop, by the lower-case name of their type.
-var droppable = []string{"claimreply", "copies", "handoff", "handoffreply", "holderinfo"}
+var droppable = []string{"claimreply", "handoff", "handoffreply", "holderinfo", "replicabatch"}
 
 func ruleNamed(t *testing.T, name string) hold.Rules {
 	for _, r := range ruleNames {
@@ -141,7 +141,7 @@ func readScenario(t *testing.T, text string) *scenario {
 			s.later = words[1:]
 		case "ring":
 			s.ring = words[1:]
-		case "old":
+		case "unlisted":
 			s.unlisted = true
 		case "limit":
 			s.limit = number(t, i, words[1])

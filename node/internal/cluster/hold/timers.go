@@ -76,8 +76,8 @@ func (t Timers) Check() error {
 		{t.MaxClaimAge + t.MaxTickAge + rt, t.PromiseTime, "MaxClaimAge + MaxTickAge + round trip ≤ PromiseTime: a promise lasts until its claimer can no longer win"},
 		{t.RoundTimeout, t.HandoffTimeout, "RoundTimeout ≤ HandoffTimeout: the sender of a handoff gives up on the receiver no earlier than a claimer would"},
 		{t.RoundTimeout + t.ClaimRetry, t.TrustHolder, "RoundTimeout + ClaimRetry ≤ TrustHolder: the holder's own round fits between the rounds of others"},
-		{t.CheckTimeout + t.Tick, t.LeaseReturnTime, "CheckTimeout + Tick ≤ LoanReturnTime: a lease with a slow response is returned before the handoff"},
-		{t.MaxTickAge + rt, t.LeaseReturnTime, "MaxTickAge + round trip ≤ LoanReturnTime: a lease of a node with a late tick is returned before the handoff"},
+		{t.CheckTimeout + t.Tick, t.LeaseReturnTime, "CheckTimeout + Tick ≤ LeaseReturnTime: a lease with a slow response is returned before the handoff"},
+		{t.MaxTickAge + rt, t.LeaseReturnTime, "MaxTickAge + round trip ≤ LeaseReturnTime: a lease of a node with a late tick is returned before the handoff"},
 		{t.CheckTimeout + t.RoundTimeout, t.CheckTimeout * 5 / 2, "CheckTimeout + RoundTimeout ≤ 2.5 × CheckTimeout: a failover takes one round"},
 	} {
 		if c.less > c.more {

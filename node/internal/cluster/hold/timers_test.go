@@ -24,7 +24,7 @@ func TestCheckNamesWhatIsBroken(t *testing.T) {
 		{"MaxClaimAge + MaxTickAge + round trip ≤ PromiseTime", func(t *Timers) *time.Duration { return &t.PromiseTime }, 295 * ms, -1},
 		{"RoundTimeout ≤ HandoffTimeout", func(t *Timers) *time.Duration { return &t.HandoffTimeout }, 130 * ms, -1},
 		{"RoundTimeout + ClaimRetry ≤ TrustHolder", func(t *Timers) *time.Duration { return &t.TrustHolder }, 190 * ms, -1},
-		{"CheckTimeout + Tick ≤ LoanReturnTime", func(t *Timers) *time.Duration { return &t.LeaseReturnTime }, 120 * ms, -1},
+		{"CheckTimeout + Tick ≤ LeaseReturnTime", func(t *Timers) *time.Duration { return &t.LeaseReturnTime }, 120 * ms, -1},
 		{"CheckTimeout + RoundTimeout ≤ 2.5 × CheckTimeout", func(t *Timers) *time.Duration { return &t.CheckTimeout }, 86_666_667, -1},
 	} {
 		timers := Patience(1)

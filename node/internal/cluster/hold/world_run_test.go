@@ -14,10 +14,10 @@ import (
 )
 
 var (
-	simSeeds = flag.Int("world.seeds", 0, "number of seeds of each class (0: a few, or 300 with the tag long)")
-	simFirst = flag.Uint64("world.first", 0, "the first seed")
-	simClass = flag.String("world.class", "", "run only these classes, separated by commas")
-	simTrace = flag.Bool("world.trace", false, "print each step")
+	simSeeds = flag.Int("sim.seeds", 0, "number of seeds of each class (0: a few, or 300 with the tag long)")
+	simFirst = flag.Uint64("sim.first", 0, "the first seed")
+	simClass = flag.String("sim.class", "", "run only these classes, separated by commas")
+	simTrace = flag.Bool("sim.trace", false, "print each step")
 )
 
 // TestSimulation runs some seeds of every class of faults, and compares the results with the promises.
@@ -69,7 +69,7 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 		claims += w.claims[hold.ReasonClaimedWithReplica] + w.claims[hold.ReasonClaimedWithoutReplica]
 		if len(wrong) > 0 {
 			bad++
-			t.Errorf("seed %d: %s\n\tgo test ./node/internal/cluster/hold -run '%s$' -world.seeds 1 -world.first %d -world.trace -v",
+			t.Errorf("seed %d: %s\n\tgo test ./node/internal/cluster/hold -run '%s$' -sim.seeds 1 -sim.first %d -sim.trace -v",
 				seed, strings.Join(wrong, "; "), t.Name(), seed)
 		}
 	}
