@@ -26,7 +26,7 @@ func TestBugsAreLogged(t *testing.T) {
 			t.Errorf("%s: status %d, want no answer", path, answer.StatusCode)
 		}
 	}
-	if got := log.String(); strings.Count(got, "panic while serving") != 1 || !strings.Contains(got, "path=/bug") || !strings.Contains(got, "bug_test.go") {
+	if got := log.String(); strings.Count(got, "panic while serving") != 1 || !strings.Contains(got, "path=/bug") || !strings.Contains(got, "panic_test.go") {
 		t.Errorf("the log has\n%s", got)
 	}
 }
