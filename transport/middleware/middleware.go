@@ -107,7 +107,7 @@ func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *
 	}
 	policies := l.Policies()
 	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
-		c.Hold = func() <-chan struct{} { return prepareToQueue(r, body) }
+		c.OnWait = func() <-chan struct{} { return prepareToQueue(r, body) }
 	}
 	l.Ask(c, policies...)
 	delete(r.Header, WouldDeny)

@@ -24,7 +24,7 @@ type Call struct {
 	Unread interface{ Unread() *transport.Problem }
 
 	// OnWait is called when the request is about to be queued under `delay`. It returns a channel that is closed when the client disconnects, or nil if this request cannot wait. OnWait is nil if the integration never queues requests.
-	Hold func() <-chan struct{}
+	OnWait func() <-chan struct{}
 
 	Answer // set by Gate.Decide and Gate.DecideByName
 
@@ -53,7 +53,7 @@ type Answer struct {
 	By       *transport.Limit
 	// WouldDeny are the shadow rules that would have denied an allowed request.
 	WouldDeny []string
-	Waited    Waited
+	Waited    WaitResult
 
 	BodyUnread  bool // the request was denied based on its headers, and its large body was not read
 	Unmatched   bool // no rule counts the request
@@ -83,7 +83,7 @@ func (c *Call) Release() {
 	c.Request = policy.Request{}
 	c.Again = false
 	c.Unread = nil
-	c.Hold = nil
+	c.OnWait = nil
 	c.Answer = Answer{}
 	c.round.Reset()
 	c.parts = c.parts[:0]

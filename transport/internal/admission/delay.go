@@ -12,14 +12,14 @@ import (
 
 // decideOrQueue decides a request, queueing it first if necessary. It returns a problem if the request ends without a decision.
 func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
-	came := time.Now()
+	arrived := time.Now()
 	if !c.hasDelay() {
 		c.askFinally(g.Checker)
 		return nil
 	}
 	c.round.Waits = true
 	// Under a lockout a denied request must be checked only once, because the second check could count as a violation.
-	if !g.Lines.busy(c) && !slices.ContainsFunc(c.round.Checks, locksOut) {
+	if !g.Queues.hasWaiters(c) && !slices.ContainsFunc(c.round.Checks, locksOut) {
 		if c.ask(g.Checker) {
 			return nil
 		}
@@ -36,21 +36,21 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 		c.askFinally(g.Checker)
 		return nil
 	}
-	gone, room := c.Hold(), g.mayWait()
+	gone, maxWaiters := c.OnWait(), g.maxWaiters()
 	if gone == nil {
-		room = 0
+		maxWaiters = 0
 	}
-	p := g.Lines.join(f, came, room)
+	p := g.Queues.join(f, arrived, maxWaiters)
 	f.refine(g.Checker, c.Timeout)
-	if p != nil && f.inTime(time.Since(came)) {
-		defer g.Lines.leave(p)
+	if p != nil && f.inTime(time.Since(arrived)) {
+		defer g.Queues.leave(p)
 		return g.wait(c, p, f.turn, gone)
 	}
 	if p != nil {
-		g.Lines.leave(p) // it must not count as waiting behind itself
+		g.Queues.leave(p) // it must not count as waiting behind itself
 	}
-	if g.Lines.busy(c) {
-		return c.refuseBehind(g.Checker, f)
+	if g.Queues.hasWaiters(c) {
+		return c.denyBehindQueue(g.Checker, f)
 	}
 	c.askFinally(g.Checker)
 	return nil
@@ -70,46 +70,46 @@ func (c *Call) hasDelay() bool {
 const turnGrace = 50 * time.Millisecond
 
 // wait blocks until the queued request is decided.
-func (g *Gate) wait(c *Call, p *place, turn *demand, gone <-chan struct{}) *transport.Problem {
-	c.Waited = ThenDenied
-	most, pause := turn.queue.Most, time.Duration(0)
-	if p.isFirst() {
+func (g *Gate) wait(c *Call, p *waiter, turn *demand, gone <-chan struct{}) *transport.Problem {
+	c.Waited = WaitDenied
+	maxWait, pause := turn.queue.Most, time.Duration(0)
+	if p.isHead() {
 		pause = turn.wait
 	}
 	if turn.predictable {
-		most += turnGrace
+		maxWait += turnGrace
 	}
 	for {
 		problem := g.sleep(c, nil, gone, pause)
 		if problem == nil {
-			problem = g.sleep(c, p.first, gone, most-time.Since(p.came))
+			problem = g.sleep(c, p.atHead, gone, maxWait-time.Since(p.arrived))
 		}
 		if problem != nil {
 			return problem
 		}
-		if !p.isFirst() {
-			return c.refuseBehind(g.Checker, c.forecast(g.Checker))
+		if !p.isHead() {
+			return c.denyBehindQueue(g.Checker, c.forecast(g.Checker))
 		}
-		next, allowed := c.tryTurn(g.Checker, p.came)
+		next, allowed := c.tryTurn(g.Checker, p.arrived)
 		if allowed || !next.MayWait() {
 			if allowed || c.askFinally(g.Checker) {
-				c.Waited = ThenPassed
+				c.Waited = WaitAllowed
 			}
 			return nil
 		}
-		most, pause = next.Most, next.Next
-		if next.Line != p.line {
-			g.Lines.move(p, next.Line)
+		maxWait, pause = next.Most, next.Next
+		if next.Line != p.queue {
+			g.Queues.move(p, next.Line)
 		}
 	}
 }
 
 // sleep waits until ready is closed or maxWait has passed. It returns a problem if the client disconnects or the server shuts down.
-func (g *Gate) sleep(c *Call, moment, gone <-chan struct{}, most time.Duration) *transport.Problem {
-	late := time.NewTimer(most)
+func (g *Gate) sleep(c *Call, ready, gone <-chan struct{}, maxWait time.Duration) *transport.Problem {
+	late := time.NewTimer(maxWait)
 	defer late.Stop()
 	select {
-	case <-moment:
+	case <-ready:
 	case <-late.C:
 	case <-gone:
 	case <-g.Stopping:
@@ -117,7 +117,7 @@ func (g *Gate) sleep(c *Call, moment, gone <-chan struct{}, most time.Duration) 
 	}
 	select {
 	case <-gone:
-		c.Waited = ThenLeft
+		c.Waited = WaitCanceled
 		return &stopping // only a client whose request the server canceled can still read this
 	default:
 		return nil
@@ -125,8 +125,8 @@ func (g *Gate) sleep(c *Call, moment, gone <-chan struct{}, most time.Duration) 
 }
 
 // tryTurn checks the request at the head of a queue. If it is denied, next says whether it may keep waiting.
-func (c *Call) tryTurn(checker transport.Checker, came time.Time) (next policy.Turn, allowed bool) {
-	waited := func() time.Duration { return max(time.Since(came), 1) }
+func (c *Call) tryTurn(checker transport.Checker, arrived time.Time) (next policy.Turn, allowed bool) {
+	waited := func() time.Duration { return max(time.Since(arrived), 1) }
 	if slices.ContainsFunc(c.round.Checks, locksOut) { // a real check before its turn could count as a violation
 		r := c.peek(checker)
 		transport.LookCosts(checker, r.Checks, r.Decisions, r.Deadline)
@@ -191,7 +191,7 @@ func (c *Call) newJobs() {
 }
 
 // withoutCountDenied returns the checks with `count_denied` turned off. A waiting request is one attempt, however often it is checked.
-func withoutCounting(checks []transport.Check) []transport.Check {
+func withoutCountDenied(checks []transport.Check) []transport.Check {
 	counts := func(l transport.Limit) bool { return l.CountDenied }
 	if !slices.ContainsFunc(checks, func(k transport.Check) bool { return slices.ContainsFunc(k.Limits, counts) }) {
 		return checks
@@ -208,7 +208,7 @@ func withoutCounting(checks []transport.Check) []transport.Check {
 }
 
 // denyBehindQueue denies the request by the limit with the longest wait. It spends nothing, because the remaining quota belongs to the requests ahead. It returns a problem if no node could report the state of a limit.
-func (c *Call) refuseBehind(checker transport.Checker, f *forecast) *transport.Problem {
+func (c *Call) denyBehindQueue(checker transport.Checker, f *forecast) *transport.Problem {
 	longest := f.longest()
 	if longest == nil {
 		return &later

@@ -83,21 +83,21 @@ func (f *forecast) amounts() []amount {
 }
 
 // computeWaits computes the wait of each demand behind the queued requests, and sets f.turn.
-func (f *forecast) behind(lines map[string][]*place) {
+func (f *forecast) computeWaits(queues map[string][]*waiter) {
 	for i := range f.demands {
 		d := &f.demands[i]
 		if !d.queues() {
 			continue
 		}
-		line := lines[d.queue.Line]
-		d.behind(line)
-		if f.turn == nil || d.wait > f.turn.wait || (d.wait == f.turn.wait && len(line) > len(lines[f.turn.queue.Line])) {
+		queue := queues[d.queue.Line]
+		d.computeWait(queue)
+		if f.turn == nil || d.wait > f.turn.wait || (d.wait == f.turn.wait && len(queue) > len(queues[f.turn.queue.Line])) {
 			f.turn = d
 		}
 	}
 	for i := range f.demands {
 		if d := &f.demands[i]; !d.queues() && f.turn != nil {
-			d.behind(lines[f.turn.queue.Line])
+			d.computeWait(queues[f.turn.queue.Line])
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (f *forecast) inTime(waited time.Duration) bool {
 		if d.queues() && d.wait > 0 && waited+d.wait > d.queue.Most {
 			return false
 		}
-		if !d.queues() && d.wait > latest+sameTime {
+		if !d.queues() && d.wait > latest+waitTolerance {
 			return false
 		}
 	}
@@ -121,7 +121,7 @@ func (f *forecast) inTime(waited time.Duration) bool {
 }
 
 // waitTolerance is how much two waits may differ and still count as equal. Different holders report them, at different times.
-const sameTime = 20 * time.Millisecond
+const waitTolerance = 20 * time.Millisecond
 
 // longest returns the demand with the longest wait, or nil if there is none. On a tie it prefers the first that queues.
 func (f *forecast) longest() (longest *demand) {
@@ -136,9 +136,9 @@ func (f *forecast) longest() (longest *demand) {
 }
 
 // computeWait computes the wait behind the requests in a queue. For a sliding window the result is a lower bound until refine has run.
-func (d *demand) behind(line []*place) {
+func (d *demand) computeWait(queue []*waiter) {
 	var amounts []uint64
-	for _, p := range line {
+	for _, p := range queue {
 		for _, a := range p.amounts {
 			if d.predictable && a.counter == d.counter {
 				amounts = append(amounts, a.n)
@@ -172,7 +172,7 @@ func (d *demand) behind(line []*place) {
 const longestForecast = 100 * 365 * 24 * time.Hour
 
 // scaleDuration returns n × d, capped at longestForecast.
-func times(n float64, d time.Duration) time.Duration {
+func scaleDuration(n float64, d time.Duration) time.Duration {
 	return time.Duration(min(n*float64(d), float64(longestForecast)))
 }
 
@@ -181,19 +181,19 @@ func (d *demand) inTokenBucket(total uint64) {
 	if d.state.Reset > 0 { // Reset already covers the next token
 		missing--
 	}
-	d.wait = d.state.Reset + times(float64(missing)/float64(d.limit.Count), d.limit.Window.Longest())
+	d.wait = d.state.Reset + scaleDuration(float64(missing)/float64(d.limit.Count), d.limit.Window.Longest())
 }
 
 // inSlidingWindow works backwards from the request. It is allowed one window after the last request that does not fit into the same window as it and those between them.
 func (d *demand) inSlidingWindow(amounts []uint64, total uint64) {
-	most, windows := uint64(d.state.Limit), 0
-	for last := len(amounts) - 1; total > most; windows++ {
-		for together := uint64(0); last >= 0 && (together == 0 || together+amounts[last] <= most); last-- {
+	limit, windows := uint64(d.state.Limit), 0
+	for last := len(amounts) - 1; total > limit; windows++ {
+		for together := uint64(0); last >= 0 && (together == 0 || together+amounts[last] <= limit); last-- {
 			together += amounts[last]
 			total -= amounts[last]
 		}
 	}
-	d.first, d.windows = total, times(float64(windows), d.limit.Window.Longest())
+	d.first, d.windows = total, scaleDuration(float64(windows), d.limit.Window.Longest())
 	d.wait = d.windows
 	if total > uint64(d.state.Remaining) {
 		d.wait += d.state.Reset
@@ -201,13 +201,13 @@ func (d *demand) inSlidingWindow(amounts []uint64, total uint64) {
 }
 
 func (d *demand) inFixedWindow(amounts []uint64) {
-	room, windows := uint64(d.state.Remaining), 0
+	remaining, windows := uint64(d.state.Remaining), 0
 	for _, n := range amounts {
-		if n > room {
-			room = uint64(d.state.Limit)
+		if n > remaining {
+			remaining = uint64(d.state.Limit)
 			windows++
 		}
-		room -= min(n, room)
+		remaining -= min(n, remaining)
 	}
 	ends := d.state.Reset
 	if ends == 0 && d.limit.Algorithm == bucket.FixedWindow {
@@ -216,12 +216,12 @@ func (d *demand) inFixedWindow(amounts []uint64) {
 	} else if ends == 0 {
 		ends = d.limit.Window.Longest()
 	}
-	d.wait = ends + times(float64(windows-1), d.limit.Window.Longest())
+	d.wait = ends + scaleDuration(float64(windows-1), d.limit.Window.Longest())
 }
 
 // refine queries the holders for waits that depend on more than one hit leaving a window.
 func (f *forecast) refine(checker transport.Checker, timeout time.Duration) {
-	var asked []*demand
+	var queried []*demand
 	var checks []transport.Check
 	var decisions []transport.Decision
 	for i := range f.demands {
@@ -234,10 +234,10 @@ func (f *forecast) refine(checker transport.Checker, timeout time.Duration) {
 		k := &f.peek.Checks[d.check]
 		checks = append(checks, transport.Check{Key: k.Key, Limits: []transport.Limit{limit}, Hits: int64(d.first), OnSplit: k.OnSplit})
 		decisions = append(decisions, transport.Decision{Outcome: bucket.Outcome{Allowed: true, State: d.state}})
-		asked = append(asked, d)
+		queried = append(queried, d)
 	}
 	transport.LookCosts(checker, checks, decisions, time.Now().Add(timeout))
-	for i, d := range asked {
+	for i, d := range queried {
 		if retry := decisions[i].Retry; retry > 0 {
 			d.wait = d.windows + retry
 		}

@@ -21,7 +21,7 @@ type Gate struct {
 	// Count counts the integration's responses.
 	Count Counters
 	// Queues holds the waiting requests of an integration that sets Call.OnWait.
-	Lines Lines
+	Queues WaitQueues
 }
 
 // Denials that no policy renders.
@@ -111,7 +111,7 @@ func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	}
 	c.round.Deadline = time.Now().Add(c.Timeout)
 	c.round.AllOrNothing(0)
-	if c.Hold == nil {
+	if c.OnWait == nil {
 		c.round.Decide(g.Checker)
 	} else if p := g.decideOrQueue(c); p != nil {
 		c.refuse(p)

@@ -34,7 +34,7 @@ func (g *Gate) expectsDenial(c *Call) bool {
 	if !slices.ContainsFunc(peek.Decisions, isDenial) {
 		return false
 	}
-	if c.Hold == nil {
+	if c.OnWait == nil {
 		return true
 	}
 	turn := c.turn(peek.Decisions, 0)

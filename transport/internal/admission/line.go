@@ -12,40 +12,40 @@ import (
 
 // Each waiting request holds a connection, so their number is bounded per integration and per caller.
 const (
-	maxWaiting  = 4096
-	waitingPart = 4 // 1/4 of door.Config.Requests may wait, which leaves capacity for the others
-	linePart    = 8 // 1/8 of those may be in one queue
+	maxWaiting      = 4096
+	waitingFraction = 4 // 1/4 of door.Config.Requests may wait, which leaves capacity for the others
+	queueFraction   = 8 // 1/8 of those may be in one queue
 )
 
-func (g *Gate) mayWait() int {
+func (g *Gate) maxWaiters() int {
 	if g.Requests == nil {
 		return maxWaiting
 	}
-	return min(int(g.Requests.Stats().Most/waitingPart), maxWaiting)
+	return min(int(g.Requests.Stats().Most/waitingFraction), maxWaiting)
 }
 
 // A WaitResult says how a request's wait ended.
-type Waited uint8
+type WaitResult uint8
 
 const (
-	NotAtAll Waited = iota
-	ThenPassed
-	ThenDenied
-	ThenLeft // the client disconnected
+	NotQueued WaitResult = iota
+	WaitAllowed
+	WaitDenied
+	WaitCanceled // the client disconnected
 )
 
 // WaitQueues holds the waiting requests of an integration. The zero value is ready to use.
-type Lines struct {
+type WaitQueues struct {
 	mu      sync.Mutex
-	of      map[string][]*place // keyed by the queue name in policy.Wait; no queue is empty
+	queues  map[string][]*waiter // keyed by the queue name in policy.Wait; no queue is empty
 	waiting int
 }
 
 // A waiter is one request in a queue.
-type place struct {
-	line    string
-	came    time.Time
-	first   chan struct{} // closed when the request reaches the head of the queue
+type waiter struct {
+	queue   string
+	arrived time.Time
+	atHead  chan struct{} // closed when the request reaches the head of the queue
 	amounts []amount      // what the request will spend
 }
 
@@ -56,58 +56,58 @@ type amount struct {
 }
 
 // join completes the request's forecast and appends it to the queue in which it waits longest. It returns nil if the request cannot be allowed in time, if that queue is full, or if maxWaiters requests are waiting already.
-func (l *Lines) join(f *forecast, came time.Time, most int) *place {
+func (l *WaitQueues) join(f *forecast, arrived time.Time, maxWaiters int) *waiter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	f.behind(l.of)
-	if f.turn == nil || !f.inTime(time.Since(came)) {
+	f.computeWaits(l.queues)
+	if f.turn == nil || !f.inTime(time.Since(arrived)) {
 		return nil
 	}
-	room := max(most/linePart, 1)
+	capacity := max(maxWaiters/queueFraction, 1)
 	if !f.turn.predictable {
-		room = min(room, f.turn.queue.Places)
+		capacity = min(capacity, f.turn.queue.Places)
 	}
-	if l.waiting >= most || len(l.of[f.turn.queue.Line]) >= room {
+	if l.waiting >= maxWaiters || len(l.queues[f.turn.queue.Line]) >= capacity {
 		return nil
 	}
-	p := &place{came: came, amounts: f.amounts()}
+	p := &waiter{arrived: arrived, amounts: f.amounts()}
 	l.insert(p, f.turn.queue.Line)
 	l.waiting++
 	return p
 }
 
 // insert adds a request to a queue in order of arrival. It never displaces the head, whose checks may be in flight.
-func (l *Lines) insert(p *place, name string) {
-	if l.of == nil {
-		l.of = map[string][]*place{}
+func (l *WaitQueues) insert(p *waiter, name string) {
+	if l.queues == nil {
+		l.queues = map[string][]*waiter{}
 	}
-	p.line, p.first = name, make(chan struct{})
-	line := l.of[name]
-	at := len(line)
-	for at > 1 && line[at-1].came.After(p.came) {
+	p.queue, p.atHead = name, make(chan struct{})
+	queue := l.queues[name]
+	at := len(queue)
+	for at > 1 && queue[at-1].arrived.After(p.arrived) {
 		at--
 	}
 	if at == 0 {
-		close(p.first)
+		close(p.atHead)
 	}
-	l.of[name] = slices.Insert(line, at, p)
+	l.queues[name] = slices.Insert(queue, at, p)
 }
 
-func (l *Lines) remove(p *place) {
-	line := l.of[p.line]
-	at := slices.Index(line, p)
-	line = slices.Delete(line, at, at+1)
-	if len(line) == 0 {
-		delete(l.of, p.line)
+func (l *WaitQueues) remove(p *waiter) {
+	queue := l.queues[p.queue]
+	at := slices.Index(queue, p)
+	queue = slices.Delete(queue, at, at+1)
+	if len(queue) == 0 {
+		delete(l.queues, p.queue)
 		return
 	}
-	l.of[p.line] = line
+	l.queues[p.queue] = queue
 	if at == 0 {
-		close(line[0].first)
+		close(queue[0].atHead)
 	}
 }
 
-func (l *Lines) leave(p *place) {
+func (l *WaitQueues) leave(p *waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting--
@@ -115,16 +115,16 @@ func (l *Lines) leave(p *place) {
 }
 
 // move transfers a request to another queue, so that it does not block requests that wait for a different limit.
-func (l *Lines) move(p *place, to string) {
+func (l *WaitQueues) move(p *waiter, to string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.remove(p)
 	l.insert(p, to)
 }
 
-func (p *place) isFirst() bool {
+func (p *waiter) isHead() bool {
 	select {
-	case <-p.first:
+	case <-p.atHead:
 		return true
 	default:
 		return false
@@ -132,7 +132,7 @@ func (p *place) isFirst() bool {
 }
 
 // hasWaiters reports whether others wait in one of the request's queues. The request must not overtake them.
-func (l *Lines) busy(c *Call) bool {
+func (l *WaitQueues) hasWaiters(c *Call) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting == 0 {
@@ -140,7 +140,7 @@ func (l *Lines) busy(c *Call) bool {
 	}
 	for _, part := range c.parts {
 		for w := range part.plan.Lines {
-			if len(l.of[w.Line]) > 0 {
+			if len(l.queues[w.Line]) > 0 {
 				return true
 			}
 		}

@@ -130,7 +130,7 @@ func (r *Round) decide(c transport.Checker, from, to int, groups []group) {
 	b.Deadline = r.Deadline
 	b.Waits = r.Waits
 	if r.Waits {
-		b.Checks = withoutCounting(b.Checks)
+		b.Checks = withoutCountDenied(b.Checks)
 	}
 	known := len(groups) == 1 && groups[0] == group{from, to} && transport.KnownDenied(c, b)
 	if !known {
