@@ -65,7 +65,7 @@ func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckRes
 		return nil, d.refuse(err)
 	}
 	c.Timeout = timeToDecide(ctx)
-	if err := d.gate.Answer(c, name, d.Missing); err != nil {
+	if err := d.gate.DecideByName(c, name, d.Missing); err != nil {
 		return nil, d.refuse(err)
 	}
 	return answer(c), nil

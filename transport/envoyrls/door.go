@@ -85,7 +85,7 @@ func (c *call) answer(in *rls.RateLimitRequest, missing func(policy string) bool
 	err := p.PlanAll(c.requests, g.Clock.Now(), c.plans)
 	g.Count.Unplanned.AddIf(err != nil || c.unread)
 	if err != nil {
-		if mode := g.InPart(p, err); !mode.Allows() {
+		if mode := g.PartialPlanMode(p, err); !mode.Allows() {
 			return c.byMode(mode), nil
 		}
 	}

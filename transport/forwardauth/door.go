@@ -58,17 +58,17 @@ func (d *Door) handle(ctx *fasthttp.RequestCtx, headOnly bool) error {
 func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.RequestCtx, *policy.Request) error) error {
 	c := admission.NewCall()
 	defer c.Release()
-	c.Timeout, c.Again = o.timeout, o.denial
+	c.Timeout, c.RepeatDenial = o.timeout, o.denial
 	if err := read(ctx, &c.Request); err != nil {
 		return err
 	}
 	if o.headOnly {
-		if d.gate.DeniesUnread(c, o.policy) {
+		if d.gate.DeniesBeforeBody(c, o.policy) {
 			answer(ctx, o, c)
 		}
 		return nil
 	}
-	if err := d.gate.Answer(c, o.policy, d.Missing); err != nil {
+	if err := d.gate.DecideByName(c, o.policy, d.Missing); err != nil {
 		return err
 	}
 	answer(ctx, o, c)

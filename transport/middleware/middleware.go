@@ -109,7 +109,7 @@ func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *
 	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
 		c.OnWait = func() <-chan struct{} { return prepareToQueue(r, body) }
 	}
-	l.Ask(c, policies...)
+	l.Decide(c, policies...)
 	delete(r.Header, WouldDeny)
 	if len(c.WouldDeny) > 0 {
 		r.Header.Set(WouldDeny, strings.Join(c.WouldDeny, ", "))

@@ -80,7 +80,7 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 	it.policy, it.plan = p, c.round.NewPlan()
 	if err := p.Plan(&r, c.now, it.plan); err != nil {
 		c.door.gate.Count.Unplanned.Add(1)
-		if mode := c.door.gate.InPart(p, err); !mode.Allows() {
+		if mode := c.door.gate.PartialPlanMode(p, err); !mode.Allows() {
 			it.byMode, it.mode = true, mode
 			c.items = append(c.items, *it)
 			return nil

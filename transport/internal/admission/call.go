@@ -18,7 +18,7 @@ type Call struct {
 	// Timeout is how long the nodes may take to decide. It starts once the request has been read. NewCall sets it to transport.DefaultTimeout.
 	Timeout time.Duration
 	// RepeatDenial renders the denial that the request received a moment ago. It spends nothing, and the response is always a denial. nginx's error_page needs this: it would otherwise show a 200 to a client whose request never reached the backend.
-	Again bool
+	RepeatDenial bool
 
 	// Unread reports why the request body could not be read, after the policies tried to read it. Such a request is rejected and spends nothing. It is nil if the integration has the whole body.
 	Unread interface{ Unread() *transport.Problem }
@@ -81,7 +81,7 @@ func NewCall() *Call {
 // Release returns the call to the pool. Of its response, only strings and Work remain valid.
 func (c *Call) Release() {
 	c.Request = policy.Request{}
-	c.Again = false
+	c.RepeatDenial = false
 	c.Unread = nil
 	c.OnWait = nil
 	c.Answer = Answer{}
@@ -91,14 +91,14 @@ func (c *Call) Release() {
 }
 
 // resetPlans discards the plans, so that the request can be planned again.
-func (c *Call) forgetPlans() {
+func (c *Call) resetPlans() {
 	c.round.Reset()
 	c.parts = c.parts[:0]
 	c.Unplanned = false
 }
 
 // appendPart adds a part for one more policy, reusing the memory of an earlier call.
-func (c *Call) next() *part {
+func (c *Call) appendPart() *part {
 	n := len(c.parts)
 	c.parts = slices.Grow(c.parts, 1)[:n+1]
 	if c.parts[n] == nil { // no earlier call had this many policies
@@ -115,25 +115,25 @@ func (c *Call) render(now bucket.Instant) {
 		c.renderDenial(now)
 		return
 	}
-	var least *policy.Answer // the policy whose limit has the fewest hits remaining
+	var tightest *policy.Answer // the policy whose limit has the fewest hits remaining
 	c.merged = c.merged[:0]
 	for _, part := range c.parts {
 		own, a := decisions[part.from:part.to], &part.answer
 		part.policy.Render(&part.plan, own, now, a)
-		if !c.Again {
+		if !c.RepeatDenial {
 			part.policy.Tally(&part.plan, own, a)
 		}
 		c.Work = c.Work.And(part.plan.Work(own))
 		c.WouldDeny = append(c.WouldDeny, part.plan.WouldDeny(own)...)
 		c.merged = append(c.merged, a.Headers...)
-		if a.Decision != nil && (least == nil || a.Outranks(least)) {
-			least = a
+		if a.Decision != nil && (tightest == nil || a.Outranks(tightest)) {
+			tightest = a
 		}
 	}
-	if least != nil {
-		c.Decision, c.By = least.Decision, least.By
+	if tightest != nil {
+		c.Decision, c.By = tightest.Decision, tightest.By
 		if len(c.parts) > 1 {
-			c.merged = append(c.merged, least.Headers...)
+			c.merged = append(c.merged, tightest.Headers...)
 		}
 	}
 	c.Headers = c.merged
@@ -154,7 +154,7 @@ func (c *Call) renderDenial(now bucket.Instant) {
 		}
 	}
 	a := &longest.answer
-	if !c.Again {
+	if !c.RepeatDenial {
 		longest.policy.Tally(&longest.plan, c.round.Decisions[longest.from:longest.to], a)
 	}
 	c.Allowed = false
@@ -169,43 +169,43 @@ func (c *Call) renderDenial(now bucket.Instant) {
 func isDenial(d transport.Decision) bool { return !d.Allowed && d.By >= 0 }
 
 // respondUnmatched responds to a request that no limit applies to. A repeated denial stays a denial, because the policy may have changed since.
-func (c *Call) unmatched() {
+func (c *Call) respondUnmatched() {
 	c.Unmatched = true
-	if c.Again {
-		c.refuse(&later)
+	if c.RepeatDenial {
+		c.reject(&retryLater)
 	}
 }
 
-func (c *Call) refuse(p *transport.Problem) {
+func (c *Call) reject(p *transport.Problem) {
 	c.Allowed = false
 	c.Status = p.Status
 	c.Problem = p
 }
 
 // applyFailureMode responds to a request to which no policy can be applied.
-func (c *Call) undecided(mode transport.Mode) {
+func (c *Call) applyFailureMode(mode transport.Mode) {
 	c.Unavailable = true
 	switch {
 	case !mode.Allows():
-		c.refuse(&undecidable)
-	case c.Again:
-		c.refuse(&later)
+		c.reject(&undecidable)
+	case c.RepeatDenial:
+		c.reject(&retryLater)
 	default:
 		c.Allowed = true
 	}
 }
 
 // forceDenial turns the decisions into a denial, for RepeatDenial. If the limits have capacity again, the response is still a denial, but tells the client to retry immediately. It returns false if no limit decided: no node could decide, or all rules are shadow rules.
-func (c *Call) denyAgain() bool {
+func (c *Call) forceDenial() bool {
 	decisions := c.round.Decisions
 	if !transport.AllAllowed(decisions) {
 		return true
 	}
-	told := false
+	denied := false
 	for i := range decisions {
 		if d := &decisions[i]; d.By >= 0 && d.Via != transport.ViaUnavailable {
-			d.Allowed, told = false, true
+			d.Allowed, denied = false, true
 		}
 	}
-	return told
+	return denied
 }

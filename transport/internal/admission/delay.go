@@ -14,17 +14,17 @@ import (
 func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 	arrived := time.Now()
 	if !c.hasDelay() {
-		c.askFinally(g.Checker)
+		c.decideFinal(g.Checker)
 		return nil
 	}
 	c.round.Waits = true
 	// Under a lockout a denied request must be checked only once, because the second check could count as a violation.
 	if !g.Queues.hasWaiters(c) && !slices.ContainsFunc(c.round.Checks, locksOut) {
-		if c.ask(g.Checker) {
+		if c.decide(g.Checker) {
 			return nil
 		}
 		if turn := c.turn(c.round.Decisions, 0); !turn.MayWait() {
-			c.askFinally(g.Checker)
+			c.decideFinal(g.Checker)
 			return nil
 		}
 	}
@@ -33,7 +33,7 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 	}
 	f := c.forecast(g.Checker)
 	if f.denied {
-		c.askFinally(g.Checker)
+		c.decideFinal(g.Checker)
 		return nil
 	}
 	gone, maxWaiters := c.OnWait(), g.maxWaiters()
@@ -52,7 +52,7 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 	if g.Queues.hasWaiters(c) {
 		return c.denyBehindQueue(g.Checker, f)
 	}
-	c.askFinally(g.Checker)
+	c.decideFinal(g.Checker)
 	return nil
 }
 
@@ -92,7 +92,7 @@ func (g *Gate) wait(c *Call, p *waiter, turn *demand, gone <-chan struct{}) *tra
 		}
 		next, allowed := c.tryTurn(g.Checker, p.arrived)
 		if allowed || !next.MayWait() {
-			if allowed || c.askFinally(g.Checker) {
+			if allowed || c.decideFinal(g.Checker) {
 				c.Waited = WaitAllowed
 			}
 			return nil
@@ -135,7 +135,7 @@ func (c *Call) tryTurn(checker transport.Checker, arrived time.Time) (next polic
 			return next, false
 		}
 	}
-	if c.ask(checker) {
+	if c.decide(checker) {
 		return next, true
 	}
 	return c.turn(c.round.Decisions, waited()), false
@@ -163,12 +163,12 @@ func (c *Call) peek(checker transport.Checker) *transport.Request {
 }
 
 // decideFinal decides a request that cannot wait, or cannot wait any longer. A denial is now final, so the nodes record it.
-func (c *Call) askFinally(checker transport.Checker) (allowed bool) {
+func (c *Call) decideFinal(checker transport.Checker) (allowed bool) {
 	c.round.Waits = false
-	return c.ask(checker)
+	return c.decide(checker)
 }
 
-func (c *Call) ask(checker transport.Checker) (allowed bool) {
+func (c *Call) decide(checker transport.Checker) (allowed bool) {
 	c.round.Deadline = time.Now().Add(c.Timeout)
 	c.round.Decide(checker)
 	allowed = transport.AllAllowed(c.round.Decisions)
@@ -211,7 +211,7 @@ func withoutCountDenied(checks []transport.Check) []transport.Check {
 func (c *Call) denyBehindQueue(checker transport.Checker, f *forecast) *transport.Problem {
 	longest := f.longest()
 	if longest == nil {
-		return &later
+		return &retryLater
 	}
 	d := &f.peek.Decisions[longest.check]
 	if !d.Blocked {

@@ -46,7 +46,7 @@ func (d *lineDoor) answer(line string) string {
 		c.Request.Peer, err = netip.ParseAddr(client)
 	}
 	if err == nil {
-		err = d.gate.Answer(c, "", nil)
+		err = d.gate.DecideByName(c, "", nil)
 	}
 	switch {
 	case err != nil:

@@ -59,7 +59,7 @@ func (c *Call) forecast(checker transport.Checker) *forecast {
 }
 
 func (f *forecast) add(k *transport.Check, d demand) {
-	d.amount = amount{counterID{keySum(k.Key), d.limit.Scope}, 1}
+	d.amount = amount{counterID{hashKey(k.Key), d.limit.Scope}, 1}
 	final := k.Op != bucket.Reserve || k.Refundable == bucket.RefundableNothing
 	switch d.limit.Unit {
 	case bucket.Hits:

@@ -27,7 +27,7 @@ type Gate struct {
 // Denials that no policy renders.
 var (
 	undecidable = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter is temporarily unavailable", Check: -1}
-	later       = transport.Problem{Status: http.StatusTooManyRequests, Detail: "too many requests; retry shortly", Check: -1}
+	retryLater  = transport.Problem{Status: http.StatusTooManyRequests, Detail: "too many requests; retry shortly", Check: -1}
 	stopping    = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the server is shutting down; retry the request", Check: -1}
 )
 
@@ -54,27 +54,27 @@ func (g *Gate) Lacks(name string, missing func(policy string) bool) bool {
 // PartialPlanMode returns the failure mode for a request to which a policy cannot be applied in full: it matches too many keys or limits, or a concurrency limit. Only the log has the reason, because the policy may be secret.
 //
 // If the mode allows, the integration must still decide the checks in the plan. Otherwise a client could escape all limits by sending enough headers to make the plan fail.
-func (g *Gate) InPart(p *policy.Policy, err error) transport.Mode {
+func (g *Gate) PartialPlanMode(p *policy.Policy, err error) transport.Mode {
 	g.Log.Debug("policy applied only in part", "policy", p.Name, "error", err)
 	return policy.FailureMode(err, g.FailureMode)
 }
 
 // DecideByName decides c.Request under the named policy (see Pick), sets the response and counts it. After an error, nothing was spent.
-func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) error {
+func (g *Gate) DecideByName(c *Call, name string, missing func(policy string) bool) error {
 	p, err := g.Pick(g.Policies(), name, missing)
 	if err != nil {
 		return err
 	}
 	if p == nil {
 		c.Answer = Answer{Status: http.StatusOK}
-		c.undecided(g.FailureMode)
+		c.applyFailureMode(g.FailureMode)
 	} else {
-		g.Ask(c, p)
+		g.Decide(c, p)
 	}
 	n := &g.Count
 	n.Allowed.AddIf(c.Allowed)
-	n.Denied.AddIf(!c.Allowed && !c.Again)
-	n.Rendered.AddIf(!c.Allowed && c.Again)
+	n.Denied.AddIf(!c.Allowed && !c.RepeatDenial)
+	n.Rendered.AddIf(!c.Allowed && c.RepeatDenial)
 	n.Unmatched.AddIf(c.Allowed && c.Unmatched)
 	n.Unplanned.AddIf(c.Unplanned)
 	n.Unavailable.AddIf(c.Unavailable)
@@ -82,31 +82,31 @@ func (g *Gate) Answer(c *Call, name string, missing func(policy string) bool) er
 }
 
 // Decide decides c.Request under all the policies and sets the response. The request is allowed if every policy allows it. Otherwise it spends nothing under any of them, and the policy with the longest wait renders the denial.
-func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
+func (g *Gate) Decide(c *Call, policies ...*policy.Policy) {
 	c.Answer = Answer{Allowed: true, Status: http.StatusOK}
 	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)
-	head, err := g.plan(c, policies, !c.Again)
+	head, err := g.plan(c, policies, !c.RepeatDenial)
 	if head != policy.HeadComplete {
 		if err == nil && head != policy.HeadInsufficient && g.deniesHead(c) {
 			c.BodyUnread = true
 			c.render(g.Clock.Now())
 			return
 		}
-		c.forgetPlans()
+		c.resetPlans()
 		_, err = g.plan(c, policies, false)
 	}
 	if err != nil {
-		c.undecided(policy.FailureMode(err, g.FailureMode))
+		c.applyFailureMode(policy.FailureMode(err, g.FailureMode))
 		return
 	}
 	if c.Unread != nil {
 		if p := c.Unread.Unread(); p != nil {
-			c.refuse(p)
+			c.reject(p)
 			return
 		}
 	}
 	if len(c.round.Checks) == 0 {
-		c.unmatched()
+		c.respondUnmatched()
 		return
 	}
 	c.round.Deadline = time.Now().Add(c.Timeout)
@@ -114,11 +114,11 @@ func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 	if c.OnWait == nil {
 		c.round.Decide(g.Checker)
 	} else if p := g.decideOrQueue(c); p != nil {
-		c.refuse(p)
+		c.reject(p)
 		return
 	}
-	if c.Again && !c.denyAgain() {
-		c.unmatched()
+	if c.RepeatDenial && !c.forceDenial() {
+		c.respondUnmatched()
 		return
 	}
 	c.render(g.Clock.Now())
@@ -128,11 +128,11 @@ func (g *Gate) Ask(c *Call, policies ...*policy.Policy) {
 // It returns the error of a policy that cannot be applied in full, if that denies the request.
 func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head policy.Head, err error) {
 	requests := int64(1)
-	if c.Again {
+	if c.RepeatDenial {
 		requests = 0
 	}
 	for _, p := range policies {
-		part := c.next()
+		part := c.appendPart()
 		part.policy, part.plan.Job = p, 0
 		if g.Settles {
 			part.plan.Job = newJob()
@@ -147,7 +147,7 @@ func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head po
 		part.from, part.to = c.round.Add(&part.plan, requests)
 		if err != nil {
 			c.Unplanned = true
-			if !g.InPart(p, err).Allows() {
+			if !g.PartialPlanMode(p, err).Allows() {
 				return head, err
 			}
 		}

@@ -51,18 +51,18 @@ func (c *Call) confirmDenial(checker transport.Checker) bool {
 		return true
 	}
 	// Capacity was freed after the peek. Refund, and decide the request again with its body.
-	if back := transport.AppendGiveBack(nil, r.Checks, r.Decisions); len(back) > 0 {
-		checker.Check(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Undo: true})
+	if refunds := transport.AppendGiveBack(nil, r.Checks, r.Decisions); len(refunds) > 0 {
+		checker.Check(&transport.Request{Checks: refunds, Deadline: transport.GiveBackBy(r.Deadline), Undo: true})
 	}
 	transport.Unrecord(checker, r.Checks, r.Decisions)
 	return false
 }
 
 // DeniesBeforeBody is like [Gate.DecideByName] for a request whose body exceeds policy.SmallBody and has not arrived. If it returns false, nothing was spent and the call has no response.
-func (g *Gate) DeniesUnread(c *Call, name string) bool {
+func (g *Gate) DeniesBeforeBody(c *Call, name string) bool {
 	p, err := door.Pick(g.Policies(), name)
 	readsSmallOnly := g.MaxBody > 0 && g.MaxBody <= policy.SmallBody // then the plan would not wait for the body
-	if err != nil || c.Again || readsSmallOnly {
+	if err != nil || c.RepeatDenial || readsSmallOnly {
 		return false
 	}
 	c.Request.Stream = pendingBody{policy.CutBody}

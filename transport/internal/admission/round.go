@@ -24,19 +24,19 @@ type Round struct {
 	Deadline  time.Time
 	Waits     bool // a denied check will be retried; see transport.Request
 
-	plans  []*policy.Plan // plans[:used] belong to this call; the rest are kept for reuse
-	used   int
-	groups []group             // all-or-nothing groups; checks outside them are independent
-	looks  []look              // the plans that only peek
-	held   map[uint64]struct{} // hashes of the keys in this batch whose hits may be refunded
+	plans          []*policy.Plan // plans[:used] belong to this call; the rest are kept for reuse
+	used           int
+	groups         []group             // all-or-nothing groups; checks outside them are independent
+	peekPlans      []peekPlan          // the plans that only peek
+	refundableKeys map[uint64]struct{} // hashes of the keys in this batch whose hits may be refunded
 
-	batch, back transport.Request // reused for each batch and for its refunds
+	batch, refunds transport.Request // reused for each batch and for its refunds
 }
 
 // A group is Checks[from:to].
 type group struct{ from, to int }
 
-type look struct {
+type peekPlan struct {
 	from int // the plan's checks are Checks[from:]
 	plan *policy.Plan
 }
@@ -59,9 +59,9 @@ func (r *Round) Reset() {
 	clear(r.plans[kept:])
 	r.plans, r.used = r.plans[:kept], 0
 	clear(r.Checks)
-	clear(r.looks)
-	clear(r.back.Checks)
-	r.Checks, r.groups, r.looks, r.back.Checks = r.Checks[:0], r.groups[:0], r.looks[:0], r.back.Checks[:0]
+	clear(r.peekPlans)
+	clear(r.refunds.Checks)
+	r.Checks, r.groups, r.peekPlans, r.refunds.Checks = r.Checks[:0], r.groups[:0], r.peekPlans[:0], r.refunds.Checks[:0]
 	r.batch.Checks = nil
 	r.batch.Decisions = nil
 	r.Waits = false
@@ -73,7 +73,7 @@ func (r *Round) Add(plan *policy.Plan, requests int64) (from, to int) {
 	plan.Looks = requests == 0
 	if plan.Looks {
 		r.Checks = transport.AppendLooks(r.Checks, plan.Checks)
-		r.looks = append(r.looks, look{from, plan})
+		r.peekPlans = append(r.peekPlans, peekPlan{from, plan})
 		return from, len(r.Checks)
 	}
 	if requests != 1 {
@@ -96,26 +96,26 @@ func (r *Round) Decide(c transport.Checker) {
 	from, begun, next := 0, 0, 0 // the next batch begins with Checks[from] and groups[begun]
 	whole := len(r.groups) == 1 && r.groups[0] == group{0, n}
 	for i := 0; i < n && len(r.groups) > 0 && !whole; {
-		g, several := group{i, i + 1}, next < len(r.groups) && r.groups[next].from == i
-		if several {
+		g, grouped := group{i, i + 1}, next < len(r.groups) && r.groups[next].from == i
+		if grouped {
 			g = r.groups[next]
 		}
-		if slices.ContainsFunc(r.Checks[g.from:g.to], r.isHeld) {
+		if slices.ContainsFunc(r.Checks[g.from:g.to], r.isRefundable) {
 			r.decide(c, from, i, r.groups[begun:next])
-			clear(r.held)
+			clear(r.refundableKeys)
 			from, begun = i, next
 		}
-		if several {
+		if grouped {
 			next++
-			r.hold(r.Checks[g.from:g.to])
+			r.markRefundable(r.Checks[g.from:g.to])
 		}
 		i = g.to
 	}
-	clear(r.held)
+	clear(r.refundableKeys)
 	r.decide(c, from, n, r.groups[begun:])
-	if len(r.looks) > 0 {
+	if len(r.peekPlans) > 0 {
 		costs := make([]transport.Check, n)
-		for _, l := range r.looks {
+		for _, l := range r.peekPlans {
 			copy(costs[l.from:], l.plan.Checks)
 		}
 		transport.LookCosts(c, costs, r.Decisions, r.Deadline)
@@ -140,35 +140,35 @@ func (r *Round) decide(c transport.Checker, from, to int, groups []group) {
 	if known {
 		return
 	}
-	back := r.back.Checks[:0]
+	refunds := r.refunds.Checks[:0]
 	for _, g := range groups {
 		if d := r.Decisions[g.from:g.to]; !transport.AllAllowed(d) {
-			back = transport.AppendGiveBack(back, r.Checks[g.from:g.to], d)
+			refunds = transport.AppendGiveBack(refunds, r.Checks[g.from:g.to], d)
 			transport.Unrecord(c, r.Checks[g.from:g.to], d)
 		}
 	}
-	r.back.Checks = back
-	if len(back) > 0 {
-		r.back.Deadline, r.back.Undo = transport.GiveBackBy(r.Deadline), true
-		c.Check(&r.back)
+	r.refunds.Checks = refunds
+	if len(refunds) > 0 {
+		r.refunds.Deadline, r.refunds.Undo = transport.GiveBackBy(r.Deadline), true
+		c.Check(&r.refunds)
 	}
 }
 
 var keySeed = maphash.MakeSeed()
 
 // hashKey hashes a key. A collision only costs the call one more batch.
-func keySum(key []byte) uint64 { return maphash.Bytes(keySeed, key) }
+func hashKey(key []byte) uint64 { return maphash.Bytes(keySeed, key) }
 
-func (r *Round) hold(checks []transport.Check) {
-	if r.held == nil {
-		r.held = map[uint64]struct{}{}
+func (r *Round) markRefundable(checks []transport.Check) {
+	if r.refundableKeys == nil {
+		r.refundableKeys = map[uint64]struct{}{}
 	}
 	for i := range checks {
-		r.held[keySum(checks[i].Key)] = struct{}{}
+		r.refundableKeys[hashKey(checks[i].Key)] = struct{}{}
 	}
 }
 
-func (r *Round) isHeld(k transport.Check) bool {
-	_, held := r.held[keySum(k.Key)]
+func (r *Round) isRefundable(k transport.Check) bool {
+	_, held := r.refundableKeys[hashKey(k.Key)]
 	return held
 }
