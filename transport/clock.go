@@ -21,10 +21,10 @@ import (
 //
 // Use [Clock.Wall] for timestamps shown to clients, such as a reset time in a header.
 type Clock struct {
-	wall    *func() time.Time // a pointer, so that Clock is comparable as it was released
-	follows bool              // Now follows steps of the wall clock; see Wall
-	start   time.Time
-	base    bucket.Instant
+	wall        *func() time.Time // a pointer, so that Clock is comparable as it was released
+	followsWall bool              // Now follows steps of the wall clock; see Wall
+	start       time.Time
+	base        bucket.Instant
 }
 
 // NewClock returns a Clock that starts at the current wall-clock time.
@@ -38,7 +38,7 @@ func NewClockBy(wall func() time.Time) *Clock {
 // Wall returns a Clock that follows the wall clock, including its steps. Never use it for
 // decisions. Integrations use it to compute reset timestamps that agree with the response's Date
 // header.
-func (c *Clock) Wall() *Clock { return &Clock{wall: c.wall, follows: true} }
+func (c *Clock) Wall() *Clock { return &Clock{wall: c.wall, followsWall: true} }
 
 // Off returns the offset of the wall clock from c. It is positive if the wall clock was stepped
 // forward. An offset of a few milliseconds is normal.
@@ -46,7 +46,7 @@ func (c *Clock) Off() time.Duration { return c.Wall().Now().Sub(c.Now()) }
 
 // Now returns the current instant. It never decreases, unless c was returned by [Clock.Wall].
 func (c *Clock) Now() bucket.Instant {
-	if c.follows {
+	if c.followsWall {
 		return bucket.Instant((*c.wall)().UnixMicro())
 	}
 	return c.base + bucket.Instant(time.Since(c.start)/time.Microsecond)
@@ -55,7 +55,7 @@ func (c *Clock) Now() bucket.Instant {
 // At converts t, a result of [time.Now], to an instant. It saves a clock read when the caller
 // already has the time.
 func (c *Clock) At(t time.Time) bucket.Instant {
-	if c.follows {
+	if c.followsWall {
 		return bucket.Instant(t.UnixMicro())
 	}
 	return c.base + bucket.Instant(t.Sub(c.start)/time.Microsecond)

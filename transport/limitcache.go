@@ -30,9 +30,9 @@ const (
 // A LimitCache parses lists of limits and caches the results. Create one with [NewLimitCache]. It
 // is safe for concurrent use.
 type LimitCache struct {
-	seed  maphash.Seed
-	turn  atomic.Uint32
-	slots [limitSets][limitWays]atomic.Pointer[limitEntry]
+	seed       maphash.Seed
+	nextVictim atomic.Uint32
+	slots      [limitSets][limitWays]atomic.Pointer[limitEntry]
 
 	mu sync.Mutex // protects rules
 	// rules has the limits that callers have sent, by rule name. It is a pointer because a map
@@ -58,8 +58,8 @@ func (c *LimitCache) Limits(texts [][]byte) ([]Limit, error) {
 	if len(texts) == 0 || len(texts) > MaxLimits {
 		return nil, fmt.Errorf("limits: got %d; a check must have 1 to %d", len(texts), MaxLimits)
 	}
-	var room [maxCachedTexts]byte
-	key := room[:0]
+	var buf [maxCachedTexts]byte
+	key := buf[:0]
 	for _, t := range texts {
 		if len(t) > maxLimitText || len(key)+1+len(t) > maxCachedTexts {
 			return parseLimits(texts)
@@ -82,7 +82,7 @@ func (c *LimitCache) Limits(texts [][]byte) ([]Limit, error) {
 // store puts an entry into an empty slot, or else evicts one in round-robin order. Concurrent callers may store duplicates or overwrite each other. That is harmless, because each already has its result.
 func (c *LimitCache) store(e *limitEntry) {
 	set := &c.slots[e.hash%limitSets]
-	victim := &set[c.turn.Add(1)%limitWays]
+	victim := &set[c.nextVictim.Add(1)%limitWays]
 	for i := range set {
 		if set[i].Load() == nil {
 			victim = &set[i]
@@ -95,8 +95,8 @@ func (c *LimitCache) store(e *limitEntry) {
 // OfRule returns inline limits labeled with the policy and rule that the calling program applied.
 // They keep using the same counters. OfRule allocates only on a cache miss.
 func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
-	var room [maxCachedTexts]byte
-	key := append(room[:0], 0) // no key of a plain list starts with 0
+	var buf [maxCachedTexts]byte
+	key := append(buf[:0], 0) // no key of a plain list starts with 0
 	key = append(append(append(append(key, policy...), 0), rule...), 0)
 	for i := range limits {
 		key = append(append(key, limits[i].Text...), 0)
@@ -105,19 +105,19 @@ func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 	if e := c.find(hash, key); e != nil {
 		return e.limits
 	}
-	own := slices.Clone(limits)
-	for i := range own {
-		own[i].Policy = string(policy)
-		own[i].Rule = string(rule)
-		own[i].Shared = true
+	labeled := slices.Clone(limits)
+	for i := range labeled {
+		labeled[i].Policy = string(policy)
+		labeled[i].Rule = string(rule)
+		labeled[i].Shared = true
 	}
-	if !c.keepRule(string(policy)+"\x00"+string(rule), own) {
+	if !c.keepRule(string(policy)+"\x00"+string(rule), labeled) {
 		return limits
 	}
 	if len(key) <= maxCachedTexts {
-		c.store(&limitEntry{hash, string(key), own})
+		c.store(&limitEntry{hash, string(key), labeled})
 	}
-	return own
+	return labeled
 }
 
 // maxRules bounds the rules that programs can name, because a node keeps totals for each. Further rules are counted as inline.
@@ -149,8 +149,8 @@ func (c *LimitCache) Rules() [][]Limit {
 
 // LimitsOf is like [LimitCache.Limits], but takes strings.
 func (c *LimitCache) LimitsOf(texts []string) ([]Limit, error) {
-	var room [maxCachedTexts]byte
-	key, fits := room[:0], true
+	var buf [maxCachedTexts]byte
+	key, fits := buf[:0], true
 	for _, t := range texts {
 		fits = len(t) <= maxLimitText && len(key)+1+len(t) <= maxCachedTexts
 		if !fits {

@@ -31,7 +31,7 @@ func AppendLooks(to, checks []Check) []Check {
 // refunded.
 func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Time) {
 	again := Request{Deadline: deadline, Undo: true} // Undo keeps the request out of the usage record
-	var of []int
+	var indexes []int
 	for i := range checks {
 		d := &decisions[i]
 		if checks[i].Hits <= 1 || d.By < 0 || d.Via == ViaUnavailable || (d.Allowed && int64(d.Remaining) >= checks[i].Hits) {
@@ -40,13 +40,13 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 		k := checks[i]
 		k.Op, k.Job, k.Limits = bucket.Ask, 0, WithoutAttempts(k.Limits)
 		k.Refundable = bucket.RefundableHits
-		again.Checks, of = append(again.Checks, k), append(of, i)
+		again.Checks, indexes = append(again.Checks, k), append(indexes, i)
 	}
-	if of == nil {
+	if indexes == nil {
 		return
 	}
 	c.Check(&again)
-	for n, i := range of {
+	for n, i := range indexes {
 		// The second check ignores lockouts, so that it does not count as a violation. The lockout that the peek saw may be the longer wait.
 		peek, full := &decisions[i], &again.Decisions[n]
 		locked := !peek.Allowed && checks[i].Limits[peek.By].LocksOut()
@@ -58,9 +58,9 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 			*peek = *full
 		}
 	}
-	if back := AppendGiveBack(nil, again.Checks, again.Decisions); len(back) > 0 {
+	if refunds := AppendGiveBack(nil, again.Checks, again.Decisions); len(refunds) > 0 {
 		// Undo is not set, because the request was never recorded.
-		c.Check(&Request{Checks: back, Deadline: GiveBackBy(deadline)})
+		c.Check(&Request{Checks: refunds, Deadline: GiveBackBy(deadline)})
 	}
 }
 

@@ -36,18 +36,18 @@ func Peek(c Checker, checks []Check, deadline time.Time) []Decision {
 // those of enforced limits.
 func addShadowLockouts(c Checker, checks []Check, decisions []Decision, deadline time.Time) {
 	r := Request{Deadline: deadline}
-	var of []int
+	var indexes []int
 	for i, k := range checks {
 		if l := &k.Limits[0]; l.Shadow && l.LocksOut() {
 			r.Checks = append(r.Checks, Check{Key: k.Key, Limits: k.Limits[:1], OnSplit: k.OnSplit, Each: true})
-			of = append(of, i)
+			indexes = append(indexes, i)
 		}
 	}
-	if of == nil {
+	if indexes == nil {
 		return
 	}
 	c.Check(&r)
-	for n, i := range of {
+	for n, i := range indexes {
 		if shadow := &r.Decisions[n]; shadow.LockedOut && len(shadow.Each) == 1 {
 			d := &decisions[i]
 			d.Allowed, d.LockedOut = false, true

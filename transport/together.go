@@ -27,8 +27,8 @@ func Together(c Checker, r *Request) bool {
 	if AllAllowed(r.Decisions) {
 		return true
 	}
-	if back := AppendGiveBack(nil, r.Checks, r.Decisions); len(back) > 0 {
-		c.Check(&Request{Checks: back, Deadline: GiveBackBy(r.Deadline), Undo: true})
+	if refunds := AppendGiveBack(nil, r.Checks, r.Decisions); len(refunds) > 0 {
+		c.Check(&Request{Checks: refunds, Deadline: GiveBackBy(r.Deadline), Undo: true})
 	}
 	Unrecord(c, r.Checks, r.Decisions)
 	return false
@@ -108,20 +108,20 @@ func addLongerDenials(c Checker, r *Request) {
 			wait = math.MaxInt64
 		}
 	}
-	var open []Check
+	var unevaluated []Check
 	var indexes []int
 	for i := range r.Checks {
 		k := &r.Checks[i]
 		if r.Decisions[i].By < 0 && slices.ContainsFunc(k.Limits, func(l Limit) bool { return l.MayDenyFor(k.Hits, wait) }) {
-			open, indexes = append(open, *k), append(indexes, i)
+			unevaluated, indexes = append(unevaluated, *k), append(indexes, i)
 		}
 	}
-	if open == nil {
+	if unevaluated == nil {
 		return
 	}
-	peeks := Request{Checks: AppendLooks(nil, open), Deadline: r.Deadline}
+	peeks := Request{Checks: AppendLooks(nil, unevaluated), Deadline: r.Deadline}
 	c.Check(&peeks)
-	LookCosts(c, open, peeks.Decisions, r.Deadline)
+	LookCosts(c, unevaluated, peeks.Decisions, r.Deadline)
 	for n, i := range indexes {
 		if d := &peeks.Decisions[n]; !d.Allowed && d.By >= 0 {
 			r.Decisions[i] = *d
@@ -143,14 +143,14 @@ func (l *Limit) MayDenyFor(hits int64, wait time.Duration) bool {
 }
 
 // minRefundTimeout is the minimum time allowed for a refund. It covers a round trip to any healthy holder, and is small compared with a request's timeout.
-const giveBackTime = 100 * time.Millisecond
+const minRefundTimeout = 100 * time.Millisecond
 
 // GiveBackBy returns the deadline for refunding a request that had the given deadline. The result
 // may be later than deadline, so that one slow holder does not cost the other keys their hits for a
 // whole window.
 func GiveBackBy(deadline time.Time) time.Time {
-	if least := time.Now().Add(giveBackTime); least.After(deadline) {
-		return least
+	if earliest := time.Now().Add(minRefundTimeout); earliest.After(deadline) {
+		return earliest
 	}
 	return deadline
 }
@@ -169,8 +169,8 @@ func AllAllowed(decisions []Decision) bool {
 // omits checks decided without a counter (ViaUnavailable, ViaFull), repeats of a job that was
 // already counted, checks that were refunds themselves, and shadow limits that would have denied,
 // because they spent nothing. Callers must also call [Unrecord].
-func AppendGiveBack(back, checks []Check, decisions []Decision) []Check {
-	return appendUndo(back, checks, decisions, false)
+func AppendGiveBack(refunds, checks []Check, decisions []Decision) []Check {
+	return appendUndo(refunds, checks, decisions, false)
 }
 
 // A Recorder is a Checker that also records usage per key.
@@ -185,14 +185,14 @@ type Recorder interface {
 // [Recorder] has counted them as allowed.
 func Unrecord(c Checker, checks []Check, decisions []Decision) {
 	if r, ok := c.(Recorder); ok {
-		if back := appendUndo(nil, checks, decisions, true); len(back) > 0 {
-			r.Unrecord(back)
+		if refunds := appendUndo(nil, checks, decisions, true); len(refunds) > 0 {
+			r.Unrecord(refunds)
 		}
 	}
 }
 
 // appendUndo appends the checks that undo the allowed checks. If unspentOnly is set, it covers the checks that spent nothing from a counter. Otherwise it covers all others.
-func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []Check {
+func appendUndo(refunds, checks []Check, decisions []Decision, unspentOnly bool) []Check {
 	for i := range decisions {
 		d := &decisions[i]
 		if !d.Allowed {
@@ -202,8 +202,8 @@ func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []
 		k.Each = false
 		uncounted := d.Via == ViaUnavailable || d.Via == ViaFull
 		if d.Shadowed != 0 && !uncounted {
-			k.Limits = undoneLimits(k.Limits, d.Shadowed, withoutLine)
-		} else if withoutLine != uncounted {
+			k.Limits = undoneLimits(k.Limits, d.Shadowed, unspentOnly)
+		} else if unspentOnly != uncounted {
 			continue
 		}
 		if len(k.Limits) == 0 {
@@ -217,20 +217,20 @@ func appendUndo(back, checks []Check, decisions []Decision, withoutLine bool) []
 		default:
 			continue
 		}
-		back = append(back, k)
+		refunds = append(refunds, k)
 	}
-	return back
+	return refunds
 }
 
 // undoneLimits returns the limits that spent hits. shadowed has a bit for each shadow limit that did not. If unspentOnly is set, it returns instead the limits of the rules that spent nothing at all.
-func undoneLimits(limits []Limit, shadowed uint64, withoutLine bool) []Limit {
+func undoneLimits(limits []Limit, shadowed uint64, unspentOnly bool) []Limit {
 	var spent []Limit
 	for i := range limits {
 		if shadowed&(1<<i) == 0 {
 			spent = append(spent, limits[i])
 		}
 	}
-	if !withoutLine {
+	if !unspentOnly {
 		return spent
 	}
 	return slices.DeleteFunc(slices.Clone(limits), func(l Limit) bool {

@@ -10,24 +10,24 @@ import (
 // ValidJob returns an error if the check's operation, job and limits are inconsistent. It allocates
 // only on error.
 func (c *Check) ValidJob() error {
-	places, values := -1, -1 // indexes of a concurrency limit and of a distinct limit
+	concurrency, distinct := -1, -1 // indexes of a concurrency limit and of a distinct limit
 	for i := range c.Limits {
 		switch c.Limits[i].Unit {
 		case bucket.Places:
-			places = i
+			concurrency = i
 		case bucket.Values:
-			values = i
+			distinct = i
 		}
 	}
-	if values >= 0 && c.Value == 0 && c.Hits > 0 && c.Op != bucket.Settle {
-		return fmt.Errorf("%s counts distinct values: set value, for example to the account name in a login attempt", c.Limits[values].Text)
+	if distinct >= 0 && c.Value == 0 && c.Hits > 0 && c.Op != bucket.Settle {
+		return fmt.Errorf("%s counts distinct values: set value, for example to the account name in a login attempt", c.Limits[distinct].Text)
 	}
 	if c.Op == bucket.Ask {
 		if c.Job != 0 {
 			return errors.New("a job requires an operation: use bucket.Once to count it once")
 		}
-		if places >= 0 && c.Hits != 0 {
-			return fmt.Errorf("%s is a concurrency limit: send an id, with reserve to acquire a slot, renew to extend it and settle to release it", c.Limits[places].Text)
+		if concurrency >= 0 && c.Hits != 0 {
+			return fmt.Errorf("%s is a concurrency limit: send an id, with reserve to acquire a slot, renew to extend it and settle to release it", c.Limits[concurrency].Text)
 		}
 		return nil
 	}
@@ -40,10 +40,10 @@ func (c *Check) ValidJob() error {
 		return errors.New("receipt and id are mutually exclusive: an id already identifies its hits")
 	case c.Hits < 0 && c.Op != bucket.Once && (c.Op != bucket.Settle || c.Hits != bucket.AsReserved):
 		return fmt.Errorf("%v does not accept negative hits; hits is the cost of the job", c.Op)
-	case c.Op == bucket.Renew && places < 0:
+	case c.Op == bucket.Renew && concurrency < 0:
 		return errors.New("renew requires a concurrency limit, such as 20 concurrent max=5m")
-	case places >= 0 && (c.Op == bucket.Charge || (c.Op == bucket.Once && c.Hits != 0)):
-		return fmt.Errorf("%s is a concurrency limit: use reserve to acquire a slot, renew to extend it and settle to release it", c.Limits[places].Text)
+	case concurrency >= 0 && (c.Op == bucket.Charge || (c.Op == bucket.Once && c.Hits != 0)):
+		return fmt.Errorf("%s is a concurrency limit: use reserve to acquire a slot, renew to extend it and settle to release it", c.Limits[concurrency].Text)
 	}
 	return nil
 }

@@ -129,7 +129,7 @@ func TestAcquireDenied(t *testing.T) {
 // If the holder has no room for a place, the work runs without one, and nothing ends it.
 func TestAcquireFromAFullNode(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
-		nw.withBuckets().SetMaxLines(1)
+		nw.withBuckets().SetMaxEntries(1)
 		err := c.Acquire(context.Background(), Check{Key: "k", Limits: []string{exports}}, func(ctx context.Context, _ *Job) error {
 			return sleep.For(ctx, 20*time.Second)
 		})

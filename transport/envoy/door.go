@@ -47,7 +47,7 @@ func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}
 
 // Register registers the service with a gRPC server.
 func (d *Door) Register(r grpc.ServiceRegistrar) {
-	r.RegisterService(protobytes.AnyText(auth.Authorization_ServiceDesc), d)
+	r.RegisterService(protobytes.AllowInvalidUTF8(auth.Authorization_ServiceDesc), d)
 }
 
 // MaxMessage implements grpcserver.LongService. It allows for the largest inspected body plus the

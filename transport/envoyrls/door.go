@@ -40,7 +40,7 @@ func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}
 
 // Register registers the rate limit service with a gRPC server.
 func (d *Door) Register(r grpc.ServiceRegistrar) {
-	r.RegisterService(protobytes.AnyText(rls.RateLimitService_ServiceDesc), d)
+	r.RegisterService(protobytes.AllowInvalidUTF8(rls.RateLimitService_ServiceDesc), d)
 }
 
 // ShouldRateLimit decides one call from Envoy.

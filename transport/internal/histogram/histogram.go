@@ -30,19 +30,19 @@ func (h *Histogram) Add(took time.Duration) {
 // Sums returns the cumulative count for each upper bound in seconds, the total count, and the sum of all durations.
 func (h *Histogram) Sums() (upTo map[float64]uint64, all uint64, seconds float64) {
 	upTo = map[float64]uint64{}
-	for i, most := range bounds {
+	for i, bound := range bounds {
 		all += h.counts[i].Load()
-		upTo[most.Seconds()] = all
+		upTo[bound.Seconds()] = all
 	}
 	return upTo, all + h.counts[len(bounds)].Load(), time.Duration(h.nanoseconds.Load()).Seconds()
 }
 
 // Above returns how many durations exceeded threshold, and the total count. threshold is rounded up to a bucket bound.
-func (h *Histogram) Above(most time.Duration) (above, all uint64) {
+func (h *Histogram) Above(threshold time.Duration) (above, all uint64) {
 	for i := range h.counts {
 		n := h.counts[i].Load()
 		all += n
-		if i > 0 && bounds[i-1] >= most {
+		if i > 0 && bounds[i-1] >= threshold {
 			above += n
 		}
 	}

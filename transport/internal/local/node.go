@@ -14,14 +14,14 @@ type Node struct {
 
 	partitions int
 	hasher     table.Hasher
-	wants      []table.LimitRequest
+	limits     []table.LimitRequest
 }
 
 // New returns a node with no counters and capacity for maxEntries of them.
-func New(now bucket.Instant, partitions, maxLines int) *Node {
+func New(now bucket.Instant, partitions, maxEntries int) *Node {
 	n := &Node{
 		Now:        now,
-		Table:      table.NewTable(table.Config{Partitions: partitions, MaxEntries: maxLines}),
+		Table:      table.NewTable(table.Config{Partitions: partitions, MaxEntries: maxEntries}),
 		partitions: partitions,
 		hasher:     table.NewHasher(nil),
 	}
@@ -40,10 +40,10 @@ func (n *Node) Check(r *transport.Request) {
 
 func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 	key := n.hasher.Key(c.Key)
-	n.wants = n.wants[:0]
+	n.limits = n.limits[:0]
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		n.wants = append(n.wants, table.LimitRequest{
+		n.limits = append(n.limits, table.LimitRequest{
 			ID:          key.ID(l.Window, l.Scope),
 			Limit:       l.Limit,
 			Shadow:      l.Shadow,
@@ -59,11 +59,11 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 	var err error
 	switch p := n.Table.Partition(key.Partition(n.partitions)); {
 	case c.Op != bucket.Ask:
-		err = p.Do(n.Now, n.wants, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, &d.Outcome)
+		err = p.Do(n.Now, n.limits, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, &d.Outcome)
 	case c.Hits < 0:
-		err = p.Refund(n.Now, n.wants, uint32(-c.Hits), c.Receipt, &d.Outcome)
+		err = p.Refund(n.Now, n.limits, uint32(-c.Hits), c.Receipt, &d.Outcome)
 	default:
-		err = p.Take(n.Now, n.wants, uint32(c.Hits), &d.Outcome)
+		err = p.Take(n.Now, n.limits, uint32(c.Hits), &d.Outcome)
 	}
 	if err != nil || d.Full {
 		d.By = -1

@@ -20,7 +20,7 @@ var (
 )
 
 // maxSkipDepth bounds the nesting of a value that Skip ignores.
-const maxSkip = 8
+const maxSkipDepth = 8
 
 // Fail sets Err, unless there was an error before.
 func (r *Reader) Fail(err error) {
@@ -30,13 +30,13 @@ func (r *Reader) Fail(err error) {
 }
 
 // Map reads the header of a map and returns its number of fields.
-func (r *Reader) Map() int { return r.begin("a map", " of %d fields", 0x80, 0xde, 2) }
+func (r *Reader) Map() int { return r.header("a map", " of %d fields", 0x80, 0xde, 2) }
 
 // Array reads the header of an array and returns its number of values.
-func (r *Reader) Array() int { return r.begin("an array", " of %d", 0x90, 0xdc, 1) }
+func (r *Reader) Array() int { return r.header("an array", " of %d", 0x90, 0xdc, 1) }
 
 // header reads the header of a map or an array. short is the type whose low bits hold the count, and long is the first type with a separate count. Each element takes at least minSize bytes.
-func (r *Reader) begin(kind, size string, short, long byte, each uint64) int {
+func (r *Reader) header(kind, size string, short, long byte, minSize uint64) int {
 	var n uint64
 	if len(r.B) > 0 && r.B[0]&0xf0 == short {
 		n = uint64(r.take(1)[0] & 0x0f)
@@ -44,11 +44,11 @@ func (r *Reader) begin(kind, size string, short, long byte, each uint64) int {
 		var ok bool
 		n, ok = r.length(long, 2)
 		if !ok {
-			r.wrong(kind)
+			r.failType(kind)
 			return 0
 		}
 	}
-	if n*each > uint64(len(r.B)) {
+	if n*minSize > uint64(len(r.B)) {
 		r.Fail(fmt.Errorf(kind+size+" with %d bytes left", n, len(r.B)))
 		return 0
 	}
@@ -66,7 +66,7 @@ func (r *Reader) Text() []byte {
 		if !ok {
 			n, ok = r.length(0xc4, 1)
 			if !ok {
-				r.wrong("a string")
+				r.failType("a string")
 				return nil
 			}
 		}
@@ -138,7 +138,7 @@ func (r *Reader) number() (n uint64, negative bool) {
 	// There are eight types: unsigned numbers of 1, 2, 4 and 8 bytes, and then the signed ones.
 	size := 1 << ((t - 0xcc) & 3)
 	if t < 0xcc || t > 0xd3 || len(r.B) <= size {
-		r.wrong("an integer")
+		r.failType("an integer")
 		return 0, false
 	}
 	n = bigEndian(r.take(1 + size)[1:])
@@ -156,7 +156,7 @@ func (r *Reader) IsBool() bool { return len(r.B) > 0 && r.B[0]&0xfe == 0xc2 }
 // Bool reads a boolean.
 func (r *Reader) Bool() bool {
 	if !r.IsBool() {
-		r.wrong("true or false")
+		r.failType("true or false")
 		return false
 	}
 	return r.take(1)[0] == 0xc3
@@ -176,11 +176,11 @@ func (r *Reader) Skip() { r.skip(0) }
 
 func (r *Reader) skip(depth int) {
 	switch kind, size := r.next(); {
-	case kind == "a map" && depth < maxSkip:
+	case kind == "a map" && depth < maxSkipDepth:
 		for i := 2 * r.Map(); i > 0 && r.Err == nil; i-- {
 			r.skip(depth + 1)
 		}
-	case kind == "an array" && depth < maxSkip:
+	case kind == "an array" && depth < maxSkipDepth:
 		for i := r.Array(); i > 0 && r.Err == nil; i-- {
 			r.skip(depth + 1)
 		}
@@ -226,11 +226,11 @@ func (r *Reader) next() (kind string, size int) {
 }
 
 // failType fails because the next value is truncated or does not have the expected type.
-func (r *Reader) wrong(due string) {
+func (r *Reader) failType(expected string) {
 	is, _ := r.next()
-	if is == "" || is == due || (is == "a number" && due == "an integer") {
+	if is == "" || is == expected || (is == "a number" && expected == "an integer") {
 		r.Fail(ErrEnds)
 		return
 	}
-	r.Fail(fmt.Errorf("expected %s, got %s", due, is))
+	r.Fail(fmt.Errorf("expected %s, got %s", expected, is))
 }

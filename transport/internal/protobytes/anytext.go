@@ -11,7 +11,7 @@ import (
 )
 
 // AllowInvalidUTF8 returns a copy of the service whose methods accept strings that are not UTF-8.
-func AnyText(s grpc.ServiceDesc) *grpc.ServiceDesc {
+func AllowInvalidUTF8(s grpc.ServiceDesc) *grpc.ServiceDesc {
 	s.Methods = slices.Clone(s.Methods)
 	for i := range s.Methods {
 		handle := s.Methods[i].Handler
@@ -55,7 +55,7 @@ func readFields(b []byte, m protoreflect.Message, depth int) error {
 		value, _ := protowire.ConsumeBytes(whole[tag:])
 		switch {
 		case field.IsMap():
-			readEntry(value, field, m.Mutable(field).Map())
+			readMapEntry(value, field, m.Mutable(field).Map())
 		case field.Kind() == protoreflect.StringKind && field.IsList():
 			m.Mutable(field).List().Append(protoreflect.ValueOfString(string(value)))
 		case field.Kind() == protoreflect.StringKind:
@@ -72,7 +72,7 @@ func readFields(b []byte, m protoreflect.Message, depth int) error {
 }
 
 // readMapEntry decodes an entry of a map<string, string>. It skips other maps, which no integration reads.
-func readEntry(b []byte, field protoreflect.FieldDescriptor, to protoreflect.Map) {
+func readMapEntry(b []byte, field protoreflect.FieldDescriptor, to protoreflect.Map) {
 	if field.MapKey().Kind() != protoreflect.StringKind || field.MapValue().Kind() != protoreflect.StringKind {
 		return
 	}

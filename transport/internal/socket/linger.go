@@ -21,7 +21,7 @@ const (
 	// LingerBytes limits the bytes that are read and dropped.
 	LingerBytes = 64 << 20
 	// maxLinger limits the total time. It equals the default ReadTimeout.
-	lingerMost = 10 * time.Second
+	maxLinger = 10 * time.Second
 	// LingerSilence is how long the server waits for the next byte. A client that is silent this long has sent everything, and receives its response after a normal close.
 	LingerSilence = 500 * time.Millisecond
 	// LingerLast limits the total time when the connection is evicted for a new one.
@@ -29,7 +29,7 @@ const (
 )
 
 // discardBuffers holds the buffers that discarded bytes are read into.
-var dropped = sync.Pool{New: func() any { return new([32 << 10]byte) }}
+var discardBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
 
 // Linger closes the sending half of a connection. It then reads until the client closes the other half, is silent, or a limit is reached. A silence below LingerSilence also limits the total time. Linger does nothing if the connection does not support half-close.
 func Linger(c net.Conn, silence time.Duration) {
@@ -37,13 +37,13 @@ func Linger(c net.Conn, silence time.Duration) {
 	if !ok || half.CloseWrite() != nil {
 		return
 	}
-	b := dropped.Get().(*[32 << 10]byte)
-	defer dropped.Put(b)
-	most := lingerMost
+	b := discardBuffers.Get().(*[32 << 10]byte)
+	defer discardBuffers.Put(b)
+	limit := maxLinger
 	if silence < LingerSilence {
-		most = silence
+		limit = silence
 	}
-	until := time.Now().Add(most)
+	until := time.Now().Add(limit)
 	for n := 0; n < LingerBytes; {
 		now := time.Now()
 		silent := now.Add(min(silence, until.Sub(now)))

@@ -10,7 +10,7 @@ import (
 )
 
 // Stuck returns a connection that delivers almost nothing before CheckLost. What is written waits in the kernel's send buffer, as it does during a network partition.
-func Stuck(t *testing.T, room int) (near net.Conn, far *Far) {
+func Stuck(t *testing.T, bufferSize int) (near net.Conn, far *Far) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -26,7 +26,7 @@ func Stuck(t *testing.T, room int) (near net.Conn, far *Far) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { near.Close(); conn.Close() })
-	for _, err := range []error{conn.(*net.TCPConn).SetReadBuffer(1 << 10), near.(*net.TCPConn).SetWriteBuffer(2 * room)} {
+	for _, err := range []error{conn.(*net.TCPConn).SetReadBuffer(1 << 10), near.(*net.TCPConn).SetWriteBuffer(2 * bufferSize)} {
 		if err != nil {
 			t.Fatal(err)
 		}

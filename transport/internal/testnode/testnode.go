@@ -28,7 +28,7 @@ func (n *Node) SetDown(down bool) {
 }
 
 // SetMaxEntries sets the capacity of the counter table. When it is full, the node behaves as with on_full allow.
-func (n *Node) SetMaxLines(most int) { n.node.Table.SetMaxEntries(most) }
+func (n *Node) SetMaxEntries(maxEntries int) { n.node.Table.SetMaxEntries(maxEntries) }
 
 // Check decides a request. It panics if an integration sends an invalid check.
 func (n *Node) Check(r *transport.Request) {

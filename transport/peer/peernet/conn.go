@@ -33,7 +33,7 @@ type segment struct {
 func (s *stream) sendLocked(g segment) {
 	s.size += len(g.data)
 	if !s.dead {
-		g.at = time.Now().Add(s.net.tripLocked() + s.net.lossLocked(retransmit+2*s.net.min))
+		g.at = time.Now().Add(s.net.randomDelayLocked() + s.net.lossDelayLocked(retransmit+2*s.net.min))
 		s.queue = append(s.queue, g)
 	}
 }
@@ -113,11 +113,11 @@ func (c *conn) LocalAddr() net.Addr  { return c.local }
 func (c *conn) RemoteAddr() net.Addr { return c.remote }
 
 // usableLocked returns an error if this end is closed, or the deadline for op has passed.
-func (c *conn) mayLocked(what int, now time.Time) error {
+func (c *conn) usableLocked(op int, now time.Time) error {
 	switch {
 	case c.closed:
 		return net.ErrClosed
-	case !c.until[what].IsZero() && !now.Before(c.until[what]):
+	case !c.until[op].IsZero() && !now.Before(c.until[op]):
 		return os.ErrDeadlineExceeded
 	}
 	return nil
@@ -146,7 +146,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	defer c.net.mu.Unlock()
 	for {
 		now := time.Now()
-		if err := c.mayLocked(reading, now); err != nil {
+		if err := c.usableLocked(reading, now); err != nil {
 			return 0, err
 		}
 		if len(b) == 0 {
@@ -177,7 +177,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	done := 0
 	for {
 		now := time.Now()
-		if err := c.mayLocked(writing, now); err != nil {
+		if err := c.usableLocked(writing, now); err != nil {
 			return done, err
 		}
 		if g := c.in.headLocked(now); g != nil && g.end != nil && g.end != io.EOF {
@@ -214,7 +214,7 @@ func (c *conn) Close() error {
 	if c.closed {
 		return net.ErrClosed
 	}
-	c.closeLocked(c.lastWordLocked())
+	c.closeLocked(c.closeErrorLocked())
 	return nil
 }
 
@@ -234,7 +234,7 @@ func (c *conn) SetLinger(seconds int) error {
 }
 
 // closeErrorLocked returns the error that the other end reads if this end closes now, or if its process exits.
-func (c *conn) lastWordLocked() error {
+func (c *conn) closeErrorLocked() error {
 	if c.in.size > 0 && !c.in.dead {
 		return syscall.ECONNRESET
 	}
@@ -265,13 +265,13 @@ func (c *conn) SetDeadline(t time.Time) error      { return c.setUntil(t, readin
 func (c *conn) SetReadDeadline(t time.Time) error  { return c.setUntil(t, reading) }
 func (c *conn) SetWriteDeadline(t time.Time) error { return c.setUntil(t, writing) }
 
-func (c *conn) setUntil(t time.Time, what ...int) error {
+func (c *conn) setUntil(t time.Time, op ...int) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	if c.closed {
 		return net.ErrClosed
 	}
-	for _, i := range what {
+	for _, i := range op {
 		c.until[i] = t
 	}
 	c.changed.Broadcast()

@@ -7,7 +7,7 @@ import (
 )
 
 // maxHealDelay is the longest that a sender takes to notice that a link works again.
-const resend = 200 * time.Millisecond
+const maxHealDelay = 200 * time.Millisecond
 
 // SetDelay sets the range of one-way delays for packets that are sent from now on.
 func (n *Net) SetDelay(min, max time.Duration) {
@@ -23,10 +23,10 @@ const (
 )
 
 // SetLoss sets the fraction of packets that are lost, which must be below 1. As with TCP, their bytes arrive with a retransmission, and later bytes wait for them. Each write counts as one packet.
-func (n *Net) SetLoss(share float64) {
+func (n *Net) SetLoss(fraction float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.loss = share
+	n.loss = fraction
 }
 
 // Cut cuts a link in both directions. New packets and those in flight do not arrive. Neither end is notified.
@@ -54,7 +54,7 @@ func (n *Net) Heal() {
 		if !lost || (!c.dialed && !c.peer.closed) { // handle each connection once, at its dialing end
 			continue
 		}
-		dies, again := n.rand.IntN(2) == 0, time.Now().Add(n.tripLocked()+time.Duration(n.rand.Int64N(int64(resend))))
+		dies, again := n.rand.IntN(2) == 0, time.Now().Add(n.randomDelayLocked()+time.Duration(n.rand.Int64N(int64(maxHealDelay))))
 		for _, s := range []*stream{c.in, c.out} {
 			if dies {
 				s.dieLocked()
@@ -126,7 +126,7 @@ func (n *Net) end(name string, silent bool) {
 	h.gone, h.paused = silent, false
 	for c := range h.conns {
 		c.vanished = silent
-		c.closeLocked(c.lastWordLocked())
+		c.closeLocked(c.closeErrorLocked())
 	}
 	for _, l := range h.listeners {
 		l.closeLocked()

@@ -81,18 +81,18 @@ func (n *Net) changedLocked() {
 }
 
 // reachableLocked reports whether packets get from one host to another.
-func (n *Net) pathLocked(from, to string) bool {
+func (n *Net) reachableLocked(from, to string) bool {
 	_, cut := n.cut[link{from, to}]
 	return !cut && !n.hostLocked(from).gone && !n.hostLocked(to).gone
 }
 
 // randomDelayLocked returns a random one-way delay.
-func (n *Net) tripLocked() time.Duration {
+func (n *Net) randomDelayLocked() time.Duration {
 	return n.min + time.Duration(n.rand.Int64N(int64(max(n.max-n.min, 0))+1))
 }
 
 // lossDelayLocked returns the random delay that retransmissions add to a packet. It is 0 if the packet is not lost.
-func (n *Net) lossLocked(timeout time.Duration) (delay time.Duration) {
+func (n *Net) lossDelayLocked(timeout time.Duration) (delay time.Duration) {
 	for n.loss > 0 && n.rand.Float64() < n.loss {
 		delay += timeout
 		timeout *= 2
@@ -118,11 +118,11 @@ func (n *Net) dial(ctx context.Context, from, address string) (net.Conn, error) 
 	for {
 		n.mu.Lock()
 		now, changed := time.Now(), n.changed
-		through := n.pathLocked(from, to) && n.pathLocked(to, from) && !n.hostLocked(from).paused && n.hostLocked(to).firewall != Drops
+		through := n.reachableLocked(from, to) && n.reachableLocked(to, from) && !n.hostLocked(from).paused && n.hostLocked(to).firewall != Drops
 		if !through {
 			answered = time.Time{}
 		} else if answered.IsZero() {
-			answered = now.Add(n.tripLocked() + n.tripLocked() + n.lossLocked(synRetransmit) + n.lossLocked(synRetransmit))
+			answered = now.Add(n.randomDelayLocked() + n.randomDelayLocked() + n.lossDelayLocked(synRetransmit) + n.lossDelayLocked(synRetransmit))
 		}
 		if through && !now.Before(answered) {
 			defer n.mu.Unlock()
