@@ -214,7 +214,7 @@ func oneCallers(b *testing.B, addrs []string, with string) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		ln := &link{conn: conn, br: bufio.NewReader(conn)}
+		ln := &nodeConn{conn: conn, br: bufio.NewReader(conn)}
 		until := time.Now().Add(time.Minute)
 		return func(n int) error {
 			buf = append(buf[:0], "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 0000000\r\n\r\n"...)

@@ -196,7 +196,7 @@ func (c *Client) ask(ctx context.Context, k *call, now int64) (owned bool, err e
 		return true, c.noNode()
 	}
 	k.decisions = slices.Grow(k.decisions[:0], n)[:n]
-	l := c.laneFor(k.items[0].hash)
+	l := c.streamFor(k.items[0].hash)
 	if err := l.push(k); err != nil {
 		return true, c.failure(err, nil)
 	}
@@ -215,7 +215,7 @@ func (c *Client) ask(ctx context.Context, k *call, now int64) (owned bool, err e
 	}
 	c.dropDenials(k) // also if it is abandoned: a node may give the hits back at any time from now on
 	if abandons {
-		return false, c.failure(err, l.askedNode.Load())
+		return false, c.failure(err, l.lastNode.Load())
 	}
 	return true, k.err
 }

@@ -93,7 +93,7 @@ type Client struct {
 	cfg        Config    // with defaults; never changes
 	startedAt  time.Time // now counts from here
 	nodes      []*node   // as in Config.Addrs, in the same order; never changes
-	lanes      []*lane   // Config.Conns of them; never changes
+	streams    []*stream // Config.Conns of them; never changes
 	limitCache *transport.LimitCache
 	denied     *denials  // remembered denials; nil: turned off
 	callPool   sync.Pool // of *call
@@ -130,8 +130,8 @@ func New(cfg Config) (*Client, error) {
 	}
 	first := rand.IntN(len(c.nodes)) // so that clients with the same list do not all ask its first node
 	for i := range cfg.Conns {
-		l := newLane(c, (first+i)%len(c.nodes))
-		c.lanes = append(c.lanes, l)
+		l := newStream(c, (first+i)%len(c.nodes))
+		c.streams = append(c.streams, l)
 		c.wg.Go(l.run)
 	}
 	return c, nil
@@ -212,12 +212,12 @@ func (c *Client) Close() error {
 	c.closed = true
 	c.mu.Unlock()
 	c.cancel()
-	for _, l := range c.lanes {
+	for _, l := range c.streams {
 		l.close()
 	}
 	c.wg.Wait()
 	for _, n := range c.nodes {
-		n.spareLink.Swap(nil).close()
+		n.spareConn.Swap(nil).close()
 	}
 	return nil
 }
@@ -236,10 +236,10 @@ func (c *Client) goUntilClose(f func()) bool {
 // are of this kind.
 func (c *Client) now() int64 { return int64(time.Since(c.startedAt)) }
 
-// laneFor returns the lane of a key. All checks of one key use the same lane, so they stay in
+// streamFor returns the lane of a key. All checks of one key use the same lane, so they stay in
 // order, and a node can decide the checks of one batch together.
-func (c *Client) laneFor(hash uint64) *lane {
-	return c.lanes[hash%uint64(len(c.lanes))]
+func (c *Client) streamFor(hash uint64) *stream {
+	return c.streams[hash%uint64(len(c.streams))]
 }
 
 // Stats holds a client's counters. They only increase.

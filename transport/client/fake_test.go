@@ -252,9 +252,9 @@ func made(t testing.TB, nw *network, cfg Config) *Client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, l := range c.lanes {
+	for i, l := range c.streams {
 		l.mu.Lock()
-		l.homeNode = i % len(c.nodes)
+		l.preferredNode = i % len(c.nodes)
 		l.mu.Unlock()
 	}
 	return c

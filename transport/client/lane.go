@@ -9,24 +9,24 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A lane has a queue of calls, one connection, and at most one request in flight. Its goroutine
+// A stream has a queue of calls, one connection, and at most one request in flight. Its goroutine
 // repeats:
 //
 //	wait for a call ──▶ put the queued calls into one request ──▶ send it, to other nodes if needed ──▶ answer the calls
-type lane struct {
-	c        *Client
-	homeNode int // index of the node that the lane asks while it is up
+type stream struct {
+	c             *Client
+	preferredNode int // index of the node that the lane asks while it is up
 
 	mu             sync.Mutex // protects the following fields
 	cond           sync.Cond  // the goroutine waits here while idle
 	idle           bool       // the goroutine waits for a call
 	closed         bool
-	queue          []*call // in the order in which they were pushed
-	checks         int     // in queue and in inFlight; at most Config.MaxQueue
-	inFlightChecks int     // in inFlight as it was taken from the queue
-	link           *link   // only the goroutine sets it, but Close may close the connection
+	queue          []*call   // in the order in which they were pushed
+	checks         int       // in queue and in inFlight; at most Config.MaxQueue
+	inFlightChecks int       // in inFlight as it was taken from the queue
+	nodeConn       *nodeConn // only the goroutine sets it, but Close may close the connection
 
-	askedNode atomic.Pointer[node] // the node that has the request in flight, or had the last one
+	lastNode atomic.Pointer[node] // the node that has the request in flight, or had the last one
 
 	// Only the goroutine uses these. The first five are about the request in flight.
 	inFlight    []*call // calls without an answer
@@ -42,14 +42,14 @@ type lane struct {
 // maxKeptRequest is the most memory that a lane keeps for its next request.
 const maxKeptRequest = 256 << 10
 
-func newLane(c *Client, home int) *lane {
-	l := &lane{c: c, homeNode: home}
+func newStream(c *Client, home int) *stream {
+	l := &stream{c: c, preferredNode: home}
 	l.cond.L = &l.mu
 	return l
 }
 
 // push appends a call to the queue. After an error the caller still owns the call.
-func (l *lane) push(k *call) error {
+func (l *stream) push(k *call) error {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
@@ -71,7 +71,7 @@ func (l *lane) push(k *call) error {
 }
 
 // run is the lane's goroutine.
-func (l *lane) run() {
+func (l *stream) run() {
 	for l.takeRequest() {
 		l.sendUntilAnswered()
 		// Let the callers that have just been answered run first. Most of them ask again, and so
@@ -83,12 +83,12 @@ func (l *lane) run() {
 	l.queue = nil
 	l.mu.Unlock()
 	l.failAll(l.c.failure(ErrClosed, nil))
-	l.closeLink()
+	l.closeConn()
 }
 
 // takeRequest waits for a call, and then moves as many calls from the queue to inFlight as fit into
 // one request. It returns false if the client is closed.
-func (l *lane) takeRequest() bool {
+func (l *stream) takeRequest() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.checks -= l.inFlightChecks
@@ -123,7 +123,7 @@ func (l *lane) takeRequest() bool {
 // sendUntilAnswered sends the calls in flight to one node after another, until all are answered.
 //
 // It always ends, because each pass answers calls, rules out a node, or marks calls as retried.
-func (l *lane) sendUntilAnswered() {
+func (l *stream) sendUntilAnswered() {
 	l.startedAt = l.c.now()
 	l.avoid = nil
 	l.undecidedBy = l.undecidedBy[:0]
@@ -142,7 +142,7 @@ func (l *lane) sendUntilAnswered() {
 			l.failAll(l.c.noNode())
 			break
 		}
-		l.askedNode.Store(n)
+		l.lastNode.Store(n)
 		l.sendTo(n)
 	}
 	if cap(l.request) > maxKeptRequest {
@@ -153,14 +153,14 @@ func (l *lane) sendUntilAnswered() {
 // pickNode returns the node to ask, or nil if there is none. It takes the node in the best state.
 // Among equals that is homeNode or the next one in the list. It takes l.avoid only if there is no
 // other. Checks that a node could not decide go only to nodes that may be able to.
-func (l *lane) pickNode() *node {
+func (l *stream) pickNode() *node {
 	c, worst := l.c, unable
 	if len(l.undecidedBy) > 0 {
 		worst = leaving
 	}
 	for state := up; state <= worst; state++ {
 		for i := range c.nodes {
-			if n := c.nodes[(l.homeNode+i)%len(c.nodes)]; n != l.avoid && n.state.Load() <= state && !slices.Contains(l.undecidedBy, n) {
+			if n := c.nodes[(l.preferredNode+i)%len(c.nodes)]; n != l.avoid && n.state.Load() <= state && !slices.Contains(l.undecidedBy, n) {
 				return n
 			}
 		}
@@ -171,18 +171,18 @@ func (l *lane) pickNode() *node {
 	if len(l.undecidedBy) > 0 {
 		return nil
 	}
-	return c.nodeToRetry(l.homeNode, l.avoid, l.startedAt)
+	return c.nodeToRetry(l.preferredNode, l.avoid, l.startedAt)
 }
 
 // dropExpired drops the calls whose caller has left or whose deadline is over.
-func (l *lane) dropExpired() {
+func (l *stream) dropExpired() {
 	now := l.c.now()
 	l.keepIf(func(k *call) bool { return k.deadline > now && !k.isAbandoned() })
 }
 
 // keepIf drops the calls for which f returns false. They must be answered already, or their callers
 // must have stopped waiting.
-func (l *lane) keepIf(f func(*call) bool) {
+func (l *stream) keepIf(f func(*call) bool) {
 	rest := l.inFlight[:0]
 	for _, k := range l.inFlight {
 		if f(k) {
@@ -194,39 +194,39 @@ func (l *lane) keepIf(f func(*call) bool) {
 }
 
 // failAll answers all calls in flight with an error.
-func (l *lane) failAll(err error) {
+func (l *stream) failAll(err error) {
 	l.keepIf(func(k *call) bool {
 		k.answer(nil, err)
 		return false
 	})
 }
 
-// setLink gives the lane a connection. If the client is closed, it closes the connection and
+// setConn gives the lane a connection. If the client is closed, it closes the connection and
 // returns false.
-func (l *lane) setLink(ln *link) bool {
+func (l *stream) setConn(ln *nodeConn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.link = ln
+	l.nodeConn = ln
 	if l.closed {
 		ln.close()
 	}
 	return !l.closed
 }
 
-// closeLink closes the connection, if there is one.
-func (l *lane) closeLink() {
+// closeConn closes the connection, if there is one.
+func (l *stream) closeConn() {
 	l.mu.Lock()
-	ln := l.link
-	l.link = nil
+	ln := l.nodeConn
+	l.nodeConn = nil
 	l.mu.Unlock()
 	ln.close()
 }
 
 // close ends the lane's goroutine. Closing the connection ends the exchange that it may be waiting for.
-func (l *lane) close() {
+func (l *stream) close() {
 	l.mu.Lock()
 	l.closed = true
-	l.link.close()
+	l.nodeConn.close()
 	l.mu.Unlock()
 	l.cond.Signal()
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// A link is one HTTP connection to a node. It sends each request only once. If the connection
+// A nodeConn is one HTTP connection to a node. It sends each request only once. If the connection
 // breaks, the lane decides what to do, because it knows which checks may be sent again. The package
 // does not use fasthttp's client, which retries by itself and has a pool under a lock. It only uses
 // fasthttp to read answers.
-type link struct {
+type nodeConn struct {
 	node    *node
 	conn    net.Conn
 	br      *bufio.Reader
@@ -53,7 +53,7 @@ func newHead(addr, token string) []byte {
 }
 
 // dial opens a connection to a node.
-func (c *Client) dial(n *node, until time.Time) (*link, error) {
+func (c *Client) dial(n *node, until time.Time) (*nodeConn, error) {
 	ctx, cancel := context.WithDeadline(c.ctx, until)
 	defer cancel()
 	conn, err := n.connect(ctx)
@@ -61,7 +61,7 @@ func (c *Client) dial(n *node, until time.Time) (*link, error) {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
 	c.stats.dials.Add(1)
-	return &link{node: n, conn: conn, br: bufio.NewReaderSize(conn, 16<<10), maxIdle: int64(defaultMaxIdle)}, nil
+	return &nodeConn{node: n, conn: conn, br: bufio.NewReaderSize(conn, 16<<10), maxIdle: int64(defaultMaxIdle)}, nil
 }
 
 // A reply is a node's answer to a request. Its body is valid until the link's next exchange.
@@ -77,7 +77,7 @@ type reply struct {
 var errClosedIdle = errors.New("the node closed the idle connection")
 
 // exchange sends a request and reads the answer, whose body may have at most most bytes.
-func (ln *link) exchange(request []byte, most int, until time.Time, now int64) (r reply, err error) {
+func (ln *nodeConn) exchange(request []byte, most int, until time.Time, now int64) (r reply, err error) {
 	if err := ln.conn.SetDeadline(until); err != nil {
 		return r, err
 	}
@@ -133,9 +133,9 @@ func isOpen(conn net.Conn) bool {
 }
 
 // isStale reports whether the connection has been idle for too long to be used again.
-func (ln *link) isStale(now int64) bool { return ln.used && now-ln.usedAt > ln.maxIdle }
+func (ln *nodeConn) isStale(now int64) bool { return ln.used && now-ln.usedAt > ln.maxIdle }
 
-func (ln *link) close() {
+func (ln *nodeConn) close() {
 	if ln != nil {
 		ln.conn.Close()
 	}

@@ -14,7 +14,7 @@ import (
 func TestWhatIsGivenUpDoesNotArriveLater(t *testing.T) {
 	const size = 1 << 18
 	near, far := sockettest.Stuck(t, size)
-	ln := &link{conn: sockettest.PatientWrites(near), br: bufio.NewReader(near)}
+	ln := &nodeConn{conn: sockettest.PatientWrites(near), br: bufio.NewReader(near)}
 	if r, err := ln.exchange(bytes.Repeat([]byte("hits"), size/4), size, time.Now().Add(50*time.Millisecond), 0); !r.sent || !socket.IsTimeout(err) {
 		t.Fatalf("sent: %t, %v", r.sent, err)
 	}

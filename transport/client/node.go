@@ -36,8 +36,8 @@ type node struct {
 	// the error for checks that it could not decide; nil: not made since a node changed
 	undecidedErr atomic.Pointer[Error]
 
-	spareLink atomic.Pointer[link] // the connection of the last probe, for the next request; nil: none
-	wake      chan struct{}        // a signal ends the pause between two probes
+	spareConn atomic.Pointer[nodeConn] // the connection of the last probe, for the next request; nil: none
+	wake      chan struct{}            // a signal ends the pause between two probes
 
 	// Client.healthMu protects these.
 	why     error // why it is not up; nil: it is up

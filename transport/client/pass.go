@@ -41,7 +41,7 @@ import (
 // handleDecisions handles the decisions of a node. The callers get their answers. The checks that
 // the node could not decide stay in flight if another node may decide them. patience is how long
 // the node had, and took is how long it needed.
-func (l *lane) handleDecisions(n *node, keep bool, patience, took time.Duration) {
+func (l *stream) handleDecisions(n *node, keep bool, patience, took time.Duration) {
 	c := l.c
 	all, open := 0, 0 // checks, and those without a decision
 	for _, k := range l.inFlight {
@@ -89,7 +89,7 @@ func (l *lane) handleDecisions(n *node, keep bool, patience, took time.Duration)
 
 // decidedPeek returns a check in flight that has just been decided, changed into a peek. It returns
 // nil if there is none that asPeek can change.
-func (l *lane) decidedPeek() []byte {
+func (l *stream) decidedPeek() []byte {
 	for _, k := range l.inFlight {
 		for i := range k.items {
 			if k.decisions[i].Via == transport.ViaUnavailable {
@@ -122,7 +122,7 @@ func (item *item) asPeek(buf []byte) []byte {
 
 // passOn keeps the checks in flight that another node may still decide, and answers the other
 // calls. late says that the node answered when its time was nearly over.
-func (l *lane) passOn(n *node, late bool) {
+func (l *stream) passOn(n *node, late bool) {
 	flight := l.inFlight[:0]
 	for _, k := range l.inFlight {
 		if r := k.undecidedRest(n, late, l.c.cfg.Retry); r != nil {

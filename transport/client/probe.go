@@ -112,7 +112,7 @@ func (n *node) sendProbe() (state int32, why error) {
 		q.buf = append(q.buf, question...)
 	}
 	q.decisions = make([]Decision, len(q.items))
-	l := lane{c: c, inFlight: []*call{q}}      // only for writeRequest
+	l := stream{c: c, inFlight: []*call{q}}    // only for writeRequest
 	stop := context.AfterFunc(c.ctx, ln.close) // Close does not wait for a node that hangs
 	r, err := ln.exchange(l.writeRequest(n, patience), answerSize(l.inFlight), until, now)
 	open := stop()
@@ -132,7 +132,7 @@ func (n *node) sendProbe() (state int32, why error) {
 	if r.keep && open {
 		// Keep the connection for the next caller, who may have less time than connecting takes.
 		ln.used, ln.usedAt = true, c.now()
-		ln = n.spareLink.Swap(ln)
+		ln = n.spareConn.Swap(ln)
 	}
 	for i := range q.decisions {
 		if q.decisions[i].Via == transport.ViaUnavailable {

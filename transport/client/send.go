@@ -43,15 +43,15 @@ const (
 
 // connect returns a connection to a node: that of the lane, that of the last probe, or a new one.
 // It returns nil if it cannot connect.
-func (l *lane) connect(n *node, now int64, patience time.Duration) *link {
+func (l *stream) connect(n *node, now int64, patience time.Duration) *nodeConn {
 	c := l.c
-	if ln := l.link; ln != nil {
+	if ln := l.nodeConn; ln != nil {
 		if ln.node == n && !ln.isStale(now) {
 			return ln
 		}
-		l.closeLink()
+		l.closeConn()
 	}
-	ln := n.spareLink.Swap(nil)
+	ln := n.spareConn.Swap(nil)
 	if ln != nil && ln.isStale(now) {
 		ln.close()
 		ln = nil
@@ -66,7 +66,7 @@ func (l *lane) connect(n *node, now int64, patience time.Duration) *link {
 			return nil
 		}
 	}
-	if !l.setLink(ln) {
+	if !l.setConn(ln) {
 		return nil
 	}
 	return ln
@@ -74,7 +74,7 @@ func (l *lane) connect(n *node, now int64, patience time.Duration) *link {
 
 // sendTo sends the calls in flight to a node once, and handles the answer or the failure. Calls
 // that are still in flight afterwards must be sent again.
-func (l *lane) sendTo(n *node) {
+func (l *stream) sendTo(n *node) {
 	c := l.c
 	began := c.now()
 	connect, patience := l.patience(began)
@@ -96,7 +96,7 @@ func (l *lane) sendTo(n *node) {
 	r, err := ln.exchange(request, answerSize(l.inFlight), until, sent)
 	ln.used, ln.usedAt = true, c.now()
 	if err != nil || !r.keep {
-		l.closeLink() // the body of the reply stays valid, because it is memory of the link
+		l.closeConn() // the body of the reply stays valid, because it is memory of the link
 	}
 	switch {
 	case c.ctx.Err() != nil:
@@ -118,7 +118,7 @@ func (l *lane) sendTo(n *node) {
 		}
 	case r.hasDecisions():
 		if err := readAnswer(r.body, l.inFlight); err != nil {
-			l.closeLink()
+			l.closeConn()
 			n.setState(down, err)
 			l.maybeDecided(n, err)
 			return
@@ -155,7 +155,7 @@ func (e statusError) Error() string {
 // patience returns how long connecting may take, and the whole exchange. The limit is the latest
 // deadline of the calls in flight. A quarter of the time is kept back if another node could be
 // asked afterwards. If connecting fails, that is always so.
-func (l *lane) patience(now int64) (connect, answer time.Duration) {
+func (l *stream) patience(now int64) (connect, answer time.Duration) {
 	latest, again := now, false
 	for _, k := range l.inFlight {
 		latest = max(latest, k.deadline)
@@ -193,7 +193,7 @@ func (c *Client) mayRetry(k *call) bool {
 // writeRequest returns the HTTP request with all calls in flight. The timeout in it ends a little
 // before the client stops waiting. So the node can still answer what it knows by then, and does not
 // count as failed.
-func (l *lane) writeRequest(n *node, patience time.Duration) []byte {
+func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	patience -= min(patience/8, 25*time.Millisecond)
 	ms := min(max(patience/time.Millisecond, 1), transport.MaxTimeout/time.Millisecond)
 	const digits = 7 // of the length, which is at most 1 MiB
@@ -222,7 +222,7 @@ func (l *lane) writeRequest(n *node, patience time.Duration) []byte {
 }
 
 // answerAll returns all calls in flight to their callers, with the decisions of a node.
-func (l *lane) answerAll(n *node) {
+func (l *stream) answerAll(n *node) {
 	l.keepIf(func(k *call) bool {
 		l.answerCall(k, n)
 		return false
@@ -230,7 +230,7 @@ func (l *lane) answerAll(n *node) {
 }
 
 // answerCall returns a call to its caller, with the decisions of a node.
-func (l *lane) answerCall(k *call, n *node) {
+func (l *stream) answerCall(k *call, n *node) {
 	checks := len(k.items) // read before answer, because after that the caller owns the call
 	if !k.answer(n, nil) {
 		l.c.stats.late.Add(uint64(checks))
@@ -239,7 +239,7 @@ func (l *lane) answerCall(k *call, n *node) {
 
 // maybeDecided handles a request that a node may have decided before it failed. Calls that may be
 // sent again stay in flight. The others fail.
-func (l *lane) maybeDecided(n *node, err error) {
+func (l *stream) maybeDecided(n *node, err error) {
 	l.dropExpired()
 	var failure *Error
 	l.keepIf(func(k *call) bool {
@@ -258,7 +258,7 @@ func (l *lane) maybeDecided(n *node, err error) {
 
 // badRequest handles a request that the node refused. The call with the check that the node names
 // fails, or all calls if it names none.
-func (l *lane) badRequest(n *node, r *reply) {
+func (l *stream) badRequest(n *node, r *reply) {
 	var problem struct {
 		Detail string `json:"detail"`
 		Check  *int   `json:"check"`

@@ -137,7 +137,7 @@ func TestEncode(t *testing.T) {
 		}
 		want = append(want, x.want)
 	}
-	l := lane{c: c, inFlight: []*call{k}}
+	l := stream{c: c, inFlight: []*call{k}}
 	node := newNode(c, "host:7070")
 	request := l.writeRequest(node, 200*time.Millisecond)
 	head, body, _ := bytes.Cut(request, []byte("\r\n\r\n"))
