@@ -122,7 +122,7 @@ func (c *Client) Do(ctx context.Context, check Check) (Decision, error) {
 		return d, nil
 	}
 	k.deadline = c.deadline(ctx, now)
-	mine, err := c.ask(ctx, k, now)
+	mine, err := c.roundTrip(ctx, k, now)
 	if err != nil {
 		if mine {
 			c.putCall(k)
@@ -174,7 +174,7 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 			continue
 		}
 		k.deadline = deadline
-		mine, err := c.ask(ctx, k, c.now())
+		mine, err := c.roundTrip(ctx, k, c.now())
 		for i := range k.items {
 			item := &k.items[i]
 			if err != nil {
@@ -212,7 +212,7 @@ func (c *Client) finish(k *call, item *item, d *Decision) (Decision, error) {
 		if c.cfg.OnError != transport.ByDefault {
 			d.Allowed = c.cfg.OnError.Allows()
 		}
-		return *d, k.answeredBy.undecidedError()
+		return *d, k.decidedBy.undecidedError()
 	}
 	c.storeDenial(k, item, d)
 	return *d, nil

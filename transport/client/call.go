@@ -41,11 +41,11 @@ type call struct {
 	timer *time.Timer   // the caller's, for the deadline
 
 	// The answer. The lane writes it, and the caller reads it after it has taken the token.
-	retried    bool       // a node may have decided the call before, and it was sent again
-	sentAt     int64      // when it was last sent
-	answeredBy *node      // the node whose decisions these are
-	decisions  []Decision // one for each item
-	err        error      // not nil: there are no decisions
+	retried   bool       // a node may have decided the call before, and it was sent again
+	sentAt    int64      // when it was last sent
+	decidedBy *node      // the node whose decisions these are
+	decisions []Decision // one for each item
+	err       error      // not nil: there are no decisions
 
 	// parent is the call that this one is a part of: it has the checks that one node could not
 	// decide (pass.go). Usually nil.
@@ -67,7 +67,7 @@ type item struct {
 	limits    []transport.Limit // shared with the limit cache; nil for a check with attributes
 	part      part              // for Client.Check
 	job       bool              // the caller gave it an ID or an Op: remembered denials do not answer it
-	givesBack bool              // hits or places may be free after it
+	refunds   bool              // hits or places may be free after it
 	once      bool              // it counts once, however often it is sent
 	// denialVersion is the version of the remembered denials when the check was asked (denied.go).
 	denialVersion uint32
@@ -114,7 +114,7 @@ func (k *call) reset() {
 	k.items = k.items[:0]
 	k.decisions = k.decisions[:0]
 	k.retried = false
-	k.answeredBy = nil
+	k.decidedBy = nil
 	k.err = nil
 	k.limits = nil
 	k.state.Store(waiting)
@@ -127,8 +127,8 @@ func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits in
 	k.buf, item.keyEnd, item.limitsEnd = appendCheck(k.buf, key, limits, hits, receipt, want, job)
 	item.to = len(k.buf)
 	if c.denied != nil {
-		item.givesBack = hits < 0 || job.op == Settle
-		if item.givesBack {
+		item.refunds = hits < 0 || job.op == Settle
+		if item.refunds {
 			c.denied.dropKey(item.hash, k.buf[item.from+1:item.keyEnd])
 		}
 		item.denialVersion = c.denied.version(item.hash)
@@ -154,13 +154,13 @@ func (k *call) cut(n int) {
 	k.items = k.items[:n]
 }
 
-// answer returns the call to its caller, with decisions from a node or with an error. It returns
+// complete returns the call to its caller, with decisions from a node or with an error. It returns
 // false if the caller has left. The lane must not use the call afterwards.
-func (k *call) answer(n *node, err error) bool {
+func (k *call) complete(n *node, err error) bool {
 	if k.parent != nil {
-		return k.parent.answerRest(k, n, err)
+		return k.parent.completeFromChild(k, n, err)
 	}
-	k.answeredBy, k.err = n, err
+	k.decidedBy, k.err = n, err
 	if !k.state.CompareAndSwap(waiting, answered) {
 		return false
 	}
@@ -176,10 +176,10 @@ func (k *call) isAbandoned() bool {
 	return k.state.Load() == abandoned
 }
 
-// ask sends a call and waits for its answer, until the call's deadline or the end of ctx. After an
+// roundTrip sends a call and waits for its answer, until the call's deadline or the end of ctx. After an
 // error the call has no decisions. If owned is false, the call is abandoned, and the caller must
 // not use it again.
-func (c *Client) ask(ctx context.Context, k *call, now int64) (owned bool, err error) {
+func (c *Client) roundTrip(ctx context.Context, k *call, now int64) (owned bool, err error) {
 	n := len(k.items)
 	defer func() {
 		if err != nil {
@@ -192,7 +192,7 @@ func (c *Client) ask(ctx context.Context, k *call, now int64) (owned bool, err e
 		return true, c.failure(ctx.Err(), nil)
 	case patience <= 0:
 		return true, c.failure(context.DeadlineExceeded, nil)
-	case !c.canAsk(now): // the lane need not wake; the probes find out when a node is back (node.go)
+	case !c.hasCandidateNode(now): // the lane need not wake; the probes find out when a node is back (node.go)
 		return true, c.noNode()
 	}
 	k.decisions = slices.Grow(k.decisions[:0], n)[:n]

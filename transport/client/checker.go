@@ -56,7 +56,7 @@ func (c *Client) Check(r *transport.Request) {
 		// An earlier check with the same key may give its hits back. This check must not be sent
 		// before that.
 		if len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlain > maxChecks || (len(held) > 0 && sharesKey(r, held, check)) {
-			k = c.askCall(r, k, deadline)
+			k = c.flushCall(r, k, deadline)
 			now = c.now()
 			held = held[:0]
 		}
@@ -81,7 +81,7 @@ func (c *Client) Check(r *transport.Request) {
 			held = append(held, i)
 		}
 	}
-	c.putCall(c.askCall(r, k, deadline))
+	c.putCall(c.flushCall(r, k, deadline))
 }
 
 // sharesKey reports whether one of the held checks has the same key.
@@ -131,7 +131,7 @@ func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Dec
 		item := k.addCheck(c, key, limits, hits, check.Receipt, check.Hits > 0, job)
 		item.part = p
 		if check.Op == bucket.Undo {
-			if more := c.addRequestsBack(k, key, limits, check.Job); more != nil {
+			if more := c.addRequestRefund(k, key, limits, check.Job); more != nil {
 				more.part = p
 			}
 			continue
@@ -174,10 +174,10 @@ func withoutLockouts(limits []transport.Limit) []transport.Limit {
 	return limits
 }
 
-// addRequestsBack adds a check that gives back what a job has spent under limits on requests, or
+// addRequestRefund adds a check that gives back what a job has spent under limits on requests, or
 // returns nil if there are none. A settlement of 0 hits does not do that. The check has an id of
 // its own, so that it counts, and counts once.
-func (c *Client) addRequestsBack(k *call, key []byte, limits []transport.Limit, job bucket.JobID) *item {
+func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit, job bucket.JobID) *item {
 	var requests []transport.Limit
 	for _, l := range limits {
 		if l.Unit == bucket.Requests {
@@ -198,13 +198,13 @@ func appendRuleKey(b []byte, l *transport.Limit, key []byte) []byte {
 	return caller.AppendOfRule(b, l.Policy, l.Rule, key)
 }
 
-// askCall asks the checks of a call, writes their decisions into r, and returns an empty call.
-func (c *Client) askCall(r *transport.Request, k *call, deadline int64) *call {
+// flushCall asks the checks of a call, writes their decisions into r, and returns an empty call.
+func (c *Client) flushCall(r *transport.Request, k *call, deadline int64) *call {
 	if len(k.items) == 0 {
 		return k
 	}
 	k.deadline = deadline
-	mine, err := c.ask(context.Background(), k, c.now())
+	mine, err := c.roundTrip(context.Background(), k, c.now())
 	var back []transport.Check
 	for i := 0; i < len(k.items); {
 		of := k.items[i].index
@@ -217,7 +217,7 @@ func (c *Client) askCall(r *transport.Request, k *call, deadline int64) *call {
 			u := c.failureDecision()
 			fillDecision(d, check, 0, &u)
 		} else if c.combine(k, i, n, check, d); !d.Allowed && n > 1 {
-			back = k.appendGiveBack(back, i, n, check)
+			back = k.appendRefunds(back, i, n, check)
 		}
 		i += n
 	}
@@ -300,9 +300,9 @@ func decides(a, b *Decision) bool {
 	return a.Retry > b.Retry
 }
 
-// appendGiveBack appends the checks that undo the allowed parts of a denied check. Its parts are
+// appendRefunds appends the checks that undo the allowed parts of a denied check. Its parts are
 // k.items[first:first+n].
-func (k *call) appendGiveBack(back []transport.Check, first, n int, check *transport.Check) []transport.Check {
+func (k *call) appendRefunds(back []transport.Check, first, n int, check *transport.Check) []transport.Check {
 	for i := first; i < first+n; i++ {
 		if item := &k.items[i]; !item.part.peek {
 			part, decision := *check, transport.Decision{}

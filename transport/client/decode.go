@@ -17,35 +17,35 @@ import (
 // Limits on an answer.
 const (
 	// bytes of a decision without a policy: the limit's text has at most 128, the rest below 150
-	maxAnswerCheck  = 512
-	maxAnswerPolicy = 64 << 10 // bytes of a decision by a policy, which may have a body and headers
-	maxAnswer       = 8 << 20  // bytes of a whole answer
+	maxDecisionBytes       = 512
+	maxPolicyDecisionBytes = 64 << 10 // bytes of a decision by a policy, which may have a body and headers
+	maxResponseBytes       = 8 << 20  // bytes of a whole answer
 
 	// maxWait is the longest time in an answer; longer ones are cut. A window has at most 366 days.
 	// Only a token bucket whose hits were spent for years ahead could name a longer time.
 	maxWait = 100 * 366 * 24 * time.Hour
 )
 
-var errAnswer = errors.New("unexpected response: check that the address is the check port of a stint node")
+var errBadResponse = errors.New("unexpected response: check that the address is the check port of a stint node")
 
-// answerSize returns the largest number of bytes that an answer to these calls may have.
-func answerSize(calls []*call) int {
+// maxResponseSize returns the largest number of bytes that an answer to these calls may have.
+func maxResponseSize(calls []*call) int {
 	most := 4 << 10 // for the text of an error
 	for _, k := range calls {
 		for i := range k.items {
 			if k.items[i].limits == nil {
-				most += maxAnswerPolicy
+				most += maxPolicyDecisionBytes
 			} else {
-				most += maxAnswerCheck
+				most += maxDecisionBytes
 			}
 		}
 	}
-	return min(most, maxAnswer)
+	return min(most, maxResponseBytes)
 }
 
-// readAnswer writes the decisions of an answer into the calls, in order. After an error it may have
+// readResponse writes the decisions of an answer into the calls, in order. After an error it may have
 // written some.
-func readAnswer(body []byte, calls []*call) error {
+func readResponse(body []byte, calls []*call) error {
 	r := reader{msgpack.Reader{B: body}}
 	checks := 0
 	for _, k := range calls {
@@ -59,7 +59,7 @@ func readAnswer(body []byte, calls []*call) error {
 		}
 		seen = true
 		if n := r.Array(); n != checks {
-			return errAnswer
+			return errBadResponse
 		}
 		for _, k := range calls {
 			for i := range k.items {
@@ -68,7 +68,7 @@ func readAnswer(body []byte, calls []*call) error {
 		}
 	}
 	if r.Err != nil || !seen || len(r.B) != 0 {
-		return errAnswer
+		return errBadResponse
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (r *reader) decision(d *Decision, item *item) {
 		}
 	}
 	if !allowed {
-		r.Fail(errAnswer)
+		r.Fail(errBadResponse)
 	}
 }
 
@@ -178,7 +178,7 @@ func (r *reader) headers() []Header {
 func (r *reader) count() uint32 {
 	n := r.Uint()
 	if n > math.MaxUint32 {
-		r.Fail(errAnswer)
+		r.Fail(errBadResponse)
 		return 0
 	}
 	return uint32(n)
@@ -191,7 +191,7 @@ func (r *reader) milliseconds() time.Duration {
 func (r *reader) receipt() bucket.Receipt {
 	n, err := strconv.ParseUint(string(r.Text()), 16, 64)
 	if err != nil {
-		r.Fail(errAnswer)
+		r.Fail(errBadResponse)
 		return 0
 	}
 	return bucket.Receipt(n)

@@ -159,7 +159,7 @@ func (c *Client) dropDenials(k *call) {
 		return
 	}
 	for i := range k.items {
-		if item := &k.items[i]; item.givesBack {
+		if item := &k.items[i]; item.refunds {
 			c.denied.dropKey(item.hash, k.buf[item.from+1:item.keyEnd])
 		}
 	}

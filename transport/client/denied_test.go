@@ -135,7 +135,7 @@ func TestGiveBackEndsADenial(t *testing.T) {
 			t.Errorf("%+v", d)
 		}
 		back.deadline = c.now() + int64(time.Second)
-		if _, err := c.ask(ctx, back, c.now()); err != nil {
+		if _, err := c.roundTrip(ctx, back, c.now()); err != nil {
 			t.Error(err)
 		}
 		allowed(t, c, "k", "1/1m")

@@ -73,7 +73,7 @@ func (l *stream) push(k *call) error {
 // run is the lane's goroutine.
 func (l *stream) run() {
 	for l.takeRequest() {
-		l.sendUntilAnswered()
+		l.sendUntilComplete()
 		// Let the callers that have just been answered run first. Most of them ask again, and so
 		// get into the next request.
 		runtime.Gosched()
@@ -120,10 +120,10 @@ func (l *stream) takeRequest() bool {
 	return true
 }
 
-// sendUntilAnswered sends the calls in flight to one node after another, until all are answered.
+// sendUntilComplete sends the calls in flight to one node after another, until all are answered.
 //
 // It always ends, because each pass answers calls, rules out a node, or marks calls as retried.
-func (l *stream) sendUntilAnswered() {
+func (l *stream) sendUntilComplete() {
 	l.startedAt = l.c.now()
 	l.avoid = nil
 	l.undecidedBy = l.undecidedBy[:0]
@@ -196,7 +196,7 @@ func (l *stream) keepIf(f func(*call) bool) {
 // failAll answers all calls in flight with an error.
 func (l *stream) failAll(err error) {
 	l.keepIf(func(k *call) bool {
-		k.answer(nil, err)
+		k.complete(nil, err)
 		return false
 	})
 }

@@ -100,9 +100,9 @@ func (n *node) setState(state int32, why error) {
 }
 
 // markUnable records that another node has decided a check that this one could not decide.
-func (n *node) markUnable(question []byte) {
+func (n *node) markUnable(probeCheck []byte) {
 	n.c.healthMu.Lock()
-	n.undecidedCheck, n.undecidedAt = question, n.c.now()
+	n.undecidedCheck, n.undecidedAt = probeCheck, n.c.now()
 	n.c.healthMu.Unlock()
 	n.setState(unable, errUnable)
 }
@@ -188,8 +188,8 @@ func (c *Client) nodeToRetry(home int, avoid *node, since int64) *node {
 	return nil
 }
 
-// canAsk reports whether there is a node that may answer.
-func (c *Client) canAsk(now int64) bool {
+// hasCandidateNode reports whether there is a node that may answer.
+func (c *Client) hasCandidateNode(now int64) bool {
 	return c.bestState() != down || c.nodeToRetry(0, nil, now) != nil
 }
 

@@ -53,9 +53,9 @@ func (l *stream) handleDecisions(n *node, keep bool, patience, took time.Duratio
 		}
 	}
 	if open < all && len(l.suspects) > 0 {
-		question := l.decidedPeek()
+		probeCheck := l.decidedPeek()
 		for _, other := range l.suspects {
-			other.markUnable(question)
+			other.markUnable(probeCheck)
 		}
 		l.suspects = l.suspects[:0]
 	}
@@ -68,7 +68,7 @@ func (l *stream) handleDecisions(n *node, keep bool, patience, took time.Duratio
 	}
 	if open == 0 || len(c.nodes) == 1 {
 		n.setState(state, why)
-		l.answerAll(n)
+		l.completeAll(n)
 		return
 	}
 	l.undecidedBy = append(l.undecidedBy, n)
@@ -81,10 +81,10 @@ func (l *stream) handleDecisions(n *node, keep bool, patience, took time.Duratio
 	}
 	n.setState(state, why)
 	if l.pickNode() == nil {
-		l.answerAll(n)
+		l.completeAll(n)
 		return
 	}
-	l.passOn(n, took >= patience/2)
+	l.retryUndecided(n, took >= patience/2)
 }
 
 // decidedPeek returns a check in flight that has just been decided, changed into a peek. It returns
@@ -120,25 +120,25 @@ func (item *item) asPeek(buf []byte) []byte {
 	return append(check, "\xa4hits\x00"...)
 }
 
-// passOn keeps the checks in flight that another node may still decide, and answers the other
+// retryUndecided keeps the checks in flight that another node may still decide, and answers the other
 // calls. late says that the node answered when its time was nearly over.
-func (l *stream) passOn(n *node, late bool) {
+func (l *stream) retryUndecided(n *node, late bool) {
 	flight := l.inFlight[:0]
 	for _, k := range l.inFlight {
-		if r := k.undecidedRest(n, late, l.c.cfg.Retry); r != nil {
+		if r := k.undecidedChild(n, late, l.c.cfg.Retry); r != nil {
 			l.c.stats.passed.Add(uint64(len(r.items)))
 			flight = append(flight, r)
 		} else {
-			l.answerCall(k, n)
+			l.completeCall(k, n)
 		}
 	}
 	clear(l.inFlight[len(flight):])
 	l.inFlight = flight
 }
 
-// undecidedRest returns a new call with the checks that the node has not decided and another node
+// undecidedChild returns a new call with the checks that the node has not decided and another node
 // may decide, or nil if there are none. The answer to the new call also answers k.
-func (k *call) undecidedRest(n *node, late bool, retry Retry) *call {
+func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 	var r *call
 	for i := range k.items {
 		old := &k.items[i]
@@ -155,23 +155,23 @@ func (k *call) undecidedRest(n *node, late bool, retry Retry) *call {
 	}
 	if r != nil {
 		r.decisions = make([]Decision, len(r.items))
-		k.answeredBy = n
+		k.decidedBy = n
 	}
 	return r
 }
 
-// answerRest copies the decisions for the rest r into the call, and answers the call. After an
+// completeFromChild copies the decisions for the rest r into the call, and answers the call. After an
 // error the decisions of the first node stay: the answer of its failure mode is better than none.
-func (k *call) answerRest(r *call, n *node, err error) bool {
+func (k *call) completeFromChild(r *call, n *node, err error) bool {
 	k.retried = true
 	if errors.Is(err, ErrClosed) {
-		return k.answer(nil, err)
+		return k.complete(nil, err)
 	}
 	if err == nil {
 		for i := range r.items {
 			k.decisions[r.items[i].index] = r.decisions[i]
 		}
-		k.answeredBy = n
+		k.decidedBy = n
 	}
-	return k.answer(k.answeredBy, nil)
+	return k.complete(k.decidedBy, nil)
 }

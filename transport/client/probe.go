@@ -106,27 +106,27 @@ func (n *node) sendProbe() (state int32, why error) {
 	for _, key := range probeKeys {
 		q.addCheck(c, key, limits, 0, 0, false, jobOf{})
 	}
-	question := n.checkToRepeat()
-	if question != nil {
-		q.items = append(q.items, item{from: len(q.buf), to: len(q.buf) + len(question)})
-		q.buf = append(q.buf, question...)
+	probeCheck := n.checkToRepeat()
+	if probeCheck != nil {
+		q.items = append(q.items, item{from: len(q.buf), to: len(q.buf) + len(probeCheck)})
+		q.buf = append(q.buf, probeCheck...)
 	}
 	q.decisions = make([]Decision, len(q.items))
 	l := stream{c: c, inFlight: []*call{q}}    // only for writeRequest
 	stop := context.AfterFunc(c.ctx, ln.close) // Close does not wait for a node that hangs
-	r, err := ln.exchange(l.writeRequest(n, patience), answerSize(l.inFlight), until, now)
+	r, err := ln.exchange(l.writeRequest(n, patience), maxResponseSize(l.inFlight), until, now)
 	open := stop()
 	switch {
 	case err != nil:
 		return down, err
 	// the policy of the repeated check may have been removed
-	case r.status == http.StatusBadRequest && question != nil:
+	case r.status == http.StatusBadRequest && probeCheck != nil:
 		n.markUnable(nil)
 		return unable, errUnable
 	case !r.hasDecisions():
 		return down, statusError(r.status)
 	}
-	if err := readAnswer(r.body, l.inFlight); err != nil {
+	if err := readResponse(r.body, l.inFlight); err != nil {
 		return down, err
 	}
 	if r.keep && open {

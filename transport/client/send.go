@@ -93,7 +93,7 @@ func (l *stream) sendTo(n *node) {
 	}
 	c.stats.requests.Add(1)
 	c.stats.checks.Add(uint64(checks))
-	r, err := ln.exchange(request, answerSize(l.inFlight), until, sent)
+	r, err := ln.exchange(request, maxResponseSize(l.inFlight), until, sent)
 	ln.used, ln.usedAt = true, c.now()
 	if err != nil || !r.keep {
 		l.closeConn() // the body of the reply stays valid, because it is memory of the link
@@ -117,7 +117,7 @@ func (l *stream) sendTo(n *node) {
 			l.maybeDecided(n, err)
 		}
 	case r.hasDecisions():
-		if err := readAnswer(r.body, l.inFlight); err != nil {
+		if err := readResponse(r.body, l.inFlight); err != nil {
 			l.closeConn()
 			n.setState(down, err)
 			l.maybeDecided(n, err)
@@ -221,18 +221,18 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	return b[start:]
 }
 
-// answerAll returns all calls in flight to their callers, with the decisions of a node.
-func (l *stream) answerAll(n *node) {
+// completeAll returns all calls in flight to their callers, with the decisions of a node.
+func (l *stream) completeAll(n *node) {
 	l.keepIf(func(k *call) bool {
-		l.answerCall(k, n)
+		l.completeCall(k, n)
 		return false
 	})
 }
 
-// answerCall returns a call to its caller, with the decisions of a node.
-func (l *stream) answerCall(k *call, n *node) {
+// completeCall returns a call to its caller, with the decisions of a node.
+func (l *stream) completeCall(k *call, n *node) {
 	checks := len(k.items) // read before answer, because after that the caller owns the call
-	if !k.answer(n, nil) {
+	if !k.complete(n, nil) {
 		l.c.stats.late.Add(uint64(checks))
 	}
 }
@@ -251,7 +251,7 @@ func (l *stream) maybeDecided(n *node, err error) {
 		if failure == nil {
 			failure = l.c.failure(fmt.Errorf("request to %s: %w", n.addr, err), n)
 		}
-		k.answer(nil, failure)
+		k.complete(nil, failure)
 		return false
 	})
 }
@@ -284,7 +284,7 @@ func (l *stream) badRequest(n *node, r *reply) {
 			if n > 1 {
 				detail = fmt.Sprintf("checks[%d]: %s", k.items[at].index, detail)
 			}
-			k.answer(nil, says(detail))
+			k.complete(nil, says(detail))
 		}
 		at -= n
 		return !mine

@@ -53,13 +53,13 @@ func TestDecode(t *testing.T) {
 			t.Fatal(err)
 		}
 		k := callOf(t, 2)
-		if err := readAnswer(body, []*call{k}); err != nil {
+		if err := readResponse(body, []*call{k}); err != nil {
 			t.Errorf("%v: %v", x.wire, err)
 		} else if !reflect.DeepEqual(k.decisions[1], x.want) {
 			t.Errorf("%v: %+v, not %+v", x.wire, k.decisions[1], x.want)
 		}
 		for cut := range body {
-			if readAnswer(body[:cut], []*call{callOf(t, 2)}) == nil {
+			if readResponse(body[:cut], []*call{callOf(t, 2)}) == nil {
 				t.Errorf("%v: cut at %d of %d, and good", x.wire, cut, len(body))
 			}
 		}
@@ -75,7 +75,7 @@ func TestDecode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if readAnswer(body, []*call{callOf(t, 1)}) == nil {
+		if readResponse(body, []*call{callOf(t, 1)}) == nil {
 			t.Errorf("%v is good", bad)
 		}
 	}
@@ -93,7 +93,7 @@ func TestAnswersThatClaimTooMuch(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for range 100 {
-			if readAnswer([]byte(body), []*call{k}) == nil {
+			if readResponse([]byte(body), []*call{k}) == nil {
 				t.Errorf("%q is good", body)
 			}
 		}
@@ -171,7 +171,7 @@ func TestDecodeEachWord(t *testing.T) {
 	want := Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, Reset: time.Millisecond, Retry: 2 * time.Millisecond, Via: transport.ViaLease, Never: true,
 		Repeat: true, Settled: true, Receipt: 0xbeef, Rule: "r", Current: 93, Shadow: []string{"a"}, Answer: &Answer{429, []Header{{"A", "b"}}, []byte("no")}}
 	k := callOf(t, 1)
-	if err := readAnswer(body.Bytes(), []*call{k}); err != nil || !reflect.DeepEqual(k.decisions[0], want) {
+	if err := readResponse(body.Bytes(), []*call{k}); err != nil || !reflect.DeepEqual(k.decisions[0], want) {
 		t.Errorf("%+v, %v", k.decisions[0], err)
 	}
 }
@@ -202,7 +202,7 @@ func FuzzAnswer(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		k := callOf(t, 1)
-		err := readAnswer(body, []*call{k})
+		err := readResponse(body, []*call{k})
 		d := &k.decisions[0]
 		if err == nil && (d.Retry < 0 || d.Reset < 0 || d.Retry > maxWait || d.Via.String() == "unknown") {
 			t.Fatalf("%+v", d)
