@@ -31,11 +31,11 @@ type Job struct {
 
 const (
 	// A job's place is renewed so many times before it would end.
-	renewals = 3
-	// settleTime is how long one try to settle a job may take, and settlePause the time between two
+	renewalsPerTTL = 3
+	// settleTimeout is how long one try to settle a job may take, and settlePause the time between two
 	// tries.
-	settleTime  = 2 * time.Second
-	settlePause = time.Second
+	settleTimeout = 2 * time.Second
+	settlePause   = time.Second
 	// maxSettling limits the jobs that settleLater tries to settle at the same time. Each takes a
 	// goroutine.
 	maxSettling = 1000
@@ -85,14 +85,14 @@ func (c *Client) acquire(ctx context.Context, check Check, wait bool, work func(
 	running, returned := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithCancelCause(ctx)
 	var renewing sync.WaitGroup
-	if lasts := placeTime(check.Limits); lasts > 0 && !since.IsZero() && d.Via != transport.ViaFull {
-		renewing.Go(func() { c.renew(running, cancel, check, since, lasts) })
+	if ttl := permitTTL(check.Limits); ttl > 0 && !since.IsZero() && d.Via != transport.ViaFull {
+		renewing.Go(func() { c.renew(running, cancel, check, since, ttl) })
 	}
 	defer func() { // also if the work panics
 		returned()
 		cancel(nil)
 		renewing.Wait()
-		if s := settlement(check, job.Cost); !c.settled(s) {
+		if s := settlement(check, job.Cost); !c.trySettle(s) {
 			c.settleLater(s)
 		}
 	}()
@@ -107,7 +107,7 @@ func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decisio
 	for {
 		asked := time.Now()
 		d, err = c.Do(ctx, check)
-		ended := endOf(ctx)
+		ended := contextErr(ctx)
 		switch {
 		case errors.Is(err, ErrInvalid):
 			return d, since, err
@@ -130,7 +130,7 @@ func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decisio
 				return d, since, fmt.Errorf("acquire: %w", denied)
 			}
 			sleep.For(ctx, cmp.Or(d.Retry, time.Second)) // a full node does not say how long
-			ended = endOf(ctx)
+			ended = contextErr(ctx)
 		}
 		if ended != nil {
 			return d, since, fmt.Errorf("acquire: %w until the context ended: %w", denied, ended)
@@ -138,16 +138,16 @@ func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decisio
 	}
 }
 
-// endOf returns why a context has ended, or nil. Its timer may be a moment later than its deadline.
-func endOf(ctx context.Context) error {
+// contextErr returns why a context has ended, or nil. Its timer may be a moment later than its deadline.
+func contextErr(ctx context.Context) error {
 	if at, ok := ctx.Deadline(); ok && !time.Now().Before(at) {
 		return context.DeadlineExceeded
 	}
 	return ctx.Err()
 }
 
-// placeTime returns how long a place under these limits lasts; 0: none of them is on what runs at once.
-func placeTime(limits []string) time.Duration {
+// permitTTL returns how long a place under these limits lasts; 0: none of them is on what runs at once.
+func permitTTL(limits []string) time.Duration {
 	least := time.Duration(0)
 	for _, text := range limits {
 		if l, err := bucket.Parse(text); err == nil && l.Unit == bucket.Places && (least == 0 || l.Window.Longest() < least) {
@@ -159,10 +159,10 @@ func placeTime(limits []string) time.Duration {
 
 // renew keeps the place that a job has had since a time, until ctx ends. If the place has ended, it
 // cancels the work.
-func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, check Check, since time.Time, lasts time.Duration) {
+func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, check Check, since time.Time, ttl time.Duration) {
 	check.Op, check.Hits = Renew, 0
-	ends := since.Add(lasts)
-	for pause := lasts / renewals; ; {
+	ends := since.Add(ttl)
+	for pause := ttl / renewalsPerTTL; ; {
 		if sleep.For(ctx, pause) != nil {
 			return
 		}
@@ -174,7 +174,7 @@ func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, chec
 		case ctx.Err() != nil:
 			return
 		case err == nil && d.Allowed && d.Via != transport.ViaFull:
-			ends, pause = asked.Add(lasts), lasts/renewals
+			ends, pause = asked.Add(ttl), ttl/renewalsPerTTL
 		case err == nil && d.Never, !time.Now().Before(ends):
 			cancel(ErrPlaceLost)
 			return
@@ -191,9 +191,9 @@ func settlement(check Check, cost int64) Check {
 	return check
 }
 
-// settled tries to settle a job, and reports whether nothing is left to do.
-func (c *Client) settled(settlement Check) bool {
-	ctx, done := context.WithTimeout(c.ctx, settleTime)
+// trySettle tries to settle a job, and reports whether nothing is left to do.
+func (c *Client) trySettle(settlement Check) bool {
+	ctx, done := context.WithTimeout(c.ctx, settleTimeout)
 	defer done()
 	_, err := c.Do(ctx, settlement)
 	return err == nil || errors.Is(err, ErrInvalid)
@@ -205,7 +205,7 @@ func (c *Client) settled(settlement Check) bool {
 func (c *Client) settleLater(settlement Check) {
 	if c.settling.Add(1) > maxSettling || !c.goUntilClose(func() {
 		defer c.settling.Add(-1)
-		for end := time.Now().Add(time.Minute); !c.settled(settlement) && time.Now().Before(end) && sleep.For(c.ctx, settlePause) == nil; {
+		for end := time.Now().Add(time.Minute); !c.trySettle(settlement) && time.Now().Before(end) && sleep.For(c.ctx, settlePause) == nil; {
 		}
 	}) {
 		c.settling.Add(-1)

@@ -47,8 +47,8 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 	if per >= 10 { // both ends empty their pools now and then; one allocation for each check would be 100
 		t.Errorf("%.2f allocations for a request of 100", per)
 	}
-	denials := newDenials(16)
-	c.denied = denials
+	denialCache := newDenialCache(16)
+	c.denied = denialCache
 	s.deny.Store(true)
 	if _, err := c.Allow(ctx, "denied", "100/1m"); err != nil {
 		t.Fatal(err)

@@ -146,7 +146,7 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 	var room [4]*call
 	calls := room[:0] // one for each request
 	for i := range checks {
-		if n := len(calls) - 1; n < 0 || len(calls[n].items) == transport.MaxChecks || len(calls[n].buf) > maxChecks-maxCheck {
+		if n := len(calls) - 1; n < 0 || len(calls[n].items) == transport.MaxChecks || len(calls[n].buf) > maxBatchBytes-maxCheckBytes {
 			calls = append(calls, c.getCall())
 		}
 		k := calls[len(calls)-1]
@@ -163,7 +163,7 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 		k.items[last].index = i
 		if d, ok := c.findDenial(k, &k.items[last], now); ok {
 			out[i] = d
-			k.cut(last)
+			k.truncate(last)
 		}
 	}
 	deadline := c.deadline(ctx, now)

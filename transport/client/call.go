@@ -58,17 +58,17 @@ type call struct {
 
 // An item is one check of a call.
 type item struct {
-	index     int    // which of the caller's checks it is; or for the parts of a call, which of the parent's items
-	from, to  int    // call.buf[from:to] is the check
-	keyEnd    int    // call.buf[from+1:keyEnd] is the key; 0 for a check with attributes
-	limitsEnd int    // call.buf[from+1:limitsEnd] is the key and the limits; 0 for a check with attributes
-	hash      uint64 // of the key
-	hits      int64
-	limits    []transport.Limit // shared with the limit cache; nil for a check with attributes
-	part      part              // for Client.Check
-	job       bool              // the caller gave it an ID or an Op: remembered denials do not answer it
-	refunds   bool              // hits or places may be free after it
-	once      bool              // it counts once, however often it is sent
+	index      int    // which of the caller's checks it is; or for the parts of a call, which of the parent's items
+	from, to   int    // call.buf[from:to] is the check
+	keyEnd     int    // call.buf[from+1:keyEnd] is the key; 0 for a check with attributes
+	limitsEnd  int    // call.buf[from+1:limitsEnd] is the key and the limits; 0 for a check with attributes
+	hash       uint64 // of the key
+	hits       int64
+	limits     []transport.Limit // shared with the limit cache; nil for a check with attributes
+	part       part              // for Client.Check
+	job        bool              // the caller gave it an ID or an Op: remembered denials do not answer it
+	refunds    bool              // hits or places may be free after it
+	idempotent bool              // it counts once, however often it is sent
 	// denialVersion is the version of the remembered denials when the check was asked (denied.go).
 	denialVersion uint32
 }
@@ -82,8 +82,8 @@ const (
 
 // A call with more memory than this does not go back to the pool.
 const (
-	maxKeptBytes = 16 << 10
-	maxKeptItems = 256
+	maxPooledBytes = 16 << 10
+	maxPooledItems = 256
 )
 
 // keySeed is the same for all clients, so that calls need not have one.
@@ -99,7 +99,7 @@ func (c *Client) getCall() *call { return c.callPool.Get().(*call) }
 
 // putCall gives a call back to the pool. The caller must own it, and must not use it afterwards.
 func (c *Client) putCall(k *call) {
-	if cap(k.buf) > maxKeptBytes || cap(k.items) > maxKeptItems {
+	if cap(k.buf) > maxPooledBytes || cap(k.items) > maxPooledItems {
 		return
 	}
 	k.reset()
@@ -123,7 +123,7 @@ func (k *call) reset() {
 // addCheck appends a check with a valid key and valid limits. want says that the caller wants a
 // receipt.
 func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf) *item {
-	item := item{from: len(k.buf), hits: hits, limits: limits, hash: maphash.Bytes(keySeed, key), job: job.isOwn(), once: job.countsOnce()}
+	item := item{from: len(k.buf), hits: hits, limits: limits, hash: maphash.Bytes(keySeed, key), job: job.isExplicit(), idempotent: job.isIdempotent()}
 	k.buf, item.keyEnd, item.limitsEnd = appendCheck(k.buf, key, limits, hits, receipt, want, job)
 	item.to = len(k.buf)
 	if c.denied != nil {
@@ -147,8 +147,8 @@ func (k *call) addAttributes(check *Check, hits int64) {
 	k.items = append(k.items, item)
 }
 
-// cut removes the checks from index n on.
-func (k *call) cut(n int) {
+// truncate removes the checks from index n on.
+func (k *call) truncate(n int) {
 	k.buf = k.buf[:k.items[n].from]
 	clear(k.items[n:])
 	k.items = k.items[:n]

@@ -55,7 +55,7 @@ func (c *Client) Check(r *transport.Request) {
 		}
 		// An earlier check with the same key may give its hits back. This check must not be sent
 		// before that.
-		if len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlain > maxChecks || (len(held) > 0 && sharesKey(r, held, check)) {
+		if len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlainCheckBytes > maxBatchBytes || (len(held) > 0 && sharesKey(r, held, check)) {
 			k = c.flushCall(r, k, deadline)
 			now = c.now()
 			held = held[:0]
@@ -75,7 +75,7 @@ func (c *Client) Check(r *transport.Request) {
 			k.items[j].index = i
 		}
 		if is {
-			k.cut(first)
+			k.truncate(first)
 			fillDecision(&r.Decisions[i], check, 0, &known)
 		} else if len(k.items) > first+1 && (check.Hits > 0 || check.Op == bucket.Reserve) {
 			held = append(held, i)
@@ -89,8 +89,8 @@ func sharesKey(r *transport.Request, held []int, check *transport.Check) bool {
 	return slices.ContainsFunc(held, func(i int) bool { return bytes.Equal(r.Checks[i].Key, check.Key) })
 }
 
-// maxPlain is an upper bound on the bytes of a check with a key and limits.
-const maxPlain = transport.MaxKey + transport.MaxLimits*(bucket.MaxLimitText+3) + 64
+// maxPlainCheckBytes is an upper bound on the bytes of a check with a key and limits.
+const maxPlainCheckBytes = transport.MaxKey + transport.MaxLimits*(bucket.MaxLimitText+3) + 64
 
 // isSimple reports whether the API can express the check, so that it needs no parts.
 func isSimple(check *transport.Check) bool {
@@ -187,7 +187,7 @@ func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit,
 	if requests == nil {
 		return nil
 	}
-	return k.addCheck(c, key, requests, -1, 0, false, jobOf{auto: max(^uint64(job), 1), own: true})
+	return k.addCheck(c, key, requests, -1, 0, false, jobOf{numericID: max(^uint64(job), 1), fromCaller: true})
 }
 
 // appendRuleKey appends the key under which the limits of a rule are counted.
@@ -258,7 +258,7 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 			if !found && by == 0 { // if all limits are shadow limits, the check is allowed
 				best = Decision{Allowed: true, Via: x.Via}
 			}
-		case !found || decides(&x, &best):
+		case !found || takesPrecedence(&x, &best):
 			best = x
 			by = item.part.limits
 			found = true
@@ -284,8 +284,8 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 	}
 }
 
-// decides reports whether a decides, and not b, if both must allow.
-func decides(a, b *Decision) bool {
+// takesPrecedence reports whether a decides, and not b, if both must allow.
+func takesPrecedence(a, b *Decision) bool {
 	undecided := func(d *Decision) bool { return d.Via == transport.ViaUnavailable }
 	switch {
 	case a.Allowed != b.Allowed:

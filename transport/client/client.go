@@ -95,8 +95,8 @@ type Client struct {
 	nodes      []*node   // as in Config.Addrs, in the same order; never changes
 	streams    []*stream // Config.Conns of them; never changes
 	limitCache *transport.LimitCache
-	denied     *denials  // remembered denials; nil: turned off
-	callPool   sync.Pool // of *call
+	denied     *denialCache // remembered denials; nil: turned off
+	callPool   sync.Pool    // of *call
 	stats      counters
 	firstID    uint64        // see nextID
 	ids        atomic.Uint64 // how many were made
@@ -115,14 +115,14 @@ type Client struct {
 
 // New returns a client. It connects on the first check, so New succeeds even if the nodes are down.
 func New(cfg Config) (*Client, error) {
-	if err := cfg.fill(); err != nil {
+	if err := cfg.validateAndSetDefaults(); err != nil {
 		return nil, fmt.Errorf("create stint client: %w", err)
 	}
 	c := &Client{cfg: cfg, startedAt: time.Now(), limitCache: transport.NewLimitCache(), firstID: rand.Uint64()}
 	// no global pool: under synctest a call's channel only works in the bubble that made it
 	c.callPool.New = func() any { return newCall() }
 	if cfg.DeniedCache > 0 {
-		c.denied = newDenials(cfg.DeniedCache)
+		c.denied = newDenialCache(cfg.DeniedCache)
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	for _, addr := range cfg.Addrs {
@@ -137,8 +137,8 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// fill checks the settings and sets the defaults.
-func (cfg *Config) fill() error {
+// validateAndSetDefaults checks the settings and sets the defaults.
+func (cfg *Config) validateAndSetDefaults() error {
 	if len(cfg.Addrs) == 0 {
 		return errors.New("no Addrs; list at least one node as host:7070")
 	}
@@ -149,7 +149,7 @@ func (cfg *Config) fill() error {
 		if _, port, err := net.SplitHostPort(hostPort); err != nil || port == "" {
 			return fmt.Errorf("address %q is not host:port, such as 127.0.0.1:7070", addr)
 		}
-		if !fitsHeader(addr) {
+		if !isHeaderSafe(addr) {
 			return fmt.Errorf("address %q contains invalid characters", addr)
 		}
 		if seen[addr] {
@@ -157,7 +157,7 @@ func (cfg *Config) fill() error {
 		}
 		seen[addr] = true
 	}
-	if !fitsHeader(cfg.Token) {
+	if !isHeaderSafe(cfg.Token) {
 		return errors.New("the Token contains whitespace, a control character or a non-ASCII character")
 	}
 	if cfg.TLS != nil && !secure {
@@ -180,7 +180,7 @@ func (cfg *Config) fill() error {
 		cfg.DeniedCache = 4096
 	}
 	if secure {
-		cfg.fillTLS()
+		cfg.setTLSDefaults()
 	}
 	if cfg.Dial == nil {
 		var d net.Dialer
@@ -192,8 +192,8 @@ func (cfg *Config) fill() error {
 	return nil
 }
 
-// fitsHeader reports whether a text can be a part of a header as it is.
-func fitsHeader(text string) bool {
+// isHeaderSafe reports whether a text can be a part of a header as it is.
+func isHeaderSafe(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r >= 0x7f })
 }
 

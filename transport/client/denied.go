@@ -33,17 +33,17 @@ import (
 
 const (
 	slotsPerSet = 4
-	// maxDenied is the longest time for which a denial is remembered. It bounds how late a client
+	// maxDenialTTL is the longest time for which a denial is remembered. It bounds how late a client
 	// notices a raised limit, or hits that were given back elsewhere.
-	maxDenied = time.Second
+	maxDenialTTL = time.Second
 	// rounding is how much earlier than stated a denial may end, because an answer's times are
 	// rounded up to milliseconds.
 	rounding = time.Millisecond
 )
 
-type denials struct{ sets []deniedSet }
+type denialCache struct{ sets []denialSet }
 
-type deniedSet struct {
+type denialSet struct {
 	version atomic.Uint32 // rises when hits of one of the set's keys are given back; see above
 	next    atomic.Uint32 // chooses the slot to replace if none is free
 	slots   [slotsPerSet]atomic.Pointer[denial]
@@ -59,20 +59,20 @@ type denial struct {
 	decision   Decision
 }
 
-func newDenials(n int) *denials {
+func newDenialCache(n int) *denialCache {
 	sets := 1
 	for sets*slotsPerSet < n && sets < 1<<20 {
 		sets *= 2
 	}
-	return &denials{sets: make([]deniedSet, sets)}
+	return &denialCache{sets: make([]denialSet, sets)}
 }
 
-func (d *denials) set(hash uint64) *deniedSet { return &d.sets[hash&uint64(len(d.sets)-1)] }
+func (d *denialCache) set(hash uint64) *denialSet { return &d.sets[hash&uint64(len(d.sets)-1)] }
 
-func (d *denials) version(hash uint64) uint32 { return d.set(hash).version.Load() }
+func (d *denialCache) version(hash uint64) uint32 { return d.set(hash).version.Load() }
 
 // find returns a denial that answers a check of so many hits now, or nil.
-func (d *denials) find(hash uint64, id []byte, hits, now int64) *denial {
+func (d *denialCache) find(hash uint64, id []byte, hits, now int64) *denial {
 	s := d.set(hash)
 	for i := range s.slots {
 		if e := s.slots[i].Load(); e != nil && now < e.until && hits >= e.hits && bytes.Equal(e.id, id) {
@@ -83,9 +83,9 @@ func (d *denials) find(hash uint64, id []byte, hits, now int64) *denial {
 }
 
 // store remembers a denial, unless the version of its set has changed.
-func (d *denials) store(hash uint64, turn uint32, e *denial, now int64) {
+func (d *denialCache) store(hash uint64, version uint32, e *denial, now int64) {
 	s := d.set(hash)
-	if s.version.Load() != turn {
+	if s.version.Load() != version {
 		return
 	}
 	// Replace the denial of the same check, or else one that is over, or else the next one in turn.
@@ -101,13 +101,13 @@ func (d *denials) store(hash uint64, turn uint32, e *denial, now int64) {
 		}
 	}
 	victim.Store(e)
-	if s.version.Load() != turn {
+	if s.version.Load() != version {
 		victim.CompareAndSwap(e, nil)
 	}
 }
 
 // dropKey drops the denials of a key.
-func (d *denials) dropKey(hash uint64, key []byte) {
+func (d *denialCache) dropKey(hash uint64, key []byte) {
 	s := d.set(hash)
 	s.version.Add(1)
 	for i := range s.slots {
@@ -139,13 +139,13 @@ func (c *Client) storeDenial(k *call, item *item, d *Decision) {
 	if c.denied == nil || d.Allowed || item.hits < 1 || item.job || item.limitsEnd == 0 || d.By == "" {
 		return
 	}
-	stands := d.Retry - rounding
+	ttl := d.Retry - rounding
 	if d.Never {
-		stands = maxDenied
+		ttl = maxDenialTTL
 	}
 	now := c.now()
-	until := k.sentAt + int64(min(stands, maxDenied)) // counted from the sending, because the node decided later
-	if stands <= 0 || until <= now {
+	until := k.sentAt + int64(min(ttl, maxDenialTTL)) // counted from the sending, because the node decided later
+	if ttl <= 0 || until <= now {
 		return
 	}
 	c.denied.store(item.hash, item.denialVersion, &denial{

@@ -27,7 +27,7 @@ func denying(retry time.Duration) (*network, *fake) {
 // A caller that keeps asking causes one request until the retry moment, or one each second if that
 // is later.
 func TestDeniedUntilRetry(t *testing.T) {
-	for retry, stands := range map[time.Duration]time.Duration{
+	for retry, ttl := range map[time.Duration]time.Duration{
 		300 * time.Millisecond: 299 * time.Millisecond, // an answer's times are rounded up to milliseconds
 		59 * time.Second:       time.Second,
 		2 * time.Millisecond:   time.Millisecond,
@@ -41,7 +41,7 @@ func TestDeniedUntilRetry(t *testing.T) {
 				t.Errorf("%+v", d)
 			}
 			began, had := time.Now(), f.requests()
-			for ; time.Since(began) < stands; time.Sleep(stands / 10) {
+			for ; time.Since(began) < ttl; time.Sleep(ttl / 10) {
 				d := denied(t, c, "k", "1/1m")
 				if d.Via != transport.ViaDeniedCache || d.Retry != retry-time.Since(began) || d.Reset != d.Retry || d.By != "1/1m" || d.Limit != 1 {
 					t.Fatalf("after %v: %+v", time.Since(began), d)
@@ -53,7 +53,7 @@ func TestDeniedUntilRetry(t *testing.T) {
 			if d := denied(t, c, "k", "1/1m"); d.Via != transport.ViaHolder {
 				t.Errorf("after %v: %+v", time.Since(began), d)
 			}
-			if s := c.Stats(); (s.Denied > 0) != (stands > 0) || s.Failed != 0 {
+			if s := c.Stats(); (s.Denied > 0) != (ttl > 0) || s.Failed != 0 {
 				t.Errorf("%+v", s)
 			}
 			c.Close()

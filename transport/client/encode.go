@@ -24,8 +24,8 @@ const (
 	bodyTail = "\xaatimeout_ms\xcd\x00\x00" // the last two bytes are the timeout
 	// bytes of one check; 16 limits and the longest key take less than 3 KiB, attributes may take
 	// more
-	maxCheck  = 48 << 10
-	maxChecks = transport.MaxRequest - 256 // bytes of all checks in one request
+	maxCheckBytes = 48 << 10
+	maxBatchBytes = transport.MaxRequest - 256 // bytes of all checks in one request
 )
 
 // appendCheck appends a check with a key and limits. It returns the offsets in out at which the key
@@ -119,8 +119,8 @@ func validAttributes(check *Check) error {
 		}
 		size += len(name) + len(value) + 10
 	}
-	if size > maxCheck-128 {
-		return fmt.Errorf("attributes: %d bytes; the maximum is %d", size, maxCheck-128)
+	if size > maxCheckBytes-128 {
+		return fmt.Errorf("attributes: %d bytes; the maximum is %d", size, maxCheckBytes-128)
 	}
 	return nil
 }

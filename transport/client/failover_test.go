@@ -207,7 +207,7 @@ func TestOutage(t *testing.T) {
 // do not come back together.
 func TestNodeBackoff(t *testing.T) {
 	cfg := Config{Addrs: []string{"n0:1"}}
-	if err := cfg.fill(); err != nil {
+	if err := cfg.validateAndSetDefaults(); err != nil {
 		t.Fatal(err)
 	}
 	most := []time.Duration{100, 200, 400, 800, 1600, 3200, 5000, 5000}
@@ -243,13 +243,13 @@ func TestProbesThatHang(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		// 75 ms are too short to find the node down after the first request
-		if n := f.requests(); n != maxSlowInARow {
+		if n := f.requests(); n != maxConsecutiveTimeouts {
 			t.Errorf("%d requests at a node that hangs", n)
 		}
 		close(gate)
 		time.Sleep(6 * time.Second)
 		allowed(t, c, "k", "1000/1m")
-		if n := f.requests(); n != maxSlowInARow+1 {
+		if n := f.requests(); n != maxConsecutiveTimeouts+1 {
 			t.Errorf("%d requests at home", n)
 		}
 		c.Close()

@@ -38,19 +38,21 @@ const (
 type jobOf struct {
 	op Op
 	id string
-	// auto is an id that the client made, so that a check that is sent again counts once. 0: none.
-	auto uint64
-	own  bool // auto came from the caller
+	// numericID is an id that the client made, so that a check that is sent again counts once. 0: none.
+	numericID  uint64
+	fromCaller bool // auto came from the caller
 	// value is what a limit on different values counts.
 	value string
 }
 
-// isOwn reports whether the caller has made the check one of a job, or of a value. Such checks
+// isExplicit reports whether the caller has made the check one of a job, or of a value. Such checks
 // neither use nor leave remembered denials.
-func (j *jobOf) isOwn() bool { return j.op != Spend || j.id != "" || j.own || j.value != "" }
+func (j *jobOf) isExplicit() bool {
+	return j.op != Spend || j.id != "" || j.fromCaller || j.value != ""
+}
 
-// countsOnce reports whether the check may be sent again though a node may have decided it.
-func (j *jobOf) countsOnce() bool { return j.id != "" || j.auto != 0 }
+// isIdempotent reports whether the check may be sent again though a node may have decided it.
+func (j *jobOf) isIdempotent() bool { return j.id != "" || j.numericID != 0 }
 
 var opFields = map[Op]string{Charge: "\xa6charge\xc3", Reserve: "\xa7reserve\xc3", Settle: "\xa6settle\xc3", Renew: "\xa5renew\xc3"}
 
@@ -59,9 +61,9 @@ func (j *jobOf) append(b []byte, first int) []byte {
 	if j.value != "" {
 		b = msgpack.AppendString(appendField(b, first, "\xa5value"), j.value)
 	}
-	if j.auto != 0 {
+	if j.numericID != 0 {
 		var id [8]byte
-		binary.BigEndian.PutUint64(id[:], j.auto)
+		binary.BigEndian.PutUint64(id[:], j.numericID)
 		b = hex.AppendEncode(appendField(b, first, "\xa2id\xb0"), id[:])
 	} else if j.id != "" {
 		b = msgpack.AppendString(appendField(b, first, "\xa2id"), j.id)
@@ -86,7 +88,7 @@ func (c *Client) newID() string { return strconv.FormatUint(c.nextID(), 16) }
 func (c *Client) jobOf(check *Check, hits int64) jobOf {
 	j := jobOf{op: check.Op, id: check.ID, value: check.Value}
 	if j.id == "" && hits > 0 && (j.op == Charge || (j.op == Spend && c.cfg.Retry == RetryCounted)) {
-		j.auto = c.nextID()
+		j.numericID = c.nextID()
 	}
 	return j
 }
@@ -97,11 +99,11 @@ func (c *Client) jobOf(check *Check, hits int64) jobOf {
 func (c *Client) jobOfCheck(check *transport.Check) (jobOf, int64) {
 	switch {
 	case check.Op == bucket.Ask && check.Hits > 0 && c.cfg.Retry == RetryCounted:
-		return jobOf{auto: c.nextID()}, check.Hits
+		return jobOf{numericID: c.nextID()}, check.Hits
 	case check.Op == bucket.Ask:
 		return jobOf{}, check.Hits
 	}
-	j := jobOf{op: check.Op, auto: uint64(check.Job), own: true}
+	j := jobOf{op: check.Op, numericID: uint64(check.Job), fromCaller: true}
 	switch check.Op {
 	case bucket.Once:
 		j.op = Spend

@@ -107,7 +107,7 @@ func (l *stream) takeRequest() bool {
 	for _, k := range l.queue {
 		checks += len(k.items)
 		size += len(k.buf)
-		if n > 0 && (checks > transport.MaxChecks || size > maxChecks) {
+		if n > 0 && (checks > transport.MaxChecks || size > maxBatchBytes) {
 			break
 		}
 		n++

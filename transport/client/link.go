@@ -66,11 +66,11 @@ func (c *Client) dial(n *node, until time.Time) (*nodeConn, error) {
 
 // A reply is a node's answer to a request. Its body is valid until the link's next exchange.
 type reply struct {
-	status  int
-	body    []byte
-	msgpack bool // the body is MessagePack
-	keep    bool // the connection may be used again
-	sent    bool // the whole request was written, so the node may have decided it; also set if there is no answer
+	status    int
+	body      []byte
+	msgpack   bool // the body is MessagePack
+	keepAlive bool // the connection may be used again
+	sent      bool // the whole request was written, so the node may have decided it; also set if there is no answer
 }
 
 // errClosedIdle says that a node closed the connection while it was idle, so the request was not sent.
@@ -97,7 +97,7 @@ func (ln *nodeConn) exchange(request []byte, most int, until time.Time, now int6
 		return r, fmt.Errorf("read response: %w", err)
 	}
 	r.status = ln.resp.StatusCode()
-	r.keep = !ln.resp.ConnectionClose()
+	r.keepAlive = !ln.resp.ConnectionClose()
 	r.msgpack = bytes.HasPrefix(ln.resp.Header.ContentType(), []byte(wire.TypeMsgpack))
 	r.body = ln.resp.Body()
 	if !ln.used {

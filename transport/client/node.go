@@ -27,9 +27,9 @@ type node struct {
 
 	state atomic.Int32 // up, leaving, unable or down; changes only under Client.healthMu
 	// probes since the node last decided everything that it was asked; sets their interval
-	failures   atomic.Int32
-	slowInARow atomic.Int32 // short requests in a row that it did not decide in time
-	failedAt   atomic.Int64 // when it was last found unable or down
+	failures            atomic.Int32
+	consecutiveTimeouts atomic.Int32 // short requests in a row that it did not decide in time
+	failedAt            atomic.Int64 // when it was last found unable or down
 	// how long the client waited for the last request without an answer; 0: it has decided one
 	// since
 	timedOutAfter atomic.Int64
@@ -120,8 +120,8 @@ func (n *node) resetFailures() {
 	if n.failures.Load() != 0 {
 		n.failures.Store(0)
 	}
-	if n.slowInARow.Load() != 0 {
-		n.slowInARow.Store(0)
+	if n.consecutiveTimeouts.Load() != 0 {
+		n.consecutiveTimeouts.Store(0)
 	}
 	if n.timedOutAfter.Load() != 0 {
 		n.timedOutAfter.Store(0)

@@ -73,7 +73,7 @@ func (l *stream) handleDecisions(n *node, keep bool, patience, took time.Duratio
 	}
 	l.undecidedBy = append(l.undecidedBy, n)
 	// with less time, one such answer does not show that the node is unable
-	if patience >= normalTime || n.slowInARow.Add(1) >= maxSlowInARow {
+	if patience >= healthyResponseTime || n.consecutiveTimeouts.Add(1) >= maxConsecutiveTimeouts {
 		l.suspects = append(l.suspects, n)
 		if open == all {
 			state, why = unable, errUnable
@@ -142,7 +142,7 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 	var r *call
 	for i := range k.items {
 		old := &k.items[i]
-		if k.decisions[i].Via != transport.ViaUnavailable || (!old.once && (old.hits < 0 || (late && old.hits > 0 && (k.retried || retry == RetryNever)))) {
+		if k.decisions[i].Via != transport.ViaUnavailable || (!old.idempotent && (old.hits < 0 || (late && old.hits > 0 && (k.retried || retry == RetryNever)))) {
 			continue
 		}
 		if r == nil {
@@ -150,8 +150,8 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 		}
 		from := len(r.buf)
 		r.buf = append(r.buf, k.buf[old.from:old.to]...)
-		r.items = append(r.items, item{index: i, from: from, to: len(r.buf), hits: old.hits, limits: old.limits, job: old.job, once: old.once})
-		r.retried = r.retried || (late && old.hits > 0 && !old.once)
+		r.items = append(r.items, item{index: i, from: from, to: len(r.buf), hits: old.hits, limits: old.limits, job: old.job, idempotent: old.idempotent})
+		r.retried = r.retried || (late && old.hits > 0 && !old.idempotent)
 	}
 	if r != nil {
 		r.decisions = make([]Decision, len(r.items))

@@ -190,7 +190,7 @@ func TestUnableWithLittleTime(t *testing.T) {
 		for range 10 {
 			allowed(t, c, "k", "1000/1m")
 		}
-		if n := nw.nodes["n0:1"].requests(); n != maxSlowInARow {
+		if n := nw.nodes["n0:1"].requests(); n != maxConsecutiveTimeouts {
 			t.Errorf("%d requests to a node that is always late", n)
 		}
 		c.Close()

@@ -129,7 +129,7 @@ func (n *node) sendProbe() (state int32, why error) {
 	if err := readResponse(r.body, l.inFlight); err != nil {
 		return down, err
 	}
-	if r.keep && open {
+	if r.keepAlive && open {
 		// Keep the connection for the next caller, who may have less time than connecting takes.
 		ln.used, ln.usedAt = true, c.now()
 		ln = n.spareConn.Swap(ln)
@@ -139,7 +139,7 @@ func (n *node) sendProbe() (state int32, why error) {
 			return unable, errUnable
 		}
 	}
-	if !r.keep {
+	if !r.keepAlive {
 		return leaving, errLeaving
 	}
 	return up, nil

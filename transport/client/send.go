@@ -37,8 +37,8 @@ import (
 //     to another node. The node is down only after the third such request in a row.
 
 const (
-	normalTime    = 250 * time.Millisecond // a node of a healthy cluster always answers within this time
-	maxSlowInARow = 3
+	healthyResponseTime    = 250 * time.Millisecond // a node of a healthy cluster always answers within this time
+	maxConsecutiveTimeouts = 3
 )
 
 // connect returns a connection to a node: that of the lane, that of the last probe, or a new one.
@@ -95,7 +95,7 @@ func (l *stream) sendTo(n *node) {
 	c.stats.checks.Add(uint64(checks))
 	r, err := ln.exchange(request, maxResponseSize(l.inFlight), until, sent)
 	ln.used, ln.usedAt = true, c.now()
-	if err != nil || !r.keep {
+	if err != nil || !r.keepAlive {
 		l.closeConn() // the body of the reply stays valid, because it is memory of the link
 	}
 	switch {
@@ -103,10 +103,10 @@ func (l *stream) sendTo(n *node) {
 		return // sendUntilAnswered answers the calls
 	case err != nil:
 		switch {
-		case socket.IsTimeout(err) && patience < normalTime && n.slowInARow.Add(1) < maxSlowInARow:
+		case socket.IsTimeout(err) && patience < healthyResponseTime && n.consecutiveTimeouts.Add(1) < maxConsecutiveTimeouts:
 			l.avoid = n
 		case fresh || socket.IsTimeout(err):
-			if socket.IsTimeout(err) && patience >= normalTime {
+			if socket.IsTimeout(err) && patience >= healthyResponseTime {
 				n.timedOutAfter.Store(int64(patience))
 			}
 			n.setState(down, err)
@@ -123,7 +123,7 @@ func (l *stream) sendTo(n *node) {
 			l.maybeDecided(n, err)
 			return
 		}
-		l.handleDecisions(n, r.keep, patience, time.Duration(ln.usedAt-sent))
+		l.handleDecisions(n, r.keepAlive, patience, time.Duration(ln.usedAt-sent))
 	case r.status == http.StatusBadRequest || r.status == http.StatusRequestEntityTooLarge:
 		l.badRequest(n, &r)
 	case r.status == http.StatusServiceUnavailable || r.status < 500:
@@ -181,7 +181,7 @@ func (c *Client) mayRetry(k *call) bool {
 	once := false
 	for i := range k.items {
 		switch item := &k.items[i]; {
-		case item.once:
+		case item.idempotent:
 			once = true
 		case item.hits < 0, item.hits > 0 && (k.retried || c.cfg.Retry != RetryOnce):
 			return false

@@ -7,8 +7,8 @@ import (
 	"net"
 )
 
-// fillTLS makes the settings for nodes that speak TLS.
-func (cfg *Config) fillTLS() {
+// setTLSDefaults makes the settings for nodes that speak TLS.
+func (cfg *Config) setTLSDefaults() {
 	if cfg.TLS == nil {
 		cfg.TLS = new(tls.Config)
 	}
