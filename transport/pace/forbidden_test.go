@@ -80,8 +80,8 @@ func TestSlowDownForTheSlowest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr.learn(req, respond(200, `RateLimit-Policy: burst;q=10;w=1, daily;q=1000;w=86400`, `RateLimit: burst;a=8;w=1`, `RateLimit: daily;a=9;w=3000`), now)
-	if p := tr.paces["https://api.example.com"]; p == nil || p.every != 300*time.Second {
+	tr.updatePace(req, respond(200, `RateLimit-Policy: burst;q=10;w=1, daily;q=1000;w=86400`, `RateLimit: burst;a=8;w=1`, `RateLimit: daily;a=9;w=3000`), now)
+	if p := tr.paces["https://api.example.com"]; p == nil || p.interval != 300*time.Second {
 		t.Errorf("%+v", p)
 	}
 }

@@ -15,14 +15,14 @@ import (
 // maxReset is the longest wait that is taken from a header; longer ones are cut.
 const maxReset = 366 * 24 * time.Hour
 
-// epoch tells a time from a wait. A reset below epoch is a number of seconds from now. From epoch
+// minTimestamp tells a time from a wait. A reset below epoch is a number of seconds from now. From epoch
 // on it is a time in seconds since 1970, from a thousand times epoch on in milliseconds, and then
 // in microseconds and nanoseconds. Only a wait of 30 years, or a clock before September 2001, would
 // be read wrongly.
-const epoch = 1_000_000_000
+const minTimestamp = 1_000_000_000
 
-// dates are the forms of a time, beside those of HTTP. A time without a zone counts as UTC.
-var dates = [...]string{
+// dateLayouts are the forms of a time, beside those of HTTP. A time without a zone counts as UTC.
+var dateLayouts = [...]string{
 	time.RFC3339,
 	"2006-01-02T15:04Z07:00",
 	"2006-01-02T15:04:05",
@@ -37,7 +37,7 @@ var dates = [...]string{
 // readWaits returns the waits in a header's lines. A value that cannot be read is Unknown.
 func readWaits(lines []string, h http.Header, now time.Time) (waits []time.Duration) {
 	for _, line := range lines {
-		if at, ok := date(line); ok { // it may have a comma
+		if at, ok := parseDate(line); ok { // it may have a comma
 			waits = append(waits, until(at, h, now))
 			continue
 		}
@@ -49,11 +49,11 @@ func readWaits(lines []string, h http.Header, now time.Time) (waits []time.Durat
 }
 
 func readWait(s string, h http.Header, now time.Time) time.Duration {
-	if at, ok := date(s); ok {
+	if at, ok := parseDate(s); ok {
 		return until(at, h, now)
 	}
 	s = unquote(s)
-	n, billionths, ok := number(s)
+	n, billionths, ok := parseNumber(s)
 	// 30 seconds, but not the 22 of `22 Nov 2026 12:00:10 EST`
 	if _, unit, _ := strings.Cut(s, " "); unit != "" && unit[0] != 's' {
 		return Unknown
@@ -65,26 +65,26 @@ func readWait(s string, h http.Header, now time.Time) time.Duration {
 		}
 		return min(d, maxReset)
 	}
-	if n < epoch {
+	if n < minTimestamp {
 		return seconds(n, billionths)
 	}
 	if n == math.MaxInt64 {
 		return maxReset
 	}
 	units := int64(1) // of the number, in a second
-	for n/units >= 1000*epoch {
+	for n/units >= 1000*minTimestamp {
 		units *= 1000
 	}
 	unit := int64(time.Second) / units
-	at := time.Unix(n/units, n%units*unit+(billionths*unit+epoch-1)/epoch)
+	at := time.Unix(n/units, n%units*unit+(billionths*unit+minTimestamp-1)/minTimestamp)
 	return until(at, h, now)
 }
 
 // until returns how long it is to a time, counted from the answer's Date header, or from now if
 // there is none. It is never negative.
 func until(at time.Time, h http.Header, now time.Time) time.Duration {
-	if date, err := http.ParseTime(h.Get("Date")); err == nil {
-		now = date
+	if parseDate, err := http.ParseTime(h.Get("Date")); err == nil {
+		now = parseDate
 	}
 	return min(max(at.Sub(now), 0), maxReset)
 }
@@ -96,13 +96,13 @@ func seconds(n, billionths int64) time.Duration {
 	return time.Duration(n)*time.Second + time.Duration(billionths)
 }
 
-func date(s string) (time.Time, bool) {
+func parseDate(s string) (time.Time, bool) {
 	s = unquote(s)
 	if at, err := http.ParseTime(s); err == nil {
 		return at, true
 	}
 	s, _, _ = strings.Cut(s, " (") // JavaScript adds the zone's name
-	for _, form := range dates {
+	for _, form := range dateLayouts {
 		if at, err := time.Parse(form, s); err == nil {
 			return at, true
 		}
@@ -110,10 +110,10 @@ func date(s string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// number reads the number at the beginning of a value such as `100`, `"100"`, `100;w=60` or
+// parseNumber reads the number at the beginning of a value such as `100`, `"100"`, `100;w=60` or
 // `1616320000.5`. It accepts no sign and no exponent. The fraction is returned in billionths,
 // rounded up. A number that is too large becomes math.MaxInt64.
-func number(s string) (whole, billionths int64, ok bool) {
+func parseNumber(s string) (whole, billionths int64, ok bool) {
 	s = unquote(s)
 	if end := strings.IndexAny(s, ",; \t"); end >= 0 {
 		s = s[:end]

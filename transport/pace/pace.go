@@ -24,12 +24,12 @@ const maxPaces = 1024
 
 // A pace says when requests of one key may go.
 type pace struct {
-	next  time.Time     // no request may go before this time
-	every time.Duration // the time between two requests, as long as `until` is not reached; 0: no pause
-	until time.Time     // from this time on, requests go at once
+	next     time.Time     // no request may go before this time
+	interval time.Duration // the time between two requests, as long as `until` is not reached; 0: no pause
+	until    time.Time     // from this time on, requests go at once
 }
 
-func (p *pace) isOver(now time.Time) bool { return !now.Before(p.next) && !now.Before(p.until) }
+func (p *pace) expired(now time.Time) bool { return !now.Before(p.next) && !now.Before(p.until) }
 
 func (t *Transport) paceKey(req *http.Request) string {
 	if t.Key != nil {
@@ -57,22 +57,22 @@ func (t *Transport) takeTurn(ctx context.Context, req *http.Request, now time.Ti
 	}
 	wait := max(p.next.Sub(now), 0)
 	at := now.Add(wait)
-	if end, ok := ctx.Deadline(); t.tooLong(wait) || (ok && !at.Before(end)) {
+	if end, ok := ctx.Deadline(); t.exceedsMaxWait(wait) || (ok && !at.Before(end)) {
 		return 0
 	}
-	if p.every > 0 && at.Before(p.until) {
-		p.next = at.Add(p.every)
+	if p.interval > 0 && at.Before(p.until) {
+		p.next = at.Add(p.interval)
 	}
 	return wait
 }
 
-// learn updates the pace from the headers of an answer.
-func (t *Transport) learn(req *http.Request, resp *http.Response, now time.Time) {
+// updatePace updates the pace from the headers of an answer.
+func (t *Transport) updatePace(req *http.Request, resp *http.Response, now time.Time) {
 	if t.SlowDown <= 0 {
 		return
 	}
 	limits := readRateLimits(resp.Header, now)
-	_, block := refusal(resp, now)
+	_, block := throttleDelay(resp, now)
 	if block == 0 && len(limits) == 0 {
 		return
 	}
@@ -82,12 +82,12 @@ func (t *Transport) learn(req *http.Request, resp *http.Response, now time.Time)
 	if p == nil {
 		return
 	}
-	p.every = 0
+	p.interval = 0
 	for _, l := range limits { // the strictest limit decides
 		block = max(block, t.applyLimit(p, l, now))
 	}
 	// next never gets earlier, because other requests have reserved the times before it.
-	if next := now.Add(max(block, p.every)); next.After(p.next) && (block > 0 || p.every > 0) {
+	if next := now.Add(max(block, p.interval)); next.After(p.next) && (block > 0 || p.interval > 0) {
 		p.next = next
 	}
 }
@@ -106,8 +106,8 @@ func (t *Transport) applyLimit(p *pace, l RateLimit, now time.Time) (block time.
 		window = orDefault(t.Window, defaultWindow)
 		every = window / time.Duration(l.Limit)
 	}
-	if every > p.every {
-		p.every, p.until = every, now.Add(window)
+	if every > p.interval {
+		p.interval, p.until = every, now.Add(window)
 	}
 	return 0
 }
@@ -120,7 +120,7 @@ func (t *Transport) paceLocked(key string, now time.Time) *pace {
 		return p
 	}
 	if len(t.paces) >= maxPaces {
-		maps.DeleteFunc(t.paces, func(_ string, old *pace) bool { return old.isOver(now) })
+		maps.DeleteFunc(t.paces, func(_ string, old *pace) bool { return old.expired(now) })
 		if len(t.paces) >= maxPaces {
 			return nil
 		}

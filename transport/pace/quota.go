@@ -22,24 +22,24 @@ func readQuotas(h http.Header) (limits []RateLimit) {
 	if len(lines) == 0 {
 		return nil
 	}
-	policies := items(h.Values("RateLimit-Policy"))
-	draft7 := nothingKnown
-	for _, item := range items(lines) {
-		l := nothingKnown
-		l.Remaining = item.least("a", "r")
+	policies := parseQuotaItems(h.Values("RateLimit-Policy"))
+	draft7 := unknownLimit
+	for _, item := range parseQuotaItems(lines) {
+		l := unknownLimit
+		l.Remaining = item.minParameter("a", "r")
 		if l.Remaining == Unknown {
 			item.readDraft7(&draft7)
 			continue
 		}
-		if t := item.least("t"); t != Unknown {
+		if t := item.minParameter("t"); t != Unknown {
 			l.Reset = seconds(t, 0)
-		} else if w := item.least("w"); w != Unknown {
+		} else if w := item.minParameter("w"); w != Unknown {
 			l.Reset = seconds(w, 0)
 		}
 		requests := true
 		for _, p := range policies {
 			if strings.EqualFold(p.name, item.name) {
-				l.Limit = p.least("q")
+				l.Limit = p.minParameter("q")
 				requests = p.countsRequests()
 			}
 		}
@@ -54,13 +54,13 @@ func readQuotas(h http.Header) (limits []RateLimit) {
 }
 
 func (item *quotaItem) readDraft7(l *RateLimit) {
-	if n := item.least("limit"); n != Unknown {
+	if n := item.minParameter("limit"); n != Unknown {
 		l.Limit = n
 	}
-	if n := item.least("remaining"); n != Unknown {
+	if n := item.minParameter("remaining"); n != Unknown {
 		l.Remaining = n
 	}
-	if n := item.least("reset"); n != Unknown {
+	if n := item.minParameter("reset"); n != Unknown {
 		l.Reset = seconds(n, 0)
 	}
 }
@@ -77,7 +77,7 @@ type quotaItem struct {
 	fields []string // all parts, the name included, because in draft 7 the first part is a parameter
 }
 
-func items(lines []string) (list []quotaItem) {
+func parseQuotaItems(lines []string) (list []quotaItem) {
 	for _, line := range lines {
 		for _, item := range split(line, ',') {
 			fields := split(item, ';')
@@ -96,12 +96,12 @@ func (item *quotaItem) parameter(name string) (value string, is bool) {
 	return "", false
 }
 
-// least returns the smallest number that one of these parameters has, or Unknown if there is none.
-func (item *quotaItem) least(names ...string) int64 {
+// minParameter returns the smallest number that one of these parameters has, or Unknown if there is none.
+func (item *quotaItem) minParameter(names ...string) int64 {
 	least := int64(Unknown)
 	for _, name := range names {
 		value, _ := item.parameter(name)
-		if n, _, ok := number(value); ok && n != math.MaxInt64 && (least == Unknown || n < least) {
+		if n, _, ok := parseNumber(value); ok && n != math.MaxInt64 && (least == Unknown || n < least) {
 			least = n
 		}
 	}

@@ -17,7 +17,7 @@ type RateLimit struct {
 // Unknown is the value of a [RateLimit] field that the headers do not provide.
 const Unknown = -1
 
-var nothingKnown = RateLimit{Unknown, Unknown, Unknown}
+var unknownLimit = RateLimit{Unknown, Unknown, Unknown}
 
 // ReadRateLimit parses the rate limit headers of a response received at now. It supports:
 //
@@ -32,7 +32,7 @@ var nothingKnown = RateLimit{Unknown, Unknown, Unknown}
 // header, so clock skew does not matter. If the headers describe several limits, the one with the
 // fewest remaining requests is returned. Missing or malformed fields are [Unknown].
 func ReadRateLimit(h http.Header, now time.Time) RateLimit {
-	least := nothingKnown
+	least := unknownLimit
 	for _, l := range readRateLimits(h, now) {
 		least = tighter(least, l)
 	}
@@ -124,7 +124,7 @@ func nth[T int64 | time.Duration](list []T, i int) T {
 func readCounts(lines []string) (counts []int64) {
 	for _, line := range lines {
 		for _, part := range split(line, ',') {
-			n, _, ok := number(part)
+			n, _, ok := parseNumber(part)
 			if !ok || n == math.MaxInt64 {
 				n = Unknown
 			}

@@ -41,14 +41,14 @@ func TestReadRateLimit(t *testing.T) {
 // Headers as real APIs write them. The answer arrives half a second after its Date.
 func TestReadRateLimitAsItIsWritten(t *testing.T) {
 	const s = time.Second
-	date := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
+	parseDate := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 	none := RateLimit{Unknown, Unknown, Unknown}
 	for _, x := range []struct {
 		headers []string
 		want    RateLimit
 	}{
 		// Okta and X write the name with one more dash, and some APIs write both names.
-		{[]string{"X-Rate-Limit-Limit: 600", "X-Rate-Limit-Remaining: 0", fmt.Sprint("X-Rate-Limit-Reset: ", date.Unix()+40)}, RateLimit{600, 0, 40 * s}},
+		{[]string{"X-Rate-Limit-Limit: 600", "X-Rate-Limit-Remaining: 0", fmt.Sprint("X-Rate-Limit-Reset: ", parseDate.Unix()+40)}, RateLimit{600, 0, 40 * s}},
 		{[]string{"X-Rate-Limit-Remaining: 3", "X-RateLimit-Remaining: 7"}, RateLimit{Unknown, 3, Unknown}},
 
 		// Draft 12 of the IETF has a and w. There are also answers with both drafts, and names with
@@ -77,13 +77,13 @@ func TestReadRateLimitAsItIsWritten(t *testing.T) {
 		{[]string{`RateLimit: "default";r=0;t=30`, "X-RateLimit-Limit: 100", "X-RateLimit-Remaining: 0"}, RateLimit{100, 0, 30 * s}},
 
 		// Fractions are rounded up, as in Discord's headers, with and without a clock.
-		{[]string{fmt.Sprint("X-RateLimit-Reset: ", date.Unix()+2, ".900"), "X-RateLimit-Remaining: 0"}, RateLimit{Unknown, 0, 2900 * time.Millisecond}},
+		{[]string{fmt.Sprint("X-RateLimit-Reset: ", parseDate.Unix()+2, ".900"), "X-RateLimit-Remaining: 0"}, RateLimit{Unknown, 0, 2900 * time.Millisecond}},
 		{[]string{"X-RateLimit-Reset: 0.0000000001", "X-RateLimit-Remaining: 0"}, RateLimit{Unknown, 0, 1}},
-		{[]string{fmt.Sprint("X-RateLimit-Reset: ", date.Unix()+2, ".900"), "X-RateLimit-Reset-After: 2.4", "X-RateLimit-Remaining: 0"}, RateLimit{Unknown, 0, 2400 * time.Millisecond}},
+		{[]string{fmt.Sprint("X-RateLimit-Reset: ", parseDate.Unix()+2, ".900"), "X-RateLimit-Reset-After: 2.4", "X-RateLimit-Remaining: 0"}, RateLimit{Unknown, 0, 2400 * time.Millisecond}},
 		{[]string{"X-RateLimit-Remaining: 598.0", "X-RateLimit-Reset: 300"}, RateLimit{Unknown, 598, 300 * s}},
 		// Microseconds and nanoseconds since 1970.
-		{[]string{fmt.Sprint("X-RateLimit-Reset: ", date.UnixMicro()+5)}, RateLimit{Unknown, Unknown, 5 * time.Microsecond}},
-		{[]string{fmt.Sprint("X-RateLimit-Reset: ", date.UnixNano()+5)}, RateLimit{Unknown, Unknown, 5}},
+		{[]string{fmt.Sprint("X-RateLimit-Reset: ", parseDate.UnixMicro()+5)}, RateLimit{Unknown, Unknown, 5 * time.Microsecond}},
+		{[]string{fmt.Sprint("X-RateLimit-Reset: ", parseDate.UnixNano()+5)}, RateLimit{Unknown, Unknown, 5}},
 
 		// Dates and durations.
 		{[]string{"X-RateLimit-Reset: Sun, 22 Nov 2026 12:00:30 GMT"}, RateLimit{Unknown, Unknown, 30 * s}},
@@ -103,8 +103,8 @@ func TestReadRateLimitAsItIsWritten(t *testing.T) {
 		{[]string{"X-RateLimit-Limit: .", "X-RateLimit-Remaining: 1.2.3", "X-RateLimit-Reset: 0x10"}, none},
 		{[]string{"X-RateLimit-Limit: ", "X-RateLimit-Remaining: \"", "X-RateLimit-Reset: ,;,"}, none},
 	} {
-		h := respond(200, append(x.headers, "Date: "+date.Format(http.TimeFormat))...).Header
-		if got := ReadRateLimit(h, date.Add(s/2)); got != x.want {
+		h := respond(200, append(x.headers, "Date: "+parseDate.Format(http.TimeFormat))...).Header
+		if got := ReadRateLimit(h, parseDate.Add(s/2)); got != x.want {
 			t.Errorf("%q: %+v, not %+v", x.headers, got, x.want)
 		}
 	}
@@ -154,7 +154,7 @@ func FuzzReadRateLimit(f *testing.F) {
 		req, _ := http.NewRequest("GET", "https://api.example.com/", nil)
 		for _, status := range []int{200, 403, 429, 503} {
 			resp := &http.Response{StatusCode: status, Header: h}
-			tr.learn(req, resp, now)
+			tr.updatePace(req, resp, now)
 			if wait, _ := tr.shouldRetry(req, resp, 1, now); wait < 0 || wait > time.Minute+2*time.Second {
 				t.Errorf("%d: waits %v", status, wait)
 			}

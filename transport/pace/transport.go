@@ -106,7 +106,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 		now := time.Now()
-		t.learn(req, resp, now)
+		t.updatePace(req, resp, now)
 		wait, again := t.shouldRetry(req, resp, attempt, now)
 		if !again {
 			return resp, nil
@@ -153,9 +153,9 @@ func (t *Transport) CloseIdleConnections() {
 	}
 }
 
-// refusal reports whether an answer asks for a later request, and the wait that it names, or 0. A
+// throttleDelay reports whether an answer asks for a later request, and the wait that it names, or 0. A
 // 403 does so only with a Retry-After, or with a limit that has no requests left.
-func refusal(resp *http.Response, now time.Time) (is bool, wait time.Duration) {
+func throttleDelay(resp *http.Response, now time.Time) (is bool, wait time.Duration) {
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusForbidden, http.StatusServiceUnavailable:
 	default:
@@ -205,8 +205,8 @@ func (t *Transport) shouldRetry(req *http.Request, resp *http.Response, attempt 
 	if attempt >= orDefault(t.Attempts, defaultAttempts) || !replayable(req) {
 		return 0, false
 	}
-	refused, wait := refusal(resp, now)
-	if !refused || (resp.StatusCode == http.StatusServiceUnavailable && !idempotent(req)) || t.tooLong(wait) {
+	refused, wait := throttleDelay(resp, now)
+	if !refused || (resp.StatusCode == http.StatusServiceUnavailable && !idempotent(req)) || t.exceedsMaxWait(wait) {
 		return 0, false
 	}
 	backoff := t.backoff(attempt)
@@ -228,9 +228,9 @@ func (t *Transport) shouldRetry(req *http.Request, resp *http.Response, attempt 
 
 func (t *Transport) maxWait() time.Duration { return orDefault(t.MaxWait, defaultMaxWait) }
 
-// tooLong reports whether a wait that an API names is longer than MaxWait. It allows a little more,
+// exceedsMaxWait reports whether a wait that an API names is longer than MaxWait. It allows a little more,
 // because APIs name whole seconds: the end of a window of a minute may seem to be 61 s away.
-func (t *Transport) tooLong(wait time.Duration) bool {
+func (t *Transport) exceedsMaxWait(wait time.Duration) bool {
 	most := t.maxWait()
 	return wait > most+min(most/10, time.Second)
 }

@@ -379,7 +379,7 @@ func TestSlowDown(t *testing.T) {
 func TestSlowDownTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tr := &Transport{SlowDown: 0.5, Base: &api{}}
-		tr.learn(httptest.NewRequest("GET", "https://api.example.com/status", nil), respond(200, `RateLimit-Policy: "a";q=100`, `RateLimit: "a";r=9;t=60`), time.Now())
+		tr.updatePace(httptest.NewRequest("GET", "https://api.example.com/status", nil), respond(200, `RateLimit-Policy: "a";q=100`, `RateLimit: "a";r=9;t=60`), time.Now())
 		began := time.Now()
 		turns := make(map[time.Duration]bool)
 		for range 9 {
@@ -393,7 +393,7 @@ func TestSlowDownTogether(t *testing.T) {
 		// With no requests left, none is sent before the reset.
 		req := httptest.NewRequest("GET", "https://api.example.com/empty", nil)
 		tr.Key = func(req *http.Request) string { return req.URL.Path }
-		tr.learn(req, respond(200, "X-RateLimit-Limit: 10", "X-RateLimit-Remaining: 0", "X-RateLimit-Reset: 42"), began)
+		tr.updatePace(req, respond(200, "X-RateLimit-Limit: 10", "X-RateLimit-Remaining: 0", "X-RateLimit-Reset: 42"), began)
 		if wait := tr.takeTurn(context.Background(), req, began); wait != 42*time.Second {
 			t.Errorf("waits %v", wait)
 		}
@@ -451,12 +451,12 @@ func TestPacesAreBounded(t *testing.T) {
 		return r
 	}
 	for i := range 2 * maxPaces {
-		tr.learn(req(i), respond(429, "Retry-After: 10"), now)
+		tr.updatePace(req(i), respond(429, "Retry-After: 10"), now)
 	}
 	if len(tr.paces) != maxPaces {
 		t.Errorf("%d", len(tr.paces))
 	}
-	tr.learn(req(-1), respond(429, "Retry-After: 10"), now.Add(time.Minute))
+	tr.updatePace(req(-1), respond(429, "Retry-After: 10"), now.Add(time.Minute))
 	if len(tr.paces) != 1 {
 		t.Errorf("%d after a minute", len(tr.paces))
 	}
