@@ -27,9 +27,9 @@ func TestAnswerAllocatesNothing(t *testing.T) {
 	out := make([]byte, 0, 64<<10)
 	for _, checks := range []int{1, 100} {
 		_, body, _ := strings.Cut(string(benchRequest(checks)), "\r\n\r\n")
-		raw, came := []byte(body), time.Now()
+		raw, receivedAt := []byte(body), time.Now()
 		if n := testing.AllocsPerRun(200, func() {
-			if _, status := d.Answer(out, raw, came); status != 200 {
+			if _, status := d.Answer(out, raw, receivedAt); status != 200 {
 				t.Fatal(status)
 			}
 		}); n >= 0.5 {

@@ -36,14 +36,14 @@ type view struct {
 	body      []byte
 }
 
-// A tally has what one request adds to the door's counters.
-type tally struct {
+// A requestStats has what one request adds to the door's counters.
+type requestStats struct {
 	allowed, unavailable uint64 // checks; unavailable are those that were denied because no node could decide
 	via                  [transport.Vias]uint64
 }
 
 // count counts a request with so many checks, and returns its HTTP status.
-func (t *tally) count(n *admission.Counters, checks int) (status int) {
+func (t *requestStats) count(n *admission.Counters, checks int) (status int) {
 	n.Checks.AddAll(uint64(checks))
 	n.Allowed.AddAll(t.allowed)
 	for i, decisions := range t.via {
@@ -57,9 +57,9 @@ func (t *tally) count(n *admission.Counters, checks int) (status int) {
 	return 200
 }
 
-// answer writes the decisions and returns the HTTP status.
-func (c *call) answer(json bool) int {
-	var t tally
+// writeResponse writes the decisions and returns the HTTP status.
+func (c *call) writeResponse(json bool) int {
+	var t requestStats
 	for i := range c.round.Decisions {
 		if v := c.round.Decisions[i].Via; int(v) < len(t.via) {
 			t.via[v]++
@@ -81,10 +81,10 @@ func (c *call) answer(json bool) int {
 		if json && i > 0 {
 			c.out = append(c.out, ',')
 		}
-		if it.policy == nil && !it.receipt && !it.job && !it.byMode {
+		if it.policy == nil && !it.receipt && !it.job && !it.useFailureMode {
 			var written bool
 			d := &c.round.Decisions[it.first]
-			c.out, written = quickAnswer(c.out, d, limitOf(d, &c.round.Checks[it.first]), json)
+			c.out, written = appendDecisionFast(c.out, d, limitOf(d, &c.round.Checks[it.first]), json)
 			if written {
 				if d.Allowed {
 					t.allowed++
@@ -95,9 +95,9 @@ func (c *call) answer(json bool) int {
 		var v view
 		unavailable := true
 		switch {
-		case it.byMode:
+		case it.useFailureMode:
 			t.via[transport.ViaUnavailable]++
-			v = viewByMode(it)
+			v = viewFailureMode(it)
 		case it.policy == nil:
 			unavailable = c.viewPlain(it, &v)
 		default:
@@ -132,23 +132,23 @@ func (c *call) viewPlain(it *item, v *view) bool {
 	return d.Via == transport.ViaUnavailable
 }
 
-// viewByMode returns the view of a check without a policy that could decide it: failure_mode answers.
-func viewByMode(it *item) view {
+// viewFailureMode returns the view of a check without a policy that could decide it: failure_mode answers.
+func viewFailureMode(it *item) view {
 	v := view{allowed: it.mode.Allows(), via: transport.ViaUnavailable.String(), render: it.render, status: 200}
 	if !v.allowed {
-		v.status, v.headers = 503, retrySoon
+		v.status, v.headers = 503, retryAfterHeaders
 	}
 	return v
 }
 
-var retrySoon = []policy.Header{{Name: "Retry-After", Value: "1"}}
+var retryAfterHeaders = []policy.Header{{Name: "Retry-After", Value: "1"}}
 
 // viewPlanned returns the view that the policy makes of the decisions on its checks. It also
 // reports whether no node could decide.
 func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	v.render = it.render
 	checks, decisions := c.round.Checks[it.first:it.first+it.n], c.round.Decisions[it.first:it.first+it.n]
-	a := &c.ans
+	a := &c.rendered
 	it.policy.Render(it.plan, decisions, now, a)
 	if !it.plan.Looks && len(checks) > 0 && checks[0].Hits > 0 {
 		it.policy.Tally(it.plan, decisions, a)
@@ -162,7 +162,7 @@ func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	}
 	d := a.Decision
 	if d == nil {
-		d = undecided(decisions, a.Allowed)
+		d = representativeDecision(decisions, a.Allowed)
 	}
 	v.via, v.never = d.Via.String(), d.Never && !a.Allowed
 	v.policy, v.rule = true, a.Rule
@@ -198,9 +198,9 @@ func limitOf(d *transport.Decision, k *transport.Check) *transport.Limit {
 	return &k.Limits[d.By]
 }
 
-// undecided returns the decision that counts if no limit of the plan decided: the first one that
+// representativeDecision returns the decision that counts if no limit of the plan decided: the first one that
 // says what the whole plan says.
-func undecided(decisions []transport.Decision, allowed bool) *transport.Decision {
+func representativeDecision(decisions []transport.Decision, allowed bool) *transport.Decision {
 	for i := range decisions {
 		if decisions[i].Allowed == allowed {
 			return &decisions[i]

@@ -14,30 +14,30 @@ import (
 
 // These are the fixed parts of such a decision. Each has the texts that follow each other.
 const (
-	quickAllowed = "\x87\xa7allowed\xc3\xa5limit"
-	quickDenied  = "\x87\xa7allowed\xc2\xa5limit"
+	packedAllowed = "\x87\xa7allowed\xc3\xa5limit"
+	packedDenied  = "\x87\xa7allowed\xc2\xa5limit"
 )
 
-var quickVia = func() (out [transport.Vias]string) {
+var packedVia = func() (out [transport.Vias]string) {
 	for v := range out {
 		out[v] = string(msgpack.AppendString([]byte("\xa3via"), transport.Via(v).String()))
 	}
 	return out
 }()
 
-// quickAnswer writes the decision d of the limit by, for a check that asked for no receipt. If the
+// appendDecisionFast writes the decision d of the limit by, for a check that asked for no receipt. If the
 // decision has more fields, it writes nothing and returns false.
-func quickAnswer(b []byte, d *transport.Decision, by *transport.Limit, json bool) ([]byte, bool) {
-	if d.Never || by == nil || int(d.Via) >= len(quickVia) {
+func appendDecisionFast(b []byte, d *transport.Decision, by *transport.Limit, json bool) ([]byte, bool) {
+	if d.Never || by == nil || int(d.Via) >= len(packedVia) {
 		return b, false
 	}
 	if json {
-		return quickJSON(b, d, by), true
+		return appendJSONFast(b, d, by), true
 	}
 	if d.Allowed {
-		b = append(b, quickAllowed...)
+		b = append(b, packedAllowed...)
 	} else {
-		b = append(b, quickDenied...)
+		b = append(b, packedDenied...)
 	}
 	b = msgpack.AppendUint(b, uint64(d.Limit))
 	b = append(b, "\xa9remaining"...)
@@ -48,10 +48,10 @@ func quickAnswer(b []byte, d *transport.Decision, by *transport.Limit, json bool
 	b = msgpack.AppendUint(b, uint64(milliseconds(d.Retry)))
 	b = append(b, "\xa2by"...)
 	b = msgpack.AppendString(b, by.Text)
-	return append(b, quickVia[d.Via]...), true
+	return append(b, packedVia[d.Via]...), true
 }
 
-func quickJSON(b []byte, d *transport.Decision, by *transport.Limit) []byte {
+func appendJSONFast(b []byte, d *transport.Decision, by *transport.Limit) []byte {
 	b = append(b, `{"allowed":`...)
 	b = strconv.AppendBool(b, d.Allowed)
 	b = append(b, `,"limit":`...)

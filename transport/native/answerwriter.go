@@ -48,7 +48,7 @@ func appendDecision(b []byte, v *view, json bool) []byte {
 			w.comma(i)
 			writeText(&w, name)
 		}
-		w.mark(']')
+		w.punctuation(']')
 	}
 	if v.receipt != 0 {
 		var hex [16]byte
@@ -61,10 +61,10 @@ func appendDecision(b []byte, v *view, json bool) []byte {
 		for i, h := range v.headers {
 			w.comma(i)
 			writeText(&w, h.Name)
-			w.mark(':')
+			w.punctuation(':')
 			writeText(&w, h.Value)
 		}
-		w.mark('}')
+		w.punctuation('}')
 		if v.body != nil {
 			w.name("body")
 			writeText(&w, v.body)
@@ -87,8 +87,8 @@ func (w *writer) name(name string) {
 	w.fields++
 }
 
-// mark writes a character of JSON, which MessagePack has none of.
-func (w *writer) mark(c byte) {
+// punctuation writes a character of JSON, which MessagePack has none of.
+func (w *writer) punctuation(c byte) {
 	if w.json {
 		w.out = append(w.out, c)
 	}
@@ -96,14 +96,14 @@ func (w *writer) mark(c byte) {
 
 func (w *writer) comma(before int) {
 	if before > 0 {
-		w.mark(',')
+		w.punctuation(',')
 	}
 }
 
 // begin begins a field with n values, or with n names and their values.
 func (w *writer) begin(name string, bracket byte, n int) {
 	w.name(name)
-	switch w.mark(bracket); {
+	switch w.punctuation(bracket); {
 	case w.json:
 	case bracket == '[':
 		w.out = msgpack.AppendArray(w.out, n)

@@ -53,7 +53,7 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 		return err
 	}
 	if p == nil {
-		it.byMode, it.mode = true, c.door.gate.FailureMode
+		it.useFailureMode, it.mode = true, c.door.gate.FailureMode
 		c.items = append(c.items, *it)
 		return nil
 	}
@@ -81,7 +81,7 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 	if err := p.Plan(&r, c.now, it.plan); err != nil {
 		c.door.gate.Count.Unplanned.Add(1)
 		if mode := c.door.gate.PartialPlanMode(p, err); !mode.Allows() {
-			it.byMode, it.mode = true, mode
+			it.useFailureMode, it.mode = true, mode
 			c.items = append(c.items, *it)
 			return nil
 		}
@@ -95,7 +95,7 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 		c.round.AllOrNothing(from)
 	}
 	if it.n == 0 && (r.Method == "" || r.URI == "" || c.attrs["ip"] == "") {
-		c.door.sayUncounted.Do(func() {
+		c.door.warnUnmatched.Do(func() {
 			c.door.gate.Log.Warn("check with incomplete attributes matches no rule", "policy", p.Name,
 				"hint", "check that the caller sends attributes named method, path and ip")
 		})

@@ -13,16 +13,16 @@ import (
 // A call has all memory for one request, and the next request uses it again. So in steady state a
 // check with a key and limits allocates nothing. From Get to Put only one goroutine uses it.
 type call struct {
-	door     *Door
-	policies []*policy.Policy // those in force when the request arrived
-	now      bucket.Instant   // when the policies were asked
-	came     time.Time        // when the request had arrived
+	door       *Door
+	policies   []*policy.Policy // those in force when the request arrived
+	now        bucket.Instant   // when the policies were asked
+	receivedAt time.Time        // when the request had arrived
 
 	// The request.
-	at      int             // index of the check that is being read, for errors; −1: none
-	items   []item          // one for each entry of the request's checks
-	round   admission.Round // the checks of all items
-	timeout time.Duration
+	checkIndex int             // index of the check that is being read, for errors; −1: none
+	items      []item          // one for each entry of the request's checks
+	round      admission.Round // the checks of all items
+	timeout    time.Duration
 
 	texts [][]byte          // the limits of the check that is being read
 	attrs map[string]string // the attributes of the check that is being read
@@ -32,36 +32,36 @@ type call struct {
 	memoLimits []transport.Limit
 
 	// The answer.
-	ans    policy.Answer
-	shadow []string
-	out    []byte
-	json   jsonSource
-	mp     msgpackSource
+	rendered policy.Answer
+	shadow   []string
+	out      []byte
+	json     jsonSource
+	mp       msgpackSource
 }
 
 // An item is one entry of the request's `checks`, and of the answer's `decisions`. It has one check
 // of its own, or the checks that a policy made of its attributes.
 type item struct {
-	policy  *policy.Policy // nil: the check names its key and limits
-	plan    *policy.Plan
-	first   int // its checks are round.Checks[first : first+n]
-	n       int
-	render  bool
-	receipt bool // the check asks for a receipt
-	job     bool // the check has an operation or an id
-	byMode  bool // mode answers: the policy is missing, or it cannot be applied in full and failure_mode denies
-	mode    transport.Mode
+	policy         *policy.Policy // nil: the check names its key and limits
+	plan           *policy.Plan
+	first          int // its checks are round.Checks[first : first+n]
+	n              int
+	render         bool
+	receipt        bool // the check asks for a receipt
+	job            bool // the check has an operation or an id
+	useFailureMode bool // mode answers: the policy is missing, or it cannot be applied in full and failure_mode denies
+	mode           transport.Mode
 }
 
 var calls = sync.Pool{New: func() any {
 	return &call{attrs: make(map[string]string)}
 }}
 
-func (d *Door) acquire(came time.Time) *call {
+func (d *Door) acquire(receivedAt time.Time) *call {
 	c := calls.Get().(*call)
 	c.door = d
-	c.came = came
-	c.at = -1
+	c.receivedAt = receivedAt
+	c.checkIndex = -1
 	c.timeout = transport.DefaultTimeout
 	return c
 }

@@ -29,14 +29,14 @@ type Door struct {
 	// policy is considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
 
-	gate         admission.Gate
-	limits       *transport.LimitCache
-	sayUncounted rate.Sometimes
+	gate          admission.Gate
+	limits        *transport.LimitCache
+	warnUnmatched rate.Sometimes
 }
 
 // New returns a Door. It panics if c.Checker is nil.
 func New(c Config) *Door {
-	return &Door{gate: admission.Gate{Config: c.Filled()}, limits: transport.NewLimitCache(), sayUncounted: rate.Sometimes{Interval: time.Minute}}
+	return &Door{gate: admission.Gate{Config: c.Filled()}, limits: transport.NewLimitCache(), warnUnmatched: rate.Sometimes{Interval: time.Minute}}
 }
 
 // Stats holds a Door's counters. They only increase. A check is one entry of a request's "checks"
@@ -71,11 +71,11 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		})
 		return
 	}
-	came := ctx.Time() // fasthttp has just read the clock
-	if came.IsZero() {
-		came = time.Now() // there is no server, as in a test
+	receivedAt := ctx.Time() // fasthttp has just read the clock
+	if receivedAt.IsZero() {
+		receivedAt = time.Now() // there is no server, as in a test
 	}
-	c := d.acquire(came)
+	c := d.acquire(receivedAt)
 	defer c.release()
 	json := isJSON(body)
 	if err := c.parse(body, json); err != nil {
@@ -84,7 +84,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	}
 	c.decide()
 	r := &ctx.Response
-	if status := c.answer(json); status != fasthttp.StatusOK {
+	if status := c.writeResponse(json); status != fasthttp.StatusOK {
 		r.SetStatusCode(status)
 		r.Header.Set(fasthttp.HeaderRetryAfter, "1")
 	}
@@ -101,11 +101,11 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 
 // Answer implements [door.Direct] for valid MessagePack requests. It leaves invalid ones to Handle,
 // which reports the error.
-func (d *Door) Answer(out, body []byte, came time.Time) (answer []byte, status int) {
+func (d *Door) Answer(out, body []byte, receivedAt time.Time) (answer []byte, status int) {
 	if len(body) == 0 || isJSON(body) {
 		return out, 0
 	}
-	c := d.acquire(came)
+	c := d.acquire(receivedAt)
 	own := c.out
 	defer func() {
 		c.out = own // out belongs to the connection
@@ -116,7 +116,7 @@ func (d *Door) Answer(out, body []byte, came time.Time) (answer []byte, status i
 	}
 	c.decide()
 	c.out = out
-	status = c.answer(false)
+	status = c.writeResponse(false)
 	return c.out, status
 }
 
@@ -167,13 +167,13 @@ func (c *call) parse(body []byte, json bool) error {
 
 // decide has all checks decided.
 func (c *call) decide() {
-	c.round.Deadline = c.came.Add(c.timeout)
+	c.round.Deadline = c.receivedAt.Add(c.timeout)
 	c.round.Decide(c.door.gate.Checker)
 }
 
 // refuse answers a bad request, and names the check that was being read.
 func (d *Door) refuse(ctx *fasthttp.RequestCtx, c *call, err error) {
-	p := &transport.Problem{Status: fasthttp.StatusBadRequest, Detail: err.Error(), Check: c.at}
+	p := &transport.Problem{Status: fasthttp.StatusBadRequest, Detail: err.Error(), Check: c.checkIndex}
 	if errors.Is(err, errTooMany) {
 		p.Status = fasthttp.StatusRequestEntityTooLarge
 		d.gate.Count.TooLarge.Add(1)

@@ -38,7 +38,7 @@ func (s *jsonSource) next() byte {
 
 func (s *jsonSource) object() error {
 	if s.next() != '{' {
-		return s.wrong("an object")
+		return s.typeError("an object")
 	}
 	s.i++
 	s.fresh = true
@@ -47,7 +47,7 @@ func (s *jsonSource) object() error {
 
 func (s *jsonSource) array() (int, error) {
 	if s.next() != '[' {
-		return 0, s.wrong("an array")
+		return 0, s.typeError("an array")
 	}
 	s.i++
 	s.fresh = true
@@ -60,14 +60,14 @@ func (s *jsonSource) field() ([]byte, bool, error) {
 		return nil, false, err
 	}
 	if s.next() != '"' {
-		return nil, false, s.wrong("a quoted field name")
+		return nil, false, s.typeError("a quoted field name")
 	}
 	name, err := s.text()
 	if err != nil {
 		return nil, false, err
 	}
 	if s.next() != ':' {
-		return nil, false, s.wrong("a colon")
+		return nil, false, s.typeError("a colon")
 	}
 	s.i++
 	return name, true, nil
@@ -93,12 +93,12 @@ func (s *jsonSource) more(end byte) (bool, error) {
 		}
 		return true, nil
 	}
-	return false, s.wrong("a comma or " + string(end))
+	return false, s.typeError("a comma or " + string(end))
 }
 
 func (s *jsonSource) text() ([]byte, error) {
 	if s.next() != '"' {
-		return nil, s.wrong("a string")
+		return nil, s.typeError("a string")
 	}
 	var high byte
 	start := s.i + 1
@@ -115,7 +115,7 @@ func (s *jsonSource) text() ([]byte, error) {
 			return nil, fmt.Errorf("unescaped control character in a string, at byte %d; write it as \\u%04x", i, c)
 		}
 	}
-	return nil, errEnds
+	return nil, errTruncated
 }
 
 func (s *jsonSource) checked(text []byte, high byte) ([]byte, error) {
@@ -145,7 +145,7 @@ func (s *jsonSource) escaped(start, i int, high byte) ([]byte, error) {
 			continue
 		}
 		if i+1 >= len(b) {
-			return nil, errEnds
+			return nil, errTruncated
 		}
 		switch c := b[i+1]; c {
 		case '"', '\\', '/':
@@ -166,7 +166,7 @@ func (s *jsonSource) escaped(start, i int, high byte) ([]byte, error) {
 				return nil, err
 			}
 			if utf16.IsSurrogate(r) {
-				w += copy(b[w:], bytesOfHalf(r))
+				w += copy(b[w:], surrogateBytes(r))
 				i += n
 				continue
 			}
@@ -181,7 +181,7 @@ func (s *jsonSource) escaped(start, i int, high byte) ([]byte, error) {
 		w++
 		i += 2
 	}
-	return nil, errEnds
+	return nil, errTruncated
 }
 
 // rune reads the \uXXXX at b[i], or the two of them for a surrogate pair. It also returns their length.
@@ -205,9 +205,9 @@ func (s *jsonSource) rune(i int) (rune, int, error) {
 	return 0, 0, fmt.Errorf("unpaired surrogate \\u%04x, at byte %d", r, i)
 }
 
-// bytesOfHalf returns the bytes that half of a surrogate pair stands for. Python writes a byte of a
+// surrogateBytes returns the bytes that half of a surrogate pair stands for. Python writes a byte of a
 // header that is not UTF-8 as one of \udc80 to \udcff.
-func bytesOfHalf(r rune) []byte {
+func surrogateBytes(r rune) []byte {
 	if 0xdc80 <= r && r <= 0xdcff {
 		return []byte{byte(r)}
 	}
@@ -223,7 +223,7 @@ func (s *jsonSource) value() ([]byte, error) {
 
 func (s *jsonSource) hex4(i int) (rune, error) {
 	if i+6 > len(s.b) {
-		return 0, errEnds
+		return 0, errTruncated
 	}
 	var r rune
 	for _, c := range s.b[i+2 : i+6] {
@@ -259,7 +259,7 @@ func (s *jsonSource) integer() (int64, error) {
 	}
 	switch {
 	case i == first:
-		return 0, s.wrong("an integer")
+		return 0, s.typeError("an integer")
 	case i-first > 1 && s.b[first] == '0':
 		return 0, fmt.Errorf("number with a leading zero, at byte %d", s.i)
 	case i < len(s.b) && (s.b[i] == '.' || s.b[i]|0x20 == 'e'):
@@ -279,7 +279,7 @@ func (s *jsonSource) boolean() (bool, error) {
 	case s.word("false"):
 		return false, nil
 	}
-	return false, s.wrong("true or false")
+	return false, s.typeError("true or false")
 }
 
 func (s *jsonSource) isBoolean() bool {
@@ -306,12 +306,12 @@ func (s *jsonSource) end() error {
 	return nil
 }
 
-func (s *jsonSource) wrong(due string) error {
+func (s *jsonSource) typeError(expected string) error {
 	c := s.next()
 	var is string
 	switch {
 	case s.i >= len(s.b):
-		return errEnds
+		return errTruncated
 	case c == '{':
 		is = "an object"
 	case c == '[':
@@ -329,5 +329,5 @@ func (s *jsonSource) wrong(due string) error {
 	default:
 		is = fmt.Sprintf("byte 0x%02x", c)
 	}
-	return fmt.Errorf("expected %s, got %s, at byte %d", due, is, s.i)
+	return fmt.Errorf("expected %s, got %s, at byte %d", expected, is, s.i)
 }

@@ -17,8 +17,8 @@ import (
 // maxMemo limits the bytes of the limits that a call remembers: four limits of normal length.
 const maxMemo = 64
 
-// quickCheck reads the next check. If it cannot, it returns false and has changed nothing.
-func (c *call) quickCheck(s *msgpackSource) bool {
+// readCheckFast reads the next check. If it cannot, it returns false and has changed nothing.
+func (c *call) readCheckFast(s *msgpackSource) bool {
 	b := s.B
 	if len(b) == 0 || b[0] < 0x82 || b[0] > 0x83 { // a map of two or three
 		return false
@@ -31,12 +31,12 @@ func (c *call) quickCheck(s *msgpackSource) bool {
 	for ; fields > 0; fields-- {
 		switch {
 		case key == nil && len(b) > 4 && string(b[:4]) == "\xa3key":
-			key, b = quickText(b[4:])
+			key, b = readStringFast(b[4:])
 			if len(key) == 0 || !utf8.Valid(key) { // it cannot be too long, because MaxKey is 512
 				return false
 			}
 		case limits == nil && len(b) > 7 && string(b[:7]) == "\xa6limits":
-			limits, b = c.quickLimits(b[7:])
+			limits, b = c.readLimitsFast(b[7:])
 			if limits == nil {
 				return false
 			}
@@ -62,13 +62,13 @@ func (c *call) quickCheck(s *msgpackSource) bool {
 	s.B = b
 	c.items = append(c.items, item{first: len(c.round.Checks), n: 1})
 	c.round.Checks = append(c.round.Checks, transport.Check{Key: key, Limits: limits, Hits: hits})
-	c.nameRule(&c.round.Checks[len(c.round.Checks)-1])
+	c.attributeToRule(&c.round.Checks[len(c.round.Checks)-1])
 	return true
 }
 
-// quickText reads a text of less than 256 bytes, and does not look at the bytes. It returns nil if
+// readStringFast reads a text of less than 256 bytes, and does not look at the bytes. It returns nil if
 // something else comes.
-func quickText(b []byte) (text, rest []byte) {
+func readStringFast(b []byte) (text, rest []byte) {
 	if len(b) == 0 {
 		return nil, nil
 	}
@@ -86,11 +86,11 @@ func quickText(b []byte) (text, rest []byte) {
 	return b[from:n:n], b[n:]
 }
 
-// quickLimits reads up to 15 limits, or returns nil if something else comes. An application sends
+// readLimitsFast reads up to 15 limits, or returns nil if something else comes. An application sends
 // the same limits with many checks. So the call remembers the bytes of the last ones. A value in
 // MessagePack says where it ends: if the body continues with these bytes, it continues with these
 // limits.
-func (c *call) quickLimits(b []byte) (limits []transport.Limit, rest []byte) {
+func (c *call) readLimitsFast(b []byte) (limits []transport.Limit, rest []byte) {
 	if n := len(c.memo); n > 0 && len(b) >= n && string(b[:n]) == string(c.memo) {
 		return c.memoLimits, b[n:]
 	}
@@ -101,7 +101,7 @@ func (c *call) quickLimits(b []byte) (limits []transport.Limit, rest []byte) {
 	c.texts = c.texts[:0]
 	for range b[0] - 0x90 {
 		var text []byte
-		text, rest = quickText(rest)
+		text, rest = readStringFast(rest)
 		if text == nil {
 			return nil, nil
 		}

@@ -37,7 +37,7 @@ func readWhole(d *Door, body []byte, quick bool) whole {
 		s = walked{&c.mp}
 	}
 	err := c.read(s)
-	w := whole{err: fmt.Sprint(err), at: c.at, timeout: c.timeout}
+	w := whole{err: fmt.Sprint(err), at: c.checkIndex, timeout: c.timeout}
 	if err == nil {
 		for _, it := range c.items {
 			it.plan = nil
@@ -127,7 +127,7 @@ func TestQuickCheck(t *testing.T) {
 		for _, remembered := range []string{"", plainQuick} {
 			c := d.acquire(time.Now())
 			c.memo = c.memo[:0]
-			if remembered != "" && !c.quickCheck(quickSource(remembered)) {
+			if remembered != "" && !c.readCheckFast(quickSource(remembered)) {
 				t.Fatalf("%q: not read quickly", remembered)
 			}
 			before := len(c.round.Checks)
@@ -136,7 +136,7 @@ func TestQuickCheck(t *testing.T) {
 				s.B = append(s.B, "rest"...)
 			}
 			whole := len(s.B)
-			if got := c.quickCheck(&s); got != x.quick {
+			if got := c.readCheckFast(&s); got != x.quick {
 				t.Errorf("%q: read quickly %v, want %v", x.body, got, x.quick)
 			}
 			switch read := len(c.round.Checks) - before; {
@@ -159,7 +159,7 @@ func TestRememberedLimits(t *testing.T) {
 	read := func(body string) string {
 		t.Helper()
 		b := buffer[:copy(buffer[:], body)] // the next request is at the same place in memory, as on a connection
-		limits, rest := c.quickLimits(b)
+		limits, rest := c.readLimitsFast(b)
 		if limits == nil || len(rest) != 0 {
 			t.Fatalf("%q: not read", body)
 		}
@@ -184,7 +184,7 @@ func TestRememberedLimits(t *testing.T) {
 }
 
 // The quick writer and the normal one write the same bytes.
-func TestQuickAnswer(t *testing.T) {
+func TestAppendDecisionFast(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	number := func() uint64 { return r.Uint64() >> r.IntN(64) }
 	c := new(call)
@@ -200,7 +200,7 @@ func TestQuickAnswer(t *testing.T) {
 		c.viewPlain(&item{n: 1}, &v)
 		json := r.IntN(2) == 0
 		want := appendDecision([]byte("before"), &v, json)
-		got, written := quickAnswer([]byte("before"), &d, limitOf(&d, &k), json)
+		got, written := appendDecisionFast([]byte("before"), &d, limitOf(&d, &k), json)
 		switch {
 		case !written && string(got) != "before":
 			t.Fatalf("%+v: not written, and %q is", d, got)

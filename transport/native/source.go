@@ -40,8 +40,8 @@ type source interface {
 
 // Both formats have these errors.
 var (
-	errEnds     = msgpack.ErrEnds
-	errTrailing = errors.New("unexpected data after the request; send one request per body")
-	errUTF8     = errors.New("string is not UTF-8")
-	errRange    = msgpack.ErrRange
+	errTruncated = msgpack.ErrEnds
+	errTrailing  = errors.New("unexpected data after the request; send one request per body")
+	errUTF8      = errors.New("string is not UTF-8")
+	errRange     = msgpack.ErrRange
 )

@@ -158,14 +158,14 @@ func (c *call) readChecks(s source) error {
 		if len(c.items) == transport.MaxChecks {
 			return errTooMany
 		}
-		if quick != nil && c.quickCheck(quick) {
+		if quick != nil && c.readCheckFast(quick) {
 			continue
 		}
-		c.at = len(c.items)
+		c.checkIndex = len(c.items)
 		if err := c.readCheck(s); err != nil {
 			return err
 		}
-		c.at = -1
+		c.checkIndex = -1
 	}
 }
 
@@ -227,7 +227,7 @@ func (c *call) readCheck(s source) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	if err := together(has, check.Receipt != 0, check.Hits); err != nil {
+	if err := validateFields(has, check.Receipt != 0, check.Hits); err != nil {
 		return err
 	}
 	if err := transport.ValidHits(check.Hits); err != nil {
@@ -259,22 +259,22 @@ func (c *call) readCheck(s source) error {
 		return errors.New("value requires a distinct limit, such as 5/1h distinct")
 	}
 	it.n = 1
-	c.nameRule(&check)
+	c.attributeToRule(&check)
 	c.round.Checks = append(c.round.Checks, check)
 	c.items = append(c.items, it)
 	return nil
 }
 
-// nameRule tells a check of a program that applies a policy itself from others: its limits are
+// attributeToRule tells a check of a program that applies a policy itself from others: its limits are
 // those of a rule, and its caller is only a part of the key.
-func (c *call) nameRule(check *transport.Check) {
+func (c *call) attributeToRule(check *transport.Check) {
 	if policy, rule, at := caller.CutRule(check.Key); at > 0 {
 		check.Caller, check.Limits = uint16(at), c.door.limits.OfRule(policy, rule, check.Limits)
 	}
 }
 
-// together returns an error if the fields of a check do not go together, or if one is missing.
-func together(has fieldSet, receipt bool, hits int64) error {
+// validateFields returns an error if the fields of a check do not go together, or if one is missing.
+func validateFields(has fieldSet, receipt bool, hits int64) error {
 	if has&hasAttributes != 0 {
 		switch {
 		case has&(hasKey|hasLimits) != 0:
