@@ -29,29 +29,29 @@ type conn struct {
 	server   *Server
 	accepted net.Conn // the connection from the listener; Conn may be a faster way to use it
 
-	readBy, writeBy time.Time // the deadlines; zero: there is none
-	fresh           bool      // no byte has arrived yet
-	waiting         bool      // the connection waits for the first byte of a request
-	answered        bool      // nothing was read since the last answer was written
-	noTLS           bool      // the TLS handshake has failed
-	known           known
-	forgets         uint64 // Server.forgets before the guard looked at the present request
+	readDeadline, writeDeadline time.Time // the deadlines; zero: there is none
+	fresh                       bool      // no byte has arrived yet
+	waiting                     bool      // the connection waits for the first byte of a request
+	responded                   bool      // nothing was read since the last answer was written
+	handshakeFailed             bool      // the TLS handshake has failed
+	cached                      cachedHead
+	guardVersion                uint64 // Server.forgets before the guard looked at the present request
 
 	// the next answer is the last one; if no request is on its way, the connection ends at once
-	last    atomic.Bool
-	lingers atomic.Bool  // the client has its last answer, and may still be sending
-	used    atomic.Int64 // Unix nanoseconds of the last request
-	claim   claim        // what the body of the present request has of the memory for bodies
-	work    int64        // what the present request has taken of it to be decided and answered
+	closing  atomic.Bool
+	lingers  atomic.Bool     // the client has its last answer, and may still be sending
+	lastUsed atomic.Int64    // Unix nanoseconds of the last request
+	body     bodyReservation // what the body of the present request has of the memory for bodies
+	work     int64           // what the present request has taken of it to be decided and answered
 	// of the present request; fasthttp keeps its buffers for the connection's next one
 	ctx *fasthttp.RequestCtx
 }
 
-// keptBuffer is how large a buffer a connection may keep while it waits for its next request.
-const keptBuffer = 8 << 10
+// maxIdleBuffer is how large a buffer a connection may keep while it waits for its next request.
+const maxIdleBuffer = 8 << 10
 
-// lastLook is how long a connection that was told to end waits for a request that may be on its way.
-const lastLook = 50 * time.Millisecond
+// closeGrace is how long a connection that was told to end waits for a request that may be on its way.
+const closeGrace = 50 * time.Millisecond
 
 // longAgo is a deadline that ends any wait.
 var longAgo = time.Unix(1, 0)
@@ -62,7 +62,7 @@ type tlsConn struct{ *conn }
 // conn returns the connection that fasthttp gets, or a tlsConn of it.
 func (s *Server) conn(nc net.Conn) *conn {
 	c := &conn{Conn: socket.Direct(nc), accepted: nc, server: s, fresh: true, waiting: true}
-	c.used.Store(time.Now().UnixNano())
+	c.lastUsed.Store(time.Now().UnixNano())
 	return c
 }
 
@@ -77,8 +77,8 @@ func connOf(nc net.Conn) *conn {
 	return nil
 }
 
-// state is called by fasthttp when the state of a connection changes.
-func (s *Server) state(nc net.Conn, state fasthttp.ConnState) {
+// connStateChanged is called by fasthttp when the state of a connection changes.
+func (s *Server) connStateChanged(nc net.Conn, state fasthttp.ConnState) {
 	// fasthttp calls a new connection active before it has read anything.
 	c := connOf(nc)
 	if c == nil || c.fresh {
@@ -87,21 +87,21 @@ func (s *Server) state(nc net.Conn, state fasthttp.ConnState) {
 	c.waiting = state == fasthttp.StateIdle
 	if c.waiting {
 		if c.ctx != nil {
-			c.ctx.Request.ReleaseBody(keptBuffer)
-			c.ctx.Response.ReleaseBody(keptBuffer)
+			c.ctx.Request.ReleaseBody(maxIdleBuffer)
+			c.ctx.Response.ReleaseBody(maxIdleBuffer)
 			c.ctx = nil
 		}
-		c.answerSent()
+		c.releaseMemory()
 	}
 }
 
 // Handshake and ConnectionState are the methods by which fasthttp recognises TLS.
 func (c *tlsConn) Handshake() error {
-	if err := c.accepted.SetDeadline(c.readBy); err != nil {
+	if err := c.accepted.SetDeadline(c.readDeadline); err != nil {
 		return err
 	}
 	err := c.accepted.(*tls.Conn).Handshake()
-	c.noTLS = err != nil
+	c.handshakeFailed = err != nil
 	var plain tls.RecordHeaderError
 	if errors.As(err, &plain) && plain.Conn != nil && looksLikeHTTP(plain.RecordHeader[:]) {
 		// Without an answer the client would only see that the connection ends. The status tells
@@ -132,13 +132,13 @@ func (c *tlsConn) ConnectionState() tls.ConnectionState {
 
 // Read is called by fasthttp.
 func (c *conn) Read(b []byte) (int, error) {
-	if c.noTLS {
+	if c.handshakeFailed {
 		// fasthttp reads in spite of the failure. A handshake that took too long fails each read at
 		// once with a timeout, which await would take for its own and try again, without a pause.
 		return 0, io.EOF
 	}
 	if !c.waiting {
-		return c.readOn(b)
+		return c.readRest(b)
 	}
 	if c.fresh {
 		// fasthttp starts the ReadTimeout of the first request here. But proxies open connections
@@ -146,8 +146,8 @@ func (c *conn) Read(b []byte) (int, error) {
 		_ = c.SetReadDeadline(time.Now().Add(c.server.config.IdleTimeout))
 	}
 	n, err := 0, error(nil)
-	if c.known.door != nil {
-		n, err = c.readRepeats(b)
+	if c.cached.door != nil {
+		n, err = c.readFastPath(b)
 	} else {
 		n, err = c.await(b)
 	}
@@ -158,44 +158,44 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// answerSent gives back the memory of a large request. Until its answer was sent, the client may
+// releaseMemory gives back the memory of a large request. Until its answer was sent, the client may
 // have kept it there by not reading.
-func (c *conn) answerSent() {
-	c.claim.release()
+func (c *conn) releaseMemory() {
+	c.body.release()
 	if c.work > 0 {
 		c.server.config.Bodies.Give(c.work)
 		c.work = 0
 	}
 }
 
-// restTime is how long a request may take to arrive if its connection was told to end. If it has
+// requestGrace is how long a request may take to arrive if its connection was told to end. If it has
 // already taken longer, it has lastLook.
-const restTime = 500 * time.Millisecond
+const requestGrace = 500 * time.Millisecond
 
-// readOn reads the rest of a request.
-func (c *conn) readOn(b []byte) (int, error) {
+// readRest reads the rest of a request.
+func (c *conn) readRest(b []byte) (int, error) {
 	for {
-		err := c.Conn.SetReadDeadline(c.readBy)
+		err := c.Conn.SetReadDeadline(c.readDeadline)
 		// another connection has its place. As in await, this comes after the deadline
-		if c.last.Load() && !c.server.draining.Load() {
-			arrives := time.Since(c.readBy.Add(-c.server.config.ReadTimeout))
-			if by := time.Now().Add(max(restTime-arrives, lastLook)); by.Before(c.readBy) {
-				c.readBy = by
+		if c.closing.Load() && !c.server.draining.Load() {
+			arrives := time.Since(c.readDeadline.Add(-c.server.config.ReadTimeout))
+			if by := time.Now().Add(max(requestGrace-arrives, closeGrace)); by.Before(c.readDeadline) {
+				c.readDeadline = by
 				err = c.Conn.SetReadDeadline(by)
 			}
 		}
 		if err != nil {
 			return 0, err
 		}
-		if c.claim.evicted() { // after the deadline, too
+		if c.body.evicted() { // after the deadline, too
 			return 0, os.ErrDeadlineExceeded
 		}
 		n, err := c.Conn.Read(b)
-		c.answered = false
-		if c.claim.arriving {
-			c.claim.transfer.Received(n)
+		c.responded = false
+		if c.body.arriving {
+			c.body.transfer.Received(n)
 		}
-		if n > 0 || !c.early(err) {
+		if n > 0 || !c.isWakeup(err) {
 			return n, err
 		}
 	}
@@ -205,33 +205,33 @@ func (c *conn) readOn(b []byte) (int, error) {
 // fasthttp closes the connection without an answer.
 func (c *conn) await(b []byte) (int, error) {
 	for {
-		if err := c.waitUntil(c.readBy); err != nil {
+		if err := c.waitUntil(c.readDeadline); err != nil {
 			return 0, err
 		}
 		// End sets last before it wakes this goroutine. So either last is true here, or End wakes
 		// the Read below.
-		last := c.last.Load()
+		last := c.closing.Load()
 		if last {
-			if err := c.Conn.SetReadDeadline(time.Now().Add(lastLook)); err != nil {
+			if err := c.Conn.SetReadDeadline(time.Now().Add(closeGrace)); err != nil {
 				return 0, err
 			}
 		}
 		n, err := c.Conn.Read(b)
-		c.answered = false
+		c.responded = false
 		switch {
 		case n > 0 || !socket.IsTimeout(err):
 			return n, err
-		case last || !c.early(err):
+		case last || !c.isWakeup(err):
 			return 0, io.EOF
 		}
 	}
 }
 
 // isLast reports whether the next answer is the connection's last.
-func (c *conn) isLast() bool { return c.server.draining.Load() || c.last.Load() }
+func (c *conn) isLast() bool { return c.server.draining.Load() || c.closing.Load() }
 
 // Waits implements budget.Conn. While a request runs, the connection can be told to end, too.
-func (c *conn) Waits() int64 { return c.used.Load() }
+func (c *conn) Waits() int64 { return c.lastUsed.Load() }
 
 // Unread implements budget.Conn. After End, the connection looks once more for a request.
 func (c *conn) Unread() bool { return false }
@@ -239,7 +239,7 @@ func (c *conn) Unread() bool { return false }
 // End makes the next answer the last one. If no request is on its way, the connection ends at once.
 // Any goroutine may call End.
 func (c *conn) End() (closed bool) {
-	c.last.Store(true)
+	c.closing.Store(true)
 	if c.lingers.Load() && !c.server.draining.Load() {
 		nc := c.accepted
 		if t, ok := nc.(*tls.Conn); ok {
@@ -251,56 +251,56 @@ func (c *conn) End() (closed bool) {
 	return false
 }
 
-// early reports whether err comes from a deadline that was only set to wake the reader, before the
+// isWakeup reports whether err comes from a deadline that was only set to wake the reader, before the
 // time for reading is over.
-func (c *conn) early(err error) bool {
-	return socket.IsTimeout(err) && time.Now().Before(c.readBy)
+func (c *conn) isWakeup(err error) bool {
+	return socket.IsTimeout(err) && time.Now().Before(c.readDeadline)
 }
 
 // waitUntil sets a deadline for the first bytes of the next request.
 func (c *conn) waitUntil(deadline time.Time) error {
-	c.used.Store(c.readBy.Add(-c.server.config.IdleTimeout).UnixNano())
+	c.lastUsed.Store(c.readDeadline.Add(-c.server.config.IdleTimeout).UnixNano())
 	return c.Conn.SetReadDeadline(deadline)
 }
 
 // SetDeadline, SetReadDeadline and SetWriteDeadline are called by fasthttp.
 func (c *conn) SetDeadline(t time.Time) error {
-	c.readBy, c.writeBy = t, t
+	c.readDeadline, c.writeDeadline = t, t
 	return nil
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
 	// fasthttp sets the time for an answer only when it has one. A 100 Continue goes out before
 	// that, and so does the answer to what cannot be read.
-	c.readBy, c.writeBy = t, t.Add(c.server.config.WriteTimeout)
+	c.readDeadline, c.writeDeadline = t, t.Add(c.server.config.WriteTimeout)
 	return nil
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.writeBy = t
+	c.writeDeadline = t
 	return nil
 }
 
 func (c *conn) Write(b []byte) (int, error) {
-	if err := c.Conn.SetWriteDeadline(c.writeBy); err != nil {
+	if err := c.Conn.SetWriteDeadline(c.writeDeadline); err != nil {
 		return 0, err
 	}
-	c.answered = true
+	c.responded = true
 	return c.Conn.Write(b)
 }
 
 // Close closes the connection. If the last thing on it was an answer, it closes in stages.
 func (c *conn) Close() error {
-	c.claim.arrived() // nothing more will, and an eviction would disturb the stages
-	if c.answered {
+	c.body.arrived() // nothing more will, and an eviction would disturb the stages
+	if c.responded {
 		c.lingers.Store(true)
 		silence := socket.LingerSilence
-		if c.last.Load() && !c.server.draining.Load() {
+		if c.closing.Load() && !c.server.draining.Load() {
 			silence = socket.LingerLast
 		}
 		socket.Linger(c.accepted, silence)
 	}
-	c.answerSent()
+	c.releaseMemory()
 	c.server.conns.Remove(c)
 	return c.Conn.Close()
 }

@@ -41,7 +41,7 @@ func TestLongestIdleEnds(t *testing.T) {
 		ask(busy, busyIn)
 		idle, idleIn := dial(t, addr)
 		ask(idle, idleIn)
-		time.Sleep(3 * silentFor) // the server notes the time of a request only so often
+		time.Sleep(3 * pollTimeout) // the server notes the time of a request only so often
 		ask(busy, busyIn)
 		third, thirdIn := dial(t, addr)
 		ask(third, thirdIn)
@@ -101,7 +101,7 @@ func TestHalfARequestEndsForOthers(t *testing.T) {
 		if _, err := io.WriteString(half, twinPost("a")[:30]); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(lastLook) // let it arrive
+		time.Sleep(closeGrace) // let it arrive
 		c, in := dial(t, addr)
 		if _, err := io.WriteString(c, twinPost("a")); err != nil {
 			t.Fatal(err)
@@ -219,7 +219,7 @@ func TestShutdownLooksOnceMore(t *testing.T) {
 		s.conns.Add(c)
 		gone := make(chan error)
 		go func() { gone <- s.Shutdown(t.Context()) }()
-		sockettest.Until(t, c.last.Load)
+		sockettest.Until(t, c.closing.Load)
 		if err := s.fast.ServeConn(c); err != nil {
 			t.Error(err)
 		}
@@ -366,7 +366,7 @@ func TestTLS(t *testing.T) {
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // #nosec G402: the certificate is the test's own
 	defer client.CloseIdleConnections()
 	url := "https://" + l.Addr().String() + "/twin"
-	for range 3 * repeatsFirst {
+	for range 3 * readsBeforePolling {
 		r, err := client.Post(url, "a/b", strings.NewReader("a"))
 		if err != nil {
 			t.Fatal(err)

@@ -127,7 +127,7 @@ func TestIdleAfterRepeats(t *testing.T) {
 	repeatThenWait := func(t *testing.T, idle time.Duration, then func(*Server)) {
 		s, c := onTCP(t, idle)
 		in := bufio.NewReader(c)
-		for range 3 * repeatsFirst {
+		for range 3 * readsBeforePolling {
 			if _, err := io.WriteString(c, twinPost("a")); err != nil {
 				t.Fatal(err)
 			}
@@ -149,7 +149,7 @@ func TestBusyForLong(t *testing.T) {
 		const idle = 300 * time.Millisecond
 		_, c := onTCP(t, idle)
 		in := bufio.NewReader(c)
-		for began := time.Now(); time.Since(began) < 5*idle/2; time.Sleep(silentFor / 5) {
+		for began := time.Now(); time.Since(began) < 5*idle/2; time.Sleep(pollTimeout / 5) {
 			if _, err := io.WriteString(c, twinPost("a")); err != nil {
 				t.Fatal(err)
 			}

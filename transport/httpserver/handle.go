@@ -18,27 +18,27 @@ import (
 // handle passes a request to its door.
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	c := s.connFor(ctx)
-	c.claim.arrived()
+	c.body.arrived()
 	// A panic in one request must not end the process, with its other connections and its
 	// partitions. fasthttp does not recover by itself.
 	defer func() {
 		if p := recover(); p != nil {
-			door.Refuse(ctx, s.bug(ctx.Path(), p))
+			door.Refuse(ctx, s.reportPanic(ctx.Path(), p))
 			ctx.SetConnectionClose()
 		}
 	}()
 	c.ctx = ctx
-	work := workOf(len(ctx.Request.Body()))
+	work := workingMemory(len(ctx.Request.Body()))
 	if work > 0 {
-		s.turns.wait()
+		s.scheduler.wait()
 	}
 	if s.takeWork(ctx, work) {
 		c.work = work
 	} else {
-		door.Refuse(ctx, errNoRoom)
+		door.Refuse(ctx, errBodyBudget)
 		return
 	}
-	c.forgets = s.forgets.Load()
+	c.guardVersion = s.guardVersion.Load()
 	name, to := s.route(ctx.Path(), &ctx.Request.Header)
 	if no := s.refusal(name, to, &ctx.Request.Header); no != nil {
 		refuse(ctx, no)
@@ -69,7 +69,7 @@ func (s *Server) route(path []byte, h *fasthttp.RequestHeader) (name []byte, to 
 func (s *Server) refusal(name []byte, to fasthttp.RequestHandler, h *fasthttp.RequestHeader) *transport.Problem {
 	if to == nil {
 		s.notFound.Add(1)
-		return &transport.Problem{Status: fasthttp.StatusNotFound, Detail: "no route for " + door.Quote(name) + "; known: " + s.known, Check: -1}
+		return &transport.Problem{Status: fasthttp.StatusNotFound, Detail: "no route for " + door.Quote(name) + "; known: " + s.routeList, Check: -1}
 	}
 	if s.config.Guard == nil {
 		return nil
@@ -91,8 +91,8 @@ var (
 	keepAliveOption = []byte("keep-alive")
 )
 
-// bug counts and logs a panic, and returns the answer to the request.
-func (s *Server) bug(path []byte, p any) *transport.Problem {
+// reportPanic counts and logs a panic, and returns the answer to the request.
+func (s *Server) reportPanic(path []byte, p any) *transport.Problem {
 	s.panics.Add(1)
 	s.config.Log.Error("panic while serving a request; please report this bug", "path", string(path), "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 	return &transport.Problem{Status: fasthttp.StatusInternalServerError, Detail: "internal error; the node's log has the details", Check: -1}
@@ -101,8 +101,8 @@ func (s *Server) bug(path []byte, p any) *transport.Problem {
 // malformedRequest answers a request that could not be read. Afterwards fasthttp closes the connection.
 func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 	tooLarge := errors.Is(err, fasthttp.ErrBodyTooLarge)
-	claim := &s.connFor(ctx).claim
-	if claim.answered {
+	claim := &s.connFor(ctx).body
+	if claim.screened {
 		claim.release()
 		return
 	}
@@ -111,7 +111,7 @@ func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 	}
 	refused, evicted := claim.refused, claim.evicted()
 	claim.release()
-	if refused == nil && tooLarge && s.describesClient(&ctx.Request.Header) {
+	if refused == nil && tooLarge && s.isForwardAuth(&ctx.Request.Header) {
 		s.handle(ctx) // a client may send long bodies, and only the policy may refuse them
 		return
 	}
@@ -123,7 +123,7 @@ func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 		p = *refused
 	case tooLarge:
 		p.Status = fasthttp.StatusRequestEntityTooLarge
-		most := s.longest(&ctx.Request.Header)
+		most := s.maxBodySize(&ctx.Request.Header)
 		p.Detail = fmt.Sprintf("the body exceeds %d bytes", most)
 		if most == transport.MaxRequest {
 			p.Detail += "; send the checks in several requests"

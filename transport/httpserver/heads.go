@@ -12,13 +12,13 @@ import (
 // than clients write. So the head is read here once more, before the body, and the result is passed
 // on in the form that fasthttp expects.
 
-// received is called by fasthttp when a head has arrived, before it reads the body.
-func (s *Server) received(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
-	c := readConnection(h.RawHeaders())
-	if c.close || c.doubtful(h) {
+// headerReceived is called by fasthttp when a head has arrived, before it reads the body.
+func (s *Server) headerReceived(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
+	c := parseConnHeaders(h.RawHeaders())
+	if c.close || c.ambiguousFraming(h) {
 		h.SetConnectionClose()
 	}
-	config := s.room(h)
+	config := s.reserveBody(h)
 	most := config.MaxRequestBodySize
 	if most == 0 {
 		most = transport.MaxRequest
@@ -49,24 +49,24 @@ func (s *Server) refusalOfLarge(h *fasthttp.RequestHeader) *transport.Problem {
 	return s.refusal(name, to, h)
 }
 
-// A connection is what the lines of a head say about the connection and the length of the body.
-type connection struct {
+// A connHeaders is what the lines of a head say about the connection and the length of the body.
+type connHeaders struct {
 	close   bool // the client wants the connection to end after the answer
 	expect  bool // the client waits for "100 Continue"
 	codings int  // the number of Transfer-Encoding lines
 	length  bool // there is a Content-Length
 }
 
-// doubtful reports whether a proxy in front may have seen the end of the body at another place than
+// ambiguousFraming reports whether a proxy in front may have seen the end of the body at another place than
 // fasthttp. Then the bytes after the body cannot be trusted, and the connection must end (RFC 9112,
 // sections 6.1 and 6.3).
-func (c *connection) doubtful(h *fasthttp.RequestHeader) bool {
+func (c *connHeaders) ambiguousFraming(h *fasthttp.RequestHeader) bool {
 	return c.codings > 0 && (c.codings > 1 || c.length || !h.IsHTTP11() || h.ContentLength() != -1)
 }
 
-// readConnection reads the lines of a head. fasthttp only finds the option "close" if it is alone,
+// parseConnHeaders reads the lines of a head. fasthttp only finds the option "close" if it is alone,
 // in lower case, in the last Connection line.
-func readConnection(raw []byte) (c connection) {
+func parseConnHeaders(raw []byte) (c connHeaders) {
 	var options bool // the line before was a Connection line, which may continue in this one
 	for len(raw) > 0 {
 		var line []byte

@@ -22,15 +22,15 @@ func KeyPair(cert, key KeyFile) (tls.Certificate, error) {
 		return pair, nil
 	}
 	for _, f := range []KeyFile{cert, key} {
-		if repair := f.repair(); repair != "" {
-			return pair, fmt.Errorf("%s %s", f.Path, repair)
+		if conversionHint := f.conversionHint(); conversionHint != "" {
+			return pair, fmt.Errorf("%s %s", f.Path, conversionHint)
 		}
 	}
 	return pair, err
 }
 
-// repair says what a file is if it is no plain PEM, and the command that makes PEM of it.
-func (f KeyFile) repair() string {
+// conversionHint says what a file is if it is no plain PEM, and the command that makes PEM of it.
+func (f KeyFile) conversionHint() string {
 	for rest := f.Text; ; {
 		var block *pem.Block
 		block, rest = pem.Decode(rest)

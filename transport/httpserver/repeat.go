@@ -36,19 +36,19 @@ const (
 	// maxHead limits the head that a connection remembers. Longer heads have cookies and the like,
 	// which change.
 	maxHead = 1 << 10
-	// maxLearnt is how many heads a connection remembers without seeing one again. Then it stops,
+	// maxHeadMisses is how many heads a connection remembers without seeing one again. Then it stops,
 	// because the client changes each head.
-	maxLearnt = 8
-	// replyHead is the space for the head of an answer.
-	replyHead = 256
+	maxHeadMisses = 8
+	// responseHeadSpace is the space for the head of an answer.
+	responseHeadSpace = 256
 )
 
-// known is the head that a connection remembers.
-type known struct {
+// cachedHead is the head that a connection remembers.
+type cachedHead struct {
 	door          door.Direct // answers requests with this head; nil: no head is remembered
 	before, after []byte      // the head before and after the digits of Content-Length
-	forgets       uint64      // Server.forgets when the guard let a request with this head pass
-	learnt        int         // heads remembered since one was last seen again; at most maxLearnt
+	guardVersion  uint64      // Server.forgets when the guard let a request with this head pass
+	misses        int         // heads remembered since one was last seen again; at most maxLearnt
 	keepAlive     bool        // the client asks how long it may keep the connection
 
 	second int64  // the Unix time in reply
@@ -57,24 +57,24 @@ type known struct {
 
 // Keep implements door.Keeper.
 func (c *conn) Keep(h *fasthttp.RequestHeader, d door.Direct) {
-	k := &c.known
-	if k.learnt == maxLearnt {
+	k := &c.cached
+	if k.misses == maxHeadMisses {
 		return
 	}
-	k.learnt++
+	k.misses++
 	k.door = nil
 	// Only a plain request is remembered: its answer has a body, the client does not wait for 100
 	// Continue or ask for another protocol, and the length of its body is known.
 	if !h.IsPost() || !h.IsHTTP11() || h.ConnectionUpgrade() || len(h.Peek(fasthttp.HeaderExpect)) > 0 || h.ContentLength() <= 0 {
 		return
 	}
-	if k.learn(h) {
-		k.door, k.second, k.keepAlive, k.forgets = d, 0, wantsKeepAlive(h), c.forgets
+	if k.store(h) {
+		k.door, k.second, k.keepAlive, k.guardVersion = d, 0, wantsKeepAlive(h), c.guardVersion
 	}
 }
 
-// learn remembers the head. It returns false if it cannot.
-func (k *known) learn(h *fasthttp.RequestHeader) bool {
+// store remembers the head. It returns false if it cannot.
+func (k *cachedHead) store(h *fasthttp.RequestHeader) bool {
 	raw := h.RawHeaders()
 	if len(raw)+len(h.RequestURI()) > maxHead || !bytes.HasSuffix(raw, []byte("\r\n\r\n")) {
 		return false
@@ -91,7 +91,7 @@ func (k *known) learn(h *fasthttp.RequestHeader) bool {
 			for raw[at] == ' ' {
 				at++
 			}
-			digits, end := number(raw[at:])
+			digits, end := parseLength(raw[at:])
 			if found || digits != h.ContentLength() {
 				return false
 			}
@@ -104,9 +104,9 @@ func (k *known) learn(h *fasthttp.RequestHeader) bool {
 	return found
 }
 
-// number reads a number of at most five digits that does not begin with 0. end is the number of
+// parseLength reads a number of at most five digits that does not begin with 0. end is the number of
 // digits; 0: there is no such number.
-func number(b []byte) (n, end int) {
+func parseLength(b []byte) (n, end int) {
 	for end < len(b) && b[end]-'0' < 10 {
 		if end == 5 {
 			return 0, 0
@@ -122,12 +122,12 @@ func number(b []byte) (n, end int) {
 
 // match returns the body of the request at the beginning of b, and the length of head and body
 // together. It returns 0 if the head is not the known one, or the body is not complete.
-func (k *known) match(b []byte) (body []byte, used int) {
+func (k *cachedHead) match(b []byte) (body []byte, used int) {
 	n := len(k.before)
 	if len(b) < n || string(b[:n]) != string(k.before) {
 		return nil, 0
 	}
-	length, digits := number(b[n:])
+	length, digits := parseLength(b[n:])
 	head := n + digits + len(k.after)
 	used = head + length
 	if length == 0 || length > smallBody || used > len(b) || string(b[n+digits:head]) != string(k.after) {
@@ -136,7 +136,7 @@ func (k *known) match(b []byte) (body []byte, used int) {
 	return b[head:used:used], used
 }
 
-// readRepeats waits for the next request that fasthttp must read. Until then it answers the
+// readFastPath waits for the next request that fasthttp must read. Until then it answers the
 // requests with the known head.
 //
 // If a client sends several requests in quick succession, it probably waits for each answer before
@@ -144,14 +144,14 @@ func (k *known) match(b []byte) (body []byte, used int) {
 // socket.ReadEach waits for the next request without such a read. But this wait does not notice
 // that a client has closed its half of the connection together with a request. So after silentFor
 // without a request, await reads again, and finds the end.
-func (c *conn) readRepeats(b []byte) (int, error) {
+func (c *conn) readFastPath(b []byte) (int, error) {
 	for {
-		for range repeatsFirst {
+		for range readsBeforePolling {
 			n, err := c.await(b)
 			if n == 0 {
 				return 0, err
 			}
-			rest, err := c.answerRepeats(b[:n])
+			rest, err := c.serveAllCached(b[:n])
 			if len(rest) > 0 || err != nil {
 				return copy(b, rest), err
 			}
@@ -163,11 +163,11 @@ func (c *conn) readRepeats(b []byte) (int, error) {
 }
 
 const (
-	// repeatsFirst is the number of reads before readEach takes over.
-	repeatsFirst = 8
-	// silentFor is longer than the pauses of a busy client, and short enough for a client that
+	// readsBeforePolling is the number of reads before readEach takes over.
+	readsBeforePolling = 8
+	// pollTimeout is longer than the pauses of a busy client, and short enough for a client that
 	// waits for the connection to end.
-	silentFor = 50 * time.Millisecond
+	pollTimeout = 50 * time.Millisecond
 )
 
 // readEach answers the requests with the known head as they arrive. It returns the bytes of the
@@ -176,17 +176,17 @@ const (
 func (c *conn) readEach(b []byte) (int, error) {
 	var rest []byte
 	var answering error
-	if err := c.setSilence(); err != nil {
+	if err := c.setPollDeadline(); err != nil {
 		return 0, err
 	}
 	err := socket.ReadEach(c.Conn, b, func(n int) bool {
-		rest, answering = c.answerRepeats(b[:n])
+		rest, answering = c.serveAllCached(b[:n])
 		if answering == nil && len(rest) == 0 {
-			answering = c.setSilence()
+			answering = c.setPollDeadline()
 		}
 		// conn.End sets last, and then a deadline that wakes this goroutine. setSilence may just
 		// have replaced that deadline, so look at last.
-		return answering == nil && len(rest) == 0 && !c.last.Load()
+		return answering == nil && len(rest) == 0 && !c.closing.Load()
 	})
 	if answering != nil {
 		err = answering
@@ -196,17 +196,17 @@ func (c *conn) readEach(b []byte) (int, error) {
 	return copy(b, rest), err
 }
 
-// setSilence sets the deadline for reading to silentFor after the last answer.
-func (c *conn) setSilence() error {
-	answered := c.readBy.Add(-c.server.config.IdleTimeout)
-	return c.waitUntil(answered.Add(min(silentFor, c.server.config.IdleTimeout)))
+// setPollDeadline sets the deadline for reading to silentFor after the last answer.
+func (c *conn) setPollDeadline() error {
+	answered := c.readDeadline.Add(-c.server.config.IdleTimeout)
+	return c.waitUntil(answered.Add(min(pollTimeout, c.server.config.IdleTimeout)))
 }
 
-// answerRepeats answers all requests with the known head at the beginning of b. It returns the rest
+// serveAllCached answers all requests with the known head at the beginning of b. It returns the rest
 // of b, which fasthttp must read. After an error the connection must end.
-func (c *conn) answerRepeats(b []byte) (rest []byte, err error) {
+func (c *conn) serveAllCached(b []byte) (rest []byte, err error) {
 	for len(b) > 0 {
-		used, err := c.answerRepeat(b)
+		used, err := c.serveCached(b)
 		if err != nil {
 			return nil, err
 		}
@@ -218,62 +218,62 @@ func (c *conn) answerRepeats(b []byte) (rest []byte, err error) {
 	return b, nil
 }
 
-// answerRepeat answers the request at the beginning of b, and returns its length. It returns 0 if
+// serveCached answers the request at the beginning of b, and returns its length. It returns 0 if
 // fasthttp must read the request. After an error the connection must end.
-func (c *conn) answerRepeat(b []byte) (used int, err error) {
-	body, used := c.known.match(b)
-	if used == 0 || c.isLast() || c.known.forgets != c.server.forgets.Load() {
+func (c *conn) serveCached(b []byte) (used int, err error) {
+	body, used := c.cached.match(b)
+	if used == 0 || c.isLast() || c.cached.guardVersion != c.server.guardVersion.Load() {
 		return 0, nil
 	}
-	work := workOf(len(body))
+	work := workingMemory(len(body))
 	if !c.server.config.Bodies.TryTake(work) {
 		return 0, nil // fasthttp waits for it, or refuses the request
 	}
 	c.work = work
-	defer c.answerSent()
-	came := time.Now()
-	out := replies.Get().(*[]byte)
-	answer, status := c.direct((*out)[:replyHead], body, came)
+	defer c.releaseMemory()
+	receivedAt := time.Now()
+	out := responseBuffers.Get().(*[]byte)
+	answer, status := c.direct((*out)[:responseHeadSpace], body, receivedAt)
 	if status == 0 {
 		used = 0
 	} else {
-		c.readBy = came.Add(c.server.config.IdleTimeout)
+		c.readDeadline = receivedAt.Add(c.server.config.IdleTimeout)
 		// The deadline allows for the longest time that the Checker can have taken.
-		c.writeBy = came.Add(transport.MaxTimeout + c.server.config.WriteTimeout)
-		c.known.learnt = 0
+		c.writeDeadline = receivedAt.Add(transport.MaxTimeout + c.server.config.WriteTimeout)
+		c.cached.misses = 0
 		last := status == fasthttp.StatusInternalServerError || c.isLast()
-		_, err = c.Write(c.known.head(answer, status, came, c.server.keepAlive, last))
+		_, err = c.Write(c.cached.head(answer, status, receivedAt, c.server.keepAlive, last))
 		if last {
 			err = io.EOF
 		}
 	}
 	*out = answer[:0]
-	replies.Put(out)
+	responseBuffers.Put(out)
 	return used, err
 }
 
 // direct lets the door answer. After a panic it returns a 500, and the connection ends.
-func (c *conn) direct(out, body []byte, came time.Time) (answer []byte, status int) {
+func (c *conn) direct(out, body []byte, receivedAt time.Time) (answer []byte, status int) {
 	defer func() {
 		if p := recover(); p != nil {
-			line, _, _ := bytes.Cut(c.known.before, []byte("\r\n"))
-			answer, status = c.server.bug(line, p).AppendJSON(out), fasthttp.StatusInternalServerError
+			line, _, _ := bytes.Cut(c.cached.before, []byte("\r\n"))
+			answer, status = c.server.reportPanic(line, p).AppendJSON(out), fasthttp.StatusInternalServerError
 		}
 	}()
-	return c.known.door.Answer(out, body, came)
+	return c.cached.door.Answer(out, body, receivedAt)
 }
 
-// replies has buffers for answers: replyHead bytes for the head, and then the body.
-var replies = sync.Pool{New: func() any {
-	b := make([]byte, replyHead, 4096)
+// responseBuffers has buffers for answers: replyHead bytes for the head, and then the body.
+var responseBuffers = sync.Pool{New: func() any {
+	b := make([]byte, responseHeadSpace, 4096)
 	return &b
 }}
 
 // head writes the head in front of the body, which is answer[replyHead:], and returns both. They
 // are the same bytes that fasthttp would write. last says that the connection ends after this
 // answer.
-func (k *known) head(answer []byte, status int, at time.Time, keepAlive string, last bool) []byte {
-	length := len(answer) - replyHead
+func (k *cachedHead) head(answer []byte, status int, at time.Time, keepAlive string, last bool) []byte {
+	length := len(answer) - responseHeadSpace
 	if !k.keepAlive {
 		keepAlive = ""
 	}
@@ -288,7 +288,7 @@ func (k *known) head(answer []byte, status int, at time.Time, keepAlive string, 
 		if status == fasthttp.StatusServiceUnavailable {
 			more = "Retry-After: 1\r\n" + more
 		}
-		return append(appendHead(nil, status, at, media, length, more), answer[replyHead:]...)
+		return append(appendHead(nil, status, at, media, length, more), answer[responseHeadSpace:]...)
 	}
 	if second := at.Unix(); second != k.second {
 		k.second = second
@@ -298,7 +298,7 @@ func (k *known) head(answer []byte, status int, at time.Time, keepAlive string, 
 	}
 	var room [8]byte
 	digits := strconv.AppendInt(room[:0], int64(length), 10)
-	from := replyHead - len(k.reply) - len(digits) - 2 - len(keepAlive) - 2
+	from := responseHeadSpace - len(k.reply) - len(digits) - 2 - len(keepAlive) - 2
 	head := append(answer[:from], k.reply...)
 	head = append(append(head, digits...), "\r\n"...)
 	head = append(head, keepAlive...)

@@ -116,7 +116,7 @@ func TestRepeats(t *testing.T) {
 			t.Errorf("%d: went the long way %d times and the short one %d, want %d and %d", i, w.long, w.short, x.long, x.short)
 		}
 	}
-	if n := w.conn.known.learnt; n != 0 {
+	if n := w.conn.cached.misses; n != 0 {
 		t.Errorf("learnt in vain %d times, though what was learnt last was of use", n)
 	}
 }
@@ -134,8 +134,8 @@ func TestHeadsThatChange(t *testing.T) {
 	if err := s.fast.ServeConn(s.conn(c)); err != nil {
 		t.Fatal(err)
 	}
-	if w.long != 20 || w.conn.known.learnt != maxLearnt || !bytes.Contains(w.conn.known.after, []byte("a/7")) {
-		t.Errorf("answered %d, learnt %d: %q", w.long, w.conn.known.learnt, w.conn.known.after)
+	if w.long != 20 || w.conn.cached.misses != maxHeadMisses || !bytes.Contains(w.conn.cached.after, []byte("a/7")) {
+		t.Errorf("answered %d, learnt %d: %q", w.long, w.conn.cached.misses, w.conn.cached.after)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestEndOfRepeats(t *testing.T) {
 	for _, x := range []struct {
 		drain  bool
 		before int // requests before; from repeatsFirst on, all are answered within one read
-	}{{false, 1}, {true, 1}, {false, 3 * repeatsFirst}, {true, 3 * repeatsFirst}} {
+	}{{false, 1}, {true, 1}, {false, 3 * readsBeforePolling}, {true, 3 * readsBeforePolling}} {
 		drain := x.drain
 		w := &twin{in: make(chan struct{}, 1), out: make(chan struct{})}
 		s := w.server()
@@ -200,7 +200,7 @@ func TestEndOfRepeats(t *testing.T) {
 			enough()
 		} else {
 			go func() { ended <- s.Shutdown(context.Background()) }()
-			sockettest.Until(t, func() bool { return w.conn.last.Load() })
+			sockettest.Until(t, func() bool { return w.conn.closing.Load() })
 			w.out <- struct{}{}
 			if r, body := read(t, in); body != "4 bytes: wait" || !r.Close {
 				t.Errorf("%q, close %v", body, r.Close)

@@ -73,17 +73,17 @@ type Config struct {
 
 // A Server serves HTTP integrations. Create one with [New]. It is safe for concurrent use.
 type Server struct {
-	config   Config // with its defaults
-	fast     *fasthttp.Server
-	known    string // the paths of all routes, for the answer to an unknown path
-	turns    turns
-	conns    *budget.Conns[*conn]
-	refusals budget.Refusals
+	config    Config // with its defaults
+	fast      *fasthttp.Server
+	routeList string // the paths of all routes, for the answer to an unknown path
+	scheduler yieldQueue
+	conns     *budget.Conns[*conn]
+	refusals  budget.Refusals
 
 	keepAlive    string // the header lines that tell a client the idle timeout; "" if it is below a second
 	keepAliveFor []byte // the value of Keep-Alive in these lines
 
-	forgets                     atomic.Uint64 // calls of Forget
+	guardVersion                atomic.Uint64 // calls of Forget
 	draining                    atomic.Bool
 	malformed, notFound, panics atomic.Uint64
 }
@@ -100,11 +100,11 @@ func New(c Config) *Server {
 	c.IdleTimeout = cmp.Or(max(c.IdleTimeout, 0), 75*time.Minute)
 	c.Routes, c.Below = maps.Clone(c.Routes), maps.Clone(c.Below)
 	s := &Server{
-		config:   c,
-		known:    strings.Join(slices.Sorted(maps.Keys(c.Routes)), ", "),
-		turns:    make(turns, runtime.GOMAXPROCS(0)),
-		conns:    budget.NewConns[*conn](c.Connections),
-		refusals: budget.NewRefusals(),
+		config:    c,
+		routeList: strings.Join(slices.Sorted(maps.Keys(c.Routes)), ", "),
+		scheduler: make(yieldQueue, runtime.GOMAXPROCS(0)),
+		conns:     budget.NewConns[*conn](c.Connections),
+		refusals:  budget.NewRefusals(),
 	}
 	if seconds := int(c.IdleTimeout / time.Second); seconds > 0 {
 		s.keepAliveFor = fmt.Appendf(nil, "timeout=%d", seconds)
@@ -112,9 +112,9 @@ func New(c Config) *Server {
 	}
 	s.fast = &fasthttp.Server{
 		Handler:        s.handle,
-		HeaderReceived: s.received,
+		HeaderReceived: s.headerReceived,
 		ErrorHandler:   s.malformedRequest,
-		ConnState:      s.state,
+		ConnState:      s.connStateChanged,
 		Logger:         logger{c.Log},
 
 		ReadTimeout:  c.ReadTimeout,
@@ -136,7 +136,7 @@ func New(c Config) *Server {
 
 // Forget invalidates the request headers that connections have cached, so that Config.Guard sees
 // the next request on each.
-func (s *Server) Forget() { s.forgets.Add(1) }
+func (s *Server) Forget() { s.guardVersion.Add(1) }
 
 // Serve accepts connections on l until [Server.Shutdown], and then returns nil. It may be called
 // for several listeners.

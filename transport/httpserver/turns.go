@@ -6,10 +6,10 @@ import "runtime"
 // requests at once, thousands of goroutines are ready, and whoever asks for the node's health waits
 // for them all: seconds. So a large request first queues here, where it is not ready, and only a
 // few at a time queue for a processor.
-type turns chan struct{}
+type yieldQueue chan struct{}
 
 // wait returns when everything has run that was ready before.
-func (t turns) wait() {
+func (t yieldQueue) wait() {
 	t <- struct{}{}
 	runtime.Gosched()
 	<-t
