@@ -12,33 +12,33 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
-// answer returns the gate's answer in Envoy's form.
-func answer(c *admission.Call) *auth.CheckResponse {
+// checkResponse returns the gate's answer in Envoy's form.
+func checkResponse(c *admission.Call) *auth.CheckResponse {
 	out := &auth.CheckResponse{Status: &rpc.Status{}, DynamicMetadata: metadata(c)}
 	if c.Allowed {
-		out.HttpResponse = &auth.CheckResponse_OkResponse{OkResponse: &auth.OkHttpResponse{ResponseHeadersToAdd: options(c)}}
+		out.HttpResponse = &auth.CheckResponse_OkResponse{OkResponse: &auth.OkHttpResponse{ResponseHeadersToAdd: headerOptions(c)}}
 		return out
 	}
 	out.Status.Code = int32(codes.ResourceExhausted)
-	denied := &auth.DeniedHttpResponse{Status: &types.HttpStatus{Code: types.StatusCode(c.Status)}, Headers: options(c), Body: string(c.Body)}
+	denied := &auth.DeniedHttpResponse{Status: &types.HttpStatus{Code: types.StatusCode(c.Status)}, Headers: headerOptions(c), Body: string(c.Body)}
 	if c.Problem != nil {
-		denied.Headers = append(denied.Headers, option("Content-Type", transport.ProblemType), option("Retry-After", "1"))
+		denied.Headers = append(denied.Headers, headerOption("Content-Type", transport.ProblemType), headerOption("Retry-After", "1"))
 		denied.Body = string(c.Problem.AppendJSON(nil))
 	}
 	out.HttpResponse = &auth.CheckResponse_DeniedResponse{DeniedResponse: denied}
 	return out
 }
 
-// options returns the policy's headers. They take the place of those that the API sends.
-func options(c *admission.Call) []*core.HeaderValueOption {
+// headerOptions returns the policy's headers. They take the place of those that the API sends.
+func headerOptions(c *admission.Call) []*core.HeaderValueOption {
 	all := make([]*core.HeaderValueOption, len(c.Headers))
 	for i, h := range c.Headers {
-		all[i] = option(h.Name, h.Value)
+		all[i] = headerOption(h.Name, h.Value)
 	}
 	return all
 }
 
-func option(name, value string) *core.HeaderValueOption {
+func headerOption(name, value string) *core.HeaderValueOption {
 	return &core.HeaderValueOption{Header: &core.HeaderValue{Key: name, Value: value}, AppendAction: core.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD}
 }
 

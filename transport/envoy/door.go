@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// usualTimeout is how long Envoy waits by default. A later answer is none: Envoy then lets the
+	// defaultEnvoyTimeout is how long Envoy waits by default. A later answer is none: Envoy then lets the
 	// request pass or denies it, whatever the policy says.
-	usualTimeout = 200 * time.Millisecond
-	// giveBackTime is how long a denial may take after its decision: hits that were taken under
+	defaultEnvoyTimeout = 200 * time.Millisecond
+	// refundTime is how long a denial may take after its decision: hits that were taken under
 	// other keys are given back, within 100 ms (transport.GiveBackBy). The rest is for the way.
-	giveBackTime = 110 * time.Millisecond
+	refundTime = 110 * time.Millisecond
 )
 
 // Config configures a [Door].
@@ -64,11 +64,11 @@ func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckRes
 	if err != nil {
 		return nil, d.refuse(err)
 	}
-	c.Timeout = timeToDecide(ctx)
+	c.Timeout = decisionTimeout(ctx)
 	if err := d.gate.DecideByName(c, name, d.Missing); err != nil {
 		return nil, d.refuse(err)
 	}
-	return answer(c), nil
+	return checkResponse(c), nil
 }
 
 // refuse answers a call that cannot be read. Nothing is spent.
@@ -77,13 +77,13 @@ func (d *Door) refuse(err error) error {
 	return status.Error(codes.InvalidArgument, err.Error())
 }
 
-// timeToDecide returns how long nodes may take, so that the answer is there before Envoy gives up.
-func timeToDecide(ctx context.Context) time.Duration {
-	left := usualTimeout
+// decisionTimeout returns how long nodes may take, so that the answer is there before Envoy gives up.
+func decisionTimeout(ctx context.Context) time.Duration {
+	left := defaultEnvoyTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		left = time.Until(deadline)
 	}
-	return min(max(left-giveBackTime, left/3, transport.MinTimeout), transport.DefaultTimeout)
+	return min(max(left-refundTime, left/3, transport.MinTimeout), transport.DefaultTimeout)
 }
 
 // Stats holds a Door's counters. They only increase.

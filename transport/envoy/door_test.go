@@ -273,7 +273,7 @@ func TestTimeToDecide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for timeout, want := range map[time.Duration]time.Duration{
 			0:                      90 * time.Millisecond,
-			usualTimeout:           90 * time.Millisecond,
+			defaultEnvoyTimeout:    90 * time.Millisecond,
 			60 * time.Millisecond:  20 * time.Millisecond,
 			-time.Second:           transport.MinTimeout,
 			500 * time.Millisecond: 390 * time.Millisecond,
@@ -283,7 +283,7 @@ func TestTimeToDecide(t *testing.T) {
 			if timeout != 0 {
 				ctx, cancel = context.WithTimeout(ctx, timeout)
 			}
-			if got := timeToDecide(ctx); got != want {
+			if got := decisionTimeout(ctx); got != want {
 				t.Errorf("of %v nodes have %v, want %v", timeout, got, want)
 			}
 			cancel()

@@ -58,7 +58,7 @@ func TestConfigurationsOfThePage(t *testing.T) {
 	unpack(t, all.StaticResources.Listeners[0].FilterChains[0].Filters[0].GetTypedConfig(), &connections)
 	var grpc filter.ExtAuthz
 	unpack(t, connections.HttpFilters[0].GetTypedConfig(), &grpc)
-	if err := grpc.ValidateAll(); err != nil || grpc.GetGrpcService().Timeout.AsDuration() != usualTimeout {
+	if err := grpc.ValidateAll(); err != nil || grpc.GetGrpcService().Timeout.AsDuration() != defaultEnvoyTimeout {
 		t.Errorf("%v: %v", &grpc, err)
 	}
 

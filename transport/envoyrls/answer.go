@@ -16,8 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// An answer is the whole message, so that one allocation is enough for a call with one descriptor.
-type answer struct {
+// An response is the whole message, so that one allocation is enough for a call with one descriptor.
+type response struct {
 	rls.RateLimitResponse
 	statuses [1]*rls.RateLimitResponse_DescriptorStatus
 	status   [1]descriptorStatus
@@ -29,9 +29,9 @@ type descriptorStatus struct {
 	reset durationpb.Duration
 }
 
-// write writes the answer.
-func (c *call) write(p *policy.Policy, denied bool, now bucket.Instant) *rls.RateLimitResponse {
-	out := new(answer)
+// buildResponse writes the answer.
+func (c *call) buildResponse(p *policy.Policy, denied bool, now bucket.Instant) *rls.RateLimitResponse {
+	out := new(response)
 	out.Statuses = out.statuses[:0]
 	status := out.status[:]
 	if n := len(c.requests); n > 1 {
@@ -79,7 +79,7 @@ func (c *call) writeStatus(s *descriptorStatus, i int, denied bool, now bucket.I
 		}
 		return
 	}
-	is := plan.Standing(c.round.Decisions[c.first[i]:c.first[i+1]], denied && !c.reports(i))
+	is := plan.Standing(c.round.Decisions[c.first[i]:c.first[i+1]], denied && !c.isCharge(i))
 	if !is.Allowed && c.hits[i] >= 0 {
 		s.Code = rls.RateLimitResponse_OVER_LIMIT
 	}
@@ -146,8 +146,8 @@ func metadata(rule string, unavailable bool) *structpb.Struct {
 	return m
 }
 
-// byMode answers a call to which no policy can be applied. failure_mode decides.
-func (c *call) byMode(mode transport.Mode) *rls.RateLimitResponse {
+// failureModeResponse answers a call to which no policy can be applied. failure_mode decides.
+func (c *call) failureModeResponse(mode transport.Mode) *rls.RateLimitResponse {
 	out := &rls.RateLimitResponse{OverallCode: rls.RateLimitResponse_OK, DynamicMetadata: metadata("", true)}
 	if !mode.Allows() {
 		out.OverallCode = rls.RateLimitResponse_OVER_LIMIT

@@ -13,9 +13,9 @@ import (
 
 // A call has the memory for one call, and the next one uses it again.
 type call struct {
-	gate   *admission.Gate
-	lent   bool // another goroutine still uses the memory
-	unread bool // a part of the call could not be read
+	gate          *admission.Gate
+	inUse         bool // another goroutine still uses the memory
+	partlyInvalid bool // a part of the call could not be read
 
 	requests []policy.Request // one for each descriptor
 	entries  []policy.Entry   // of all descriptors
@@ -37,7 +37,7 @@ func (c *call) release() {
 	clear(c.entries)
 	c.round.Reset()
 	c.gate = nil
-	c.unread = false
+	c.partlyInvalid = false
 	c.all.Checks = nil
 	c.requests = c.requests[:0]
 	c.entries = c.entries[:0]
@@ -47,16 +47,16 @@ func (c *call) release() {
 	calls.Put(c)
 }
 
-// reports reports whether descriptor i says what has been spent, and does not ask whether it may be.
+// isCharge reports whether descriptor i says what has been spent, and does not ask whether it may be.
 //
 // Envoy charges what an answer has cost when the answer has ended (apply_on_stream_done). It sends
 // the same call as before a request, and ignores what it is told. Only the number of hits tells the
 // two apart: Envoy names one, or none, to ask, and the cost to charge. So what a call names above
 // one is spent, whatever is left.
-func (c *call) reports(i int) bool { return c.hits[i] > 1 }
+func (c *call) isCharge(i int) bool { return c.hits[i] > 1 }
 
-// gather puts the checks of all plans into one request.
-func (c *call) gather() {
+// collectChecks puts the checks of all plans into one request.
+func (c *call) collectChecks() {
 	for i := range c.requests {
 		plan := c.plans[i]
 		if len(c.requests[i].Descriptor) == 0 {
@@ -66,7 +66,7 @@ func (c *call) gather() {
 			check := &plan.Checks[k]
 			// Without a limit that may deny, only these states say how the rule stands.
 			check.Each = check.Each || !slices.ContainsFunc(check.Limits, func(l transport.Limit) bool { return !l.Shadow })
-			if c.reports(i) {
+			if c.isCharge(i) {
 				check.Limits = transport.WithoutAttempts(check.Limits)
 			}
 		}
@@ -98,7 +98,7 @@ func (c *call) afterDenial() {
 	for i := range c.requests {
 		from, to := c.first[i], c.first[i+1]
 		checks, decisions := c.round.Checks[from:to], c.round.Decisions[from:to]
-		if !c.reports(i) {
+		if !c.isCharge(i) {
 			transport.Unrecord(c.gate.Checker, checks, decisions)
 			back.Checks = transport.AppendGiveBack(back.Checks, checks, decisions)
 			continue
@@ -134,6 +134,6 @@ func (c *call) afterDenial() {
 			}
 		}
 	case <-late.C:
-		c.lent = true // the checks have their keys in the memory of the plans
+		c.inUse = true // the checks have their keys in the memory of the plans
 	}
 }

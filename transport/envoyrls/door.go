@@ -47,11 +47,11 @@ func (d *Door) Register(r grpc.ServiceRegistrar) {
 func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	c := newCall()
 	c.gate, c.round.Deadline = &d.gate, deadline(ctx, time.Now())
-	out, err := c.answer(in, d.Missing)
+	out, err := c.handle(in, d.Missing)
 	if err != nil {
 		d.gate.Count.Bad.Add(1)
 	}
-	if !c.lent {
+	if !c.inUse {
 		c.release()
 	}
 	return out, err
@@ -67,9 +67,9 @@ func deadline(ctx context.Context, now time.Time) time.Time {
 	return now.Add(timeout)
 }
 
-// answer reads the call, asks its policy, and lets the Checker decide. If it returns an error,
+// handle reads the call, asks its policy, and lets the Checker decide. If it returns an error,
 // nothing was spent.
-func (c *call) answer(in *rls.RateLimitRequest, missing func(policy string) bool) (*rls.RateLimitResponse, error) {
+func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool) (*rls.RateLimitResponse, error) {
 	g := c.gate
 	if err := c.read(in); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
@@ -78,20 +78,20 @@ func (c *call) answer(in *rls.RateLimitRequest, missing func(policy string) bool
 	p := policyOf(policies, in.Domain)
 	if p == nil {
 		if g.Lacks(in.Domain, missing) {
-			return c.byMode(g.FailureMode), nil
+			return c.failureModeResponse(g.FailureMode), nil
 		}
 		return nil, status.Errorf(codes.NotFound, "no policy has the domain %s; loaded domains: %s", door.Quote(in.Domain), domains(policies))
 	}
 	err := p.PlanAll(c.requests, g.Clock.Now(), c.plans)
-	g.Count.Unplanned.AddIf(err != nil || c.unread)
+	g.Count.Unplanned.AddIf(err != nil || c.partlyInvalid)
 	if err != nil {
 		if mode := g.PartialPlanMode(p, err); !mode.Allows() {
-			return c.byMode(mode), nil
+			return c.failureModeResponse(mode), nil
 		}
 	}
-	c.gather()
+	c.collectChecks()
 	denied := !c.decide()
-	return c.write(p, denied, g.Clock.Now()), nil
+	return c.buildResponse(p, denied, g.Clock.Now()), nil
 }
 
 // policyOf returns the policy that Envoy calls by this domain, or nil.

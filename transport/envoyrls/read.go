@@ -53,7 +53,7 @@ func (c *call) read(in *rls.RateLimitRequest) error {
 		var err error
 		r.Limit, err = limitOf(d.GetLimit())
 		if err != nil {
-			c.unread = true
+			c.partlyInvalid = true
 			c.gate.Log.Debug("invalid limit override in descriptor; using the policy's limits", "domain", door.Quote(in.Domain), "descriptor", i, "error", err)
 		}
 		c.requests, c.hits, c.plans = append(c.requests, r), append(c.hits, hitsOf(in, d)), append(c.plans, c.round.NewPlan())

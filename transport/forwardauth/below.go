@@ -28,10 +28,10 @@ const envoyTimeout = 90 * time.Millisecond
 // HandleBelow serves requests below [Path], as sent by Envoy's ext_authz filter over HTTP. The
 // client's path follows the prefix, and options precede it: /v1/auth;policy=shop/login.
 func (d *Door) HandleBelow(ctx *fasthttp.RequestCtx) {
-	d.refuseBad(ctx, d.below(ctx, false))
+	d.refuseBad(ctx, d.handleBelow(ctx, false))
 }
 
-func (d *Door) below(ctx *fasthttp.RequestCtx, headOnly bool) error {
+func (d *Door) handleBelow(ctx *fasthttp.RequestCtx, headOnly bool) error {
 	target := ctx.Request.Header.RequestURI()[len(Path):]
 	slash := bytes.IndexByte(target, '/')
 	if slash < 0 {
@@ -58,7 +58,7 @@ func (d *Door) below(ctx *fasthttp.RequestCtx, headOnly bool) error {
 			}
 		}
 		r.Method, r.Host, r.URI = string(h.Method()), string(h.Host()), string(target[slash:])
-		rest(ctx, r)
+		readCommon(ctx, r)
 		if r.Stream != nil && string(h.Peek(admission.PartialBody)) == "true" {
 			r.Stream = policy.CutBody
 		}

@@ -51,7 +51,7 @@ func (d *Door) handle(ctx *fasthttp.RequestCtx, headOnly bool) error {
 		return err
 	}
 	o.headOnly = headOnly
-	return d.decide(ctx, &o, original)
+	return d.decide(ctx, &o, readOriginal)
 }
 
 // decide answers a request that read describes.
@@ -64,19 +64,19 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 	}
 	if o.headOnly {
 		if d.gate.DeniesBeforeBody(c, o.policy) {
-			answer(ctx, o, c)
+			writeResponse(ctx, o, c)
 		}
 		return nil
 	}
 	if err := d.gate.DecideByName(c, o.policy, d.Missing); err != nil {
 		return err
 	}
-	answer(ctx, o, c)
+	writeResponse(ctx, o, c)
 	return nil
 }
 
-// answer writes the gate's answer.
-func answer(ctx *fasthttp.RequestCtx, o *options, c *admission.Call) {
+// writeResponse writes the gate's answer.
+func writeResponse(ctx *fasthttp.RequestCtx, o *options, c *admission.Call) {
 	status := c.Status
 	if c.Allowed {
 		status = fasthttp.StatusOK

@@ -13,11 +13,11 @@ import (
 
 // This file reads from the proxy's headers what its client asked for.
 
-// original fills in the client's request.
-func original(ctx *fasthttp.RequestCtx, r *policy.Request) error {
+// readOriginal fills in the client's request.
+func readOriginal(ctx *fasthttp.RequestCtx, r *policy.Request) error {
 	h := &ctx.Request.Header
 	var err error
-	r.Method, err = agreed(h, "X-Forwarded-Method", "X-Original-Method")
+	r.Method, err = eitherHeader(h, "X-Forwarded-Method", "X-Original-Method")
 	if err != nil {
 		return err
 	}
@@ -25,19 +25,19 @@ func original(ctx *fasthttp.RequestCtx, r *policy.Request) error {
 	if err != nil {
 		return err
 	}
-	r.URI, err = agreed(h, "X-Forwarded-Uri", "X-Original-URI")
+	r.URI, err = eitherHeader(h, "X-Forwarded-Uri", "X-Original-URI")
 	if err != nil {
 		return err
 	}
-	r.URI, err = alike(r.URI, url.uri, "X-Forwarded-Uri or X-Original-URI", "X-Original-URL", sameText)
+	r.URI, err = reconcile(r.URI, url.uri, "X-Forwarded-Uri or X-Original-URI", "X-Original-URL", sameText)
 	if err != nil {
 		return err
 	}
-	r.Host, err = agreed(h, "X-Forwarded-Host", "X-Original-Host")
+	r.Host, err = eitherHeader(h, "X-Forwarded-Host", "X-Original-Host")
 	if err != nil {
 		return err
 	}
-	r.Host, err = alike(r.Host, url.host, "X-Forwarded-Host or X-Original-Host", "the host of X-Original-URL", sameHost)
+	r.Host, err = reconcile(r.Host, url.host, "X-Forwarded-Host or X-Original-Host", "the host of X-Original-URL", sameHost)
 	if err != nil {
 		return err
 	}
@@ -46,15 +46,15 @@ func original(ctx *fasthttp.RequestCtx, r *policy.Request) error {
 		return errors.New("neither X-Forwarded-Method nor X-Original-Method is set; the proxy must send one of them")
 	case r.URI == "":
 		return errors.New("none of X-Forwarded-Uri, X-Original-URI and X-Original-URL is set; the proxy must send one of them")
-	case r.Host == "" && !url.whole:
+	case r.Host == "" && !url.hasHost:
 		r.Host = string(h.Host())
 	}
-	rest(ctx, r)
+	readCommon(ctx, r)
 	return nil
 }
 
-// rest fills in what is the same for all proxies: headers, body and the connection's address.
-func rest(ctx *fasthttp.RequestCtx, r *policy.Request) {
+// readCommon fills in what is the same for all proxies: headers, body and the connection's address.
+func readCommon(ctx *fasthttp.RequestCtx, r *policy.Request) {
 	h := &ctx.Request.Header
 	r.Header = func(name string) []string {
 		if name == fasthttp.HeaderContentType {
@@ -92,23 +92,23 @@ func contentTypes(h *fasthttp.RequestHeader) (values []string) {
 	return values
 }
 
-// agreed returns the value of the one or the other header, or "" if neither is there.
-func agreed(h *fasthttp.RequestHeader, forwarded, orig string) (string, error) {
-	f, err := once(h, forwarded)
+// eitherHeader returns the value of the one or the other header, or "" if neither is there.
+func eitherHeader(h *fasthttp.RequestHeader, forwarded, orig string) (string, error) {
+	f, err := singleValue(h, forwarded)
 	if err != nil {
 		return "", err
 	}
-	o, err := once(h, orig)
+	o, err := singleValue(h, orig)
 	if err != nil {
 		return "", err
 	}
-	return alike(f, o, forwarded, orig, sameText)
+	return reconcile(f, o, forwarded, orig, sameText)
 }
 
-// alike returns the value of the one or the other source. If both have one, the values must be the
+// reconcile returns the value of the one or the other source. If both have one, the values must be the
 // same. One is from the proxy and the other from its client, and only the proxy's operator knows
 // which.
-func alike(a, b, ofA, ofB string, same func(a, b string) bool) (string, error) {
+func reconcile(a, b, ofA, ofB string, same func(a, b string) bool) (string, error) {
 	switch {
 	case a == "":
 		return b, nil
@@ -120,9 +120,9 @@ func alike(a, b, ofA, ofB string, same func(a, b string) bool) (string, error) {
 
 func sameText(a, b string) bool { return a == b }
 
-// once returns the value of a header. If the header is there several times, all values must be the
+// singleValue returns the value of a header. If the header is there several times, all values must be the
 // same.
-func once(h *fasthttp.RequestHeader, name string) (string, error) {
+func singleValue(h *fasthttp.RequestHeader, name string) (string, error) {
 	all := h.PeekAll(name)
 	if len(all) == 0 {
 		return "", nil

@@ -15,7 +15,7 @@ func (d *Door) Screen(ctx *fasthttp.RequestCtx) (denied bool) {
 	case len(rest) == 0 || rest[0] == '?':
 		_ = d.handle(ctx, true) // an error is reported when the body has arrived
 	case rest[0] == '/' || rest[0] == ';':
-		_ = d.below(ctx, true)
+		_ = d.handleBelow(ctx, true)
 	}
 	return ctx.Response.StatusCode() != fasthttp.StatusOK
 }

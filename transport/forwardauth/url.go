@@ -19,12 +19,12 @@ import (
 // An originalURL has the parts of X-Original-URL.
 type originalURL struct {
 	host, uri string
-	whole     bool // the URL has a host, even if that is empty
+	hasHost   bool // the URL has a host, even if that is empty
 }
 
 // readURL reads X-Original-URL. From some proxies it has only the path.
 func readURL(h *fasthttp.RequestHeader) (u originalURL, err error) {
-	url, err := once(h, "X-Original-URL")
+	url, err := singleValue(h, "X-Original-URL")
 	if err != nil || url == "" {
 		return u, err
 	}
@@ -39,7 +39,7 @@ func readURL(h *fasthttp.RequestHeader) (u originalURL, err error) {
 	if slash < 0 {
 		slash = len(rest)
 	}
-	u = originalURL{host: rest[:slash], uri: rest[slash:], whole: true}
+	u = originalURL{host: rest[:slash], uri: rest[slash:], hasHost: true}
 	if strings.ContainsAny(u.host, `?#@\,; `) {
 		return u, errors.New("X-Original-URL is " + door.Quote(url) + "; " + door.Quote(u.host) + " is not a valid host")
 	}
