@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// call handles a call with one request and one answer.
-func (s *Server) call(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
+// interceptUnary handles a call with one request and one answer.
+func (s *Server) interceptUnary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
 	if err := s.guard(ctx, info.FullMethod); err != nil {
 		return nil, err
 	}
@@ -23,23 +23,23 @@ func (s *Server) call(ctx context.Context, request any, info *grpc.UnaryServerIn
 	return handler(ctx, request)
 }
 
-// stream handles a call of any other kind: the health service's Watch, and reflection.
-func (s *Server) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+// interceptStream handles a call of any other kind: the health service's Watch, and reflection.
+func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	if err := s.guard(stream.Context(), info.FullMethod); err != nil {
 		return err
 	}
-	if err := s.take(s.Requests.Take(1)); err != nil {
+	if err := s.checkBudget(s.Requests.Take(1)); err != nil {
 		return err
 	}
 	defer s.Requests.Give(1)
 	if info.IsClientStream {
-		defer s.talks.Add(-1)
-		if s.talks.Add(1) > maxTalks {
+		defer s.clientStreams.Add(-1)
+		if s.clientStreams.Add(1) > maxClientStreams {
 			return status.Error(codes.ResourceExhausted, "too many concurrent reflection streams; retry shortly")
 		}
 	}
 	defer s.recover(info.FullMethod, &err)
-	return handler(srv, talk{stream, s})
+	return handler(srv, budgetedStream{stream, s})
 }
 
 // guard returns an error for a call that may not come in.

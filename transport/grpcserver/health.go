@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// watchEvery is how often the server looks whether a watched service has changed.
-const watchEvery = 200 * time.Millisecond
+// watchInterval is how often the server looks whether a watched service has changed.
+const watchInterval = 200 * time.Millisecond
 
 // A health answers the standard health service. All services are as ready as the node.
 type health struct {
@@ -19,7 +19,7 @@ type health struct {
 	server *Server
 }
 
-func (h *health) now() *grpc_health_v1.HealthCheckResponse {
+func (h *health) current() *grpc_health_v1.HealthCheckResponse {
 	if h.server.Ready() {
 		return &grpc_health_v1.HealthCheckResponse{Status: grpc_health_v1.HealthCheckResponse_SERVING}
 	}
@@ -37,14 +37,14 @@ func (h *health) Check(_ context.Context, r *grpc_health_v1.HealthCheckRequest) 
 	if !h.has(r.Service) {
 		return nil, status.Errorf(codes.NotFound, "this node has no service %.100q", r.Service)
 	}
-	return h.now(), nil
+	return h.current(), nil
 }
 
 // List implements grpc.health.v1.Health.
 func (h *health) List(context.Context, *grpc_health_v1.HealthListRequest) (*grpc_health_v1.HealthListResponse, error) {
-	all := map[string]*grpc_health_v1.HealthCheckResponse{"": h.now()}
+	all := map[string]*grpc_health_v1.HealthCheckResponse{"": h.current()}
 	for service := range h.server.grpc.GetServiceInfo() {
-		all[service] = h.now()
+		all[service] = h.current()
 	}
 	return &grpc_health_v1.HealthListResponse{Statuses: all}, nil
 }
@@ -53,24 +53,24 @@ func (h *health) List(context.Context, *grpc_health_v1.HealthListRequest) (*grpc
 // server ends.
 func (h *health) Watch(r *grpc_health_v1.HealthCheckRequest, stream grpc.ServerStreamingServer[grpc_health_v1.HealthCheckResponse]) error {
 	known := h.has(r.Service)
-	look := time.NewTicker(watchEvery)
-	defer look.Stop()
-	for said := grpc_health_v1.HealthCheckResponse_UNKNOWN; ; {
+	ticker := time.NewTicker(watchInterval)
+	defer ticker.Stop()
+	for sent := grpc_health_v1.HealthCheckResponse_UNKNOWN; ; {
 		now := &grpc_health_v1.HealthCheckResponse{Status: grpc_health_v1.HealthCheckResponse_SERVICE_UNKNOWN}
 		if known {
-			now = h.now()
+			now = h.current()
 		}
-		if now.Status != said {
+		if now.Status != sent {
 			if err := stream.Send(now); err != nil {
 				return err
 			}
-			said = now.Status
+			sent = now.Status
 		}
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-stream.Context().Done():
 			return status.FromContextError(stream.Context().Err()).Err()
-		case <-h.server.ending:
+		case <-h.server.stopping:
 			return status.Error(codes.Unavailable, "the node is shutting down")
 		}
 	}

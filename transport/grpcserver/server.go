@@ -27,13 +27,13 @@ const (
 	// maxStreams is how many calls one connection may have under way. A proxy sends those of a
 	// whole worker thread over one connection.
 	maxStreams = 1024
-	// buffer is the size of a connection's buffers for reading and for writing. The one for writing
+	// bufferSize is the size of a connection's buffers for reading and for writing. The one for writing
 	// is shared by idle connections.
-	buffer = 16 << 10
-	// window is how much a connection may send before the server has taken note of it, and
+	bufferSize = 16 << 10
+	// connWindow is how much a connection may send before the server has taken note of it, and
 	// streamWindow what a call may send before its message is read. Fixed windows save the pings by
 	// which gRPC would measure better ones.
-	window, streamWindow = 4 << 20, 64 << 10
+	connWindow, streamWindow = 4 << 20, 64 << 10
 	// workers is how many goroutines wait for calls. The stack of a goroutine that has handled a
 	// call is large enough for the next one. A new goroutine's stack has to grow several times in
 	// each call. If all workers are busy, a call gets a new goroutine.
@@ -77,13 +77,13 @@ type Server struct {
 	Config
 	grpc *grpc.Server
 
-	calls, talks atomic.Int64  // under way: with one request, and with several
-	panics       atomic.Uint64 // see Stats
+	calls, clientStreams atomic.Int64  // under way: with one request, and with several
+	panics               atomic.Uint64 // see Stats
 
 	listener atomic.Pointer[budget.Listener] // nil until Serve is called
 	served   chan struct{}                   // closed when Serve accepts no more
-	ending   chan struct{}                   // closed by Shutdown
-	end      sync.Once                       // closes ending
+	stopping chan struct{}                   // closed by Shutdown
+	stopOnce sync.Once                       // closes ending
 }
 
 // New returns a server. Call [Server.Serve] to start it.
@@ -98,17 +98,17 @@ func New(c Config) *Server {
 	c.Connections = cmp.Or(c.Connections, budget.NewShare("grpc", "connections", int64(cmp.Or(max(c.Concurrency, 0), 8192)), c.Log))
 	c.Requests = cmp.Or(c.Requests, budget.NewShare("grpc", "requests", 8192, c.Log))
 	c.Messages = cmp.Or(c.Messages, budget.NewShare("grpc", "messages", 64<<20, c.Log))
-	s := &Server{Config: c, served: make(chan struct{}), ending: make(chan struct{})}
+	s := &Server{Config: c, served: make(chan struct{}), stopping: make(chan struct{})}
 	options := []grpc.ServerOption{
-		grpc.UnaryInterceptor(s.call), grpc.StreamInterceptor(s.stream),
+		grpc.UnaryInterceptor(s.interceptUnary), grpc.StreamInterceptor(s.interceptStream),
 		grpc.MaxRecvMsgSize(transport.MaxRequest), grpc.MaxHeaderListSize(MaxHeader), grpc.MaxConcurrentStreams(maxStreams),
 		grpc.ConnectionTimeout(10 * time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: c.IdleTimeout, Time: 5 * time.Minute}),
 		// Envoy and others ask an idle connection for a sign of life as often as their operators
 		// like. By default gRPC ends such a connection.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-		grpc.ReadBufferSize(buffer), grpc.WriteBufferSize(buffer),
-		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(window),
+		grpc.ReadBufferSize(bufferSize), grpc.WriteBufferSize(bufferSize),
+		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
 		grpc.NumStreamWorkers(workers),
 	}
 	if c.TLS != nil {
@@ -116,9 +116,9 @@ func New(c Config) *Server {
 	}
 	s.grpc = grpc.NewServer(options...)
 	for _, service := range c.Services {
-		service.Register(register{s})
+		service.Register(registrar{s})
 	}
-	grpc_health_v1.RegisterHealthServer(register{s}, &health{server: s})
+	grpc_health_v1.RegisterHealthServer(registrar{s}, &health{server: s})
 	reflection.Register(s.grpc)
 	return s
 }
@@ -140,7 +140,7 @@ func (s *Server) Serve(l net.Listener) error {
 	s.listener.Store(from)
 	err := s.grpc.Serve(from)
 	select {
-	case <-s.ending:
+	case <-s.stopping:
 		return nil
 	default:
 		return fmt.Errorf("serve gRPC on %s: %w", l.Addr(), err)

@@ -36,9 +36,9 @@ const (
 	// readWait is how long a call waits for memory. Most messages arrive with their headers, and
 	// the memory is soon free.
 	readWait = 20 * time.Millisecond
-	// maxTalks bounds the streams in which a caller may send several messages. Only reflection has
+	// maxClientStreams bounds the streams in which a caller may send several messages. Only reflection has
 	// them, which people use.
-	maxTalks = 4
+	maxClientStreams = 4
 )
 
 // MessageMemory returns how many bytes of the Config.Messages budget a message of the given length
@@ -50,9 +50,9 @@ func MessageMemory(length int64) int64 {
 	return max(min(length*copies, transport.MaxRequest), length*longCopies)
 }
 
-// take takes a part of a share for a call. If there is none left, the connection that has been
+// checkBudget takes a part of a share for a call. If there is none left, the connection that has been
 // silent for longest ends, and so do its calls.
-func (s *Server) take(taken bool) error {
+func (s *Server) checkBudget(taken bool) error {
 	if taken {
 		return nil
 	}
@@ -69,12 +69,12 @@ type LongService interface {
 
 // A call reads the message of a call with one request.
 type call struct {
-	server *Server
-	ctx    context.Context
-	most   int64 // how long the message may be
-	head   [5]byte
-	read   func(any) error
-	evict  func() bool
+	server    *Server
+	ctx       context.Context
+	maxLength int64 // how long the message may be
+	head      [5]byte
+	read      func(any) error
+	evict     func() bool
 
 	slot   budget.Transfer // of Config.Requests
 	memory budget.Transfer // of Config.Messages
@@ -93,7 +93,7 @@ func (c *call) begin(ctx context.Context) error {
 	c.ctx = ctx
 	c.slot.Begin(c.server.Requests, from, c.evict)
 	c.memory.Begin(c.server.Messages, from, c.evict)
-	return c.server.take(c.slot.Take(1))
+	return c.server.checkBudget(c.slot.Take(1))
 }
 
 func (c *call) end() {
@@ -104,20 +104,20 @@ func (c *call) end() {
 
 // interrupt ends the call, but not its connection, which may carry the calls of other clients.
 func (c *call) interrupt() bool {
-	return grpc.ServerTransportStreamFromContext(c.ctx).(incoming).WriteStatus(evicted) == nil
+	return grpc.ServerTransportStreamFromContext(c.ctx).(transportStream).WriteStatus(evicted) == nil
 }
 
-// piece is how much of a message is read at a time, so that its progress shows.
-const piece = 256 << 10
+// chunkSize is how much of a message is read at a time, so that its progress shows.
+const chunkSize = 256 << 10
 
-// readPieces reads a message of the given length.
-func (c *call) readPieces(in incoming, length int) (mem.BufferSlice, error) {
-	data, err := in.Read(min(length, piece))
-	for left := length - piece; left > 0 && err == nil; left -= piece {
-		c.slot.Received(piece)
-		c.memory.Received(piece)
+// readChunks reads a message of the given length.
+func (c *call) readChunks(in transportStream, length int) (mem.BufferSlice, error) {
+	data, err := in.Read(min(length, chunkSize))
+	for left := length - chunkSize; left > 0 && err == nil; left -= chunkSize {
+		c.slot.Received(chunkSize)
+		c.memory.Received(chunkSize)
 		var more mem.BufferSlice
-		more, err = in.Read(min(left, piece))
+		more, err = in.Read(min(left, chunkSize))
 		data = append(data, more...)
 	}
 	if err != nil {
@@ -127,9 +127,9 @@ func (c *call) readPieces(in incoming, length int) (mem.BufferSlice, error) {
 	return data, nil
 }
 
-// incoming is what gRPC's own stream can do. gRPC itself would read a message of any allowed length
+// transportStream is what gRPC's own stream can do. gRPC itself would read a message of any allowed length
 // without asking for memory.
-type incoming interface {
+type transportStream interface {
 	ReadMessageHeader(head []byte) error
 	Read(n int) (mem.BufferSlice, error)
 	WriteStatus(*status.Status) error
@@ -138,29 +138,29 @@ type incoming interface {
 var protoCodec = encoding.GetCodecV2(proto.Name)
 
 func (c *call) readMessage(message any) error {
-	in, ok := grpc.ServerTransportStreamFromContext(c.ctx).(incoming)
+	in, ok := grpc.ServerTransportStreamFromContext(c.ctx).(transportStream)
 	if !ok {
 		return status.Error(codes.Internal, "this version of grpc-go does not expose the message length")
 	}
 	c.slot.Await()
 	if err := in.ReadMessageHeader(c.head[:]); err != nil {
-		return unread(err)
+		return readError(err)
 	}
 	length := int64(binary.BigEndian.Uint32(c.head[1:]))
-	if length > c.most {
-		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes; the maximum is %d", length, c.most)
+	if length > c.maxLength {
+		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes; the maximum is %d", length, c.maxLength)
 	}
 	size := MessageMemory(length)
 	if most := c.server.Messages.Stats().Most; size > most {
 		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes and needs %d of memory, but this node's gRPC budget is %d: give the node more memory, or configure the proxy to send smaller bodies", length, size, most)
 	}
-	if err := c.server.take(c.memory.TakeSoon(size, readWait)); err != nil {
+	if err := c.server.checkBudget(c.memory.TakeSoon(size, readWait)); err != nil {
 		return err
 	}
 	c.memory.Await()
-	data, err := c.readPieces(in, int(length))
+	data, err := c.readChunks(in, int(length))
 	if err != nil {
-		return unread(err)
+		return readError(err)
 	}
 	if err := c.readEnd(in); err != nil {
 		data.Free()
@@ -176,9 +176,9 @@ func (c *call) readMessage(message any) error {
 }
 
 // readEnd waits for the end of the request. Afterward the call cannot be evicted.
-func (c *call) readEnd(in incoming) error {
+func (c *call) readEnd(in transportStream) error {
 	if err := in.ReadMessageHeader(c.head[:]); err != io.EOF {
-		return unread(err)
+		return readError(err)
 	}
 	c.slot.Pause()
 	c.memory.Pause()
@@ -188,24 +188,24 @@ func (c *call) readEnd(in incoming) error {
 	return nil
 }
 
-// unread answers a call that does not send exactly one message.
-func unread(err error) error {
+// readError answers a call that does not send exactly one message.
+func readError(err error) error {
 	if err == nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return status.Error(codes.Internal, "a unary call must send exactly one complete message")
 	}
 	return status.FromContextError(err).Err()
 }
 
-// register registers a service whose calls take parts of the shares.
-type register struct{ *Server }
+// registrar registers a service whose calls take parts of the shares.
+type registrar struct{ *Server }
 
-func (r register) RegisterService(d *grpc.ServiceDesc, service any) {
+func (r registrar) RegisterService(d *grpc.ServiceDesc, service any) {
 	most := int64(transport.MaxRequest)
 	if long, ok := service.(LongService); ok {
 		most = max(most, long.MaxMessage())
 	}
 	calls := sync.Pool{New: func() any {
-		c := &call{server: r.Server, most: most}
+		c := &call{server: r.Server, maxLength: most}
 		c.read, c.evict = c.readMessage, c.interrupt
 		return c
 	}}
@@ -226,14 +226,14 @@ func (r register) RegisterService(d *grpc.ServiceDesc, service any) {
 	r.grpc.RegisterService(&own, service)
 }
 
-// A talk is a stream whose messages take memory while they arrive.
-type talk struct {
+// A budgetedStream is a stream whose messages take memory while they arrive.
+type budgetedStream struct {
 	grpc.ServerStream
 	server *Server
 }
 
-func (t talk) RecvMsg(message any) error {
-	if err := t.server.take(t.server.Messages.TakeSoon(transport.MaxRequest, readWait)); err != nil {
+func (t budgetedStream) RecvMsg(message any) error {
+	if err := t.server.checkBudget(t.server.Messages.TakeSoon(transport.MaxRequest, readWait)); err != nil {
 		return err
 	}
 	defer t.server.Messages.Give(transport.MaxRequest)

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// quiet is how long no call may be under way before Shutdown ends the connections that are still open.
-const quiet = 500 * time.Millisecond
+// shutdownQuietPeriod is how long no call may be under way before Shutdown ends the connections that are still open.
+const shutdownQuietPeriod = 500 * time.Millisecond
 
 // Shutdown stops accepting connections, sends GOAWAY to all clients, and finishes the calls in
 // flight. gRPC clients retry the calls that were not processed on another node, so none is lost and
 // no drain period is needed. Shutdown returns nil when all calls have finished, or an error that
 // wraps ctx's if ctx is done first.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.end.Do(func() { close(s.ending) })
+	s.stopOnce.Do(func() { close(s.stopping) })
 	if l := s.listener.Load(); l != nil {
 		l.Close()
 		<-s.served // the last connections are accepted
@@ -26,9 +26,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}()
 	// A caller may keep a stream of the reflection service open for ever, and a caller that is gone
 	// answers no GOAWAY.
-	look := time.NewTicker(10 * time.Millisecond)
-	defer look.Stop()
-	for last := time.Now(); time.Since(last) < quiet; {
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	for last := time.Now(); time.Since(last) < shutdownQuietPeriod; {
 		select {
 		case <-done:
 			return nil
@@ -36,7 +36,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 			err := fmt.Errorf("wait for %d gRPC calls to finish: %w", s.calls.Load(), ctx.Err())
 			s.grpc.Stop()
 			return err
-		case <-look.C:
+		case <-ticker.C:
 			if s.calls.Load() > 0 {
 				last = time.Now()
 			}
