@@ -10,24 +10,24 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// An answer is what an item gets.
-type answer struct {
+// An itemResponse is what an item gets.
+type itemResponse struct {
 	over             bool // the status is OVER_LIMIT, and not UNDER_LIMIT
 	limit, remaining int64
 	reset            int64  // ms since 1970
-	refused          error  // nil: the item was decided
+	err              error  // nil: the item was decided
 	via              string // in the metadata, if no limit decided
 }
 
-// latest is the latest created_at in ms, so that no time overflows.
-const latest = math.MaxInt64 / 4
+// maxCreatedAt is the latest created_at in ms, so that no time overflows.
+const maxCreatedAt = math.MaxInt64 / 4
 
-// answer returns the answer to an item. now is the node's time.
-func (c *call) answer(it *item, now bucket.Instant) answer {
-	if it.refused != nil {
-		return answer{refused: it.refused}
+// respond returns the answer to an item. now is the node's time.
+func (c *call) respond(it *item, now bucket.Instant) itemResponse {
+	if it.err != nil {
+		return itemResponse{err: it.err}
 	}
-	a := answer{limit: it.terms.limit}
+	a := itemResponse{limit: it.terms.limit}
 	at := now
 	if it.createdAt > 0 {
 		at = 0 // the caller's time is added below
@@ -44,7 +44,7 @@ func (c *call) answer(it *item, now bucket.Instant) answer {
 		return a
 	}
 	a.remaining = int64(d.Remaining)
-	if (it.behavior&reset != 0 && it.terms.algorithm == tokenBucket) || (a.over && d.Never && it.behavior&drain == 0) {
+	if (it.behavior&behaviorReset != 0 && it.terms.algorithm == tokenBucket) || (a.over && d.Never && it.behavior&behaviorDrain == 0) {
 		return a // without a time: as in gubernator, or because the item will not pass later either
 	}
 	l := &c.round.Checks[it.check].Limits[0].Limit
@@ -73,28 +73,28 @@ func milliseconds(t bucket.Instant) int64 { return (int64(t) + 999) / 1000 }
 
 // The numbers of the fields of an answer.
 const (
-	fieldStatus    = 1
-	fieldOf        = 2 // limit
-	fieldRemaining = 3
-	fieldReset     = 4
-	fieldError     = 5
-	fieldMetadata  = 6
+	fieldStatus        = 1
+	fieldResponseLimit = 2 // limit
+	fieldRemaining     = 3
+	fieldReset         = 4
+	fieldError         = 5
+	fieldMetadata      = 6
 )
 
 // viaKey is the key in the metadata that says why no limit decided: `unavailable` or `full`.
 const viaKey = "via"
 
 // appendProto appends the answer as an entry of a response.
-func (a *answer) appendProto(b []byte) []byte {
+func (a *itemResponse) appendProto(b []byte) []byte {
 	one := make([]byte, 0, 64) // enough for an answer without texts
 	if a.over {
 		one = append(one, fieldStatus<<3, 1)
 	}
-	one = appendNumber(one, fieldOf, a.limit)
+	one = appendNumber(one, fieldResponseLimit, a.limit)
 	one = appendNumber(one, fieldRemaining, a.remaining)
 	one = appendNumber(one, fieldReset, a.reset)
-	if a.refused != nil {
-		one = appendText(one, fieldError, a.refused.Error())
+	if a.err != nil {
+		one = appendText(one, fieldError, a.err.Error())
 	}
 	if a.via != "" {
 		entry := appendText(appendText(nil, 1, viaKey), 2, a.via)

@@ -31,11 +31,11 @@ type call struct {
 
 var calls = sync.Pool{New: func() any { return new(call) }}
 
-// maxKept is how many bytes of requests a call keeps for the next one.
-const maxKept = 64 << 10
+// maxPooledBytes is how many bytes of requests a call keeps for the next one.
+const maxPooledBytes = 64 << 10
 
 func (c *call) release() {
-	if cap(c.message.Bytes) > maxKept {
+	if cap(c.message.Bytes) > maxPooledBytes {
 		*c = call{}
 	}
 	clear(c.items)
@@ -61,8 +61,8 @@ func (c *call) decide(d *Door, deadline time.Time) (err error) {
 		c.keys = make([]byte, 0, len(c.message.Bytes))
 	}
 	for i := range c.items {
-		if it := &c.items[i]; it.refused == nil {
-			it.refused = c.add(d, it)
+		if it := &c.items[i]; it.err == nil {
+			it.err = c.add(d, it)
 		}
 	}
 	c.round.Deadline = deadline
@@ -80,10 +80,10 @@ func (c *call) add(d *Door, it *item) error {
 		return errors.New("unique_key is empty")
 	case len(it.name) == 0:
 		return errors.New("name is empty")
-	case it.behavior&^behaviors != 0:
-		return fmt.Errorf("behavior has the unsupported bit %d", it.behavior&^behaviors)
+	case it.behavior&^knownBehaviors != 0:
+		return fmt.Errorf("behavior has the unsupported bit %d", it.behavior&^knownBehaviors)
 	}
-	if it.createdAt < 0 || it.createdAt > latest {
+	if it.createdAt < 0 || it.createdAt > maxCreatedAt {
 		return fmt.Errorf("created_at is %d; it must be Unix time in milliseconds", it.createdAt)
 	}
 	from := len(c.keys)
@@ -105,7 +105,7 @@ func (c *call) add(d *Door, it *item) error {
 	if it.terms.limit == 0 {
 		return nil // a limit of 0 denies everything, and counts nothing
 	}
-	if it.behavior&reset != 0 {
+	if it.behavior&behaviorReset != 0 {
 		all := check
 		all.Hits = -transport.MaxHits
 		c.round.Checks = append(c.round.Checks, all)
@@ -117,7 +117,7 @@ func (c *call) add(d *Door, it *item) error {
 	}
 	it.check = len(c.round.Checks)
 	c.round.Checks = append(c.round.Checks, check)
-	if it.behavior&drain != 0 && it.hits > 1 {
+	if it.behavior&behaviorDrain != 0 && it.hits > 1 {
 		c.drains = append(c.drains, it.check)
 	}
 	return nil

@@ -91,7 +91,7 @@ func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 	out := make([]byte, 0, len(c.items)*typical)
 	now := d.gate.Clock.Now()
 	for i := range c.items {
-		a := c.answer(&c.items[i], now)
+		a := c.respond(&c.items[i], now)
 		out = a.appendProto(out)
 	}
 	d.count(c)
@@ -145,7 +145,7 @@ func (d *Door) count(c *call) {
 	counter := &d.gate.Count.OK
 	for i := range c.items {
 		it := &c.items[i]
-		if it.refused != nil {
+		if it.err != nil {
 			d.gate.Count.Bad.Add(1)
 			return
 		}

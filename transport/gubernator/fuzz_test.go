@@ -32,7 +32,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		out := []byte{}
 		for i := range c.items {
-			a := c.answer(&c.items[i], d.gate.Clock.Now())
+			a := c.respond(&c.items[i], d.gate.Clock.Now())
 			out = a.appendProto(out)
 		}
 		if err := proto.Unmarshal(out, dynamicpb.NewMessage(schema().Messages().ByName("GetRateLimitsResp"))); err != nil {

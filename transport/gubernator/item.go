@@ -17,8 +17,8 @@ type item struct {
 	// not say
 	createdAt int64
 
-	check   int   // the index of the check whose decision answers the item; -1: there is none
-	refused error // why the item cannot be decided
+	check int   // the index of the check whose decision answers the item; -1: there is none
+	err   error // why the item cannot be decided
 }
 
 // Terms say what an item is limited to.
@@ -126,7 +126,7 @@ func (it *item) setNumber(number protowire.Number, v int64) {
 		it.terms.algorithm = int32(v)
 	case fieldBehavior:
 		it.behavior = int32(v)
-		it.terms.calendar = it.behavior&calendar != 0
+		it.terms.calendar = it.behavior&behaviorGregorian != 0
 	case fieldBurst:
 		it.terms.burst = v
 	case fieldCreatedAt:

@@ -21,13 +21,13 @@ const (
 // The bits of an item's behavior. Those that say how gubernator's nodes talk to each other (no
 // batching, global, several regions) change nothing here: Stint's nodes always count together.
 const (
-	noBatching  = 1
-	global      = 2
-	calendar    = 4
-	reset       = 8
-	multiRegion = 16
-	drain       = 32
-	behaviors   = noBatching | global | calendar | reset | multiRegion | drain
+	behaviorNoBatching  = 1
+	behaviorGlobal      = 2
+	behaviorGregorian   = 4
+	behaviorReset       = 8
+	behaviorMultiRegion = 16
+	behaviorDrain       = 32
+	knownBehaviors      = behaviorNoBatching | behaviorGlobal | behaviorGregorian | behaviorReset | behaviorMultiRegion | behaviorDrain
 )
 
 // calendarWindows has the windows that a duration names together with the behavior
@@ -89,11 +89,11 @@ func (t terms) parseCalendar(l *bucket.Limit) error {
 // is as transport.LimitCache, which knows limits by their text.
 type limitCache struct {
 	seed  maphash.Seed
-	slots [1024]atomic.Pointer[knownTerms]
+	slots [1024]atomic.Pointer[cachedLimit]
 }
 
-// knownTerms never change.
-type knownTerms struct {
+// cachedLimit never change.
+type cachedLimit struct {
 	terms  terms
 	limits []transport.Limit // one
 }
@@ -111,7 +111,7 @@ func (c *limitCache) limits(t terms) ([]transport.Limit, error) {
 	if err != nil {
 		return nil, err
 	}
-	known := &knownTerms{t, []transport.Limit{transport.NewLimit("", transport.Inline, l)}}
+	known := &cachedLimit{t, []transport.Limit{transport.NewLimit("", transport.Inline, l)}}
 	slot.Store(known)
 	return known.limits, nil
 }

@@ -25,7 +25,7 @@ func TestReadsWhatTheClientSends(t *testing.T) {
 	if string(a.name) != "login" || string(a.key) != "ann" || a.hits != 1 || a.terms != (terms{limit: 5, duration: 60000}) || a.behavior != 0 || a.createdAt != 0 {
 		t.Errorf("the first item is %+v", a)
 	}
-	if string(b.name) != "mail" || string(b.key) != "é" || b.hits != -2 || b.behavior != calendar|drain || b.createdAt != 1797846439664 ||
+	if string(b.name) != "mail" || string(b.key) != "é" || b.hits != -2 || b.behavior != behaviorGregorian|behaviorDrain || b.createdAt != 1797846439664 ||
 		b.terms != (terms{limit: 100, duration: 1, burst: 200, algorithm: leakyBucket, calendar: true}) {
 		t.Errorf("the second item is %+v", b)
 	}
@@ -34,8 +34,8 @@ func TestReadsWhatTheClientSends(t *testing.T) {
 func TestWritesWhatTheServerSends(t *testing.T) {
 	const at = 1797846439664
 	var out []byte
-	for _, a := range []answer{
-		{limit: 5, remaining: 4, reset: at}, {over: true, limit: 5, reset: at}, {refused: errors.New("no")}, {via: transport.ViaUnavailable.String()},
+	for _, a := range []itemResponse{
+		{limit: 5, remaining: 4, reset: at}, {over: true, limit: 5, reset: at}, {err: errors.New("no")}, {via: transport.ViaUnavailable.String()},
 	} {
 		out = a.appendProto(out)
 	}

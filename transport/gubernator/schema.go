@@ -22,32 +22,32 @@ var schema = sync.OnceValue(func() protoreflect.FileDescriptor {
 		Name: proto.String(schemaFile), Package: proto.String(schemaPackage), Syntax: proto.String("proto3"),
 		EnumType: []*descriptorpb.EnumDescriptorProto{
 			enum("Algorithm", value{"TOKEN_BUCKET", tokenBucket}, value{"LEAKY_BUCKET", leakyBucket}),
-			enum("Behavior", value{"BATCHING", 0}, value{"NO_BATCHING", noBatching}, value{"GLOBAL", global}, value{"DURATION_IS_GREGORIAN", calendar},
-				value{"RESET_REMAINING", reset}, value{"MULTI_REGION", multiRegion}, value{"DRAIN_OVER_LIMIT", drain}),
+			enum("Behavior", value{"BATCHING", 0}, value{"NO_BATCHING", behaviorNoBatching}, value{"GLOBAL", behaviorGlobal}, value{"DURATION_IS_GREGORIAN", behaviorGregorian},
+				value{"RESET_REMAINING", behaviorReset}, value{"MULTI_REGION", behaviorMultiRegion}, value{"DRAIN_OVER_LIMIT", behaviorDrain}),
 			enum("Status", value{"UNDER_LIMIT", 0}, value{"OVER_LIMIT", 1}),
 		},
 		MessageType: []*descriptorpb.DescriptorProto{
-			record("GetRateLimitsReq", field("requests", 1, "repeated RateLimitReq")),
-			record("GetRateLimitsResp", field("responses", 1, "repeated RateLimitResp")),
-			record("RateLimitReq",
+			messageType("GetRateLimitsReq", field("requests", 1, "repeated RateLimitReq")),
+			messageType("GetRateLimitsResp", field("responses", 1, "repeated RateLimitResp")),
+			messageType("RateLimitReq",
 				field("name", fieldName, "string"), field("unique_key", fieldKey, "string"), field("hits", fieldHits, "int64"),
 				field("limit", fieldLimit, "int64"), field("duration", fieldDuration, "int64"), field("algorithm", fieldAlgorithm, "Algorithm"),
 				field("behavior", fieldBehavior, "Behavior"), field("burst", fieldBurst, "int64"),
 				field("metadata", 9, "repeated RateLimitReq.MetadataEntry"), field("created_at", fieldCreatedAt, "int64")),
-			record("RateLimitResp",
-				field("status", fieldStatus, "Status"), field("limit", fieldOf, "int64"), field("remaining", fieldRemaining, "int64"),
+			messageType("RateLimitResp",
+				field("status", fieldStatus, "Status"), field("limit", fieldResponseLimit, "int64"), field("remaining", fieldRemaining, "int64"),
 				field("reset_time", fieldReset, "int64"), field("error", fieldError, "string"), field("metadata", fieldMetadata, "repeated RateLimitResp.MetadataEntry")),
-			record("HealthCheckReq"),
-			record("HealthCheckResp", field("status", 1, "string"), field("message", 2, "string"), field("peer_count", 3, "int32"), field("advertise_address", 4, "string"),
+			messageType("HealthCheckReq"),
+			messageType("HealthCheckResp", field("status", 1, "string"), field("message", 2, "string"), field("peer_count", 3, "int32"), field("advertise_address", 4, "string"),
 				field("local_peers", 5, "repeated PeerHealthResp"), field("region_peers", 6, "repeated PeerHealthResp")),
-			record("PeerHealthResp", field("grpc_address", 1, "string"), field("data_center", 2, "string")),
-			record("LiveCheckReq"),
-			record("LiveCheckResp"),
+			messageType("PeerHealthResp", field("grpc_address", 1, "string"), field("data_center", 2, "string")),
+			messageType("LiveCheckReq"),
+			messageType("LiveCheckResp"),
 		},
 		Service: []*descriptorpb.ServiceDescriptorProto{{Name: proto.String("V1")}},
 	}
 	for _, i := range []int{2, 3} { // the two with metadata
-		entry := record("MetadataEntry", field("key", 1, "string"), field("value", 2, "string"))
+		entry := messageType("MetadataEntry", field("key", 1, "string"), field("value", 2, "string"))
 		entry.Options = &descriptorpb.MessageOptions{MapEntry: proto.Bool(true)}
 		file.MessageType[i].NestedType = append(file.MessageType[i].NestedType, entry)
 	}
@@ -73,7 +73,7 @@ var publishSchema = sync.OnceFunc(func() {
 
 func full(name string) string { return "." + schemaPackage + "." + name }
 
-func record(name string, fields ...*descriptorpb.FieldDescriptorProto) *descriptorpb.DescriptorProto {
+func messageType(name string, fields ...*descriptorpb.FieldDescriptorProto) *descriptorpb.DescriptorProto {
 	return &descriptorpb.DescriptorProto{Name: proto.String(name), Field: fields}
 }
 

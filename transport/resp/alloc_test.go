@@ -23,7 +23,7 @@ func TestThrottleAllocatesNothing(t *testing.T) {
 	in := []byte(array("CL.THROTTLE", "user:42", "15", "30", "60") + array("CL.THROTTLE", "user:43", "15", "30", "60"))
 	b := new(batch)
 	if n := testing.AllocsPerRun(100, func() {
-		b.answer(s, in)
+		b.process(s, in)
 		b.clear()
 	}); n != 0 {
 		t.Errorf("%v allocations", n)

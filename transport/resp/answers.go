@@ -7,7 +7,7 @@ import (
 
 // The forms of answers. RESP 2 and 3 write them alike, but for maps.
 
-func (b *batch) line(text string) { b.said = append(append(b.said, text...), "\r\n"...) }
+func (b *batch) line(text string) { b.replies = append(append(b.replies, text...), "\r\n"...) }
 
 // reply answers with a line. One that begins with - is an error: Redis's word for its kind follows.
 // "": the answer is written already.
@@ -36,9 +36,9 @@ func (b *batch) bulks(texts ...string) {
 // array begins an array of n elements.
 func (b *batch) array(n int) { b.head('*', int64(n)) }
 
-// pairs begins a map with n keys. Before RESP 3 it is an array in which each key is followed by its
+// mapHeader begins a map with n keys. Before RESP 3 it is an array in which each key is followed by its
 // value.
-func (b *batch) pairs(s *session, n int) {
+func (b *batch) mapHeader(s *session, n int) {
 	if s.resp3 {
 		b.head('%', int64(n))
 		return
@@ -47,5 +47,5 @@ func (b *batch) pairs(s *session, n int) {
 }
 
 func (b *batch) head(kind byte, n int64) {
-	b.said = append(strconv.AppendInt(append(b.said, kind), n, 10), "\r\n"...)
+	b.replies = append(strconv.AppendInt(append(b.replies, kind), n, 10), "\r\n"...)
 }

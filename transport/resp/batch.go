@@ -12,15 +12,15 @@ import (
 // client that sends many commands at once costs little more than one that sends one. Its memory is
 // used again.
 type batch struct {
-	args [][]byte // of the command that is being read
-	said []byte   // the answers of all commands but CL.THROTTLE
-	out  []byte   // all answers
+	args    [][]byte // of the command that is being read
+	replies []byte   // the answers of all commands but CL.THROTTLE
+	out     []byte   // all answers
 
 	// One for each CL.THROTTLE. Their answers are not known while the commands are read: places has
 	// where in said they belong.
 	round     admission.Round
 	throttles []throttle
-	places    []int
+	offsets   []int
 
 	text  []byte    // a limit
 	texts [1][]byte // the same, for the LimitCache
@@ -29,11 +29,11 @@ type batch struct {
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
-// keptChecks is how many checks a batch keeps memory for.
-const keptChecks = 1024
+// maxPooledChecks is how many checks a batch keeps memory for.
+const maxPooledChecks = 1024
 
 func (b *batch) release() {
-	if cap(b.round.Checks) <= keptChecks && cap(b.out) <= 4*MaxCommand {
+	if cap(b.round.Checks) <= maxPooledChecks && cap(b.out) <= 4*MaxCommand {
 		b.clear()
 		batches.Put(b)
 	}
@@ -44,22 +44,22 @@ func (b *batch) clear() {
 	b.round.Reset()
 	clear(b.args[:cap(b.args)])
 	b.args = b.args[:0]
-	b.said = b.said[:0]
+	b.replies = b.replies[:0]
 	b.out = b.out[:0]
 	b.throttles = b.throttles[:0]
-	b.places = b.places[:0]
+	b.offsets = b.offsets[:0]
 	b.bad = 0
 }
 
-// portion is how many bytes of answers are written at once, and a little more. Most are shorter
+// flushSize is how many bytes of answers are written at once, and a little more. Most are shorter
 // than their commands, but not those of COMMAND and INFO.
-const portion = 16 << 10
+const flushSize = 16 << 10
 
-// answer carries out the commands that are in the bytes of a client, and returns how many bytes
+// process carries out the commands that are in the bytes of a client, and returns how many bytes
 // they take. The rest is the beginning of a command. The answers are in b.out. more says that there
 // is a portion of them, and that answer must be called again for the rest. end says that the
 // connection ends after the answers.
-func (b *batch) answer(s *session, in []byte) (used int, more, end bool) {
+func (b *batch) process(s *session, in []byte) (used int, more, end bool) {
 	for !end && !more {
 		left, executing := in[used:], len(s.executing) > 0
 		if executing {
@@ -83,12 +83,12 @@ func (b *batch) answer(s *session, in []byte) (used int, more, end bool) {
 		} else {
 			used += n
 		}
-		if t := s.transaction; t != nil && len(args) > 0 && !inTransaction(args[0]) {
-			b.reply(t.keep(args, left[:n]))
+		if t := s.transaction; t != nil && len(args) > 0 && !bypassesQueue(args[0]) {
+			b.reply(t.enqueue(args, left[:n]))
 		} else if len(args) > 0 {
-			end = b.do(s, args)
+			end = b.dispatch(s, args)
 		}
-		more = len(b.said) >= portion
+		more = len(b.replies) >= flushSize
 	}
 	b.decide(s.door)
 	s.door.gate.Count.Bad.AddAll(b.bad)
@@ -113,7 +113,7 @@ func (b *batch) throttle(s *session, args [][]byte) string {
 	}
 	b.round.Checks = append(b.round.Checks, c)
 	b.throttles = append(b.throttles, t)
-	b.places = append(b.places, len(b.said))
+	b.offsets = append(b.offsets, len(b.replies))
 	return ""
 }
 
@@ -124,11 +124,11 @@ func (b *batch) decide(d *Door) {
 		r.Deadline = time.Now().Add(transport.DefaultTimeout)
 		r.Decide(d.gate.Checker)
 		for i := range r.Decisions {
-			b.out = append(b.out, b.said[from:b.places[i]]...)
-			from = b.places[i]
-			b.out = b.throttles[i].appendAnswer(b.out, &r.Decisions[i])
+			b.out = append(b.out, b.replies[from:b.offsets[i]]...)
+			from = b.offsets[i]
+			b.out = b.throttles[i].appendReply(b.out, &r.Decisions[i])
 		}
 		d.count(r.Decisions)
 	}
-	b.out = append(b.out, b.said[from:]...)
+	b.out = append(b.out, b.replies[from:]...)
 }

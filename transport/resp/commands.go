@@ -8,23 +8,23 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// do carries out one command. It returns true if the connection ends after the answer.
-func (b *batch) do(s *session, args [][]byte) (end bool) {
+// dispatch carries out one command. It returns true if the connection ends after the answer.
+func (b *batch) dispatch(s *session, args [][]byte) (end bool) {
 	name := nameOf(args[0])
-	c, said := find(name, args)
+	c, reply := find(name, args)
 	switch {
 	case name == "quit":
-		said, end = "+OK", true
+		reply, end = "+OK", true
 	// the first line of a request that a web page made a browser send, or one of its headers
 	case name == "post" || name == "host:":
-		said, end = "-ERR Protocol error: "+errHTTP.Error(), true
-	case said == "" && !c.open:
-		said = s.allowed()
+		reply, end = "-ERR Protocol error: "+errHTTP.Error(), true
+	case reply == "" && !c.noAuth:
+		reply = s.authorize()
 	}
-	if said == "" {
-		said = c.do(b, s, args[1:])
+	if reply == "" {
+		reply = c.do(b, s, args[1:])
 	}
-	b.reply(said)
+	b.reply(reply)
 	return end
 }
 
@@ -38,22 +38,22 @@ func nameOf(arg []byte) string {
 }
 
 // find returns a command. wrong is the answer if there is none with this name and so many arguments.
-func find(name string, args [][]byte) (c command, wrong string) {
+func find(name string, args [][]byte) (c command, errReply string) {
 	c, known := commands[name]
 	switch {
 	case !known:
-		wrong = "-ERR unknown command " + door.Quote(args[0]) + unknownHint(name)
-	case len(args)-1 < c.least || (c.most >= 0 && len(args)-1 > c.most):
-		wrong = "-ERR wrong number of arguments for '" + name + "' command"
+		errReply = "-ERR unknown command " + door.Quote(args[0]) + unknownHint(name)
+	case len(args)-1 < c.minArgs || (c.maxArgs >= 0 && len(args)-1 > c.maxArgs):
+		errReply = "-ERR wrong number of arguments for '" + name + "' command"
 	}
-	return c, wrong
+	return c, errReply
 }
 
 // A command is CL.THROTTLE, or one of those that clients send when they connect, or when they look
 // whether the server is there.
 type command struct {
-	least, most int  // how many arguments it has; most -1: any number
-	open        bool // it needs no token
+	minArgs, maxArgs int  // how many arguments it has; most -1: any number
+	noAuth           bool // it needs no token
 	// do carries it out, and returns its answer, which is a line. "": do has written the answer.
 	do func(b *batch, s *session, args [][]byte) string
 }
@@ -128,7 +128,7 @@ func (b *batch) hello(s *session, args [][]byte) string {
 		refused = s.authenticate(token)
 	}
 	if refused == "" {
-		refused = s.allowed()
+		refused = s.authorize()
 	}
 	if refused == "" && name != nil {
 		refused = s.setName(name)
@@ -137,7 +137,7 @@ func (b *batch) hello(s *session, args [][]byte) string {
 		return refused
 	}
 	s.resp3 = version == 3
-	b.pairs(s, 7)
+	b.mapHeader(s, 7)
 	b.bulks("server", "stint", "version", redisVersion, "proto")
 	b.integer(version)
 	b.bulk("id")
@@ -201,7 +201,7 @@ func (b *batch) config(s *session, args [][]byte) string {
 	if !is(args[0], "GET") {
 		return "-ERR only CONFIG GET is supported; configure a node with the flags of stint serve"
 	}
-	b.pairs(s, 0)
+	b.mapHeader(s, 0)
 	return ""
 }
 

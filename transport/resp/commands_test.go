@@ -208,7 +208,7 @@ func TestTokens(t *testing.T) {
 	if got := ask(t, s, "PING"); got != "+PONG" {
 		t.Errorf("before the tokens are read again: %s", got)
 	}
-	s.door.forgets.Add(1)
+	s.door.guardVersion.Add(1)
 	if got := ask(t, s, throttle); got != missing {
 		t.Errorf("with a token that was taken away: %s", got)
 	}

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// commandTime is how long a command may take from its first byte to its last, and a TLS
+	// commandTimeout is how long a command may take from its first byte to its last, and a TLS
 	// handshake. A client has at least as long to read its answers.
-	commandTime = 10 * time.Second
-	// lastLook is how long a connection that is told to end waits for a command that may be on its way.
-	lastLook = 50 * time.Millisecond
-	// firstBuffer is the size of the buffer for clients that send one command at a time. It grows
+	commandTimeout = 10 * time.Second
+	// closeGrace is how long a connection that is told to end waits for a command that may be on its way.
+	closeGrace = 50 * time.Millisecond
+	// initialBufferSize is the size of the buffer for clients that send one command at a time. It grows
 	// up to MaxCommand.
-	firstBuffer = 1 << 10
+	initialBufferSize = 1 << 10
 )
 
 // A conn is one connection. Only the goroutine that serves it calls its methods, but for Waits and End.
@@ -29,10 +29,10 @@ type conn struct {
 	session session
 	in      []byte // what was read and is not answered yet
 
-	reading, writing time.Time    // the deadlines that are set
-	partial          bool         // the reading deadline is that of a command that has arrived in part
-	last             atomic.Bool  // the connection ends after the next answer, or after lastLook
-	used             atomic.Int64 // Unix nanoseconds of the last answer
+	readDeadline, writeDeadline time.Time    // the deadlines that are set
+	partial                     bool         // the reading deadline is that of a command that has arrived in part
+	closing                     atomic.Bool  // the connection ends after the next answer, or after lastLook
+	lastUsed                    atomic.Int64 // Unix nanoseconds of the last answer
 }
 
 // serve answers commands until the client ends the connection, breaks the protocol, or is idle for
@@ -44,39 +44,39 @@ func (c *conn) serve() {
 		}
 	}()
 	if t, ok := c.Conn.(*tls.Conn); ok {
-		if t.SetDeadline(time.Now().Add(commandTime)) != nil || t.Handshake() != nil || t.SetDeadline(time.Time{}) != nil {
+		if t.SetDeadline(time.Now().Add(commandTimeout)) != nil || t.Handshake() != nil || t.SetDeadline(time.Time{}) != nil {
 			return
 		}
 	}
-	c.in = make([]byte, 0, firstBuffer)
+	c.in = make([]byte, 0, initialBufferSize)
 	for c.read() {
-		end, sent := c.answer()
+		end, sent := c.processInput()
 		switch {
 		case !sent:
 			return
 		case end: // the client may still be sending, and must get its answer
 			socket.Linger(c.Conn, socket.LingerLast)
 			return
-		case c.last.Load() && len(c.in) == 0:
-			socket.Linger(c.Conn, lastLook)
+		case c.closing.Load() && len(c.in) == 0:
+			socket.Linger(c.Conn, closeGrace)
 			return
 		}
 	}
 }
 
-// answer answers the commands that have arrived, a portion at a time. So what a client does not
+// processInput answers the commands that have arrived, a portion at a time. So what a client does not
 // read waits at the client, and not here.
-func (c *conn) answer() (end, sent bool) {
+func (c *conn) processInput() (end, sent bool) {
 	b := batches.Get().(*batch)
 	defer b.release()
 	for more := true; more && !end; b.clear() {
 		used := 0
-		used, more, end = b.answer(&c.session, c.in)
+		used, more, end = b.process(&c.session, c.in)
 		c.in = c.in[:copy(c.in, c.in[used:])]
 		if len(b.out) > 0 && !c.write(b.out) {
 			return end, false
 		}
-		if used+len(b.out) > firstBuffer {
+		if used+len(b.out) > initialBufferSize {
 			// a client that sends many commands without pause would have its processor for 10 ms at
 			// a time
 			runtime.Gosched()
@@ -96,19 +96,19 @@ func (c *conn) read() bool {
 	switch fresh := len(c.in) == 0; {
 	case fresh:
 		c.partial = false
-		c.used.Store(now.UnixNano())
-		if c.reading.Sub(now) < c.server.idle {
-			c.reading = now.Add(c.server.idle + c.server.idle/8)
-			err = c.SetReadDeadline(c.reading)
+		c.lastUsed.Store(now.UnixNano())
+		if c.readDeadline.Sub(now) < c.server.idle {
+			c.readDeadline = now.Add(c.server.idle + c.server.idle/8)
+			err = c.SetReadDeadline(c.readDeadline)
 		}
 	case !c.partial:
 		c.partial = true
-		c.reading = now.Add(commandTime)
-		err = c.SetReadDeadline(c.reading)
+		c.readDeadline = now.Add(commandTimeout)
+		err = c.SetReadDeadline(c.readDeadline)
 	}
-	if c.last.Load() { // End has set a deadline, and this method may have put another in its place
-		c.reading = now.Add(lastLook)
-		err = c.SetReadDeadline(c.reading)
+	if c.closing.Load() { // End has set a deadline, and this method may have put another in its place
+		c.readDeadline = now.Add(closeGrace)
+		err = c.SetReadDeadline(c.readDeadline)
 	}
 	if err != nil {
 		return false
@@ -119,9 +119,9 @@ func (c *conn) read() bool {
 }
 
 func (c *conn) write(b []byte) bool {
-	if now := time.Now(); c.writing.Sub(now) < commandTime {
-		c.writing = now.Add(2 * commandTime)
-		if c.SetWriteDeadline(c.writing) != nil {
+	if now := time.Now(); c.writeDeadline.Sub(now) < commandTimeout {
+		c.writeDeadline = now.Add(2 * commandTimeout)
+		if c.SetWriteDeadline(c.writeDeadline) != nil {
 			return false
 		}
 	}
@@ -130,14 +130,14 @@ func (c *conn) write(b []byte) bool {
 }
 
 // Waits implements budget.Conn. The connection can be told to end at any time.
-func (c *conn) Waits() int64 { return c.used.Load() }
+func (c *conn) Waits() int64 { return c.lastUsed.Load() }
 
 // Unread implements budget.Conn. After End, the connection looks once more for a command.
 func (c *conn) Unread() bool { return false }
 
 // End makes the connection end soon.
 func (c *conn) End() (closed bool) {
-	c.last.Store(true)
-	_ = c.SetReadDeadline(time.Now().Add(lastLook))
+	c.closing.Store(true)
+	_ = c.SetReadDeadline(time.Now().Add(closeGrace))
 	return false
 }

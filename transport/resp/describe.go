@@ -34,7 +34,7 @@ func (b *batch) command(s *session, args [][]byte) string {
 			b.describe(n)
 		}
 	case "docs":
-		b.pairs(s, len(names))
+		b.mapHeader(s, len(names))
 		for _, n := range names {
 			b.bulk(n)
 			b.document(s, n)
@@ -54,8 +54,8 @@ func (b *batch) describe(name string) {
 	if name == throttleName {
 		flag, key = "write", 1
 	}
-	arity := 1 + c.least
-	if c.least != c.most {
+	arity := 1 + c.minArgs
+	if c.minArgs != c.maxArgs {
 		arity = -arity
 	}
 	b.array(6)
@@ -71,21 +71,21 @@ func (b *batch) describe(name string) {
 // document writes what redis-cli shows about a command.
 func (b *batch) document(s *session, name string) {
 	if name != throttleName {
-		b.pairs(s, 2)
+		b.mapHeader(s, 2)
 		b.bulks("summary", "As in Redis", "group", "connection")
 		return
 	}
-	b.pairs(s, 3)
+	b.mapHeader(s, 3)
 	b.bulks("summary", "Spends hits of a key, allowing a burst of max_burst+1 and then count per period seconds", "group", "generic", "arguments")
 	arguments := []string{"key", "max_burst", "count", "period", "quantity"}
 	b.array(len(arguments))
 	for _, a := range arguments {
 		if a != "quantity" {
-			b.pairs(s, 2)
+			b.mapHeader(s, 2)
 			b.bulks("name", a, "type", "integer")
 			continue
 		}
-		b.pairs(s, 3)
+		b.mapHeader(s, 3)
 		b.bulks("name", a, "type", "integer", "flags")
 		b.array(1)
 		b.line("+optional")

@@ -10,10 +10,10 @@ import (
 
 // A Door executes commands. It holds the state that all connections share.
 type Door struct {
-	gate    admission.Gate
-	limits  *transport.LimitCache
-	guard   Guard         // nil: no client needs a token
-	forgets atomic.Uint64 // how often the guard's answers may have changed
+	gate         admission.Gate
+	limits       *transport.LimitCache
+	guard        Guard         // nil: no client needs a token
+	guardVersion atomic.Uint64 // how often the guard's answers may have changed
 }
 
 // Stats holds a server's counters. Allowed and Denied count CL.THROTTLE commands, and Bad counts

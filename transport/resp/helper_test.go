@@ -37,7 +37,7 @@ func say(s *session, in string) (out string, used int, end bool) {
 	defer b.release()
 	for more := true; more && !end; b.clear() {
 		n := 0
-		n, more, end = b.answer(s, []byte(in[used:]))
+		n, more, end = b.process(s, []byte(in[used:]))
 		out += string(b.out)
 		used += n
 	}

@@ -34,8 +34,8 @@ func readCommand(b []byte, args [][]byte) (n int, _ [][]byte, err error) {
 	if at == 0 || err != nil {
 		return 0, args, err
 	}
-	const leastArg = len("$0\r\n\r\n")
-	if count > MaxCommand/leastArg {
+	const minArgBytes = len("$0\r\n\r\n")
+	if count > MaxCommand/minArgBytes {
 		return 0, args, errTooLong
 	}
 	for range count {

@@ -53,7 +53,7 @@ func New(c Config) *Server {
 }
 
 // Forget makes every connection authorize its token again before its next command.
-func (s *Server) Forget() { s.door.forgets.Add(1) }
+func (s *Server) Forget() { s.door.guardVersion.Add(1) }
 
 // Stats returns the server's counters.
 func (s *Server) Stats() Stats {
@@ -84,13 +84,13 @@ func (s *Server) Serve(l net.Listener) error {
 
 func (s *Server) conn(nc net.Conn) *conn {
 	c := &conn{Conn: socket.Direct(nc), server: s, session: session{door: &s.door, id: s.ids.Add(1)}}
-	c.used.Store(time.Now().UnixNano())
+	c.lastUsed.Store(time.Now().UnixNano())
 	return c
 }
 
 // refuse answers a connection for which there is no room.
 func refuse(nc net.Conn) {
-	_ = nc.SetDeadline(time.Now().Add(lastLook))
+	_ = nc.SetDeadline(time.Now().Add(closeGrace))
 	go func() {
 		_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n"))
 		_ = nc.Close()

@@ -160,16 +160,16 @@ func TestAnswersWaitAtTheClient(t *testing.T) {
 	s := newSession(newCounts(), nil)
 	in := strings.Repeat("COMMAND DOCS\r\n", 1000)
 	b := new(batch)
-	used, more, _ := b.answer(s, []byte(in))
-	if !more || used == 0 || len(b.out) < portion || len(b.out) > portion+4<<10 {
+	used, more, _ := b.process(s, []byte(in))
+	if !more || used == 0 || len(b.out) < flushSize || len(b.out) > flushSize+4<<10 {
 		t.Errorf("%d bytes of answers at once; more: %v", len(b.out), more)
 	}
 	// The commands between MULTI and EXEC, too.
-	kept := strings.Repeat(array("INFO"), maxKept/len(array("INFO")))
+	kept := strings.Repeat(array("INFO"), maxTransactionBytes/len(array("INFO")))
 	say(s, "MULTI\r\n"+kept)
 	b.clear()
-	_, more, _ = b.answer(s, []byte("EXEC\r\nPING\r\n"))
-	if !more || len(b.out) > portion+4<<10 {
+	_, more, _ = b.process(s, []byte("EXEC\r\nPING\r\n"))
+	if !more || len(b.out) > flushSize+4<<10 {
 		t.Errorf("%d bytes of answers of a transaction at once; more: %v", len(b.out), more)
 	}
 	if rest, _, _ := say(s, "PING\r\n"); !strings.HasSuffix(rest, "loading:0\r\n\r\n# Replication\r\nrole:master\r\nconnected_slaves:0\r\n\r\n+PONG\r\n") {
@@ -252,7 +252,7 @@ func TestManyCommandsLetOthersWork(t *testing.T) {
 			}
 		}
 	})
-	if _, sent := c.answer(); !sent {
+	if _, sent := c.processInput(); !sent {
 		t.Error("not sent")
 	}
 	close(done)

@@ -18,24 +18,24 @@ type session struct {
 	// the commands of a transaction whose EXEC has come; they are carried out before any other
 	executing []byte
 
-	token     string // by AUTH or HELLO
-	allowedAt uint64 // Door.forgets+1 when the guard last let the token pass; 0: it did not
+	token             string // by AUTH or HELLO
+	authorizedVersion uint64 // Door.forgets+1 when the guard last let the token pass; 0: it did not
 }
 
-// allowed returns the answer to a client that may not ask, or "". The guard is asked once, and
+// authorize returns the answer to a client that may not ask, or "". The guard is asked once, and
 // again when its answers may have changed.
-func (s *session) allowed() string {
+func (s *session) authorize() string {
 	if s.door.guard == nil {
 		return ""
 	}
-	now := s.door.forgets.Load() + 1
-	if s.allowedAt == now {
+	now := s.door.guardVersion.Load() + 1
+	if s.authorizedVersion == now {
 		return ""
 	}
 	p := s.door.guard(s.token)
 	switch {
 	case p == nil:
-		s.allowedAt = now
+		s.authorizedVersion = now
 		return ""
 	case p.Status == http.StatusForbidden:
 		return "-NOPERM " + p.Detail
@@ -52,14 +52,14 @@ func (s *session) authenticate(token []byte) string {
 	if s.door.guard == nil {
 		return ""
 	}
-	now := s.door.forgets.Load() + 1
+	now := s.door.guardVersion.Load() + 1
 	p := s.door.guard(string(token))
 	if p != nil && p.Status != http.StatusForbidden {
 		return "-WRONGPASS " + p.Detail
 	}
-	s.token, s.allowedAt = string(token), 0
+	s.token, s.authorizedVersion = string(token), 0
 	if p == nil {
-		s.allowedAt = now
+		s.authorizedVersion = now
 	}
 	return ""
 }

@@ -69,12 +69,12 @@ func (t *throttle) appendLimit(b []byte) []byte {
 	return strconv.AppendUint(b, t.maxBurst+1, 10)
 }
 
-// appendAnswer appends redis-cell's five numbers: 1 if the hits are denied, the limit, what
+// appendReply appends redis-cell's five numbers: 1 if the hits are denied, the limit, what
 // remains, the seconds until the hits would be allowed (-1: they are, or never will be), and the
 // seconds until all is free again.
 //
 // If no node could decide, nothing remains and all is free in 0 seconds. No decision says both.
-func (t *throttle) appendAnswer(b []byte, d *transport.Decision) []byte {
+func (t *throttle) appendReply(b []byte, d *transport.Decision) []byte {
 	denied, retry := int64(0), int64(-1)
 	blocked := d.Via == transport.ViaDeniedCache // of a peek, only a block is remembered
 	if !d.Allowed && (t.quantity > 0 || blocked) {
@@ -87,7 +87,7 @@ func (t *throttle) appendAnswer(b []byte, d *transport.Decision) []byte {
 	remaining := uint64(0)
 	reset := int64(0)
 	if d.By >= 0 {
-		limit, remaining, reset = uint64(d.Limit), uint64(d.Remaining), t.untilFree(d)
+		limit, remaining, reset = uint64(d.Limit), uint64(d.Remaining), t.secondsUntilFull(d)
 	}
 	b = append(b, "*5\r\n"...)
 	for _, n := range [...]int64{denied, int64(limit), int64(remaining), retry, reset} {
@@ -98,9 +98,9 @@ func (t *throttle) appendAnswer(b []byte, d *transport.Decision) []byte {
 	return b
 }
 
-// untilFree returns in how many seconds the bucket is full again. A decision says when the next
+// secondsUntilFull returns in how many seconds the bucket is full again. A decision says when the next
 // token comes back, and how many are missing.
-func (t *throttle) untilFree(d *transport.Decision) int64 {
+func (t *throttle) secondsUntilFull(d *transport.Decision) int64 {
 	missing := min(d.Current, uint64(d.Limit))
 	if missing <= 1 {
 		return seconds(d.Reset)
