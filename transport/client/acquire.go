@@ -30,14 +30,12 @@ type Job struct {
 }
 
 const (
-	// A job's place is renewed so many times before it would end.
+	// renewalsPerTTL is how often a permit is renewed within its lifetime.
 	renewalsPerTTL = 3
-	// settleTimeout is how long one try to settle a job may take, and settlePause the time between two
-	// tries.
+	// settleTimeout bounds one attempt to settle a job. settlePause is the delay between attempts.
 	settleTimeout = 2 * time.Second
 	settlePause   = time.Second
-	// maxSettling limits the jobs that settleLater tries to settle at the same time. Each takes a
-	// goroutine.
+	// maxSettling bounds the jobs that settleLater retries concurrently. Each needs a goroutine.
 	maxSettling = 1000
 )
 
@@ -81,7 +79,7 @@ func (c *Client) acquire(ctx context.Context, check Check, wait bool, work func(
 		return err
 	}
 	job := &Job{Decision: d, Cost: AsReserved}
-	// the work may go on for a while after its ctx has ended
+	// Renewals outlive ctx, because the work may keep running after ctx is done.
 	running, returned := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithCancelCause(ctx)
 	var renewing sync.WaitGroup
@@ -99,9 +97,9 @@ func (c *Client) acquire(ctx context.Context, check Check, wait bool, work func(
 	return work(ctx, job)
 }
 
-// reserve reserves what a job needs. If wait is set, it asks again until the limits allow that or
-// ctx ends. since is when it sent the check that was allowed. It is zero if no node could decide,
-// and Config.OnError lets the work run.
+// reserve reserves a job's hits and permit. If wait is set, it retries until the limits allow the
+// job or ctx is done. since is when the allowed check was sent. It is zero if no node could decide
+// and Config.OnError fails open.
 func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decision, since time.Time, err error) {
 	denied := ErrDenied
 	for {
@@ -129,7 +127,7 @@ func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decisio
 			if !wait || d.Never {
 				return d, since, fmt.Errorf("acquire: %w", denied)
 			}
-			sleep.For(ctx, cmp.Or(d.Retry, time.Second)) // a full node does not say how long
+			sleep.For(ctx, cmp.Or(d.Retry, time.Second)) // a node that is out of memory gives no retry delay
 			ended = contextErr(ctx)
 		}
 		if ended != nil {
@@ -138,7 +136,8 @@ func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decisio
 	}
 }
 
-// contextErr returns why a context has ended, or nil. Its timer may be a moment later than its deadline.
+// contextErr is like ctx.Err, but also reports a deadline that has passed before the context's
+// timer has fired.
 func contextErr(ctx context.Context) error {
 	if at, ok := ctx.Deadline(); ok && !time.Now().Before(at) {
 		return context.DeadlineExceeded
@@ -146,19 +145,23 @@ func contextErr(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// permitTTL returns how long a place under these limits lasts; 0: none of them is on what runs at once.
+// permitTTL returns the lifetime of a permit under limits, or 0 if none is a concurrency limit.
 func permitTTL(limits []string) time.Duration {
-	least := time.Duration(0)
+	ttl := time.Duration(0)
 	for _, text := range limits {
-		if l, err := bucket.Parse(text); err == nil && l.Unit == bucket.Places && (least == 0 || l.Window.Longest() < least) {
-			least = l.Window.Longest()
+		l, err := bucket.Parse(text)
+		if err != nil || l.Unit != bucket.Places {
+			continue
+		}
+		if ttl == 0 || l.Window.Longest() < ttl {
+			ttl = l.Window.Longest()
 		}
 	}
-	return least
+	return ttl
 }
 
-// renew keeps the place that a job has had since a time, until ctx ends. If the place has ended, it
-// cancels the work.
+// renew keeps renewing the permit that was acquired at since, until ctx is done. If the permit
+// expires, it cancels the work.
 func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, check Check, since time.Time, ttl time.Duration) {
 	check.Op, check.Hits = Renew, 0
 	ends := since.Add(ttl)
@@ -184,14 +187,13 @@ func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, chec
 	}
 }
 
-// settlement returns the check that settles a job. A larger cost than a check can have counts as
-// the largest.
+// settlement returns the check that settles a job. The cost is capped at transport.MaxHits.
 func settlement(check Check, cost int64) Check {
 	check.Op, check.Hits = Settle, min(max(cost, AsReserved), transport.MaxHits)
 	return check
 }
 
-// trySettle tries to settle a job, and reports whether nothing is left to do.
+// trySettle makes one attempt to settle a job. It returns false if the attempt should be retried.
 func (c *Client) trySettle(settlement Check) bool {
 	ctx, done := context.WithTimeout(c.ctx, settleTimeout)
 	defer done()
@@ -199,15 +201,19 @@ func (c *Client) trySettle(settlement Check) bool {
 	return err == nil || errors.Is(err, ErrInvalid)
 }
 
-// settleLater tries for a minute to settle a job, beside the caller. After that the hits stay
-// spent, and the place ends by itself. The same holds for a job that comes while maxSettling others
-// wait.
+// settleLater retries a settlement in the background for up to a minute. If that fails, or if
+// maxSettling jobs are already pending, the hits stay spent and the permit expires by itself.
 func (c *Client) settleLater(settlement Check) {
-	if c.settling.Add(1) > maxSettling || !c.goUntilClose(func() {
+	retry := func() {
 		defer c.settling.Add(-1)
-		for end := time.Now().Add(time.Minute); !c.trySettle(settlement) && time.Now().Before(end) && sleep.For(c.ctx, settlePause) == nil; {
+		deadline := time.Now().Add(time.Minute)
+		for !c.trySettle(settlement) && time.Now().Before(deadline) {
+			if sleep.For(c.ctx, settlePause) != nil {
+				return
+			}
 		}
-	}) {
+	}
+	if c.settling.Add(1) > maxSettling || !c.goUntilClose(retry) {
 		c.settling.Add(-1)
 	}
 }

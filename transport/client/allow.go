@@ -197,7 +197,7 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 	return into, failed
 }
 
-// deadline returns the time at which a call must have its answer.
+// deadline returns the deadline of ctx in client time, or now plus Config.Timeout if it has none.
 func (c *Client) deadline(ctx context.Context, now int64) int64 {
 	if at, ok := ctx.Deadline(); ok {
 		return int64(at.Sub(c.startedAt))
@@ -205,7 +205,7 @@ func (c *Client) deadline(ctx context.Context, now int64) int64 {
 	return now + int64(c.cfg.Timeout)
 }
 
-// finish returns what the caller gets for a node's decision. It remembers denials.
+// finish turns a node's decision into the caller's result, and caches it if it is a denial.
 func (c *Client) finish(k *call, item *item, d *Decision) (Decision, error) {
 	if d.Via == transport.ViaUnavailable {
 		c.stats.undecided.Add(1)
@@ -218,7 +218,7 @@ func (c *Client) finish(k *call, item *item, d *Decision) (Decision, error) {
 	return *d, nil
 }
 
-// validate returns an error if the check is bad. It leaves the key and the parsed limits in the call.
+// validate returns an error if the check is invalid. It stores the key and parsed limits in k.
 func (c *Client) validate(k *call, check *Check) error {
 	if check.Peek && check.Hits != 0 {
 		return fmt.Errorf("with Peek, Hits must be 0, not %d", check.Hits)
@@ -250,7 +250,7 @@ func (c *Client) validate(k *call, check *Check) error {
 	return validJob(check, k.limits)
 }
 
-// add appends a check to a call. It returns an error if the check is bad.
+// add validates a check and appends it to a call.
 func (c *Client) add(k *call, check *Check) error {
 	if err := c.validate(k, check); err != nil {
 		return err

@@ -11,54 +11,53 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A call has the checks of one caller, on their way to a node and back. They travel together, and
-// the caller wakes once.
+// A call holds one caller's checks and their decisions. The checks are sent together, so the caller
+// wakes only once.
 //
-// # Which goroutine owns a call
+// # Ownership
 //
-// The caller owns it until it is pushed to a lane. Then the lane owns it. When done has a token,
-// the caller owns it again.
+// The caller owns a call until it pushes the call to a stream. The stream then owns it until it
+// sends on done.
 //
-// A caller whose time is over leaves the call behind. An example:
+// A caller that times out abandons its call:
 //
-//  1. A lane sends a request with call A, whose deadline is in 20 ms. The node hangs.
-//  2. At the deadline A's caller swaps the state from waiting to abandoned. It returns the failure
-//     mode's decision, and never touches A again. A does not go back to the pool: the lane may
-//     still write to it.
-//  3. The answer arrives. The lane writes it into A. It cannot swap the state from waiting to
-//     answered, so it wakes no caller.
+//  1. A stream sends a request with call A, whose deadline is in 20 ms. The node hangs.
+//  2. At the deadline, A's caller swaps the state from waiting to abandoned, returns the failure
+//     mode's decision, and never touches A again. A is not pooled: the stream may still write to it.
+//  3. The response arrives and the stream decodes it into A. The swap from waiting to answered
+//     fails, so no caller is woken.
 //
-// If the swap fails at step 2, the lane was faster. Then the answer is in A, or will be in a
-// moment, and the caller takes it.
+// If the swap in step 2 fails, the stream won the race. The caller then waits on done and uses the
+// response.
 type call struct {
-	// The question.
-	buf      []byte // the checks one after another, in the form that they have in a request
+	// The request.
+	buf      []byte // the encoded checks, concatenated
 	items    []item // one for each check in buf
-	deadline int64  // when the caller must have the answer
+	deadline int64  // in client time; see Client.now
 
 	state atomic.Uint32 // waiting, answered or abandoned
-	done  chan struct{} // has a token once the call is answered
-	timer *time.Timer   // the caller's, for the deadline
+	done  chan struct{} // signaled once when the call completes
+	timer *time.Timer   // used by the caller to wait for the deadline
 
-	// The answer. The lane writes it, and the caller reads it after it has taken the token.
-	retried   bool       // a node may have decided the call before, and it was sent again
+	// The result. The stream writes it, and the caller reads it after receiving from done.
+	retried   bool       // the call was resent after a node may have decided it
 	sentAt    int64      // when it was last sent
-	decidedBy *node      // the node whose decisions these are
+	decidedBy *node      // the node that returned the decisions
 	decisions []Decision // one for each item
-	err       error      // not nil: there are no decisions
+	err       error      // if set, there are no decisions
 
-	// parent is the call that this one is a part of: it has the checks that one node could not
-	// decide (pass.go). Usually nil.
+	// parent is set if this call retries the checks of another that a node could not decide. See
+	// undecided.go.
 	parent *call
 
-	// The check that is being added.
+	// Scratch space for the check that is being added.
 	key    []byte
 	limits []transport.Limit
 }
 
 // An item is one check of a call.
 type item struct {
-	index      int    // which of the caller's checks it is; or for the parts of a call, which of the parent's items
+	index      int    // index into the caller's checks or, in a child call, into the parent's items
 	from, to   int    // call.buf[from:to] is the check
 	keyEnd     int    // call.buf[from+1:keyEnd] is the key; 0 for a check with attributes
 	limitsEnd  int    // call.buf[from+1:limitsEnd] is the key and the limits; 0 for a check with attributes
@@ -66,10 +65,10 @@ type item struct {
 	hits       int64
 	limits     []transport.Limit // shared with the limit cache; nil for a check with attributes
 	part       part              // for Client.Check
-	job        bool              // the caller gave it an ID or an Op: remembered denials do not answer it
-	refunds    bool              // hits or places may be free after it
+	job        bool              // it has an explicit ID or Op, so it bypasses the denial cache
+	refunds    bool              // it may free hits or permits
 	idempotent bool              // it counts once, however often it is sent
-	// denialVersion is the version of the remembered denials when the check was asked (denied.go).
+	// denialVersion is the version of the key's denialSet when the check was added.
 	denialVersion uint32
 }
 
@@ -80,13 +79,13 @@ const (
 	abandoned
 )
 
-// A call with more memory than this does not go back to the pool.
+// Calls that have grown beyond these sizes are not pooled.
 const (
 	maxPooledBytes = 16 << 10
 	maxPooledItems = 256
 )
 
-// keySeed is the same for all clients, so that calls need not have one.
+// keySeed is shared by all clients, so that a call need not store a seed.
 var keySeed = maphash.MakeSeed()
 
 func newCall() *call {
@@ -97,7 +96,7 @@ func newCall() *call {
 
 func (c *Client) getCall() *call { return c.callPool.Get().(*call) }
 
-// putCall gives a call back to the pool. The caller must own it, and must not use it afterwards.
+// putCall returns a call to the pool. The caller must own it and must not use it afterwards.
 func (c *Client) putCall(k *call) {
 	if cap(k.buf) > maxPooledBytes || cap(k.items) > maxPooledItems {
 		return
@@ -120,8 +119,7 @@ func (k *call) reset() {
 	k.state.Store(waiting)
 }
 
-// addCheck appends a check with a valid key and valid limits. want says that the caller wants a
-// receipt.
+// addCheck appends a check whose key and limits are valid. want requests a receipt.
 func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf) *item {
 	item := item{from: len(k.buf), hits: hits, limits: limits, hash: maphash.Bytes(keySeed, key), job: job.isExplicit(), idempotent: job.isIdempotent()}
 	k.buf, item.keyEnd, item.limitsEnd = appendCheck(k.buf, key, limits, hits, receipt, want, job)
@@ -142,7 +140,7 @@ func (k *call) addAttributes(check *Check, hits int64) {
 	item := item{from: len(k.buf), hits: hits}
 	k.buf = appendAttributes(k.buf, check, hits)
 	item.to = len(k.buf)
-	// only the node knows the key that the policy picks, so any lane will do
+	// Only the node knows which key the policy selects, so any stream will do.
 	item.hash = maphash.Bytes(keySeed, k.buf[item.from:])
 	k.items = append(k.items, item)
 }
@@ -154,8 +152,8 @@ func (k *call) truncate(n int) {
 	k.items = k.items[:n]
 }
 
-// complete returns the call to its caller, with decisions from a node or with an error. It returns
-// false if the caller has left. The lane must not use the call afterwards.
+// complete hands the call back to its caller, with either the decisions of n or an error. It
+// returns false if the call was abandoned. The stream must not use the call afterwards.
 func (k *call) complete(n *node, err error) bool {
 	if k.parent != nil {
 		return k.parent.completeFromChild(k, n, err)
@@ -168,7 +166,7 @@ func (k *call) complete(n *node, err error) bool {
 	return true
 }
 
-// isAbandoned reports whether the caller has left.
+// isAbandoned reports whether the caller has stopped waiting.
 func (k *call) isAbandoned() bool {
 	for k.parent != nil {
 		k = k.parent
@@ -176,9 +174,9 @@ func (k *call) isAbandoned() bool {
 	return k.state.Load() == abandoned
 }
 
-// roundTrip sends a call and waits for its answer, until the call's deadline or the end of ctx. After an
-// error the call has no decisions. If owned is false, the call is abandoned, and the caller must
-// not use it again.
+// roundTrip sends a call and waits until it completes, its deadline passes, or ctx is done. After
+// an error the call has no decisions. If owned is false, the call was abandoned and must not be
+// used again.
 func (c *Client) roundTrip(ctx context.Context, k *call, now int64) (owned bool, err error) {
 	n := len(k.items)
 	defer func() {
@@ -192,7 +190,7 @@ func (c *Client) roundTrip(ctx context.Context, k *call, now int64) (owned bool,
 		return true, c.failure(ctx.Err(), nil)
 	case patience <= 0:
 		return true, c.failure(context.DeadlineExceeded, nil)
-	case !c.hasCandidateNode(now): // the lane need not wake; the probes find out when a node is back (node.go)
+	case !c.hasCandidateNode(now): // fail fast; the probes detect when a node recovers
 		return true, c.noNode()
 	}
 	k.decisions = slices.Grow(k.decisions[:0], n)[:n]
@@ -213,7 +211,7 @@ func (c *Client) roundTrip(ctx context.Context, k *call, now int64) (owned bool,
 	if err != nil && !abandons {
 		<-k.done
 	}
-	c.dropDenials(k) // also if it is abandoned: a node may give the hits back at any time from now on
+	c.dropDenials(k) // even if abandoned: a node may apply the refund at any time from now on
 	if abandons {
 		return false, c.failure(err, l.lastNode.Load())
 	}

@@ -11,32 +11,32 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// A Client is a transport.Checker, so a door can work over it as over a node of its own. But a
-// transport.Check can say more than the nodes' HTTP API. So the client sends some checks in several
-// parts:
+// This file implements transport.Checker, so that a door can use a Client in place of a local node.
+// A transport.Check can express more than the HTTP API, so some checks are split into parts:
 //
-//   - Rules. The API counts all limits of a request under one rule, `inline`. A policy counts its
-//     limits under their own rules. So the client puts the rule's name into the key, and sends one
-//     part for each rule. The parts together are all or nothing: if one is denied, the client gives
-//     the hits of the others back (transport.Together does the same for several keys).
-//   - Shadow limits. They are sent as parts whose answer denies nothing.
-//   - Check.Each. The client asks for the state of each limit by a peek right after the check.
+//   - Rules. The API counts all limits under one rule, `inline`, whereas a policy counts each under
+//     its own rule. The client therefore encodes the rule's name in the key and sends one part per
+//     rule. The parts are all or nothing: if one is denied, the others are refunded, as
+//     transport.Together does for several keys.
+//   - Shadow limits. They are sent as parts whose denials are not enforced.
+//   - Check.Each. The check is followed by one peek per limit.
 //
-// Some settings are lost, because the API has no words for them: denied attempts are never counted,
-// on_split is that of the node, shadow limits have no lockout, and every reservation is taken for
-// an estimated cost (bucket.RefundableHits).
+// Some settings cannot be expressed in the API: denied attempts are never counted, the node's own
+// on_split applies, shadow limits have no lockout, and every reservation is treated as an estimated
+// cost (bucket.RefundableHits).
 
-// A part says what an item has of a transport.Check.
+// A part describes which portion of a transport.Check an item carries.
 type part struct {
 	limits uint64 // the limits in this part: bit i is Check.Limits[i]; 0: all
 	shadow bool   // they are shadow limits
-	peek   bool   // the part only asks for the state of one limit
+	peek   bool   // the part only reads the state of one limit
 }
 
 var _ transport.Checker = (*Client)(nil)
 
 // Remote reports true. It tells package middleware that nodes see only the keys of its checks, so
-// that it must ask them for other blocks. A Checker that wraps a Client should have this method too.
+// it must query them separately for other blocks. A Checker that wraps a Client should have this
+// method too.
 func (c *Client) Remote() bool { return true }
 
 // Check implements [transport.Checker]. If no node can decide a check, the check's own failure mode
@@ -45,7 +45,7 @@ func (c *Client) Check(r *transport.Request) {
 	r.Decisions = slices.Grow(r.Decisions[:0], len(r.Checks))[:len(r.Checks)]
 	deadline := int64(r.Deadline.Sub(c.startedAt))
 	k, now := c.getCall(), c.now()
-	var held []int // the checks in k that have several parts, and so may give hits back
+	var held []int // indexes of the checks in k that have several parts, and so may need a refund
 	for i := range r.Checks {
 		check := &r.Checks[i]
 		simple := isSimple(check)
@@ -53,9 +53,9 @@ func (c *Client) Check(r *transport.Request) {
 		if !simple {
 			need = 2 * len(check.Limits)
 		}
-		// An earlier check with the same key may give its hits back. This check must not be sent
-		// before that.
-		if len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlainCheckBytes > maxBatchBytes || (len(held) > 0 && sharesKey(r, held, check)) {
+		// A check must not be sent before a possible refund of an earlier check with the same key.
+		full := len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlainCheckBytes > maxBatchBytes
+		if full || (len(held) > 0 && sharesKey(r, held, check)) {
 			k = c.flushCall(r, k, deadline)
 			now = c.now()
 			held = held[:0]
@@ -106,8 +106,8 @@ func isSimple(check *transport.Check) bool {
 	return true
 }
 
-// addParts adds a check in parts. Each part has the limits of one rule. If the client remembers a
-// denial of one part, addParts returns it and stops.
+// addParts adds a check as one part per rule. If a part has a cached denial, addParts stops and
+// returns it.
 func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Decision, is bool) {
 	var key []byte
 	for todo := uint64(1)<<len(check.Limits) - 1; todo != 0; {
@@ -162,8 +162,8 @@ func mayBeOutlasted(check *transport.Check, part uint64, d *Decision) bool {
 	return false
 }
 
-// withoutLockouts removes the lockouts from limits, in place. Nodes take a shadow limit for an
-// enforced one, so its lockouts would apply as soon as the rule is enforced.
+// withoutLockouts removes the lockouts from limits, in place. Nodes cannot tell a shadow limit from
+// an enforced one, so its lockouts would apply as soon as the rule is enforced.
 func withoutLockouts(limits []transport.Limit) []transport.Limit {
 	for i := range limits {
 		if l := &limits[i]; l.LocksOut() {
@@ -174,9 +174,9 @@ func withoutLockouts(limits []transport.Limit) []transport.Limit {
 	return limits
 }
 
-// addRequestRefund adds a check that gives back what a job has spent under limits on requests, or
-// returns nil if there are none. A settlement of 0 hits does not do that. The check has an id of
-// its own, so that it counts, and counts once.
+// addRequestRefund adds a check that refunds what a job spent under request limits, which settling
+// at 0 hits does not do. It returns nil if there are no such limits. The refund gets its own ID, so
+// that it is idempotent but not mistaken for a repeat of the job.
 func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit, job bucket.JobID) *item {
 	var requests []transport.Limit
 	for _, l := range limits {
@@ -198,7 +198,7 @@ func appendRuleKey(b []byte, l *transport.Limit, key []byte) []byte {
 	return caller.AppendOfRule(b, l.Policy, l.Rule, key)
 }
 
-// flushCall asks the checks of a call, writes their decisions into r, and returns an empty call.
+// flushCall sends the checks of a call, writes their decisions into r, and returns an empty call.
 func (c *Client) flushCall(r *transport.Request, k *call, deadline int64) *call {
 	if len(k.items) == 0 {
 		return k
@@ -216,8 +216,11 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64) *call 
 		if err != nil {
 			u := c.failureDecision()
 			fillDecision(d, check, 0, &u)
-		} else if c.combine(k, i, n, check, d); !d.Allowed && n > 1 {
-			back = k.appendRefunds(back, i, n, check)
+		} else {
+			c.combine(k, i, n, check, d)
+			if !d.Allowed && n > 1 {
+				back = k.appendRefunds(back, i, n, check)
+			}
 		}
 		i += n
 	}
@@ -232,7 +235,7 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64) *call 
 	return k
 }
 
-// combine makes one decision from the answers to a check's parts, which are k.items[first:first+n].
+// combine merges the decisions for a check's parts, k.items[first:first+n], into d.
 func (c *Client) combine(k *call, first, n int, check *transport.Check, d *transport.Decision) {
 	var best Decision
 	var by uint64
@@ -241,7 +244,7 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 	var shadowed, taken uint64
 	for i := first; i < first+n; i++ {
 		item := &k.items[i]
-		if k.retried { // then it may be this very check that has spent
+		if k.retried { // the "repeat" may be this check's own first attempt
 			k.decisions[i].Repeat = false
 		}
 		x, _ := c.finish(k, item, &k.decisions[i])
@@ -269,7 +272,7 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 		best.Repeat = false // another part may have spent something
 	}
 	if !best.Allowed && check.Hits > 0 {
-		for i := range each { // the peeks still counted the hits that the client is about to give back
+		for i := range each { // the peeks included the hits that are about to be refunded
 			if taken&(1<<i) != 0 {
 				back := min(uint64(check.Hits), each[i].Current)
 				each[i].Remaining += uint32(back)
@@ -284,7 +287,7 @@ func (c *Client) combine(k *call, first, n int, check *transport.Check, d *trans
 	}
 }
 
-// takesPrecedence reports whether a decides, and not b, if both must allow.
+// takesPrecedence reports whether a rather than b determines the result when both must allow.
 func takesPrecedence(a, b *Decision) bool {
 	undecided := func(d *Decision) bool { return d.Via == transport.ViaUnavailable }
 	switch {
@@ -300,8 +303,7 @@ func takesPrecedence(a, b *Decision) bool {
 	return a.Retry > b.Retry
 }
 
-// appendRefunds appends the checks that undo the allowed parts of a denied check. Its parts are
-// k.items[first:first+n].
+// appendRefunds appends checks that undo the allowed parts, k.items[first:first+n], of a denied check.
 func (k *call) appendRefunds(back []transport.Check, first, n int, check *transport.Check) []transport.Check {
 	for i := first; i < first+n; i++ {
 		if item := &k.items[i]; !item.part.peek {
@@ -314,7 +316,7 @@ func (k *call) appendRefunds(back []transport.Check, first, n int, check *transp
 	return back
 }
 
-// fillDecision converts a decision. by has a bit for each limit that may have decided; 0: all.
+// fillDecision converts from into d. by is a bit mask of the limits that may have decided; 0 means all.
 func fillDecision(d *transport.Decision, check *transport.Check, by uint64, from *Decision) {
 	each := d.Each[:0]
 	*d = transport.Decision{Via: from.Via}
@@ -337,12 +339,18 @@ func fillDecision(d *transport.Decision, check *transport.Check, by uint64, from
 }
 
 func state(d *Decision) bucket.State {
-	return bucket.State{Limit: d.Limit, Remaining: d.Remaining, Current: uint64(d.Limit - min(d.Remaining, d.Limit)), Reset: d.Reset, Retry: d.Retry}
+	return bucket.State{
+		Limit:     d.Limit,
+		Remaining: d.Remaining,
+		Current:   uint64(d.Limit - min(d.Remaining, d.Limit)),
+		Reset:     d.Reset,
+		Retry:     d.Retry,
+	}
 }
 
-// indexOf returns the index of the limit with this text, among those whose bit is set in of; 0:
-// all. An operator may have set another limit for the caller: then the first one stands for it. It
-// returns -1 if no limit has decided.
+// indexOf returns the index of the limit with this text, among those in the bit mask of (0 means
+// all). If an override replaced the limit, no text matches and the first candidate is returned. The
+// result is -1 if no limit decided.
 func indexOf(check *transport.Check, of uint64, text string) int {
 	for i := range check.Limits {
 		if l := &check.Limits[i]; (of == 0 || of&(1<<i) != 0) && l.Text == text {

@@ -91,20 +91,20 @@ const MaxConns = 64
 // [Client.Close]. It is safe for concurrent use.
 type Client struct {
 	cfg        Config    // with defaults; never changes
-	startedAt  time.Time // now counts from here
+	startedAt  time.Time // the origin of client time; see now
 	nodes      []*node   // as in Config.Addrs, in the same order; never changes
-	streams    []*stream // Config.Conns of them; never changes
+	streams    []*stream // one per connection; never changes
 	limitCache *transport.LimitCache
-	denied     *denialCache // remembered denials; nil: turned off
+	denied     *denialCache // nil if the cache is disabled
 	callPool   sync.Pool    // of *call
 	stats      counters
 	firstID    uint64        // see nextID
-	ids        atomic.Uint64 // how many were made
-	settling   atomic.Int32  // jobs that settleLater tries to settle
+	ids        atomic.Uint64 // number of IDs generated
+	settling   atomic.Int32  // jobs pending in settleLater
 
 	healthMu  sync.Mutex            // held while the state of a node changes
-	noNodeErr atomic.Pointer[Error] // the error while all nodes are down; nil: not made since a node changed
-	allDownAt atomic.Int64          // when the last node that still answered went down
+	noNodeErr atomic.Pointer[Error] // cached error for when all nodes are down; reset when a node changes state
+	allDownAt atomic.Int64          // when the last responsive node went down
 
 	ctx    context.Context // done once Close has begun
 	cancel context.CancelFunc
@@ -119,7 +119,8 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("create stint client: %w", err)
 	}
 	c := &Client{cfg: cfg, startedAt: time.Now(), limitCache: transport.NewLimitCache(), firstID: rand.Uint64()}
-	// no global pool: under synctest a call's channel only works in the bubble that made it
+	// The pool is per client because, under synctest, a call's channel works only in the bubble
+	// that created it.
 	c.callPool.New = func() any { return newCall() }
 	if cfg.DeniedCache > 0 {
 		c.denied = newDenialCache(cfg.DeniedCache)
@@ -128,7 +129,7 @@ func New(cfg Config) (*Client, error) {
 	for _, addr := range cfg.Addrs {
 		c.nodes = append(c.nodes, newNode(c, addr))
 	}
-	first := rand.IntN(len(c.nodes)) // so that clients with the same list do not all ask its first node
+	first := rand.IntN(len(c.nodes)) // spreads clients that have the same list over the nodes
 	for i := range cfg.Conns {
 		l := newStream(c, (first+i)%len(c.nodes))
 		c.streams = append(c.streams, l)
@@ -137,7 +138,7 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// validateAndSetDefaults checks the settings and sets the defaults.
+// validateAndSetDefaults also copies Addrs, so that the caller may modify its slice.
 func (cfg *Config) validateAndSetDefaults() error {
 	if len(cfg.Addrs) == 0 {
 		return errors.New("no Addrs; list at least one node as host:7070")
@@ -192,7 +193,7 @@ func (cfg *Config) validateAndSetDefaults() error {
 	return nil
 }
 
-// isHeaderSafe reports whether a text can be a part of a header as it is.
+// isHeaderSafe reports whether text can be put in an HTTP header without escaping.
 func isHeaderSafe(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r >= 0x7f })
 }
@@ -222,7 +223,8 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// goUntilClose runs f in a goroutine, and Close waits for it. It returns false if the client is closed.
+// goUntilClose runs f in a goroutine that Close waits for. It returns false if the client is
+// already closed.
 func (c *Client) goUntilClose(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -232,12 +234,11 @@ func (c *Client) goUntilClose(f func()) bool {
 	return !c.closed
 }
 
-// now returns the time in nanoseconds since the client was made. All int64 times in this package
-// are of this kind.
+// now returns the client time: nanoseconds since New. All int64 times in this package use this clock.
 func (c *Client) now() int64 { return int64(time.Since(c.startedAt)) }
 
-// streamFor returns the lane of a key. All checks of one key use the same lane, so they stay in
-// order, and a node can decide the checks of one batch together.
+// streamFor returns the stream for a key's hash. All checks on one key use the same stream, so they
+// stay in order and a node can decide those in one batch together.
 func (c *Client) streamFor(hash uint64) *stream {
 	return c.streams[hash%uint64(len(c.streams))]
 }

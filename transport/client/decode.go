@@ -11,24 +11,25 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// This file reads answers in MessagePack. It allocates only the texts in a policy's decision, each
-// no longer than its bytes. It skips unknown fields, because a later server may send more.
+// This file decodes MessagePack responses. It allocates only for the strings in a policy's
+// decision, and never more than their encoded size. Unknown fields are skipped, because a newer
+// server may add some.
 
-// Limits on an answer.
+// Response limits.
 const (
-	// bytes of a decision without a policy: the limit's text has at most 128, the rest below 150
+	// Without a policy, the limit's text takes at most 128 bytes and the other fields under 150.
 	maxDecisionBytes       = 512
-	maxPolicyDecisionBytes = 64 << 10 // bytes of a decision by a policy, which may have a body and headers
-	maxResponseBytes       = 8 << 20  // bytes of a whole answer
+	maxPolicyDecisionBytes = 64 << 10 // a policy's decision may include headers and a body
+	maxResponseBytes       = 8 << 20
 
-	// maxWait is the longest time in an answer; longer ones are cut. A window has at most 366 days.
-	// Only a token bucket whose hits were spent for years ahead could name a longer time.
+	// maxWait caps durations in a response. A window is at most 366 days, so only a token bucket
+	// that was charged years in advance could exceed it.
 	maxWait = 100 * 366 * 24 * time.Hour
 )
 
 var errBadResponse = errors.New("unexpected response: check that the address is the check port of a stint node")
 
-// maxResponseSize returns the largest number of bytes that an answer to these calls may have.
+// maxResponseSize returns the largest valid size of a response to these calls.
 func maxResponseSize(calls []*call) int {
 	most := 4 << 10 // for the text of an error
 	for _, k := range calls {
@@ -43,8 +44,8 @@ func maxResponseSize(calls []*call) int {
 	return min(most, maxResponseBytes)
 }
 
-// readResponse writes the decisions of an answer into the calls, in order. After an error it may have
-// written some.
+// readResponse decodes the decisions of a response into the calls, in order. After an error, some
+// may have been written.
 func readResponse(body []byte, calls []*call) error {
 	r := reader{msgpack.Reader{B: body}}
 	checks := 0
@@ -132,8 +133,8 @@ func (d *Decision) answer() *Answer {
 	return d.Answer
 }
 
-// limitText returns the text as a string. If it is one of the limits of the check, it returns that
-// limit's string, to save memory.
+// limitText converts text to a string. If it names one of the check's limits, that limit's string
+// is reused to avoid an allocation.
 func limitText(text []byte, limits []transport.Limit) string {
 	for i := range limits {
 		if limits[i].Text == string(text) {
@@ -143,8 +144,8 @@ func limitText(text []byte, limits []transport.Limit) string {
 	return string(text)
 }
 
-// parseVia returns the Via with this name. For an unknown name of a later server it returns
-// ViaHolder: a node has decided.
+// parseVia returns the Via with this name. An unknown name, from a newer server, maps to ViaHolder
+// because some node did decide.
 func parseVia(word []byte) transport.Via {
 	for v := range transport.Via(transport.Vias) {
 		if string(word) == v.String() {

@@ -8,54 +8,52 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Remembered denials. A denied check stays denied until its retry moment, unless hits are given
-// back or the limit is raised. So the client remembers a denial until then, but for at most a
-// second, and a caller that keeps asking causes no requests. A denial of h hits also answers checks
-// of more hits.
+// The denial cache. A denied check stays denied until its retry time, unless hits are refunded or
+// the limit is raised. The client caches a denial until then, but for at most a second, so a caller
+// that keeps retrying causes no requests. A denial of h hits also applies to checks of more hits.
 //
-// The memory works like transport.LimitCache: the key's hash selects a set of four slots. So
-// reading takes no lock, and the memory is limited.
+// Like transport.LimitCache, the cache is set-associative: the key's hash selects a set of four
+// slots. Reads take no lock, and memory is bounded.
 //
-// # Hits that are given back
+// # Refunds
 //
-// If hits are given back through this client, the key's denials are dropped at once. An older
-// denial must not come in afterwards:
+// A refund through this client drops the key's denials immediately. A stale denial must not be
+// cached afterwards:
 //
-//  1. A node denies the check of caller A. The answer is on its way over one connection.
-//  2. Caller B gives hits back over another connection, and gets its answer first. The client drops
+//  1. A node denies caller A's check. The response is in flight on one connection.
+//  2. Caller B sends a refund on another connection and gets its response first. The client drops
 //     the key's denials.
-//  3. A's answer arrives. If the client remembered it now, the key would be denied for a second,
-//     though there is room.
+//  3. A's response arrives. Caching it would deny the key for a second although it has capacity.
 //
-// So each set has a version. It rises when a give-back begins and when it ends. A reads the version
-// before it asks, and at step 3 finds a different one. A compares once more after it has stored the
-// denial, because step 2 may happen between the comparison and the store.
+// Each set therefore has a version, which is incremented when a refund starts and when it ends. A
+// reads the version before sending, and sees a different one in step 3. A compares again after
+// storing the denial, because step 2 may happen between the comparison and the store.
 
 const (
 	slotsPerSet = 4
-	// maxDenialTTL is the longest time for which a denial is remembered. It bounds how late a client
-	// notices a raised limit, or hits that were given back elsewhere.
+	// maxDenialTTL bounds how long a denial is cached, and so how late the client notices a raised
+	// limit or a refund through another client.
 	maxDenialTTL = time.Second
-	// rounding is how much earlier than stated a denial may end, because an answer's times are
-	// rounded up to milliseconds.
+	// rounding is how much earlier than stated a denial may end, because durations in a response
+	// are rounded up to milliseconds.
 	rounding = time.Millisecond
 )
 
 type denialCache struct{ sets []denialSet }
 
 type denialSet struct {
-	version atomic.Uint32 // rises when hits of one of the set's keys are given back; see above
+	version atomic.Uint32 // incremented by refunds for any key in the set
 	next    atomic.Uint32 // chooses the slot to replace if none is free
 	slots   [slotsPerSet]atomic.Pointer[denial]
 }
 
 // A denial never changes once it is in a slot.
 type denial struct {
-	id         []byte // the key and the limits, in the form that they have in a request
+	id         []byte // the encoded key and limits
 	key        int    // id[:key] is the key
 	hits       int64  // of the denied check
-	receivedAt int64  // when the answer arrived
-	until      int64  // it answers no checks from then on
+	receivedAt int64  // when the response arrived
+	until      int64  // expiry
 	decision   Decision
 }
 
@@ -71,7 +69,7 @@ func (d *denialCache) set(hash uint64) *denialSet { return &d.sets[hash&uint64(l
 
 func (d *denialCache) version(hash uint64) uint32 { return d.set(hash).version.Load() }
 
-// find returns a denial that answers a check of so many hits now, or nil.
+// find returns an unexpired denial that applies to a check of hits, or nil.
 func (d *denialCache) find(hash uint64, id []byte, hits, now int64) *denial {
 	s := d.set(hash)
 	for i := range s.slots {
@@ -82,13 +80,13 @@ func (d *denialCache) find(hash uint64, id []byte, hits, now int64) *denial {
 	return nil
 }
 
-// store remembers a denial, unless the version of its set has changed.
+// store caches a denial, unless the version of its set has changed.
 func (d *denialCache) store(hash uint64, version uint32, e *denial, now int64) {
 	s := d.set(hash)
 	if s.version.Load() != version {
 		return
 	}
-	// Replace the denial of the same check, or else one that is over, or else the next one in turn.
+	// Prefer the slot of the same check, then a free or expired slot, then round-robin.
 	victim := &s.slots[s.next.Add(1)%slotsPerSet]
 	for i := range s.slots {
 		old := s.slots[i].Load()
@@ -117,7 +115,7 @@ func (d *denialCache) dropKey(hash uint64, key []byte) {
 	}
 }
 
-// findDenial returns the decision for a check if the client remembers that it is denied.
+// findDenial returns the cached denial for a check, if there is one.
 func (c *Client) findDenial(k *call, item *item, now int64) (Decision, bool) {
 	if c.denied == nil || item.hits < 1 || item.job || item.limitsEnd == 0 {
 		return Decision{}, false
@@ -134,7 +132,7 @@ func (c *Client) findDenial(k *call, item *item, now int64) (Decision, bool) {
 	return d, true
 }
 
-// storeDenial remembers a node's decision if it denies.
+// storeDenial caches a node's decision if it is a denial.
 func (c *Client) storeDenial(k *call, item *item, d *Decision) {
 	if c.denied == nil || d.Allowed || item.hits < 1 || item.job || item.limitsEnd == 0 || d.By == "" {
 		return
@@ -144,16 +142,21 @@ func (c *Client) storeDenial(k *call, item *item, d *Decision) {
 		ttl = maxDenialTTL
 	}
 	now := c.now()
-	until := k.sentAt + int64(min(ttl, maxDenialTTL)) // counted from the sending, because the node decided later
+	until := k.sentAt + int64(min(ttl, maxDenialTTL)) // from the send time, which is never later than the decision
 	if ttl <= 0 || until <= now {
 		return
 	}
 	c.denied.store(item.hash, item.denialVersion, &denial{
-		id: bytes.Clone(k.buf[item.from+1 : item.limitsEnd]), key: item.keyEnd - item.from - 1, hits: item.hits, receivedAt: now, until: until, decision: *d,
+		id:         bytes.Clone(k.buf[item.from+1 : item.limitsEnd]),
+		key:        item.keyEnd - item.from - 1,
+		hits:       item.hits,
+		receivedAt: now,
+		until:      until,
+		decision:   *d,
 	}, now)
 }
 
-// dropDenials drops the denials of all keys for which the call gives hits back.
+// dropDenials drops the cached denials of every key that the call refunds.
 func (c *Client) dropDenials(k *call) {
 	if c.denied == nil {
 		return

@@ -16,16 +16,15 @@ import (
 //
 //	{"checks": [CHECK, …], "timeout_ms": N}
 //
-// Each caller writes its own checks, without a lock. A request is bodyHead, the bytes of the
-// checks, and bodyTail.
+// Each caller encodes its own checks, without a lock. A request is bodyHead, the encoded checks,
+// and bodyTail.
 
 const (
 	bodyHead = "\x82\xa6checks\xdc\x00\x00" // the last two bytes are the number of checks
 	bodyTail = "\xaatimeout_ms\xcd\x00\x00" // the last two bytes are the timeout
-	// bytes of one check; 16 limits and the longest key take less than 3 KiB, attributes may take
-	// more
+	// 16 limits and the longest key take less than 3 KiB, but attributes may take more.
 	maxCheckBytes = 48 << 10
-	maxBatchBytes = transport.MaxRequest - 256 // bytes of all checks in one request
+	maxBatchBytes = transport.MaxRequest - 256 // all checks of one request
 )
 
 // appendCheck appends a check with a key and limits. It returns the offsets in out at which the key
@@ -40,14 +39,14 @@ func appendCheck(b, key []byte, limits []transport.Limit, hits int64, receipt bu
 	for i := range limits {
 		text := limits[i].Text
 		if text == transport.Blocked {
-			// The API has no such word. The limit behind it denies, because each request costs more
-			// than it ever allows.
+			// The API cannot express a block. The underlying limit denies as well, because every
+			// request costs more than it can ever allow.
 			text = limits[i].Limit.String()
 		}
 		b = msgpack.AppendString(b, text)
 	}
 	limitsEnd = len(b)
-	implied := int64(1) // what a check without hits means
+	implied := int64(1) // the server's default if hits is omitted
 	if job != (jobOf{}) {
 		b = job.append(b, first)
 		switch job.op {
@@ -69,8 +68,8 @@ func appendCheck(b, key []byte, limits []transport.Limit, hits int64, receipt bu
 	return b, keyEnd, limitsEnd
 }
 
-// appendField appends the name of a further field to the map that begins at b[first]. That byte has
-// the number of fields.
+// appendField appends a field name to the map that starts at b[first], and increments the field
+// count in that byte.
 func appendField(b []byte, first int, field string) []byte {
 	b[first]++
 	return append(b, field...)
@@ -95,8 +94,7 @@ func appendAttributes(b []byte, check *Check, hits int64) []byte {
 	return b
 }
 
-// validAttributes returns an error if a check for a policy is bad, as far as that shows without the
-// policy.
+// validAttributes validates a check with attributes, as far as that is possible without the policy.
 func validAttributes(check *Check) error {
 	switch {
 	case check.Key != "" || len(check.Limits) > 0:
@@ -114,7 +112,7 @@ func validAttributes(check *Check) error {
 	}
 	size := len(check.Policy)
 	for name, value := range check.Attributes {
-		if !utf8.ValidString(name) { // the value may have any bytes: it is what a caller has sent
+		if !utf8.ValidString(name) { // values come from end users and may hold any bytes
 			return fmt.Errorf("attributes: the name %q is not UTF-8", name)
 		}
 		size += len(name) + len(value) + 10
@@ -125,7 +123,7 @@ func validAttributes(check *Check) error {
 	return nil
 }
 
-// appendHits appends hits, unless the check means them anyway.
+// appendHits appends the hits field, unless it equals the implied default.
 func appendHits(b []byte, first int, hits, implied int64) []byte {
 	if hits == implied {
 		return b

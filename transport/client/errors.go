@@ -43,7 +43,7 @@ func (e *Error) Error() string {
 // Unwrap returns e.Err.
 func (e *Error) Unwrap() error { return e.Err }
 
-// failureDecision returns the decision for a check without an answer from a node.
+// failureDecision returns the failure mode's decision, for a check that got no response.
 func (c *Client) failureDecision() Decision {
 	return Decision{Allowed: c.cfg.OnError.Allows(), Via: transport.ViaUnavailable}
 }
@@ -56,8 +56,8 @@ func (c *Client) errorDecision(err error) Decision {
 	return c.failureDecision()
 }
 
-// failure returns an Error with the present state of the nodes. asked is the node that has or had
-// the check; nil: none.
+// failure returns an Error that includes the current state of the nodes. asked is the node that the
+// check was sent to, or nil.
 func (c *Client) failure(err error, asked *node) *Error {
 	var nodes []string
 	for _, n := range c.nodes {
@@ -68,8 +68,8 @@ func (c *Client) failure(err error, asked *node) *Error {
 	return &Error{Err: err, Nodes: strings.Join(nodes, "; ")}
 }
 
-// noNode returns the error while no node is up. It makes a new one only after the state of a node
-// has changed, so that calls stay cheap during an outage.
+// noNode returns the error for when no node is up. It is cached until a node changes state, so that
+// calls stay cheap during an outage.
 func (c *Client) noNode() *Error {
 	if e := c.noNodeErr.Load(); e != nil {
 		return e
@@ -79,7 +79,7 @@ func (c *Client) noNode() *Error {
 	return e
 }
 
-// describe returns a node's address and why it failed, or "" for a node that is up and was not asked.
+// describe returns a node's address and why it failed, or "" if the node is up and was not tried.
 func (n *node) describe(asked bool) string {
 	n.c.healthMu.Lock()
 	why := n.why

@@ -34,24 +34,24 @@ const (
 	AsReserved = bucket.AsReserved
 )
 
-// A jobOf is what a check says of its work on the wire.
+// A jobOf holds the job-related fields of a check on the wire.
 type jobOf struct {
 	op Op
 	id string
-	// numericID is an id that the client made, so that a check that is sent again counts once. 0: none.
+	// numericID is used instead of id if it is not 0. It makes a retried check count once.
 	numericID  uint64
-	fromCaller bool // auto came from the caller
-	// value is what a limit on different values counts.
+	fromCaller bool // numericID came from the caller and was not generated
+	// value is what a distinct limit counts.
 	value string
 }
 
-// isExplicit reports whether the caller has made the check one of a job, or of a value. Such checks
-// neither use nor leave remembered denials.
+// isExplicit reports whether the caller set an operation, an ID or a value. Such checks bypass the
+// denial cache.
 func (j *jobOf) isExplicit() bool {
 	return j.op != Spend || j.id != "" || j.fromCaller || j.value != ""
 }
 
-// isIdempotent reports whether the check may be sent again though a node may have decided it.
+// isIdempotent reports whether the check is safe to resend after a node may have decided it.
 func (j *jobOf) isIdempotent() bool { return j.id != "" || j.numericID != 0 }
 
 var opFields = map[Op]string{Charge: "\xa6charge\xc3", Reserve: "\xa7reserve\xc3", Settle: "\xa6settle\xc3", Renew: "\xa5renew\xc3"}
@@ -74,17 +74,17 @@ func (j *jobOf) append(b []byte, first int) []byte {
 	return b
 }
 
-// nextID returns an id that no other check of any client has.
+// nextID returns an ID that is unique within this client and, with high probability, across clients.
 func (c *Client) nextID() uint64 {
-	// The product runs through all numbers before it comes back, so the ids of one client differ.
-	// Those of two clients are as far apart as random numbers.
+	// Multiplying by an odd constant is a bijection, so one client's IDs never repeat. Those of two
+	// clients collide no more often than random numbers.
 	return max(c.firstID+c.ids.Add(1)*0x9e3779b97f4a7c15, 1)
 }
 
-// newID returns an id for a check whose caller gave none.
+// newID returns nextID as a string.
 func (c *Client) newID() string { return strconv.FormatUint(c.nextID(), 16) }
 
-// jobOf returns what a check says of its work.
+// jobOf returns the job fields of a check, and generates an ID where retries need one.
 func (c *Client) jobOf(check *Check, hits int64) jobOf {
 	j := jobOf{op: check.Op, id: check.ID, value: check.Value}
 	if j.id == "" && hits > 0 && (j.op == Charge || (j.op == Spend && c.cfg.Retry == RetryCounted)) {
@@ -93,9 +93,10 @@ func (c *Client) jobOf(check *Check, hits int64) jobOf {
 	return j
 }
 
-// jobOfCheck is jobOf for Client.Check. The API has no word for Undo. A settlement of 0 hits gives
-// back what Reserve has spent, but the job stays known for a minute. What Once has spent stays
-// spent.
+// jobOfCheck is jobOf for Client.Check. It also returns the hits to send.
+//
+// The API has no Undo, so Undo becomes a settlement of 0 hits. That refunds a Reserve, but the
+// job's ID stays known for a minute, and hits spent by Once are not refunded.
 func (c *Client) jobOfCheck(check *transport.Check) (jobOf, int64) {
 	switch {
 	case check.Op == bucket.Ask && check.Hits > 0 && c.cfg.Retry == RetryCounted:
@@ -114,7 +115,7 @@ func (c *Client) jobOfCheck(check *transport.Check) (jobOf, int64) {
 	return j, check.Hits
 }
 
-// valueOf returns the text that stands for the check's value, if one of these limits counts it.
+// valueOf returns the check's value as text if one of limits is a distinct limit, or else "".
 func valueOf(check *transport.Check, limits []transport.Limit) string {
 	if check.Value == 0 || !slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.Unit == bucket.Values }) {
 		return ""
@@ -122,7 +123,7 @@ func valueOf(check *transport.Check, limits []transport.Limit) string {
 	return strconv.FormatUint(uint64(check.Value), 16)
 }
 
-// validJob returns an error if the check's work is described wrongly.
+// validJob validates the operation, ID and value of a check.
 func validJob(check *Check, limits []transport.Limit) error {
 	if _, has := opFields[check.Op]; !has && check.Op != Spend {
 		return errors.New("unsupported Op; use Spend, Charge, Reserve, Settle or Renew")

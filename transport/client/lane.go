@@ -10,36 +10,35 @@ import (
 )
 
 // A stream has a queue of calls, one connection, and at most one request in flight. Its goroutine
-// repeats:
-//
-//	wait for a call ──▶ put the queued calls into one request ──▶ send it, to other nodes if needed ──▶ answer the calls
+// loops: wait for a call, batch the queued calls into a request, send it (failing over to other
+// nodes if needed), and complete the calls.
 type stream struct {
 	c             *Client
-	preferredNode int // index of the node that the lane asks while it is up
+	preferredNode int // index of the node to use while it is up
 
 	mu             sync.Mutex // protects the following fields
 	cond           sync.Cond  // the goroutine waits here while idle
 	idle           bool       // the goroutine waits for a call
 	closed         bool
-	queue          []*call   // in the order in which they were pushed
+	queue          []*call   // FIFO
 	checks         int       // in queue and in inFlight; at most Config.MaxQueue
-	inFlightChecks int       // in inFlight as it was taken from the queue
-	nodeConn       *nodeConn // only the goroutine sets it, but Close may close the connection
+	inFlightChecks int       // the size of inFlight when it was dequeued
+	nodeConn       *nodeConn // set only by the goroutine, but Close may close it
 
-	lastNode atomic.Pointer[node] // the node that has the request in flight, or had the last one
+	lastNode atomic.Pointer[node] // the node of the current or last request
 
-	// Only the goroutine uses these. The first five are about the request in flight.
-	inFlight    []*call // calls without an answer
+	// Only the goroutine uses these. All but request describe the request in flight.
+	inFlight    []*call // calls that are not complete yet
 	startedAt   int64   // when they were taken from the queue
-	avoid       *node   // the node that has just failed them, though it is still up; nil: none
-	undecidedBy []*node // nodes that answered, but could not decide them
-	// the nodes among these that had enough time; if another node decides one of the checks, they
-	// are unable
+	avoid       *node   // a node that just failed them but is still up, or nil
+	undecidedBy []*node // nodes that responded but could not decide them
+	// suspects are the nodes in undecidedBy that had enough time. They are marked unable if another
+	// node decides one of the checks.
 	suspects []*node
-	request  []byte // memory for the bytes of a request
+	request  []byte // reused encoding buffer
 }
 
-// maxKeptRequest is the most memory that a lane keeps for its next request.
+// maxKeptRequest is the largest request buffer that a stream reuses.
 const maxKeptRequest = 256 << 10
 
 func newStream(c *Client, home int) *stream {
@@ -70,12 +69,12 @@ func (l *stream) push(k *call) error {
 	return nil
 }
 
-// run is the lane's goroutine.
+// run is the stream's goroutine.
 func (l *stream) run() {
 	for l.takeRequest() {
 		l.sendUntilComplete()
-		// Let the callers that have just been answered run first. Most of them ask again, and so
-		// get into the next request.
+		// Yield to the callers that were just woken. Most will send another check, which can then
+		// join the next batch.
 		runtime.Gosched()
 	}
 	l.mu.Lock()
@@ -120,9 +119,8 @@ func (l *stream) takeRequest() bool {
 	return true
 }
 
-// sendUntilComplete sends the calls in flight to one node after another, until all are answered.
-//
-// It always ends, because each pass answers calls, rules out a node, or marks calls as retried.
+// sendUntilComplete tries one node after another until every call in flight is complete. It
+// terminates because each iteration completes calls, rules out a node, or marks calls as retried.
 func (l *stream) sendUntilComplete() {
 	l.startedAt = l.c.now()
 	l.avoid = nil
@@ -150,9 +148,9 @@ func (l *stream) sendUntilComplete() {
 	}
 }
 
-// pickNode returns the node to ask, or nil if there is none. It takes the node in the best state.
-// Among equals that is homeNode or the next one in the list. It takes l.avoid only if there is no
-// other. Checks that a node could not decide go only to nodes that may be able to.
+// pickNode returns the node in the best state, or nil if none is usable. Ties go to preferredNode
+// or the next one after it. l.avoid is a last resort. Checks that one node could not decide go only
+// to nodes that may be able to decide.
 func (l *stream) pickNode() *node {
 	c, worst := l.c, unable
 	if len(l.undecidedBy) > 0 {
@@ -160,7 +158,8 @@ func (l *stream) pickNode() *node {
 	}
 	for state := up; state <= worst; state++ {
 		for i := range c.nodes {
-			if n := c.nodes[(l.preferredNode+i)%len(c.nodes)]; n != l.avoid && n.state.Load() <= state && !slices.Contains(l.undecidedBy, n) {
+			n := c.nodes[(l.preferredNode+i)%len(c.nodes)]
+			if n != l.avoid && n.state.Load() <= state && !slices.Contains(l.undecidedBy, n) {
 				return n
 			}
 		}
@@ -174,14 +173,14 @@ func (l *stream) pickNode() *node {
 	return c.nodeToRetry(l.preferredNode, l.avoid, l.startedAt)
 }
 
-// dropExpired drops the calls whose caller has left or whose deadline is over.
+// dropExpired drops the calls that were abandoned or whose deadline has passed.
 func (l *stream) dropExpired() {
 	now := l.c.now()
 	l.keepIf(func(k *call) bool { return k.deadline > now && !k.isAbandoned() })
 }
 
-// keepIf drops the calls for which f returns false. They must be answered already, or their callers
-// must have stopped waiting.
+// keepIf drops the calls for which f returns false. They must be complete, or their callers must
+// have stopped waiting.
 func (l *stream) keepIf(f func(*call) bool) {
 	rest := l.inFlight[:0]
 	for _, k := range l.inFlight {
@@ -193,7 +192,7 @@ func (l *stream) keepIf(f func(*call) bool) {
 	l.inFlight = rest
 }
 
-// failAll answers all calls in flight with an error.
+// failAll completes all calls in flight with an error.
 func (l *stream) failAll(err error) {
 	l.keepIf(func(k *call) bool {
 		k.complete(nil, err)
@@ -201,7 +200,7 @@ func (l *stream) failAll(err error) {
 	})
 }
 
-// setConn gives the lane a connection. If the client is closed, it closes the connection and
+// setConn sets the stream's connection. If the client is closed, it closes the connection and
 // returns false.
 func (l *stream) setConn(ln *nodeConn) bool {
 	l.mu.Lock()
@@ -222,7 +221,7 @@ func (l *stream) closeConn() {
 	ln.close()
 }
 
-// close ends the lane's goroutine. Closing the connection ends the exchange that it may be waiting for.
+// close stops the stream's goroutine. Closing the connection interrupts an exchange in progress.
 func (l *stream) close() {
 	l.mu.Lock()
 	l.closed = true

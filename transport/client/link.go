@@ -20,36 +20,36 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// A nodeConn is one HTTP connection to a node. It sends each request only once. If the connection
-// breaks, the lane decides what to do, because it knows which checks may be sent again. The package
-// does not use fasthttp's client, which retries by itself and has a pool under a lock. It only uses
-// fasthttp to read answers.
+// A nodeConn is one HTTP connection to a node. It never retries: only the stream knows which checks
+// are safe to resend. That rules out fasthttp's client, which also has a pool under a lock.
+// fasthttp is used only to parse responses.
 type nodeConn struct {
 	node    *node
 	conn    net.Conn
 	br      *bufio.Reader
-	resp    fasthttp.Response // the last answer
+	resp    fasthttp.Response // the last response
 	used    bool              // it has carried a request
 	usedAt  int64             // when the last exchange ended
-	maxIdle int64             // after so long without a request the client closes it
+	maxIdle int64             // the client does not reuse it after this much idle time
 }
 
 const headEnd = "\r\n\r\n"
 
-// A node closes an idle connection after two minutes, or after the time in its Keep-Alive header.
-// The client closes it earlier, so that it sends no request on a connection that is being closed.
+// The client closes an idle connection before the node's idle timeout, which a Keep-Alive header
+// may announce. Otherwise it could send a request on a connection that is being closed.
 const (
 	defaultMaxIdle = 60 * time.Second
-	// after so long without a request, the client checks whether the node has closed it
+	// After this much idle time, the client checks that the connection is open before it sends.
 	checkAfterIdle = 10 * time.Millisecond
 )
 
-// newHead returns the beginning of each request to a node, up to the value of Content-Length.
+// newHead returns the prefix of every request to a node, up to the value of Content-Length.
 func newHead(addr, token string) []byte {
 	if token != "" {
 		token = "Stint-Token: " + token + "\r\n"
 	}
-	return fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\n%sContent-Type: %s\r\nContent-Length: ", wire.Path, addr, token, wire.TypeMsgpack)
+	const format = "POST %s HTTP/1.1\r\nHost: %s\r\n%sContent-Type: %s\r\nContent-Length: "
+	return fmt.Appendf(nil, format, wire.Path, addr, token, wire.TypeMsgpack)
 }
 
 // dial opens a connection to a node.
@@ -64,20 +64,20 @@ func (c *Client) dial(n *node, until time.Time) (*nodeConn, error) {
 	return &nodeConn{node: n, conn: conn, br: bufio.NewReaderSize(conn, 16<<10), maxIdle: int64(defaultMaxIdle)}, nil
 }
 
-// A reply is a node's answer to a request. Its body is valid until the link's next exchange.
+// A reply is a node's HTTP response. Its body is valid until the connection's next exchange.
 type reply struct {
 	status    int
 	body      []byte
 	msgpack   bool // the body is MessagePack
 	keepAlive bool // the connection may be used again
-	sent      bool // the whole request was written, so the node may have decided it; also set if there is no answer
+	sent      bool // the request was fully written, so the node may have decided it; valid after an error too
 }
 
-// errClosedIdle says that a node closed the connection while it was idle, so the request was not sent.
+// errClosedIdle means that the node closed the connection while it was idle. Nothing was sent.
 var errClosedIdle = errors.New("the node closed the idle connection")
 
-// exchange sends a request and reads the answer, whose body may have at most most bytes.
-func (ln *nodeConn) exchange(request []byte, most int, until time.Time, now int64) (r reply, err error) {
+// exchange sends a request and reads the response, whose body is limited to maxBody bytes.
+func (ln *nodeConn) exchange(request []byte, maxBody int, until time.Time, now int64) (r reply, err error) {
 	if err := ln.conn.SetDeadline(until); err != nil {
 		return r, err
 	}
@@ -89,8 +89,9 @@ func (ln *nodeConn) exchange(request []byte, most int, until time.Time, now int6
 		return r, fmt.Errorf("send: %w", err)
 	}
 	r.sent = true
-	if err := ln.resp.ReadLimitBody(ln.br, most); err != nil {
-		socket.Abort(ln.conn) // else the request could arrive much later, and take back hits that came after it
+	if err := ln.resp.ReadLimitBody(ln.br, maxBody); err != nil {
+		// Discard unsent data. A delayed refund could otherwise undo hits that were spent after it.
+		socket.Abort(ln.conn)
 		if errors.Is(err, io.EOF) {
 			err = errors.New("the connection was closed before the response")
 		}
@@ -113,23 +114,23 @@ func (ln *nodeConn) exchange(request []byte, most int, until time.Time, now int6
 func keepAlive(header string) time.Duration {
 	for part := range strings.SplitSeq(header, ",") {
 		if name, value, _ := strings.Cut(part, "="); strings.EqualFold(strings.TrimSpace(name), "timeout") {
-			n, _ := strconv.ParseUint(strings.Trim(value, ` "`), 10, 31) // 0 if it is no number
+			n, _ := strconv.ParseUint(strings.Trim(value, ` "`), 10, 31) // 0 if it is not a number
 			return time.Duration(n) * time.Second
 		}
 	}
 	return 0
 }
 
-// isOpen reports whether an idle connection is still open. If the node has closed it, the client
-// learns that before it sends a request, and so knows that no node has decided the request.
+// isOpen reports whether an idle connection is still open. Finding out before sending proves that
+// no node has decided the request.
 func isOpen(conn net.Conn) bool {
 	if secure, ok := conn.(*tls.Conn); ok {
-		// What the node sends with TLS of itself comes before its first answer. So later bytes say
-		// that it has closed the connection.
+		// The server's own TLS messages precede its first response, so any later bytes mean that it
+		// has closed the connection.
 		conn = secure.NetConn()
 	}
 	_, known := conn.(syscall.Conn)
-	return !known || socket.Quiet(conn) // of a pipe in a test, the next write shows it
+	return !known || socket.Quiet(conn) // for an in-memory pipe, the next write fails instead
 }
 
 // isStale reports whether the connection has been idle for too long to be used again.

@@ -7,44 +7,44 @@ import (
 	"sync/atomic"
 )
 
-// A node has one address, and what the client knows about its health:
+// A node is one address and what the client knows about its health:
 //
-//	state    the node                                     the client asks it
-//	up       decides                                      first
-//	leaving  says Connection: close, and still decides    if no node is up
-//	unable   answers, but cannot decide                   if no node is up or leaving; its failure mode then answers
-//	down     does not answer                              if no other node answers, and it may be back (changeState)
+//	state    the node                                    the client uses it
+//	up       decides                                     first
+//	leaving  sends Connection: close, but still decides  if no node is up
+//	unable   responds, but cannot decide                 if no node is up or leaving; its failure mode applies
+//	down     does not respond                            if all are down and it may have recovered (changeState)
 //
-// While a node is not up, a probe asks it at growing intervals (probe.go). Checks do not wait for
-// the probe.
+// While a node is not up, it is probed with exponential backoff (probe.go). Checks never wait for a
+// probe.
 type node struct {
 	c    *Client
 	addr string // as in Config.Addrs
-	head []byte // the beginning of each HTTP request to this node
+	head []byte // the prefix of every HTTP request to this node
 
 	hostPort string
-	secure   bool // it speaks TLS
+	secure   bool // use TLS
 
 	state atomic.Int32 // up, leaving, unable or down; changes only under Client.healthMu
-	// probes since the node last decided everything that it was asked; sets their interval
+	// failures counts the probes since the node last decided a whole request. It sets the backoff.
 	failures            atomic.Int32
-	consecutiveTimeouts atomic.Int32 // short requests in a row that it did not decide in time
+	consecutiveTimeouts atomic.Int32 // counts only requests with less than healthyResponseTime
 	failedAt            atomic.Int64 // when it was last found unable or down
-	// how long the client waited for the last request without an answer; 0: it has decided one
-	// since
+	// timedOutAfter is the timeout of the last request that timed out, or 0 if the node has decided
+	// one since.
 	timedOutAfter atomic.Int64
-	// the error for checks that it could not decide; nil: not made since a node changed
+	// undecidedErr caches undecidedError. It is reset when any node changes state.
 	undecidedErr atomic.Pointer[Error]
 
-	spareConn atomic.Pointer[nodeConn] // the connection of the last probe, for the next request; nil: none
-	wake      chan struct{}            // a signal ends the pause between two probes
+	spareConn atomic.Pointer[nodeConn] // the last probe's connection, kept for the next request, or nil
+	wake      chan struct{}            // interrupts the backoff between probes
 
 	// Client.healthMu protects these.
-	why     error // why it is not up; nil: it is up
+	why     error // why it is not up, or nil
 	probing bool  // a probe goroutine runs
-	// a check that it could not decide but another node could; the probe repeats it; nil: none
+	// undecidedCheck is a check that only another node could decide, or nil. Probes repeat it.
 	undecidedCheck []byte
-	undecidedAt    int64 // when that was
+	undecidedAt    int64 // when undecidedCheck was set
 }
 
 const (
@@ -61,11 +61,18 @@ var (
 
 func newNode(c *Client, addr string) *node {
 	hostPort, secure := strings.CutPrefix(addr, "https://")
-	return &node{c: c, addr: addr, hostPort: hostPort, secure: secure, head: newHead(hostPort, c.cfg.Token), wake: make(chan struct{}, 1)}
+	return &node{
+		c:        c,
+		addr:     addr,
+		hostPort: hostPort,
+		secure:   secure,
+		head:     newHead(hostPort, c.cfg.Token),
+		wake:     make(chan struct{}, 1),
+	}
 }
 
-// setState records the state that a request or a probe has shown. If the node is not up, it starts
-// a probe.
+// setState records the state observed by a request or a probe, and starts probing a node that is
+// not up.
 func (n *node) setState(state int32, why error) {
 	c := n.c
 	if state >= unable {
@@ -107,7 +114,7 @@ func (n *node) markUnable(probeCheck []byte) {
 	n.setState(unable, errUnable)
 }
 
-// wakeProbe ends the pause between two probes.
+// wakeProbe interrupts the backoff between probes.
 func (n *node) wakeProbe() {
 	select {
 	case n.wake <- struct{}{}:
@@ -142,14 +149,13 @@ func (c *Client) bestState() int32 {
 
 // changeState sets a node's state. The caller holds c.healthMu.
 //
-// When the last node that decided fails, the client's knowledge of the others may be seconds old,
-// and they may be back. So the client probes them at once. If no node answers at all, calls ask
-// them without waiting for the probes. Otherwise calls would fail while a cluster is restarted node
-// by node:
+// When the last working node fails, the client's view of the others may be seconds old, so it
+// probes them immediately. If all nodes are down, calls also try them without waiting for the
+// probes. Otherwise calls would fail during a rolling restart:
 //
-//  1. Node a restarts. The client finds it down, and probes it every few seconds.
-//  2. Node a is back, but the client does not know that yet. Node b stops.
-//  3. A call finds b down. It asks a, and a answers.
+//  1. Node a restarts. The client marks it down and probes it every few seconds.
+//  2. Node a recovers, but has not been probed yet. Node b stops.
+//  3. A call finds b down. It tries a, and succeeds.
 func (c *Client) changeState(n *node, state int32) {
 	before, now := c.bestState(), state
 	for _, other := range c.nodes {
@@ -165,19 +171,20 @@ func (c *Client) changeState(n *node, state int32) {
 	c.noNodeErr.Store(nil)
 	for _, other := range c.nodes {
 		other.undecidedErr.Store(nil)
-		if now >= unable && now > before && other.state.Load() >= unable && other.failedAt.Load() <= at-int64(c.cfg.Backoff) {
+		mayHaveRecovered := other.state.Load() >= unable && other.failedAt.Load() <= at-int64(c.cfg.Backoff)
+		if now >= unable && now > before && mayHaveRecovered {
 			other.failures.Store(0)
 			other.wakeProbe()
 		}
 	}
 	if state == up {
 		n.undecidedCheck = nil
-		n.wakeProbe() // its probe may end
+		n.wakeProbe() // lets the probe goroutine exit
 	}
 }
 
-// nodeToRetry returns a node that is down, but may be back: it last failed before all nodes were
-// down, and before since.
+// nodeToRetry returns a node that is down but may have recovered: its last failure precedes both
+// since and the time when all nodes went down.
 func (c *Client) nodeToRetry(home int, avoid *node, since int64) *node {
 	since = min(since, c.allDownAt.Load())
 	for i := range c.nodes {
@@ -188,7 +195,7 @@ func (c *Client) nodeToRetry(home int, avoid *node, since int64) *node {
 	return nil
 }
 
-// hasCandidateNode reports whether there is a node that may answer.
+// hasCandidateNode reports whether any node is worth trying.
 func (c *Client) hasCandidateNode(now int64) bool {
 	return c.bestState() != down || c.nodeToRetry(0, nil, now) != nil
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport/pace"
 )
 
-// Names of package pace that were in this one before. Programs that use them go on compiling.
+// Released versions export these names from this package, so they must remain.
 
 // Transport is an alias for [pace.Transport], kept for compatibility.
 type Transport = pace.Transport

@@ -8,39 +8,36 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Passing on. A node answers that it could not decide a check if it has just started, reaches no
-// other member, or is on the small side of a split. Another node may be able to decide. So the
-// client passes such checks on to the other nodes that are up, one after the other, while there is
-// time. If none of them can decide, a node's failure mode answers the caller.
+// Retrying undecided checks. A node cannot decide if it has just started, reaches no other member,
+// or is on the minority side of a network partition. Another node may be able to, so the client
+// tries the remaining nodes in turn until the deadline. If none can decide, a node's failure mode
+// applies.
 //
-//	callers ──call──▶ node a decides some checks ──the other checks──▶ node b decides them ──▶ callers
+// # Double counting
 //
-// # Can hits count twice?
+// A node that could not decide has spent nothing, with one exception: the key's holder spent the
+// hits, but its response was lost. In that case the node waits until its timeout. What is safe to
+// retry therefore depends on when the node responded:
 //
-// A node that could not decide has spent nothing, with one exception: it asked the key's holder,
-// the holder spent the hits, and its answer was lost. In this case the node waits for the answer
-// until its time is over. So the rule depends on when the node answered:
+//	response        a check that spends hits                            a peek
+//	early           always retried                                      always retried
+//	at the timeout  retried once, may count twice; not with RetryNever  always retried
 //
-//	the node answered       a check that spends hits is passed on               a peek is passed on
-//	early                   as often as needed                                  as often as needed
-//	when its time was over  once, as it may count twice; never with RetryNever  as often as needed
+// A refund is never retried, because applying it twice would admit more hits than the limit. A
+// check with an ID is idempotent, so it is retried like a peek.
 //
-// A check that gives hits back is never passed on. If it counted twice, more hits than the limit
-// would be admitted. A check with an ID counts once, so it is passed on as a peek is.
+// # Request amplification
 //
-// # How many requests it takes
-//
-// A node that decided no check of a request is unable from then on (node.go), and the client passes
-// no checks on to unable nodes. So if no node can decide, each call takes one request, and not one
-// for each node.
+// A node that decides no check of a request is marked unable (node.go), and undecided checks are
+// not retried on unable nodes. If no node can decide, a call thus costs one request, not one per
+// node.
 //
 // A node may decide only some checks, because it reaches only some holders or lacks a policy. If
-// another node then decides the rest, the first node is unable, too. Its probe repeats one of the
-// checks that it could not decide.
+// another node then decides the rest, the first is marked unable too, and its probe repeats one of
+// those checks.
 
-// handleDecisions handles the decisions of a node. The callers get their answers. The checks that
-// the node could not decide stay in flight if another node may decide them. patience is how long
-// the node had, and took is how long it needed.
+// handleDecisions completes the calls that n has decided. Undecided checks stay in flight if
+// another node may decide them. patience is the request's timeout, and took is its latency.
 func (l *stream) handleDecisions(n *node, keep bool, patience, took time.Duration) {
 	c := l.c
 	all, open := 0, 0 // checks, and those without a decision
@@ -72,7 +69,7 @@ func (l *stream) handleDecisions(n *node, keep bool, patience, took time.Duratio
 		return
 	}
 	l.undecidedBy = append(l.undecidedBy, n)
-	// with less time, one such answer does not show that the node is unable
+	// With a short timeout, a single undecided response does not prove that the node is unable.
 	if patience >= healthyResponseTime || n.consecutiveTimeouts.Add(1) >= maxConsecutiveTimeouts {
 		l.suspects = append(l.suspects, n)
 		if open == all {
@@ -87,8 +84,8 @@ func (l *stream) handleDecisions(n *node, keep bool, patience, took time.Duratio
 	l.retryUndecided(n, took >= patience/2)
 }
 
-// decidedPeek returns a check in flight that has just been decided, changed into a peek. It returns
-// nil if there is none that asPeek can change.
+// decidedPeek returns one of the checks that were just decided, converted to a peek. It returns nil
+// if asPeek can convert none.
 func (l *stream) decidedPeek() []byte {
 	for _, k := range l.inFlight {
 		for i := range k.items {
@@ -103,8 +100,8 @@ func (l *stream) decidedPeek() []byte {
 	return nil
 }
 
-// asPeek returns a copy of the check that spends nothing. It returns nil for a check with a receipt
-// or several hits, which would have to be written anew.
+// asPeek returns a copy of the encoded check that spends nothing. It returns nil for a job, or for
+// a check with a receipt or several hits, which would have to be re-encoded.
 func (item *item) asPeek(buf []byte) []byte {
 	if item.job {
 		return nil
@@ -120,8 +117,8 @@ func (item *item) asPeek(buf []byte) []byte {
 	return append(check, "\xa4hits\x00"...)
 }
 
-// retryUndecided keeps the checks in flight that another node may still decide, and answers the other
-// calls. late says that the node answered when its time was nearly over.
+// retryUndecided keeps in flight the checks that another node may still decide, and completes the
+// other calls. late means that the node used at least half of its timeout.
 func (l *stream) retryUndecided(n *node, late bool) {
 	flight := l.inFlight[:0]
 	for _, k := range l.inFlight {
@@ -136,13 +133,17 @@ func (l *stream) retryUndecided(n *node, late bool) {
 	l.inFlight = flight
 }
 
-// undecidedChild returns a new call with the checks that the node has not decided and another node
-// may decide, or nil if there are none. The answer to the new call also answers k.
+// undecidedChild returns a child call with the undecided checks that are safe to retry, or nil if
+// there are none. Completing the child also completes k.
 func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 	var r *call
 	for i := range k.items {
 		old := &k.items[i]
-		if k.decisions[i].Via != transport.ViaUnavailable || (!old.idempotent && (old.hits < 0 || (late && old.hits > 0 && (k.retried || retry == RetryNever)))) {
+		if k.decisions[i].Via != transport.ViaUnavailable {
+			continue
+		}
+		retryForbidden := late && old.hits > 0 && (k.retried || retry == RetryNever)
+		if !old.idempotent && (old.hits < 0 || retryForbidden) {
 			continue
 		}
 		if r == nil {
@@ -150,7 +151,15 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 		}
 		from := len(r.buf)
 		r.buf = append(r.buf, k.buf[old.from:old.to]...)
-		r.items = append(r.items, item{index: i, from: from, to: len(r.buf), hits: old.hits, limits: old.limits, job: old.job, idempotent: old.idempotent})
+		r.items = append(r.items, item{
+			index:      i,
+			from:       from,
+			to:         len(r.buf),
+			hits:       old.hits,
+			limits:     old.limits,
+			job:        old.job,
+			idempotent: old.idempotent,
+		})
 		r.retried = r.retried || (late && old.hits > 0 && !old.idempotent)
 	}
 	if r != nil {
@@ -160,8 +169,9 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 	return r
 }
 
-// completeFromChild copies the decisions for the rest r into the call, and answers the call. After an
-// error the decisions of the first node stay: the answer of its failure mode is better than none.
+// completeFromChild copies the decisions of the child call r into k, and completes k. After an
+// error it keeps the first node's decisions, because that node's failure mode is better than no
+// response.
 func (k *call) completeFromChild(r *call, n *node, err error) bool {
 	k.retried = true
 	if errors.Is(err, ErrClosed) {

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// maxUnablePause is the longest pause between two probes while some nodes answer, but none can decide.
+// maxUnablePause caps the probe interval while some nodes respond but none can decide.
 const maxUnablePause = time.Second
 
 // maxRepeatFor is how long the probes repeat a check that the node could not decide.
@@ -19,12 +19,12 @@ const maxRepeatFor = time.Minute
 // maxDoublings is the number of doublings after which any backoff has reached its maximum.
 const maxDoublings = 20
 
-// probe asks the node at growing intervals, until it is up.
+// probe probes the node with exponential backoff until it is up.
 func (n *node) probe() {
 	c := n.c
 	for {
-		// An answered probe does not reset failures. So the pause also grows for a node that
-		// answers probes but fails with checks.
+		// A successful probe does not reset failures, so the backoff also grows for a node that
+		// passes probes but fails real checks.
 		wait := c.cfg.backoff(int(n.failures.Add(1)) - 1)
 		if c.bestState() == unable {
 			wait = min(wait, maxUnablePause)
@@ -59,7 +59,7 @@ func (n *node) stopIfUp() bool {
 	n.probing = n.state.Load() != up
 	if !n.probing {
 		select {
-		case <-n.wake: // the signal was for this probe, and not for the next one
+		case <-n.wake: // do not leave the signal for the next probe goroutine
 		default:
 		}
 	}
@@ -84,13 +84,12 @@ var probeKeys = func() (keys [8][]byte) {
 	return keys
 }()
 
-// sendProbe asks the node checks that spend nothing. It returns the state that the answer shows,
-// and why the node is not up.
+// sendProbe sends peeks to the node. It returns the observed state, and the reason if that is not up.
 func (n *node) sendProbe() (state int32, why error) {
 	c := n.c
 	now, patience := c.now(), c.cfg.Attempt
 	if most := time.Duration(n.timedOutAfter.Load()); most > 0 {
-		patience = min(patience, most) // the node must answer as fast as callers need it
+		patience = min(patience, most) // the node must respond within the callers' timeout
 	}
 	until := c.startedAt.Add(time.Duration(now) + patience)
 	ln, err := c.dial(n, until)
@@ -130,7 +129,7 @@ func (n *node) sendProbe() (state int32, why error) {
 		return down, err
 	}
 	if r.keepAlive && open {
-		// Keep the connection for the next caller, who may have less time than connecting takes.
+		// Keep the connection for the next caller, whose deadline may be too short for a dial.
 		ln.used, ln.usedAt = true, c.now()
 		ln = n.spareConn.Swap(ln)
 	}
@@ -156,8 +155,8 @@ func (n *node) checkToRepeat() []byte {
 	return n.undecidedCheck
 }
 
-// hasDecisions reports whether the answer has decisions. A 503 has some if the node could decide no
-// check and its failure mode denies.
+// hasDecisions reports whether the response body holds decisions. A 503 does if the node could
+// decide no check and fails closed.
 func (r *reply) hasDecisions() bool {
 	return r.status == http.StatusOK || (r.status == http.StatusServiceUnavailable && r.msgpack)
 }

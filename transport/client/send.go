@@ -13,36 +13,33 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// What a failure means for the node and for the checks of the request:
+// How each failure affects the node and the checks of the request:
 //
-//   - The client could not connect, or could not send the whole request. The node has decided no
-//     check. It is down, and the checks go to another node.
-//   - The node says that it decided no check (a problem+json, or a 503 without decisions). The same
-//     follows.
-//   - The node says that one check is bad (400). No hits were spent. That check fails, and the
-//     others are sent again.
-//   - The node answers that it cannot decide. pass.go has the rules.
-//   - The connection broke after the request was sent, the node took too long, or it answered
-//     another 5xx or something unreadable. It may have decided the checks. A check that gives hits
-//     back fails: if it counted twice, more hits than the limit would be admitted. A check that
-//     spends hits goes to another node once, if Config.Retry allows it. A peek goes to another node
-//     once. A check with an ID goes to other nodes until its time is over, because it counts once.
+//   - The dial or the write failed. Nothing was decided. The node is marked down, and the checks
+//     fail over to another node.
+//   - The node reports that it decided nothing (problem+json, or a 503 without decisions). This is
+//     handled the same way.
+//   - The node rejects one check (400). Nothing was spent. That check fails, and the rest are resent.
+//   - The node responds that it cannot decide. See undecided.go.
+//   - The connection broke after the write, the request timed out, or the response is another 5xx or
+//     malformed. The checks may have been decided. A refund fails, because applying it twice would
+//     admit more hits than the limit. A check that spends hits is retried once if Config.Retry allows
+//     it. A peek is retried once. A check with an ID is idempotent, and is retried until its deadline.
 //
-// Two failures do not show that a node is down:
+// Two failures do not mark a node down:
 //
-//   - A connection that was used before breaks. The node may have closed it while it was idle, or
-//     may have been restarted. The node stays up, and a new connection shows its state. But a check
-//     that may be sent only once more goes to another node, if there is one.
-//   - A caller gave the node only a few milliseconds, and the node did not answer. The check goes
-//     to another node. The node is down only after the third such request in a row.
+//   - A reused connection breaks. The node may have closed it while idle, or restarted. A new
+//     connection will show its state, but a check with only one retry left prefers another node.
+//   - A request with a timeout of only a few milliseconds times out. The check fails over, and the
+//     node is marked down only after three such timeouts in a row.
 
 const (
-	healthyResponseTime    = 250 * time.Millisecond // a node of a healthy cluster always answers within this time
+	healthyResponseTime    = 250 * time.Millisecond // a node in a healthy cluster always responds within this time
 	maxConsecutiveTimeouts = 3
 )
 
-// connect returns a connection to a node: that of the lane, that of the last probe, or a new one.
-// It returns nil if it cannot connect.
+// connect returns a connection to n: the stream's own, the last probe's, or a new one. It returns
+// nil if the dial fails.
 func (l *stream) connect(n *node, now int64, patience time.Duration) *nodeConn {
 	c := l.c
 	if ln := l.nodeConn; ln != nil {
@@ -72,8 +69,8 @@ func (l *stream) connect(n *node, now int64, patience time.Duration) *nodeConn {
 	return ln
 }
 
-// sendTo sends the calls in flight to a node once, and handles the answer or the failure. Calls
-// that are still in flight afterwards must be sent again.
+// sendTo sends the calls in flight to a node once, and handles the response or failure. Calls that
+// remain in flight must be resent.
 func (l *stream) sendTo(n *node) {
 	c := l.c
 	began := c.now()
@@ -96,11 +93,11 @@ func (l *stream) sendTo(n *node) {
 	r, err := ln.exchange(request, maxResponseSize(l.inFlight), until, sent)
 	ln.used, ln.usedAt = true, c.now()
 	if err != nil || !r.keepAlive {
-		l.closeConn() // the body of the reply stays valid, because it is memory of the link
+		l.closeConn() // r.body stays valid after the close
 	}
 	switch {
 	case c.ctx.Err() != nil:
-		return // sendUntilAnswered answers the calls
+		return // sendUntilComplete fails the calls
 	case err != nil:
 		switch {
 		case socket.IsTimeout(err) && patience < healthyResponseTime && n.consecutiveTimeouts.Add(1) < maxConsecutiveTimeouts:
@@ -111,7 +108,7 @@ func (l *stream) sendTo(n *node) {
 			}
 			n.setState(down, err)
 		case r.sent:
-			l.avoid = n // it may be down, and some checks may be sent only once more
+			l.avoid = n // it may be down, and some checks have only one retry left
 		}
 		if r.sent {
 			l.maybeDecided(n, err)
@@ -135,7 +132,7 @@ func (l *stream) sendTo(n *node) {
 	}
 }
 
-// A statusError is the HTTP status of an answer that has no decisions.
+// A statusError is the HTTP status of a response without decisions.
 type statusError int
 
 func (e statusError) Error() string {
@@ -152,9 +149,9 @@ func (e statusError) Error() string {
 	return s
 }
 
-// patience returns how long connecting may take, and the whole exchange. The limit is the latest
-// deadline of the calls in flight. A quarter of the time is kept back if another node could be
-// asked afterwards. If connecting fails, that is always so.
+// patience returns the timeouts for the dial and for the whole exchange, based on the latest
+// deadline in flight. A quarter of the time is reserved if a retry on another node is possible,
+// which it always is after a failed dial.
 func (l *stream) patience(now int64) (connect, answer time.Duration) {
 	latest, again := now, false
 	for _, k := range l.inFlight {
@@ -162,7 +159,7 @@ func (l *stream) patience(now int64) (connect, answer time.Duration) {
 		again = again || l.c.mayRetry(k)
 	}
 	answer = time.Duration(latest - now)
-	if len(l.undecidedBy) > 0 { // leaves time to return the answer of the node that could not decide
+	if len(l.undecidedBy) > 0 { // leave time to return the earlier node's undecided response
 		answer -= min(answer/8, 25*time.Millisecond)
 	}
 	connect = answer
@@ -175,8 +172,8 @@ func (l *stream) patience(now int64) (connect, answer time.Duration) {
 	return min(connect, answer, l.c.cfg.Attempt), min(answer, l.c.cfg.Attempt)
 }
 
-// mayRetry reports whether a call may be sent again, although a node may have decided it. Checks
-// that count once may be sent again until their time is over.
+// mayRetry reports whether a call may be resent although a node may have decided it. Idempotent
+// checks may be resent until their deadline.
 func (c *Client) mayRetry(k *call) bool {
 	once := false
 	for i := range k.items {
@@ -190,9 +187,9 @@ func (c *Client) mayRetry(k *call) bool {
 	return once || !k.retried
 }
 
-// writeRequest returns the HTTP request with all calls in flight. The timeout in it ends a little
-// before the client stops waiting. So the node can still answer what it knows by then, and does not
-// count as failed.
+// writeRequest encodes the calls in flight as an HTTP request. Its timeout_ms is slightly shorter
+// than the client's own timeout, so that the node can return partial results instead of counting as
+// failed.
 func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	patience -= min(patience/8, 25*time.Millisecond)
 	ms := min(max(patience/time.Millisecond, 1), transport.MaxTimeout/time.Millisecond)
@@ -221,7 +218,7 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	return b[start:]
 }
 
-// completeAll returns all calls in flight to their callers, with the decisions of a node.
+// completeAll completes all calls in flight with the decisions of n.
 func (l *stream) completeAll(n *node) {
 	l.keepIf(func(k *call) bool {
 		l.completeCall(k, n)
@@ -229,16 +226,16 @@ func (l *stream) completeAll(n *node) {
 	})
 }
 
-// completeCall returns a call to its caller, with the decisions of a node.
+// completeCall completes a call with the decisions of n.
 func (l *stream) completeCall(k *call, n *node) {
-	checks := len(k.items) // read before answer, because after that the caller owns the call
+	checks := len(k.items) // read first: after complete, the caller owns the call
 	if !k.complete(n, nil) {
 		l.c.stats.late.Add(uint64(checks))
 	}
 }
 
-// maybeDecided handles a request that a node may have decided before it failed. Calls that may be
-// sent again stay in flight. The others fail.
+// maybeDecided handles a failed request that the node may have decided. Calls that are safe to
+// retry stay in flight, and the others fail.
 func (l *stream) maybeDecided(n *node, err error) {
 	l.dropExpired()
 	var failure *Error
@@ -256,8 +253,8 @@ func (l *stream) maybeDecided(n *node, err error) {
 	})
 }
 
-// badRequest handles a request that the node refused. The call with the check that the node names
-// fails, or all calls if it names none.
+// badRequest handles a request that the node rejected. It fails the call with the offending check,
+// or all calls if the node names no check.
 func (l *stream) badRequest(n *node, r *reply) {
 	var problem struct {
 		Detail string `json:"detail"`
@@ -274,10 +271,10 @@ func (l *stream) badRequest(n *node, r *reply) {
 		return
 	}
 	at, found := *problem.Check, false
-	// an index in the whole request, which means nothing to the caller
+	// The node's index refers to the whole batch, so it means nothing to the caller.
 	detail := strings.TrimPrefix(problem.Detail, fmt.Sprintf("checks[%d]: ", at))
 	l.keepIf(func(k *call) bool {
-		n := len(k.items) // read before answer, because after that the caller owns the call
+		n := len(k.items) // read first: after complete, the caller owns the call
 		mine := !found && at < n
 		if mine {
 			found = true

@@ -7,14 +7,14 @@ import (
 	"net"
 )
 
-// setTLSDefaults makes the settings for nodes that speak TLS.
+// setTLSDefaults replaces cfg.TLS with a copy that has the defaults.
 func (cfg *Config) setTLSDefaults() {
 	if cfg.TLS == nil {
 		cfg.TLS = new(tls.Config)
 	}
 	cfg.TLS = cfg.TLS.Clone()
 	if cfg.TLS.ClientSessionCache == nil {
-		// A node that the client knows needs half the work for a new connection.
+		// Session resumption halves the work of a reconnect.
 		cfg.TLS.ClientSessionCache = tls.NewLRUClientSessionCache(0)
 	}
 	cfg.TLS.NextProtos = []string{"http/1.1"}
@@ -30,7 +30,7 @@ func (n *node) connect(ctx context.Context) (net.Conn, error) {
 	settings := cfg.TLS
 	if settings.ServerName == "" {
 		settings = settings.Clone()
-		settings.ServerName, _, _ = net.SplitHostPort(n.hostPort) // fill has checked it
+		settings.ServerName, _, _ = net.SplitHostPort(n.hostPort) // validated by New
 	}
 	secure := tls.Client(conn, settings)
 	if err := secure.HandshakeContext(ctx); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
-// checkResponse returns the gate's answer in Envoy's form.
+// checkResponse converts the result of c to Envoy's message.
 func checkResponse(c *admission.Call) *auth.CheckResponse {
 	out := &auth.CheckResponse{Status: &rpc.Status{}, DynamicMetadata: metadata(c)}
 	if c.Allowed {
@@ -20,7 +20,11 @@ func checkResponse(c *admission.Call) *auth.CheckResponse {
 		return out
 	}
 	out.Status.Code = int32(codes.ResourceExhausted)
-	denied := &auth.DeniedHttpResponse{Status: &types.HttpStatus{Code: types.StatusCode(c.Status)}, Headers: headerOptions(c), Body: string(c.Body)}
+	denied := &auth.DeniedHttpResponse{
+		Status:  &types.HttpStatus{Code: types.StatusCode(c.Status)},
+		Headers: headerOptions(c),
+		Body:    string(c.Body),
+	}
 	if c.Problem != nil {
 		denied.Headers = append(denied.Headers, headerOption("Content-Type", transport.ProblemType), headerOption("Retry-After", "1"))
 		denied.Body = string(c.Problem.AppendJSON(nil))
@@ -29,7 +33,7 @@ func checkResponse(c *admission.Call) *auth.CheckResponse {
 	return out
 }
 
-// headerOptions returns the policy's headers. They take the place of those that the API sends.
+// headerOptions returns the policy's headers. They overwrite those that the API sends.
 func headerOptions(c *admission.Call) []*core.HeaderValueOption {
 	all := make([]*core.HeaderValueOption, len(c.Headers))
 	for i, h := range c.Headers {
@@ -39,7 +43,10 @@ func headerOptions(c *admission.Call) []*core.HeaderValueOption {
 }
 
 func headerOption(name, value string) *core.HeaderValueOption {
-	return &core.HeaderValueOption{Header: &core.HeaderValue{Key: name, Value: value}, AppendAction: core.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD}
+	return &core.HeaderValueOption{
+		Header:       &core.HeaderValue{Key: name, Value: value},
+		AppendAction: core.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD,
+	}
 }
 
 // metadata is for Envoy's access log: %DYNAMIC_METADATA(envoy.filters.http.ext_authz:rule)%.

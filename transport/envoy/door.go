@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// defaultEnvoyTimeout is how long Envoy waits by default. A later answer is none: Envoy then lets the
-	// request pass or denies it, whatever the policy says.
+	// defaultEnvoyTimeout is how long Envoy waits by default. After that it applies its own failure
+	// mode, whatever the policy says.
 	defaultEnvoyTimeout = 200 * time.Millisecond
-	// refundTime is how long a denial may take after its decision: hits that were taken under
-	// other keys are given back, within 100 ms (transport.GiveBackBy). The rest is for the way.
+	// refundTime is reserved after the decision. A denial needs up to 100 ms to refund the hits
+	// spent under other keys (transport.GiveBackBy), and the rest is for the network.
 	refundTime = 110 * time.Millisecond
 )
 
@@ -71,13 +71,13 @@ func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckRes
 	return checkResponse(c), nil
 }
 
-// refuse answers a call that cannot be read. Nothing is spent.
+// refuse counts an invalid call and returns its error. Nothing was spent.
 func (d *Door) refuse(err error) error {
 	d.gate.Count.Bad.Add(1)
 	return status.Error(codes.InvalidArgument, err.Error())
 }
 
-// decisionTimeout returns how long nodes may take, so that the answer is there before Envoy gives up.
+// decisionTimeout returns how long nodes may take so that the response reaches Envoy in time.
 func decisionTimeout(ctx context.Context) time.Duration {
 	left := defaultEnvoyTimeout
 	if deadline, ok := ctx.Deadline(); ok {

@@ -32,7 +32,7 @@ func read(a *auth.AttributeContext, r *policy.Request) (name string, err error) 
 	r.Host = in.Host
 	r.URI = in.Path
 	switch {
-	case r.URI == "" || r.URI == "*": // CONNECT has no path, and OPTIONS may have a star
+	case r.URI == "" || r.URI == "*": // CONNECT has no path, and OPTIONS may use *
 		r.URI = "/"
 	case r.URI[0] != '/':
 		return "", fmt.Errorf("attributes.request.http.path is %s; it must start with /", door.Quote(r.URI))
@@ -69,19 +69,19 @@ type textBody string
 // Open implements policy.Stream.
 func (b textBody) Open() io.Reader { return strings.NewReader(string(b)) }
 
-// Length lets policies tell a large body without reading it.
+// Length lets a policy detect a large body without reading it.
 func (b textBody) Length() int64 { return int64(len(b)) }
 
-// addressOf returns the address from which Envoy was called. It is never invalid, because rules
-// that count by address would then be skipped.
+// addressOf returns the address of Envoy's downstream peer. It is always valid, because rules keyed
+// by address would otherwise be skipped.
 func addressOf(a *core.Address) netip.Addr {
 	if ip, err := netip.ParseAddr(a.GetSocketAddress().GetAddress()); err == nil {
 		return ip.Unmap()
 	}
 	if a.GetPipe() != nil {
-		return netip.AddrFrom4([4]byte{127, 0, 0, 1}) // a Unix socket is for Envoy's machine
+		return netip.AddrFrom4([4]byte{127, 0, 0, 1}) // a Unix socket is local to Envoy's machine
 	}
-	return netip.IPv4Unspecified() // all such requests count together
+	return netip.IPv4Unspecified() // all such requests share one counter
 }
 
 // headers are those of the client's request. Envoy sends them in one of two forms: a map in which
@@ -111,9 +111,9 @@ func (h headers) values(name string) (values []string) {
 	return values
 }
 
-// split appends the values that Envoy has joined with commas. It puts no space after the comma, and
-// a single value mostly has one there. Without this a client could send a header twice, and would
-// be another caller for the policy than for the API, which reads one of the two.
+// split appends the values that Envoy has joined with commas. Envoy puts no space after the comma,
+// whereas a single value usually has one. Without splitting, a client that repeats a header would
+// be one caller to the policy and another to the API, which reads only one of the values.
 func split(values []string, joined string) []string {
 	from := 0
 	for i := range len(joined) - 1 {
@@ -125,7 +125,7 @@ func split(values []string, joined string) []string {
 }
 
 // withoutPeer removes the last address of X-Forwarded-For if it is the peer's. Envoy appends it
-// before it asks (use_remote_address), and a proxy must not count twice.
+// before the call (use_remote_address), and a hop must not count twice.
 func (h headers) withoutPeer(values []string) []string {
 	if len(values) == 0 {
 		return nil

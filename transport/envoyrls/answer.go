@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// An response is the whole message, so that one allocation is enough for a call with one descriptor.
+// A response embeds its first status, so that the message for one descriptor needs one allocation.
 type response struct {
 	rls.RateLimitResponse
 	statuses [1]*rls.RateLimitResponse_DescriptorStatus
@@ -29,7 +29,7 @@ type descriptorStatus struct {
 	reset durationpb.Duration
 }
 
-// buildResponse writes the answer.
+// buildResponse builds the response from the decisions, and updates the counters.
 func (c *call) buildResponse(p *policy.Policy, denied bool, now bucket.Instant) *rls.RateLimitResponse {
 	out := new(response)
 	out.Statuses = out.statuses[:0]
@@ -45,7 +45,7 @@ func (c *call) buildResponse(p *policy.Policy, denied bool, now bucket.Instant) 
 	}
 	a := &c.policy
 	p.Render(&c.all, decisions, now, a)
-	if slices.Max(c.hits) > 0 { // the call asks for more than a look
+	if slices.Max(c.hits) > 0 { // not only a peek
 		p.Tally(&c.all, decisions, a)
 	}
 	out.OverallCode = rls.RateLimitResponse_OK
@@ -69,7 +69,7 @@ func (c *call) buildResponse(p *policy.Policy, denied bool, now bucket.Instant) 
 	return &out.RateLimitResponse
 }
 
-// writeStatus writes how descriptor i stands.
+// writeStatus fills in the status of descriptor i.
 func (c *call) writeStatus(s *descriptorStatus, i int, denied bool, now bucket.Instant) {
 	plan := c.plans[i]
 	s.Code = rls.RateLimitResponse_OK
@@ -94,13 +94,13 @@ func (c *call) writeStatus(s *descriptorStatus, i int, denied bool, now bucket.I
 	s.CurrentLimit, s.LimitRemaining = &s.limit, is.State.Remaining
 	if !is.Never {
 		reset := is.State.Reset
-		// nothing is spent, but the window ends all the same
+		// A fixed window ends on schedule even if nothing is spent.
 		if reset == 0 && is.By.Algorithm == bucket.FixedWindow {
 			at := time.UnixMicro(int64(now))
 			_, end := is.By.Aligned(at)
 			reset = end.Sub(at)
 		}
-		// Envoy leaves out what is less than a second
+		// Round up, because Envoy drops fractions of a second.
 		s.reset.Seconds = int64((reset + time.Second - 1) / time.Second)
 		s.DurationUntilReset = &s.reset
 	}
@@ -146,7 +146,7 @@ func metadata(rule string, unavailable bool) *structpb.Struct {
 	return m
 }
 
-// failureModeResponse answers a call to which no policy can be applied. failure_mode decides.
+// failureModeResponse returns the response for a call to which no policy can be applied.
 func (c *call) failureModeResponse(mode transport.Mode) *rls.RateLimitResponse {
 	out := &rls.RateLimitResponse{OverallCode: rls.RateLimitResponse_OK, DynamicMetadata: metadata("", true)}
 	if !mode.Allows() {

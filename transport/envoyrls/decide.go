@@ -11,11 +11,11 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A call has the memory for one call, and the next one uses it again.
+// A call holds the pooled memory for one RPC.
 type call struct {
 	gate          *admission.Gate
-	inUse         bool // another goroutine still uses the memory
-	partlyInvalid bool // a part of the call could not be read
+	inUse         bool // a background refund still uses the memory, so it must not be pooled
+	partlyInvalid bool // a descriptor had an invalid limit override
 
 	requests []policy.Request // one for each descriptor
 	entries  []policy.Entry   // of all descriptors
@@ -47,15 +47,15 @@ func (c *call) release() {
 	calls.Put(c)
 }
 
-// isCharge reports whether descriptor i says what has been spent, and does not ask whether it may be.
+// isCharge reports whether descriptor i reports a cost that was already incurred.
 //
-// Envoy charges what an answer has cost when the answer has ended (apply_on_stream_done). It sends
-// the same call as before a request, and ignores what it is told. Only the number of hits tells the
-// two apart: Envoy names one, or none, to ask, and the cost to charge. So what a call names above
-// one is spent, whatever is left.
+// With apply_on_stream_done, Envoy charges a response's cost after the response has ended. It sends
+// the same RPC as before a request and ignores the result. Only the number of hits tells the two
+// apart: at most one for admission, and the cost for a charge. More than one hit is therefore spent
+// unconditionally.
 func (c *call) isCharge(i int) bool { return c.hits[i] > 1 }
 
-// collectChecks puts the checks of all plans into one request.
+// collectChecks adds the checks of all plans to one round.
 func (c *call) collectChecks() {
 	for i := range c.requests {
 		plan := c.plans[i]
@@ -64,7 +64,7 @@ func (c *call) collectChecks() {
 		}
 		for k := range plan.Checks {
 			check := &plan.Checks[k]
-			// Without a limit that may deny, only these states say how the rule stands.
+			// If all limits are shadow limits, only Each provides the rule's status.
 			check.Each = check.Each || !slices.ContainsFunc(check.Limits, func(l transport.Limit) bool { return !l.Shadow })
 			if c.isCharge(i) {
 				check.Limits = transport.WithoutAttempts(check.Limits)
@@ -78,8 +78,8 @@ func (c *call) collectChecks() {
 	c.all.RespondAs(c.plans[:len(c.requests)])
 }
 
-// decide spends the hits of all descriptors, or none except what the call reports. It returns
-// whether the call is allowed.
+// decide reports whether the call is allowed. It spends the hits of all descriptors, or else only
+// the charges.
 func (c *call) decide() bool {
 	c.round.Decide(c.gate.Checker)
 	if transport.AllAllowed(c.round.Decisions) {
@@ -89,8 +89,8 @@ func (c *call) decide() bool {
 	return false
 }
 
-// afterDenial gives back what a denied call has asked for, and charges what it reports. The answer
-// waits for it only until the deadline: Envoy would take a late one for a yes.
+// afterDenial refunds the hits of a denied call and applies its charges. It waits only until the
+// deadline, because Envoy fails open on a late response.
 func (c *call) afterDenial() {
 	back := transport.Request{Deadline: transport.GiveBackBy(c.round.Deadline), Undo: true}
 	charge := transport.Request{Deadline: back.Deadline}
@@ -107,7 +107,8 @@ func (c *call) afterDenial() {
 			if d := &decisions[k]; !d.Allowed && d.By >= 0 && checks[k].Limits[d.By].Text != transport.Blocked {
 				spent := checks[k]
 				spent.Op, spent.Each = bucket.Charge, false
-				charge.Checks, charged = append(charge.Checks, spent), append(charged, from+k)
+				charge.Checks = append(charge.Checks, spent)
+				charged = append(charged, from+k)
 				d.Remaining = 0
 			}
 		}
@@ -134,6 +135,6 @@ func (c *call) afterDenial() {
 			}
 		}
 	case <-late.C:
-		c.inUse = true // the checks have their keys in the memory of the plans
+		c.inUse = true // the keys of the checks alias the plans
 	}
 }

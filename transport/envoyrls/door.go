@@ -57,8 +57,8 @@ func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*
 	return out, err
 }
 
-// deadline returns until when nodes may decide: a quarter of the caller's own time is left for the
-// way back.
+// deadline returns the deadline for the decision. It reserves a quarter of the caller's timeout for
+// the response.
 func deadline(ctx context.Context, now time.Time) time.Time {
 	timeout := Timeout
 	if until, ok := ctx.Deadline(); ok {
@@ -67,8 +67,8 @@ func deadline(ctx context.Context, now time.Time) time.Time {
 	return now.Add(timeout)
 }
 
-// handle reads the call, asks its policy, and lets the Checker decide. If it returns an error,
-// nothing was spent.
+// handle parses the call, evaluates its policy and decides its checks. After an error nothing was
+// spent.
 func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool) (*rls.RateLimitResponse, error) {
 	g := c.gate
 	if err := c.read(in); err != nil {
@@ -94,7 +94,7 @@ func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool
 	return c.buildResponse(p, denied, g.Clock.Now()), nil
 }
 
-// policyOf returns the policy that Envoy calls by this domain, or nil.
+// policyOf returns the policy with this domain, or nil.
 func policyOf(policies []*policy.Policy, domain string) *policy.Policy {
 	for _, p := range policies {
 		if p.Domain() == domain {

@@ -16,19 +16,19 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// The limits of one call. Envoy's configuration says how many descriptors and entries there are, so
-// they are few.
+// Limits for one call. The numbers of descriptors and entries come from Envoy's configuration, so
+// they are small.
 const (
 	maxDescriptors = 100
 	maxEntries     = 64
-	maxValue       = 64 << 10 // bytes. Paths and tokens are longer than one thinks, and a key has only their hash
+	maxValue       = 64 << 10 // bytes; paths and tokens can be long, and a key stores only their hash
 )
 
-// read fills in c.requests and c.hits. An error is for a call that Envoy never makes.
+// read fills in c.requests and c.hits. It fails only for calls that Envoy never makes.
 //
-// Envoy lets a request pass if its call fails. Callers can decide what a descriptor has: it has no
-// entries if a header is left out, and the bytes of a header need not be text. So nothing in a
-// descriptor fails the call. What cannot be read of one is left out, and the rest counts.
+// Envoy fails open if the call fails, and end users influence descriptors: an omitted header leaves
+// one empty, and a header may hold any bytes. So nothing in a descriptor causes an error. Invalid
+// parts are dropped, and the rest is enforced.
 func (c *call) read(in *rls.RateLimitRequest) error {
 	switch {
 	case in.Domain == "":
@@ -42,7 +42,7 @@ func (c *call) read(in *rls.RateLimitRequest) error {
 	for _, d := range in.Descriptors {
 		total += min(len(d.GetEntries()), maxEntries)
 	}
-	c.entries = slices.Grow(c.entries, total) // it must not move any more
+	c.entries = slices.Grow(c.entries, total) // descriptors alias it, so it must not be reallocated
 	for i, d := range in.Descriptors {
 		from := len(c.entries)
 		for _, e := range d.GetEntries()[:min(len(d.GetEntries()), maxEntries)] {
@@ -54,14 +54,17 @@ func (c *call) read(in *rls.RateLimitRequest) error {
 		r.Limit, err = limitOf(d.GetLimit())
 		if err != nil {
 			c.partlyInvalid = true
-			c.gate.Log.Debug("invalid limit override in descriptor; using the policy's limits", "domain", door.Quote(in.Domain), "descriptor", i, "error", err)
+			c.gate.Log.Debug("invalid limit override in descriptor; using the policy's limits",
+				"domain", door.Quote(in.Domain), "descriptor", i, "error", err)
 		}
-		c.requests, c.hits, c.plans = append(c.requests, r), append(c.hits, hitsOf(in, d)), append(c.plans, c.round.NewPlan())
+		c.requests = append(c.requests, r)
+		c.hits = append(c.hits, hitsOf(in, d))
+		c.plans = append(c.plans, c.round.NewPlan())
 	}
 	return nil
 }
 
-// hitsOf returns how many hits a descriptor spends. They are negative if it gives them back.
+// hitsOf returns the hits of a descriptor. They are negative for a refund.
 func hitsOf(in *rls.RateLimitRequest, d *ratelimit.RateLimitDescriptor) int64 {
 	hits := uint64(max(in.HitsAddend, 1))
 	if d.GetHitsAddend() != nil {
@@ -74,8 +77,8 @@ func hitsOf(in *rls.RateLimitRequest, d *ratelimit.RateLimitDescriptor) int64 {
 	return n
 }
 
-// units has the windows of Envoy's units. A month has 30 days there, and a year 365. Limits of
-// descriptors know no week.
+// units maps Envoy's units to windows. Envoy's month has 30 days and its year 365. Limit overrides
+// have no unit for a week.
 var units = [...]struct {
 	window bucket.Window
 	typed  typev3.RateLimitUnit
@@ -92,7 +95,7 @@ var units = [...]struct {
 
 const day bucket.Window = 24 * 60 * 60 * 1000
 
-// limitOf returns the limit that a descriptor has of its own, or the zero Limit.
+// limitOf converts a descriptor's limit override. It returns the zero Limit if there is none.
 func limitOf(o *ratelimit.RateLimitDescriptor_RateLimitOverride) (l bucket.Limit, err error) {
 	if o == nil {
 		return l, nil

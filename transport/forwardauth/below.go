@@ -11,18 +11,17 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Envoy's ext_authz, and Istio with it, asks over HTTP with its client's own request: the method,
-// the host and the headers are the client's, and the path follows a prefix. With the prefix
-// /v1/auth, a client's POST /login?next=/ is POST /v1/auth/login?next=/ here. All that follows the
-// prefix is the client's. So what the operator has to say is in the prefix itself, in front of the
-// first slash:
+// Envoy's ext_authz filter over HTTP, which Istio also uses, forwards the client's own method, host
+// and headers, and appends the client's path to a prefix. With the prefix /v1/auth, POST
+// /login?next=/ arrives as POST /v1/auth/login?next=/. The client controls everything after the
+// prefix, so options go in the prefix itself, before the first slash:
 //
 //	/v1/auth;policy=shop;timeout_ms=200
 //
-// A client's path begins with a slash, so a client can add nothing there.
+// A client's path starts with a slash, so a client cannot inject options.
 
-// envoyTimeout is how long nodes may take. Envoy waits for 200 ms by default, and a denial may need
-// 100 ms after the decision to give back what it took under other keys.
+// envoyTimeout is the default time for a decision. Envoy waits 200 ms by default, and a denial may
+// need another 100 ms to refund the hits spent under other keys.
 const envoyTimeout = 90 * time.Millisecond
 
 // HandleBelow serves requests below [Path], as sent by Envoy's ext_authz filter over HTTP. The
@@ -54,7 +53,8 @@ func (d *Door) handleBelow(ctx *fasthttp.RequestCtx, headOnly bool) error {
 		h := &ctx.Request.Header
 		for _, name := range []string{"X-Forwarded-Method", "X-Original-Method"} {
 			if len(h.Peek(name)) > 0 {
-				return errors.New(name + " is set, and a path follows " + Path + "; a proxy that sets this header must call " + Path + " without a path suffix, and Envoy must not forward the header")
+				return errors.New(name + " is set, and a path follows " + Path + "; a proxy that sets this header must call " +
+					Path + " without a path suffix, and Envoy must not forward the header")
 			}
 		}
 		r.Method, r.Host, r.URI = string(h.Method()), string(h.Host()), string(target[slash:])

@@ -36,7 +36,7 @@ func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}
 // Handle serves one request for [Path].
 func (d *Door) Handle(ctx *fasthttp.RequestCtx) { d.refuseBad(ctx, d.handle(ctx, false)) }
 
-// refuseBad answers a request if there is an error about it.
+// refuseBad responds with a 400 if err is not nil.
 func (d *Door) refuseBad(ctx *fasthttp.RequestCtx, err error) {
 	if err != nil {
 		d.gate.Count.Bad.Add(1)
@@ -44,7 +44,7 @@ func (d *Door) refuseBad(ctx *fasthttp.RequestCtx, err error) {
 	}
 }
 
-// handle answers one request. If it returns an error, the request is bad, and no hits were spent.
+// handle serves one request. An error means that the request is invalid and nothing was spent.
 func (d *Door) handle(ctx *fasthttp.RequestCtx, headOnly bool) error {
 	o, err := readOptions(ctx.QueryArgs())
 	if err != nil {
@@ -54,7 +54,7 @@ func (d *Door) handle(ctx *fasthttp.RequestCtx, headOnly bool) error {
 	return d.decide(ctx, &o, readOriginal)
 }
 
-// decide answers a request that read describes.
+// decide decides the client request that read extracts, and writes the response.
 func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.RequestCtx, *policy.Request) error) error {
 	c := admission.NewCall()
 	defer c.Release()
@@ -75,7 +75,7 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 	return nil
 }
 
-// writeResponse writes the gate's answer.
+// writeResponse writes the result of c, with a status that the proxy interprets correctly.
 func writeResponse(ctx *fasthttp.RequestCtx, o *options, c *admission.Call) {
 	status := c.Status
 	if c.Allowed {
@@ -84,7 +84,7 @@ func writeResponse(ctx *fasthttp.RequestCtx, o *options, c *admission.Call) {
 		status = o.denyStatus
 	} else if status >= 500 && o.not5xx {
 		status = fasthttp.StatusTooManyRequests
-	} else if status < 300 && !o.denial { // a denial for gRPC callers; but a proxy that asks takes any 2xx for a yes
+	} else if status < 300 && !o.denial { // gRPC denials use 200, but a proxy treats any 2xx as allowed
 		status = fasthttp.StatusTooManyRequests
 	}
 	r := &ctx.Response

@@ -11,9 +11,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// This file reads from the proxy's headers what its client asked for.
+// This file reconstructs the client's request from the proxy's headers.
 
-// readOriginal fills in the client's request.
+// readOriginal fills in r from the X-Forwarded-* and X-Original-* headers.
 func readOriginal(ctx *fasthttp.RequestCtx, r *policy.Request) error {
 	h := &ctx.Request.Header
 	var err error
@@ -53,7 +53,7 @@ func readOriginal(ctx *fasthttp.RequestCtx, r *policy.Request) error {
 	return nil
 }
 
-// readCommon fills in what is the same for all proxies: headers, body and the connection's address.
+// readCommon fills in what all proxies send alike: the headers, the body and the peer address.
 func readCommon(ctx *fasthttp.RequestCtx, r *policy.Request) {
 	h := &ctx.Request.Header
 	r.Header = func(name string) []string {
@@ -74,13 +74,13 @@ func readCommon(ctx *fasthttp.RequestCtx, r *policy.Request) {
 	}
 	if body := ctx.Request.Body(); len(body) > 0 {
 		r.Stream = policy.WholeBody(body)
-	} else if n := h.ContentLength(); n > 0 || n == -1 { // it is too long, and the server has not read it
+	} else if n := h.ContentLength(); n > 0 || n == -1 { // too long, so the server has not read it
 		r.Stream = policy.CutBody
 	}
 	r.Peer = door.Peer(ctx)
 }
 
-// contentTypes returns every Content-Type of a request. fasthttp keeps the last one only, and the
+// contentTypes returns every Content-Type of a request. fasthttp keeps only the last, but the
 // application may use another.
 func contentTypes(h *fasthttp.RequestHeader) (values []string) {
 	for line := range bytes.Lines(h.RawHeaders()) {
@@ -92,7 +92,7 @@ func contentTypes(h *fasthttp.RequestHeader) (values []string) {
 	return values
 }
 
-// eitherHeader returns the value of the one or the other header, or "" if neither is there.
+// eitherHeader returns the value of whichever header is set, or "". If both are, they must agree.
 func eitherHeader(h *fasthttp.RequestHeader, forwarded, orig string) (string, error) {
 	f, err := singleValue(h, forwarded)
 	if err != nil {
@@ -105,9 +105,8 @@ func eitherHeader(h *fasthttp.RequestHeader, forwarded, orig string) (string, er
 	return reconcile(f, o, forwarded, orig, sameText)
 }
 
-// reconcile returns the value of the one or the other source. If both have one, the values must be the
-// same. One is from the proxy and the other from its client, and only the proxy's operator knows
-// which.
+// reconcile returns whichever value is set. If both are, they must be the same: one may be spoofed
+// by the client, and only the operator knows which.
 func reconcile(a, b, ofA, ofB string, same func(a, b string) bool) (string, error) {
 	switch {
 	case a == "":
@@ -120,8 +119,7 @@ func reconcile(a, b, ofA, ofB string, same func(a, b string) bool) (string, erro
 
 func sameText(a, b string) bool { return a == b }
 
-// singleValue returns the value of a header. If the header is there several times, all values must be the
-// same.
+// singleValue returns the value of a header. If it is repeated, all values must be equal.
 func singleValue(h *fasthttp.RequestHeader, name string) (string, error) {
 	all := h.PeekAll(name)
 	if len(all) == 0 {

@@ -12,15 +12,14 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// options are what the proxy's configuration has in the query. An operator writes it once. So a
-// mistake in it is refused: if a typo were ignored, the operator would only see a limit that never
-// denies.
+// options are the query parameters from the proxy's configuration. Unknown or invalid ones are
+// rejected: if a typo were ignored, the only symptom would be a limit that never denies.
 type options struct {
 	policy     string
 	denyStatus int // 0: the status of the policy
 	denial     bool
 	timeout    time.Duration
-	not5xx     bool // the proxy takes a denial with such a status for a failure of this node
+	not5xx     bool // the proxy would treat a 5xx denial as a failure of this node
 	headOnly   bool // see Door.Screen
 }
 

@@ -9,20 +9,19 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// X-Original-URL is the header in which ingress-nginx says what its client asked for. It has the
-// scheme, the client's Host header unchanged, and the path with its query, simply joined. url.Parse
-// would read such a value wrongly. Example: a client sends the host "x?" and asks for /login. The
-// header is "http://x?/login", and url.Parse finds an empty path with a query. So readURL splits
-// the value as it was joined: the host ends at the first slash. It refuses a host that no normal
-// client sends.
+// ingress-nginx sends the client's request in X-Original-URL, as a plain concatenation of the
+// scheme, the unvalidated Host header, and the path with its query. url.Parse would misread it: the
+// host "x?" and the path /login yield "http://x?/login", which parses as an empty path with a
+// query. readURL instead ends the host at the first slash, and rejects hosts that no normal client
+// sends.
 
 // An originalURL has the parts of X-Original-URL.
 type originalURL struct {
 	host, uri string
-	hasHost   bool // the URL has a host, even if that is empty
+	hasHost   bool // true even if the host is empty
 }
 
-// readURL reads X-Original-URL. From some proxies it has only the path.
+// readURL parses X-Original-URL. Some proxies send only the path.
 func readURL(h *fasthttp.RequestHeader) (u originalURL, err error) {
 	url, err := singleValue(h, "X-Original-URL")
 	if err != nil || url == "" {

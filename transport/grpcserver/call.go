@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// interceptUnary handles a call with one request and one answer.
-func (s *Server) interceptUnary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
+// interceptUnary adds authorization and panic recovery to unary calls.
+func (s *Server) interceptUnary(
+	ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (response any, err error) {
 	if err := s.guard(ctx, info.FullMethod); err != nil {
 		return nil, err
 	}
@@ -23,7 +25,8 @@ func (s *Server) interceptUnary(ctx context.Context, request any, info *grpc.Una
 	return handler(ctx, request)
 }
 
-// interceptStream handles a call of any other kind: the health service's Watch, and reflection.
+// interceptStream adds authorization, budgets and panic recovery to streaming calls: the health
+// service's Watch, and reflection.
 func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	if err := s.guard(stream.Context(), info.FullMethod); err != nil {
 		return err
@@ -42,7 +45,7 @@ func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.S
 	return handler(srv, budgetedStream{stream, s})
 }
 
-// guard returns an error for a call that may not come in.
+// guard returns an error if the call is not authorized.
 func (s *Server) guard(ctx context.Context, method string) error {
 	if s.Guard == nil {
 		return nil
@@ -63,11 +66,12 @@ func (s *Server) guard(ctx context.Context, method string) error {
 	return status.Error(code, no.Detail)
 }
 
-// recover answers a call that hit a bug in Stint, and the server lives on.
+// recover turns a panic into an INTERNAL error. It must be deferred.
 func (s *Server) recover(method string, err *error) {
 	if p := recover(); p != nil {
 		s.panics.Add(1)
-		s.Log.Error("panic while serving a gRPC call; please report this bug", "method", method, "panic", p, "stack", string(debug.Stack()))
+		s.Log.Error("panic while serving a gRPC call; please report this bug",
+			"method", method, "panic", p, "stack", string(debug.Stack()))
 		*err = status.Error(codes.Internal, "internal error; the node's log has the details")
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// watchInterval is how often the server looks whether a watched service has changed.
+// watchInterval is how often Watch polls the node's readiness.
 const watchInterval = 200 * time.Millisecond
 
-// A health answers the standard health service. All services are as ready as the node.
+// health implements grpc.health.v1. Every service reports the node's readiness.
 type health struct {
 	grpc_health_v1.UnimplementedHealthServer
 	server *Server
@@ -49,8 +49,8 @@ func (h *health) List(context.Context, *grpc_health_v1.HealthListRequest) (*grpc
 	return &grpc_health_v1.HealthListResponse{Statuses: all}, nil
 }
 
-// Watch implements grpc.health.v1.Health. It sends the state now, and then each change, until the
-// server ends.
+// Watch implements grpc.health.v1.Health. It sends the current status and then every change, until
+// shutdown.
 func (h *health) Watch(r *grpc_health_v1.HealthCheckRequest, stream grpc.ServerStreamingServer[grpc_health_v1.HealthCheckResponse]) error {
 	known := h.has(r.Service)
 	ticker := time.NewTicker(watchInterval)

@@ -24,19 +24,18 @@ import (
 const (
 	// MaxHeader is the maximum size of a call's metadata.
 	MaxHeader = 16 << 10
-	// maxStreams is how many calls one connection may have under way. A proxy sends those of a
-	// whole worker thread over one connection.
+	// maxStreams bounds the concurrent calls per connection. A proxy multiplexes all calls of a
+	// worker thread over one connection.
 	maxStreams = 1024
-	// bufferSize is the size of a connection's buffers for reading and for writing. The one for writing
-	// is shared by idle connections.
+	// bufferSize is the size of a connection's read and write buffers. Idle connections share write
+	// buffers.
 	bufferSize = 16 << 10
-	// connWindow is how much a connection may send before the server has taken note of it, and
-	// streamWindow what a call may send before its message is read. Fixed windows save the pings by
-	// which gRPC would measure better ones.
+	// connWindow and streamWindow are the HTTP/2 flow control windows. Static windows avoid the
+	// pings with which gRPC would tune them.
 	connWindow, streamWindow = 4 << 20, 64 << 10
-	// workers is how many goroutines wait for calls. The stack of a goroutine that has handled a
-	// call is large enough for the next one. A new goroutine's stack has to grow several times in
-	// each call. If all workers are busy, a call gets a new goroutine.
+	// workers is the size of the goroutine pool for calls. A reused goroutine's stack is already
+	// large enough, whereas a new one grows several times per call. If all workers are busy, a call
+	// gets a new goroutine.
 	workers = 128
 )
 
@@ -77,13 +76,13 @@ type Server struct {
 	Config
 	grpc *grpc.Server
 
-	calls, clientStreams atomic.Int64  // under way: with one request, and with several
+	calls, clientStreams atomic.Int64  // in flight; calls counts unary calls
 	panics               atomic.Uint64 // see Stats
 
 	listener atomic.Pointer[budget.Listener] // nil until Serve is called
-	served   chan struct{}                   // closed when Serve accepts no more
+	served   chan struct{}                   // closed when Serve returns
 	stopping chan struct{}                   // closed by Shutdown
-	stopOnce sync.Once                       // closes ending
+	stopOnce sync.Once                       // closes stopping
 }
 
 // New returns a server. Call [Server.Serve] to start it.
@@ -104,8 +103,8 @@ func New(c Config) *Server {
 		grpc.MaxRecvMsgSize(transport.MaxRequest), grpc.MaxHeaderListSize(MaxHeader), grpc.MaxConcurrentStreams(maxStreams),
 		grpc.ConnectionTimeout(10 * time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: c.IdleTimeout, Time: 5 * time.Minute}),
-		// Envoy and others ask an idle connection for a sign of life as often as their operators
-		// like. By default gRPC ends such a connection.
+		// Operators configure how often Envoy and other clients ping idle connections. By default
+		// gRPC would close a connection that pings often.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.ReadBufferSize(bufferSize), grpc.WriteBufferSize(bufferSize),
 		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),

@@ -23,21 +23,20 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// gRPC starts a goroutine for each call as soon as its headers are there. So a call takes its part
-// of the port's shares before its message is read: one request, and memory for as many bytes as the
-// message announces.
+// gRPC starts a goroutine for each call as soon as its headers arrive. A call therefore draws on
+// the port's budgets before its message is read: one request, and memory for the announced message
+// length.
 
 const (
-	// copies is how much memory a byte of a message takes while its call runs. Long messages are
-	// one long text, which is there twice while it is read.
+	// copies is the memory used per message byte while a call runs. A long message is mostly one
+	// string, which exists only twice (longCopies) while it is read.
 	copies, longCopies = 4, 2
-	// smallMessage needs no memory from Config.Messages: the request's own share has it.
+	// Messages up to smallMessage are covered by Config.Requests and need nothing from Config.Messages.
 	smallMessage = 16 << 10
-	// readWait is how long a call waits for memory. Most messages arrive with their headers, and
-	// the memory is soon free.
+	// readWait is how long a call waits for memory. Most messages arrive with their headers, so
+	// memory is freed quickly.
 	readWait = 20 * time.Millisecond
-	// maxClientStreams bounds the streams in which a caller may send several messages. Only reflection has
-	// them, which people use.
+	// maxClientStreams bounds client-streaming calls. Only reflection uses them, interactively.
 	maxClientStreams = 4
 )
 
@@ -50,8 +49,8 @@ func MessageMemory(length int64) int64 {
 	return max(min(length*copies, transport.MaxRequest), length*longCopies)
 }
 
-// checkBudget takes a part of a share for a call. If there is none left, the connection that has been
-// silent for longest ends, and so do its calls.
+// checkBudget returns RESOURCE_EXHAUSTED unless taken is true. In that case it also closes the
+// connection that has been idle longest, with its calls.
 func (s *Server) checkBudget(taken bool) error {
 	if taken {
 		return nil
@@ -67,11 +66,11 @@ type LongService interface {
 	MaxMessage() int64
 }
 
-// A call reads the message of a call with one request.
+// A call reads the message of a unary call within the budgets.
 type call struct {
 	server    *Server
 	ctx       context.Context
-	maxLength int64 // how long the message may be
+	maxLength int64 // in bytes
 	head      [5]byte
 	read      func(any) error
 	evict     func() bool
@@ -82,7 +81,7 @@ type call struct {
 
 var evicted = status.New(codes.ResourceExhausted, "the server is busy and stopped waiting for the message; retry shortly")
 
-// begin takes a call's part of Config.Requests, until end.
+// begin reserves the call's slot in Config.Requests. end releases it.
 func (c *call) begin(ctx context.Context) error {
 	var from netip.Addr
 	if p, ok := peer.FromContext(ctx); ok {
@@ -102,12 +101,12 @@ func (c *call) end() {
 	c.ctx = nil
 }
 
-// interrupt ends the call, but not its connection, which may carry the calls of other clients.
+// interrupt aborts the call but not its connection, which may carry other clients' calls.
 func (c *call) interrupt() bool {
 	return grpc.ServerTransportStreamFromContext(c.ctx).(transportStream).WriteStatus(evicted) == nil
 }
 
-// chunkSize is how much of a message is read at a time, so that its progress shows.
+// chunkSize is how much of a message is read at a time, so that the budget sees its progress.
 const chunkSize = 256 << 10
 
 // readChunks reads a message of the given length.
@@ -127,8 +126,8 @@ func (c *call) readChunks(in transportStream, length int) (mem.BufferSlice, erro
 	return data, nil
 }
 
-// transportStream is what gRPC's own stream can do. gRPC itself would read a message of any allowed length
-// without asking for memory.
+// transportStream exposes methods of grpc-go's internal stream. grpc-go itself would read a message
+// of any allowed length without consulting the budget.
 type transportStream interface {
 	ReadMessageHeader(head []byte) error
 	Read(n int) (mem.BufferSlice, error)
@@ -152,7 +151,9 @@ func (c *call) readMessage(message any) error {
 	}
 	size := MessageMemory(length)
 	if most := c.server.Messages.Stats().Most; size > most {
-		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes and needs %d of memory, but this node's gRPC budget is %d: give the node more memory, or configure the proxy to send smaller bodies", length, size, most)
+		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes and needs %d of memory, "+
+			"but this node's gRPC budget is %d: give the node more memory, or configure the proxy to send smaller bodies",
+			length, size, most)
 	}
 	if err := c.server.checkBudget(c.memory.TakeSoon(size, readWait)); err != nil {
 		return err
@@ -188,7 +189,7 @@ func (c *call) readEnd(in transportStream) error {
 	return nil
 }
 
-// readError answers a call that does not send exactly one message.
+// readError returns the status for a call that did not send exactly one complete message.
 func readError(err error) error {
 	if err == nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return status.Error(codes.Internal, "a unary call must send exactly one complete message")
@@ -196,7 +197,7 @@ func readError(err error) error {
 	return status.FromContextError(err).Err()
 }
 
-// registrar registers a service whose calls take parts of the shares.
+// A registrar registers services so that their unary calls draw on the budgets.
 type registrar struct{ *Server }
 
 func (r registrar) RegisterService(d *grpc.ServiceDesc, service any) {
@@ -226,7 +227,7 @@ func (r registrar) RegisterService(d *grpc.ServiceDesc, service any) {
 	r.grpc.RegisterService(&own, service)
 }
 
-// A budgetedStream is a stream whose messages take memory while they arrive.
+// A budgetedStream reserves memory while it receives a message.
 type budgetedStream struct {
 	grpc.ServerStream
 	server *Server

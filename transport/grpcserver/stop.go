@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// shutdownQuietPeriod is how long no call may be under way before Shutdown ends the connections that are still open.
+// shutdownQuietPeriod is how long no unary call must be in flight before Shutdown closes the
+// remaining connections.
 const shutdownQuietPeriod = 500 * time.Millisecond
 
 // Shutdown stops accepting connections, sends GOAWAY to all clients, and finishes the calls in
@@ -24,8 +25,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		defer close(done)
 		s.grpc.GracefulStop()
 	}()
-	// A caller may keep a stream of the reflection service open for ever, and a caller that is gone
-	// answers no GOAWAY.
+	// GracefulStop alone could block forever: a client may hold a reflection stream open, and a
+	// dead client never acknowledges GOAWAY.
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
 	for last := time.Now(); time.Since(last) < shutdownQuietPeriod; {

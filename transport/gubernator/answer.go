@@ -10,19 +10,19 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// An itemResponse is what an item gets.
+// An itemResponse is gubernator's RateLimitResp.
 type itemResponse struct {
-	over             bool // the status is OVER_LIMIT, and not UNDER_LIMIT
+	over             bool // OVER_LIMIT rather than UNDER_LIMIT
 	limit, remaining int64
-	reset            int64  // ms since 1970
-	err              error  // nil: the item was decided
+	reset            int64  // Unix milliseconds
+	err              error  // set if the item is invalid
 	via              string // in the metadata, if no limit decided
 }
 
-// maxCreatedAt is the latest created_at in ms, so that no time overflows.
+// maxCreatedAt bounds created_at, in milliseconds, so that no time overflows.
 const maxCreatedAt = math.MaxInt64 / 4
 
-// respond returns the answer to an item. now is the node's time.
+// respond returns the response for an item. now is the node's time.
 func (c *call) respond(it *item, now bucket.Instant) itemResponse {
 	if it.err != nil {
 		return itemResponse{err: it.err}
@@ -44,15 +44,18 @@ func (c *call) respond(it *item, now bucket.Instant) itemResponse {
 		return a
 	}
 	a.remaining = int64(d.Remaining)
-	if (it.behavior&behaviorReset != 0 && it.terms.algorithm == tokenBucket) || (a.over && d.Never && it.behavior&behaviorDrain == 0) {
-		return a // without a time: as in gubernator, or because the item will not pass later either
+	// No reset time: gubernator gives none after a reset, and a denial may be permanent.
+	wasReset := it.behavior&behaviorReset != 0 && it.terms.algorithm == tokenBucket
+	neverAllowed := a.over && d.Never && it.behavior&behaviorDrain == 0
+	if wasReset || neverAllowed {
+		return a
 	}
 	l := &c.round.Checks[it.check].Limits[0].Limit
 	a.reset = it.createdAt + milliseconds(at.Add(untilReset(l, d, now)))
 	return a
 }
 
-// untilReset returns how long it takes until the whole limit is there again.
+// untilReset returns the time until the full limit is available again.
 func untilReset(l *bucket.Limit, d *transport.Decision, now bucket.Instant) time.Duration {
 	switch {
 	case l.Algorithm == bucket.TokenBucket:
@@ -68,10 +71,10 @@ func untilReset(l *bucket.Limit, d *transport.Decision, now bucket.Instant) time
 	return l.Window.Longest() // of the window that the next hit begins
 }
 
-// milliseconds rounds a time up to a whole millisecond, so that no caller comes back too early.
+// milliseconds rounds up, so that a caller does not retry too early.
 func milliseconds(t bucket.Instant) int64 { return (int64(t) + 999) / 1000 }
 
-// The numbers of the fields of an answer.
+// Field numbers of RateLimitResp.
 const (
 	fieldStatus        = 1
 	fieldResponseLimit = 2 // limit
@@ -84,9 +87,9 @@ const (
 // viaKey is the key in the metadata that says why no limit decided: `unavailable` or `full`.
 const viaKey = "via"
 
-// appendProto appends the answer as an entry of a response.
+// appendProto appends a as an entry of GetRateLimitsResp.
 func (a *itemResponse) appendProto(b []byte) []byte {
-	one := make([]byte, 0, 64) // enough for an answer without texts
+	one := make([]byte, 0, 64) // enough unless it has strings
 	if a.over {
 		one = append(one, fieldStatus<<3, 1)
 	}

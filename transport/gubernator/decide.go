@@ -16,22 +16,22 @@ import (
 // maxItems is how many items a request may have, as in gubernator.
 const maxItems = transport.MaxChecks
 
-// A message is a request or an answer as its bytes.
+// A message is an encoded request or response.
 type message = protobytes.Message
 
-// A call has the memory for one request. The next request uses it again.
+// A call holds the pooled memory for one request.
 type call struct {
 	message message // the request
 	items   []item
 	keys    []byte
 	round   admission.Round
-	drains  []int // indexes of items that were denied and take what is left
+	drains  []int // indexes of the checks that drain their limit if denied
 	drain   admission.Round
 }
 
 var calls = sync.Pool{New: func() any { return new(call) }}
 
-// maxPooledBytes is how many bytes of requests a call keeps for the next one.
+// maxPooledBytes is the largest request buffer that a pooled call keeps.
 const maxPooledBytes = 64 << 10
 
 func (c *call) release() {
@@ -48,15 +48,15 @@ func (c *call) release() {
 	calls.Put(c)
 }
 
-// decide reads the request and decides its items. The error is for the request as a whole: then
+// decide parses the request and decides its items. An error applies to the whole request, and
 // nothing was spent.
 func (c *call) decide(d *Door, deadline time.Time) (err error) {
 	c.items, err = readItems(c.items[:0], c.message.Bytes)
 	if err != nil {
 		return err
 	}
-	// All keys together are shorter than the request. So the memory never moves while checks point
-	// into it.
+	// The keys together are shorter than the request, so c.keys is never reallocated while checks
+	// alias it.
 	if cap(c.keys) < len(c.message.Bytes) {
 		c.keys = make([]byte, 0, len(c.message.Bytes))
 	}
@@ -109,7 +109,7 @@ func (c *call) add(d *Door, it *item) error {
 		all := check
 		all.Hits = -transport.MaxHits
 		c.round.Checks = append(c.round.Checks, all)
-		// as in gubernator, a token bucket that is reset does not count the hits
+		// As in gubernator, resetting a token bucket does not count the hits.
 		if it.terms.algorithm == tokenBucket || it.hits == 0 {
 			it.check = len(c.round.Checks) - 1
 			return nil
@@ -123,8 +123,8 @@ func (c *call) add(d *Door, it *item) error {
 	return nil
 }
 
-// appendUTF8 appends a text that a caller of the program may have sent. All texts that look alike
-// without their wrong bytes count together.
+// appendUTF8 appends text, which may come from an end user, with invalid bytes replaced. Strings
+// that differ only in those bytes share a counter.
 func appendUTF8(b, text []byte) []byte {
 	if !utf8.Valid(text) {
 		text = bytes.ToValidUTF8(text, []byte("\uFFFD"))
@@ -132,11 +132,10 @@ func appendUTF8(b, text []byte) []byte {
 	return append(b, text...)
 }
 
-// drainTries is how often a denied item tries to take what is left. It fails if others take hits at
-// the same moment.
+// drainTries bounds the attempts to drain a limit. An attempt fails if others spend hits concurrently.
 const drainTries = 3
 
-// drainAll takes what is left under the limits of denied items with the behavior DRAIN_OVER_LIMIT.
+// drainAll spends the remaining hits of denied items that have the behavior DRAIN_OVER_LIMIT.
 func (c *call) drainAll(d *Door) {
 	for range drainTries {
 		left := c.drains[:0]

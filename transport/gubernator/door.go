@@ -61,10 +61,10 @@ var service = grpc.ServiceDesc{
 	},
 }
 
-// A handler answers the message of a call.
+// A handler implements one RPC, for both gRPC and HTTP.
 type handler func(*Door, context.Context, *call) (*message, error)
 
-// method returns a method in the form that the gRPC library wants.
+// method adapts a handler to grpc.MethodHandler.
 func method(name string, handle handler) grpc.MethodHandler {
 	full := "/" + Service + "/" + name
 	return func(srv any, ctx context.Context, read func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
@@ -76,7 +76,8 @@ func method(name string, handle handler) grpc.MethodHandler {
 		if intercept == nil {
 			return handle(srv.(*Door), ctx, c)
 		}
-		return intercept(ctx, &c.message, &grpc.UnaryServerInfo{Server: srv, FullMethod: full}, func(ctx context.Context, _ any) (any, error) {
+		info := &grpc.UnaryServerInfo{Server: srv, FullMethod: full}
+		return intercept(ctx, &c.message, info, func(ctx context.Context, _ any) (any, error) {
 			return handle(srv.(*Door), ctx, c)
 		})
 	}
@@ -87,7 +88,7 @@ func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 	if err := c.decide(d, deadline(ctx, time.Now())); err != nil {
 		return nil, status.Error(d.refuse(err), err.Error())
 	}
-	const typical = 32 // bytes of an answer
+	const typical = 32 // bytes per item
 	out := make([]byte, 0, len(c.items)*typical)
 	now := d.gate.Clock.Now()
 	for i := range c.items {
@@ -98,8 +99,8 @@ func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 	return &message{Bytes: out}, nil
 }
 
-// deadline returns until when a request is decided. A caller that waits for a shorter time gets its
-// answer before that is over.
+// deadline returns the deadline for the decision. It reserves a tenth of the caller's timeout for
+// the response.
 func deadline(ctx context.Context, now time.Time) time.Time {
 	by := now.Add(transport.DefaultTimeout)
 	if asked, ok := ctx.Deadline(); ok {
@@ -111,7 +112,7 @@ func deadline(ctx context.Context, now time.Time) time.Time {
 	return by
 }
 
-// refuse counts a request that is wrong as a whole, and returns its code.
+// refuse counts an invalid request and returns its status code.
 func (d *Door) refuse(err error) codes.Code {
 	if errors.Is(err, errTooMany) {
 		d.gate.Count.TooLarge.Add(1)
@@ -121,8 +122,7 @@ func (d *Door) refuse(err error) codes.Code {
 	return codes.InvalidArgument
 }
 
-// healthCheck says how the node stands. A node that cannot decide answers with an error, as in
-// gubernator.
+// healthCheck reports the node's health. As in gubernator, an unhealthy node returns an error.
 func (d *Door) healthCheck(context.Context, *call) (*message, error) {
 	h := d.health()
 	if h.Problem != "" {
@@ -140,7 +140,7 @@ func (d *Door) health() Health {
 	return d.Health()
 }
 
-// count counts a request that was answered.
+// count counts a served request.
 func (d *Door) count(c *call) {
 	counter := &d.gate.Count.OK
 	for i := range c.items {

@@ -61,8 +61,8 @@ func (d *Door) route(verb, name string, handle handler) fasthttp.RequestHandler 
 	}
 }
 
-// writeJSON writes an answer as gubernator's gateway does: with all fields, and whole numbers of 64
-// bits as texts.
+// writeJSON writes a response as gubernator's gateway does: with all fields, and 64-bit integers as
+// strings.
 func writeJSON(ctx *fasthttp.RequestCtx, name string, answer []byte) error {
 	m := dynamicpb.NewMessage(schema().Messages().ByName(protoreflect.Name(name)))
 	if err := proto.Unmarshal(answer, m); err != nil {
@@ -73,7 +73,7 @@ func writeJSON(ctx *fasthttp.RequestCtx, name string, answer []byte) error {
 		return err
 	}
 	var plain bytes.Buffer
-	if err := json.Compact(&plain, text); err != nil { // the library puts blanks at random places
+	if err := json.Compact(&plain, text); err != nil { // protojson randomizes its white space
 		return err
 	}
 	ctx.SetContentType("application/json")
@@ -83,8 +83,8 @@ func writeJSON(ctx *fasthttp.RequestCtx, name string, answer []byte) error {
 
 var requestType = schema().Messages().ByName("GetRateLimitsReq")
 
-// readJSON reads a request as gubernator's gateway does: fields in snake or camel case, numbers
-// also as texts, and unknown fields are skipped.
+// readJSON parses a request as gubernator's gateway does. It accepts snake_case and camelCase names
+// and quoted numbers, and ignores unknown fields.
 func (c *call) readJSON(body []byte) error {
 	if tooManyObjects(body) {
 		return errTooMany
@@ -103,9 +103,8 @@ func (c *call) readJSON(body []byte) error {
 	return nil
 }
 
-// tooManyObjects reports whether the JSON has more objects than a request of 1000 items can have,
-// each with its metadata. Reading takes a hundred times the memory of an empty object, so a request
-// is looked at before.
+// tooManyObjects reports whether the JSON has more objects than 1000 items with metadata need. It
+// runs before parsing, because a parsed empty object takes a hundred times its encoded size.
 func tooManyObjects(body []byte) bool {
 	objects, inText := 0, false
 	for i := 0; i < len(body); i++ {
@@ -133,7 +132,7 @@ func (h *Health) appendProto(b []byte) []byte {
 	return b
 }
 
-// fail answers with an error of gRPC in JSON, as gubernator's gateway does.
+// fail writes a gRPC error as JSON, as gubernator's gateway does.
 func fail(ctx *fasthttp.RequestCtx, code codes.Code, text string) {
 	ctx.Response.Reset()
 	out := append([]byte(`{"code":`), strconv.Itoa(int(code))...)

@@ -7,28 +7,27 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// An item is one entry of a request. Its texts are parts of the request's bytes.
+// An item is gubernator's RateLimitReq. Its byte slices alias the request.
 type item struct {
 	name, key []byte
 	hits      int64
 	terms     terms
 	behavior  int32
-	// when the caller made the request, in ms since 1970 by the caller's clock; 0: the caller does
-	// not say
+	// createdAt is the request time in Unix milliseconds on the caller's clock, or 0 if unset.
 	createdAt int64
 
-	check int   // the index of the check whose decision answers the item; -1: there is none
+	check int   // index of the check that decides the item, or -1
 	err   error // why the item cannot be decided
 }
 
-// Terms say what an item is limited to.
+// terms are the fields of an item that define its limit.
 type terms struct {
 	limit, duration, burst int64
 	algorithm              int32
-	calendar               bool // duration names a window of the calendar
+	calendar               bool // duration selects a calendar window
 }
 
-// The numbers of the fields of an item.
+// Field numbers of RateLimitReq.
 const (
 	fieldName      = 1
 	fieldKey       = 2
@@ -41,11 +40,11 @@ const (
 	fieldCreatedAt = 10
 )
 
-// errTooMany is for a request with too many items. It is read no further.
+// errTooMany stops the parsing of a request with too many items.
 var errTooMany = errors.New("a request has at most 1000 items; send them in several requests")
 
-// readItems appends the items of a request. Unknown fields are skipped, and of a field that comes
-// twice the last value counts, as everywhere in protobuf.
+// readItems appends the items of a request. As usual in protobuf, unknown fields are skipped and
+// the last value of a duplicate field wins.
 func readItems(items []item, b []byte) ([]item, error) {
 	for len(b) > 0 {
 		number, kind, n := protowire.ConsumeTag(b)

@@ -18,8 +18,8 @@ const (
 	leakyBucket = 1
 )
 
-// The bits of an item's behavior. Those that say how gubernator's nodes talk to each other (no
-// batching, global, several regions) change nothing here: Stint's nodes always count together.
+// Behavior flags. NO_BATCHING, GLOBAL and MULTI_REGION control how gubernator's nodes communicate.
+// They are ignored, because Stint's nodes always share their counters.
 const (
 	behaviorNoBatching  = 1
 	behaviorGlobal      = 2
@@ -30,8 +30,7 @@ const (
 	knownBehaviors      = behaviorNoBatching | behaviorGlobal | behaviorGregorian | behaviorReset | behaviorMultiRegion | behaviorDrain
 )
 
-// calendarWindows has the windows that a duration names together with the behavior
-// DURATION_IS_GREGORIAN.
+// calendarWindows maps durations to windows under DURATION_IS_GREGORIAN.
 var calendarWindows = [...]time.Duration{time.Minute, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour}
 
 const (
@@ -39,7 +38,7 @@ const (
 	calendarYear  = 5
 )
 
-// parse returns the limit that the terms mean.
+// parse converts the terms to a limit.
 func (t terms) parse() (bucket.Limit, error) {
 	l := bucket.Limit{Count: uint32(t.limit), Window: bucket.Window(t.duration), Algorithm: bucket.FirstHitWindow}
 	switch {
@@ -76,7 +75,8 @@ func (t terms) parseCalendar(l *bucket.Limit) error {
 	case t.duration == calendarMonth && t.algorithm == tokenBucket:
 		l.Window = bucket.Month
 	case t.duration == calendarMonth:
-		return errors.New("LEAKY_BUCKET does not support calendar months, which vary in length; send a duration of 30 days without DURATION_IS_GREGORIAN")
+		return errors.New("LEAKY_BUCKET does not support calendar months, which vary in length; " +
+			"send a duration of 30 days without DURATION_IS_GREGORIAN")
 	case t.duration == calendarYear:
 		return errors.New("calendar years are not supported; send a month, or a duration of 365 days without DURATION_IS_GREGORIAN")
 	default:
@@ -85,14 +85,14 @@ func (t terms) parseCalendar(l *bucket.Limit) error {
 	return nil
 }
 
-// A limitCache remembers what terms mean, because programs send the same few with every request. It
-// is as transport.LimitCache, which knows limits by their text.
+// A limitCache caches parsed terms, because programs send the same few with every request. It is
+// like transport.LimitCache, which is keyed by text.
 type limitCache struct {
 	seed  maphash.Seed
 	slots [1024]atomic.Pointer[cachedLimit]
 }
 
-// cachedLimit never change.
+// A cachedLimit is immutable.
 type cachedLimit struct {
 	terms  terms
 	limits []transport.Limit // one
@@ -101,7 +101,7 @@ type cachedLimit struct {
 // limits returns the limits for a check under these terms. All checks share the slice.
 func (c *limitCache) limits(t terms) ([]transport.Limit, error) {
 	if t.algorithm == tokenBucket {
-		t.burst = 0 // it means nothing
+		t.burst = 0 // unused by this algorithm
 	}
 	slot := &c.slots[maphash.Comparable(c.seed, t)%uint64(len(c.slots))]
 	if known := slot.Load(); known != nil && known.terms == t {

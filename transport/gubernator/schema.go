@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// schemaFile is the name under which the gRPC library's reflection finds the messages.
+// schemaFile is the file name under which gRPC reflection finds the messages.
 const schemaFile = "gubernator.proto"
 
 const schemaPackage = "pb.gubernator"
@@ -22,24 +22,45 @@ var schema = sync.OnceValue(func() protoreflect.FileDescriptor {
 		Name: proto.String(schemaFile), Package: proto.String(schemaPackage), Syntax: proto.String("proto3"),
 		EnumType: []*descriptorpb.EnumDescriptorProto{
 			enum("Algorithm", value{"TOKEN_BUCKET", tokenBucket}, value{"LEAKY_BUCKET", leakyBucket}),
-			enum("Behavior", value{"BATCHING", 0}, value{"NO_BATCHING", behaviorNoBatching}, value{"GLOBAL", behaviorGlobal}, value{"DURATION_IS_GREGORIAN", behaviorGregorian},
-				value{"RESET_REMAINING", behaviorReset}, value{"MULTI_REGION", behaviorMultiRegion}, value{"DRAIN_OVER_LIMIT", behaviorDrain}),
+			enum("Behavior",
+				value{"BATCHING", 0},
+				value{"NO_BATCHING", behaviorNoBatching},
+				value{"GLOBAL", behaviorGlobal},
+				value{"DURATION_IS_GREGORIAN", behaviorGregorian},
+				value{"RESET_REMAINING", behaviorReset},
+				value{"MULTI_REGION", behaviorMultiRegion},
+				value{"DRAIN_OVER_LIMIT", behaviorDrain}),
 			enum("Status", value{"UNDER_LIMIT", 0}, value{"OVER_LIMIT", 1}),
 		},
 		MessageType: []*descriptorpb.DescriptorProto{
 			messageType("GetRateLimitsReq", field("requests", 1, "repeated RateLimitReq")),
 			messageType("GetRateLimitsResp", field("responses", 1, "repeated RateLimitResp")),
 			messageType("RateLimitReq",
-				field("name", fieldName, "string"), field("unique_key", fieldKey, "string"), field("hits", fieldHits, "int64"),
-				field("limit", fieldLimit, "int64"), field("duration", fieldDuration, "int64"), field("algorithm", fieldAlgorithm, "Algorithm"),
-				field("behavior", fieldBehavior, "Behavior"), field("burst", fieldBurst, "int64"),
-				field("metadata", 9, "repeated RateLimitReq.MetadataEntry"), field("created_at", fieldCreatedAt, "int64")),
+				field("name", fieldName, "string"),
+				field("unique_key", fieldKey, "string"),
+				field("hits", fieldHits, "int64"),
+				field("limit", fieldLimit, "int64"),
+				field("duration", fieldDuration, "int64"),
+				field("algorithm", fieldAlgorithm, "Algorithm"),
+				field("behavior", fieldBehavior, "Behavior"),
+				field("burst", fieldBurst, "int64"),
+				field("metadata", 9, "repeated RateLimitReq.MetadataEntry"),
+				field("created_at", fieldCreatedAt, "int64")),
 			messageType("RateLimitResp",
-				field("status", fieldStatus, "Status"), field("limit", fieldResponseLimit, "int64"), field("remaining", fieldRemaining, "int64"),
-				field("reset_time", fieldReset, "int64"), field("error", fieldError, "string"), field("metadata", fieldMetadata, "repeated RateLimitResp.MetadataEntry")),
+				field("status", fieldStatus, "Status"),
+				field("limit", fieldResponseLimit, "int64"),
+				field("remaining", fieldRemaining, "int64"),
+				field("reset_time", fieldReset, "int64"),
+				field("error", fieldError, "string"),
+				field("metadata", fieldMetadata, "repeated RateLimitResp.MetadataEntry")),
 			messageType("HealthCheckReq"),
-			messageType("HealthCheckResp", field("status", 1, "string"), field("message", 2, "string"), field("peer_count", 3, "int32"), field("advertise_address", 4, "string"),
-				field("local_peers", 5, "repeated PeerHealthResp"), field("region_peers", 6, "repeated PeerHealthResp")),
+			messageType("HealthCheckResp",
+				field("status", 1, "string"),
+				field("message", 2, "string"),
+				field("peer_count", 3, "int32"),
+				field("advertise_address", 4, "string"),
+				field("local_peers", 5, "repeated PeerHealthResp"),
+				field("region_peers", 6, "repeated PeerHealthResp")),
 			messageType("PeerHealthResp", field("grpc_address", 1, "string"), field("data_center", 2, "string")),
 			messageType("LiveCheckReq"),
 			messageType("LiveCheckResp"),
@@ -58,13 +79,13 @@ var schema = sync.OnceValue(func() protoreflect.FileDescriptor {
 	}
 	d, err := protodesc.NewFile(file, nil)
 	if err != nil {
-		panic(err) // a mistake above
+		panic(err) // the schema above is invalid
 	}
 	return d
 })
 
-// publishSchema lets the gRPC library's reflection find the schema. If the program has gubernator's
-// own package, its names are there already.
+// publishSchema registers the schema for gRPC reflection, unless the program links gubernator's own
+// package, which has already done so.
 var publishSchema = sync.OnceFunc(func() {
 	if _, err := protoregistry.GlobalFiles.FindDescriptorByName(Service); err != nil {
 		_ = protoregistry.GlobalFiles.RegisterFile(schema()) // without it only reflection fails
@@ -79,7 +100,11 @@ func messageType(name string, fields ...*descriptorpb.FieldDescriptorProto) *des
 
 // field returns a field. Its type is written as in a .proto file: "int64", "repeated PeerHealthResp".
 func field(name string, number int32, of string) *descriptorpb.FieldDescriptorProto {
-	f := &descriptorpb.FieldDescriptorProto{Name: proto.String(name), Number: proto.Int32(number), Label: descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum()}
+	f := &descriptorpb.FieldDescriptorProto{
+		Name:   proto.String(name),
+		Number: proto.Int32(number),
+		Label:  descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum(),
+	}
 	of, repeated := strings.CutPrefix(of, "repeated ")
 	if repeated {
 		f.Label = descriptorpb.FieldDescriptorProto_LABEL_REPEATED.Enum()

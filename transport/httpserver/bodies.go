@@ -13,32 +13,35 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// fasthttp allocates memory for a body as soon as the header has named its length. So a thousand
-// connections that promise 1 MiB each and send nothing would use a gigabyte. Therefore all bodies
-// over smallBody share a budget. If it is used up, slow bodies are evicted, or else the answer is 503.
-// Single checks, and batches of a hundred, are smaller and need no budget.
+// fasthttp allocates a body's buffer as soon as it has read Content-Length. A thousand connections
+// that each announce 1 MiB and send nothing would use a gigabyte. All bodies over smallBody
+// therefore share a budget. When it is exhausted, slow bodies are evicted, or else the request gets
+// a 503. Single checks and batches of a hundred are below the threshold.
 
 // smallBody is the largest body that needs no budget: about 150 checks.
 const smallBody = 16 << 10
 
-// errBodyBudget is the answer if the budget is used up.
-var errBodyBudget = &transport.Problem{Status: fasthttp.StatusServiceUnavailable, Detail: "too many concurrent large requests; retry, or send smaller batches", Check: -1}
+var errBodyBudget = &transport.Problem{
+	Status: fasthttp.StatusServiceUnavailable,
+	Detail: "too many concurrent large requests; retry, or send smaller batches",
+	Check:  -1,
+}
 
-// A bodyReservation is what the present request of a connection holds of that budget, from the arrival of
-// its header until its answer was sent or it has failed.
+// A bodyReservation is a request's part of the body budget. It is held from the arrival of the
+// headers until the response is sent or the request fails.
 type bodyReservation struct {
 	transfer budget.Transfer
 	held     bool               // transfer has begun
 	arriving bool               // the body is not complete yet
 	screened bool               // Config.Screen has written the response
-	refused  *transport.Problem // why the body is not read; nil: it is
-	// head is a copy of a head that names no length. fasthttp clears its own when such a body turns
-	// out to be too long.
+	refused  *transport.Problem // if set, the body is not read and this is the response
+	// head is a copy of a chunked request's headers. fasthttp clears its own if the body turns out
+	// to be too long.
 	head *fasthttp.RequestHeader
 }
 
-// contextOf returns the request of a header that fasthttp has passed to HeaderReceived. That hook
-// gets no other way to the connection, and its header is always a field of the RequestCtx.
+// contextOf returns the RequestCtx that contains h. fasthttp's HeaderReceived hook has no other way
+// to reach the connection, and its header is always a field of the RequestCtx.
 func contextOf(h *fasthttp.RequestHeader) *fasthttp.RequestCtx {
 	const offset = unsafe.Offsetof(fasthttp.RequestCtx{}.Request) + unsafe.Offsetof(fasthttp.Request{}.Header)
 	return (*fasthttp.RequestCtx)(unsafe.Add(unsafe.Pointer(h), -int(offset)))
@@ -52,8 +55,7 @@ func (s *Server) connFor(ctx *fasthttp.RequestCtx) *conn {
 	return &conn{Conn: ctx.Conn(), server: s}
 }
 
-// maxBodySize returns how long the body of a request may be. Below some routes it is that of a proxy's
-// client.
+// maxBodySize returns the body limit for a request. Forward-auth routes have their own.
 func (s *Server) maxBodySize(h *fasthttp.RequestHeader) int {
 	if h.ContentLength() > transport.MaxRequest && s.isForwardAuth(h) {
 		return max(s.config.MaxBody, transport.MaxRequest)
@@ -61,8 +63,8 @@ func (s *Server) maxBodySize(h *fasthttp.RequestHeader) int {
 	return transport.MaxRequest
 }
 
-// isForwardAuth reports whether a request is a proxy's question about one of its client, so that
-// the body is the client's.
+// isForwardAuth reports whether a request is for a route in Config.Below, where the body comes from
+// a proxy's client.
 func (s *Server) isForwardAuth(h *fasthttp.RequestHeader) bool {
 	for route := range s.config.Below {
 		if bytes.HasPrefix(h.RequestURI(), []byte(route)) {
@@ -72,8 +74,8 @@ func (s *Server) isForwardAuth(h *fasthttp.RequestHeader) bool {
 	return false
 }
 
-// bytesToReserve returns the bytes that a request must claim for its body, or 0 if it needs no claim. A body
-// over the limit needs none, because it is refused before memory is allocated.
+// bytesToReserve returns how much of the budget a request's body needs. A body over the limit needs
+// none, because it is rejected before any allocation.
 func (s *Server) bytesToReserve(h *fasthttp.RequestHeader) int {
 	n := h.ContentLength()
 	if n == -1 { // chunked, so the length is unknown
@@ -85,8 +87,8 @@ func (s *Server) bytesToReserve(h *fasthttp.RequestHeader) int {
 	return n
 }
 
-// reserveBody claims memory for a request whose header has arrived. If there is none left, the request may
-// only have a small body.
+// reserveBody reserves memory for a request whose headers have arrived. If that fails, it limits
+// the body to smallBody.
 func (s *Server) reserveBody(h *fasthttp.RequestHeader) (config fasthttp.RequestConfig) {
 	n := s.bytesToReserve(h)
 	if n == 0 {
@@ -116,7 +118,7 @@ func (s *Server) reserveBody(h *fasthttp.RequestHeader) (config fasthttp.Request
 	return config
 }
 
-// screens reports whether Config.Screen has answered a request. While there is plenty of memory,
+// screens reports whether Config.Screen has responded to a request. While memory is plentiful,
 // reading a body of moderate size is cheaper than closing a proxy's connection.
 func (s *Server) screens(ctx *fasthttp.RequestCtx) (screened bool) {
 	h, memory := &ctx.Request.Header, s.config.Bodies.Stats()
@@ -134,7 +136,7 @@ func (s *Server) screens(ctx *fasthttp.RequestCtx) (screened bool) {
 	return s.config.Screen(ctx)
 }
 
-// takeBody claims memory for a body of n bytes, and returns false if there is no room for it.
+// takeBody reserves n bytes for a body. It returns false if the budget is exhausted.
 func (c *conn) takeBody(peer netip.Addr, n int) bool {
 	t := &c.body.transfer
 	t.Begin(c.server.config.Bodies, peer, func() bool { return c.Conn.SetReadDeadline(longAgo) == nil })
@@ -166,7 +168,7 @@ func (c *bodyReservation) release() {
 	c.refused, c.head = nil, nil
 }
 
-// takeWork takes the memory to decide a request. A small one gets it from any unfinished body.
+// takeWork reserves a request's working memory. A small request may evict any incomplete body.
 func (s *Server) takeWork(ctx *fasthttp.RequestCtx, work int64) bool {
 	if len(ctx.Request.Body()) <= smallBody {
 		return s.config.Bodies.TakeFirst(work, workWait)
@@ -174,15 +176,19 @@ func (s *Server) takeWork(ctx *fasthttp.RequestCtx, work int64) bool {
 	return s.config.Bodies.TakeFor(door.Peer(ctx), work, workWait)
 }
 
-// workWait is how long a request waits for the memory to decide it.
+// workWait is how long a request waits for its working memory.
 const workWait = 20 * time.Millisecond
 
-// workingMemory returns how much memory it takes to decide the checks of a body, and to keep the answer
-// until the client has read it. It is a multiple of the body. Single checks need none that counts.
+// workingMemory estimates the memory needed to decide the checks of a body and to buffer the
+// response until the client has read it. For single checks it is negligible.
 func workingMemory(body int) int64 {
-	const free, times, most = 4 << 10, 12, 512 << 10
-	if body <= free {
+	const (
+		negligibleBody = 4 << 10
+		factor         = 12
+		maxMemory      = 512 << 10
+	)
+	if body <= negligibleBody {
 		return 0
 	}
-	return min(int64(body)*times, most)
+	return min(int64(body)*factor, maxMemory)
 }

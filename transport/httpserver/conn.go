@@ -15,51 +15,49 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A conn is the connection that fasthttp reads from and writes to. It adds to a net.Conn:
+// A conn wraps the net.Conn that fasthttp uses:
 //
-//   - It passes a deadline on when it is about to read or write. So it can change what fasthttp has
-//     asked for.
-//   - While it waits for the next request, it answers requests with a known head itself
-//     (repeat.go), and it can be told to end.
-//   - It closes in stages, so that the last answer arrives (socket.Linger).
+//   - It applies deadlines only when it reads or writes, so it can override those from fasthttp.
+//   - Between requests, it serves the fast path (fastpath.go) and can be told to close.
+//   - It does a lingering close, so that the last response is delivered (socket.Linger).
 //
-// All methods but Waits and End are called by the goroutine that serves the connection.
+// Only Waits and End may be called from outside the goroutine that serves the connection.
 type conn struct {
 	net.Conn
 	server   *Server
-	accepted net.Conn // the connection from the listener; Conn may be a faster way to use it
+	accepted net.Conn // as returned by the listener; Conn may be a faster wrapper of it
 
-	readDeadline, writeDeadline time.Time // the deadlines; zero: there is none
+	readDeadline, writeDeadline time.Time // zero means none
 	fresh                       bool      // no byte has arrived yet
 	waiting                     bool      // the connection waits for the first byte of a request
-	responded                   bool      // nothing was read since the last answer was written
-	handshakeFailed             bool      // the TLS handshake has failed
+	responded                   bool      // nothing was read since the last response was written
+	handshakeFailed             bool
 	cached                      cachedHead
-	guardVersion                uint64 // Server.forgets before the guard looked at the present request
+	guardVersion                uint64 // Server.guardVersion before the guard saw the current request
 
-	// the next answer is the last one; if no request is on its way, the connection ends at once
+	// closing makes the next response the last. An idle connection closes after closeGrace.
 	closing  atomic.Bool
-	lingers  atomic.Bool     // the client has its last answer, and may still be sending
+	lingers  atomic.Bool     // the last response is sent, but the client may still be sending
 	lastUsed atomic.Int64    // Unix nanoseconds of the last request
-	body     bodyReservation // what the body of the present request has of the memory for bodies
-	work     int64           // what the present request has taken of it to be decided and answered
-	// of the present request; fasthttp keeps its buffers for the connection's next one
+	body     bodyReservation // the current request's part of Config.Bodies
+	work     int64           // the working memory that the current request took from Config.Bodies
+	// ctx is the current request. fasthttp reuses its buffers for the next one.
 	ctx *fasthttp.RequestCtx
 }
 
-// maxIdleBuffer is how large a buffer a connection may keep while it waits for its next request.
+// maxIdleBuffer is the largest body buffer that an idle connection keeps.
 const maxIdleBuffer = 8 << 10
 
-// closeGrace is how long a connection that was told to end waits for a request that may be on its way.
+// closeGrace is how long a closing connection waits for a request that may be in flight.
 const closeGrace = 50 * time.Millisecond
 
-// longAgo is a deadline that ends any wait.
+// longAgo is a deadline that interrupts any blocked read.
 var longAgo = time.Unix(1, 0)
 
 // A tlsConn is a conn that fasthttp recognises as TLS.
 type tlsConn struct{ *conn }
 
-// conn returns the connection that fasthttp gets, or a tlsConn of it.
+// conn wraps an accepted connection.
 func (s *Server) conn(nc net.Conn) *conn {
 	c := &conn{Conn: socket.Direct(nc), accepted: nc, server: s, fresh: true, waiting: true}
 	c.lastUsed.Store(time.Now().UnixNano())
@@ -77,7 +75,7 @@ func connOf(nc net.Conn) *conn {
 	return nil
 }
 
-// connStateChanged is called by fasthttp when the state of a connection changes.
+// connStateChanged is fasthttp's ConnState hook.
 func (s *Server) connStateChanged(nc net.Conn, state fasthttp.ConnState) {
 	// fasthttp calls a new connection active before it has read anything.
 	c := connOf(nc)
@@ -104,9 +102,13 @@ func (c *tlsConn) Handshake() error {
 	c.handshakeFailed = err != nil
 	var plain tls.RecordHeaderError
 	if errors.As(err, &plain) && plain.Conn != nil && looksLikeHTTP(plain.RecordHeader[:]) {
-		// Without an answer the client would only see that the connection ends. The status tells
-		// clients that nothing was decided.
-		p := transport.Problem{Status: fasthttp.StatusUpgradeRequired, Detail: "this port requires TLS: use https://", Check: -1}
+		// Without a response the client would see only a closed connection. The status also tells
+		// it that nothing was decided.
+		p := transport.Problem{
+			Status: fasthttp.StatusUpgradeRequired,
+			Detail: "this port requires TLS: use https://",
+			Check:  -1,
+		}
 		body := p.AppendJSON(nil)
 		head := appendHead(nil, p.Status, time.Now(), transport.ProblemType, len(body), "Upgrade: TLS/1.2\r\nConnection: close\r\n")
 		if _, err := plain.Conn.Write(append(head, body...)); err == nil {
@@ -116,7 +118,7 @@ func (c *tlsConn) Handshake() error {
 	return err
 }
 
-// looksLikeHTTP reports whether a connection begins with a request of HTTP, not with TLS.
+// looksLikeHTTP reports whether the first five bytes of a connection are plaintext HTTP.
 func looksLikeHTTP(first []byte) bool {
 	for _, method := range []string{"GET /", "HEAD ", "POST ", "PUT /", "OPTIO", "DELET", "PATCH"} {
 		if string(first) == method {
@@ -133,16 +135,17 @@ func (c *tlsConn) ConnectionState() tls.ConnectionState {
 // Read is called by fasthttp.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.handshakeFailed {
-		// fasthttp reads in spite of the failure. A handshake that took too long fails each read at
-		// once with a timeout, which await would take for its own and try again, without a pause.
+		// fasthttp reads even after a failed handshake. If the handshake timed out, every read
+		// fails immediately with a timeout, which await would mistake for a wakeup and retry in a
+		// busy loop.
 		return 0, io.EOF
 	}
 	if !c.waiting {
 		return c.readRest(b)
 	}
 	if c.fresh {
-		// fasthttp starts the ReadTimeout of the first request here. But proxies open connections
-		// long before they need them, so the idle timeout holds until the first byte.
+		// fasthttp starts the ReadTimeout of the first request here. Proxies open connections long
+		// before they use them, so apply the idle timeout until the first byte instead.
 		_ = c.SetReadDeadline(time.Now().Add(c.server.config.IdleTimeout))
 	}
 	n, err := 0, error(nil)
@@ -158,8 +161,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// releaseMemory gives back the memory of a large request. Until its answer was sent, the client may
-// have kept it there by not reading.
+// releaseMemory returns a request's memory to the budget. It is held until the response is written,
+// because a client that does not read keeps it in use.
 func (c *conn) releaseMemory() {
 	c.body.release()
 	if c.work > 0 {
@@ -168,15 +171,15 @@ func (c *conn) releaseMemory() {
 	}
 }
 
-// requestGrace is how long a request may take to arrive if its connection was told to end. If it has
-// already taken longer, it has lastLook.
+// requestGrace is how long a request may take to arrive on a closing connection. One that has
+// already taken longer gets closeGrace.
 const requestGrace = 500 * time.Millisecond
 
-// readRest reads the rest of a request.
+// readRest reads the remainder of a request.
 func (c *conn) readRest(b []byte) (int, error) {
 	for {
 		err := c.Conn.SetReadDeadline(c.readDeadline)
-		// another connection has its place. As in await, this comes after the deadline
+		// The connection is being evicted. As in await, check this after setting the deadline.
 		if c.closing.Load() && !c.server.draining.Load() {
 			arrives := time.Since(c.readDeadline.Add(-c.server.config.ReadTimeout))
 			if by := time.Now().Add(max(requestGrace-arrives, closeGrace)); by.Before(c.readDeadline) {
@@ -187,7 +190,7 @@ func (c *conn) readRest(b []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if c.body.evicted() { // after the deadline, too
+		if c.body.evicted() { // also after setting the deadline
 			return 0, os.ErrDeadlineExceeded
 		}
 		n, err := c.Conn.Read(b)
@@ -201,15 +204,15 @@ func (c *conn) readRest(b []byte) (int, error) {
 	}
 }
 
-// await reads the first bytes of the next request. If none arrives in time, it returns io.EOF, and
-// fasthttp closes the connection without an answer.
+// await reads the first bytes of the next request. On a timeout it returns io.EOF, so that fasthttp
+// closes the connection without a response.
 func (c *conn) await(b []byte) (int, error) {
 	for {
 		if err := c.waitUntil(c.readDeadline); err != nil {
 			return 0, err
 		}
-		// End sets last before it wakes this goroutine. So either last is true here, or End wakes
-		// the Read below.
+		// End sets closing before it wakes this goroutine. So either closing is true here, or End
+		// interrupts the Read below.
 		last := c.closing.Load()
 		if last {
 			if err := c.Conn.SetReadDeadline(time.Now().Add(closeGrace)); err != nil {
@@ -227,23 +230,23 @@ func (c *conn) await(b []byte) (int, error) {
 	}
 }
 
-// isLast reports whether the next answer is the connection's last.
+// isLast reports whether the next response is the connection's last.
 func (c *conn) isLast() bool { return c.server.draining.Load() || c.closing.Load() }
 
-// Waits implements budget.Conn. While a request runs, the connection can be told to end, too.
+// Waits implements budget.Conn. A connection may be evicted even while it serves a request.
 func (c *conn) Waits() int64 { return c.lastUsed.Load() }
 
-// Unread implements budget.Conn. After End, the connection looks once more for a request.
+// Unread implements budget.Conn. It is false because the connection reads once more after End.
 func (c *conn) Unread() bool { return false }
 
-// End makes the next answer the last one. If no request is on its way, the connection ends at once.
-// Any goroutine may call End.
+// End makes the next response the last one, and closes the connection soon if no request is in
+// flight. Any goroutine may call it.
 func (c *conn) End() (closed bool) {
 	c.closing.Store(true)
 	if c.lingers.Load() && !c.server.draining.Load() {
 		nc := c.accepted
 		if t, ok := nc.(*tls.Conn); ok {
-			nc = t.NetConn() // to close TLS may take a while
+			nc = t.NetConn() // closing the TLS layer may block
 		}
 		return nc.Close() == nil
 	}
@@ -251,8 +254,8 @@ func (c *conn) End() (closed bool) {
 	return false
 }
 
-// isWakeup reports whether err comes from a deadline that was only set to wake the reader, before the
-// time for reading is over.
+// isWakeup reports whether err is a timeout that only served to wake the reader before its real
+// deadline.
 func (c *conn) isWakeup(err error) bool {
 	return socket.IsTimeout(err) && time.Now().Before(c.readDeadline)
 }
@@ -270,8 +273,8 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	// fasthttp sets the time for an answer only when it has one. A 100 Continue goes out before
-	// that, and so does the answer to what cannot be read.
+	// fasthttp sets a write deadline only after the handler has run. A 100 Continue and the
+	// response to a malformed request need one earlier.
 	c.readDeadline, c.writeDeadline = t, t.Add(c.server.config.WriteTimeout)
 	return nil
 }
@@ -289,9 +292,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close closes the connection. If the last thing on it was an answer, it closes in stages.
+// Close closes the connection. It lingers if the last operation was a response.
 func (c *conn) Close() error {
-	c.body.arrived() // nothing more will, and an eviction would disturb the stages
+	c.body.arrived() // an eviction would interrupt the lingering close
 	if c.responded {
 		c.lingers.Store(true)
 		silence := socket.LingerSilence

@@ -19,8 +19,8 @@ import (
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	c := s.connFor(ctx)
 	c.body.arrived()
-	// A panic in one request must not end the process, with its other connections and its
-	// partitions. fasthttp does not recover by itself.
+	// fasthttp does not recover panics. One request must not take down the process, and with it the
+	// node's partitions.
 	defer func() {
 		if p := recover(); p != nil {
 			door.Refuse(ctx, s.reportPanic(ctx.Path(), p))
@@ -64,12 +64,16 @@ func (s *Server) route(path []byte, h *fasthttp.RequestHeader) (name []byte, to 
 	return path, s.config.Routes[string(path)]
 }
 
-// refusal returns the answer to a request that has no route or that the guard refuses, and nil for
-// others.
+// refusal returns the error response for a request that has no route or that the guard rejects, or
+// else nil.
 func (s *Server) refusal(name []byte, to fasthttp.RequestHandler, h *fasthttp.RequestHeader) *transport.Problem {
 	if to == nil {
 		s.notFound.Add(1)
-		return &transport.Problem{Status: fasthttp.StatusNotFound, Detail: "no route for " + door.Quote(name) + "; known: " + s.routeList, Check: -1}
+		return &transport.Problem{
+			Status: fasthttp.StatusNotFound,
+			Detail: "no route for " + door.Quote(name) + "; known: " + s.routeList,
+			Check:  -1,
+		}
 	}
 	if s.config.Guard == nil {
 		return nil
@@ -77,7 +81,7 @@ func (s *Server) refusal(name []byte, to fasthttp.RequestHandler, h *fasthttp.Re
 	return s.config.Guard(name, h)
 }
 
-// refuse answers a request that may not come in.
+// refuse writes an error response, with a WWW-Authenticate header for a 401.
 func refuse(ctx *fasthttp.RequestCtx, no *transport.Problem) {
 	door.Refuse(ctx, no)
 	if no.Status == fasthttp.StatusUnauthorized {
@@ -91,14 +95,19 @@ var (
 	keepAliveOption = []byte("keep-alive")
 )
 
-// reportPanic counts and logs a panic, and returns the answer to the request.
+// reportPanic counts and logs a panic, and returns the error response.
 func (s *Server) reportPanic(path []byte, p any) *transport.Problem {
 	s.panics.Add(1)
-	s.config.Log.Error("panic while serving a request; please report this bug", "path", string(path), "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
-	return &transport.Problem{Status: fasthttp.StatusInternalServerError, Detail: "internal error; the node's log has the details", Check: -1}
+	s.config.Log.Error("panic while serving a request; please report this bug",
+		"path", string(path), "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+	return &transport.Problem{
+		Status: fasthttp.StatusInternalServerError,
+		Detail: "internal error; the node's log has the details",
+		Check:  -1,
+	}
 }
 
-// malformedRequest answers a request that could not be read. Afterwards fasthttp closes the connection.
+// malformedRequest responds to a request that could not be read. fasthttp then closes the connection.
 func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 	tooLarge := errors.Is(err, fasthttp.ErrBodyTooLarge)
 	claim := &s.connFor(ctx).body
@@ -112,7 +121,7 @@ func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 	refused, evicted := claim.refused, claim.evicted()
 	claim.release()
 	if refused == nil && tooLarge && s.isForwardAuth(&ctx.Request.Header) {
-		s.handle(ctx) // a client may send long bodies, and only the policy may refuse them
+		s.handle(ctx) // a proxy's client may send any body size; only the policy may reject it
 		return
 	}
 	s.malformed.Add(1)
@@ -140,8 +149,8 @@ func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 	refuse(ctx, &p)
 }
 
-// A logger gets the log lines of fasthttp. They are about odd connections, and any port scanner
-// causes many.
+// A logger receives fasthttp's log messages. They are logged at debug level, because any port
+// scanner causes many.
 type logger struct{ log *slog.Logger }
 
 func (l logger) Printf(format string, args ...any) {
@@ -153,8 +162,8 @@ func (l logger) Printf(format string, args ...any) {
 	l.log.Debug("connection error", "error", strings.TrimSpace(fmt.Sprintf(format, args...)))
 }
 
-// withoutQuotes returns the text of an error up to the first quotation mark. fasthttp quotes what
-// the client has sent, and a malformed line may have a secret.
+// withoutQuotes returns an error's text up to the first quotation mark. fasthttp quotes client
+// input, which may contain a secret.
 func withoutQuotes(err error) string {
 	text, _, quotes := strings.Cut(err.Error(), `"`)
 	if quotes {

@@ -8,11 +8,10 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// This file reads what a request's head says about its connection. fasthttp accepts fewer forms
-// than clients write. So the head is read here once more, before the body, and the result is passed
-// on in the form that fasthttp expects.
+// fasthttp recognizes only some of the valid forms of Connection and Expect. This file parses them
+// again before the body is read, and normalizes them to the forms that fasthttp expects.
 
-// headerReceived is called by fasthttp when a head has arrived, before it reads the body.
+// headerReceived is called by fasthttp after the headers and before it reads the body.
 func (s *Server) headerReceived(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 	c := parseConnHeaders(h.RawHeaders())
 	if c.close || c.ambiguousFraming(h) {
@@ -26,7 +25,7 @@ func (s *Server) headerReceived(h *fasthttp.RequestHeader) fasthttp.RequestConfi
 	switch {
 	case !c.expect:
 	case h.ContentLength() > most, !h.IsHTTP11():
-		// The client need not send a body that will be refused. And HTTP/1.0 has no 100 Continue.
+		// Do not invite a body that will be rejected. HTTP/1.0 has no 100 Continue.
 		h.Del(fasthttp.HeaderExpect)
 	default:
 		h.Set(fasthttp.HeaderExpect, "100-continue") // the only form that fasthttp knows
@@ -34,8 +33,8 @@ func (s *Server) headerReceived(h *fasthttp.RequestHeader) fasthttp.RequestConfi
 	return config
 }
 
-// refusalOfLarge is refusal for a request with a large body. So nobody reads the body of a request
-// that is refused. Small bodies cost nothing, and handle refuses their requests.
+// refusalOfLarge calls refusal before a large body is read, so that a rejected request uses no
+// memory. Requests with small bodies are checked in handle.
 func (s *Server) refusalOfLarge(h *fasthttp.RequestHeader) *transport.Problem {
 	if s.config.Guard == nil {
 		return nil
@@ -49,25 +48,25 @@ func (s *Server) refusalOfLarge(h *fasthttp.RequestHeader) *transport.Problem {
 	return s.refusal(name, to, h)
 }
 
-// A connHeaders is what the lines of a head say about the connection and the length of the body.
+// connHeaders summarizes the headers that control the connection and the framing of the body.
 type connHeaders struct {
-	close   bool // the client wants the connection to end after the answer
+	close   bool // the client wants the connection closed after the response
 	expect  bool // the client waits for "100 Continue"
 	codings int  // the number of Transfer-Encoding lines
 	length  bool // there is a Content-Length
 }
 
-// ambiguousFraming reports whether a proxy in front may have seen the end of the body at another place than
-// fasthttp. Then the bytes after the body cannot be trusted, and the connection must end (RFC 9112,
+// ambiguousFraming reports whether a proxy in front may disagree with fasthttp about where the body
+// ends. The following bytes then cannot be trusted, and the connection must close (RFC 9112,
 // sections 6.1 and 6.3).
 func (c *connHeaders) ambiguousFraming(h *fasthttp.RequestHeader) bool {
 	return c.codings > 0 && (c.codings > 1 || c.length || !h.IsHTTP11() || h.ContentLength() != -1)
 }
 
-// parseConnHeaders reads the lines of a head. fasthttp only finds the option "close" if it is alone,
-// in lower case, in the last Connection line.
+// parseConnHeaders parses raw header lines. fasthttp finds the option "close" only if it is alone,
+// in lower case, on the last Connection line.
 func parseConnHeaders(raw []byte) (c connHeaders) {
-	var options bool // the line before was a Connection line, which may continue in this one
+	var options bool // the previous line was Connection, which a folded line continues
 	for len(raw) > 0 {
 		var line []byte
 		line, raw, _ = bytes.Cut(raw, []byte{'\n'})
@@ -103,7 +102,7 @@ func isName(name []byte, is string) bool {
 	return len(name) == len(is) && bytes.EqualFold(name, []byte(is))
 }
 
-// hasOption reports whether a list in a header has this option. The case does not matter.
+// hasOption reports whether a comma-separated list contains option, ignoring case.
 func hasOption(list []byte, option string) bool {
 	for len(list) > 0 {
 		var one []byte
@@ -115,8 +114,8 @@ func hasOption(list []byte, option string) bool {
 	return false
 }
 
-// wantsKeepAlive reports whether the client asks to keep the connection. Such clients read in the
-// answer how long they may keep it.
+// wantsKeepAlive reports whether the client sent Connection: keep-alive. Such clients read the idle
+// timeout from the response.
 func wantsKeepAlive(h *fasthttp.RequestHeader) bool {
 	return !h.ConnectionClose() && hasOption(h.Peek(fasthttp.HeaderConnection), "keep-alive")
 }

@@ -29,7 +29,8 @@ func KeyPair(cert, key KeyFile) (tls.Certificate, error) {
 	return pair, err
 }
 
-// conversionHint says what a file is if it is no plain PEM, and the command that makes PEM of it.
+// conversionHint names the format of a file that is not plain PEM, and the command that converts
+// it. It returns "" if it does not recognize the format.
 func (f KeyFile) conversionHint() string {
 	for rest := f.Text; ; {
 		var block *pem.Block
@@ -47,7 +48,7 @@ func (f KeyFile) conversionHint() string {
 	if _, err := x509.ParseCertificate(f.Text); err == nil {
 		return fmt.Sprintf("is a DER certificate; convert it to PEM: openssl x509 -inform der -in %s -out cert.pem", f.Path)
 	}
-	// PKCS #7, which PKCS #12 wraps its parts in
+	// The OID of PKCS #7, in which PKCS #12 wraps its contents.
 	if bytes.Contains(f.Text[:min(64, len(f.Text))], []byte("\x2a\x86\x48\x86\xf7\x0d\x01\x07")) {
 		return fmt.Sprintf("is PKCS #12 (.pfx, .p12); convert it to PEM: openssl pkcs12 -in %s -nodes -out both.pem", f.Path)
 	}

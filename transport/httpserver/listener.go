@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// A listener passes connections on to fasthttp as long as there is room for them.
+// A listener passes connections to fasthttp within the connection budget.
 type listener struct {
 	net.Listener
 	server *Server

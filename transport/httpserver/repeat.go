@@ -15,44 +15,49 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// Repeated heads. A client that keeps its connection sends the same head with each request, except
-// for the digits of Content-Length. fasthttp reads the first such head. If the door then says that
-// it only needs the body (door.Keeper), the next requests with the same head need no parser: the
-// same bytes mean the same. The conn compares the bytes and answers the request itself. This
-// happens inside the Read with which fasthttp waits for the next request, so fasthttp only sees an
-// idle connection. In BenchmarkDoor/memory/1 of package native, such a request takes 0.3 µs, and
-// one that fasthttp reads 1.6 µs. Over loopback that is a seventh of all.
+// The keep-alive fast path. A client usually sends the same request head (request line and headers)
+// every time, except for the value of Content-Length. fasthttp parses the first. If the door then
+// declares that it needs only the body (door.Keeper), the conn caches the head and serves later
+// requests that match it byte for byte. This happens inside the Read in which fasthttp waits for
+// the next request, so fasthttp sees an idle connection.
 //
-// This file does not parse HTTP, on purpose. If two parsers read the same connection differently,
-// an attacker can smuggle requests. So every other request goes to fasthttp unchanged:
+// Only MessagePack requests to /v1/check use this path. With one check per request on a single
+// node, it saves about 15% of the node's CPU time: 16 instead of 19 to 20 µs per check on 2 cores.
+// Batching and forwarding between nodes dilute the gain. To measure it, build a second binary in
+// which Keep returns immediately, run this command for both in turn, and compare the CPU column:
 //
-//   - its head differs from the known one, even by one byte;
-//   - its body has not arrived completely;
-//   - the door cannot answer it from the body alone;
-//   - the server drains;
-//   - the answers of the server's guard have changed.
+//	go run ./bench run -stint BINARY -servers stint -nodes 1 -workloads uniform
+//
+// This file deliberately does not parse HTTP, because two parsers that disagree about one
+// connection allow request smuggling. A request goes to fasthttp unchanged if:
+//
+//   - its head differs from the cached one by even one byte;
+//   - its body has not fully arrived;
+//   - the door cannot respond from the body alone;
+//   - the server is draining;
+//   - the guard's rules have changed (Server.Forget).
 
 const (
-	// maxHead limits the head that a connection remembers. Longer heads have cookies and the like,
-	// which change.
+	// maxHead bounds the cached head. Longer heads tend to contain cookies and other values that
+	// change.
 	maxHead = 1 << 10
-	// maxHeadMisses is how many heads a connection remembers without seeing one again. Then it stops,
-	// because the client changes each head.
+	// maxHeadMisses is how many heads in a row are cached without a hit before the connection stops
+	// trying.
 	maxHeadMisses = 8
-	// responseHeadSpace is the space for the head of an answer.
+	// responseHeadSpace is reserved in front of a response body for its status line and headers.
 	responseHeadSpace = 256
 )
 
-// cachedHead is the head that a connection remembers.
+// A cachedHead is a connection's cached request head, and the matching response head.
 type cachedHead struct {
-	door          door.Direct // answers requests with this head; nil: no head is remembered
+	door          door.Direct // serves requests with this head; nil if none is cached
 	before, after []byte      // the head before and after the digits of Content-Length
-	guardVersion  uint64      // Server.forgets when the guard let a request with this head pass
-	misses        int         // heads remembered since one was last seen again; at most maxLearnt
-	keepAlive     bool        // the client asks how long it may keep the connection
+	guardVersion  uint64      // Server.guardVersion when the guard accepted this head
+	misses        int         // heads cached since the last hit; at most maxHeadMisses
+	keepAlive     bool        // the client expects a Keep-Alive header
 
-	second int64  // the Unix time in reply
-	reply  []byte // the head of a 200 answer, up to the digits of Content-Length
+	second int64  // the Unix time of the Date header in reply
+	reply  []byte // the head of a 200 response, up to the digits of Content-Length
 }
 
 // Keep implements door.Keeper.
@@ -63,8 +68,7 @@ func (c *conn) Keep(h *fasthttp.RequestHeader, d door.Direct) {
 	}
 	k.misses++
 	k.door = nil
-	// Only a plain request is remembered: its answer has a body, the client does not wait for 100
-	// Continue or ask for another protocol, and the length of its body is known.
+	// Cache only a plain request: an HTTP/1.1 POST of known length, without Expect or Upgrade.
 	if !h.IsPost() || !h.IsHTTP11() || h.ConnectionUpgrade() || len(h.Peek(fasthttp.HeaderExpect)) > 0 || h.ContentLength() <= 0 {
 		return
 	}
@@ -73,7 +77,7 @@ func (c *conn) Keep(h *fasthttp.RequestHeader, d door.Direct) {
 	}
 }
 
-// store remembers the head. It returns false if it cannot.
+// store caches the head. It returns false if the head is not cacheable.
 func (k *cachedHead) store(h *fasthttp.RequestHeader) bool {
 	raw := h.RawHeaders()
 	if len(raw)+len(h.RequestURI()) > maxHead || !bytes.HasSuffix(raw, []byte("\r\n\r\n")) {
@@ -104,8 +108,8 @@ func (k *cachedHead) store(h *fasthttp.RequestHeader) bool {
 	return found
 }
 
-// parseLength reads a number of at most five digits that does not begin with 0. end is the number of
-// digits; 0: there is no such number.
+// parseLength parses a number of at most five digits without a leading zero. end is the number of
+// digits, or 0 if b does not start with such a number.
 func parseLength(b []byte) (n, end int) {
 	for end < len(b) && b[end]-'0' < 10 {
 		if end == 5 {
@@ -120,8 +124,8 @@ func parseLength(b []byte) (n, end int) {
 	return n, end
 }
 
-// match returns the body of the request at the beginning of b, and the length of head and body
-// together. It returns 0 if the head is not the known one, or the body is not complete.
+// match returns the body of the request at the start of b, and the request's total length. The
+// length is 0 if the head is not the cached one or the body is incomplete.
 func (k *cachedHead) match(b []byte) (body []byte, used int) {
 	n := len(k.before)
 	if len(b) < n || string(b[:n]) != string(k.before) {
@@ -136,14 +140,12 @@ func (k *cachedHead) match(b []byte) (body []byte, used int) {
 	return b[head:used:used], used
 }
 
-// readFastPath waits for the next request that fasthttp must read. Until then it answers the
-// requests with the known head.
+// readFastPath serves requests with the cached head until one arrives that fasthttp must parse.
 //
-// If a client sends several requests in quick succession, it probably waits for each answer before
-// it sends the next request. Then a read right after an answer would find nothing. So
-// socket.ReadEach waits for the next request without such a read. But this wait does not notice
-// that a client has closed its half of the connection together with a request. So after silentFor
-// without a request, await reads again, and finds the end.
+// A client that sends requests in quick succession usually waits for each response, so a read right
+// after a response would find nothing. socket.ReadEach saves that system call by waiting in the
+// poller first. But it misses a half-close that arrives together with a request. After pollTimeout
+// without a request, await therefore does a normal read, which sees the EOF.
 func (c *conn) readFastPath(b []byte) (int, error) {
 	for {
 		for range readsBeforePolling {
@@ -163,16 +165,15 @@ func (c *conn) readFastPath(b []byte) (int, error) {
 }
 
 const (
-	// readsBeforePolling is the number of reads before readEach takes over.
+	// readsBeforePolling is the number of normal reads before readEach takes over.
 	readsBeforePolling = 8
-	// pollTimeout is longer than the pauses of a busy client, and short enough for a client that
-	// waits for the connection to end.
+	// pollTimeout is longer than the pauses of a busy client, but short enough for a client that
+	// waits for the connection to close.
 	pollTimeout = 50 * time.Millisecond
 )
 
-// readEach answers the requests with the known head as they arrive. It returns the bytes of the
-// first other request. It returns nothing if the client was silent for silentFor, or if the
-// connection must end.
+// readEach serves requests with the cached head as they arrive, and returns the bytes of the first
+// other request. It returns no bytes after pollTimeout, or if the connection must close.
 func (c *conn) readEach(b []byte) (int, error) {
 	var rest []byte
 	var answering error
@@ -184,8 +185,8 @@ func (c *conn) readEach(b []byte) (int, error) {
 		if answering == nil && len(rest) == 0 {
 			answering = c.setPollDeadline()
 		}
-		// conn.End sets last, and then a deadline that wakes this goroutine. setSilence may just
-		// have replaced that deadline, so look at last.
+		// End sets closing and then a deadline that wakes this goroutine. setPollDeadline may have
+		// just replaced that deadline, so check closing as well.
 		return answering == nil && len(rest) == 0 && !c.closing.Load()
 	})
 	if answering != nil {
@@ -196,14 +197,14 @@ func (c *conn) readEach(b []byte) (int, error) {
 	return copy(b, rest), err
 }
 
-// setPollDeadline sets the deadline for reading to silentFor after the last answer.
+// setPollDeadline sets the read deadline to pollTimeout after the last response.
 func (c *conn) setPollDeadline() error {
 	answered := c.readDeadline.Add(-c.server.config.IdleTimeout)
 	return c.waitUntil(answered.Add(min(pollTimeout, c.server.config.IdleTimeout)))
 }
 
-// serveAllCached answers all requests with the known head at the beginning of b. It returns the rest
-// of b, which fasthttp must read. After an error the connection must end.
+// serveAllCached serves all requests with the cached head at the start of b. It returns the rest of
+// b, for fasthttp. After an error the connection must close.
 func (c *conn) serveAllCached(b []byte) (rest []byte, err error) {
 	for len(b) > 0 {
 		used, err := c.serveCached(b)
@@ -218,8 +219,8 @@ func (c *conn) serveAllCached(b []byte) (rest []byte, err error) {
 	return b, nil
 }
 
-// serveCached answers the request at the beginning of b, and returns its length. It returns 0 if
-// fasthttp must read the request. After an error the connection must end.
+// serveCached serves the request at the start of b and returns its length, or 0 if fasthttp must
+// parse it. After an error the connection must close.
 func (c *conn) serveCached(b []byte) (used int, err error) {
 	body, used := c.cached.match(b)
 	if used == 0 || c.isLast() || c.cached.guardVersion != c.server.guardVersion.Load() {
@@ -227,7 +228,7 @@ func (c *conn) serveCached(b []byte) (used int, err error) {
 	}
 	work := workingMemory(len(body))
 	if !c.server.config.Bodies.TryTake(work) {
-		return 0, nil // fasthttp waits for it, or refuses the request
+		return 0, nil // the normal path waits for memory or rejects the request
 	}
 	c.work = work
 	defer c.releaseMemory()
@@ -252,7 +253,7 @@ func (c *conn) serveCached(b []byte) (used int, err error) {
 	return used, err
 }
 
-// direct lets the door answer. After a panic it returns a 500, and the connection ends.
+// direct calls the door. A panic becomes a 500, after which the connection closes.
 func (c *conn) direct(out, body []byte, receivedAt time.Time) (answer []byte, status int) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -263,15 +264,15 @@ func (c *conn) direct(out, body []byte, receivedAt time.Time) (answer []byte, st
 	return c.cached.door.Answer(out, body, receivedAt)
 }
 
-// responseBuffers has buffers for answers: replyHead bytes for the head, and then the body.
+// responseBuffers pools buffers with responseHeadSpace bytes reserved in front of the body.
 var responseBuffers = sync.Pool{New: func() any {
 	b := make([]byte, responseHeadSpace, 4096)
 	return &b
 }}
 
-// head writes the head in front of the body, which is answer[replyHead:], and returns both. They
-// are the same bytes that fasthttp would write. last says that the connection ends after this
-// answer.
+// head writes the response head in front of the body, answer[responseHeadSpace:], and returns both.
+// The bytes are identical to what fasthttp would write. last means that the connection closes after
+// this response.
 func (k *cachedHead) head(answer []byte, status int, at time.Time, keepAlive string, last bool) []byte {
 	length := len(answer) - responseHeadSpace
 	if !k.keepAlive {
@@ -306,7 +307,7 @@ func (k *cachedHead) head(answer []byte, status int, at time.Time, keepAlive str
 	return answer[from:]
 }
 
-// appendHead appends the head of an answer. more has further header lines.
+// appendHead appends a response head. more holds additional header lines.
 func appendHead(b []byte, status int, at time.Time, media string, length int, more string) []byte {
 	return fmt.Appendf(b, "HTTP/1.1 %d %s\r\nDate: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n%s\r\n",
 		status, fasthttp.StatusMessage(status), fasthttp.AppendHTTPDate(nil, at), media, length, more)

@@ -75,15 +75,15 @@ type Config struct {
 type Server struct {
 	config    Config // with its defaults
 	fast      *fasthttp.Server
-	routeList string // the paths of all routes, for the answer to an unknown path
+	routeList string // all route paths, for the 404 response
 	scheduler yieldQueue
 	conns     *budget.Conns[*conn]
 	refusals  budget.Refusals
 
-	keepAlive    string // the header lines that tell a client the idle timeout; "" if it is below a second
+	keepAlive    string // the header lines that announce the idle timeout; "" if it is under a second
 	keepAliveFor []byte // the value of Keep-Alive in these lines
 
-	guardVersion                atomic.Uint64 // calls of Forget
+	guardVersion                atomic.Uint64 // incremented by Forget
 	draining                    atomic.Bool
 	malformed, notFound, panics atomic.Uint64
 }
@@ -183,5 +183,11 @@ type Stats struct {
 
 // Stats returns the server's counters. All but Connections only increase.
 func (s *Server) Stats() Stats {
-	return Stats{Connections: int64(s.conns.Len()), Refused: s.config.Connections.Stats().Refused, Malformed: s.malformed.Load(), NotFound: s.notFound.Load(), Panics: s.panics.Load()}
+	return Stats{
+		Connections: int64(s.conns.Len()),
+		Refused:     s.config.Connections.Stats().Refused,
+		Malformed:   s.malformed.Load(),
+		NotFound:    s.notFound.Load(),
+		Panics:      s.panics.Load(),
+	}
 }

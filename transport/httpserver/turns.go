@@ -2,13 +2,12 @@ package httpserver
 
 import "runtime"
 
-// Go runs goroutines in the order in which they became ready. If thousands of clients send large
-// requests at once, thousands of goroutines are ready, and whoever asks for the node's health waits
-// for them all: seconds. So a large request first queues here, where it is not ready, and only a
-// few at a time queue for a processor.
+// A yieldQueue keeps large requests from starving small ones. Go runs goroutines roughly in the
+// order in which they become runnable, so a health check could wait for seconds behind thousands of
+// large requests. These block here instead, and only a few at a time enter the run queue.
 type yieldQueue chan struct{}
 
-// wait returns when everything has run that was ready before.
+// wait yields to the goroutines that are already runnable.
 func (t yieldQueue) wait() {
 	t <- struct{}{}
 	runtime.Gosched()

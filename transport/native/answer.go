@@ -11,16 +11,15 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A view is one decision as the API shows it. appendDecision writes its fields in this order. The
-// comments say when a field is left out.
+// A view is one decision as the API presents it. The comments say when appendDecision omits a field.
 type view struct {
 	allowed   bool
-	by        *transport.Limit // nil: no limit decided; then the next five fields are left out
+	by        *transport.Limit // nil if no limit decided; it and the next four fields are then omitted
 	limit     uint32
 	remaining uint32
 	reset     int64 // milliseconds
 	retry     int64
-	via       string // "": there was nothing to decide
+	via       string // omitted if empty: there was nothing to decide
 	policy    bool   // a policy decided: rule and current are written if a limit decided
 	rule      string
 	current   uint64
@@ -36,13 +35,13 @@ type view struct {
 	body      []byte
 }
 
-// A requestStats has what one request adds to the door's counters.
+// requestStats accumulates one request's contribution to the door's counters.
 type requestStats struct {
-	allowed, unavailable uint64 // checks; unavailable are those that were denied because no node could decide
+	allowed, unavailable uint64 // checks; unavailable counts those that failed closed
 	via                  [transport.Vias]uint64
 }
 
-// count counts a request with so many checks, and returns its HTTP status.
+// count adds the stats of a request to n, and returns its HTTP status.
 func (t *requestStats) count(n *admission.Counters, checks int) (status int) {
 	n.Checks.AddAll(uint64(checks))
 	n.Allowed.AddAll(t.allowed)
@@ -57,7 +56,7 @@ func (t *requestStats) count(n *admission.Counters, checks int) (status int) {
 	return 200
 }
 
-// writeResponse writes the decisions and returns the HTTP status.
+// writeResponse appends the response body to c.out and returns the HTTP status.
 func (c *call) writeResponse(json bool) int {
 	var t requestStats
 	for i := range c.round.Decisions {
@@ -66,8 +65,8 @@ func (c *call) writeResponse(json bool) int {
 		}
 	}
 	var now bucket.Instant
-	if c.now != 0 { // a policy was asked
-		now = c.door.gate.Clock.Now() // the resets in the decisions count from this time
+	if c.now != 0 { // a policy was evaluated
+		now = c.door.gate.Clock.Now() // the resets in the decisions are relative to this time
 	}
 	if json {
 		c.out = append(c.out, `{"decisions":[`...)
@@ -116,7 +115,7 @@ func (c *call) writeResponse(json bool) int {
 	return t.count(&c.door.gate.Count, len(c.items))
 }
 
-// viewPlain returns the view of a check with its own key. It also reports whether no node could decide.
+// viewPlain fills in the view of a check with its own key. It returns true if no node could decide.
 func (c *call) viewPlain(it *item, v *view) bool {
 	d, k := &c.round.Decisions[it.first], &c.round.Checks[it.first]
 	v.allowed, v.via, v.never = d.Allowed, d.Via.String(), d.Never
@@ -132,7 +131,7 @@ func (c *call) viewPlain(it *item, v *view) bool {
 	return d.Via == transport.ViaUnavailable
 }
 
-// viewFailureMode returns the view of a check without a policy that could decide it: failure_mode answers.
+// viewFailureMode returns the view of a check whose policy is missing or could not be applied.
 func viewFailureMode(it *item) view {
 	v := view{allowed: it.mode.Allows(), via: transport.ViaUnavailable.String(), render: it.render, status: 200}
 	if !v.allowed {
@@ -143,8 +142,7 @@ func viewFailureMode(it *item) view {
 
 var retryAfterHeaders = []policy.Header{{Name: "Retry-After", Value: "1"}}
 
-// viewPlanned returns the view that the policy makes of the decisions on its checks. It also
-// reports whether no node could decide.
+// viewPlanned fills in the view of a check with attributes. It returns true if no node could decide.
 func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	v.render = it.render
 	checks, decisions := c.round.Checks[it.first:it.first+it.n], c.round.Decisions[it.first:it.first+it.n]
@@ -198,8 +196,8 @@ func limitOf(d *transport.Decision, k *transport.Check) *transport.Limit {
 	return &k.Limits[d.By]
 }
 
-// representativeDecision returns the decision that counts if no limit of the plan decided: the first one that
-// says what the whole plan says.
+// representativeDecision picks the decision to report if no limit of the plan decided: the first
+// that agrees with the overall result.
 func representativeDecision(decisions []transport.Decision, allowed bool) *transport.Decision {
 	for i := range decisions {
 		if decisions[i].Allowed == allowed {
@@ -209,7 +207,7 @@ func representativeDecision(decisions []transport.Decision, allowed bool) *trans
 	return &decisions[0]
 }
 
-// appendShadows appends the names of the shadow rules that would have denied, each of them once.
+// appendShadows appends the names of the shadow rules that would have denied, without duplicates.
 func appendShadows(names []string, d *transport.Decision, limits []transport.Limit) []string {
 	for i := range limits {
 		if d.Shadowed&(1<<i) != 0 && !slices.Contains(names, limits[i].Rule) {
@@ -219,7 +217,7 @@ func appendShadows(names []string, d *transport.Decision, limits []transport.Lim
 	return names
 }
 
-// milliseconds rounds up, so that a caller who waits that long does not come back too early.
+// milliseconds rounds up, so that a caller does not retry too early.
 func milliseconds(d time.Duration) int64 {
 	return int64((d + time.Millisecond - 1) / time.Millisecond)
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// The decision on a check with a key and limits nearly always has the same fields. This file writes
-// them in one go. The bytes are the same as those that appendDecision makes of viewPlain
-// (TestQuickAnswer). BenchmarkCheck shows what that saves: of 18 µs for 100 checks in JSON 5, and
-// of 10 µs in MessagePack 4.
+// Fast path for encoding. The decision for a check with a key and limits nearly always has the same
+// fields, so this file writes them directly. The output is identical to that of viewPlain and
+// appendDecision (TestAppendDecisionFast). For 100 checks in BenchmarkCheck, it saves 5 of 18 µs in
+// JSON and 4 of 10 µs in MessagePack.
 
-// These are the fixed parts of such a decision. Each has the texts that follow each other.
+// Pre-encoded MessagePack fragments of a decision.
 const (
 	packedAllowed = "\x87\xa7allowed\xc3\xa5limit"
 	packedDenied  = "\x87\xa7allowed\xc2\xa5limit"
@@ -25,8 +25,8 @@ var packedVia = func() (out [transport.Vias]string) {
 	return out
 }()
 
-// appendDecisionFast writes the decision d of the limit by, for a check that asked for no receipt. If the
-// decision has more fields, it writes nothing and returns false.
+// appendDecisionFast appends the decision d of the limit by, for a check that requested no receipt.
+// If the decision needs other fields, it appends nothing and returns false.
 func appendDecisionFast(b []byte, d *transport.Decision, by *transport.Limit, json bool) ([]byte, bool) {
 	if d.Never || by == nil || int(d.Via) >= len(packedVia) {
 		return b, false

@@ -14,8 +14,7 @@ type writer struct {
 	fields int
 }
 
-// appendDecision writes a decision. Each field stands here once, for both formats. The comments of
-// view say when a field is left out.
+// appendDecision appends a decision in either format. See view for when a field is omitted.
 func appendDecision(b []byte, v *view, json bool) []byte {
 	w := writer{out: append(b, '{'), json: json}
 	w.boolean("allowed", v.allowed)
@@ -73,7 +72,7 @@ func appendDecision(b []byte, v *view, json bool) []byte {
 	if json {
 		return append(w.out, '}')
 	}
-	w.out[len(b)] = 0x80 | byte(w.fields) // a map of less than 16
+	w.out[len(b)] = 0x80 | byte(w.fields) // fixmap: there are fewer than 16 fields
 	return w.out
 }
 
@@ -87,7 +86,7 @@ func (w *writer) name(name string) {
 	w.fields++
 }
 
-// punctuation writes a character of JSON, which MessagePack has none of.
+// punctuation writes c in JSON, and nothing in MessagePack.
 func (w *writer) punctuation(c byte) {
 	if w.json {
 		w.out = append(w.out, c)
@@ -100,10 +99,11 @@ func (w *writer) comma(before int) {
 	}
 }
 
-// begin begins a field with n values, or with n names and their values.
+// begin starts a field whose value is an array or map of n elements.
 func (w *writer) begin(name string, bracket byte, n int) {
 	w.name(name)
-	switch w.punctuation(bracket); {
+	w.punctuation(bracket)
+	switch {
 	case w.json:
 	case bracket == '[':
 		w.out = msgpack.AppendArray(w.out, n)

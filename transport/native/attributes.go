@@ -9,12 +9,11 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// A check with attributes describes a request. A policy makes one check per key of it.
+// A check with attributes describes a request. A policy expands it into one check per key.
 
 // readAttributes reads {"method":"POST","path":"/assets","ip":"192.0.2.1","token":"…"} into
-// call.attrs. The policy ignores attributes that it does not know. So an application can send all
-// that it has, whatever the present policy needs. Null becomes the empty text, which means absent
-// to a policy.
+// call.attrs. Policies ignore unknown attributes, so an application can send all it has. Null
+// becomes the empty string, which a policy treats as absent.
 func (c *call) readAttributes(s source) error {
 	if err := s.object(); err != nil {
 		return err
@@ -45,8 +44,8 @@ func (c *call) readAttributes(s source) error {
 	}
 }
 
-// planItem asks the policy which checks call.attrs need, with hits on each, and adds them and the
-// item to the call. It decides nothing yet.
+// planItem evaluates the policy on call.attrs, and adds the item and the resulting checks, each
+// with hits, to the call. It decides nothing.
 func (c *call) planItem(it *item, name []byte, hits int64) error {
 	p, err := c.door.gate.Pick(c.policies, string(name), c.door.Missing)
 	if err != nil {
@@ -60,13 +59,11 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 	if c.attrs["path"] == "*" { // OPTIONS may have it
 		c.attrs["path"] = "/"
 	}
-	// No pattern matches such a path, so the request would silently have no limit. The application
-	// must send another path.
+	// No pattern matches such a path, so accepting it would silently bypass the limits.
 	if path := c.attrs["path"]; path != "" && path[0] != '/' && !strings.Contains(path, "://") {
 		return fmt.Errorf(`attributes: path is %s; it must start with /`, door.Quote(path))
 	}
-	// A caller can write the beginning of such a list itself, and would get a new count for each
-	// request.
+	// An end user can spoof the start of an address list, and would get a new counter for each request.
 	if ip := c.attrs["ip"]; policy.IsAddressList(ip) {
 		return fmt.Errorf("attributes: ip is %s, a list of addresses; send only the caller's address", door.Quote(ip))
 	}

@@ -10,16 +10,16 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A call has all memory for one request, and the next request uses it again. So in steady state a
-// check with a key and limits allocates nothing. From Get to Put only one goroutine uses it.
+// A call holds all memory for one request. Calls are pooled, so in steady state a check with a key
+// and limits does not allocate. One goroutine owns a call from acquire to release.
 type call struct {
 	door       *Door
-	policies   []*policy.Policy // those in force when the request arrived
-	now        bucket.Instant   // when the policies were asked
-	receivedAt time.Time        // when the request had arrived
+	policies   []*policy.Policy // the active policies when the request arrived
+	now        bucket.Instant   // when the policies were evaluated
+	receivedAt time.Time
 
 	// The request.
-	checkIndex int             // index of the check that is being read, for errors; −1: none
+	checkIndex int             // the check being parsed, for error messages, or -1
 	items      []item          // one for each entry of the request's checks
 	round      admission.Round // the checks of all items
 	timeout    time.Duration
@@ -27,11 +27,11 @@ type call struct {
 	texts [][]byte          // the limits of the check that is being read
 	attrs map[string]string // the attributes of the check that is being read
 
-	// The limits that were last read, in this request or an earlier one, and their bytes in it.
+	// The last parsed limits and their encoded bytes. They are kept across requests.
 	memo       []byte
 	memoLimits []transport.Limit
 
-	// The answer.
+	// The response.
 	rendered policy.Answer
 	shadow   []string
 	out      []byte
@@ -39,17 +39,17 @@ type call struct {
 	mp       msgpackSource
 }
 
-// An item is one entry of the request's `checks`, and of the answer's `decisions`. It has one check
-// of its own, or the checks that a policy made of its attributes.
+// An item is one entry of the request's `checks` and of the response's `decisions`. It maps to one
+// check, or to the checks that a policy derived from its attributes.
 type item struct {
 	policy         *policy.Policy // nil: the check names its key and limits
 	plan           *policy.Plan
 	first          int // its checks are round.Checks[first : first+n]
 	n              int
 	render         bool
-	receipt        bool // the check asks for a receipt
+	receipt        bool // the check requests a receipt
 	job            bool // the check has an operation or an id
-	useFailureMode bool // mode answers: the policy is missing, or it cannot be applied in full and failure_mode denies
+	useFailureMode bool // mode decides: the policy is missing, or is only partly applicable and fails closed
 	mode           transport.Mode
 }
 
@@ -66,8 +66,8 @@ func (d *Door) acquire(receivedAt time.Time) *call {
 	return c
 }
 
-// release clears what belongs to the request and the door. It keeps the memory, and the limits that
-// were last read, which mean the same to every door.
+// release returns the call to the pool. It keeps the buffers and the memoized limits, which are
+// valid for every door.
 func (c *call) release() {
 	clear(c.items)
 	c.round.Reset()

@@ -36,7 +36,11 @@ type Door struct {
 
 // New returns a Door. It panics if c.Checker is nil.
 func New(c Config) *Door {
-	return &Door{gate: admission.Gate{Config: c.Filled()}, limits: transport.NewLimitCache(), warnUnmatched: rate.Sometimes{Interval: time.Minute}}
+	return &Door{
+		gate:          admission.Gate{Config: c.Filled()},
+		limits:        transport.NewLimitCache(),
+		warnUnmatched: rate.Sometimes{Interval: time.Minute},
+	}
 }
 
 // Stats holds a Door's counters. They only increase. A check is one entry of a request's "checks"
@@ -123,13 +127,20 @@ func (d *Door) Answer(out, body []byte, receivedAt time.Time) (answer []byte, st
 // MediaType implements door.Direct.
 func (d *Door) MediaType() string { return wire.TypeMsgpack }
 
-// byteOrderMark is what Windows programs write in front of UTF-8. No MessagePack map begins with it.
+// Windows programs put byteOrderMark in front of UTF-8. No MessagePack map starts with it.
 var byteOrderMark = []byte("\uFEFF")
 
 // isUTF16 reports whether a body is JSON in UTF-16 or UTF-32. Such a body has a byte-order mark or
 // a NUL beside its brace.
 func isUTF16(body []byte) bool {
-	return len(body) >= 2 && ((body[0] == 0xff && body[1] == 0xfe) || (body[0] == 0xfe && body[1] == 0xff) || (body[0] == '{' && body[1] == 0) || (body[0] == 0 && (body[1] == '{' || body[1] == 0)))
+	if len(body) < 2 {
+		return false
+	}
+	switch string(body[:2]) {
+	case "\xff\xfe", "\xfe\xff", "{\x00", "\x00{", "\x00\x00":
+		return true
+	}
+	return false
 }
 
 // isJSON reports whether the body is JSON. JSON begins with white space or a brace, and a
@@ -165,13 +176,13 @@ func (c *call) parse(body []byte, json bool) error {
 	return c.read(&c.mp)
 }
 
-// decide has all checks decided.
+// decide submits all checks to the Checker.
 func (c *call) decide() {
 	c.round.Deadline = c.receivedAt.Add(c.timeout)
 	c.round.Decide(c.door.gate.Checker)
 }
 
-// refuse answers a bad request, and names the check that was being read.
+// refuse responds to an invalid request, and identifies the offending check.
 func (d *Door) refuse(ctx *fasthttp.RequestCtx, c *call, err error) {
 	p := &transport.Problem{Status: fasthttp.StatusBadRequest, Detail: err.Error(), Check: c.checkIndex}
 	if errors.Is(err, errTooMany) {

@@ -7,23 +7,23 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A check may name the work that it is for, and say what it does with its hits:
+// A check may carry a job ID and an operation:
+//	{"key":K,"limits":L,"id":"job-7"}                             is idempotent
+//	{"key":K,"limits":L,"id":"job-7","hits":812,"charge":true}    spends unconditionally
+//	{"key":K,"limits":L,"id":"job-7","hits":300,"reserve":true}   spends an estimate, or acquires a permit
+//	{"key":K,"limits":L,"id":"job-7","hits":812,"settle":true}    reports the actual cost, and releases the permit
+//	{"key":K,"limits":L,"id":"job-7","renew":true}                extends the permit
 //
-//	{"key":K,"limits":L,"id":"job-7"}                             counts once, however often it is sent
-//	{"key":K,"limits":L,"id":"job-7","hits":812,"charge":true}    spends whatever the limits say
-//	{"key":K,"limits":L,"id":"job-7","hits":300,"reserve":true}   spends an estimate, or takes a place
-//	{"key":K,"limits":L,"id":"job-7","hits":812,"settle":true}    says the true cost, and ends a place
-//	{"key":K,"limits":L,"id":"job-7","renew":true}                keeps a place for longer
+// Under a distinct limit, it carries the value to count:
 //
-// Under a limit on different values it names the value: {"key":K,"limits":["5/1h
-// distinct"],"value":"ann"}
+//	{"key":K,"limits":["5/1h distinct"],"value":"ann"}
 
-// jobOps has the operations by their fields.
+// jobOps maps fields to operations.
 var jobOps = map[fieldSet]bucket.Op{hasCharge: bucket.Charge, hasReserve: bucket.Reserve, hasSettle: bucket.Settle, hasRenew: bucket.Renew}
 
 var errTwoOps = errors.New("charge, reserve, settle and renew are mutually exclusive; send one of them")
 
-// readJob reads a field of this file.
+// readJob reads the id, the value or an operation field.
 func readJob(s source, bit fieldSet, check *transport.Check) error {
 	if bit == hasID {
 		id, err := s.text()
@@ -52,8 +52,8 @@ func readJob(s source, bit fieldSet, check *transport.Check) error {
 	return nil
 }
 
-// finishJob fills in what the fields together mean. A settlement without hits says that the
-// estimate was right. Renewing spends nothing.
+// finishJob applies the defaults that depend on several fields. A settlement without hits confirms
+// the estimate, and a renewal spends nothing.
 func finishJob(has fieldSet, check *transport.Check) error {
 	switch {
 	case check.Op == bucket.Ask && check.Job != 0:

@@ -7,23 +7,23 @@ import (
 	"unicode/utf8"
 )
 
-// A jsonSource reads JSON (RFC 8259) strictly. It refuses what encoding/json would change: bytes
-// that are not UTF-8, and half surrogate pairs, would become U+FFFD, and then two callers could
-// share one key. It also refuses fractions and exponents where a whole number is expected. (walk.go
-// notices a field that is there twice.)
+// A jsonSource parses JSON (RFC 8259) strictly. It rejects invalid UTF-8 and unpaired surrogates,
+// which encoding/json would replace with U+FFFD, so that two callers could share one key. It also
+// rejects fractions and exponents where an integer is expected. Duplicate fields are detected in
+// parse.go.
 //
-// It decodes escapes in place, in the body, because the plain text is never longer than its escapes.
+// Escapes are decoded in place, which is safe because decoding never lengthens a string.
 type jsonSource struct {
 	b        []byte
 	i        int
 	fresh    bool // an object or array has just begun, so no comma comes before the next value
-	anyBytes bool // the text that is read need not be UTF-8
+	anyBytes bool // the current string need not be UTF-8
 }
 
 func (s *jsonSource) reset(b []byte) { *s = jsonSource{b: b} }
 
-// next skips white space and returns the next byte, or 0 at the end. A NUL byte in the body is
-// refused in any case, because JSON has none outside strings.
+// next skips white space and returns the next byte, or 0 at the end. The ambiguity is harmless,
+// because a NUL byte is invalid JSON anyway.
 func (s *jsonSource) next() byte {
 	for s.i < len(s.b) {
 		switch c := s.b[s.i]; c {
@@ -125,8 +125,7 @@ func (s *jsonSource) checked(text []byte, high byte) ([]byte, error) {
 	return text, nil
 }
 
-// escaped continues reading a text at its first backslash, b[i]. It writes the plain text over the
-// escaped one.
+// escaped continues reading a string at its first backslash, b[i], and unescapes it in place.
 func (s *jsonSource) escaped(start, i int, high byte) ([]byte, error) {
 	b, w := s.b, i
 	for i < len(b) {
@@ -170,8 +169,8 @@ func (s *jsonSource) escaped(start, i int, high byte) ([]byte, error) {
 				i += n
 				continue
 			}
-			// It is written before the loop reads on. The longest rune has four bytes, and its
-			// escapes have twelve.
+			// The write cannot overtake the read: a rune takes at most 4 bytes, and its escape at
+			// least 6.
 			w += utf8.EncodeRune(b[w:w+utf8.RuneLen(r)], r)
 			i += n
 			continue
@@ -205,8 +204,8 @@ func (s *jsonSource) rune(i int) (rune, int, error) {
 	return 0, 0, fmt.Errorf("unpaired surrogate \\u%04x, at byte %d", r, i)
 }
 
-// surrogateBytes returns the bytes that half of a surrogate pair stands for. Python writes a byte of a
-// header that is not UTF-8 as one of \udc80 to \udcff.
+// surrogateBytes returns the bytes that an unpaired surrogate stands for. Python's surrogateescape
+// encodes a header byte that is not UTF-8 as \udc80 to \udcff.
 func surrogateBytes(r rune) []byte {
 	if 0xdc80 <= r && r <= 0xdcff {
 		return []byte{byte(r)}

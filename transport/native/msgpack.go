@@ -7,10 +7,10 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// maxDepth is the depth to which a request nests: request, checks, check, limits or attributes.
+// maxDepth is the nesting depth of a request: request, checks, check, and limits or attributes.
 const maxDepth = 4
 
-// A msgpackSource reads MessagePack. It refuses floats and extensions, because no field has them.
+// A msgpackSource parses MessagePack. It rejects floats and extensions, which no field uses.
 type msgpackSource struct {
 	msgpack.Reader
 	left  [maxDepth]int // the fields or values that are left at each depth

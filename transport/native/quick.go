@@ -9,15 +9,16 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// Nearly all checks in MessagePack look alike: a map of key, limits and perhaps hits, in short
-// forms. This file reads such a check in one go, without a call per value. It leaves everything
-// else to walk.go, good or bad. So it refuses nothing, and has no rules that walk.go lacks.
-// FuzzQuick compares the two. Without it, BenchmarkCheck/msgpack/100 takes 10 µs, and not 5.
+// Fast path for parsing. Nearly all MessagePack checks are a map of key, limits and optionally
+// hits, in their short encodings. This file parses those without an interface call per value, and
+// leaves everything else, valid or not, to parse.go. It therefore rejects nothing and has no rules
+// of its own. FuzzQuick compares the two parsers. It cuts BenchmarkCheck/msgpack/100 from 10 µs to
+// 5 µs.
 
-// maxMemo limits the bytes of the limits that a call remembers: four limits of normal length.
+// maxMemo bounds the encoded size of the memoized limits. It fits four typical limits.
 const maxMemo = 64
 
-// readCheckFast reads the next check. If it cannot, it returns false and has changed nothing.
+// readCheckFast reads the next check. If it cannot, it returns false and consumes nothing.
 func (c *call) readCheckFast(s *msgpackSource) bool {
 	b := s.B
 	if len(b) == 0 || b[0] < 0x82 || b[0] > 0x83 { // a map of two or three
@@ -66,8 +67,8 @@ func (c *call) readCheckFast(s *msgpackSource) bool {
 	return true
 }
 
-// readStringFast reads a text of less than 256 bytes, and does not look at the bytes. It returns nil if
-// something else comes.
+// readStringFast reads a string of less than 256 bytes without validating it. It returns nil for
+// any other value.
 func readStringFast(b []byte) (text, rest []byte) {
 	if len(b) == 0 {
 		return nil, nil
@@ -86,10 +87,9 @@ func readStringFast(b []byte) (text, rest []byte) {
 	return b[from:n:n], b[n:]
 }
 
-// readLimitsFast reads up to 15 limits, or returns nil if something else comes. An application sends
-// the same limits with many checks. So the call remembers the bytes of the last ones. A value in
-// MessagePack says where it ends: if the body continues with these bytes, it continues with these
-// limits.
+// readLimitsFast reads an array of up to 15 limits, and returns nil for any other value.
+// Applications send the same limits with many checks, so the last array is memoized. MessagePack
+// values are self-delimiting, so a matching prefix means the same limits.
 func (c *call) readLimitsFast(b []byte) (limits []transport.Limit, rest []byte) {
 	if n := len(c.memo); n > 0 && len(b) >= n && string(b[:n]) == string(c.memo) {
 		return c.memoLimits, b[n:]
@@ -109,7 +109,7 @@ func (c *call) readLimitsFast(b []byte) (limits []transport.Limit, rest []byte) 
 	}
 	limits, err := c.door.limits.Limits(c.texts)
 	if err != nil || slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.Unit >= bucket.Places }) {
-		return nil, nil // places need an id, and different values a value, which walk.go asks for
+		return nil, nil // concurrency limits need an id and distinct limits a value; parse.go checks that
 	}
 	if n := len(b) - len(rest); n <= maxMemo {
 		c.memo, c.memoLimits = append(c.memo[:0], b[:n]...), limits

@@ -6,13 +6,12 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// A source reads the values of a body one after another, in one format. So there is only one walk
-// over a request for both formats (walk.go), and both refuse the same things. It costs an indirect
-// call per value, about two nanoseconds.
+// A source yields the values of a body in order. It lets JSON and MessagePack share one parser
+// (parse.go), so both reject the same requests. The cost is an indirect call per value, about 2 ns.
 //
-// The texts that it returns are part of the body. It allocates only errors, whatever the body says:
-// it accepts a count only if enough bytes follow. It cannot skip a value, because unknown fields
-// are refused. So the walk decides how deep a body nests, and not the body.
+// Returned strings alias the body. A source allocates only for errors, and accepts a count only if
+// enough bytes follow. It cannot skip a value, because unknown fields are rejected. The parser, not
+// the input, therefore bounds the nesting depth.
 type source interface {
 	// object begins an object.
 	object() error
@@ -23,22 +22,22 @@ type source interface {
 	array() (n int, err error)
 	// element reports whether the array has another element. If not, it has left the array.
 	element() (more bool, err error)
-	// text reads a text that is valid UTF-8.
+	// text reads a string that must be valid UTF-8.
 	text() ([]byte, error)
-	// value reads a text whose bytes need not be UTF-8: it is what a caller has sent.
+	// value reads a string that may hold any bytes, because it comes from an end user.
 	value() ([]byte, error)
-	// integer reads a whole number that fits into an int64.
+	// integer reads an integer that fits in an int64.
 	integer() (int64, error)
 	boolean() (bool, error)
 	// null reads a null if that comes next, and reports whether it did.
 	null() bool
 	// isBoolean reports whether a boolean comes next.
 	isBoolean() bool
-	// end reports whether the body has ended.
+	// end returns an error if the body has trailing data.
 	end() error
 }
 
-// Both formats have these errors.
+// Errors that both formats return.
 var (
 	errTruncated = msgpack.ErrEnds
 	errTrailing  = errors.New("unexpected data after the request; send one request per body")

@@ -12,13 +12,13 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// This file walks over a request. It has all rules for requests, once for both formats. It stops at
-// the first mistake, and call.at is then the index of the bad check.
+// This file parses and validates a request, in either format. It stops at the first error, and
+// call.checkIndex then identifies the invalid check.
 
-// errTooMany is answered by 413, because the client can send the checks in several requests.
+// errTooMany results in a 413, because the client can split the request.
 var errTooMany = fmt.Errorf("checks: more than %d; send them in several requests", transport.MaxChecks)
 
-// A fieldSet has the fields of an object that were read already.
+// A fieldSet is a bit set of an object's fields.
 type fieldSet uint16
 
 func (f *fieldSet) add(bit fieldSet, name []byte) error {
@@ -146,7 +146,7 @@ func (c *call) readChecks(s source) error {
 	if n > transport.MaxChecks {
 		return errTooMany
 	}
-	quick, _ := s.(*msgpackSource) // see quick.go
+	quick, _ := s.(*msgpackSource) // see parsefast.go
 	for {
 		more, err := s.element()
 		if err != nil {
@@ -191,7 +191,8 @@ func (c *call) readCheck(s source) error {
 		}
 		bit := checkField(name)
 		if bit == 0 {
-			return fmt.Errorf("unknown field %s; a check has key, limits, hits, value, id, charge, reserve, settle, renew, receipt, policy, attributes and render", door.Quote(name))
+			return fmt.Errorf("unknown field %s; a check has key, limits, hits, value, id, charge, reserve, settle, renew, "+
+				"receipt, policy, attributes and render", door.Quote(name))
 		}
 		if seen&bit != 0 {
 			return fmt.Errorf("%s appears twice", name)
@@ -265,15 +266,15 @@ func (c *call) readCheck(s source) error {
 	return nil
 }
 
-// attributeToRule tells a check of a program that applies a policy itself from others: its limits are
-// those of a rule, and its caller is only a part of the key.
+// attributeToRule recognizes a check from a program that evaluates a policy itself. Such a key
+// encodes the policy and rule, followed by the caller.
 func (c *call) attributeToRule(check *transport.Check) {
 	if policy, rule, at := caller.CutRule(check.Key); at > 0 {
 		check.Caller, check.Limits = uint16(at), c.door.limits.OfRule(policy, rule, check.Limits)
 	}
 }
 
-// validateFields returns an error if the fields of a check do not go together, or if one is missing.
+// validateFields returns an error if a check has conflicting fields or lacks a required one.
 func validateFields(has fieldSet, receipt bool, hits int64) error {
 	if has&hasAttributes != 0 {
 		switch {

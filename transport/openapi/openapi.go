@@ -1,7 +1,7 @@
-// Package openapi has the OpenAPI documents of a node's ports. Each port serves its own at Path.
+// Package openapi embeds the OpenAPI documents of a node's ports. Each port serves its own at Path.
 //
-// The documents are written by hand. The tests of transport/native, node/admin and node/server
-// compare them with what the node does, so a field that is added there must be added here.
+// The documents are not generated. The tests of transport/native, node/admin and node/server
+// compare them with the node's behavior, so a field that is added there must be added here.
 package openapi
 
 import (

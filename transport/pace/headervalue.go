@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// This file reads numbers, waits and times from the headers of APIs. APIs write them in many forms.
-// A value in an unknown form is Unknown. Fractions are rounded up, so that a caller does not come
-// back too early.
+// This file parses numbers, delays and times from response headers, in the many formats that APIs
+// use. An unrecognized value is Unknown. Fractions are rounded up, so that a caller does not retry
+// too early.
 
-// maxReset is the longest wait that is taken from a header; longer ones are cut.
+// maxReset caps the delays that are taken from headers.
 const maxReset = 366 * 24 * time.Hour
 
-// minTimestamp tells a time from a wait. A reset below epoch is a number of seconds from now. From epoch
-// on it is a time in seconds since 1970, from a thousand times epoch on in milliseconds, and then
-// in microseconds and nanoseconds. Only a wait of 30 years, or a clock before September 2001, would
-// be read wrongly.
+// minTimestamp distinguishes timestamps from delays. A smaller reset is a delay in seconds. A
+// larger one is a Unix time in seconds, and each further factor of 1000 selects milliseconds,
+// microseconds and nanoseconds. Only a delay of 30 years or a clock before September 2001 would be
+// misread.
 const minTimestamp = 1_000_000_000
 
-// dateLayouts are the forms of a time, beside those of HTTP. A time without a zone counts as UTC.
+// dateLayouts are the accepted formats besides HTTP dates. A time without a zone is UTC.
 var dateLayouts = [...]string{
 	time.RFC3339,
 	"2006-01-02T15:04Z07:00",
@@ -34,10 +34,10 @@ var dateLayouts = [...]string{
 	"Mon Jan 02 2006 15:04:05 GMT-0700",
 }
 
-// readWaits returns the waits in a header's lines. A value that cannot be read is Unknown.
+// readWaits returns the delays in a header's lines. A malformed value is Unknown.
 func readWaits(lines []string, h http.Header, now time.Time) (waits []time.Duration) {
 	for _, line := range lines {
-		if at, ok := parseDate(line); ok { // it may have a comma
+		if at, ok := parseDate(line); ok { // a date may contain a comma
 			waits = append(waits, until(at, h, now))
 			continue
 		}
@@ -54,7 +54,7 @@ func readWait(s string, h http.Header, now time.Time) time.Duration {
 	}
 	s = unquote(s)
 	n, billionths, ok := parseNumber(s)
-	// 30 seconds, but not the 22 of `22 Nov 2026 12:00:10 EST`
+	// Accept "30 seconds", but not the 22 of "22 Nov 2026 12:00:10 EST".
 	if _, unit, _ := strings.Cut(s, " "); unit != "" && unit[0] != 's' {
 		return Unknown
 	}
@@ -71,7 +71,7 @@ func readWait(s string, h http.Header, now time.Time) time.Duration {
 	if n == math.MaxInt64 {
 		return maxReset
 	}
-	units := int64(1) // of the number, in a second
+	units := int64(1) // per second
 	for n/units >= 1000*minTimestamp {
 		units *= 1000
 	}
@@ -80,8 +80,8 @@ func readWait(s string, h http.Header, now time.Time) time.Duration {
 	return until(at, h, now)
 }
 
-// until returns how long it is to a time, counted from the answer's Date header, or from now if
-// there is none. It is never negative.
+// until returns the time from the response's Date header, or from now if it has none, to at. The
+// result is never negative.
 func until(at time.Time, h http.Header, now time.Time) time.Duration {
 	if parseDate, err := http.ParseTime(h.Get("Date")); err == nil {
 		now = parseDate

@@ -9,24 +9,23 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sleep"
 )
 
-// A Transport slows down before an API denies its requests. The headers of an answer describe the
-// API's limit. They decide when the next requests to that API may go:
+// A Transport slows down before an API starts to deny requests. The rate limit headers of each
+// response determine when the next requests to that API are sent:
 //
-//	remaining above SlowDown × limit      at once
-//	below                                 one every (time until the reset) ÷ (remaining + 1)
-//	0, or a Retry-After                   none until the reset, or the retry moment
+//	remaining above SlowDown × limit   immediately
+//	below                              one every (time until the reset) ÷ (remaining + 1)
+//	0, or a Retry-After                none until the reset or the retry time
 //
-// If the headers have no reset, most APIs count a rolling minute. Then the requests go at the rate
-// of the limit: Window ÷ limit.
+// APIs that report no reset mostly use a rolling minute. Requests are then spaced by Window ÷ limit.
 
-// maxPaces limits the keys of a Transport. A normal program calls only a few APIs.
+// maxPaces bounds the keys of a Transport. A typical program calls only a few APIs.
 const maxPaces = 1024
 
-// A pace says when requests of one key may go.
+// A pace is the send schedule for one key.
 type pace struct {
-	next     time.Time     // no request may go before this time
-	interval time.Duration // the time between two requests, as long as `until` is not reached; 0: no pause
-	until    time.Time     // from this time on, requests go at once
+	next     time.Time     // earliest time for the next request
+	interval time.Duration // spacing between requests; 0 means none
+	until    time.Time     // when the spacing ends
 }
 
 func (p *pace) expired(now time.Time) bool { return !now.Before(p.next) && !now.Before(p.until) }
@@ -38,7 +37,7 @@ func (t *Transport) paceKey(req *http.Request) string {
 	return req.URL.Scheme + "://" + req.URL.Host
 }
 
-// waitTurn waits until a request may go. It returns an error only if ctx ends.
+// waitTurn blocks until a request may be sent. It fails only if ctx is done.
 func (t *Transport) waitTurn(ctx context.Context, req *http.Request) error {
 	if t.SlowDown <= 0 {
 		return nil
@@ -46,8 +45,8 @@ func (t *Transport) waitTurn(ctx context.Context, req *http.Request) error {
 	return sleep.For(ctx, t.takeTurn(ctx, req, time.Now()))
 }
 
-// takeTurn reserves the next free time for a request, and returns how long it is until then. If
-// that is too long, it returns 0 and reserves nothing.
+// takeTurn reserves the next send time for a request, and returns the delay until then. If the
+// delay would exceed MaxWait or the deadline, it returns 0 and reserves nothing.
 func (t *Transport) takeTurn(ctx context.Context, req *http.Request, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -66,7 +65,7 @@ func (t *Transport) takeTurn(ctx context.Context, req *http.Request, now time.Ti
 	return wait
 }
 
-// updatePace updates the pace from the headers of an answer.
+// updatePace updates the request's pace from the response headers.
 func (t *Transport) updatePace(req *http.Request, resp *http.Response, now time.Time) {
 	if t.SlowDown <= 0 {
 		return
@@ -86,13 +85,13 @@ func (t *Transport) updatePace(req *http.Request, resp *http.Response, now time.
 	for _, l := range limits { // the strictest limit decides
 		block = max(block, t.applyLimit(p, l, now))
 	}
-	// next never gets earlier, because other requests have reserved the times before it.
+	// next never moves back, because other requests have reserved the times before it.
 	if next := now.Add(max(block, p.interval)); next.After(p.next) && (block > 0 || p.interval > 0) {
 		p.next = next
 	}
 }
 
-// applyLimit slows the pace down if the limit requires it. It returns for how long no request may go.
+// applyLimit slows the pace if the limit requires it. It returns how long all requests must wait.
 func (t *Transport) applyLimit(p *pace, l RateLimit, now time.Time) (block time.Duration) {
 	var every, window time.Duration
 	switch {
@@ -112,8 +111,8 @@ func (t *Transport) applyLimit(p *pace, l RateLimit, now time.Time) (block time.
 	return 0
 }
 
-// paceLocked returns the pace of a key, and makes it if needed. It returns nil if there are too
-// many. The caller holds the lock.
+// paceLocked returns the pace of a key, creating it if needed. It returns nil if the table is full.
+// The caller holds t.mu.
 func (t *Transport) paceLocked(key string, now time.Time) *pace {
 	p := t.paces[key]
 	if p != nil {

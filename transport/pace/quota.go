@@ -6,17 +6,11 @@ import (
 	"strings"
 )
 
-// The headers of the IETF's drafts, from 7 on:
-//
-//	RateLimit-Policy: burst;q=100;w=60, "daily";q=1000;w=86400
-//	RateLimit: "burst";a=50;w=30                                (draft 12: available, and within how many seconds)
-//	RateLimit: "burst";r=50;t=30                                (drafts 8 to 11: remaining, and seconds until the reset)
-//	RateLimit: limit=100, remaining=50, reset=30                (draft 7)
-//
-// Names may have quotes, and their case does not matter. Several lines form one list. Parts that
-// cannot be read are skipped.
+// This file parses the headers of IETF draft 7 and later:
+// Names are case-insensitive and may be quoted. Several header lines form one list. Malformed items
+// are skipped.
 
-// readQuotas returns the limits in the header RateLimit.
+// readQuotas returns the limits in the RateLimit header.
 func readQuotas(h http.Header) (limits []RateLimit) {
 	lines := h.Values("RateLimit")
 	if len(lines) == 0 {
@@ -96,7 +90,7 @@ func (item *quotaItem) parameter(name string) (value string, is bool) {
 	return "", false
 }
 
-// minParameter returns the smallest number that one of these parameters has, or Unknown if there is none.
+// minParameter returns the smallest numeric value among the named parameters, or Unknown.
 func (item *quotaItem) minParameter(names ...string) int64 {
 	least := int64(Unknown)
 	for _, name := range names {

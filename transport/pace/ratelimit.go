@@ -51,9 +51,8 @@ func RetryAfter(h http.Header, now time.Time) (wait time.Duration, ok bool) {
 	return wait, ok
 }
 
-// tighter returns the limit with fewer remaining requests, or, if they are equal, with the later
-// reset. Both may describe the same limit. So if the result has no Limit, it gets the one of the
-// other.
+// tighter returns the limit with fewer remaining requests or, on a tie, the later reset. Tied
+// values may describe the same limit, so an unknown Limit is then filled in from the other.
 func tighter(a, b RateLimit) RateLimit {
 	switch {
 	case a.Remaining != b.Remaining && (a.Remaining == Unknown || (b.Remaining != Unknown && b.Remaining < a.Remaining)):
@@ -92,11 +91,11 @@ func readRateLimits(h http.Header, now time.Time) []RateLimit {
 	return limits
 }
 
-// read appends the limits in these headers. If a gateway and the API behind it have both written a
-// line of each header, the first lines belong together, and the second lines.
+// read appends the limits in these headers. If a gateway and the API behind it each add a line per
+// header, the lines are matched by position.
 func (n *headerNames) read(to []RateLimit, h http.Header, now time.Time) []RateLimit {
 	most, left := readCounts(h.Values(n.limit)), readCounts(h.Values(n.remaining))
-	resets := readWaits(h.Values(n.resetAfter), h, now) // more exact than reset, and needs no clock
+	resets := readWaits(h.Values(n.resetAfter), h, now) // more precise than reset, and independent of clocks
 	if len(resets) == 0 {
 		resets = readWaits(h.Values(n.reset), h, now)
 	}
@@ -120,7 +119,7 @@ func nth[T int64 | time.Duration](list []T, i int) T {
 	return list[min(i, len(list)-1)]
 }
 
-// readCounts returns the numbers in a header's lines. A value that is no number is Unknown.
+// readCounts returns the numbers in a header's lines. A non-numeric value is Unknown.
 func readCounts(lines []string) (counts []int64) {
 	for _, line := range lines {
 		for _, part := range split(line, ',') {

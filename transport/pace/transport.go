@@ -64,7 +64,7 @@ type Transport struct {
 
 	random func() float64 // 0 to 1, for tests
 
-	mu    sync.Mutex // protects following
+	mu    sync.Mutex // protects paces
 	paces map[string]*pace
 }
 
@@ -76,8 +76,7 @@ const (
 	defaultMaxWait    = time.Minute
 	defaultWindow     = time.Minute
 
-	// Before a request is sent again, the rest of the answer is read, so that the connection can be
-	// used again. These are the limits in bytes and time.
+	// Limits for draining a response body before a retry.
 	maxDrain     = 64 << 10
 	maxDrainTime = time.Second
 )
@@ -118,8 +117,8 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// drain reads and ignores the rest of an answer, so that its connection can be used again. It stops
-// after a while, because an API may never end its answer.
+// drain discards the rest of a response body so that its connection can be reused. It is bounded,
+// because the body may never end.
 func drain(body io.ReadCloser) {
 	if body == nil {
 		return
@@ -153,8 +152,8 @@ func (t *Transport) CloseIdleConnections() {
 	}
 }
 
-// throttleDelay reports whether an answer asks for a later request, and the wait that it names, or 0. A
-// 403 does so only with a Retry-After, or with a limit that has no requests left.
+// throttleDelay reports whether a response asks for a retry, and the delay that it specifies, or 0.
+// A 403 qualifies only with Retry-After or an exhausted limit.
 func throttleDelay(resp *http.Response, now time.Time) (is bool, wait time.Duration) {
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusForbidden, http.StatusServiceUnavailable:
@@ -177,14 +176,15 @@ func throttleDelay(resp *http.Response, now time.Time) (is bool, wait time.Durat
 	return true, max(l.Reset, 0)
 }
 
-// GitHub has secondary limits that no header describes. It asks for a wait of at least a minute,
-// and bans programs that go on.
+// GitHub has secondary limits that no header describes. It requires a wait of at least a minute,
+// and bans programs that keep sending.
 const (
 	secondaryWait = time.Minute
 	secondaryText = "secondary rate limit"
 )
 
-// isSecondary reports whether a secondary limit of GitHub is reached. It leaves the body as it was.
+// isSecondary reports whether a response is from one of GitHub's secondary limits. The body remains
+// readable.
 func isSecondary(resp *http.Response) bool {
 	if resp.Header.Get("X-GitHub-Request-Id") == "" || resp.Body == nil {
 		return false
@@ -192,7 +192,7 @@ func isSecondary(resp *http.Response) bool {
 	if resp.StatusCode == http.StatusTooManyRequests {
 		return true
 	}
-	begin, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // the caller meets the error too
+	begin, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // the caller gets the error when it reads the body
 	resp.Body = struct {
 		io.Reader
 		io.Closer
@@ -200,7 +200,7 @@ func isSecondary(resp *http.Response) bool {
 	return bytes.Contains(bytes.ToLower(begin), []byte(secondaryText))
 }
 
-// shouldRetry reports whether a request is sent again after this answer, and how long to wait before.
+// shouldRetry reports whether to retry after this response, and after what delay.
 func (t *Transport) shouldRetry(req *http.Request, resp *http.Response, attempt int, now time.Time) (wait time.Duration, again bool) {
 	if attempt >= orDefault(t.Attempts, defaultAttempts) || !replayable(req) {
 		return 0, false
@@ -211,11 +211,10 @@ func (t *Transport) shouldRetry(req *http.Request, resp *http.Response, attempt 
 	}
 	backoff := t.backoff(attempt)
 	if wait > 0 {
-		// An API may name the same time to many callers. So that they do not all come at once, each
-		// waits a little longer.
+		// Add jitter, because an API may give many callers the same retry time.
 		wait += min(time.Duration(t.rand()*float64(wait/10)), time.Second)
 	}
-	// The wait is at least the backoff, even if the API says again and again to come back at once.
+	// Back off even if the API keeps asking for an immediate retry.
 	wait = max(wait, backoff)
 	if backoff > t.maxWait() {
 		return 0, false
@@ -228,8 +227,8 @@ func (t *Transport) shouldRetry(req *http.Request, resp *http.Response, attempt 
 
 func (t *Transport) maxWait() time.Duration { return orDefault(t.MaxWait, defaultMaxWait) }
 
-// exceedsMaxWait reports whether a wait that an API names is longer than MaxWait. It allows a little more,
-// because APIs name whole seconds: the end of a window of a minute may seem to be 61 s away.
+// exceedsMaxWait reports whether a delay from an API is longer than MaxWait. It has some tolerance,
+// because APIs round to whole seconds: a one-minute window may appear to end in 61 s.
 func (t *Transport) exceedsMaxWait(wait time.Duration) bool {
 	most := t.maxWait()
 	return wait > most+min(most/10, time.Second)
@@ -239,7 +238,7 @@ func (t *Transport) exceedsMaxWait(wait time.Duration) bool {
 func (t *Transport) backoff(attempt int) time.Duration {
 	least, most := orDefault(t.MinBackoff, defaultMinBackoff), orDefault(t.MaxBackoff, defaultMaxBackoff)
 	d := most
-	if doubled := least << (attempt - 1); doubled>>(attempt-1) == least { // it fits
+	if doubled := least << (attempt - 1); doubled>>(attempt-1) == least { // no overflow
 		d = min(doubled, most)
 	}
 	return max(time.Duration(t.rand()*float64(d)), min(least/10, most))

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// The forms of answers. RESP 2 and 3 write them alike, but for maps.
+// This file encodes replies. RESP2 and RESP3 encode them alike, except for maps.
 
 func (b *batch) line(text string) { b.replies = append(append(b.replies, text...), "\r\n"...) }
 
-// reply answers with a line. One that begins with - is an error: Redis's word for its kind follows.
-// "": the answer is written already.
+// reply writes a one-line reply. An error starts with "-" and Redis's error code. An empty line
+// means that the reply is already written.
 func (b *batch) reply(line string) {
 	if strings.HasPrefix(line, "-") {
 		b.bad++
@@ -36,8 +36,7 @@ func (b *batch) bulks(texts ...string) {
 // array begins an array of n elements.
 func (b *batch) array(n int) { b.head('*', int64(n)) }
 
-// mapHeader begins a map with n keys. Before RESP 3 it is an array in which each key is followed by its
-// value.
+// mapHeader starts a map of n pairs. RESP2 encodes it as an array of alternating keys and values.
 func (b *batch) mapHeader(s *session, n int) {
 	if s.resp3 {
 		b.head('%', int64(n))

@@ -8,28 +8,27 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
-// A batch is the commands that came together. All their checks are decided in one request: so a
-// client that sends many commands at once costs little more than one that sends one. Its memory is
-// used again.
+// A batch holds pipelined commands that arrived together. Their checks are decided in one request,
+// so many commands cost little more than one. Batches are pooled.
 type batch struct {
 	args    [][]byte // of the command that is being read
-	replies []byte   // the answers of all commands but CL.THROTTLE
-	out     []byte   // all answers
+	replies []byte   // the replies to all commands except CL.THROTTLE
+	out     []byte   // all replies, in order
 
-	// One for each CL.THROTTLE. Their answers are not known while the commands are read: places has
-	// where in said they belong.
+	// One entry per CL.THROTTLE. Its reply is known only after the decision, so offsets records
+	// where in replies to insert it.
 	round     admission.Round
 	throttles []throttle
 	offsets   []int
 
-	text  []byte    // a limit
+	text  []byte    // scratch space for a limit's text
 	texts [1][]byte // the same, for the LimitCache
-	bad   uint64    // commands that were answered with an error
+	bad   uint64    // number of error replies
 }
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
-// maxPooledChecks is how many checks a batch keeps memory for.
+// maxPooledChecks is the largest capacity of a batch that is pooled.
 const maxPooledChecks = 1024
 
 func (b *batch) release() {
@@ -39,7 +38,7 @@ func (b *batch) release() {
 	}
 }
 
-// clear forgets the commands and keeps the memory.
+// clear empties the batch and keeps its buffers.
 func (b *batch) clear() {
 	b.round.Reset()
 	clear(b.args[:cap(b.args)])
@@ -51,14 +50,13 @@ func (b *batch) clear() {
 	b.bad = 0
 }
 
-// flushSize is how many bytes of answers are written at once, and a little more. Most are shorter
-// than their commands, but not those of COMMAND and INFO.
+// flushSize is the amount of buffered replies that triggers a write. Replies to COMMAND and INFO
+// are much longer than their commands.
 const flushSize = 16 << 10
 
-// process carries out the commands that are in the bytes of a client, and returns how many bytes
-// they take. The rest is the beginning of a command. The answers are in b.out. more says that there
-// is a portion of them, and that answer must be called again for the rest. end says that the
-// connection ends after the answers.
+// process executes the complete commands in the input, and returns how many bytes they take. The
+// replies are in b.out. more means that they reached flushSize and process must be called again.
+// end means that the connection closes after the replies.
 func (b *batch) process(s *session, in []byte) (used int, more, end bool) {
 	for !end && !more {
 		left, executing := in[used:], len(s.executing) > 0
@@ -95,7 +93,7 @@ func (b *batch) process(s *session, in []byte) (used int, more, end bool) {
 	return used, more, end
 }
 
-// throttle is CL.THROTTLE. Its answer is written when the checks of the batch are decided.
+// throttle implements CL.THROTTLE. Its reply is written when the batch is decided.
 func (b *batch) throttle(s *session, args [][]byte) string {
 	var t throttle
 	if text := t.read(args[1:]); text != "" {
@@ -117,7 +115,7 @@ func (b *batch) throttle(s *session, args [][]byte) string {
 	return ""
 }
 
-// decide lets the Checker decide all checks, and writes all answers in the order of their commands.
+// decide decides all checks, and writes all replies to b.out in command order.
 func (b *batch) decide(d *Door) {
 	from := 0
 	if r := &b.round; len(r.Checks) > 0 {

@@ -8,14 +8,15 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// dispatch carries out one command. It returns true if the connection ends after the answer.
+// dispatch executes one command. It returns true if the connection closes after the reply.
 func (b *batch) dispatch(s *session, args [][]byte) (end bool) {
 	name := nameOf(args[0])
 	c, reply := find(name, args)
 	switch {
 	case name == "quit":
 		reply, end = "+OK", true
-	// the first line of a request that a web page made a browser send, or one of its headers
+		// A request line or header from a browser: a web page may be attempting a cross-protocol
+		// attack.
 	case name == "post" || name == "host:":
 		reply, end = "-ERR Protocol error: "+errHTTP.Error(), true
 	case reply == "" && !c.noAuth:
@@ -28,8 +29,7 @@ func (b *batch) dispatch(s *session, args [][]byte) (end bool) {
 	return end
 }
 
-// nameOf returns the name of a command or a subcommand in lower case. That of CL.THROTTLE allocates
-// nothing.
+// nameOf returns a command or subcommand name in lower case. It does not allocate for CL.THROTTLE.
 func nameOf(arg []byte) string {
 	if is(arg, throttleName) {
 		return throttleName
@@ -37,7 +37,7 @@ func nameOf(arg []byte) string {
 	return strings.ToLower(string(arg[:min(len(arg), longestName)]))
 }
 
-// find returns a command. wrong is the answer if there is none with this name and so many arguments.
+// find looks up a command. errReply is set if it is unknown or has the wrong number of arguments.
 func find(name string, args [][]byte) (c command, errReply string) {
 	c, known := commands[name]
 	switch {
@@ -49,12 +49,11 @@ func find(name string, args [][]byte) (c command, errReply string) {
 	return c, errReply
 }
 
-// A command is CL.THROTTLE, or one of those that clients send when they connect, or when they look
-// whether the server is there.
+// A command is CL.THROTTLE, or one that clients send for connection setup or health checks.
 type command struct {
-	minArgs, maxArgs int  // how many arguments it has; most -1: any number
-	noAuth           bool // it needs no token
-	// do carries it out, and returns its answer, which is a line. "": do has written the answer.
+	minArgs, maxArgs int  // maxArgs is -1 if there is no maximum
+	noAuth           bool // allowed without a token
+	// do executes the command. It returns a one-line reply, or "" if it has written the reply itself.
 	do func(b *batch, s *session, args [][]byte) string
 }
 
@@ -65,7 +64,7 @@ const (
 
 var commands map[string]command
 
-func init() { // COMMAND lists the others, so the map cannot be made where it is declared
+func init() { // a plain initializer would form a cycle, because COMMAND reads the map
 	commands = map[string]command{
 		throttleName: {4, 5, false, (*batch).throttle},
 		"auth":       {1, 2, true, (*batch).auth},
@@ -96,7 +95,7 @@ func unknownHint(name string) string {
 }
 
 func (b *batch) auth(s *session, args [][]byte) string {
-	// the token names its owner, so a user's name before it says nothing
+	// The token identifies its owner, so a user name is ignored.
 	return cmp.Or(s.authenticate(args[len(args)-1]), "+OK")
 }
 
@@ -147,8 +146,8 @@ func (b *batch) hello(s *session, args [][]byte) string {
 	return ""
 }
 
-// redisVersion is the version of Redis whose commands for connections this door has. Clients choose
-// by it what they send.
+// redisVersion is the Redis version whose connection commands this door implements. Clients use it
+// for feature detection.
 const redisVersion = "7.0.0"
 
 // ping is PING and ECHO.
@@ -167,8 +166,7 @@ func (b *batch) selectDB(_ *session, args [][]byte) string {
 	return "+OK"
 }
 
-// client is CLIENT SUBCOMMAND. What only describes the client or asks for nothing that this door
-// has is answered OK.
+// client implements CLIENT. Subcommands that only describe the client or have no effect here get OK.
 func (b *batch) client(s *session, args [][]byte) string {
 	switch sub := nameOf(args[0]); {
 	case sub == "id" && len(args) == 1:
@@ -184,19 +182,22 @@ func (b *batch) client(s *session, args [][]byte) string {
 	case sub == "setinfo" && len(args) == 3, (sub == "no-evict" || sub == "no-touch") && len(args) == 2:
 		return "+OK"
 	default:
-		return "-ERR unknown subcommand or wrong number of arguments for " + door.Quote(args[0]) + ": CLIENT has ID, GETNAME, SETNAME and SETINFO"
+		return "-ERR unknown subcommand or wrong number of arguments for " + door.Quote(args[0]) +
+			": CLIENT has ID, GETNAME, SETNAME and SETINFO"
 	}
 	return ""
 }
 
-// info says what clients look for before they use a connection: that the server is no replica, and
-// has loaded its data.
+// info implements INFO with what clients check before they use a connection: the server is not a
+// replica, and is not loading.
 func (b *batch) info(*session, [][]byte) string {
-	b.bulk("# Server\r\nredis_version:" + redisVersion + "\r\nredis_mode:standalone\r\nserver_name:stint\r\n\r\n# Persistence\r\nloading:0\r\n\r\n# Replication\r\nrole:master\r\nconnected_slaves:0\r\n")
+	b.bulk("# Server\r\nredis_version:" + redisVersion + "\r\nredis_mode:standalone\r\nserver_name:stint\r\n\r\n" +
+		"# Persistence\r\nloading:0\r\n\r\n" +
+		"# Replication\r\nrole:master\r\nconnected_slaves:0\r\n")
 	return ""
 }
 
-// config answers CONFIG GET with no settings.
+// config implements CONFIG GET, which returns no settings.
 func (b *batch) config(s *session, args [][]byte) string {
 	if !is(args[0], "GET") {
 		return "-ERR only CONFIG GET is supported; configure a node with the flags of stint serve"

@@ -12,35 +12,34 @@ import (
 )
 
 const (
-	// commandTimeout is how long a command may take from its first byte to its last, and a TLS
-	// handshake. A client has at least as long to read its answers.
+	// commandTimeout bounds a TLS handshake, and a command from its first byte to its last. A
+	// client has at least as long to read its replies.
 	commandTimeout = 10 * time.Second
-	// closeGrace is how long a connection that is told to end waits for a command that may be on its way.
+	// closeGrace is how long a closing connection waits for a command that may be in flight.
 	closeGrace = 50 * time.Millisecond
-	// initialBufferSize is the size of the buffer for clients that send one command at a time. It grows
-	// up to MaxCommand.
+	// initialBufferSize is enough for clients that do not pipeline. The buffer grows up to MaxCommand.
 	initialBufferSize = 1 << 10
 )
 
-// A conn is one connection. Only the goroutine that serves it calls its methods, but for Waits and End.
+// A conn is one connection. Only Waits and End may be called from outside the goroutine that serves it.
 type conn struct {
 	net.Conn
 	server  *Server
 	session session
-	in      []byte // what was read and is not answered yet
+	in      []byte // input that is not processed yet
 
-	readDeadline, writeDeadline time.Time    // the deadlines that are set
-	partial                     bool         // the reading deadline is that of a command that has arrived in part
-	closing                     atomic.Bool  // the connection ends after the next answer, or after lastLook
-	lastUsed                    atomic.Int64 // Unix nanoseconds of the last answer
+	readDeadline, writeDeadline time.Time    // as last set
+	partial                     bool         // readDeadline is that of a partly received command
+	closing                     atomic.Bool  // close after the next reply, or after closeGrace
+	lastUsed                    atomic.Int64 // Unix nanoseconds of the last reply
 }
 
-// serve answers commands until the client ends the connection, breaks the protocol, or is idle for
-// too long.
+// serve executes commands until the client disconnects, violates the protocol, or times out.
 func (c *conn) serve() {
-	defer func() { // a panic must not end the process, with its other connections and its partitions
+	defer func() { // a panic must not take down the process, and with it the node's partitions
 		if p := recover(); p != nil {
-			c.server.door.gate.Log.Error("panic while serving a Redis command; please report this bug", "panic", p, "stack", string(debug.Stack()))
+			c.server.door.gate.Log.Error("panic while serving a Redis command; please report this bug",
+				"panic", p, "stack", string(debug.Stack()))
 		}
 	}()
 	if t, ok := c.Conn.(*tls.Conn); ok {
@@ -54,7 +53,7 @@ func (c *conn) serve() {
 		switch {
 		case !sent:
 			return
-		case end: // the client may still be sending, and must get its answer
+		case end: // the client may still be sending, and must receive its reply
 			socket.Linger(c.Conn, socket.LingerLast)
 			return
 		case c.closing.Load() && len(c.in) == 0:
@@ -64,8 +63,8 @@ func (c *conn) serve() {
 	}
 }
 
-// processInput answers the commands that have arrived, a portion at a time. So what a client does not
-// read waits at the client, and not here.
+// processInput executes the buffered commands, and writes their replies in chunks of about
+// flushSize. A client that does not read thus gets backpressure instead of using the node's memory.
 func (c *conn) processInput() (end, sent bool) {
 	b := batches.Get().(*batch)
 	defer b.release()
@@ -77,8 +76,8 @@ func (c *conn) processInput() (end, sent bool) {
 			return end, false
 		}
 		if used+len(b.out) > initialBufferSize {
-			// a client that sends many commands without pause would have its processor for 10 ms at
-			// a time
+			// Without yielding, a client that pipelines continuously would hold a processor for 10
+			// ms at a time.
 			runtime.Gosched()
 		}
 	}
@@ -106,7 +105,7 @@ func (c *conn) read() bool {
 		c.readDeadline = now.Add(commandTimeout)
 		err = c.SetReadDeadline(c.readDeadline)
 	}
-	if c.closing.Load() { // End has set a deadline, and this method may have put another in its place
+	if c.closing.Load() { // the code above may have replaced the deadline that End set
 		c.readDeadline = now.Add(closeGrace)
 		err = c.SetReadDeadline(c.readDeadline)
 	}
@@ -129,13 +128,13 @@ func (c *conn) write(b []byte) bool {
 	return err == nil
 }
 
-// Waits implements budget.Conn. The connection can be told to end at any time.
+// Waits implements budget.Conn. The connection may be evicted at any time.
 func (c *conn) Waits() int64 { return c.lastUsed.Load() }
 
-// Unread implements budget.Conn. After End, the connection looks once more for a command.
+// Unread implements budget.Conn. It is false because the connection reads once more after End.
 func (c *conn) Unread() bool { return false }
 
-// End makes the connection end soon.
+// End makes the connection close soon.
 func (c *conn) End() (closed bool) {
 	c.closing.Store(true)
 	_ = c.SetReadDeadline(time.Now().Add(closeGrace))

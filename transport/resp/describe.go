@@ -8,8 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// command is COMMAND, by which clients learn where the key of a command is, and redis-cli which
-// arguments to show.
+// command implements COMMAND, from which clients learn key positions and redis-cli its argument hints.
 func (b *batch) command(s *session, args [][]byte) string {
 	names, sub := slices.Sorted(maps.Keys(commands)), "info"
 	if len(args) > 0 {
@@ -45,8 +44,8 @@ func (b *batch) command(s *session, args [][]byte) string {
 	return ""
 }
 
-// describe writes name, number of arguments (negative: at least), flags, and the places of the
-// first and last key and the step between them.
+// describe writes a command's name, arity (negative for a minimum), flags, first and last key
+// positions, and key step.
 func (b *batch) describe(name string) {
 	c := commands[name]
 	flag := "fast"
@@ -76,7 +75,8 @@ func (b *batch) document(s *session, name string) {
 		return
 	}
 	b.mapHeader(s, 3)
-	b.bulks("summary", "Spends hits of a key, allowing a burst of max_burst+1 and then count per period seconds", "group", "generic", "arguments")
+	b.bulks("summary", "Spends hits of a key, allowing a burst of max_burst+1 and then count per period seconds",
+		"group", "generic", "arguments")
 	arguments := []string{"key", "max_burst", "count", "period", "quantity"}
 	b.array(len(arguments))
 	for _, a := range arguments {

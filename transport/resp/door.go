@@ -12,8 +12,8 @@ import (
 type Door struct {
 	gate         admission.Gate
 	limits       *transport.LimitCache
-	guard        Guard         // nil: no client needs a token
-	guardVersion atomic.Uint64 // how often the guard's answers may have changed
+	guard        Guard         // nil if no token is required
+	guardVersion atomic.Uint64 // incremented by Server.Forget
 }
 
 // Stats holds a server's counters. Allowed and Denied count CL.THROTTLE commands, and Bad counts
@@ -24,7 +24,7 @@ type Stats struct {
 	Connections int64  // currently open
 }
 
-// count counts the decisions of a batch. Each is in one counter.
+// count adds each decision of a batch to exactly one counter.
 func (d *Door) count(decisions []transport.Decision) {
 	var allowed, denied, unavailable uint64
 	for i := range decisions {

@@ -10,7 +10,7 @@ import (
 // with a 512-byte key.
 const MaxCommand = 16 << 10
 
-// Errors of bytes that are no RESP. Redis has the same words for them.
+// Protocol errors. Where Redis has the same error, the text is the same.
 var (
 	errArgCount  = errors.New("invalid multibulk length")
 	errBulkSize  = errors.New("invalid bulk length")
@@ -20,9 +20,9 @@ var (
 	errNotBinary = errors.New("expected * or an inline command; for TLS, start the node with --tls-cert")
 )
 
-// readCommand finds the first command in b. It returns how many bytes the command takes, and
-// appends its arguments to args. They are parts of b. If the command has not arrived in full, n is 0.
-// An empty command has no arguments: Redis takes no notice of it.
+// readCommand parses the first command in b. It returns the command's length, or 0 if it is
+// incomplete, and appends its arguments, which alias b, to args. An empty command has no arguments,
+// and is ignored as in Redis.
 func readCommand(b []byte, args [][]byte) (n int, _ [][]byte, err error) {
 	if len(b) == 0 {
 		return 0, args, nil
@@ -67,9 +67,8 @@ func readCommand(b []byte, args [][]byte) (n int, _ [][]byte, err error) {
 	return at, args, nil
 }
 
-// readLength reads a number that begins at b[at] and ends with CRLF. It returns the index behind
-// that, or 0 if the line has not arrived in full. Nothing that a client sends has more than
-// maxDigits.
+// readLength parses a number that starts at b[at] and ends with CRLF. next is the index after the
+// CRLF, or 0 if the line is incomplete.
 func readLength(b []byte, at int, bad error) (value, next int, err error) {
 	const maxDigits = 9
 	i := at
@@ -92,7 +91,7 @@ func readLength(b []byte, at int, bad error) (value, next int, err error) {
 	return value, i + 2, nil
 }
 
-// readInline reads a command that a person or a health check types: words in a line.
+// readInline parses an inline command, as typed by a person or sent by a health check.
 func readInline(b []byte, args [][]byte) (n int, _ [][]byte, err error) {
 	if (b[0] != '\r' && b[0] != '\n' && b[0] < ' ') || b[0] >= 0x7f {
 		return 0, args, errNotBinary

@@ -47,8 +47,14 @@ type Server struct {
 func New(c Config) *Server {
 	share := cmp.Or(c.Connections, budget.NewShare("resp", "connections", 8192, c.Log))
 	return &Server{
-		door: Door{gate: admission.Gate{Config: door.Config{Checker: c.Checker, Log: c.Log}.Filled()}, limits: transport.NewLimitCache(), guard: c.Guard},
-		idle: cmp.Or(c.IdleTimeout, 75*time.Minute), share: share, conns: budget.NewConns[*conn](share),
+		door: Door{
+			gate:   admission.Gate{Config: door.Config{Checker: c.Checker, Log: c.Log}.Filled()},
+			limits: transport.NewLimitCache(),
+			guard:  c.Guard,
+		},
+		idle:  cmp.Or(c.IdleTimeout, 75*time.Minute),
+		share: share,
+		conns: budget.NewConns[*conn](share),
 	}
 }
 
@@ -88,7 +94,7 @@ func (s *Server) conn(nc net.Conn) *conn {
 	return c
 }
 
-// refuse answers a connection for which there is no room.
+// refuse rejects a connection at the connection limit.
 func refuse(nc net.Conn) {
 	_ = nc.SetDeadline(time.Now().Add(closeGrace))
 	go func() {

@@ -7,23 +7,24 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A session is what a connection has said about itself.
+// A session is the protocol state of one connection.
 type session struct {
 	door  *Door
 	id    int64  // of the connection
-	resp3 bool   // the client asked for version 3 of the protocol
+	resp3 bool   // the client negotiated RESP3
 	name  string // by CLIENT SETNAME
 
-	transaction *transaction // nil: no MULTI
-	// the commands of a transaction whose EXEC has come; they are carried out before any other
+	transaction *transaction // nil outside MULTI
+	// executing holds the remaining commands of a transaction after EXEC. They run before any new
+	// input.
 	executing []byte
 
 	token             string // by AUTH or HELLO
-	authorizedVersion uint64 // Door.forgets+1 when the guard last let the token pass; 0: it did not
+	authorizedVersion uint64 // Door.guardVersion+1 when the guard last accepted the token, or 0
 }
 
-// authorize returns the answer to a client that may not ask, or "". The guard is asked once, and
-// again when its answers may have changed.
+// authorize returns the error reply for an unauthorized client, or "". The guard's approval is
+// cached until Server.Forget is called.
 func (s *session) authorize() string {
 	if s.door.guard == nil {
 		return ""
@@ -43,11 +44,11 @@ func (s *session) authorize() string {
 	return "-NOAUTH Authentication required: send AUTH with a token of this node"
 }
 
-// authenticate takes a token for the connection. It returns the answer if that is an error, or "".
-// A wrong token changes nothing.
+// authenticate sets the connection's token. It returns an error reply, or "". An unknown token
+// changes nothing.
 //
-// A node that needs no token accepts every one, as its other doors do. So all clients can send
-// tokens before the nodes want them.
+// A node that requires no token accepts any, as its other doors do. Clients can thus be given
+// tokens before the nodes require them.
 func (s *session) authenticate(token []byte) string {
 	if s.door.guard == nil {
 		return ""
@@ -64,7 +65,7 @@ func (s *session) authenticate(token []byte) string {
 	return ""
 }
 
-// setName keeps the connection's name. It returns the answer if that is an error, or "".
+// setName sets the connection's name. It returns an error reply, or "".
 func (s *session) setName(name []byte) string {
 	if strings.ContainsFunc(string(name), func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "-ERR Client names cannot contain spaces, newlines or special characters."
@@ -73,7 +74,7 @@ func (s *session) setName(name []byte) string {
 	return ""
 }
 
-// reset makes the session as it was when the connection began.
+// reset restores the session's initial state.
 func (s *session) reset() { *s = session{door: s.door, id: s.id} }
 
 // A Guard authorizes a token, which is "" if the client sent none. It returns nil to accept, a

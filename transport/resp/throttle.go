@@ -9,21 +9,21 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// CL.THROTTLE is the generic cell rate algorithm: max_burst+1 hits at once, then COUNT in PERIOD
-// seconds, evenly. That is a token bucket that holds max_burst+1:
+// CL.THROTTLE uses the generic cell rate algorithm: a burst of max_burst+1 hits, then COUNT hits
+// per PERIOD seconds. That is a token bucket with a capacity of max_burst+1:
 //
 //	CL.THROTTLE user:42 15 30 60   is   {"key":"user:42","limits":["30/60s token_bucket burst=16"]}
 //
-// The limit is made from this text, as that of a JSON check. So both count on the same line.
+// The limit is parsed from this text, like that of a JSON check, so both use the same counter.
 
-// A throttle is the numbers of a CL.THROTTLE command.
+// A throttle holds the numeric arguments of a CL.THROTTLE command.
 type throttle struct {
 	maxBurst, count, period, quantity uint64
 }
 
 const maxPeriod = uint64(bucket.MaxWindow / 1000) // seconds
 
-// read reads the arguments behind the key. It returns the error's text, or "".
+// read parses the arguments after the key. It returns an error message, or "".
 func (t *throttle) read(args [][]byte) string {
 	t.quantity = 1
 	for i, f := range [...]struct {
@@ -41,14 +41,15 @@ func (t *throttle) read(args [][]byte) string {
 		}
 		n, ok := number(args[i])
 		if !ok || n < f.least || n > f.most {
-			return f.name + " is " + door.Quote(args[i]) + "; it must be from " + strconv.FormatUint(f.least, 10) + " to " + strconv.FormatUint(f.most, 10)
+			return f.name + " is " + door.Quote(args[i]) +
+				"; it must be from " + strconv.FormatUint(f.least, 10) + " to " + strconv.FormatUint(f.most, 10)
 		}
 		*f.to = n
 	}
 	return ""
 }
 
-// number reads a whole number without a sign.
+// number parses an unsigned integer.
 func number(b []byte) (n uint64, ok bool) {
 	const maxDigits = 18 // they fit into n
 	for _, c := range b {
@@ -69,14 +70,15 @@ func (t *throttle) appendLimit(b []byte) []byte {
 	return strconv.AppendUint(b, t.maxBurst+1, 10)
 }
 
-// appendReply appends redis-cell's five numbers: 1 if the hits are denied, the limit, what
-// remains, the seconds until the hits would be allowed (-1: they are, or never will be), and the
-// seconds until all is free again.
+// appendReply appends redis-cell's five integers: 1 if denied, the limit, the remaining hits, the
+// seconds until a retry would succeed (-1 if allowed or never), and the seconds until the bucket is
+// full.
 //
-// If no node could decide, nothing remains and all is free in 0 seconds. No decision says both.
+// If no node could decide, both the remaining hits and the last number are 0. No real decision has
+// that combination.
 func (t *throttle) appendReply(b []byte, d *transport.Decision) []byte {
 	denied, retry := int64(0), int64(-1)
-	blocked := d.Via == transport.ViaDeniedCache // of a peek, only a block is remembered
+	blocked := d.Via == transport.ViaDeniedCache // a peek hits the denial cache only if the key is blocked
 	if !d.Allowed && (t.quantity > 0 || blocked) {
 		denied = 1
 		if !d.Never {
@@ -98,17 +100,17 @@ func (t *throttle) appendReply(b []byte, d *transport.Decision) []byte {
 	return b
 }
 
-// secondsUntilFull returns in how many seconds the bucket is full again. A decision says when the next
-// token comes back, and how many are missing.
+// secondsUntilFull derives the refill time from the number of missing tokens and the time until the
+// next one.
 func (t *throttle) secondsUntilFull(d *transport.Decision) int64 {
 	missing := min(d.Current, uint64(d.Limit))
 	if missing <= 1 {
 		return seconds(d.Reset)
 	}
-	// Each of the others takes a COUNTth of the period.
+	// Each further token takes period/count.
 	rest := (missing - 1) * t.period
 	part := rest % t.count * uint64(time.Second) / t.count
-	// The decision has rounded its µs up. Without that a full minute could become 61 seconds.
+	// d.Reset is rounded up to microseconds. Subtract one, or a full minute could become 61 seconds.
 	return int64(rest/t.count) + seconds(d.Reset+time.Duration(part)-time.Microsecond)
 }
 

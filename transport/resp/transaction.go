@@ -1,20 +1,20 @@
 package resp
 
-// Python's client sends a pipeline as a transaction unless it is told otherwise: MULTI, the
-// commands, EXEC. The door keeps the commands until EXEC, and then carries them out one after the
-// other. As in Redis, a denied command does not undo the others.
+// By default, Python's client sends a pipeline as a transaction: MULTI, the commands, EXEC. The
+// door queues the commands until EXEC and then executes them in order. As in Redis, a denied
+// command does not roll back the others.
 
-// maxTransactionBytes is the most bytes of commands between MULTI and EXEC.
+// maxTransactionBytes bounds the commands between MULTI and EXEC.
 const maxTransactionBytes = 2 * MaxCommand
 
-// A transaction has the commands since MULTI.
+// A transaction holds the commands queued since MULTI.
 type transaction struct {
 	queued  []byte
-	n       int  // how many commands they are
-	aborted bool // one did not fit, so EXEC carries out none
+	n       int  // number of queued commands
+	aborted bool // a command was rejected, so EXEC executes none
 }
 
-// bypassesQueue reports whether a command is carried out at once, also after MULTI.
+// bypassesQueue reports whether a command is executed immediately even after MULTI.
 func bypassesQueue(name []byte) bool {
 	for _, n := range [...]string{"EXEC", "DISCARD", "MULTI", "RESET", "QUIT"} {
 		if is(name, n) {
@@ -32,8 +32,8 @@ func (b *batch) multi(s *session, _ [][]byte) string {
 	return "+OK"
 }
 
-// enqueue keeps a command, as it came, until EXEC, and returns its answer. It refuses at once what
-// cannot be carried out, and COMMAND: no client needs its long answers there.
+// enqueue queues an encoded command until EXEC and returns its reply. It rejects invalid commands
+// immediately, and also COMMAND, whose long replies no client needs in a transaction.
 func (t *transaction) enqueue(args [][]byte, command []byte) string {
 	name := nameOf(args[0])
 	_, errReply := find(name, args)
@@ -42,7 +42,8 @@ func (t *transaction) enqueue(args [][]byte, command []byte) string {
 	case name == "command":
 		errReply = "-ERR Command not allowed inside a transaction"
 	case len(t.queued)+len(command) > maxTransactionBytes:
-		errReply = "-ERR a transaction is limited to 32768 bytes: send a longer pipeline without MULTI and EXEC, in Python with pipeline(transaction=False)"
+		errReply = "-ERR a transaction is limited to 32768 bytes: " +
+			"send a longer pipeline without MULTI and EXEC, in Python with pipeline(transaction=False)"
 	default:
 		t.queued = append(t.queued, command...)
 		t.n++

@@ -10,23 +10,30 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// Compare compares a schema with the Go type whose JSON it describes. at is the name that errors have.
+// Compare checks that a schema matches the JSON encoding of a Go type. at names it in errors.
 func Compare(t testing.TB, at string, schema *openapi3.Schema, of reflect.Type) {
 	t.Helper()
 	for of.Kind() == reflect.Pointer {
 		of = of.Elem()
 	}
-	want := map[reflect.Kind]string{reflect.Struct: "object", reflect.Map: "object", reflect.Slice: "array", reflect.String: "string", reflect.Bool: "boolean", reflect.Float64: "number"}[of.Kind()]
+	want := map[reflect.Kind]string{
+		reflect.Struct:  "object",
+		reflect.Map:     "object",
+		reflect.Slice:   "array",
+		reflect.String:  "string",
+		reflect.Bool:    "boolean",
+		reflect.Float64: "number",
+	}[of.Kind()]
 	switch {
 	case of.Kind() == reflect.Interface:
-		return // of several types
+		return // it may hold several types
 	case of == reflect.TypeFor[time.Time](), of == reflect.TypeFor[[]byte]():
 		want = "string"
 	case want == "":
 		want = "integer"
 	}
 	if !schema.Type.Is(want) {
-		t.Errorf("%s is %v in the document, and %s here", at, schema.Type, want)
+		t.Errorf("%s has type %v in the document, want %s", at, schema.Type, want)
 		return
 	}
 	switch {
@@ -44,19 +51,19 @@ func Compare(t testing.TB, at string, schema *openapi3.Schema, of reflect.Type) 
 				continue
 			}
 			if required := slices.Contains(schema.Required, f.name); required == f.optional {
-				t.Errorf("%s.%s: the document says required: %v", at, f.name, required)
+				t.Errorf("%s.%s: required is %v in the document, want %v", at, f.name, required, !required)
 			}
 			Compare(t, at+"."+f.name, property.Value, f.of)
 		}
 		for name := range schema.Properties {
 			if !fields[name] {
-				t.Errorf("the document has %s.%s, which there is not", at, name)
+				t.Errorf("the document has %s.%s, but the Go type does not", at, name)
 			}
 		}
 	}
 }
 
-// A field is one of a struct's JSON.
+// A field is a struct field as encoding/json sees it.
 type field struct {
 	name     string
 	of       reflect.Type

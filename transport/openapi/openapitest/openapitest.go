@@ -1,4 +1,4 @@
-// Package openapitest compares what a node answers with the documents of package openapi.
+// Package openapitest checks a node's responses against the documents of package openapi.
 package openapitest
 
 import (
@@ -9,10 +9,10 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// Load returns a document. It fails the test if the document or one of its examples is wrong.
+// Load parses a document. It fails the test if the document or one of its examples is invalid.
 //
-// Clients must bear fields that the document lacks, but tests must not: they show which fields the
-// document lacks. So the schemas that are returned forbid them.
+// Clients must tolerate undocumented fields, but tests must detect them, so the returned schemas
+// forbid additional properties.
 func Load(t testing.TB, document []byte) *openapi3.T {
 	t.Helper()
 	doc, err := openapi3.NewLoader().LoadFromData(document)
@@ -37,7 +37,7 @@ func Load(t testing.TB, document []byte) *openapi3.T {
 	return doc
 }
 
-// forbidMore forbids fields that a schema does not name, in it and in all that it has.
+// forbidMore recursively forbids properties that a schema does not list.
 func forbidMore(schema *openapi3.SchemaRef) {
 	if schema == nil || schema.Value == nil {
 		return
@@ -54,7 +54,7 @@ func forbidMore(schema *openapi3.SchemaRef) {
 	}
 }
 
-// Fits returns what is wrong with a JSON text by a schema, or nil.
+// Fits validates JSON text against a schema.
 func Fits(schema *openapi3.SchemaRef, text []byte) error {
 	var value any
 	if err := json.Unmarshal(text, &value); err != nil {
