@@ -26,10 +26,10 @@ type Call struct {
 	// OnWait is called when the request is about to be queued under `delay`. It returns a channel that is closed when the client disconnects, or nil if this request cannot wait. OnWait is nil if the integration never queues requests.
 	OnWait func() <-chan struct{}
 
-	Answer // set by Gate.Decide and Gate.DecideByName
+	Response // set by Gate.Decide and Gate.DecideByName
 
 	round  Round
-	parts  []*part // pointers, because a plan points into itself and must not move
+	parts  []*policyPart // pointers, because a plan points into itself and must not move
 	merged []policy.Header
 }
 
@@ -37,7 +37,7 @@ type Call struct {
 const PartialBody = "X-Envoy-Auth-Partial-Body"
 
 // A Response is the result of a Call, independent of the protocol.
-type Answer struct {
+type Response struct {
 	Allowed bool
 	// Status is 200 if the request is allowed. A denial for a gRPC caller is 200 too, so use Allowed.
 	Status int
@@ -62,7 +62,7 @@ type Answer struct {
 }
 
 // A policyPart is the plan and the result of one policy for a request.
-type part struct {
+type policyPart struct {
 	policy   *policy.Policy
 	plan     policy.Plan
 	answer   policy.Answer
@@ -84,7 +84,7 @@ func (c *Call) Release() {
 	c.RepeatDenial = false
 	c.Unread = nil
 	c.OnWait = nil
-	c.Answer = Answer{}
+	c.Response = Response{}
 	c.round.Reset()
 	c.parts = c.parts[:0]
 	pool.Put(c)
@@ -98,11 +98,11 @@ func (c *Call) resetPlans() {
 }
 
 // appendPart adds a part for one more policy, reusing the memory of an earlier call.
-func (c *Call) appendPart() *part {
+func (c *Call) appendPart() *policyPart {
 	n := len(c.parts)
 	c.parts = slices.Grow(c.parts, 1)[:n+1]
 	if c.parts[n] == nil { // no earlier call had this many policies
-		c.parts[n] = new(part)
+		c.parts[n] = new(policyPart)
 	}
 	return c.parts[n]
 }
@@ -141,7 +141,7 @@ func (c *Call) render(now bucket.Instant) {
 
 // renderDenial responds with the denial of the policy that has the longest wait.
 func (c *Call) renderDenial(now bucket.Instant) {
-	var longest *part
+	var longest *policyPart
 	for _, part := range c.parts {
 		own := c.round.Decisions[part.from:part.to]
 		if transport.AllAllowed(own) {

@@ -66,7 +66,7 @@ func (g *Gate) DecideByName(c *Call, name string, missing func(policy string) bo
 		return err
 	}
 	if p == nil {
-		c.Answer = Answer{Status: http.StatusOK}
+		c.Response = Response{Status: http.StatusOK}
 		c.applyFailureMode(g.FailureMode)
 	} else {
 		g.Decide(c, p)
@@ -83,7 +83,7 @@ func (g *Gate) DecideByName(c *Call, name string, missing func(policy string) bo
 
 // Decide decides c.Request under all the policies and sets the response. The request is allowed if every policy allows it. Otherwise it spends nothing under any of them, and the policy with the longest wait renders the denial.
 func (g *Gate) Decide(c *Call, policies ...*policy.Policy) {
-	c.Answer = Answer{Allowed: true, Status: http.StatusOK}
+	c.Response = Response{Allowed: true, Status: http.StatusOK}
 	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)
 	head, err := g.plan(c, policies, !c.RepeatDenial)
 	if head != policy.HeadComplete {
