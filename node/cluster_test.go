@@ -176,9 +176,9 @@ func (nw *testNetwork) startNodeAt(t testing.TB, name string, peers netip.AddrPo
 	}
 	cfg := Config{
 		Name: name, StartID: start, Gossip: g, Log: log, MaxLines: 100_000, Timers: nw.timers, NoLeases: !*simLease,
-		Pipe: func(c peer.PipeConfig) (*peer.Pipe, error) {
+		Pipe: func(c peer.ClientConfig) (*peer.Client, error) {
 			c.Dial = links.dial
-			return peer.NewPipe(c)
+			return peer.NewClient(c)
 		},
 		buildRing: cachedRing,
 	}

@@ -72,7 +72,7 @@ type Config struct {
 
 	// Pipe opens a pipe to a member. The caller adds the cluster's secret. The node closes the pipe
 	// when the member has gone or restarted.
-	Pipe func(peer.PipeConfig) (*peer.Pipe, error)
+	Pipe func(peer.ClientConfig) (*peer.Client, error)
 	// Server makes the server for other members. The caller adds the cluster's secret and what the
 	// port may use, and serves it. nil: nobody else is served.
 	Server func(peer.ServerConfig) (*peer.Server, error)

@@ -39,7 +39,7 @@ type contact struct {
 type link struct {
 	peer.Member
 	addr            string
-	pipe            *peer.Pipe
+	pipe            *peer.Client
 	outbox          *control.Outbox // messages for the pipe's next packet
 	packetsAccepted uint64          // the pipe's count when the loop last looked; only the loop touches it
 	// what the member had answered in all when reportSlow last looked; only the loop touches it
@@ -48,7 +48,7 @@ type link struct {
 }
 
 // pipe returns nil if there is no link. The contact may be nil.
-func (c *contact) pipe() *peer.Pipe {
+func (c *contact) pipe() *peer.Client {
 	if c == nil {
 		return nil
 	}

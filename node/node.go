@@ -137,7 +137,7 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 	l := &link{Member: m, addr: addr, outbox: control.NewOutbox(&lp.mail)}
 	t := &lp.cfg.Timers
 	var err error
-	l.pipe, err = lp.cfg.Pipe(peer.PipeConfig{
+	l.pipe, err = lp.cfg.Pipe(peer.ClientConfig{
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, MailTimeout: t.CheckTimeout,
 		LateLease: func(wants []table.LimitRequest, l peer.Lease, epoch uint64) {

@@ -173,12 +173,12 @@ func (s *sim) start(name string, first bool) *simNode {
 			passed := time.Since(began) - time.Duration(x.stoodStill.Load())
 			return moment{passed, passed}
 		},
-		Pipe: func(c peer.PipeConfig) (*peer.Pipe, error) {
+		Pipe: func(c peer.ClientConfig) (*peer.Client, error) {
 			c.Dial = dial
 			if s.large != nil {
 				c.CarryMail = s.carryMail(c.Self, c.Peer)
 			}
-			return peer.NewPipe(c)
+			return peer.NewClient(c)
 		},
 	}
 	cfg.Server = func(c peer.ServerConfig) (*peer.Server, error) {

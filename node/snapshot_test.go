@@ -34,7 +34,7 @@ func startAlone(t *testing.T, dir string) *Node {
 	n, err := New(Config{
 		Name: "n0", StartID: start, Data: dir, MaxLines: 10_000, Log: slog.New(slog.DiscardHandler),
 		Gossip: &aloneGossip{members.View{Seq: 1, Self: "n0", Members: []members.Member{{Name: "n0", StartID: start}}}},
-		Pipe:   func(peer.PipeConfig) (*peer.Pipe, error) { panic("nobody to call") },
+		Pipe:   func(peer.ClientConfig) (*peer.Client, error) { panic("nobody to call") },
 	})
 	if err != nil {
 		t.Fatal(err)

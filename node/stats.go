@@ -132,7 +132,7 @@ type Stats struct {
 
 // Pipe has the counters of the pipe to another member.
 type Pipe struct {
-	*peer.PipeStats
+	*peer.ClientStats
 	Healthy   bool
 	RoundTrip time.Duration // 0: not known yet
 }

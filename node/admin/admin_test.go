@@ -56,7 +56,7 @@ func page(t *testing.T) (*node.Node, http.Handler) {
 	n, err := node.New(node.Config{Name: "a", StartID: 1, Gossip: gossip, MaxLines: 1000,
 		Timers: hold.Patience(1),
 		Log:    slog.New(slog.DiscardHandler),
-		Pipe:   func(peer.PipeConfig) (*peer.Pipe, error) { panic("nobody to call") }})
+		Pipe:   func(peer.ClientConfig) (*peer.Client, error) { panic("nobody to call") }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,7 +227,7 @@ func TestOtherPatience(t *testing.T) {
 	n, err := node.New(node.Config{Name: "a", StartID: 1, Gossip: gossip, MaxLines: 1000,
 		Timers: hold.Patience(20), // a busy machine must not make it wait for itself
 		Log:    slog.New(slog.DiscardHandler),
-		Pipe:   func(peer.PipeConfig) (*peer.Pipe, error) { return nil, errors.New("nobody to call") }})
+		Pipe:   func(peer.ClientConfig) (*peer.Client, error) { return nil, errors.New("nobody to call") }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -194,12 +194,12 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 		Name: c.Name, StartID: self.StartID, Gossip: gossip, First: c.First || len(seeds) == 0, JoinWait: c.JoinWait,
 		HashKey: hashKey, MaxLines: maxLines, FailureMode: c.FailureMode, OnFull: c.OnFull, NoBackups: c.NoBackups, Copies: c.Copies, NoLeases: c.NoLeases, Clock: s.clock, Log: s.logger("node"),
 		Timers: c.timers(), OnSplit: c.OnSplit, Data: c.Data,
-		Pipe: func(p peer.PipeConfig) (*peer.Pipe, error) {
+		Pipe: func(p peer.ClientConfig) (*peer.Client, error) {
 			p.Auth, p.Log = s.auth, s.logger("peer")
 			if c.Network != nil {
 				p.Dial = c.Network.Dial
 			}
-			return peer.NewPipe(p)
+			return peer.NewClient(p)
 		},
 		Server: func(p peer.ServerConfig) (_ *peer.Server, err error) {
 			p.Auth, p.Log, p.Connections, p.Messages = s.auth, s.logger("peer"), s.budgets.Of(resources.Peers, resources.Connections), s.budgets.Of(resources.Peers, resources.Messages)

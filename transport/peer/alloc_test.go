@@ -29,7 +29,7 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 		}
 		served := make(chan error)
 		go func() { served <- s.Serve(ln) }()
-		p, err := NewPipe(PipeConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, Auth: NewAuth([]byte(secret), nil),
+		p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, Auth: NewAuth([]byte(secret), nil),
 			BatchTimeout: time.Minute}) // a busy machine must not fail asks
 		if err != nil {
 			t.Fatal(err)

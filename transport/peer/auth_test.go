@@ -37,9 +37,9 @@ func TestTwoSecretsAreAccepted(t *testing.T) {
 func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 	secret, other := NewAuth([]byte("secret"), nil), NewAuth([]byte("other"), nil)
 	type row struct {
-		what         string
-		pipe, server *Auth
-		decided      bool
+		what           string
+		client, server *Auth
+		decided        bool
 	}
 	rows := []row{
 		{"same", secret, secret, true},
@@ -51,12 +51,12 @@ func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 	for _, x := range rows {
 		synctest.Test(t, func(t *testing.T) {
 			d := newCounters()
-			p := newPair(t, d, func(pc *PipeConfig, sc *ServerConfig) {
-				pc.Auth, sc.Auth = x.pipe, x.server
+			p := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
+				pc.Auth, sc.Auth = x.client, x.server
 			})
 			defer p.close()
-			a := ask(t, p.pipe, 7, 1, 10)
-			_, err := p.pipe.Query(context.Background(), testQuery, nil)
+			a := ask(t, p.client, 7, 1, 10)
+			_, err := p.client.Query(context.Background(), testQuery, nil)
 			answered := errors.Is(err, ErrRefused) // for its kind, and not for its MAC
 			if ok := a.Code == Decided && answered; ok != x.decided {
 				t.Errorf("%s: code %d, query: %v", x.what, a.Code, err)
@@ -89,7 +89,7 @@ func (c *tamper) Read(b []byte) (int, error) {
 func TestAChangedAnswerIsNotBelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
-		x := newPair(t, d, func(pc *PipeConfig, sc *ServerConfig) {
+		x := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
 			pc.Auth, sc.Auth = NewAuth([]byte("s"), nil), NewAuth([]byte("s"), nil)
 		})
 		defer x.close()
@@ -99,9 +99,9 @@ func TestAChangedAnswerIsNotBelieved(t *testing.T) {
 			}
 			return c, nil
 		})
-		a := ask(t, x.pipe, 7, 1, 10)
-		if a.Code != Decided || a.Outcome.Remaining != 9 || x.pipe.Stats().Retries.Load() != 1 || d.total(7) != 1 {
-			t.Errorf("%+v, %d retries, %d spent", a, x.pipe.Stats().Retries.Load(), d.total(7))
+		a := ask(t, x.client, 7, 1, 10)
+		if a.Code != Decided || a.Outcome.Remaining != 9 || x.client.Stats().Retries.Load() != 1 || d.total(7) != 1 {
+			t.Errorf("%+v, %d retries, %d spent", a, x.client.Stats().Retries.Load(), d.total(7))
 		}
 	})
 }

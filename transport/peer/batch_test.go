@@ -25,7 +25,7 @@ func TestChecksOfABatchGetTheAnswersOfSingleOnes(t *testing.T) {
 					a := randomAsk(c, i, r)
 					want[i].Each = make([]bucket.State, len(a.Outcome.Each))
 					alone.take(&Entry{Question: Question{Wants: a.Wants, Hits: a.Hits}}, &want[i])
-					x.pipe.Send(a)
+					x.client.Send(a)
 				}
 				c.Wait()
 				for i := range c.Checks {

@@ -48,7 +48,7 @@ func loopback(b *testing.B, callers, per int, secret string) {
 		b.Fatal(err)
 	}
 	go s.Serve(ln)
-	p, err := NewPipe(PipeConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, Auth: NewAuth([]byte(secret), nil),
+	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, Auth: NewAuth([]byte(secret), nil),
 		BatchTimeout: 5 * time.Second})
 	if err != nil {
 		b.Fatal(err)
@@ -140,10 +140,10 @@ func BenchmarkMember(b *testing.B) {
 	}
 	go s.Serve(ln)
 	before := memory()
-	var pipes [members]*Pipe
+	var clients [members]*Client
 	var outboxes [members]outbox
-	for i := range pipes {
-		pipes[i], err = NewPipe(PipeConfig{Self: Member{fmt.Sprint("m", i), 1}, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, NextMail: outboxes[i].next,
+	for i := range clients {
+		clients[i], err = NewClient(ClientConfig{Self: Member{fmt.Sprint("m", i), 1}, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, NextMail: outboxes[i].next,
 			MailTimeout: time.Minute})
 		if err != nil {
 			b.Fatal(err)
@@ -151,8 +151,8 @@ func BenchmarkMember(b *testing.B) {
 	}
 	say := func() {
 		arrived.Add(members)
-		for i := range pipes {
-			outboxes[i].put(pipes[i], MailUrgent, "a sign of life")
+		for i := range clients {
+			outboxes[i].put(clients[i], MailUrgent, "a sign of life")
 		}
 		arrived.Wait()
 	}
@@ -165,7 +165,7 @@ func BenchmarkMember(b *testing.B) {
 	}
 	b.ReportMetric(float64((cpu()-began).Nanoseconds())/float64(packets), "cpu-ns/packet")
 	b.ReportMetric(perMember, "bytes/member")
-	for _, p := range pipes {
+	for _, p := range clients {
 		p.Close()
 	}
 	if err := s.Shutdown(context.Background()); err != nil {

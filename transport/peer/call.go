@@ -59,8 +59,8 @@ type Call struct {
 }
 
 type usedLane struct {
-	pipe *Pipe
-	lane *lane
+	client *Client
+	lane   *lane
 }
 
 // A call that has grown beyond these lengths is not kept. Else one request of the largest size

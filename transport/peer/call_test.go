@@ -14,7 +14,7 @@ func TestChecksAreDecidedAndAnswered(t *testing.T) {
 	defer x.close()
 	c := GetCall(3)
 	for i := range c.Checks {
-		x.pipe.Send(fill(c, i, 7, 1, want(7, 2)))
+		x.client.Send(fill(c, i, 7, 1, want(7, 2)))
 	}
 	c.Wait()
 	for i, allowed := range []bool{true, true, false} {
@@ -120,7 +120,7 @@ func TestWantsStayWhereTheyAre(t *testing.T) {
 // While a batch is made, the lane reads the questions without the lock. If the sweep answered a
 // check then, its caller could change the question at the same time.
 func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
-	p := &Pipe{made: time.Now(), stats: new(PipeStats)}
+	p := &Client{made: time.Now(), stats: new(ClientStats)}
 	p.cfg.MaxQueue = 10
 	l := newLane(p, 0)
 	defer l.timer.Stop()
@@ -154,12 +154,12 @@ func TestMistakesOfTheNode(t *testing.T) {
 		x := newPair(t, d, nil)
 		c := GetCall(2)
 		a := fill(c, 0, 7, 1, want(7, 10))
-		x.pipe.Send(a)
-		panics(t, "a check sent twice", func() { x.pipe.Send(a) })
+		x.client.Send(a)
+		panics(t, "a check sent twice", func() { x.client.Send(a) })
 		panics(t, "a call put back before it was waited for", c.Release)
 		bad := fill(c, 1, 7, 1, want(7, 0))
-		x.pipe.Send(bad)
-		if bad.Code != Failed || x.pipe.Stats().Invalid.Load() != 1 {
+		x.client.Send(bad)
+		if bad.Code != Failed || x.client.Stats().Invalid.Load() != 1 {
 			t.Errorf("a bad check: code %d", bad.Code)
 		}
 		close(hang)

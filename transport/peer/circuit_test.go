@@ -13,15 +13,15 @@ func TestDeliveredMailClosesTheCircuit(t *testing.T) {
 		x := newMailPair(t, nil)
 		defer x.close()
 		x.mem.Cut("n0", "n1")
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent || x.pipe.Healthy() {
-			t.Fatalf("cut: code %d, healthy %v", a.Code, x.pipe.Healthy())
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
+			t.Fatalf("cut: code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
-		x.out.put(x.pipe, MailUrgent, "are you there?")
-		if got := x.in.got(); len(got) != 1 || !x.pipe.Healthy() {
-			t.Errorf("after %q was delivered the pipe is healthy: %v", got, x.pipe.Healthy())
+		x.out.put(x.client, MailUrgent, "are you there?")
+		if got := x.in.got(); len(got) != 1 || !x.client.Healthy() {
+			t.Errorf("after %q was delivered the pipe is healthy: %v", got, x.client.Healthy())
 		}
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Errorf("code %d, want decided at once", a.Code)
 		}
 	})
@@ -33,7 +33,7 @@ func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 	for _, after := range []time.Duration{0, BatchTimeout / 50, BatchTimeout / 2} {
 		heard := after > BatchTimeout/10
 		synctest.Test(t, func(t *testing.T) {
-			x := newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) { pc.BatchTimeout = BatchTimeout })
+			x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = BatchTimeout })
 			defer x.close()
 			stuck := make(chan struct{})
 			x.d.before = func(e *Entry) {
@@ -43,15 +43,15 @@ func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 			}
 			c := GetCall(1)
 			a := fill(c, 0, 7, 1, want(7, 10))
-			x.pipe.Send(a)
+			x.client.Send(a)
 			c.Flush()
 			time.Sleep(after)
 			if after > 0 {
-				x.out.put(x.pipe, MailUrgent, "x")
+				x.out.put(x.client, MailUrgent, "x")
 				x.in.got()
 			}
 			time.Sleep(BatchTimeout*3/2 - after)
-			healthy := x.pipe.Healthy()
+			healthy := x.client.Healthy()
 			close(stuck)
 			c.Wait()
 			wantCode := Failed

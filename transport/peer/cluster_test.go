@@ -18,13 +18,13 @@ func TestAMemberOfAnotherClusterDecidesNothing(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newCounters()
-			x := newPair(t, d, func(_ *PipeConfig, sc *ServerConfig) { sc.Cluster = there })
+			x := newPair(t, d, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster = there })
 			defer x.close()
 			code, spent := Unsent, int64(0)
 			if what == "the same cluster" {
 				code, spent = Decided, 1
 			}
-			if a := ask(t, x.pipe, 7, 1, 10); a.Code != code || d.total(7) != spent {
+			if a := ask(t, x.client, 7, 1, 10); a.Code != code || d.total(7) != spent {
 				t.Errorf("%s: code %d, %d spent; want code %d, %d spent", what, a.Code, d.total(7), code, spent)
 			}
 		})

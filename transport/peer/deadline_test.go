@@ -15,14 +15,14 @@ func TestEachCheckIsAnsweredByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 		d := newCounters()
 		hang := make(chan struct{})
 		d.before = func(*Entry) { <-hang }
-		x := newPair(t, d, func(pc *PipeConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		synctest.Wait() // the lane is idle: one that is only beginning would take the first few asks alone
 		began := time.Now()
 		c := GetCall(30)
 		for i := range c.Checks {
 			a := fill(c, i, uint64(i), 1, want(uint64(i), 10))
 			a.Deadline = began.Add(time.Duration(30-i) * 3 * time.Millisecond)
-			x.pipe.Send(a)
+			x.client.Send(a)
 			if i == 10 {
 				c.Flush()
 				synctest.Wait() // the first eleven are in flight, the others queue
@@ -52,7 +52,7 @@ func TestEachCheckIsAnsweredByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 			}
 		}
 		again.Release()
-		if late := x.pipe.Stats().Late.Load(); late != 11 {
+		if late := x.client.Stats().Late.Load(); late != 11 {
 			t.Errorf("%d late answers", late)
 		}
 		// A check that was not sent in time was never sent.
@@ -77,7 +77,7 @@ func TestWhatIsLateBeforeItIsSentIsNotSent(t *testing.T) {
 		c.Checks[0].Deadline = time.Now().Add(-time.Second)
 		c.Checks[2].Deadline = time.Time{}
 		for i := range c.Checks {
-			x.pipe.Send(&c.Checks[i])
+			x.client.Send(&c.Checks[i])
 		}
 		c.Wait()
 		if c.Checks[0].Code != Expired || c.Checks[1].Code != Decided || c.Checks[2].Code != Expired || d.total(7) != 1 {
@@ -105,7 +105,7 @@ func TestTheOrderOfACallStays(t *testing.T) {
 			d.log = nil
 			c := GetCall(20)
 			for i := range c.Checks {
-				x.pipe.Send(fill(c, i, 7, int64(i+1), want(7, 1<<30)))
+				x.client.Send(fill(c, i, 7, int64(i+1), want(7, 1<<30)))
 				if i%6 == 5 {
 					c.Flush()
 					time.Sleep(time.Millisecond)
@@ -127,7 +127,7 @@ func TestEachCheckIsLateByAtMostOneSweep(t *testing.T) {
 		hang := make(chan struct{})
 		d := newCounters()
 		d.before = func(*Entry) { <-hang }
-		x := newPair(t, d, func(pc *PipeConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		var wg sync.WaitGroup
 		r := rand.New(rand.NewPCG(1, 2))
 		for range 200 {
@@ -137,7 +137,7 @@ func TestEachCheckIsLateByAtMostOneSweep(t *testing.T) {
 				c := GetCall(1)
 				a := fill(c, 0, 7, 1, want(7, 10))
 				a.Deadline = time.Now().Add(wait)
-				x.pipe.Send(a)
+				x.client.Send(a)
 				c.Wait()
 				if late := time.Since(a.Deadline); a.Code != Expired || late < 0 || late > sweepGap {
 					t.Errorf("code %d, %v after the deadline", a.Code, late)
@@ -156,10 +156,10 @@ func TestAFullQueueSheds(t *testing.T) {
 		hang := make(chan struct{})
 		d := newCounters()
 		d.before = func(*Entry) { <-hang }
-		x := newPair(t, d, func(pc *PipeConfig, _ *ServerConfig) { pc.MaxQueue = 10 })
+		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { pc.MaxQueue = 10 })
 		c := GetCall(15)
 		for i := range c.Checks {
-			x.pipe.Send(fill(c, i, 7, 1, want(7, 100)))
+			x.client.Send(fill(c, i, 7, 1, want(7, 100)))
 		}
 		for i := range c.Checks {
 			if shed := c.Checks[i].Code == Shed; shed != (i >= 10) {
@@ -168,14 +168,14 @@ func TestAFullQueueSheds(t *testing.T) {
 		}
 		close(hang)
 		c.Wait()
-		if x.pipe.Stats().Shed.Load() != 5 || d.total(7) != 10 {
-			t.Errorf("%d shed, %d spent", x.pipe.Stats().Shed.Load(), d.total(7))
+		if x.client.Stats().Shed.Load() != 5 || d.total(7) != 10 {
+			t.Errorf("%d shed, %d spent", x.client.Stats().Shed.Load(), d.total(7))
 		}
 		// The shed checks may be sent again once the lane has removed what it answered. Callers
 		// wake before that.
 		synctest.Wait()
 		for i := 10; i < 15; i++ {
-			x.pipe.Send(&c.Checks[i])
+			x.client.Send(&c.Checks[i])
 		}
 		c.Wait()
 		if d.total(7) != 15 {

@@ -13,16 +13,16 @@ import (
 )
 
 // newDistantPair returns a pair whose members are rtt apart, and whose pipe has measured that.
-func newDistantPair(t *testing.T, rtt time.Duration, change func(*PipeConfig, *ServerConfig)) *mailPair {
+func newDistantPair(t *testing.T, rtt time.Duration, change func(*ClientConfig, *ServerConfig)) *mailPair {
 	t.Helper()
-	x := newMailPair(t, func(pc *PipeConfig, sc *ServerConfig) {
+	x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 		pc.BatchTimeout = BatchTimeout
 		if change != nil {
 			change(pc, sc)
 		}
 	})
 	x.mem.SetDelay(rtt/2, rtt/2+rtt/50)
-	if err := x.pipe.MeasureRoundTrip(t.Context()); err != nil {
+	if err := x.client.MeasureRoundTrip(t.Context()); err != nil {
 		t.Fatalf("MeasureRoundTrip: %v", err)
 	}
 	return x
@@ -30,7 +30,7 @@ func newDistantPair(t *testing.T, rtt time.Duration, change func(*PipeConfig, *S
 
 // sendAtRate sends n checks on one key at random times, each in a call of its own. It returns their
 // latencies, sorted.
-func sendAtRate(t *testing.T, p *Pipe, n int, meanGap time.Duration) []time.Duration {
+func sendAtRate(t *testing.T, p *Client, n int, meanGap time.Duration) []time.Duration {
 	r := rand.New(rand.NewPCG(1, 2))
 	took := make([]time.Duration, n)
 	var all sync.WaitGroup
@@ -62,8 +62,8 @@ func TestACheckTakesOneRoundTrip(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				x := newDistantPair(t, c.rtt, nil)
 				defer x.close()
-				sendAtRate(t, x.pipe, 500, c.meanGap) // opens the connections
-				took := sendAtRate(t, x.pipe, 1000, c.meanGap)
+				sendAtRate(t, x.client, 500, c.meanGap) // opens the connections
+				took := sendAtRate(t, x.client, 1000, c.meanGap)
 				if p99, most := took[len(took)*99/100], c.rtt*13/10; p99 > most {
 					t.Errorf("p99 = %v, want at most %v", p99, most)
 				}
@@ -76,8 +76,8 @@ func TestANearMemberGetsOneLane(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDistantPair(t, 200*time.Microsecond, nil)
 		defer x.close()
-		sendAtRate(t, x.pipe, 300, 20*time.Microsecond)
-		if n := len(x.pipe.lanes.all()); n != 1 {
+		sendAtRate(t, x.client, 300, 20*time.Microsecond)
+		if n := len(x.client.lanes.all()); n != 1 {
 			t.Errorf("the pipe has %d lanes, want 1", n)
 		}
 	})
@@ -91,7 +91,7 @@ func TestALostPacketCostsMillisecondsAndCountsOnce(t *testing.T) {
 				defer x.close()
 				x.mem.SetLoss(.01)
 				const n = 2000
-				took := sendAtRate(t, x.pipe, n, 4*time.Millisecond)
+				took := sendAtRate(t, x.client, n, 4*time.Millisecond)
 				if slow := took[n-n/500]; slow > 90*time.Millisecond {
 					t.Errorf("one check in 500 takes %v or longer, want at most 90ms", slow)
 				}
@@ -99,7 +99,7 @@ func TestALostPacketCostsMillisecondsAndCountsOnce(t *testing.T) {
 				if spent := x.d.total(7); spent != n {
 					t.Errorf("%d hits are spent, want %d", spent, n)
 				}
-				if resends := x.pipe.Stats().Resends.Load(); resends == 0 || resends > n/20 {
+				if resends := x.client.Stats().Resends.Load(); resends == 0 || resends > n/20 {
 					t.Errorf("%d batches were sent again, want about %d", resends, n/50)
 				}
 			})
@@ -114,10 +114,10 @@ func TestLostMailIsDeliveredOnce(t *testing.T) {
 		x.mem.SetLoss(.02)
 		const n = 300
 		for range n {
-			x.out.put(x.pipe, MailUrgent, "x")
+			x.out.put(x.client, MailUrgent, "x")
 			time.Sleep(MailTimeout)
 		}
-		stats := x.pipe.Stats()
+		stats := x.client.Stats()
 		if got := len(x.in.got()); got != n || stats.Undelivered.Load() != 0 || stats.Resends.Load() == 0 {
 			t.Errorf("%d packets arrived, %d were undelivered, %d sent again; want %d, 0 and some",
 				got, stats.Undelivered.Load(), stats.Resends.Load(), n)
@@ -138,7 +138,7 @@ func TestChecksOfACallKeepTheirOrderAcrossFlushes(t *testing.T) {
 		c := GetCall(2)
 		defer c.Release()
 		for i := range c.Checks {
-			x.pipe.Send(fill(c, i, 7, int64(1+i), want(7, 10)))
+			x.client.Send(fill(c, i, 7, int64(1+i), want(7, 10)))
 			c.Flush()
 			time.Sleep(time.Millisecond)
 		}
@@ -162,12 +162,12 @@ func TestARefundDoesNotOvertakeAnExpiredCheck(t *testing.T) {
 		defer c.Release()
 		spend := fill(c, 0, 7, 3, want(7, 10))
 		spend.Deadline = time.Now().Add(20 * time.Millisecond)
-		x.pipe.Send(spend)
+		x.client.Send(spend)
 		c.Wait()
 		if spend.Code != Expired {
 			t.Fatalf("the check has code %d, want Expired", spend.Code)
 		}
-		ask(t, x.pipe, 7, -3, 10)
+		ask(t, x.client, 7, -3, 10)
 		if !slices.Equal(x.d.log, []int64{3, -3}) {
 			t.Errorf("the checks were decided in the order %v, want [3 -3]", x.d.log)
 		}
@@ -180,10 +180,10 @@ func TestTimeoutsCoverTheRoundTrip(t *testing.T) {
 		const rtt = 80 * time.Millisecond
 		x := newDistantPair(t, rtt, nil)
 		defer x.close()
-		if got := x.pipe.RoundTrip(); got < rtt || got > rtt*11/10 {
+		if got := x.client.RoundTrip(); got < rtt || got > rtt*11/10 {
 			t.Errorf("RoundTrip() = %v, want about %v", got, rtt)
 		}
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Errorf("the check has code %d, want Decided", a.Code)
 		}
 	})
@@ -192,7 +192,7 @@ func TestTimeoutsCoverTheRoundTrip(t *testing.T) {
 func TestALateDenialIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var denials []uint32
-		x := newDistantPair(t, 30*time.Millisecond, func(pc *PipeConfig, _ *ServerConfig) {
+		x := newDistantPair(t, 30*time.Millisecond, func(pc *ClientConfig, _ *ServerConfig) {
 			pc.LateDenial = func(wants []table.LimitRequest, hits uint32, _ *bucket.Outcome, _ uint64, _ time.Time) {
 				if len(wants) != 1 || wants[0] != want(7, 10) {
 					t.Errorf("LateDenial got the limits %v, want those of the check", wants)
@@ -205,7 +205,7 @@ func TestALateDenialIsReported(t *testing.T) {
 			c := GetCall(1)
 			a := fill(c, 0, 7, hits, want(7, 10))
 			a.Deadline, a.KeepLateDenial = time.Now().Add(15*time.Millisecond), true
-			x.pipe.Send(a)
+			x.client.Send(a)
 			c.Wait()
 			c.Release()
 			time.Sleep(time.Second)
@@ -229,7 +229,7 @@ func TestOverloadAtADistanceIsShed(t *testing.T) {
 			time.Sleep(500 * time.Microsecond)
 			<-cpu
 		}
-		c := &crowd{t: t, pipe: x.pipe}
+		c := &crowd{t: t, client: x.client}
 		c.steady(200*time.Millisecond, time.Second/4000, 2*time.Second)
 		c.wg.Wait()
 		decided, failed := c.take(Decided), c.take(Failed)+c.take(Unsent)

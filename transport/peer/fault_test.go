@@ -59,7 +59,7 @@ func breaking(t *testing.T, seed uint64) {
 	refuse := seed%4 == 3
 	var mu sync.Mutex
 	d := newCounters()
-	x := newPair(t, d, func(pc *PipeConfig, sc *ServerConfig) {
+	x := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
 		if seed%2 == 1 {
 			pc.Auth, sc.Auth = NewAuth([]byte("s"), nil), NewAuth([]byte("s"), nil)
 		}
@@ -86,7 +86,7 @@ func breaking(t *testing.T, seed uint64) {
 			for range 40 {
 				c := GetCall(1 + r.IntN(5))
 				for i := range c.Checks {
-					x.pipe.Send(fill(c, i, 7, int64(1+r.IntN(3)), want(7, 1<<30)))
+					x.client.Send(fill(c, i, 7, int64(1+r.IntN(3)), want(7, 1<<30)))
 				}
 				c.Wait()
 				for i := range c.Checks {
@@ -104,7 +104,7 @@ func breaking(t *testing.T, seed uint64) {
 					}
 				}
 				c.Release()
-				if !x.pipe.Healthy() {
+				if !x.client.Healthy() {
 					time.Sleep(CircuitOpen)
 				}
 			}
@@ -114,10 +114,10 @@ func breaking(t *testing.T, seed uint64) {
 	if got := d.total(7); got < spent.Load() || got > spent.Load()+failed.Load() {
 		t.Errorf("seed %d: %d spent, callers know of %d (and %d unknown)", seed, got, spent.Load(), failed.Load())
 	}
-	if spent.Load() == 0 || x.pipe.Stats().Retries.Load() == 0 || x.server.Stats().Repeats.Load() == 0 {
-		t.Errorf("seed %d: nothing broke: %d spent, %d retries, %d repeats", seed, spent.Load(), x.pipe.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
+	if spent.Load() == 0 || x.client.Stats().Retries.Load() == 0 || x.server.Stats().Repeats.Load() == 0 {
+		t.Errorf("seed %d: nothing broke: %d spent, %d retries, %d repeats", seed, spent.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
 	}
-	t.Logf("seed %d: %d spent, %d failed, %d retries, %d repeats", seed, spent.Load(), failed.Load(), x.pipe.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
+	t.Logf("seed %d: %d spent, %d failed, %d retries, %d repeats", seed, spent.Load(), failed.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
 	x.close()
 }
 
@@ -132,7 +132,7 @@ func TestALostAnswerIsRepeatedAndNotDecidedAgain(t *testing.T) {
 			}
 			return c, nil
 		})
-		a := ask(t, x.pipe, 7, 1, 10)
+		a := ask(t, x.client, 7, 1, 10)
 		if a.Code != Decided || !a.Outcome.Allowed || a.Outcome.Remaining != 9 {
 			t.Errorf("%+v", a)
 		}
@@ -148,15 +148,15 @@ func TestAGiveBackIsNotRepeated(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
 		defer x.close()
-		ask(t, x.pipe, 7, 10, 10)
-		x.pipe.checks.conn.cut()
+		ask(t, x.client, 7, 10, 10)
+		x.client.checks.conn.cut()
 		x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
 			if dial <= 4 {
 				return cutAfter(c, -1, 20), nil
 			}
 			return c, nil
 		})
-		if a := ask(t, x.pipe, 7, -3, 10); a.Code != Decided {
+		if a := ask(t, x.client, 7, -3, 10); a.Code != Decided {
 			t.Errorf("%+v", a)
 		}
 		if d.total(7) != 7 {
@@ -175,13 +175,13 @@ func TestARepeatWaitsForTheFirstToBeDecided(t *testing.T) {
 		d.before = func(*Entry) {
 			if slow {
 				slow = false
-				x.pipe.checks.conn.cut()
+				x.client.checks.conn.cut()
 				time.Sleep(20 * time.Millisecond)
 			}
 		}
 		defer x.close()
 		began := time.Now()
-		a := ask(t, x.pipe, 7, 1, 10)
+		a := ask(t, x.client, 7, 1, 10)
 		if a.Code != Decided || d.total(7) != 1 || x.server.Stats().Repeats.Load() != 1 {
 			t.Errorf("code %d, %d spent, %d repeats", a.Code, d.total(7), x.server.Stats().Repeats.Load())
 		}
@@ -205,21 +205,21 @@ func TestAnUnreachableMemberFailsAtOnceAndIsTriedAgainLater(t *testing.T) {
 		})
 		began := time.Now()
 		for range 10 {
-			if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent {
+			if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent {
 				t.Errorf("code %d", a.Code)
 			}
 		}
-		if x.pipe.Healthy() || x.net.dials != 1 || time.Since(began) != 0 {
-			t.Errorf("healthy %v, %d dials, %v", x.pipe.Healthy(), x.net.dials, time.Since(began))
+		if x.client.Healthy() || x.net.dials != 1 || time.Since(began) != 0 {
+			t.Errorf("healthy %v, %d dials, %v", x.client.Healthy(), x.net.dials, time.Since(began))
 		}
 		refuse = false
 		time.Sleep(CircuitOpen - 1)
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent {
 			t.Errorf("code %d before its time", a.Code)
 		}
 		time.Sleep(time.Nanosecond)
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided || !x.pipe.Healthy() || x.pipe.circuitUntil.Load() != 0 {
-			t.Errorf("code %d, healthy %v", a.Code, x.pipe.Healthy())
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided || !x.client.Healthy() || x.client.circuitUntil.Load() != 0 {
+			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		if d.total(7) != 1 {
 			t.Errorf("%d spent", d.total(7))
@@ -234,12 +234,12 @@ func TestAMemberThatDoesNotAnswerFailsInTime(t *testing.T) {
 		d.before = func(*Entry) { <-hang }
 		x := newPair(t, d, nil)
 		began := time.Now()
-		a := ask(t, x.pipe, 7, 1, 10)
+		a := ask(t, x.client, 7, 1, 10)
 		if a.Code != Failed || time.Since(began) != BatchTimeout+lastLookTime {
 			t.Errorf("code %d after %v", a.Code, time.Since(began))
 		}
-		if x.pipe.Healthy() || x.pipe.Stats().Retries.Load() != 0 {
-			t.Errorf("healthy %v, %d retries", x.pipe.Healthy(), x.pipe.Stats().Retries.Load())
+		if x.client.Healthy() || x.client.Stats().Retries.Load() != 0 {
+			t.Errorf("healthy %v, %d retries", x.client.Healthy(), x.client.Stats().Retries.Load())
 		}
 		close(hang)
 		synctest.Wait()
@@ -251,7 +251,7 @@ func TestAMemberThatDoesNotAnswerFailsInTime(t *testing.T) {
 }
 
 // ask sends one check and waits for it. It returns a copy of the answer.
-func ask(t *testing.T, p *Pipe, key uint64, hits int64, count uint32) Check {
+func ask(t *testing.T, p *Client, key uint64, hits int64, count uint32) Check {
 	t.Helper()
 	c := GetCall(1)
 	defer c.Release()

@@ -70,7 +70,7 @@ func testSealing(t *testing.T, secret string) {
 		var all []*recording
 		var next string
 		var delivered int
-		x := newPair(t, d, func(pc *PipeConfig, sc *ServerConfig) {
+		x := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
 			pc.Auth, sc.Auth = NewAuth([]byte(secret), nil), NewAuth([]byte(secret), nil)
 			dial := pc.Dial
 			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -105,12 +105,12 @@ func testSealing(t *testing.T, secret string) {
 				r.sent, r.answered = nil, nil
 			}
 			mu.Unlock()
-			x.pipe.MailReady(MailUrgent)
-			if a := ask(t, x.pipe, 0x00a7a6a5a4a3a2a1, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-round) {
+			x.client.MailReady(MailUrgent)
+			if a := ask(t, x.client, 0x00a7a6a5a4a3a2a1, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-round) {
 				t.Errorf("sealed %v: %+v", sealed, a)
 			}
 			// for its kind
-			if _, err := x.pipe.Query(t.Context(), testQuery, []byte("a question")); !errors.Is(err, ErrRefused) {
+			if _, err := x.client.Query(t.Context(), testQuery, []byte("a question")); !errors.Is(err, ErrRefused) {
 				t.Errorf("sealed %v: %v", sealed, err)
 			}
 			synctest.Wait()

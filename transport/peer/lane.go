@@ -81,7 +81,7 @@ type waiting struct {
 // keepSlots is the capacity up to which a queue keeps its memory after a burst.
 const keepSlots = 2 * MaxEntries
 
-func newLane(p *Pipe, id uint8) *lane {
+func newLane(p *Client, id uint8) *lane {
 	l := &lane{requester: p.newRequester(BatchPath, batchRequest, id, p.cfg.BatchTimeout, appendBatchHeader)}
 	if id == relayLane {
 		// How long the holder takes says nothing of how much the relaying member can do, so this
@@ -109,7 +109,7 @@ func (l *lane) push(a *Check, deadline int64) Code {
 		l.mu.Unlock()
 		return Unsent
 	}
-	if len(l.queue)+len(l.flight)-l.done >= l.p.cfg.MaxQueue || l.pace.tooLate(len(l.queue)+len(l.flight)-l.sent, deadline) {
+	if len(l.queue)+len(l.flight)-l.done >= l.client.cfg.MaxQueue || l.pace.tooLate(len(l.queue)+len(l.flight)-l.sent, deadline) {
 		l.mu.Unlock()
 		return Shed
 	}
@@ -147,7 +147,7 @@ func (s *waiting) claim() bool {
 // run is the lane's goroutine.
 func (l *lane) run() {
 	for l.take() {
-		if l.p.circuitIsOpen() {
+		if l.client.circuitIsOpen() {
 			l.failAll()
 			continue
 		}
@@ -156,11 +156,11 @@ func (l *lane) run() {
 		var took int64
 		if len(l.batch.entries) > 0 {
 			answer, code, err := l.send()
-			t := l.p.now() - l.pace.sentAt
+			t := l.client.now() - l.pace.sentAt
 			inTime := err == nil && t < int64(l.limit)
 			if inTime || l.timedOut || socket.IsTimeout(err) { // else nobody knows when the answer came
 				took = t
-				l.p.stats.Times.Add(time.Duration(took))
+				l.client.stats.Times.Add(time.Duration(took))
 			}
 			if err == nil {
 				code, err = Failed, l.answer(answer)
@@ -202,7 +202,7 @@ func (l *lane) take() bool {
 		l.idle = false
 	}
 	if l.notBefore != 0 {
-		wait := time.Duration(l.notBefore - l.p.now())
+		wait := time.Duration(l.notBefore - l.client.now())
 		l.notBefore = 0
 		l.mu.Unlock()
 		time.Sleep(wait)
@@ -211,8 +211,8 @@ func (l *lane) take() bool {
 	if l.closed {
 		return false
 	}
-	if l.p.lanes.gathering.Load() == l {
-		l.p.lanes.gathering.Store(nil)
+	if l.client.lanes.gathering.Load() == l {
+		l.client.lanes.gathering.Store(nil)
 	}
 	clear(l.flight) // else an idle lane would keep calls from being collected
 	if cap(l.flight) > keepSlots && len(l.queue) < keepSlots {
@@ -226,11 +226,11 @@ func (l *lane) take() bool {
 // makeBatch makes a batch of the flight from done on, and returns where the batch ends in the
 // flight. It answers checks that have expired, and leaves them out.
 func (l *lane) makeBatch() (end int) {
-	now := l.p.now()
+	now := l.client.now()
 	b := &l.batch
 	b.begin(&l.template, l.pace.maxEntries)
-	refundable := l.p.refundable.Load()
-	b.madeAt, b.pauses = now, l.p.pauses.Load()
+	refundable := l.client.refundable.Load()
+	b.madeAt, b.pauses = now, l.client.pauses.Load()
 	for end = l.done; end < len(l.flight); end++ {
 		s := &l.flight[end]
 		if atomic.LoadUint32(&s.check.ticket) != s.ticket {
@@ -257,7 +257,7 @@ func (l *lane) makeBatch() (end int) {
 	if len(b.entries) > 0 {
 		binary.LittleEndian.PutUint16(b.buf[l.template.frameAt+6:], uint16(len(b.entries)))
 		b.buf = l.finish(b.buf)
-		l.p.stats.Checks.Add(uint64(len(b.entries)))
+		l.client.stats.Checks.Add(uint64(len(b.entries)))
 	}
 	return end
 }

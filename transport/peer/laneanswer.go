@@ -17,10 +17,10 @@ func (l *lane) answer(body []byte) (err error) {
 			return err
 		}
 		if got.Code == Decided && got.Holder == "" { // a member that relays names the holder
-			got.Holder = l.p.cfg.Peer.Name
+			got.Holder = l.client.cfg.Peer.Name
 		}
 		if got.Lease.Hits > 0 {
-			l.p.stats.Leases.Add(1)
+			l.client.stats.Leases.Add(1)
 		}
 		s := &l.flight[e.place]
 		if !s.claim() {
@@ -50,7 +50,7 @@ func (l *lane) answer(body []byte) (err error) {
 		answers++
 	}
 	if late > 0 {
-		l.p.stats.Late.Add(uint64(late))
+		l.client.stats.Late.Add(uint64(late))
 	}
 	if len(body) != 0 {
 		return errTrail
@@ -60,7 +60,7 @@ func (l *lane) answer(body []byte) (err error) {
 
 // reportLate passes on what is still of use in the answer to a check that has expired.
 func (l *lane) reportLate(e *batchEntry, got *Answer) {
-	p, b := l.p, &l.batch
+	p, b := l.client, &l.batch
 	if got.Lease.Hits > 0 {
 		p.stats.LeasesLost.Add(1)
 		if p.cfg.LateLease != nil {
@@ -77,9 +77,9 @@ func (l *lane) reportLate(e *batchEntry, got *Answer) {
 // fail answers those checks with a code that have no answer yet. The lane's goroutine and the sweep
 // call it.
 func (l *lane) fail(slots []waiting, code Code) {
-	count := &l.p.stats.Failed
+	count := &l.client.stats.Failed
 	if code == Expired {
-		count = &l.p.stats.Expired
+		count = &l.client.stats.Expired
 	}
 	for i := range slots {
 		if s := &slots[i]; s.claim() {

@@ -39,12 +39,12 @@ const (
 
 // LimitLanes bounds the batches in flight, each of which needs a connection. The default is as many
 // as the wire allows.
-func (p *Pipe) LimitLanes(n int) { p.lanes.limit.Store(int32(min(max(n, 1), checkLanes))) }
+func (p *Client) LimitLanes(n int) { p.lanes.limit.Store(int32(min(max(n, 1), checkLanes))) }
 
 // laneFor returns the lane for the checks of a call.
-func (p *Pipe) laneFor(c *Call) *lane {
+func (p *Client) laneFor(c *Call) *lane {
 	for _, used := range c.usedLanes {
-		if used.pipe == p {
+		if used.client == p {
 			return used.lane
 		}
 	}
@@ -60,7 +60,7 @@ func (p *Pipe) laneFor(c *Call) *lane {
 }
 
 // chooseLane returns the one of the first width lanes that can send soonest.
-func (p *Pipe) chooseLane(width int) *lane {
+func (p *Client) chooseLane(width int) *lane {
 	s := &p.lanes
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +145,7 @@ func (s *laneSet) close() {
 func (l *lane) markAbandoned() {
 	if l.abandoned == nil && l.lane != relayLane {
 		l.abandoned = make(chan struct{})
-		l.p.lanes.abandoned.Add(1)
+		l.client.lanes.abandoned.Add(1)
 	}
 }
 
@@ -154,19 +154,19 @@ func (l *lane) clearAbandoned() {
 	if l.abandoned != nil {
 		close(l.abandoned)
 		l.abandoned = nil
-		l.p.lanes.abandoned.Add(-1)
+		l.client.lanes.abandoned.Add(-1)
 	}
 }
 
 // awaitAbandoned keeps a check that gives hits back from overtaking the expired check that it undoes.
 // The lane's goroutine calls it before it makes a batch.
 func (l *lane) awaitAbandoned() {
-	if l.p.lanes.abandoned.Load() == 0 || !slices.ContainsFunc(l.flight[l.done:], givesBack) {
+	if l.client.lanes.abandoned.Load() == 0 || !slices.ContainsFunc(l.flight[l.done:], givesBack) {
 		return
 	}
 	l.setMaking(false) // the checks may expire meanwhile
 	defer l.setMaking(true)
-	for _, other := range l.p.lanes.all() {
+	for _, other := range l.client.lanes.all() {
 		other.mu.Lock()
 		ended := other.abandoned
 		other.mu.Unlock()

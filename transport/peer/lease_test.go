@@ -102,7 +102,7 @@ func TestALeaseGoesToTheCheckThatWantedIt(t *testing.T) {
 			if i != 0 && i < 6 { // nobody borrows for the last
 				a.LeaseWanted = uint32(i)
 			}
-			x.pipe.Send(a)
+			x.client.Send(a)
 		}
 		c.Wait()
 		for i := range c.Checks {
@@ -115,19 +115,19 @@ func TestALeaseGoesToTheCheckThatWantedIt(t *testing.T) {
 		// A check that is used again does not have its old lease, also if it is not answered.
 		again := &c.Checks[0]
 		again.Lease = Lease{1, 1, 1}
-		x.pipe.Send(again)
+		x.client.Send(again)
 		c.Wait()
 		if again.Lease != (Lease{}) {
 			t.Errorf("%+v", again.Lease)
 		}
 		again.Lease = Lease{1, 1, 1}
 		again.Relay, again.LeaseWanted = true, 1 // a mistake of the node
-		x.pipe.Send(again)
-		if again.Code != Failed || again.Lease != (Lease{}) || x.pipe.Stats().Invalid.Load() != 1 {
+		x.client.Send(again)
+		if again.Code != Failed || again.Lease != (Lease{}) || x.client.Stats().Invalid.Load() != 1 {
 			t.Errorf("to borrow through another: code %d, %+v", again.Code, again.Lease)
 		}
 		c.Release()
-		if s := x.pipe.Stats(); s.Leases.Load() != 5 || s.LeasesLost.Load() != 0 {
+		if s := x.client.Stats(); s.Leases.Load() != 5 || s.LeasesLost.Load() != 0 {
 			t.Errorf("%d leases, %d lost", s.Leases.Load(), s.LeasesLost.Load())
 		}
 	})
@@ -142,7 +142,7 @@ func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 			hang := make(chan struct{})
 			l.before = func(*Entry) { <-hang }
 			var back []Lease
-			x := newPair(t, l, func(pc *PipeConfig, _ *ServerConfig) {
+			x := newPair(t, l, func(pc *ClientConfig, _ *ServerConfig) {
 				pc.LateLease = func(wants []table.LimitRequest, l Lease, epoch uint64) {
 					if len(wants) != 1 || wants[0] != want(7, 100) || epoch == 0 {
 						t.Errorf("a late lease for %+v, epoch %d", wants, epoch)
@@ -159,7 +159,7 @@ func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 				if i < late {
 					a.Deadline = time.Now().Add(10 * time.Millisecond)
 				}
-				x.pipe.Send(a)
+				x.client.Send(a)
 			}
 			c.Flush()
 			time.Sleep(BatchTimeout / 2)
@@ -178,7 +178,7 @@ func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 			if len(back) != late || (late > 0 && back[late-1] != (Lease{16, 100 * time.Millisecond, bucket.Receipt(late)})) {
 				t.Errorf("%d late, told of %+v", late, back)
 			}
-			if s := x.pipe.Stats(); s.Leases.Load() != 3 || s.LeasesLost.Load() != uint64(late) {
+			if s := x.client.Stats(); s.Leases.Load() != 3 || s.LeasesLost.Load() != uint64(late) {
 				t.Errorf("%d late: %d leases, %d lost", late, s.Leases.Load(), s.LeasesLost.Load())
 			}
 		})
@@ -202,14 +202,14 @@ func TestALeaseWhoseAnswerIsLostArrivesOnce(t *testing.T) {
 		for i := range c.Checks {
 			a := fill(c, i, 7, 1, want(7, 100))
 			a.LeaseWanted = 64 * uint32(1-i)
-			x.pipe.Send(a)
+			x.client.Send(a)
 		}
 		c.Wait()
 		if c.Checks[0].Lease != (Lease{64, 100 * time.Millisecond, 1}) || c.Checks[1].Lease != (Lease{}) {
 			t.Errorf("%+v and %+v", c.Checks[0].Lease, c.Checks[1].Lease)
 		}
-		if l.loans != 1 || x.server.Stats().Repeats.Load() != 2 || x.pipe.Stats().Leases.Load() != 1 {
-			t.Errorf("lent %d times, %d repeats, %d leases arrived", l.loans, x.server.Stats().Repeats.Load(), x.pipe.Stats().Leases.Load())
+		if l.loans != 1 || x.server.Stats().Repeats.Load() != 2 || x.client.Stats().Leases.Load() != 1 {
+			t.Errorf("lent %d times, %d repeats, %d leases arrived", l.loans, x.server.Stats().Repeats.Load(), x.client.Stats().Leases.Load())
 		}
 		// The unused hits go back.
 		back := &c.Checks[1]
@@ -217,7 +217,7 @@ func TestALeaseWhoseAnswerIsLostArrivesOnce(t *testing.T) {
 		back.Receipt = 1
 		back.ReturnsLease = true
 		back.LeaseWanted = 0
-		x.pipe.Send(back)
+		x.client.Send(back)
 		c.Wait()
 		if back.Code != Decided || l.returned != 60 {
 			t.Errorf("code %d, %d returned", back.Code, l.returned)
@@ -239,10 +239,10 @@ func TestAnotherVersionIsRefused(t *testing.T) {
 		if status, _, closed := raw(t, x.net, post(BatchPath, frame)); status != 400 || !closed || d.total(7) != 0 {
 			t.Errorf("status %d, hung up: %v, %d spent", status, closed, d.total(7))
 		}
-		sent := &x.pipe.checks.template
+		sent := &x.client.checks.template
 		sent.bytes[sent.frameAt+3]--
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code == Decided || x.pipe.Healthy() || d.total(7) != 0 {
-			t.Errorf("code %d, healthy %v", a.Code, x.pipe.Healthy())
+		if a := ask(t, x.client, 7, 1, 10); a.Code == Decided || x.client.Healthy() || d.total(7) != 0 {
+			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 	})
 }

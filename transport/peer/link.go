@@ -33,7 +33,7 @@ var (
 
 // dial connects to the member. Its error wraps errConnect, and also ErrUnreachable if no process
 // listens there.
-func (p *Pipe) dial(ctx context.Context, until time.Time) (*link, error) {
+func (p *Client) dial(ctx context.Context, until time.Time) (*link, error) {
 	cfg, began := &p.cfg, time.Now()
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
@@ -160,7 +160,7 @@ type linkSlot struct {
 // exchange sends a request once, and waits for the answer. It connects if it must, and closes a
 // connection that cannot be used again. Whoever ends ctx must call cut afterwards. Its errors wrap
 // errConnect or errBroke, or are timeouts or an httpError.
-func (s *linkSlot) exchange(ctx context.Context, p *Pipe, request []byte, most int, until time.Time) (a attempt, sent bool) {
+func (s *linkSlot) exchange(ctx context.Context, p *Client, request []byte, most int, until time.Time) (a attempt, sent bool) {
 	if s.link == nil {
 		k, err := p.dial(ctx, until)
 		if err != nil {

@@ -89,7 +89,7 @@ type mailLane struct {
 	heardBefore int64 // Pipe.lastHeard before the first of them
 }
 
-func newMailLane(p *Pipe, id MailLane) *mailLane {
+func newMailLane(p *Client, id MailLane) *mailLane {
 	timeout := p.cfg.MailTimeout
 	if id == MailBulk {
 		timeout *= bulkAttempts
@@ -108,7 +108,7 @@ func newMailLane(p *Pipe, id MailLane) *mailLane {
 // ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take
 // the packet; context.DeadlineExceeded if it did not answer in time; or ErrClosed if the pipe was
 // closed.
-func (p *Pipe) MailReady(lane MailLane) {
+func (p *Client) MailReady(lane MailLane) {
 	if int(lane) >= len(p.mail) {
 		return
 	}
@@ -122,8 +122,8 @@ func (p *Pipe) MailReady(lane MailLane) {
 func (l *mailLane) run() {
 	defer l.conn.drop()
 	id := MailLane(l.lane)
-	for l.p.ctx.Err() == nil {
-		l.buf = l.p.cfg.NextMail(id, append(l.buf[:0], l.template.bytes...))
+	for l.client.ctx.Err() == nil {
+		l.buf = l.client.cfg.NextMail(id, append(l.buf[:0], l.template.bytes...))
 		n := len(l.buf) - len(l.template.bytes)
 		if n <= 0 {
 			if cap(l.buf) > keepMail {
@@ -131,24 +131,24 @@ func (l *mailLane) run() {
 			}
 			select {
 			case <-l.ready:
-			case <-l.p.ctx.Done():
+			case <-l.client.ctx.Done():
 			}
 			continue
 		}
 		if err := l.deliver(n); err != nil {
-			l.p.stats.Undelivered.Add(1)
-			if l.p.cfg.Undelivered != nil {
-				l.p.cfg.Undelivered(id, fmt.Errorf("control message (%s) to %q at %s: %w", id, l.p.cfg.Peer.Name, l.p.cfg.Addr, err))
+			l.client.stats.Undelivered.Add(1)
+			if l.client.cfg.Undelivered != nil {
+				l.client.cfg.Undelivered(id, fmt.Errorf("control message (%s) to %q at %s: %w", id, l.client.cfg.Peer.Name, l.client.cfg.Addr, err))
 			}
 			continue
 		}
-		l.p.stats.Mail.Add(1)
+		l.client.stats.Mail.Add(1)
 	}
 }
 
 // deliver sends the packet of n bytes at the end of the buffer.
 func (l *mailLane) deliver(n int) error {
-	p := l.p
+	p := l.client
 	if n > MaxMail {
 		return fmt.Errorf("packet of %d bytes exceeds the maximum of %d", n, MaxMail)
 	}
@@ -189,12 +189,12 @@ const silentAfter = 3
 // noteTimeout keeps the circuit open while the member is silent. Otherwise a check would wait for its
 // timeout each time the circuit closes, and then as long again if the successor is silent too.
 func (l *mailLane) noteTimeout(err error) {
-	if heard := l.p.lastHeard.Load(); heard != l.heardBefore {
+	if heard := l.client.lastHeard.Load(); heard != l.heardBefore {
 		l.heardBefore, l.timeouts = heard, 0
 	}
 	l.timeouts++
 	if l.timeouts >= silentAfter {
-		l.p.openCircuit(err)
+		l.client.openCircuit(err)
 	}
 }
 
@@ -214,7 +214,7 @@ func (l *mailLane) send(until time.Time, pauses uint64) error {
 	if sendings > 1 && errors.Is(err, errStale) {
 		return nil // an earlier sending has arrived
 	}
-	if (errors.Is(err, errBroke) || errors.Is(err, errAgain)) && l.p.pauses.Load() == pauses && l.p.ctx.Err() == nil {
+	if (errors.Is(err, errBroke) || errors.Is(err, errAgain)) && l.client.pauses.Load() == pauses && l.client.ctx.Err() == nil {
 		reconnects := l.conn.link == nil
 		_, _, err = l.ask(l.buf, 0, until)
 		if reconnects && errors.Is(err, errBroke) {

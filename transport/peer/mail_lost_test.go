@@ -16,7 +16,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
 		sc := x.server.cfg
-		say := func(lane MailLane) { x.out.put(x.pipe, lane, "x"); synctest.Wait() }
+		say := func(lane MailLane) { x.out.put(x.client, lane, "x"); synctest.Wait() }
 
 		say(MailUrgent)
 		x.in.mu.Lock()
@@ -59,22 +59,22 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		time.Sleep(time.Second)
 
 		// An open circuit does not stop mail.
-		x.pipe.openCircuit(errors.New("for a test"))
+		x.client.openCircuit(errors.New("for a test"))
 		say(MailUrgent)
-		if got := x.in.got(); !x.pipe.Healthy() || len(got) == 0 {
-			t.Errorf("healthy %v, got %q", x.pipe.Healthy(), got)
+		if got := x.in.got(); !x.client.Healthy() || len(got) == 0 {
+			t.Errorf("healthy %v, got %q", x.client.Healthy(), got)
 		}
 
 		// No process listens there. The node is told at once.
 		x.mem.Crash("n1")
 		<-x.served
-		heard := x.pipe.LastHeard()
+		heard := x.client.LastHeard()
 		time.Sleep(time.Second)
 		say(MailUrgent)
 		f = x.out.failures()
 		oneIs(t, "dead", f, ErrUnreachable)
 		oneIs(t, "dead", f, syscall.ECONNREFUSED)
-		if x.pipe.LastHeard() != heard {
+		if x.client.LastHeard() != heard {
 			t.Error("the dead were heard")
 		}
 
@@ -86,10 +86,10 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		x.mem.Cut("n0", "n1")
 		say(MailBulk)
 		oneIs(t, "restarted, again", x.out.failures(), ErrRestarted)
-		if got := x.in.got(); got != nil || x.pipe.ended.Load() == nil {
-			t.Errorf("gone %v, got %q", x.pipe.ended.Load() != nil, got)
+		if got := x.in.got(); got != nil || x.client.ended.Load() == nil {
+			t.Errorf("gone %v, got %q", x.client.ended.Load() != nil, got)
 		}
-		if n := x.pipe.Stats().Undelivered.Load(); n != 6 {
+		if n := x.client.Stats().Undelivered.Load(); n != 6 {
 			t.Errorf("%d counted as undelivered", n)
 		}
 		x.mem.Heal()
@@ -99,17 +99,17 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 
 func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(_ *PipeConfig, sc *ServerConfig) { sc.Cluster.HashKey++ })
-		x.out.put(x.pipe, MailUrgent, "x")
+		x := newMailPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster.HashKey++ })
+		x.out.put(x.client, MailUrgent, "x")
 		oneIs(t, "another cluster", x.out.failures(), ErrDiffers)
 		x.close()
 	})
 	for _, secrets := range [][2]string{{"a", "b"}, {"", "b"}, {"a", ""}} {
 		synctest.Test(t, func(t *testing.T) {
-			x := newMailPair(t, func(pc *PipeConfig, sc *ServerConfig) {
+			x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 				pc.Auth, sc.Auth = NewAuth([]byte(secrets[0]), nil), NewAuth([]byte(secrets[1]), nil)
 			})
-			x.out.put(x.pipe, MailUrgent, "x")
+			x.out.put(x.client, MailUrgent, "x")
 			if f, got := x.out.failures(), x.in.got(); len(f) != 1 || got != nil {
 				t.Errorf("secrets %q: %v, got %q", secrets, f, got)
 			}
@@ -117,8 +117,8 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(_ *PipeConfig, sc *ServerConfig) { sc.Mail = nil })
-		x.out.put(x.pipe, MailUrgent, "x")
+		x := newMailPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Mail = nil })
+		x.out.put(x.client, MailUrgent, "x")
 		oneIs(t, "a node that takes none", x.out.failures(), ErrRefused)
 		x.close()
 	})
@@ -129,20 +129,20 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 func TestMailSupersedesEarlierStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
-		cfg := x.pipe.cfg
+		cfg := x.client.cfg
 		cfg.Self.StartID++
 		later := new(outbox)
 		cfg.NextMail, cfg.Undelivered = later.next, later.undelivered
-		next, err := NewPipe(cfg)
+		next, err := NewClient(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		later.put(next, MailUrgent, "later")
 		synctest.Wait()
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent || x.d.total(7) != 0 {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.d.total(7) != 0 {
 			t.Errorf("the earlier start's check: code %d", a.Code)
 		}
-		x.out.put(x.pipe, MailUrgent, "earlier")
+		x.out.put(x.client, MailUrgent, "earlier")
 		oneIs(t, "the earlier start", x.out.failures(), ErrSuperseded)
 		if got := x.in.got(); len(got) != 1 || got[0] != "later" || later.failures() != nil {
 			t.Errorf("got %q", got)
@@ -197,11 +197,11 @@ func TestCloseLeavesMailUndelivered(t *testing.T) {
 		x := newMailPair(t, nil)
 		hang := make(chan struct{})
 		x.in.hang = hang
-		x.out.put(x.pipe, MailUrgent, "x")
+		x.out.put(x.client, MailUrgent, "x")
 		synctest.Wait()
-		x.out.put(x.pipe, MailUrgent, "never asked for")
+		x.out.put(x.client, MailUrgent, "never asked for")
 		began := time.Now()
-		x.pipe.Close()
+		x.client.Close()
 		if took := time.Since(began); took != 0 {
 			t.Errorf("closed after %v", took)
 		}

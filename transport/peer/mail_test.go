@@ -24,7 +24,7 @@ type outbox struct {
 	lanes  []MailLane
 }
 
-func (o *outbox) put(p *Pipe, lane MailLane, text string) {
+func (o *outbox) put(p *Client, lane MailLane, text string) {
 	o.mu.Lock()
 	o.texts[lane] = append(o.texts[lane], text)
 	o.mu.Unlock()
@@ -99,19 +99,19 @@ type mailPair struct {
 	d   *counters
 }
 
-func newMailPair(t *testing.T, change func(*PipeConfig, *ServerConfig)) *mailPair {
+func newMailPair(t *testing.T, change func(*ClientConfig, *ServerConfig)) *mailPair {
 	t.Helper()
 	x := &mailPair{mem: peernet.New(rand.New(rand.NewPCG(1, 1))), out: new(outbox), in: new(inbox), d: newCounters()}
 	sc := ServerConfig{Self: n1, Decider: x.d, Cluster: cluster, Mail: x.in.mail}
-	pc := PipeConfig{Self: n0, Peer: n1, Addr: "n1:1", Cluster: cluster, Dial: x.mem.Dialer("n0"), NextMail: x.out.next, Undelivered: x.out.undelivered}
+	pc := ClientConfig{Self: n0, Peer: n1, Addr: "n1:1", Cluster: cluster, Dial: x.mem.Dialer("n0"), NextMail: x.out.next, Undelivered: x.out.undelivered}
 	if change != nil {
 		change(&pc, &sc)
 	}
-	p, err := NewPipe(pc)
+	p, err := NewClient(pc)
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.pair = &pair{t: t, pipe: p}
+	x.pair = &pair{t: t, client: p}
 	x.serve(sc)
 	return x
 }
@@ -143,22 +143,22 @@ func oneIs(t *testing.T, what string, failures []error, kind error) {
 func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 	for _, secret := range []string{"", "secret"} {
 		synctest.Test(t, func(t *testing.T) {
-			x := newMailPair(t, func(pc *PipeConfig, sc *ServerConfig) {
+			x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 				pc.Auth, sc.Auth = NewAuth([]byte(secret), nil), NewAuth([]byte(secret), nil)
 			})
 			x.mem.SetDelay(time.Millisecond, time.Millisecond)
-			if !x.pipe.LastHeard().IsZero() {
+			if !x.client.LastHeard().IsZero() {
 				t.Error("heard before anything was said")
 			}
-			x.out.put(x.pipe, MailUrgent, "one")
+			x.out.put(x.client, MailUrgent, "one")
 			time.Sleep(time.Second)
 			if got := x.in.got(); len(got) != 1 || got[0] != "one" || x.in.from[0] != n0 {
 				t.Errorf("got %q from %v", got, x.in.from)
 			}
-			if ago := time.Since(x.pipe.LastHeard()); ago != time.Second-4*time.Millisecond {
+			if ago := time.Since(x.client.LastHeard()); ago != time.Second-4*time.Millisecond {
 				t.Errorf("heard %v ago", ago)
 			}
-			x.out.put(x.pipe, MailBulk, "two")
+			x.out.put(x.client, MailBulk, "two")
 			time.Sleep(time.Second)
 			if got := x.in.got(); len(got) != 1 || got[0] != "two" {
 				t.Errorf("got %q", got)
@@ -166,7 +166,7 @@ func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 			if f := x.out.failures(); f != nil {
 				t.Error(f)
 			}
-			if st := x.pipe.Stats(); st.Mail.Load() != 2 || st.Undelivered.Load() != 0 {
+			if st := x.client.Stats(); st.Mail.Load() != 2 || st.Undelivered.Load() != 0 {
 				t.Errorf("counted %d packets delivered, and %d not", st.Mail.Load(), st.Undelivered.Load())
 			}
 			x.close()
@@ -181,12 +181,12 @@ func TestMailGathersWhileAPacketIsInFlight(t *testing.T) {
 		x := newMailPair(t, nil)
 		defer x.close()
 		x.mem.SetDelay(10*time.Millisecond, 10*time.Millisecond)
-		x.out.put(x.pipe, MailUrgent, "a")
+		x.out.put(x.client, MailUrgent, "a")
 		synctest.Wait()
 		for i := range 100 {
-			x.out.put(x.pipe, MailUrgent, fmt.Sprint(i%10))
+			x.out.put(x.client, MailUrgent, fmt.Sprint(i%10))
 		}
-		x.out.put(x.pipe, MailBulk, "lines")
+		x.out.put(x.client, MailBulk, "lines")
 		time.Sleep(45 * time.Millisecond)
 		if got := strings.Join(x.in.got(), ","); got != "a,lines" && got != "lines,a" {
 			t.Errorf("got %q", got)
@@ -211,7 +211,7 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 			wg.Go(func() {
 				r := rand.New(rand.NewPCG(1, uint64(caller)))
 				for range 500 {
-					x.out.put(x.pipe, MailLane(r.IntN(2)), "x")
+					x.out.put(x.client, MailLane(r.IntN(2)), "x")
 					if r.IntN(4) == 0 {
 						time.Sleep(time.Duration(r.IntN(1000)))
 					}
@@ -226,7 +226,7 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 		if n != 4000 {
 			t.Errorf("%d of 4000 messages arrived, none waits", n)
 		}
-		x.pipe.MailReady(mailLanes) // of no lane: nothing happens
+		x.client.MailReady(mailLanes) // of no lane: nothing happens
 		x.close()
 	})
 }
@@ -237,7 +237,7 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 		var x *mailPair
 		ready := make(chan struct{})
 		calls := 0
-		x = newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) {
+		x = newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
 			pc.NextMail = func(lane MailLane, dst []byte) []byte {
 				<-ready
 				if lane != MailUrgent {
@@ -245,7 +245,7 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 				}
 				switch calls++; calls {
 				case 2: // 1 was before any poke
-					x.pipe.MailReady(lane)
+					x.client.MailReady(lane)
 				case 3:
 					dst = append(dst, "x"...)
 				}
@@ -254,7 +254,7 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 		})
 		close(ready)
 		synctest.Wait()
-		x.pipe.MailReady(MailUrgent)
+		x.client.MailReady(MailUrgent)
 		if got := x.in.got(); len(got) != 1 || calls != 4 {
 			t.Errorf("got %q, asked %d times", got, calls)
 		}
@@ -268,15 +268,15 @@ func TestMailOfALaterPipeIsNotStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
 		for range 3 {
-			x.out.put(x.pipe, MailUrgent, "x")
+			x.out.put(x.client, MailUrgent, "x")
 			synctest.Wait()
 		}
-		x.pipe.Close()
-		next, err := NewPipe(x.pipe.cfg)
+		x.client.Close()
+		next, err := NewClient(x.client.cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		x.pipe = next
+		x.client = next
 		x.out.put(next, MailUrgent, "y")
 		if got := strings.Join(x.in.got(), ","); got != "x,x,x,y" || x.out.failures() != nil {
 			t.Errorf("got %s", got)
@@ -302,7 +302,7 @@ func TestMailOverSockets(t *testing.T) {
 	served := make(chan error)
 	go func() { served <- s.Serve(ln) }()
 	out := new(outbox)
-	p, err := NewPipe(PipeConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, MailTimeout: time.Minute,
+	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, MailTimeout: time.Minute,
 		NextMail: out.next, Undelivered: func(_ MailLane, err error) { failed <- err }})
 	if err != nil {
 		t.Fatal(err)

@@ -52,11 +52,11 @@ func (n *network) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	n.dials++
 	dial, fault := n.dials, n.fault
 	n.mu.Unlock()
-	client, server := net.Pipe()
-	c := client
+	clientEnd, server := net.Pipe()
+	c := clientEnd
 	if fault != nil {
 		var err error
-		c, err = fault(dial, client)
+		c, err = fault(dial, clientEnd)
 		if err != nil {
 			return nil, err
 		}
@@ -90,15 +90,15 @@ type pair struct {
 	t      testing.TB
 	net    *network
 	server *Server
-	pipe   *Pipe
+	client *Client
 	served chan error
 }
 
-func newPair(t testing.TB, d Decider, change func(*PipeConfig, *ServerConfig)) *pair {
+func newPair(t testing.TB, d Decider, change func(*ClientConfig, *ServerConfig)) *pair {
 	t.Helper()
 	nw := newNetwork()
 	sc := ServerConfig{Self: n1, Decider: d, Cluster: cluster}
-	pc := PipeConfig{Self: n0, Peer: n1, Addr: "n1", Cluster: cluster, Dial: nw.Dial}
+	pc := ClientConfig{Self: n0, Peer: n1, Addr: "n1", Cluster: cluster, Dial: nw.Dial}
 	if change != nil {
 		change(&pc, &sc)
 	}
@@ -106,18 +106,18 @@ func newPair(t testing.TB, d Decider, change func(*PipeConfig, *ServerConfig)) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := NewPipe(pc)
+	p, err := NewClient(pc)
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &pair{t: t, net: nw, server: s, pipe: p, served: make(chan error, 1)}
+	x := &pair{t: t, net: nw, server: s, client: p, served: make(chan error, 1)}
 	go func() { x.served <- s.Serve(nw) }()
 	return x
 }
 
 func (x *pair) close() {
 	x.t.Helper()
-	x.pipe.Close()
+	x.client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if err := x.server.Shutdown(ctx); err != nil {

@@ -35,11 +35,11 @@ func (s *slow) Decide(now bucket.Instant, e *Entry, a *Answer) {
 
 // A crowd sends single checks, each with its own key, and counts their answers.
 type crowd struct {
-	t     *testing.T
-	pipe  *Pipe
-	wg    sync.WaitGroup
-	keys  atomic.Uint64
-	codes [Unsent + 1]atomic.Int64
+	t      *testing.T
+	client *Client
+	wg     sync.WaitGroup
+	keys   atomic.Uint64
+	codes  [Unsent + 1]atomic.Int64
 }
 
 // ask sends one check that must be answered within some time.
@@ -50,7 +50,7 @@ func (c *crowd) ask(within time.Duration) {
 		a := fill(call, 0, key, 1, want(key, 10))
 		began := time.Now()
 		a.Deadline = began.Add(within)
-		c.pipe.Send(a)
+		c.client.Send(a)
 		call.Wait()
 		c.codes[a.Code].Add(1)
 		if took := time.Since(began); took > within+sweepGap || (a.Code == Shed && took != 0) {
@@ -77,8 +77,8 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSlow(0, 500*time.Microsecond)
 		x := newPair(t, d, nil)
-		x.pipe.LimitLanes(1) // this decider would be as fast again with each lane
-		c := &crowd{t: t, pipe: x.pipe}
+		x.client.LimitLanes(1) // this decider would be as fast again with each lane
+		c := &crowd{t: t, client: x.client}
 		const within = 200 * time.Millisecond
 		c.steady(within, time.Second/4000, 2*time.Second)
 		c.wg.Wait()
@@ -88,7 +88,7 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 		decided := c.take(Decided)
 		shed := c.take(Shed)
 		expired := c.take(Expired)
-		t.Logf("of 8000: %d decided, %d shed, %d expired; %d batches", decided, shed, expired, x.pipe.Stats().Batches.Load())
+		t.Logf("of 8000: %d decided, %d shed, %d expired; %d batches", decided, shed, expired, x.client.Stats().Batches.Load())
 		if decided < 3600 || expired > decided/50 || decided+shed+expired != 8000 {
 			t.Errorf("of 8000 checks, 4000 of which could be answered: %d decided, %d shed, %d expired, %d failed", decided, shed, expired, c.take(Failed)+c.take(Unsent))
 		}
@@ -114,7 +114,7 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 		if n := c.take(Decided); n != 3000 {
 			t.Errorf("%d of 3000 decided, %d shed, %d expired", n, c.take(Shed), c.take(Expired))
 		}
-		if s := x.pipe.Stats(); s.Failed.Load() != 0 || s.CircuitOpened.Load() != 0 || s.Retries.Load() != 0 {
+		if s := x.client.Stats(); s.Failed.Load() != 0 || s.CircuitOpened.Load() != 0 || s.Retries.Load() != 0 {
 			t.Errorf("%d failed, %d times down, %d retries", s.Failed.Load(), s.CircuitOpened.Load(), s.Retries.Load())
 		}
 		x.close()
@@ -127,13 +127,13 @@ func TestBurstsAreNotShed(t *testing.T) {
 		const quick, soon = 100 * time.Microsecond, 15 * time.Millisecond
 		d := newSlow(quick, 2*time.Microsecond)
 		x := newPair(t, d, nil)
-		c := &crowd{t: t, pipe: x.pipe}
+		c := &crowd{t: t, client: x.client}
 		large := func() {
 			call := GetCall(1000)
 			for i := range call.Checks {
 				a := fill(call, i, uint64(i), 1, want(uint64(i), 1<<30))
 				a.Deadline = time.Now().Add(soon)
-				x.pipe.Send(a)
+				x.client.Send(a)
 			}
 			call.Wait()
 			for i := range call.Checks {
@@ -167,8 +167,8 @@ func TestBurstsAreNotShed(t *testing.T) {
 			}
 		}
 		c.wg.Wait()
-		if n := c.take(Decided); n != 300*64+6*75 || x.pipe.Stats().Shed.Load() != 0 {
-			t.Errorf("%d decided, %d shed", n, x.pipe.Stats().Shed.Load())
+		if n := c.take(Decided); n != 300*64+6*75 || x.client.Stats().Shed.Load() != 0 {
+			t.Errorf("%d decided, %d shed", n, x.client.Stats().Shed.Load())
 		}
 		x.close()
 	})
@@ -179,14 +179,14 @@ func TestADistantMemberGetsLargeBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSlow(40*time.Millisecond, time.Microsecond)
 		x := newPair(t, d, nil)
-		c := &crowd{t: t, pipe: x.pipe}
+		c := &crowd{t: t, client: x.client}
 		for range 10 {
 			for range 3000 {
 				c.ask(time.Second)
 			}
 			c.wg.Wait()
 		}
-		before := x.pipe.Stats().Batches.Load()
+		before := x.client.Stats().Batches.Load()
 		for range 5 {
 			for range 3000 {
 				c.ask(time.Second)
@@ -194,7 +194,7 @@ func TestADistantMemberGetsLargeBatches(t *testing.T) {
 			c.wg.Wait()
 		}
 		// Each lane takes at most one batch of a burst.
-		if n := x.pipe.Stats().Batches.Load() - before; n > 5*checkLanes || c.take(Decided) != 45000 {
+		if n := x.client.Stats().Batches.Load() - before; n > 5*checkLanes || c.take(Decided) != 45000 {
 			t.Errorf("%d batches for 5 times 3000 checks", n)
 		}
 		x.close()

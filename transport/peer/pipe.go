@@ -22,8 +22,8 @@ type Member struct {
 	StartID uint64
 }
 
-// A PipeConfig is what a pipe is made from. Self, Peer, Addr and Cluster must be set.
-type PipeConfig struct {
+// A ClientConfig is what a pipe is made from. Self, Peer, Addr and Cluster must be set.
+type ClientConfig struct {
 	Self    Member
 	Peer    Member
 	Addr    string // host:port of the peer's server
@@ -67,11 +67,11 @@ type PipeConfig struct {
 	Log  *slog.Logger // nil logs nothing
 }
 
-// A Pipe leads to one start of one member. Any goroutine may call its methods. When the member
+// A Client leads to one start of one member. Any goroutine may call its methods. When the member
 // starts again, the pipe is of no more use: all its checks fail, and the node makes a new pipe.
-type Pipe struct {
-	cfg   PipeConfig
-	stats *PipeStats
+type Client struct {
+	cfg   ClientConfig
+	stats *ClientStats
 	log   *slog.Logger
 	made  time.Time // now() counts from here
 
@@ -116,8 +116,8 @@ var (
 	errAgain  = errors.New("member stalled and requested a retry")
 )
 
-// NewPipe returns a pipe. It connects when there is something to send. Call Close to end it.
-func NewPipe(cfg PipeConfig) (*Pipe, error) {
+// NewClient returns a pipe. It connects when there is something to send. Call Close to end it.
+func NewClient(cfg ClientConfig) (*Client, error) {
 	for _, m := range []Member{cfg.Self, cfg.Peer} {
 		if !validName(m.Name) || m.StartID == 0 {
 			return nil, fmt.Errorf("connect from %q (start ID %d) to %q (%d): names must be 1 to %d bytes and start IDs must not be 0",
@@ -137,7 +137,7 @@ func NewPipe(cfg PipeConfig) (*Pipe, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 	}
-	p := &Pipe{cfg: cfg, stats: new(PipeStats), log: cfg.Log.With("peer", cfg.Peer.Name), made: time.Now()}
+	p := &Client{cfg: cfg, stats: new(ClientStats), log: cfg.Log.With("peer", cfg.Peer.Name), made: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.queryTurn = make(chan struct{}, 1)
 	p.queryConn.Store(new(linkSlot))
@@ -156,7 +156,7 @@ func NewPipe(cfg PipeConfig) (*Pipe, error) {
 	return p, nil
 }
 
-func (p *Pipe) startLane(id uint8) *lane {
+func (p *Client) startLane(id uint8) *lane {
 	l := newLane(p, id)
 	p.running.Go(l.run)
 	return l
@@ -166,7 +166,7 @@ func (p *Pipe) startLane(id uint8) *lane {
 // answer, with any Code but Pending. Failed, Unsent and Shed may already be its Code when Send
 // returns. A check with any answer but Expired may be sent again, through any pipe, before the call
 // is released. After Failed, its hits may count twice.
-func (p *Pipe) Send(a *Check) {
+func (p *Client) Send(a *Check) {
 	a.Code, a.Lease = Pending, Lease{}
 	if err := a.valid(p.cfg.Cluster.Partitions, a.times()); err != nil {
 		// One bad entry would make the server refuse the whole batch.
@@ -199,16 +199,16 @@ func (p *Pipe) Send(a *Check) {
 
 // Speaks tells the pipe which versions of the wire the member speaks, as WireVersions has them.
 // Until then it sends what every member understands.
-func (p *Pipe) Speaks(said uint8) {
+func (p *Client) Speaks(said uint8) {
 	p.refundable.Store(knowsRefundable(said))
 }
 
 // Stats returns the pipe's counters.
-func (p *Pipe) Stats() *PipeStats { return p.stats }
+func (p *Client) Stats() *ClientStats { return p.stats }
 
 // LastHeard returns when the member last answered a batch, mail or a query. It is zero if the
 // member never did.
-func (p *Pipe) LastHeard() time.Time {
+func (p *Client) LastHeard() time.Time {
 	if at := p.lastHeard.Load(); at != 0 {
 		return p.made.Add(time.Duration(at))
 	}
@@ -216,12 +216,12 @@ func (p *Pipe) LastHeard() time.Time {
 }
 
 // noteHeard notes that the member has answered, at a time by now().
-func (p *Pipe) noteHeard(at int64) { p.lastHeard.Store(max(at, 1)) }
+func (p *Client) noteHeard(at int64) { p.lastHeard.Store(max(at, 1)) }
 
 // Close ends the pipe. Checks without an answer fail. All connections are closed, and no goroutine
 // is left when Close returns. The member may still decide a batch that is in flight. Mail that
 // NextMail was not called for stays where it is.
-func (p *Pipe) Close() {
+func (p *Client) Close() {
 	p.closing.Do(func() {
 		p.cancel()
 		p.lanes.close()
@@ -242,11 +242,11 @@ func (p *Pipe) Close() {
 //
 // The connections stay. If all nodes lack processor time, each pause would cost hundreds of new
 // connections, and so bring about the next pause.
-func (p *Pipe) WasPaused() {
+func (p *Client) WasPaused() {
 	p.pauses.Add(1)
 	p.queryConn.Load().cut()
 	p.closeCircuit()
 }
 
 // now returns the time since the pipe was made, in nanoseconds.
-func (p *Pipe) now() int64 { return int64(time.Since(p.made)) }
+func (p *Client) now() int64 { return int64(time.Since(p.made)) }

@@ -36,7 +36,7 @@ const (
 const policiesQuestion = "\x90"
 
 // AskPolicies asks the member for its policies.
-func (p *Pipe) AskPolicies(ctx context.Context) (Policies, error) {
+func (p *Client) AskPolicies(ctx context.Context) (Policies, error) {
 	answer, err := p.Query(ctx, QueryPolicies, []byte(policiesQuestion))
 	if err != nil {
 		return Policies{}, err

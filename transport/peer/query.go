@@ -78,7 +78,7 @@ func (s *Server) HandleQuery(kind QueryKind, answer func(from Member, question [
 // two seconds. An open circuit does not stop a query: a member whose batches hang may still answer
 // it. The error wraps ErrRestarted if the member has another start ID than the pipe, and ErrRefused
 // if the member does not know the kind or its handler returned an error.
-func (p *Pipe) Query(ctx context.Context, kind QueryKind, question []byte) ([]byte, error) {
+func (p *Client) Query(ctx context.Context, kind QueryKind, question []byte) ([]byte, error) {
 	answer, err := p.query(ctx, kind, question, false)
 	if err != nil {
 		return nil, fmt.Errorf("query of kind %d to %q at %s: %w", kind, p.cfg.Peer.Name, p.cfg.Addr, err)
@@ -86,7 +86,7 @@ func (p *Pipe) Query(ctx context.Context, kind QueryKind, question []byte) ([]by
 	return answer, nil
 }
 
-func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte, measures bool) ([]byte, error) {
+func (p *Client) query(ctx context.Context, kind QueryKind, question []byte, measures bool) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -140,13 +140,13 @@ func (p *Pipe) query(ctx context.Context, kind QueryKind, question []byte, measu
 // MeasureRoundTrip updates RoundTrip with a query. Batches and mail do so too, but only a query
 // waits long enough for a member that is farther away than their timeouts allow. It does not count
 // for LastHeard, because such a member cannot decide checks.
-func (p *Pipe) MeasureRoundTrip(ctx context.Context) error {
+func (p *Client) MeasureRoundTrip(ctx context.Context) error {
 	_, err := p.query(ctx, QueryPolicies, []byte(policiesQuestion), true)
 	return err
 }
 
 // queryError says why a query failed: the pipe was closed, the context ended, or else err.
-func (p *Pipe) queryError(ctx context.Context, err error) error {
+func (p *Client) queryError(ctx context.Context, err error) error {
 	switch {
 	case p.ctx.Err() != nil:
 		return ErrClosed
@@ -159,7 +159,7 @@ func (p *Pipe) queryError(ctx context.Context, err error) error {
 }
 
 // readQueryAnswer reads a response and returns the answer in it.
-func (p *Pipe) readQueryAnswer(body []byte) ([]byte, error) {
+func (p *Client) readQueryAnswer(body []byte) ([]byte, error) {
 	r := msgpack.Reader{B: body}
 	fields := r.Array()
 	version := r.Uint()

@@ -27,11 +27,11 @@ func newQueryPair(t *testing.T, secret string, answer func(Member, []byte) ([]by
 	}
 	s.HandleQuery(testQuery, answer)
 	panics(t, "a second handler", func() { s.HandleQuery(testQuery, answer) })
-	p, err := NewPipe(PipeConfig{Self: n0, Peer: n1, Addr: "n1", Cluster: cluster, Dial: nw.Dial, Auth: auth})
+	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: "n1", Cluster: cluster, Dial: nw.Dial, Auth: auth})
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &pair{t: t, net: nw, server: s, pipe: p, served: make(chan error, 1)}
+	x := &pair{t: t, net: nw, server: s, client: p, served: make(chan error, 1)}
 	go func() { x.served <- s.Serve(nw) }()
 	return x
 }
@@ -47,18 +47,18 @@ func TestAQueryIsAnswered(t *testing.T) {
 			})
 			defer x.close()
 			for _, question := range []string{"hi", "", strings.Repeat("x", MaxQuery-100)} {
-				answer, err := x.pipe.Query(t.Context(), testQuery, []byte(question))
+				answer, err := x.client.Query(t.Context(), testQuery, []byte(question))
 				if err != nil || string(answer) != "n0 says "+question {
 					t.Errorf("%.20q, %v", answer, err)
 				}
 			}
-			if _, err := x.pipe.Query(t.Context(), testQuery, []byte("no")); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "not today") {
+			if _, err := x.client.Query(t.Context(), testQuery, []byte("no")); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "not today") {
 				t.Errorf("refused with %v", err)
 			}
-			if _, err := x.pipe.Query(t.Context(), testQuery+1, nil); !errors.Is(err, ErrRefused) {
+			if _, err := x.client.Query(t.Context(), testQuery+1, nil); !errors.Is(err, ErrRefused) {
 				t.Errorf("a kind that the member does not know: %v", err)
 			}
-			if _, err := x.pipe.Query(t.Context(), testQuery, make([]byte, MaxQuery)); err == nil || x.server.Stats().Bad.Load() != 0 {
+			if _, err := x.client.Query(t.Context(), testQuery, make([]byte, MaxQuery)); err == nil || x.server.Stats().Bad.Load() != 0 {
 				t.Errorf("a question that is too long was sent: %v", err)
 			}
 			synctest.Wait()
@@ -74,7 +74,7 @@ func TestALongAnswerToAQueryIsNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueryPair(t, "", func(Member, []byte) ([]byte, error) { return make([]byte, MaxQuery), nil })
 		defer x.close()
-		if answer, err := x.pipe.Query(t.Context(), testQuery, nil); err == nil {
+		if answer, err := x.client.Query(t.Context(), testQuery, nil); err == nil {
 			t.Errorf("%d bytes were read", len(answer))
 		}
 	})
@@ -82,10 +82,10 @@ func TestALongAnswerToAQueryIsNotRead(t *testing.T) {
 
 func TestAQueryForAnEarlierStartIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newPair(t, newCounters(), func(_ *PipeConfig, sc *ServerConfig) { sc.Self.StartID++ })
+		x := newPair(t, newCounters(), func(_ *ClientConfig, sc *ServerConfig) { sc.Self.StartID++ })
 		defer x.close()
-		if _, err := x.pipe.Query(t.Context(), testQuery, nil); !errors.Is(err, ErrRestarted) || x.pipe.ended.Load() == nil {
-			t.Errorf("%v, gone %v", err, x.pipe.ended.Load() != nil)
+		if _, err := x.client.Query(t.Context(), testQuery, nil); !errors.Is(err, ErrRestarted) || x.client.ended.Load() == nil {
+			t.Errorf("%v, gone %v", err, x.client.ended.Load() != nil)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestQueriesEndInTime(t *testing.T) {
 		hang := make(chan struct{})
 		x := newQueryPair(t, "", func(Member, []byte) ([]byte, error) { <-hang; return nil, nil })
 		query := func(ctx context.Context) error {
-			_, err := x.pipe.Query(ctx, testQuery, nil)
+			_, err := x.client.Query(ctx, testQuery, nil)
 			return err
 		}
 		began := time.Now()
@@ -116,7 +116,7 @@ func TestQueriesEndInTime(t *testing.T) {
 		// A query in flight ends when its pipe is closed.
 		go func() { first <- query(t.Context()) }()
 		synctest.Wait()
-		x.pipe.Close()
+		x.client.Close()
 		if err := <-first; !errors.Is(err, ErrClosed) {
 			t.Error(err)
 		}
@@ -139,7 +139,7 @@ func TestAfterABrokenConnectionTheNextQueryIsAnswered(t *testing.T) {
 			return c, nil
 		})
 		for i := range 3 {
-			if _, err := x.pipe.Query(t.Context(), testQuery, []byte("hi")); (err != nil) != (i == 0) {
+			if _, err := x.client.Query(t.Context(), testQuery, []byte("hi")); (err != nil) != (i == 0) {
 				t.Errorf("query %d: %v", i, err)
 			}
 		}
@@ -206,21 +206,21 @@ func TestFewLargeQueriesAtOnce(t *testing.T) {
 			}
 			return nil, nil
 		})
-		var pipes []*Pipe
+		var clients []*Client
 		var done sync.WaitGroup
 		for range maxLargeQueries + 3 {
-			p, err := NewPipe(x.pipe.cfg)
+			p, err := NewClient(x.client.cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
-			pipes = append(pipes, p)
+			clients = append(clients, p)
 			done.Go(func() { _, _ = p.Query(t.Context(), testQuery, make([]byte, smallBody+1)) })
 		}
 		synctest.Wait()
 		if n := running.Load(); n != maxLargeQueries {
 			t.Errorf("%d large questions are answered at once, want %d", n, maxLargeQueries)
 		}
-		if _, err := x.pipe.Query(t.Context(), testQuery, []byte("small")); err != nil {
+		if _, err := x.client.Query(t.Context(), testQuery, []byte("small")); err != nil {
 			t.Error(err)
 		}
 		close(hang)
@@ -228,7 +228,7 @@ func TestFewLargeQueriesAtOnce(t *testing.T) {
 		if n := running.Load(); n != maxLargeQueries+3 {
 			t.Errorf("%d were answered in the end", n)
 		}
-		for _, p := range pipes {
+		for _, p := range clients {
 			p.Close()
 		}
 		x.close()

@@ -138,20 +138,20 @@ func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 func TestANewPipeIsNotTakenForTheOldOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
-		var cfg PipeConfig
-		x := newPair(t, d, func(pc *PipeConfig, _ *ServerConfig) { cfg = *pc })
+		var cfg ClientConfig
+		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { cfg = *pc })
 		defer x.close()
 		for range 3 {
-			ask(t, x.pipe, 7, 1, 10)
+			ask(t, x.client, 7, 1, 10)
 		}
-		x.pipe.Close()
-		again, err := NewPipe(cfg)
+		x.client.Close()
+		again, err := NewClient(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		x.pipe = again
+		x.client = again
 		for i := range 5 {
-			if a := ask(t, x.pipe, 8, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-i) || d.total(8) != int64(i+1) {
+			if a := ask(t, x.client, 8, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-i) || d.total(8) != int64(i+1) {
 				t.Errorf("check %d: %d spent, %+v", i, d.total(8), a)
 			}
 		}

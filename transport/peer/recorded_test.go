@@ -24,7 +24,7 @@ type wireExchange struct {
 	domain domain
 	packet string // a control packet to send, on the stream with this name
 	server func(*ServerConfig)
-	run    func(t *testing.T, p *Pipe)
+	run    func(t *testing.T, p *Client)
 }
 
 func restartServer(sc *ServerConfig) { sc.Self.StartID++ }
@@ -42,7 +42,7 @@ var wireExchanges = []wireExchange{
 	{name: "control-bulk", domain: mailRequest, packet: "bulk"},
 	{name: "control-refused", domain: mailRequest, packet: "urgent", server: refusePackets},
 	{name: "query-policies", domain: queryRequest, run: sendPoliciesQuery},
-	{name: "query-refused", domain: queryRequest, run: func(t *testing.T, p *Pipe) { p.Query(t.Context(), 200, []byte("body")) }},
+	{name: "query-refused", domain: queryRequest, run: func(t *testing.T, p *Client) { p.Query(t.Context(), 200, []byte("body")) }},
 }
 
 // In a rolling upgrade, nodes of two releases exchange these messages. testdata/cdada140.txt has
@@ -112,7 +112,7 @@ func TestAPortalLinkOfThePreviousReleaseOpens(t *testing.T) {
 func (x wireExchange) record(t *testing.T, secret string) *recording {
 	lanesMade.Store(0)
 	conn, sent := new(recording), false
-	p := newPair(t, everyResult{newCounters()}, func(pc *PipeConfig, sc *ServerConfig) {
+	p := newPair(t, everyResult{newCounters()}, func(pc *ClientConfig, sc *ServerConfig) {
 		pc.Auth, sc.Auth = NewAuth([]byte(secret), nil), NewAuth([]byte(secret), nil)
 		dial := pc.Dial
 		pc.Dial = func(ctx context.Context, addr string) (_ net.Conn, err error) {
@@ -131,18 +131,18 @@ func (x wireExchange) record(t *testing.T, secret string) *recording {
 			x.server(sc)
 		}
 	})
-	p.pipe.Speaks(WireVersions)
+	p.client.Speaks(WireVersions)
 	synctest.Wait() // the streams are idle, so all checks go into one batch
 	if x.run != nil {
-		x.run(t, p.pipe)
+		x.run(t, p.client)
 	}
 	p.close()
 	return conn
 }
 
-func sendPoliciesQuery(t *testing.T, p *Pipe) { p.AskPolicies(t.Context()) }
+func sendPoliciesQuery(t *testing.T, p *Client) { p.AskPolicies(t.Context()) }
 
-func sendRelayedCheck(_ *testing.T, p *Pipe) {
+func sendRelayedCheck(_ *testing.T, p *Client) {
 	c := GetCall(1)
 	defer c.Release()
 	check := fill(c, 0, 7, 1, want(7, 2))
@@ -151,7 +151,7 @@ func sendRelayedCheck(_ *testing.T, p *Pipe) {
 	c.Wait()
 }
 
-func sendEveryKindOfCheck(t *testing.T, p *Pipe) {
+func sendEveryKindOfCheck(t *testing.T, p *Client) {
 	tokens := want(9, 10)
 	tokens.Limit.Algorithm, tokens.Limit.Burst = bucket.TokenBucket, 20
 	shadow := want(9, 5)

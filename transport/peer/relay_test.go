@@ -14,7 +14,7 @@ import (
 // A relayer relays to the holder over its own pipe, as a node does, and decides plain checks itself.
 type relayer struct {
 	*counters
-	to      *Pipe
+	to      *Client
 	batches int
 	seen    []Entry
 }
@@ -49,11 +49,11 @@ func newChain(t *testing.T) (first, second *mailPair, holder *counters, r *relay
 	holder = newCounters()
 	join := func(from, to Member, d Decider) *mailPair {
 		x := &mailPair{mem: mem, pair: &pair{t: t}}
-		p, err := NewPipe(PipeConfig{Self: from, Peer: to, Addr: to.Name + ":1", Cluster: cluster, Dial: mem.Dialer(from.Name), BatchTimeout: BatchTimeout})
+		p, err := NewClient(ClientConfig{Self: from, Peer: to, Addr: to.Name + ":1", Cluster: cluster, Dial: mem.Dialer(from.Name), BatchTimeout: BatchTimeout})
 		if err != nil {
 			t.Fatal(err)
 		}
-		x.pipe = p
+		x.client = p
 		s, err := NewServer(ServerConfig{Self: to, Decider: d, Cluster: cluster})
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func newChain(t *testing.T) (first, second *mailPair, holder *counters, r *relay
 		return x
 	}
 	second = join(n1, n2, holder)
-	r = &relayer{counters: newCounters(), to: second.pipe}
+	r = &relayer{counters: newCounters(), to: second.client}
 	first = join(n0, n1, r)
 	return first, second, holder, r
 }
@@ -75,7 +75,7 @@ func newChain(t *testing.T) (first, second *mailPair, holder *counters, r *relay
 func TestACheckIsRelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, holder, r := newChain(t)
-		first.pipe.relay()
+		first.client.relay()
 		synctest.Wait() // the lane is idle: one that is only beginning would take the first few asks alone
 		c := GetCall(12)
 		for i := range c.Checks {
@@ -88,7 +88,7 @@ func TestACheckIsRelayed(t *testing.T) {
 			if i == 7 {
 				a.Relay = false // for n1 itself
 			}
-			first.pipe.Send(a)
+			first.client.Send(a)
 		}
 		c.Wait()
 		for i := range c.Checks {
@@ -125,13 +125,13 @@ func TestAnEntryOfEqualChecksIsRelayedAsOne(t *testing.T) {
 		c := GetCall(1)
 		a, answer := fill(c, 0, 7, 1, want(7, 10)), new(Answer)
 		a.Relay, a.Relayed = true, &RelayItem{&Entry{Times: 100}, answer}
-		first.pipe.Send(a)
+		first.client.Send(a)
 		c.Wait()
 		if a.Code != Decided || answer.Granted != 10 || answer.Allowed.Remaining != 0 || answer.Denied.Allowed || answer.Denied.By != 0 {
 			t.Errorf("code %d, %+v", a.Code, answer)
 		}
-		if len(r.seen) != 1 || r.seen[0].Times != 100 || second.pipe.Stats().Checks.Load() != 1 || holder.total(7) != 10 {
-			t.Errorf("%d entries, %d checks to the holder, %d spent", len(r.seen), second.pipe.Stats().Checks.Load(), holder.total(7))
+		if len(r.seen) != 1 || r.seen[0].Times != 100 || second.client.Stats().Checks.Load() != 1 || holder.total(7) != 10 {
+			t.Errorf("%d entries, %d checks to the holder, %d spent", len(r.seen), second.client.Stats().Checks.Load(), holder.total(7))
 		}
 		c.Release()
 		first.close()
@@ -147,13 +147,13 @@ func TestRelayingHasABound(t *testing.T) {
 		c := GetCall(1)
 		a := fill(c, 0, 7, 1, want(7, 10))
 		a.Relay = true
-		first.pipe.Send(a)
+		first.client.Send(a)
 		c.Wait()
 		if a.Code != TryAgain || r.batches != 0 || holder.total(7) != 0 {
 			t.Errorf("code %d, %d relayed", a.Code, r.batches)
 		}
 		first.server.relaying.Store(0)
-		first.pipe.Send(a)
+		first.client.Send(a)
 		c.Wait()
 		if a.Code != Decided || first.server.relaying.Load() != 0 {
 			t.Errorf("code %d, %d bytes are still taken", a.Code, first.server.relaying.Load())
@@ -175,10 +175,10 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		a := fill(relayed, 0, 7, 1, want(7, 10))
 		a.Relay = true
 		began := time.Now()
-		first.pipe.Send(a)
+		first.client.Send(a)
 		relayed.Flush()
 		synctest.Wait()
-		if own := ask(t, first.pipe, 8, 1, 10); own.Code != Decided || time.Since(began) != 0 {
+		if own := ask(t, first.client, 8, 1, 10); own.Code != Decided || time.Since(began) != 0 {
 			t.Errorf("code %d after %v", own.Code, time.Since(began))
 		}
 		relayed.Wait()
@@ -201,10 +201,10 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		a := fill(c, 0, 7, 1, want(7, 10))
 		a.Relay = true
 		began := time.Now()
-		first.pipe.Send(a)
+		first.client.Send(a)
 		c.Wait()
-		if a.Code != Failed || time.Since(began) != 2*BatchTimeout+lastLookTime || !first.pipe.Healthy() {
-			t.Errorf("code %d after %v, healthy %v", a.Code, time.Since(began), first.pipe.Healthy())
+		if a.Code != Failed || time.Since(began) != 2*BatchTimeout+lastLookTime || !first.client.Healthy() {
+			t.Errorf("code %d after %v, healthy %v", a.Code, time.Since(began), first.client.Healthy())
 		}
 		c.Release()
 		close(hang)
@@ -231,7 +231,7 @@ func TestAnEntryHasTheFieldsOfItsCheck(t *testing.T) {
 		for i := range c.Checks {
 			a := fill(c, i, 7, 1, want(7, 10))
 			a.HolderSilent, a.OnSplit = i%2 == 1, transport.OnSplit(i)
-			x.pipe.Send(a)
+			x.client.Send(a)
 		}
 		c.Wait()
 		for i, e := range seen {
@@ -259,7 +259,7 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newPair(t, newCounters(), nil)
 		made := lanesMade.Load()
-		ask(t, x.pipe, 7, 1, 10)
+		ask(t, x.client, 7, 1, 10)
 		if lanesMade.Load() != made {
 			t.Error("a lane that nobody needs")
 		}
@@ -267,14 +267,14 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 		a := fill(c, 0, 7, 1, want(7, 10))
 		a.Relay = true
 		for range 2 {
-			x.pipe.Send(a)
+			x.client.Send(a)
 			c.Wait()
 		}
 		if n := lanesMade.Load() - made; n != 1 {
 			t.Errorf("%d lanes for relays", n)
 		}
 		x.close()
-		x.pipe.Send(a)
+		x.client.Send(a)
 		c.Wait()
 		if a.Code != Unsent {
 			t.Errorf("code %d after Close", a.Code)
@@ -287,7 +287,7 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 		c := GetCall(1)
 		a := fill(c, 0, 7, 1, want(7, 10))
 		a.Relay = true
-		x.pipe.Send(a)
+		x.client.Send(a)
 		c.Wait()
 		if a.Code != Unsent {
 			t.Errorf("code %d after Close", a.Code)

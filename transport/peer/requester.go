@@ -13,7 +13,7 @@ import (
 // A requester is what a lane of checks and a lane of mail have in common. It sends one request at a
 // time, and numbers them. All of it but conn.cut belongs to the goroutine of the lane.
 type requester struct {
-	p        *Pipe
+	client   *Client
 	lane     uint8         // the lane's number on the wire
 	timeout  time.Duration // of one request, without the round trip
 	measures bool          // its requests show the round-trip time: the member answers them at once
@@ -45,10 +45,10 @@ var lanesMade atomic.Uint64
 
 const sequenceBits = 42
 
-func (p *Pipe) newRequester(path string, d domain, lane uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
+func (p *Client) newRequester(path string, d domain, lane uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
 	begin := beginRequest(path, p.cfg.Auth)
 	h := frameHeader{lane: lane, cluster: p.cfg.Cluster.hash(), start: p.cfg.Self.StartID, target: p.cfg.Peer.StartID, name: []byte(p.cfg.Self.Name)}
-	return requester{p: p, lane: lane, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: lanesMade.Add(1) << sequenceBits}
+	return requester{client: p, lane: lane, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: lanesMade.Add(1) << sequenceBits}
 }
 
 // finish gives a request the next sequence, and protects it. From here on it is sent with these
@@ -56,12 +56,14 @@ func (p *Pipe) newRequester(path string, d domain, lane uint8, timeout time.Dura
 func (r *requester) finish(request []byte) []byte {
 	r.sequence++
 	binary.LittleEndian.PutUint64(request[r.template.frameAt+frameSequence:], r.sequence)
-	request, r.mark = endMessage(request, r.template.frameAt, r.p.cfg.Auth, r.domain, nil)
+	request, r.mark = endMessage(request, r.template.frameAt, r.client.cfg.Auth, r.domain, nil)
 	return request
 }
 
 // timeLimit returns how long the next request may take.
-func (r *requester) timeLimit() time.Duration { return r.timeout + r.p.travelTime(r.conn.link != nil) }
+func (r *requester) timeLimit() time.Duration {
+	return r.timeout + r.client.travelTime(r.conn.link != nil)
+}
 
 // ask sends the latest request, and again over other connections if the answer is late (resend.go).
 // It returns what follows the header of the answer, which must have that count. The answer is good
@@ -77,7 +79,7 @@ func (r *requester) ask(request []byte, count int, until time.Time) (answer []by
 		}
 	}
 	if err == nil && r.measures {
-		r.p.trips.add(a.took, r.p.now())
+		r.client.trips.add(a.took, r.client.now())
 	}
 	switch {
 	case race != nil:
@@ -86,7 +88,7 @@ func (r *requester) ask(request []byte, count int, until time.Time) (answer []by
 		sendings = 1
 	}
 	if socket.IsTimeout(err) {
-		r.p.spares.closeAll() // they have probably gone silent too
+		r.client.spares.closeAll() // they have probably gone silent too
 	}
 	return answer, sendings, err
 }
@@ -94,7 +96,7 @@ func (r *requester) ask(request []byte, count int, until time.Time) (answer []by
 // exchange returns the first response to a request. If it has taken a race, that one knows how
 // often the request was sent, and the caller must end it.
 func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *race) {
-	p := r.p
+	p := r.client
 	pause := r.resendAfter(len(request))
 	if pause == 0 {
 		a, sent = r.conn.exchange(p.ctx, p, request, maxResponse, until)
@@ -120,7 +122,7 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 
 // resendAfter returns how long to wait before a request of this size is sent again. 0: it is not.
 func (r *requester) resendAfter(size int) time.Duration {
-	p := r.p
+	p := r.client
 	pause := time.Duration(p.trips.resendAfter.Load())
 	if pause == 0 {
 		return 0
@@ -144,7 +146,7 @@ var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRe
 // openAnswer checks that an answer belongs to the latest request, and that the member has taken the
 // request. Else the error says why not.
 func (r *requester) openAnswer(body []byte, count int) ([]byte, error) {
-	frame, _, ok := r.p.cfg.Auth.open(r.domain.answer(), r.mark, body)
+	frame, _, ok := r.client.cfg.Auth.open(r.domain.answer(), r.mark, body)
 	if !ok {
 		return nil, errAnswer
 	}
@@ -153,12 +155,12 @@ func (r *requester) openAnswer(body []byte, count int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.start != r.p.cfg.Self.StartID || h.sequence != r.sequence || h.lane != r.lane {
+	if h.start != r.client.cfg.Self.StartID || h.sequence != r.sequence || h.lane != r.lane {
 		return nil, errAnswer
 	}
 	switch h.status {
 	case statusDone:
-		if h.answerer != r.p.cfg.Peer.StartID || h.count != count {
+		if h.answerer != r.client.cfg.Peer.StartID || h.count != count {
 			return nil, errAnswer
 		}
 		return rest, nil

@@ -29,7 +29,7 @@ const (
 
 // A race is one request on several connections. Each attempt has a goroutine.
 type race struct {
-	p       *Pipe
+	client  *Client
 	request []byte // a copy: losers still use it when the lane has made its next request
 	until   time.Time
 	results chan attempt // has room for all attempts
@@ -54,9 +54,9 @@ type attempt struct {
 
 // race sends the request again each time a pause has passed without a response. k is the connection
 // that has carried the request since sentAt, or nil if it has not been sent. The caller must call end.
-func (p *Pipe) race(request []byte, k *link, sentAt time.Time, pause time.Duration, until time.Time) (*race, attempt) {
-	r := &race{p: p, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
-	r.ctx, r.abort = context.WithCancel(p.ctx)
+func (client *Client) race(request []byte, k *link, sentAt time.Time, pause time.Duration, until time.Time) (*race, attempt) {
+	r := &race{client: client, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
+	r.ctx, r.abort = context.WithCancel(client.ctx)
 	next := time.NewTimer(time.Until(sentAt.Add(pause)))
 	defer next.Stop()
 	if k != nil {
@@ -80,12 +80,12 @@ func (p *Pipe) race(request []byte, k *link, sentAt time.Time, pause time.Durati
 			if !time.Now().Before(until) {
 				continue
 			}
-			p.stats.Resends.Add(1)
+			client.stats.Resends.Add(1)
 			r.start(func() attempt { return r.send(false) })
 			pending++
 			resends++
 			if resends < maxResends {
-				next.Reset(pause + p.travelTime(true))
+				next.Reset(pause + client.travelTime(true))
 				pause *= 2
 			}
 		}
@@ -98,7 +98,7 @@ func (r *race) start(try func() attempt) {
 	r.mu.Lock()
 	r.running++
 	r.mu.Unlock()
-	r.p.running.Go(func() {
+	r.client.running.Go(func() {
 		a := try()
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -107,7 +107,7 @@ func (r *race) start(try func() attempt) {
 			r.results <- a
 			return
 		}
-		r.p.spares.put(a.link)
+		r.client.spares.put(a.link)
 		if r.running == 0 {
 			r.abort()
 		}
@@ -116,10 +116,10 @@ func (r *race) start(try func() attempt) {
 
 // send sends the request over a spare connection or a new one.
 func (r *race) send(first bool) attempt {
-	k := r.p.spares.take()
+	k := r.client.spares.take()
 	if k == nil {
 		var err error
-		k, err = r.p.dial(r.ctx, r.until)
+		k, err = r.client.dial(r.ctx, r.until)
 		if err != nil {
 			return attempt{first: first, err: err}
 		}
@@ -182,7 +182,7 @@ func (r *race) end(handled bool) (sent int) {
 	defer r.mu.Unlock()
 	r.over = true
 	for len(r.results) > 0 {
-		r.p.spares.put((<-r.results).link)
+		r.client.spares.put((<-r.results).link)
 	}
 	if !handled || r.running == 0 {
 		r.abort()

@@ -15,16 +15,16 @@ import (
 func TestARestartedMemberFailsThePipeForGood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
-		x := newPair(t, d, func(_ *PipeConfig, sc *ServerConfig) { sc.Self.StartID++ })
+		x := newPair(t, d, func(_ *ClientConfig, sc *ServerConfig) { sc.Self.StartID++ })
 		defer x.close()
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent {
 			t.Errorf("code %d", a.Code)
 		}
 		time.Sleep(time.Hour)
-		if x.pipe.ended.Load() == nil || x.pipe.Healthy() {
+		if x.client.ended.Load() == nil || x.client.Healthy() {
 			t.Error("the pipe still believes in the old start")
 		}
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent || d.total(7) != 0 {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 0 {
 			t.Errorf("code %d, %d spent", a.Code, d.total(7))
 		}
 	})
@@ -38,22 +38,22 @@ func TestARefusalOfARepeatLeavesTheFirstInDoubt(t *testing.T) {
 			d := newCounters()
 			x := newPair(t, d, nil)
 			defer x.close()
-			ask(t, x.pipe, 7, 5, 10)
-			heard := x.pipe.LastHeard()
+			ask(t, x.client, 7, 5, 10)
+			heard := x.client.LastHeard()
 			if heard.IsZero() {
 				t.Error("an answer is not heard")
 			}
 			if first {
 				x.server.cfg.Self.StartID++ // it has started again before it was asked
 			} else {
-				d.after = func(*Entry) { x.server.cfg.Self.StartID++; x.pipe.checks.conn.cut() }
+				d.after = func(*Entry) { x.server.cfg.Self.StartID++; x.client.checks.conn.cut() }
 			}
 			want := map[bool]Code{true: Unsent, false: Failed}[first]
 			left := map[bool]int64{true: 5, false: 2}[first]
-			if a := ask(t, x.pipe, 7, -3, 10); a.Code != want || d.total(7) != left {
+			if a := ask(t, x.client, 7, -3, 10); a.Code != want || d.total(7) != left {
 				t.Errorf("refused at first: %v; code %d, %d spent", first, a.Code, d.total(7))
 			}
-			if x.pipe.LastHeard() != heard {
+			if x.client.LastHeard() != heard {
 				t.Error("a refusal counts as heard")
 			}
 		})
@@ -66,16 +66,16 @@ func TestASenderIsSupersededByItsNewStart(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
 		defer x.close()
-		ask(t, x.pipe, 7, 1, 10)
-		cfg := x.pipe.cfg
+		ask(t, x.client, 7, 1, 10)
+		cfg := x.client.cfg
 		cfg.Self.StartID++
-		next, err := NewPipe(cfg)
+		next, err := NewClient(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer next.Close()
 		ask(t, next, 7, 1, 10)
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent || d.total(7) != 2 {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 2 {
 			t.Errorf("code %d, %d spent", a.Code, d.total(7))
 		}
 		if a := ask(t, next, 7, 1, 10); a.Code != Decided {
@@ -91,16 +91,16 @@ func TestCloseFailsWhatIsPending(t *testing.T) {
 		d.before = func(*Entry) { <-hang }
 		x := newPair(t, d, nil)
 		c := GetCall(2)
-		x.pipe.Send(fill(c, 0, 7, 1, want(7, 10)))
+		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
 		c.Flush()
 		synctest.Wait()
-		x.pipe.Send(fill(c, 1, 8, 1, want(8, 10)))
-		go x.pipe.Close()
+		x.client.Send(fill(c, 1, 8, 1, want(8, 10)))
+		go x.client.Close()
 		c.Wait()
 		if c.Checks[0].Code != Failed || c.Checks[1].Code != Unsent {
 			t.Errorf("codes %d and %d", c.Checks[0].Code, c.Checks[1].Code)
 		}
-		x.pipe.Send(&c.Checks[0])
+		x.client.Send(&c.Checks[0])
 		if c.Checks[0].Code != Unsent {
 			t.Errorf("code %d after Close", c.Checks[0].Code)
 		}
@@ -152,11 +152,11 @@ func TestShutdownAnswersWhatIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		begun, hang := make(chan struct{}, 1), make(chan struct{})
-		x := newPair(t, d, func(pc *PipeConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
-		ask(t, x.pipe, 7, 0, 10) // the connection has been idle before
+		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		ask(t, x.client, 7, 0, 10) // the connection has been idle before
 		d.before = func(*Entry) { begun <- struct{}{}; <-hang }
 		c := GetCall(1)
-		x.pipe.Send(fill(c, 0, 7, 1, want(7, 10)))
+		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
 		c.Flush()
 		<-begun
 		down := make(chan error)
@@ -177,7 +177,7 @@ func TestShutdownAnswersWhatIsInFlight(t *testing.T) {
 		if err := <-down; err != nil {
 			t.Error(err)
 		}
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent || d.total(7) != 1 {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 1 {
 			t.Errorf("code %d, %d spent after shutdown", a.Code, d.total(7))
 		}
 		x.close()
@@ -191,7 +191,7 @@ func TestShutdownIsBounded(t *testing.T) {
 		d.before = func(*Entry) { <-hang }
 		x := newPair(t, d, nil)
 		c := GetCall(1)
-		x.pipe.Send(fill(c, 0, 7, 1, want(7, 10)))
+		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
 		c.Flush()
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)

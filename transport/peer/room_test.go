@@ -12,7 +12,7 @@ import (
 func TestALengthTakesNoMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		secret := NewAuth([]byte("secret"), nil)
-		x := newPair(t, newCounters(), func(pc *PipeConfig, sc *ServerConfig) { pc.Auth, sc.Auth = secret, secret })
+		x := newPair(t, newCounters(), func(pc *ClientConfig, sc *ServerConfig) { pc.Auth, sc.Auth = secret, secret })
 		defer x.close()
 		for _, r := range []struct {
 			path   string
@@ -40,7 +40,7 @@ func TestALengthTakesNoMemory(t *testing.T) {
 // connection is new.
 func TestStrangersGiveWayToMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *PipeConfig, sc *ServerConfig) {
+		x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 			pc.Auth, sc.Auth = NewAuth([]byte("secret"), nil), NewAuth([]byte("secret"), nil)
 		})
 		defer x.close()
@@ -65,7 +65,7 @@ func TestStrangersGiveWayToMembers(t *testing.T) {
 		}
 		time.Sleep(leastSlow) // from now on the server may close the strangers' connections
 		for range 2 {         // over a new connection, and over one that is known
-			x.out.put(x.pipe, MailBulk, strings.Repeat("x", MaxMail))
+			x.out.put(x.client, MailBulk, strings.Repeat("x", MaxMail))
 			if got := x.in.got(); len(got) != 1 {
 				t.Errorf("got %d packets: %v", len(got), x.out.failures())
 			}

@@ -86,15 +86,15 @@ func (r *roundTrips) add(sample time.Duration, now int64) {
 
 // RoundTrip returns the round-trip time to the member, or 0 if it has never responded. It is the
 // shortest of the last seconds, so it describes the network and not the load.
-func (p *Pipe) RoundTrip() time.Duration { return time.Duration(p.trips.recent.Load()) }
+func (p *Client) RoundTrip() time.Duration { return time.Duration(p.trips.recent.Load()) }
 
 // TypicalRoundTrip is RoundTrip with the usual jitter of a distant member. For a near one it is the
 // same as RoundTrip: whatever takes longer there is load.
-func (p *Pipe) TypicalRoundTrip() time.Duration { return time.Duration(p.trips.typical.Load()) }
+func (p *Client) TypicalRoundTrip() time.Duration { return time.Duration(p.trips.typical.Load()) }
 
 // travelTime returns how much longer than its configured timeout a request may take, because of the
 // distance. Until the member has responded, the time to connect stands in for the round trip.
-func (p *Pipe) travelTime(connected bool) time.Duration {
+func (p *Client) travelTime(connected bool) time.Duration {
 	rtt := p.RoundTrip()
 	if rtt == 0 {
 		rtt = time.Duration(p.trips.connect.Load())

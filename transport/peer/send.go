@@ -29,7 +29,7 @@ import (
 // out whole once and was refused: the refusal is signed, and says that nothing was decided. After
 // two sendings, the first one may have been decided.
 func (l *lane) send() ([]byte, Code, error) {
-	p, b := l.p, &l.batch
+	p, b := l.client, &l.batch
 	began, pauses := p.now(), p.pauses.Load()
 	code, sendings := Unsent, 0
 	l.limit, l.timedOut = l.timeLimit(), false
@@ -132,7 +132,7 @@ func (l *lane) send() ([]byte, Code, error) {
 // The pause of n0 does not make n1's answer wrong. n1 answers from memory what it spent while it
 // held the partition. It decides new batches only if it still holds the partition.
 func (l *lane) resendAfterPause(try int) bool {
-	now := l.p.now()
+	now := l.client.now()
 	if try == maxTries || now >= l.batch.latest {
 		return false
 	}

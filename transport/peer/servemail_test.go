@@ -12,7 +12,7 @@ import (
 // it is refused before it is read.
 func TestPacketsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *PipeConfig, sc *ServerConfig) {
+		x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 			pc.Auth, sc.Auth = NewAuth([]byte("s"), nil), NewAuth([]byte("s"), nil)
 		})
 		r := rand.New(rand.NewPCG(1, 1))
@@ -21,12 +21,12 @@ func TestPacketsAreBounded(t *testing.T) {
 			for i := range text {
 				text[i] = byte(r.Uint32())
 			}
-			x.out.put(x.pipe, MailBulk, string(text))
+			x.out.put(x.client, MailBulk, string(text))
 			if got := x.in.got(); len(got) != 1 || got[0] != string(text) {
 				t.Errorf("%d bytes: got %d packets; %v", n, len(got), x.out.failures())
 			}
 		}
-		x.out.put(x.pipe, MailBulk, strings.Repeat("x", MaxMail+1))
+		x.out.put(x.client, MailBulk, strings.Repeat("x", MaxMail+1))
 		if f := x.out.failures(); len(f) != 1 || !strings.Contains(f[0].Error(), "exceeds the maximum of 8388608") {
 			t.Errorf("too large a packet: %v", f)
 		}
@@ -71,7 +71,7 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 		{"a batch after mail", append(post(MailPath, head(as)), post(BatchPath, nil)...), 200},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPair(t, newCounters(), func(_ *PipeConfig, sc *ServerConfig) { sc.Mail = new(inbox).mail })
+			p := newPair(t, newCounters(), func(_ *ClientConfig, sc *ServerConfig) { sc.Mail = new(inbox).mail })
 			defer p.close()
 			var status int
 			n := spentBytes(func() { status, _, _ = raw(t, p.net, x.request) })
@@ -114,11 +114,11 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 		}
 		// The memory that is left is enough for the packet. It is not enough for the packet and
 		// half of it, which it takes for a moment when the buffer doubles.
-		x.out.put(x.pipe, MailBulk, strings.Repeat("x", MaxMail))
+		x.out.put(x.client, MailBulk, strings.Repeat("x", MaxMail))
 		if f := x.out.failures(); len(f) != 1 || !strings.Contains(f[0].Error(), "503") || x.server.Stats().NoRoom.Load() != 1 {
 			t.Errorf("no room: %v", f)
 		}
-		x.out.put(x.pipe, MailUrgent, "small")
+		x.out.put(x.client, MailUrgent, "small")
 		if got := x.in.got(); len(got) != 1 || got[0] != "small" {
 			t.Errorf("got %d packets", len(got))
 		}
@@ -126,7 +126,7 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 			c.Close()
 		}
 		synctest.Wait()
-		x.out.put(x.pipe, MailBulk, strings.Repeat("x", MaxMail))
+		x.out.put(x.client, MailBulk, strings.Repeat("x", MaxMail))
 		if got := x.in.got(); len(got) != 1 || x.server.cfg.Messages.Stats().Used != 0 {
 			t.Errorf("got %d packets; %d bytes taken; %v", len(got), x.server.cfg.Messages.Stats().Used, x.out.failures())
 		}

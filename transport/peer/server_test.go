@@ -177,11 +177,11 @@ func TestAStoppingServerTakesNoBatch(t *testing.T) {
 func TestConnectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		secret := NewAuth([]byte("secret"), nil)
-		x := newPair(t, newCounters(), func(pc *PipeConfig, sc *ServerConfig) {
+		x := newPair(t, newCounters(), func(pc *ClientConfig, sc *ServerConfig) {
 			sc.Connections, pc.Auth, sc.Auth = budget.NewShare("peers", "connections", 3, nil), secret, secret
 		})
 		defer x.close()
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided {
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Fatalf("code %d", a.Code)
 		}
 		var open []net.Conn
@@ -204,10 +204,10 @@ func TestConnectionsAreBounded(t *testing.T) {
 				t.Errorf("stranger %d of 10: %v", i, err)
 			}
 		}
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided || x.pipe.Stats().Retries.Load() != 0 {
-			t.Errorf("the member that was there: code %d, %d retries", a.Code, x.pipe.Stats().Retries.Load())
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided || x.client.Stats().Retries.Load() != 0 {
+			t.Errorf("the member that was there: code %d, %d retries", a.Code, x.client.Stats().Retries.Load())
 		}
-		if _, err := x.pipe.Query(t.Context(), testQuery, nil); !errors.Is(err, ErrRefused) { // for its kind
+		if _, err := x.client.Query(t.Context(), testQuery, nil); !errors.Is(err, ErrRefused) { // for its kind
 			t.Errorf("a new connection of a member: %v", err)
 		}
 		// A client that sends nothing is disconnected.
@@ -264,7 +264,7 @@ func TestRandomBytesDoNoHarm(t *testing.T) {
 	if grew > 64<<20 {
 		t.Errorf("%d bytes allocated", grew)
 	}
-	p, err := NewPipe(PipeConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, BatchTimeout: time.Minute})
+	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, BatchTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -281,17 +281,17 @@ func TestRandomBytesDoNoHarm(t *testing.T) {
 }
 
 func TestConfigsThatCannotBe(t *testing.T) {
-	ok := PipeConfig{Self: n0, Peer: n1, Cluster: cluster}
-	for what, change := range map[string]func(*PipeConfig){
-		"no name":          func(c *PipeConfig) { c.Self.Name = "" },
-		"a long name":      func(c *PipeConfig) { c.Peer.Name = strings.Repeat("x", MaxName+1) },
-		"no start ID":      func(c *PipeConfig) { c.Peer.StartID = 0 },
-		"no partitions":    func(c *PipeConfig) { c.Cluster.Partitions = 0 },
-		"many, partitions": func(c *PipeConfig) { c.Cluster.Partitions = 1<<16 + 1 },
+	ok := ClientConfig{Self: n0, Peer: n1, Cluster: cluster}
+	for what, change := range map[string]func(*ClientConfig){
+		"no name":          func(c *ClientConfig) { c.Self.Name = "" },
+		"a long name":      func(c *ClientConfig) { c.Peer.Name = strings.Repeat("x", MaxName+1) },
+		"no start ID":      func(c *ClientConfig) { c.Peer.StartID = 0 },
+		"no partitions":    func(c *ClientConfig) { c.Cluster.Partitions = 0 },
+		"many, partitions": func(c *ClientConfig) { c.Cluster.Partitions = 1<<16 + 1 },
 	} {
 		cfg := ok
 		change(&cfg)
-		if _, err := NewPipe(cfg); err == nil {
+		if _, err := NewClient(cfg); err == nil {
 			t.Errorf("%s: no error", what)
 		}
 		if _, err := NewServer(ServerConfig{Self: cfg.Self, Cluster: cfg.Cluster}); err == nil && cfg.Peer == ok.Peer {

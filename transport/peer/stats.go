@@ -6,8 +6,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/histogram"
 )
 
-// PipeStats counts what a pipe did. Each counter only rises. Read it at any time.
-type PipeStats struct {
+// ClientStats counts what a pipe did. Each counter only rises. Read it at any time.
+type ClientStats struct {
 	Times         histogram.Histogram // until a batch was answered, or its time was over
 	Batches       atomic.Uint64       // batches answered
 	Checks        atomic.Uint64       // checks in batches that were sent

@@ -13,8 +13,8 @@ import (
 // the check that it was set for is mostly answered long before, and the sweep then sets it for the
 // earliest deadline that is left.
 func (l *lane) arm(at int64) {
-	l.sweepAt = max(at, l.p.now()+int64(sweepGap), 1)
-	l.timer.Reset(time.Duration(l.sweepAt - l.p.now()))
+	l.sweepAt = max(at, l.client.now()+int64(sweepGap), 1)
+	l.timer.Reset(time.Duration(l.sweepAt - l.client.now()))
 }
 
 func (l *lane) sweep() {
@@ -24,7 +24,7 @@ func (l *lane) sweep() {
 		return
 	}
 	l.sweepAt = 0
-	now := l.p.now()
+	now := l.client.now()
 	look, next := [][]waiting{l.queue, l.flight[l.done:]}, int64(0)
 	if l.making {
 		look, next = look[:1], now

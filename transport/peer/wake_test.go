@@ -14,7 +14,7 @@ import (
 // A node that was paused believes nothing that has waited in its connections. It keeps the connections.
 
 // dialled counts the connections that a pipe makes.
-func dialled(pc *PipeConfig, n *atomic.Int32) {
+func dialled(pc *ClientConfig, n *atomic.Int32) {
 	dial := pc.Dial
 	pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 		n.Add(1)
@@ -25,7 +25,7 @@ func dialled(pc *PipeConfig, n *atomic.Int32) {
 func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
-		x := newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) {
+		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
 			pc.BatchTimeout, pc.MailTimeout = time.Minute, time.Minute
 			dialled(pc, &dials)
 		})
@@ -38,28 +38,28 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 		x.in.hang = hang
 		c := GetCall(1)
 		inFlight := fill(c, 0, 7, 1, want(7, 10))
-		x.pipe.Send(inFlight)
+		x.client.Send(inFlight)
 		c.Flush()
-		x.out.put(x.pipe, MailUrgent, "x")
-		x.out.put(x.pipe, MailBulk, "y")
+		x.out.put(x.client, MailUrgent, "x")
+		x.out.put(x.client, MailBulk, "y")
 		synctest.Wait()
 		later := GetCall(1)
 		queued := fill(later, 0, 8, 1, want(8, 10))
-		x.pipe.checks.push(queued, int64(time.Minute))
-		x.pipe.WasPaused()
+		x.client.checks.push(queued, int64(time.Minute))
+		x.client.WasPaused()
 		synctest.Wait()
 		close(decide)
 		c.Wait()
 		later.Wait()
-		if inFlight.Code != Decided || x.d.total(7) != 1 || queued.Code != Decided || x.d.total(8) != 1 || !x.pipe.Healthy() {
-			t.Errorf("in flight: code %d, %d spent; what waited: code %d; healthy %v", inFlight.Code, x.d.total(7), queued.Code, x.pipe.Healthy())
+		if inFlight.Code != Decided || x.d.total(7) != 1 || queued.Code != Decided || x.d.total(8) != 1 || !x.client.Healthy() {
+			t.Errorf("in flight: code %d, %d spent; what waited: code %d; healthy %v", inFlight.Code, x.d.total(7), queued.Code, x.client.Healthy())
 		}
 		close(hang)
 		if f := x.out.failures(); len(f) != 2 || !errors.Is(f[0], errPaused) || !errors.Is(f[1], errPaused) {
 			t.Errorf("undelivered: %v", f)
 		}
 		x.in.got()
-		x.out.put(x.pipe, MailUrgent, "z")
+		x.out.put(x.client, MailUrgent, "z")
 		if got := x.in.got(); len(got) != 1 || got[0] != "z" {
 			t.Errorf("got %q", got)
 		}
@@ -76,16 +76,16 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 // answered from memory.
 func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		decide := make(chan struct{})
 		x.d.before = func(*Entry) { <-decide }
 		c := GetCall(1)
 		a := fill(c, 0, 7, 1, want(7, 10))
-		x.pipe.Send(a)
+		x.client.Send(a)
 		c.Flush()
 		synctest.Wait()
-		x.pipe.WasPaused()
-		x.pipe.checks.conn.cut()
+		x.client.WasPaused()
+		x.client.checks.conn.cut()
 		synctest.Wait()
 		close(decide)
 		c.Wait()
@@ -100,18 +100,18 @@ func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 // If no caller waits any more when the node goes on, the batch is not sent again.
 func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		decide := make(chan struct{})
 		x.d.before = func(*Entry) { <-decide }
 		c := GetCall(1)
 		a := fill(c, 0, 7, 1, want(7, 10))
 		a.Deadline = time.Now().Add(time.Second)
-		x.pipe.Send(a)
+		x.client.Send(a)
 		c.Flush()
 		c.Wait()
 		time.Sleep(time.Second)
-		x.pipe.WasPaused()
-		x.pipe.checks.conn.cut()
+		x.client.WasPaused()
+		x.client.checks.conn.cut()
 		synctest.Wait()
 		if n := x.server.Stats().Conns.Load(); a.Code != Expired || n > 1 {
 			t.Errorf("code %d, %d connections", a.Code, n)
@@ -131,7 +131,7 @@ func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 func TestAnAnswerIsFoundLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starved bool
-		x := newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) {
+		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
 			dial := pc.Dial
 			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 				c, err := dial(ctx, addr)
@@ -140,10 +140,10 @@ func TestAnAnswerIsFoundLate(t *testing.T) {
 		})
 		for range 3 {
 			starved = true
-			if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided || starved || !x.pipe.Healthy() {
-				t.Errorf("code %d, healthy %v", a.Code, x.pipe.Healthy())
+			if a := ask(t, x.client, 7, 1, 10); a.Code != Decided || starved || !x.client.Healthy() {
+				t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 			}
-			if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided {
+			if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
 				t.Errorf("and then: code %d", a.Code)
 			}
 		}
@@ -159,7 +159,7 @@ func TestALateAnswerToMailSavesTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starved bool
 		var dials atomic.Int32
-		x := newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) {
+		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
 			dialled(pc, &dials)
 			dial := pc.Dial
 			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -169,10 +169,10 @@ func TestALateAnswerToMailSavesTheConnection(t *testing.T) {
 		})
 		for range 3 {
 			starved = true
-			x.out.put(x.pipe, MailUrgent, "x")
+			x.out.put(x.client, MailUrgent, "x")
 			time.Sleep(time.Second)
 			oneIs(t, "late", x.out.failures(), errPaused)
-			x.out.put(x.pipe, MailUrgent, "y")
+			x.out.put(x.client, MailUrgent, "y")
 			if got, f := x.in.got(), x.out.failures(); len(got) != 2 || f != nil {
 				t.Errorf("got %q, undelivered %v", got, f)
 			}
@@ -211,18 +211,18 @@ func TestAPauseClosesTheCircuit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
 		x.mem.Cut("n0", "n1")
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent || x.pipe.Healthy() {
-			t.Errorf("code %d, healthy %v", a.Code, x.pipe.Healthy())
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
+			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
-		x.pipe.WasPaused()
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided {
+		x.client.WasPaused()
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Errorf("code %d", a.Code)
 		}
 		// A pipe that has ended stays so.
-		x.pipe.end(ErrRestarted)
-		x.pipe.WasPaused()
-		if x.pipe.ended.Load() == nil {
+		x.client.end(ErrRestarted)
+		x.client.WasPaused()
+		if x.client.ended.Load() == nil {
 			t.Error("the pipe believes in an earlier start")
 		}
 		x.close()
@@ -234,9 +234,9 @@ func TestAPauseDuringADial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
 		x.mem.Cut("n0", "n1")
-		time.AfterFunc(BatchTimeout/2, x.pipe.WasPaused)
-		if a := ask(t, x.pipe, 7, 1, 10); a.Code != Unsent || !x.pipe.Healthy() {
-			t.Errorf("code %d, healthy %v", a.Code, x.pipe.Healthy())
+		time.AfterFunc(BatchTimeout/2, x.client.WasPaused)
+		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || !x.client.Healthy() {
+			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
 		x.close()
@@ -250,17 +250,17 @@ func TestAPauseEndsAQuery(t *testing.T) {
 		defer x.close()
 		began := time.Now()
 		go func() {
-			_, err := x.pipe.Query(t.Context(), testQuery, nil)
+			_, err := x.client.Query(t.Context(), testQuery, nil)
 			failed <- err
 		}()
 		synctest.Wait()
-		x.pipe.WasPaused()
-		if err := <-failed; err == nil || time.Since(began) != 0 || !x.pipe.LastHeard().IsZero() {
+		x.client.WasPaused()
+		if err := <-failed; err == nil || time.Since(began) != 0 || !x.client.LastHeard().IsZero() {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 		close(hang)
-		if _, err := x.pipe.Query(t.Context(), testQuery, nil); err != nil || x.pipe.LastHeard().IsZero() {
-			t.Errorf("after the pause: %v, last heard at %v", err, x.pipe.LastHeard())
+		if _, err := x.client.Query(t.Context(), testQuery, nil); err != nil || x.client.LastHeard().IsZero() {
+			t.Errorf("after the pause: %v, last heard at %v", err, x.client.LastHeard())
 		}
 	})
 }
@@ -268,14 +268,14 @@ func TestAPauseEndsAQuery(t *testing.T) {
 // A server does not wait for the requests that it had begun before the pause. Their answers count.
 func TestAServerAnswersWhatItHadBegunBeforeAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *PipeConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		begun, hang := make(chan struct{}, 1), make(chan struct{})
 		x.d.before = func(*Entry) {
 			begun <- struct{}{}
 			<-hang
 		}
 		c := GetCall(1)
-		x.pipe.Send(fill(c, 0, 7, 1, want(7, 10)))
+		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
 		c.Flush()
 		<-begun
 		x.server.WasPaused()
@@ -296,18 +296,18 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
 		ended := 0
-		x := newMailPair(t, func(pc *PipeConfig, sc *ServerConfig) {
+		x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 			dialled(pc, &dials)
 			sc.Disconnected = func(Member, bool) { ended++ }
 		})
 		for pause := range 3 {
 			for _, lane := range []MailLane{MailUrgent, MailBulk} {
-				x.out.put(x.pipe, lane, "x")
+				x.out.put(x.client, lane, "x")
 				if got, f := x.in.got(), x.out.failures(); len(got) != 1 || len(f) != 0 {
 					t.Errorf("after %d pauses: got %q, undelivered %v", pause, got, f)
 				}
 			}
-			if a := ask(t, x.pipe, 7, 1, 10); a.Code != Decided {
+			if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
 				t.Errorf("after %d pauses: code %d", pause, a.Code)
 			}
 			if n := x.server.Stats().MailRefused.Load(); n != uint64(2*pause) {
@@ -315,8 +315,8 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 			}
 			x.server.WasPaused()
 		}
-		if n := dials.Load(); n != 3 || ended != 0 || x.d.total(7) != 3 || !x.pipe.Healthy() {
-			t.Errorf("%d connections for three lanes, the member ended %d times, %d spent, healthy %v", n, ended, x.d.total(7), x.pipe.Healthy())
+		if n := dials.Load(); n != 3 || ended != 0 || x.d.total(7) != 3 || !x.client.Healthy() {
+			t.Errorf("%d connections for three lanes, the member ended %d times, %d spent, healthy %v", n, ended, x.d.total(7), x.client.Healthy())
 		}
 		x.close()
 		if ended != 1 {
@@ -335,7 +335,7 @@ func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 		for _, paused := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				d, in := newCounters(), new(inbox)
-				x := newMailPair(t, func(_ *PipeConfig, sc *ServerConfig) { sc.Decider, sc.Mail = d, in.mail })
+				x := newMailPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Decider, sc.Mail = d, in.mail })
 				s, err := NewServer(x.server.cfg)
 				if err != nil {
 					t.Fatal(err)
