@@ -29,7 +29,7 @@ func (lp *loop) followRoundTrips() {
 	lanes := 1 + extraConnections/max(lp.view.CountLive()-1, 1)
 	var longest time.Duration
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		l.pipe.LimitLanes(lanes)
+		l.pipe.LimitStreams(lanes)
 		if c.goneAt == 0 {
 			longest = max(longest, l.pipe.TypicalRoundTrip())
 		}

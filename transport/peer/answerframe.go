@@ -68,7 +68,7 @@ var (
 
 type answerHeader struct {
 	status   status
-	lane     uint8
+	stream   uint8
 	count    int
 	answerer uint64
 	start    uint64
@@ -77,7 +77,7 @@ type answerHeader struct {
 
 func appendAnswerHeader(b []byte, h *answerHeader) []byte {
 	b = binary.LittleEndian.AppendUint32(b, answerMagic)
-	b = append(b, byte(h.status), h.lane)
+	b = append(b, byte(h.status), h.stream)
 	b = binary.LittleEndian.AppendUint16(b, uint16(h.count))
 	b = binary.LittleEndian.AppendUint64(b, h.answerer)
 	b = binary.LittleEndian.AppendUint64(b, h.start)
@@ -91,7 +91,7 @@ func readAnswerHeader(b []byte, h *answerHeader) ([]byte, error) {
 	if binary.LittleEndian.Uint32(b) != answerMagic {
 		return nil, errMagic
 	}
-	h.status, h.lane = status(b[4]), b[5]
+	h.status, h.stream = status(b[4]), b[5]
 	if h.status == 0 || h.status >= statusCount {
 		return nil, errCode
 	}

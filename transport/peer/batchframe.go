@@ -58,17 +58,17 @@ const (
 )
 
 var (
-	errFlags     = errors.New("peer: unknown flags")
-	errEntries   = errors.New("peer: a batch has 1 to 4096 entries")
-	errLane      = errors.New("peer: lane out of range")
-	errTrail     = errors.New("peer: bytes after the last entry")
-	errMore      = errors.New("peer: a limit's extension must follow the limit and must not be empty")
-	errRelayLane = errors.New("peer: relayed entries must use the relay lane")
+	errFlags       = errors.New("peer: unknown flags")
+	errEntries     = errors.New("peer: a batch has 1 to 4096 entries")
+	errStream      = errors.New("peer: lane out of range")
+	errTrail       = errors.New("peer: bytes after the last entry")
+	errMore        = errors.New("peer: a limit's extension must follow the limit and must not be empty")
+	errRelayStream = errors.New("peer: relayed entries must use the relay lane")
 )
 
 // appendBatchHeader appends the header of a batch.
 func appendBatchHeader(b []byte, h *frameHeader) []byte {
-	return h.append(b, batchMagic, [4]byte{0, h.lane, byte(h.count), byte(h.count >> 8)})
+	return h.append(b, batchMagic, [4]byte{0, h.stream, byte(h.count), byte(h.count >> 8)})
 }
 
 // readBatchHeader reads the header of a batch, and returns what follows it. The count is checked
@@ -81,9 +81,9 @@ func readBatchHeader(b []byte, h *frameHeader) ([]byte, error) {
 	if own[0] != 0 {
 		return nil, errFlags
 	}
-	h.lane = own[1]
-	if h.lane >= MaxLanes {
-		return nil, errLane
+	h.stream = own[1]
+	if h.stream >= MaxStreams {
+		return nil, errStream
 	}
 	h.count = int(binary.LittleEndian.Uint16(own[2:]))
 	if h.count < 1 || h.count > MaxEntries {
@@ -236,8 +236,8 @@ func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[buck
 		if err != nil {
 			return err
 		}
-		if e.Relay != (h.lane == relayLane) {
-			return errRelayLane
+		if e.Relay != (h.stream == relayStream) {
+			return errRelayStream
 		}
 		if err = e.valid(partitions, e.Times); err != nil {
 			return err

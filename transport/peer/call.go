@@ -47,9 +47,9 @@ type Call struct {
 	wants  []table.LimitRequest // wants[:len] is handed out by NewWants
 	states []bucket.State       // states[:len] is handed out by NewStates
 
-	sent      int        // checks sent since the last Wait
-	usedLanes []usedLane // the lane of each pipe that those checks have taken
-	idleLanes []*lane    // have checks of this call in their queue, and sleep until Flush
+	sent        int          // checks sent since the last Wait
+	usedStreams []usedStream // the lane of each pipe that those checks have taken
+	idleStreams []*stream    // have checks of this call in their queue, and sleep until Flush
 
 	pending atomic.Int64 // checks that Wait waits for, minus those that were answered before Wait
 
@@ -58,9 +58,9 @@ type Call struct {
 	done bool // pending has come to 0, and the caller has not noticed yet
 }
 
-type usedLane struct {
+type usedStream struct {
 	client *Client
-	lane   *lane
+	stream *stream
 }
 
 // A call that has grown beyond these lengths is not kept. Else one request of the largest size
@@ -114,11 +114,11 @@ func handOut[T any](from *[]T, n int) []T {
 // Flush makes idle pipes send the checks that they were given. Wait calls it, too. Call it earlier
 // if there is other work to do before Wait.
 func (c *Call) Flush() {
-	for i, l := range c.idleLanes {
+	for i, l := range c.idleStreams {
 		l.cond.Signal()
-		c.idleLanes[i] = nil
+		c.idleStreams[i] = nil
 	}
-	c.idleLanes = c.idleLanes[:0]
+	c.idleStreams = c.idleStreams[:0]
 }
 
 // Wait returns once every check that was sent is answered: at the latest a few milliseconds after
@@ -127,7 +127,7 @@ func (c *Call) Wait() {
 	c.Flush()
 	n := c.sent
 	c.sent = 0
-	c.forgetLanes()
+	c.forgetStreams()
 	if n == 0 || c.pending.Add(int64(n)) == 0 {
 		return
 	}
@@ -160,7 +160,7 @@ func (c *Call) Release() {
 		c.Checks[i].reset()
 	}
 	c.Checks = nil
-	c.forgetLanes()
+	c.forgetStreams()
 	if len(c.made) > keepChecks || cap(c.wants) > keepWants || cap(c.states) > keepWants {
 		return
 	}
@@ -182,18 +182,18 @@ func (a *Check) reset() {
 	a.Lease = Lease{}
 }
 
-func (c *Call) forgetLanes() {
-	clear(c.usedLanes)
-	c.usedLanes = c.usedLanes[:0]
+func (c *Call) forgetStreams() {
+	clear(c.usedStreams)
+	c.usedStreams = c.usedStreams[:0]
 }
 
 // flushLater remembers an idle lane for Flush, once: so a request of a hundred checks wakes the
 // lane once.
-func (c *Call) flushLater(l *lane) {
-	for _, have := range c.idleLanes {
+func (c *Call) flushLater(l *stream) {
+	for _, have := range c.idleStreams {
 		if have == l {
 			return
 		}
 	}
-	c.idleLanes = append(c.idleLanes, l)
+	c.idleStreams = append(c.idleStreams, l)
 }

@@ -122,7 +122,7 @@ func TestWantsStayWhereTheyAre(t *testing.T) {
 func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
 	p := &Client{made: time.Now(), stats: new(ClientStats)}
 	p.cfg.MaxQueue = 10
-	l := newLane(p, 0)
+	l := newStream(p, 0)
 	defer l.timer.Stop()
 	c := GetCall(1)
 	defer c.Release()

@@ -77,7 +77,7 @@ func TestANearMemberGetsOneLane(t *testing.T) {
 		x := newDistantPair(t, 200*time.Microsecond, nil)
 		defer x.close()
 		sendAtRate(t, x.client, 300, 20*time.Microsecond)
-		if n := len(x.client.lanes.all()); n != 1 {
+		if n := len(x.client.streams.all()); n != 1 {
 			t.Errorf("the pipe has %d lanes, want 1", n)
 		}
 	})

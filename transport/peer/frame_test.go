@@ -16,7 +16,7 @@ import (
 
 func goodBatch(n int) []byte {
 	r := rand.New(rand.NewPCG(4, uint64(n)))
-	b := appendBatchHeader(nil, &frameHeader{lane: 1, count: n, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")})
+	b := appendBatchHeader(nil, &frameHeader{stream: 1, count: n, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")})
 	c := GetCall(1)
 	defer c.Release()
 	for range n {
@@ -79,12 +79,12 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 			a.LeaseWanted = 0
 			a.Wants[0].Limit.Unit, a.Wants[0].Limit.Lockout = bucket.Unit(r.IntN(3)), bucket.Lockout{}
 		}
-		b := appendBatchHeader(nil, &frameHeader{lane: 1, count: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")})
+		b := appendBatchHeader(nil, &frameHeader{stream: 1, count: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")})
 		h, got, err := readBatch(appendEntry(b, a, 1234))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h.lane != 1 || h.cluster != 3 || h.start != 100 || h.target != 200 || h.sequence != 5 || string(h.name) != "n0" {
+		if h.stream != 1 || h.cluster != 3 || h.start != 100 || h.target != 200 || h.sequence != 5 || string(h.name) != "n0" {
 			t.Fatalf("%+v", h)
 		}
 		want := Entry{Question: a.Question, Times: 1, TimeLeft: 1234 * time.Millisecond}
@@ -210,7 +210,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"an earlier version", func(a *Check) {}, bytesAt(3, 1), errMagic},
 		{"a later version", func(a *Check) {}, bytesAt(3, 3), errMagic},
 		{"flags of the batch", func(a *Check) {}, bytesAt(4, 1), errFlags},
-		{"lane", func(a *Check) {}, bytesAt(5, MaxLanes), errLane},
+		{"lane", func(a *Check) {}, bytesAt(5, MaxStreams), errStream},
 		{"no entries", func(a *Check) {}, bytesAt(6, 0), errEntries},
 		{"too many entries", func(a *Check) {}, bytesAt(6, 1, 16), errEntries},
 		{"more entries than bytes", func(a *Check) {}, bytesAt(6, 2), errShort},
@@ -220,9 +220,9 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"too many wants", func(a *Check) {}, bytesAt(head+2, 129), errWants},
 		{"more wants than bytes", func(a *Check) {}, bytesAt(head+2, 2), errShort},
 		{"flags of an entry", func(a *Check) {}, bytesAt(head+3, 64), errFlags},
-		{"to be relayed, in another lane", func(a *Check) { a.Relay = true }, as, errRelayLane},
-		{"not to be relayed, in that lane", func(a *Check) {}, bytesAt(5, relayLane), errRelayLane},
-		{"to be relayed", func(a *Check) { a.Relay = true }, bytesAt(5, relayLane), nil},
+		{"to be relayed, in another lane", func(a *Check) { a.Relay = true }, as, errRelayStream},
+		{"not to be relayed, in that lane", func(a *Check) {}, bytesAt(5, relayStream), errRelayStream},
+		{"to be relayed", func(a *Check) { a.Relay = true }, bytesAt(5, relayStream), nil},
 		{"flags of a want", func(a *Check) {}, bytesAt(head+entrySize+17, 128), errFlags},
 		{"what a want may refund", func(a *Check) {}, bytesAt(head+entrySize+17, 96), errFlags},
 		{"what else a limit has, without a limit", func(a *Check) {}, bytesAt(head+entrySize+17, flagMore), errMore},
@@ -248,11 +248,11 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"to borrow more", func(a *Check) {}, bytesAt(head+entryLease, maxLeaseByte+1), errLeaseWanted},
 		{"to borrow for a peek", func(a *Check) { a.LeaseWanted, a.Hits = 1, 0 }, as, errLeaseWanted},
 		{"to borrow for giving back", func(a *Check) { a.LeaseWanted, a.Hits = 1, -1 }, as, errLeaseWanted},
-		{"to borrow through another", func(a *Check) { a.LeaseWanted, a.Relay = 1, true }, bytesAt(5, relayLane), errLeaseWanted},
+		{"to borrow through another", func(a *Check) { a.LeaseWanted, a.Relay = 1, true }, bytesAt(5, relayStream), errLeaseWanted},
 		{"to return", func(a *Check) { a.Hits, a.Receipt, a.ReturnsLease = -1, 5, true }, as, nil},
 		{"to return by spending", func(a *Check) { a.ReturnsLease = true }, as, errLeaseReturn},
 		{"to return without a receipt", func(a *Check) { a.Hits, a.ReturnsLease = -1, true }, as, errLeaseReturn},
-		{"to return through another", func(a *Check) { a.Hits, a.Receipt, a.ReturnsLease, a.Relay = -1, 5, true, true }, bytesAt(5, relayLane), errLeaseReturn},
+		{"to return through another", func(a *Check) { a.Hits, a.Receipt, a.ReturnsLease, a.Relay = -1, 5, true, true }, bytesAt(5, relayStream), errLeaseReturn},
 		{"trailing bytes", func(a *Check) {}, func(b []byte) []byte { return append(b, 0) }, errTrail},
 		{"cut off", func(a *Check) {}, func(b []byte) []byte { return b[:len(b)-1] }, errShort},
 		{"partition of another key", func(a *Check) { a.Partition = 8 }, as, errPartition},

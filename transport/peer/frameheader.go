@@ -10,7 +10,7 @@ import (
 //
 //	magic 4, the frame's own 4, cluster 8, sender's start ID 8, receiver's start ID 8, sequence 8, length of the sender's name 1, name
 type frameHeader struct {
-	lane          uint8
+	stream        uint8
 	count         int // of a batch's entries
 	cluster       uint64
 	start, target uint64

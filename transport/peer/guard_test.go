@@ -81,10 +81,10 @@ func testSealing(t *testing.T, secret string) {
 				all = append(all, r)
 				return r, err
 			}
-			pc.NextMail = func(lane MailLane, dst []byte) []byte {
+			pc.NextMail = func(stream MailStream, dst []byte) []byte {
 				mu.Lock()
 				defer mu.Unlock()
-				if lane == MailUrgent {
+				if stream == MailUrgent {
 					dst, next = append(dst, next...), ""
 				}
 				return dst

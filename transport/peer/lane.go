@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A lane is one queue, one connection and one batch in flight. Its goroutine runs:
+// A stream is one queue, one connection and one batch in flight. Its goroutine runs:
 //
 //	idle ──a check comes──▶ make a batch ──▶ send it, wait for the answer, perhaps send it again ──▶ answer the checks ─┐
 //	  ▲                         ▲ checks that have gathered meanwhile                                                   │
@@ -32,7 +32,7 @@ import (
 // The lane reads questions only while it makes a batch, and does so without the lock. The sweep
 // leaves the flight alone then (see making), and comes back a few milliseconds later. So no
 // question changes while the lane reads it.
-type lane struct {
+type stream struct {
 	requester // of batches
 
 	mu     sync.Mutex // protects the following, up to timer
@@ -81,9 +81,9 @@ type waiting struct {
 // keepSlots is the capacity up to which a queue keeps its memory after a burst.
 const keepSlots = 2 * MaxEntries
 
-func newLane(p *Client, id uint8) *lane {
-	l := &lane{requester: p.newRequester(BatchPath, batchRequest, id, p.cfg.BatchTimeout, appendBatchHeader)}
-	if id == relayLane {
+func newStream(p *Client, id uint8) *stream {
+	l := &stream{requester: p.newRequester(BatchPath, batchRequest, id, p.cfg.BatchTimeout, appendBatchHeader)}
+	if id == relayStream {
 		// How long the holder takes says nothing of how much the relaying member can do, so this
 		// lane has no pace.
 		l.timeout *= 2
@@ -100,7 +100,7 @@ func newLane(p *Client, id uint8) *lane {
 
 // push queues a check. The ticket rises only if the check is queued, so a check that is refused
 // stays as it was.
-func (l *lane) push(a *Check, deadline int64) Code {
+func (l *stream) push(a *Check, deadline int64) Code {
 	if atomic.LoadUint32(&a.ticket)&1 != 0 {
 		panic("peer: a check was sent again before it was answered")
 	}
@@ -130,7 +130,7 @@ func (l *lane) push(a *Check, deadline int64) Code {
 }
 
 // close ends the goroutine. Closing the connection ends what the goroutine waits for.
-func (l *lane) close() {
+func (l *stream) close() {
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()
@@ -145,7 +145,7 @@ func (s *waiting) claim() bool {
 }
 
 // run is the lane's goroutine.
-func (l *lane) run() {
+func (l *stream) run() {
 	for l.take() {
 		if l.client.circuitIsOpen() {
 			l.failAll()
@@ -188,7 +188,7 @@ func (l *lane) run() {
 }
 
 // take waits until there is something to send. It returns false when the pipe is closed.
-func (l *lane) take() bool {
+func (l *stream) take() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.done < len(l.flight) && !l.closed {
@@ -211,8 +211,8 @@ func (l *lane) take() bool {
 	if l.closed {
 		return false
 	}
-	if l.client.lanes.gathering.Load() == l {
-		l.client.lanes.gathering.Store(nil)
+	if l.client.streams.gathering.Load() == l {
+		l.client.streams.gathering.Store(nil)
 	}
 	clear(l.flight) // else an idle lane would keep calls from being collected
 	if cap(l.flight) > keepSlots && len(l.queue) < keepSlots {
@@ -225,7 +225,7 @@ func (l *lane) take() bool {
 
 // makeBatch makes a batch of the flight from done on, and returns where the batch ends in the
 // flight. It answers checks that have expired, and leaves them out.
-func (l *lane) makeBatch() (end int) {
+func (l *stream) makeBatch() (end int) {
 	now := l.client.now()
 	b := &l.batch
 	b.begin(&l.template, l.pace.maxEntries)

@@ -4,7 +4,7 @@ import "time"
 
 // answer gives the answers of a batch to its checks. An error means that the rest of the answer
 // cannot be read. Checks that were answered stay so.
-func (l *lane) answer(body []byte) (err error) {
+func (l *stream) answer(body []byte) (err error) {
 	// Answers for one call mostly come in a row, and the call is told of them together.
 	var call *Call
 	answers, late := 0, 0
@@ -59,7 +59,7 @@ func (l *lane) answer(body []byte) (err error) {
 }
 
 // reportLate passes on what is still of use in the answer to a check that has expired.
-func (l *lane) reportLate(e *batchEntry, got *Answer) {
+func (l *stream) reportLate(e *batchEntry, got *Answer) {
 	p, b := l.client, &l.batch
 	if got.Lease.Hits > 0 {
 		p.stats.LeasesLost.Add(1)
@@ -76,7 +76,7 @@ func (l *lane) reportLate(e *batchEntry, got *Answer) {
 
 // fail answers those checks with a code that have no answer yet. The lane's goroutine and the sweep
 // call it.
-func (l *lane) fail(slots []waiting, code Code) {
+func (l *stream) fail(slots []waiting, code Code) {
 	count := &l.client.stats.Failed
 	if code == Expired {
 		count = &l.client.stats.Expired
@@ -91,7 +91,7 @@ func (l *lane) fail(slots []waiting, code Code) {
 }
 
 // failAll fails all checks that wait in the lane. None of them was sent.
-func (l *lane) failAll() {
+func (l *stream) failAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.fail(l.flight[l.done:], Unsent)

@@ -19,15 +19,15 @@ import (
 //   - A check that expired in flight was not answered by the member, and its caller may go on to undo
 //     it. So a batch that gives hits back waits for all batches with such checks (awaitAbandoned).
 
-// A laneSet has the lanes of a pipe for checks without Relay.
-type laneSet struct {
-	limit     atomic.Int32         // see Pipe.LimitLanes
-	gathering atomic.Pointer[lane] // the lane whose queue leaves next; nil: it must be chosen anew
-	abandoned atomic.Int32         // how many lanes have a batch in flight with an expired check
+// A streamSet has the lanes of a pipe for checks without Relay.
+type streamSet struct {
+	limit     atomic.Int32           // see Pipe.LimitLanes
+	gathering atomic.Pointer[stream] // the lane whose queue leaves next; nil: it must be chosen anew
+	abandoned atomic.Int32           // how many lanes have a batch in flight with an expired check
 
-	mu     sync.Mutex // protects the following. Lock it before the lock of a lane
-	lanes  []*lane    // by number; they are made when they are needed
-	closed bool
+	mu      sync.Mutex // protects the following. Lock it before the lock of a lane
+	streams []*stream  // by number; they are made when they are needed
+	closed  bool
 	// scarcity is a moving average of how often at most one lane was idle, from 0 to 1.
 	scarcity float64
 }
@@ -37,38 +37,38 @@ const (
 	scarceFrom     = 0.15
 )
 
-// LimitLanes bounds the batches in flight, each of which needs a connection. The default is as many
+// LimitStreams bounds the batches in flight, each of which needs a connection. The default is as many
 // as the wire allows.
-func (p *Client) LimitLanes(n int) { p.lanes.limit.Store(int32(min(max(n, 1), checkLanes))) }
+func (p *Client) LimitStreams(n int) { p.streams.limit.Store(int32(min(max(n, 1), checkStreams))) }
 
-// laneFor returns the lane for the checks of a call.
-func (p *Client) laneFor(c *Call) *lane {
-	for _, used := range c.usedLanes {
+// streamFor returns the lane for the checks of a call.
+func (p *Client) streamFor(c *Call) *stream {
+	for _, used := range c.usedStreams {
 		if used.client == p {
-			return used.lane
+			return used.stream
 		}
 	}
 	l := p.checks
-	if width := min(p.trips.lanes.Load(), p.lanes.limit.Load()); width > 1 {
-		l = p.lanes.gathering.Load()
+	if width := min(p.trips.streams.Load(), p.streams.limit.Load()); width > 1 {
+		l = p.streams.gathering.Load()
 		if l == nil {
-			l = p.chooseLane(int(width))
+			l = p.chooseStream(int(width))
 		}
 	}
-	c.usedLanes = append(c.usedLanes, usedLane{p, l})
+	c.usedStreams = append(c.usedStreams, usedStream{p, l})
 	return l
 }
 
-// chooseLane returns the one of the first width lanes that can send soonest.
-func (p *Client) chooseLane(width int) *lane {
-	s := &p.lanes
+// chooseStream returns the one of the first width lanes that can send soonest.
+func (p *Client) chooseStream(width int) *stream {
+	s := &p.streams
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, rtt := p.now(), int64(p.RoundTrip())
-	var idle *lane
+	var idle *stream
 	nextBack, nextBackAt := p.checks, int64(0)
 	busy, lastSentAt := 0, int64(0)
-	for _, l := range s.lanes[:min(width, len(s.lanes))] {
+	for _, l := range s.streams[:min(width, len(s.streams))] {
 		l.mu.Lock()
 		inFlight := l.done < len(l.flight)
 		queued := len(l.queue) > 0
@@ -98,9 +98,9 @@ func (p *Client) chooseLane(width int) *lane {
 			nextBack, nextBackAt = l, backAt
 		}
 	}
-	if idle == nil && len(s.lanes) < width && !s.closed {
-		idle = p.startLane(uint8(len(s.lanes)))
-		s.lanes = append(s.lanes, idle)
+	if idle == nil && len(s.streams) < width && !s.closed {
+		idle = p.startStream(uint8(len(s.streams)))
+		s.streams = append(s.streams, idle)
 	}
 	chosen := cmp.Or(idle, nextBack)
 	chosen.mu.Lock()
@@ -126,47 +126,47 @@ func (p *Client) chooseLane(width int) *lane {
 }
 
 // all returns the lanes that have been made.
-func (s *laneSet) all() []*lane {
+func (s *streamSet) all() []*stream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.lanes)
+	return slices.Clone(s.streams)
 }
 
-func (s *laneSet) close() {
+func (s *streamSet) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	for _, l := range s.lanes {
+	for _, l := range s.streams {
 		l.close()
 	}
 }
 
 // markAbandoned notes that a check of the batch in flight has expired. l.mu is locked.
-func (l *lane) markAbandoned() {
-	if l.abandoned == nil && l.lane != relayLane {
+func (l *stream) markAbandoned() {
+	if l.abandoned == nil && l.stream != relayStream {
 		l.abandoned = make(chan struct{})
-		l.client.lanes.abandoned.Add(1)
+		l.client.streams.abandoned.Add(1)
 	}
 }
 
 // clearAbandoned notes that the batch in flight has ended. l.mu is locked.
-func (l *lane) clearAbandoned() {
+func (l *stream) clearAbandoned() {
 	if l.abandoned != nil {
 		close(l.abandoned)
 		l.abandoned = nil
-		l.client.lanes.abandoned.Add(-1)
+		l.client.streams.abandoned.Add(-1)
 	}
 }
 
 // awaitAbandoned keeps a check that gives hits back from overtaking the expired check that it undoes.
 // The lane's goroutine calls it before it makes a batch.
-func (l *lane) awaitAbandoned() {
-	if l.client.lanes.abandoned.Load() == 0 || !slices.ContainsFunc(l.flight[l.done:], givesBack) {
+func (l *stream) awaitAbandoned() {
+	if l.client.streams.abandoned.Load() == 0 || !slices.ContainsFunc(l.flight[l.done:], givesBack) {
 		return
 	}
 	l.setMaking(false) // the checks may expire meanwhile
 	defer l.setMaking(true)
-	for _, other := range l.client.lanes.all() {
+	for _, other := range l.client.streams.all() {
 		other.mu.Lock()
 		ended := other.abandoned
 		other.mu.Unlock()
@@ -176,7 +176,7 @@ func (l *lane) awaitAbandoned() {
 	}
 }
 
-func (l *lane) setMaking(making bool) {
+func (l *stream) setMaking(making bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.making = making

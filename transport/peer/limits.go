@@ -17,12 +17,12 @@ const (
 	MaxTimes = 1 << 16
 	// MaxName bounds the bytes of a member's name.
 	MaxName = 64
-	// MaxLanes bounds the lanes of a pipe. The server remembers one answer for each of them.
-	MaxLanes = 8
-	// relayLane is the lane of checks with Relay.
-	relayLane = MaxLanes - 1
-	// checkLanes is how many lanes there are for all other checks.
-	checkLanes = MaxLanes - 1
+	// MaxStreams bounds the lanes of a pipe. The server remembers one answer for each of them.
+	MaxStreams = 8
+	// relayStream is the lane of checks with Relay.
+	relayStream = MaxStreams - 1
+	// checkStreams is how many lanes there are for all other checks.
+	checkStreams = MaxStreams - 1
 	// MaxMail bounds a packet of mail. The lines of a partition with 100,000 lines fit. A packet is
 	// in memory as a whole, so larger ones have no advantage.
 	MaxMail = 8 << 20

@@ -20,21 +20,21 @@ import (
 // messages that gather meanwhile go together. An open circuit does not stop mail: members find out
 // by mail which others are there.
 
-// A MailLane is one of the two lanes of mail. A packet in one lane does not wait for packets in the
+// A MailStream is one of the two lanes of mail. A packet in one lane does not wait for packets in the
 // other.
-type MailLane uint8
+type MailStream uint8
 
 const (
-	MailUrgent MailLane = iota // for short messages that another member waits for
-	MailBulk                   // for messages with lines
-	mailLanes
+	MailUrgent MailStream = iota // for short messages that another member waits for
+	MailBulk                     // for messages with lines
+	mailStreams
 )
 
-var mailLaneNames = [mailLanes]string{"urgent", "bulk"}
+var mailStreamNames = [mailStreams]string{"urgent", "bulk"}
 
-func (l MailLane) String() string {
-	if l < mailLanes {
-		return mailLaneNames[l]
+func (l MailStream) String() string {
+	if l < mailStreams {
+		return mailStreamNames[l]
 	}
 	return "unknown"
 }
@@ -55,12 +55,12 @@ const mailMagic = 'S' | 'p'<<8 | 'm'<<16 | frameVersion<<24
 const keepMail = 256 << 10
 
 var (
-	errMailLane = errors.New("peer: control message lane out of range")
-	errMailZero = errors.New("peer: unknown control message flags")
+	errMailStream = errors.New("peer: control message lane out of range")
+	errMailZero   = errors.New("peer: unknown control message flags")
 )
 
 func appendMailHeader(b []byte, h *frameHeader) []byte {
-	return h.append(b, mailMagic, [4]byte{h.lane})
+	return h.append(b, mailMagic, [4]byte{h.stream})
 }
 
 // readMailHeader reads the header of a packet of mail, and returns the packet.
@@ -69,9 +69,9 @@ func readMailHeader(b []byte, h *frameHeader) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.lane = own[0]
-	if h.lane >= uint8(mailLanes) {
-		return nil, errMailLane
+	h.stream = own[0]
+	if h.stream >= uint8(mailStreams) {
+		return nil, errMailStream
 	}
 	if own[1]|own[2]|own[3] != 0 {
 		return nil, errMailZero
@@ -79,8 +79,8 @@ func readMailHeader(b []byte, h *frameHeader) ([]byte, error) {
 	return b, nil
 }
 
-// A mailLane sends the packets of one lane.
-type mailLane struct {
+// A mailStream sends the packets of one lane.
+type mailStream struct {
 	requester
 	ready chan struct{} // has room for one: full if MailReady was called since the goroutine last waited
 	buf   []byte        // the latest request; belongs to the goroutine
@@ -89,12 +89,12 @@ type mailLane struct {
 	heardBefore int64 // Pipe.lastHeard before the first of them
 }
 
-func newMailLane(p *Client, id MailLane) *mailLane {
+func newMailStream(p *Client, id MailStream) *mailStream {
 	timeout := p.cfg.MailTimeout
 	if id == MailBulk {
 		timeout *= bulkAttempts
 	}
-	l := &mailLane{requester: p.newRequester(MailPath, mailRequest, uint8(id), timeout, appendMailHeader), ready: make(chan struct{}, 1)}
+	l := &mailStream{requester: p.newRequester(MailPath, mailRequest, uint8(id), timeout, appendMailHeader), ready: make(chan struct{}, 1)}
 	l.measures = id == MailUrgent
 	return l
 }
@@ -108,20 +108,20 @@ func newMailLane(p *Client, id MailLane) *mailLane {
 // ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take
 // the packet; context.DeadlineExceeded if it did not answer in time; or ErrClosed if the pipe was
 // closed.
-func (p *Client) MailReady(lane MailLane) {
-	if int(lane) >= len(p.mail) {
+func (p *Client) MailReady(stream MailStream) {
+	if int(stream) >= len(p.mail) {
 		return
 	}
 	select {
-	case p.mail[lane].ready <- struct{}{}:
+	case p.mail[stream].ready <- struct{}{}:
 	default:
 	}
 }
 
 // run is the lane's goroutine.
-func (l *mailLane) run() {
+func (l *mailStream) run() {
 	defer l.conn.drop()
-	id := MailLane(l.lane)
+	id := MailStream(l.stream)
 	for l.client.ctx.Err() == nil {
 		l.buf = l.client.cfg.NextMail(id, append(l.buf[:0], l.template.bytes...))
 		n := len(l.buf) - len(l.template.bytes)
@@ -147,7 +147,7 @@ func (l *mailLane) run() {
 }
 
 // deliver sends the packet of n bytes at the end of the buffer.
-func (l *mailLane) deliver(n int) error {
+func (l *mailStream) deliver(n int) error {
 	p := l.client
 	if n > MaxMail {
 		return fmt.Errorf("packet of %d bytes exceeds the maximum of %d", n, MaxMail)
@@ -188,7 +188,7 @@ const silentAfter = 3
 
 // noteTimeout keeps the circuit open while the member is silent. Otherwise a check would wait for its
 // timeout each time the circuit closes, and then as long again if the successor is silent too.
-func (l *mailLane) noteTimeout(err error) {
+func (l *mailStream) noteTimeout(err error) {
 	if heard := l.client.lastHeard.Load(); heard != l.heardBefore {
 		l.heardBefore, l.timeouts = heard, 0
 	}
@@ -208,7 +208,7 @@ func (l *mailLane) noteTimeout(err error) {
 //     or the member may have died before it read the packet. A new connection shows which. If the
 //     member has the packet already, it refuses it for its sequence.
 //   - The member was paused, and asks for the packet again.
-func (l *mailLane) send(until time.Time, pauses uint64) error {
+func (l *mailStream) send(until time.Time, pauses uint64) error {
 	l.buf = l.finish(l.buf)
 	_, sendings, err := l.ask(l.buf, 0, until)
 	if sendings > 1 && errors.Is(err, errStale) {

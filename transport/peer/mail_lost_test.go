@@ -16,7 +16,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
 		sc := x.server.cfg
-		say := func(lane MailLane) { x.out.put(x.client, lane, "x"); synctest.Wait() }
+		say := func(stream MailStream) { x.out.put(x.client, stream, "x"); synctest.Wait() }
 
 		say(MailUrgent)
 		x.in.mu.Lock()
@@ -46,11 +46,11 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		// The member is silent. The bulk lane has no connection, and so no answer to look for.
 		x.in.got()
 		x.mem.Cut("n0", "n1")
-		for lane, after := range []time.Duration{MailTimeout + lastLookTime, bulkAttempts * MailTimeout} {
-			say(MailLane(lane))
+		for stream, after := range []time.Duration{MailTimeout + lastLookTime, bulkAttempts * MailTimeout} {
+			say(MailStream(stream))
 			time.Sleep(after - 1)
 			if f := x.out.failures(); f != nil {
-				t.Errorf("lane %d: %v too early", lane, f)
+				t.Errorf("lane %d: %v too early", stream, f)
 			}
 			time.Sleep(time.Nanosecond)
 			oneIs(t, "silence", x.out.failures(), context.DeadlineExceeded)
@@ -158,8 +158,8 @@ func TestStaleMailIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newMailPair(t, nil)
 		defer x.close()
-		send := func(lane uint8, sequence uint64) status {
-			b := appendMailHeader(nil, &frameHeader{lane: lane, cluster: cluster.hash(), start: 100, target: 200, sequence: sequence, name: []byte("n0")})
+		send := func(stream uint8, sequence uint64) status {
+			b := appendMailHeader(nil, &frameHeader{stream: stream, cluster: cluster.hash(), start: 100, target: 200, sequence: sequence, name: []byte("n0")})
 			c, err := x.mem.Dialer("n0")(t.Context(), "n1:1")
 			if err != nil {
 				t.Fatal(err)
@@ -178,12 +178,12 @@ func TestStaleMailIsRefused(t *testing.T) {
 			return h.status
 		}
 		for _, s := range []struct {
-			lane     uint8
+			stream   uint8
 			sequence uint64
 			want     status
 		}{{0, 5, statusDone}, {0, 5, statusStale}, {0, 4, statusStale}, {1, 4, statusDone}, {0, 9, statusDone}, {1, 5, statusDone}, {0, 6, statusStale}} {
-			if st := send(s.lane, s.sequence); st != s.want {
-				t.Errorf("lane %d, sequence %d: status %d, not %d", s.lane, s.sequence, st, s.want)
+			if st := send(s.stream, s.sequence); st != s.want {
+				t.Errorf("lane %d, sequence %d: status %d, not %d", s.stream, s.sequence, st, s.want)
 			}
 		}
 		if got := strings.Join(x.in.got(), ","); got != "5,4,9,5" {

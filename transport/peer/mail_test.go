@@ -17,33 +17,33 @@ import (
 
 // An outbox stands for the sending node. Texts gather in it, and go together with commas between them.
 type outbox struct {
-	mu     sync.Mutex
-	texts  [mailLanes][]string
-	asked  int
-	failed []error
-	lanes  []MailLane
+	mu      sync.Mutex
+	texts   [mailStreams][]string
+	asked   int
+	failed  []error
+	streams []MailStream
 }
 
-func (o *outbox) put(p *Client, lane MailLane, text string) {
+func (o *outbox) put(p *Client, stream MailStream, text string) {
 	o.mu.Lock()
-	o.texts[lane] = append(o.texts[lane], text)
+	o.texts[stream] = append(o.texts[stream], text)
 	o.mu.Unlock()
-	p.MailReady(lane)
+	p.MailReady(stream)
 }
 
-func (o *outbox) next(lane MailLane, dst []byte) []byte {
+func (o *outbox) next(stream MailStream, dst []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.asked++
-	dst = append(dst, strings.Join(o.texts[lane], ",")...)
-	o.texts[lane] = nil
+	dst = append(dst, strings.Join(o.texts[stream], ",")...)
+	o.texts[stream] = nil
 	return dst
 }
 
-func (o *outbox) undelivered(lane MailLane, err error) {
+func (o *outbox) undelivered(stream MailStream, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.failed, o.lanes = append(o.failed, err), append(o.lanes, lane)
+	o.failed, o.streams = append(o.failed, err), append(o.streams, stream)
 }
 
 // failures returns the errors of undelivered packets since the last call.
@@ -52,7 +52,7 @@ func (o *outbox) failures() []error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	f := o.failed
-	o.failed, o.lanes = nil, nil
+	o.failed, o.streams = nil, nil
 	return f
 }
 
@@ -211,7 +211,7 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 			wg.Go(func() {
 				r := rand.New(rand.NewPCG(1, uint64(caller)))
 				for range 500 {
-					x.out.put(x.client, MailLane(r.IntN(2)), "x")
+					x.out.put(x.client, MailStream(r.IntN(2)), "x")
 					if r.IntN(4) == 0 {
 						time.Sleep(time.Duration(r.IntN(1000)))
 					}
@@ -226,7 +226,7 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 		if n != 4000 {
 			t.Errorf("%d of 4000 messages arrived, none waits", n)
 		}
-		x.client.MailReady(mailLanes) // of no lane: nothing happens
+		x.client.MailReady(mailStreams) // of no lane: nothing happens
 		x.close()
 	})
 }
@@ -238,14 +238,14 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 		ready := make(chan struct{})
 		calls := 0
 		x = newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
-			pc.NextMail = func(lane MailLane, dst []byte) []byte {
+			pc.NextMail = func(stream MailStream, dst []byte) []byte {
 				<-ready
-				if lane != MailUrgent {
+				if stream != MailUrgent {
 					return dst
 				}
 				switch calls++; calls {
 				case 2: // 1 was before any poke
-					x.client.MailReady(lane)
+					x.client.MailReady(stream)
 				case 3:
 					dst = append(dst, "x"...)
 				}
@@ -303,13 +303,13 @@ func TestMailOverSockets(t *testing.T) {
 	go func() { served <- s.Serve(ln) }()
 	out := new(outbox)
 	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, MailTimeout: time.Minute,
-		NextMail: out.next, Undelivered: func(_ MailLane, err error) { failed <- err }})
+		NextMail: out.next, Undelivered: func(_ MailStream, err error) { failed <- err }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, lane := range []MailLane{MailUrgent, MailBulk} {
-		text := strings.Repeat("x", 1+int(lane)*MaxMail/2)
-		out.put(p, lane, text)
+	for _, stream := range []MailStream{MailUrgent, MailBulk} {
+		text := strings.Repeat("x", 1+int(stream)*MaxMail/2)
+		out.put(p, stream, text)
 		if got := <-taken; got != text {
 			t.Errorf("%d bytes of %d", len(got), len(text))
 		}
@@ -326,7 +326,7 @@ func TestMailOverSockets(t *testing.T) {
 }
 
 func FuzzMail(f *testing.F) {
-	good := append(appendMailHeader(nil, &frameHeader{lane: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")}), "packet"...)
+	good := append(appendMailHeader(nil, &frameHeader{stream: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")}), "packet"...)
 	f.Add(good)
 	f.Add(good[:frameHeadSize])
 	f.Add(bytes.Repeat([]byte{255}, 60))

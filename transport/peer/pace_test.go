@@ -77,7 +77,7 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSlow(0, 500*time.Microsecond)
 		x := newPair(t, d, nil)
-		x.client.LimitLanes(1) // this decider would be as fast again with each lane
+		x.client.LimitStreams(1) // this decider would be as fast again with each lane
 		c := &crowd{t: t, client: x.client}
 		const within = 200 * time.Millisecond
 		c.steady(within, time.Second/4000, 2*time.Second)
@@ -194,7 +194,7 @@ func TestADistantMemberGetsLargeBatches(t *testing.T) {
 			c.wg.Wait()
 		}
 		// Each lane takes at most one batch of a burst.
-		if n := x.client.Stats().Batches.Load() - before; n > 5*checkLanes || c.take(Decided) != 45000 {
+		if n := x.client.Stats().Batches.Load() - before; n > 5*checkStreams || c.take(Decided) != 45000 {
 			t.Errorf("%d batches for 5 times 3000 checks", n)
 		}
 		x.close()

@@ -48,11 +48,11 @@ type ClientConfig struct {
 	// nothing to send. One goroutine for each lane calls it, each time the packet before has its
 	// answer. So messages that gather meanwhile go together. Say with Pipe.MailReady that there is
 	// something to send. A packet has at most MaxMail bytes. nil: this pipe carries no mail.
-	NextMail func(lane MailLane, dst []byte) []byte
+	NextMail func(stream MailStream, dst []byte) []byte
 	// Undelivered is called when a packet was not delivered, or perhaps not. The packet is not sent
 	// again. Pipe.MailReady lists the errors. The lane waits until the function returns. It must
 	// not close the pipe. It may be nil.
-	Undelivered func(lane MailLane, err error)
+	Undelivered func(stream MailStream, err error)
 	// MailTimeout is how long an urgent packet waits for its answer. A bulk packet waits 20 times
 	// as long. The default is the constant of this name.
 	MailTimeout time.Duration
@@ -84,11 +84,11 @@ type Client struct {
 	trips  roundTrips
 	spares spares
 
-	lanes  laneSet // for all checks but those with Relay
-	checks *lane   // the first of them. A pipe to a near member uses no other
+	streams streamSet // for all checks but those with Relay
+	checks  *stream   // the first of them. A pipe to a near member uses no other
 	// returns the lane for checks with Relay. The first call makes it: most pipes never need one
-	relay   func() *lane
-	mail    []*mailLane     // by MailLane; never changes; empty if the pipe carries no mail
+	relay   func() *stream
+	mail    []*mailStream   // by MailLane; never changes; empty if the pipe carries no mail
 	running sync.WaitGroup  // the goroutines of all lanes
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -141,13 +141,13 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.queryTurn = make(chan struct{}, 1)
 	p.queryConn.Store(new(linkSlot))
-	p.checks = p.startLane(0)
-	p.lanes.lanes = []*lane{p.checks}
-	p.LimitLanes(checkLanes)
-	p.relay = sync.OnceValue(func() *lane { return p.startLane(relayLane) })
+	p.checks = p.startStream(0)
+	p.streams.streams = []*stream{p.checks}
+	p.LimitStreams(checkStreams)
+	p.relay = sync.OnceValue(func() *stream { return p.startStream(relayStream) })
 	if cfg.NextMail != nil {
-		for i := range mailLanes {
-			p.mail = append(p.mail, newMailLane(p, i))
+		for i := range mailStreams {
+			p.mail = append(p.mail, newMailStream(p, i))
 		}
 	}
 	for _, l := range p.mail {
@@ -156,8 +156,8 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	return p, nil
 }
 
-func (p *Client) startLane(id uint8) *lane {
-	l := newLane(p, id)
+func (p *Client) startStream(id uint8) *stream {
+	l := newStream(p, id)
 	p.running.Go(l.run)
 	return l
 }
@@ -181,11 +181,11 @@ func (p *Client) Send(a *Check) {
 		a.Code = Unsent
 		return
 	}
-	var l *lane
+	var l *stream
 	if a.Relay {
 		l = p.relay()
 	} else {
-		l = p.laneFor(a.call)
+		l = p.streamFor(a.call)
 	}
 	switch code := l.push(a, int64(a.Deadline.Sub(p.made))); code {
 	case Shed:
@@ -224,7 +224,7 @@ func (p *Client) noteHeard(at int64) { p.lastHeard.Store(max(at, 1)) }
 func (p *Client) Close() {
 	p.closing.Do(func() {
 		p.cancel()
-		p.lanes.close()
+		p.streams.close()
 		p.relay().close()
 		for _, l := range p.mail {
 			l.conn.cut()

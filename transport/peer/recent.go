@@ -46,14 +46,14 @@ const (
 
 // A sender is one start of a member.
 type sender struct {
-	start uint64
-	last  time.Time // when it last sent anything
-	lanes [MaxLanes]laneHistory
-	mail  [mailLanes]uint64 // the sequence of the latest packet in each lane of mail
+	start   uint64
+	last    time.Time // when it last sent anything
+	streams [MaxStreams]LatestBatch
+	mail    [mailStreams]uint64 // the sequence of the latest packet in each lane of mail
 }
 
-// A laneHistory has the latest batch of a lane.
-type laneHistory struct {
+// A LatestBatch has the latest batch of a lane.
+type LatestBatch struct {
 	sequence uint64    // of that batch; only rises
 	deciding bool      // it is being decided
 	decided  sync.Cond // is signalled when it is decided
@@ -67,14 +67,14 @@ func newRecentBatches(stats *ServerStats) *recentBatches {
 // begin says what to do with a batch. If it returns a lane, the batch is to be decided, and then
 // finish to be called. Else, with statusDone, it has appended the remembered answer to dst. With
 // any other status, the batch is refused.
-func (m *recentBatches) begin(h *frameHeader, now time.Time, dst []byte) (lane *laneHistory, answered []byte, st status) {
+func (m *recentBatches) begin(h *frameHeader, now time.Time, dst []byte) (stream *LatestBatch, answered []byte, st status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s, st := m.senderLocked(h, now)
 	if st != statusDone {
 		return nil, dst, st
 	}
-	l := &s.lanes[h.lane]
+	l := &s.streams[h.stream]
 	if h.sequence > l.sequence {
 		l.sequence = h.sequence
 		l.deciding = true
@@ -91,7 +91,7 @@ func (m *recentBatches) begin(h *frameHeader, now time.Time, dst []byte) (lane *
 }
 
 // finish remembers a copy of the answer to a batch, and wakes the goroutines that wait for it.
-func (m *recentBatches) finish(l *laneHistory, sequence uint64, answer []byte) {
+func (m *recentBatches) finish(l *LatestBatch, sequence uint64, answer []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l.sequence != sequence {
@@ -118,10 +118,10 @@ func (m *recentBatches) acceptMail(h *frameHeader, now time.Time) status {
 	if st != statusDone {
 		return st
 	}
-	if h.sequence <= s.mail[h.lane] {
+	if h.sequence <= s.mail[h.stream] {
 		return statusStale
 	}
-	s.mail[h.lane] = h.sequence
+	s.mail[h.stream] = h.sequence
 	return statusDone
 }
 
@@ -141,8 +141,8 @@ func (m *recentBatches) senderLocked(h *frameHeader, now time.Time) (*sender, st
 			return nil, statusBusy
 		}
 		s = &sender{start: h.start}
-		for i := range s.lanes {
-			s.lanes[i].decided.L = &m.mu
+		for i := range s.streams {
+			s.streams[i].decided.L = &m.mu
 		}
 		m.senders[string(h.name)] = s
 	}
@@ -162,8 +162,8 @@ func (m *recentBatches) sweepLocked(now time.Time) {
 // forgetLocked forgets the answers to a sender. gone: the sender is forgotten, too, and no later
 // answer is kept.
 func (m *recentBatches) forgetLocked(s *sender, gone bool) {
-	for i := range s.lanes {
-		l := &s.lanes[i]
+	for i := range s.streams {
+		l := &s.streams[i]
 		m.stats.Remembered.Add(-int64(cap(l.answer)))
 		l.answer = nil
 		if gone {

@@ -9,8 +9,8 @@ import (
 )
 
 // remember plays a batch that is decided at once. It returns the status, or the remembered answer.
-func remember(m *recentBatches, name string, start uint64, lane uint8, sequence uint64, now time.Time, answer string) string {
-	l, again, st := m.begin(&frameHeader{name: []byte(name), start: start, lane: lane, sequence: sequence}, now, nil)
+func remember(m *recentBatches, name string, start uint64, stream uint8, sequence uint64, now time.Time, answer string) string {
+	l, again, st := m.begin(&frameHeader{name: []byte(name), start: start, stream: stream, sequence: sequence}, now, nil)
 	switch {
 	case st != statusDone:
 		return fmt.Sprint("refused ", st)
@@ -28,9 +28,9 @@ func TestWhatIsRememberedOfASender(t *testing.T) {
 	stale := fmt.Sprint("refused ", statusStale)
 	superseded := fmt.Sprint("refused ", statusSuperseded)
 	busy := fmt.Sprint("refused ", statusBusy)
-	step := func(what, name string, start uint64, lane uint8, sequence uint64, answer, expect string) {
+	step := func(what, name string, start uint64, stream uint8, sequence uint64, answer, expect string) {
 		t.Helper()
-		if got := remember(m, name, start, lane, sequence, now, answer); got != expect {
+		if got := remember(m, name, start, stream, sequence, now, answer); got != expect {
 			t.Errorf("%s: %s, not %s", what, got, expect)
 		}
 	}
@@ -105,7 +105,7 @@ func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRecentBatches(new(ServerStats))
-		begin := func(sequence uint64) (*laneHistory, []byte, status) {
+		begin := func(sequence uint64) (*LatestBatch, []byte, status) {
 			return m.begin(&frameHeader{name: []byte("a"), start: 1, sequence: sequence}, time.Now(), nil)
 		}
 		l, _, _ := begin(1)

@@ -55,7 +55,7 @@ func TestMessagesMatchThePreviousRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Sequence numbers depend on how many streams this process has created.
-	defer lanesMade.Add(lanesMade.Load())
+	defer streamsCreated.Add(streamsCreated.Load())
 	for _, x := range wireExchanges {
 		for mode, secret := range map[string]string{"clear": "", "sealed": "secret"} {
 			t.Run(x.name+"/"+mode, func(t *testing.T) {
@@ -110,7 +110,7 @@ func TestAPortalLinkOfThePreviousReleaseOpens(t *testing.T) {
 
 // record runs the exchange and returns the bytes that crossed its connection.
 func (x wireExchange) record(t *testing.T, secret string) *recording {
-	lanesMade.Store(0)
+	streamsCreated.Store(0)
 	conn, sent := new(recording), false
 	p := newPair(t, everyResult{newCounters()}, func(pc *ClientConfig, sc *ServerConfig) {
 		pc.Auth, sc.Auth = NewAuth([]byte(secret), nil), NewAuth([]byte(secret), nil)
@@ -119,8 +119,8 @@ func (x wireExchange) record(t *testing.T, secret string) *recording {
 			conn.Conn, err = dial(ctx, addr)
 			return conn, err
 		}
-		pc.NextMail = func(lane MailLane, dst []byte) []byte {
-			if lane.String() != x.packet || sent {
+		pc.NextMail = func(stream MailStream, dst []byte) []byte {
+			if stream.String() != x.packet || sent {
 				return dst
 			}
 			sent = true

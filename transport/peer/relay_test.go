@@ -258,9 +258,9 @@ func TestAnEntryHasTheFieldsOfItsCheck(t *testing.T) {
 func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newPair(t, newCounters(), nil)
-		made := lanesMade.Load()
+		made := streamsCreated.Load()
 		ask(t, x.client, 7, 1, 10)
-		if lanesMade.Load() != made {
+		if streamsCreated.Load() != made {
 			t.Error("a lane that nobody needs")
 		}
 		c := GetCall(2)
@@ -270,7 +270,7 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 			x.client.Send(a)
 			c.Wait()
 		}
-		if n := lanesMade.Load() - made; n != 1 {
+		if n := streamsCreated.Load() - made; n != 1 {
 			t.Errorf("%d lanes for relays", n)
 		}
 		x.close()

@@ -14,7 +14,7 @@ import (
 // time, and numbers them. All of it but conn.cut belongs to the goroutine of the lane.
 type requester struct {
 	client   *Client
-	lane     uint8         // the lane's number on the wire
+	stream   uint8         // the lane's number on the wire
 	timeout  time.Duration // of one request, without the round trip
 	measures bool          // its requests show the round-trip time: the member answers them at once
 	domain   domain        // of the requests
@@ -30,7 +30,7 @@ type template struct {
 	frameAt int // where the frame begins
 }
 
-// lanesMade counts the lanes that this process has made. The sequences of a lane begin above those
+// streamsCreated counts the lanes that this process has made. The sequences of a lane begin above those
 // of all lanes before it. Else:
 //
 //  1. n0 has sent batches 1 to 5000 to n1, believes that n1 is dead, and closes the pipe.
@@ -41,14 +41,14 @@ type template struct {
 //
 // There is room for 4 million lanes with 4 × 10^12 batches each, which is seven years at 20,000
 // batches a second.
-var lanesMade atomic.Uint64
+var streamsCreated atomic.Uint64
 
 const sequenceBits = 42
 
-func (p *Client) newRequester(path string, d domain, lane uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
+func (p *Client) newRequester(path string, d domain, stream uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
 	begin := beginRequest(path, p.cfg.Auth)
-	h := frameHeader{lane: lane, cluster: p.cfg.Cluster.hash(), start: p.cfg.Self.StartID, target: p.cfg.Peer.StartID, name: []byte(p.cfg.Self.Name)}
-	return requester{client: p, lane: lane, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: lanesMade.Add(1) << sequenceBits}
+	h := frameHeader{stream: stream, cluster: p.cfg.Cluster.hash(), start: p.cfg.Self.StartID, target: p.cfg.Peer.StartID, name: []byte(p.cfg.Self.Name)}
+	return requester{client: p, stream: stream, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: streamsCreated.Add(1) << sequenceBits}
 }
 
 // finish gives a request the next sequence, and protects it. From here on it is sent with these
@@ -130,10 +130,10 @@ func (r *requester) resendAfter(size int) time.Duration {
 	if r.domain == mailRequest {
 		// All members send mail to each other all the time. In one data centre, or in a large
 		// cluster, a busy moment would cost hundreds of new connections.
-		if !p.trips.distant.Load() || p.lanes.limit.Load() == 1 || size > MaxBatch {
+		if !p.trips.distant.Load() || p.streams.limit.Load() == 1 || size > MaxBatch {
 			return 0
 		}
-	} else if r.lane == relayLane {
+	} else if r.stream == relayStream {
 		pause *= 2 // the member asks the holder in turn
 	}
 	return pause + time.Duration(size)*resendPerByte
@@ -155,7 +155,7 @@ func (r *requester) openAnswer(body []byte, count int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.start != r.client.cfg.Self.StartID || h.sequence != r.sequence || h.lane != r.lane {
+	if h.start != r.client.cfg.Self.StartID || h.sequence != r.sequence || h.stream != r.stream {
 		return nil, errAnswer
 	}
 	switch h.status {

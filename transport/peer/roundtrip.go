@@ -9,9 +9,9 @@ import (
 const (
 	// roundTripWindow is how long a sample counts towards Pipe.RoundTrip: for one to two windows.
 	roundTripWindow = 2 * time.Second
-	// laneSpacing is the least round-trip time for each lane in use. On a shorter path one batch in
+	// streamSpacing is the least round-trip time for each lane in use. On a shorter path one batch in
 	// flight is enough, and larger batches cost less CPU time.
-	laneSpacing = 250 * time.Microsecond
+	streamSpacing = 250 * time.Microsecond
 	// resendMargin is how late a response must be, at least, before the request is sent again.
 	resendMargin = 3 * time.Millisecond
 	// nearResend replaces it on a path that needs only one lane. There a late response almost always
@@ -28,7 +28,7 @@ type roundTrips struct {
 	typical     atomic.Int64 // see Pipe.TypicalRoundTrip
 	connect     atomic.Int64 // how long the latest connection took to open
 	resendAfter atomic.Int64 // when a response counts as lost
-	lanes       atomic.Int32 // how many batches in flight the path calls for
+	streams     atomic.Int32 // how many batches in flight the path calls for
 	distant     atomic.Bool  // the path alone would call for more than one
 
 	mu          sync.Mutex
@@ -62,13 +62,13 @@ func (r *roundTrips) add(sample time.Duration, now int64) {
 	r.deviation += ((sample - r.smoothed).Abs() - r.deviation) / 4
 	r.smoothed += (sample - r.smoothed) / 8
 
-	lanes := int32(min(r.shortest/laneSpacing, checkLanes))
+	streams := int32(min(r.shortest/streamSpacing, checkStreams))
 	margin := max(4*r.deviation, r.smoothed/4, resendMargin)
-	if lanes <= 1 {
+	if streams <= 1 {
 		margin = max(margin, nearResend)
 	}
-	r.distant.Store(lanes > 1)
-	if lanes > 1 {
+	r.distant.Store(streams > 1)
+	if streams > 1 {
 		r.typical.Store(int64(max(r.smoothed, recent)))
 	} else {
 		r.typical.Store(int64(recent))
@@ -78,10 +78,10 @@ func (r *roundTrips) add(sample time.Duration, now int64) {
 	// One slow response is an accident. Two in a row mean that requests wait for a CPU, and then more
 	// batches in flight would only add work.
 	if min(sample, r.previous) > 3*recent+resendMargin {
-		lanes = 1
+		streams = 1
 	}
 	r.previous = sample
-	r.lanes.Store(lanes)
+	r.streams.Store(streams)
 }
 
 // RoundTrip returns the round-trip time to the member, or 0 if it has never responded. It is the
@@ -99,7 +99,7 @@ func (p *Client) travelTime(connected bool) time.Duration {
 	if rtt == 0 {
 		rtt = time.Duration(p.trips.connect.Load())
 	}
-	if rtt < laneSpacing {
+	if rtt < streamSpacing {
 		return 0
 	}
 	rtt = min(rtt, 2*p.cfg.BatchTimeout)

@@ -28,7 +28,7 @@ import (
 // A batch that never went out whole was decided by no member. The same is true of a batch that went
 // out whole once and was refused: the refusal is signed, and says that nothing was decided. After
 // two sendings, the first one may have been decided.
-func (l *lane) send() ([]byte, Code, error) {
+func (l *stream) send() ([]byte, Code, error) {
 	p, b := l.client, &l.batch
 	began, pauses := p.now(), p.pauses.Load()
 	code, sendings := Unsent, 0
@@ -100,8 +100,8 @@ func (l *lane) send() ([]byte, Code, error) {
 		//     timeouts and a round.
 		late := socket.IsTimeout(err)
 		heardSince := p.lastHeard.Load() > now+int64(l.timeout/10+p.travelTime(true))
-		blame := !late || (l.lane != relayLane && !heardSince)
-		stillAnswers := late && l.lane != relayLane && heardSince
+		blame := !late || (l.stream != relayStream && !heardSince)
+		stillAnswers := late && l.stream != relayStream && heardSince
 		now = p.now()
 		if stillAnswers && now >= until && now < b.latest && try < maxTries {
 			// The member is alive and may have decided the batch. Through another member, its hits
@@ -131,7 +131,7 @@ func (l *lane) send() ([]byte, Code, error) {
 //
 // The pause of n0 does not make n1's answer wrong. n1 answers from memory what it spent while it
 // held the partition. It decides new batches only if it still holds the partition.
-func (l *lane) resendAfterPause(try int) bool {
+func (l *stream) resendAfterPause(try int) bool {
 	now := l.client.now()
 	if try == maxTries || now >= l.batch.latest {
 		return false

@@ -40,7 +40,7 @@ func TestPacketsAreBounded(t *testing.T) {
 // Other requests are refused, and take no memory for the length that they name.
 func TestWhatIsNoMailIsRefused(t *testing.T) {
 	head := func(change func(b []byte) []byte) []byte {
-		b := appendMailHeader(nil, &frameHeader{lane: 1, cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("n0")})
+		b := appendMailHeader(nil, &frameHeader{stream: 1, cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("n0")})
 		return change(append(b, "text"...))
 	}
 	at := func(i int, v byte) func([]byte) []byte { return func(b []byte) []byte { b[i] = v; return b } }
@@ -52,7 +52,7 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 	}{
 		{"good", post(MailPath, head(as)), 200},
 		{"magic", post(MailPath, head(at(2, 'q'))), 400},
-		{"lane", post(MailPath, head(at(4, byte(mailLanes)))), 400},
+		{"lane", post(MailPath, head(at(4, byte(mailStreams)))), 400},
 		{"zero", post(MailPath, head(at(6, 1))), 400},
 		{"no name", post(MailPath, head(at(40, 0))), 400},
 		{"long name", post(MailPath, head(at(40, MaxName+1))), 400},
@@ -96,7 +96,7 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 		x := newMailPair(t, nil)
 		defer x.close()
 		var slow []net.Conn
-		body := appendMailHeader(nil, &frameHeader{lane: 1, cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("other")})
+		body := appendMailHeader(nil, &frameHeader{stream: 1, cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("other")})
 		request := post(MailPath, append(body, make([]byte, MaxMail-len(body))...))
 		for range (64<<20)/MaxMail - 1 {
 			c, err := x.mem.Dialer("other")(t.Context(), "n1:1")

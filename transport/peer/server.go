@@ -139,7 +139,7 @@ func (s *Server) judge(h *frameHeader, old bool) status {
 
 // appendHeader appends the header of the answer to a batch or a packet of mail.
 func (s *Server) appendHeader(b []byte, h *frameHeader, st status, count int) []byte {
-	return appendAnswerHeader(b, &answerHeader{status: st, lane: h.lane, count: count, answerer: s.cfg.Self.StartID, start: h.start, sequence: h.sequence})
+	return appendAnswerHeader(b, &answerHeader{status: st, stream: h.stream, count: count, answerer: s.cfg.Self.StartID, start: h.start, sequence: h.sequence})
 }
 
 // answerBatch has a batch decided, unless it was decided before or must not be.
@@ -149,31 +149,31 @@ func (s *Server) answerBatch(x *scratch, frame []byte, old bool, now time.Time) 
 	if err != nil {
 		return http.StatusBadRequest
 	}
-	var lane *laneHistory
+	var stream *LatestBatch
 	at := len(x.out)
 	st := s.judge(&h, old)
 	if st == statusDone { // else good entries may look bad: the ClusterID may be another one
 		if validBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.wants) != nil {
 			return http.StatusBadRequest
 		}
-		lane, x.out, st = s.recent.begin(&h, now, x.out)
+		stream, x.out, st = s.recent.begin(&h, now, x.out)
 	}
 	if st != statusDone {
 		s.stats.Refused.Add(1)
 		x.out = s.appendHeader(x.out, &h, st, 0)
 		return http.StatusOK
 	}
-	if lane == nil {
+	if stream == nil {
 		s.stats.Repeats.Add(1)
 		return http.StatusOK
 	}
 	x.out = s.appendHeader(x.out, &h, statusDone, h.count)
-	if h.lane == relayLane {
+	if h.stream == relayStream {
 		s.relay(x, entries, h.count)
 	} else {
 		s.decide(x, entries, h.count)
 	}
-	s.recent.finish(lane, h.sequence, x.out[at:])
+	s.recent.finish(stream, h.sequence, x.out[at:])
 	return http.StatusOK
 }
 

@@ -12,12 +12,12 @@ import (
 // arm sets the timer. In steady state it fires about once in the longest time that a caller waits:
 // the check that it was set for is mostly answered long before, and the sweep then sets it for the
 // earliest deadline that is left.
-func (l *lane) arm(at int64) {
+func (l *stream) arm(at int64) {
 	l.sweepAt = max(at, l.client.now()+int64(sweepGap), 1)
 	l.timer.Reset(time.Duration(l.sweepAt - l.client.now()))
 }
 
-func (l *lane) sweep() {
+func (l *stream) sweep() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {

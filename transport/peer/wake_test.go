@@ -301,8 +301,8 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 			sc.Disconnected = func(Member, bool) { ended++ }
 		})
 		for pause := range 3 {
-			for _, lane := range []MailLane{MailUrgent, MailBulk} {
-				x.out.put(x.client, lane, "x")
+			for _, stream := range []MailStream{MailUrgent, MailBulk} {
+				x.out.put(x.client, stream, "x")
 				if got, f := x.in.got(), x.out.failures(); len(got) != 1 || len(f) != 0 {
 					t.Errorf("after %d pauses: got %q, undelivered %v", pause, got, f)
 				}
