@@ -117,7 +117,7 @@ func New(cfg Config) (*Node, error) {
 	n.hasher.Store(&hasher)
 	n.contacts.openLink = lp.openLink
 	var err error
-	n.server, err = cfg.Server(peer.ServerConfig{Self: n.self(), Decider: n, Mail: n.Mail, Disconnected: n.Ended, Cluster: ClusterID(lp.hashKey.Hasher), Log: cfg.Log})
+	n.server, err = cfg.Server(peer.ServerConfig{Self: n.self(), Decider: n, HandlePacket: n.Mail, Disconnected: n.Ended, Cluster: ClusterID(lp.hashKey.Hasher), Log: cfg.Log})
 	if err != nil {
 		return nil, err
 	}
@@ -139,14 +139,14 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 	var err error
 	l.pipe, err = lp.cfg.Pipe(peer.ClientConfig{
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
-		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, MailTimeout: t.CheckTimeout,
+		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, ControlTimeout: t.CheckTimeout,
 		LateLease: func(wants []table.LimitRequest, l peer.Lease, epoch uint64) {
 			lp.returnLateLoan(wants, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
 		},
 		LateDenial: func(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
 			lp.storeLateDenial(wants, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)
 		},
-		NextMail: func(lane peer.MailStream, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },
+		NextPacket: func(lane peer.MailStream, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },
 		Undelivered: func(_ peer.MailStream, err error) {
 			lp.mailFailed(m, err)
 			if errors.Is(err, peer.ErrHungUp) {

@@ -130,7 +130,7 @@ func (l *link) post(m hold.Message) bool {
 	if !l.outbox.Put(m) {
 		return false
 	}
-	l.pipe.MailReady(control.StreamOf(m))
+	l.pipe.ControlReady(control.StreamOf(m))
 	return true
 }
 

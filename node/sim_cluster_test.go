@@ -176,14 +176,14 @@ func (s *sim) start(name string, first bool) *simNode {
 		Pipe: func(c peer.ClientConfig) (*peer.Client, error) {
 			c.Dial = dial
 			if s.large != nil {
-				c.CarryMail = s.carryMail(c.Self, c.Peer)
+				c.DeliverPacket = s.carryMail(c.Self, c.Peer)
 			}
 			return peer.NewClient(c)
 		},
 	}
 	cfg.Server = func(c peer.ServerConfig) (*peer.Server, error) {
-		deliver := c.Mail
-		c.Mail = func(from peer.Member, packet []byte) error {
+		deliver := c.HandlePacket
+		c.HandlePacket = func(from peer.Member, packet []byte) error {
 			if s.dropsClaims.Load() && hasClaim(from, packet) {
 				return nil
 			}

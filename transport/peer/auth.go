@@ -18,8 +18,8 @@ const (
 	batchResponse        // each is behind that of its requests
 	queryRequest
 	queryResponse
-	mailRequest
-	mailResponse
+	controlRequest
+	controlResponse
 	customerLink
 	domains
 )
@@ -28,7 +28,7 @@ const (
 func (d domain) answer() domain { return d + 1 }
 
 var domainNames = [domains]string{"ask " + BatchPath, "answer " + BatchPath, "ask " + QueryPath, "answer " + QueryPath,
-	"ask " + MailPath, "answer " + MailPath, "customer link"}
+	"ask " + ControlPath, "answer " + ControlPath, "customer link"}
 
 // An Auth has the keys that are made from the cluster's secret. A guard signs and encrypts with
 // them (guard.go). Without the secret, nobody can send requests, answer them, or change them on

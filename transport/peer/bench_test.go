@@ -134,7 +134,7 @@ func BenchmarkMember(b *testing.B) {
 		b.Fatal(err)
 	}
 	var arrived sync.WaitGroup
-	s, err := NewServer(ServerConfig{Self: n1, Decider: agreeable{}, Cluster: cluster, Mail: func(Member, []byte) error { arrived.Done(); return nil }})
+	s, err := NewServer(ServerConfig{Self: n1, Decider: agreeable{}, Cluster: cluster, HandlePacket: func(Member, []byte) error { arrived.Done(); return nil }})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -143,8 +143,8 @@ func BenchmarkMember(b *testing.B) {
 	var clients [members]*Client
 	var outboxes [members]outbox
 	for i := range clients {
-		clients[i], err = NewClient(ClientConfig{Self: Member{fmt.Sprint("m", i), 1}, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, NextMail: outboxes[i].next,
-			MailTimeout: time.Minute})
+		clients[i], err = NewClient(ClientConfig{Self: Member{fmt.Sprint("m", i), 1}, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, NextPacket: outboxes[i].next,
+			ControlTimeout: time.Minute})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -152,7 +152,7 @@ func BenchmarkMember(b *testing.B) {
 	say := func() {
 		arrived.Add(members)
 		for i := range clients {
-			outboxes[i].put(clients[i], MailUrgent, "a sign of life")
+			outboxes[i].put(clients[i], ControlUrgent, "a sign of life")
 		}
 		arrived.Wait()
 	}

@@ -10,14 +10,14 @@ import (
 
 func TestDeliveredMailClosesTheCircuit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		defer x.close()
 		x.mem.Cut("n0", "n1")
 		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
 			t.Fatalf("cut: code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
-		x.out.put(x.client, MailUrgent, "are you there?")
+		x.out.put(x.client, ControlUrgent, "are you there?")
 		if got := x.in.got(); len(got) != 1 || !x.client.Healthy() {
 			t.Errorf("after %q was delivered the pipe is healthy: %v", got, x.client.Healthy())
 		}
@@ -33,7 +33,7 @@ func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 	for _, after := range []time.Duration{0, BatchTimeout / 50, BatchTimeout / 2} {
 		heard := after > BatchTimeout/10
 		synctest.Test(t, func(t *testing.T) {
-			x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = BatchTimeout })
+			x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = BatchTimeout })
 			defer x.close()
 			stuck := make(chan struct{})
 			x.d.before = func(e *Entry) {
@@ -47,7 +47,7 @@ func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 			c.Flush()
 			time.Sleep(after)
 			if after > 0 {
-				x.out.put(x.client, MailUrgent, "x")
+				x.out.put(x.client, ControlUrgent, "x")
 				x.in.got()
 			}
 			time.Sleep(BatchTimeout*3/2 - after)

@@ -13,9 +13,9 @@ import (
 )
 
 // newDistantPair returns a pair whose members are rtt apart, and whose pipe has measured that.
-func newDistantPair(t *testing.T, rtt time.Duration, change func(*ClientConfig, *ServerConfig)) *mailPair {
+func newDistantPair(t *testing.T, rtt time.Duration, change func(*ClientConfig, *ServerConfig)) *controlPair {
 	t.Helper()
-	x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
+	x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 		pc.BatchTimeout = BatchTimeout
 		if change != nil {
 			change(pc, sc)
@@ -114,8 +114,8 @@ func TestLostMailIsDeliveredOnce(t *testing.T) {
 		x.mem.SetLoss(.02)
 		const n = 300
 		for range n {
-			x.out.put(x.client, MailUrgent, "x")
-			time.Sleep(MailTimeout)
+			x.out.put(x.client, ControlUrgent, "x")
+			time.Sleep(ControlTimeout)
 		}
 		stats := x.client.Stats()
 		if got := len(x.in.got()); got != n || stats.Undelivered.Load() != 0 || stats.Resends.Load() == 0 {

@@ -33,7 +33,7 @@ func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	}
 	for what, ok := range map[string]bool{
 		"another secret":        open(NewAuth(next, nil), batchResponse, mark, sealed),
-		"another domain":        open(auth, mailResponse, mark, sealed),
+		"another domain":        open(auth, controlResponse, mark, sealed),
 		"the answer to another": open(auth, batchResponse, sealed[:nonceSize], sealed),
 		"a request":             open(auth, batchResponse, nil, sealed),
 		"cut off":               open(auth, batchResponse, mark, sealed[:len(sealed)-1]),
@@ -81,15 +81,15 @@ func testSealing(t *testing.T, secret string) {
 				all = append(all, r)
 				return r, err
 			}
-			pc.NextMail = func(stream MailStream, dst []byte) []byte {
+			pc.NextPacket = func(stream MailStream, dst []byte) []byte {
 				mu.Lock()
 				defer mu.Unlock()
-				if stream == MailUrgent {
+				if stream == ControlUrgent {
 					dst, next = append(dst, next...), ""
 				}
 				return dst
 			}
-			sc.Mail = func(_ Member, b []byte) error {
+			sc.HandlePacket = func(_ Member, b []byte) error {
 				if string(b) == packet {
 					delivered++
 				}
@@ -105,7 +105,7 @@ func testSealing(t *testing.T, secret string) {
 				r.sent, r.answered = nil, nil
 			}
 			mu.Unlock()
-			x.client.MailReady(MailUrgent)
+			x.client.ControlReady(ControlUrgent)
 			if a := ask(t, x.client, 0x00a7a6a5a4a3a2a1, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-round) {
 				t.Errorf("sealed %v: %+v", sealed, a)
 			}

@@ -23,11 +23,11 @@ const (
 	relayStream = MaxStreams - 1
 	// checkStreams is how many lanes there are for all other checks.
 	checkStreams = MaxStreams - 1
-	// MaxMail bounds a packet of mail. The lines of a partition with 100,000 lines fit. A packet is
+	// MaxPacket bounds a packet of mail. The lines of a partition with 100,000 lines fit. A packet is
 	// in memory as a whole, so larger ones have no advantage.
-	MaxMail = 8 << 20
-	// maxMailFrame bounds the body of a request with a packet.
-	maxMailFrame = MaxMail + frameHeadSize + MaxName + maxGuard
+	MaxPacket = 8 << 20
+	// maxControlFrame bounds the body of a request with a packet.
+	maxControlFrame = MaxPacket + frameHeadSize + MaxName + maxGuard
 	// smallBody is the size up to which a member's request takes nothing of ServerConfig.Messages.
 	smallBody = 64 << 10
 	// MaxQuery bounds the body of a query, and the body of its answer. Pushed policies are the
@@ -58,10 +58,10 @@ const (
 	lastLookTime = time.Millisecond
 	// CircuitOpen is how long checks fail at once after the member did not answer.
 	CircuitOpen = 300 * time.Millisecond
-	// MailTimeout is how long an urgent packet of mail waits for its answer. A bulk packet waits
+	// ControlTimeout is how long an urgent packet of mail waits for its answer. A bulk packet waits
 	// bulkAttempts times as long.
-	MailTimeout  = 100 * time.Millisecond
-	bulkAttempts = 20
+	ControlTimeout = 100 * time.Millisecond
+	bulkAttempts   = 20
 	// sweepGap is the least time between two sweeps of a lane. An expired check is answered at most
 	// so much after its deadline.
 	sweepGap = 4 * time.Millisecond
@@ -71,7 +71,7 @@ const (
 
 // The paths of the three kinds of requests. Sealed ones have another version in them (guard.go).
 const (
-	BatchPath = "/peer/v1/batch"
-	QueryPath = "/peer/v1/control"
-	MailPath  = "/peer/v1/mail"
+	BatchPath   = "/peer/v1/batch"
+	QueryPath   = "/peer/v1/control"
+	ControlPath = "/peer/v1/mail"
 )

@@ -25,8 +25,8 @@ import (
 type MailStream uint8
 
 const (
-	MailUrgent MailStream = iota // for short messages that another member waits for
-	MailBulk                     // for messages with lines
+	ControlUrgent MailStream = iota // for short messages that another member waits for
+	ControlBulk                     // for messages with lines
 	mailStreams
 )
 
@@ -49,23 +49,23 @@ func (l MailStream) String() string {
 //
 // The sequences of a lane only rise, also from one pipe to the next (lanesMade). A packet with a
 // lower sequence than the latest is refused: its sender has given it up, or it is a recording.
-const mailMagic = 'S' | 'p'<<8 | 'm'<<16 | frameVersion<<24
+const controlMagic = 'S' | 'p'<<8 | 'm'<<16 | frameVersion<<24
 
-// keepMail is the capacity up to which a lane keeps its buffer while no mail waits.
-const keepMail = 256 << 10
+// keepPacketBytes is the capacity up to which a lane keeps its buffer while no mail waits.
+const keepPacketBytes = 256 << 10
 
 var (
-	errMailStream = errors.New("peer: control message lane out of range")
-	errMailZero   = errors.New("peer: unknown control message flags")
+	errMailStream  = errors.New("peer: control message lane out of range")
+	errControlZero = errors.New("peer: unknown control message flags")
 )
 
-func appendMailHeader(b []byte, h *frameHeader) []byte {
-	return h.append(b, mailMagic, [4]byte{h.stream})
+func appendControlHeader(b []byte, h *frameHeader) []byte {
+	return h.append(b, controlMagic, [4]byte{h.stream})
 }
 
-// readMailHeader reads the header of a packet of mail, and returns the packet.
-func readMailHeader(b []byte, h *frameHeader) ([]byte, error) {
-	b, own, err := h.read(b, mailMagic)
+// readControlHeader reads the header of a packet of mail, and returns the packet.
+func readControlHeader(b []byte, h *frameHeader) ([]byte, error) {
+	b, own, err := h.read(b, controlMagic)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func readMailHeader(b []byte, h *frameHeader) ([]byte, error) {
 		return nil, errMailStream
 	}
 	if own[1]|own[2]|own[3] != 0 {
-		return nil, errMailZero
+		return nil, errControlZero
 	}
 	return b, nil
 }
@@ -90,16 +90,16 @@ type mailStream struct {
 }
 
 func newMailStream(p *Client, id MailStream) *mailStream {
-	timeout := p.cfg.MailTimeout
-	if id == MailBulk {
+	timeout := p.cfg.ControlTimeout
+	if id == ControlBulk {
 		timeout *= bulkAttempts
 	}
-	l := &mailStream{requester: p.newRequester(MailPath, mailRequest, uint8(id), timeout, appendMailHeader), ready: make(chan struct{}, 1)}
-	l.measures = id == MailUrgent
+	l := &mailStream{requester: p.newRequester(ControlPath, controlRequest, uint8(id), timeout, appendControlHeader), ready: make(chan struct{}, 1)}
+	l.measures = id == ControlUrgent
 	return l
 }
 
-// MailReady says that PipeConfig.NextMail has something to send in a lane. It never blocks, and
+// ControlReady says that PipeConfig.NextMail has something to send in a lane. It never blocks, and
 // costs next to nothing while the lane is busy. Put the message where NextMail finds it first, and
 // then call MailReady.
 //
@@ -108,12 +108,12 @@ func newMailStream(p *Client, id MailStream) *mailStream {
 // ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take
 // the packet; context.DeadlineExceeded if it did not answer in time; or ErrClosed if the pipe was
 // closed.
-func (p *Client) MailReady(stream MailStream) {
-	if int(stream) >= len(p.mail) {
+func (p *Client) ControlReady(stream MailStream) {
+	if int(stream) >= len(p.control) {
 		return
 	}
 	select {
-	case p.mail[stream].ready <- struct{}{}:
+	case p.control[stream].ready <- struct{}{}:
 	default:
 	}
 }
@@ -123,10 +123,10 @@ func (l *mailStream) run() {
 	defer l.conn.drop()
 	id := MailStream(l.stream)
 	for l.client.ctx.Err() == nil {
-		l.buf = l.client.cfg.NextMail(id, append(l.buf[:0], l.template.bytes...))
+		l.buf = l.client.cfg.NextPacket(id, append(l.buf[:0], l.template.bytes...))
 		n := len(l.buf) - len(l.template.bytes)
 		if n <= 0 {
-			if cap(l.buf) > keepMail {
+			if cap(l.buf) > keepPacketBytes {
 				l.buf = nil // the next packet may come much later
 			}
 			select {
@@ -149,8 +149,8 @@ func (l *mailStream) run() {
 // deliver sends the packet of n bytes at the end of the buffer.
 func (l *mailStream) deliver(n int) error {
 	p := l.client
-	if n > MaxMail {
-		return fmt.Errorf("packet of %d bytes exceeds the maximum of %d", n, MaxMail)
+	if n > MaxPacket {
+		return fmt.Errorf("packet of %d bytes exceeds the maximum of %d", n, MaxPacket)
 	}
 	if err := p.ended.Load(); err != nil {
 		return *err
@@ -159,8 +159,8 @@ func (l *mailStream) deliver(n int) error {
 	limit := l.timeLimit()
 	until := time.Now().Add(limit)
 	var err error
-	if p.cfg.CarryMail != nil {
-		err = p.cfg.CarryMail(p.ctx, l.buf[len(l.template.bytes):], until)
+	if p.cfg.DeliverPacket != nil {
+		err = p.cfg.DeliverPacket(p.ctx, l.buf[len(l.template.bytes):], until)
 	} else {
 		err = l.send(until, pauses)
 	}

@@ -14,15 +14,15 @@ import (
 // Each reason for not delivering mail has its own error.
 func TestWhyMailIsNotDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		sc := x.server.cfg
 		say := func(stream MailStream) { x.out.put(x.client, stream, "x"); synctest.Wait() }
 
-		say(MailUrgent)
+		say(ControlUrgent)
 		x.in.mu.Lock()
 		x.in.refuse = errors.New("the inbox is full")
 		x.in.mu.Unlock()
-		say(MailBulk)
+		say(ControlBulk)
 		f := x.out.failures()
 		oneIs(t, "refused", f, ErrRefused)
 		for _, word := range []string{"the inbox is full", "bulk", `"n1"`, "n1:1"} {
@@ -38,7 +38,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		x.mem.Crash("n1")
 		<-x.served
 		x.serve(sc)
-		say(MailUrgent)
+		say(ControlUrgent)
 		if f := x.out.failures(); f != nil {
 			t.Errorf("over a connection that was closed meanwhile: %v", f)
 		}
@@ -46,7 +46,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		// The member is silent. The bulk lane has no connection, and so no answer to look for.
 		x.in.got()
 		x.mem.Cut("n0", "n1")
-		for stream, after := range []time.Duration{MailTimeout + lastLookTime, bulkAttempts * MailTimeout} {
+		for stream, after := range []time.Duration{ControlTimeout + lastLookTime, bulkAttempts * ControlTimeout} {
 			say(MailStream(stream))
 			time.Sleep(after - 1)
 			if f := x.out.failures(); f != nil {
@@ -60,7 +60,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 
 		// An open circuit does not stop mail.
 		x.client.openCircuit(errors.New("for a test"))
-		say(MailUrgent)
+		say(ControlUrgent)
 		if got := x.in.got(); !x.client.Healthy() || len(got) == 0 {
 			t.Errorf("healthy %v, got %q", x.client.Healthy(), got)
 		}
@@ -70,7 +70,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		<-x.served
 		heard := x.client.LastHeard()
 		time.Sleep(time.Second)
-		say(MailUrgent)
+		say(ControlUrgent)
 		f = x.out.failures()
 		oneIs(t, "dead", f, ErrUnreachable)
 		oneIs(t, "dead", f, syscall.ECONNREFUSED)
@@ -81,10 +81,10 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		// The member has started again. The pipe has ended, and does not ask the member again.
 		sc.Self.StartID++
 		x.serve(sc)
-		say(MailUrgent)
+		say(ControlUrgent)
 		oneIs(t, "restarted", x.out.failures(), ErrRestarted)
 		x.mem.Cut("n0", "n1")
-		say(MailBulk)
+		say(ControlBulk)
 		oneIs(t, "restarted, again", x.out.failures(), ErrRestarted)
 		if got := x.in.got(); got != nil || x.client.ended.Load() == nil {
 			t.Errorf("gone %v, got %q", x.client.ended.Load() != nil, got)
@@ -99,17 +99,17 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 
 func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster.HashKey++ })
-		x.out.put(x.client, MailUrgent, "x")
+		x := newControlPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster.HashKey++ })
+		x.out.put(x.client, ControlUrgent, "x")
 		oneIs(t, "another cluster", x.out.failures(), ErrDiffers)
 		x.close()
 	})
 	for _, secrets := range [][2]string{{"a", "b"}, {"", "b"}, {"a", ""}} {
 		synctest.Test(t, func(t *testing.T) {
-			x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
+			x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 				pc.Auth, sc.Auth = NewAuth([]byte(secrets[0]), nil), NewAuth([]byte(secrets[1]), nil)
 			})
-			x.out.put(x.client, MailUrgent, "x")
+			x.out.put(x.client, ControlUrgent, "x")
 			if f, got := x.out.failures(), x.in.got(); len(f) != 1 || got != nil {
 				t.Errorf("secrets %q: %v, got %q", secrets, f, got)
 			}
@@ -117,8 +117,8 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Mail = nil })
-		x.out.put(x.client, MailUrgent, "x")
+		x := newControlPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.HandlePacket = nil })
+		x.out.put(x.client, ControlUrgent, "x")
 		oneIs(t, "a node that takes none", x.out.failures(), ErrRefused)
 		x.close()
 	})
@@ -128,21 +128,21 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 // first.
 func TestMailSupersedesEarlierStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		cfg := x.client.cfg
 		cfg.Self.StartID++
 		later := new(outbox)
-		cfg.NextMail, cfg.Undelivered = later.next, later.undelivered
+		cfg.NextPacket, cfg.Undelivered = later.next, later.undelivered
 		next, err := NewClient(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		later.put(next, MailUrgent, "later")
+		later.put(next, ControlUrgent, "later")
 		synctest.Wait()
 		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.d.total(7) != 0 {
 			t.Errorf("the earlier start's check: code %d", a.Code)
 		}
-		x.out.put(x.client, MailUrgent, "earlier")
+		x.out.put(x.client, ControlUrgent, "earlier")
 		oneIs(t, "the earlier start", x.out.failures(), ErrSuperseded)
 		if got := x.in.got(); len(got) != 1 || got[0] != "later" || later.failures() != nil {
 			t.Errorf("got %q", got)
@@ -156,10 +156,10 @@ func TestMailSupersedesEarlierStarts(t *testing.T) {
 // recorded packet.
 func TestStaleMailIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		defer x.close()
 		send := func(stream uint8, sequence uint64) status {
-			b := appendMailHeader(nil, &frameHeader{stream: stream, cluster: cluster.hash(), start: 100, target: 200, sequence: sequence, name: []byte("n0")})
+			b := appendControlHeader(nil, &frameHeader{stream: stream, cluster: cluster.hash(), start: 100, target: 200, sequence: sequence, name: []byte("n0")})
 			c, err := x.mem.Dialer("n0")(t.Context(), "n1:1")
 			if err != nil {
 				t.Fatal(err)
@@ -167,7 +167,7 @@ func TestStaleMailIsRefused(t *testing.T) {
 			k := newLink(c)
 			defer k.close()
 			until := time.Now().Add(time.Second)
-			body, _, _, err := k.begin(post(MailPath, append(b, fmt.Sprint(sequence)...)), 100, until, until)
+			body, _, _, err := k.begin(post(ControlPath, append(b, fmt.Sprint(sequence)...)), 100, until, until)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -194,19 +194,19 @@ func TestStaleMailIsRefused(t *testing.T) {
 
 func TestCloseLeavesMailUndelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		hang := make(chan struct{})
 		x.in.hang = hang
-		x.out.put(x.client, MailUrgent, "x")
+		x.out.put(x.client, ControlUrgent, "x")
 		synctest.Wait()
-		x.out.put(x.client, MailUrgent, "never asked for")
+		x.out.put(x.client, ControlUrgent, "never asked for")
 		began := time.Now()
 		x.client.Close()
 		if took := time.Since(began); took != 0 {
 			t.Errorf("closed after %v", took)
 		}
 		oneIs(t, "closed", x.out.failures(), ErrClosed)
-		if len(x.out.texts[MailUrgent]) != 1 {
+		if len(x.out.texts[ControlUrgent]) != 1 {
 			t.Error("mail was asked for after Close")
 		}
 		close(hang)

@@ -28,7 +28,7 @@ func (o *outbox) put(p *Client, stream MailStream, text string) {
 	o.mu.Lock()
 	o.texts[stream] = append(o.texts[stream], text)
 	o.mu.Unlock()
-	p.MailReady(stream)
+	p.ControlReady(stream)
 }
 
 func (o *outbox) next(stream MailStream, dst []byte) []byte {
@@ -65,7 +65,7 @@ type inbox struct {
 	hang    chan struct{} // not nil: hold up each packet until something comes
 }
 
-func (b *inbox) mail(from Member, packet []byte) error {
+func (b *inbox) control(from Member, packet []byte) error {
 	b.mu.Lock()
 	hang := b.hang
 	b.mu.Unlock()
@@ -90,8 +90,8 @@ func (b *inbox) got() []string {
 	return got
 }
 
-// A mailPair is a pipe from n0 to n1's server on a network with faults.
-type mailPair struct {
+// A controlPair is a pipe from n0 to n1's server on a network with faults.
+type controlPair struct {
 	*pair
 	mem *peernet.Net
 	out *outbox
@@ -99,11 +99,11 @@ type mailPair struct {
 	d   *counters
 }
 
-func newMailPair(t *testing.T, change func(*ClientConfig, *ServerConfig)) *mailPair {
+func newControlPair(t *testing.T, change func(*ClientConfig, *ServerConfig)) *controlPair {
 	t.Helper()
-	x := &mailPair{mem: peernet.New(rand.New(rand.NewPCG(1, 1))), out: new(outbox), in: new(inbox), d: newCounters()}
-	sc := ServerConfig{Self: n1, Decider: x.d, Cluster: cluster, Mail: x.in.mail}
-	pc := ClientConfig{Self: n0, Peer: n1, Addr: "n1:1", Cluster: cluster, Dial: x.mem.Dialer("n0"), NextMail: x.out.next, Undelivered: x.out.undelivered}
+	x := &controlPair{mem: peernet.New(rand.New(rand.NewPCG(1, 1))), out: new(outbox), in: new(inbox), d: newCounters()}
+	sc := ServerConfig{Self: n1, Decider: x.d, Cluster: cluster, HandlePacket: x.in.control}
+	pc := ClientConfig{Self: n0, Peer: n1, Addr: "n1:1", Cluster: cluster, Dial: x.mem.Dialer("n0"), NextPacket: x.out.next, Undelivered: x.out.undelivered}
 	if change != nil {
 		change(&pc, &sc)
 	}
@@ -117,7 +117,7 @@ func newMailPair(t *testing.T, change func(*ClientConfig, *ServerConfig)) *mailP
 }
 
 // serve starts n1's server. Call it again once the server before has ended.
-func (x *mailPair) serve(sc ServerConfig) {
+func (x *controlPair) serve(sc ServerConfig) {
 	x.t.Helper()
 	ln, err := x.mem.Listen("n1:1")
 	if err != nil {
@@ -143,14 +143,14 @@ func oneIs(t *testing.T, what string, failures []error, kind error) {
 func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 	for _, secret := range []string{"", "secret"} {
 		synctest.Test(t, func(t *testing.T) {
-			x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
+			x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 				pc.Auth, sc.Auth = NewAuth([]byte(secret), nil), NewAuth([]byte(secret), nil)
 			})
 			x.mem.SetDelay(time.Millisecond, time.Millisecond)
 			if !x.client.LastHeard().IsZero() {
 				t.Error("heard before anything was said")
 			}
-			x.out.put(x.client, MailUrgent, "one")
+			x.out.put(x.client, ControlUrgent, "one")
 			time.Sleep(time.Second)
 			if got := x.in.got(); len(got) != 1 || got[0] != "one" || x.in.from[0] != n0 {
 				t.Errorf("got %q from %v", got, x.in.from)
@@ -158,7 +158,7 @@ func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 			if ago := time.Since(x.client.LastHeard()); ago != time.Second-4*time.Millisecond {
 				t.Errorf("heard %v ago", ago)
 			}
-			x.out.put(x.client, MailBulk, "two")
+			x.out.put(x.client, ControlBulk, "two")
 			time.Sleep(time.Second)
 			if got := x.in.got(); len(got) != 1 || got[0] != "two" {
 				t.Errorf("got %q", got)
@@ -178,15 +178,15 @@ func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 // for each other. A lane without mail does not go on asking for a packet.
 func TestMailGathersWhileAPacketIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		defer x.close()
 		x.mem.SetDelay(10*time.Millisecond, 10*time.Millisecond)
-		x.out.put(x.client, MailUrgent, "a")
+		x.out.put(x.client, ControlUrgent, "a")
 		synctest.Wait()
 		for i := range 100 {
-			x.out.put(x.client, MailUrgent, fmt.Sprint(i%10))
+			x.out.put(x.client, ControlUrgent, fmt.Sprint(i%10))
 		}
-		x.out.put(x.client, MailBulk, "lines")
+		x.out.put(x.client, ControlBulk, "lines")
 		time.Sleep(45 * time.Millisecond)
 		if got := strings.Join(x.in.got(), ","); got != "a,lines" && got != "lines,a" {
 			t.Errorf("got %q", got)
@@ -205,7 +205,7 @@ func TestMailGathersWhileAPacketIsInFlight(t *testing.T) {
 
 func TestMailReadyIsNeverLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		var wg sync.WaitGroup
 		for caller := range 8 {
 			wg.Go(func() {
@@ -226,7 +226,7 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 		if n != 4000 {
 			t.Errorf("%d of 4000 messages arrived, none waits", n)
 		}
-		x.client.MailReady(mailStreams) // of no lane: nothing happens
+		x.client.ControlReady(mailStreams) // of no lane: nothing happens
 		x.close()
 	})
 }
@@ -234,18 +234,18 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 // A message may come when NextMail has just returned nothing. The lane must ask again.
 func TestMailReadyCountsDuringNextMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var x *mailPair
+		var x *controlPair
 		ready := make(chan struct{})
 		calls := 0
-		x = newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
-			pc.NextMail = func(stream MailStream, dst []byte) []byte {
+		x = newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
+			pc.NextPacket = func(stream MailStream, dst []byte) []byte {
 				<-ready
-				if stream != MailUrgent {
+				if stream != ControlUrgent {
 					return dst
 				}
 				switch calls++; calls {
 				case 2: // 1 was before any poke
-					x.client.MailReady(stream)
+					x.client.ControlReady(stream)
 				case 3:
 					dst = append(dst, "x"...)
 				}
@@ -254,7 +254,7 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 		})
 		close(ready)
 		synctest.Wait()
-		x.client.MailReady(MailUrgent)
+		x.client.ControlReady(ControlUrgent)
 		if got := x.in.got(); len(got) != 1 || calls != 4 {
 			t.Errorf("got %q, asked %d times", got, calls)
 		}
@@ -266,9 +266,9 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 // above those of the first pipe.
 func TestMailOfALaterPipeIsNotStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		for range 3 {
-			x.out.put(x.client, MailUrgent, "x")
+			x.out.put(x.client, ControlUrgent, "x")
 			synctest.Wait()
 		}
 		x.client.Close()
@@ -277,7 +277,7 @@ func TestMailOfALaterPipeIsNotStale(t *testing.T) {
 			t.Fatal(err)
 		}
 		x.client = next
-		x.out.put(next, MailUrgent, "y")
+		x.out.put(next, ControlUrgent, "y")
 		if got := strings.Join(x.in.got(), ","); got != "x,x,x,y" || x.out.failures() != nil {
 			t.Errorf("got %s", got)
 		}
@@ -292,7 +292,7 @@ func TestMailOverSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	taken, failed := make(chan string), make(chan error, 1)
-	s, err := NewServer(ServerConfig{Self: n1, Decider: newCounters(), Cluster: cluster, Mail: func(_ Member, packet []byte) error {
+	s, err := NewServer(ServerConfig{Self: n1, Decider: newCounters(), Cluster: cluster, HandlePacket: func(_ Member, packet []byte) error {
 		taken <- string(packet)
 		return nil
 	}})
@@ -302,13 +302,13 @@ func TestMailOverSockets(t *testing.T) {
 	served := make(chan error)
 	go func() { served <- s.Serve(ln) }()
 	out := new(outbox)
-	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, MailTimeout: time.Minute,
-		NextMail: out.next, Undelivered: func(_ MailStream, err error) { failed <- err }})
+	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, ControlTimeout: time.Minute,
+		NextPacket: out.next, Undelivered: func(_ MailStream, err error) { failed <- err }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, stream := range []MailStream{MailUrgent, MailBulk} {
-		text := strings.Repeat("x", 1+int(stream)*MaxMail/2)
+	for _, stream := range []MailStream{ControlUrgent, ControlBulk} {
+		text := strings.Repeat("x", 1+int(stream)*MaxPacket/2)
 		out.put(p, stream, text)
 		if got := <-taken; got != text {
 			t.Errorf("%d bytes of %d", len(got), len(text))
@@ -318,25 +318,25 @@ func TestMailOverSockets(t *testing.T) {
 		t.Error(err)
 	}
 	<-served
-	out.put(p, MailUrgent, "x")
+	out.put(p, ControlUrgent, "x")
 	if err := <-failed; !errors.Is(err, ErrUnreachable) {
 		t.Errorf("%v", err)
 	}
 	p.Close()
 }
 
-func FuzzMail(f *testing.F) {
-	good := append(appendMailHeader(nil, &frameHeader{stream: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")}), "packet"...)
+func FuzzControl(f *testing.F) {
+	good := append(appendControlHeader(nil, &frameHeader{stream: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")}), "packet"...)
 	f.Add(good)
 	f.Add(good[:frameHeadSize])
 	f.Add(bytes.Repeat([]byte{255}, 60))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var h frameHeader
-		packet, err := readMailHeader(b, &h)
+		packet, err := readControlHeader(b, &h)
 		if err != nil {
 			return
 		}
-		if again := append(appendMailHeader(nil, &h), packet...); !bytes.Equal(b, again) {
+		if again := append(appendControlHeader(nil, &h), packet...); !bytes.Equal(b, again) {
 			t.Fatalf("read %x, wrote %x", b, again)
 		}
 	})

@@ -44,22 +44,22 @@ type ClientConfig struct {
 	// to the pipe. It may be nil.
 	LateDenial func(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time)
 
-	// NextMail returns dst with the next packet of a lane behind it, or dst as it is if there is
+	// NextPacket returns dst with the next packet of a lane behind it, or dst as it is if there is
 	// nothing to send. One goroutine for each lane calls it, each time the packet before has its
 	// answer. So messages that gather meanwhile go together. Say with Pipe.MailReady that there is
 	// something to send. A packet has at most MaxMail bytes. nil: this pipe carries no mail.
-	NextMail func(stream MailStream, dst []byte) []byte
+	NextPacket func(stream MailStream, dst []byte) []byte
 	// Undelivered is called when a packet was not delivered, or perhaps not. The packet is not sent
 	// again. Pipe.MailReady lists the errors. The lane waits until the function returns. It must
 	// not close the pipe. It may be nil.
 	Undelivered func(stream MailStream, err error)
-	// MailTimeout is how long an urgent packet waits for its answer. A bulk packet waits 20 times
+	// ControlTimeout is how long an urgent packet waits for its answer. A bulk packet waits 20 times
 	// as long. The default is the constant of this name.
-	MailTimeout time.Duration
-	// CarryMail delivers a packet in place of a connection, before until, and returns what
+	ControlTimeout time.Duration
+	// DeliverPacket delivers a packet in place of a connection, before until, and returns what
 	// Undelivered is to be told. Clusters of hundreds of nodes in one process use it: there,
 	// connections would take most of the work. nil: mail goes over connections.
-	CarryMail func(ctx context.Context, packet []byte, until time.Time) error
+	DeliverPacket func(ctx context.Context, packet []byte, until time.Time) error
 
 	// Dial makes connections. nil is TCP. The error of a refused connection must wrap
 	// syscall.ECONNREFUSED.
@@ -88,7 +88,7 @@ type Client struct {
 	checks  *stream   // the first of them. A pipe to a near member uses no other
 	// returns the lane for checks with Relay. The first call makes it: most pipes never need one
 	relay   func() *stream
-	mail    []*mailStream   // by MailLane; never changes; empty if the pipe carries no mail
+	control []*mailStream   // by MailLane; never changes; empty if the pipe carries no mail
 	running sync.WaitGroup  // the goroutines of all lanes
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -130,7 +130,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	cfg.MaxQueue = cmp.Or(cfg.MaxQueue, 1<<16)
 	cfg.BatchTimeout = cmp.Or(cfg.BatchTimeout, BatchTimeout)
 	cfg.CircuitOpen = cmp.Or(cfg.CircuitOpen, CircuitOpen)
-	cfg.MailTimeout = cmp.Or(cfg.MailTimeout, MailTimeout)
+	cfg.ControlTimeout = cmp.Or(cfg.ControlTimeout, ControlTimeout)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	if cfg.Dial == nil {
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -145,12 +145,12 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	p.streams.streams = []*stream{p.checks}
 	p.LimitStreams(checkStreams)
 	p.relay = sync.OnceValue(func() *stream { return p.startStream(relayStream) })
-	if cfg.NextMail != nil {
+	if cfg.NextPacket != nil {
 		for i := range mailStreams {
-			p.mail = append(p.mail, newMailStream(p, i))
+			p.control = append(p.control, newMailStream(p, i))
 		}
 	}
-	for _, l := range p.mail {
+	for _, l := range p.control {
 		p.running.Go(l.run)
 	}
 	return p, nil
@@ -226,7 +226,7 @@ func (p *Client) Close() {
 		p.cancel()
 		p.streams.close()
 		p.relay().close()
-		for _, l := range p.mail {
+		for _, l := range p.control {
 			l.conn.cut()
 		}
 		p.running.Wait()

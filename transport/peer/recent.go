@@ -49,7 +49,7 @@ type sender struct {
 	start   uint64
 	last    time.Time // when it last sent anything
 	streams [MaxStreams]LatestBatch
-	mail    [mailStreams]uint64 // the sequence of the latest packet in each lane of mail
+	control [mailStreams]uint64 // the sequence of the latest packet in each lane of mail
 }
 
 // A LatestBatch has the latest batch of a lane.
@@ -110,18 +110,18 @@ func (m *recentBatches) finish(l *LatestBatch, sequence uint64, answer []byte) {
 	l.answer = append(l.answer, answer...)
 }
 
-// acceptMail notes the sequence of a packet of mail, or returns why the packet is refused.
-func (m *recentBatches) acceptMail(h *frameHeader, now time.Time) status {
+// acceptControl notes the sequence of a packet of mail, or returns why the packet is refused.
+func (m *recentBatches) acceptControl(h *frameHeader, now time.Time) status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s, st := m.senderLocked(h, now)
 	if st != statusDone {
 		return st
 	}
-	if h.sequence <= s.mail[h.stream] {
+	if h.sequence <= s.control[h.stream] {
 		return statusStale
 	}
-	s.mail[h.stream] = h.sequence
+	s.control[h.stream] = h.sequence
 	return statusDone
 }
 

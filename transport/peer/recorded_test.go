@@ -30,7 +30,7 @@ type wireExchange struct {
 func restartServer(sc *ServerConfig) { sc.Self.StartID++ }
 func otherCluster(sc *ServerConfig)  { sc.Cluster.HashKey++ }
 func refusePackets(sc *ServerConfig) {
-	sc.Mail = func(Member, []byte) error { return errors.New("not today") }
+	sc.HandlePacket = func(Member, []byte) error { return errors.New("not today") }
 }
 
 var wireExchanges = []wireExchange{
@@ -38,9 +38,9 @@ var wireExchanges = []wireExchange{
 	{name: "batch-relayed", domain: batchRequest, run: sendRelayedCheck},
 	{name: "batch-restarted", domain: batchRequest, server: restartServer, run: sendRelayedCheck},
 	{name: "batch-other-cluster", domain: batchRequest, server: otherCluster, run: sendRelayedCheck},
-	{name: "control-urgent", domain: mailRequest, packet: "urgent"},
-	{name: "control-bulk", domain: mailRequest, packet: "bulk"},
-	{name: "control-refused", domain: mailRequest, packet: "urgent", server: refusePackets},
+	{name: "control-urgent", domain: controlRequest, packet: "urgent"},
+	{name: "control-bulk", domain: controlRequest, packet: "bulk"},
+	{name: "control-refused", domain: controlRequest, packet: "urgent", server: refusePackets},
 	{name: "query-policies", domain: queryRequest, run: sendPoliciesQuery},
 	{name: "query-refused", domain: queryRequest, run: func(t *testing.T, p *Client) { p.Query(t.Context(), 200, []byte("body")) }},
 }
@@ -119,14 +119,14 @@ func (x wireExchange) record(t *testing.T, secret string) *recording {
 			conn.Conn, err = dial(ctx, addr)
 			return conn, err
 		}
-		pc.NextMail = func(stream MailStream, dst []byte) []byte {
+		pc.NextPacket = func(stream MailStream, dst []byte) []byte {
 			if stream.String() != x.packet || sent {
 				return dst
 			}
 			sent = true
 			return append(dst, "a packet"...)
 		}
-		sc.Mail = func(Member, []byte) error { return nil }
+		sc.HandlePacket = func(Member, []byte) error { return nil }
 		if x.server != nil {
 			x.server(sc)
 		}

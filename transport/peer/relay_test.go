@@ -42,13 +42,13 @@ func (r *relayer) Relay(_ bucket.Instant, batch []RelayItem) {
 }
 
 // A chain is n0 with a pipe to n1, which relays to n2, the holder.
-func newChain(t *testing.T) (first, second *mailPair, holder *counters, r *relayer) {
+func newChain(t *testing.T) (first, second *controlPair, holder *counters, r *relayer) {
 	t.Helper()
 	n2 := Member{"n2", 300}
 	mem := peernet.New(rand.New(rand.NewPCG(1, 1)))
 	holder = newCounters()
-	join := func(from, to Member, d Decider) *mailPair {
-		x := &mailPair{mem: mem, pair: &pair{t: t}}
+	join := func(from, to Member, d Decider) *controlPair {
+		x := &controlPair{mem: mem, pair: &pair{t: t}}
 		p, err := NewClient(ClientConfig{Self: from, Peer: to, Addr: to.Name + ":1", Cluster: cluster, Dial: mem.Dialer(from.Name), BatchTimeout: BatchTimeout})
 		if err != nil {
 			t.Fatal(err)

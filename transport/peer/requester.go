@@ -127,7 +127,7 @@ func (r *requester) resendAfter(size int) time.Duration {
 	if pause == 0 {
 		return 0
 	}
-	if r.domain == mailRequest {
+	if r.domain == controlRequest {
 		// All members send mail to each other all the time. In one data centre, or in a large
 		// cluster, a busy moment would cost hundreds of new connections.
 		if !p.trips.distant.Load() || p.streams.limit.Load() == 1 || size > MaxBatch {

@@ -62,7 +62,7 @@ func (s *Server) serveConn(c *serverConn) {
 	for q.serve() {
 	}
 	c.Close()
-	s.removeMailConn(c)
+	s.removeControlConn(c)
 	s.stats.Conns.Add(-1)
 	s.freeMemory(c)
 	s.conns.Remove(c)
@@ -176,8 +176,8 @@ func (s *Server) route(r *request, h *head) (status int) {
 			r.domain, most = batchRequest, MaxBatch+maxGuard
 		case QueryPath[len(clearPaths):]:
 			r.domain, most = queryRequest, MaxQuery
-		case MailPath[len(clearPaths):]:
-			r.domain, most = mailRequest, maxMailFrame
+		case ControlPath[len(clearPaths):]:
+			r.domain, most = controlRequest, maxControlFrame
 		}
 	}
 	switch {

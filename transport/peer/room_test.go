@@ -17,7 +17,7 @@ func TestALengthTakesNoMemory(t *testing.T) {
 		for _, r := range []struct {
 			path   string
 			length int
-		}{{BatchPath, MaxBatch}, {QueryPath, MaxQuery}, {MailPath, MaxMail}} {
+		}{{BatchPath, MaxBatch}, {QueryPath, MaxQuery}, {ControlPath, MaxPacket}} {
 			got := spentBytes(func() {
 				for range 200 {
 					c, err := x.net.Dial(t.Context(), "")
@@ -40,7 +40,7 @@ func TestALengthTakesNoMemory(t *testing.T) {
 // connection is new.
 func TestStrangersGiveWayToMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
+		x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 			pc.Auth, sc.Auth = NewAuth([]byte("secret"), nil), NewAuth([]byte("secret"), nil)
 		})
 		defer x.close()
@@ -48,7 +48,7 @@ func TestStrangersGiveWayToMembers(t *testing.T) {
 		for _, r := range []struct {
 			path          string
 			length, conns int
-		}{{MailPath, MaxMail, 7}, {QueryPath, MaxQuery, 6}, {BatchPath, MaxBatch, 4}} {
+		}{{ControlPath, MaxPacket, 7}, {QueryPath, MaxQuery, 6}, {BatchPath, MaxBatch, 4}} {
 			for range r.conns {
 				c, err := x.mem.Dialer("other")(t.Context(), "n1:1")
 				if err != nil {
@@ -65,7 +65,7 @@ func TestStrangersGiveWayToMembers(t *testing.T) {
 		}
 		time.Sleep(leastSlow) // from now on the server may close the strangers' connections
 		for range 2 {         // over a new connection, and over one that is known
-			x.out.put(x.client, MailBulk, strings.Repeat("x", MaxMail))
+			x.out.put(x.client, ControlBulk, strings.Repeat("x", MaxPacket))
 			if got := x.in.got(); len(got) != 1 {
 				t.Errorf("got %d packets: %v", len(got), x.out.failures())
 			}

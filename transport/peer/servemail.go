@@ -5,54 +5,54 @@ import (
 	"time"
 )
 
-// answerMail hands a packet of mail to the node.
-func (s *Server) answerMail(x *scratch, c *serverConn, frame []byte, old bool, now time.Time) (status int) {
+// serveControl hands a packet of mail to the node.
+func (s *Server) serveControl(x *scratch, c *serverConn, frame []byte, old bool, now time.Time) (status int) {
 	var h frameHeader
-	packet, err := readMailHeader(frame, &h)
+	packet, err := readControlHeader(frame, &h)
 	if err != nil {
 		return http.StatusBadRequest
 	}
 	st, text := s.judge(&h, old), ""
-	if st == statusDone && s.cfg.Mail == nil {
+	if st == statusDone && s.cfg.HandlePacket == nil {
 		st, text = statusRefused, "this node does not accept control messages"
 	}
 	if st == statusDone {
-		st = s.recent.acceptMail(&h, now)
+		st = s.recent.acceptControl(&h, now)
 	}
 	if st == statusDone {
-		if err := s.cfg.Mail(Member{string(h.name), h.start}, packet); err != nil {
+		if err := s.cfg.HandlePacket(Member{string(h.name), h.start}, packet); err != nil {
 			st, text = statusRefused, err.Error()
 		}
 	}
 	if st != statusDone {
-		s.stats.MailRefused.Add(1)
+		s.stats.ControlRefused.Add(1)
 	} else if c.from.Name == "" {
-		s.addMailConn(c, Member{string(h.name), h.start})
+		s.addControlConn(c, Member{string(h.name), h.start})
 	}
 	x.out = append(s.appendHeader(x.out, &h, st, 0), text[:min(len(text), maxText)]...)
 	return http.StatusOK
 }
 
-// addMailConn notes that a connection brings mail of a member.
-func (s *Server) addMailConn(c *serverConn, from Member) {
+// addControlConn notes that a connection brings mail of a member.
+func (s *Server) addControlConn(c *serverConn, from Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.from = from
-	s.mailConns[from]++
+	s.controlConns[from]++
 }
 
-// removeMailConn notes that a connection has ended. It tells the node if this was the member's last
+// removeControlConn notes that a connection has ended. It tells the node if this was the member's last
 // connection. A member of wire version 6 also closes it when it is asked for mail again, which
 // means nothing.
-func (s *Server) removeMailConn(c *serverConn) {
+func (s *Server) removeControlConn(c *serverConn) {
 	if c.from.Name == "" {
 		return
 	}
 	s.mu.Lock()
-	s.mailConns[c.from]--
-	last := s.mailConns[c.from] == 0
+	s.controlConns[c.from]--
+	last := s.controlConns[c.from] == 0
 	if last {
-		delete(s.mailConns, c.from)
+		delete(s.controlConns, c.from)
 	}
 	s.mu.Unlock()
 	if last && !c.askedAgain && s.cfg.Disconnected != nil {

@@ -23,11 +23,11 @@ type ServerConfig struct {
 	Cluster ClusterID
 	// Auth is nil where the cluster has no secret.
 	Auth *Auth
-	// Mail takes a packet of mail. The bytes are good until it returns. The goroutine of the
+	// HandlePacket takes a packet of mail. The bytes are good until it returns. The goroutine of the
 	// packet's connection calls it, so several calls run at once. Packets of one lane of one sender
 	// begin in their order. They overlap only if Mail takes longer than the sender waits. An error
 	// means that the packet is lost. The sender gets its text. nil refuses all mail.
-	Mail func(from Member, packet []byte) error
+	HandlePacket func(from Member, packet []byte) error
 	// Disconnected is called when a member has closed its last connection for mail. A process that
 	// ends does so. finished says that the connection was not broken off, as a firewall would do
 	// it. It must not block. It may be nil.
@@ -55,8 +55,8 @@ type Server struct {
 	conns        *budget.Conns[*serverConn]
 	queries      [256]queryHandler // by kind; never changes once Serve was called
 
-	mu        sync.Mutex     // protects mailConns, and fields of serverConn
-	mailConns map[Member]int // how many connections for mail each member has; never 0
+	mu           sync.Mutex     // protects mailConns, and fields of serverConn
+	controlConns map[Member]int // how many connections for mail each member has; never 0
 }
 
 // A scratch is the memory for deciding one batch.
@@ -82,7 +82,7 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	cfg.Connections = cmp.Or(cfg.Connections, budget.NewShare("peers", "connections", 1024, cfg.Log))
 	cfg.Messages = cmp.Or(cfg.Messages, budget.NewShare("peers", "messages", 64<<20, cfg.Log))
 	s := &Server{cfg: cfg, stats: new(ServerStats), conns: budget.NewConns[*serverConn](cfg.Connections),
-		mailConns: map[Member]int{}}
+		controlConns: map[Member]int{}}
 	s.largeQueries = make(chan struct{}, maxLargeQueries)
 	s.SetCluster(cfg.Cluster)
 	s.recent = newRecentBatches(s.stats)
@@ -113,8 +113,8 @@ func (s *Server) handle(x *scratch, c *serverConn, r *request, now time.Time) (s
 	switch r.domain {
 	case batchRequest:
 		status = s.answerBatch(x, frame, r.old, now)
-	case mailRequest:
-		status = s.answerMail(x, c, frame, r.old, now)
+	case controlRequest:
+		status = s.serveControl(x, c, frame, r.old, now)
 	case queryRequest:
 		status = s.answerQuery(x, frame)
 	}

@@ -35,6 +35,6 @@ type ServerStats struct {
 	Conns           atomic.Int64  // connections open now
 	Remembered      atomic.Int64  // bytes of remembered answers now
 
-	MailRefused atomic.Uint64 // packets with another status than statusDone
-	NoRoom      atomic.Uint64 // requests and connections that were ended because there was no room (room.go)
+	ControlRefused atomic.Uint64 // packets with another status than statusDone
+	NoRoom         atomic.Uint64 // requests and connections that were ended because there was no room (room.go)
 }

@@ -25,8 +25,8 @@ func dialled(pc *ClientConfig, n *atomic.Int32) {
 func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
-		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
-			pc.BatchTimeout, pc.MailTimeout = time.Minute, time.Minute
+		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
+			pc.BatchTimeout, pc.ControlTimeout = time.Minute, time.Minute
 			dialled(pc, &dials)
 		})
 		hang, decide := make(chan struct{}), make(chan struct{})
@@ -40,8 +40,8 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 		inFlight := fill(c, 0, 7, 1, want(7, 10))
 		x.client.Send(inFlight)
 		c.Flush()
-		x.out.put(x.client, MailUrgent, "x")
-		x.out.put(x.client, MailBulk, "y")
+		x.out.put(x.client, ControlUrgent, "x")
+		x.out.put(x.client, ControlBulk, "y")
 		synctest.Wait()
 		later := GetCall(1)
 		queued := fill(later, 0, 8, 1, want(8, 10))
@@ -59,7 +59,7 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 			t.Errorf("undelivered: %v", f)
 		}
 		x.in.got()
-		x.out.put(x.client, MailUrgent, "z")
+		x.out.put(x.client, ControlUrgent, "z")
 		if got := x.in.got(); len(got) != 1 || got[0] != "z" {
 			t.Errorf("got %q", got)
 		}
@@ -76,7 +76,7 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 // answered from memory.
 func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		decide := make(chan struct{})
 		x.d.before = func(*Entry) { <-decide }
 		c := GetCall(1)
@@ -100,7 +100,7 @@ func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 // If no caller waits any more when the node goes on, the batch is not sent again.
 func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		decide := make(chan struct{})
 		x.d.before = func(*Entry) { <-decide }
 		c := GetCall(1)
@@ -131,7 +131,7 @@ func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 func TestAnAnswerIsFoundLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starved bool
-		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
+		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
 			dial := pc.Dial
 			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 				c, err := dial(ctx, addr)
@@ -159,7 +159,7 @@ func TestALateAnswerToMailSavesTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starved bool
 		var dials atomic.Int32
-		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) {
+		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
 			dialled(pc, &dials)
 			dial := pc.Dial
 			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -169,10 +169,10 @@ func TestALateAnswerToMailSavesTheConnection(t *testing.T) {
 		})
 		for range 3 {
 			starved = true
-			x.out.put(x.client, MailUrgent, "x")
+			x.out.put(x.client, ControlUrgent, "x")
 			time.Sleep(time.Second)
 			oneIs(t, "late", x.out.failures(), errPaused)
-			x.out.put(x.client, MailUrgent, "y")
+			x.out.put(x.client, ControlUrgent, "y")
 			if got, f := x.in.got(), x.out.failures(); len(got) != 2 || f != nil {
 				t.Errorf("got %q, undelivered %v", got, f)
 			}
@@ -209,7 +209,7 @@ func (c *starvedConn) Read(b []byte) (int, error) {
 // A node that was stopped finds every member late. The circuits must close again.
 func TestAPauseClosesTheCircuit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		x.mem.Cut("n0", "n1")
 		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
 			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
@@ -232,7 +232,7 @@ func TestAPauseClosesTheCircuit(t *testing.T) {
 // A dial that was under way in a pause says nothing of the member.
 func TestAPauseDuringADial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, nil)
+		x := newControlPair(t, nil)
 		x.mem.Cut("n0", "n1")
 		time.AfterFunc(BatchTimeout/2, x.client.WasPaused)
 		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || !x.client.Healthy() {
@@ -268,7 +268,7 @@ func TestAPauseEndsAQuery(t *testing.T) {
 // A server does not wait for the requests that it had begun before the pause. Their answers count.
 func TestAServerAnswersWhatItHadBegunBeforeAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newMailPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
+		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		begun, hang := make(chan struct{}, 1), make(chan struct{})
 		x.d.before = func(*Entry) {
 			begun <- struct{}{}
@@ -296,12 +296,12 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
 		ended := 0
-		x := newMailPair(t, func(pc *ClientConfig, sc *ServerConfig) {
+		x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 			dialled(pc, &dials)
 			sc.Disconnected = func(Member, bool) { ended++ }
 		})
 		for pause := range 3 {
-			for _, stream := range []MailStream{MailUrgent, MailBulk} {
+			for _, stream := range []MailStream{ControlUrgent, ControlBulk} {
 				x.out.put(x.client, stream, "x")
 				if got, f := x.in.got(), x.out.failures(); len(got) != 1 || len(f) != 0 {
 					t.Errorf("after %d pauses: got %q, undelivered %v", pause, got, f)
@@ -310,7 +310,7 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 			if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
 				t.Errorf("after %d pauses: code %d", pause, a.Code)
 			}
-			if n := x.server.Stats().MailRefused.Load(); n != uint64(2*pause) {
+			if n := x.server.Stats().ControlRefused.Load(); n != uint64(2*pause) {
 				t.Errorf("after %d pauses: %d packets were asked for again", pause, n)
 			}
 			x.server.WasPaused()
@@ -330,12 +330,12 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	mail := appendMailHeader(nil, &frameHeader{cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("n0")})
-	for _, request := range [][]byte{post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10)))), post(MailPath, append(mail, make([]byte, 100_000)...))} {
+	control := appendControlHeader(nil, &frameHeader{cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("n0")})
+	for _, request := range [][]byte{post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10)))), post(ControlPath, append(control, make([]byte, 100_000)...))} {
 		for _, paused := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				d, in := newCounters(), new(inbox)
-				x := newMailPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Decider, sc.Mail = d, in.mail })
+				x := newControlPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Decider, sc.HandlePacket = d, in.control })
 				s, err := NewServer(x.server.cfg)
 				if err != nil {
 					t.Fatal(err)

@@ -18,7 +18,7 @@ func TestMailForAllPartitionsTakesNoNewMemory(t *testing.T) {
 		for _, m := range all {
 			o.Put(m)
 		}
-		buf = o.NextPacket(peer.MailUrgent, buf[:0])
+		buf = o.NextPacket(peer.ControlUrgent, buf[:0])
 	}); n > 100 {
 		t.Errorf("%d messages took memory %v times", len(all), n)
 	}

@@ -32,7 +32,7 @@ func BenchmarkOut(b *testing.B) {
 				for _, m := range all {
 					o.Put(m)
 				}
-				buf = o.NextPacket(peer.MailUrgent, buf[:0])
+				buf = o.NextPacket(peer.ControlUrgent, buf[:0])
 			}
 			b.ReportMetric(float64(len(buf)), "B/packet")
 			perMessage(b, len(all))
@@ -66,7 +66,7 @@ func BenchmarkLines(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		o.Put(m)
-		buf = o.NextPacket(peer.MailBulk, buf[:0])
+		buf = o.NextPacket(peer.ControlBulk, buf[:0])
 		if err := in.Deliver(n1, buf); err != nil {
 			b.Fatal(err)
 		}

@@ -67,7 +67,7 @@ func BenchmarkChanges(b *testing.B) {
 				}
 				msg.Sent = held
 				out.Put(msg)
-				packet = out.NextPacket(peer.MailBulk, packet[:0])
+				packet = out.NextPacket(peer.ControlBulk, packet[:0])
 				if err := in.Deliver(n1, packet); err != nil {
 					b.Fatal(err)
 				}

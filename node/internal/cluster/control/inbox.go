@@ -127,9 +127,9 @@ func (in *Inbox) Take() []Delivery {
 			in.memory[stream] = in.streams[stream]
 		}
 	}
-	stream := peer.MailUrgent
-	if len(in.streams[peer.MailUrgent]) == 0 {
-		stream = peer.MailBulk
+	stream := peer.ControlUrgent
+	if len(in.streams[peer.ControlUrgent]) == 0 {
+		stream = peer.ControlBulk
 	}
 	n, bytes := 0, int64(0)
 	for _, d := range in.streams[stream] {

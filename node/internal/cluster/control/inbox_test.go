@@ -139,7 +139,7 @@ func empty(t *testing.T, in *Inbox) {
 func TestAFullInboxRefuses(t *testing.T) {
 	bulk := packetOf(&hold.Return{PartitionID: 1, Entries: linesOfN(10_000)})
 	urgent := packetOf(&hold.Handoff{PartitionID: 1, Entries: linesOfN(10_000)})
-	for stream, packet := range map[peer.MailStream][]byte{peer.MailUrgent: urgent, peer.MailBulk: bulk} {
+	for stream, packet := range map[peer.MailStream][]byte{peer.ControlUrgent: urgent, peer.ControlBulk: bulk} {
 		stats := new(Stats)
 		in := NewInbox(partitions, stats)
 		n := 0
@@ -155,7 +155,7 @@ func TestAFullInboxRefuses(t *testing.T) {
 		}
 		// A full lane does not fill the other one. It takes mail again when the loop has taken some.
 		other := bulk
-		if stream == peer.MailBulk {
+		if stream == peer.ControlBulk {
 			other = urgent
 		}
 		if err := in.Deliver(n1, other); err != nil {
@@ -182,7 +182,7 @@ func TestARefusedPacketTakesNoRoom(t *testing.T) {
 		many = append(many, &hold.Release{PartitionID: 1})
 	}
 	packet := packetOf(many...)
-	if len(packet) > peer.MaxMail {
+	if len(packet) > peer.MaxPacket {
 		t.Fatal("no packet is that long")
 	}
 	for range 2 {

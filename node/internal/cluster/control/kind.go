@@ -102,9 +102,9 @@ func (k Kind) String() string {
 // though it has lines: nobody decides in its partition until it has arrived.
 func (k Kind) stream() peer.MailStream {
 	if k == KindReplicaBatch || k == KindReturn {
-		return peer.MailBulk
+		return peer.ControlBulk
 	}
-	return peer.MailUrgent
+	return peer.ControlUrgent
 }
 
 // onlyLatest reports whether only the latest message of the kind needs to be sent, for each

@@ -23,7 +23,7 @@ const (
 )
 
 func packetSize(stream peer.MailStream) int {
-	if stream == peer.MailBulk {
+	if stream == peer.ControlBulk {
 		return bulkPacket
 	}
 	return urgentPacket

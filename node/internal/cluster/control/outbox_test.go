@@ -61,15 +61,15 @@ func holds(p hold.PartitionID, epoch uint64) *hold.HolderInfo {
 
 func TestMessagesGatherAndGoInOrder(t *testing.T) {
 	o := NewOutbox(new(Stats))
-	same(t, sent(t, o, peer.MailUrgent))
+	same(t, sent(t, o, peer.ControlUrgent))
 	a := &hold.Release{PartitionID: 1, Epoch: 1}
 	b := holds(3, 1)
 	c := &hold.Release{PartitionID: 1, Epoch: 2}
 	put(t, o, a, b, c)
-	same(t, sent(t, o, peer.MailUrgent), a, b, c)
-	same(t, sent(t, o, peer.MailUrgent))
+	same(t, sent(t, o, peer.ControlUrgent), a, b, c)
+	same(t, sent(t, o, peer.ControlUrgent))
 	put(t, o, b)
-	same(t, sent(t, o, peer.MailUrgent), b)
+	same(t, sent(t, o, peer.ControlUrgent), b)
 }
 
 func TestLanes(t *testing.T) {
@@ -85,8 +85,8 @@ func TestLanes(t *testing.T) {
 			urgent = append(urgent, m)
 		}
 	}
-	same(t, sent(t, o, peer.MailUrgent), urgent...)
-	same(t, sent(t, o, peer.MailBulk), bulk...)
+	same(t, sent(t, o, peer.ControlUrgent), urgent...)
+	same(t, sent(t, o, peer.ControlBulk), bulk...)
 }
 
 func TestANewerHolderInfoReplacesAnOlderOne(t *testing.T) {
@@ -94,7 +94,7 @@ func TestANewerHolderInfoReplacesAnOlderOne(t *testing.T) {
 	o := NewOutbox(stats)
 	release := &hold.Release{PartitionID: 7, Epoch: 1}
 	put(t, o, holds(7, 1), holds(8, 1), release, holds(7, 3), holds(7, 2))
-	same(t, sent(t, o, peer.MailUrgent), holds(7, 3), holds(8, 1), release)
+	same(t, sent(t, o, peer.ControlUrgent), holds(7, 3), holds(8, 1), release)
 	if n := stats.Replaced.Load(); n != 2 {
 		t.Fatalf("%d replaced", n)
 	}
@@ -102,20 +102,20 @@ func TestANewerHolderInfoReplacesAnOlderOne(t *testing.T) {
 	// Messages that were sent are not replaced, though their numbers may look as if they were in
 	// the queue.
 	put(t, o, holds(9, 1), holds(8, 1), holds(7, 1))
-	same(t, sent(t, o, peer.MailUrgent), holds(9, 1), holds(8, 1), holds(7, 1))
+	same(t, sent(t, o, peer.ControlUrgent), holds(9, 1), holds(8, 1), holds(7, 1))
 
 	// The same hold with another replica is newer, too.
 	kept := holds(7, 1)
 	kept.Replica = "n2"
 	put(t, o, holds(7, 1), kept)
-	same(t, sent(t, o, peer.MailUrgent), kept)
+	same(t, sent(t, o, peer.ControlUrgent), kept)
 
 	// After Clear, nothing is replaced.
 	put(t, o, holds(7, 1), holds(8, 1))
 	o.Clear()
-	same(t, sent(t, o, peer.MailUrgent))
+	same(t, sent(t, o, peer.ControlUrgent))
 	put(t, o, holds(8, 1), holds(7, 1))
-	same(t, sent(t, o, peer.MailUrgent), holds(8, 1), holds(7, 1))
+	same(t, sent(t, o, peer.ControlUrgent), holds(8, 1), holds(7, 1))
 }
 
 // When a packet has taken the first messages, the others still have their places.
@@ -127,18 +127,18 @@ func TestAHolderInfoIsReplacedBehindAFullPacket(t *testing.T) {
 	}
 	put(t, o, all...)
 	put(t, o, holds(7, 1), &hold.Release{PartitionID: 2}, holds(8, 1))
-	gone := len(sent(t, o, peer.MailUrgent))
+	gone := len(sent(t, o, peer.ControlUrgent))
 	put(t, o, holds(8, 2), holds(7, 2))
 	all = append(all[gone:], holds(7, 2), &hold.Release{PartitionID: 2}, holds(8, 2))
 	if gone == 0 || len(all) == 3 {
 		t.Fatalf("%d went, and %d wait: the test is not what it says", gone, len(all))
 	}
 	for len(all) > 0 {
-		got := sent(t, o, peer.MailUrgent)
+		got := sent(t, o, peer.ControlUrgent)
 		same(t, got, all[:len(got)]...)
 		all = all[len(got):]
 	}
-	if o.streams[peer.MailUrgent].waiting != nil {
+	if o.streams[peer.ControlUrgent].waiting != nil {
 		t.Error("an empty lane keeps the memory of a crowd")
 	}
 }
@@ -147,12 +147,12 @@ func TestOnePingIsEnough(t *testing.T) {
 	o := NewOutbox(new(Stats))
 	for range 2 {
 		put(t, o, &Ping{}, &hold.HolderQuery{}, &Ping{}, &hold.HolderQuery{})
-		same(t, sent(t, o, peer.MailUrgent), &Ping{}, &hold.HolderQuery{})
+		same(t, sent(t, o, peer.ControlUrgent), &Ping{}, &hold.HolderQuery{})
 	}
 	put(t, o, &Ping{})
 	o.Clear()
 	put(t, o, &Ping{})
-	same(t, sent(t, o, peer.MailUrgent), &Ping{})
+	same(t, sent(t, o, peer.ControlUrgent), &Ping{})
 }
 
 func TestLinesAreCounted(t *testing.T) {
@@ -160,7 +160,7 @@ func TestLinesAreCounted(t *testing.T) {
 	o := NewOutbox(stats)
 	m := &hold.Return{PartitionID: 1, Hold: hold.Hold{Epoch: 1, Holder: "n1"}, Entries: linesOfN(3)}
 	put(t, o, m)
-	same(t, sent(t, o, peer.MailBulk), m)
+	same(t, sent(t, o, peer.ControlBulk), m)
 	if returns := stats.Out[KindReturn].Load(); returns != 1 {
 		t.Fatalf("%d returns counted", returns)
 	}
@@ -175,7 +175,7 @@ func TestAPacketIsBounded(t *testing.T) {
 	put(t, o, all...)
 	packets := 0
 	for len(all) > 0 {
-		b := o.NextPacket(peer.MailUrgent, nil)
+		b := o.NextPacket(peer.ControlUrgent, nil)
 		got, err := read(b)
 		if err != nil || len(b) > urgentPacket || len(got) == 0 {
 			t.Fatalf("%d bytes, %d messages, %v", len(b), len(got), err)
@@ -196,18 +196,18 @@ func TestAPacketIsBounded(t *testing.T) {
 	short, long := &hold.Handoff{PartitionID: 1, Hold: hold.Hold{Epoch: 2}}, &hold.Handoff{PartitionID: 1, Hold: hold.Hold{Epoch: 3}}
 	long.Entries = linesOfN(1 << 15)
 	put(t, o, short, long, short)
-	same(t, sent(t, o, peer.MailUrgent), short)
-	same(t, sent(t, o, peer.MailUrgent), long)
-	same(t, sent(t, o, peer.MailUrgent), short)
+	same(t, sent(t, o, peer.ControlUrgent), short)
+	same(t, sent(t, o, peer.ControlUrgent), long)
+	same(t, sent(t, o, peer.ControlUrgent), short)
 }
 
 func TestAFullOutboxRefuses(t *testing.T) {
-	for _, stream := range []peer.MailStream{peer.MailUrgent, peer.MailBulk} {
+	for _, stream := range []peer.MailStream{peer.ControlUrgent, peer.ControlBulk} {
 		stats := new(Stats)
 		o := NewOutbox(stats)
 		var m hold.Message = &hold.Handoff{Entries: linesOfN(1000)}
 		most := maxPackets * urgentPacket
-		if stream == peer.MailBulk {
+		if stream == peer.ControlBulk {
 			m, most = &hold.Return{Entries: linesOfN(1000)}, maxPackets*bulkPacket
 		}
 		n := 0
@@ -222,7 +222,7 @@ func TestAFullOutboxRefuses(t *testing.T) {
 		}
 		// The other lane has room, and this one again when a packet has gone.
 		other := hold.Message(&hold.Return{})
-		if stream == peer.MailBulk {
+		if stream == peer.ControlBulk {
 			other = &hold.HolderQuery{}
 		}
 		put(t, o, other)
@@ -247,11 +247,11 @@ func TestBytesAreCountedOnce(t *testing.T) {
 		m.Replica = fmt.Sprint(i)
 		put(t, o, m)
 		if i%1000 == 0 {
-			o.NextPacket(peer.MailUrgent, nil)
+			o.NextPacket(peer.ControlUrgent, nil)
 		}
 	}
-	o.NextPacket(peer.MailUrgent, nil)
-	if n := o.streams[peer.MailUrgent].bytes; n != 0 {
+	o.NextPacket(peer.ControlUrgent, nil)
+	if n := o.streams[peer.ControlUrgent].bytes; n != 0 {
 		t.Fatalf("%d bytes in an empty outbox", n)
 	}
 }
@@ -279,7 +279,7 @@ func TestManyGoroutines(t *testing.T) {
 	}
 	done := make(chan struct{})
 	var got [2][writers]uint64
-	for _, stream := range []peer.MailStream{peer.MailUrgent, peer.MailBulk} {
+	for _, stream := range []peer.MailStream{peer.ControlUrgent, peer.ControlBulk} {
 		sending.Go(func() {
 			for last := false; ; {
 				b := o.NextPacket(stream, nil)
@@ -331,10 +331,10 @@ func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	}
 	other := &hold.Return{PartitionID: 8, Number: 1}
 	put(t, o, copies(1, 30), other, copies(2, 20))
-	same(t, sent(t, o, peer.MailBulk), copies(2, 20), other)
-	if o.streams[peer.MailBulk].bytes != 0 {
-		t.Errorf("%d bytes are counted in an empty lane", o.streams[peer.MailBulk].bytes)
+	same(t, sent(t, o, peer.ControlBulk), copies(2, 20), other)
+	if o.streams[peer.ControlBulk].bytes != 0 {
+		t.Errorf("%d bytes are counted in an empty lane", o.streams[peer.ControlBulk].bytes)
 	}
 	put(t, o, copies(3, 10))
-	same(t, sent(t, o, peer.MailBulk), copies(3, 10))
+	same(t, sent(t, o, peer.ControlBulk), copies(3, 10))
 }

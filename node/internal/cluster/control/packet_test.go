@@ -162,7 +162,7 @@ func TestALongestReturnFitsAPacket(t *testing.T) {
 		lines.Generations = append(lines.Generations, table.GenerationExport{Records: make([]table.Record, table.MaxPartitionEntries/4)})
 	}
 	m.Entries = lines
-	if n := len(packetOf(m)); n > peer.MaxMail {
+	if n := len(packetOf(m)); n > peer.MaxPacket {
 		t.Fatalf("%d bytes", n)
 	}
 }
