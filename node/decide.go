@@ -23,7 +23,7 @@ func (n *Node) Prefetch(locations []table.Location) { n.table.Prefetch(locations
 // blocks.
 //
 // The answer is TryAgain whenever this node is not sure who decides.
-func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Answer) {
+func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 	rt := n.routes[e.Partition].Load()
 	a.HoldEpoch = rt.epoch
 	if rt.here() {
@@ -59,7 +59,7 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Answer) {
 
 // decideEntry decides a check of a partition that this node holds. It returns false if this node
 // cannot decide it now: the gate is frozen or closed, or a split forbids it.
-func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer.Answer) bool {
+func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer.Result) bool {
 	part := n.table.Partition(int(e.Partition))
 	a.Via = rt.via(now, e.Wants)
 	s := n.split.Load()
@@ -105,7 +105,7 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	call := peer.GetCall(len(batch))
 	defer call.Release()
 	for i := range batch {
-		e, a := batch[i].Entry, batch[i].Answer
+		e, a := batch[i].Entry, batch[i].Result
 		rt := n.routes[e.Partition].Load()
 		if rt.way != hold.RouteForward {
 			n.Decide(now, e, a)
@@ -116,20 +116,20 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 		}
 		n.stats.relayedForOthers.Add(uint64(e.Times))
 		c := &call.Checks[i]
-		c.Relayed, c.Question, c.Deadline = &batch[i], e.Question, time.Now().Add(e.TimeLeft)
+		c.Relayed, c.Request, c.Deadline = &batch[i], e.Request, time.Now().Add(e.TimeLeft)
 		c.Epoch, c.Relay = max(e.Epoch, rt.epoch), false
 		rt.holder.send(c)
 	}
 	call.Wait()
 	for i := range call.Checks {
 		if c := &call.Checks[i]; c.Relayed != nil {
-			n.finishRelayed(c, batch[i].Answer)
+			n.finishRelayed(c, batch[i].Result)
 		}
 	}
 }
 
 // finishRelayed says what became of a relayed entry, if its holder has not decided it.
-func (n *Node) finishRelayed(c *peer.Check, a *peer.Answer) {
+func (n *Node) finishRelayed(c *peer.Check, a *peer.Result) {
 	switch c.Code {
 	case peer.Decided, peer.Moved: // the pipe has written the answer
 	case peer.TryAgain:

@@ -283,7 +283,7 @@ func (n *Node) returnUnused(ctx context.Context) {
 
 // lend adds a loan to the answer, if the other member has asked for one. It spends the hits first.
 // If the answer is lost, they stay spent.
-func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a *peer.Answer) {
+func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a *peer.Result) {
 	if a.Allowed.By < 0 {
 		return
 	}

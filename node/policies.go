@@ -117,7 +117,7 @@ func (n *Node) askPolicies(m members.Member) {
 		return // comparePolicies asks again
 	}
 	n.pipeUsers.Go(func() {
-		there, err := l.pipe.AskPolicies(context.Background())
+		there, err := l.pipe.QueryPolicies(context.Background())
 		if err != nil {
 			n.log.Debug("cannot query the policies of a peer", "member", m.Name, "error", err)
 			return

@@ -13,15 +13,15 @@ import (
 
 // relayed puts a folded entry to the holder through another member, and returns the answer and the
 // entry.
-func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.Limit, countDenied bool) (peer.Answer, *peer.Entry) {
+func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.Limit, countDenied bool) (peer.Result, *peer.Entry) {
 	t.Helper()
 	c := transport.Check{Key: []byte(key), Hits: 1, Limits: []transport.Limit{l}}
 	k := via.hasher.Load().Key(c.Key)
 	wants := appendWants(nil, 0, &c, k)
 	wants[0].CountDenied = countDenied
-	e := &peer.Entry{Question: peer.Question{Partition: uint16(k.Partition(ring.Partitions)), Wants: wants, Hits: 1, Relay: true}, Times: times, TimeLeft: time.Second}
-	var a peer.Answer
-	via.Relay(via.Now(), []peer.RelayItem{{Entry: e, Answer: &a}})
+	e := &peer.Entry{Request: peer.Request{Partition: uint16(k.Partition(ring.Partitions)), Wants: wants, Hits: 1, Relay: true}, Times: times, TimeLeft: time.Second}
+	var a peer.Result
+	via.Relay(via.Now(), []peer.RelayItem{{Entry: e, Result: &a}})
 	return a, e
 }
 

@@ -34,10 +34,10 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		const asks = 300
-		for _, per := range []int{asks, 1} {
+		const checks = 300
+		for _, per := range []int{checks, 1} {
 			once := func() {
-				for at := 0; at < asks; at += per {
+				for at := 0; at < checks; at += per {
 					c := GetCall(per)
 					deadline := time.Now().Add(time.Minute)
 					for i := range c.Checks {
@@ -70,8 +70,8 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 			}
 			// Less than a hundredth of an allocation for each check. The rest comes from the
 			// sweep's timer, and from garbage collections that empty the pools.
-			if n := testing.AllocsPerRun(20, once); n > asks/100 {
-				t.Errorf("secret %q, %d in a batch: %v allocations for %d checks", secret, per, n, asks)
+			if n := testing.AllocsPerRun(20, once); n > checks/100 {
+				t.Errorf("secret %q, %d in a batch: %v allocations for %d checks", secret, per, n, checks)
 			}
 		}
 		p.Close()
@@ -86,7 +86,7 @@ type mixed struct{ onlyDecides }
 
 func (mixed) Now() bucket.Instant { return 0 }
 
-func (mixed) Decide(_ bucket.Instant, e *Entry, a *Answer) {
+func (mixed) Decide(_ bucket.Instant, e *Entry, a *Result) {
 	if e.Partition%10 == 3 {
 		a.Code = Moved
 		a.Holder = "n2"

@@ -21,11 +21,11 @@ import (
 //
 // Durations are microseconds. There are no instants on the wire, because clocks differ.
 const (
-	answerMagic    = 'S' | 'p'<<8 | 'a'<<16 | frameVersion<<24
-	answerHeadSize = 32
-	answerSize     = 16
-	outcomeSize    = 52
-	stateSize      = 32
+	responseMagic      = 'S' | 'p'<<8 | 'a'<<16 | frameVersion<<24
+	ResponseHeaderSize = 32
+	resultSize         = 16
+	outcomeSize        = 52
+	stateSize          = 32
 
 	flagLease = 1
 
@@ -58,37 +58,37 @@ const (
 )
 
 var (
-	errAnswer  = errors.New("peer: response does not match the batch")
-	errCode    = errors.New("peer: unknown code, via or holder in a response")
-	errGranted = errors.New("peer: more checks granted than the entry has")
-	errBy      = errors.New("peer: outcome refers to a limit that the entry does not have")
-	errSpan    = errors.New("peer: duration exceeds the longest window")
-	errStates  = errors.New("peer: outcome's states do not match the entry's limits")
+	errMismatch = errors.New("peer: response does not match the batch")
+	errCode     = errors.New("peer: unknown code, via or holder in a response")
+	errGranted  = errors.New("peer: more checks granted than the entry has")
+	errBy       = errors.New("peer: outcome refers to a limit that the entry does not have")
+	errSpan     = errors.New("peer: duration exceeds the longest window")
+	errStates   = errors.New("peer: outcome's states do not match the entry's limits")
 )
 
-type answerHeader struct {
-	status   status
-	stream   uint8
-	count    int
-	answerer uint64
-	start    uint64
-	sequence uint64
+type ResponseHeader struct {
+	status        status
+	stream        uint8
+	count         int
+	ReceiverStart uint64
+	start         uint64
+	sequence      uint64
 }
 
-func appendAnswerHeader(b []byte, h *answerHeader) []byte {
-	b = binary.LittleEndian.AppendUint32(b, answerMagic)
+func AppendResponseHeader(b []byte, h *ResponseHeader) []byte {
+	b = binary.LittleEndian.AppendUint32(b, responseMagic)
 	b = append(b, byte(h.status), h.stream)
 	b = binary.LittleEndian.AppendUint16(b, uint16(h.count))
-	b = binary.LittleEndian.AppendUint64(b, h.answerer)
+	b = binary.LittleEndian.AppendUint64(b, h.ReceiverStart)
 	b = binary.LittleEndian.AppendUint64(b, h.start)
 	return binary.LittleEndian.AppendUint64(b, h.sequence)
 }
 
-func readAnswerHeader(b []byte, h *answerHeader) ([]byte, error) {
-	if len(b) < answerHeadSize {
+func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
+	if len(b) < ResponseHeaderSize {
 		return nil, errShort
 	}
-	if binary.LittleEndian.Uint32(b) != answerMagic {
+	if binary.LittleEndian.Uint32(b) != responseMagic {
 		return nil, errMagic
 	}
 	h.status, h.stream = status(b[4]), b[5]
@@ -96,20 +96,20 @@ func readAnswerHeader(b []byte, h *answerHeader) ([]byte, error) {
 		return nil, errCode
 	}
 	h.count = int(binary.LittleEndian.Uint16(b[6:]))
-	h.answerer = binary.LittleEndian.Uint64(b[8:])
+	h.ReceiverStart = binary.LittleEndian.Uint64(b[8:])
 	h.start = binary.LittleEndian.Uint64(b[16:])
 	h.sequence = binary.LittleEndian.Uint64(b[24:])
-	b = b[answerHeadSize:]
-	if h.count > MaxEntries || h.count*answerSize > len(b) {
+	b = b[ResponseHeaderSize:]
+	if h.count > MaxEntries || h.count*resultSize > len(b) {
 		return nil, errShort
 	}
 	return b, nil
 }
 
-// appendAnswer appends the answer to an entry. It makes harmless what a decider must not say: an
+// AppendResult appends the answer to an entry. It makes harmless what a decider must not say: an
 // impossible code becomes Failed, a name that is too long becomes none, and a duration that is too
 // long becomes the longest.
-func appendAnswer(b []byte, e *Entry, a *Answer) []byte {
+func AppendResult(b []byte, e *Entry, a *Result) []byte {
 	code := a.Code
 	holder := a.Holder
 	granted := min(a.Granted, e.Times)
@@ -198,11 +198,11 @@ type expected struct {
 	leaseWanted uint32
 }
 
-// readAnswer reads the answer to one entry, and returns what follows it. The states go into Each of
+// ReadResult reads the answer to one entry, and returns what follows it. The states go into Each of
 // the outcomes, which must have capacity for MaxWants. Each comes back as long as what was read.
 // named is the last name that an answer had: it needs no new string if it comes again.
-func readAnswer(b []byte, x expected, a *Answer, named *string) ([]byte, error) {
-	if len(b) < answerSize {
+func ReadResult(b []byte, x expected, a *Result, named *string) ([]byte, error) {
+	if len(b) < resultSize {
 		return nil, errShort
 	}
 	a.Code, a.Via = Code(b[0]), transport.Via(b[1])
@@ -216,7 +216,7 @@ func readAnswer(b []byte, x expected, a *Answer, named *string) ([]byte, error) 
 	n := int(b[3])
 	a.Granted = binary.LittleEndian.Uint32(b[4:])
 	a.HoldEpoch = binary.LittleEndian.Uint64(b[8:])
-	b = b[answerSize:]
+	b = b[resultSize:]
 	if n > MaxName {
 		return nil, errCode
 	}

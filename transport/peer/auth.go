@@ -24,8 +24,8 @@ const (
 	domains
 )
 
-// answer returns the domain of the answers to requests of a domain.
-func (d domain) answer() domain { return d + 1 }
+// Response returns the domain of the answers to requests of a domain.
+func (d domain) Response() domain { return d + 1 }
 
 var domainNames = [domains]string{"ask " + BatchPath, "answer " + BatchPath, "ask " + QueryPath, "answer " + QueryPath,
 	"ask " + ControlPath, "answer " + ControlPath, "customer link"}

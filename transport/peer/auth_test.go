@@ -55,7 +55,7 @@ func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 				pc.Auth, sc.Auth = x.client, x.server
 			})
 			defer p.close()
-			a := ask(t, p.client, 7, 1, 10)
+			a := sendCheck(t, p.client, 7, 1, 10)
 			_, err := p.client.Query(context.Background(), testQuery, nil)
 			answered := errors.Is(err, ErrRefused) // for its kind, and not for its MAC
 			if ok := a.Code == Decided && answered; ok != x.decided {
@@ -99,7 +99,7 @@ func TestAChangedAnswerIsNotBelieved(t *testing.T) {
 			}
 			return c, nil
 		})
-		a := ask(t, x.client, 7, 1, 10)
+		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Decided || a.Outcome.Remaining != 9 || x.client.Stats().Retries.Load() != 1 || d.total(7) != 1 {
 			t.Errorf("%+v, %d retries, %d spent", a, x.client.Stats().Retries.Load(), d.total(7))
 		}

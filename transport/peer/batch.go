@@ -73,7 +73,7 @@ func withoutRefundable(a *Check) *Check {
 	if !slices.ContainsFunc(a.Wants, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
 		return a
 	}
-	older := &Check{Question: a.Question, Relayed: a.Relayed}
+	older := &Check{Request: a.Request, Relayed: a.Relayed}
 	older.Wants = slices.Clone(a.Wants)
 	for i := range older.Wants {
 		older.Wants[i].Refundable = bucket.RefundableHits

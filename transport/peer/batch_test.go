@@ -22,9 +22,9 @@ func TestChecksOfABatchGetTheAnswersOfSingleOnes(t *testing.T) {
 				c := GetCall(1 + r.IntN(120))
 				want := make([]bucket.Outcome, len(c.Checks))
 				for i := range c.Checks {
-					a := randomAsk(c, i, r)
+					a := randomCheck(c, i, r)
 					want[i].Each = make([]bucket.State, len(a.Outcome.Each))
-					alone.take(&Entry{Question: Question{Wants: a.Wants, Hits: a.Hits}}, &want[i])
+					alone.take(&Entry{Request: Request{Wants: a.Wants, Hits: a.Hits}}, &want[i])
 					x.client.Send(a)
 				}
 				c.Wait()
@@ -53,7 +53,7 @@ var lockout = func() bucket.Lockout {
 	return l.Lockout
 }()
 
-func randomAsk(c *Call, i int, r *rand.Rand) *Check {
+func randomCheck(c *Call, i int, r *rand.Rand) *Check {
 	key := uint64(r.IntN(4))
 	wants := []table.LimitRequest{want(key, []uint32{5, 20, 60}[r.IntN(3)])}
 	if r.IntN(3) == 0 {
@@ -102,11 +102,11 @@ func same(a, b bucket.Outcome) bool {
 }
 
 // newBatch makes a batch of checks, and returns its entries as the server reads them.
-func entriesOf(t *testing.T, asks ...*Check) []Entry {
+func entriesOf(t *testing.T, checks ...*Check) []Entry {
 	t.Helper()
 	var b batch
 	b.begin(&template{}, MaxEntries)
-	for i, a := range asks {
+	for i, a := range checks {
 		if !b.add(a, i, 1, 10) {
 			t.Fatal("batch is full")
 		}

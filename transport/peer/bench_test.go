@@ -20,7 +20,7 @@ type agreeable struct{ onlyDecides }
 
 func (agreeable) Now() bucket.Instant { return 0 }
 
-func (agreeable) Decide(_ bucket.Instant, e *Entry, a *Answer) {
+func (agreeable) Decide(_ bucket.Instant, e *Entry, a *Result) {
 	a.Code, a.Granted = Decided, e.Times
 	a.Allowed.By, a.Allowed.Limit = 0, 1000
 }

@@ -139,8 +139,8 @@ func (c *Call) Wait() {
 	c.mu.Unlock()
 }
 
-// answered counts n checks as answered. Pipes call it.
-func (c *Call) answered(n int) {
+// complete counts n checks as answered. Pipes call it.
+func (c *Call) complete(n int) {
 	if n == 0 || c.pending.Add(-int64(n)) != 0 {
 		return
 	}
@@ -170,7 +170,7 @@ func (c *Call) Release() {
 // reset empties the check field by field. It leaves the ticket alone: a late answer may look at it,
 // so only atomic operations write it.
 func (a *Check) reset() {
-	a.Question = Question{}
+	a.Request = Request{}
 	a.Deadline = time.Time{}
 	a.Relayed = nil
 	a.KeepLateDenial = false

@@ -39,7 +39,7 @@ func TestACallWakesOnceWithTheLastAnswer(t *testing.T) {
 		var told sync.WaitGroup
 		for range n {
 			c.sent++
-			told.Go(func() { c.answered(1) })
+			told.Go(func() { c.complete(1) })
 			if round%3 == 0 {
 				runtime.Gosched()
 			}
@@ -59,7 +59,7 @@ func TestCallsOutliveBubbles(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := GetCall(1)
 			c.sent = 1
-			go func() { time.Sleep(time.Second); c.answered(1) }()
+			go func() { time.Sleep(time.Second); c.complete(1) }()
 			began := time.Now()
 			c.Wait()
 			if time.Since(began) != time.Second {

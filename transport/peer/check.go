@@ -26,8 +26,8 @@ const (
 	Unsent
 )
 
-// A Question is what a check asks. Check and Entry have it at the two ends of a pipe.
-type Question struct {
+// A Request is what a check asks. Check and Entry have it at the two ends of a pipe.
+type Request struct {
 	Partition uint16
 	// Epoch is the epoch of the hold that the sender believes in.
 	Epoch uint64
@@ -66,7 +66,7 @@ type Question struct {
 // Checks live in a Call. The caller may change the question before Send and after Call.Wait.
 // Between the two, the pipe has the check.
 type Check struct {
-	Question
+	Request
 	Deadline time.Time
 	// Relayed is the entry that a relaying member puts to the holder with this check, and the place
 	// for the whole answer. The entry may stand for many equal checks. This one check asks for all

@@ -13,7 +13,7 @@ func TestDeliveredMailClosesTheCircuit(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
 		x.mem.Cut("n0", "n1")
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
 			t.Fatalf("cut: code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
@@ -21,7 +21,7 @@ func TestDeliveredMailClosesTheCircuit(t *testing.T) {
 		if got := x.in.got(); len(got) != 1 || !x.client.Healthy() {
 			t.Errorf("after %q was delivered the pipe is healthy: %v", got, x.client.Healthy())
 		}
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Errorf("code %d, want decided at once", a.Code)
 		}
 	})

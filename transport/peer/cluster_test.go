@@ -24,7 +24,7 @@ func TestAMemberOfAnotherClusterDecidesNothing(t *testing.T) {
 			if what == "the same cluster" {
 				code, spent = Decided, 1
 			}
-			if a := ask(t, x.client, 7, 1, 10); a.Code != code || d.total(7) != spent {
+			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != code || d.total(7) != spent {
 				t.Errorf("%s: code %d, %d spent; want code %d, %d spent", what, a.Code, d.total(7), code, spent)
 			}
 		})

@@ -14,7 +14,7 @@ type Decider interface {
 	// it, but only one for each batch, with the entries in their order. The server uses both
 	// structs again, and all that they point to, once Decide has returned. Where e.AllStates is
 	// set, Each of both outcomes is as long as the wants, and Decide may fill it.
-	Decide(now bucket.Instant, e *Entry, a *Answer)
+	Decide(now bucket.Instant, e *Entry, a *Result)
 	// Now returns the instant at which the entries of a batch are decided. The server calls it once
 	// for each batch, because reading the clock costs as much as finding a line.
 	Now() bucket.Instant
@@ -34,22 +34,22 @@ type Decider interface {
 // as those of Decide have.
 type RelayItem struct {
 	*Entry
-	*Answer
+	*Result
 }
 
 // An Entry is a check as it arrives. From a member of the release before this one it may be several
 // equal checks. Hits are those of each of them. LeaseWanted is a power of two, or 0, and the
 // largest of all.
 type Entry struct {
-	Question
+	Request
 	Times uint32 // how many equal checks there are; 1 unless Hits > 0
 	// TimeLeft is how long the sender went on waiting when it made the batch, in whole
 	// milliseconds, at most 65.535 s. Of several checks it is the longest.
 	TimeLeft time.Duration
 }
 
-// An Answer answers an entry.
-type Answer struct {
+// An Result answers an entry.
+type Result struct {
 	Code      Code
 	Via       transport.Via
 	HoldEpoch uint64
@@ -65,7 +65,7 @@ type Answer struct {
 }
 
 // take copies another answer.
-func (a *Answer) take(from *Answer) {
+func (a *Result) take(from *Result) {
 	allowed, denied := a.Allowed, a.Denied
 	*a = *from
 	copyOutcome(&allowed, &from.Allowed)

@@ -37,7 +37,7 @@ func sendAtRate(t *testing.T, p *Client, n int, meanGap time.Duration) []time.Du
 	for i := range n {
 		all.Go(func() {
 			began := time.Now()
-			if a := ask(t, p, 7, 1, 1<<30); a.Code != Decided {
+			if a := sendCheck(t, p, 7, 1, 1<<30); a.Code != Decided {
 				t.Errorf("check %d: code %d, want Decided", i, a.Code)
 			}
 			took[i] = time.Since(began)
@@ -167,7 +167,7 @@ func TestARefundDoesNotOvertakeAnExpiredCheck(t *testing.T) {
 		if spend.Code != Expired {
 			t.Fatalf("the check has code %d, want Expired", spend.Code)
 		}
-		ask(t, x.client, 7, -3, 10)
+		sendCheck(t, x.client, 7, -3, 10)
 		if !slices.Equal(x.d.log, []int64{3, -3}) {
 			t.Errorf("the checks were decided in the order %v, want [3 -3]", x.d.log)
 		}
@@ -183,7 +183,7 @@ func TestTimeoutsCoverTheRoundTrip(t *testing.T) {
 		if got := x.client.RoundTrip(); got < rtt || got > rtt*11/10 {
 			t.Errorf("RoundTrip() = %v, want about %v", got, rtt)
 		}
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Errorf("the check has code %d, want Decided", a.Code)
 		}
 	})

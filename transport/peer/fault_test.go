@@ -132,7 +132,7 @@ func TestALostAnswerIsRepeatedAndNotDecidedAgain(t *testing.T) {
 			}
 			return c, nil
 		})
-		a := ask(t, x.client, 7, 1, 10)
+		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Decided || !a.Outcome.Allowed || a.Outcome.Remaining != 9 {
 			t.Errorf("%+v", a)
 		}
@@ -148,7 +148,7 @@ func TestAGiveBackIsNotRepeated(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
 		defer x.close()
-		ask(t, x.client, 7, 10, 10)
+		sendCheck(t, x.client, 7, 10, 10)
 		x.client.checks.conn.cut()
 		x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
 			if dial <= 4 {
@@ -156,7 +156,7 @@ func TestAGiveBackIsNotRepeated(t *testing.T) {
 			}
 			return c, nil
 		})
-		if a := ask(t, x.client, 7, -3, 10); a.Code != Decided {
+		if a := sendCheck(t, x.client, 7, -3, 10); a.Code != Decided {
 			t.Errorf("%+v", a)
 		}
 		if d.total(7) != 7 {
@@ -181,7 +181,7 @@ func TestARepeatWaitsForTheFirstToBeDecided(t *testing.T) {
 		}
 		defer x.close()
 		began := time.Now()
-		a := ask(t, x.client, 7, 1, 10)
+		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Decided || d.total(7) != 1 || x.server.Stats().Repeats.Load() != 1 {
 			t.Errorf("code %d, %d spent, %d repeats", a.Code, d.total(7), x.server.Stats().Repeats.Load())
 		}
@@ -205,7 +205,7 @@ func TestAnUnreachableMemberFailsAtOnceAndIsTriedAgainLater(t *testing.T) {
 		})
 		began := time.Now()
 		for range 10 {
-			if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent {
+			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent {
 				t.Errorf("code %d", a.Code)
 			}
 		}
@@ -214,11 +214,11 @@ func TestAnUnreachableMemberFailsAtOnceAndIsTriedAgainLater(t *testing.T) {
 		}
 		refuse = false
 		time.Sleep(CircuitOpen - 1)
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent {
 			t.Errorf("code %d before its time", a.Code)
 		}
 		time.Sleep(time.Nanosecond)
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided || !x.client.Healthy() || x.client.circuitUntil.Load() != 0 {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided || !x.client.Healthy() || x.client.circuitUntil.Load() != 0 {
 			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		if d.total(7) != 1 {
@@ -234,7 +234,7 @@ func TestAMemberThatDoesNotAnswerFailsInTime(t *testing.T) {
 		d.before = func(*Entry) { <-hang }
 		x := newPair(t, d, nil)
 		began := time.Now()
-		a := ask(t, x.client, 7, 1, 10)
+		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Failed || time.Since(began) != BatchTimeout+lastLookTime {
 			t.Errorf("code %d after %v", a.Code, time.Since(began))
 		}
@@ -250,13 +250,13 @@ func TestAMemberThatDoesNotAnswerFailsInTime(t *testing.T) {
 	})
 }
 
-// ask sends one check and waits for it. It returns a copy of the answer.
-func ask(t *testing.T, p *Client, key uint64, hits int64, count uint32) Check {
+// sendCheck sends one check and waits for it. It returns a copy of the answer.
+func sendCheck(t *testing.T, p *Client, key uint64, hits int64, count uint32) Check {
 	t.Helper()
 	c := GetCall(1)
 	defer c.Release()
 	p.Send(fill(c, 0, key, hits, want(key, count)))
 	c.Wait()
 	a := &c.Checks[0]
-	return Check{Code: a.Code, Question: Question{Hits: a.Hits}, Via: a.Via, Holder: a.Holder, Outcome: a.Outcome, HoldEpoch: a.HoldEpoch}
+	return Check{Code: a.Code, Request: Request{Hits: a.Hits}, Via: a.Via, Holder: a.Holder, Outcome: a.Outcome, HoldEpoch: a.HoldEpoch}
 }

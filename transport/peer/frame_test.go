@@ -20,7 +20,7 @@ func goodBatch(n int) []byte {
 	c := GetCall(1)
 	defer c.Release()
 	for range n {
-		a := randomAsk(c, 0, r)
+		a := randomCheck(c, 0, r)
 		if a.Hits > 0 && r.IntN(3) == 0 {
 			a.LeaseWanted = uint32(1) << r.IntN(32)
 		}
@@ -59,7 +59,7 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
 	for range 2000 {
-		a := randomAsk(c, 0, r)
+		a := randomCheck(c, 0, r)
 		a.Epoch = r.Uint64()
 		a.Receipt = 0
 		a.Job = table.Job{}
@@ -87,7 +87,7 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 		if h.stream != 1 || h.cluster != 3 || h.start != 100 || h.target != 200 || h.sequence != 5 || string(h.name) != "n0" {
 			t.Fatalf("%+v", h)
 		}
-		want := Entry{Question: a.Question, Times: 1, TimeLeft: 1234 * time.Millisecond}
+		want := Entry{Request: a.Request, Times: 1, TimeLeft: 1234 * time.Millisecond}
 		if !reflect.DeepEqual(got[0], want) {
 			t.Fatalf("got %+v\nwant %+v", got[0], want)
 		}
@@ -101,7 +101,7 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 	}
 	for range 2000 {
 		wants := 1 + r.IntN(64)
-		e := Entry{Question: Question{Wants: make([]table.LimitRequest, wants), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
+		e := Entry{Request: Request{Wants: make([]table.LimitRequest, wants), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
 		if e.AllStates {
 			e.Times = 1
 		}
@@ -116,7 +116,7 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 			}
 			return o
 		}
-		a := Answer{Code: []Code{Decided, Decided, Moved, TryAgain, Failed, Unsent}[r.IntN(6)], Via: transport.Via(r.IntN(6)), HoldEpoch: r.Uint64(), Holder: []string{"", "n2"}[r.IntN(2)]}
+		a := Result{Code: []Code{Decided, Decided, Moved, TryAgain, Failed, Unsent}[r.IntN(6)], Via: transport.Via(r.IntN(6)), HoldEpoch: r.Uint64(), Holder: []string{"", "n2"}[r.IntN(2)]}
 		none := bucket.Outcome{Each: []bucket.State{}}
 		a.Allowed, a.Denied = none, none
 		if a.Code == Decided {
@@ -131,14 +131,14 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 				a.Lease = Lease{1 + r.Uint32N(e.LeaseWanted), time.Duration(1+r.IntN(1e6)) * time.Microsecond, bucket.Receipt(r.Uint64())}
 			}
 		}
-		b := appendAnswer(nil, &e, &a)
-		if most := longestAnswer(wants, e.AllStates); len(b) > most {
+		b := AppendResult(nil, &e, &a)
+		if most := longestResult(wants, e.AllStates); len(b) > most {
 			t.Fatalf("%d bytes, at most %d", len(b), most)
 		}
-		var got Answer
+		var got Result
 		got.Allowed.Each, got.Denied.Each = make([]bucket.State, 0, 64), make([]bucket.State, 0, 64)
 		got.Lease = Lease{5, 5, 5} // of the entry before
-		rest, err := readAnswer(b, expected{wants, e.Times, e.AllStates, e.LeaseWanted}, &got, new(string))
+		rest, err := ReadResult(b, expected{wants, e.Times, e.AllStates, e.LeaseWanted}, &got, new(string))
 		if err != nil || len(rest) != 0 {
 			t.Fatalf("%v, %d bytes left of %+v", err, len(rest), a)
 		}
@@ -151,16 +151,16 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 // Impossible answers of a decider do not reach the wire. The sender would drop the whole batch for
 // them.
 func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
-	e := Entry{Question: Question{Wants: make([]table.LimitRequest, 1)}, Times: 1}
-	for _, a := range []Answer{
+	e := Entry{Request: Request{Wants: make([]table.LimitRequest, 1)}, Times: 1}
+	for _, a := range []Result{
 		{},
 		{Code: Shed},
 		{Code: Moved, Holder: string(make([]byte, MaxName+1)), Granted: 1},
 		{Code: Decided, Granted: 9, Allowed: bucket.Outcome{By: 5, Shadowed: 1 << 40, State: bucket.State{Reset: 1 << 62, Retry: -5}}},
 		{Code: Decided, Denied: bucket.Outcome{By: -7, Each: make([]bucket.State, 3)}},
 	} {
-		var got Answer
-		rest, err := readAnswer(appendAnswer(nil, &e, &a), expected{1, 1, false, 0}, &got, new(string))
+		var got Result
+		rest, err := ReadResult(AppendResult(nil, &e, &a), expected{1, 1, false, 0}, &got, new(string))
 		if err != nil || len(rest) != 0 {
 			t.Errorf("%+v: %v", a, err)
 		}
@@ -280,9 +280,9 @@ func TestEachRuleOfAFrame(t *testing.T) {
 	}
 }
 
-// longestAnswer returns the most bytes that the answer to an entry takes.
-func longestAnswer(wants int, each bool) int {
-	n := answerSize + MaxName + leaseSize + 2*outcomeSize
+// longestResult returns the most bytes that the answer to an entry takes.
+func longestResult(wants int, each bool) int {
+	n := resultSize + MaxName + leaseSize + 2*outcomeSize
 	if each {
 		n += wants * stateSize // such an entry does not fold, and has one outcome
 	}
@@ -292,7 +292,7 @@ func longestAnswer(wants int, each bool) int {
 func TestNoAnswerIsTooLong(t *testing.T) {
 	for wants := 1; wants <= bucket.MaxWants; wants++ {
 		entries := min(MaxEntries, MaxBatch/(entrySize+wants*wantSize))
-		if n := answerHeadSize + entries*longestAnswer(wants, true); n > MaxAnswer {
+		if n := ResponseHeaderSize + entries*longestResult(wants, true); n > MaxResponse {
 			t.Errorf("%d entries of %d wants have an answer of %d bytes", entries, wants, n)
 		}
 	}
@@ -300,14 +300,14 @@ func TestNoAnswerIsTooLong(t *testing.T) {
 
 // This breaks a good answer at one place at a time.
 func TestEachRuleOfAnAnswer(t *testing.T) {
-	e := Entry{Question: Question{Wants: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
+	e := Entry{Request: Request{Wants: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
 	good := func() []byte {
-		a := Answer{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
-		b := appendAnswerHeader(nil, &answerHeader{status: statusDone, count: 1, answerer: 1, start: 2, sequence: 3})
-		return appendAnswer(b, &e, &a)
+		a := Result{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
+		b := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, start: 2, sequence: 3})
+		return AppendResult(b, &e, &a)
 	}
 	far := []byte{0, 0, 0, 0, 0, 0, 0, 1}
-	entry, loan := answerHeadSize, answerHeadSize+answerSize+2
+	entry, loan := ResponseHeaderSize, ResponseHeaderSize+resultSize+2
 	outcome := loan + leaseSize
 	for _, x := range []struct {
 		what string
@@ -348,12 +348,12 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 		b := good()
 		copy(b[x.at:], x.b)
 		for _, cut := range []int{0, 1} {
-			var h answerHeader
-			var got Answer
+			var h ResponseHeader
+			var got Result
 			got.Allowed.Each = make([]bucket.State, 0, 64)
-			rest, err := readAnswerHeader(b[:len(b)-cut], &h)
+			rest, err := ReadResponseHeader(b[:len(b)-cut], &h)
 			if err == nil {
-				rest, err = readAnswer(rest, expected{2, 1, true, 256}, &got, new(string))
+				rest, err = ReadResult(rest, expected{2, 1, true, 256}, &got, new(string))
 				if err == nil && len(rest) != 0 {
 					err = errTrail // as the lane says
 				}
@@ -411,7 +411,7 @@ func FuzzBatch(f *testing.F) {
 		for i := range entries {
 			x := &entries[i]
 			at := len(again)
-			again = appendEntry(again, &Check{Question: x.Question}, uint16(x.TimeLeft/time.Millisecond))
+			again = appendEntry(again, &Check{Request: x.Request}, uint16(x.TimeLeft/time.Millisecond))
 			binary.LittleEndian.PutUint32(again[at+entryTimes:], x.Times)
 		}
 		if !bytes.Equal(b, again) {
@@ -421,18 +421,18 @@ func FuzzBatch(f *testing.F) {
 }
 
 func FuzzAnswer(f *testing.F) {
-	e := Entry{Question: Question{Wants: make([]table.LimitRequest, 2)}, Times: 3}
-	a := Answer{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
-	body := appendAnswerHeader(nil, &answerHeader{status: statusDone, count: 1, answerer: 1, start: 2, sequence: 3})
-	body = appendAnswer(body, &e, &a)
+	e := Entry{Request: Request{Wants: make([]table.LimitRequest, 2)}, Times: 3}
+	a := Result{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
+	body := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, start: 2, sequence: 3})
+	body = AppendResult(body, &e, &a)
 	f.Add(body, uint8(2), uint32(3), false, uint8(0))
 	e.LeaseWanted, a.Lease = 64, Lease{50, time.Second, 7}
-	f.Add(appendAnswer(body[:answerHeadSize:answerHeadSize], &e, &a), uint8(2), uint32(3), false, leaseByte(64))
+	f.Add(AppendResult(body[:ResponseHeaderSize:ResponseHeaderSize], &e, &a), uint8(2), uint32(3), false, leaseByte(64))
 	e.Times = 1
 	e.AllStates = true
 	a.Granted = 0
 	a.Denied.Each = make([]bucket.State, 2)
-	f.Add(appendAnswer(body[:answerHeadSize:answerHeadSize], &e, &a), uint8(2), uint32(1), true, leaseByte(64))
+	f.Add(AppendResult(body[:ResponseHeaderSize:ResponseHeaderSize], &e, &a), uint8(2), uint32(1), true, leaseByte(64))
 	f.Add([]byte("Spa\x02"), uint8(1), uint32(1), true, uint8(0))
 	f.Fuzz(func(t *testing.T, b []byte, wants uint8, times uint32, each bool, borrow uint8) {
 		x := expected{1 + int(wants)%bucket.MaxWants, 1 + times%MaxTimes, each, leaseHits(borrow % (maxLeaseByte + 1))}
@@ -440,14 +440,14 @@ func FuzzAnswer(f *testing.F) {
 			x.times = 1
 		}
 		var room [2][bucket.MaxWants]bucket.State
-		var ans Answer
+		var ans Result
 		var named string
 		if n := spentBytes(func() {
-			var h answerHeader
-			rest, err := readAnswerHeader(b, &h)
+			var h ResponseHeader
+			rest, err := ReadResponseHeader(b, &h)
 			for i := 0; err == nil && i < h.count; i++ {
 				ans.Allowed.Each, ans.Denied.Each = room[0][:0], room[1][:0]
-				rest, err = readAnswer(rest, x, &ans, &named)
+				rest, err = ReadResult(rest, x, &ans, &named)
 				if err == nil && (ans.Granted > x.times || ans.Allowed.By >= x.wants || ans.Denied.By >= x.wants || ans.Lease.Hits > x.leaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
 					t.Fatalf("%+v", ans)
 				}

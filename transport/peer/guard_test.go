@@ -106,7 +106,7 @@ func testSealing(t *testing.T, secret string) {
 			}
 			mu.Unlock()
 			x.client.ControlReady(ControlUrgent)
-			if a := ask(t, x.client, 0x00a7a6a5a4a3a2a1, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-round) {
+			if a := sendCheck(t, x.client, 0x00a7a6a5a4a3a2a1, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-round) {
 				t.Errorf("sealed %v: %+v", sealed, a)
 			}
 			// for its kind

@@ -14,8 +14,8 @@ const (
 	// The path of a request starts with sealedPaths if the cluster has a secret.
 	clearPaths, sealedPaths = "/peer/v1", "/peer/v2"
 
-	replyLine = "HTTP/1.1 200 OK\r\n"
-	headEnd   = "\r\n\r\n"
+	StatusLineOK = "HTTP/1.1 200 OK\r\n"
+	headEnd      = "\r\n\r\n"
 )
 
 // beginRequest returns what a request has before its frame. path is the one without sealing.
@@ -97,8 +97,8 @@ func parseHead(b []byte) (h head, err error) {
 	return h, err
 }
 
-// parseReply reads the head of an answer.
-func parseReply(b []byte) (code int, h head, err error) {
+// ParseResponseHead reads the head of an answer.
+func ParseResponseHead(b []byte) (code int, h head, err error) {
 	h, err = parseHead(b)
 	if err != nil || len(h.line) < 12 || string(h.line[:7]) != "HTTP/1." || h.line[8] != ' ' || (len(h.line) > 12 && h.line[12] != ' ') {
 		return 0, h, errHead

@@ -59,8 +59,8 @@ func TestABatchIsAnsweredHoweverItsRequestIsWritten(t *testing.T) {
 						t.Fatalf("%s in pieces of %d, request %d: %+v, %v", forms, piece, i, resp, err)
 					}
 					body, _ := io.ReadAll(resp.Body)
-					var h answerHeader
-					if _, err := readAnswerHeader(body, &h); err != nil || h.sequence != uint64(i+1) {
+					var h ResponseHeader
+					if _, err := ReadResponseHeader(body, &h); err != nil || h.sequence != uint64(i+1) {
 						t.Fatalf("%s in pieces of %d, request %d: %+v, %v", forms, piece, i, h, err)
 					}
 				}
@@ -80,16 +80,16 @@ func TestTheLargestBatch(t *testing.T) {
 		defer x.close()
 		c := GetCall(MaxEntries)
 		defer c.Release()
-		asks := make([]*Check, MaxEntries)
-		for i := range asks {
+		checks := make([]*Check, MaxEntries)
+		for i := range checks {
 			wants := []table.LimitRequest{want(uint64(i), 10)}
 			if i < (MaxBatch-MaxEntries*(entrySize+wantSize)-100)/wantSize { // as many more as there is room for
 				wants = append(wants, want(uint64(i), 20))
 				wants[1].ID.Entry++
 			}
-			asks[i] = fill(c, i, uint64(i), 1, wants...)
+			checks[i] = fill(c, i, uint64(i), 1, wants...)
 		}
-		own, other := both(batchTo(n1, 1, asks...))
+		own, other := both(batchTo(n1, 1, checks...))
 		if n := len(own) - len(beginRequest(BatchPath, nil)); n > MaxBatch || n < MaxBatch-200 {
 			t.Fatalf("a batch of %d bytes", n)
 		}
@@ -100,7 +100,7 @@ func TestTheLargestBatch(t *testing.T) {
 		if _, again, _ := raw(t, x.net, other); !bytes.Equal(first, again) || len(first) < MaxEntries*outcomeSize {
 			t.Errorf("answers of %d and %d bytes", len(first), len(again))
 		}
-		for i := range asks {
+		for i := range checks {
 			if n := d.total(uint64(i)); n != 1 {
 				t.Fatalf("key %d: %d spent", i, n)
 			}
@@ -132,7 +132,7 @@ func TestARequestThatNeverEnds(t *testing.T) {
 }
 
 func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
-	own := beginMessage(nil, replyLine, nil)
+	own := beginMessage(nil, StatusLineOK, nil)
 	own, _ = endMessage(append(own, "abc"...), len(own), nil, batchResponse, nil)
 	for _, x := range []struct {
 		what, answer string
@@ -174,7 +174,7 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 				}
 				server.Close()
 			}()
-			body, keep, err := newLink(client).reply(nil, 100)
+			body, keep, err := newLink(client).readResponse(nil, 100)
 			if piece == 1 && x.what == "with more after it" {
 				keep = false // it has not come yet
 			}
@@ -188,7 +188,7 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 
 // A pipe reads the same from an answer as net/http does.
 func FuzzReply(f *testing.F) {
-	f.Add(beginMessage(nil, replyLine, nil))
+	f.Add(beginMessage(nil, StatusLineOK, nil))
 	f.Add([]byte("HTTP/1.1 403 Forbidden\r\nConnection: close\r\ncontent-length: 12\r\n\r\n"))
 	f.Add([]byte("HTTP/1.0 200 OK\r\nContent-Length: 3\r\nContent-Length: 3\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -196,7 +196,7 @@ func FuzzReply(f *testing.F) {
 		if at < 0 {
 			return
 		}
-		code, h, err := parseReply(b[:at])
+		code, h, err := ParseResponseHead(b[:at])
 		if err != nil {
 			return
 		}

@@ -60,11 +60,11 @@ type stream struct {
 
 	// The following belong to the goroutine.
 
-	batch      batch         // in flight, or the last one
-	limit      time.Duration // how long that batch may take
-	timedOut   bool          // it took longer, and was sent again
-	answerRoom Answer        // the answer to the entry at hand
-	stateRoom  [2][bucket.MaxWants]bucket.State
+	batch    batch         // in flight, or the last one
+	limit    time.Duration // how long that batch may take
+	timedOut bool          // it took longer, and was sent again
+	result   Result        // the answer to the entry at hand
+	states   [2][bucket.MaxWants]bucket.State
 	// the last one that an answer has named: mostly it is named again, and then needs no new string
 	holder string
 }
@@ -171,7 +171,7 @@ func (l *stream) run() {
 		}
 		l.mu.Lock()
 		if took > 0 {
-			l.pace.answered(took, len(l.batch.entries), sent < len(l.flight), l.done > 0)
+			l.pace.observe(took, len(l.batch.entries), sent < len(l.flight), l.done > 0)
 		}
 		l.done = sent
 		l.clearAbandoned()

@@ -7,12 +7,12 @@ import "time"
 func (l *stream) answer(body []byte) (err error) {
 	// Answers for one call mostly come in a row, and the call is told of them together.
 	var call *Call
-	answers, late := 0, 0
-	defer func() { call.answered(answers) }()
+	completed, late := 0, 0
+	defer func() { call.complete(completed) }()
 	for i := range l.batch.entries {
-		e, got := &l.batch.entries[i], &l.answerRoom
-		got.Allowed.Each, got.Denied.Each = l.stateRoom[0][:0], l.stateRoom[1][:0]
-		body, err = readAnswer(body, e.expected, got, &l.holder)
+		e, got := &l.batch.entries[i], &l.result
+		got.Allowed.Each, got.Denied.Each = l.states[0][:0], l.states[1][:0]
+		body, err = ReadResult(body, e.expected, got, &l.holder)
 		if err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func (l *stream) answer(body []byte) (err error) {
 		a.Lease = got.Lease
 		switch {
 		case a.Relayed != nil:
-			a.Relayed.Answer.take(got)
+			a.Relayed.Result.take(got)
 		case got.Code != Decided:
 		case got.Granted > 0:
 			copyOutcome(&a.Outcome, &got.Allowed)
@@ -44,10 +44,10 @@ func (l *stream) answer(body []byte) (err error) {
 		}
 		a.Code = got.Code
 		if s.call != call {
-			call.answered(answers)
-			call, answers = s.call, 0
+			call.complete(completed)
+			call, completed = s.call, 0
 		}
-		answers++
+		completed++
 	}
 	if late > 0 {
 		l.client.stats.Late.Add(uint64(late))
@@ -59,7 +59,7 @@ func (l *stream) answer(body []byte) (err error) {
 }
 
 // reportLate passes on what is still of use in the answer to a check that has expired.
-func (l *stream) reportLate(e *batchEntry, got *Answer) {
+func (l *stream) reportLate(e *batchEntry, got *Result) {
 	p, b := l.client, &l.batch
 	if got.Lease.Hits > 0 {
 		p.stats.LeasesLost.Add(1)
@@ -85,7 +85,7 @@ func (l *stream) fail(slots []waiting, code Code) {
 		if s := &slots[i]; s.claim() {
 			s.check.Code = code
 			count.Add(1)
-			s.call.answered(1)
+			s.call.complete(1)
 		}
 	}
 }

@@ -43,10 +43,10 @@ func TestAnImpossibleLeaseIsMadeHarmless(t *testing.T) {
 		{"rounded down", Decided, 8, Lease{8, 1999, 5}, Lease{8, time.Microsecond, 5}},
 		{"no hits", Decided, 8, Lease{0, MaxLeaseTTL, 5}, Lease{}},
 	} {
-		e := Entry{Question: Question{Wants: make([]table.LimitRequest, 1), LeaseWanted: x.borrow}, Times: 1}
-		got := Answer{Lease: Lease{7, 7, 7}}
-		b := appendAnswer(nil, &e, &Answer{Code: x.code, Lease: x.lent})
-		rest, err := readAnswer(b, expected{1, 1, false, x.borrow}, &got, new(string))
+		e := Entry{Request: Request{Wants: make([]table.LimitRequest, 1), LeaseWanted: x.borrow}, Times: 1}
+		got := Result{Lease: Lease{7, 7, 7}}
+		b := AppendResult(nil, &e, &Result{Code: x.code, Lease: x.lent})
+		rest, err := ReadResult(b, expected{1, 1, false, x.borrow}, &got, new(string))
 		if err != nil || len(rest) != 0 || got.Lease != x.arrives {
 			t.Errorf("%s: %v, %+v", x.what, err, got.Lease)
 		}
@@ -78,7 +78,7 @@ type lender struct {
 	returned int64
 }
 
-func (l *lender) Decide(now bucket.Instant, e *Entry, a *Answer) {
+func (l *lender) Decide(now bucket.Instant, e *Entry, a *Result) {
 	l.counters.Decide(now, e, a)
 	if e.LeaseWanted > 0 {
 		l.loans++
@@ -241,7 +241,7 @@ func TestAnotherVersionIsRefused(t *testing.T) {
 		}
 		sent := &x.client.checks.template
 		sent.bytes[sent.frameAt+3]--
-		if a := ask(t, x.client, 7, 1, 10); a.Code == Decided || x.client.Healthy() || d.total(7) != 0 {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code == Decided || x.client.Healthy() || d.total(7) != 0 {
 			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 	})

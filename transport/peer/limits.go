@@ -8,11 +8,11 @@ const (
 	MaxEntries = 4096
 	// MaxBatch bounds the bytes of a batch, and so what a connection makes the server hold.
 	MaxBatch = 256 << 10
-	// MaxAnswer bounds the bytes of the answer to a batch. No batch within the two limits above has
+	// MaxResponse bounds the bytes of the answer to a batch. No batch within the two limits above has
 	// a longer one.
-	MaxAnswer = 1 << 20
-	// maxResponse bounds the body of the response to a batch or a packet of mail.
-	maxResponse = MaxAnswer + maxGuard
+	MaxResponse = 1 << 20
+	// maxResponseBody bounds the body of the response to a batch or a packet of mail.
+	maxResponseBody = MaxResponse + maxGuard
 	// MaxTimes bounds the equal checks of one entry.
 	MaxTimes = 1 << 16
 	// MaxName bounds the bytes of a member's name.

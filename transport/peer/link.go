@@ -70,7 +70,7 @@ func (k *link) begin(request []byte, most int, readBy, writeBy time.Time) (body 
 	if !sent {
 		return nil, false, false, err
 	}
-	body, keep, err = k.reply(err, most)
+	body, keep, err = k.readResponse(err, most)
 	return body, keep, true, err
 }
 
@@ -91,7 +91,7 @@ func (k *link) await(most int, until time.Time) (body []byte, keep bool, err err
 		if err := k.conn.SetReadDeadline(until); err != nil {
 			return nil, false, err
 		}
-		body, keep, err = k.reply(nil, most)
+		body, keep, err = k.readResponse(nil, most)
 		if !socket.IsTimeout(err) {
 			return body, keep, err
 		}
@@ -99,13 +99,13 @@ func (k *link) await(most int, until time.Time) (body []byte, keep bool, err err
 	if err := k.conn.SetReadDeadline(time.Now().Add(lastLookTime)); err != nil {
 		return nil, false, err
 	}
-	return k.reply(nil, most)
+	return k.readResponse(nil, most)
 }
 
-// reply reads until an answer is complete. The body may have at most most bytes. err is the error
+// readResponse reads until an answer is complete. The body may have at most most bytes. err is the error
 // that the last read ended with. The buffer grows with the bytes that have come, not with the
 // length that the head names.
-func (k *link) reply(err error, most int) (body []byte, keep bool, _ error) {
+func (k *link) readResponse(err error, most int) (body []byte, keep bool, _ error) {
 	at := -1
 	for {
 		at = bytes.Index(k.buf[:min(k.have, maxHead)], []byte(headEnd))
@@ -122,7 +122,7 @@ func (k *link) reply(err error, most int) (body []byte, keep bool, _ error) {
 		n, err = k.conn.Read(k.buf[k.have:])
 		k.have += n
 	}
-	code, h, err := parseReply(k.buf[:at])
+	code, h, err := ParseResponseHead(k.buf[:at])
 	if err != nil {
 		return nil, false, err
 	}

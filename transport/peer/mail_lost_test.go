@@ -139,7 +139,7 @@ func TestMailSupersedesEarlierStarts(t *testing.T) {
 		}
 		later.put(next, ControlUrgent, "later")
 		synctest.Wait()
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.d.total(7) != 0 {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || x.d.total(7) != 0 {
 			t.Errorf("the earlier start's check: code %d", a.Code)
 		}
 		x.out.put(x.client, ControlUrgent, "earlier")
@@ -171,8 +171,8 @@ func TestStaleMailIsRefused(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var h answerHeader
-			if _, err := readAnswerHeader(body, &h); err != nil {
+			var h ResponseHeader
+			if _, err := ReadResponseHeader(body, &h); err != nil {
 				t.Fatal(err)
 			}
 			return h.status

@@ -221,7 +221,7 @@ func (d *counters) take(e *Entry, out *bucket.Outcome) bool {
 
 func (d *counters) Now() bucket.Instant { return 0 }
 
-func (d *counters) Decide(_ bucket.Instant, e *Entry, a *Answer) {
+func (d *counters) Decide(_ bucket.Instant, e *Entry, a *Result) {
 	if d.before != nil {
 		d.before(e)
 	}

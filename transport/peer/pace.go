@@ -66,9 +66,9 @@ func newPace(attempt int64) pace {
 	return pace{targetTime: attempt / targetShare, maxEntries: firstBatch, maxChecks: firstBatch, shortest: math.MaxInt64}
 }
 
-// answered learns from a batch that was answered, or whose time is over. full: there was more to
+// observe learns from a batch that was answered, or whose time is over. full: there was more to
 // send. cut: an earlier batch took the first part of the same flight.
-func (p *pace) answered(took int64, entries int, full, cut bool) {
+func (p *pace) observe(took int64, entries int, full, cut bool) {
 	if p.targetTime == 0 || entries == 0 {
 		return
 	}

@@ -28,7 +28,7 @@ func (s *slow) Now() bucket.Instant {
 	return 0
 }
 
-func (s *slow) Decide(now bucket.Instant, e *Entry, a *Answer) {
+func (s *slow) Decide(now bucket.Instant, e *Entry, a *Result) {
 	time.Sleep(time.Duration(s.entry.Load()))
 	s.counters.Decide(now, e, a)
 }
@@ -207,7 +207,7 @@ func TestPace(t *testing.T) {
 	p := newPace(100 * ms)
 	step := func(what string, took int64, entries int, full bool, most, per int) {
 		t.Helper()
-		p.answered(took, entries, full, false)
+		p.observe(took, entries, full, false)
 		if p.maxEntries != most || p.maxChecks != per {
 			t.Errorf("%s: at most %d entries and %d checks, not %d and %d", what, p.maxEntries, p.maxChecks, most, per)
 		}
@@ -254,23 +254,23 @@ func TestPace(t *testing.T) {
 	late("idle", 1e6, 0, false)
 	// The last part of a queue says nothing of full batches, except that they take longer.
 	p = newPace(100 * ms)
-	p.answered(32*ms, 64, true, false)
-	p.answered(32*ms, 64, true, true)
-	p.answered(ms, 2, false, true)
+	p.observe(32*ms, 64, true, false)
+	p.observe(32*ms, 64, true, true)
+	p.observe(ms, 2, false, true)
 	p.maxChecks = 64
 	late("after a rest", 64, 119*ms, true)
-	p.answered(40*ms, 2, false, true)
-	p.answered(40*ms, 2, false, true)
+	p.observe(40*ms, 2, false, true)
+	p.observe(40*ms, 2, false, true)
 	p.maxChecks = 64
 	late("after a slow rest", 64, 121*ms, true)
-	p.answered(ms, 2, false, false)
+	p.observe(ms, 2, false, false)
 	p.maxChecks = 64
 	late("after a small one, which was all there was", 64, 119*ms, false)
 	p = (pace{maxEntries: MaxEntries})
 	if p.tooLate(1e6, 0) {
 		t.Error("a lane without a pace sheds")
 	}
-	p.answered(100*ms, 9, true, false)
+	p.observe(100*ms, 9, true, false)
 	if p.maxEntries != MaxEntries {
 		t.Error("a lane without a pace has one")
 	}

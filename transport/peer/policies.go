@@ -32,21 +32,21 @@ const (
 	maxPolicyName = 64
 )
 
-// policiesQuestion is an empty array.
-const policiesQuestion = "\x90"
+// policiesQuery is an empty array.
+const policiesQuery = "\x90"
 
-// AskPolicies asks the member for its policies.
-func (p *Client) AskPolicies(ctx context.Context) (Policies, error) {
-	answer, err := p.Query(ctx, QueryPolicies, []byte(policiesQuestion))
+// QueryPolicies asks the member for its policies.
+func (p *Client) QueryPolicies(ctx context.Context) (Policies, error) {
+	response, err := p.Query(ctx, QueryPolicies, []byte(policiesQuery))
 	if err != nil {
 		return Policies{}, err
 	}
-	return readPolicies(answer)
+	return readPolicies(response)
 }
 
-// answerPolicies answers QueryPolicies.
-func (s *Server) answerPolicies(_ Member, question []byte) ([]byte, error) {
-	if string(question) != policiesQuestion {
+// servePolicies answers QueryPolicies.
+func (s *Server) servePolicies(_ Member, body []byte) ([]byte, error) {
+	if string(body) != policiesQuery {
 		return nil, errBadQuery
 	}
 	return appendPolicies(nil, s.cfg.Decider.Policies()), nil

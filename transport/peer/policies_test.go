@@ -36,7 +36,7 @@ func TestAMemberTellsItsPolicies(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			x := newPair(t, &tellingDecider{newCounters(), c.has}, nil)
 			defer x.close()
-			got, err := x.client.AskPolicies(t.Context())
+			got, err := x.client.QueryPolicies(t.Context())
 			if err != nil || got.InForce != c.told.InForce || !slices.Equal(got.List, c.told.List) {
 				t.Errorf("told for %v, %d policies, %v; want for %v, %d policies", got.InForce, len(got.List), err, c.told.InForce, len(c.told.List))
 			}

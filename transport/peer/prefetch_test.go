@@ -21,7 +21,7 @@ func (x *expecting) Prefetch(places []table.Location) {
 	x.most = max(x.most, len(places))
 }
 
-func (x *expecting) Decide(now bucket.Instant, e *Entry, a *Answer) {
+func (x *expecting) Decide(now bucket.Instant, e *Entry, a *Result) {
 	x.decided = append(x.decided, table.Location{Partition: int(e.Partition), Key: e.Wants[0].ID.Key})
 	if n := len(x.decided); n > len(x.told) || n < len(x.told)-table.MaxPrefetch {
 		panic("an entry is decided that was not prefetched, or too long before")

@@ -40,7 +40,7 @@ const (
 const (
 	queryVersion = 1
 
-	verdictAnswered  = 0
+	verdictOK        = 0
 	verdictRefused   = 1 // the text says why
 	verdictRestarted = 2 // the question was for an earlier start of the receiver
 
@@ -62,31 +62,31 @@ var ErrRefused = errors.New("member refused")
 var errBadQuery = errors.New("peer: malformed query")
 
 // A queryHandler answers the queries of one kind.
-type queryHandler func(from Member, question []byte) (answer []byte, err error)
+type queryHandler func(from Member, body []byte) (response []byte, err error)
 
 // HandleQuery registers the function that answers queries of one kind. It must be called before
 // Serve. Many goroutines call the function at once. The question is good until the function
 // returns. The sender gets the text of an error, wrapped in ErrRefused.
-func (s *Server) HandleQuery(kind QueryKind, answer func(from Member, question []byte) ([]byte, error)) {
+func (s *Server) HandleQuery(kind QueryKind, handler func(from Member, body []byte) ([]byte, error)) {
 	if s.queries[kind] != nil {
 		panic(fmt.Sprintf("peer: the handler of queries of kind %d is registered twice", kind))
 	}
-	s.queries[kind] = answer
+	s.queries[kind] = handler
 }
 
 // Query sends a question to the member and returns its answer. It waits until ctx ends, and at most
 // two seconds. An open circuit does not stop a query: a member whose batches hang may still answer
 // it. The error wraps ErrRestarted if the member has another start ID than the pipe, and ErrRefused
 // if the member does not know the kind or its handler returned an error.
-func (p *Client) Query(ctx context.Context, kind QueryKind, question []byte) ([]byte, error) {
-	answer, err := p.query(ctx, kind, question, false)
+func (p *Client) Query(ctx context.Context, kind QueryKind, body []byte) ([]byte, error) {
+	response, err := p.query(ctx, kind, body, false)
 	if err != nil {
 		return nil, fmt.Errorf("query of kind %d to %q at %s: %w", kind, p.cfg.Peer.Name, p.cfg.Addr, err)
 	}
-	return answer, nil
+	return response, nil
 }
 
-func (p *Client) query(ctx context.Context, kind QueryKind, question []byte, measures bool) ([]byte, error) {
+func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measures bool) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -100,7 +100,7 @@ func (p *Client) query(ctx context.Context, kind QueryKind, question []byte, mea
 	request = msgpack.AppendString(request, p.cfg.Self.Name)
 	request = msgpack.AppendUint(request, p.cfg.Self.StartID)
 	request = msgpack.AppendUint(request, p.cfg.Peer.StartID)
-	request = append(request, question...)
+	request = append(request, body...)
 	if n := len(request) - at + maxGuard; n > MaxQuery {
 		return nil, fmt.Errorf("query of %d bytes exceeds the maximum of %d", n, MaxQuery)
 	}
@@ -121,11 +121,11 @@ func (p *Client) query(ctx context.Context, kind QueryKind, question []byte, mea
 	if a.err != nil {
 		return nil, p.queryError(ctx, a.err)
 	}
-	frame, _, ok := auth.open(queryRequest.answer(), mark, a.body)
+	frame, _, ok := auth.open(queryRequest.Response(), mark, a.body)
 	if !ok {
 		return nil, errors.New("response failed authentication: the cluster secrets differ, or another program is listening on that port")
 	}
-	answer, err := p.readQueryAnswer(frame)
+	response, err := p.readQueryResponse(frame)
 	if err != nil {
 		return nil, err
 	}
@@ -134,14 +134,14 @@ func (p *Client) query(ctx context.Context, kind QueryKind, question []byte, mea
 	} else {
 		p.noteHeard(p.now())
 	}
-	return answer, nil
+	return response, nil
 }
 
 // MeasureRoundTrip updates RoundTrip with a query. Batches and mail do so too, but only a query
 // waits long enough for a member that is farther away than their timeouts allow. It does not count
 // for LastHeard, because such a member cannot decide checks.
 func (p *Client) MeasureRoundTrip(ctx context.Context) error {
-	_, err := p.query(ctx, QueryPolicies, []byte(policiesQuestion), true)
+	_, err := p.query(ctx, QueryPolicies, []byte(policiesQuery), true)
 	return err
 }
 
@@ -158,8 +158,8 @@ func (p *Client) queryError(ctx context.Context, err error) error {
 	return err
 }
 
-// readQueryAnswer reads a response and returns the answer in it.
-func (p *Client) readQueryAnswer(body []byte) ([]byte, error) {
+// readQueryResponse reads a response and returns the answer in it.
+func (p *Client) readQueryResponse(body []byte) ([]byte, error) {
 	r := msgpack.Reader{B: body}
 	fields := r.Array()
 	version := r.Uint()
@@ -170,7 +170,7 @@ func (p *Client) readQueryAnswer(body []byte) ([]byte, error) {
 		return nil, fmt.Errorf("read response: %w", r.Err)
 	case version != queryVersion, fields != 3:
 		return nil, fmt.Errorf("response has version %d and %d fields; want version %d and 3 fields", version, fields, queryVersion)
-	case verdict == verdictAnswered:
+	case verdict == verdictOK:
 		return r.B, nil
 	case verdict == verdictRestarted:
 		p.end(ErrRestarted)
@@ -179,17 +179,17 @@ func (p *Client) readQueryAnswer(body []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%w: %s", ErrRefused, text)
 }
 
-// answerQuery has the handler of its kind answer a query.
-func (s *Server) answerQuery(x *scratch, frame []byte) (status int) {
+// serveQuery has the handler of its kind answer a query.
+func (s *Server) serveQuery(x *scratch, frame []byte) (status int) {
 	if len(frame) > smallBody {
 		s.largeQueries <- struct{}{}
 		defer func() { <-s.largeQueries }()
 	}
-	answer, err := s.askHandler(frame)
+	response, err := s.dispatchQuery(frame)
 	if errors.Is(err, errBadQuery) {
 		return http.StatusBadRequest
 	}
-	verdict, text := uint64(verdictAnswered), ""
+	verdict, text := uint64(verdictOK), ""
 	if err != nil {
 		verdict, text = verdictRefused, err.Error()
 		if errors.Is(err, ErrRestarted) {
@@ -200,12 +200,12 @@ func (s *Server) answerQuery(x *scratch, frame []byte) (status int) {
 	x.out = msgpack.AppendUint(x.out, queryVersion)
 	x.out = msgpack.AppendUint(x.out, verdict)
 	x.out = msgpack.AppendString(x.out, text[:min(len(text), maxText)])
-	x.out = append(x.out, answer...)
+	x.out = append(x.out, response...)
 	return http.StatusOK
 }
 
-// askHandler reads a query and asks its handler.
-func (s *Server) askHandler(frame []byte) ([]byte, error) {
+// dispatchQuery reads a query and asks its handler.
+func (s *Server) dispatchQuery(frame []byte) ([]byte, error) {
 	r := msgpack.Reader{B: frame}
 	fields := r.Array()
 	version := r.Uint()

@@ -39,16 +39,16 @@ func newQueryPair(t *testing.T, secret string, answer func(Member, []byte) ([]by
 func TestAQueryIsAnswered(t *testing.T) {
 	for _, secret := range []string{"", "secret"} {
 		synctest.Test(t, func(t *testing.T) {
-			x := newQueryPair(t, secret, func(from Member, question []byte) ([]byte, error) {
-				if string(question) == "no" {
+			x := newQueryPair(t, secret, func(from Member, body []byte) ([]byte, error) {
+				if string(body) == "no" {
 					return nil, errors.New("not today")
 				}
-				return append([]byte(from.Name+" says "), question...), nil
+				return append([]byte(from.Name+" says "), body...), nil
 			})
 			defer x.close()
-			for _, question := range []string{"hi", "", strings.Repeat("x", MaxQuery-100)} {
-				answer, err := x.client.Query(t.Context(), testQuery, []byte(question))
-				if err != nil || string(answer) != "n0 says "+question {
+			for _, body := range []string{"hi", "", strings.Repeat("x", MaxQuery-100)} {
+				answer, err := x.client.Query(t.Context(), testQuery, []byte(body))
+				if err != nil || string(answer) != "n0 says "+body {
 					t.Errorf("%.20q, %v", answer, err)
 				}
 			}
@@ -130,7 +130,7 @@ func TestQueriesEndInTime(t *testing.T) {
 
 func TestAfterABrokenConnectionTheNextQueryIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newQueryPair(t, "", func(_ Member, question []byte) ([]byte, error) { return question, nil })
+		x := newQueryPair(t, "", func(_ Member, body []byte) ([]byte, error) { return body, nil })
 		defer x.close()
 		x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
 			if dial == 1 {
@@ -186,7 +186,7 @@ func FuzzQuery(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if n := spentBytes(func() {
-			_, _ = s.askHandler(b)
+			_, _ = s.dispatchQuery(b)
 			_, _ = readPolicies(b)
 		}); n > mostBytes(len(b)) {
 			t.Fatalf("%d bytes allocated from %d", n, len(b))
@@ -199,8 +199,8 @@ func FuzzQuery(f *testing.F) {
 func TestFewLargeQueriesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang, running := make(chan struct{}), atomic.Int32{}
-		x := newQueryPair(t, "", func(_ Member, question []byte) ([]byte, error) {
-			if len(question) > smallBody {
+		x := newQueryPair(t, "", func(_ Member, body []byte) ([]byte, error) {
+			if len(body) > smallBody {
 				running.Add(1)
 				<-hang
 			}

@@ -40,7 +40,7 @@ const (
 	// maxRemembered bounds the bytes of all remembered answers. An answer beyond it is not kept.
 	// Its batch is refused if it comes again.
 	maxRemembered = 64 << 20
-	idleAnswers   = time.Minute
+	responseTTL   = time.Minute
 	idleSender    = time.Hour // a sender that was idle for longer may be forgotten for a new one
 )
 
@@ -127,7 +127,7 @@ func (m *recentBatches) acceptControl(h *frameHeader, now time.Time) status {
 
 // senderLocked returns the sender of a frame. It makes a new one for a new start.
 func (m *recentBatches) senderLocked(h *frameHeader, now time.Time) (*sender, status) {
-	if now.Sub(m.swept) > idleAnswers/4 {
+	if now.Sub(m.swept) > responseTTL/4 {
 		m.sweepLocked(now)
 	}
 	s := m.senders[string(h.name)]
@@ -153,7 +153,7 @@ func (m *recentBatches) senderLocked(h *frameHeader, now time.Time) (*sender, st
 func (m *recentBatches) sweepLocked(now time.Time) {
 	m.swept = now
 	for _, s := range m.senders {
-		if now.Sub(s.last) > idleAnswers {
+		if now.Sub(s.last) > responseTTL {
 			m.forgetLocked(s, false)
 		}
 	}

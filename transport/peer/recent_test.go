@@ -47,7 +47,7 @@ func TestWhatIsRememberedOfASender(t *testing.T) {
 	step("a later start", "a", 6, 0, 1, "eleven", "decided")
 	step("the start before it", "a", 5, 0, 9, "twelve", superseded)
 
-	now = now.Add(idleAnswers + 1)
+	now = now.Add(responseTTL + 1)
 	step("somebody, so that it is swept", "c", 1, 0, 1, "", "decided")
 	step("answers of the idle are forgotten", "a", 6, 0, 1, "thirteen", stale)
 	step("their numbers are not", "b", 1, 0, 1, "fourteen", stale)
@@ -94,7 +94,7 @@ func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 	if n := stats.Remembered.Load(); n != 1000 {
 		t.Errorf("%d bytes after all have started again", n)
 	}
-	remember(m, "0", 2, 1, 2, now.Add(2*idleAnswers), x)
+	remember(m, "0", 2, 1, 2, now.Add(2*responseTTL), x)
 	if n := stats.Remembered.Load(); n != 100 {
 		t.Errorf("%d bytes after all but one were idle", n)
 	}
@@ -142,7 +142,7 @@ func TestANewPipeIsNotTakenForTheOldOne(t *testing.T) {
 		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { cfg = *pc })
 		defer x.close()
 		for range 3 {
-			ask(t, x.client, 7, 1, 10)
+			sendCheck(t, x.client, 7, 1, 10)
 		}
 		x.client.Close()
 		again, err := NewClient(cfg)
@@ -151,7 +151,7 @@ func TestANewPipeIsNotTakenForTheOldOne(t *testing.T) {
 		}
 		x.client = again
 		for i := range 5 {
-			if a := ask(t, x.client, 8, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-i) || d.total(8) != int64(i+1) {
+			if a := sendCheck(t, x.client, 8, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-i) || d.total(8) != int64(i+1) {
 				t.Errorf("check %d: %d spent, %+v", i, d.total(8), a)
 			}
 		}

@@ -87,7 +87,7 @@ func TestWireNumbersAreStable(t *testing.T) {
 		{"statuses", fmt.Sprint(statusDone, statusRestarted, statusSuperseded, statusStale, statusDiffers, statusBusy,
 			statusRefused, statusAgain), "1 2 3 4 5 6 7 8"},
 		{"codes", fmt.Sprint(Decided, Moved, TryAgain, Failed, Unsent), "1 2 3 5 7"},
-		{"query verdicts", fmt.Sprint(verdictAnswered, verdictRefused, verdictRestarted), "0 1 2"},
+		{"query verdicts", fmt.Sprint(verdictOK, verdictRefused, verdictRestarted), "0 1 2"},
 		{"query kinds", fmt.Sprint(QueryPolicies, QuerySteering, QueryUsage, QueryTrial, QueryHistory, QueryNotices,
 			QueryReserved), "2 3 4 5 6 7 8"},
 	} {
@@ -140,7 +140,7 @@ func (x wireExchange) record(t *testing.T, secret string) *recording {
 	return conn
 }
 
-func sendPoliciesQuery(t *testing.T, p *Client) { p.AskPolicies(t.Context()) }
+func sendPoliciesQuery(t *testing.T, p *Client) { p.QueryPolicies(t.Context()) }
 
 func sendRelayedCheck(_ *testing.T, p *Client) {
 	c := GetCall(1)
@@ -198,20 +198,20 @@ func sendEveryKindOfCheck(t *testing.T, p *Client) {
 // everyResult is a decider that returns each code and sets each field of an outcome.
 type everyResult struct{ *counters }
 
-func (d everyResult) Decide(now bucket.Instant, e *Entry, a *Answer) {
+func (d everyResult) Decide(now bucket.Instant, e *Entry, a *Result) {
 	d.counters.Decide(now, e, a)
 	if e.LeaseWanted > 0 {
 		a.Lease = Lease{Hits: 3, TTL: 50 * time.Millisecond, Receipt: 77}
 	}
 	switch e.Partition {
 	case 20:
-		*a = Answer{Code: Moved, Holder: "n2", HoldEpoch: 9, Via: transport.ViaHolder}
+		*a = Result{Code: Moved, Holder: "n2", HoldEpoch: 9, Via: transport.ViaHolder}
 	case 21:
-		*a = Answer{Code: TryAgain}
+		*a = Result{Code: TryAgain}
 	case 22:
-		*a = Answer{Code: Failed}
+		*a = Result{Code: Failed}
 	case 23:
-		*a = Answer{Code: Unsent}
+		*a = Result{Code: Unsent}
 	case 40:
 		a.Denied.LockedOut, a.Denied.Retry = true, time.Minute
 	case 41:
@@ -225,7 +225,7 @@ func (d everyResult) Decide(now bucket.Instant, e *Entry, a *Answer) {
 
 func (d everyResult) Relay(now bucket.Instant, batch []RelayItem) {
 	for _, item := range batch {
-		d.Decide(now, item.Entry, item.Answer)
+		d.Decide(now, item.Entry, item.Result)
 		item.Holder = "n2"
 	}
 }
@@ -247,7 +247,7 @@ func (c *recording) decrypt(t *testing.T, secret string, d domain) {
 	}
 	var nonce []byte
 	c.sent, nonce = open(c.sent, d, nil)
-	c.answered, _ = open(c.answered, d.answer(), nonce)
+	c.answered, _ = open(c.answered, d.Response(), nonce)
 }
 
 // A recording is a connection that keeps the bytes that crossed it.

@@ -23,16 +23,16 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 	full := s.relaying.Add(size) > maxRelaying
 	defer s.relaying.Add(-size)
 	if full {
-		x.answer = Answer{Code: TryAgain}
+		x.answer = Result{Code: TryAgain}
 		for range count {
 			entries, _ = readEntry(entries, &x.entry, &x.wants)
-			x.out = appendAnswer(x.out, &x.entry, &x.answer)
+			x.out = AppendResult(x.out, &x.entry, &x.answer)
 		}
 		return
 	}
 	items := make([]RelayItem, count)
 	for i := range items {
-		e, a := new(Entry), new(Answer)
+		e, a := new(Entry), new(Result)
 		entries, _ = readEntry(entries, e, &x.wants)
 		e.Wants = slices.Clone(e.Wants)
 		if e.AllStates {
@@ -42,6 +42,6 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 	}
 	s.cfg.Decider.Relay(s.cfg.Decider.Now(), items)
 	for _, item := range items {
-		x.out = appendAnswer(x.out, item.Entry, item.Answer)
+		x.out = AppendResult(x.out, item.Entry, item.Result)
 	}
 }

@@ -123,7 +123,7 @@ func TestAnEntryOfEqualChecksIsRelayedAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, holder, r := newChain(t)
 		c := GetCall(1)
-		a, answer := fill(c, 0, 7, 1, want(7, 10)), new(Answer)
+		a, answer := fill(c, 0, 7, 1, want(7, 10)), new(Result)
 		a.Relay, a.Relayed = true, &RelayItem{&Entry{Times: 100}, answer}
 		first.client.Send(a)
 		c.Wait()
@@ -178,7 +178,7 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		first.client.Send(a)
 		relayed.Flush()
 		synctest.Wait()
-		if own := ask(t, first.client, 8, 1, 10); own.Code != Decided || time.Since(began) != 0 {
+		if own := sendCheck(t, first.client, 8, 1, 10); own.Code != Decided || time.Since(began) != 0 {
 			t.Errorf("code %d after %v", own.Code, time.Since(began))
 		}
 		relayed.Wait()
@@ -259,7 +259,7 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newPair(t, newCounters(), nil)
 		made := streamsCreated.Load()
-		ask(t, x.client, 7, 1, 10)
+		sendCheck(t, x.client, 7, 1, 10)
 		if streamsCreated.Load() != made {
 			t.Error("a lane that nobody needs")
 		}

@@ -65,15 +65,15 @@ func (r *requester) timeLimit() time.Duration {
 	return r.timeout + r.client.travelTime(r.conn.link != nil)
 }
 
-// ask sends the latest request, and again over other connections if the answer is late (resend.go).
+// roundTrip sends the latest request, and again over other connections if the answer is late (resend.go).
 // It returns what follows the header of the answer, which must have that count. The answer is good
 // until the next request. sendings is how many times the request may have arrived whole.
 //
 // The errors are those of linkSlot.exchange and openAnswer.
-func (r *requester) ask(request []byte, count int, until time.Time) (answer []byte, sendings int, err error) {
+func (r *requester) roundTrip(request []byte, count int, until time.Time) (payload []byte, sendings int, err error) {
 	a, sent, race := r.exchange(request, until)
 	if err = a.err; err == nil {
-		answer, err = r.openAnswer(a.body, count)
+		payload, err = r.openResponse(a.body, count)
 		if err != nil && !errors.Is(err, errAgain) && !errors.Is(err, errStale) {
 			r.conn.drop()
 		}
@@ -90,7 +90,7 @@ func (r *requester) ask(request []byte, count int, until time.Time) (answer []by
 	if socket.IsTimeout(err) {
 		r.client.spares.closeAll() // they have probably gone silent too
 	}
-	return answer, sendings, err
+	return payload, sendings, err
 }
 
 // exchange returns the first response to a request. If it has taken a race, that one knows how
@@ -99,7 +99,7 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 	p := r.client
 	pause := r.resendAfter(len(request))
 	if pause == 0 {
-		a, sent = r.conn.exchange(p.ctx, p, request, maxResponse, until)
+		a, sent = r.conn.exchange(p.ctx, p, request, maxResponseBody, until)
 		return a, sent, nil
 	}
 	sentAt := time.Now()
@@ -107,7 +107,7 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 		pause += p.travelTime(true)
 	} else {
 		readBy := sentAt.Add(min(pause, until.Sub(sentAt)))
-		body, keep, sent, err := k.begin(request, maxResponse, readBy, until)
+		body, keep, sent, err := k.begin(request, maxResponseBody, readBy, until)
 		if !sent || !socket.IsTimeout(err) {
 			if !keep {
 				r.conn.drop()
@@ -143,25 +143,25 @@ func (r *requester) resendAfter(size int) time.Duration {
 // have.
 var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRefused)
 
-// openAnswer checks that an answer belongs to the latest request, and that the member has taken the
+// openResponse checks that an answer belongs to the latest request, and that the member has taken the
 // request. Else the error says why not.
-func (r *requester) openAnswer(body []byte, count int) ([]byte, error) {
-	frame, _, ok := r.client.cfg.Auth.open(r.domain.answer(), r.mark, body)
+func (r *requester) openResponse(body []byte, count int) ([]byte, error) {
+	frame, _, ok := r.client.cfg.Auth.open(r.domain.Response(), r.mark, body)
 	if !ok {
-		return nil, errAnswer
+		return nil, errMismatch
 	}
-	var h answerHeader
-	rest, err := readAnswerHeader(frame, &h)
+	var h ResponseHeader
+	rest, err := ReadResponseHeader(frame, &h)
 	if err != nil {
 		return nil, err
 	}
 	if h.start != r.client.cfg.Self.StartID || h.sequence != r.sequence || h.stream != r.stream {
-		return nil, errAnswer
+		return nil, errMismatch
 	}
 	switch h.status {
 	case statusDone:
-		if h.answerer != r.client.cfg.Peer.StartID || h.count != count {
-			return nil, errAnswer
+		if h.ReceiverStart != r.client.cfg.Peer.StartID || h.count != count {
+			return nil, errMismatch
 		}
 		return rest, nil
 	case statusRestarted:

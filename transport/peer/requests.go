@@ -30,8 +30,8 @@ const (
 	memberBuffer = 16 << 10
 )
 
-// A request is a request that has arrived whole.
-type request struct {
+// A httpRequest is a request that has arrived whole.
+type httpRequest struct {
 	domain domain // batchRequest, queryRequest or mailRequest
 	sealed bool
 	body   []byte // good until release
@@ -51,14 +51,14 @@ type requestReader struct {
 	now   time.Time // when the last request had come
 
 	readUntil, writeUntil time.Time // the deadlines of the connection
-	answered              func()    // is called once an answer is written
+	onWritten             func()    // is called once an answer is written
 }
 
 // serveConn answers the requests of a connection. Errors of connections are not logged: the pipe at
 // the other end logs those that matter.
 func (s *Server) serveConn(c *serverConn) {
 	s.stats.Conns.Add(1)
-	q := requestReader{s: s, c: c, buf: make([]byte, maxHead), now: time.Now(), answered: c.rest}
+	q := requestReader{s: s, c: c, buf: make([]byte, maxHead), now: time.Now(), onWritten: c.rest}
 	for q.serve() {
 	}
 	c.Close()
@@ -85,14 +85,14 @@ func (q *requestReader) serve() bool {
 		q.refuse(status)
 		return false
 	}
-	err = q.reply(x.out, r.keep && q.c.member.Swap(true))
+	err = q.writeResponse(x.out, r.keep && q.c.member.Swap(true))
 	q.c.finished = errors.Is(err, io.EOF) // it has waited for the next request
 	return err == nil && r.keep
 }
 
 // next reads the next request. A status that is not 200 says why it must be refused. An error means
 // that the connection ended between two requests.
-func (q *requestReader) next() (r request, status int, err error) {
+func (q *requestReader) next() (r httpRequest, status int, err error) {
 	q.to = copy(q.buf, q.buf[q.used:q.to])
 	q.used = 0
 	if q.to == 0 {
@@ -141,7 +141,7 @@ func (q *requestReader) next() (r request, status int, err error) {
 	q.c.busy.Store(true)
 	q.now = time.Now()
 	r.old = q.c.mayBeOld.Load() && q.c.mayBeOld.Swap(false)
-	q.c.askedAgain = r.old
+	q.c.retryRequested = r.old
 	if q.s.stopping.Load() || (r.old && r.domain == queryRequest) { // also if the body has taken long
 		status = http.StatusServiceUnavailable
 	}
@@ -164,7 +164,7 @@ func (q *requestReader) body(n int) (body []byte, status int) {
 }
 
 // route fills in what the head of a request says. It returns the status with which to refuse it, or 200.
-func (s *Server) route(r *request, h *head) (status int) {
+func (s *Server) route(r *httpRequest, h *head) (status int) {
 	method, rest, _ := bytes.Cut(h.line, []byte(" "))
 	path, version, _ := bytes.Cut(rest, []byte(" "))
 	r.sealed = s.cfg.Auth != nil && bytes.HasPrefix(path, []byte(sealedPaths))
@@ -240,13 +240,13 @@ func (q *requestReader) read(until time.Time) error {
 	return q.c.SetReadDeadline(until)
 }
 
-// reply writes an answer. If wait is set and no more bytes have come, it also reads the next
+// writeResponse writes an answer. If wait is set and no more bytes have come, it also reads the next
 // request: a pipe sends none before the last one has its answer.
 //
 // The first answer of a connection is written without waiting. A client may send a request and
 // close its half of the connection with it, which a pipe never does. The poller tells of both
 // together, so the server would see the end only after idleTimeout.
-func (q *requestReader) reply(b []byte, wait bool) error {
+func (q *requestReader) writeResponse(b []byte, wait bool) error {
 	if q.writeUntil.Sub(q.now) < writeTimeout {
 		q.writeUntil = q.now.Add(writeTimeout + renewWrite)
 		if err := q.c.SetWriteDeadline(q.writeUntil); err != nil {
@@ -264,7 +264,7 @@ func (q *requestReader) reply(b []byte, wait bool) error {
 	if err := q.idle(); err != nil {
 		return err
 	}
-	n, _, err := socket.Exchange(q.c.Conn, b, q.buf, q.answered)
+	n, _, err := socket.Exchange(q.c.Conn, b, q.buf, q.onWritten)
 	q.used = 0
 	q.to = n
 	q.full = n == len(q.buf)

@@ -130,7 +130,7 @@ func (r *race) send(first bool) attempt {
 	}
 	sentAt := time.Now()
 	stop := context.AfterFunc(r.ctx, k.close)
-	body, keep, sent, err := k.begin(r.request, maxResponse, r.until, r.until)
+	body, keep, sent, err := k.begin(r.request, maxResponseBody, r.until, r.until)
 	stop()
 	if !sent {
 		r.countSending(-1)
@@ -143,9 +143,9 @@ func (r *race) send(first bool) attempt {
 // await waits for the response on a connection that has carried the request.
 func (r *race) await(k *link, sentAt time.Time, first bool) attempt {
 	defer context.AfterFunc(r.ctx, k.close)()
-	body, keep, err := k.await(maxResponse, r.until)
+	body, keep, err := k.await(maxResponseBody, r.until)
 	if socket.IsTimeout(err) && r.isOver() {
-		body, keep, err = k.await(maxResponse, time.Now().Add(loserTime))
+		body, keep, err = k.await(maxResponseBody, time.Now().Add(loserTime))
 	}
 	return r.result(k, sentAt, first, body, keep, err)
 }

@@ -17,14 +17,14 @@ func TestARestartedMemberFailsThePipeForGood(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, func(_ *ClientConfig, sc *ServerConfig) { sc.Self.StartID++ })
 		defer x.close()
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent {
 			t.Errorf("code %d", a.Code)
 		}
 		time.Sleep(time.Hour)
 		if x.client.ended.Load() == nil || x.client.Healthy() {
 			t.Error("the pipe still believes in the old start")
 		}
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 0 {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 0 {
 			t.Errorf("code %d, %d spent", a.Code, d.total(7))
 		}
 	})
@@ -38,7 +38,7 @@ func TestARefusalOfARepeatLeavesTheFirstInDoubt(t *testing.T) {
 			d := newCounters()
 			x := newPair(t, d, nil)
 			defer x.close()
-			ask(t, x.client, 7, 5, 10)
+			sendCheck(t, x.client, 7, 5, 10)
 			heard := x.client.LastHeard()
 			if heard.IsZero() {
 				t.Error("an answer is not heard")
@@ -50,7 +50,7 @@ func TestARefusalOfARepeatLeavesTheFirstInDoubt(t *testing.T) {
 			}
 			want := map[bool]Code{true: Unsent, false: Failed}[first]
 			left := map[bool]int64{true: 5, false: 2}[first]
-			if a := ask(t, x.client, 7, -3, 10); a.Code != want || d.total(7) != left {
+			if a := sendCheck(t, x.client, 7, -3, 10); a.Code != want || d.total(7) != left {
 				t.Errorf("refused at first: %v; code %d, %d spent", first, a.Code, d.total(7))
 			}
 			if x.client.LastHeard() != heard {
@@ -66,7 +66,7 @@ func TestASenderIsSupersededByItsNewStart(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
 		defer x.close()
-		ask(t, x.client, 7, 1, 10)
+		sendCheck(t, x.client, 7, 1, 10)
 		cfg := x.client.cfg
 		cfg.Self.StartID++
 		next, err := NewClient(cfg)
@@ -74,11 +74,11 @@ func TestASenderIsSupersededByItsNewStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer next.Close()
-		ask(t, next, 7, 1, 10)
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 2 {
+		sendCheck(t, next, 7, 1, 10)
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 2 {
 			t.Errorf("code %d, %d spent", a.Code, d.total(7))
 		}
-		if a := ask(t, next, 7, 1, 10); a.Code != Decided {
+		if a := sendCheck(t, next, 7, 1, 10); a.Code != Decided {
 			t.Errorf("code %d", a.Code)
 		}
 	})
@@ -153,7 +153,7 @@ func TestShutdownAnswersWhatIsInFlight(t *testing.T) {
 		d := newCounters()
 		begun, hang := make(chan struct{}, 1), make(chan struct{})
 		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
-		ask(t, x.client, 7, 0, 10) // the connection has been idle before
+		sendCheck(t, x.client, 7, 0, 10) // the connection has been idle before
 		d.before = func(*Entry) { begun <- struct{}{}; <-hang }
 		c := GetCall(1)
 		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
@@ -177,7 +177,7 @@ func TestShutdownAnswersWhatIsInFlight(t *testing.T) {
 		if err := <-down; err != nil {
 			t.Error(err)
 		}
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 1 {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 1 {
 			t.Errorf("code %d, %d spent after shutdown", a.Code, d.total(7))
 		}
 		x.close()

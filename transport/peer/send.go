@@ -38,7 +38,7 @@ func (l *stream) send() ([]byte, Code, error) {
 		if try > 1 {
 			p.stats.Retries.Add(1)
 		}
-		answer, sent, err := l.ask(b.buf, len(b.entries), p.made.Add(time.Duration(until)))
+		results, sent, err := l.roundTrip(b.buf, len(b.entries), p.made.Add(time.Duration(until)))
 		if sent > 0 {
 			code = Failed
 			sendings += sent
@@ -49,7 +49,7 @@ func (l *stream) send() ([]byte, Code, error) {
 				p.closeCircuit()
 				p.noteHeard(at)
 			}
-			return answer, Decided, nil
+			return results, Decided, nil
 		}
 		if errors.Is(err, errAgain) {
 			sendings--

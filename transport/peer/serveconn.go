@@ -43,8 +43,8 @@ type serverConn struct {
 
 	// The following belong to the goroutine.
 
-	askedAgain bool // the latest request was old, and the server has asked for it again
-	finished   bool // the other side has ended the connection between two requests, and did not break it off
+	retryRequested bool // the latest request was old, and the server has asked for it again
+	finished       bool // the other side has ended the connection between two requests, and did not break it off
 	// the member that sends mail over it; zero before its first packet, and for other connections
 	from Member
 

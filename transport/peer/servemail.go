@@ -55,7 +55,7 @@ func (s *Server) removeControlConn(c *serverConn) {
 		delete(s.controlConns, c.from)
 	}
 	s.mu.Unlock()
-	if last && !c.askedAgain && s.cfg.Disconnected != nil {
+	if last && !c.retryRequested && s.cfg.Disconnected != nil {
 		s.cfg.Disconnected(c.from, c.finished)
 	}
 }

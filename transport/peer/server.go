@@ -62,7 +62,7 @@ type Server struct {
 // A scratch is the memory for deciding one batch.
 type scratch struct {
 	entry  Entry  // the entry at hand
-	answer Answer // and its answer
+	answer Result // and its answer
 	wants  [bucket.MaxWants]table.LimitRequest
 	states [2][bucket.MaxWants]bucket.State
 	out    []byte // the response, with its HTTP head
@@ -87,7 +87,7 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	s.SetCluster(cfg.Cluster)
 	s.recent = newRecentBatches(s.stats)
 	s.scratch.New = func() any { return new(scratch) }
-	s.HandleQuery(QueryPolicies, s.answerPolicies)
+	s.HandleQuery(QueryPolicies, s.servePolicies)
 	return s, nil
 }
 
@@ -100,7 +100,7 @@ func (s *Server) Stats() *ServerStats { return s.stats }
 
 // handle answers a request, and leaves the response in x.out. If the status is not 200, it has done
 // nothing, and the request is to be refused.
-func (s *Server) handle(x *scratch, c *serverConn, r *request, now time.Time) (status int) {
+func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time) (status int) {
 	if s.cfg.Auth != nil && !r.sealed {
 		return http.StatusForbidden
 	}
@@ -108,18 +108,18 @@ func (s *Server) handle(x *scratch, c *serverConn, r *request, now time.Time) (s
 	if !ok {
 		return http.StatusForbidden
 	}
-	x.out = beginMessage(x.out[:0], replyLine, s.cfg.Auth)
+	x.out = beginMessage(x.out[:0], StatusLineOK, s.cfg.Auth)
 	at := len(x.out)
 	switch r.domain {
 	case batchRequest:
-		status = s.answerBatch(x, frame, r.old, now)
+		status = s.serveBatch(x, frame, r.old, now)
 	case controlRequest:
 		status = s.serveControl(x, c, frame, r.old, now)
 	case queryRequest:
-		status = s.answerQuery(x, frame)
+		status = s.serveQuery(x, frame)
 	}
 	if status == http.StatusOK {
-		x.out, _ = endMessage(x.out, at, s.cfg.Auth, r.domain.answer(), mark)
+		x.out, _ = endMessage(x.out, at, s.cfg.Auth, r.domain.Response(), mark)
 	}
 	return status
 }
@@ -139,11 +139,11 @@ func (s *Server) judge(h *frameHeader, old bool) status {
 
 // appendHeader appends the header of the answer to a batch or a packet of mail.
 func (s *Server) appendHeader(b []byte, h *frameHeader, st status, count int) []byte {
-	return appendAnswerHeader(b, &answerHeader{status: st, stream: h.stream, count: count, answerer: s.cfg.Self.StartID, start: h.start, sequence: h.sequence})
+	return AppendResponseHeader(b, &ResponseHeader{status: st, stream: h.stream, count: count, ReceiverStart: s.cfg.Self.StartID, start: h.start, sequence: h.sequence})
 }
 
-// answerBatch has a batch decided, unless it was decided before or must not be.
-func (s *Server) answerBatch(x *scratch, frame []byte, old bool, now time.Time) (status int) {
+// serveBatch has a batch decided, unless it was decided before or must not be.
+func (s *Server) serveBatch(x *scratch, frame []byte, old bool, now time.Time) (status int) {
 	var h frameHeader
 	entries, err := readBatchHeader(frame, &h)
 	if err != nil {
@@ -187,7 +187,7 @@ func (s *Server) decide(x *scratch, entries []byte, count int) {
 			s.cfg.Decider.Prefetch(x.places[:n])
 		}
 		entries, _ = readEntry(entries, &x.entry, &x.wants)
-		x.answer = Answer{}
+		x.answer = Result{}
 		if x.entry.AllStates {
 			n := len(x.entry.Wants)
 			x.answer.Allowed.Each, x.answer.Denied.Each = x.states[0][:n], x.states[1][:n]
@@ -195,6 +195,6 @@ func (s *Server) decide(x *scratch, entries []byte, count int) {
 			clear(x.answer.Denied.Each)
 		}
 		s.cfg.Decider.Decide(now, &x.entry, &x.answer)
-		x.out = appendAnswer(x.out, &x.entry, &x.answer)
+		x.out = AppendResult(x.out, &x.entry, &x.answer)
 	}
 }

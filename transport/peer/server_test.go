@@ -43,9 +43,9 @@ func post(path string, body []byte) []byte {
 	return b
 }
 
-func batchTo(m Member, sequence uint64, asks ...*Check) []byte {
-	b := appendBatchHeader(nil, &frameHeader{count: len(asks), cluster: cluster.hash(), start: 100, target: m.StartID, sequence: sequence, name: []byte("n0")})
-	for _, a := range asks {
+func batchTo(m Member, sequence uint64, checks ...*Check) []byte {
+	b := appendBatchHeader(nil, &frameHeader{count: len(checks), cluster: cluster.hash(), start: 100, target: m.StartID, sequence: sequence, name: []byte("n0")})
+	for _, a := range checks {
 		b = appendEntry(b, a, 50)
 	}
 	return b
@@ -126,8 +126,8 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		raw(t, x.net, two)
 		for what, request := range map[string][]byte{"an older one": one, "for an earlier start": old} {
 			_, body, _ := raw(t, x.net, request)
-			var h answerHeader
-			if _, err := readAnswerHeader(body, &h); err != nil || h.status == statusDone || d.total(7) != 2 {
+			var h ResponseHeader
+			if _, err := ReadResponseHeader(body, &h); err != nil || h.status == statusDone || d.total(7) != 2 {
 				t.Errorf("%s: status %d, %v, %d spent", what, h.status, err, d.total(7))
 			}
 		}
@@ -181,7 +181,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 			sc.Connections, pc.Auth, sc.Auth = budget.NewShare("peers", "connections", 3, nil), secret, secret
 		})
 		defer x.close()
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Fatalf("code %d", a.Code)
 		}
 		var open []net.Conn
@@ -204,7 +204,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 				t.Errorf("stranger %d of 10: %v", i, err)
 			}
 		}
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided || x.client.Stats().Retries.Load() != 0 {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided || x.client.Stats().Retries.Load() != 0 {
 			t.Errorf("the member that was there: code %d, %d retries", a.Code, x.client.Stats().Retries.Load())
 		}
 		if _, err := x.client.Query(t.Context(), testQuery, nil); !errors.Is(err, ErrRefused) { // for its kind
@@ -268,7 +268,7 @@ func TestRandomBytesDoNoHarm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a := ask(t, p, 5000, 1, 10); a.Code != Decided {
+	if a := sendCheck(t, p, 5000, 1, 10); a.Code != Decided {
 		t.Errorf("a good ask after: code %d", a.Code)
 	}
 	p.Close()

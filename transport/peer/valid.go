@@ -28,7 +28,7 @@ var (
 
 // valid checks a question. partitions is the cluster's number of them, and times is how many equal
 // checks ask it.
-func (q *Question) valid(partitions int, times uint32) error {
+func (q *Request) valid(partitions int, times uint32) error {
 	wants := q.Wants
 	hits := q.Hits
 	r := q.Receipt

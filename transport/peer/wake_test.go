@@ -140,10 +140,10 @@ func TestAnAnswerIsFoundLate(t *testing.T) {
 		})
 		for range 3 {
 			starved = true
-			if a := ask(t, x.client, 7, 1, 10); a.Code != Decided || starved || !x.client.Healthy() {
+			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided || starved || !x.client.Healthy() {
 				t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 			}
-			if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
+			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
 				t.Errorf("and then: code %d", a.Code)
 			}
 		}
@@ -211,12 +211,12 @@ func TestAPauseClosesTheCircuit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		x.mem.Cut("n0", "n1")
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
 			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
 		x.client.WasPaused()
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Errorf("code %d", a.Code)
 		}
 		// A pipe that has ended stays so.
@@ -235,7 +235,7 @@ func TestAPauseDuringADial(t *testing.T) {
 		x := newControlPair(t, nil)
 		x.mem.Cut("n0", "n1")
 		time.AfterFunc(BatchTimeout/2, x.client.WasPaused)
-		if a := ask(t, x.client, 7, 1, 10); a.Code != Unsent || !x.client.Healthy() {
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || !x.client.Healthy() {
 			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
@@ -307,7 +307,7 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 					t.Errorf("after %d pauses: got %q, undelivered %v", pause, got, f)
 				}
 			}
-			if a := ask(t, x.client, 7, 1, 10); a.Code != Decided {
+			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
 				t.Errorf("after %d pauses: code %d", pause, a.Code)
 			}
 			if n := x.server.Stats().ControlRefused.Load(); n != uint64(2*pause) {
