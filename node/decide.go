@@ -61,14 +61,14 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 // cannot decide it now: the gate is frozen or closed, or a split forbids it.
 func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer.Result) bool {
 	part := n.table.Partition(int(e.Partition))
-	a.Via = rt.via(now, e.Wants)
+	a.Via = rt.via(now, e.Limits)
 	s := n.split.Load()
 	if s != nil && e.Hits >= 0 && e.Job.Op.Asks() {
-		switch s.lowerLimits(n.onSplit(e.OnSplit), e.Wants) {
+		switch s.lowerLimits(n.onSplit(e.OnSplit), e.Limits) {
 		case splitUnavailable:
 			return false
 		case splitNoShare:
-			s.denyNoShare(e.Wants, &a.Denied)
+			s.denyNoShare(e.Limits, &a.Denied)
 			return true
 		}
 	}
@@ -79,14 +79,14 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 		// return them could admit too many.
 		a.Granted, a.Denied = 0, bucket.Outcome{By: -1, Each: a.Denied.Each}
 	case e.ReturnsLease:
-		if err = part.ReturnLease(now, e.Wants, uint32(-e.Hits), e.Receipt, &a.Allowed); err == nil {
+		if err = part.ReturnLease(now, e.Limits, uint32(-e.Hits), e.Receipt, &a.Allowed); err == nil {
 			n.stats.returned.Add(uint64(-e.Hits))
 		}
 		a.Granted = 1
 	case e.Times > 1:
-		a.Granted, err = part.TakeUpTo(now, e.Wants, uint32(e.Hits), e.Times, &a.Allowed, &a.Denied)
+		a.Granted, err = part.TakeUpTo(now, e.Limits, uint32(e.Hits), e.Times, &a.Allowed, &a.Denied)
 	default:
-		err = decideOne(part, now, e.Wants, e.Job, e.Hits, e.Receipt, &a.Allowed)
+		err = decideOne(part, now, e.Limits, e.Job, e.Hits, e.Receipt, &a.Allowed)
 		a.Granted = 1
 		if err == nil && !a.Allowed.Allowed {
 			a.Granted, a.Denied = 0, a.Allowed

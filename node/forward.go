@@ -76,7 +76,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		f, pc := &w.remote[k], &call.Checks[k]
 		c := &r.Checks[f.index]
 		f.peerCheck = pc
-		pc.Wants = appendWants(call.NewWants(len(c.Limits))[:0], now, c, f.key)
+		pc.Limits = appendWants(call.NewLimits(len(c.Limits))[:0], now, c, f.key)
 		if c.Each {
 			pc.Outcome.Each = call.NewStates(len(c.Limits))
 		}
@@ -88,7 +88,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), table.Job{Op: c.Op, ID: f.key.Job(c.Job)}
 		pc.KeepLateDenial = c.Hits > 0 && c.Op == bucket.Ask && (!c.Each || isOneRule(c.Limits))
 		if f.wantedLoan == 0 {
-			f.wantedLoan = n.loanToRequest(now, c, pc.Wants)
+			f.wantedLoan = n.loanToRequest(now, c, pc.Limits)
 		}
 		if f.wantedLoan > 0 && time.Until(r.Deadline) < minTimeForLoan {
 			f.wantedLoan = 0

@@ -62,7 +62,7 @@ func (n *Node) answerFromLoan(c *transport.Check, f *forwardedCheck, d *transpor
 	now := n.pulse.instant()
 	d.Each = statesFor(d.Each, c)
 	var from lease.HoldID
-	if !n.pulse.isFresh(now) || !n.leases.AnswerFromLoan(now, f.peerCheck.Wants, uint32(c.Hits), &d.Outcome, &from) {
+	if !n.pulse.isFresh(now) || !n.leases.AnswerFromLoan(now, f.peerCheck.Limits, uint32(c.Hits), &d.Outcome, &from) {
 		return false
 	}
 	d.Via = transport.ViaLease
@@ -135,29 +135,29 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 	case mayGiveBack(c) || c.Op == bucket.Charge: // a charge makes the wait longer
 		n.leases.ClearDenials(f.key.Key)
 		return
-	case c.Op != bucket.Ask || !countsHits(pc.Wants):
+	case c.Op != bucket.Ask || !countsHits(pc.Limits):
 		return
 	}
 	o := &pc.Outcome
 	from := lease.HoldID{Holder: pc.Holder, Epoch: pc.HoldEpoch}
 	known := n.leases.Has(f.key.Key)
 	if o.Allowed && known {
-		n.leases.AddLoanLeft(n.clock.Now(), pc.Wants, o)
+		n.leases.AddLoanLeft(n.clock.Now(), pc.Limits, o)
 	}
 	if pc.Hits == 0 || f.sentAs != toHolder {
 		return // only answers that come straight from the holder are cached
 	}
 	if !o.Allowed {
 		if n.split.Load() == nil && isLasting(c.Limits, o) && !mayBeOutlasted(c, o) {
-			n.leases.AddDenial(f.askStart, n.clock.Now(), pc.Wants, uint32(pc.Hits), o, from)
+			n.leases.AddDenial(f.askStart, n.clock.Now(), pc.Limits, uint32(pc.Hits), o, from)
 		}
 	} else if known {
-		n.leases.ClearDenial(pc.Wants, uint32(pc.Hits))
+		n.leases.ClearDenial(pc.Limits, uint32(pc.Hits))
 	}
 	if l := &pc.Lease; l.Hits > 0 {
-		n.leases.AddLoan(f.askStart, n.clock.Now(), pc.Wants, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, o)
+		n.leases.AddLoan(f.askStart, n.clock.Now(), pc.Limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, o)
 	} else if pc.LeaseWanted > 0 {
-		n.leases.NoLoanCame(n.clock.Now(), pc.Wants)
+		n.leases.NoLoanCame(n.clock.Now(), pc.Limits)
 	}
 }
 
@@ -257,8 +257,8 @@ func (n *Node) returnUnused(ctx context.Context) {
 		}
 		for i := range some {
 			r, pc := &some[i], &call.Checks[i]
-			pc.Wants = append(call.NewWants(len(r.Wants()))[:0], r.Wants()...)
-			pc.Partition = uint16(pc.Wants[0].ID.Partition(ring.Partitions))
+			pc.Limits = append(call.NewLimits(len(r.Wants()))[:0], r.Wants()...)
+			pc.Partition = uint16(pc.Limits[0].ID.Partition(ring.Partitions))
 			pc.Epoch = r.From.Epoch
 			pc.Hits = -int64(r.Hits)
 			pc.Receipt = r.Receipt
@@ -296,7 +296,7 @@ func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a 
 		return
 	}
 	var out bucket.Outcome
-	granted, term, err := part.Lease(now, e.Wants, hits, lease.Term-table.LeaseReturnTime, &out)
+	granted, term, err := part.Lease(now, e.Limits, hits, lease.Term-table.LeaseReturnTime, &out)
 	if err != nil || granted == 0 {
 		return
 	}

@@ -19,7 +19,7 @@ func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.
 	k := via.hasher.Load().Key(c.Key)
 	wants := appendWants(nil, 0, &c, k)
 	wants[0].CountDenied = countDenied
-	e := &peer.Entry{Request: peer.Request{Partition: uint16(k.Partition(ring.Partitions)), Wants: wants, Hits: 1, Relay: true}, Times: times, TimeLeft: time.Second}
+	e := &peer.Entry{Request: peer.Request{Partition: uint16(k.Partition(ring.Partitions)), Limits: wants, Hits: 1, Relay: true}, Times: times, TimeLeft: time.Second}
 	var a peer.Result
 	via.Relay(via.Now(), []peer.RelayItem{{Entry: e, Result: &a}})
 	return a, e

@@ -43,8 +43,8 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 					for i := range c.Checks {
 						a := &c.Checks[i]
 						key := uint64((at + i) % 200)
-						a.Wants = c.NewWants(1)
-						a.Wants[0] = table.LimitRequest{ID: table.ID{Key: key, Entry: 60000<<28 | 5}, Limit: bucket.Limit{Count: 1000, Window: 60000}}
+						a.Limits = c.NewLimits(1)
+						a.Limits[0] = table.LimitRequest{ID: table.ID{Key: key, Entry: 60000<<28 | 5}, Limit: bucket.Limit{Count: 1000, Window: 60000}}
 						a.Partition = uint16(key)
 						a.Hits = 1
 						a.Deadline = deadline

@@ -154,17 +154,17 @@ func appendOutcome(b []byte, e *Entry, o *bucket.Outcome) []byte {
 	var x [outcomeSize]byte
 	x[0] = bit(o.Never, flagNever) | bit(o.Full, flagFull) | bit(o.Repeat, flagRepeat) | bit(o.Settled, flagSettled) | bit(o.LockedOut, flagLockedOut)
 	x[1] = byNone
-	if o.By >= 0 && o.By < len(e.Wants) {
+	if o.By >= 0 && o.By < len(e.Limits) {
 		x[1] = byte(o.By)
 	}
 	each := o.Each
-	if !e.AllStates || len(each) != len(e.Wants) {
+	if !e.AllStates || len(each) != len(e.Limits) {
 		each = nil
 	}
 	x[2] = byte(len(each))
 	putState(x[4:], &o.State)
 	binary.LittleEndian.PutUint64(x[36:], uint64(o.Receipt))
-	binary.LittleEndian.PutUint64(x[44:], o.Shadowed&wantMask(len(e.Wants)))
+	binary.LittleEndian.PutUint64(x[44:], o.Shadowed&limitMask(len(e.Limits)))
 	b = append(b, x[:]...)
 	for i := range each {
 		putState(x[:], &each[i])
@@ -192,7 +192,7 @@ func readState(b []byte, s *bucket.State) bool {
 
 // An expected says what the answer to an entry may have. The sender knows it from the entry.
 type expected struct {
-	wants       int
+	limits      int
 	times       uint32
 	allStates   bool
 	leaseWanted uint32
@@ -209,7 +209,7 @@ func ReadResult(b []byte, x expected, a *Result, named *string) ([]byte, error) 
 	if (a.Code != Decided && a.Code != Moved && a.Code != TryAgain && a.Code != Failed && a.Code != Unsent) || a.Via > transport.ViaUnavailable {
 		return nil, errCode
 	}
-	lent := b[2] == flagLease
+	hasLease := b[2] == flagLease
 	if b[2]&^flagLease != 0 {
 		return nil, errFlags
 	}
@@ -235,14 +235,14 @@ func ReadResult(b []byte, x expected, a *Result, named *string) ([]byte, error) 
 		return nil, errGranted
 	}
 	a.Lease = Lease{}
-	if lent && (a.Code != Decided || x.leaseWanted == 0) {
+	if hasLease && (a.Code != Decided || x.leaseWanted == 0) {
 		return nil, errLease
 	}
 	if a.Code != Decided {
 		return b, nil
 	}
 	var err error
-	if lent {
+	if hasLease {
 		b, err = readLease(b, x.leaseWanted, &a.Lease)
 		if err != nil {
 			return nil, err
@@ -280,16 +280,16 @@ func readOutcome(b []byte, x expected, o *bucket.Outcome) ([]byte, error) {
 	o.By = int(b[1])
 	if b[1] == byNone {
 		o.By = -1
-	} else if o.By >= x.wants {
+	} else if o.By >= x.limits {
 		return nil, errBy
 	}
 	n := int(b[2])
-	if n != 0 && (!x.allStates || n != x.wants) {
+	if n != 0 && (!x.allStates || n != x.limits) {
 		return nil, errStates
 	}
 	o.Receipt = bucket.Receipt(binary.LittleEndian.Uint64(b[36:]))
 	o.Shadowed = binary.LittleEndian.Uint64(b[44:])
-	if o.Shadowed&^wantMask(x.wants) != 0 {
+	if o.Shadowed&^limitMask(x.limits) != 0 {
 		return nil, errBy
 	}
 	if !readState(b[4:], &o.State) {
@@ -318,5 +318,5 @@ func micros(d time.Duration) uint64 {
 	return uint64((d + time.Microsecond - 1) / time.Microsecond)
 }
 
-// wantMask returns a bit for each of n wants. For 64 the shift gives 0, and so all bits.
-func wantMask(n int) uint64 { return 1<<n - 1 }
+// limitMask returns a bit for each of n wants. For 64 the shift gives 0, and so all bits.
+func limitMask(n int) uint64 { return 1<<n - 1 }

@@ -18,7 +18,7 @@ type batch struct {
 	buf      []byte    // the request: HTTP head, mark, frame. Once it is sealed, the frame cannot be read
 	entries  []batchEntry
 	// the limits of the checks whose answer is of use when the check is gone: a lease or a denial
-	lateWants  []table.LimitRequest
+	lateLimits []table.LimitRequest
 	madeAt     int64  // by Pipe.now
 	pauses     uint64 // Pipe.pauses at that time
 	maxEntries int    // at most MaxEntries (limits.go)
@@ -27,8 +27,8 @@ type batch struct {
 
 // A batchEntry is what answering the check of an entry takes.
 type batchEntry struct {
-	place      int    // of the check in the lane's flight
-	wantsAt    int    // where its limits begin in batch.lateWants, if they are there
+	index      int    // of the check in the lane's flight
+	limitsAt   int    // where its limits begin in batch.lateWants, if they are there
 	denialHits uint32 // the hits of the check, if a late denial is to be reported; else 0
 	expected
 }
@@ -42,41 +42,41 @@ func (b *batch) begin(t *template, most int) {
 	b.template = t
 	b.buf = append(b.buf[:0], t.bytes...)
 	b.entries = b.entries[:0]
-	b.lateWants = b.lateWants[:0]
+	b.lateLimits = b.lateLimits[:0]
 	b.maxEntries = most
 	b.latest = 0
 }
 
 // add puts the check at a place of the flight into the batch. False: the batch is full, and the
 // check is not in it.
-func (b *batch) add(a *Check, place int, deadline int64, left uint16) bool {
+func (b *batch) add(a *Check, index int, deadline int64, left uint16) bool {
 	at := len(b.buf)
 	b.buf = appendEntry(b.buf, a, left)
 	if len(b.entries) >= b.maxEntries || len(b.buf)-b.template.frameAt > MaxBatch {
 		b.buf = b.buf[:at]
 		return false
 	}
-	wantsAt, denialHits := len(b.lateWants), uint32(0)
+	limitsAt, denialHits := len(b.lateLimits), uint32(0)
 	if a.KeepLateDenial && left < shortDeadline {
 		denialHits = uint32(a.Hits)
 	}
 	if a.LeaseWanted > 0 || denialHits > 0 {
-		b.lateWants = append(b.lateWants, a.Wants...)
+		b.lateLimits = append(b.lateLimits, a.Limits...)
 	}
-	b.entries = append(b.entries, batchEntry{place, wantsAt, denialHits, expected{len(a.Wants), a.times(), a.AllStates, leaseHits(leaseByte(a.LeaseWanted))}})
+	b.entries = append(b.entries, batchEntry{index, limitsAt, denialHits, expected{len(a.Limits), a.times(), a.AllStates, leaseHits(leaseByte(a.LeaseWanted))}})
 	b.latest = max(b.latest, deadline)
 	return true
 }
 
 // withoutRefundable returns the check for a member that takes every reservation for an estimated cost.
 func withoutRefundable(a *Check) *Check {
-	if !slices.ContainsFunc(a.Wants, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
+	if !slices.ContainsFunc(a.Limits, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
 		return a
 	}
 	older := &Check{Request: a.Request, Relayed: a.Relayed}
-	older.Wants = slices.Clone(a.Wants)
-	for i := range older.Wants {
-		older.Wants[i].Refundable = bucket.RefundableHits
+	older.Limits = slices.Clone(a.Limits)
+	for i := range older.Limits {
+		older.Limits[i].Refundable = bucket.RefundableHits
 	}
 	return older
 }

@@ -24,14 +24,14 @@ func TestChecksOfABatchGetTheAnswersOfSingleOnes(t *testing.T) {
 				for i := range c.Checks {
 					a := randomCheck(c, i, r)
 					want[i].Each = make([]bucket.State, len(a.Outcome.Each))
-					alone.take(&Entry{Request: Request{Wants: a.Wants, Hits: a.Hits}}, &want[i])
+					alone.take(&Entry{Request: Request{Limits: a.Limits, Hits: a.Hits}}, &want[i])
 					x.client.Send(a)
 				}
 				c.Wait()
 				for i := range c.Checks {
 					a := &c.Checks[i]
 					if a.Code != Decided || !same(a.Outcome, want[i]) {
-						t.Fatalf("seed %d, check %d of %d: %d hits of %+v\n got %+v\nwant %+v", seed, i, len(c.Checks), a.Hits, a.Wants, a.Outcome, want[i])
+						t.Fatalf("seed %d, check %d of %d: %d hits of %+v\n got %+v\nwant %+v", seed, i, len(c.Checks), a.Hits, a.Limits, a.Outcome, want[i])
 					}
 				}
 				c.Release()
@@ -55,16 +55,16 @@ var lockout = func() bucket.Lockout {
 
 func randomCheck(c *Call, i int, r *rand.Rand) *Check {
 	key := uint64(r.IntN(4))
-	wants := []table.LimitRequest{want(key, []uint32{5, 20, 60}[r.IntN(3)])}
+	limits := []table.LimitRequest{perMinute(key, []uint32{5, 20, 60}[r.IntN(3)])}
 	if r.IntN(3) == 0 {
-		w := want(key, 30)
+		w := perMinute(key, 30)
 		w.ID.Entry++
 		w.CountDenied = r.IntN(2) == 0
-		wants = append(wants, w)
+		limits = append(limits, w)
 	}
-	wants[0].CountDenied = r.IntN(4) == 0
+	limits[0].CountDenied = r.IntN(4) == 0
 	if r.IntN(8) == 0 {
-		wants[len(wants)-1].Limit.Lockout = lockout
+		limits[len(limits)-1].Limit.Lockout = lockout
 	}
 	hits := int64(1)
 	switch r.IntN(12) {
@@ -77,13 +77,13 @@ func randomCheck(c *Call, i int, r *rand.Rand) *Check {
 	case 3, 4:
 		hits = 2
 	}
-	a := fill(c, i, key, hits, wants...)
+	a := fill(c, i, key, hits, limits...)
 	if hits < 0 && r.IntN(2) == 0 {
 		a.Receipt = 9
 	}
 	if r.IntN(10) == 0 {
 		a.AllStates = true
-		a.Outcome.Each = c.NewStates(len(wants))
+		a.Outcome.Each = c.NewStates(len(limits))
 	}
 	return a
 }
@@ -132,8 +132,8 @@ func entriesOf(t *testing.T, checks ...*Check) []Entry {
 func TestABatchKeepsTheOrderOnAKey(t *testing.T) {
 	c := GetCall(6)
 	defer c.Release()
-	spend := func(i int, key uint64) *Check { return fill(c, i, key, 1, want(key, 10)) }
-	got := entriesOf(t, spend(0, 7), spend(1, 8), spend(2, 7), fill(c, 3, 7, -1, want(7, 10)), spend(4, 7), spend(5, 8))
+	spend := func(i int, key uint64) *Check { return fill(c, i, key, 1, perMinute(key, 10)) }
+	got := entriesOf(t, spend(0, 7), spend(1, 8), spend(2, 7), fill(c, 3, 7, -1, perMinute(7, 10)), spend(4, 7), spend(5, 8))
 	type brief struct {
 		key  uint64
 		hits int64
@@ -143,7 +143,7 @@ func TestABatchKeepsTheOrderOnAKey(t *testing.T) {
 		t.Fatalf("%d entries: %+v", len(got), got)
 	}
 	for i, e := range got {
-		if b := (brief{e.Wants[0].ID.Key, e.Hits}); b != expect[i] || e.Times != 1 {
+		if b := (brief{e.Limits[0].ID.Key, e.Hits}); b != expect[i] || e.Times != 1 {
 			t.Errorf("entry %d: %+v, %d times, not %+v", i, b, e.Times, expect[i])
 		}
 	}
@@ -163,16 +163,16 @@ func TestABatchIsBounded(t *testing.T) {
 	}
 	c := GetCall(1)
 	defer c.Release()
-	if n := fits(2*MaxEntries, func(i int) *Check { return fill(c, 0, uint64(i), 1, want(uint64(i), 10)) }); n != MaxEntries {
+	if n := fits(2*MaxEntries, func(i int) *Check { return fill(c, 0, uint64(i), 1, perMinute(uint64(i), 10)) }); n != MaxEntries {
 		t.Errorf("%d small entries", n)
 	}
 	var all []table.LimitRequest
 	for i := range uint64(bucket.MaxWants) {
-		w := want(7, 10)
+		w := perMinute(7, 10)
 		w.ID.Entry += i
 		all = append(all, w)
 	}
-	size := entrySize + bucket.MaxWants*wantSize
+	size := entrySize + bucket.MaxWants*LimitSize
 	many := fill(c, 0, 7, 0, all...)
 	if n := fits(MaxEntries, func(i int) *Check { return many }); n != MaxBatch/size {
 		t.Errorf("%d entries of %d bytes, not %d", n, size, MaxBatch/size)

@@ -28,7 +28,7 @@ import (
 const (
 	batchMagic = 'S' | 'p'<<8 | 'q'<<16 | frameVersion<<24
 	entrySize  = 44
-	wantSize   = 18
+	LimitSize  = 18
 
 	// Places of fields in an entry.
 	entryTimes = 4
@@ -49,12 +49,12 @@ const (
 	flagCountDenied = 2
 	unitShift       = 2 // two bits for bucket.Unit
 	unitMask        = 3 << unitShift
-	flagMore        = 16
+	flagExtension   = 16
 	refundableShift = 5 // two bits for bucket.Refundable
 	refundableMask  = 3 << refundableShift
 
-	// maxParts bounds the wants of an entry, and what else their limits have.
-	maxParts = 2 * bucket.MaxWants
+	// maxLimitRecords bounds the wants of an entry, and what else their limits have.
+	maxLimitRecords = 2 * bucket.MaxWants
 )
 
 var (
@@ -62,7 +62,7 @@ var (
 	errEntries     = errors.New("peer: a batch has 1 to 4096 entries")
 	errStream      = errors.New("peer: lane out of range")
 	errTrail       = errors.New("peer: bytes after the last entry")
-	errMore        = errors.New("peer: a limit's extension must follow the limit and must not be empty")
+	errExtension   = errors.New("peer: a limit's extension must follow the limit and must not be empty")
 	errRelayStream = errors.New("peer: relayed entries must use the relay lane")
 )
 
@@ -89,7 +89,7 @@ func readBatchHeader(b []byte, h *frameHeader) ([]byte, error) {
 	if h.count < 1 || h.count > MaxEntries {
 		return nil, errEntries
 	}
-	if h.count*(entrySize+wantSize) > len(b) {
+	if h.count*(entrySize+LimitSize) > len(b) {
 		return nil, errShort
 	}
 	return b, nil
@@ -100,7 +100,7 @@ func appendEntry(b []byte, a *Check, left uint16) []byte {
 	var e [entrySize]byte
 	at := len(b)
 	binary.LittleEndian.PutUint16(e[0:], a.Partition)
-	e[2] = byte(len(a.Wants))
+	e[2] = byte(len(a.Limits))
 	e[3] = byte(a.OnSplit)<<splitShift&splitMask | bit(a.AllStates, flagAllStates) | bit(a.HolderSilent, flagHolderSilent) |
 		bit(a.Relay, flagRelay) | bit(a.ReturnsLease, flagReturnsLease)
 	binary.LittleEndian.PutUint32(e[entryTimes:], a.times())
@@ -110,11 +110,11 @@ func appendEntry(b []byte, a *Check, left uint16) []byte {
 	binary.LittleEndian.PutUint64(e[20:], a.Epoch)
 	binary.LittleEndian.PutUint64(e[28:], uint64(a.Receipt)|uint64(a.Job.ID)) // one of them is 0
 	e[entryOp] = byte(a.Job.Op)
-	binary.LittleEndian.PutUint64(e[entryKey:], a.Wants[0].ID.Key)
+	binary.LittleEndian.PutUint64(e[entryKey:], a.Limits[0].ID.Key)
 	b = append(b, e[:]...)
-	for i := range a.Wants {
-		w := &a.Wants[i]
-		var x [wantSize]byte
+	for i := range a.Limits {
+		w := &a.Limits[i]
+		var x [LimitSize]byte
 		binary.LittleEndian.PutUint64(x[0:], w.ID.Entry)
 		binary.LittleEndian.PutUint32(x[8:], w.Limit.Count)
 		binary.LittleEndian.PutUint32(x[12:], w.Limit.Burst|w.Value) // one of them is 0
@@ -122,7 +122,7 @@ func appendEntry(b []byte, a *Check, left uint16) []byte {
 		x[17] |= byte(w.Refundable) << refundableShift
 		b = append(b, x[:]...)
 		if w.Limit.LocksOut() || w.Calendar != 0 {
-			x = [wantSize]byte{wantSize - 1: flagMore}
+			x = [LimitSize]byte{LimitSize - 1: flagExtension}
 			binary.LittleEndian.PutUint64(x[copy(x[:], w.Limit.Lockout[:]):], uint64(w.Calendar))
 			b = append(b, x[:]...)
 			b[at+2]++
@@ -141,13 +141,13 @@ func bit(set bool, flag byte) byte {
 
 // readEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It
 // checks lengths and flags. Question.valid checks the rest.
-func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]table.LimitRequest) ([]byte, error) {
+func readEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) ([]byte, error) {
 	if len(b) < entrySize {
 		return nil, errShort
 	}
 	n := int(b[2])
-	if n < 1 || n > maxParts {
-		return nil, errWants
+	if n < 1 || n > maxLimitRecords {
+		return nil, errLimits
 	}
 	if b[3]&^(flagAllStates|flagHolderSilent|flagRelay|splitMask|flagReturnsLease) != 0 {
 		return nil, errFlags
@@ -171,28 +171,28 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]table.LimitRequest) (
 	}
 	key := binary.LittleEndian.Uint64(b[entryKey:])
 	b = b[entrySize:]
-	if n*wantSize > len(b) {
+	if n*LimitSize > len(b) {
 		return nil, errShort
 	}
-	e.Wants = wants[:0]
+	e.Limits = limits[:0]
 	for range n {
-		x, i := b[:wantSize], len(e.Wants)
-		b = b[wantSize:]
-		if x[17] == flagMore {
-			if i == 0 || !readMore(x, &e.Wants[i-1]) {
-				return nil, errMore
+		x, i := b[:LimitSize], len(e.Limits)
+		b = b[LimitSize:]
+		if x[17] == flagExtension {
+			if i == 0 || !readExtension(x, &e.Limits[i-1]) {
+				return nil, errExtension
 			}
 			continue
 		}
 		if i == bucket.MaxWants {
-			return nil, errWants
+			return nil, errLimits
 		}
 		refundable := bucket.Refundable(x[17] & refundableMask >> refundableShift)
 		if x[17]&^(flagShadow|flagCountDenied|unitMask|refundableMask) != 0 || refundable > bucket.RefundableAll {
 			return nil, errFlags
 		}
-		e.Wants = wants[:i+1]
-		w := &e.Wants[i]
+		e.Limits = limits[:i+1]
+		w := &e.Limits[i]
 		w.ID = table.ID{Key: key, Entry: binary.LittleEndian.Uint64(x)}
 		w.Limit = bucket.Limit{
 			Count:     binary.LittleEndian.Uint32(x[8:]),
@@ -214,25 +214,25 @@ func readEntry(b []byte, e *Entry, wants *[bucket.MaxWants]table.LimitRequest) (
 	return b, nil
 }
 
-// readMore reads what else a want has. validWant checks it.
-func readMore(x []byte, w *table.LimitRequest) bool {
+// readExtension reads what else a want has. validWant checks it.
+func readExtension(x []byte, w *table.LimitRequest) bool {
 	x = x[copy(w.Limit.Lockout[:], x):]
 	w.Calendar = bucket.Calendar(binary.LittleEndian.Uint64(x))
 	return (w.Limit.LocksOut() || w.Calendar != 0) && x[8]|x[9]|x[10] == 0
 }
 
-// readPlaces reads the places of the next entries. The entries are known to be good.
-func readPlaces(b []byte, places []table.Location) {
-	for i := range places {
-		places[i] = table.Location{Partition: int(binary.LittleEndian.Uint16(b)), Key: binary.LittleEndian.Uint64(b[entryKey:])}
-		b = b[entrySize+int(b[2])*wantSize:]
+// ReadLocations reads the places of the next entries. The entries are known to be good.
+func ReadLocations(b []byte, locations []table.Location) {
+	for i := range locations {
+		locations[i] = table.Location{Partition: int(binary.LittleEndian.Uint16(b)), Key: binary.LittleEndian.Uint64(b[entryKey:])}
+		b = b[entrySize+int(b[2])*LimitSize:]
 	}
 }
 
 // validBatch checks all entries of a batch, so that no hit is spent for a bad batch.
-func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, wants *[bucket.MaxWants]table.LimitRequest) (err error) {
+func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) (err error) {
 	for range h.count {
-		b, err = readEntry(b, e, wants)
+		b, err = readEntry(b, e, limits)
 		if err != nil {
 			return err
 		}

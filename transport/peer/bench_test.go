@@ -66,9 +66,9 @@ func loopback(b *testing.B, callers, per int, secret string) {
 				for j := range c.Checks {
 					a := &c.Checks[j]
 					key++
-					w := c.NewWants(1)
+					w := c.NewLimits(1)
 					w[0] = table.LimitRequest{ID: table.ID{Key: key, Entry: 60000<<28 | 5}, Limit: bucket.Limit{Count: 100, Window: 60000}}
-					a.Wants = w
+					a.Limits = w
 					a.Partition = uint16(key % partitions)
 					a.Hits = 1
 					a.Deadline = deadline

@@ -44,7 +44,7 @@ type Call struct {
 	Checks []Check // made[:n]
 
 	made   []Check              // all checks that were ever made for this call, so that their tickets go on
-	wants  []table.LimitRequest // wants[:len] is handed out by NewWants
+	limits []table.LimitRequest // wants[:len] is handed out by NewWants
 	states []bucket.State       // states[:len] is handed out by NewStates
 
 	sent        int          // checks sent since the last Wait
@@ -67,7 +67,7 @@ type usedStream struct {
 // would keep its memory for good.
 const (
 	keepChecks = 2048
-	keepWants  = 4096
+	keepLimits = 4096
 )
 
 // calls wait on a sync.Cond and not on a channel: a channel belongs to the synctest bubble that
@@ -88,12 +88,12 @@ func GetCall(n int) *Call {
 		}
 	}
 	c.Checks = c.made[:n]
-	c.wants, c.states = c.wants[:0], c.states[:0]
+	c.limits, c.states = c.limits[:0], c.states[:0]
 	return c
 }
 
-// NewWants returns memory for n wants. It is good until Release.
-func (c *Call) NewWants(n int) []table.LimitRequest { return handOut(&c.wants, n) }
+// NewLimits returns memory for n wants. It is good until Release.
+func (c *Call) NewLimits(n int) []table.LimitRequest { return handOut(&c.limits, n) }
 
 // NewStates returns memory for n states, for Outcome.Each. It is good until Release.
 func (c *Call) NewStates(n int) []bucket.State { return handOut(&c.states, n) }
@@ -161,7 +161,7 @@ func (c *Call) Release() {
 	}
 	c.Checks = nil
 	c.forgetStreams()
-	if len(c.made) > keepChecks || cap(c.wants) > keepWants || cap(c.states) > keepWants {
+	if len(c.made) > keepChecks || cap(c.limits) > keepLimits || cap(c.states) > keepLimits {
 		return
 	}
 	calls.Put(c)

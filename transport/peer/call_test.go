@@ -14,7 +14,7 @@ func TestChecksAreDecidedAndAnswered(t *testing.T) {
 	defer x.close()
 	c := GetCall(3)
 	for i := range c.Checks {
-		x.client.Send(fill(c, i, 7, 1, want(7, 2)))
+		x.client.Send(fill(c, i, 7, 1, perMinute(7, 2)))
 	}
 	c.Wait()
 	for i, allowed := range []bool{true, true, false} {
@@ -73,7 +73,7 @@ func TestCallsOutliveBubbles(t *testing.T) {
 func TestACallStartsEmpty(t *testing.T) {
 	c := GetCall(3)
 	for i := range c.Checks {
-		a := fill(c, i, 7, -1, want(7, 10), want(7, 20))
+		a := fill(c, i, 7, -1, perMinute(7, 10), perMinute(7, 20))
 		a.AllStates, a.Receipt, a.Epoch, a.Outcome.Each = true, 5, 6, c.NewStates(2)
 		a.Code = Moved
 		a.Holder = "n2"
@@ -89,13 +89,13 @@ func TestACallStartsEmpty(t *testing.T) {
 		c := GetCall(3)
 		for i := range c.Checks {
 			a := &c.Checks[i]
-			if a.Partition != 0 || a.Epoch != 0 || a.Wants != nil || a.Hits != 0 || a.Receipt != 0 || a.AllStates || !a.Deadline.IsZero() ||
+			if a.Partition != 0 || a.Epoch != 0 || a.Limits != nil || a.Hits != 0 || a.Receipt != 0 || a.AllStates || !a.Deadline.IsZero() ||
 				a.Code != Pending || a.Holder != "" || a.HoldEpoch != 0 || a.Via != 0 || a.Outcome.Remaining != 0 || a.Outcome.Each != nil ||
 				a.LeaseWanted != 0 || a.ReturnsLease || a.Lease != (Lease{}) {
 				t.Fatalf("check %d: %+v", i, a)
 			}
 		}
-		if w := c.NewWants(2); w[0] != (c.NewWants(1)[0]) {
+		if w := c.NewLimits(2); w[0] != (c.NewLimits(1)[0]) {
 			t.Fatalf("wants %+v", w)
 		}
 		c.Release()
@@ -107,12 +107,12 @@ func TestWantsStayWhereTheyAre(t *testing.T) {
 	c := GetCall(100)
 	defer c.Release()
 	for i := range c.Checks {
-		c.Checks[i].Wants = c.NewWants(1 + i%3)
-		c.Checks[i].Wants[0] = want(uint64(i), 10)
+		c.Checks[i].Limits = c.NewLimits(1 + i%3)
+		c.Checks[i].Limits[0] = perMinute(uint64(i), 10)
 	}
 	for i := range c.Checks {
-		if c.Checks[i].Wants[0].ID.Key != uint64(i) || len(c.Checks[i].Wants) != 1+i%3 {
-			t.Fatalf("wants of check %d: %+v", i, c.Checks[i].Wants)
+		if c.Checks[i].Limits[0].ID.Key != uint64(i) || len(c.Checks[i].Limits) != 1+i%3 {
+			t.Fatalf("wants of check %d: %+v", i, c.Checks[i].Limits)
 		}
 	}
 }
@@ -126,7 +126,7 @@ func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
 	defer l.timer.Stop()
 	c := GetCall(1)
 	defer c.Release()
-	a := fill(c, 0, 7, 1, want(7, 10))
+	a := fill(c, 0, 7, 1, perMinute(7, 10))
 	l.push(a, -1)
 	l.flight, l.queue = l.queue, l.flight
 	for _, making := range []bool{true, false} {
@@ -153,11 +153,11 @@ func TestMistakesOfTheNode(t *testing.T) {
 		d.before = func(*Entry) { <-hang }
 		x := newPair(t, d, nil)
 		c := GetCall(2)
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		x.client.Send(a)
 		panics(t, "a check sent twice", func() { x.client.Send(a) })
 		panics(t, "a call put back before it was waited for", c.Release)
-		bad := fill(c, 1, 7, 1, want(7, 0))
+		bad := fill(c, 1, 7, 1, perMinute(7, 0))
 		x.client.Send(bad)
 		if bad.Code != Failed || x.client.Stats().Invalid.Load() != 1 {
 			t.Errorf("a bad check: code %d", bad.Code)

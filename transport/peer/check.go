@@ -31,10 +31,10 @@ type Request struct {
 	Partition uint16
 	// Epoch is the epoch of the hold that the sender believes in.
 	Epoch uint64
-	// Wants has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until
+	// Limits has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until
 	// the check is answered.
-	Wants []table.LimitRequest
-	Hits  int64
+	Limits []table.LimitRequest
+	Hits   int64
 	// Receipt names the spending that a negative Hits gives back. 0: none. Only with Hits < 0.
 	Receipt bucket.Receipt
 	// Job says which work the check is for, and what it does. The zero value is an ordinary check.

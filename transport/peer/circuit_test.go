@@ -42,7 +42,7 @@ func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
 				}
 			}
 			c := GetCall(1)
-			a := fill(c, 0, 7, 1, want(7, 10))
+			a := fill(c, 0, 7, 1, perMinute(7, 10))
 			x.client.Send(a)
 			c.Flush()
 			time.Sleep(after)

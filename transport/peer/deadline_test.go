@@ -20,7 +20,7 @@ func TestEachCheckIsAnsweredByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 		began := time.Now()
 		c := GetCall(30)
 		for i := range c.Checks {
-			a := fill(c, i, uint64(i), 1, want(uint64(i), 10))
+			a := fill(c, i, uint64(i), 1, perMinute(uint64(i), 10))
 			a.Deadline = began.Add(time.Duration(30-i) * 3 * time.Millisecond)
 			x.client.Send(a)
 			if i == 10 {
@@ -42,7 +42,7 @@ func TestEachCheckIsAnsweredByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 		c.Release()
 		again := GetCall(30)
 		for i := range again.Checks {
-			fill(again, i, 99, 1, want(99, 10))
+			fill(again, i, 99, 1, perMinute(99, 10))
 		}
 		close(hang)
 		synctest.Wait()
@@ -72,7 +72,7 @@ func TestWhatIsLateBeforeItIsSentIsNotSent(t *testing.T) {
 		defer x.close()
 		c := GetCall(3)
 		for i := range c.Checks {
-			fill(c, i, 7, 1, want(7, 10))
+			fill(c, i, 7, 1, perMinute(7, 10))
 		}
 		c.Checks[0].Deadline = time.Now().Add(-time.Second)
 		c.Checks[2].Deadline = time.Time{}
@@ -105,7 +105,7 @@ func TestTheOrderOfACallStays(t *testing.T) {
 			d.log = nil
 			c := GetCall(20)
 			for i := range c.Checks {
-				x.client.Send(fill(c, i, 7, int64(i+1), want(7, 1<<30)))
+				x.client.Send(fill(c, i, 7, int64(i+1), perMinute(7, 1<<30)))
 				if i%6 == 5 {
 					c.Flush()
 					time.Sleep(time.Millisecond)
@@ -135,7 +135,7 @@ func TestEachCheckIsLateByAtMostOneSweep(t *testing.T) {
 			wg.Go(func() {
 				time.Sleep(start)
 				c := GetCall(1)
-				a := fill(c, 0, 7, 1, want(7, 10))
+				a := fill(c, 0, 7, 1, perMinute(7, 10))
 				a.Deadline = time.Now().Add(wait)
 				x.client.Send(a)
 				c.Wait()
@@ -159,7 +159,7 @@ func TestAFullQueueSheds(t *testing.T) {
 		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { pc.MaxQueue = 10 })
 		c := GetCall(15)
 		for i := range c.Checks {
-			x.client.Send(fill(c, i, 7, 1, want(7, 100)))
+			x.client.Send(fill(c, i, 7, 1, perMinute(7, 100)))
 		}
 		for i := range c.Checks {
 			if shed := c.Checks[i].Code == Shed; shed != (i >= 10) {

@@ -20,7 +20,7 @@ type Decider interface {
 	Now() bucket.Instant
 	// Prefetch gets the locations of the next entries, at most table.MaxPrefetch, so that it can
 	// load their lines into the processor's cache.
-	Prefetch(places []table.Location)
+	Prefetch(locations []table.Location)
 	// Relay puts all entries of a batch to their holders, for a member that cannot reach them. It
 	// may block, for at most TimeLeft of the entries. It sends plain checks, so a check is relayed
 	// once and never goes in a circle. The server uses all that the items point to again once Relay

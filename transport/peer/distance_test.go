@@ -138,7 +138,7 @@ func TestChecksOfACallKeepTheirOrderAcrossFlushes(t *testing.T) {
 		c := GetCall(2)
 		defer c.Release()
 		for i := range c.Checks {
-			x.client.Send(fill(c, i, 7, int64(1+i), want(7, 10)))
+			x.client.Send(fill(c, i, 7, int64(1+i), perMinute(7, 10)))
 			c.Flush()
 			time.Sleep(time.Millisecond)
 		}
@@ -160,7 +160,7 @@ func TestARefundDoesNotOvertakeAnExpiredCheck(t *testing.T) {
 		}
 		c := GetCall(1)
 		defer c.Release()
-		spend := fill(c, 0, 7, 3, want(7, 10))
+		spend := fill(c, 0, 7, 3, perMinute(7, 10))
 		spend.Deadline = time.Now().Add(20 * time.Millisecond)
 		x.client.Send(spend)
 		c.Wait()
@@ -193,9 +193,9 @@ func TestALateDenialIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var denials []uint32
 		x := newDistantPair(t, 30*time.Millisecond, func(pc *ClientConfig, _ *ServerConfig) {
-			pc.LateDenial = func(wants []table.LimitRequest, hits uint32, _ *bucket.Outcome, _ uint64, _ time.Time) {
-				if len(wants) != 1 || wants[0] != want(7, 10) {
-					t.Errorf("LateDenial got the limits %v, want those of the check", wants)
+			pc.LateDenial = func(limits []table.LimitRequest, hits uint32, _ *bucket.Outcome, _ uint64, _ time.Time) {
+				if len(limits) != 1 || limits[0] != perMinute(7, 10) {
+					t.Errorf("LateDenial got the limits %v, want those of the check", limits)
 				}
 				denials = append(denials, hits)
 			}
@@ -203,7 +203,7 @@ func TestALateDenialIsReported(t *testing.T) {
 		defer x.close()
 		for _, hits := range []int64{10, 2} { // the first one is allowed
 			c := GetCall(1)
-			a := fill(c, 0, 7, hits, want(7, 10))
+			a := fill(c, 0, 7, hits, perMinute(7, 10))
 			a.Deadline, a.KeepLateDenial = time.Now().Add(15*time.Millisecond), true
 			x.client.Send(a)
 			c.Wait()

@@ -86,7 +86,7 @@ func breaking(t *testing.T, seed uint64) {
 			for range 40 {
 				c := GetCall(1 + r.IntN(5))
 				for i := range c.Checks {
-					x.client.Send(fill(c, i, 7, int64(1+r.IntN(3)), want(7, 1<<30)))
+					x.client.Send(fill(c, i, 7, int64(1+r.IntN(3)), perMinute(7, 1<<30)))
 				}
 				c.Wait()
 				for i := range c.Checks {
@@ -255,7 +255,7 @@ func sendCheck(t *testing.T, p *Client, key uint64, hits int64, count uint32) Ch
 	t.Helper()
 	c := GetCall(1)
 	defer c.Release()
-	p.Send(fill(c, 0, key, hits, want(key, count)))
+	p.Send(fill(c, 0, key, hits, perMinute(key, count)))
 	c.Wait()
 	a := &c.Checks[0]
 	return Check{Code: a.Code, Request: Request{Hits: a.Hits}, Via: a.Via, Holder: a.Holder, Outcome: a.Outcome, HoldEpoch: a.HoldEpoch}

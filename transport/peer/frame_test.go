@@ -37,18 +37,18 @@ func readBatch(b []byte) (frameHeader, []Entry, error) {
 		return h, nil, err
 	}
 	var e Entry
-	var wants [bucket.MaxWants]table.LimitRequest
-	if err := validBatch(rest, &h, partitions, &e, &wants); err != nil {
+	var limits [bucket.MaxWants]table.LimitRequest
+	if err := validBatch(rest, &h, partitions, &e, &limits); err != nil {
 		return h, nil, err
 	}
 	var all []Entry
 	for range h.count {
-		rest, err = readEntry(rest, &e, &wants)
+		rest, err = readEntry(rest, &e, &limits)
 		if err != nil {
 			return h, nil, err
 		}
 		one := e
-		one.Wants = append([]table.LimitRequest(nil), e.Wants...)
+		one.Limits = append([]table.LimitRequest(nil), e.Limits...)
 		all = append(all, one)
 	}
 	return h, all, nil
@@ -77,7 +77,7 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 			a.Receipt = 0
 			a.ReturnsLease = false
 			a.LeaseWanted = 0
-			a.Wants[0].Limit.Unit, a.Wants[0].Limit.Lockout = bucket.Unit(r.IntN(3)), bucket.Lockout{}
+			a.Limits[0].Limit.Unit, a.Limits[0].Limit.Lockout = bucket.Unit(r.IntN(3)), bucket.Lockout{}
 		}
 		b := appendBatchHeader(nil, &frameHeader{stream: 1, count: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")})
 		h, got, err := readBatch(appendEntry(b, a, 1234))
@@ -100,17 +100,17 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 		return bucket.State{Limit: r.Uint32(), Remaining: r.Uint32(), Current: r.Uint64(), Reset: time.Duration(r.IntN(1e9)) * time.Microsecond, Retry: time.Duration(r.IntN(1e9)) * time.Microsecond}
 	}
 	for range 2000 {
-		wants := 1 + r.IntN(64)
-		e := Entry{Request: Request{Wants: make([]table.LimitRequest, wants), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
+		limits := 1 + r.IntN(64)
+		e := Entry{Request: Request{Limits: make([]table.LimitRequest, limits), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
 		if e.AllStates {
 			e.Times = 1
 		}
 		e.LeaseWanted = uint32(1) << r.IntN(32) * uint32(r.IntN(2))
 		outcome := func(allowed bool) bucket.Outcome {
-			o := bucket.Outcome{Allowed: allowed, Never: r.IntN(2) == 0, Full: r.IntN(2) == 0, Repeat: r.IntN(2) == 0, Settled: r.IntN(2) == 0, LockedOut: r.IntN(2) == 0, By: r.IntN(wants+1) - 1, State: state(),
-				Receipt: bucket.Receipt(r.Uint64()), Shadowed: r.Uint64() & wantMask(wants), Each: []bucket.State{}}
+			o := bucket.Outcome{Allowed: allowed, Never: r.IntN(2) == 0, Full: r.IntN(2) == 0, Repeat: r.IntN(2) == 0, Settled: r.IntN(2) == 0, LockedOut: r.IntN(2) == 0, By: r.IntN(limits+1) - 1, State: state(),
+				Receipt: bucket.Receipt(r.Uint64()), Shadowed: r.Uint64() & limitMask(limits), Each: []bucket.State{}}
 			if e.AllStates {
-				for range wants {
+				for range limits {
 					o.Each = append(o.Each, state())
 				}
 			}
@@ -132,13 +132,13 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 			}
 		}
 		b := AppendResult(nil, &e, &a)
-		if most := longestResult(wants, e.AllStates); len(b) > most {
+		if most := longestResult(limits, e.AllStates); len(b) > most {
 			t.Fatalf("%d bytes, at most %d", len(b), most)
 		}
 		var got Result
 		got.Allowed.Each, got.Denied.Each = make([]bucket.State, 0, 64), make([]bucket.State, 0, 64)
 		got.Lease = Lease{5, 5, 5} // of the entry before
-		rest, err := ReadResult(b, expected{wants, e.Times, e.AllStates, e.LeaseWanted}, &got, new(string))
+		rest, err := ReadResult(b, expected{limits, e.Times, e.AllStates, e.LeaseWanted}, &got, new(string))
 		if err != nil || len(rest) != 0 {
 			t.Fatalf("%v, %d bytes left of %+v", err, len(rest), a)
 		}
@@ -151,7 +151,7 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 // Impossible answers of a decider do not reach the wire. The sender would drop the whole batch for
 // them.
 func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
-	e := Entry{Request: Request{Wants: make([]table.LimitRequest, 1)}, Times: 1}
+	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1)}, Times: 1}
 	for _, a := range []Result{
 		{},
 		{Code: Shed},
@@ -174,9 +174,9 @@ func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
 func TestEachRuleOfAFrame(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	token := want(7, 10)
+	token := perMinute(7, 10)
 	token.Limit.Algorithm, token.Limit.Burst = bucket.TokenBucket, 20
-	month := want(7, 10)
+	month := perMinute(7, 10)
 	month.ID.Entry = uint64(bucket.Month) << 28
 	month.Limit.Window = bucket.Month
 	month.Limit.Algorithm = bucket.FixedWindow
@@ -186,7 +186,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 	}
 	inBerlin := monthly.CalendarAt(1e15)
 	frame := func(change func(a *Check)) []byte {
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.Receipt, a.Job = 0, table.Job{}
 		change(a)
 		return appendEntry(appendBatchHeader(nil, &frameHeader{count: 1, start: 1, target: 2, sequence: 1, name: []byte("n")}), a, 1)
@@ -203,8 +203,8 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		err  error
 	}{
 		{"good", func(a *Check) {}, as, nil},
-		{"token bucket", func(a *Check) { a.Wants[0] = token }, as, nil},
-		{"month", func(a *Check) { a.Wants[0] = month }, as, nil},
+		{"token bucket", func(a *Check) { a.Limits[0] = token }, as, nil},
+		{"month", func(a *Check) { a.Limits[0] = month }, as, nil},
 		{"folded", func(a *Check) {}, bytesAt(head+4, 255), nil},
 		{"magic", func(a *Check) {}, bytesAt(0, 'G', 'E', 'T'), errMagic},
 		{"an earlier version", func(a *Check) {}, bytesAt(3, 1), errMagic},
@@ -216,8 +216,8 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"more entries than bytes", func(a *Check) {}, bytesAt(6, 2), errShort},
 		{"no name", func(a *Check) {}, bytesAt(40, 0), errName},
 		{"long name", func(a *Check) {}, bytesAt(40, 65), errName},
-		{"no wants", func(a *Check) {}, bytesAt(head+2, 0), errWants},
-		{"too many wants", func(a *Check) {}, bytesAt(head+2, 129), errWants},
+		{"no wants", func(a *Check) {}, bytesAt(head+2, 0), errLimits},
+		{"too many wants", func(a *Check) {}, bytesAt(head+2, 129), errLimits},
 		{"more wants than bytes", func(a *Check) {}, bytesAt(head+2, 2), errShort},
 		{"flags of an entry", func(a *Check) {}, bytesAt(head+3, 64), errFlags},
 		{"to be relayed, in another lane", func(a *Check) { a.Relay = true }, as, errRelayStream},
@@ -225,18 +225,18 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"to be relayed", func(a *Check) { a.Relay = true }, bytesAt(5, relayStream), nil},
 		{"flags of a want", func(a *Check) {}, bytesAt(head+entrySize+17, 128), errFlags},
 		{"what a want may refund", func(a *Check) {}, bytesAt(head+entrySize+17, 96), errFlags},
-		{"what else a limit has, without a limit", func(a *Check) {}, bytesAt(head+entrySize+17, flagMore), errMore},
-		{"a lockout", func(a *Check) { a.Wants[0].Limit.Lockout = lockout }, as, nil},
-		{"an empty lockout", func(a *Check) { a.Wants[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+wantSize, 0, 0, 0, 0, 0, 0), errMore},
-		{"a lockout of 0 s", func(a *Check) { a.Wants[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+wantSize, 0, 0), errUnit},
-		{"more than a lockout", func(a *Check) { a.Wants[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+wantSize+16, 1), errMore},
-		{"a calendar", func(a *Check) { a.Wants[0] = month; a.Wants[0].Calendar = inBerlin }, as, nil},
-		{"a calendar of another window", func(a *Check) { a.Wants[0].Calendar = inBerlin }, as, errCalendar},
-		{"different values", func(a *Check) { a.Wants[0].Limit.Unit, a.Wants[0].Value = bucket.Values, 7 }, as, nil},
-		{"too many different values", func(a *Check) { a.Wants[0].Limit.Unit, a.Wants[0].Limit.Count = bucket.Values, 1001 }, as, errUnit},
-		{"requests", func(a *Check) { a.Wants[0].Limit.Unit = bucket.Requests }, as, nil},
-		{"places", func(a *Check) { a.Wants[0].Limit.Unit = bucket.Places }, as, nil},
-		{"too many places", func(a *Check) { a.Wants[0].Limit.Unit, a.Wants[0].Limit.Count = bucket.Places, 1001 }, as, errUnit},
+		{"what else a limit has, without a limit", func(a *Check) {}, bytesAt(head+entrySize+17, flagExtension), errExtension},
+		{"a lockout", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, as, nil},
+		{"an empty lockout", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+LimitSize, 0, 0, 0, 0, 0, 0), errExtension},
+		{"a lockout of 0 s", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+LimitSize, 0, 0), errUnit},
+		{"more than a lockout", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+LimitSize+16, 1), errExtension},
+		{"a calendar", func(a *Check) { a.Limits[0] = month; a.Limits[0].Calendar = inBerlin }, as, nil},
+		{"a calendar of another window", func(a *Check) { a.Limits[0].Calendar = inBerlin }, as, errCalendar},
+		{"different values", func(a *Check) { a.Limits[0].Limit.Unit, a.Limits[0].Value = bucket.Values, 7 }, as, nil},
+		{"too many different values", func(a *Check) { a.Limits[0].Limit.Unit, a.Limits[0].Limit.Count = bucket.Values, 1001 }, as, errUnit},
+		{"requests", func(a *Check) { a.Limits[0].Limit.Unit = bucket.Requests }, as, nil},
+		{"places", func(a *Check) { a.Limits[0].Limit.Unit = bucket.Places }, as, nil},
+		{"too many places", func(a *Check) { a.Limits[0].Limit.Unit, a.Limits[0].Limit.Count = bucket.Places, 1001 }, as, errUnit},
 		{"a job", func(a *Check) { a.Job = table.Job{Op: bucket.Reserve, ID: 5} }, as, nil},
 		{"no job", func(a *Check) {}, bytesAt(head+entryOp, byte(bucket.Once)), errJob},
 		{"an unknown operation", func(a *Check) { a.Job.ID = 5 }, bytesAt(head+entryOp, 99), errJob},
@@ -265,14 +265,14 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"too many times", func(a *Check) {}, bytesAt(head+4, 1, 0, 1), errTimes},
 		{"folded peek", func(a *Check) { a.Hits = 0 }, bytesAt(head+4, 2), errTimes},
 		{"folded states", func(a *Check) { a.AllStates = true }, bytesAt(head+4, 2), errTimes},
-		{"algorithm", func(a *Check) { a.Wants[0].Limit.Algorithm = 4 }, as, errAlgorithm},
-		{"count", func(a *Check) { a.Wants[0].Limit.Count = 0 }, as, errCount},
-		{"burst below count", func(a *Check) { a.Wants[0] = token; a.Wants[0].Limit.Burst = 9 }, as, nil},
-		{"no burst", func(a *Check) { a.Wants[0] = token; a.Wants[0].Limit.Burst = 0 }, as, errBurst},
-		{"burst of a window", func(a *Check) { a.Wants[0].Limit.Burst = 9 }, as, errBurst},
-		{"window too short", func(a *Check) { a.Wants[0].ID.Entry = 99 << 28 }, as, errWindow},
-		{"window too long", func(a *Check) { a.Wants[0].ID.Entry = uint64(bucket.MaxWindow+1) << 28 }, as, errWindow},
-		{"sliding month", func(a *Check) { a.Wants[0] = month; a.Wants[0].Limit.Algorithm = bucket.SlidingWindow }, as, errWindow},
+		{"algorithm", func(a *Check) { a.Limits[0].Limit.Algorithm = 4 }, as, errAlgorithm},
+		{"count", func(a *Check) { a.Limits[0].Limit.Count = 0 }, as, errCount},
+		{"burst below count", func(a *Check) { a.Limits[0] = token; a.Limits[0].Limit.Burst = 9 }, as, nil},
+		{"no burst", func(a *Check) { a.Limits[0] = token; a.Limits[0].Limit.Burst = 0 }, as, errBurst},
+		{"burst of a window", func(a *Check) { a.Limits[0].Limit.Burst = 9 }, as, errBurst},
+		{"window too short", func(a *Check) { a.Limits[0].ID.Entry = 99 << 28 }, as, errWindow},
+		{"window too long", func(a *Check) { a.Limits[0].ID.Entry = uint64(bucket.MaxWindow+1) << 28 }, as, errWindow},
+		{"sliding month", func(a *Check) { a.Limits[0] = month; a.Limits[0].Limit.Algorithm = bucket.SlidingWindow }, as, errWindow},
 	} {
 		if _, _, err := readBatch(x.wire(frame(x.ask))); err != x.err {
 			t.Errorf("%s: %v, not %v", x.what, err, x.err)
@@ -281,34 +281,34 @@ func TestEachRuleOfAFrame(t *testing.T) {
 }
 
 // longestResult returns the most bytes that the answer to an entry takes.
-func longestResult(wants int, each bool) int {
+func longestResult(limits int, each bool) int {
 	n := resultSize + MaxName + leaseSize + 2*outcomeSize
 	if each {
-		n += wants * stateSize // such an entry does not fold, and has one outcome
+		n += limits * stateSize // such an entry does not fold, and has one outcome
 	}
 	return n
 }
 
 func TestNoAnswerIsTooLong(t *testing.T) {
-	for wants := 1; wants <= bucket.MaxWants; wants++ {
-		entries := min(MaxEntries, MaxBatch/(entrySize+wants*wantSize))
-		if n := ResponseHeaderSize + entries*longestResult(wants, true); n > MaxResponse {
-			t.Errorf("%d entries of %d wants have an answer of %d bytes", entries, wants, n)
+	for limits := 1; limits <= bucket.MaxWants; limits++ {
+		entries := min(MaxEntries, MaxBatch/(entrySize+limits*LimitSize))
+		if n := ResponseHeaderSize + entries*longestResult(limits, true); n > MaxResponse {
+			t.Errorf("%d entries of %d wants have an answer of %d bytes", entries, limits, n)
 		}
 	}
 }
 
 // This breaks a good answer at one place at a time.
 func TestEachRuleOfAnAnswer(t *testing.T) {
-	e := Entry{Request: Request{Wants: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
+	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
 	good := func() []byte {
 		a := Result{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
 		b := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, start: 2, sequence: 3})
 		return AppendResult(b, &e, &a)
 	}
 	far := []byte{0, 0, 0, 0, 0, 0, 0, 1}
-	entry, loan := ResponseHeaderSize, ResponseHeaderSize+resultSize+2
-	outcome := loan + leaseSize
+	entry, leaseAt := ResponseHeaderSize, ResponseHeaderSize+resultSize+2
+	outcome := leaseAt + leaseSize
 	for _, x := range []struct {
 		what string
 		at   int
@@ -328,11 +328,11 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 		{"flags of an entry", entry + 2, []byte{3}, errFlags},
 		{"no lease", entry + 2, []byte{0}, errTrail},
 		{"a lease where moved", entry, []byte{byte(Moved), 0, 1, 2, 0}, errLease},
-		{"a lease of nothing", loan, []byte{0, 0}, errLease},
-		{"a lease of more than was asked for", loan, []byte{1, 1}, errLease},
-		{"a lease for no time", loan + 4, []byte{0, 0, 0, 0}, errLease},
-		{"a lease for too long", loan + 4, []byte{0x41, 0x42, 0x0f}, errLease},
-		{"a lease for the longest", loan + 4, []byte{0x40, 0x42, 0x0f}, nil},
+		{"a lease of nothing", leaseAt, []byte{0, 0}, errLease},
+		{"a lease of more than was asked for", leaseAt, []byte{1, 1}, errLease},
+		{"a lease for no time", leaseAt + 4, []byte{0, 0, 0, 0}, errLease},
+		{"a lease for too long", leaseAt + 4, []byte{0x41, 0x42, 0x0f}, errLease},
+		{"a lease for the longest", leaseAt + 4, []byte{0x40, 0x42, 0x0f}, nil},
 		{"long holder", entry + 3, []byte{65}, errCode},
 		{"more granted than asked", entry + 4, []byte{2}, errGranted},
 		{"granted where moved", entry, []byte{byte(Moved)}, errGranted},
@@ -388,13 +388,13 @@ func FuzzBatch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var h frameHeader
 		var e Entry
-		var wants [bucket.MaxWants]table.LimitRequest
+		var limits [bucket.MaxWants]table.LimitRequest
 		var err error
 		if n := spentBytes(func() {
 			var rest []byte
 			rest, err = readBatchHeader(b, &h)
 			if err == nil {
-				err = validBatch(rest, &h, partitions, &e, &wants)
+				err = validBatch(rest, &h, partitions, &e, &limits)
 			}
 		}); n > mostBytes(0) {
 			t.Fatalf("%d bytes allocated", n)
@@ -421,7 +421,7 @@ func FuzzBatch(f *testing.F) {
 }
 
 func FuzzAnswer(f *testing.F) {
-	e := Entry{Request: Request{Wants: make([]table.LimitRequest, 2)}, Times: 3}
+	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2)}, Times: 3}
 	a := Result{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
 	body := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, start: 2, sequence: 3})
 	body = AppendResult(body, &e, &a)
@@ -434,8 +434,8 @@ func FuzzAnswer(f *testing.F) {
 	a.Denied.Each = make([]bucket.State, 2)
 	f.Add(AppendResult(body[:ResponseHeaderSize:ResponseHeaderSize], &e, &a), uint8(2), uint32(1), true, leaseByte(64))
 	f.Add([]byte("Spa\x02"), uint8(1), uint32(1), true, uint8(0))
-	f.Fuzz(func(t *testing.T, b []byte, wants uint8, times uint32, each bool, borrow uint8) {
-		x := expected{1 + int(wants)%bucket.MaxWants, 1 + times%MaxTimes, each, leaseHits(borrow % (maxLeaseByte + 1))}
+	f.Fuzz(func(t *testing.T, b []byte, limits uint8, times uint32, each bool, borrow uint8) {
+		x := expected{1 + int(limits)%bucket.MaxWants, 1 + times%MaxTimes, each, leaseHits(borrow % (maxLeaseByte + 1))}
 		if each {
 			x.times = 1
 		}
@@ -448,7 +448,7 @@ func FuzzAnswer(f *testing.F) {
 			for i := 0; err == nil && i < h.count; i++ {
 				ans.Allowed.Each, ans.Denied.Each = room[0][:0], room[1][:0]
 				rest, err = ReadResult(rest, x, &ans, &named)
-				if err == nil && (ans.Granted > x.times || ans.Allowed.By >= x.wants || ans.Denied.By >= x.wants || ans.Lease.Hits > x.leaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
+				if err == nil && (ans.Granted > x.times || ans.Allowed.By >= x.limits || ans.Denied.By >= x.limits || ans.Lease.Hits > x.leaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
 					t.Fatalf("%+v", ans)
 				}
 			}

@@ -39,7 +39,7 @@ func TestABatchIsAnsweredHoweverItsRequestIsWritten(t *testing.T) {
 				defer conn.Close()
 				var all []byte
 				for i, form := range forms {
-					own, other := both(batchTo(n1, uint64(i+1), fill(c, 0, 7, 1, want(7, 100))))
+					own, other := both(batchTo(n1, uint64(i+1), fill(c, 0, 7, 1, perMinute(7, 100))))
 					if form == 'x' {
 						own = other
 					}
@@ -82,12 +82,12 @@ func TestTheLargestBatch(t *testing.T) {
 		defer c.Release()
 		checks := make([]*Check, MaxEntries)
 		for i := range checks {
-			wants := []table.LimitRequest{want(uint64(i), 10)}
-			if i < (MaxBatch-MaxEntries*(entrySize+wantSize)-100)/wantSize { // as many more as there is room for
-				wants = append(wants, want(uint64(i), 20))
-				wants[1].ID.Entry++
+			limits := []table.LimitRequest{perMinute(uint64(i), 10)}
+			if i < (MaxBatch-MaxEntries*(entrySize+LimitSize)-100)/LimitSize { // as many more as there is room for
+				limits = append(limits, perMinute(uint64(i), 20))
+				limits[1].ID.Entry++
 			}
-			checks[i] = fill(c, i, uint64(i), 1, wants...)
+			checks[i] = fill(c, i, uint64(i), 1, limits...)
 		}
 		own, other := both(batchTo(n1, 1, checks...))
 		if n := len(own) - len(beginRequest(BatchPath, nil)); n > MaxBatch || n < MaxBatch-200 {
@@ -122,7 +122,7 @@ func TestARequestThatNeverEnds(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			go conn.Write(post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10))))[:some])
+			go conn.Write(post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10))))[:some])
 			time.Sleep(2*readTimeout + writeTimeout + time.Second)
 			if n := x.server.Stats().Conns.Load(); n != 0 {
 				t.Errorf("after %d bytes: still connected", some)

@@ -22,7 +22,7 @@ func (l *stream) answer(body []byte) (err error) {
 		if got.Lease.Hits > 0 {
 			l.client.stats.Leases.Add(1)
 		}
-		s := &l.flight[e.place]
+		s := &l.flight[e.index]
 		if !s.claim() {
 			late++
 			l.reportLate(e, got)
@@ -64,13 +64,13 @@ func (l *stream) reportLate(e *batchEntry, got *Result) {
 	if got.Lease.Hits > 0 {
 		p.stats.LeasesLost.Add(1)
 		if p.cfg.LateLease != nil {
-			p.cfg.LateLease(b.lateWants[e.wantsAt:][:e.wants], got.Lease, got.HoldEpoch)
+			p.cfg.LateLease(b.lateLimits[e.limitsAt:][:e.limits], got.Lease, got.HoldEpoch)
 		}
 	}
 	denied := got.Code == Decided && got.Granted == 0
 	if denied && e.denialHits > 0 && p.cfg.LateDenial != nil && p.pauses.Load() == b.pauses {
 		sentAt := p.made.Add(time.Duration(b.madeAt))
-		p.cfg.LateDenial(b.lateWants[e.wantsAt:][:e.wants], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
+		p.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.limits], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
 	}
 }
 

@@ -25,11 +25,11 @@ func TestLeaseWantedIsRoundedUpOnTheWire(t *testing.T) {
 func TestAnImpossibleLeaseIsMadeHarmless(t *testing.T) {
 	second := Lease{8, MaxLeaseTTL, 5}
 	for _, x := range []struct {
-		what    string
-		code    Code
-		borrow  uint32
-		lent    Lease
-		arrives Lease
+		what     string
+		code     Code
+		borrow   uint32
+		hasLease Lease
+		arrives  Lease
 	}{
 		{"as asked", Decided, 8, Lease{8, 150 * time.Millisecond, 5}, Lease{8, 150 * time.Millisecond, 5}},
 		{"less than asked", Decided, 8, Lease{1, time.Microsecond, 0}, Lease{1, time.Microsecond, 0}},
@@ -43,9 +43,9 @@ func TestAnImpossibleLeaseIsMadeHarmless(t *testing.T) {
 		{"rounded down", Decided, 8, Lease{8, 1999, 5}, Lease{8, time.Microsecond, 5}},
 		{"no hits", Decided, 8, Lease{0, MaxLeaseTTL, 5}, Lease{}},
 	} {
-		e := Entry{Request: Request{Wants: make([]table.LimitRequest, 1), LeaseWanted: x.borrow}, Times: 1}
+		e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1), LeaseWanted: x.borrow}, Times: 1}
 		got := Result{Lease: Lease{7, 7, 7}}
-		b := AppendResult(nil, &e, &Result{Code: x.code, Lease: x.lent})
+		b := AppendResult(nil, &e, &Result{Code: x.code, Lease: x.hasLease})
 		rest, err := ReadResult(b, expected{1, 1, false, x.borrow}, &got, new(string))
 		if err != nil || len(rest) != 0 || got.Lease != x.arrives {
 			t.Errorf("%s: %v, %+v", x.what, err, got.Lease)
@@ -58,31 +58,31 @@ func TestWhatAnEntrySaysOfLeases(t *testing.T) {
 	c := GetCall(4)
 	defer c.Release()
 	for wish, asked := range map[uint32]uint32{0: 0, 1: 1, 3: 4, 5: 8, 100: 128} {
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.LeaseWanted = wish
 		if got := entriesOf(t, a); got[0].LeaseWanted != asked {
 			t.Errorf("a wish of %d: %+v", wish, got)
 		}
 	}
-	back, plain := fill(c, 0, 7, -1, want(7, 10)), fill(c, 1, 7, -1, want(7, 10))
+	back, plain := fill(c, 0, 7, -1, perMinute(7, 10)), fill(c, 1, 7, -1, perMinute(7, 10))
 	back.Receipt, plain.Receipt, back.ReturnsLease = 5, 5, true
 	if got := entriesOf(t, back, plain); len(got) != 2 || !got[0].ReturnsLease || got[1].ReturnsLease {
 		t.Errorf("%+v", got)
 	}
 }
 
-// A lender lends as much as is wanted, once for each entry.
-type lender struct {
+// A leaseGranter lends as much as is wanted, once for each entry.
+type leaseGranter struct {
 	*counters
-	loans    int
+	leases   int
 	returned int64
 }
 
-func (l *lender) Decide(now bucket.Instant, e *Entry, a *Result) {
+func (l *leaseGranter) Decide(now bucket.Instant, e *Entry, a *Result) {
 	l.counters.Decide(now, e, a)
 	if e.LeaseWanted > 0 {
-		l.loans++
-		a.Lease = Lease{e.LeaseWanted, 100 * time.Millisecond, bucket.Receipt(l.loans)}
+		l.leases++
+		a.Lease = Lease{e.LeaseWanted, 100 * time.Millisecond, bucket.Receipt(l.leases)}
 	}
 	if e.ReturnsLease {
 		l.returned -= e.Hits
@@ -91,14 +91,14 @@ func (l *lender) Decide(now bucket.Instant, e *Entry, a *Result) {
 
 func TestALeaseGoesToTheCheckThatWantedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lender{counters: newCounters()}
+		l := &leaseGranter{counters: newCounters()}
 		x := newPair(t, l, nil)
 		defer x.close()
 		synctest.Wait() // the lane is idle, and takes all of them together
 		c := GetCall(7)
 		for i := range c.Checks {
 			key := uint64(7 + i/5)
-			a := fill(c, i, key, 1, want(key, 100))
+			a := fill(c, i, key, 1, perMinute(key, 100))
 			if i != 0 && i < 6 { // nobody borrows for the last
 				a.LeaseWanted = uint32(i)
 			}
@@ -138,14 +138,14 @@ func TestALeaseGoesToTheCheckThatWantedIt(t *testing.T) {
 func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 	for _, late := range []int{0, 1, 2, 3} {
 		synctest.Test(t, func(t *testing.T) {
-			l := &lender{counters: newCounters()}
+			l := &leaseGranter{counters: newCounters()}
 			hang := make(chan struct{})
 			l.before = func(*Entry) { <-hang }
 			var back []Lease
 			x := newPair(t, l, func(pc *ClientConfig, _ *ServerConfig) {
-				pc.LateLease = func(wants []table.LimitRequest, l Lease, epoch uint64) {
-					if len(wants) != 1 || wants[0] != want(7, 100) || epoch == 0 {
-						t.Errorf("a late lease for %+v, epoch %d", wants, epoch)
+				pc.LateLease = func(limits []table.LimitRequest, l Lease, epoch uint64) {
+					if len(limits) != 1 || limits[0] != perMinute(7, 100) || epoch == 0 {
+						t.Errorf("a late lease for %+v, epoch %d", limits, epoch)
 					}
 					back = append(back, l)
 				}
@@ -154,7 +154,7 @@ func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 			synctest.Wait()
 			c := GetCall(3)
 			for i := range c.Checks {
-				a := fill(c, i, 7, 1, want(7, 100))
+				a := fill(c, i, 7, 1, perMinute(7, 100))
 				a.LeaseWanted = 16
 				if i < late {
 					a.Deadline = time.Now().Add(10 * time.Millisecond)
@@ -188,7 +188,7 @@ func TestALeaseGoesToACallerThatStillWaits(t *testing.T) {
 // The remembered answer has the lease. So a repeated batch brings it once, and nothing is lent again.
 func TestALeaseWhoseAnswerIsLostArrivesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lender{counters: newCounters()}
+		l := &leaseGranter{counters: newCounters()}
 		x := newPair(t, l, nil)
 		defer x.close()
 		x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
@@ -200,7 +200,7 @@ func TestALeaseWhoseAnswerIsLostArrivesOnce(t *testing.T) {
 		synctest.Wait()
 		c := GetCall(2)
 		for i := range c.Checks {
-			a := fill(c, i, 7, 1, want(7, 100))
+			a := fill(c, i, 7, 1, perMinute(7, 100))
 			a.LeaseWanted = 64 * uint32(1-i)
 			x.client.Send(a)
 		}
@@ -208,8 +208,8 @@ func TestALeaseWhoseAnswerIsLostArrivesOnce(t *testing.T) {
 		if c.Checks[0].Lease != (Lease{64, 100 * time.Millisecond, 1}) || c.Checks[1].Lease != (Lease{}) {
 			t.Errorf("%+v and %+v", c.Checks[0].Lease, c.Checks[1].Lease)
 		}
-		if l.loans != 1 || x.server.Stats().Repeats.Load() != 2 || x.client.Stats().Leases.Load() != 1 {
-			t.Errorf("lent %d times, %d repeats, %d leases arrived", l.loans, x.server.Stats().Repeats.Load(), x.client.Stats().Leases.Load())
+		if l.leases != 1 || x.server.Stats().Repeats.Load() != 2 || x.client.Stats().Leases.Load() != 1 {
+			t.Errorf("lent %d times, %d repeats, %d leases arrived", l.leases, x.server.Stats().Repeats.Load(), x.client.Stats().Leases.Load())
 		}
 		// The unused hits go back.
 		back := &c.Checks[1]
@@ -234,7 +234,7 @@ func TestAnotherVersionIsRefused(t *testing.T) {
 		defer x.close()
 		c := GetCall(1)
 		defer c.Release()
-		frame := batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10)))
+		frame := batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))
 		frame[3]--
 		if status, _, closed := raw(t, x.net, post(BatchPath, frame)); status != 400 || !closed || d.total(7) != 0 {
 			t.Errorf("status %d, hung up: %v, %d spent", status, closed, d.total(7))

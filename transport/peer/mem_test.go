@@ -128,17 +128,17 @@ func (x *pair) close() {
 	}
 }
 
-// want is a limit of count hits a minute on a key.
-func want(key uint64, count uint32) table.LimitRequest {
+// perMinute is a limit of count hits a minute on a key.
+func perMinute(key uint64, count uint32) table.LimitRequest {
 	return table.LimitRequest{
 		ID:    table.ID{Key: key, Entry: 60000<<28 | 5},
 		Limit: bucket.Limit{Count: count, Window: 60000},
 	}
 }
 
-func fill(c *Call, i int, key uint64, hits int64, wants ...table.LimitRequest) *Check {
+func fill(c *Call, i int, key uint64, hits int64, limits ...table.LimitRequest) *Check {
 	a := &c.Checks[i]
-	a.Wants = append(c.NewWants(len(wants))[:0], wants...)
+	a.Limits = append(c.NewLimits(len(limits))[:0], limits...)
 	a.Partition = uint16(key % partitions)
 	a.Hits = hits
 	a.AllStates = false
@@ -178,8 +178,8 @@ func (d *counters) take(e *Entry, out *bucket.Outcome) bool {
 	each := out.Each
 	*out = bucket.Outcome{Allowed: true, By: -1, Each: each}
 	least := int64(1 << 40)
-	for i := range e.Wants {
-		w := &e.Wants[i]
+	for i := range e.Limits {
+		w := &e.Limits[i]
 		limit := int64(w.Limit.Most())
 		left := limit - d.spent[w.ID]
 		need := e.Hits
@@ -196,8 +196,8 @@ func (d *counters) take(e *Entry, out *bucket.Outcome) bool {
 			least, out.By = left, i
 		}
 	}
-	for i := range e.Wants {
-		w := &e.Wants[i]
+	for i := range e.Limits {
+		w := &e.Limits[i]
 		if out.Allowed {
 			d.spent[w.ID] = max(d.spent[w.ID]+e.Hits, 0)
 		} else if w.CountDenied {
@@ -215,7 +215,7 @@ func (d *counters) take(e *Entry, out *bucket.Outcome) bool {
 			out.Each[i] = s
 		}
 	}
-	out.Receipt = bucket.Receipt(len(e.Wants))
+	out.Receipt = bucket.Receipt(len(e.Limits))
 	return out.Allowed
 }
 
@@ -253,5 +253,5 @@ func (d *counters) Decide(_ bucket.Instant, e *Entry, a *Result) {
 func (d *counters) total(key uint64) int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.spent[want(key, 1).ID]
+	return d.spent[perMinute(key, 1).ID]
 }

@@ -47,7 +47,7 @@ func (c *crowd) ask(within time.Duration) {
 	c.wg.Go(func() {
 		call := GetCall(1)
 		key := c.keys.Add(1)
-		a := fill(call, 0, key, 1, want(key, 10))
+		a := fill(call, 0, key, 1, perMinute(key, 10))
 		began := time.Now()
 		a.Deadline = began.Add(within)
 		c.client.Send(a)
@@ -131,7 +131,7 @@ func TestBurstsAreNotShed(t *testing.T) {
 		large := func() {
 			call := GetCall(1000)
 			for i := range call.Checks {
-				a := fill(call, i, uint64(i), 1, want(uint64(i), 1<<30))
+				a := fill(call, i, uint64(i), 1, perMinute(uint64(i), 1<<30))
 				a.Deadline = time.Now().Add(soon)
 				x.client.Send(a)
 			}

@@ -38,11 +38,11 @@ type ClientConfig struct {
 
 	// LateLease is called with a lease whose check had expired when it came, so that the hits can
 	// go back. wants are the check's limits. They belong to the pipe. nil: the hits stay spent.
-	LateLease func(wants []table.LimitRequest, l Lease, epoch uint64)
+	LateLease func(limits []table.LimitRequest, l Lease, epoch uint64)
 	// LateDenial is called with the denial of a check that had expired when it came, if the check
 	// had KeepLateDenial and a short deadline. The check was sent after sentAt. All memory belongs
 	// to the pipe. It may be nil.
-	LateDenial func(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time)
+	LateDenial func(limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time)
 
 	// NextPacket returns dst with the next packet of a lane behind it, or dst as it is if there is
 	// nothing to send. One goroutine for each lane calls it, each time the packet before has its

@@ -16,13 +16,13 @@ type expecting struct {
 	most          int
 }
 
-func (x *expecting) Prefetch(places []table.Location) {
-	x.told = append(x.told, places...)
-	x.most = max(x.most, len(places))
+func (x *expecting) Prefetch(locations []table.Location) {
+	x.told = append(x.told, locations...)
+	x.most = max(x.most, len(locations))
 }
 
 func (x *expecting) Decide(now bucket.Instant, e *Entry, a *Result) {
-	x.decided = append(x.decided, table.Location{Partition: int(e.Partition), Key: e.Wants[0].ID.Key})
+	x.decided = append(x.decided, table.Location{Partition: int(e.Partition), Key: e.Limits[0].ID.Key})
 	if n := len(x.decided); n > len(x.told) || n < len(x.told)-table.MaxPrefetch {
 		panic("an entry is decided that was not prefetched, or too long before")
 	}
@@ -40,12 +40,12 @@ func TestServerPrefetchesEntries(t *testing.T) {
 		defer call.Release()
 		var checks []*Check
 		for i := range n {
-			wants := []table.LimitRequest{want(uint64(i), 10)}
+			limits := []table.LimitRequest{perMinute(uint64(i), 10)}
 			for range i % 3 { // entries differ in length
-				wants = append(wants, wants[0])
-				wants[len(wants)-1].ID.Entry++
+				limits = append(limits, limits[0])
+				limits[len(limits)-1].ID.Entry++
 			}
-			checks = append(checks, fill(call, i, uint64(i), 1, wants...))
+			checks = append(checks, fill(call, i, uint64(i), 1, limits...))
 		}
 		// In one batch: the pipe would cut them into batches as it has time, and an entry that is
 		// alone in its batch is not prefetched.

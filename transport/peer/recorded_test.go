@@ -145,49 +145,49 @@ func sendPoliciesQuery(t *testing.T, p *Client) { p.QueryPolicies(t.Context()) }
 func sendRelayedCheck(_ *testing.T, p *Client) {
 	c := GetCall(1)
 	defer c.Release()
-	check := fill(c, 0, 7, 1, want(7, 2))
+	check := fill(c, 0, 7, 1, perMinute(7, 2))
 	check.Relay = true
 	p.Send(check)
 	c.Wait()
 }
 
 func sendEveryKindOfCheck(t *testing.T, p *Client) {
-	tokens := want(9, 10)
+	tokens := perMinute(9, 10)
 	tokens.Limit.Algorithm, tokens.Limit.Burst = bucket.TokenBucket, 20
-	shadow := want(9, 5)
+	shadow := perMinute(9, 5)
 	shadow.Shadow, shadow.CountDenied = true, true
 	shadow.ID.Entry++
-	locking := want(40, 1)
+	locking := perMinute(40, 1)
 	locking.Limit.Lockout = lockout
-	distinct := want(41, 5)
+	distinct := perMinute(41, 5)
 	distinct.Limit.Unit, distinct.Value = bucket.Values, 77
 	monthly, err := bucket.Parse("10/month fixed_window time_zone=Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)
 	}
-	zoned := want(42, 10)
+	zoned := perMinute(42, 10)
 	zoned.ID.Entry = uint64(bucket.Month) << 28
 	zoned.Limit.Window, zoned.Limit.Algorithm = bucket.Month, bucket.FixedWindow
 	zoned.Calendar = monthly.CalendarAt(1e15)
 
 	c := GetCall(14)
 	defer c.Release()
-	fill(c, 0, 7, 1, want(7, 2))
+	fill(c, 0, 7, 1, perMinute(7, 2))
 	fill(c, 1, 9, 2, tokens, shadow).AllStates = true
-	refund := fill(c, 2, 7, -1, want(7, 2))
+	refund := fill(c, 2, 7, -1, perMinute(7, 2))
 	refund.Receipt, refund.ReturnsLease = 55, true
-	moved := fill(c, 3, 20, 1, want(20, 1))
+	moved := fill(c, 3, 20, 1, perMinute(20, 1))
 	moved.HolderSilent, moved.OnSplit = true, 2
-	fill(c, 4, 21, 1, want(21, 1))
-	fill(c, 5, 22, 1, want(22, 1))
-	fill(c, 6, 23, 1, want(23, 1))
-	fill(c, 7, 30, 1, want(30, 100)).LeaseWanted = 60
-	fill(c, 8, 31, 0, want(31, 100))
+	fill(c, 4, 21, 1, perMinute(21, 1))
+	fill(c, 5, 22, 1, perMinute(22, 1))
+	fill(c, 6, 23, 1, perMinute(23, 1))
+	fill(c, 7, 30, 1, perMinute(30, 100)).LeaseWanted = 60
+	fill(c, 8, 31, 0, perMinute(31, 100))
 	fill(c, 9, 40, 2, locking)
 	fill(c, 10, 41, 1, distinct)
 	fill(c, 11, 42, 1, zoned)
-	fill(c, 12, 43, 3, want(43, 10)).Job = table.Job{Op: bucket.Reserve, ID: 99}
-	fill(c, 13, 44, 1, want(44, 1))
+	fill(c, 12, 43, 3, perMinute(43, 10)).Job = table.Job{Op: bucket.Reserve, ID: 99}
+	fill(c, 13, 44, 1, perMinute(44, 1))
 	for i := range c.Checks {
 		c.Checks[i].Epoch = uint64(300 + i)
 		p.Send(&c.Checks[i])

@@ -10,14 +10,14 @@ import (
 func TestRefundableOnTheWire(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	var wants [bucket.MaxWants]table.LimitRequest
+	var limits [bucket.MaxWants]table.LimitRequest
 	var e Entry
 	for _, refundable := range []bucket.Refundable{bucket.RefundableNothing, bucket.RefundableAll, bucket.RefundableHits} {
-		w := want(3, 10)
+		w := perMinute(3, 10)
 		w.Refundable = refundable
 		check := fill(c, 0, 3, 1, w)
-		if _, err := readEntry(appendEntry(nil, check, 1), &e, &wants); err != nil || e.Wants[0] != w {
-			t.Errorf("readEntry returned %+v and error %v, want %+v", e.Wants, err, w)
+		if _, err := readEntry(appendEntry(nil, check, 1), &e, &limits); err != nil || e.Limits[0] != w {
+			t.Errorf("readEntry returned %+v and error %v, want %+v", e.Limits, err, w)
 		}
 		older := appendEntry(nil, withoutRefundable(check), 1)
 		if flags := older[len(older)-1]; flags != 0 {

@@ -25,7 +25,7 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 	if full {
 		x.answer = Result{Code: TryAgain}
 		for range count {
-			entries, _ = readEntry(entries, &x.entry, &x.wants)
+			entries, _ = readEntry(entries, &x.entry, &x.limits)
 			x.out = AppendResult(x.out, &x.entry, &x.answer)
 		}
 		return
@@ -33,10 +33,10 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 	items := make([]RelayItem, count)
 	for i := range items {
 		e, a := new(Entry), new(Result)
-		entries, _ = readEntry(entries, e, &x.wants)
-		e.Wants = slices.Clone(e.Wants)
+		entries, _ = readEntry(entries, e, &x.limits)
+		e.Limits = slices.Clone(e.Limits)
 		if e.AllStates {
-			a.Allowed.Each, a.Denied.Each = make([]bucket.State, len(e.Wants)), make([]bucket.State, len(e.Wants))
+			a.Allowed.Each, a.Denied.Each = make([]bucket.State, len(e.Limits)), make([]bucket.State, len(e.Limits))
 		}
 		items[i] = RelayItem{e, a}
 	}

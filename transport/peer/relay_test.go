@@ -28,7 +28,7 @@ func (r *relayer) Relay(_ bucket.Instant, batch []RelayItem) {
 		a := &c.Checks[i]
 		a.Partition = x.Partition
 		a.Epoch = x.Epoch
-		a.Wants = x.Entry.Wants
+		a.Limits = x.Entry.Limits
 		a.Hits = x.Hits
 		a.Receipt = x.Receipt
 		a.AllStates = x.AllStates
@@ -79,8 +79,8 @@ func TestACheckIsRelayed(t *testing.T) {
 		synctest.Wait() // the lane is idle: one that is only beginning would take the first few asks alone
 		c := GetCall(12)
 		for i := range c.Checks {
-			a := fill(c, i, uint64(i), int64(1+i%2), want(uint64(i), 1), want(uint64(i), 5))
-			a.Wants[1].ID.Entry++
+			a := fill(c, i, uint64(i), int64(1+i%2), perMinute(uint64(i), 1), perMinute(uint64(i), 5))
+			a.Limits[1].ID.Entry++
 			a.Relay, a.Epoch = true, 5
 			if i%3 == 0 {
 				a.AllStates, a.Outcome.Each = true, c.NewStates(2)
@@ -123,7 +123,7 @@ func TestAnEntryOfEqualChecksIsRelayedAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, holder, r := newChain(t)
 		c := GetCall(1)
-		a, answer := fill(c, 0, 7, 1, want(7, 10)), new(Result)
+		a, answer := fill(c, 0, 7, 1, perMinute(7, 10)), new(Result)
 		a.Relay, a.Relayed = true, &RelayItem{&Entry{Times: 100}, answer}
 		first.client.Send(a)
 		c.Wait()
@@ -145,7 +145,7 @@ func TestRelayingHasABound(t *testing.T) {
 		first, second, holder, r := newChain(t)
 		first.server.relaying.Store(maxRelaying)
 		c := GetCall(1)
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.Relay = true
 		first.client.Send(a)
 		c.Wait()
@@ -172,7 +172,7 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		hang := make(chan struct{})
 		holder.before = func(*Entry) { <-hang }
 		relayed := GetCall(1)
-		a := fill(relayed, 0, 7, 1, want(7, 10))
+		a := fill(relayed, 0, 7, 1, perMinute(7, 10))
 		a.Relay = true
 		began := time.Now()
 		first.client.Send(a)
@@ -198,7 +198,7 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		rel := &slowRelay{r, hang}
 		first.server.cfg.Decider = rel
 		c := GetCall(1)
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.Relay = true
 		began := time.Now()
 		first.client.Send(a)
@@ -229,7 +229,7 @@ func TestAnEntryHasTheFieldsOfItsCheck(t *testing.T) {
 		defer x.close()
 		c := GetCall(4)
 		for i := range c.Checks {
-			a := fill(c, i, 7, 1, want(7, 10))
+			a := fill(c, i, 7, 1, perMinute(7, 10))
 			a.HolderSilent, a.OnSplit = i%2 == 1, transport.OnSplit(i)
 			x.client.Send(a)
 		}
@@ -264,7 +264,7 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 			t.Error("a lane that nobody needs")
 		}
 		c := GetCall(2)
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.Relay = true
 		for range 2 {
 			x.client.Send(a)
@@ -285,7 +285,7 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 		x := newPair(t, newCounters(), nil)
 		x.close()
 		c := GetCall(1)
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.Relay = true
 		x.client.Send(a)
 		c.Wait()

@@ -91,10 +91,10 @@ func TestCloseFailsWhatIsPending(t *testing.T) {
 		d.before = func(*Entry) { <-hang }
 		x := newPair(t, d, nil)
 		c := GetCall(2)
-		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
+		x.client.Send(fill(c, 0, 7, 1, perMinute(7, 10)))
 		c.Flush()
 		synctest.Wait()
-		x.client.Send(fill(c, 1, 8, 1, want(8, 10)))
+		x.client.Send(fill(c, 1, 8, 1, perMinute(8, 10)))
 		go x.client.Close()
 		c.Wait()
 		if c.Checks[0].Code != Failed || c.Checks[1].Code != Unsent {
@@ -117,8 +117,8 @@ func TestShutdownWaitsForARequestThatHasBegun(t *testing.T) {
 		x := newPair(t, d, nil)
 		c := GetCall(2)
 		defer c.Release()
-		one := post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10))))
-		two := post(BatchPath, batchTo(n1, 2, fill(c, 1, 7, 1, want(7, 10))))
+		one := post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10))))
+		two := post(BatchPath, batchTo(n1, 2, fill(c, 1, 7, 1, perMinute(7, 10))))
 		conn, err := x.net.Dial(t.Context(), "")
 		if err != nil {
 			t.Fatal(err)
@@ -156,7 +156,7 @@ func TestShutdownAnswersWhatIsInFlight(t *testing.T) {
 		sendCheck(t, x.client, 7, 0, 10) // the connection has been idle before
 		d.before = func(*Entry) { begun <- struct{}{}; <-hang }
 		c := GetCall(1)
-		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
+		x.client.Send(fill(c, 0, 7, 1, perMinute(7, 10)))
 		c.Flush()
 		<-begun
 		down := make(chan error)
@@ -191,7 +191,7 @@ func TestShutdownIsBounded(t *testing.T) {
 		d.before = func(*Entry) { <-hang }
 		x := newPair(t, d, nil)
 		c := GetCall(1)
-		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
+		x.client.Send(fill(c, 0, 7, 1, perMinute(7, 10)))
 		c.Flush()
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)

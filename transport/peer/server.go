@@ -63,11 +63,11 @@ type Server struct {
 type scratch struct {
 	entry  Entry  // the entry at hand
 	answer Result // and its answer
-	wants  [bucket.MaxWants]table.LimitRequest
+	limits [bucket.MaxWants]table.LimitRequest
 	states [2][bucket.MaxWants]bucket.State
 	out    []byte // the response, with its HTTP head
 
-	places [table.MaxPrefetch]table.Location
+	locations [table.MaxPrefetch]table.Location
 }
 
 // NewServer returns a server. Call Serve to make it listen.
@@ -153,7 +153,7 @@ func (s *Server) serveBatch(x *scratch, frame []byte, old bool, now time.Time) (
 	at := len(x.out)
 	st := s.judge(&h, old)
 	if st == statusDone { // else good entries may look bad: the ClusterID may be another one
-		if validBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.wants) != nil {
+		if validBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.limits) != nil {
 			return http.StatusBadRequest
 		}
 		stream, x.out, st = s.recent.begin(&h, now, x.out)
@@ -183,13 +183,13 @@ func (s *Server) decide(x *scratch, entries []byte, count int) {
 	for i := range count {
 		if left := count - i; i%table.MaxPrefetch == 0 && left > 1 {
 			n := min(left, table.MaxPrefetch)
-			readPlaces(entries, x.places[:n])
-			s.cfg.Decider.Prefetch(x.places[:n])
+			ReadLocations(entries, x.locations[:n])
+			s.cfg.Decider.Prefetch(x.locations[:n])
 		}
-		entries, _ = readEntry(entries, &x.entry, &x.wants)
+		entries, _ = readEntry(entries, &x.entry, &x.limits)
 		x.answer = Result{}
 		if x.entry.AllStates {
-			n := len(x.entry.Wants)
+			n := len(x.entry.Limits)
 			x.answer.Allowed.Each, x.answer.Denied.Each = x.states[0][:n], x.states[1][:n]
 			clear(x.answer.Allowed.Each)
 			clear(x.answer.Denied.Each)

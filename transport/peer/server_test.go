@@ -54,8 +54,10 @@ func batchTo(m Member, sequence uint64, checks ...*Check) []byte {
 func TestWhatTheServerRefuses(t *testing.T) {
 	c := GetCall(2)
 	defer c.Release()
-	good := func() []byte { return batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10)), fill(c, 1, 8, 1, want(8, 10))) }
-	secondBad := batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10)), fill(c, 1, 8, 1, want(8, 0)))
+	good := func() []byte {
+		return batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)), fill(c, 1, 8, 1, perMinute(8, 10)))
+	}
+	secondBad := batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)), fill(c, 1, 8, 1, perMinute(8, 0)))
 	for _, x := range []struct {
 		what    string
 		request []byte
@@ -107,12 +109,12 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		defer x.close()
 		c := GetCall(1)
 		defer c.Release()
-		one := post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10))))
-		two := post(BatchPath, batchTo(n1, 2, fill(c, 0, 7, 1, want(7, 10))))
-		old := post(BatchPath, batchTo(Member{"n1", n1.StartID - 1}, 3, fill(c, 0, 7, 1, want(7, 10))))
+		one := post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10))))
+		two := post(BatchPath, batchTo(n1, 2, fill(c, 0, 7, 1, perMinute(7, 10))))
+		old := post(BatchPath, batchTo(Member{"n1", n1.StartID - 1}, 3, fill(c, 0, 7, 1, perMinute(7, 10))))
 		_, first, _ := raw(t, x.net, one)
 		for i := range 30 { // somebody else's, whose answers must not be remembered in the place of the first
-			other := batchTo(n1, uint64(1+i), fill(c, 0, 9, 1, want(9, 100)))
+			other := batchTo(n1, uint64(1+i), fill(c, 0, 9, 1, perMinute(9, 100)))
 			copy(other[frameHeadSize:], "m0")
 			raw(t, x.net, post(BatchPath, other))
 			if d.total(9) != int64(1+i) {
@@ -151,7 +153,7 @@ func TestAStoppingServerTakesNoBatch(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		two := append(post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10)))), post(BatchPath, batchTo(n1, 2, fill(c, 0, 7, 1, want(7, 10))))...)
+		two := append(post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))), post(BatchPath, batchTo(n1, 2, fill(c, 0, 7, 1, perMinute(7, 10))))...)
 		go conn.Write(two)
 		synctest.Wait()
 		down := make(chan error)

@@ -13,7 +13,7 @@ import (
 // values, so that a bad frame allocates nothing.
 var (
 	errPartition = errors.New("peer: partition out of range, or not that of the key")
-	errWants     = errors.New("peer: an entry must have 1 to 64 limits, all on one key")
+	errLimits    = errors.New("peer: an entry must have 1 to 64 limits, all on one key")
 	errHits      = errors.New("peer: hits out of range")
 	errTimes     = errors.New("peer: an entry of several checks must have 1 to 65536 of them and spend without a receipt")
 	errReceipt   = errors.New("peer: a receipt is valid only in a refund")
@@ -29,14 +29,14 @@ var (
 // valid checks a question. partitions is the cluster's number of them, and times is how many equal
 // checks ask it.
 func (q *Request) valid(partitions int, times uint32) error {
-	wants := q.Wants
+	limits := q.Limits
 	hits := q.Hits
 	r := q.Receipt
 	job := q.Job
-	if len(wants) < 1 || len(wants) > bucket.MaxWants {
-		return errWants
+	if len(limits) < 1 || len(limits) > bucket.MaxWants {
+		return errLimits
 	}
-	if int(q.Partition) >= partitions || wants[0].ID.Partition(partitions) != int(q.Partition) {
+	if int(q.Partition) >= partitions || limits[0].ID.Partition(partitions) != int(q.Partition) {
 		return errPartition
 	}
 	if hits < -transport.MaxHits || hits > transport.MaxHits {
@@ -57,19 +57,19 @@ func (q *Request) valid(partitions int, times uint32) error {
 	if q.ReturnsLease && (hits >= 0 || r == 0 || q.Relay) {
 		return errLeaseReturn
 	}
-	key := wants[0].ID.Key
-	for i := range wants {
-		if wants[i].ID.Key != key {
-			return errWants
+	key := limits[0].ID.Key
+	for i := range limits {
+		if limits[i].ID.Key != key {
+			return errLimits
 		}
-		if err := validWant(&wants[i]); err != nil {
+		if err := validLimit(&limits[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func validWant(w *table.LimitRequest) error {
+func validLimit(w *table.LimitRequest) error {
 	l := &w.Limit
 	if l.Algorithm > bucket.FirstHitWindow {
 		return errAlgorithm

@@ -37,14 +37,14 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 		}
 		x.in.hang = hang
 		c := GetCall(1)
-		inFlight := fill(c, 0, 7, 1, want(7, 10))
+		inFlight := fill(c, 0, 7, 1, perMinute(7, 10))
 		x.client.Send(inFlight)
 		c.Flush()
 		x.out.put(x.client, ControlUrgent, "x")
 		x.out.put(x.client, ControlBulk, "y")
 		synctest.Wait()
 		later := GetCall(1)
-		queued := fill(later, 0, 8, 1, want(8, 10))
+		queued := fill(later, 0, 8, 1, perMinute(8, 10))
 		x.client.checks.push(queued, int64(time.Minute))
 		x.client.WasPaused()
 		synctest.Wait()
@@ -80,7 +80,7 @@ func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 		decide := make(chan struct{})
 		x.d.before = func(*Entry) { <-decide }
 		c := GetCall(1)
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		x.client.Send(a)
 		c.Flush()
 		synctest.Wait()
@@ -104,7 +104,7 @@ func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 		decide := make(chan struct{})
 		x.d.before = func(*Entry) { <-decide }
 		c := GetCall(1)
-		a := fill(c, 0, 7, 1, want(7, 10))
+		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.Deadline = time.Now().Add(time.Second)
 		x.client.Send(a)
 		c.Flush()
@@ -275,7 +275,7 @@ func TestAServerAnswersWhatItHadBegunBeforeAPause(t *testing.T) {
 			<-hang
 		}
 		c := GetCall(1)
-		x.client.Send(fill(c, 0, 7, 1, want(7, 10)))
+		x.client.Send(fill(c, 0, 7, 1, perMinute(7, 10)))
 		c.Flush()
 		<-begun
 		x.server.WasPaused()
@@ -331,7 +331,7 @@ func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
 	control := appendControlHeader(nil, &frameHeader{cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("n0")})
-	for _, request := range [][]byte{post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, want(7, 10)))), post(ControlPath, append(control, make([]byte, 100_000)...))} {
+	for _, request := range [][]byte{post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))), post(ControlPath, append(control, make([]byte, 100_000)...))} {
 		for _, paused := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				d, in := newCounters(), new(inbox)
