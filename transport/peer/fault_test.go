@@ -149,7 +149,7 @@ func TestAGiveBackIsNotRepeated(t *testing.T) {
 		x := newPair(t, d, nil)
 		defer x.close()
 		sendCheck(t, x.client, 7, 10, 10)
-		x.client.checks.conn.cut()
+		x.client.checks.conn.interrupt()
 		x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
 			if dial <= 4 {
 				return cutAfter(c, -1, 20), nil
@@ -175,7 +175,7 @@ func TestARepeatWaitsForTheFirstToBeDecided(t *testing.T) {
 		d.before = func(*Entry) {
 			if slow {
 				slow = false
-				x.client.checks.conn.cut()
+				x.client.checks.conn.interrupt()
 				time.Sleep(20 * time.Millisecond)
 			}
 		}
@@ -235,7 +235,7 @@ func TestAMemberThatDoesNotAnswerFailsInTime(t *testing.T) {
 		x := newPair(t, d, nil)
 		began := time.Now()
 		a := sendCheck(t, x.client, 7, 1, 10)
-		if a.Code != Failed || time.Since(began) != BatchTimeout+lastLookTime {
+		if a.Code != Failed || time.Since(began) != BatchTimeout+finalReadTimeout {
 			t.Errorf("code %d after %v", a.Code, time.Since(began))
 		}
 		if x.client.Healthy() || x.client.Stats().Retries.Load() != 0 {

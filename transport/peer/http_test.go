@@ -174,7 +174,7 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 				}
 				server.Close()
 			}()
-			body, keep, err := newLink(client).readResponse(nil, 100)
+			body, keep, err := newClientConn(client).readResponse(nil, 100)
 			if piece == 1 && x.what == "with more after it" {
 				keep = false // it has not come yet
 			}

@@ -135,7 +135,7 @@ func (l *stream) close() {
 	l.closed = true
 	l.mu.Unlock()
 	l.cond.Signal()
-	l.conn.cut()
+	l.conn.interrupt()
 }
 
 // claim gives the caller the right to answer the check. It returns true once. The caller must then

@@ -49,7 +49,7 @@ func (p *Client) streamFor(c *Call) *stream {
 		}
 	}
 	l := p.checks
-	if width := min(p.trips.streams.Load(), p.streams.limit.Load()); width > 1 {
+	if width := min(p.rtt.streams.Load(), p.streams.limit.Load()); width > 1 {
 		l = p.streams.gathering.Load()
 		if l == nil {
 			l = p.chooseStream(int(width))

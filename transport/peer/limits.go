@@ -53,9 +53,9 @@ const (
 	// BatchTimeout is how long a batch waits for its answer, in addition to the round-trip time.
 	// Then its checks fail.
 	BatchTimeout = 100 * time.Millisecond
-	// lastLookTime is how long send looks for an answer that did not come in time. The answer may
+	// finalReadTimeout is how long send looks for an answer that did not come in time. The answer may
 	// have come while this process did not run.
-	lastLookTime = time.Millisecond
+	finalReadTimeout = time.Millisecond
 	// CircuitOpen is how long checks fail at once after the member did not answer.
 	CircuitOpen = 300 * time.Millisecond
 	// ControlTimeout is how long an urgent packet of mail waits for its answer. A bulk packet waits

@@ -15,25 +15,25 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A link is one HTTP connection to a peer. It sends each request once. Its user decides what to do
+// A clientConn is one HTTP connection to a peer. It sends each request once. Its user decides what to do
 // when the connection breaks, because only the user knows whether the request may be sent again. A
 // general HTTP client sends some requests again by itself, and has a goroutine for idle
 // connections.
-type link struct {
-	conn  net.Conn
-	buf   []byte // buf[:have] has been read of the answer
-	have  int
-	waits atomic.Bool // a request has no answer yet
+type clientConn struct {
+	netConn  net.Conn
+	buf      []byte // buf[:have] has been read of the answer
+	filled   int
+	inFlight atomic.Bool // a request has no answer yet
 }
 
 var (
-	errConnect = errors.New("connect")
-	errBroke   = errors.New("connection closed without a response")
+	errConnect    = errors.New("connect")
+	errConnBroken = errors.New("connection closed without a response")
 )
 
 // dial connects to the member. Its error wraps errConnect, and also ErrUnreachable if no process
 // listens there.
-func (p *Client) dial(ctx context.Context, until time.Time) (*link, error) {
+func (p *Client) dial(ctx context.Context, until time.Time) (*clientConn, error) {
 	cfg, began := &p.cfg, time.Now()
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
@@ -44,29 +44,31 @@ func (p *Client) dial(ctx context.Context, until time.Time) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w to %s: %w", errConnect, cfg.Addr, err)
 	}
-	p.trips.connect.Store(int64(time.Since(began)))
-	return newLink(socket.Direct(conn)), nil
+	p.rtt.connect.Store(int64(time.Since(began)))
+	return newClientConn(socket.Direct(conn)), nil
 }
 
-func newLink(conn net.Conn) *link { return &link{conn: conn, buf: make([]byte, 16<<10)} }
+func newClientConn(conn net.Conn) *clientConn {
+	return &clientConn{netConn: conn, buf: make([]byte, 16<<10)}
+}
 
 // smallRequest is the size up to which a request fits into the send buffer of any socket.
 const smallRequest = 8 << 10
 
-// begin sends a request, and waits for the answer until readBy. It returns the body of the answer,
+// send sends a request, and waits for the answer until readBy. It returns the body of the answer,
 // which is good until the next request, also if the connection is closed. keep says that the
 // connection can be used again. sent says that the request may have arrived whole. If it was sent
 // and the error is a timeout, await can go on waiting.
-func (k *link) begin(request []byte, most int, readBy, writeBy time.Time) (body []byte, keep, sent bool, err error) {
-	err = k.conn.SetDeadline(readBy)
+func (k *clientConn) send(request []byte, most int, readBy, writeBy time.Time) (body []byte, keep, sent bool, err error) {
+	err = k.netConn.SetDeadline(readBy)
 	if err == nil && len(request) > smallRequest {
-		err = k.conn.SetWriteDeadline(writeBy)
+		err = k.netConn.SetWriteDeadline(writeBy)
 	}
 	if err != nil {
 		return nil, false, false, err
 	}
-	k.waits.Store(true)
-	k.have, sent, err = socket.Exchange(k.conn, request, k.buf, nil)
+	k.inFlight.Store(true)
+	k.filled, sent, err = socket.Exchange(k.netConn, request, k.buf, nil)
 	if !sent {
 		return nil, false, false, err
 	}
@@ -86,9 +88,9 @@ func (k *link) begin(request []byte, most int, readBy, writeBy time.Time) (body 
 //
 // If that were a failure, the checks would go to another member, and hits would count twice. And if
 // many nodes lack processor time, each would connect anew to all others.
-func (k *link) await(most int, until time.Time) (body []byte, keep bool, err error) {
+func (k *clientConn) await(most int, until time.Time) (body []byte, keep bool, err error) {
 	if time.Now().Before(until) {
-		if err := k.conn.SetReadDeadline(until); err != nil {
+		if err := k.netConn.SetReadDeadline(until); err != nil {
 			return nil, false, err
 		}
 		body, keep, err = k.readResponse(nil, most)
@@ -96,7 +98,7 @@ func (k *link) await(most int, until time.Time) (body []byte, keep bool, err err
 			return body, keep, err
 		}
 	}
-	if err := k.conn.SetReadDeadline(time.Now().Add(lastLookTime)); err != nil {
+	if err := k.netConn.SetReadDeadline(time.Now().Add(finalReadTimeout)); err != nil {
 		return nil, false, err
 	}
 	return k.readResponse(nil, most)
@@ -105,22 +107,22 @@ func (k *link) await(most int, until time.Time) (body []byte, keep bool, err err
 // readResponse reads until an answer is complete. The body may have at most most bytes. err is the error
 // that the last read ended with. The buffer grows with the bytes that have come, not with the
 // length that the head names.
-func (k *link) readResponse(err error, most int) (body []byte, keep bool, _ error) {
+func (k *clientConn) readResponse(err error, most int) (body []byte, keep bool, _ error) {
 	at := -1
 	for {
-		at = bytes.Index(k.buf[:min(k.have, maxHead)], []byte(headEnd))
+		at = bytes.Index(k.buf[:min(k.filled, maxHead)], []byte(headEnd))
 		if at >= 0 {
 			break
 		}
 		if err != nil {
 			return nil, false, err
 		}
-		if k.have >= maxHead {
+		if k.filled >= maxHead {
 			return nil, false, errHead
 		}
 		var n int
-		n, err = k.conn.Read(k.buf[k.have:])
-		k.have += n
+		n, err = k.netConn.Read(k.buf[k.filled:])
+		k.filled += n
 	}
 	code, h, err := ParseResponseHead(k.buf[:at])
 	if err != nil {
@@ -134,34 +136,34 @@ func (k *link) readResponse(err error, most int) (body []byte, keep bool, _ erro
 	}
 	from := at + len(headEnd)
 	to := from + h.length
-	for k.have < to {
-		if k.have == len(k.buf) {
-			k.buf = append(k.buf, make([]byte, min(len(k.buf), to-k.have))...)
+	for k.filled < to {
+		if k.filled == len(k.buf) {
+			k.buf = append(k.buf, make([]byte, min(len(k.buf), to-k.filled))...)
 		}
-		n, err := k.conn.Read(k.buf[k.have:])
-		k.have += n
-		if err != nil && k.have < to {
+		n, err := k.netConn.Read(k.buf[k.filled:])
+		k.filled += n
+		if err != nil && k.filled < to {
 			return nil, false, err
 		}
 	}
-	k.waits.Store(false)
+	k.inFlight.Store(false)
 	// Only one answer was asked for. With more bytes behind it, the connection is not kept.
-	return k.buf[from:to], h.keep && k.have == to, nil
+	return k.buf[from:to], h.keep && k.filled == to, nil
 }
 
-// A linkSlot is where a goroutine keeps the link that it uses, so that others can close its
+// A connSlot is where a goroutine keeps the link that it uses, so that others can close its
 // connection. Only that goroutine writes link, and it may read link without the lock. The link
 // itself belongs to the goroutine, too: others do nothing but close it.
-type linkSlot struct {
-	mu   sync.Mutex // protects link
-	link *link      // nil: there is no connection
+type connSlot struct {
+	mu      sync.Mutex  // protects link
+	current *clientConn // nil: there is no connection
 }
 
 // exchange sends a request once, and waits for the answer. It connects if it must, and closes a
 // connection that cannot be used again. Whoever ends ctx must call cut afterwards. Its errors wrap
 // errConnect or errBroke, or are timeouts or an httpError.
-func (s *linkSlot) exchange(ctx context.Context, p *Client, request []byte, most int, until time.Time) (a attempt, sent bool) {
-	if s.link == nil {
+func (s *connSlot) exchange(ctx context.Context, p *Client, request []byte, most int, until time.Time) (a attempt, sent bool) {
+	if s.current == nil {
 		k, err := p.dial(ctx, until)
 		if err != nil {
 			return attempt{err: err}, false
@@ -173,9 +175,9 @@ func (s *linkSlot) exchange(ctx context.Context, p *Client, request []byte, most
 		}
 	}
 	sentAt := time.Now()
-	body, keep, sent, err := s.link.begin(request, most, until, until)
+	body, keep, sent, err := s.current.send(request, most, until, until)
 	if sent && socket.IsTimeout(err) {
-		body, keep, err = s.link.await(most, until)
+		body, keep, err = s.current.await(most, until)
 	}
 	if !keep {
 		s.drop()
@@ -188,26 +190,26 @@ func wrapBroken(err error) error {
 	if err == nil || socket.IsTimeout(err) || errors.As(err, new(httpError)) {
 		return err
 	}
-	return fmt.Errorf("%w: %w", errBroke, err)
+	return fmt.Errorf("%w: %w", errConnBroken, err)
 }
 
 // swap puts a link into the slot, and returns the one that was there. Both may be nil.
-func (s *linkSlot) swap(k *link) *link {
+func (s *connSlot) swap(k *clientConn) *clientConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.link
-	s.link = k
+	old := s.current
+	s.current = k
 	return old
 }
 
 // drop closes the connection and forgets it.
-func (s *linkSlot) drop() { s.swap(nil).close() }
+func (s *connSlot) drop() { s.swap(nil).close() }
 
-// cut closes the connection. The goroutine that uses it notices.
-func (s *linkSlot) cut() {
+// interrupt closes the connection. The goroutine that uses it notices.
+func (s *connSlot) interrupt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.link.close()
+	s.current.close()
 }
 
 // close closes the connection. If a request has no answer, the system forgets it with the
@@ -217,12 +219,12 @@ func (s *linkSlot) cut() {
 //     and gives up.
 //  2. The network is whole again after ten seconds, and n0's system sends the batch once more.
 //  3. n1 takes back hits that came after the batch, and more pass than the limit allows.
-func (k *link) close() {
+func (k *clientConn) close() {
 	if k == nil {
 		return
 	}
-	if k.waits.Load() {
-		socket.Abort(k.conn)
+	if k.inFlight.Load() {
+		socket.Abort(k.netConn)
 	}
-	k.conn.Close()
+	k.netConn.Close()
 }

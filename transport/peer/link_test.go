@@ -12,9 +12,9 @@ import (
 // A request that is given up does not arrive later, when the network lets it through.
 func TestWhatIsGivenUpDoesNotArriveLater(t *testing.T) {
 	near, far := sockettest.Stuck(t, MaxBatch)
-	k, request := newLink(sockettest.PatientWrites(socket.Direct(near))), bytes.Repeat([]byte("hits"), MaxBatch/4)
+	k, request := newClientConn(sockettest.PatientWrites(socket.Direct(near))), bytes.Repeat([]byte("hits"), MaxBatch/4)
 	until := time.Now().Add(50 * time.Millisecond)
-	if _, _, sent, err := k.begin(request, MaxResponse, until, until); !sent || !socket.IsTimeout(err) {
+	if _, _, sent, err := k.send(request, MaxResponse, until, until); !sent || !socket.IsTimeout(err) {
 		t.Fatalf("sent: %t, %v", sent, err)
 	}
 	k.close()

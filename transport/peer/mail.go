@@ -210,14 +210,14 @@ func (l *mailStream) noteTimeout(err error) {
 //   - The member was paused, and asks for the packet again.
 func (l *mailStream) send(until time.Time, pauses uint64) error {
 	l.buf = l.finish(l.buf)
-	_, sendings, err := l.roundTrip(l.buf, 0, until)
-	if sendings > 1 && errors.Is(err, errStale) {
+	_, sends, err := l.roundTrip(l.buf, 0, until)
+	if sends > 1 && errors.Is(err, errStale) {
 		return nil // an earlier sending has arrived
 	}
-	if (errors.Is(err, errBroke) || errors.Is(err, errAgain)) && l.client.pauses.Load() == pauses && l.client.ctx.Err() == nil {
-		reconnects := l.conn.link == nil
+	if (errors.Is(err, errConnBroken) || errors.Is(err, errAgain)) && l.client.pauses.Load() == pauses && l.client.ctx.Err() == nil {
+		reconnects := l.conn.current == nil
 		_, _, err = l.roundTrip(l.buf, 0, until)
-		if reconnects && errors.Is(err, errBroke) {
+		if reconnects && errors.Is(err, errConnBroken) {
 			return fmt.Errorf("%w: %w", ErrHungUp, err)
 		}
 	}

@@ -46,7 +46,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		// The member is silent. The bulk lane has no connection, and so no answer to look for.
 		x.in.got()
 		x.mem.Cut("n0", "n1")
-		for stream, after := range []time.Duration{ControlTimeout + lastLookTime, bulkAttempts * ControlTimeout} {
+		for stream, after := range []time.Duration{ControlTimeout + finalReadTimeout, bulkAttempts * ControlTimeout} {
 			say(MailStream(stream))
 			time.Sleep(after - 1)
 			if f := x.out.failures(); f != nil {
@@ -164,10 +164,10 @@ func TestStaleMailIsRefused(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			k := newLink(c)
+			k := newClientConn(c)
 			defer k.close()
 			until := time.Now().Add(time.Second)
-			body, _, _, err := k.begin(post(ControlPath, append(b, fmt.Sprint(sequence)...)), 100, until, until)
+			body, _, _, err := k.send(post(ControlPath, append(b, fmt.Sprint(sequence)...)), 100, until, until)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -81,8 +81,8 @@ type Client struct {
 	pauses       atomic.Uint64         // how often WasPaused was called
 	refundable   atomic.Bool           // the member knows bucket.Refundable (Speaks)
 
-	trips  roundTrips
-	spares spares
+	rtt        rttEstimator
+	spareConns spareConns
 
 	streams streamSet // for all checks but those with Relay
 	checks  *stream   // the first of them. A pipe to a near member uses no other
@@ -95,7 +95,7 @@ type Client struct {
 
 	// has room for one: full while a query is under way, and for good once the pipe is closed
 	queryTurn chan struct{}
-	queryConn atomic.Pointer[linkSlot] // the connection of the latest query
+	queryConn atomic.Pointer[connSlot] // the connection of the latest query
 
 	closing sync.Once
 }
@@ -140,7 +140,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	p := &Client{cfg: cfg, stats: new(ClientStats), log: cfg.Log.With("peer", cfg.Peer.Name), made: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.queryTurn = make(chan struct{}, 1)
-	p.queryConn.Store(new(linkSlot))
+	p.queryConn.Store(new(connSlot))
 	p.checks = p.startStream(0)
 	p.streams.streams = []*stream{p.checks}
 	p.LimitStreams(checkStreams)
@@ -227,10 +227,10 @@ func (p *Client) Close() {
 		p.streams.close()
 		p.relay().close()
 		for _, l := range p.control {
-			l.conn.cut()
+			l.conn.interrupt()
 		}
 		p.running.Wait()
-		p.spares.closeAll()
+		p.spareConns.closeAll()
 		p.queryTurn <- struct{}{}
 	})
 }
@@ -244,7 +244,7 @@ func (p *Client) Close() {
 // connections, and so bring about the next pause.
 func (p *Client) WasPaused() {
 	p.pauses.Add(1)
-	p.queryConn.Load().cut()
+	p.queryConn.Load().interrupt()
 	p.closeCircuit()
 }
 

@@ -112,10 +112,10 @@ func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	case <-ctx.Done():
 		return nil, p.queryError(ctx, ctx.Err())
 	}
-	conn := new(linkSlot)
+	conn := new(connSlot)
 	p.queryConn.Store(conn)
 	defer conn.drop()
-	defer context.AfterFunc(ctx, conn.cut)()
+	defer context.AfterFunc(ctx, conn.interrupt)()
 	until, _ := ctx.Deadline()
 	a, _ := conn.exchange(ctx, p, request, MaxQuery, until)
 	if a.err != nil {
@@ -130,7 +130,7 @@ func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 		return nil, err
 	}
 	if measures {
-		p.trips.add(a.took, p.now())
+		p.rtt.add(a.took, p.now())
 	} else {
 		p.noteHeard(p.now())
 	}

@@ -183,7 +183,7 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		}
 		relayed.Wait()
 		// The relaying member gives up early enough to say so.
-		if a.Code != Failed || time.Since(began) != BatchTimeout+lastLookTime {
+		if a.Code != Failed || time.Since(began) != BatchTimeout+finalReadTimeout {
 			t.Errorf("code %d after %v", a.Code, time.Since(began))
 		}
 		relayed.Release()
@@ -203,7 +203,7 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		began := time.Now()
 		first.client.Send(a)
 		c.Wait()
-		if a.Code != Failed || time.Since(began) != 2*BatchTimeout+lastLookTime || !first.client.Healthy() {
+		if a.Code != Failed || time.Since(began) != 2*BatchTimeout+finalReadTimeout || !first.client.Healthy() {
 			t.Errorf("code %d after %v, healthy %v", a.Code, time.Since(began), first.client.Healthy())
 		}
 		c.Release()

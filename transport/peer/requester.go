@@ -19,7 +19,7 @@ type requester struct {
 	measures bool          // its requests show the round-trip time: the member answers them at once
 	domain   domain        // of the requests
 	template template
-	conn     linkSlot
+	conn     connSlot
 	sequence uint64 // of the latest request; only rises
 	mark     []byte // of that request, in its bytes: the answer is checked with it
 }
@@ -62,7 +62,7 @@ func (r *requester) finish(request []byte) []byte {
 
 // timeLimit returns how long the next request may take.
 func (r *requester) timeLimit() time.Duration {
-	return r.timeout + r.client.travelTime(r.conn.link != nil)
+	return r.timeout + r.client.networkDelay(r.conn.current != nil)
 }
 
 // roundTrip sends the latest request, and again over other connections if the answer is late (resend.go).
@@ -70,8 +70,8 @@ func (r *requester) timeLimit() time.Duration {
 // until the next request. sendings is how many times the request may have arrived whole.
 //
 // The errors are those of linkSlot.exchange and openAnswer.
-func (r *requester) roundTrip(request []byte, count int, until time.Time) (payload []byte, sendings int, err error) {
-	a, sent, race := r.exchange(request, until)
+func (r *requester) roundTrip(request []byte, count int, until time.Time) (payload []byte, sends int, err error) {
+	a, sent, hedge := r.exchange(request, until)
 	if err = a.err; err == nil {
 		payload, err = r.openResponse(a.body, count)
 		if err != nil && !errors.Is(err, errAgain) && !errors.Is(err, errStale) {
@@ -79,23 +79,23 @@ func (r *requester) roundTrip(request []byte, count int, until time.Time) (paylo
 		}
 	}
 	if err == nil && r.measures {
-		r.client.trips.add(a.took, r.client.now())
+		r.client.rtt.add(a.took, r.client.now())
 	}
 	switch {
-	case race != nil:
-		sendings = race.end(err == nil || errors.Is(err, errStale))
+	case hedge != nil:
+		sends = hedge.end(err == nil || errors.Is(err, errStale))
 	case sent:
-		sendings = 1
+		sends = 1
 	}
 	if socket.IsTimeout(err) {
-		r.client.spares.closeAll() // they have probably gone silent too
+		r.client.spareConns.closeAll() // they have probably gone silent too
 	}
-	return payload, sendings, err
+	return payload, sends, err
 }
 
 // exchange returns the first response to a request. If it has taken a race, that one knows how
 // often the request was sent, and the caller must end it.
-func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *race) {
+func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *hedge) {
 	p := r.client
 	pause := r.resendAfter(len(request))
 	if pause == 0 {
@@ -103,11 +103,11 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 		return a, sent, nil
 	}
 	sentAt := time.Now()
-	if k := r.conn.link; k == nil {
-		pause += p.travelTime(true)
+	if k := r.conn.current; k == nil {
+		pause += p.networkDelay(true)
 	} else {
 		readBy := sentAt.Add(min(pause, until.Sub(sentAt)))
-		body, keep, sent, err := k.begin(request, maxResponseBody, readBy, until)
+		body, keep, sent, err := k.send(request, maxResponseBody, readBy, until)
 		if !sent || !socket.IsTimeout(err) {
 			if !keep {
 				r.conn.drop()
@@ -115,22 +115,22 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 			return attempt{body: body, took: time.Since(sentAt), err: wrapBroken(err)}, sent, nil
 		}
 	}
-	race, a := p.race(request, r.conn.swap(nil), sentAt, pause, until)
-	r.conn.swap(a.link)
-	return a, false, race
+	hedge, a := p.hedge(request, r.conn.swap(nil), sentAt, pause, until)
+	r.conn.swap(a.conn)
+	return a, false, hedge
 }
 
 // resendAfter returns how long to wait before a request of this size is sent again. 0: it is not.
 func (r *requester) resendAfter(size int) time.Duration {
 	p := r.client
-	pause := time.Duration(p.trips.resendAfter.Load())
+	pause := time.Duration(p.rtt.resendAfter.Load())
 	if pause == 0 {
 		return 0
 	}
 	if r.domain == controlRequest {
 		// All members send mail to each other all the time. In one data centre, or in a large
 		// cluster, a busy moment would cost hundreds of new connections.
-		if !p.trips.distant.Load() || p.streams.limit.Load() == 1 || size > MaxBatch {
+		if !p.rtt.distant.Load() || p.streams.limit.Load() == 1 || size > MaxBatch {
 			return 0
 		}
 	} else if r.stream == relayStream {

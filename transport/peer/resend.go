@@ -27,8 +27,8 @@ const (
 	loserTime = time.Second
 )
 
-// A race is one request on several connections. Each attempt has a goroutine.
-type race struct {
+// A hedge is one request on several connections. Each attempt has a goroutine.
+type hedge struct {
 	client  *Client
 	request []byte // a copy: losers still use it when the lane has made its next request
 	until   time.Time
@@ -45,17 +45,17 @@ type race struct {
 
 // An attempt is the result of sending a request once.
 type attempt struct {
-	first bool  // it is not a repeat
-	link  *link // that can be used again; nil: there is none
+	first bool        // it is not a repeat
+	conn  *clientConn // that can be used again; nil: there is none
 	body  []byte
 	took  time.Duration // from the request to the response, without the time to connect
 	err   error
 }
 
-// race sends the request again each time a pause has passed without a response. k is the connection
+// hedge sends the request again each time a pause has passed without a response. k is the connection
 // that has carried the request since sentAt, or nil if it has not been sent. The caller must call end.
-func (client *Client) race(request []byte, k *link, sentAt time.Time, pause time.Duration, until time.Time) (*race, attempt) {
-	r := &race{client: client, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
+func (client *Client) hedge(request []byte, k *clientConn, sentAt time.Time, pause time.Duration, until time.Time) (*hedge, attempt) {
+	r := &hedge{client: client, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
 	r.ctx, r.abort = context.WithCancel(client.ctx)
 	next := time.NewTimer(time.Until(sentAt.Add(pause)))
 	defer next.Stop()
@@ -85,7 +85,7 @@ func (client *Client) race(request []byte, k *link, sentAt time.Time, pause time
 			pending++
 			resends++
 			if resends < maxResends {
-				next.Reset(pause + client.travelTime(true))
+				next.Reset(pause + client.networkDelay(true))
 				pause *= 2
 			}
 		}
@@ -94,7 +94,7 @@ func (client *Client) race(request []byte, k *link, sentAt time.Time, pause time
 }
 
 // start runs an attempt.
-func (r *race) start(try func() attempt) {
+func (r *hedge) start(try func() attempt) {
 	r.mu.Lock()
 	r.running++
 	r.mu.Unlock()
@@ -107,7 +107,7 @@ func (r *race) start(try func() attempt) {
 			r.results <- a
 			return
 		}
-		r.client.spares.put(a.link)
+		r.client.spareConns.put(a.conn)
 		if r.running == 0 {
 			r.abort()
 		}
@@ -115,8 +115,8 @@ func (r *race) start(try func() attempt) {
 }
 
 // send sends the request over a spare connection or a new one.
-func (r *race) send(first bool) attempt {
-	k := r.client.spares.take()
+func (r *hedge) send(first bool) attempt {
+	k := r.client.spareConns.take()
 	if k == nil {
 		var err error
 		k, err = r.client.dial(r.ctx, r.until)
@@ -124,16 +124,16 @@ func (r *race) send(first bool) attempt {
 			return attempt{first: first, err: err}
 		}
 	}
-	if !r.countSending(1) {
+	if !r.countSends(1) {
 		k.close() // the server would close it soon, because it has carried no request
 		return attempt{first: first, err: ErrClosed}
 	}
 	sentAt := time.Now()
 	stop := context.AfterFunc(r.ctx, k.close)
-	body, keep, sent, err := k.begin(r.request, maxResponseBody, r.until, r.until)
+	body, keep, sent, err := k.send(r.request, maxResponseBody, r.until, r.until)
 	stop()
 	if !sent {
-		r.countSending(-1)
+		r.countSends(-1)
 	} else if socket.IsTimeout(err) {
 		return r.await(k, sentAt, first)
 	}
@@ -141,7 +141,7 @@ func (r *race) send(first bool) attempt {
 }
 
 // await waits for the response on a connection that has carried the request.
-func (r *race) await(k *link, sentAt time.Time, first bool) attempt {
+func (r *hedge) await(k *clientConn, sentAt time.Time, first bool) attempt {
 	defer context.AfterFunc(r.ctx, k.close)()
 	body, keep, err := k.await(maxResponseBody, r.until)
 	if socket.IsTimeout(err) && r.isOver() {
@@ -150,16 +150,16 @@ func (r *race) await(k *link, sentAt time.Time, first bool) attempt {
 	return r.result(k, sentAt, first, body, keep, err)
 }
 
-func (r *race) result(k *link, sentAt time.Time, first bool, body []byte, keep bool, err error) attempt {
+func (r *hedge) result(k *clientConn, sentAt time.Time, first bool, body []byte, keep bool, err error) attempt {
 	if !keep || r.ctx.Err() != nil {
 		k.close()
 		k = nil
 	}
-	return attempt{first: first, link: k, body: body, took: time.Since(sentAt), err: wrapBroken(err)}
+	return attempt{first: first, conn: k, body: body, took: time.Since(sentAt), err: wrapBroken(err)}
 }
 
-// countSending adds n to the attempts that may have reached the member, unless the race is over.
-func (r *race) countSending(n int) bool {
+// countSends adds n to the attempts that may have reached the member, unless the race is over.
+func (r *hedge) countSends(n int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.over {
@@ -168,7 +168,7 @@ func (r *race) countSending(n int) bool {
 	return !r.over
 }
 
-func (r *race) isOver() bool {
+func (r *hedge) isOver() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.over
@@ -177,12 +177,12 @@ func (r *race) isOver() bool {
 // end ends the race, and returns how many attempts may have reached the member. If the member has
 // handled the request, a repeat is harmless whenever it arrives, so the losers go on. Otherwise they
 // are aborted: see link.close.
-func (r *race) end(handled bool) (sent int) {
+func (r *hedge) end(handled bool) (sent int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.over = true
 	for len(r.results) > 0 {
-		r.client.spares.put((<-r.results).link)
+		r.client.spareConns.put((<-r.results).conn)
 	}
 	if !handled || r.running == 0 {
 		r.abort()
@@ -190,36 +190,36 @@ func (r *race) end(handled bool) (sent int) {
 	return r.sent
 }
 
-// spares are the idle connections of a pipe.
-type spares struct {
+// spareConns are the idle connections of a pipe.
+type spareConns struct {
 	mu    sync.Mutex
-	links []*link
+	conns []*clientConn
 }
 
 // put keeps a connection, or closes it if there are enough. k may be nil.
-func (s *spares) put(k *link) {
+func (s *spareConns) put(k *clientConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k != nil && len(s.links) < maxSpares {
-		s.links = append(s.links, k)
+	if k != nil && len(s.conns) < maxSpares {
+		s.conns = append(s.conns, k)
 	} else {
 		k.close()
 	}
 }
 
 // take returns nil if there is no spare connection.
-func (s *spares) take() *link {
+func (s *spareConns) take() *clientConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.links) == 0 {
+	if len(s.conns) == 0 {
 		return nil
 	}
-	k := s.links[len(s.links)-1]
-	s.links = s.links[:len(s.links)-1]
+	k := s.conns[len(s.conns)-1]
+	s.conns = s.conns[:len(s.conns)-1]
 	return k
 }
 
-func (s *spares) closeAll() {
+func (s *spareConns) closeAll() {
 	for k := s.take(); k != nil; k = s.take() {
 		k.close()
 	}

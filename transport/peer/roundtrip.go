@@ -21,8 +21,8 @@ const (
 	resendPerByte = 100 * time.Nanosecond
 )
 
-// roundTrips estimates the round-trip time to a member from the pipe's own requests.
-type roundTrips struct {
+// rttEstimator estimates the round-trip time to a member from the pipe's own requests.
+type rttEstimator struct {
 	// Results. Any goroutine may read them without the lock. They are 0 before the first sample.
 	recent      atomic.Int64 // the shortest time in the last one or two windows
 	typical     atomic.Int64 // see Pipe.TypicalRoundTrip
@@ -41,7 +41,7 @@ type roundTrips struct {
 }
 
 // add records the time between a request and its response, which came at now.
-func (r *roundTrips) add(sample time.Duration, now int64) {
+func (r *rttEstimator) add(sample time.Duration, now int64) {
 	sample = max(sample, 1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,18 +86,18 @@ func (r *roundTrips) add(sample time.Duration, now int64) {
 
 // RoundTrip returns the round-trip time to the member, or 0 if it has never responded. It is the
 // shortest of the last seconds, so it describes the network and not the load.
-func (p *Client) RoundTrip() time.Duration { return time.Duration(p.trips.recent.Load()) }
+func (p *Client) RoundTrip() time.Duration { return time.Duration(p.rtt.recent.Load()) }
 
 // TypicalRoundTrip is RoundTrip with the usual jitter of a distant member. For a near one it is the
 // same as RoundTrip: whatever takes longer there is load.
-func (p *Client) TypicalRoundTrip() time.Duration { return time.Duration(p.trips.typical.Load()) }
+func (p *Client) TypicalRoundTrip() time.Duration { return time.Duration(p.rtt.typical.Load()) }
 
-// travelTime returns how much longer than its configured timeout a request may take, because of the
+// networkDelay returns how much longer than its configured timeout a request may take, because of the
 // distance. Until the member has responded, the time to connect stands in for the round trip.
-func (p *Client) travelTime(connected bool) time.Duration {
+func (p *Client) networkDelay(connected bool) time.Duration {
 	rtt := p.RoundTrip()
 	if rtt == 0 {
-		rtt = time.Duration(p.trips.connect.Load())
+		rtt = time.Duration(p.rtt.connect.Load())
 	}
 	if rtt < streamSpacing {
 		return 0

@@ -31,7 +31,7 @@ import (
 func (l *stream) send() ([]byte, Code, error) {
 	p, b := l.client, &l.batch
 	began, pauses := p.now(), p.pauses.Load()
-	code, sendings := Unsent, 0
+	code, sends := Unsent, 0
 	l.limit, l.timedOut = l.timeLimit(), false
 	for try := 1; ; try++ {
 		now, until := p.now(), began+int64(l.limit)
@@ -41,7 +41,7 @@ func (l *stream) send() ([]byte, Code, error) {
 		results, sent, err := l.roundTrip(b.buf, len(b.entries), p.made.Add(time.Duration(until)))
 		if sent > 0 {
 			code = Failed
-			sendings += sent
+			sends += sent
 		}
 		if err == nil {
 			p.stats.Batches.Add(1)
@@ -52,8 +52,8 @@ func (l *stream) send() ([]byte, Code, error) {
 			return results, Decided, nil
 		}
 		if errors.Is(err, errAgain) {
-			sendings--
-			if sendings == 0 {
+			sends--
+			if sends == 0 {
 				code = Unsent
 			}
 		}
@@ -64,7 +64,7 @@ func (l *stream) send() ([]byte, Code, error) {
 			if errors.Is(err, ErrDiffers) {
 				p.openCircuit(err)
 			}
-			if sendings == 1 {
+			if sends == 1 {
 				code = Unsent
 			}
 			return nil, code, err
@@ -99,7 +99,7 @@ func (l *stream) send() ([]byte, Code, error) {
 		//  3. Only then does n0 turn to the member that is to claim. A check has waited for two
 		//     timeouts and a round.
 		late := socket.IsTimeout(err)
-		heardSince := p.lastHeard.Load() > now+int64(l.timeout/10+p.travelTime(true))
+		heardSince := p.lastHeard.Load() > now+int64(l.timeout/10+p.networkDelay(true))
 		blame := !late || (l.stream != relayStream && !heardSince)
 		stillAnswers := late && l.stream != relayStream && heardSince
 		now = p.now()

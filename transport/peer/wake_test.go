@@ -85,7 +85,7 @@ func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 		c.Flush()
 		synctest.Wait()
 		x.client.WasPaused()
-		x.client.checks.conn.cut()
+		x.client.checks.conn.interrupt()
 		synctest.Wait()
 		close(decide)
 		c.Wait()
@@ -111,7 +111,7 @@ func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 		c.Wait()
 		time.Sleep(time.Second)
 		x.client.WasPaused()
-		x.client.checks.conn.cut()
+		x.client.checks.conn.interrupt()
 		synctest.Wait()
 		if n := x.server.Stats().Conns.Load(); a.Code != Expired || n > 1 {
 			t.Errorf("code %d, %d connections", a.Code, n)
