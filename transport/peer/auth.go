@@ -20,7 +20,7 @@ const (
 	queryResponse
 	controlRequest
 	controlResponse
-	customerLink
+	portalLink
 	domains
 )
 
@@ -45,15 +45,15 @@ var domainNames = [domains]string{"ask " + BatchPath, "answer " + BatchPath, "as
 // Many goroutines may use an Auth. A nil Auth signs nothing and accepts everything: the cluster has
 // no secret.
 type Auth struct {
-	keys atomic.Pointer[[]*authKeys] // the first ones sign, and all are accepted; never empty
+	keys atomic.Pointer[[]*derivedKeys] // the first ones sign, and all are accepted; never empty
 
-	second atomic.Uint64 // see Second
+	secondaryUses atomic.Uint64 // see Second
 }
 
-// An authKeys has the keys that are derived from one secret.
-type authKeys struct {
-	seals [domains]cipher.AEAD
-	hint  [hintSize]byte // says which secret a message is sealed with, and nothing about the secret
+// An derivedKeys has the keys that are derived from one secret.
+type derivedKeys struct {
+	ciphers [domains]cipher.AEAD
+	hint    [hintSize]byte // says which secret a message is sealed with, and nothing about the secret
 }
 
 // NewAuth returns the Auth for a secret of any length. It returns nil for an empty one. accept is a
@@ -69,9 +69,9 @@ func NewAuth(secret, accept []byte) *Auth {
 
 // SetSecrets replaces the secrets. The first one must not be empty.
 func (a *Auth) SetSecrets(secret, accept []byte) {
-	keys := []*authKeys{newAuthKeys(secret)}
+	keys := []*derivedKeys{deriveKeys(secret)}
 	if len(accept) > 0 {
-		keys = append(keys, newAuthKeys(accept))
+		keys = append(keys, deriveKeys(accept))
 	}
 	a.keys.Store(&keys)
 }
@@ -82,19 +82,19 @@ func (a *Auth) Second() uint64 {
 	if a == nil {
 		return 0
 	}
-	return a.second.Load()
+	return a.secondaryUses.Load()
 }
 
-func newAuthKeys(secret []byte) *authKeys {
-	k := new(authKeys)
+func deriveKeys(secret []byte) *derivedKeys {
+	k := new(derivedKeys)
 	derive := func(purpose string) []byte {
 		h := hmac.New(sha256.New, secret)
 		h.Write([]byte(purpose))
 		return h.Sum(nil)
 	}
-	for d := range k.seals {
+	for d := range k.ciphers {
 		// only fails for a key of another length
-		k.seals[d], _ = chacha20poly1305.NewX(derive("stint peer v2\x00" + domainNames[d]))
+		k.ciphers[d], _ = chacha20poly1305.NewX(derive("stint peer v2\x00" + domainNames[d]))
 	}
 	copy(k.hint[:], derive("stint peer v2 hint"))
 	return k
@@ -103,7 +103,7 @@ func newAuthKeys(secret []byte) *authKeys {
 // SealLink returns a text that only OpenLink can read, on each node of the cluster. There must be a
 // secret.
 func (a *Auth) SealLink(text []byte) []byte {
-	return a.protect(customerLink, nil, append(a.appendMark(nil), text...), nonceSize)
+	return a.Seal(portalLink, nil, append(a.AppendNonce(nil), text...), nonceSize)
 }
 
 // OpenLink returns a text that SealLink has sealed with one of the secrets.
@@ -112,7 +112,7 @@ func (a *Auth) OpenLink(sealed []byte) (text []byte, ok bool) {
 		return nil, false
 	}
 	for _, k := range *a.keys.Load() {
-		if text, err := k.seals[customerLink].Open(nil, sealed[:nonceSize], sealed[nonceSize:], nil); err == nil {
+		if text, err := k.ciphers[portalLink].Open(nil, sealed[:nonceSize], sealed[nonceSize:], nil); err == nil {
 			return text, true
 		}
 	}

@@ -109,15 +109,15 @@ func cpu() time.Duration {
 
 // This measures what protecting and opening a message costs: of a single check, of 33, and of a
 // packet of mail.
-func BenchmarkGuard(b *testing.B) {
+func BenchmarkSeal(b *testing.B) {
 	auth := NewAuth([]byte("secret"), nil)
 	for _, size := range []int{104, 2100, 64 << 10} {
 		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {
 			b.ReportAllocs()
-			message := make([]byte, nonceSize+size, size+maxGuard)
+			message := make([]byte, nonceSize+size, size+Overhead)
 			for b.Loop() {
-				sealed := auth.protect(batchRequest, nil, message, nonceSize)
-				if _, _, ok := auth.open(batchRequest, nil, sealed); !ok {
+				sealed := auth.Seal(batchRequest, nil, message, nonceSize)
+				if _, _, ok := auth.Open(batchRequest, nil, sealed); !ok {
 					b.Fatal("cannot open the sealed message")
 				}
 			}

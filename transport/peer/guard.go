@@ -17,27 +17,27 @@ import (
 const (
 	hintSize  = 8
 	nonceSize = chacha20poly1305.NonceSizeX
-	// maxGuard is the number of bytes that sealing adds to a payload.
-	maxGuard = nonceSize + chacha20poly1305.Overhead
+	// Overhead is the number of bytes that sealing adds to a payload.
+	Overhead = nonceSize + chacha20poly1305.Overhead
 )
 
-// markSize returns the number of bytes before the payload of a message.
-func (a *Auth) markSize() int {
+// NonceSize returns the number of bytes before the payload of a message.
+func (a *Auth) NonceSize() int {
 	if a == nil {
 		return 0
 	}
 	return nonceSize
 }
 
-// appendMark reserves space for the nonce. The caller appends the payload and then seals it.
-func (a *Auth) appendMark(b []byte) []byte {
+// AppendNonce reserves space for the nonce. The caller appends the payload and then seals it.
+func (a *Auth) AppendNonce(b []byte) []byte {
 	var zero [nonceSize]byte
-	return append(b, zero[:a.markSize()]...)
+	return append(b, zero[:a.NonceSize()]...)
 }
 
-// protect encrypts message[payloadAt:] in place, fills in the nonce before it, and appends the tag.
+// Seal encrypts message[payloadAt:] in place, fills in the nonce before it, and appends the tag.
 // requestNonce is the nonce of the request if the message is a response, and otherwise nil.
-func (a *Auth) protect(d domain, requestNonce, message []byte, payloadAt int) []byte {
+func (a *Auth) Seal(d domain, requestNonce, message []byte, payloadAt int) []byte {
 	if a == nil {
 		return message
 	}
@@ -45,11 +45,11 @@ func (a *Auth) protect(d domain, requestNonce, message []byte, payloadAt int) []
 	nonce := message[payloadAt-nonceSize : payloadAt]
 	copy(nonce, keys.hint[:])
 	rand.Read(nonce[hintSize:]) // never fails
-	return keys.seals[d].Seal(message[:payloadAt], nonce, message[payloadAt:], requestNonce)
+	return keys.ciphers[d].Seal(message[:payloadAt], nonce, message[payloadAt:], requestNonce)
 }
 
-// open authenticates a message and decrypts it in place.
-func (a *Auth) open(d domain, requestNonce, message []byte) (payload, nonce []byte, ok bool) {
+// Open authenticates a message and decrypts it in place.
+func (a *Auth) Open(d domain, requestNonce, message []byte) (payload, nonce []byte, ok bool) {
 	if a == nil {
 		return message, nil, true
 	}
@@ -61,12 +61,12 @@ func (a *Auth) open(d domain, requestNonce, message []byte) (payload, nonce []by
 		if string(keys.hint[:]) != string(nonce[:hintSize]) {
 			continue
 		}
-		payload, err := keys.seals[d].Open(ciphertext[:0], nonce, ciphertext, requestNonce)
+		payload, err := keys.ciphers[d].Open(ciphertext[:0], nonce, ciphertext, requestNonce)
 		if err != nil {
 			break
 		}
 		if i > 0 {
-			a.second.Add(1)
+			a.secondaryUses.Add(1)
 		}
 		return payload, nonce, true
 	}

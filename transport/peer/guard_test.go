@@ -14,32 +14,32 @@ import (
 func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	secret, next := []byte("secret"), []byte("next")
 	auth := NewAuth(secret, nil)
-	frame, mark := []byte("a frame that nobody else reads"), []byte("the mark of a request...")
+	frame, nonce := []byte("a frame that nobody else reads"), []byte("the mark of a request...")
 	message := func() []byte {
-		b := auth.appendMark(nil)
-		return auth.protect(batchResponse, mark, append(b, frame...), len(b))
+		b := auth.AppendNonce(nil)
+		return auth.Seal(batchResponse, nonce, append(b, frame...), len(b))
 	}
 	sealed := message()
-	if len(sealed) != len(frame)+maxGuard || bytes.Contains(sealed, frame[:8]) || bytes.Equal(sealed[:nonceSize], message()[:nonceSize]) {
+	if len(sealed) != len(frame)+Overhead || bytes.Contains(sealed, frame[:8]) || bytes.Equal(sealed[:nonceSize], message()[:nonceSize]) {
 		t.Errorf("%d bytes, %q", len(sealed), sealed)
 	}
 	open := func(a *Auth, d domain, answers, body []byte) bool {
-		got, _, ok := a.open(d, answers, bytes.Clone(body))
+		got, _, ok := a.Open(d, answers, bytes.Clone(body))
 		return ok && bytes.Equal(got, frame)
 	}
 	both := NewAuth(next, secret)
-	if !open(auth, batchResponse, mark, sealed) || !open(both, batchResponse, mark, sealed) || both.Second() != 1 {
+	if !open(auth, batchResponse, nonce, sealed) || !open(both, batchResponse, nonce, sealed) || both.Second() != 1 {
 		t.Error("a member cannot read it")
 	}
 	for what, ok := range map[string]bool{
-		"another secret":        open(NewAuth(next, nil), batchResponse, mark, sealed),
-		"another domain":        open(auth, controlResponse, mark, sealed),
+		"another secret":        open(NewAuth(next, nil), batchResponse, nonce, sealed),
+		"another domain":        open(auth, controlResponse, nonce, sealed),
 		"the answer to another": open(auth, batchResponse, sealed[:nonceSize], sealed),
 		"a request":             open(auth, batchResponse, nil, sealed),
-		"cut off":               open(auth, batchResponse, mark, sealed[:len(sealed)-1]),
-		"only a nonce":          open(auth, batchResponse, mark, sealed[:nonceSize]),
-		"less than a nonce":     open(auth, batchResponse, mark, sealed[:5]),
-		"nothing":               open(auth, batchResponse, mark, nil),
+		"cut off":               open(auth, batchResponse, nonce, sealed[:len(sealed)-1]),
+		"only a nonce":          open(auth, batchResponse, nonce, sealed[:nonceSize]),
+		"less than a nonce":     open(auth, batchResponse, nonce, sealed[:5]),
+		"nothing":               open(auth, batchResponse, nonce, nil),
 	} {
 		if ok {
 			t.Errorf("%s is accepted", what)
@@ -48,7 +48,7 @@ func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	for i := range sealed {
 		changed := bytes.Clone(sealed)
 		changed[i] ^= 1
-		if open(auth, batchResponse, mark, changed) {
+		if open(auth, batchResponse, nonce, changed) {
 			t.Errorf("it is accepted with byte %d changed", i)
 		}
 	}

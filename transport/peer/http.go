@@ -28,15 +28,15 @@ func beginRequest(path string, auth *Auth) []byte {
 
 // beginMessage appends the head of a message, and room for the mark. The frame follows.
 func beginMessage(b []byte, lines string, auth *Auth) []byte {
-	return auth.appendMark(append(append(b, lines...), "Content-Length: 0000000"+headEnd...))
+	return auth.AppendNonce(append(append(b, lines...), "Content-Length: 0000000"+headEnd...))
 }
 
 // endMessage protects a message whose frame begins at `at`, and writes the length of the body into
 // the head. answers is the mark of the request that the message answers, or nil for a request. It
 // returns the whole message and its mark.
-func endMessage(message []byte, at int, auth *Auth, d domain, answers []byte) (whole, mark []byte) {
-	message = auth.protect(d, answers, message, at)
-	body := at - auth.markSize()
+func endMessage(message []byte, at int, auth *Auth, d domain, requestNonce []byte) (whole, nonce []byte) {
+	message = auth.Seal(d, requestNonce, message, at)
+	body := at - auth.NonceSize()
 	for i, n := body-len(headEnd)-1, len(message)-body; n > 0; i, n = i-1, n/10 {
 		message[i] = byte('0' + n%10)
 	}

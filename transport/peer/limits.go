@@ -12,7 +12,7 @@ const (
 	// a longer one.
 	MaxResponse = 1 << 20
 	// maxResponseBody bounds the body of the response to a batch or a packet of mail.
-	maxResponseBody = MaxResponse + maxGuard
+	maxResponseBody = MaxResponse + Overhead
 	// MaxTimes bounds the equal checks of one entry.
 	MaxTimes = 1 << 16
 	// MaxName bounds the bytes of a member's name.
@@ -27,7 +27,7 @@ const (
 	// in memory as a whole, so larger ones have no advantage.
 	MaxPacket = 8 << 20
 	// maxControlFrame bounds the body of a request with a packet.
-	maxControlFrame = MaxPacket + frameHeadSize + MaxName + maxGuard
+	maxControlFrame = MaxPacket + frameHeadSize + MaxName + Overhead
 	// smallBody is the size up to which a member's request takes nothing of ServerConfig.Messages.
 	smallBody = 64 << 10
 	// MaxQuery bounds the body of a query, and the body of its answer. Pushed policies are the

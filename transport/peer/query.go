@@ -101,10 +101,10 @@ func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	request = msgpack.AppendUint(request, p.cfg.Self.StartID)
 	request = msgpack.AppendUint(request, p.cfg.Peer.StartID)
 	request = append(request, body...)
-	if n := len(request) - at + maxGuard; n > MaxQuery {
+	if n := len(request) - at + Overhead; n > MaxQuery {
 		return nil, fmt.Errorf("query of %d bytes exceeds the maximum of %d", n, MaxQuery)
 	}
-	request, mark := endMessage(request, at, auth, queryRequest, nil)
+	request, nonce := endMessage(request, at, auth, queryRequest, nil)
 
 	select {
 	case p.queryTurn <- struct{}{}:
@@ -121,7 +121,7 @@ func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	if a.err != nil {
 		return nil, p.queryError(ctx, a.err)
 	}
-	frame, _, ok := auth.open(queryRequest.Response(), mark, a.body)
+	frame, _, ok := auth.Open(queryRequest.Response(), nonce, a.body)
 	if !ok {
 		return nil, errors.New("response failed authentication: the cluster secrets differ, or another program is listening on that port")
 	}

@@ -239,7 +239,7 @@ func (c *recording) decrypt(t *testing.T, secret string, d domain) {
 	t.Helper()
 	open := func(message []byte, d domain, requestNonce []byte) (decrypted, nonce []byte) {
 		head, body, _ := bytes.Cut(message, []byte(headEnd))
-		plaintext, nonce, ok := NewAuth([]byte(secret), nil).open(d, requestNonce, body)
+		plaintext, nonce, ok := NewAuth([]byte(secret), nil).Open(d, requestNonce, body)
 		if !ok {
 			t.Fatalf("cannot decrypt the message %q", head)
 		}

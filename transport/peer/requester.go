@@ -21,7 +21,7 @@ type requester struct {
 	template template
 	conn     connSlot
 	sequence uint64 // of the latest request; only rises
-	mark     []byte // of that request, in its bytes: the answer is checked with it
+	nonce    []byte // of that request, in its bytes: the answer is checked with it
 }
 
 // A template is the beginning of each request of a lane: HTTP head, room for the mark, frame header.
@@ -56,7 +56,7 @@ func (p *Client) newRequester(path string, d domain, stream uint8, timeout time.
 func (r *requester) finish(request []byte) []byte {
 	r.sequence++
 	binary.LittleEndian.PutUint64(request[r.template.frameAt+frameSequence:], r.sequence)
-	request, r.mark = endMessage(request, r.template.frameAt, r.client.cfg.Auth, r.domain, nil)
+	request, r.nonce = endMessage(request, r.template.frameAt, r.client.cfg.Auth, r.domain, nil)
 	return request
 }
 
@@ -146,7 +146,7 @@ var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRe
 // openResponse checks that an answer belongs to the latest request, and that the member has taken the
 // request. Else the error says why not.
 func (r *requester) openResponse(body []byte, count int) ([]byte, error) {
-	frame, _, ok := r.client.cfg.Auth.open(r.domain.Response(), r.mark, body)
+	frame, _, ok := r.client.cfg.Auth.Open(r.domain.Response(), r.nonce, body)
 	if !ok {
 		return nil, errMismatch
 	}

@@ -173,7 +173,7 @@ func (s *Server) route(r *httpRequest, h *head) (status int) {
 	if r.sealed || bytes.HasPrefix(path, []byte(clearPaths)) {
 		switch string(path[len(clearPaths):]) { // sealedPaths is as long
 		case BatchPath[len(clearPaths):]:
-			r.domain, most = batchRequest, MaxBatch+maxGuard
+			r.domain, most = batchRequest, MaxBatch+Overhead
 		case QueryPath[len(clearPaths):]:
 			r.domain, most = queryRequest, MaxQuery
 		case ControlPath[len(clearPaths):]:

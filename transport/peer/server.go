@@ -104,7 +104,7 @@ func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time
 	if s.cfg.Auth != nil && !r.sealed {
 		return http.StatusForbidden
 	}
-	frame, mark, ok := s.cfg.Auth.open(r.domain, nil, r.body)
+	frame, nonce, ok := s.cfg.Auth.Open(r.domain, nil, r.body)
 	if !ok {
 		return http.StatusForbidden
 	}
@@ -119,7 +119,7 @@ func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time
 		status = s.serveQuery(x, frame)
 	}
 	if status == http.StatusOK {
-		x.out, _ = endMessage(x.out, at, s.cfg.Auth, r.domain.Response(), mark)
+		x.out, _ = endMessage(x.out, at, s.cfg.Auth, r.domain.Response(), nonce)
 	}
 	return status
 }

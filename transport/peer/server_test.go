@@ -70,7 +70,7 @@ func TestWhatTheServerRefuses(t *testing.T) {
 		{"nothing", post(BatchPath, nil), 400},
 		{"a batch whose second entry is bad", post(BatchPath, secondBad), 400},
 		{"a batch cut off", post(BatchPath, good()[:80]), 400},
-		{"a batch too long", post(BatchPath, make([]byte, MaxBatch+maxGuard+1)), 413},
+		{"a batch too long", post(BatchPath, make([]byte, MaxBatch+Overhead+1)), 413},
 		{"a query too long", post(QueryPath, make([]byte, MaxQuery+1)), 413},
 		{"a query of nothing", post(QueryPath, nil), 400},
 		{"a length that lies", []byte("POST " + BatchPath + " HTTP/1.1\r\nHost: x\r\nContent-Length: 9999999999\r\n\r\nx"), 413},
