@@ -135,9 +135,9 @@ func (lp *loop) resumeAfterPause(e hold.WasPaused) {
 		"hint", "it confirms its partitions with its peers before it decides again; if this recurs, give it more CPU or raise --patience on all nodes")
 	lp.leases.Drop()
 	lp.inbox.Clear()
-	lp.server.WasPaused()
+	lp.server.NodeStalled()
 	lp.contacts.eachLink(func(_ *contact, l *link) {
 		l.outbox.Clear()
-		l.pipe.WasPaused()
+		l.pipe.NodeStalled()
 	})
 }

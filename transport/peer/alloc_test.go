@@ -82,7 +82,7 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 	}
 }
 
-type mixed struct{ onlyDecides }
+type mixed struct{ stubDecider }
 
 func (mixed) Now() bucket.Instant { return 0 }
 

@@ -62,7 +62,7 @@ var (
 	errCode     = errors.New("peer: unknown code, via or holder in a response")
 	errGranted  = errors.New("peer: more checks granted than the entry has")
 	errBy       = errors.New("peer: outcome refers to a limit that the entry does not have")
-	errSpan     = errors.New("peer: duration exceeds the longest window")
+	errDuration = errors.New("peer: duration exceeds the longest window")
 	errStates   = errors.New("peer: outcome's states do not match the entry's limits")
 )
 
@@ -183,11 +183,11 @@ func putState(b []byte, s *bucket.State) {
 
 // readState reads a state. It returns false if a duration is too long.
 func readState(b []byte, s *bucket.State) bool {
-	const most = uint64(maxSpan / time.Microsecond)
+	const maxMicros = uint64(MaxDuration / time.Microsecond)
 	s.Limit, s.Remaining, s.Current = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:]), binary.LittleEndian.Uint64(b[8:])
 	reset, retry := binary.LittleEndian.Uint64(b[16:]), binary.LittleEndian.Uint64(b[24:])
 	s.Reset, s.Retry = time.Duration(reset)*time.Microsecond, time.Duration(retry)*time.Microsecond
-	return reset <= most && retry <= most
+	return reset <= maxMicros && retry <= maxMicros
 }
 
 // An expected says what the answer to an entry may have. The sender knows it from the entry.
@@ -201,7 +201,7 @@ type expected struct {
 // ReadResult reads the answer to one entry, and returns what follows it. The states go into Each of
 // the outcomes, which must have capacity for MaxWants. Each comes back as long as what was read.
 // named is the last name that an answer had: it needs no new string if it comes again.
-func ReadResult(b []byte, x expected, a *Result, named *string) ([]byte, error) {
+func ReadResult(b []byte, x expected, a *Result, lastHolder *string) ([]byte, error) {
 	if len(b) < resultSize {
 		return nil, errShort
 	}
@@ -225,10 +225,10 @@ func ReadResult(b []byte, x expected, a *Result, named *string) ([]byte, error) 
 	}
 	a.Holder = ""
 	if n > 0 {
-		if *named != string(b[:n]) {
-			*named = string(b[:n])
+		if *lastHolder != string(b[:n]) {
+			*lastHolder = string(b[:n])
 		}
-		a.Holder = *named
+		a.Holder = *lastHolder
 	}
 	b = b[n:]
 	if a.Granted > x.times || (a.Code != Decided && a.Granted != 0) {
@@ -293,7 +293,7 @@ func readOutcome(b []byte, x expected, o *bucket.Outcome) ([]byte, error) {
 		return nil, errBy
 	}
 	if !readState(b[4:], &o.State) {
-		return nil, errSpan
+		return nil, errDuration
 	}
 	b = b[outcomeSize:]
 	if n*stateSize > len(b) {
@@ -305,7 +305,7 @@ func readOutcome(b []byte, x expected, o *bucket.Outcome) ([]byte, error) {
 	o.Each = o.Each[:n]
 	for i := range o.Each {
 		if !readState(b, &o.Each[i]) {
-			return nil, errSpan
+			return nil, errDuration
 		}
 		b = b[stateSize:]
 	}
@@ -314,7 +314,7 @@ func readOutcome(b []byte, x expected, o *bucket.Outcome) ([]byte, error) {
 
 // micros rounds up: a caller may try again a microsecond late, but never early.
 func micros(d time.Duration) uint64 {
-	d = min(max(d, 0), maxSpan)
+	d = min(max(d, 0), MaxDuration)
 	return uint64((d + time.Microsecond - 1) / time.Microsecond)
 }
 

@@ -19,8 +19,8 @@ type batch struct {
 	entries  []batchEntry
 	// the limits of the checks whose answer is of use when the check is gone: a lease or a denial
 	lateLimits []table.LimitRequest
-	madeAt     int64  // by Pipe.now
-	pauses     uint64 // Pipe.pauses at that time
+	builtAt    int64  // by Pipe.now
+	stalls     uint64 // Pipe.pauses at that time
 	maxEntries int    // at most MaxEntries (limits.go)
 	latest     int64  // the latest deadline of the checks, by Pipe.now
 }
@@ -37,13 +37,13 @@ type batchEntry struct {
 // although the member is well.
 const shortDeadline = 500
 
-// begin begins a batch of at most most entries, in the memory of the last one.
-func (b *batch) begin(t *template, most int) {
+// reset begins a batch of at most most entries, in the memory of the last one.
+func (b *batch) reset(t *template, maxEntries int) {
 	b.template = t
 	b.buf = append(b.buf[:0], t.bytes...)
 	b.entries = b.entries[:0]
 	b.lateLimits = b.lateLimits[:0]
-	b.maxEntries = most
+	b.maxEntries = maxEntries
 	b.latest = 0
 }
 

@@ -105,7 +105,7 @@ func same(a, b bucket.Outcome) bool {
 func entriesOf(t *testing.T, checks ...*Check) []Entry {
 	t.Helper()
 	var b batch
-	b.begin(&template{}, MaxEntries)
+	b.reset(&template{}, MaxEntries)
 	for i, a := range checks {
 		if !b.add(a, i, 1, 10) {
 			t.Fatal("batch is full")
@@ -153,7 +153,7 @@ func TestABatchKeepsTheOrderOnAKey(t *testing.T) {
 func TestABatchIsBounded(t *testing.T) {
 	var b batch
 	fits := func(n int, a func(i int) *Check) int {
-		b.begin(&template{}, MaxEntries)
+		b.reset(&template{}, MaxEntries)
 		for i := range n {
 			if !b.add(a(i), i, 1, 10) {
 				return i

@@ -61,7 +61,7 @@ var (
 	errFlags       = errors.New("peer: unknown flags")
 	errEntries     = errors.New("peer: a batch has 1 to 4096 entries")
 	errStream      = errors.New("peer: lane out of range")
-	errTrail       = errors.New("peer: bytes after the last entry")
+	ErrTrailing    = errors.New("peer: bytes after the last entry")
 	errExtension   = errors.New("peer: a limit's extension must follow the limit and must not be empty")
 	errRelayStream = errors.New("peer: relayed entries must use the relay lane")
 )
@@ -74,18 +74,18 @@ func appendBatchHeader(b []byte, h *frameHeader) []byte {
 // readBatchHeader reads the header of a batch, and returns what follows it. The count is checked
 // against the bytes that are left.
 func readBatchHeader(b []byte, h *frameHeader) ([]byte, error) {
-	b, own, err := h.read(b, batchMagic)
+	b, typeFields, err := h.read(b, batchMagic)
 	if err != nil {
 		return nil, err
 	}
-	if own[0] != 0 {
+	if typeFields[0] != 0 {
 		return nil, errFlags
 	}
-	h.stream = own[1]
+	h.stream = typeFields[1]
 	if h.stream >= MaxStreams {
 		return nil, errStream
 	}
-	h.count = int(binary.LittleEndian.Uint16(own[2:]))
+	h.count = int(binary.LittleEndian.Uint16(typeFields[2:]))
 	if h.count < 1 || h.count > MaxEntries {
 		return nil, errEntries
 	}
@@ -244,7 +244,7 @@ func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, limits *[buc
 		}
 	}
 	if len(b) != 0 {
-		return errTrail
+		return ErrTrailing
 	}
 	return nil
 }

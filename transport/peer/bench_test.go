@@ -15,12 +15,12 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// agreeable allows everything at no cost, so that only the way there and back is measured.
-type agreeable struct{ onlyDecides }
+// allowAll allows everything at no cost, so that only the way there and back is measured.
+type allowAll struct{ stubDecider }
 
-func (agreeable) Now() bucket.Instant { return 0 }
+func (allowAll) Now() bucket.Instant { return 0 }
 
-func (agreeable) Decide(_ bucket.Instant, e *Entry, a *Result) {
+func (allowAll) Decide(_ bucket.Instant, e *Entry, a *Result) {
 	a.Code, a.Granted = Decided, e.Times
 	a.Allowed.By, a.Allowed.Limit = 0, 1000
 }
@@ -43,7 +43,7 @@ func loopback(b *testing.B, callers, per int, secret string) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s, err := NewServer(ServerConfig{Self: n1, Decider: agreeable{}, Cluster: cluster, Auth: NewAuth([]byte(secret), nil)})
+	s, err := NewServer(ServerConfig{Self: n1, Decider: allowAll{}, Cluster: cluster, Auth: NewAuth([]byte(secret), nil)})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func BenchmarkMember(b *testing.B) {
 		b.Fatal(err)
 	}
 	var arrived sync.WaitGroup
-	s, err := NewServer(ServerConfig{Self: n1, Decider: agreeable{}, Cluster: cluster, HandlePacket: func(Member, []byte) error { arrived.Done(); return nil }})
+	s, err := NewServer(ServerConfig{Self: n1, Decider: allowAll{}, Cluster: cluster, HandlePacket: func(Member, []byte) error { arrived.Done(); return nil }})
 	if err != nil {
 		b.Fatal(err)
 	}

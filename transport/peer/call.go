@@ -43,9 +43,9 @@ import (
 type Call struct {
 	Checks []Check // made[:n]
 
-	made   []Check              // all checks that were ever made for this call, so that their tickets go on
-	limits []table.LimitRequest // wants[:len] is handed out by NewWants
-	states []bucket.State       // states[:len] is handed out by NewStates
+	allocated []Check              // all checks that were ever made for this call, so that their tickets go on
+	limits    []table.LimitRequest // wants[:len] is handed out by NewWants
+	states    []bucket.State       // states[:len] is handed out by NewStates
 
 	sent        int          // checks sent since the last Wait
 	usedStreams []usedStream // the lane of each pipe that those checks have taken
@@ -81,25 +81,25 @@ var calls = sync.Pool{New: func() any {
 // GetCall returns a call with n empty checks.
 func GetCall(n int) *Call {
 	c := calls.Get().(*Call)
-	if n > len(c.made) {
-		c.made = make([]Check, max(n, 2*len(c.made)))
-		for i := range c.made {
-			c.made[i].call = c
+	if n > len(c.allocated) {
+		c.allocated = make([]Check, max(n, 2*len(c.allocated)))
+		for i := range c.allocated {
+			c.allocated[i].call = c
 		}
 	}
-	c.Checks = c.made[:n]
+	c.Checks = c.allocated[:n]
 	c.limits, c.states = c.limits[:0], c.states[:0]
 	return c
 }
 
 // NewLimits returns memory for n wants. It is good until Release.
-func (c *Call) NewLimits(n int) []table.LimitRequest { return handOut(&c.limits, n) }
+func (c *Call) NewLimits(n int) []table.LimitRequest { return carve(&c.limits, n) }
 
 // NewStates returns memory for n states, for Outcome.Each. It is good until Release.
-func (c *Call) NewStates(n int) []bucket.State { return handOut(&c.states, n) }
+func (c *Call) NewStates(n int) []bucket.State { return carve(&c.states, n) }
 
-// handOut returns n empty elements behind those of a slice.
-func handOut[T any](from *[]T, n int) []T {
+// carve returns n empty elements behind those of a slice.
+func carve[T any](from *[]T, n int) []T {
 	at := len(*from)
 	if at+n > cap(*from) {
 		// The slices that were handed out keep the old memory.
@@ -161,7 +161,7 @@ func (c *Call) Release() {
 	}
 	c.Checks = nil
 	c.forgetStreams()
-	if len(c.made) > keepChecks || cap(c.limits) > keepLimits || cap(c.states) > keepLimits {
+	if len(c.allocated) > keepChecks || cap(c.limits) > keepLimits || cap(c.states) > keepLimits {
 		return
 	}
 	calls.Put(c)

@@ -129,14 +129,14 @@ func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
 	a := fill(c, 0, 7, 1, perMinute(7, 10))
 	l.push(a, -1)
 	l.flight, l.queue = l.queue, l.flight
-	for _, making := range []bool{true, false} {
+	for _, building := range []bool{true, false} {
 		l.mu.Lock()
-		l.making = making
+		l.building = building
 		l.mu.Unlock()
 		l.sweep()
 		l.mu.Lock()
-		if swept := a.ticket&1 == 0; swept == making || (making && l.sweepAt == 0) {
-			t.Errorf("making %v: swept %v, next sweep at %d", making, swept, l.sweepAt)
+		if swept := a.ticket&1 == 0; swept == building || (building && l.sweepAt == 0) {
+			t.Errorf("making %v: swept %v, next sweep at %d", building, swept, l.sweepAt)
 		}
 		l.mu.Unlock()
 	}

@@ -9,7 +9,7 @@ func TestAMemberOfAnotherClusterDecidesNothing(t *testing.T) {
 	more, load := cluster, cluster
 	more.Constants = append(more.Constants[:1:1], Constant{"hash", "xxh3"})
 	load.Constants = []Constant{{"load", "1.2"}}
-	for what, there := range map[string]ClusterID{
+	for what, remote := range map[string]ClusterID{
 		"the same cluster":  cluster,
 		"other partitions":  {Partitions: 1021, Constants: cluster.Constants, HashKey: cluster.HashKey},
 		"another constant":  load,
@@ -18,7 +18,7 @@ func TestAMemberOfAnotherClusterDecidesNothing(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newCounters()
-			x := newPair(t, d, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster = there })
+			x := newPair(t, d, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster = remote })
 			defer x.close()
 			code, spent := Unsent, int64(0)
 			if what == "the same cluster" {

@@ -64,8 +64,8 @@ func TestACheckTakesOneRoundTrip(t *testing.T) {
 				defer x.close()
 				sendAtRate(t, x.client, 500, c.meanGap) // opens the connections
 				took := sendAtRate(t, x.client, 1000, c.meanGap)
-				if p99, most := took[len(took)*99/100], c.rtt*13/10; p99 > most {
-					t.Errorf("p99 = %v, want at most %v", p99, most)
+				if p99, maxSize := took[len(took)*99/100], c.rtt*13/10; p99 > maxSize {
+					t.Errorf("p99 = %v, want at most %v", p99, maxSize)
 				}
 			})
 		})

@@ -56,7 +56,7 @@ func TestEachHitCountsOnceWhateverBreaks(t *testing.T) {
 
 func breaking(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 1))
-	refuse := seed%4 == 3
+	reject := seed%4 == 3
 	var mu sync.Mutex
 	d := newCounters()
 	x := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
@@ -67,7 +67,7 @@ func breaking(t *testing.T, seed uint64) {
 	x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if refuse && r.IntN(4) == 0 {
+		if reject && r.IntN(4) == 0 {
 			return nil, errRefusedDial
 		}
 		switch r.IntN(3) {
@@ -196,9 +196,9 @@ func TestAnUnreachableMemberFailsAtOnceAndIsTriedAgainLater(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
 		defer x.close()
-		refuse := true
+		reject := true
 		x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
-			if refuse {
+			if reject {
 				return nil, errRefusedDial
 			}
 			return c, nil
@@ -212,7 +212,7 @@ func TestAnUnreachableMemberFailsAtOnceAndIsTriedAgainLater(t *testing.T) {
 		if x.client.Healthy() || x.net.dials != 1 || time.Since(began) != 0 {
 			t.Errorf("healthy %v, %d dials, %v", x.client.Healthy(), x.net.dials, time.Since(began))
 		}
-		refuse = false
+		reject = false
 		time.Sleep(CircuitOpen - 1)
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent {
 			t.Errorf("code %d before its time", a.Code)

@@ -132,8 +132,8 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 			}
 		}
 		b := AppendResult(nil, &e, &a)
-		if most := longestResult(limits, e.AllStates); len(b) > most {
-			t.Fatalf("%d bytes, at most %d", len(b), most)
+		if maxSize := longestResult(limits, e.AllStates); len(b) > maxSize {
+			t.Fatalf("%d bytes, at most %d", len(b), maxSize)
 		}
 		var got Result
 		got.Allowed.Each, got.Denied.Each = make([]bucket.State, 0, 64), make([]bucket.State, 0, 64)
@@ -253,7 +253,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"to return by spending", func(a *Check) { a.ReturnsLease = true }, as, errLeaseReturn},
 		{"to return without a receipt", func(a *Check) { a.Hits, a.ReturnsLease = -1, true }, as, errLeaseReturn},
 		{"to return through another", func(a *Check) { a.Hits, a.Receipt, a.ReturnsLease, a.Relay = -1, 5, true, true }, bytesAt(5, relayStream), errLeaseReturn},
-		{"trailing bytes", func(a *Check) {}, func(b []byte) []byte { return append(b, 0) }, errTrail},
+		{"trailing bytes", func(a *Check) {}, func(b []byte) []byte { return append(b, 0) }, ErrTrailing},
 		{"cut off", func(a *Check) {}, func(b []byte) []byte { return b[:len(b)-1] }, errShort},
 		{"partition of another key", func(a *Check) { a.Partition = 8 }, as, errPartition},
 		{"partition out of range", func(a *Check) { a.Partition = partitions }, as, errPartition},
@@ -326,7 +326,7 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 		{"shed", entry, []byte{byte(Shed)}, errCode},
 		{"unknown via", entry + 1, []byte{6}, errCode},
 		{"flags of an entry", entry + 2, []byte{3}, errFlags},
-		{"no lease", entry + 2, []byte{0}, errTrail},
+		{"no lease", entry + 2, []byte{0}, ErrTrailing},
 		{"a lease where moved", entry, []byte{byte(Moved), 0, 1, 2, 0}, errLease},
 		{"a lease of nothing", leaseAt, []byte{0, 0}, errLease},
 		{"a lease of more than was asked for", leaseAt, []byte{1, 1}, errLease},
@@ -340,10 +340,10 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 		{"by", outcome + 1, []byte{2}, errBy},
 		{"one state of two", outcome + 2, []byte{1}, errStates},
 		{"shadowed", outcome + 44, []byte{4}, errBy},
-		{"reset", outcome + 20, far, errSpan},
-		{"retry", outcome + 28, far, errSpan},
-		{"reset of a state", outcome + outcomeSize + 16, far, errSpan},
-		{"retry of a state", outcome + outcomeSize + stateSize + 24, far, errSpan},
+		{"reset", outcome + 20, far, errDuration},
+		{"retry", outcome + 28, far, errDuration},
+		{"reset of a state", outcome + outcomeSize + 16, far, errDuration},
+		{"retry of a state", outcome + outcomeSize + stateSize + 24, far, errDuration},
 	} {
 		b := good()
 		copy(b[x.at:], x.b)
@@ -355,7 +355,7 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 			if err == nil {
 				rest, err = ReadResult(rest, expected{2, 1, true, 256}, &got, new(string))
 				if err == nil && len(rest) != 0 {
-					err = errTrail // as the lane says
+					err = ErrTrailing // as the lane says
 				}
 			}
 			if (cut == 0 && err != x.err) || (cut == 1 && err == nil) {
@@ -365,8 +365,8 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 	}
 }
 
-// spentBytes returns how many bytes f allocates.
-func spentBytes(f func()) uint64 {
+// allocatedBytes returns how many bytes f allocates.
+func allocatedBytes(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
@@ -374,8 +374,8 @@ func spentBytes(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// mostBytes returns what other goroutines may allocate meanwhile, and a little for each of n bytes.
-func mostBytes(n int) uint64 { return 64<<10 + 64*uint64(n) }
+// allocationLimit returns what other goroutines may allocate meanwhile, and a little for each of n bytes.
+func allocationLimit(n int) uint64 { return 64<<10 + 64*uint64(n) }
 
 func FuzzBatch(f *testing.F) {
 	for _, n := range []int{1, 2, 30} {
@@ -390,13 +390,13 @@ func FuzzBatch(f *testing.F) {
 		var e Entry
 		var limits [bucket.MaxWants]table.LimitRequest
 		var err error
-		if n := spentBytes(func() {
+		if n := allocatedBytes(func() {
 			var rest []byte
 			rest, err = readBatchHeader(b, &h)
 			if err == nil {
 				err = validBatch(rest, &h, partitions, &e, &limits)
 			}
-		}); n > mostBytes(0) {
+		}); n > allocationLimit(0) {
 			t.Fatalf("%d bytes allocated", n)
 		}
 		if err != nil {
@@ -441,18 +441,18 @@ func FuzzAnswer(f *testing.F) {
 		}
 		var room [2][bucket.MaxWants]bucket.State
 		var ans Result
-		var named string
-		if n := spentBytes(func() {
+		var lastHolder string
+		if n := allocatedBytes(func() {
 			var h ResponseHeader
 			rest, err := ReadResponseHeader(b, &h)
 			for i := 0; err == nil && i < h.count; i++ {
 				ans.Allowed.Each, ans.Denied.Each = room[0][:0], room[1][:0]
-				rest, err = ReadResult(rest, x, &ans, &named)
+				rest, err = ReadResult(rest, x, &ans, &lastHolder)
 				if err == nil && (ans.Granted > x.times || ans.Allowed.By >= x.limits || ans.Denied.By >= x.limits || ans.Lease.Hits > x.leaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
 					t.Fatalf("%+v", ans)
 				}
 			}
-		}); n > mostBytes(len(b)) {
+		}); n > allocationLimit(len(b)) {
 			t.Fatalf("%d bytes allocated", n)
 		}
 	})

@@ -33,8 +33,8 @@ var (
 	errName  = errors.New("peer: a member's name has 1 to 64 bytes")
 )
 
-func (h *frameHeader) append(b []byte, magic uint32, own [4]byte) []byte {
-	b = append(binary.LittleEndian.AppendUint32(b, magic), own[:]...)
+func (h *frameHeader) append(b []byte, magic uint32, typeFields [4]byte) []byte {
+	b = append(binary.LittleEndian.AppendUint32(b, magic), typeFields[:]...)
 	for _, n := range [...]uint64{h.cluster, h.start, h.target, h.sequence} {
 		b = binary.LittleEndian.AppendUint64(b, n)
 	}
@@ -42,7 +42,7 @@ func (h *frameHeader) append(b []byte, magic uint32, own [4]byte) []byte {
 }
 
 // read returns what follows the header, and the frame's own bytes in it.
-func (h *frameHeader) read(b []byte, magic uint32) (rest, own []byte, err error) {
+func (h *frameHeader) read(b []byte, magic uint32) (rest, typeFields []byte, err error) {
 	if len(b) < frameHeadSize {
 		return nil, nil, errShort
 	}
@@ -54,7 +54,7 @@ func (h *frameHeader) read(b []byte, magic uint32) (rest, own []byte, err error)
 	h.target = binary.LittleEndian.Uint64(b[24:])
 	h.sequence = binary.LittleEndian.Uint64(b[frameSequence:])
 	n := int(b[frameHeadSize-1])
-	own, rest = b[4:8], b[frameHeadSize:]
+	typeFields, rest = b[4:8], b[frameHeadSize:]
 	if n < 1 || n > MaxName {
 		return nil, nil, errName
 	}
@@ -62,5 +62,5 @@ func (h *frameHeader) read(b []byte, magic uint32) (rest, own []byte, err error)
 		return nil, nil, errShort
 	}
 	h.name = rest[:n]
-	return rest[n:], own, nil
+	return rest[n:], typeFields, nil
 }

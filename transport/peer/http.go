@@ -57,9 +57,9 @@ var errHead = errors.New("peer: malformed HTTP header")
 
 // A head is what the head of a request or an answer says.
 type head struct {
-	line   []byte // the first one
-	length int    // of the body; -1: the head does not say it
-	keep   bool   // the connection may be used again
+	line      []byte // the first one
+	length    int    // of the body; -1: the head does not say it
+	keepAlive bool   // the connection may be used again
 }
 
 // parseHead reads a head. b ends before the empty line.
@@ -85,7 +85,7 @@ func parseHead(b []byte) (h head, err error) {
 		case bytes.EqualFold(name, []byte("Transfer-Encoding")):
 			chunked = true
 		case bytes.EqualFold(name, []byte("Connection")):
-			h.keep = h.keep && bytes.EqualFold(value, []byte("keep-alive"))
+			h.keepAlive = h.keepAlive && bytes.EqualFold(value, []byte("keep-alive"))
 		}
 	}
 	if chunked {

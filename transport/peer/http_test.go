@@ -93,11 +93,11 @@ func TestTheLargestBatch(t *testing.T) {
 		if n := len(own) - len(beginRequest(BatchPath, nil)); n > MaxBatch || n < MaxBatch-200 {
 			t.Fatalf("a batch of %d bytes", n)
 		}
-		status, first, closed := raw(t, x.net, own)
+		status, first, closed := sendRaw(t, x.net, own)
 		if status != 200 || closed {
 			t.Errorf("status %d, hung up: %v", status, closed)
 		}
-		if _, again, _ := raw(t, x.net, other); !bytes.Equal(first, again) || len(first) < MaxEntries*outcomeSize {
+		if _, again, _ := sendRaw(t, x.net, other); !bytes.Equal(first, again) || len(first) < MaxEntries*outcomeSize {
 			t.Errorf("answers of %d and %d bytes", len(first), len(again))
 		}
 		for i := range checks {
@@ -137,7 +137,7 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 	for _, x := range []struct {
 		what, answer string
 		body         string
-		keep         bool
+		keepAlive    bool
 		err          string
 	}{
 		{"ours", string(own), "abc", true, ""},
@@ -174,12 +174,12 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 				}
 				server.Close()
 			}()
-			body, keep, err := newClientConn(client).readResponse(nil, 100)
+			body, keepAlive, err := newClientConn(client).readResponse(nil, 100)
 			if piece == 1 && x.what == "with more after it" {
-				keep = false // it has not come yet
+				keepAlive = false // it has not come yet
 			}
-			if string(body) != x.body || keep != x.keep || (err == nil) != (x.err == "") || (err != nil && !strings.Contains(err.Error(), x.err)) {
-				t.Errorf("%s, in pieces of %d: %q, %v, %v", x.what, piece, body, keep, err)
+			if string(body) != x.body || keepAlive != x.keepAlive || (err == nil) != (x.err == "") || (err != nil && !strings.Contains(err.Error(), x.err)) {
+				t.Errorf("%s, in pieces of %d: %q, %v, %v", x.what, piece, body, keepAlive, err)
 			}
 			client.Close()
 		}

@@ -35,21 +35,21 @@ import (
 type stream struct {
 	requester // of batches
 
-	mu     sync.Mutex // protects the following, up to timer
-	cond   sync.Cond  // the goroutine waits here; Call.Flush and close signal it
-	idle   bool       // the goroutine waits at cond, or has been signalled and does not run yet
-	closed bool       // the queue takes no more checks
-	queue  []waiting  // checks that have gathered for the next flight
+	mu     sync.Mutex    // protects the following, up to timer
+	cond   sync.Cond     // the goroutine waits here; Call.Flush and close signal it
+	idle   bool          // the goroutine waits at cond, or has been signalled and does not run yet
+	closed bool          // the queue takes no more checks
+	queue  []queuedCheck // checks that have gathered for the next flight
 	// flight has the checks that the goroutine is working on. 0 ≤ done ≤ sent ≤ len(flight):
 	//
 	//	flight[:done]      are answered
 	//	flight[done:sent]  are in the batch in flight
 	//	flight[sent:]      wait for the next batch
-	flight []waiting
-	done   int
-	sent   int
-	making bool // the goroutine reads the questions of flight[done:], and does so without the lock
-	pace   pace
+	flight   []queuedCheck
+	done     int
+	sent     int
+	building bool // the goroutine reads the questions of flight[done:], and does so without the lock
+	pacer    pacer
 
 	notBefore int64 // the queue waits until then, by Pipe.now: see chooseLane
 	// not nil while the batch in flight has an expired check; it is closed when the batch ends
@@ -69,9 +69,9 @@ type stream struct {
 	holder string
 }
 
-// A waiting is a check in a lane. It has all that the sweep needs, except the ticket that the check
+// A queuedCheck is a check in a lane. It has all that the sweep needs, except the ticket that the check
 // has now.
-type waiting struct {
+type queuedCheck struct {
 	check    *Check
 	call     *Call
 	deadline int64  // by Pipe.now
@@ -87,10 +87,10 @@ func newStream(p *Client, id uint8) *stream {
 		// How long the holder takes says nothing of how much the relaying member can do, so this
 		// lane has no pace.
 		l.timeout *= 2
-		l.pace.maxEntries = MaxEntries
+		l.pacer.maxEntries = MaxEntries
 	} else {
-		l.pace = newPace(int64(l.timeout))
-		l.measures = true
+		l.pacer = newPacer(int64(l.timeout))
+		l.measuresRTT = true
 	}
 	l.cond.L = &l.mu
 	l.timer = time.AfterFunc(time.Hour, l.sweep)
@@ -109,12 +109,12 @@ func (l *stream) push(a *Check, deadline int64) Code {
 		l.mu.Unlock()
 		return Unsent
 	}
-	if len(l.queue)+len(l.flight)-l.done >= l.client.cfg.MaxQueue || l.pace.tooLate(len(l.queue)+len(l.flight)-l.sent, deadline) {
+	if len(l.queue)+len(l.flight)-l.done >= l.client.cfg.MaxQueue || l.pacer.tooLate(len(l.queue)+len(l.flight)-l.sent, deadline) {
 		l.mu.Unlock()
 		return Shed
 	}
 	ticket := atomic.AddUint32(&a.ticket, 1)
-	l.queue = append(l.queue, waiting{a, a.call, deadline, ticket})
+	l.queue = append(l.queue, queuedCheck{a, a.call, deadline, ticket})
 	if l.sweepAt == 0 || deadline < l.sweepAt {
 		l.arm(deadline)
 	}
@@ -140,7 +140,7 @@ func (l *stream) close() {
 
 // claim gives the caller the right to answer the check. It returns true once. The caller must then
 // write the answer, and tell the call.
-func (s *waiting) claim() bool {
+func (s *queuedCheck) claim() bool {
 	return atomic.CompareAndSwapUint32(&s.check.ticket, s.ticket, s.ticket+1)
 }
 
@@ -152,11 +152,11 @@ func (l *stream) run() {
 			continue
 		}
 		l.awaitAbandoned()
-		sent := l.makeBatch()
+		sent := l.buildBatch()
 		var took int64
 		if len(l.batch.entries) > 0 {
 			answer, code, err := l.send()
-			t := l.client.now() - l.pace.sentAt
+			t := l.client.now() - l.pacer.sentAt
 			inTime := err == nil && t < int64(l.limit)
 			if inTime || l.timedOut || socket.IsTimeout(err) { // else nobody knows when the answer came
 				took = t
@@ -171,7 +171,7 @@ func (l *stream) run() {
 		}
 		l.mu.Lock()
 		if took > 0 {
-			l.pace.observe(took, len(l.batch.entries), sent < len(l.flight), l.done > 0)
+			l.pacer.observe(took, len(l.batch.entries), sent < len(l.flight), l.done > 0)
 		}
 		l.done = sent
 		l.clearAbandoned()
@@ -192,12 +192,12 @@ func (l *stream) take() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.done < len(l.flight) && !l.closed {
-		l.making = true
+		l.building = true
 		return true
 	}
 	for len(l.queue) == 0 && !l.closed {
 		l.idle = true
-		l.pace.idle()
+		l.pacer.idle()
 		l.cond.Wait()
 		l.idle = false
 	}
@@ -211,26 +211,26 @@ func (l *stream) take() bool {
 	if l.closed {
 		return false
 	}
-	if l.client.streams.gathering.Load() == l {
-		l.client.streams.gathering.Store(nil)
+	if l.client.streams.filling.Load() == l {
+		l.client.streams.filling.Store(nil)
 	}
 	clear(l.flight) // else an idle lane would keep calls from being collected
 	if cap(l.flight) > keepSlots && len(l.queue) < keepSlots {
 		l.flight = nil // the burst is over
 	}
 	l.flight, l.queue, l.done, l.sent = l.queue, l.flight[:0], 0, 0
-	l.making = true
+	l.building = true
 	return true
 }
 
-// makeBatch makes a batch of the flight from done on, and returns where the batch ends in the
+// buildBatch makes a batch of the flight from done on, and returns where the batch ends in the
 // flight. It answers checks that have expired, and leaves them out.
-func (l *stream) makeBatch() (end int) {
+func (l *stream) buildBatch() (end int) {
 	now := l.client.now()
 	b := &l.batch
-	b.begin(&l.template, l.pace.maxEntries)
+	b.reset(&l.template, l.pacer.maxEntries)
 	refundable := l.client.refundable.Load()
-	b.madeAt, b.pauses = now, l.client.pauses.Load()
+	b.builtAt, b.stalls = now, l.client.stalls.Load()
 	for end = l.done; end < len(l.flight); end++ {
 		s := &l.flight[end]
 		if atomic.LoadUint32(&s.check.ticket) != s.ticket {
@@ -240,7 +240,7 @@ func (l *stream) makeBatch() (end int) {
 			l.fail(l.flight[end:end+1], Expired)
 			continue
 		}
-		left := uint16(min((s.deadline-now)/int64(time.Millisecond), maxLeft))
+		left := uint16(min((s.deadline-now)/int64(time.Millisecond), MaxTimeLeft))
 		c := s.check
 		if !refundable {
 			c = withoutRefundable(c)
@@ -250,9 +250,9 @@ func (l *stream) makeBatch() (end int) {
 		}
 	}
 	l.mu.Lock()
-	l.making = false
+	l.building = false
 	l.sent = end
-	l.pace.sentAt = now
+	l.pacer.sentAt = now
 	l.mu.Unlock()
 	if len(b.entries) > 0 {
 		binary.LittleEndian.PutUint16(b.buf[l.template.frameAt+6:], uint16(len(b.entries)))

@@ -53,7 +53,7 @@ func (l *stream) answer(body []byte) (err error) {
 		l.client.stats.Late.Add(uint64(late))
 	}
 	if len(body) != 0 {
-		return errTrail
+		return ErrTrailing
 	}
 	return nil
 }
@@ -68,15 +68,15 @@ func (l *stream) reportLate(e *batchEntry, got *Result) {
 		}
 	}
 	denied := got.Code == Decided && got.Granted == 0
-	if denied && e.denialHits > 0 && p.cfg.LateDenial != nil && p.pauses.Load() == b.pauses {
-		sentAt := p.made.Add(time.Duration(b.madeAt))
+	if denied && e.denialHits > 0 && p.cfg.LateDenial != nil && p.stalls.Load() == b.stalls {
+		sentAt := p.made.Add(time.Duration(b.builtAt))
 		p.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.limits], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
 	}
 }
 
 // fail answers those checks with a code that have no answer yet. The lane's goroutine and the sweep
 // call it.
-func (l *stream) fail(slots []waiting, code Code) {
+func (l *stream) fail(slots []queuedCheck, code Code) {
 	count := &l.client.stats.Failed
 	if code == Expired {
 		count = &l.client.stats.Expired
@@ -100,5 +100,5 @@ func (l *stream) failAll() {
 	l.queue = l.queue[:0]
 	l.done = len(l.flight)
 	l.sent = len(l.flight)
-	l.making = false
+	l.building = false
 }

@@ -22,7 +22,7 @@ import (
 // A streamSet has the lanes of a pipe for checks without Relay.
 type streamSet struct {
 	limit     atomic.Int32           // see Pipe.LimitLanes
-	gathering atomic.Pointer[stream] // the lane whose queue leaves next; nil: it must be chosen anew
+	filling   atomic.Pointer[stream] // the lane whose queue leaves next; nil: it must be chosen anew
 	abandoned atomic.Int32           // how many lanes have a batch in flight with an expired check
 
 	mu      sync.Mutex // protects the following. Lock it before the lock of a lane
@@ -50,7 +50,7 @@ func (p *Client) streamFor(c *Call) *stream {
 	}
 	l := p.checks
 	if width := min(p.rtt.streams.Load(), p.streams.limit.Load()); width > 1 {
-		l = p.streams.gathering.Load()
+		l = p.streams.filling.Load()
 		if l == nil {
 			l = p.chooseStream(int(width))
 		}
@@ -66,18 +66,18 @@ func (p *Client) chooseStream(width int) *stream {
 	defer s.mu.Unlock()
 	now, rtt := p.now(), int64(p.RoundTrip())
 	var idle *stream
-	nextBack, nextBackAt := p.checks, int64(0)
+	soonest, soonestAt := p.checks, int64(0)
 	busy, lastSentAt := 0, int64(0)
 	for _, l := range s.streams[:min(width, len(s.streams))] {
 		l.mu.Lock()
 		inFlight := l.done < len(l.flight)
 		queued := len(l.queue) > 0
-		sentAt := l.pace.sentAt
-		if l.making {
+		sentAt := l.pacer.sentAt
+		if l.building {
 			sentAt = now
 		}
 		if queued && !inFlight {
-			s.gathering.Store(l)
+			s.filling.Store(l)
 			l.mu.Unlock()
 			return l
 		}
@@ -90,19 +90,19 @@ func (p *Client) chooseStream(width int) *stream {
 		}
 		busy++
 		lastSentAt = max(lastSentAt, sentAt)
-		backAt := sentAt + rtt
-		if now-backAt > rtt/2 {
-			backAt = now + 2*rtt // it is overdue, and has probably lost a packet
+		dueAt := sentAt + rtt
+		if now-dueAt > rtt/2 {
+			dueAt = now + 2*rtt // it is overdue, and has probably lost a packet
 		}
-		if nextBackAt == 0 || backAt < nextBackAt {
-			nextBack, nextBackAt = l, backAt
+		if soonestAt == 0 || dueAt < soonestAt {
+			soonest, soonestAt = l, dueAt
 		}
 	}
 	if idle == nil && len(s.streams) < width && !s.closed {
 		idle = p.startStream(uint8(len(s.streams)))
 		s.streams = append(s.streams, idle)
 	}
-	chosen := cmp.Or(idle, nextBack)
+	chosen := cmp.Or(idle, soonest)
 	chosen.mu.Lock()
 	defer chosen.mu.Unlock()
 	s.scarcity -= s.scarcity * scarcityWeight
@@ -115,12 +115,12 @@ func (p *Client) chooseStream(width int) *stream {
 		// first one is back.
 		interval := rtt / int64(width)
 		if idle != nil {
-			interval = min(nextBackAt-lastSentAt, rtt) / int64(width-busy+1)
+			interval = min(soonestAt-lastSentAt, rtt) / int64(width-busy+1)
 		}
 		chosen.notBefore = lastSentAt + interval
 	}
 	if chosen == idle {
-		s.gathering.Store(idle)
+		s.filling.Store(idle)
 	}
 	return chosen
 }
@@ -161,11 +161,11 @@ func (l *stream) clearAbandoned() {
 // awaitAbandoned keeps a check that gives hits back from overtaking the expired check that it undoes.
 // The lane's goroutine calls it before it makes a batch.
 func (l *stream) awaitAbandoned() {
-	if l.client.streams.abandoned.Load() == 0 || !slices.ContainsFunc(l.flight[l.done:], givesBack) {
+	if l.client.streams.abandoned.Load() == 0 || !slices.ContainsFunc(l.flight[l.done:], isRefund) {
 		return
 	}
-	l.setMaking(false) // the checks may expire meanwhile
-	defer l.setMaking(true)
+	l.setBuilding(false) // the checks may expire meanwhile
+	defer l.setBuilding(true)
 	for _, other := range l.client.streams.all() {
 		other.mu.Lock()
 		ended := other.abandoned
@@ -176,14 +176,14 @@ func (l *stream) awaitAbandoned() {
 	}
 }
 
-func (l *stream) setMaking(making bool) {
+func (l *stream) setBuilding(building bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.making = making
+	l.building = building
 }
 
-// givesBack reports whether a check still waits, and refunds hits or ends a job.
-func givesBack(s waiting) bool {
+// isRefund reports whether a check still waits, and refunds hits or ends a job.
+func isRefund(s queuedCheck) bool {
 	if atomic.LoadUint32(&s.check.ticket) != s.ticket {
 		return false
 	}

@@ -236,7 +236,7 @@ func TestAnotherVersionIsRefused(t *testing.T) {
 		defer c.Release()
 		frame := batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))
 		frame[3]--
-		if status, _, closed := raw(t, x.net, post(BatchPath, frame)); status != 400 || !closed || d.total(7) != 0 {
+		if status, _, closed := sendRaw(t, x.net, post(BatchPath, frame)); status != 400 || !closed || d.total(7) != 0 {
 			t.Errorf("status %d, hung up: %v, %d spent", status, closed, d.total(7))
 		}
 		sent := &x.client.checks.template

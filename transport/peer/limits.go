@@ -35,17 +35,17 @@ const (
 	MaxQuery = 12 << 20
 	// maxHead bounds the head of an HTTP request or answer. Those of members have about 100 bytes.
 	maxHead = 4096
-	// maxSpan bounds the durations in an answer. The longest window is 366 days.
-	maxSpan = 367 * 24 * time.Hour
+	// MaxDuration bounds the durations in an answer. The longest window is 366 days.
+	MaxDuration = 367 * 24 * time.Hour
 	// MaxLease is the most hits that a check can get as a lease: the largest power of two that fits
 	// into the count of a limit.
 	MaxLease = 1 << (maxLeaseByte - 1)
 	// MaxLeaseTTL bounds the TTL of a lease. Holders lend for about 100 ms. With a much longer TTL,
 	// hits would be handed out after the part of the window in which they were spent.
 	MaxLeaseTTL = time.Second
-	// maxLeft is the longest time left that an entry can name, in milliseconds: about 65 s. Callers
+	// MaxTimeLeft is the longest time left that an entry can name, in milliseconds: about 65 s. Callers
 	// wait 10 s at most.
-	maxLeft = 1<<16 - 1
+	MaxTimeLeft = 1<<16 - 1
 )
 
 // Timers. Those of the state machine (package hold) are chosen to fit BatchTimeout and CircuitOpen.

@@ -59,7 +59,7 @@ const smallRequest = 8 << 10
 // which is good until the next request, also if the connection is closed. keep says that the
 // connection can be used again. sent says that the request may have arrived whole. If it was sent
 // and the error is a timeout, await can go on waiting.
-func (k *clientConn) send(request []byte, most int, readBy, writeBy time.Time) (body []byte, keep, sent bool, err error) {
+func (k *clientConn) send(request []byte, maxSize int, readBy, writeBy time.Time) (body []byte, keepAlive, sent bool, err error) {
 	err = k.netConn.SetDeadline(readBy)
 	if err == nil && len(request) > smallRequest {
 		err = k.netConn.SetWriteDeadline(writeBy)
@@ -72,8 +72,8 @@ func (k *clientConn) send(request []byte, most int, readBy, writeBy time.Time) (
 	if !sent {
 		return nil, false, false, err
 	}
-	body, keep, err = k.readResponse(err, most)
-	return body, keep, true, err
+	body, keepAlive, err = k.readResponse(err, maxSize)
+	return body, keepAlive, true, err
 }
 
 // await waits for the answer to the request that begin has sent.
@@ -88,26 +88,26 @@ func (k *clientConn) send(request []byte, most int, readBy, writeBy time.Time) (
 //
 // If that were a failure, the checks would go to another member, and hits would count twice. And if
 // many nodes lack processor time, each would connect anew to all others.
-func (k *clientConn) await(most int, until time.Time) (body []byte, keep bool, err error) {
+func (k *clientConn) await(maxSize int, until time.Time) (body []byte, keepAlive bool, err error) {
 	if time.Now().Before(until) {
 		if err := k.netConn.SetReadDeadline(until); err != nil {
 			return nil, false, err
 		}
-		body, keep, err = k.readResponse(nil, most)
+		body, keepAlive, err = k.readResponse(nil, maxSize)
 		if !socket.IsTimeout(err) {
-			return body, keep, err
+			return body, keepAlive, err
 		}
 	}
 	if err := k.netConn.SetReadDeadline(time.Now().Add(finalReadTimeout)); err != nil {
 		return nil, false, err
 	}
-	return k.readResponse(nil, most)
+	return k.readResponse(nil, maxSize)
 }
 
 // readResponse reads until an answer is complete. The body may have at most most bytes. err is the error
 // that the last read ended with. The buffer grows with the bytes that have come, not with the
 // length that the head names.
-func (k *clientConn) readResponse(err error, most int) (body []byte, keep bool, _ error) {
+func (k *clientConn) readResponse(err error, maxSize int) (body []byte, keepAlive bool, _ error) {
 	at := -1
 	for {
 		at = bytes.Index(k.buf[:min(k.filled, maxHead)], []byte(headEnd))
@@ -131,8 +131,8 @@ func (k *clientConn) readResponse(err error, most int) (body []byte, keep bool, 
 	if code != http.StatusOK {
 		return nil, false, httpError(code)
 	}
-	if h.length > most {
-		return nil, false, fmt.Errorf("response of %d bytes exceeds the maximum of %d", h.length, most)
+	if h.length > maxSize {
+		return nil, false, fmt.Errorf("response of %d bytes exceeds the maximum of %d", h.length, maxSize)
 	}
 	from := at + len(headEnd)
 	to := from + h.length
@@ -148,7 +148,7 @@ func (k *clientConn) readResponse(err error, most int) (body []byte, keep bool, 
 	}
 	k.inFlight.Store(false)
 	// Only one answer was asked for. With more bytes behind it, the connection is not kept.
-	return k.buf[from:to], h.keep && k.filled == to, nil
+	return k.buf[from:to], h.keepAlive && k.filled == to, nil
 }
 
 // A connSlot is where a goroutine keeps the link that it uses, so that others can close its
@@ -162,7 +162,7 @@ type connSlot struct {
 // exchange sends a request once, and waits for the answer. It connects if it must, and closes a
 // connection that cannot be used again. Whoever ends ctx must call cut afterwards. Its errors wrap
 // errConnect or errBroke, or are timeouts or an httpError.
-func (s *connSlot) exchange(ctx context.Context, p *Client, request []byte, most int, until time.Time) (a attempt, sent bool) {
+func (s *connSlot) exchange(ctx context.Context, p *Client, request []byte, maxSize int, until time.Time) (a attempt, sent bool) {
 	if s.current == nil {
 		k, err := p.dial(ctx, until)
 		if err != nil {
@@ -175,11 +175,11 @@ func (s *connSlot) exchange(ctx context.Context, p *Client, request []byte, most
 		}
 	}
 	sentAt := time.Now()
-	body, keep, sent, err := s.current.send(request, most, until, until)
+	body, keepAlive, sent, err := s.current.send(request, maxSize, until, until)
 	if sent && socket.IsTimeout(err) {
-		body, keep, err = s.current.await(most, until)
+		body, keepAlive, err = s.current.await(maxSize, until)
 	}
-	if !keep {
+	if !keepAlive {
 		s.drop()
 	}
 	return attempt{body: body, took: time.Since(sentAt), err: wrapBroken(err)}, sent

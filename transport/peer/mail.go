@@ -65,15 +65,15 @@ func appendControlHeader(b []byte, h *frameHeader) []byte {
 
 // readControlHeader reads the header of a packet of mail, and returns the packet.
 func readControlHeader(b []byte, h *frameHeader) ([]byte, error) {
-	b, own, err := h.read(b, controlMagic)
+	b, typeFields, err := h.read(b, controlMagic)
 	if err != nil {
 		return nil, err
 	}
-	h.stream = own[0]
+	h.stream = typeFields[0]
 	if h.stream >= uint8(mailStreams) {
 		return nil, errMailStream
 	}
-	if own[1]|own[2]|own[3] != 0 {
+	if typeFields[1]|typeFields[2]|typeFields[3] != 0 {
 		return nil, errControlZero
 	}
 	return b, nil
@@ -95,7 +95,7 @@ func newMailStream(p *Client, id MailStream) *mailStream {
 		timeout *= bulkAttempts
 	}
 	l := &mailStream{requester: p.newRequester(ControlPath, controlRequest, uint8(id), timeout, appendControlHeader), ready: make(chan struct{}, 1)}
-	l.measures = id == ControlUrgent
+	l.measuresRTT = id == ControlUrgent
 	return l
 }
 
@@ -155,30 +155,30 @@ func (l *mailStream) deliver(n int) error {
 	if err := p.ended.Load(); err != nil {
 		return *err
 	}
-	pauses := p.pauses.Load()
+	stalls := p.stalls.Load()
 	limit := l.timeLimit()
 	until := time.Now().Add(limit)
 	var err error
 	if p.cfg.DeliverPacket != nil {
 		err = p.cfg.DeliverPacket(p.ctx, l.buf[len(l.template.bytes):], until)
 	} else {
-		err = l.send(until, pauses)
+		err = l.send(until, stalls)
 	}
 	// nobody knows how old the answer is
-	paused := p.pauses.Load() != pauses || (err == nil && time.Now().After(until))
+	stalled := p.stalls.Load() != stalls || (err == nil && time.Now().After(until))
 	switch {
-	case err == nil && !paused:
+	case err == nil && !stalled:
 		p.closeCircuit()
-		p.noteHeard(p.now())
+		p.recordResponse(p.now())
 		return nil
 	case p.ctx.Err() != nil:
 		return ErrClosed
 	case p.endIf(err):
-	case paused:
-		return errPaused
+	case stalled:
+		return errStalled
 	case socket.IsTimeout(err):
 		err = fmt.Errorf("no response within %v: %w", limit, context.DeadlineExceeded)
-		l.noteTimeout(err)
+		l.recordTimeout(err)
 	}
 	return err
 }
@@ -186,9 +186,9 @@ func (l *mailStream) deliver(n int) error {
 // silentAfter is how many packets in a row must time out before the member counts as silent.
 const silentAfter = 3
 
-// noteTimeout keeps the circuit open while the member is silent. Otherwise a check would wait for its
+// recordTimeout keeps the circuit open while the member is silent. Otherwise a check would wait for its
 // timeout each time the circuit closes, and then as long again if the successor is silent too.
-func (l *mailStream) noteTimeout(err error) {
+func (l *mailStream) recordTimeout(err error) {
 	if heard := l.client.lastHeard.Load(); heard != l.heardBefore {
 		l.heardBefore, l.timeouts = heard, 0
 	}
@@ -208,13 +208,13 @@ func (l *mailStream) noteTimeout(err error) {
 //     or the member may have died before it read the packet. A new connection shows which. If the
 //     member has the packet already, it refuses it for its sequence.
 //   - The member was paused, and asks for the packet again.
-func (l *mailStream) send(until time.Time, pauses uint64) error {
+func (l *mailStream) send(until time.Time, stalls uint64) error {
 	l.buf = l.finish(l.buf)
 	_, sends, err := l.roundTrip(l.buf, 0, until)
 	if sends > 1 && errors.Is(err, errStale) {
 		return nil // an earlier sending has arrived
 	}
-	if (errors.Is(err, errConnBroken) || errors.Is(err, errAgain)) && l.client.pauses.Load() == pauses && l.client.ctx.Err() == nil {
+	if (errors.Is(err, errConnBroken) || errors.Is(err, errAgain)) && l.client.stalls.Load() == stalls && l.client.ctx.Err() == nil {
 		reconnects := l.conn.current == nil
 		_, _, err = l.roundTrip(l.buf, 0, until)
 		if reconnects && errors.Is(err, errConnBroken) {

@@ -20,18 +20,18 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 
 		say(ControlUrgent)
 		x.in.mu.Lock()
-		x.in.refuse = errors.New("the inbox is full")
+		x.in.reject = errors.New("the inbox is full")
 		x.in.mu.Unlock()
 		say(ControlBulk)
 		f := x.out.failures()
-		oneIs(t, "refused", f, ErrRefused)
+		expectOneFailure(t, "refused", f, ErrRefused)
 		for _, word := range []string{"the inbox is full", "bulk", `"n1"`, "n1:1"} {
 			if len(f) == 1 && !strings.Contains(f[0].Error(), word) {
 				t.Errorf("%v does not say %s", f[0], word)
 			}
 		}
 		x.in.mu.Lock()
-		x.in.refuse = nil
+		x.in.reject = nil
 		x.in.mu.Unlock()
 
 		// A connection that was closed while it was idle is no failure.
@@ -53,7 +53,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 				t.Errorf("lane %d: %v too early", stream, f)
 			}
 			time.Sleep(time.Nanosecond)
-			oneIs(t, "silence", x.out.failures(), context.DeadlineExceeded)
+			expectOneFailure(t, "silence", x.out.failures(), context.DeadlineExceeded)
 		}
 		x.mem.Heal()
 		time.Sleep(time.Second)
@@ -72,8 +72,8 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		time.Sleep(time.Second)
 		say(ControlUrgent)
 		f = x.out.failures()
-		oneIs(t, "dead", f, ErrUnreachable)
-		oneIs(t, "dead", f, syscall.ECONNREFUSED)
+		expectOneFailure(t, "dead", f, ErrUnreachable)
+		expectOneFailure(t, "dead", f, syscall.ECONNREFUSED)
 		if x.client.LastHeard() != heard {
 			t.Error("the dead were heard")
 		}
@@ -82,10 +82,10 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		sc.Self.StartID++
 		x.serve(sc)
 		say(ControlUrgent)
-		oneIs(t, "restarted", x.out.failures(), ErrRestarted)
+		expectOneFailure(t, "restarted", x.out.failures(), ErrRestarted)
 		x.mem.Cut("n0", "n1")
 		say(ControlBulk)
-		oneIs(t, "restarted, again", x.out.failures(), ErrRestarted)
+		expectOneFailure(t, "restarted, again", x.out.failures(), ErrRestarted)
 		if got := x.in.got(); got != nil || x.client.ended.Load() == nil {
 			t.Errorf("gone %v, got %q", x.client.ended.Load() != nil, got)
 		}
@@ -101,7 +101,7 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster.HashKey++ })
 		x.out.put(x.client, ControlUrgent, "x")
-		oneIs(t, "another cluster", x.out.failures(), ErrDiffers)
+		expectOneFailure(t, "another cluster", x.out.failures(), ErrDiffers)
 		x.close()
 	})
 	for _, secrets := range [][2]string{{"a", "b"}, {"", "b"}, {"a", ""}} {
@@ -119,7 +119,7 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.HandlePacket = nil })
 		x.out.put(x.client, ControlUrgent, "x")
-		oneIs(t, "a node that takes none", x.out.failures(), ErrRefused)
+		expectOneFailure(t, "a node that takes none", x.out.failures(), ErrRefused)
 		x.close()
 	})
 }
@@ -143,7 +143,7 @@ func TestMailSupersedesEarlierStarts(t *testing.T) {
 			t.Errorf("the earlier start's check: code %d", a.Code)
 		}
 		x.out.put(x.client, ControlUrgent, "earlier")
-		oneIs(t, "the earlier start", x.out.failures(), ErrSuperseded)
+		expectOneFailure(t, "the earlier start", x.out.failures(), ErrSuperseded)
 		if got := x.in.got(); len(got) != 1 || got[0] != "later" || later.failures() != nil {
 			t.Errorf("got %q", got)
 		}
@@ -205,7 +205,7 @@ func TestCloseLeavesMailUndelivered(t *testing.T) {
 		if took := time.Since(began); took != 0 {
 			t.Errorf("closed after %v", took)
 		}
-		oneIs(t, "closed", x.out.failures(), ErrClosed)
+		expectOneFailure(t, "closed", x.out.failures(), ErrClosed)
 		if len(x.out.texts[ControlUrgent]) != 1 {
 			t.Error("mail was asked for after Close")
 		}

@@ -61,7 +61,7 @@ type inbox struct {
 	mu      sync.Mutex
 	packets []string
 	from    []Member
-	refuse  error
+	reject  error
 	hang    chan struct{} // not nil: hold up each packet until something comes
 }
 
@@ -74,8 +74,8 @@ func (b *inbox) control(from Member, packet []byte) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.refuse != nil {
-		return b.refuse
+	if b.reject != nil {
+		return b.reject
 	}
 	b.packets, b.from = append(b.packets, string(packet)), append(b.from, from)
 	return nil
@@ -132,8 +132,8 @@ func (x *controlPair) serve(sc ServerConfig) {
 	go func() { served <- s.Serve(ln) }()
 }
 
-// oneIs checks that there is one failure, of the given kind.
-func oneIs(t *testing.T, what string, failures []error, kind error) {
+// expectOneFailure checks that there is one failure, of the given kind.
+func expectOneFailure(t *testing.T, what string, failures []error, kind error) {
 	t.Helper()
 	if len(failures) != 1 || !errors.Is(failures[0], kind) {
 		t.Errorf("%s: undelivered with %v, not %v", what, failures, kind)

@@ -153,17 +153,17 @@ func fill(c *Call, i int, key uint64, hits int64, limits ...table.LimitRequest) 
 	return a
 }
 
-// onlyDecides has the methods of a Decider that most tests do not need.
-type onlyDecides struct{}
+// stubDecider has the methods of a Decider that most tests do not need.
+type stubDecider struct{}
 
-func (onlyDecides) Prefetch([]table.Location)         {}
-func (onlyDecides) Relay(bucket.Instant, []RelayItem) {}
-func (onlyDecides) Policies() Policies                { return Policies{} }
+func (stubDecider) Prefetch([]table.Location)         {}
+func (stubDecider) Relay(bucket.Instant, []RelayItem) {}
+func (stubDecider) Policies() Policies                { return Policies{} }
 
 // counters is a simple decider. It keeps one number for each line: what was ever spent. Batches and
 // repeating are compared with it.
 type counters struct {
-	onlyDecides
+	stubDecider
 	mu     sync.Mutex
 	spent  map[table.ID]int64
 	log    []int64 // hits of the entries, in their order, times counted

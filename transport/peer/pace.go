@@ -2,7 +2,7 @@ package peer
 
 import "math"
 
-// A pace is what a lane knows of how fast its member answers. It says how large a batch should be,
+// A pacer is what a lane knows of how fast its member answers. It says how large a batch should be,
 // and whether a check could still be answered in time. It belongs to the lane, under the lane's
 // lock.
 //
@@ -35,7 +35,7 @@ import "math"
 //
 // When the lane has nothing to send, the last two times are forgotten. So a check that finds the
 // lane idle is always sent.
-type pace struct {
+type pacer struct {
 	// the nanoseconds that the entries of a batch should take at most; 0: batches are not bounded,
 	// and no check is shed
 	targetTime int64
@@ -55,20 +55,20 @@ type pace struct {
 const (
 	// firstBatch is how many entries a batch may have before it is known how long one takes.
 	firstBatch = 512
-	// leastBatch is how many entries a batch may always have: smaller batches cost the member more,
+	// minBatch is how many entries a batch may always have: smaller batches cost the member more,
 	// not less.
-	leastBatch = 64
+	minBatch = 64
 	// targetShare is how many times targetTime fits into the timeout of a batch.
 	targetShare = 4
 )
 
-func newPace(attempt int64) pace {
-	return pace{targetTime: attempt / targetShare, maxEntries: firstBatch, maxChecks: firstBatch, shortest: math.MaxInt64}
+func newPacer(timeout int64) pacer {
+	return pacer{targetTime: timeout / targetShare, maxEntries: firstBatch, maxChecks: firstBatch, shortest: math.MaxInt64}
 }
 
 // observe learns from a batch that was answered, or whose time is over. full: there was more to
 // send. cut: an earlier batch took the first part of the same flight.
-func (p *pace) observe(took int64, entries int, full, cut bool) {
+func (p *pacer) observe(took int64, entries int, full, cut bool) {
 	if p.targetTime == 0 || entries == 0 {
 		return
 	}
@@ -81,11 +81,11 @@ func (p *pace) observe(took int64, entries int, full, cut bool) {
 	switch {
 	case took >= targetShare*p.targetTime:
 		p.entryTime = max(each, 1)
-		p.maxEntries = max(int(p.targetTime/p.entryTime), leastBatch)
-	case entries < leastBatch:
+		p.maxEntries = max(int(p.targetTime/p.entryTime), minBatch)
+	case entries < minBatch:
 	case work > p.targetTime:
 		p.learn(each)
-		p.maxEntries = max(min(p.maxEntries, int(p.targetTime/p.entryTime)), leastBatch)
+		p.maxEntries = max(min(p.maxEntries, int(p.targetTime/p.entryTime)), minBatch)
 	default:
 		if p.entryTime > 0 {
 			p.entryTime += p.entryTime/16 + 1
@@ -102,7 +102,7 @@ func (p *pace) observe(took int64, entries int, full, cut bool) {
 }
 
 // learn learns the time of an entry.
-func (p *pace) learn(each int64) {
+func (p *pacer) learn(each int64) {
 	each = max(each, 1)
 	if p.entryTime == 0 || each < p.entryTime {
 		p.entryTime = each
@@ -110,11 +110,11 @@ func (p *pace) learn(each int64) {
 }
 
 // idle is called when the lane has nothing to send.
-func (p *pace) idle() { p.lastTwo = [2]int64{} }
+func (p *pacer) idle() { p.lastTwo = [2]int64{} }
 
 // tooLate reports whether a check would be answered after its deadline. ahead checks wait in front
 // of it, behind the batch in flight.
-func (p *pace) tooLate(ahead int, deadline int64) bool {
+func (p *pacer) tooLate(ahead int, deadline int64) bool {
 	each := min(p.lastTwo[0], p.lastTwo[1])
 	if each == 0 {
 		return false

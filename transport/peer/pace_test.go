@@ -204,12 +204,12 @@ func TestADistantMemberGetsLargeBatches(t *testing.T) {
 func TestPace(t *testing.T) {
 	const ms = int64(time.Millisecond)
 	const quick = ms / 5
-	p := newPace(100 * ms)
-	step := func(what string, took int64, entries int, full bool, most, per int) {
+	p := newPacer(100 * ms)
+	step := func(what string, took int64, entries int, full bool, maxSize, per int) {
 		t.Helper()
 		p.observe(took, entries, full, false)
-		if p.maxEntries != most || p.maxChecks != per {
-			t.Errorf("%s: at most %d entries and %d checks, not %d and %d", what, p.maxEntries, p.maxChecks, most, per)
+		if p.maxEntries != maxSize || p.maxChecks != per {
+			t.Errorf("%s: at most %d entries and %d checks, not %d and %d", what, p.maxEntries, p.maxChecks, maxSize, per)
 		}
 	}
 	step("the first", quick, 10, false, 512, 512)
@@ -232,7 +232,7 @@ func TestPace(t *testing.T) {
 	step("not even few", 100*ms+quick, 10, false, 64, 64)
 	step("it is over", quick, 64, true, 128, 128)
 
-	p = newPace(100 * ms)
+	p = newPacer(100 * ms)
 	p.maxChecks = 100
 	late := func(what string, ahead int, deadline int64, want bool) {
 		t.Helper()
@@ -253,7 +253,7 @@ func TestPace(t *testing.T) {
 	p.idle()
 	late("idle", 1e6, 0, false)
 	// The last part of a queue says nothing of full batches, except that they take longer.
-	p = newPace(100 * ms)
+	p = newPacer(100 * ms)
 	p.observe(32*ms, 64, true, false)
 	p.observe(32*ms, 64, true, true)
 	p.observe(ms, 2, false, true)
@@ -266,7 +266,7 @@ func TestPace(t *testing.T) {
 	p.observe(ms, 2, false, false)
 	p.maxChecks = 64
 	late("after a small one, which was all there was", 64, 119*ms, false)
-	p = (pace{maxEntries: MaxEntries})
+	p = (pacer{maxEntries: MaxEntries})
 	if p.tooLate(1e6, 0) {
 		t.Error("a lane without a pace sheds")
 	}

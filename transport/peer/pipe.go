@@ -78,7 +78,7 @@ type Client struct {
 	circuitUntil atomic.Int64          // until when the circuit is open, by now(). 0: it is closed
 	ended        atomic.Pointer[error] // why the pipe has ended; nil: it has not
 	lastHeard    atomic.Int64          // when the member last answered, by now(); 0: never
-	pauses       atomic.Uint64         // how often WasPaused was called
+	stalls       atomic.Uint64         // how often WasPaused was called
 	refundable   atomic.Bool           // the member knows bucket.Refundable (Speaks)
 
 	rtt        rttEstimator
@@ -94,7 +94,7 @@ type Client struct {
 	cancel  context.CancelFunc
 
 	// has room for one: full while a query is under way, and for good once the pipe is closed
-	queryTurn chan struct{}
+	querySlot chan struct{}
 	queryConn atomic.Pointer[connSlot] // the connection of the latest query
 
 	closing sync.Once
@@ -111,9 +111,9 @@ var (
 	ErrUnreachable = errors.New("member is unreachable")
 	// ErrHungUp says that a new connection was accepted, and then closed or answered with a gateway
 	// error. A proxy does this when no process is behind it.
-	ErrHungUp = errors.New("connection accepted, but no node behind it")
-	errPaused = errors.New("this node stalled during the request")
-	errAgain  = errors.New("member stalled and requested a retry")
+	ErrHungUp  = errors.New("connection accepted, but no node behind it")
+	errStalled = errors.New("this node stalled during the request")
+	errAgain   = errors.New("member stalled and requested a retry")
 )
 
 // NewClient returns a pipe. It connects when there is something to send. Call Close to end it.
@@ -139,7 +139,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	}
 	p := &Client{cfg: cfg, stats: new(ClientStats), log: cfg.Log.With("peer", cfg.Peer.Name), made: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.queryTurn = make(chan struct{}, 1)
+	p.querySlot = make(chan struct{}, 1)
 	p.queryConn.Store(new(connSlot))
 	p.checks = p.startStream(0)
 	p.streams.streams = []*stream{p.checks}
@@ -197,10 +197,10 @@ func (p *Client) Send(a *Check) {
 	}
 }
 
-// Speaks tells the pipe which versions of the wire the member speaks, as WireVersions has them.
+// SetWireVersions tells the pipe which versions of the wire the member speaks, as WireVersions has them.
 // Until then it sends what every member understands.
-func (p *Client) Speaks(said uint8) {
-	p.refundable.Store(knowsRefundable(said))
+func (p *Client) SetWireVersions(versions uint8) {
+	p.refundable.Store(knowsRefundable(versions))
 }
 
 // Stats returns the pipe's counters.
@@ -215,8 +215,8 @@ func (p *Client) LastHeard() time.Time {
 	return time.Time{}
 }
 
-// noteHeard notes that the member has answered, at a time by now().
-func (p *Client) noteHeard(at int64) { p.lastHeard.Store(max(at, 1)) }
+// recordResponse notes that the member has answered, at a time by now().
+func (p *Client) recordResponse(at int64) { p.lastHeard.Store(max(at, 1)) }
 
 // Close ends the pipe. Checks without an answer fail. All connections are closed, and no goroutine
 // is left when Close returns. The member may still decide a batch that is in flight. Mail that
@@ -231,19 +231,19 @@ func (p *Client) Close() {
 		}
 		p.running.Wait()
 		p.spareConns.closeAll()
-		p.queryTurn <- struct{}{}
+		p.querySlot <- struct{}{}
 	})
 }
 
-// WasPaused tells the pipe that this node did not run for a while. Answers may have waited
+// NodeStalled tells the pipe that this node did not run for a while. Answers may have waited
 // meanwhile. The answer to a batch counts: the member spent the hits while it held the partition.
 // Mail in flight is undelivered, whatever its answer says. A query in flight fails. The circuit
 // closes: this node was the one that did not answer.
 //
 // The connections stay. If all nodes lack processor time, each pause would cost hundreds of new
 // connections, and so bring about the next pause.
-func (p *Client) WasPaused() {
-	p.pauses.Add(1)
+func (p *Client) NodeStalled() {
+	p.stalls.Add(1)
 	p.queryConn.Load().interrupt()
 	p.closeCircuit()
 }

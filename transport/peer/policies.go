@@ -72,7 +72,7 @@ func readPolicies(b []byte) (p Policies, err error) {
 	fields := r.Array()
 	seconds := r.Uint()
 	n := r.Array()
-	p.InForce = time.Duration(min(seconds, uint64(maxSpan/time.Second))) * time.Second
+	p.InForce = time.Duration(min(seconds, uint64(MaxDuration/time.Second))) * time.Second
 	if fields != 2 || n%2 != 0 || n > 2*MaxPolicies {
 		return Policies{}, errors.Join(errPolicies, r.Err)
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 )
 
-// A tellingDecider knows the policies of its node.
-type tellingDecider struct {
+// A policiesDecider knows the policies of its node.
+type policiesDecider struct {
 	*counters
 	has Policies
 }
 
-func (d *tellingDecider) Policies() Policies { return d.has }
+func (d *policiesDecider) Policies() Policies { return d.has }
 
 func manyPolicies(n int) (list []PolicyDigest) {
 	for i := range n {
@@ -31,10 +31,10 @@ func TestAMemberTellsItsPolicies(t *testing.T) {
 		{Policies{InForce: 90*time.Second + 5, List: []PolicyDigest{{"shop", 7}, {"web", 0}}}, Policies{InForce: 90 * time.Second, List: []PolicyDigest{{"shop", 7}, {"web", 0}}}},
 		{Policies{List: manyPolicies(MaxPolicies)}, Policies{List: manyPolicies(MaxPolicies)}},
 		{Policies{List: manyPolicies(MaxPolicies + 1)}, Policies{List: manyPolicies(MaxPolicies)}},
-		{Policies{InForce: 1 << 62}, Policies{InForce: maxSpan}},
+		{Policies{InForce: 1 << 62}, Policies{InForce: MaxDuration}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			x := newPair(t, &tellingDecider{newCounters(), c.has}, nil)
+			x := newPair(t, &policiesDecider{newCounters(), c.has}, nil)
 			defer x.close()
 			got, err := x.client.QueryPolicies(t.Context())
 			if err != nil || got.InForce != c.told.InForce || !slices.Equal(got.List, c.told.List) {
@@ -69,7 +69,7 @@ func TestPoliciesThatCannotBeRead(t *testing.T) {
 	} {
 		var p Policies
 		var err error
-		if n := spentBytes(func() { p, err = readPolicies(b) }); n > mostBytes(len(b)) {
+		if n := allocatedBytes(func() { p, err = readPolicies(b) }); n > allocationLimit(len(b)) {
 			t.Errorf("%s: %d bytes allocated from %d", what, n, len(b))
 		}
 		if err == nil {

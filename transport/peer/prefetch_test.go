@@ -9,19 +9,19 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// An expecting is a decider that notes which places it was told of, and which entries it decided.
-type expecting struct {
+// An prefetchChecker is a decider that notes which places it was told of, and which entries it decided.
+type prefetchChecker struct {
 	*counters
 	told, decided []table.Location
-	most          int
+	maxSize       int
 }
 
-func (x *expecting) Prefetch(locations []table.Location) {
+func (x *prefetchChecker) Prefetch(locations []table.Location) {
 	x.told = append(x.told, locations...)
-	x.most = max(x.most, len(locations))
+	x.maxSize = max(x.maxSize, len(locations))
 }
 
-func (x *expecting) Decide(now bucket.Instant, e *Entry, a *Result) {
+func (x *prefetchChecker) Decide(now bucket.Instant, e *Entry, a *Result) {
 	x.decided = append(x.decided, table.Location{Partition: int(e.Partition), Key: e.Limits[0].ID.Key})
 	if n := len(x.decided); n > len(x.told) || n < len(x.told)-table.MaxPrefetch {
 		panic("an entry is decided that was not prefetched, or too long before")
@@ -33,7 +33,7 @@ func (x *expecting) Decide(now bucket.Instant, e *Entry, a *Result) {
 // before it decides them.
 func TestServerPrefetchesEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &expecting{counters: newCounters()}
+		d := &prefetchChecker{counters: newCounters()}
 		x := newPair(t, d, nil)
 		const n = 3*table.MaxPrefetch + 5
 		call := GetCall(n)
@@ -49,11 +49,11 @@ func TestServerPrefetchesEntries(t *testing.T) {
 		}
 		// In one batch: the pipe would cut them into batches as it has time, and an entry that is
 		// alone in its batch is not prefetched.
-		if status, _, _ := raw(t, x.net, post(BatchPath, batchTo(n1, 1, checks...))); status != 200 {
+		if status, _, _ := sendRaw(t, x.net, post(BatchPath, batchTo(n1, 1, checks...))); status != 200 {
 			t.Fatalf("status %d", status)
 		}
-		if len(d.decided) != n || !slices.Equal(d.told, d.decided) || d.most != table.MaxPrefetch {
-			t.Errorf("%d decided, told of %d, at most %d at a time", len(d.decided), len(d.told), d.most)
+		if len(d.decided) != n || !slices.Equal(d.told, d.decided) || d.maxSize != table.MaxPrefetch {
+			t.Errorf("%d decided, told of %d, at most %d at a time", len(d.decided), len(d.told), d.maxSize)
 		}
 		x.close()
 	})

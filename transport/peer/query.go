@@ -86,7 +86,7 @@ func (p *Client) Query(ctx context.Context, kind QueryKind, body []byte) ([]byte
 	return response, nil
 }
 
-func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measures bool) ([]byte, error) {
+func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measuresRTT bool) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -107,8 +107,8 @@ func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	request, nonce := endMessage(request, at, auth, queryRequest, nil)
 
 	select {
-	case p.queryTurn <- struct{}{}:
-		defer func() { <-p.queryTurn }()
+	case p.querySlot <- struct{}{}:
+		defer func() { <-p.querySlot }()
 	case <-ctx.Done():
 		return nil, p.queryError(ctx, ctx.Err())
 	}
@@ -129,10 +129,10 @@ func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	if err != nil {
 		return nil, err
 	}
-	if measures {
+	if measuresRTT {
 		p.rtt.add(a.took, p.now())
 	} else {
-		p.noteHeard(p.now())
+		p.recordResponse(p.now())
 	}
 	return response, nil
 }

@@ -156,13 +156,13 @@ func TestALyingLengthAllocatesNothing(t *testing.T) {
 		"array":  {0xdd, 0x1f, 0xff, 0xff, 0xff, 1, 2, 3},
 	} {
 		r := msgpack.Reader{B: b}
-		if n := spentBytes(func() {
+		if n := allocatedBytes(func() {
 			if what == "array" {
 				r.Array()
 			} else {
 				r.Text()
 			}
-		}); n > mostBytes(len(b)) || r.Err == nil {
+		}); n > allocationLimit(len(b)) || r.Err == nil {
 			t.Errorf("%s: %d bytes allocated, %v", what, n, r.Err)
 		}
 	}
@@ -180,15 +180,15 @@ func FuzzQuery(f *testing.F) {
 	f.Add([]byte{0x95, 1, 1, 0xdb, 0xff, 0xff, 0xff, 0xff})
 	f.Add([]byte{0xdd, 0xff, 0xff, 0xff, 0xff})
 	f.Add(append(bytes.Clone(b), 0x93, 1, 1, 0xdd, 0x7f, 0xff, 0xff, 0xff))
-	s, err := NewServer(ServerConfig{Self: n1, Decider: &tellingDecider{newCounters(), Policies{}}, Cluster: cluster})
+	s, err := NewServer(ServerConfig{Self: n1, Decider: &policiesDecider{newCounters(), Policies{}}, Cluster: cluster})
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if n := spentBytes(func() {
+		if n := allocatedBytes(func() {
 			_, _ = s.dispatchQuery(b)
 			_, _ = readPolicies(b)
-		}); n > mostBytes(len(b)) {
+		}); n > allocationLimit(len(b)) {
 			t.Fatalf("%d bytes allocated from %d", n, len(b))
 		}
 	})

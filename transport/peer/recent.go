@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// recentBatches remembers the latest batch of each lane of each sender, and the answer to it. So a
+// Cache remembers the latest batch of each lane of each sender, and the answer to it. So a
 // batch that is sent again does no harm.
 //
 // A lane has one batch in flight. Its sequences only rise, also from one pipe to the next
@@ -25,7 +25,7 @@ import (
 // refused. An answer is forgotten when its sender has been idle for idleAnswers, which is longer
 // than any caller waits. The sequences stay, so that a recorded batch is not decided again a day
 // later.
-type recentBatches struct {
+type Cache struct {
 	stats    *ServerStats
 	maxBytes int64 // of all remembered answers
 
@@ -37,11 +37,11 @@ type recentBatches struct {
 const (
 	// maxSenders bounds the senders that are remembered. Each takes about 1 kB beside its answers.
 	maxSenders = 4096
-	// maxRemembered bounds the bytes of all remembered answers. An answer beyond it is not kept.
+	// maxCachedBytes bounds the bytes of all remembered answers. An answer beyond it is not kept.
 	// Its batch is refused if it comes again.
-	maxRemembered = 64 << 20
-	responseTTL   = time.Minute
-	idleSender    = time.Hour // a sender that was idle for longer may be forgotten for a new one
+	maxCachedBytes = 64 << 20
+	responseTTL    = time.Minute
+	idleSender     = time.Hour // a sender that was idle for longer may be forgotten for a new one
 )
 
 // A sender is one start of a member.
@@ -60,14 +60,14 @@ type LatestBatch struct {
 	answer   []byte    // to that batch; empty: there is none yet, or it is forgotten
 }
 
-func newRecentBatches(stats *ServerStats) *recentBatches {
-	return &recentBatches{stats: stats, maxBytes: maxRemembered, senders: make(map[string]*sender)}
+func NewCache(stats *ServerStats) *Cache {
+	return &Cache{stats: stats, maxBytes: maxCachedBytes, senders: make(map[string]*sender)}
 }
 
 // begin says what to do with a batch. If it returns a lane, the batch is to be decided, and then
 // finish to be called. Else, with statusDone, it has appended the remembered answer to dst. With
 // any other status, the batch is refused.
-func (m *recentBatches) begin(h *frameHeader, now time.Time, dst []byte) (stream *LatestBatch, answered []byte, st status) {
+func (m *Cache) begin(h *frameHeader, now time.Time, dst []byte) (stream *LatestBatch, answered []byte, st status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s, st := m.senderLocked(h, now)
@@ -91,7 +91,7 @@ func (m *recentBatches) begin(h *frameHeader, now time.Time, dst []byte) (stream
 }
 
 // finish remembers a copy of the answer to a batch, and wakes the goroutines that wait for it.
-func (m *recentBatches) finish(l *LatestBatch, sequence uint64, answer []byte) {
+func (m *Cache) finish(l *LatestBatch, sequence uint64, answer []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l.sequence != sequence {
@@ -101,17 +101,17 @@ func (m *recentBatches) finish(l *LatestBatch, sequence uint64, answer []byte) {
 	l.decided.Broadcast()
 	if had := cap(l.answer); had < len(answer) {
 		size := len(answer) + len(answer)/4 // the next answer may be a little longer
-		if m.stats.Remembered.Load()+int64(size-had) > m.maxBytes {
+		if m.stats.CachedBytes.Load()+int64(size-had) > m.maxBytes {
 			return
 		}
-		m.stats.Remembered.Add(int64(size - had))
+		m.stats.CachedBytes.Add(int64(size - had))
 		l.answer = make([]byte, 0, size)
 	}
 	l.answer = append(l.answer, answer...)
 }
 
 // acceptControl notes the sequence of a packet of mail, or returns why the packet is refused.
-func (m *recentBatches) acceptControl(h *frameHeader, now time.Time) status {
+func (m *Cache) acceptControl(h *frameHeader, now time.Time) status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s, st := m.senderLocked(h, now)
@@ -126,7 +126,7 @@ func (m *recentBatches) acceptControl(h *frameHeader, now time.Time) status {
 }
 
 // senderLocked returns the sender of a frame. It makes a new one for a new start.
-func (m *recentBatches) senderLocked(h *frameHeader, now time.Time) (*sender, status) {
+func (m *Cache) senderLocked(h *frameHeader, now time.Time) (*sender, status) {
 	if now.Sub(m.swept) > responseTTL/4 {
 		m.sweepLocked(now)
 	}
@@ -136,7 +136,7 @@ func (m *recentBatches) senderLocked(h *frameHeader, now time.Time) (*sender, st
 	}
 	if s == nil || h.start > s.start {
 		if s != nil {
-			m.forgetLocked(s, true)
+			m.dropResponsesLocked(s, true)
 		} else if len(m.senders) >= maxSenders && !m.evictLocked(now) {
 			return nil, statusBusy
 		}
@@ -150,21 +150,21 @@ func (m *recentBatches) senderLocked(h *frameHeader, now time.Time) (*sender, st
 	return s, statusDone
 }
 
-func (m *recentBatches) sweepLocked(now time.Time) {
+func (m *Cache) sweepLocked(now time.Time) {
 	m.swept = now
 	for _, s := range m.senders {
 		if now.Sub(s.last) > responseTTL {
-			m.forgetLocked(s, false)
+			m.dropResponsesLocked(s, false)
 		}
 	}
 }
 
-// forgetLocked forgets the answers to a sender. gone: the sender is forgotten, too, and no later
+// dropResponsesLocked forgets the answers to a sender. gone: the sender is forgotten, too, and no later
 // answer is kept.
-func (m *recentBatches) forgetLocked(s *sender, gone bool) {
+func (m *Cache) dropResponsesLocked(s *sender, gone bool) {
 	for i := range s.streams {
 		l := &s.streams[i]
-		m.stats.Remembered.Add(-int64(cap(l.answer)))
+		m.stats.CachedBytes.Add(-int64(cap(l.answer)))
 		l.answer = nil
 		if gone {
 			l.sequence = math.MaxUint64
@@ -174,7 +174,7 @@ func (m *recentBatches) forgetLocked(s *sender, gone bool) {
 }
 
 // evictLocked forgets the sender that has been idle longest, if that is longer than idleSender.
-func (m *recentBatches) evictLocked(now time.Time) bool {
+func (m *Cache) evictLocked(now time.Time) bool {
 	var oldest string
 	var last time.Time
 	for name, s := range m.senders {
@@ -185,7 +185,7 @@ func (m *recentBatches) evictLocked(now time.Time) bool {
 	if now.Sub(last) <= idleSender {
 		return false
 	}
-	m.forgetLocked(m.senders[oldest], true)
+	m.dropResponsesLocked(m.senders[oldest], true)
 	delete(m.senders, oldest)
 	return true
 }

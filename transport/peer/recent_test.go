@@ -9,7 +9,7 @@ import (
 )
 
 // remember plays a batch that is decided at once. It returns the status, or the remembered answer.
-func remember(m *recentBatches, name string, start uint64, stream uint8, sequence uint64, now time.Time, answer string) string {
+func remember(m *Cache, name string, start uint64, stream uint8, sequence uint64, now time.Time, answer string) string {
 	l, again, st := m.begin(&frameHeader{name: []byte(name), start: start, stream: stream, sequence: sequence}, now, nil)
 	switch {
 	case st != statusDone:
@@ -23,7 +23,7 @@ func remember(m *recentBatches, name string, start uint64, stream uint8, sequenc
 
 func TestWhatIsRememberedOfASender(t *testing.T) {
 	stats := new(ServerStats)
-	m := newRecentBatches(stats)
+	m := NewCache(stats)
 	now := time.Now()
 	stale := fmt.Sprint("refused ", statusStale)
 	superseded := fmt.Sprint("refused ", statusSuperseded)
@@ -69,14 +69,14 @@ func TestWhatIsRememberedOfASender(t *testing.T) {
 
 func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 	stats := new(ServerStats)
-	m := newRecentBatches(stats)
+	m := NewCache(stats)
 	m.maxBytes = 1000
 	now := time.Now()
 	x := strings.Repeat("x", 80) // 100 with what is kept for a longer one
 	for i := range 20 {
 		remember(m, fmt.Sprint(i), 1, 0, 1, now, x)
 	}
-	if n := stats.Remembered.Load(); n != 1000 {
+	if n := stats.CachedBytes.Load(); n != 1000 {
 		t.Errorf("%d bytes", n)
 	}
 	if got := remember(m, "3", 1, 0, 1, now, ""); got != x {
@@ -91,11 +91,11 @@ func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 	for i := range 20 {
 		remember(m, fmt.Sprint(i), 2, 1, 1, now, x)
 	}
-	if n := stats.Remembered.Load(); n != 1000 {
+	if n := stats.CachedBytes.Load(); n != 1000 {
 		t.Errorf("%d bytes after all have started again", n)
 	}
 	remember(m, "0", 2, 1, 2, now.Add(2*responseTTL), x)
-	if n := stats.Remembered.Load(); n != 100 {
+	if n := stats.CachedBytes.Load(); n != 100 {
 		t.Errorf("%d bytes after all but one were idle", n)
 	}
 }
@@ -104,7 +104,7 @@ func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 // to the later one is remembered.
 func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newRecentBatches(new(ServerStats))
+		m := NewCache(new(ServerStats))
 		begin := func(sequence uint64) (*LatestBatch, []byte, status) {
 			return m.begin(&frameHeader{name: []byte("a"), start: 1, sequence: sequence}, time.Now(), nil)
 		}

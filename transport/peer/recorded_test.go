@@ -131,7 +131,7 @@ func (x wireExchange) record(t *testing.T, secret string) *recording {
 			x.server(sc)
 		}
 	})
-	p.client.Speaks(WireVersions)
+	p.client.SetWireVersions(WireVersions)
 	synctest.Wait() // the streams are idle, so all checks go into one batch
 	if x.run != nil {
 		x.run(t, p.client)

@@ -13,15 +13,15 @@ import (
 // A requester is what a lane of checks and a lane of mail have in common. It sends one request at a
 // time, and numbers them. All of it but conn.cut belongs to the goroutine of the lane.
 type requester struct {
-	client   *Client
-	stream   uint8         // the lane's number on the wire
-	timeout  time.Duration // of one request, without the round trip
-	measures bool          // its requests show the round-trip time: the member answers them at once
-	domain   domain        // of the requests
-	template template
-	conn     connSlot
-	sequence uint64 // of the latest request; only rises
-	nonce    []byte // of that request, in its bytes: the answer is checked with it
+	client      *Client
+	stream      uint8         // the lane's number on the wire
+	timeout     time.Duration // of one request, without the round trip
+	measuresRTT bool          // its requests show the round-trip time: the member answers them at once
+	domain      domain        // of the requests
+	template    template
+	conn        connSlot
+	sequence    uint64 // of the latest request; only rises
+	nonce       []byte // of that request, in its bytes: the answer is checked with it
 }
 
 // A template is the beginning of each request of a lane: HTTP head, room for the mark, frame header.
@@ -78,7 +78,7 @@ func (r *requester) roundTrip(request []byte, count int, until time.Time) (paylo
 			r.conn.drop()
 		}
 	}
-	if err == nil && r.measures {
+	if err == nil && r.measuresRTT {
 		r.client.rtt.add(a.took, r.client.now())
 	}
 	switch {
@@ -107,9 +107,9 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 		pause += p.networkDelay(true)
 	} else {
 		readBy := sentAt.Add(min(pause, until.Sub(sentAt)))
-		body, keep, sent, err := k.send(request, maxResponseBody, readBy, until)
+		body, keepAlive, sent, err := k.send(request, maxResponseBody, readBy, until)
 		if !sent || !socket.IsTimeout(err) {
-			if !keep {
+			if !keepAlive {
 				r.conn.drop()
 			}
 			return attempt{body: body, took: time.Since(sentAt), err: wrapBroken(err)}, sent, nil

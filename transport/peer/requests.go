@@ -26,17 +26,17 @@ const (
 	// for each request.
 	renewIdle  = time.Minute
 	renewWrite = time.Second
-	// memberBuffer is the size of a member's buffer. A stranger has one for a head.
-	memberBuffer = 16 << 10
+	// trustedBufferSize is the size of a member's buffer. A stranger has one for a head.
+	trustedBufferSize = 16 << 10
 )
 
 // A httpRequest is a request that has arrived whole.
 type httpRequest struct {
-	domain domain // batchRequest, queryRequest or mailRequest
-	sealed bool
-	body   []byte // good until release
-	keep   bool   // the connection goes on
-	old    bool   // it may be from before a pause of this node; see Server.WasPaused
+	domain    domain // batchRequest, queryRequest or mailRequest
+	sealed    bool
+	body      []byte // good until release
+	keepAlive bool   // the connection goes on
+	old       bool   // it may be from before a pause of this node; see Server.WasPaused
 }
 
 // A requestReader reads the requests of one connection.
@@ -58,7 +58,7 @@ type requestReader struct {
 // the other end logs those that matter.
 func (s *Server) serveConn(c *serverConn) {
 	s.stats.Conns.Add(1)
-	q := requestReader{s: s, c: c, buf: make([]byte, maxHead), now: time.Now(), onWritten: c.rest}
+	q := requestReader{s: s, c: c, buf: make([]byte, maxHead), now: time.Now(), onWritten: c.markIdle}
 	for q.serve() {
 	}
 	c.Close()
@@ -72,7 +72,7 @@ func (s *Server) serveConn(c *serverConn) {
 func (q *requestReader) serve() bool {
 	r, status, err := q.next()
 	if err != nil {
-		q.c.finished = errors.Is(err, io.EOF)
+		q.c.cleanClose = errors.Is(err, io.EOF)
 		return false
 	}
 	x := q.s.scratch.Get().(*scratch)
@@ -82,12 +82,12 @@ func (q *requestReader) serve() bool {
 	}
 	q.release()
 	if status != http.StatusOK {
-		q.refuse(status)
+		q.reject(status)
 		return false
 	}
-	err = q.writeResponse(x.out, r.keep && q.c.member.Swap(true))
-	q.c.finished = errors.Is(err, io.EOF) // it has waited for the next request
-	return err == nil && r.keep
+	err = q.writeResponse(x.out, r.keepAlive && q.c.trusted.Swap(true))
+	q.c.cleanClose = errors.Is(err, io.EOF) // it has waited for the next request
+	return err == nil && r.keepAlive
 }
 
 // next reads the next request. A status that is not 200 says why it must be refused. An error means
@@ -96,10 +96,10 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 	q.to = copy(q.buf, q.buf[q.used:q.to])
 	q.used = 0
 	if q.to == 0 {
-		if err := q.idle(); err != nil {
+		if err := q.setIdleDeadline(); err != nil {
 			return r, 0, err
 		}
-		q.c.rest()
+		q.c.markIdle()
 	}
 	at, begun := -1, false
 	for {
@@ -112,9 +112,9 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 		}
 		if q.to > 0 && !begun {
 			begun = true
-			q.begin()
+			q.startRequest()
 		}
-		if err := q.more(); err != nil && q.to == 0 {
+		if err := q.fill(); err != nil && q.to == 0 {
 			return r, 0, err
 		} else if err != nil {
 			return r, http.StatusBadRequest, nil
@@ -127,7 +127,7 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 	status = q.s.route(&r, &h)
 	q.used = at + len(headEnd)
 	if !begun && q.to-q.used < h.length {
-		q.begin()
+		q.startRequest()
 	}
 	if status == http.StatusOK {
 		r.body, status = q.body(h.length)
@@ -140,7 +140,7 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 	}
 	q.c.busy.Store(true)
 	q.now = time.Now()
-	r.old = q.c.mayBeOld.Load() && q.c.mayBeOld.Swap(false)
+	r.old = q.c.mayBeStale.Load() && q.c.mayBeStale.Swap(false)
 	q.c.retryRequested = r.old
 	if q.s.stopping.Load() || (r.old && r.domain == queryRequest) { // also if the body has taken long
 		status = http.StatusServiceUnavailable
@@ -155,7 +155,7 @@ func (q *requestReader) body(n int) (body []byte, status int) {
 		return q.largeBody(n)
 	}
 	for q.to-q.used < n {
-		if q.more() != nil {
+		if q.fill() != nil {
 			return nil, http.StatusBadRequest
 		}
 	}
@@ -168,16 +168,16 @@ func (s *Server) route(r *httpRequest, h *head) (status int) {
 	method, rest, _ := bytes.Cut(h.line, []byte(" "))
 	path, version, _ := bytes.Cut(rest, []byte(" "))
 	r.sealed = s.cfg.Auth != nil && bytes.HasPrefix(path, []byte(sealedPaths))
-	r.keep = h.keep
-	most := 0
+	r.keepAlive = h.keepAlive
+	maxSize := 0
 	if r.sealed || bytes.HasPrefix(path, []byte(clearPaths)) {
 		switch string(path[len(clearPaths):]) { // sealedPaths is as long
 		case BatchPath[len(clearPaths):]:
-			r.domain, most = batchRequest, MaxBatch+Overhead
+			r.domain, maxSize = batchRequest, MaxBatch+Overhead
 		case QueryPath[len(clearPaths):]:
-			r.domain, most = queryRequest, MaxQuery
+			r.domain, maxSize = queryRequest, MaxQuery
 		case ControlPath[len(clearPaths):]:
-			r.domain, most = controlRequest, maxControlFrame
+			r.domain, maxSize = controlRequest, maxControlFrame
 		}
 	}
 	switch {
@@ -185,18 +185,18 @@ func (s *Server) route(r *httpRequest, h *head) (status int) {
 		return http.StatusBadRequest
 	case string(method) != http.MethodPost:
 		return http.StatusMethodNotAllowed
-	case most == 0:
+	case maxSize == 0:
 		return http.StatusNotFound
 	case h.length < 0:
 		return http.StatusLengthRequired
-	case h.length > most:
+	case h.length > maxSize:
 		return http.StatusRequestEntityTooLarge
 	}
 	return http.StatusOK
 }
 
-// more reads more bytes into the buffer.
-func (q *requestReader) more() error {
+// fill reads more bytes into the buffer.
+func (q *requestReader) fill() error {
 	n, err := q.c.Read(q.buf[q.to:])
 	q.to += n
 	q.full = q.to == len(q.buf)
@@ -216,26 +216,26 @@ func (q *requestReader) Read(b []byte) (int, error) {
 	return q.c.Read(b)
 }
 
-// begin notes that a request has begun, and must end soon.
-func (q *requestReader) begin() {
+// startRequest notes that a request has begun, and must end soon.
+func (q *requestReader) startRequest() {
 	q.c.busy.Store(true)
-	_ = q.read(time.Now().Add(readTimeout)) // if the connection is closed, the next read says so
+	_ = q.setReadDeadline(time.Now().Add(readTimeout)) // if the connection is closed, the next read says so
 }
 
-// idle sets the deadline by which the next request must begin. A stranger has little time for its
+// setIdleDeadline sets the deadline by which the next request must begin. A stranger has little time for its
 // first one.
-func (q *requestReader) idle() error {
-	if !q.c.member.Load() {
-		return q.read(q.now.Add(readTimeout))
+func (q *requestReader) setIdleDeadline() error {
+	if !q.c.trusted.Load() {
+		return q.setReadDeadline(q.now.Add(readTimeout))
 	}
 	if q.readUntil.Sub(q.now) >= idleTimeout {
 		return nil
 	}
-	return q.read(q.now.Add(idleTimeout + renewIdle))
+	return q.setReadDeadline(q.now.Add(idleTimeout + renewIdle))
 }
 
-// read sets the deadline for reading.
-func (q *requestReader) read(until time.Time) error {
+// setReadDeadline sets the deadline for reading.
+func (q *requestReader) setReadDeadline(until time.Time) error {
 	q.readUntil = until
 	return q.c.SetReadDeadline(until)
 }
@@ -257,11 +257,11 @@ func (q *requestReader) writeResponse(b []byte, wait bool) error {
 		_, err := q.c.Write(b)
 		return err
 	}
-	if len(q.buf) < memberBuffer {
-		q.buf = make([]byte, memberBuffer)
+	if len(q.buf) < trustedBufferSize {
+		q.buf = make([]byte, trustedBufferSize)
 	}
 	// Shutdown sets a deadline in the past. It ends the read, once the answer is written.
-	if err := q.idle(); err != nil {
+	if err := q.setIdleDeadline(); err != nil {
 		return err
 	}
 	n, _, err := socket.Exchange(q.c.Conn, b, q.buf, q.onWritten)
@@ -274,8 +274,8 @@ func (q *requestReader) writeResponse(b []byte, wait bool) error {
 	return err
 }
 
-// refuse answers a request that no member sends, or for which there is no time or room.
-func (q *requestReader) refuse(status int) {
+// reject answers a request that no member sends, or for which there is no time or room.
+func (q *requestReader) reject(status int) {
 	switch status {
 	case http.StatusServiceUnavailable:
 	case http.StatusForbidden:

@@ -130,28 +130,28 @@ func (r *hedge) send(first bool) attempt {
 	}
 	sentAt := time.Now()
 	stop := context.AfterFunc(r.ctx, k.close)
-	body, keep, sent, err := k.send(r.request, maxResponseBody, r.until, r.until)
+	body, keepAlive, sent, err := k.send(r.request, maxResponseBody, r.until, r.until)
 	stop()
 	if !sent {
 		r.countSends(-1)
 	} else if socket.IsTimeout(err) {
 		return r.await(k, sentAt, first)
 	}
-	return r.result(k, sentAt, first, body, keep, err)
+	return r.result(k, sentAt, first, body, keepAlive, err)
 }
 
 // await waits for the response on a connection that has carried the request.
 func (r *hedge) await(k *clientConn, sentAt time.Time, first bool) attempt {
 	defer context.AfterFunc(r.ctx, k.close)()
-	body, keep, err := k.await(maxResponseBody, r.until)
+	body, keepAlive, err := k.await(maxResponseBody, r.until)
 	if socket.IsTimeout(err) && r.isOver() {
-		body, keep, err = k.await(maxResponseBody, time.Now().Add(loserTime))
+		body, keepAlive, err = k.await(maxResponseBody, time.Now().Add(loserTime))
 	}
-	return r.result(k, sentAt, first, body, keep, err)
+	return r.result(k, sentAt, first, body, keepAlive, err)
 }
 
-func (r *hedge) result(k *clientConn, sentAt time.Time, first bool, body []byte, keep bool, err error) attempt {
-	if !keep || r.ctx.Err() != nil {
+func (r *hedge) result(k *clientConn, sentAt time.Time, first bool, body []byte, keepAlive bool, err error) attempt {
+	if !keepAlive || r.ctx.Err() != nil {
 		k.close()
 		k = nil
 	}

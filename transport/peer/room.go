@@ -22,9 +22,9 @@ const (
 	// freeBytes is how much of a request is read before the connection takes a part of
 	// ServerConfig.Messages.
 	freeBytes = 4 << 10
-	// leastSlow is how long a stranger may have memory before it has to give way. A member sends
+	// minEvictionAge is how long a stranger may have memory before it has to give way. A member sends
 	// the largest packet in less time.
-	leastSlow = 500 * time.Millisecond
+	minEvictionAge = 500 * time.Millisecond
 )
 
 // takeMemory makes n bytes the connection's part of ServerConfig.Messages. For a moment it takes
@@ -35,8 +35,8 @@ func (s *Server) takeMemory(c *serverConn, n int) bool {
 	defer s.mu.Unlock()
 	now := time.Now()
 	for !s.cfg.Messages.Take(int64(n)) {
-		slow := s.slowestStranger(c, now)
-		s.stats.NoRoom.Add(1)
+		slow := s.slowestUntrusted(c, now)
+		s.stats.MemoryExhausted.Add(1)
 		if slow == nil {
 			return false
 		}
@@ -63,20 +63,20 @@ func (s *Server) freeMemoryLocked(c *serverConn) {
 	c.memory = 0
 }
 
-// slowestStranger returns the stranger that has had memory for longest, but for c, or nil. s.mu is
+// slowestUntrusted returns the stranger that has had memory for longest, but for c, or nil. s.mu is
 // locked.
-func (s *Server) slowestStranger(c *serverConn, now time.Time) (slowest *serverConn) {
+func (s *Server) slowestUntrusted(c *serverConn, now time.Time) (slowest *serverConn) {
 	for _, o := range s.conns.All() {
-		if o != c && !o.member.Load() && o.memory > 0 && now.Sub(o.memorySince) >= leastSlow && (slowest == nil || o.memorySince.Before(slowest.memorySince)) {
+		if o != c && !o.trusted.Load() && o.memory > 0 && now.Sub(o.memorySince) >= minEvictionAge && (slowest == nil || o.memorySince.Before(slowest.memorySince)) {
 			slowest = o
 		}
 	}
 	return slowest
 }
 
-// memberBodies has the memory of earlier requests of members. Copies for a crash and large batches
+// trustedBodies has the memory of earlier requests of members. Copies for a crash and large batches
 // come many times a second.
-var memberBodies = sync.Pool{New: func() any {
+var trustedBodies = sync.Pool{New: func() any {
 	b := make([]byte, 0, smallBody)
 	return &b
 }}
@@ -84,8 +84,8 @@ var memberBodies = sync.Pool{New: func() any {
 // largeBody reads a body of n bytes into memory of its own, which doubles when it is full. The body
 // is good until release.
 func (q *requestReader) largeBody(n int) (body []byte, status int) {
-	if q.c.member.Load() {
-		q.large = memberBodies.Get().(*[]byte)
+	if q.c.trusted.Load() {
+		q.large = trustedBodies.Get().(*[]byte)
 	} else {
 		b := make([]byte, 0, freeBytes)
 		q.large = &b
@@ -118,8 +118,8 @@ func (q *requestReader) release() {
 		return
 	}
 	q.s.freeMemory(q.c)
-	if q.c.member.Load() {
-		memberBodies.Put(q.large)
+	if q.c.trusted.Load() {
+		trustedBodies.Put(q.large)
 	}
 	q.large = nil
 }

@@ -18,7 +18,7 @@ func TestALengthTakesNoMemory(t *testing.T) {
 			path   string
 			length int
 		}{{BatchPath, MaxBatch}, {QueryPath, MaxQuery}, {ControlPath, MaxPacket}} {
-			got := spentBytes(func() {
+			got := allocatedBytes(func() {
 				for range 200 {
 					c, err := x.net.Dial(t.Context(), "")
 					if err != nil {
@@ -63,14 +63,14 @@ func TestStrangersGiveWayToMembers(t *testing.T) {
 		if held < (64<<20)*3/4 || held > (64<<20) {
 			t.Fatalf("strangers hold %d bytes: the test is not what it says", held)
 		}
-		time.Sleep(leastSlow) // from now on the server may close the strangers' connections
-		for range 2 {         // over a new connection, and over one that is known
+		time.Sleep(minEvictionAge) // from now on the server may close the strangers' connections
+		for range 2 {              // over a new connection, and over one that is known
 			x.out.put(x.client, ControlBulk, strings.Repeat("x", MaxPacket))
 			if got := x.in.got(); len(got) != 1 {
 				t.Errorf("got %d packets: %v", len(got), x.out.failures())
 			}
 		}
-		if n := x.server.Stats().NoRoom.Load(); n == 0 {
+		if n := x.server.Stats().MemoryExhausted.Load(); n == 0 {
 			t.Error("no stranger was counted")
 		}
 	})

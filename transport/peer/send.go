@@ -30,7 +30,7 @@ import (
 // two sendings, the first one may have been decided.
 func (l *stream) send() ([]byte, Code, error) {
 	p, b := l.client, &l.batch
-	began, pauses := p.now(), p.pauses.Load()
+	began, stalls := p.now(), p.stalls.Load()
 	code, sends := Unsent, 0
 	l.limit, l.timedOut = l.timeLimit(), false
 	for try := 1; ; try++ {
@@ -47,7 +47,7 @@ func (l *stream) send() ([]byte, Code, error) {
 			p.stats.Batches.Add(1)
 			if at := p.now(); at < until { // else nobody knows when the answer came, and how the member does now
 				p.closeCircuit()
-				p.noteHeard(at)
+				p.recordResponse(at)
 			}
 			return results, Decided, nil
 		}
@@ -71,11 +71,11 @@ func (l *stream) send() ([]byte, Code, error) {
 		case errors.As(err, new(httpError)):
 			p.openCircuit(err)
 			return nil, code, err
-		case p.pauses.Load() != pauses: // a dial that failed says nothing of the member
-			if code == Unsent || !l.resendAfterPause(try) {
-				return nil, code, errPaused
+		case p.stalls.Load() != stalls: // a dial that failed says nothing of the member
+			if code == Unsent || !l.resendAfterStall(try) {
+				return nil, code, errStalled
 			}
-			began, pauses = p.now(), p.pauses.Load()
+			began, stalls = p.now(), p.stalls.Load()
 			continue
 		case errors.Is(err, errConnect):
 			p.openCircuit(err)
@@ -119,7 +119,7 @@ func (l *stream) send() ([]byte, Code, error) {
 	}
 }
 
-// resendAfterPause begins the time of a batch anew. The batch had gone out before this node was
+// resendAfterStall begins the time of a batch anew. The batch had gone out before this node was
 // paused. False: no caller waits for the batch any more.
 //
 // The same bytes must go again, because the member may have decided them:
@@ -131,13 +131,13 @@ func (l *stream) send() ([]byte, Code, error) {
 //
 // The pause of n0 does not make n1's answer wrong. n1 answers from memory what it spent while it
 // held the partition. It decides new batches only if it still holds the partition.
-func (l *stream) resendAfterPause(try int) bool {
+func (l *stream) resendAfterStall(try int) bool {
 	now := l.client.now()
 	if try == maxTries || now >= l.batch.latest {
 		return false
 	}
 	l.mu.Lock()
-	l.pace.sentAt = now
+	l.pacer.sentAt = now
 	l.mu.Unlock()
 	return true
 }

@@ -35,16 +35,16 @@ func (s *Server) Serve(ln net.Listener) error {
 // A serverConn is a connection that is being served.
 type serverConn struct {
 	net.Conn
-	server   *Server
-	since    int64       // Unix nanoseconds when it was accepted
-	busy     atomic.Bool // a request has begun to arrive, and has no answer yet
-	member   atomic.Bool // a good request has come over it; else the connection is a stranger's (room.go)
-	mayBeOld atomic.Bool // the next request may be from before a pause; see WasPaused
+	server     *Server
+	since      int64       // Unix nanoseconds when it was accepted
+	busy       atomic.Bool // a request has begun to arrive, and has no answer yet
+	trusted    atomic.Bool // a good request has come over it; else the connection is a stranger's (room.go)
+	mayBeStale atomic.Bool // the next request may be from before a pause; see WasPaused
 
 	// The following belong to the goroutine.
 
 	retryRequested bool // the latest request was old, and the server has asked for it again
-	finished       bool // the other side has ended the connection between two requests, and did not break it off
+	cleanClose     bool // the other side has ended the connection between two requests, and did not break it off
 	// the member that sends mail over it; zero before its first packet, and for other connections
 	from Member
 
@@ -56,7 +56,7 @@ type serverConn struct {
 
 // Waits implements budget.Conn. A member's connection does not end for others.
 func (c *serverConn) Waits() int64 {
-	if c.member.Load() {
+	if c.trusted.Load() {
 		return 0
 	}
 	return c.since
@@ -76,9 +76,9 @@ func (c *serverConn) End() (closed bool) {
 	return false
 }
 
-// rest notes that the connection waits for its next request. In a shutdown there is none. End may
+// markIdle notes that the connection waits for its next request. In a shutdown there is none. End may
 // have come while the connection was busy.
-func (c *serverConn) rest() {
+func (c *serverConn) markIdle() {
 	c.busy.Store(false)
 	if c.server.stopping.Load() {
 		c.wake()
@@ -88,7 +88,7 @@ func (c *serverConn) rest() {
 // wake ends the read that waits for a request. A request that has begun sets another deadline.
 func (c *serverConn) wake() { _ = c.SetReadDeadline(time.Unix(1, 0)) }
 
-// WasPaused tells the server that this node did not run for a while. A request that has waited in a
+// NodeStalled tells the server that this node did not run for a while. A request that has waited in a
 // connection is old. A member sends one request at a time, and the next one after it has the
 // answer. So only the next request of each connection may be old, and the server asks for it again
 // (statusAgain). A member that still waits for its answer sends it again.
@@ -96,9 +96,9 @@ func (c *serverConn) wake() { _ = c.SetReadDeadline(time.Unix(1, 0)) }
 // Once WasPaused has returned, no request from before is handled, except those whose handling has
 // begun. WasPaused does not wait for these. It does not see connections that the server has not
 // accepted yet: the handlers must still look at the time.
-func (s *Server) WasPaused() {
+func (s *Server) NodeStalled() {
 	for _, conn := range s.conns.All() {
-		conn.mayBeOld.Store(true)
+		conn.mayBeStale.Store(true)
 	}
 }
 

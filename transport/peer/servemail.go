@@ -12,12 +12,12 @@ func (s *Server) serveControl(x *scratch, c *serverConn, frame []byte, old bool,
 	if err != nil {
 		return http.StatusBadRequest
 	}
-	st, text := s.judge(&h, old), ""
+	st, text := s.checkHeader(&h, old), ""
 	if st == statusDone && s.cfg.HandlePacket == nil {
 		st, text = statusRefused, "this node does not accept control messages"
 	}
 	if st == statusDone {
-		st = s.recent.acceptControl(&h, now)
+		st = s.dedupe.acceptControl(&h, now)
 	}
 	if st == statusDone {
 		if err := s.cfg.HandlePacket(Member{string(h.name), h.start}, packet); err != nil {
@@ -56,6 +56,6 @@ func (s *Server) removeControlConn(c *serverConn) {
 	}
 	s.mu.Unlock()
 	if last && !c.retryRequested && s.cfg.Disconnected != nil {
-		s.cfg.Disconnected(c.from, c.finished)
+		s.cfg.Disconnected(c.from, c.cleanClose)
 	}
 }

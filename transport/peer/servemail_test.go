@@ -74,7 +74,7 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 			p := newPair(t, newCounters(), func(_ *ClientConfig, sc *ServerConfig) { sc.HandlePacket = new(inbox).control })
 			defer p.close()
 			var status int
-			n := spentBytes(func() { status, _, _ = raw(t, p.net, x.request) })
+			n := allocatedBytes(func() { status, _, _ = sendRaw(t, p.net, x.request) })
 			if status != x.status {
 				t.Errorf("%s: status %d, not %d", x.what, status, x.status)
 			}
@@ -115,7 +115,7 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 		// The memory that is left is enough for the packet. It is not enough for the packet and
 		// half of it, which it takes for a moment when the buffer doubles.
 		x.out.put(x.client, ControlBulk, strings.Repeat("x", MaxPacket))
-		if f := x.out.failures(); len(f) != 1 || !strings.Contains(f[0].Error(), "503") || x.server.Stats().NoRoom.Load() != 1 {
+		if f := x.out.failures(); len(f) != 1 || !strings.Contains(f[0].Error(), "503") || x.server.Stats().MemoryExhausted.Load() != 1 {
 			t.Errorf("no room: %v", f)
 		}
 		x.out.put(x.client, ControlUrgent, "small")

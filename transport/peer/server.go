@@ -47,7 +47,7 @@ type Server struct {
 	cfg          ServerConfig
 	stats        *ServerStats
 	clusterHash  atomic.Uint64 // of this member's ClusterID
-	recent       *recentBatches
+	dedupe       *Cache
 	scratch      sync.Pool     // of *scratch
 	relaying     atomic.Int64  // bytes that relayed batches take (relay.go)
 	largeQueries chan struct{} // has an element for each one that is being answered
@@ -85,7 +85,7 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 		controlConns: map[Member]int{}}
 	s.largeQueries = make(chan struct{}, maxLargeQueries)
 	s.SetCluster(cfg.Cluster)
-	s.recent = newRecentBatches(s.stats)
+	s.dedupe = NewCache(s.stats)
 	s.scratch.New = func() any { return new(scratch) }
 	s.HandleQuery(QueryPolicies, s.servePolicies)
 	return s, nil
@@ -124,14 +124,14 @@ func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time
 	return status
 }
 
-// judge says whether a batch or a packet of mail is for this start of this member, and came in time.
-func (s *Server) judge(h *frameHeader, old bool) status {
+// checkHeader says whether a batch or a packet of mail is for this start of this member, and came in time.
+func (s *Server) checkHeader(h *frameHeader, stale bool) status {
 	switch {
 	case h.cluster != s.clusterHash.Load():
 		return statusDiffers
 	case h.target != s.cfg.Self.StartID:
 		return statusRestarted
-	case old:
+	case stale:
 		return statusAgain
 	}
 	return statusDone
@@ -151,12 +151,12 @@ func (s *Server) serveBatch(x *scratch, frame []byte, old bool, now time.Time) (
 	}
 	var stream *LatestBatch
 	at := len(x.out)
-	st := s.judge(&h, old)
+	st := s.checkHeader(&h, old)
 	if st == statusDone { // else good entries may look bad: the ClusterID may be another one
 		if validBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.limits) != nil {
 			return http.StatusBadRequest
 		}
-		stream, x.out, st = s.recent.begin(&h, now, x.out)
+		stream, x.out, st = s.dedupe.begin(&h, now, x.out)
 	}
 	if st != statusDone {
 		s.stats.Refused.Add(1)
@@ -173,7 +173,7 @@ func (s *Server) serveBatch(x *scratch, frame []byte, old bool, now time.Time) (
 	} else {
 		s.decide(x, entries, h.count)
 	}
-	s.recent.finish(stream, h.sequence, x.out[at:])
+	s.dedupe.finish(stream, h.sequence, x.out[at:])
 	return http.StatusOK
 }
 

@@ -17,9 +17,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// raw sends bytes to a server. It returns the status and the body of the answer, and whether the
+// sendRaw sends bytes to a server. It returns the status and the body of the answer, and whether the
 // server closes the connection.
-func raw(t *testing.T, n *network, request []byte) (status int, body []byte, closed bool) {
+func sendRaw(t *testing.T, n *network, request []byte) (status int, body []byte, closed bool) {
 	t.Helper()
 	c, err := n.Dial(t.Context(), "")
 	if err != nil {
@@ -82,7 +82,7 @@ func TestWhatTheServerRefuses(t *testing.T) {
 			d := newCounters()
 			p := newPair(t, d, nil)
 			defer p.close()
-			status, _, closed := raw(t, p.net, x.request)
+			status, _, closed := sendRaw(t, p.net, x.request)
 			if status != x.status || closed != (status != 200) {
 				t.Errorf("%s: status %d, not %d; hung up: %v", x.what, status, x.status, closed)
 			}
@@ -93,7 +93,7 @@ func TestWhatTheServerRefuses(t *testing.T) {
 				t.Errorf("%s: %d counted", x.what, st.Bad.Load())
 			}
 			// A bad frame does not use up its sequence. A good one with the same sequence is decided.
-			if status, _, _ := raw(t, p.net, post(BatchPath, good())); status != 200 || d.total(7) != 1 {
+			if status, _, _ := sendRaw(t, p.net, post(BatchPath, good())); status != 200 || d.total(7) != 1 {
 				t.Errorf("a good batch after %s: %d, %d spent", x.what, status, d.total(7))
 			}
 		})
@@ -112,22 +112,22 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		one := post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10))))
 		two := post(BatchPath, batchTo(n1, 2, fill(c, 0, 7, 1, perMinute(7, 10))))
 		old := post(BatchPath, batchTo(Member{"n1", n1.StartID - 1}, 3, fill(c, 0, 7, 1, perMinute(7, 10))))
-		_, first, _ := raw(t, x.net, one)
+		_, first, _ := sendRaw(t, x.net, one)
 		for i := range 30 { // somebody else's, whose answers must not be remembered in the place of the first
 			other := batchTo(n1, uint64(1+i), fill(c, 0, 9, 1, perMinute(9, 100)))
 			copy(other[frameHeadSize:], "m0")
-			raw(t, x.net, post(BatchPath, other))
+			sendRaw(t, x.net, post(BatchPath, other))
 			if d.total(9) != int64(1+i) {
 				t.Errorf("%d spent", d.total(9))
 			}
 		}
-		_, again, _ := raw(t, x.net, one)
+		_, again, _ := sendRaw(t, x.net, one)
 		if !bytes.Equal(first, again) || d.total(7) != 1 {
 			t.Errorf("answers %x and %x, %d spent", first, again, d.total(7))
 		}
-		raw(t, x.net, two)
+		sendRaw(t, x.net, two)
 		for what, request := range map[string][]byte{"an older one": one, "for an earlier start": old} {
-			_, body, _ := raw(t, x.net, request)
+			_, body, _ := sendRaw(t, x.net, request)
 			var h ResponseHeader
 			if _, err := ReadResponseHeader(body, &h); err != nil || h.status == statusDone || d.total(7) != 2 {
 				t.Errorf("%s: status %d, %v, %d spent", what, h.status, err, d.total(7))
@@ -235,7 +235,7 @@ func TestRandomBytesDoNoHarm(t *testing.T) {
 	served := make(chan error)
 	go func() { served <- s.Serve(ln) }()
 	r := rand.New(rand.NewPCG(11, 12))
-	grew := spentBytes(func() {
+	grew := allocatedBytes(func() {
 		for i := range 300 {
 			b := goodBatch(1 + r.IntN(40))
 			switch i % 3 {

@@ -33,8 +33,8 @@ type ServerStats struct {
 	Bad             atomic.Uint64 // requests and frames that could not be read
 	Unauthenticated atomic.Uint64 // requests with a wrong MAC
 	Conns           atomic.Int64  // connections open now
-	Remembered      atomic.Int64  // bytes of remembered answers now
+	CachedBytes     atomic.Int64  // bytes of remembered answers now
 
-	ControlRefused atomic.Uint64 // packets with another status than statusDone
-	NoRoom         atomic.Uint64 // requests and connections that were ended because there was no room (room.go)
+	ControlRefused  atomic.Uint64 // packets with another status than statusDone
+	MemoryExhausted atomic.Uint64 // requests and connections that were ended because there was no room (room.go)
 }

@@ -25,11 +25,11 @@ func (l *stream) sweep() {
 	}
 	l.sweepAt = 0
 	now := l.client.now()
-	look, next := [][]waiting{l.queue, l.flight[l.done:]}, int64(0)
-	if l.making {
-		look, next = look[:1], now
+	lists, next := [][]queuedCheck{l.queue, l.flight[l.done:]}, int64(0)
+	if l.building {
+		lists, next = lists[:1], now
 	}
-	for k, slots := range look {
+	for k, slots := range lists {
 		for i := range slots {
 			switch s := &slots[i]; {
 			case atomic.LoadUint32(&s.check.ticket) != s.ticket:

@@ -29,8 +29,8 @@ const (
 
 // knowsRefundable reports whether a member that says this of its versions understands
 // bucket.Refundable.
-func knowsRefundable(said uint8) bool {
-	_, newest := versionRange(said)
+func knowsRefundable(versions uint8) bool {
+	_, newest := versionRange(versions)
 	return newest >= wireVersionRefundable
 }
 
@@ -43,19 +43,19 @@ const newestBits = 5
 // CommonWireVersion returns the version that two members use with each other. here and there are
 // what each says of its versions. The error is for the operator of the member that said here. It
 // begins with "it", which is the other member.
-func CommonWireVersion(here, there uint8) (version int, err error) {
-	oldest, newest := versionRange(here)
-	otherOldest, otherNewest := versionRange(there)
+func CommonWireVersion(local, remote uint8) (version int, err error) {
+	oldest, newest := versionRange(local)
+	otherOldest, otherNewest := versionRange(remote)
 	version = min(newest, otherNewest)
 	if version < max(oldest, otherOldest) {
-		return 0, fmt.Errorf("it supports peer protocol %s, and this node supports %s: upgrade all nodes to an intermediate release first", WireVersionsText(there), WireVersionsText(here))
+		return 0, fmt.Errorf("it supports peer protocol %s, and this node supports %s: upgrade all nodes to an intermediate release first", WireVersionsText(remote), WireVersionsText(local))
 	}
 	return version, nil
 }
 
 // WireVersionsText returns a member's versions in words: "version 1", "versions 1 to 3".
-func WireVersionsText(said uint8) string {
-	oldest, newest := versionRange(said)
+func WireVersionsText(versions uint8) string {
+	oldest, newest := versionRange(versions)
 	if oldest == newest {
 		return fmt.Sprint("version ", newest)
 	}
@@ -64,10 +64,10 @@ func WireVersionsText(said uint8) string {
 
 // versionRange returns the versions that a member speaks. A member that says nothing speaks version
 // 1 only.
-func versionRange(said uint8) (oldest, newest int) {
-	if said == 0 {
+func versionRange(versions uint8) (oldest, newest int) {
+	if versions == 0 {
 		return 1, 1
 	}
-	newest = int(said & (1<<newestBits - 1))
-	return newest - int(said>>newestBits), newest
+	newest = int(versions & (1<<newestBits - 1))
+	return newest - int(versions>>newestBits), newest
 }

@@ -10,10 +10,10 @@ func speaks(oldest, newest uint8) uint8 { return newest | (newest-oldest)<<newes
 
 func TestMembersUseTheNewestCommonVersion(t *testing.T) {
 	for _, c := range []struct {
-		what        string
-		here, there uint8
-		version     int
-		refused     string // "" for members that may be in one cluster
+		what          string
+		local, remote uint8
+		version       int
+		refused       string // "" for members that may be in one cluster
 	}{
 		{"the same", speaks(2, 4), speaks(2, 4), 4, ""},
 		{"an older one", speaks(2, 4), speaks(1, 3), 3, ""},
@@ -25,13 +25,13 @@ func TestMembersUseTheNewestCommonVersion(t *testing.T) {
 		{"nothing in common", speaks(5, 9), speaks(2, 4), 0, "it supports peer protocol versions 2 to 4, and this node supports versions 5 to 9"},
 		{"nothing in common with one that says nothing", speaks(2, 4), 0, 0, "it supports peer protocol version 1,"},
 	} {
-		for _, pair := range [][2]uint8{{c.here, c.there}, {c.there, c.here}} {
+		for _, pair := range [][2]uint8{{c.local, c.remote}, {c.remote, c.local}} {
 			version, err := CommonWireVersion(pair[0], pair[1])
 			if version != c.version || (err != nil) != (c.refused != "") {
 				t.Errorf("%s: version %d, %v; want version %d, refused: %v", c.what, version, err, c.version, c.refused != "")
 			}
 		}
-		if _, err := CommonWireVersion(c.here, c.there); err != nil && !strings.Contains(err.Error(), c.refused) {
+		if _, err := CommonWireVersion(c.local, c.remote); err != nil && !strings.Contains(err.Error(), c.refused) {
 			t.Errorf("%s: %v\nmust say %s", c.what, err, c.refused)
 		}
 	}
@@ -42,9 +42,9 @@ func TestVersionsFitIntoTheirByte(t *testing.T) {
 	if oldest, newest := versionRange(WireVersions); oldest != oldestWire || newest != newestWire {
 		t.Errorf("this build speaks %d to %d and says %d to %d", oldestWire, newestWire, oldest, newest)
 	}
-	for said := range 256 {
-		if _, err := CommonWireVersion(WireVersions, uint8(said)); err == nil && uint8(said) != 0 && said&31 == 0 {
-			t.Errorf("%#x names no version, and is let in", said)
+	for versions := range 256 {
+		if _, err := CommonWireVersion(WireVersions, uint8(versions)); err == nil && uint8(versions) != 0 && versions&31 == 0 {
+			t.Errorf("%#x names no version, and is let in", versions)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 
 // A node that was paused believes nothing that has waited in its connections. It keeps the connections.
 
-// dialled counts the connections that a pipe makes.
-func dialled(pc *ClientConfig, n *atomic.Int32) {
+// countDials counts the connections that a pipe makes.
+func countDials(pc *ClientConfig, n *atomic.Int32) {
 	dial := pc.Dial
 	pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 		n.Add(1)
@@ -27,7 +27,7 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 		var dials atomic.Int32
 		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
 			pc.BatchTimeout, pc.ControlTimeout = time.Minute, time.Minute
-			dialled(pc, &dials)
+			countDials(pc, &dials)
 		})
 		hang, decide := make(chan struct{}), make(chan struct{})
 		x.d.before = func(e *Entry) {
@@ -46,7 +46,7 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 		later := GetCall(1)
 		queued := fill(later, 0, 8, 1, perMinute(8, 10))
 		x.client.checks.push(queued, int64(time.Minute))
-		x.client.WasPaused()
+		x.client.NodeStalled()
 		synctest.Wait()
 		close(decide)
 		c.Wait()
@@ -55,7 +55,7 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 			t.Errorf("in flight: code %d, %d spent; what waited: code %d; healthy %v", inFlight.Code, x.d.total(7), queued.Code, x.client.Healthy())
 		}
 		close(hang)
-		if f := x.out.failures(); len(f) != 2 || !errors.Is(f[0], errPaused) || !errors.Is(f[1], errPaused) {
+		if f := x.out.failures(); len(f) != 2 || !errors.Is(f[0], errStalled) || !errors.Is(f[1], errStalled) {
 			t.Errorf("undelivered: %v", f)
 		}
 		x.in.got()
@@ -84,7 +84,7 @@ func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 		x.client.Send(a)
 		c.Flush()
 		synctest.Wait()
-		x.client.WasPaused()
+		x.client.NodeStalled()
 		x.client.checks.conn.interrupt()
 		synctest.Wait()
 		close(decide)
@@ -110,7 +110,7 @@ func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 		c.Flush()
 		c.Wait()
 		time.Sleep(time.Second)
-		x.client.WasPaused()
+		x.client.NodeStalled()
 		x.client.checks.conn.interrupt()
 		synctest.Wait()
 		if n := x.server.Stats().Conns.Load(); a.Code != Expired || n > 1 {
@@ -160,7 +160,7 @@ func TestALateAnswerToMailSavesTheConnection(t *testing.T) {
 		var starved bool
 		var dials atomic.Int32
 		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
-			dialled(pc, &dials)
+			countDials(pc, &dials)
 			dial := pc.Dial
 			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 				c, err := dial(ctx, addr)
@@ -171,7 +171,7 @@ func TestALateAnswerToMailSavesTheConnection(t *testing.T) {
 			starved = true
 			x.out.put(x.client, ControlUrgent, "x")
 			time.Sleep(time.Second)
-			oneIs(t, "late", x.out.failures(), errPaused)
+			expectOneFailure(t, "late", x.out.failures(), errStalled)
 			x.out.put(x.client, ControlUrgent, "y")
 			if got, f := x.in.got(), x.out.failures(); len(got) != 2 || f != nil {
 				t.Errorf("got %q, undelivered %v", got, f)
@@ -215,13 +215,13 @@ func TestAPauseClosesTheCircuit(t *testing.T) {
 			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
-		x.client.WasPaused()
+		x.client.NodeStalled()
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Errorf("code %d", a.Code)
 		}
 		// A pipe that has ended stays so.
 		x.client.end(ErrRestarted)
-		x.client.WasPaused()
+		x.client.NodeStalled()
 		if x.client.ended.Load() == nil {
 			t.Error("the pipe believes in an earlier start")
 		}
@@ -234,7 +234,7 @@ func TestAPauseDuringADial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		x.mem.Cut("n0", "n1")
-		time.AfterFunc(BatchTimeout/2, x.client.WasPaused)
+		time.AfterFunc(BatchTimeout/2, x.client.NodeStalled)
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || !x.client.Healthy() {
 			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
 		}
@@ -254,7 +254,7 @@ func TestAPauseEndsAQuery(t *testing.T) {
 			failed <- err
 		}()
 		synctest.Wait()
-		x.client.WasPaused()
+		x.client.NodeStalled()
 		if err := <-failed; err == nil || time.Since(began) != 0 || !x.client.LastHeard().IsZero() {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
@@ -278,7 +278,7 @@ func TestAServerAnswersWhatItHadBegunBeforeAPause(t *testing.T) {
 		x.client.Send(fill(c, 0, 7, 1, perMinute(7, 10)))
 		c.Flush()
 		<-begun
-		x.server.WasPaused()
+		x.server.NodeStalled()
 		synctest.Wait()
 		close(hang)
 		c.Wait()
@@ -297,7 +297,7 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 		var dials atomic.Int32
 		ended := 0
 		x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
-			dialled(pc, &dials)
+			countDials(pc, &dials)
 			sc.Disconnected = func(Member, bool) { ended++ }
 		})
 		for pause := range 3 {
@@ -313,7 +313,7 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 			if n := x.server.Stats().ControlRefused.Load(); n != uint64(2*pause) {
 				t.Errorf("after %d pauses: %d packets were asked for again", pause, n)
 			}
-			x.server.WasPaused()
+			x.server.NodeStalled()
 		}
 		if n := dials.Load(); n != 3 || ended != 0 || x.d.total(7) != 3 || !x.client.Healthy() {
 			t.Errorf("%d connections for three lanes, the member ended %d times, %d spent, healthy %v", n, ended, x.d.total(7), x.client.Healthy())
@@ -332,7 +332,7 @@ func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 	defer c.Release()
 	control := appendControlHeader(nil, &frameHeader{cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("n0")})
 	for _, request := range [][]byte{post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))), post(ControlPath, append(control, make([]byte, 100_000)...))} {
-		for _, paused := range []bool{false, true} {
+		for _, stalled := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				d, in := newCounters(), new(inbox)
 				x := newControlPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Decider, sc.HandlePacket = d, in.control })
@@ -347,8 +347,8 @@ func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 				served := make(chan error)
 				go func() {
 					served <- s.Serve(&lateListener{ln, len(request), func() {
-						if paused {
-							s.WasPaused()
+						if stalled {
+							s.NodeStalled()
 						}
 					}})
 				}()
@@ -360,8 +360,8 @@ func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 					t.Fatal(err)
 				}
 				synctest.Wait()
-				if n := int(d.total(7)) + len(in.got()); (n == 0) != paused {
-					t.Errorf("paused: %v; handled: %d", paused, n)
+				if n := int(d.total(7)) + len(in.got()); (n == 0) != stalled {
+					t.Errorf("paused: %v; handled: %d", stalled, n)
 				}
 				k.Close()
 				if err := s.Shutdown(t.Context()); err != nil {
