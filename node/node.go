@@ -146,8 +146,8 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 		LateDenial: func(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
 			lp.storeLateDenial(wants, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)
 		},
-		NextPacket: func(lane peer.MailStream, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },
-		Undelivered: func(_ peer.MailStream, err error) {
+		NextPacket: func(lane peer.ControlStream, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },
+		Undelivered: func(_ peer.ControlStream, err error) {
 			lp.mailFailed(m, err)
 			if errors.Is(err, peer.ErrHungUp) {
 				lp.notices.runInLoop(func(lp *loop) { lp.noteHungUp(m) })

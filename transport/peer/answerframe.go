@@ -71,7 +71,7 @@ type ResponseHeader struct {
 	stream        uint8
 	count         int
 	ReceiverStart uint64
-	start         uint64
+	senderStart   uint64
 	sequence      uint64
 }
 
@@ -80,7 +80,7 @@ func AppendResponseHeader(b []byte, h *ResponseHeader) []byte {
 	b = append(b, byte(h.status), h.stream)
 	b = binary.LittleEndian.AppendUint16(b, uint16(h.count))
 	b = binary.LittleEndian.AppendUint64(b, h.ReceiverStart)
-	b = binary.LittleEndian.AppendUint64(b, h.start)
+	b = binary.LittleEndian.AppendUint64(b, h.senderStart)
 	return binary.LittleEndian.AppendUint64(b, h.sequence)
 }
 
@@ -97,7 +97,7 @@ func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
 	}
 	h.count = int(binary.LittleEndian.Uint16(b[6:]))
 	h.ReceiverStart = binary.LittleEndian.Uint64(b[8:])
-	h.start = binary.LittleEndian.Uint64(b[16:])
+	h.senderStart = binary.LittleEndian.Uint64(b[16:])
 	h.sequence = binary.LittleEndian.Uint64(b[24:])
 	b = b[ResponseHeaderSize:]
 	if h.count > MaxEntries || h.count*resultSize > len(b) {
@@ -109,10 +109,10 @@ func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
 // AppendResult appends the answer to an entry. It makes harmless what a decider must not say: an
 // impossible code becomes Failed, a name that is too long becomes none, and a duration that is too
 // long becomes the longest.
-func AppendResult(b []byte, e *Entry, a *Result) []byte {
-	code := a.Code
-	holder := a.Holder
-	granted := min(a.Granted, e.Times)
+func AppendResult(b []byte, e *Entry, r *Result) []byte {
+	code := r.Code
+	holder := r.Holder
+	granted := min(r.Granted, e.Times)
 	switch code {
 	case Decided, Moved, TryAgain, Unsent:
 	default:
@@ -127,24 +127,24 @@ func AppendResult(b []byte, e *Entry, a *Result) []byte {
 	var lease Lease
 	var flags byte
 	if code == Decided && e.LeaseWanted > 0 {
-		lease = a.Lease.fit(e.LeaseWanted)
+		lease = r.Lease.fit(e.LeaseWanted)
 		if lease.Hits > 0 {
 			flags |= flagLease
 		}
 	}
-	b = append(b, byte(code), byte(a.Via), flags, byte(len(holder)))
+	b = append(b, byte(code), byte(r.Via), flags, byte(len(holder)))
 	b = binary.LittleEndian.AppendUint32(b, granted)
-	b = binary.LittleEndian.AppendUint64(b, a.HoldEpoch)
+	b = binary.LittleEndian.AppendUint64(b, r.HoldEpoch)
 	b = append(b, holder...)
 	if lease.Hits > 0 {
 		b = appendLease(b, &lease)
 	}
 	if code == Decided {
 		if granted > 0 {
-			b = appendOutcome(b, e, &a.Allowed)
+			b = appendOutcome(b, e, &r.Allowed)
 		}
 		if granted < e.Times {
-			b = appendOutcome(b, e, &a.Denied)
+			b = appendOutcome(b, e, &r.Denied)
 		}
 	}
 	return b
@@ -201,12 +201,12 @@ type expected struct {
 // ReadResult reads the answer to one entry, and returns what follows it. The states go into Each of
 // the outcomes, which must have capacity for MaxWants. Each comes back as long as what was read.
 // named is the last name that an answer had: it needs no new string if it comes again.
-func ReadResult(b []byte, x expected, a *Result, lastHolder *string) ([]byte, error) {
+func ReadResult(b []byte, x expected, r *Result, lastHolder *string) ([]byte, error) {
 	if len(b) < resultSize {
 		return nil, errShort
 	}
-	a.Code, a.Via = Code(b[0]), transport.Via(b[1])
-	if (a.Code != Decided && a.Code != Moved && a.Code != TryAgain && a.Code != Failed && a.Code != Unsent) || a.Via > transport.ViaUnavailable {
+	r.Code, r.Via = Code(b[0]), transport.Via(b[1])
+	if (r.Code != Decided && r.Code != Moved && r.Code != TryAgain && r.Code != Failed && r.Code != Unsent) || r.Via > transport.ViaUnavailable {
 		return nil, errCode
 	}
 	hasLease := b[2] == flagLease
@@ -214,8 +214,8 @@ func ReadResult(b []byte, x expected, a *Result, lastHolder *string) ([]byte, er
 		return nil, errFlags
 	}
 	n := int(b[3])
-	a.Granted = binary.LittleEndian.Uint32(b[4:])
-	a.HoldEpoch = binary.LittleEndian.Uint64(b[8:])
+	r.Granted = binary.LittleEndian.Uint32(b[4:])
+	r.HoldEpoch = binary.LittleEndian.Uint64(b[8:])
 	b = b[resultSize:]
 	if n > MaxName {
 		return nil, errCode
@@ -223,44 +223,44 @@ func ReadResult(b []byte, x expected, a *Result, lastHolder *string) ([]byte, er
 	if n > len(b) {
 		return nil, errShort
 	}
-	a.Holder = ""
+	r.Holder = ""
 	if n > 0 {
 		if *lastHolder != string(b[:n]) {
 			*lastHolder = string(b[:n])
 		}
-		a.Holder = *lastHolder
+		r.Holder = *lastHolder
 	}
 	b = b[n:]
-	if a.Granted > x.times || (a.Code != Decided && a.Granted != 0) {
+	if r.Granted > x.times || (r.Code != Decided && r.Granted != 0) {
 		return nil, errGranted
 	}
-	a.Lease = Lease{}
-	if hasLease && (a.Code != Decided || x.leaseWanted == 0) {
+	r.Lease = Lease{}
+	if hasLease && (r.Code != Decided || x.leaseWanted == 0) {
 		return nil, errLease
 	}
-	if a.Code != Decided {
+	if r.Code != Decided {
 		return b, nil
 	}
 	var err error
 	if hasLease {
-		b, err = readLease(b, x.leaseWanted, &a.Lease)
+		b, err = readLease(b, x.leaseWanted, &r.Lease)
 		if err != nil {
 			return nil, err
 		}
 	}
-	if a.Granted > 0 {
-		b, err = readOutcome(b, x, &a.Allowed)
+	if r.Granted > 0 {
+		b, err = readOutcome(b, x, &r.Allowed)
 		if err != nil {
 			return nil, err
 		}
-		a.Allowed.Allowed = true
+		r.Allowed.Allowed = true
 	}
-	if a.Granted < x.times {
-		b, err = readOutcome(b, x, &a.Denied)
+	if r.Granted < x.times {
+		b, err = readOutcome(b, x, &r.Denied)
 		if err != nil {
 			return nil, err
 		}
-		a.Denied.Allowed = false
+		r.Denied.Allowed = false
 	}
 	return b, nil
 }

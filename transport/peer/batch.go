@@ -49,32 +49,32 @@ func (b *batch) reset(t *template, maxEntries int) {
 
 // add puts the check at a place of the flight into the batch. False: the batch is full, and the
 // check is not in it.
-func (b *batch) add(a *Check, index int, deadline int64, left uint16) bool {
+func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	at := len(b.buf)
-	b.buf = appendEntry(b.buf, a, left)
+	b.buf = appendEntry(b.buf, check, left)
 	if len(b.entries) >= b.maxEntries || len(b.buf)-b.template.frameAt > MaxBatch {
 		b.buf = b.buf[:at]
 		return false
 	}
 	limitsAt, denialHits := len(b.lateLimits), uint32(0)
-	if a.KeepLateDenial && left < shortDeadline {
-		denialHits = uint32(a.Hits)
+	if check.KeepLateDenial && left < shortDeadline {
+		denialHits = uint32(check.Hits)
 	}
-	if a.LeaseWanted > 0 || denialHits > 0 {
-		b.lateLimits = append(b.lateLimits, a.Limits...)
+	if check.LeaseWanted > 0 || denialHits > 0 {
+		b.lateLimits = append(b.lateLimits, check.Limits...)
 	}
-	b.entries = append(b.entries, batchEntry{index, limitsAt, denialHits, expected{len(a.Limits), a.times(), a.AllStates, leaseHits(leaseByte(a.LeaseWanted))}})
+	b.entries = append(b.entries, batchEntry{index, limitsAt, denialHits, expected{len(check.Limits), check.times(), check.AllStates, leaseHits(leaseByte(check.LeaseWanted))}})
 	b.latest = max(b.latest, deadline)
 	return true
 }
 
 // withoutRefundable returns the check for a member that takes every reservation for an estimated cost.
-func withoutRefundable(a *Check) *Check {
-	if !slices.ContainsFunc(a.Limits, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
-		return a
+func withoutRefundable(check *Check) *Check {
+	if !slices.ContainsFunc(check.Limits, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
+		return check
 	}
-	older := &Check{Request: a.Request, Relayed: a.Relayed}
-	older.Limits = slices.Clone(a.Limits)
+	older := &Check{Request: check.Request, Relayed: check.Relayed}
+	older.Limits = slices.Clone(check.Limits)
 	for i := range older.Limits {
 		older.Limits[i].Refundable = bucket.RefundableHits
 	}

@@ -96,24 +96,24 @@ func readBatchHeader(b []byte, h *frameHeader) ([]byte, error) {
 }
 
 // appendEntry appends a check as an entry of its own. left is in milliseconds.
-func appendEntry(b []byte, a *Check, left uint16) []byte {
+func appendEntry(b []byte, r *Check, left uint16) []byte {
 	var e [entrySize]byte
 	at := len(b)
-	binary.LittleEndian.PutUint16(e[0:], a.Partition)
-	e[2] = byte(len(a.Limits))
-	e[3] = byte(a.OnSplit)<<splitShift&splitMask | bit(a.AllStates, flagAllStates) | bit(a.HolderSilent, flagHolderSilent) |
-		bit(a.Relay, flagRelay) | bit(a.ReturnsLease, flagReturnsLease)
-	binary.LittleEndian.PutUint32(e[entryTimes:], a.times())
+	binary.LittleEndian.PutUint16(e[0:], r.Partition)
+	e[2] = byte(len(r.Limits))
+	e[3] = byte(r.OnSplit)<<splitShift&splitMask | bit(r.AllStates, flagAllStates) | bit(r.HolderSilent, flagHolderSilent) |
+		bit(r.Relay, flagRelay) | bit(r.ReturnsLease, flagReturnsLease)
+	binary.LittleEndian.PutUint32(e[entryTimes:], r.times())
 	binary.LittleEndian.PutUint16(e[entryLeft:], left)
-	e[entryLease] = leaseByte(a.LeaseWanted)
-	binary.LittleEndian.PutUint64(e[entryHits:], uint64(a.Hits))
-	binary.LittleEndian.PutUint64(e[20:], a.Epoch)
-	binary.LittleEndian.PutUint64(e[28:], uint64(a.Receipt)|uint64(a.Job.ID)) // one of them is 0
-	e[entryOp] = byte(a.Job.Op)
-	binary.LittleEndian.PutUint64(e[entryKey:], a.Limits[0].ID.Key)
+	e[entryLease] = leaseByte(r.LeaseWanted)
+	binary.LittleEndian.PutUint64(e[entryHits:], uint64(r.Hits))
+	binary.LittleEndian.PutUint64(e[20:], r.Epoch)
+	binary.LittleEndian.PutUint64(e[28:], uint64(r.Receipt)|uint64(r.Job.ID)) // one of them is 0
+	e[entryOp] = byte(r.Job.Op)
+	binary.LittleEndian.PutUint64(e[entryKey:], r.Limits[0].ID.Key)
 	b = append(b, e[:]...)
-	for i := range a.Limits {
-		w := &a.Limits[i]
+	for i := range r.Limits {
+		w := &r.Limits[i]
 		var x [LimitSize]byte
 		binary.LittleEndian.PutUint64(x[0:], w.ID.Entry)
 		binary.LittleEndian.PutUint32(x[8:], w.Limit.Count)

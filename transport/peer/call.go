@@ -127,7 +127,7 @@ func (c *Call) Wait() {
 	c.Flush()
 	n := c.sent
 	c.sent = 0
-	c.forgetStreams()
+	c.resetStreams()
 	if n == 0 || c.pending.Add(int64(n)) == 0 {
 		return
 	}
@@ -160,7 +160,7 @@ func (c *Call) Release() {
 		c.Checks[i].reset()
 	}
 	c.Checks = nil
-	c.forgetStreams()
+	c.resetStreams()
 	if len(c.allocated) > keepChecks || cap(c.limits) > keepLimits || cap(c.states) > keepLimits {
 		return
 	}
@@ -169,20 +169,20 @@ func (c *Call) Release() {
 
 // reset empties the check field by field. It leaves the ticket alone: a late answer may look at it,
 // so only atomic operations write it.
-func (a *Check) reset() {
-	a.Request = Request{}
-	a.Deadline = time.Time{}
-	a.Relayed = nil
-	a.KeepLateDenial = false
-	a.Code = Pending
-	a.Via = 0
-	a.Holder = ""
-	a.Outcome = bucket.Outcome{}
-	a.HoldEpoch = 0
-	a.Lease = Lease{}
+func (c *Check) reset() {
+	c.Request = Request{}
+	c.Deadline = time.Time{}
+	c.Relayed = nil
+	c.KeepLateDenial = false
+	c.Code = Pending
+	c.Via = 0
+	c.Holder = ""
+	c.Outcome = bucket.Outcome{}
+	c.HoldEpoch = 0
+	c.Lease = Lease{}
 }
 
-func (c *Call) forgetStreams() {
+func (c *Call) resetStreams() {
 	clear(c.usedStreams)
 	c.usedStreams = c.usedStreams[:0]
 }

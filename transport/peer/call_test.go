@@ -120,7 +120,7 @@ func TestWantsStayWhereTheyAre(t *testing.T) {
 // While a batch is made, the lane reads the questions without the lock. If the sweep answered a
 // check then, its caller could change the question at the same time.
 func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
-	p := &Client{made: time.Now(), stats: new(ClientStats)}
+	p := &Client{created: time.Now(), stats: new(ClientStats)}
 	p.cfg.MaxQueue = 10
 	l := newStream(p, 0)
 	defer l.timer.Stop()

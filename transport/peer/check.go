@@ -94,9 +94,9 @@ type Check struct {
 }
 
 // times returns how many equal checks this one asks for.
-func (a *Check) times() uint32 {
-	if a.Relayed != nil {
-		return a.Relayed.Times
+func (c *Check) times() uint32 {
+	if c.Relayed != nil {
+		return c.Relayed.Times
 	}
 	return 1
 }

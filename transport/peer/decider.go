@@ -14,7 +14,7 @@ type Decider interface {
 	// it, but only one for each batch, with the entries in their order. The server uses both
 	// structs again, and all that they point to, once Decide has returned. Where e.AllStates is
 	// set, Each of both outcomes is as long as the wants, and Decide may fill it.
-	Decide(now bucket.Instant, e *Entry, a *Result)
+	Decide(now bucket.Instant, e *Entry, r *Result)
 	// Now returns the instant at which the entries of a batch are decided. The server calls it once
 	// for each batch, because reading the clock costs as much as finding a line.
 	Now() bucket.Instant
@@ -64,13 +64,13 @@ type Result struct {
 	Lease Lease
 }
 
-// take copies another answer.
-func (a *Result) take(from *Result) {
-	allowed, denied := a.Allowed, a.Denied
-	*a = *from
+// copyFrom copies another answer.
+func (r *Result) copyFrom(from *Result) {
+	allowed, denied := r.Allowed, r.Denied
+	*r = *from
 	copyOutcome(&allowed, &from.Allowed)
 	copyOutcome(&denied, &from.Denied)
-	a.Allowed, a.Denied = allowed, denied
+	r.Allowed, r.Denied = allowed, denied
 }
 
 // copyOutcome copies an outcome. The states go into the memory that Each has.

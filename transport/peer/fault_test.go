@@ -149,7 +149,7 @@ func TestAGiveBackIsNotRepeated(t *testing.T) {
 		x := newPair(t, d, nil)
 		defer x.close()
 		sendCheck(t, x.client, 7, 10, 10)
-		x.client.checks.conn.interrupt()
+		x.client.firstStream.conn.interrupt()
 		x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
 			if dial <= 4 {
 				return cutAfter(c, -1, 20), nil
@@ -175,7 +175,7 @@ func TestARepeatWaitsForTheFirstToBeDecided(t *testing.T) {
 		d.before = func(*Entry) {
 			if slow {
 				slow = false
-				x.client.checks.conn.interrupt()
+				x.client.firstStream.conn.interrupt()
 				time.Sleep(20 * time.Millisecond)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 
 func goodBatch(n int) []byte {
 	r := rand.New(rand.NewPCG(4, uint64(n)))
-	b := appendBatchHeader(nil, &frameHeader{stream: 1, count: n, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")})
+	b := appendBatchHeader(nil, &frameHeader{stream: 1, count: n, cluster: 3, senderStart: 100, receiverStart: 200, sequence: 5, name: []byte("n0")})
 	c := GetCall(1)
 	defer c.Release()
 	for range n {
@@ -79,12 +79,12 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 			a.LeaseWanted = 0
 			a.Limits[0].Limit.Unit, a.Limits[0].Limit.Lockout = bucket.Unit(r.IntN(3)), bucket.Lockout{}
 		}
-		b := appendBatchHeader(nil, &frameHeader{stream: 1, count: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")})
+		b := appendBatchHeader(nil, &frameHeader{stream: 1, count: 1, cluster: 3, senderStart: 100, receiverStart: 200, sequence: 5, name: []byte("n0")})
 		h, got, err := readBatch(appendEntry(b, a, 1234))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h.stream != 1 || h.cluster != 3 || h.start != 100 || h.target != 200 || h.sequence != 5 || string(h.name) != "n0" {
+		if h.stream != 1 || h.cluster != 3 || h.senderStart != 100 || h.receiverStart != 200 || h.sequence != 5 || string(h.name) != "n0" {
 			t.Fatalf("%+v", h)
 		}
 		want := Entry{Request: a.Request, Times: 1, TimeLeft: 1234 * time.Millisecond}
@@ -189,7 +189,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.Receipt, a.Job = 0, table.Job{}
 		change(a)
-		return appendEntry(appendBatchHeader(nil, &frameHeader{count: 1, start: 1, target: 2, sequence: 1, name: []byte("n")}), a, 1)
+		return appendEntry(appendBatchHeader(nil, &frameHeader{count: 1, senderStart: 1, receiverStart: 2, sequence: 1, name: []byte("n")}), a, 1)
 	}
 	head := frameHeadSize + 1
 	bytesAt := func(at int, v ...byte) func([]byte) []byte {
@@ -303,7 +303,7 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
 	good := func() []byte {
 		a := Result{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
-		b := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, start: 2, sequence: 3})
+		b := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, senderStart: 2, sequence: 3})
 		return AppendResult(b, &e, &a)
 	}
 	far := []byte{0, 0, 0, 0, 0, 0, 0, 1}
@@ -423,7 +423,7 @@ func FuzzBatch(f *testing.F) {
 func FuzzAnswer(f *testing.F) {
 	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2)}, Times: 3}
 	a := Result{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
-	body := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, start: 2, sequence: 3})
+	body := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, senderStart: 2, sequence: 3})
 	body = AppendResult(body, &e, &a)
 	f.Add(body, uint8(2), uint32(3), false, uint8(0))
 	e.LeaseWanted, a.Lease = 64, Lease{50, time.Second, 7}

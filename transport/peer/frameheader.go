@@ -10,12 +10,12 @@ import (
 //
 //	magic 4, the frame's own 4, cluster 8, sender's start ID 8, receiver's start ID 8, sequence 8, length of the sender's name 1, name
 type frameHeader struct {
-	stream        uint8
-	count         int // of a batch's entries
-	cluster       uint64
-	start, target uint64
-	sequence      uint64
-	name          []byte // points into the frame
+	stream                     uint8
+	count                      int // of a batch's entries
+	cluster                    uint64
+	senderStart, receiverStart uint64
+	sequence                   uint64
+	name                       []byte // points into the frame
 }
 
 const (
@@ -35,7 +35,7 @@ var (
 
 func (h *frameHeader) append(b []byte, magic uint32, typeFields [4]byte) []byte {
 	b = append(binary.LittleEndian.AppendUint32(b, magic), typeFields[:]...)
-	for _, n := range [...]uint64{h.cluster, h.start, h.target, h.sequence} {
+	for _, n := range [...]uint64{h.cluster, h.senderStart, h.receiverStart, h.sequence} {
 		b = binary.LittleEndian.AppendUint64(b, n)
 	}
 	return append(append(b, byte(len(h.name))), h.name...)
@@ -50,8 +50,8 @@ func (h *frameHeader) read(b []byte, magic uint32) (rest, typeFields []byte, err
 		return nil, nil, errMagic
 	}
 	h.cluster = binary.LittleEndian.Uint64(b[8:])
-	h.start = binary.LittleEndian.Uint64(b[16:])
-	h.target = binary.LittleEndian.Uint64(b[24:])
+	h.senderStart = binary.LittleEndian.Uint64(b[16:])
+	h.receiverStart = binary.LittleEndian.Uint64(b[24:])
 	h.sequence = binary.LittleEndian.Uint64(b[frameSequence:])
 	n := int(b[frameHeadSize-1])
 	typeFields, rest = b[4:8], b[frameHeadSize:]

@@ -81,7 +81,7 @@ func testSealing(t *testing.T, secret string) {
 				all = append(all, r)
 				return r, err
 			}
-			pc.NextPacket = func(stream MailStream, dst []byte) []byte {
+			pc.NextPacket = func(stream ControlStream, dst []byte) []byte {
 				mu.Lock()
 				defer mu.Unlock()
 				if stream == ControlUrgent {

@@ -66,7 +66,7 @@ type stream struct {
 	result   Result        // the answer to the entry at hand
 	states   [2][bucket.MaxWants]bucket.State
 	// the last one that an answer has named: mostly it is named again, and then needs no new string
-	holder string
+	lastHolder string
 }
 
 // A queuedCheck is a check in a lane. It has all that the sweep needs, except the ticket that the check
@@ -100,8 +100,8 @@ func newStream(p *Client, id uint8) *stream {
 
 // push queues a check. The ticket rises only if the check is queued, so a check that is refused
 // stays as it was.
-func (l *stream) push(a *Check, deadline int64) Code {
-	if atomic.LoadUint32(&a.ticket)&1 != 0 {
+func (l *stream) push(check *Check, deadline int64) Code {
+	if atomic.LoadUint32(&check.ticket)&1 != 0 {
 		panic("peer: a check was sent again before it was answered")
 	}
 	l.mu.Lock()
@@ -113,18 +113,18 @@ func (l *stream) push(a *Check, deadline int64) Code {
 		l.mu.Unlock()
 		return Shed
 	}
-	ticket := atomic.AddUint32(&a.ticket, 1)
-	l.queue = append(l.queue, queuedCheck{a, a.call, deadline, ticket})
+	ticket := atomic.AddUint32(&check.ticket, 1)
+	l.queue = append(l.queue, queuedCheck{check, check.call, deadline, ticket})
 	if l.sweepAt == 0 || deadline < l.sweepAt {
 		l.arm(deadline)
 	}
 	idle := l.idle
 	l.mu.Unlock()
-	a.call.sent++
+	check.call.sent++
 	if idle {
 		// The goroutine sleeps, or was signalled and does not run yet. It looks at the queue before
 		// it sleeps again. A busy lane looks at the queue anyway.
-		a.call.flushLater(l)
+		check.call.flushLater(l)
 	}
 	return Pending
 }
@@ -140,8 +140,8 @@ func (l *stream) close() {
 
 // claim gives the caller the right to answer the check. It returns true once. The caller must then
 // write the answer, and tell the call.
-func (s *queuedCheck) claim() bool {
-	return atomic.CompareAndSwapUint32(&s.check.ticket, s.ticket, s.ticket+1)
+func (queued *queuedCheck) claim() bool {
+	return atomic.CompareAndSwapUint32(&queued.check.ticket, queued.ticket, queued.ticket+1)
 }
 
 // run is the lane's goroutine.
@@ -163,7 +163,7 @@ func (l *stream) run() {
 				l.client.stats.Times.Add(time.Duration(took))
 			}
 			if err == nil {
-				code, err = Failed, l.answer(answer)
+				code, err = Failed, l.completeBatch(answer)
 			}
 			if err != nil {
 				l.fail(l.flight[l.done:sent], code)
@@ -232,20 +232,20 @@ func (l *stream) buildBatch() (end int) {
 	refundable := l.client.refundable.Load()
 	b.builtAt, b.stalls = now, l.client.stalls.Load()
 	for end = l.done; end < len(l.flight); end++ {
-		s := &l.flight[end]
-		if atomic.LoadUint32(&s.check.ticket) != s.ticket {
+		queued := &l.flight[end]
+		if atomic.LoadUint32(&queued.check.ticket) != queued.ticket {
 			continue
 		}
-		if s.deadline <= now {
+		if queued.deadline <= now {
 			l.fail(l.flight[end:end+1], Expired)
 			continue
 		}
-		left := uint16(min((s.deadline-now)/int64(time.Millisecond), MaxTimeLeft))
-		c := s.check
+		left := uint16(min((queued.deadline-now)/int64(time.Millisecond), MaxTimeLeft))
+		check := queued.check
 		if !refundable {
-			c = withoutRefundable(c)
+			check = withoutRefundable(check)
 		}
-		if !b.add(c, end, s.deadline, left) {
+		if !b.add(check, end, queued.deadline, left) {
 			break
 		}
 	}

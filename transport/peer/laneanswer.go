@@ -2,9 +2,9 @@ package peer
 
 import "time"
 
-// answer gives the answers of a batch to its checks. An error means that the rest of the answer
+// completeBatch gives the answers of a batch to its checks. An error means that the rest of the answer
 // cannot be read. Checks that were answered stay so.
-func (l *stream) answer(body []byte) (err error) {
+func (l *stream) completeBatch(body []byte) (err error) {
 	// Answers for one call mostly come in a row, and the call is told of them together.
 	var call *Call
 	completed, late := 0, 0
@@ -12,7 +12,7 @@ func (l *stream) answer(body []byte) (err error) {
 	for i := range l.batch.entries {
 		e, got := &l.batch.entries[i], &l.result
 		got.Allowed.Each, got.Denied.Each = l.states[0][:0], l.states[1][:0]
-		body, err = ReadResult(body, e.expected, got, &l.holder)
+		body, err = ReadResult(body, e.expected, got, &l.lastHolder)
 		if err != nil {
 			return err
 		}
@@ -22,30 +22,30 @@ func (l *stream) answer(body []byte) (err error) {
 		if got.Lease.Hits > 0 {
 			l.client.stats.Leases.Add(1)
 		}
-		s := &l.flight[e.index]
-		if !s.claim() {
+		queued := &l.flight[e.index]
+		if !queued.claim() {
 			late++
 			l.reportLate(e, got)
 			continue
 		}
-		a := s.check
-		a.Via = got.Via
-		a.Holder = got.Holder
-		a.HoldEpoch = got.HoldEpoch
-		a.Lease = got.Lease
+		check := queued.check
+		check.Via = got.Via
+		check.Holder = got.Holder
+		check.HoldEpoch = got.HoldEpoch
+		check.Lease = got.Lease
 		switch {
-		case a.Relayed != nil:
-			a.Relayed.Result.take(got)
+		case check.Relayed != nil:
+			check.Relayed.Result.copyFrom(got)
 		case got.Code != Decided:
 		case got.Granted > 0:
-			copyOutcome(&a.Outcome, &got.Allowed)
+			copyOutcome(&check.Outcome, &got.Allowed)
 		default:
-			copyOutcome(&a.Outcome, &got.Denied)
+			copyOutcome(&check.Outcome, &got.Denied)
 		}
-		a.Code = got.Code
-		if s.call != call {
+		check.Code = got.Code
+		if queued.call != call {
 			call.complete(completed)
-			call, completed = s.call, 0
+			call, completed = queued.call, 0
 		}
 		completed++
 	}
@@ -69,7 +69,7 @@ func (l *stream) reportLate(e *batchEntry, got *Result) {
 	}
 	denied := got.Code == Decided && got.Granted == 0
 	if denied && e.denialHits > 0 && p.cfg.LateDenial != nil && p.stalls.Load() == b.stalls {
-		sentAt := p.made.Add(time.Duration(b.builtAt))
+		sentAt := p.created.Add(time.Duration(b.builtAt))
 		p.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.limits], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
 	}
 }
@@ -82,10 +82,10 @@ func (l *stream) fail(slots []queuedCheck, code Code) {
 		count = &l.client.stats.Expired
 	}
 	for i := range slots {
-		if s := &slots[i]; s.claim() {
-			s.check.Code = code
+		if queued := &slots[i]; queued.claim() {
+			queued.check.Code = code
 			count.Add(1)
-			s.call.complete(1)
+			queued.call.complete(1)
 		}
 	}
 }

@@ -42,33 +42,33 @@ const (
 func (p *Client) LimitStreams(n int) { p.streams.limit.Store(int32(min(max(n, 1), checkStreams))) }
 
 // streamFor returns the lane for the checks of a call.
-func (p *Client) streamFor(c *Call) *stream {
-	for _, used := range c.usedStreams {
+func (p *Client) streamFor(call *Call) *stream {
+	for _, used := range call.usedStreams {
 		if used.client == p {
 			return used.stream
 		}
 	}
-	l := p.checks
+	l := p.firstStream
 	if width := min(p.rtt.streams.Load(), p.streams.limit.Load()); width > 1 {
 		l = p.streams.filling.Load()
 		if l == nil {
 			l = p.chooseStream(int(width))
 		}
 	}
-	c.usedStreams = append(c.usedStreams, usedStream{p, l})
+	call.usedStreams = append(call.usedStreams, usedStream{p, l})
 	return l
 }
 
 // chooseStream returns the one of the first width lanes that can send soonest.
 func (p *Client) chooseStream(width int) *stream {
-	s := &p.streams
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	set := &p.streams
+	set.mu.Lock()
+	defer set.mu.Unlock()
 	now, rtt := p.now(), int64(p.RoundTrip())
 	var idle *stream
-	soonest, soonestAt := p.checks, int64(0)
+	soonest, soonestAt := p.firstStream, int64(0)
 	busy, lastSentAt := 0, int64(0)
-	for _, l := range s.streams[:min(width, len(s.streams))] {
+	for _, l := range set.streams[:min(width, len(set.streams))] {
 		l.mu.Lock()
 		inFlight := l.done < len(l.flight)
 		queued := len(l.queue) > 0
@@ -77,7 +77,7 @@ func (p *Client) chooseStream(width int) *stream {
 			sentAt = now
 		}
 		if queued && !inFlight {
-			s.filling.Store(l)
+			set.filling.Store(l)
 			l.mu.Unlock()
 			return l
 		}
@@ -98,18 +98,18 @@ func (p *Client) chooseStream(width int) *stream {
 			soonest, soonestAt = l, dueAt
 		}
 	}
-	if idle == nil && len(s.streams) < width && !s.closed {
-		idle = p.startStream(uint8(len(s.streams)))
-		s.streams = append(s.streams, idle)
+	if idle == nil && len(set.streams) < width && !set.closed {
+		idle = p.startStream(uint8(len(set.streams)))
+		set.streams = append(set.streams, idle)
 	}
 	chosen := cmp.Or(idle, soonest)
 	chosen.mu.Lock()
 	defer chosen.mu.Unlock()
-	s.scarcity -= s.scarcity * scarcityWeight
+	set.scarcity -= set.scarcity * scarcityWeight
 	if busy >= width-1 {
-		s.scarcity += scarcityWeight
+		set.scarcity += scarcityWeight
 	}
-	if busy > width/2 && s.scarcity > scarceFrom {
+	if busy > width/2 && set.scarcity > scarceFrom {
 		// More checks come in a round trip than there are lanes. If the rest left at once too, all
 		// would be in flight for a whole round trip. So they leave at even intervals until the
 		// first one is back.
@@ -120,23 +120,23 @@ func (p *Client) chooseStream(width int) *stream {
 		chosen.notBefore = lastSentAt + interval
 	}
 	if chosen == idle {
-		s.filling.Store(idle)
+		set.filling.Store(idle)
 	}
 	return chosen
 }
 
 // all returns the lanes that have been made.
-func (s *streamSet) all() []*stream {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.streams)
+func (set *streamSet) all() []*stream {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return slices.Clone(set.streams)
 }
 
-func (s *streamSet) close() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.closed = true
-	for _, l := range s.streams {
+func (set *streamSet) close() {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.closed = true
+	for _, l := range set.streams {
 		l.close()
 	}
 }
@@ -183,9 +183,9 @@ func (l *stream) setBuilding(building bool) {
 }
 
 // isRefund reports whether a check still waits, and refunds hits or ends a job.
-func isRefund(s queuedCheck) bool {
-	if atomic.LoadUint32(&s.check.ticket) != s.ticket {
+func isRefund(queued queuedCheck) bool {
+	if atomic.LoadUint32(&queued.check.ticket) != queued.ticket {
 		return false
 	}
-	return s.check.Hits < 0 || !s.check.Job.Op.Asks()
+	return queued.check.Hits < 0 || !queued.check.Job.Op.Asks()
 }

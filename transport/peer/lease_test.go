@@ -239,7 +239,7 @@ func TestAnotherVersionIsRefused(t *testing.T) {
 		if status, _, closed := sendRaw(t, x.net, post(BatchPath, frame)); status != 400 || !closed || d.total(7) != 0 {
 			t.Errorf("status %d, hung up: %v, %d spent", status, closed, d.total(7))
 		}
-		sent := &x.client.checks.template
+		sent := &x.client.firstStream.template
 		sent.bytes[sent.frameAt+3]--
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code == Decided || x.client.Healthy() || d.total(7) != 0 {
 			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())

@@ -37,7 +37,7 @@ func (p *Client) dial(ctx context.Context, until time.Time) (*clientConn, error)
 	cfg, began := &p.cfg, time.Now()
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
-	conn, err := cfg.Dial(ctx, cfg.Addr)
+	netConn, err := cfg.Dial(ctx, cfg.Addr)
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
@@ -45,11 +45,11 @@ func (p *Client) dial(ctx context.Context, until time.Time) (*clientConn, error)
 		return nil, fmt.Errorf("%w to %s: %w", errConnect, cfg.Addr, err)
 	}
 	p.rtt.connect.Store(int64(time.Since(began)))
-	return newClientConn(socket.Direct(conn)), nil
+	return newClientConn(socket.Direct(netConn)), nil
 }
 
-func newClientConn(conn net.Conn) *clientConn {
-	return &clientConn{netConn: conn, buf: make([]byte, 16<<10)}
+func newClientConn(netConn net.Conn) *clientConn {
+	return &clientConn{netConn: netConn, buf: make([]byte, 16<<10)}
 }
 
 // smallRequest is the size up to which a request fits into the send buffer of any socket.
@@ -59,20 +59,20 @@ const smallRequest = 8 << 10
 // which is good until the next request, also if the connection is closed. keep says that the
 // connection can be used again. sent says that the request may have arrived whole. If it was sent
 // and the error is a timeout, await can go on waiting.
-func (k *clientConn) send(request []byte, maxSize int, readBy, writeBy time.Time) (body []byte, keepAlive, sent bool, err error) {
-	err = k.netConn.SetDeadline(readBy)
+func (conn *clientConn) send(request []byte, maxSize int, readBy, writeBy time.Time) (body []byte, keepAlive, sent bool, err error) {
+	err = conn.netConn.SetDeadline(readBy)
 	if err == nil && len(request) > smallRequest {
-		err = k.netConn.SetWriteDeadline(writeBy)
+		err = conn.netConn.SetWriteDeadline(writeBy)
 	}
 	if err != nil {
 		return nil, false, false, err
 	}
-	k.inFlight.Store(true)
-	k.filled, sent, err = socket.Exchange(k.netConn, request, k.buf, nil)
+	conn.inFlight.Store(true)
+	conn.filled, sent, err = socket.Exchange(conn.netConn, request, conn.buf, nil)
 	if !sent {
 		return nil, false, false, err
 	}
-	body, keepAlive, err = k.readResponse(err, maxSize)
+	body, keepAlive, err = conn.readResponse(err, maxSize)
 	return body, keepAlive, true, err
 }
 
@@ -88,43 +88,43 @@ func (k *clientConn) send(request []byte, maxSize int, readBy, writeBy time.Time
 //
 // If that were a failure, the checks would go to another member, and hits would count twice. And if
 // many nodes lack processor time, each would connect anew to all others.
-func (k *clientConn) await(maxSize int, until time.Time) (body []byte, keepAlive bool, err error) {
+func (conn *clientConn) await(maxSize int, until time.Time) (body []byte, keepAlive bool, err error) {
 	if time.Now().Before(until) {
-		if err := k.netConn.SetReadDeadline(until); err != nil {
+		if err := conn.netConn.SetReadDeadline(until); err != nil {
 			return nil, false, err
 		}
-		body, keepAlive, err = k.readResponse(nil, maxSize)
+		body, keepAlive, err = conn.readResponse(nil, maxSize)
 		if !socket.IsTimeout(err) {
 			return body, keepAlive, err
 		}
 	}
-	if err := k.netConn.SetReadDeadline(time.Now().Add(finalReadTimeout)); err != nil {
+	if err := conn.netConn.SetReadDeadline(time.Now().Add(finalReadTimeout)); err != nil {
 		return nil, false, err
 	}
-	return k.readResponse(nil, maxSize)
+	return conn.readResponse(nil, maxSize)
 }
 
 // readResponse reads until an answer is complete. The body may have at most most bytes. err is the error
 // that the last read ended with. The buffer grows with the bytes that have come, not with the
 // length that the head names.
-func (k *clientConn) readResponse(err error, maxSize int) (body []byte, keepAlive bool, _ error) {
+func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepAlive bool, _ error) {
 	at := -1
 	for {
-		at = bytes.Index(k.buf[:min(k.filled, maxHead)], []byte(headEnd))
+		at = bytes.Index(conn.buf[:min(conn.filled, maxHead)], []byte(headEnd))
 		if at >= 0 {
 			break
 		}
 		if err != nil {
 			return nil, false, err
 		}
-		if k.filled >= maxHead {
+		if conn.filled >= maxHead {
 			return nil, false, errHead
 		}
 		var n int
-		n, err = k.netConn.Read(k.buf[k.filled:])
-		k.filled += n
+		n, err = conn.netConn.Read(conn.buf[conn.filled:])
+		conn.filled += n
 	}
-	code, h, err := ParseResponseHead(k.buf[:at])
+	code, h, err := ParseResponseHead(conn.buf[:at])
 	if err != nil {
 		return nil, false, err
 	}
@@ -136,19 +136,19 @@ func (k *clientConn) readResponse(err error, maxSize int) (body []byte, keepAliv
 	}
 	from := at + len(headEnd)
 	to := from + h.length
-	for k.filled < to {
-		if k.filled == len(k.buf) {
-			k.buf = append(k.buf, make([]byte, min(len(k.buf), to-k.filled))...)
+	for conn.filled < to {
+		if conn.filled == len(conn.buf) {
+			conn.buf = append(conn.buf, make([]byte, min(len(conn.buf), to-conn.filled))...)
 		}
-		n, err := k.netConn.Read(k.buf[k.filled:])
-		k.filled += n
-		if err != nil && k.filled < to {
+		n, err := conn.netConn.Read(conn.buf[conn.filled:])
+		conn.filled += n
+		if err != nil && conn.filled < to {
 			return nil, false, err
 		}
 	}
-	k.inFlight.Store(false)
+	conn.inFlight.Store(false)
 	// Only one answer was asked for. With more bytes behind it, the connection is not kept.
-	return k.buf[from:to], h.keepAlive && k.filled == to, nil
+	return conn.buf[from:to], h.keepAlive && conn.filled == to, nil
 }
 
 // A connSlot is where a goroutine keeps the link that it uses, so that others can close its
@@ -164,11 +164,11 @@ type connSlot struct {
 // errConnect or errBroke, or are timeouts or an httpError.
 func (s *connSlot) exchange(ctx context.Context, p *Client, request []byte, maxSize int, until time.Time) (a attempt, sent bool) {
 	if s.current == nil {
-		k, err := p.dial(ctx, until)
+		conn, err := p.dial(ctx, until)
 		if err != nil {
 			return attempt{err: err}, false
 		}
-		s.swap(k)
+		s.swap(conn)
 		if ctx.Err() != nil { // cut may have come before the link
 			s.drop()
 			return attempt{err: ctx.Err()}, false
@@ -194,11 +194,11 @@ func wrapBroken(err error) error {
 }
 
 // swap puts a link into the slot, and returns the one that was there. Both may be nil.
-func (s *connSlot) swap(k *clientConn) *clientConn {
+func (s *connSlot) swap(conn *clientConn) *clientConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.current
-	s.current = k
+	s.current = conn
 	return old
 }
 
@@ -219,12 +219,12 @@ func (s *connSlot) interrupt() {
 //     and gives up.
 //  2. The network is whole again after ten seconds, and n0's system sends the batch once more.
 //  3. n1 takes back hits that came after the batch, and more pass than the limit allows.
-func (k *clientConn) close() {
-	if k == nil {
+func (conn *clientConn) close() {
+	if conn == nil {
 		return
 	}
-	if k.inFlight.Load() {
-		socket.Abort(k.netConn)
+	if conn.inFlight.Load() {
+		socket.Abort(conn.netConn)
 	}
-	k.netConn.Close()
+	conn.netConn.Close()
 }

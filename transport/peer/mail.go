@@ -20,21 +20,21 @@ import (
 // messages that gather meanwhile go together. An open circuit does not stop mail: members find out
 // by mail which others are there.
 
-// A MailStream is one of the two lanes of mail. A packet in one lane does not wait for packets in the
+// A ControlStream is one of the two lanes of mail. A packet in one lane does not wait for packets in the
 // other.
-type MailStream uint8
+type ControlStream uint8
 
 const (
-	ControlUrgent MailStream = iota // for short messages that another member waits for
-	ControlBulk                     // for messages with lines
-	mailStreams
+	ControlUrgent ControlStream = iota // for short messages that another member waits for
+	ControlBulk                        // for messages with lines
+	ControlStreams
 )
 
-var mailStreamNames = [mailStreams]string{"urgent", "bulk"}
+var controlStreamNames = [ControlStreams]string{"urgent", "bulk"}
 
-func (l MailStream) String() string {
-	if l < mailStreams {
-		return mailStreamNames[l]
+func (l ControlStream) String() string {
+	if l < ControlStreams {
+		return controlStreamNames[l]
 	}
 	return "unknown"
 }
@@ -55,8 +55,8 @@ const controlMagic = 'S' | 'p'<<8 | 'm'<<16 | frameVersion<<24
 const keepPacketBytes = 256 << 10
 
 var (
-	errMailStream  = errors.New("peer: control message lane out of range")
-	errControlZero = errors.New("peer: unknown control message flags")
+	errControlStream = errors.New("peer: control message lane out of range")
+	errControlZero   = errors.New("peer: unknown control message flags")
 )
 
 func appendControlHeader(b []byte, h *frameHeader) []byte {
@@ -70,8 +70,8 @@ func readControlHeader(b []byte, h *frameHeader) ([]byte, error) {
 		return nil, err
 	}
 	h.stream = typeFields[0]
-	if h.stream >= uint8(mailStreams) {
-		return nil, errMailStream
+	if h.stream >= uint8(ControlStreams) {
+		return nil, errControlStream
 	}
 	if typeFields[1]|typeFields[2]|typeFields[3] != 0 {
 		return nil, errControlZero
@@ -79,8 +79,8 @@ func readControlHeader(b []byte, h *frameHeader) ([]byte, error) {
 	return b, nil
 }
 
-// A mailStream sends the packets of one lane.
-type mailStream struct {
+// A controlStream sends the packets of one lane.
+type controlStream struct {
 	requester
 	ready chan struct{} // has room for one: full if MailReady was called since the goroutine last waited
 	buf   []byte        // the latest request; belongs to the goroutine
@@ -89,12 +89,12 @@ type mailStream struct {
 	heardBefore int64 // Pipe.lastHeard before the first of them
 }
 
-func newMailStream(p *Client, id MailStream) *mailStream {
+func newControlStream(p *Client, id ControlStream) *controlStream {
 	timeout := p.cfg.ControlTimeout
 	if id == ControlBulk {
 		timeout *= bulkAttempts
 	}
-	l := &mailStream{requester: p.newRequester(ControlPath, controlRequest, uint8(id), timeout, appendControlHeader), ready: make(chan struct{}, 1)}
+	l := &controlStream{requester: p.newRequester(ControlPath, controlRequest, uint8(id), timeout, appendControlHeader), ready: make(chan struct{}, 1)}
 	l.measuresRTT = id == ControlUrgent
 	return l
 }
@@ -108,7 +108,7 @@ func newMailStream(p *Client, id MailStream) *mailStream {
 // ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take
 // the packet; context.DeadlineExceeded if it did not answer in time; or ErrClosed if the pipe was
 // closed.
-func (p *Client) ControlReady(stream MailStream) {
+func (p *Client) ControlReady(stream ControlStream) {
 	if int(stream) >= len(p.control) {
 		return
 	}
@@ -119,9 +119,9 @@ func (p *Client) ControlReady(stream MailStream) {
 }
 
 // run is the lane's goroutine.
-func (l *mailStream) run() {
+func (l *controlStream) run() {
 	defer l.conn.drop()
-	id := MailStream(l.stream)
+	id := ControlStream(l.stream)
 	for l.client.ctx.Err() == nil {
 		l.buf = l.client.cfg.NextPacket(id, append(l.buf[:0], l.template.bytes...))
 		n := len(l.buf) - len(l.template.bytes)
@@ -142,12 +142,12 @@ func (l *mailStream) run() {
 			}
 			continue
 		}
-		l.client.stats.Mail.Add(1)
+		l.client.stats.Delivered.Add(1)
 	}
 }
 
 // deliver sends the packet of n bytes at the end of the buffer.
-func (l *mailStream) deliver(n int) error {
+func (l *controlStream) deliver(n int) error {
 	p := l.client
 	if n > MaxPacket {
 		return fmt.Errorf("packet of %d bytes exceeds the maximum of %d", n, MaxPacket)
@@ -188,7 +188,7 @@ const silentAfter = 3
 
 // recordTimeout keeps the circuit open while the member is silent. Otherwise a check would wait for its
 // timeout each time the circuit closes, and then as long again if the successor is silent too.
-func (l *mailStream) recordTimeout(err error) {
+func (l *controlStream) recordTimeout(err error) {
 	if heard := l.client.lastHeard.Load(); heard != l.heardBefore {
 		l.heardBefore, l.timeouts = heard, 0
 	}
@@ -208,7 +208,7 @@ func (l *mailStream) recordTimeout(err error) {
 //     or the member may have died before it read the packet. A new connection shows which. If the
 //     member has the packet already, it refuses it for its sequence.
 //   - The member was paused, and asks for the packet again.
-func (l *mailStream) send(until time.Time, stalls uint64) error {
+func (l *controlStream) send(until time.Time, stalls uint64) error {
 	l.buf = l.finish(l.buf)
 	_, sends, err := l.roundTrip(l.buf, 0, until)
 	if sends > 1 && errors.Is(err, errStale) {

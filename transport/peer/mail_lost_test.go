@@ -16,7 +16,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		sc := x.server.cfg
-		say := func(stream MailStream) { x.out.put(x.client, stream, "x"); synctest.Wait() }
+		say := func(stream ControlStream) { x.out.put(x.client, stream, "x"); synctest.Wait() }
 
 		say(ControlUrgent)
 		x.in.mu.Lock()
@@ -47,7 +47,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		x.in.got()
 		x.mem.Cut("n0", "n1")
 		for stream, after := range []time.Duration{ControlTimeout + finalReadTimeout, bulkAttempts * ControlTimeout} {
-			say(MailStream(stream))
+			say(ControlStream(stream))
 			time.Sleep(after - 1)
 			if f := x.out.failures(); f != nil {
 				t.Errorf("lane %d: %v too early", stream, f)
@@ -159,7 +159,7 @@ func TestStaleMailIsRefused(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
 		send := func(stream uint8, sequence uint64) status {
-			b := appendControlHeader(nil, &frameHeader{stream: stream, cluster: cluster.hash(), start: 100, target: 200, sequence: sequence, name: []byte("n0")})
+			b := appendControlHeader(nil, &frameHeader{stream: stream, cluster: cluster.hash(), senderStart: 100, receiverStart: 200, sequence: sequence, name: []byte("n0")})
 			c, err := x.mem.Dialer("n0")(t.Context(), "n1:1")
 			if err != nil {
 				t.Fatal(err)

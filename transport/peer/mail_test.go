@@ -18,20 +18,20 @@ import (
 // An outbox stands for the sending node. Texts gather in it, and go together with commas between them.
 type outbox struct {
 	mu      sync.Mutex
-	texts   [mailStreams][]string
+	texts   [ControlStreams][]string
 	asked   int
 	failed  []error
-	streams []MailStream
+	streams []ControlStream
 }
 
-func (o *outbox) put(p *Client, stream MailStream, text string) {
+func (o *outbox) put(p *Client, stream ControlStream, text string) {
 	o.mu.Lock()
 	o.texts[stream] = append(o.texts[stream], text)
 	o.mu.Unlock()
 	p.ControlReady(stream)
 }
 
-func (o *outbox) next(stream MailStream, dst []byte) []byte {
+func (o *outbox) next(stream ControlStream, dst []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.asked++
@@ -40,7 +40,7 @@ func (o *outbox) next(stream MailStream, dst []byte) []byte {
 	return dst
 }
 
-func (o *outbox) undelivered(stream MailStream, err error) {
+func (o *outbox) undelivered(stream ControlStream, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.failed, o.streams = append(o.failed, err), append(o.streams, stream)
@@ -166,8 +166,8 @@ func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 			if f := x.out.failures(); f != nil {
 				t.Error(f)
 			}
-			if st := x.client.Stats(); st.Mail.Load() != 2 || st.Undelivered.Load() != 0 {
-				t.Errorf("counted %d packets delivered, and %d not", st.Mail.Load(), st.Undelivered.Load())
+			if st := x.client.Stats(); st.Delivered.Load() != 2 || st.Undelivered.Load() != 0 {
+				t.Errorf("counted %d packets delivered, and %d not", st.Delivered.Load(), st.Undelivered.Load())
 			}
 			x.close()
 		})
@@ -211,7 +211,7 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 			wg.Go(func() {
 				r := rand.New(rand.NewPCG(1, uint64(caller)))
 				for range 500 {
-					x.out.put(x.client, MailStream(r.IntN(2)), "x")
+					x.out.put(x.client, ControlStream(r.IntN(2)), "x")
 					if r.IntN(4) == 0 {
 						time.Sleep(time.Duration(r.IntN(1000)))
 					}
@@ -226,7 +226,7 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 		if n != 4000 {
 			t.Errorf("%d of 4000 messages arrived, none waits", n)
 		}
-		x.client.ControlReady(mailStreams) // of no lane: nothing happens
+		x.client.ControlReady(ControlStreams) // of no lane: nothing happens
 		x.close()
 	})
 }
@@ -238,7 +238,7 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 		ready := make(chan struct{})
 		calls := 0
 		x = newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
-			pc.NextPacket = func(stream MailStream, dst []byte) []byte {
+			pc.NextPacket = func(stream ControlStream, dst []byte) []byte {
 				<-ready
 				if stream != ControlUrgent {
 					return dst
@@ -303,11 +303,11 @@ func TestMailOverSockets(t *testing.T) {
 	go func() { served <- s.Serve(ln) }()
 	out := new(outbox)
 	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, ControlTimeout: time.Minute,
-		NextPacket: out.next, Undelivered: func(_ MailStream, err error) { failed <- err }})
+		NextPacket: out.next, Undelivered: func(_ ControlStream, err error) { failed <- err }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, stream := range []MailStream{ControlUrgent, ControlBulk} {
+	for _, stream := range []ControlStream{ControlUrgent, ControlBulk} {
 		text := strings.Repeat("x", 1+int(stream)*MaxPacket/2)
 		out.put(p, stream, text)
 		if got := <-taken; got != text {
@@ -326,7 +326,7 @@ func TestMailOverSockets(t *testing.T) {
 }
 
 func FuzzControl(f *testing.F) {
-	good := append(appendControlHeader(nil, &frameHeader{stream: 1, cluster: 3, start: 100, target: 200, sequence: 5, name: []byte("n0")}), "packet"...)
+	good := append(appendControlHeader(nil, &frameHeader{stream: 1, cluster: 3, senderStart: 100, receiverStart: 200, sequence: 5, name: []byte("n0")}), "packet"...)
 	f.Add(good)
 	f.Add(good[:frameHeadSize])
 	f.Add(bytes.Repeat([]byte{255}, 60))

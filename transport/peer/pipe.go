@@ -48,11 +48,11 @@ type ClientConfig struct {
 	// nothing to send. One goroutine for each lane calls it, each time the packet before has its
 	// answer. So messages that gather meanwhile go together. Say with Pipe.MailReady that there is
 	// something to send. A packet has at most MaxMail bytes. nil: this pipe carries no mail.
-	NextPacket func(stream MailStream, dst []byte) []byte
+	NextPacket func(stream ControlStream, dst []byte) []byte
 	// Undelivered is called when a packet was not delivered, or perhaps not. The packet is not sent
 	// again. Pipe.MailReady lists the errors. The lane waits until the function returns. It must
 	// not close the pipe. It may be nil.
-	Undelivered func(stream MailStream, err error)
+	Undelivered func(stream ControlStream, err error)
 	// ControlTimeout is how long an urgent packet waits for its answer. A bulk packet waits 20 times
 	// as long. The default is the constant of this name.
 	ControlTimeout time.Duration
@@ -70,10 +70,10 @@ type ClientConfig struct {
 // A Client leads to one start of one member. Any goroutine may call its methods. When the member
 // starts again, the pipe is of no more use: all its checks fail, and the node makes a new pipe.
 type Client struct {
-	cfg   ClientConfig
-	stats *ClientStats
-	log   *slog.Logger
-	made  time.Time // now() counts from here
+	cfg     ClientConfig
+	stats   *ClientStats
+	log     *slog.Logger
+	created time.Time // now() counts from here
 
 	circuitUntil atomic.Int64          // until when the circuit is open, by now(). 0: it is closed
 	ended        atomic.Pointer[error] // why the pipe has ended; nil: it has not
@@ -84,13 +84,13 @@ type Client struct {
 	rtt        rttEstimator
 	spareConns spareConns
 
-	streams streamSet // for all checks but those with Relay
-	checks  *stream   // the first of them. A pipe to a near member uses no other
+	streams     streamSet // for all checks but those with Relay
+	firstStream *stream   // the first of them. A pipe to a near member uses no other
 	// returns the lane for checks with Relay. The first call makes it: most pipes never need one
 	relay   func() *stream
-	control []*mailStream   // by MailLane; never changes; empty if the pipe carries no mail
-	running sync.WaitGroup  // the goroutines of all lanes
-	ctx     context.Context // ends with Close
+	control []*controlStream // by MailLane; never changes; empty if the pipe carries no mail
+	running sync.WaitGroup   // the goroutines of all lanes
+	ctx     context.Context  // ends with Close
 	cancel  context.CancelFunc
 
 	// has room for one: full while a query is under way, and for good once the pipe is closed
@@ -137,17 +137,17 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 	}
-	p := &Client{cfg: cfg, stats: new(ClientStats), log: cfg.Log.With("peer", cfg.Peer.Name), made: time.Now()}
+	p := &Client{cfg: cfg, stats: new(ClientStats), log: cfg.Log.With("peer", cfg.Peer.Name), created: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.querySlot = make(chan struct{}, 1)
 	p.queryConn.Store(new(connSlot))
-	p.checks = p.startStream(0)
-	p.streams.streams = []*stream{p.checks}
+	p.firstStream = p.startStream(0)
+	p.streams.streams = []*stream{p.firstStream}
 	p.LimitStreams(checkStreams)
 	p.relay = sync.OnceValue(func() *stream { return p.startStream(relayStream) })
 	if cfg.NextPacket != nil {
-		for i := range mailStreams {
-			p.control = append(p.control, newMailStream(p, i))
+		for i := range ControlStreams {
+			p.control = append(p.control, newControlStream(p, i))
 		}
 	}
 	for _, l := range p.control {
@@ -166,34 +166,34 @@ func (p *Client) startStream(id uint8) *stream {
 // answer, with any Code but Pending. Failed, Unsent and Shed may already be its Code when Send
 // returns. A check with any answer but Expired may be sent again, through any pipe, before the call
 // is released. After Failed, its hits may count twice.
-func (p *Client) Send(a *Check) {
-	a.Code, a.Lease = Pending, Lease{}
-	if err := a.valid(p.cfg.Cluster.Partitions, a.times()); err != nil {
+func (p *Client) Send(check *Check) {
+	check.Code, check.Lease = Pending, Lease{}
+	if err := check.valid(p.cfg.Cluster.Partitions, check.times()); err != nil {
 		// One bad entry would make the server refuse the whole batch.
 		if p.stats.Invalid.Add(1) == 1 {
 			p.log.Error("invalid check not sent to peer", "err", err, "hint", "further occurrences are counted, not logged")
 		}
-		a.Code = Failed
+		check.Code = Failed
 		return
 	}
 	if p.circuitIsOpen() {
 		p.stats.Failed.Add(1)
-		a.Code = Unsent
+		check.Code = Unsent
 		return
 	}
 	var l *stream
-	if a.Relay {
+	if check.Relay {
 		l = p.relay()
 	} else {
-		l = p.streamFor(a.call)
+		l = p.streamFor(check.call)
 	}
-	switch code := l.push(a, int64(a.Deadline.Sub(p.made))); code {
+	switch code := l.push(check, int64(check.Deadline.Sub(p.created))); code {
 	case Shed:
 		p.stats.Shed.Add(1)
-		a.Code = code
+		check.Code = code
 	case Unsent:
 		p.stats.Failed.Add(1)
-		a.Code = code
+		check.Code = code
 	}
 }
 
@@ -210,7 +210,7 @@ func (p *Client) Stats() *ClientStats { return p.stats }
 // member never did.
 func (p *Client) LastHeard() time.Time {
 	if at := p.lastHeard.Load(); at != 0 {
-		return p.made.Add(time.Duration(at))
+		return p.created.Add(time.Duration(at))
 	}
 	return time.Time{}
 }
@@ -249,4 +249,4 @@ func (p *Client) NodeStalled() {
 }
 
 // now returns the time since the pipe was made, in nanoseconds.
-func (p *Client) now() int64 { return int64(time.Since(p.made)) }
+func (p *Client) now() int64 { return int64(time.Since(p.created)) }

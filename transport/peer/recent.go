@@ -49,7 +49,7 @@ type sender struct {
 	start   uint64
 	last    time.Time // when it last sent anything
 	streams [MaxStreams]LatestBatch
-	control [mailStreams]uint64 // the sequence of the latest packet in each lane of mail
+	control [ControlStreams]uint64 // the sequence of the latest packet in each lane of mail
 }
 
 // A LatestBatch has the latest batch of a lane.
@@ -57,7 +57,7 @@ type LatestBatch struct {
 	sequence uint64    // of that batch; only rises
 	deciding bool      // it is being decided
 	decided  sync.Cond // is signalled when it is decided
-	answer   []byte    // to that batch; empty: there is none yet, or it is forgotten
+	response []byte    // to that batch; empty: there is none yet, or it is forgotten
 }
 
 func NewCache(stats *ServerStats) *Cache {
@@ -67,10 +67,10 @@ func NewCache(stats *ServerStats) *Cache {
 // begin says what to do with a batch. If it returns a lane, the batch is to be decided, and then
 // finish to be called. Else, with statusDone, it has appended the remembered answer to dst. With
 // any other status, the batch is refused.
-func (m *Cache) begin(h *frameHeader, now time.Time, dst []byte) (stream *LatestBatch, answered []byte, st status) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s, st := m.senderLocked(h, now)
+func (c *Cache) begin(h *frameHeader, now time.Time, dst []byte) (stream *LatestBatch, response []byte, st status) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, st := c.senderLocked(h, now)
 	if st != statusDone {
 		return nil, dst, st
 	}
@@ -78,43 +78,43 @@ func (m *Cache) begin(h *frameHeader, now time.Time, dst []byte) (stream *Latest
 	if h.sequence > l.sequence {
 		l.sequence = h.sequence
 		l.deciding = true
-		l.answer = l.answer[:0]
+		l.response = l.response[:0]
 		return l, dst, statusDone
 	}
 	for l.sequence == h.sequence && l.deciding {
 		l.decided.Wait()
 	}
-	if l.sequence != h.sequence || len(l.answer) == 0 {
+	if l.sequence != h.sequence || len(l.response) == 0 {
 		return nil, dst, statusStale
 	}
-	return nil, append(dst, l.answer...), statusDone
+	return nil, append(dst, l.response...), statusDone
 }
 
 // finish remembers a copy of the answer to a batch, and wakes the goroutines that wait for it.
-func (m *Cache) finish(l *LatestBatch, sequence uint64, answer []byte) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (c *Cache) finish(l *LatestBatch, sequence uint64, response []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if l.sequence != sequence {
 		return
 	}
 	l.deciding = false
 	l.decided.Broadcast()
-	if had := cap(l.answer); had < len(answer) {
-		size := len(answer) + len(answer)/4 // the next answer may be a little longer
-		if m.stats.CachedBytes.Load()+int64(size-had) > m.maxBytes {
+	if had := cap(l.response); had < len(response) {
+		size := len(response) + len(response)/4 // the next answer may be a little longer
+		if c.stats.CachedBytes.Load()+int64(size-had) > c.maxBytes {
 			return
 		}
-		m.stats.CachedBytes.Add(int64(size - had))
-		l.answer = make([]byte, 0, size)
+		c.stats.CachedBytes.Add(int64(size - had))
+		l.response = make([]byte, 0, size)
 	}
-	l.answer = append(l.answer, answer...)
+	l.response = append(l.response, response...)
 }
 
 // acceptControl notes the sequence of a packet of mail, or returns why the packet is refused.
-func (m *Cache) acceptControl(h *frameHeader, now time.Time) status {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s, st := m.senderLocked(h, now)
+func (c *Cache) acceptControl(h *frameHeader, now time.Time) status {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, st := c.senderLocked(h, now)
 	if st != statusDone {
 		return st
 	}
@@ -126,46 +126,46 @@ func (m *Cache) acceptControl(h *frameHeader, now time.Time) status {
 }
 
 // senderLocked returns the sender of a frame. It makes a new one for a new start.
-func (m *Cache) senderLocked(h *frameHeader, now time.Time) (*sender, status) {
-	if now.Sub(m.swept) > responseTTL/4 {
-		m.sweepLocked(now)
+func (c *Cache) senderLocked(h *frameHeader, now time.Time) (*sender, status) {
+	if now.Sub(c.swept) > responseTTL/4 {
+		c.sweepLocked(now)
 	}
-	s := m.senders[string(h.name)]
-	if s != nil && h.start < s.start {
+	s := c.senders[string(h.name)]
+	if s != nil && h.senderStart < s.start {
 		return nil, statusSuperseded
 	}
-	if s == nil || h.start > s.start {
+	if s == nil || h.senderStart > s.start {
 		if s != nil {
-			m.dropResponsesLocked(s, true)
-		} else if len(m.senders) >= maxSenders && !m.evictLocked(now) {
+			c.dropResponsesLocked(s, true)
+		} else if len(c.senders) >= maxSenders && !c.evictLocked(now) {
 			return nil, statusBusy
 		}
-		s = &sender{start: h.start}
+		s = &sender{start: h.senderStart}
 		for i := range s.streams {
-			s.streams[i].decided.L = &m.mu
+			s.streams[i].decided.L = &c.mu
 		}
-		m.senders[string(h.name)] = s
+		c.senders[string(h.name)] = s
 	}
 	s.last = now
 	return s, statusDone
 }
 
-func (m *Cache) sweepLocked(now time.Time) {
-	m.swept = now
-	for _, s := range m.senders {
+func (c *Cache) sweepLocked(now time.Time) {
+	c.swept = now
+	for _, s := range c.senders {
 		if now.Sub(s.last) > responseTTL {
-			m.dropResponsesLocked(s, false)
+			c.dropResponsesLocked(s, false)
 		}
 	}
 }
 
 // dropResponsesLocked forgets the answers to a sender. gone: the sender is forgotten, too, and no later
 // answer is kept.
-func (m *Cache) dropResponsesLocked(s *sender, gone bool) {
+func (c *Cache) dropResponsesLocked(s *sender, gone bool) {
 	for i := range s.streams {
 		l := &s.streams[i]
-		m.stats.CachedBytes.Add(-int64(cap(l.answer)))
-		l.answer = nil
+		c.stats.CachedBytes.Add(-int64(cap(l.response)))
+		l.response = nil
 		if gone {
 			l.sequence = math.MaxUint64
 			l.decided.Broadcast()
@@ -174,10 +174,10 @@ func (m *Cache) dropResponsesLocked(s *sender, gone bool) {
 }
 
 // evictLocked forgets the sender that has been idle longest, if that is longer than idleSender.
-func (m *Cache) evictLocked(now time.Time) bool {
+func (c *Cache) evictLocked(now time.Time) bool {
 	var oldest string
 	var last time.Time
-	for name, s := range m.senders {
+	for name, s := range c.senders {
 		if oldest == "" || s.last.Before(last) {
 			oldest, last = name, s.last
 		}
@@ -185,7 +185,7 @@ func (m *Cache) evictLocked(now time.Time) bool {
 	if now.Sub(last) <= idleSender {
 		return false
 	}
-	m.dropResponsesLocked(m.senders[oldest], true)
-	delete(m.senders, oldest)
+	c.dropResponsesLocked(c.senders[oldest], true)
+	delete(c.senders, oldest)
 	return true
 }

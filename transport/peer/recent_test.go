@@ -10,7 +10,7 @@ import (
 
 // remember plays a batch that is decided at once. It returns the status, or the remembered answer.
 func remember(m *Cache, name string, start uint64, stream uint8, sequence uint64, now time.Time, answer string) string {
-	l, again, st := m.begin(&frameHeader{name: []byte(name), start: start, stream: stream, sequence: sequence}, now, nil)
+	l, again, st := m.begin(&frameHeader{name: []byte(name), senderStart: start, stream: stream, sequence: sequence}, now, nil)
 	switch {
 	case st != statusDone:
 		return fmt.Sprint("refused ", st)
@@ -106,7 +106,7 @@ func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewCache(new(ServerStats))
 		begin := func(sequence uint64) (*LatestBatch, []byte, status) {
-			return m.begin(&frameHeader{name: []byte("a"), start: 1, sequence: sequence}, time.Now(), nil)
+			return m.begin(&frameHeader{name: []byte("a"), senderStart: 1, sequence: sequence}, time.Now(), nil)
 		}
 		l, _, _ := begin(1)
 		if l == nil {

@@ -119,7 +119,7 @@ func (x wireExchange) record(t *testing.T, secret string) *recording {
 			conn.Conn, err = dial(ctx, addr)
 			return conn, err
 		}
-		pc.NextPacket = func(stream MailStream, dst []byte) []byte {
+		pc.NextPacket = func(stream ControlStream, dst []byte) []byte {
 			if stream.String() != x.packet || sent {
 				return dst
 			}

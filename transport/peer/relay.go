@@ -23,22 +23,22 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 	full := s.relaying.Add(size) > maxRelaying
 	defer s.relaying.Add(-size)
 	if full {
-		x.answer = Result{Code: TryAgain}
+		x.result = Result{Code: TryAgain}
 		for range count {
 			entries, _ = readEntry(entries, &x.entry, &x.limits)
-			x.out = AppendResult(x.out, &x.entry, &x.answer)
+			x.out = AppendResult(x.out, &x.entry, &x.result)
 		}
 		return
 	}
 	items := make([]RelayItem, count)
 	for i := range items {
-		e, a := new(Entry), new(Result)
+		e, r := new(Entry), new(Result)
 		entries, _ = readEntry(entries, e, &x.limits)
 		e.Limits = slices.Clone(e.Limits)
 		if e.AllStates {
-			a.Allowed.Each, a.Denied.Each = make([]bucket.State, len(e.Limits)), make([]bucket.State, len(e.Limits))
+			r.Allowed.Each, r.Denied.Each = make([]bucket.State, len(e.Limits)), make([]bucket.State, len(e.Limits))
 		}
-		items[i] = RelayItem{e, a}
+		items[i] = RelayItem{e, r}
 	}
 	s.cfg.Decider.Relay(s.cfg.Decider.Now(), items)
 	for _, item := range items {

@@ -47,7 +47,7 @@ const sequenceBits = 42
 
 func (p *Client) newRequester(path string, d domain, stream uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
 	begin := beginRequest(path, p.cfg.Auth)
-	h := frameHeader{stream: stream, cluster: p.cfg.Cluster.hash(), start: p.cfg.Self.StartID, target: p.cfg.Peer.StartID, name: []byte(p.cfg.Self.Name)}
+	h := frameHeader{stream: stream, cluster: p.cfg.Cluster.hash(), senderStart: p.cfg.Self.StartID, receiverStart: p.cfg.Peer.StartID, name: []byte(p.cfg.Self.Name)}
 	return requester{client: p, stream: stream, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: streamsCreated.Add(1) << sequenceBits}
 }
 
@@ -103,11 +103,11 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 		return a, sent, nil
 	}
 	sentAt := time.Now()
-	if k := r.conn.current; k == nil {
+	if conn := r.conn.current; conn == nil {
 		pause += p.networkDelay(true)
 	} else {
 		readBy := sentAt.Add(min(pause, until.Sub(sentAt)))
-		body, keepAlive, sent, err := k.send(request, maxResponseBody, readBy, until)
+		body, keepAlive, sent, err := conn.send(request, maxResponseBody, readBy, until)
 		if !sent || !socket.IsTimeout(err) {
 			if !keepAlive {
 				r.conn.drop()
@@ -155,7 +155,7 @@ func (r *requester) openResponse(body []byte, count int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.start != r.client.cfg.Self.StartID || h.sequence != r.sequence || h.stream != r.stream {
+	if h.senderStart != r.client.cfg.Self.StartID || h.sequence != r.sequence || h.stream != r.stream {
 		return nil, errMismatch
 	}
 	switch h.status {

@@ -36,7 +36,7 @@ type httpRequest struct {
 	sealed    bool
 	body      []byte // good until release
 	keepAlive bool   // the connection goes on
-	old       bool   // it may be from before a pause of this node; see Server.WasPaused
+	stale     bool   // it may be from before a pause of this node; see Server.WasPaused
 }
 
 // A requestReader reads the requests of one connection.
@@ -140,9 +140,9 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 	}
 	q.c.busy.Store(true)
 	q.now = time.Now()
-	r.old = q.c.mayBeStale.Load() && q.c.mayBeStale.Swap(false)
-	q.c.retryRequested = r.old
-	if q.s.stopping.Load() || (r.old && r.domain == queryRequest) { // also if the body has taken long
+	r.stale = q.c.mayBeStale.Load() && q.c.mayBeStale.Swap(false)
+	q.c.retryRequested = r.stale
+	if q.s.stopping.Load() || (r.stale && r.domain == queryRequest) { // also if the body has taken long
 		status = http.StatusServiceUnavailable
 	}
 	return r, status, nil

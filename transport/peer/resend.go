@@ -54,23 +54,23 @@ type attempt struct {
 
 // hedge sends the request again each time a pause has passed without a response. k is the connection
 // that has carried the request since sentAt, or nil if it has not been sent. The caller must call end.
-func (client *Client) hedge(request []byte, k *clientConn, sentAt time.Time, pause time.Duration, until time.Time) (*hedge, attempt) {
-	r := &hedge{client: client, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
-	r.ctx, r.abort = context.WithCancel(client.ctx)
+func (client *Client) hedge(request []byte, conn *clientConn, sentAt time.Time, pause time.Duration, until time.Time) (*hedge, attempt) {
+	h := &hedge{client: client, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
+	h.ctx, h.abort = context.WithCancel(client.ctx)
 	next := time.NewTimer(time.Until(sentAt.Add(pause)))
 	defer next.Stop()
-	if k != nil {
-		r.sent = 1
-		r.start(func() attempt { return r.await(k, sentAt, true) })
+	if conn != nil {
+		h.sent = 1
+		h.start(func() attempt { return h.await(conn, sentAt, true) })
 	} else {
-		r.start(func() attempt { return r.send(true) })
+		h.start(func() attempt { return h.send(true) })
 	}
 	var failed attempt
 	for pending, resends := 1, 0; pending > 0; {
 		select {
-		case a := <-r.results:
+		case a := <-h.results:
 			if a.err == nil {
-				return r, a
+				return h, a
 			}
 			pending--
 			if a.first {
@@ -81,7 +81,7 @@ func (client *Client) hedge(request []byte, k *clientConn, sentAt time.Time, pau
 				continue
 			}
 			client.stats.Resends.Add(1)
-			r.start(func() attempt { return r.send(false) })
+			h.start(func() attempt { return h.send(false) })
 			pending++
 			resends++
 			if resends < maxResends {
@@ -90,104 +90,104 @@ func (client *Client) hedge(request []byte, k *clientConn, sentAt time.Time, pau
 			}
 		}
 	}
-	return r, failed
+	return h, failed
 }
 
 // start runs an attempt.
-func (r *hedge) start(try func() attempt) {
-	r.mu.Lock()
-	r.running++
-	r.mu.Unlock()
-	r.client.running.Go(func() {
+func (h *hedge) start(try func() attempt) {
+	h.mu.Lock()
+	h.running++
+	h.mu.Unlock()
+	h.client.running.Go(func() {
 		a := try()
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.running--
-		if !r.over {
-			r.results <- a
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.running--
+		if !h.over {
+			h.results <- a
 			return
 		}
-		r.client.spareConns.put(a.conn)
-		if r.running == 0 {
-			r.abort()
+		h.client.spareConns.put(a.conn)
+		if h.running == 0 {
+			h.abort()
 		}
 	})
 }
 
 // send sends the request over a spare connection or a new one.
-func (r *hedge) send(first bool) attempt {
-	k := r.client.spareConns.take()
-	if k == nil {
+func (h *hedge) send(first bool) attempt {
+	conn := h.client.spareConns.take()
+	if conn == nil {
 		var err error
-		k, err = r.client.dial(r.ctx, r.until)
+		conn, err = h.client.dial(h.ctx, h.until)
 		if err != nil {
 			return attempt{first: first, err: err}
 		}
 	}
-	if !r.countSends(1) {
-		k.close() // the server would close it soon, because it has carried no request
+	if !h.countSends(1) {
+		conn.close() // the server would close it soon, because it has carried no request
 		return attempt{first: first, err: ErrClosed}
 	}
 	sentAt := time.Now()
-	stop := context.AfterFunc(r.ctx, k.close)
-	body, keepAlive, sent, err := k.send(r.request, maxResponseBody, r.until, r.until)
+	stop := context.AfterFunc(h.ctx, conn.close)
+	body, keepAlive, sent, err := conn.send(h.request, maxResponseBody, h.until, h.until)
 	stop()
 	if !sent {
-		r.countSends(-1)
+		h.countSends(-1)
 	} else if socket.IsTimeout(err) {
-		return r.await(k, sentAt, first)
+		return h.await(conn, sentAt, first)
 	}
-	return r.result(k, sentAt, first, body, keepAlive, err)
+	return h.result(conn, sentAt, first, body, keepAlive, err)
 }
 
 // await waits for the response on a connection that has carried the request.
-func (r *hedge) await(k *clientConn, sentAt time.Time, first bool) attempt {
-	defer context.AfterFunc(r.ctx, k.close)()
-	body, keepAlive, err := k.await(maxResponseBody, r.until)
-	if socket.IsTimeout(err) && r.isOver() {
-		body, keepAlive, err = k.await(maxResponseBody, time.Now().Add(loserTime))
+func (h *hedge) await(conn *clientConn, sentAt time.Time, first bool) attempt {
+	defer context.AfterFunc(h.ctx, conn.close)()
+	body, keepAlive, err := conn.await(maxResponseBody, h.until)
+	if socket.IsTimeout(err) && h.isOver() {
+		body, keepAlive, err = conn.await(maxResponseBody, time.Now().Add(loserTime))
 	}
-	return r.result(k, sentAt, first, body, keepAlive, err)
+	return h.result(conn, sentAt, first, body, keepAlive, err)
 }
 
-func (r *hedge) result(k *clientConn, sentAt time.Time, first bool, body []byte, keepAlive bool, err error) attempt {
-	if !keepAlive || r.ctx.Err() != nil {
-		k.close()
-		k = nil
+func (h *hedge) result(conn *clientConn, sentAt time.Time, first bool, body []byte, keepAlive bool, err error) attempt {
+	if !keepAlive || h.ctx.Err() != nil {
+		conn.close()
+		conn = nil
 	}
-	return attempt{first: first, conn: k, body: body, took: time.Since(sentAt), err: wrapBroken(err)}
+	return attempt{first: first, conn: conn, body: body, took: time.Since(sentAt), err: wrapBroken(err)}
 }
 
 // countSends adds n to the attempts that may have reached the member, unless the race is over.
-func (r *hedge) countSends(n int) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.over {
-		r.sent += n
+func (h *hedge) countSends(n int) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.over {
+		h.sent += n
 	}
-	return !r.over
+	return !h.over
 }
 
-func (r *hedge) isOver() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.over
+func (h *hedge) isOver() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.over
 }
 
 // end ends the race, and returns how many attempts may have reached the member. If the member has
 // handled the request, a repeat is harmless whenever it arrives, so the losers go on. Otherwise they
 // are aborted: see link.close.
-func (r *hedge) end(handled bool) (sent int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.over = true
-	for len(r.results) > 0 {
-		r.client.spareConns.put((<-r.results).conn)
+func (h *hedge) end(handled bool) (sent int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.over = true
+	for len(h.results) > 0 {
+		h.client.spareConns.put((<-h.results).conn)
 	}
-	if !handled || r.running == 0 {
-		r.abort()
+	if !handled || h.running == 0 {
+		h.abort()
 	}
-	return r.sent
+	return h.sent
 }
 
 // spareConns are the idle connections of a pipe.
@@ -197,13 +197,13 @@ type spareConns struct {
 }
 
 // put keeps a connection, or closes it if there are enough. k may be nil.
-func (s *spareConns) put(k *clientConn) {
+func (s *spareConns) put(conn *clientConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k != nil && len(s.conns) < maxSpares {
-		s.conns = append(s.conns, k)
+	if conn != nil && len(s.conns) < maxSpares {
+		s.conns = append(s.conns, conn)
 	} else {
-		k.close()
+		conn.close()
 	}
 }
 
@@ -214,13 +214,13 @@ func (s *spareConns) take() *clientConn {
 	if len(s.conns) == 0 {
 		return nil
 	}
-	k := s.conns[len(s.conns)-1]
+	conn := s.conns[len(s.conns)-1]
 	s.conns = s.conns[:len(s.conns)-1]
-	return k
+	return conn
 }
 
 func (s *spareConns) closeAll() {
-	for k := s.take(); k != nil; k = s.take() {
-		k.close()
+	for conn := s.take(); conn != nil; conn = s.take() {
+		conn.close()
 	}
 }

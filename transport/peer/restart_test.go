@@ -46,7 +46,7 @@ func TestARefusalOfARepeatLeavesTheFirstInDoubt(t *testing.T) {
 			if first {
 				x.server.cfg.Self.StartID++ // it has started again before it was asked
 			} else {
-				d.after = func(*Entry) { x.server.cfg.Self.StartID++; x.client.checks.conn.interrupt() }
+				d.after = func(*Entry) { x.server.cfg.Self.StartID++; x.client.firstStream.conn.interrupt() }
 			}
 			want := map[bool]Code{true: Unsent, false: Failed}[first]
 			left := map[bool]int64{true: 5, false: 2}[first]

@@ -38,7 +38,7 @@ func (l *stream) send() ([]byte, Code, error) {
 		if try > 1 {
 			p.stats.Retries.Add(1)
 		}
-		results, sent, err := l.roundTrip(b.buf, len(b.entries), p.made.Add(time.Duration(until)))
+		results, sent, err := l.roundTrip(b.buf, len(b.entries), p.created.Add(time.Duration(until)))
 		if sent > 0 {
 			code = Failed
 			sends += sent

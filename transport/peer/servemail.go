@@ -6,13 +6,13 @@ import (
 )
 
 // serveControl hands a packet of mail to the node.
-func (s *Server) serveControl(x *scratch, c *serverConn, frame []byte, old bool, now time.Time) (status int) {
+func (s *Server) serveControl(x *scratch, c *serverConn, frame []byte, stale bool, now time.Time) (status int) {
 	var h frameHeader
 	packet, err := readControlHeader(frame, &h)
 	if err != nil {
 		return http.StatusBadRequest
 	}
-	st, text := s.checkHeader(&h, old), ""
+	st, text := s.checkHeader(&h, stale), ""
 	if st == statusDone && s.cfg.HandlePacket == nil {
 		st, text = statusRefused, "this node does not accept control messages"
 	}
@@ -20,14 +20,14 @@ func (s *Server) serveControl(x *scratch, c *serverConn, frame []byte, old bool,
 		st = s.dedupe.acceptControl(&h, now)
 	}
 	if st == statusDone {
-		if err := s.cfg.HandlePacket(Member{string(h.name), h.start}, packet); err != nil {
+		if err := s.cfg.HandlePacket(Member{string(h.name), h.senderStart}, packet); err != nil {
 			st, text = statusRefused, err.Error()
 		}
 	}
 	if st != statusDone {
 		s.stats.ControlRefused.Add(1)
 	} else if c.from.Name == "" {
-		s.addControlConn(c, Member{string(h.name), h.start})
+		s.addControlConn(c, Member{string(h.name), h.senderStart})
 	}
 	x.out = append(s.appendHeader(x.out, &h, st, 0), text[:min(len(text), maxText)]...)
 	return http.StatusOK

@@ -40,7 +40,7 @@ func TestPacketsAreBounded(t *testing.T) {
 // Other requests are refused, and take no memory for the length that they name.
 func TestWhatIsNoMailIsRefused(t *testing.T) {
 	head := func(change func(b []byte) []byte) []byte {
-		b := appendControlHeader(nil, &frameHeader{stream: 1, cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("n0")})
+		b := appendControlHeader(nil, &frameHeader{stream: 1, cluster: cluster.hash(), senderStart: 100, receiverStart: 200, sequence: 1, name: []byte("n0")})
 		return change(append(b, "text"...))
 	}
 	at := func(i int, v byte) func([]byte) []byte { return func(b []byte) []byte { b[i] = v; return b } }
@@ -52,7 +52,7 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 	}{
 		{"good", post(ControlPath, head(as)), 200},
 		{"magic", post(ControlPath, head(at(2, 'q'))), 400},
-		{"lane", post(ControlPath, head(at(4, byte(mailStreams)))), 400},
+		{"lane", post(ControlPath, head(at(4, byte(ControlStreams)))), 400},
 		{"zero", post(ControlPath, head(at(6, 1))), 400},
 		{"no name", post(ControlPath, head(at(40, 0))), 400},
 		{"long name", post(ControlPath, head(at(40, MaxName+1))), 400},
@@ -96,7 +96,7 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
 		var slow []net.Conn
-		body := appendControlHeader(nil, &frameHeader{stream: 1, cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("other")})
+		body := appendControlHeader(nil, &frameHeader{stream: 1, cluster: cluster.hash(), senderStart: 100, receiverStart: 200, sequence: 1, name: []byte("other")})
 		request := post(ControlPath, append(body, make([]byte, MaxPacket-len(body))...))
 		for range (64<<20)/MaxPacket - 1 {
 			c, err := x.mem.Dialer("other")(t.Context(), "n1:1")

@@ -62,7 +62,7 @@ type Server struct {
 // A scratch is the memory for deciding one batch.
 type scratch struct {
 	entry  Entry  // the entry at hand
-	answer Result // and its answer
+	result Result // and its answer
 	limits [bucket.MaxWants]table.LimitRequest
 	states [2][bucket.MaxWants]bucket.State
 	out    []byte // the response, with its HTTP head
@@ -112,9 +112,9 @@ func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time
 	at := len(x.out)
 	switch r.domain {
 	case batchRequest:
-		status = s.serveBatch(x, frame, r.old, now)
+		status = s.serveBatch(x, frame, r.stale, now)
 	case controlRequest:
-		status = s.serveControl(x, c, frame, r.old, now)
+		status = s.serveControl(x, c, frame, r.stale, now)
 	case queryRequest:
 		status = s.serveQuery(x, frame)
 	}
@@ -129,7 +129,7 @@ func (s *Server) checkHeader(h *frameHeader, stale bool) status {
 	switch {
 	case h.cluster != s.clusterHash.Load():
 		return statusDiffers
-	case h.target != s.cfg.Self.StartID:
+	case h.receiverStart != s.cfg.Self.StartID:
 		return statusRestarted
 	case stale:
 		return statusAgain
@@ -139,11 +139,11 @@ func (s *Server) checkHeader(h *frameHeader, stale bool) status {
 
 // appendHeader appends the header of the answer to a batch or a packet of mail.
 func (s *Server) appendHeader(b []byte, h *frameHeader, st status, count int) []byte {
-	return AppendResponseHeader(b, &ResponseHeader{status: st, stream: h.stream, count: count, ReceiverStart: s.cfg.Self.StartID, start: h.start, sequence: h.sequence})
+	return AppendResponseHeader(b, &ResponseHeader{status: st, stream: h.stream, count: count, ReceiverStart: s.cfg.Self.StartID, senderStart: h.senderStart, sequence: h.sequence})
 }
 
 // serveBatch has a batch decided, unless it was decided before or must not be.
-func (s *Server) serveBatch(x *scratch, frame []byte, old bool, now time.Time) (status int) {
+func (s *Server) serveBatch(x *scratch, frame []byte, stale bool, now time.Time) (status int) {
 	var h frameHeader
 	entries, err := readBatchHeader(frame, &h)
 	if err != nil {
@@ -151,7 +151,7 @@ func (s *Server) serveBatch(x *scratch, frame []byte, old bool, now time.Time) (
 	}
 	var stream *LatestBatch
 	at := len(x.out)
-	st := s.checkHeader(&h, old)
+	st := s.checkHeader(&h, stale)
 	if st == statusDone { // else good entries may look bad: the ClusterID may be another one
 		if validBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.limits) != nil {
 			return http.StatusBadRequest
@@ -187,14 +187,14 @@ func (s *Server) decide(x *scratch, entries []byte, count int) {
 			s.cfg.Decider.Prefetch(x.locations[:n])
 		}
 		entries, _ = readEntry(entries, &x.entry, &x.limits)
-		x.answer = Result{}
+		x.result = Result{}
 		if x.entry.AllStates {
 			n := len(x.entry.Limits)
-			x.answer.Allowed.Each, x.answer.Denied.Each = x.states[0][:n], x.states[1][:n]
-			clear(x.answer.Allowed.Each)
-			clear(x.answer.Denied.Each)
+			x.result.Allowed.Each, x.result.Denied.Each = x.states[0][:n], x.states[1][:n]
+			clear(x.result.Allowed.Each)
+			clear(x.result.Denied.Each)
 		}
-		s.cfg.Decider.Decide(now, &x.entry, &x.answer)
-		x.out = AppendResult(x.out, &x.entry, &x.answer)
+		s.cfg.Decider.Decide(now, &x.entry, &x.result)
+		x.out = AppendResult(x.out, &x.entry, &x.result)
 	}
 }

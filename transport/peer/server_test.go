@@ -44,7 +44,7 @@ func post(path string, body []byte) []byte {
 }
 
 func batchTo(m Member, sequence uint64, checks ...*Check) []byte {
-	b := appendBatchHeader(nil, &frameHeader{count: len(checks), cluster: cluster.hash(), start: 100, target: m.StartID, sequence: sequence, name: []byte("n0")})
+	b := appendBatchHeader(nil, &frameHeader{count: len(checks), cluster: cluster.hash(), senderStart: 100, receiverStart: m.StartID, sequence: sequence, name: []byte("n0")})
 	for _, a := range checks {
 		b = appendEntry(b, a, 50)
 	}

@@ -22,7 +22,7 @@ type ClientStats struct {
 	LeasesLost    atomic.Uint64       // leases among those whose check had expired
 	CircuitOpened atomic.Uint64       // times that the circuit went from closed to open
 
-	Mail        atomic.Uint64 // packets of mail delivered
+	Delivered   atomic.Uint64 // packets of mail delivered
 	Undelivered atomic.Uint64 // packets of mail that were lost, or may have been
 }
 

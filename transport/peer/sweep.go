@@ -31,15 +31,15 @@ func (l *stream) sweep() {
 	}
 	for k, slots := range lists {
 		for i := range slots {
-			switch s := &slots[i]; {
-			case atomic.LoadUint32(&s.check.ticket) != s.ticket:
-			case s.deadline <= now:
+			switch queued := &slots[i]; {
+			case atomic.LoadUint32(&queued.check.ticket) != queued.ticket:
+			case queued.deadline <= now:
 				if inFlight := k == 1 && i < l.sent-l.done; inFlight {
 					l.markAbandoned()
 				}
 				l.fail(slots[i:i+1], Expired)
-			case next == 0 || s.deadline < next:
-				next = s.deadline
+			case next == 0 || queued.deadline < next:
+				next = queued.deadline
 			}
 		}
 	}

@@ -31,7 +31,7 @@ var (
 func (q *Request) valid(partitions int, times uint32) error {
 	limits := q.Limits
 	hits := q.Hits
-	r := q.Receipt
+	receipt := q.Receipt
 	job := q.Job
 	if len(limits) < 1 || len(limits) > bucket.MaxWants {
 		return errLimits
@@ -42,19 +42,19 @@ func (q *Request) valid(partitions int, times uint32) error {
 	if hits < -transport.MaxHits || hits > transport.MaxHits {
 		return errHits
 	}
-	if r != 0 && hits >= 0 {
+	if receipt != 0 && hits >= 0 {
 		return errReceipt
 	}
-	if job != (table.Job{}) && (!job.Valid(hits) || r != 0 || times != 1) {
+	if job != (table.Job{}) && (!job.Valid(hits) || receipt != 0 || times != 1) {
 		return errJob
 	}
 	if times < 1 || times > MaxTimes || (times > 1 && (hits <= 0 || q.AllStates)) {
 		return errTimes
 	}
-	if q.LeaseWanted > 0 && (hits <= 0 || r != 0 || job.Op != bucket.Ask || q.Relay) {
+	if q.LeaseWanted > 0 && (hits <= 0 || receipt != 0 || job.Op != bucket.Ask || q.Relay) {
 		return errLeaseWanted
 	}
-	if q.ReturnsLease && (hits >= 0 || r == 0 || q.Relay) {
+	if q.ReturnsLease && (hits >= 0 || receipt == 0 || q.Relay) {
 		return errLeaseReturn
 	}
 	key := limits[0].ID.Key

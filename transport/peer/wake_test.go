@@ -45,7 +45,7 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 		synctest.Wait()
 		later := GetCall(1)
 		queued := fill(later, 0, 8, 1, perMinute(8, 10))
-		x.client.checks.push(queued, int64(time.Minute))
+		x.client.firstStream.push(queued, int64(time.Minute))
 		x.client.NodeStalled()
 		synctest.Wait()
 		close(decide)
@@ -85,7 +85,7 @@ func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 		c.Flush()
 		synctest.Wait()
 		x.client.NodeStalled()
-		x.client.checks.conn.interrupt()
+		x.client.firstStream.conn.interrupt()
 		synctest.Wait()
 		close(decide)
 		c.Wait()
@@ -111,7 +111,7 @@ func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 		c.Wait()
 		time.Sleep(time.Second)
 		x.client.NodeStalled()
-		x.client.checks.conn.interrupt()
+		x.client.firstStream.conn.interrupt()
 		synctest.Wait()
 		if n := x.server.Stats().Conns.Load(); a.Code != Expired || n > 1 {
 			t.Errorf("code %d, %d connections", a.Code, n)
@@ -301,7 +301,7 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 			sc.Disconnected = func(Member, bool) { ended++ }
 		})
 		for pause := range 3 {
-			for _, stream := range []MailStream{ControlUrgent, ControlBulk} {
+			for _, stream := range []ControlStream{ControlUrgent, ControlBulk} {
 				x.out.put(x.client, stream, "x")
 				if got, f := x.in.got(), x.out.failures(); len(got) != 1 || len(f) != 0 {
 					t.Errorf("after %d pauses: got %q, undelivered %v", pause, got, f)
@@ -330,7 +330,7 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	control := appendControlHeader(nil, &frameHeader{cluster: cluster.hash(), start: 100, target: 200, sequence: 1, name: []byte("n0")})
+	control := appendControlHeader(nil, &frameHeader{cluster: cluster.hash(), senderStart: 100, receiverStart: 200, sequence: 1, name: []byte("n0")})
 	for _, request := range [][]byte{post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))), post(ControlPath, append(control, make([]byte, 100_000)...))} {
 		for _, stalled := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {

@@ -139,7 +139,7 @@ func empty(t *testing.T, in *Inbox) {
 func TestAFullInboxRefuses(t *testing.T) {
 	bulk := packetOf(&hold.Return{PartitionID: 1, Entries: linesOfN(10_000)})
 	urgent := packetOf(&hold.Handoff{PartitionID: 1, Entries: linesOfN(10_000)})
-	for stream, packet := range map[peer.MailStream][]byte{peer.ControlUrgent: urgent, peer.ControlBulk: bulk} {
+	for stream, packet := range map[peer.ControlStream][]byte{peer.ControlUrgent: urgent, peer.ControlBulk: bulk} {
 		stats := new(Stats)
 		in := NewInbox(partitions, stats)
 		n := 0

@@ -100,7 +100,7 @@ func (k Kind) String() string {
 
 // stream returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent,
 // though it has lines: nobody decides in its partition until it has arrived.
-func (k Kind) stream() peer.MailStream {
+func (k Kind) stream() peer.ControlStream {
 	if k == KindReplicaBatch || k == KindReturn {
 		return peer.ControlBulk
 	}
@@ -115,4 +115,4 @@ func (k Kind) onlyLatest() bool {
 }
 
 // StreamOf returns the lane that a message goes in.
-func StreamOf(m hold.Message) peer.MailStream { return KindOf(m).stream() }
+func StreamOf(m hold.Message) peer.ControlStream { return KindOf(m).stream() }

@@ -22,7 +22,7 @@ const (
 	itemSize = 160
 )
 
-func packetSize(stream peer.MailStream) int {
+func packetSize(stream peer.ControlStream) int {
 	if stream == peer.ControlBulk {
 		return bulkPacket
 	}
@@ -112,7 +112,7 @@ func isOlder(m, than hold.Message) bool {
 // NextPacket appends to dst a packet of the oldest messages in a lane. It appends nothing if no
 // message waits. Only one goroutine at a time may call it for one lane: it is made for
 // peer.PipeConfig.NextMail. The messages count as sent. If the packet is lost, they are lost.
-func (o *Outbox) NextPacket(stream peer.MailStream, dst []byte) []byte {
+func (o *Outbox) NextPacket(stream peer.ControlStream, dst []byte) []byte {
 	l := &o.streams[stream]
 	messages := l.take(packetSize(stream))
 	if len(messages) == 0 {

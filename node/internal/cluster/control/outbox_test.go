@@ -12,7 +12,7 @@ import (
 )
 
 // sent returns the messages of the lane's next packet.
-func sent(t *testing.T, o *Outbox, stream peer.MailStream) []hold.Message {
+func sent(t *testing.T, o *Outbox, stream peer.ControlStream) []hold.Message {
 	t.Helper()
 	b := o.NextPacket(stream, []byte("head"))
 	if string(b[:4]) != "head" {
@@ -202,7 +202,7 @@ func TestAPacketIsBounded(t *testing.T) {
 }
 
 func TestAFullOutboxRefuses(t *testing.T) {
-	for _, stream := range []peer.MailStream{peer.ControlUrgent, peer.ControlBulk} {
+	for _, stream := range []peer.ControlStream{peer.ControlUrgent, peer.ControlBulk} {
 		stats := new(Stats)
 		o := NewOutbox(stats)
 		var m hold.Message = &hold.Handoff{Entries: linesOfN(1000)}
@@ -279,7 +279,7 @@ func TestManyGoroutines(t *testing.T) {
 	}
 	done := make(chan struct{})
 	var got [2][writers]uint64
-	for _, stream := range []peer.MailStream{peer.ControlUrgent, peer.ControlBulk} {
+	for _, stream := range []peer.ControlStream{peer.ControlUrgent, peer.ControlBulk} {
 		sending.Go(func() {
 			for last := false; ; {
 				b := o.NextPacket(stream, nil)
