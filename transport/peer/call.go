@@ -114,8 +114,8 @@ func carve[T any](from *[]T, n int) []T {
 // Flush makes idle pipes send the checks that they were given. Wait calls it, too. Call it earlier
 // if there is other work to do before Wait.
 func (c *Call) Flush() {
-	for i, l := range c.idleStreams {
-		l.cond.Signal()
+	for i, s := range c.idleStreams {
+		s.cond.Signal()
 		c.idleStreams[i] = nil
 	}
 	c.idleStreams = c.idleStreams[:0]
@@ -189,11 +189,11 @@ func (c *Call) resetStreams() {
 
 // flushLater remembers an idle lane for Flush, once: so a request of a hundred checks wakes the
 // lane once.
-func (c *Call) flushLater(l *stream) {
+func (c *Call) flushLater(s *stream) {
 	for _, have := range c.idleStreams {
-		if have == l {
+		if have == s {
 			return
 		}
 	}
-	c.idleStreams = append(c.idleStreams, l)
+	c.idleStreams = append(c.idleStreams, s)
 }

@@ -81,61 +81,61 @@ type queuedCheck struct {
 // keepSlots is the capacity up to which a queue keeps its memory after a burst.
 const keepSlots = 2 * MaxEntries
 
-func newStream(p *Client, id uint8) *stream {
-	l := &stream{requester: p.newRequester(BatchPath, batchRequest, id, p.cfg.BatchTimeout, appendBatchHeader)}
+func newStream(c *Client, id uint8) *stream {
+	s := &stream{requester: c.newRequester(BatchPath, batchRequest, id, c.cfg.BatchTimeout, appendBatchHeader)}
 	if id == relayStream {
 		// How long the holder takes says nothing of how much the relaying member can do, so this
 		// lane has no pace.
-		l.timeout *= 2
-		l.pacer.maxEntries = MaxEntries
+		s.timeout *= 2
+		s.pacer.maxEntries = MaxEntries
 	} else {
-		l.pacer = newPacer(int64(l.timeout))
-		l.measuresRTT = true
+		s.pacer = newPacer(int64(s.timeout))
+		s.measuresRTT = true
 	}
-	l.cond.L = &l.mu
-	l.timer = time.AfterFunc(time.Hour, l.sweep)
-	l.timer.Stop()
-	return l
+	s.cond.L = &s.mu
+	s.timer = time.AfterFunc(time.Hour, s.sweep)
+	s.timer.Stop()
+	return s
 }
 
 // push queues a check. The ticket rises only if the check is queued, so a check that is refused
 // stays as it was.
-func (l *stream) push(check *Check, deadline int64) Code {
+func (s *stream) push(check *Check, deadline int64) Code {
 	if atomic.LoadUint32(&check.ticket)&1 != 0 {
 		panic("peer: a check was sent again before it was answered")
 	}
-	l.mu.Lock()
-	if l.closed {
-		l.mu.Unlock()
+	s.mu.Lock()
+	if s.closed {
+		s.mu.Unlock()
 		return Unsent
 	}
-	if len(l.queue)+len(l.flight)-l.done >= l.client.cfg.MaxQueue || l.pacer.tooLate(len(l.queue)+len(l.flight)-l.sent, deadline) {
-		l.mu.Unlock()
+	if len(s.queue)+len(s.flight)-s.done >= s.client.cfg.MaxQueue || s.pacer.tooLate(len(s.queue)+len(s.flight)-s.sent, deadline) {
+		s.mu.Unlock()
 		return Shed
 	}
 	ticket := atomic.AddUint32(&check.ticket, 1)
-	l.queue = append(l.queue, queuedCheck{check, check.call, deadline, ticket})
-	if l.sweepAt == 0 || deadline < l.sweepAt {
-		l.arm(deadline)
+	s.queue = append(s.queue, queuedCheck{check, check.call, deadline, ticket})
+	if s.sweepAt == 0 || deadline < s.sweepAt {
+		s.arm(deadline)
 	}
-	idle := l.idle
-	l.mu.Unlock()
+	idle := s.idle
+	s.mu.Unlock()
 	check.call.sent++
 	if idle {
 		// The goroutine sleeps, or was signalled and does not run yet. It looks at the queue before
 		// it sleeps again. A busy lane looks at the queue anyway.
-		check.call.flushLater(l)
+		check.call.flushLater(s)
 	}
 	return Pending
 }
 
 // close ends the goroutine. Closing the connection ends what the goroutine waits for.
-func (l *stream) close() {
-	l.mu.Lock()
-	l.closed = true
-	l.mu.Unlock()
-	l.cond.Signal()
-	l.conn.interrupt()
+func (s *stream) close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	s.cond.Signal()
+	s.conn.interrupt()
 }
 
 // claim gives the caller the right to answer the check. It returns true once. The caller must then
@@ -145,99 +145,99 @@ func (queued *queuedCheck) claim() bool {
 }
 
 // run is the lane's goroutine.
-func (l *stream) run() {
-	for l.take() {
-		if l.client.circuitIsOpen() {
-			l.failAll()
+func (s *stream) run() {
+	for s.take() {
+		if s.client.circuitIsOpen() {
+			s.failAll()
 			continue
 		}
-		l.awaitAbandoned()
-		sent := l.buildBatch()
+		s.awaitAbandoned()
+		sent := s.buildBatch()
 		var took int64
-		if len(l.batch.entries) > 0 {
-			answer, code, err := l.send()
-			t := l.client.now() - l.pacer.sentAt
-			inTime := err == nil && t < int64(l.limit)
-			if inTime || l.timedOut || socket.IsTimeout(err) { // else nobody knows when the answer came
+		if len(s.batch.entries) > 0 {
+			answer, code, err := s.send()
+			t := s.client.now() - s.pacer.sentAt
+			inTime := err == nil && t < int64(s.limit)
+			if inTime || s.timedOut || socket.IsTimeout(err) { // else nobody knows when the answer came
 				took = t
-				l.client.stats.Times.Add(time.Duration(took))
+				s.client.stats.Times.Add(time.Duration(took))
 			}
 			if err == nil {
-				code, err = Failed, l.completeBatch(answer)
+				code, err = Failed, s.completeBatch(answer)
 			}
 			if err != nil {
-				l.fail(l.flight[l.done:sent], code)
+				s.fail(s.flight[s.done:sent], code)
 			}
 		}
-		l.mu.Lock()
+		s.mu.Lock()
 		if took > 0 {
-			l.pacer.observe(took, len(l.batch.entries), sent < len(l.flight), l.done > 0)
+			s.pacer.observe(took, len(s.batch.entries), sent < len(s.flight), s.done > 0)
 		}
-		l.done = sent
-		l.clearAbandoned()
-		l.mu.Unlock()
+		s.done = sent
+		s.clearAbandoned()
+		s.mu.Unlock()
 		// Callers that were just answered are ready to run, and may send more checks. If they run
 		// first, those checks go with the next batch and not with the one after it. This makes
 		// batches half as large again under load, and a check a tenth cheaper. If nobody is ready
 		// to run, Gosched returns at once.
 		runtime.Gosched()
 	}
-	l.failAll()
-	l.conn.drop()
-	l.timer.Stop()
+	s.failAll()
+	s.conn.drop()
+	s.timer.Stop()
 }
 
 // take waits until there is something to send. It returns false when the pipe is closed.
-func (l *stream) take() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.done < len(l.flight) && !l.closed {
-		l.building = true
+func (s *stream) take() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.done < len(s.flight) && !s.closed {
+		s.building = true
 		return true
 	}
-	for len(l.queue) == 0 && !l.closed {
-		l.idle = true
-		l.pacer.idle()
-		l.cond.Wait()
-		l.idle = false
+	for len(s.queue) == 0 && !s.closed {
+		s.idle = true
+		s.pacer.idle()
+		s.cond.Wait()
+		s.idle = false
 	}
-	if l.notBefore != 0 {
-		wait := time.Duration(l.notBefore - l.client.now())
-		l.notBefore = 0
-		l.mu.Unlock()
+	if s.notBefore != 0 {
+		wait := time.Duration(s.notBefore - s.client.now())
+		s.notBefore = 0
+		s.mu.Unlock()
 		time.Sleep(wait)
-		l.mu.Lock()
+		s.mu.Lock()
 	}
-	if l.closed {
+	if s.closed {
 		return false
 	}
-	if l.client.streams.filling.Load() == l {
-		l.client.streams.filling.Store(nil)
+	if s.client.streams.filling.Load() == s {
+		s.client.streams.filling.Store(nil)
 	}
-	clear(l.flight) // else an idle lane would keep calls from being collected
-	if cap(l.flight) > keepSlots && len(l.queue) < keepSlots {
-		l.flight = nil // the burst is over
+	clear(s.flight) // else an idle lane would keep calls from being collected
+	if cap(s.flight) > keepSlots && len(s.queue) < keepSlots {
+		s.flight = nil // the burst is over
 	}
-	l.flight, l.queue, l.done, l.sent = l.queue, l.flight[:0], 0, 0
-	l.building = true
+	s.flight, s.queue, s.done, s.sent = s.queue, s.flight[:0], 0, 0
+	s.building = true
 	return true
 }
 
 // buildBatch makes a batch of the flight from done on, and returns where the batch ends in the
 // flight. It answers checks that have expired, and leaves them out.
-func (l *stream) buildBatch() (end int) {
-	now := l.client.now()
-	b := &l.batch
-	b.reset(&l.template, l.pacer.maxEntries)
-	refundable := l.client.refundable.Load()
-	b.builtAt, b.stalls = now, l.client.stalls.Load()
-	for end = l.done; end < len(l.flight); end++ {
-		queued := &l.flight[end]
+func (s *stream) buildBatch() (end int) {
+	now := s.client.now()
+	b := &s.batch
+	b.reset(&s.template, s.pacer.maxEntries)
+	refundable := s.client.refundable.Load()
+	b.builtAt, b.stalls = now, s.client.stalls.Load()
+	for end = s.done; end < len(s.flight); end++ {
+		queued := &s.flight[end]
 		if atomic.LoadUint32(&queued.check.ticket) != queued.ticket {
 			continue
 		}
 		if queued.deadline <= now {
-			l.fail(l.flight[end:end+1], Expired)
+			s.fail(s.flight[end:end+1], Expired)
 			continue
 		}
 		left := uint16(min((queued.deadline-now)/int64(time.Millisecond), MaxTimeLeft))
@@ -249,15 +249,15 @@ func (l *stream) buildBatch() (end int) {
 			break
 		}
 	}
-	l.mu.Lock()
-	l.building = false
-	l.sent = end
-	l.pacer.sentAt = now
-	l.mu.Unlock()
+	s.mu.Lock()
+	s.building = false
+	s.sent = end
+	s.pacer.sentAt = now
+	s.mu.Unlock()
 	if len(b.entries) > 0 {
-		binary.LittleEndian.PutUint16(b.buf[l.template.frameAt+6:], uint16(len(b.entries)))
-		b.buf = l.finish(b.buf)
-		l.client.stats.Checks.Add(uint64(len(b.entries)))
+		binary.LittleEndian.PutUint16(b.buf[s.template.frameAt+6:], uint16(len(b.entries)))
+		b.buf = s.finish(b.buf)
+		s.client.stats.Checks.Add(uint64(len(b.entries)))
 	}
 	return end
 }

@@ -4,28 +4,28 @@ import "time"
 
 // completeBatch gives the answers of a batch to its checks. An error means that the rest of the answer
 // cannot be read. Checks that were answered stay so.
-func (l *stream) completeBatch(body []byte) (err error) {
+func (s *stream) completeBatch(body []byte) (err error) {
 	// Answers for one call mostly come in a row, and the call is told of them together.
 	var call *Call
 	completed, late := 0, 0
 	defer func() { call.complete(completed) }()
-	for i := range l.batch.entries {
-		e, got := &l.batch.entries[i], &l.result
-		got.Allowed.Each, got.Denied.Each = l.states[0][:0], l.states[1][:0]
-		body, err = ReadResult(body, e.expected, got, &l.lastHolder)
+	for i := range s.batch.entries {
+		e, got := &s.batch.entries[i], &s.result
+		got.Allowed.Each, got.Denied.Each = s.states[0][:0], s.states[1][:0]
+		body, err = ReadResult(body, e.expected, got, &s.lastHolder)
 		if err != nil {
 			return err
 		}
 		if got.Code == Decided && got.Holder == "" { // a member that relays names the holder
-			got.Holder = l.client.cfg.Peer.Name
+			got.Holder = s.client.cfg.Peer.Name
 		}
 		if got.Lease.Hits > 0 {
-			l.client.stats.Leases.Add(1)
+			s.client.stats.Leases.Add(1)
 		}
-		queued := &l.flight[e.index]
+		queued := &s.flight[e.index]
 		if !queued.claim() {
 			late++
-			l.reportLate(e, got)
+			s.reportLate(e, got)
 			continue
 		}
 		check := queued.check
@@ -50,7 +50,7 @@ func (l *stream) completeBatch(body []byte) (err error) {
 		completed++
 	}
 	if late > 0 {
-		l.client.stats.Late.Add(uint64(late))
+		s.client.stats.Late.Add(uint64(late))
 	}
 	if len(body) != 0 {
 		return ErrTrailing
@@ -59,27 +59,27 @@ func (l *stream) completeBatch(body []byte) (err error) {
 }
 
 // reportLate passes on what is still of use in the answer to a check that has expired.
-func (l *stream) reportLate(e *batchEntry, got *Result) {
-	p, b := l.client, &l.batch
+func (s *stream) reportLate(e *batchEntry, got *Result) {
+	c, b := s.client, &s.batch
 	if got.Lease.Hits > 0 {
-		p.stats.LeasesLost.Add(1)
-		if p.cfg.LateLease != nil {
-			p.cfg.LateLease(b.lateLimits[e.limitsAt:][:e.limits], got.Lease, got.HoldEpoch)
+		c.stats.LeasesLost.Add(1)
+		if c.cfg.LateLease != nil {
+			c.cfg.LateLease(b.lateLimits[e.limitsAt:][:e.limits], got.Lease, got.HoldEpoch)
 		}
 	}
 	denied := got.Code == Decided && got.Granted == 0
-	if denied && e.denialHits > 0 && p.cfg.LateDenial != nil && p.stalls.Load() == b.stalls {
-		sentAt := p.created.Add(time.Duration(b.builtAt))
-		p.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.limits], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
+	if denied && e.denialHits > 0 && c.cfg.LateDenial != nil && c.stalls.Load() == b.stalls {
+		sentAt := c.created.Add(time.Duration(b.builtAt))
+		c.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.limits], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
 	}
 }
 
 // fail answers those checks with a code that have no answer yet. The lane's goroutine and the sweep
 // call it.
-func (l *stream) fail(slots []queuedCheck, code Code) {
-	count := &l.client.stats.Failed
+func (s *stream) fail(slots []queuedCheck, code Code) {
+	count := &s.client.stats.Failed
 	if code == Expired {
-		count = &l.client.stats.Expired
+		count = &s.client.stats.Expired
 	}
 	for i := range slots {
 		if queued := &slots[i]; queued.claim() {
@@ -91,14 +91,14 @@ func (l *stream) fail(slots []queuedCheck, code Code) {
 }
 
 // failAll fails all checks that wait in the lane. None of them was sent.
-func (l *stream) failAll() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.fail(l.flight[l.done:], Unsent)
-	l.fail(l.queue, Unsent)
-	clear(l.queue)
-	l.queue = l.queue[:0]
-	l.done = len(l.flight)
-	l.sent = len(l.flight)
-	l.building = false
+func (s *stream) failAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.fail(s.flight[s.done:], Unsent)
+	s.fail(s.queue, Unsent)
+	clear(s.queue)
+	s.queue = s.queue[:0]
+	s.done = len(s.flight)
+	s.sent = len(s.flight)
+	s.building = false
 }

@@ -39,52 +39,52 @@ const (
 
 // LimitStreams bounds the batches in flight, each of which needs a connection. The default is as many
 // as the wire allows.
-func (p *Client) LimitStreams(n int) { p.streams.limit.Store(int32(min(max(n, 1), checkStreams))) }
+func (c *Client) LimitStreams(n int) { c.streams.limit.Store(int32(min(max(n, 1), checkStreams))) }
 
 // streamFor returns the lane for the checks of a call.
-func (p *Client) streamFor(call *Call) *stream {
+func (c *Client) streamFor(call *Call) *stream {
 	for _, used := range call.usedStreams {
-		if used.client == p {
+		if used.client == c {
 			return used.stream
 		}
 	}
-	l := p.firstStream
-	if width := min(p.rtt.streams.Load(), p.streams.limit.Load()); width > 1 {
-		l = p.streams.filling.Load()
-		if l == nil {
-			l = p.chooseStream(int(width))
+	s := c.firstStream
+	if width := min(c.rtt.streams.Load(), c.streams.limit.Load()); width > 1 {
+		s = c.streams.filling.Load()
+		if s == nil {
+			s = c.chooseStream(int(width))
 		}
 	}
-	call.usedStreams = append(call.usedStreams, usedStream{p, l})
-	return l
+	call.usedStreams = append(call.usedStreams, usedStream{c, s})
+	return s
 }
 
 // chooseStream returns the one of the first width lanes that can send soonest.
-func (p *Client) chooseStream(width int) *stream {
-	set := &p.streams
+func (c *Client) chooseStream(width int) *stream {
+	set := &c.streams
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	now, rtt := p.now(), int64(p.RoundTrip())
+	now, rtt := c.now(), int64(c.RoundTrip())
 	var idle *stream
-	soonest, soonestAt := p.firstStream, int64(0)
+	soonest, soonestAt := c.firstStream, int64(0)
 	busy, lastSentAt := 0, int64(0)
-	for _, l := range set.streams[:min(width, len(set.streams))] {
-		l.mu.Lock()
-		inFlight := l.done < len(l.flight)
-		queued := len(l.queue) > 0
-		sentAt := l.pacer.sentAt
-		if l.building {
+	for _, s := range set.streams[:min(width, len(set.streams))] {
+		s.mu.Lock()
+		inFlight := s.done < len(s.flight)
+		queued := len(s.queue) > 0
+		sentAt := s.pacer.sentAt
+		if s.building {
 			sentAt = now
 		}
 		if queued && !inFlight {
-			set.filling.Store(l)
-			l.mu.Unlock()
-			return l
+			set.filling.Store(s)
+			s.mu.Unlock()
+			return s
 		}
-		l.mu.Unlock()
+		s.mu.Unlock()
 		if !inFlight {
 			if idle == nil {
-				idle = l
+				idle = s
 			}
 			continue
 		}
@@ -95,11 +95,11 @@ func (p *Client) chooseStream(width int) *stream {
 			dueAt = now + 2*rtt // it is overdue, and has probably lost a packet
 		}
 		if soonestAt == 0 || dueAt < soonestAt {
-			soonest, soonestAt = l, dueAt
+			soonest, soonestAt = s, dueAt
 		}
 	}
 	if idle == nil && len(set.streams) < width && !set.closed {
-		idle = p.startStream(uint8(len(set.streams)))
+		idle = c.startStream(uint8(len(set.streams)))
 		set.streams = append(set.streams, idle)
 	}
 	chosen := cmp.Or(idle, soonest)
@@ -136,37 +136,37 @@ func (set *streamSet) close() {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	set.closed = true
-	for _, l := range set.streams {
-		l.close()
+	for _, s := range set.streams {
+		s.close()
 	}
 }
 
 // markAbandoned notes that a check of the batch in flight has expired. l.mu is locked.
-func (l *stream) markAbandoned() {
-	if l.abandoned == nil && l.stream != relayStream {
-		l.abandoned = make(chan struct{})
-		l.client.streams.abandoned.Add(1)
+func (s *stream) markAbandoned() {
+	if s.abandoned == nil && s.stream != relayStream {
+		s.abandoned = make(chan struct{})
+		s.client.streams.abandoned.Add(1)
 	}
 }
 
 // clearAbandoned notes that the batch in flight has ended. l.mu is locked.
-func (l *stream) clearAbandoned() {
-	if l.abandoned != nil {
-		close(l.abandoned)
-		l.abandoned = nil
-		l.client.streams.abandoned.Add(-1)
+func (s *stream) clearAbandoned() {
+	if s.abandoned != nil {
+		close(s.abandoned)
+		s.abandoned = nil
+		s.client.streams.abandoned.Add(-1)
 	}
 }
 
 // awaitAbandoned keeps a check that gives hits back from overtaking the expired check that it undoes.
 // The lane's goroutine calls it before it makes a batch.
-func (l *stream) awaitAbandoned() {
-	if l.client.streams.abandoned.Load() == 0 || !slices.ContainsFunc(l.flight[l.done:], isRefund) {
+func (s *stream) awaitAbandoned() {
+	if s.client.streams.abandoned.Load() == 0 || !slices.ContainsFunc(s.flight[s.done:], isRefund) {
 		return
 	}
-	l.setBuilding(false) // the checks may expire meanwhile
-	defer l.setBuilding(true)
-	for _, other := range l.client.streams.all() {
+	s.setBuilding(false) // the checks may expire meanwhile
+	defer s.setBuilding(true)
+	for _, other := range s.client.streams.all() {
 		other.mu.Lock()
 		ended := other.abandoned
 		other.mu.Unlock()
@@ -176,10 +176,10 @@ func (l *stream) awaitAbandoned() {
 	}
 }
 
-func (l *stream) setBuilding(building bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.building = building
+func (s *stream) setBuilding(building bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.building = building
 }
 
 // isRefund reports whether a check still waits, and refunds hits or ends a job.

@@ -33,8 +33,8 @@ var (
 
 // dial connects to the member. Its error wraps errConnect, and also ErrUnreachable if no process
 // listens there.
-func (p *Client) dial(ctx context.Context, until time.Time) (*clientConn, error) {
-	cfg, began := &p.cfg, time.Now()
+func (c *Client) dial(ctx context.Context, until time.Time) (*clientConn, error) {
+	cfg, began := &c.cfg, time.Now()
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
 	netConn, err := cfg.Dial(ctx, cfg.Addr)
@@ -44,7 +44,7 @@ func (p *Client) dial(ctx context.Context, until time.Time) (*clientConn, error)
 	if err != nil {
 		return nil, fmt.Errorf("%w to %s: %w", errConnect, cfg.Addr, err)
 	}
-	p.rtt.connect.Store(int64(time.Since(began)))
+	c.rtt.connect.Store(int64(time.Since(began)))
 	return newClientConn(socket.Direct(netConn)), nil
 }
 
@@ -162,9 +162,9 @@ type connSlot struct {
 // exchange sends a request once, and waits for the answer. It connects if it must, and closes a
 // connection that cannot be used again. Whoever ends ctx must call cut afterwards. Its errors wrap
 // errConnect or errBroke, or are timeouts or an httpError.
-func (s *connSlot) exchange(ctx context.Context, p *Client, request []byte, maxSize int, until time.Time) (a attempt, sent bool) {
+func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxSize int, until time.Time) (a attempt, sent bool) {
 	if s.current == nil {
-		conn, err := p.dial(ctx, until)
+		conn, err := c.dial(ctx, until)
 		if err != nil {
 			return attempt{err: err}, false
 		}

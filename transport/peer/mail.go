@@ -32,9 +32,9 @@ const (
 
 var controlStreamNames = [ControlStreams]string{"urgent", "bulk"}
 
-func (l ControlStream) String() string {
-	if l < ControlStreams {
-		return controlStreamNames[l]
+func (s ControlStream) String() string {
+	if s < ControlStreams {
+		return controlStreamNames[s]
 	}
 	return "unknown"
 }
@@ -89,14 +89,14 @@ type controlStream struct {
 	heardBefore int64 // Pipe.lastHeard before the first of them
 }
 
-func newControlStream(p *Client, id ControlStream) *controlStream {
-	timeout := p.cfg.ControlTimeout
+func newControlStream(c *Client, id ControlStream) *controlStream {
+	timeout := c.cfg.ControlTimeout
 	if id == ControlBulk {
 		timeout *= bulkAttempts
 	}
-	l := &controlStream{requester: p.newRequester(ControlPath, controlRequest, uint8(id), timeout, appendControlHeader), ready: make(chan struct{}, 1)}
-	l.measuresRTT = id == ControlUrgent
-	return l
+	s := &controlStream{requester: c.newRequester(ControlPath, controlRequest, uint8(id), timeout, appendControlHeader), ready: make(chan struct{}, 1)}
+	s.measuresRTT = id == ControlUrgent
+	return s
 }
 
 // ControlReady says that PipeConfig.NextMail has something to send in a lane. It never blocks, and
@@ -108,77 +108,77 @@ func newControlStream(p *Client, id ControlStream) *controlStream {
 // ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take
 // the packet; context.DeadlineExceeded if it did not answer in time; or ErrClosed if the pipe was
 // closed.
-func (p *Client) ControlReady(stream ControlStream) {
-	if int(stream) >= len(p.control) {
+func (c *Client) ControlReady(stream ControlStream) {
+	if int(stream) >= len(c.control) {
 		return
 	}
 	select {
-	case p.control[stream].ready <- struct{}{}:
+	case c.control[stream].ready <- struct{}{}:
 	default:
 	}
 }
 
 // run is the lane's goroutine.
-func (l *controlStream) run() {
-	defer l.conn.drop()
-	id := ControlStream(l.stream)
-	for l.client.ctx.Err() == nil {
-		l.buf = l.client.cfg.NextPacket(id, append(l.buf[:0], l.template.bytes...))
-		n := len(l.buf) - len(l.template.bytes)
+func (s *controlStream) run() {
+	defer s.conn.drop()
+	id := ControlStream(s.stream)
+	for s.client.ctx.Err() == nil {
+		s.buf = s.client.cfg.NextPacket(id, append(s.buf[:0], s.template.bytes...))
+		n := len(s.buf) - len(s.template.bytes)
 		if n <= 0 {
-			if cap(l.buf) > keepPacketBytes {
-				l.buf = nil // the next packet may come much later
+			if cap(s.buf) > keepPacketBytes {
+				s.buf = nil // the next packet may come much later
 			}
 			select {
-			case <-l.ready:
-			case <-l.client.ctx.Done():
+			case <-s.ready:
+			case <-s.client.ctx.Done():
 			}
 			continue
 		}
-		if err := l.deliver(n); err != nil {
-			l.client.stats.Undelivered.Add(1)
-			if l.client.cfg.Undelivered != nil {
-				l.client.cfg.Undelivered(id, fmt.Errorf("control message (%s) to %q at %s: %w", id, l.client.cfg.Peer.Name, l.client.cfg.Addr, err))
+		if err := s.deliver(n); err != nil {
+			s.client.stats.Undelivered.Add(1)
+			if s.client.cfg.Undelivered != nil {
+				s.client.cfg.Undelivered(id, fmt.Errorf("control message (%s) to %q at %s: %w", id, s.client.cfg.Peer.Name, s.client.cfg.Addr, err))
 			}
 			continue
 		}
-		l.client.stats.Delivered.Add(1)
+		s.client.stats.Delivered.Add(1)
 	}
 }
 
 // deliver sends the packet of n bytes at the end of the buffer.
-func (l *controlStream) deliver(n int) error {
-	p := l.client
+func (s *controlStream) deliver(n int) error {
+	c := s.client
 	if n > MaxPacket {
 		return fmt.Errorf("packet of %d bytes exceeds the maximum of %d", n, MaxPacket)
 	}
-	if err := p.ended.Load(); err != nil {
+	if err := c.ended.Load(); err != nil {
 		return *err
 	}
-	stalls := p.stalls.Load()
-	limit := l.timeLimit()
+	stalls := c.stalls.Load()
+	limit := s.timeLimit()
 	until := time.Now().Add(limit)
 	var err error
-	if p.cfg.DeliverPacket != nil {
-		err = p.cfg.DeliverPacket(p.ctx, l.buf[len(l.template.bytes):], until)
+	if c.cfg.DeliverPacket != nil {
+		err = c.cfg.DeliverPacket(c.ctx, s.buf[len(s.template.bytes):], until)
 	} else {
-		err = l.send(until, stalls)
+		err = s.send(until, stalls)
 	}
 	// nobody knows how old the answer is
-	stalled := p.stalls.Load() != stalls || (err == nil && time.Now().After(until))
+	stalled := c.stalls.Load() != stalls || (err == nil && time.Now().After(until))
 	switch {
 	case err == nil && !stalled:
-		p.closeCircuit()
-		p.recordResponse(p.now())
+		c.closeCircuit()
+		c.recordResponse(c.now())
 		return nil
-	case p.ctx.Err() != nil:
+	case c.ctx.Err() != nil:
 		return ErrClosed
-	case p.endIf(err):
+	case c.endIf(err):
 	case stalled:
 		return errStalled
 	case socket.IsTimeout(err):
 		err = fmt.Errorf("no response within %v: %w", limit, context.DeadlineExceeded)
-		l.recordTimeout(err)
+		s.recordTimeout(err)
 	}
 	return err
 }
@@ -188,13 +188,13 @@ const silentAfter = 3
 
 // recordTimeout keeps the circuit open while the member is silent. Otherwise a check would wait for its
 // timeout each time the circuit closes, and then as long again if the successor is silent too.
-func (l *controlStream) recordTimeout(err error) {
-	if heard := l.client.lastHeard.Load(); heard != l.heardBefore {
-		l.heardBefore, l.timeouts = heard, 0
+func (s *controlStream) recordTimeout(err error) {
+	if heard := s.client.lastHeard.Load(); heard != s.heardBefore {
+		s.heardBefore, s.timeouts = heard, 0
 	}
-	l.timeouts++
-	if l.timeouts >= silentAfter {
-		l.client.openCircuit(err)
+	s.timeouts++
+	if s.timeouts >= silentAfter {
+		s.client.openCircuit(err)
 	}
 }
 
@@ -208,15 +208,15 @@ func (l *controlStream) recordTimeout(err error) {
 //     or the member may have died before it read the packet. A new connection shows which. If the
 //     member has the packet already, it refuses it for its sequence.
 //   - The member was paused, and asks for the packet again.
-func (l *controlStream) send(until time.Time, stalls uint64) error {
-	l.buf = l.finish(l.buf)
-	_, sends, err := l.roundTrip(l.buf, 0, until)
+func (s *controlStream) send(until time.Time, stalls uint64) error {
+	s.buf = s.finish(s.buf)
+	_, sends, err := s.roundTrip(s.buf, 0, until)
 	if sends > 1 && errors.Is(err, errStale) {
 		return nil // an earlier sending has arrived
 	}
-	if (errors.Is(err, errConnBroken) || errors.Is(err, errAgain)) && l.client.stalls.Load() == stalls && l.client.ctx.Err() == nil {
-		reconnects := l.conn.current == nil
-		_, _, err = l.roundTrip(l.buf, 0, until)
+	if (errors.Is(err, errConnBroken) || errors.Is(err, errAgain)) && s.client.stalls.Load() == stalls && s.client.ctx.Err() == nil {
+		reconnects := s.conn.current == nil
+		_, _, err = s.roundTrip(s.buf, 0, until)
 		if reconnects && errors.Is(err, errConnBroken) {
 			return fmt.Errorf("%w: %w", ErrHungUp, err)
 		}

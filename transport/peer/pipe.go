@@ -137,101 +137,101 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 	}
-	p := &Client{cfg: cfg, stats: new(ClientStats), log: cfg.Log.With("peer", cfg.Peer.Name), created: time.Now()}
-	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.querySlot = make(chan struct{}, 1)
-	p.queryConn.Store(new(connSlot))
-	p.firstStream = p.startStream(0)
-	p.streams.streams = []*stream{p.firstStream}
-	p.LimitStreams(checkStreams)
-	p.relay = sync.OnceValue(func() *stream { return p.startStream(relayStream) })
+	c := &Client{cfg: cfg, stats: new(ClientStats), log: cfg.Log.With("peer", cfg.Peer.Name), created: time.Now()}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.querySlot = make(chan struct{}, 1)
+	c.queryConn.Store(new(connSlot))
+	c.firstStream = c.startStream(0)
+	c.streams.streams = []*stream{c.firstStream}
+	c.LimitStreams(checkStreams)
+	c.relay = sync.OnceValue(func() *stream { return c.startStream(relayStream) })
 	if cfg.NextPacket != nil {
 		for i := range ControlStreams {
-			p.control = append(p.control, newControlStream(p, i))
+			c.control = append(c.control, newControlStream(c, i))
 		}
 	}
-	for _, l := range p.control {
-		p.running.Go(l.run)
+	for _, s := range c.control {
+		c.running.Go(s.run)
 	}
-	return p, nil
+	return c, nil
 }
 
-func (p *Client) startStream(id uint8) *stream {
-	l := newStream(p, id)
-	p.running.Go(l.run)
-	return l
+func (c *Client) startStream(id uint8) *stream {
+	s := newStream(c, id)
+	c.running.Go(s.run)
+	return s
 }
 
 // Send hands a check to the pipe. It never blocks. When Call.Wait returns, the check has its
 // answer, with any Code but Pending. Failed, Unsent and Shed may already be its Code when Send
 // returns. A check with any answer but Expired may be sent again, through any pipe, before the call
 // is released. After Failed, its hits may count twice.
-func (p *Client) Send(check *Check) {
+func (c *Client) Send(check *Check) {
 	check.Code, check.Lease = Pending, Lease{}
-	if err := check.valid(p.cfg.Cluster.Partitions, check.times()); err != nil {
+	if err := check.valid(c.cfg.Cluster.Partitions, check.times()); err != nil {
 		// One bad entry would make the server refuse the whole batch.
-		if p.stats.Invalid.Add(1) == 1 {
-			p.log.Error("invalid check not sent to peer", "err", err, "hint", "further occurrences are counted, not logged")
+		if c.stats.Invalid.Add(1) == 1 {
+			c.log.Error("invalid check not sent to peer", "err", err, "hint", "further occurrences are counted, not logged")
 		}
 		check.Code = Failed
 		return
 	}
-	if p.circuitIsOpen() {
-		p.stats.Failed.Add(1)
+	if c.circuitIsOpen() {
+		c.stats.Failed.Add(1)
 		check.Code = Unsent
 		return
 	}
-	var l *stream
+	var s *stream
 	if check.Relay {
-		l = p.relay()
+		s = c.relay()
 	} else {
-		l = p.streamFor(check.call)
+		s = c.streamFor(check.call)
 	}
-	switch code := l.push(check, int64(check.Deadline.Sub(p.created))); code {
+	switch code := s.push(check, int64(check.Deadline.Sub(c.created))); code {
 	case Shed:
-		p.stats.Shed.Add(1)
+		c.stats.Shed.Add(1)
 		check.Code = code
 	case Unsent:
-		p.stats.Failed.Add(1)
+		c.stats.Failed.Add(1)
 		check.Code = code
 	}
 }
 
 // SetWireVersions tells the pipe which versions of the wire the member speaks, as WireVersions has them.
 // Until then it sends what every member understands.
-func (p *Client) SetWireVersions(versions uint8) {
-	p.refundable.Store(knowsRefundable(versions))
+func (c *Client) SetWireVersions(versions uint8) {
+	c.refundable.Store(knowsRefundable(versions))
 }
 
 // Stats returns the pipe's counters.
-func (p *Client) Stats() *ClientStats { return p.stats }
+func (c *Client) Stats() *ClientStats { return c.stats }
 
 // LastHeard returns when the member last answered a batch, mail or a query. It is zero if the
 // member never did.
-func (p *Client) LastHeard() time.Time {
-	if at := p.lastHeard.Load(); at != 0 {
-		return p.created.Add(time.Duration(at))
+func (c *Client) LastHeard() time.Time {
+	if at := c.lastHeard.Load(); at != 0 {
+		return c.created.Add(time.Duration(at))
 	}
 	return time.Time{}
 }
 
 // recordResponse notes that the member has answered, at a time by now().
-func (p *Client) recordResponse(at int64) { p.lastHeard.Store(max(at, 1)) }
+func (c *Client) recordResponse(at int64) { c.lastHeard.Store(max(at, 1)) }
 
 // Close ends the pipe. Checks without an answer fail. All connections are closed, and no goroutine
 // is left when Close returns. The member may still decide a batch that is in flight. Mail that
 // NextMail was not called for stays where it is.
-func (p *Client) Close() {
-	p.closing.Do(func() {
-		p.cancel()
-		p.streams.close()
-		p.relay().close()
-		for _, l := range p.control {
-			l.conn.interrupt()
+func (c *Client) Close() {
+	c.closing.Do(func() {
+		c.cancel()
+		c.streams.close()
+		c.relay().close()
+		for _, s := range c.control {
+			s.conn.interrupt()
 		}
-		p.running.Wait()
-		p.spareConns.closeAll()
-		p.querySlot <- struct{}{}
+		c.running.Wait()
+		c.spareConns.closeAll()
+		c.querySlot <- struct{}{}
 	})
 }
 
@@ -242,11 +242,11 @@ func (p *Client) Close() {
 //
 // The connections stay. If all nodes lack processor time, each pause would cost hundreds of new
 // connections, and so bring about the next pause.
-func (p *Client) NodeStalled() {
-	p.stalls.Add(1)
-	p.queryConn.Load().interrupt()
-	p.closeCircuit()
+func (c *Client) NodeStalled() {
+	c.stalls.Add(1)
+	c.queryConn.Load().interrupt()
+	c.closeCircuit()
 }
 
 // now returns the time since the pipe was made, in nanoseconds.
-func (p *Client) now() int64 { return int64(time.Since(p.created)) }
+func (c *Client) now() int64 { return int64(time.Since(c.created)) }

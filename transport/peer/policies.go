@@ -36,8 +36,8 @@ const (
 const policiesQuery = "\x90"
 
 // QueryPolicies asks the member for its policies.
-func (p *Client) QueryPolicies(ctx context.Context) (Policies, error) {
-	response, err := p.Query(ctx, QueryPolicies, []byte(policiesQuery))
+func (c *Client) QueryPolicies(ctx context.Context) (Policies, error) {
+	response, err := c.Query(ctx, QueryPolicies, []byte(policiesQuery))
 	if err != nil {
 		return Policies{}, err
 	}

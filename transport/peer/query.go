@@ -78,28 +78,28 @@ func (s *Server) HandleQuery(kind QueryKind, handler func(from Member, body []by
 // two seconds. An open circuit does not stop a query: a member whose batches hang may still answer
 // it. The error wraps ErrRestarted if the member has another start ID than the pipe, and ErrRefused
 // if the member does not know the kind or its handler returned an error.
-func (p *Client) Query(ctx context.Context, kind QueryKind, body []byte) ([]byte, error) {
-	response, err := p.query(ctx, kind, body, false)
+func (c *Client) Query(ctx context.Context, kind QueryKind, body []byte) ([]byte, error) {
+	response, err := c.query(ctx, kind, body, false)
 	if err != nil {
-		return nil, fmt.Errorf("query of kind %d to %q at %s: %w", kind, p.cfg.Peer.Name, p.cfg.Addr, err)
+		return nil, fmt.Errorf("query of kind %d to %q at %s: %w", kind, c.cfg.Peer.Name, c.cfg.Addr, err)
 	}
 	return response, nil
 }
 
-func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measuresRTT bool) ([]byte, error) {
+func (c *Client) query(ctx context.Context, kind QueryKind, body []byte, measuresRTT bool) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	defer context.AfterFunc(p.ctx, cancel)()
+	defer context.AfterFunc(c.ctx, cancel)()
 
-	auth := p.cfg.Auth
+	auth := c.cfg.Auth
 	request := beginRequest(QueryPath, auth)
 	at := len(request)
 	request = msgpack.AppendArray(request, 5)
 	request = msgpack.AppendUint(request, queryVersion)
 	request = msgpack.AppendUint(request, uint64(kind))
-	request = msgpack.AppendString(request, p.cfg.Self.Name)
-	request = msgpack.AppendUint(request, p.cfg.Self.StartID)
-	request = msgpack.AppendUint(request, p.cfg.Peer.StartID)
+	request = msgpack.AppendString(request, c.cfg.Self.Name)
+	request = msgpack.AppendUint(request, c.cfg.Self.StartID)
+	request = msgpack.AppendUint(request, c.cfg.Peer.StartID)
 	request = append(request, body...)
 	if n := len(request) - at + Overhead; n > MaxQuery {
 		return nil, fmt.Errorf("query of %d bytes exceeds the maximum of %d", n, MaxQuery)
@@ -107,32 +107,32 @@ func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	request, nonce := endMessage(request, at, auth, queryRequest, nil)
 
 	select {
-	case p.querySlot <- struct{}{}:
-		defer func() { <-p.querySlot }()
+	case c.querySlot <- struct{}{}:
+		defer func() { <-c.querySlot }()
 	case <-ctx.Done():
-		return nil, p.queryError(ctx, ctx.Err())
+		return nil, c.queryError(ctx, ctx.Err())
 	}
 	conn := new(connSlot)
-	p.queryConn.Store(conn)
+	c.queryConn.Store(conn)
 	defer conn.drop()
 	defer context.AfterFunc(ctx, conn.interrupt)()
 	until, _ := ctx.Deadline()
-	a, _ := conn.exchange(ctx, p, request, MaxQuery, until)
+	a, _ := conn.exchange(ctx, c, request, MaxQuery, until)
 	if a.err != nil {
-		return nil, p.queryError(ctx, a.err)
+		return nil, c.queryError(ctx, a.err)
 	}
 	frame, _, ok := auth.Open(queryRequest.Response(), nonce, a.body)
 	if !ok {
 		return nil, errors.New("response failed authentication: the cluster secrets differ, or another program is listening on that port")
 	}
-	response, err := p.readQueryResponse(frame)
+	response, err := c.readQueryResponse(frame)
 	if err != nil {
 		return nil, err
 	}
 	if measuresRTT {
-		p.rtt.add(a.took, p.now())
+		c.rtt.add(a.took, c.now())
 	} else {
-		p.recordResponse(p.now())
+		c.recordResponse(c.now())
 	}
 	return response, nil
 }
@@ -140,15 +140,15 @@ func (p *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 // MeasureRoundTrip updates RoundTrip with a query. Batches and mail do so too, but only a query
 // waits long enough for a member that is farther away than their timeouts allow. It does not count
 // for LastHeard, because such a member cannot decide checks.
-func (p *Client) MeasureRoundTrip(ctx context.Context) error {
-	_, err := p.query(ctx, QueryPolicies, []byte(policiesQuery), true)
+func (c *Client) MeasureRoundTrip(ctx context.Context) error {
+	_, err := c.query(ctx, QueryPolicies, []byte(policiesQuery), true)
 	return err
 }
 
 // queryError says why a query failed: the pipe was closed, the context ended, or else err.
-func (p *Client) queryError(ctx context.Context, err error) error {
+func (c *Client) queryError(ctx context.Context, err error) error {
 	switch {
-	case p.ctx.Err() != nil:
+	case c.ctx.Err() != nil:
 		return ErrClosed
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -159,7 +159,7 @@ func (p *Client) queryError(ctx context.Context, err error) error {
 }
 
 // readQueryResponse reads a response and returns the answer in it.
-func (p *Client) readQueryResponse(body []byte) ([]byte, error) {
+func (c *Client) readQueryResponse(body []byte) ([]byte, error) {
 	r := msgpack.Reader{B: body}
 	fields := r.Array()
 	version := r.Uint()
@@ -173,7 +173,7 @@ func (p *Client) readQueryResponse(body []byte) ([]byte, error) {
 	case verdict == verdictOK:
 		return r.B, nil
 	case verdict == verdictRestarted:
-		p.end(ErrRestarted)
+		c.end(ErrRestarted)
 		return nil, ErrRestarted
 	}
 	return nil, fmt.Errorf("%w: %s", ErrRefused, text)

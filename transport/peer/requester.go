@@ -45,10 +45,10 @@ var streamsCreated atomic.Uint64
 
 const sequenceBits = 42
 
-func (p *Client) newRequester(path string, d domain, stream uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
-	begin := beginRequest(path, p.cfg.Auth)
-	h := frameHeader{stream: stream, cluster: p.cfg.Cluster.hash(), senderStart: p.cfg.Self.StartID, receiverStart: p.cfg.Peer.StartID, name: []byte(p.cfg.Self.Name)}
-	return requester{client: p, stream: stream, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: streamsCreated.Add(1) << sequenceBits}
+func (c *Client) newRequester(path string, d domain, stream uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
+	begin := beginRequest(path, c.cfg.Auth)
+	h := frameHeader{stream: stream, cluster: c.cfg.Cluster.hash(), senderStart: c.cfg.Self.StartID, receiverStart: c.cfg.Peer.StartID, name: []byte(c.cfg.Self.Name)}
+	return requester{client: c, stream: stream, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: streamsCreated.Add(1) << sequenceBits}
 }
 
 // finish gives a request the next sequence, and protects it. From here on it is sent with these
@@ -96,15 +96,15 @@ func (r *requester) roundTrip(request []byte, count int, until time.Time) (paylo
 // exchange returns the first response to a request. If it has taken a race, that one knows how
 // often the request was sent, and the caller must end it.
 func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *hedge) {
-	p := r.client
+	c := r.client
 	pause := r.resendAfter(len(request))
 	if pause == 0 {
-		a, sent = r.conn.exchange(p.ctx, p, request, maxResponseBody, until)
+		a, sent = r.conn.exchange(c.ctx, c, request, maxResponseBody, until)
 		return a, sent, nil
 	}
 	sentAt := time.Now()
 	if conn := r.conn.current; conn == nil {
-		pause += p.networkDelay(true)
+		pause += c.networkDelay(true)
 	} else {
 		readBy := sentAt.Add(min(pause, until.Sub(sentAt)))
 		body, keepAlive, sent, err := conn.send(request, maxResponseBody, readBy, until)
@@ -115,22 +115,22 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 			return attempt{body: body, took: time.Since(sentAt), err: wrapBroken(err)}, sent, nil
 		}
 	}
-	hedge, a := p.hedge(request, r.conn.swap(nil), sentAt, pause, until)
+	hedge, a := c.hedge(request, r.conn.swap(nil), sentAt, pause, until)
 	r.conn.swap(a.conn)
 	return a, false, hedge
 }
 
 // resendAfter returns how long to wait before a request of this size is sent again. 0: it is not.
 func (r *requester) resendAfter(size int) time.Duration {
-	p := r.client
-	pause := time.Duration(p.rtt.resendAfter.Load())
+	c := r.client
+	pause := time.Duration(c.rtt.resendAfter.Load())
 	if pause == 0 {
 		return 0
 	}
 	if r.domain == controlRequest {
 		// All members send mail to each other all the time. In one data centre, or in a large
 		// cluster, a busy moment would cost hundreds of new connections.
-		if !p.rtt.distant.Load() || p.streams.limit.Load() == 1 || size > MaxBatch {
+		if !c.rtt.distant.Load() || c.streams.limit.Load() == 1 || size > MaxBatch {
 			return 0
 		}
 	} else if r.stream == relayStream {

@@ -86,23 +86,23 @@ func (r *rttEstimator) add(sample time.Duration, now int64) {
 
 // RoundTrip returns the round-trip time to the member, or 0 if it has never responded. It is the
 // shortest of the last seconds, so it describes the network and not the load.
-func (p *Client) RoundTrip() time.Duration { return time.Duration(p.rtt.recent.Load()) }
+func (c *Client) RoundTrip() time.Duration { return time.Duration(c.rtt.recent.Load()) }
 
 // TypicalRoundTrip is RoundTrip with the usual jitter of a distant member. For a near one it is the
 // same as RoundTrip: whatever takes longer there is load.
-func (p *Client) TypicalRoundTrip() time.Duration { return time.Duration(p.rtt.typical.Load()) }
+func (c *Client) TypicalRoundTrip() time.Duration { return time.Duration(c.rtt.typical.Load()) }
 
 // networkDelay returns how much longer than its configured timeout a request may take, because of the
 // distance. Until the member has responded, the time to connect stands in for the round trip.
-func (p *Client) networkDelay(connected bool) time.Duration {
-	rtt := p.RoundTrip()
+func (c *Client) networkDelay(connected bool) time.Duration {
+	rtt := c.RoundTrip()
 	if rtt == 0 {
-		rtt = time.Duration(p.rtt.connect.Load())
+		rtt = time.Duration(c.rtt.connect.Load())
 	}
 	if rtt < streamSpacing {
 		return 0
 	}
-	rtt = min(rtt, 2*p.cfg.BatchTimeout)
+	rtt = min(rtt, 2*c.cfg.BatchTimeout)
 	if !connected {
 		return 2 * rtt
 	}

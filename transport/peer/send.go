@@ -28,26 +28,26 @@ import (
 // A batch that never went out whole was decided by no member. The same is true of a batch that went
 // out whole once and was refused: the refusal is signed, and says that nothing was decided. After
 // two sendings, the first one may have been decided.
-func (l *stream) send() ([]byte, Code, error) {
-	p, b := l.client, &l.batch
-	began, stalls := p.now(), p.stalls.Load()
+func (s *stream) send() ([]byte, Code, error) {
+	c, b := s.client, &s.batch
+	began, stalls := c.now(), c.stalls.Load()
 	code, sends := Unsent, 0
-	l.limit, l.timedOut = l.timeLimit(), false
+	s.limit, s.timedOut = s.timeLimit(), false
 	for try := 1; ; try++ {
-		now, until := p.now(), began+int64(l.limit)
+		now, until := c.now(), began+int64(s.limit)
 		if try > 1 {
-			p.stats.Retries.Add(1)
+			c.stats.Retries.Add(1)
 		}
-		results, sent, err := l.roundTrip(b.buf, len(b.entries), p.created.Add(time.Duration(until)))
+		results, sent, err := s.roundTrip(b.buf, len(b.entries), c.created.Add(time.Duration(until)))
 		if sent > 0 {
 			code = Failed
 			sends += sent
 		}
 		if err == nil {
-			p.stats.Batches.Add(1)
-			if at := p.now(); at < until { // else nobody knows when the answer came, and how the member does now
-				p.closeCircuit()
-				p.recordResponse(at)
+			c.stats.Batches.Add(1)
+			if at := c.now(); at < until { // else nobody knows when the answer came, and how the member does now
+				c.closeCircuit()
+				c.recordResponse(at)
 			}
 			return results, Decided, nil
 		}
@@ -58,27 +58,27 @@ func (l *stream) send() ([]byte, Code, error) {
 			}
 		}
 		switch {
-		case p.ctx.Err() != nil:
+		case c.ctx.Err() != nil:
 			return nil, code, ErrClosed
-		case p.endIf(err), errors.Is(err, ErrRefused), errors.Is(err, ErrDiffers):
+		case c.endIf(err), errors.Is(err, ErrRefused), errors.Is(err, ErrDiffers):
 			if errors.Is(err, ErrDiffers) {
-				p.openCircuit(err)
+				c.openCircuit(err)
 			}
 			if sends == 1 {
 				code = Unsent
 			}
 			return nil, code, err
 		case errors.As(err, new(httpError)):
-			p.openCircuit(err)
+			c.openCircuit(err)
 			return nil, code, err
-		case p.stalls.Load() != stalls: // a dial that failed says nothing of the member
-			if code == Unsent || !l.resendAfterStall(try) {
+		case c.stalls.Load() != stalls: // a dial that failed says nothing of the member
+			if code == Unsent || !s.resendAfterStall(try) {
 				return nil, code, errStalled
 			}
-			began, stalls = p.now(), p.stalls.Load()
+			began, stalls = c.now(), c.stalls.Load()
 			continue
 		case errors.Is(err, errConnect):
-			p.openCircuit(err)
+			c.openCircuit(err)
 			return nil, code, err
 		}
 		// A late answer is mostly the member's fault, and opens the circuit. There are two
@@ -99,20 +99,20 @@ func (l *stream) send() ([]byte, Code, error) {
 		//  3. Only then does n0 turn to the member that is to claim. A check has waited for two
 		//     timeouts and a round.
 		late := socket.IsTimeout(err)
-		heardSince := p.lastHeard.Load() > now+int64(l.timeout/10+p.networkDelay(true))
-		blame := !late || (l.stream != relayStream && !heardSince)
-		stillAnswers := late && l.stream != relayStream && heardSince
-		now = p.now()
+		heardSince := c.lastHeard.Load() > now+int64(s.timeout/10+c.networkDelay(true))
+		blame := !late || (s.stream != relayStream && !heardSince)
+		stillAnswers := late && s.stream != relayStream && heardSince
+		now = c.now()
 		if stillAnswers && now >= until && now < b.latest && try < maxTries {
 			// The member is alive and may have decided the batch. Through another member, its hits
 			// would count twice.
-			began, l.limit, l.timedOut = now, l.timeLimit(), true
+			began, s.limit, s.timedOut = now, s.timeLimit(), true
 			continue
 		}
 		timeIsOver := try == maxTries || now >= until
 		if timeIsOver || now >= b.latest {
 			if blame && (timeIsOver || late) {
-				p.openCircuit(err)
+				c.openCircuit(err)
 			}
 			return nil, code, err
 		}
@@ -131,13 +131,13 @@ func (l *stream) send() ([]byte, Code, error) {
 //
 // The pause of n0 does not make n1's answer wrong. n1 answers from memory what it spent while it
 // held the partition. It decides new batches only if it still holds the partition.
-func (l *stream) resendAfterStall(try int) bool {
-	now := l.client.now()
-	if try == maxTries || now >= l.batch.latest {
+func (s *stream) resendAfterStall(try int) bool {
+	now := s.client.now()
+	if try == maxTries || now >= s.batch.latest {
 		return false
 	}
-	l.mu.Lock()
-	l.pacer.sentAt = now
-	l.mu.Unlock()
+	s.mu.Lock()
+	s.pacer.sentAt = now
+	s.mu.Unlock()
 	return true
 }

@@ -12,21 +12,21 @@ import (
 // arm sets the timer. In steady state it fires about once in the longest time that a caller waits:
 // the check that it was set for is mostly answered long before, and the sweep then sets it for the
 // earliest deadline that is left.
-func (l *stream) arm(at int64) {
-	l.sweepAt = max(at, l.client.now()+int64(sweepGap), 1)
-	l.timer.Reset(time.Duration(l.sweepAt - l.client.now()))
+func (s *stream) arm(at int64) {
+	s.sweepAt = max(at, s.client.now()+int64(sweepGap), 1)
+	s.timer.Reset(time.Duration(s.sweepAt - s.client.now()))
 }
 
-func (l *stream) sweep() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
+func (s *stream) sweep() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
 		return
 	}
-	l.sweepAt = 0
-	now := l.client.now()
-	lists, next := [][]queuedCheck{l.queue, l.flight[l.done:]}, int64(0)
-	if l.building {
+	s.sweepAt = 0
+	now := s.client.now()
+	lists, next := [][]queuedCheck{s.queue, s.flight[s.done:]}, int64(0)
+	if s.building {
 		lists, next = lists[:1], now
 	}
 	for k, slots := range lists {
@@ -34,16 +34,16 @@ func (l *stream) sweep() {
 			switch queued := &slots[i]; {
 			case atomic.LoadUint32(&queued.check.ticket) != queued.ticket:
 			case queued.deadline <= now:
-				if inFlight := k == 1 && i < l.sent-l.done; inFlight {
-					l.markAbandoned()
+				if inFlight := k == 1 && i < s.sent-s.done; inFlight {
+					s.markAbandoned()
 				}
-				l.fail(slots[i:i+1], Expired)
+				s.fail(slots[i:i+1], Expired)
 			case next == 0 || queued.deadline < next:
 				next = queued.deadline
 			}
 		}
 	}
 	if next != 0 {
-		l.arm(next)
+		s.arm(next)
 	}
 }
