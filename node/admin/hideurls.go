@@ -3,7 +3,7 @@ package admin
 import (
 	"regexp"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/node/internal/operator/webhook"
 )

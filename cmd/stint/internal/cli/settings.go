@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // Settle gives a value to the flags that were not on the command line: from the environment, or
@@ -100,7 +100,7 @@ func readSettings(path string) (map[string]setting, error) {
 	var more yaml.Node
 	in := yaml.NewDecoder(bytes.NewReader(src))
 	if err := in.Decode(&file); err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("read settings: %s: want `name: value` lines: %w", path, err)
+		return nil, fmt.Errorf("read settings: %s: want `name: value` lines: %w", path, atStartOfValue(err))
 	}
 	if err := in.Decode(&more); err == nil && len(more.Content) > 0 {
 		return nil, fmt.Errorf("read settings: %s:%d: a second YAML document starts here; remove the --- line above it", path, more.Content[0].Line)
@@ -114,4 +114,19 @@ func readSettings(path string) (map[string]setting, error) {
 		settings[name] = s
 	}
 	return settings, nil
+}
+
+// atStartOfValue makes an error about an unterminated quote, bracket or key name the line on which
+// it starts. The library names the line on which it gave up, which can be the end of the file.
+func atStartOfValue(err error) error {
+	var syntax *yaml.LoadError
+	if !errors.As(err, &syntax) || syntax.ContextMark.Line == 0 {
+		return err
+	}
+	for _, unterminated := range []string{"found unexpected end of stream", "did not find expected ','", "could not find expected ':'"} {
+		if strings.HasPrefix(syntax.Message, unterminated) {
+			return fmt.Errorf("yaml: line %d: %s", syntax.ContextMark.Line, syntax.Message)
+		}
+	}
+	return err
 }
