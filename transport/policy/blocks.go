@@ -27,8 +27,7 @@ func (p *Policy) SetBlocks(blocks Blocks) { p.blocks.Store(&blocks) }
 // AttributeNames returns the names of the policy's attributes, including ip.
 func (p *Policy) AttributeNames() []string { return p.who.AttributeNames() }
 
-// A blockFinder asks for blocks, but not of keys that the Checker will see anyway. Asking may take
-// a round trip.
+// A blockFinder looks up blocks, except for keys that the Checker receives anyway, because a lookup may take a round trip.
 type blockFinder struct {
 	blocks  Blocks
 	checked []transport.Check
@@ -50,7 +49,7 @@ func (plan *Plan) applyBlocks() {
 	}
 	plan.dropShadowChecks()
 	if hasKey(plan.Checks, key) {
-		return // the denial is that of the rule that counts by this key
+		return // the rule that counts by this key produces the denial
 	}
 	if len(plan.Checks) == 0 {
 		plan.addBlockedCheck(key)
@@ -98,7 +97,7 @@ func (plan *Plan) addBlockedCheck(key []byte) {
 // blockedKey returns a key of the request that is blocked, or nil.
 func (plan *Plan) blockedKey() []byte { return plan.findBlock(false) }
 
-// findBlock is blockedKey. If the plan's checks will be sent, it may leave their keys to the Checker.
+// findBlock implements blockedKey. If sendsChecks is set, it may leave the checks' own keys to the Checker.
 func (plan *Plan) findBlock(sendsChecks bool) []byte {
 	blocks := plan.policy.blocks.Load()
 	if blocks == nil {
@@ -115,9 +114,9 @@ func (plan *Plan) findBlock(sendsChecks bool) []byte {
 	l := &plan.lookup
 	for i := range l.Attributes {
 		for _, names := range blocked[l.Attributes[i].Name] {
-			var room [4]int
-			parts, ok := l.AppendParts(room[:0], names)
-			// To read every body would make one block expensive for all uploads.
+			var buf [4]int
+			parts, ok := l.AppendParts(buf[:0], names)
+			// Skip keys from the body: otherwise one block would force reading every upload.
 			if ok && !slices.ContainsFunc(parts, l.NeedsBody) && plan.isBlocked(parts) {
 				return bytes.Clone(plan.scratch)
 			}

@@ -15,26 +15,26 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 )
 
-// This file makes the checks of a plan, when it is known which rules apply. A check has one number
-// of hits. So rules that count by one key and have different costs are in different checks. These
-// are sent together, and decided all or nothing (transport.Together).
+// This file builds a plan's checks from the rules that apply. A check has a single cost, so rules with the same key but different costs get separate checks. Those are sent together and decided all or nothing (transport.Together).
 
 // Times multiplies the cost of every check by n. Zero turns the checks into peeks, and a negative n
 // into refunds.
 func (plan *Plan) Times(n int64) {
 	for i := range plan.Checks {
 		c := &plan.Checks[i]
-		if most := transport.MaxHits / c.Hits; c.Hits == 1 || (-most <= n && n <= most) {
+		maxFactor := transport.MaxHits / c.Hits
+		switch {
+		case c.Hits == 1 || (-maxFactor <= n && n <= maxFactor):
 			c.Hits *= n
-		} else if c.Hits = transport.MaxHits; n < 0 {
+		case n < 0:
 			c.Hits = -transport.MaxHits
+		default:
+			c.Hits = transport.MaxHits
 		}
 	}
 }
 
-// fit drops keys if there are too many. A caller must not escape a rule by sending more tokens and
-// cookies than there is room for. So it first drops the keys of shadow rules, which is no error,
-// and then keys that the caller could have invented, the last one first.
+// dropExcessKeys drops keys beyond MaxKeys. A caller must not evade a rule by sending extra tokens and cookies. So it first drops the keys of shadow rules, which is not an error, and then spoofable keys, starting with the last.
 func fit(keys []planned) (err error) {
 	n := 0
 	for i := range keys {
@@ -49,7 +49,7 @@ func fit(keys []planned) (err error) {
 	for _, madeUp := range [...]bool{true, false} {
 		for k := len(keys) - 1; k >= 0 && n > MaxKeys; k-- {
 			if key := &keys[k]; key.rules > 0 && key.madeUp == madeUp {
-				n = n - 1
+				n--
 				key.rules = 0
 				err = ErrKeys
 			}
@@ -72,8 +72,7 @@ func (plan *Plan) combine() error {
 	return err
 }
 
-// combineRules makes the checks for a key by which several rules count: one for each cost and way
-// to settle it. It returns true if there are too many limits.
+// combineRules builds the checks for a key that several rules share: one for each cost and settlement. It reports whether limits had to be left out.
 func (plan *Plan) combineRules(k int) (cut bool) {
 	plan.dropShadowsBeyondRoom(k)
 	limits := 0
@@ -102,8 +101,7 @@ func (plan *Plan) combineRules(k int) (cut bool) {
 	return cut
 }
 
-// dropShadowsBeyondRoom drops the shadow rules of a key whose limits do not fit beside those before
-// them.
+// dropExcessShadows drops the shadow rules of a key whose limits would exceed the maximum per key.
 func (plan *Plan) dropShadowsBeyondRoom(k int) {
 	limits := 0
 	for i := range plan.applied {
@@ -141,7 +139,7 @@ func (plan *Plan) check(key *planned, c *combination, like *contribution) {
 		blocked := hasBlocked(last.Limits)
 		steer(last)
 		if blocked && !hasBlocked(last.Limits) {
-			last.Hits = 1 // an operator lets this caller through
+			last.Hits = 1 // an operator's override unblocks this caller
 		}
 	}
 	if like.settling != nil && len(last.Limits) > 1 && cost.HasConcurrencyLimit(last.Limits) {
@@ -153,10 +151,7 @@ func hasBlocked(limits []transport.Limit) bool {
 	return slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.Text == Blocked })
 }
 
-// If several rules count a request under the same key, their limits go into one check, and must
-// never change afterwards. Most requests match one of a few combinations of rules, so each is made
-// once and shared. With many overlapping patterns, callers could cause very many by inventing
-// paths. So beyond maxCombinations they are made for each request.
+// When several rules count a request under the same key, their limits go into one check and must not change afterward. Most requests match one of a few combinations of rules, so combinations are cached. With many overlapping patterns, callers could create any number of them by varying the path, so beyond maxCombinations they are built per request.
 
 const maxCombinations = 1024 // with 16 limits of about 100 bytes each, at most 1.6 MB for a policy
 
@@ -164,48 +159,47 @@ const maxCombinations = 1024 // with 16 limits of about 100 bytes each, at most 
 type contribution struct {
 	rule *rule
 	by   *callers.Alternative
-	// index of the override that applies in rule.exact; -1: the rule's own limits; -2-COUNT: one
-	// that came with the request
+	// override is an index into rule.sortedOverrides, -1 for the rule's own limits, or -2-COUNT for a quota from the request.
 	override     int
 	key          int          // index in Plan.keys
-	*combination              // of these limits alone
+	*combination              // this rule's limits alone
 	cost         uint32       // hits
-	value        bucket.JobID // see Plan.valueOf
+	value        bucket.JobID // see Plan.distinctValue
 	settling     *cost.SettlementRule
 	billingDay   uint8 // see Plan.billingDay
-	unclear      bool  // a part of the key was sent, but cannot be read
-	dropped      bool  // it is of a shadow rule, and its key has too many limits
+	unclear      bool  // a part of the key was sent but cannot be parsed
+	dropped      bool  // a shadow rule whose key has too many limits
 }
 
-// goesWith reports whether two contributions for one key can be in one check: they have the same
-// cost, settling and value.
+// sharesCheck reports whether two contributions to one key can go into the same check.
 func (c *contribution) goesWith(o *contribution) bool {
 	return c.cost == o.cost && c.settling == o.settling && c.value == o.value
 }
 
-// appendName appends what tells a contribution from all others of its policy.
+// appendCacheKey appends the bytes that identify the contribution within its policy.
 func (c *contribution) appendName(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(c.rule.index))
 	b = binary.AppendVarint(b, int64(c.override))
 	return append(b, c.billingDay)
 }
 
+// A combination is the immutable part of a check: the limits of one or more rules, and how to
+// fail.
 type combination struct {
 	limits  []transport.Limit
 	mode    transport.Mode
 	onSplit transport.OnSplit
-	// why a door cannot apply all limits that does not see the API's answers; nil: it can, or need
-	// not
+	// concurrencyErr is set if a concurrency limit was left out because the integration does not see responses, and the rule does not fail open.
 	places error
-	cut    bool // there were more limits than a check may have, so some are missing
+	cut    bool // limits beyond the maximum per check were left out
 }
 
 type combinations struct {
-	mu   sync.Mutex // protects adding
+	mu   sync.Mutex // serializes writers; the map is copy-on-write
 	made atomic.Pointer[map[string]*combination]
 }
 
-// get returns the combination with a name. If there is none yet, fresh makes it.
+// get returns the cached combination for cacheKey, and calls build on a miss.
 func (c *combinations) get(name []byte, fresh func() *combination) *combination {
 	if found := (*c.made.Load())[string(name)]; found != nil {
 		return found
@@ -221,8 +215,7 @@ func (c *combinations) get(name []byte, fresh func() *combination) *combination 
 	return one
 }
 
-// alone returns the combination of one rule's limits. A shadow rule never denies, even if no node
-// can decide.
+// newCombination returns the combination of one rule's limits. A shadow rule always fails open.
 func (r *rule) alone(limits []transport.Limit) *combination {
 	if r.shadow {
 		return &combination{limits: limits, mode: transport.Allow}
@@ -230,8 +223,7 @@ func (r *rule) alone(limits []transport.Limit) *combination {
 	return &combination{limits: limits, mode: r.mode, onSplit: r.onSplit}
 }
 
-// combined returns all limits in the order of the file. If no node can decide, the check is denied
-// as soon as one rule says deny. While the cluster is split, the strictest on_split counts.
+// mergeCombinations concatenates the limits in file order. The result fails closed if any rule does, and has the strictest on_split.
 func combined(of []contribution) *combination {
 	all := &combination{mode: transport.Allow}
 	for _, c := range of {
@@ -246,8 +238,7 @@ func combined(of []contribution) *combination {
 	return all
 }
 
-// key returns the index of an alternative's key in plan.keys, or -1 if a part is absent. With
-// unclear, parts that cannot be read are allowed.
+// addKey returns the index of an alternative's key in plan.keys, adding it if it is new. It returns -1 if a part is absent. If unreadable is set, unreadable parts are accepted.
 func (plan *Plan) key(a *callers.Alternative, m *pattern.Pattern, unclear bool) int {
 	from, ok := len(plan.keyText), false
 	plan.keyText, ok = plan.lookup.AppendKey(plan.keyText, a, m, unclear)

@@ -69,14 +69,20 @@ func (p *Policy) Sources() []Source {
 	add = func(name string, sources []request.Source, cost bool) {
 		for _, s := range sources {
 			switch s.Kind {
-			case request.FromIP, request.FromRequest: // they are always known
-			case request.FromAttribute, request.FromTable: // it is in the list itself
+			case request.FromIP, request.FromRequest: // always available
+			case request.FromAttribute, request.FromTable: // the attribute it refers to has its own entry
 			case request.FromExpr:
 				for i := range s.Of {
 					add(cmp.Or(s.Of[i].Name, "request.json"), s.Of[i:i+1], cost)
 				}
 			default:
-				out = append(out, Source{name, request.SourceKinds[s.Kind] + ": " + cmp.Or(s.Name, name), s.Header, s.Kind == request.FromJSON || s.Kind == request.FromForm, cost})
+				out = append(out, Source{
+					Attribute: name,
+					Text:      request.SourceKinds[s.Kind] + ": " + cmp.Or(s.Name, name),
+					Header:    s.Header,
+					Body:      s.Kind == request.FromJSON || s.Kind == request.FromForm,
+					Cost:      cost,
+				})
 			}
 		}
 	}
@@ -125,7 +131,7 @@ func (p *Policy) WithoutAnswers() []string {
 	return all
 }
 
-// withoutAnswers returns "" if the rule needs no answer.
+// withoutResponses describes the rule's behavior in an integration that does not see responses. It returns "" if the rule does not need them.
 func (r *rule) withoutAnswers() string {
 	var all []string
 	if len(r.outcomes.Statuses) > 0 {
@@ -134,7 +140,7 @@ func (r *rule) withoutAnswers() string {
 	if r.cost.Response.Known() {
 		all = append(all, "the estimated cost is never corrected")
 	}
-	switch { // nobody says when its requests end, so a limit on what runs at once cannot be applied
+	switch { // a concurrency limit cannot be enforced if nothing reports the end of a request
 	case !cost.HasConcurrencyLimit(r.everyLimit()):
 	case r.shadow:
 		all = append(all, "concurrent requests are not counted")
@@ -148,14 +154,17 @@ func (r *rule) withoutAnswers() string {
 	return strings.Join(all, "; ")
 }
 
-// These are policies to start from: published APIs, and a small one with comments.
+// examples holds the starter policy, the models of published APIs, and their test files.
 
 //go:embed examples/*.yaml examples/tests/*.yaml
 var examples embed.FS
 
 // ExampleNames returns the sorted names that [Example] accepts.
 func ExampleNames() []string {
-	return []string{"airtable", "anthropic", "binance", "hubspot", "ipto", "kraken", "license-api", "stripe", "web3market", "xola", "youtube", "zendesk"}
+	return []string{
+		"airtable", "anthropic", "binance", "hubspot", "ipto", "kraken",
+		"license-api", "stripe", "web3market", "xola", "youtube", "zendesk",
+	}
 }
 
 // Example returns a copy of the named example policy, which models the published limits of a real

@@ -28,8 +28,7 @@ func (p *Policy) Digest() uint64 {
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-// meaning returns the policy as text in one fixed form: one line for each setting, and maps sorted
-// by name. Lists keep their order, because it matters for keys and sources.
+// canonicalText returns the policy in a canonical form: one line per setting, with maps sorted by name. Lists keep their order, because it matters for keys and sources.
 func (p *Policy) meaning() []byte {
 	var m meaning
 	m.line("policy", p.Name)
@@ -104,9 +103,11 @@ func (m *meaning) rule(p *Policy, r *rule) {
 		m.limits("  at_most", []transport.Limit{q.most})
 	}
 	if c := &r.cost; c.Estimate() != "" {
-		m.line(" cost", strconv.FormatUint(uint64(c.HitsOrOne()), 10), request.SourceKinds[c.From.Kind], c.From.Name, strconv.FormatUint(uint64(c.Max), 10))
+		hits := strconv.FormatUint(uint64(c.HitsOrOne()), 10)
+		maxHits := strconv.FormatUint(uint64(c.Max), 10)
+		m.line(" cost", hits, request.SourceKinds[c.From.Kind], c.From.Name, maxHits)
 		for i := range c.ByPattern {
-			m.line("  of", strconv.FormatUint(uint64(c.ByPattern[i].Hits), 10))
+			m.line(" of", strconv.FormatUint(uint64(c.ByPattern[i].Hits), 10))
 			m.pattern(&c.ByPattern[i].Pattern)
 		}
 	}
@@ -130,7 +131,7 @@ func (m *meaning) rule(p *Policy, r *rule) {
 		m.flag("  unlimited", len(o.limits) == 0)
 		m.other("  until", o.until.UTC().Format(time.RFC3339), time.Time{}.Format(time.RFC3339))
 	}
-	// This is what is sent in the end, so it does not matter whether the rule or the policy says it.
+	// Hash the effective denial, so that it does not matter whether the rule or the policy defines it.
 	d := p.deniedBy(r)
 	m.line(" denied", strconv.Itoa(d.Status), d.SentType, d.Body.Text)
 	m.flag("  problem", d.Problem)
@@ -188,11 +189,10 @@ func (m *meaning) headers(what string, headers []response.HeaderTemplate) {
 	}
 }
 
+// A canonicalWriter builds the text that Digest hashes. Its labels must never change.
 type meaning struct{ text []byte }
 
-// line appends a word and its values. The values are quoted, so that one value cannot look like
-// two, or like the next line. They are in ASCII, because each release of Go may print other
-// characters.
+// line appends a label and its values. Values are quoted, so that one cannot look like two or like the next line. They are escaped to ASCII, because the set of printable characters varies between Go releases.
 func (m *meaning) line(what string, values ...string) {
 	m.text = append(m.text, what...)
 	for _, v := range values {
@@ -201,7 +201,7 @@ func (m *meaning) line(what string, values ...string) {
 	m.text = append(m.text, '\n')
 }
 
-// other appends nothing for the usual value.
+// unlessDefault appends a line unless the value is the default.
 func (m *meaning) other(what, value, usual string) {
 	if value != usual {
 		m.line(what, value)

@@ -16,8 +16,8 @@
 // [Policy.Render] turns the decisions into a status, headers and body. In steady state Plan and
 // Render do not allocate.
 //
-//	bytes → yamlfile → file.go → read_rules.go, limits.go, envoy.go → lint.go → Policy
-//	Request → pattern, request, callers → plan.go → checks.go → Plan → (a Checker) → answer → Answer
+//	bytes → yamlfile → parse*.go → compile.go → lint*.go → Policy
+//	Request → pattern, request, callers → plan*.go → Plan → (a Checker) → render.go → Answer
 //
 // Each feature of the policy language has a package under internal/ that holds its parsing,
 // evaluation and messages.

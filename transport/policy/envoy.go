@@ -16,7 +16,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// describe returns the rule that applies to the request's descriptor, or nil.
+// matchDescriptor returns the rule that applies to the request's descriptor, or nil.
 func (plan *Plan) describe() *rule {
 	l := &plan.lookup
 	i := l.ByDescriptor()
@@ -31,9 +31,7 @@ func (plan *Plan) describe() *rule {
 	return rule
 }
 
-// ownLimit makes the plan for a descriptor that has a limit of its own. The limit counts as the
-// rule does that it replaces: by the same key, with the same algorithm. Without such a rule it is a
-// fixed window for the whole descriptor, as in envoyproxy/ratelimit.
+// planInlineLimit plans a descriptor that carries its own limit. The limit uses the key and the algorithm of the rule that it replaces. Without such a rule it is a fixed window over the whole descriptor, as in envoyproxy/ratelimit.
 func (plan *Plan) ownLimit(r *Request, now bucket.Instant) error {
 	l, own := &plan.lookup, r.Limit
 	own.Algorithm = bucket.FixedWindow
@@ -79,7 +77,7 @@ func ParseDescriptor(text string) (entries []Entry, err error) {
 	return entries, nil
 }
 
-// cutText cuts a text at a separator. It may be quoted as in a key.
+// cutUnquoted is like strings.Cut, but the text before the separator may be quoted as in a key.
 func cutText(s string, separator byte) (text, rest string, found bool) {
 	n := len(quoted.FindString(s))
 	if text, _, ok := caller.Unquote(s[:n]); ok && (n == len(s) || s[n] == separator) {
@@ -112,13 +110,12 @@ func (p *Policy) PlanAll(requests []Request, now bucket.Instant, plans []*Plan) 
 	return worst
 }
 
-// The functions below read what is about Envoy's descriptors: the policy's `domain`, and a rule's
-// `descriptor` and `replaces`.
+// The functions below parse the fields for Envoy: the policy's `domain`, and a rule's `descriptor`, `replaces` and `envoy_name`. A descriptor entry has one of these forms:
 //
-//	to_number                      an entry with this name and any value; each value has a count of its own
-//	message_type=marketing         this value
-//	path=/api/*                    a * stands for any text
-//	{ together: path=/api/* }      all values that fit have one count
+//	to_number                      any value; each value has its own counter
+//	message_type=marketing         exactly this value
+//	path=/api/*                    * matches any text
+//	{ together: path=/api/* }      all matching values share one counter
 
 func readDomain(d *reader, p *Policy, val *yaml.Node, domain string) {
 	if domain == "" || len(domain) > callers.MaxDomain {
@@ -170,13 +167,16 @@ func readEnvoyName(d *reader, r *rule, key, val *yaml.Node) {
 	switch {
 	case !ok:
 	case name == "" || len(name) > maxEnvoyName || strings.ContainsFunc(name, func(c rune) bool { return c < ' ' || c == '"' || c == 0x7f }):
-		d.Errorf(val, "", "envoy_name %s: must be 1 to %d bytes without double quotes or control characters, because Envoy sends it in headers", yamlfile.Quote(name), maxEnvoyName)
+		d.Errorf(val, "",
+			"envoy_name %s: must be 1 to %d bytes without double quotes or control characters, because Envoy sends it in headers",
+			yamlfile.Quote(name), maxEnvoyName)
 	case len(r.descriptor) == 0:
 		d.Errorf(key, "", "envoy_name requires a rule with a descriptor")
 	}
 	r.envoyName = name
 }
 
+// indexDescriptors indexes the rules by descriptor, and validates `replaces`.
 func (d *reader) descriptors() {
 	named := map[string]*rule{}
 	for i, r := range d.p.rules {
@@ -186,14 +186,16 @@ func (d *reader) descriptors() {
 		}
 		if at := d.p.who.AddDescriptor(r.descriptor, i); at > 0 {
 			before := d.p.rules[at-1]
-			d.Errorf(r.at.descriptor, "", "rule %s has the same descriptor as rule %s on line %d", yamlfile.Quote(r.name), yamlfile.Quote(before.name), before.at.name.Line)
+			d.Errorf(r.at.descriptor, "", "rule %s has the same descriptor as rule %s on line %d",
+				yamlfile.Quote(r.name), yamlfile.Quote(before.name), before.at.name.Line)
 		}
 	}
 	for _, r := range d.p.rules {
 		for i, name := range r.replaces {
 			switch of := named[name]; {
 			case of == nil:
-				d.Errorf(r.at.replaces[i], yamlfile.DidYouMean(name, slices.Sorted(maps.Keys(named))), "replaces: unknown rule %s", yamlfile.Quote(name))
+				hint := yamlfile.DidYouMean(name, slices.Sorted(maps.Keys(named)))
+				d.Errorf(r.at.replaces[i], hint, "replaces: unknown rule %s", yamlfile.Quote(name))
 			case of == r:
 				d.Errorf(r.at.replaces[i], "", "replaces: a rule cannot replace itself")
 			case len(of.descriptor) == 0:

@@ -13,9 +13,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file is about those who exceed a limit. With `delay` a door that holds the request lets it
-// wait for its place, and does not refuse it. With `lockout: [2m, 1h]` a caller is out for some
-// time.
+// This file handles requests that exceed a limit. With `delay`, an integration that holds the request queues it instead of denying it. With `lockout: [2m, 1h]`, the caller is locked out.
 
 // MaxDelay is the longest delay a rule may set. It is bounded because a queued request holds a
 // connection open.
@@ -78,7 +76,7 @@ func (t *Turn) Add(plan *Plan, decisions []transport.Decision) {
 		switch {
 		case d.Allowed:
 		case d.By < 0 && d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull:
-			// Another check was denied, so this one was not made.
+			// Skipped, because another check was denied.
 		case d.By < 0 || d.By >= len(c.Limits) || d.Never || d.Blocked || d.Retry <= 0:
 			t.hopeless = true
 		default:
@@ -107,9 +105,7 @@ func (t *Turn) addDenial(plan *Plan, check, limit int, wait time.Duration) {
 	}
 }
 
-// MayWait reports whether the request may wait for Next. A limit that queues nothing denies a
-// request that has just arrived. It denies a queued one only at its turn, or if it will not have
-// room before the delay is over.
+// MayWait reports whether the request may wait for Next. A limit without a queue denies a request that has just arrived. It denies a queued one only at its turn, or if it will have no capacity before the delay ends.
 func (t *Turn) MayWait() bool {
 	if t.hopeless || t.Next == 0 {
 		return false
@@ -129,16 +125,16 @@ func (plan *Plan) Queue(check, limit int) (w Wait, ok bool) {
 	return plan.lineOf(rule, l, c.Key), true
 }
 
-// lineOf returns the line for requests that a rule denies, or would deny.
+// queueOf returns the queue for a rule and key.
 func (plan *Plan) lineOf(r *rule, l *transport.Limit, key []byte) Wait {
 	return Wait{Line: plan.policy.Name + "\x00" + r.name + "\x00" + string(key), Most: r.delay, Places: placesWithin(l, r.delay)}
 }
 
-// placesWithin returns how many requests can get a place under a limit within a time.
+// queueCapacity returns how many requests a limit can allow within delay.
 func placesWithin(l *transport.Limit, delay time.Duration) int {
 	most, window := int64(l.Most()), max(l.Window.Longest(), time.Millisecond)
 	switch {
-	case l.Unit == bucket.Places: // nobody knows how long the running ones take
+	case l.Unit == bucket.Places: // the duration of running requests is unknown
 		return int(most * int64(delay/RunningPoll+1))
 	case l.Algorithm == bucket.TokenBucket:
 		return int(max(float64(l.Count)*float64(delay)/float64(window), 1))

@@ -15,8 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file explains a request: which rules match it, how each counts it and why, and what is sent.
-// Secrets are shown as hashes.
+// This file explains a request: which rules match it, how and why each counts it, and the response. Secrets are shown as hashes.
 
 // Explain writes whether and why each rule matches the sample request, followed by the resulting
 // checks and the response to the first such request.
@@ -30,7 +29,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 		return t.showQuota(r, w)
 	}
 	tooMuch, plan := t.ask(r, true), &t.Plan
-	plan.lookup.Begin(&p.who, r) // the plan's own lookup, used for one rule after the other
+	plan.lookup.Begin(&p.who, r) // reuse the plan's lookup for each rule in turn
 	by, described := plan.lookup.ExemptBy(p.free), plan.describe()
 	if by == nil && plan.Unlimited() {
 		by = &callers.Exemption{Rule: described.name}
@@ -97,15 +96,16 @@ func (plan *Plan) checksText() string {
 	return s.String()
 }
 
-// explainAnswer shows the answer, and how stint proxy counts the request if it does not believe its
-// headers (package callers).
+// explainResponse writes the response. It also shows how stint proxy counts the request, if that differs because the peer is not a trusted proxy.
 func (t *Trial) explainAnswer(r *Request, w io.Writer) error {
 	edge, atEdge := Plan{Job: t.Plan.Job}, *r
 	atEdge.Edge = true
 	differs := t.policy.Plan(&atEdge, t.node.Now, &edge) == nil && edge.checksText() != t.Plan.checksText()
 	_, err := fmt.Fprintf(w, "\nresponse to the first such request:\n%s", httpText(&t.Answer))
 	if differs {
-		fmt.Fprintf(w, "\nstint proxy lets headers raise limits only if a trusted proxy sends them, and %s is not one. Add your gateway to client_ip.trusted_proxies. Otherwise stint proxy counts the request as follows:\n%s", r.Peer, edge.checksText())
+		fmt.Fprintf(w, "\nstint proxy lets headers raise limits only if a trusted proxy sends them, and %s is not one. "+
+			"Add your gateway to client_ip.trusted_proxies. Otherwise stint proxy counts the request as follows:\n%s",
+			r.Peer, edge.checksText())
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 	if len(rule.descriptor) == 0 {
 		m, _ = plan.matchesAny(rule)
 	}
-	if m == nil { // a pattern matches, and a condition does not hold
+	if m == nil { // retry without conditions, to report the one that is false
 		m, _ = l.Applies(rule.patterns, nil, callers.Possibly)
 	}
 	switch {
@@ -138,7 +138,7 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 		}
 		why += ", " + is
 	}
-	if rule.unlimited { // ExemptBy has found that it does not free the request
+	if rule.unlimited { // ExemptBy has already declined to exempt the request
 		return "no: " + why + " would be exempt, but the path or a value is ambiguous", false
 	}
 	if by := l.ExemptBy(rule.exempt); by != nil {

@@ -78,7 +78,7 @@ func (d *reader) read(src []byte) Problems {
 	return d.Finish()
 }
 
-// policyFields is the top level of the format. Names are read before what refers to them.
+// policyFields defines the top level of the format. Fields are read in this order, so that definitions precede references.
 var policyFields = []yamlfile.Field[*reader, *Policy]{
 	yamlfile.TextKey("name", func(d *reader, p *Policy, val *yaml.Node, name string) {
 		p.Name = name
@@ -90,7 +90,7 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 	yamlfile.FlagKey[*reader]("method_override", func(p *Policy) *bool { return &p.who.MethodOverride }),
 	yamlfile.FlagKey[*reader]("ignore_case", func(p *Policy) *bool { return &p.who.IgnoreCase }),
 	yamlfile.FlagKey[*reader]("count_denied", func(p *Policy) *bool { return &p.countDenied }),
-	yamlfile.TextKey("time_zone", func(d *reader, p *Policy, val *yaml.Node, name string) { // where the days, weeks and months of limits begin
+	yamlfile.TextKey("time_zone", func(d *reader, p *Policy, val *yaml.Node, name string) { // where calendar days, weeks and months start
 		var err error
 		p.timeZone, err = bucket.ParseTimeZone(name)
 		if bad := new(bucket.ParseError); errors.As(err, &bad) {
@@ -99,7 +99,8 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 		d.timeZoneAt = val
 	}),
 	yamlfile.WordKey[*reader]("failure_mode", func(p *Policy) *transport.Mode { return &p.mode }, transport.Allow, transport.Deny),
-	yamlfile.WordKey[*reader]("on_split", func(p *Policy) *transport.OnSplit { return &p.onSplit }, transport.SplitFull, transport.SplitShare, transport.SplitDeny),
+	yamlfile.WordKey[*reader]("on_split", func(p *Policy) *transport.OnSplit { return &p.onSplit },
+		transport.SplitFull, transport.SplitShare, transport.SplitDeny),
 	yamlfile.MapKey("client_ip", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadClientIP(val) }),
 	yamlfile.MapKey("tables", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadTables(val, d.tables) }),
 	yamlfile.MapKey("attributes", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
@@ -146,8 +147,7 @@ func (d *reader) manifest(root *yaml.Node) bool {
 	return true
 }
 
-// indented reports rules that stand beside `rules:` and not below it, and returns the policy with
-// them in their place.
+// reindentRules reports rules that are siblings of `rules:` instead of its children. It returns a tree with them moved under it, so that parsing can continue.
 func (d *reader) indented(root *yaml.Node) *yaml.Node {
 	if rules := yamlfile.ValueOf(root, "rules"); rules == nil || !yamlfile.IsNull(rules) {
 		return root
@@ -177,22 +177,25 @@ func (d *reader) indented(root *yaml.Node) *yaml.Node {
 }
 
 func (d *reader) named(n *yaml.Node, what string) {
-	const most = 32 // because names are in every header, log line and metric
+	const most = 32 // names appear in headers, logs and metrics
 	if len(n.Value) > most || !yamlfile.IsRuleName(n.Value) {
-		d.Errorf(n, yamlfile.LikelyName(n.Value, "-", most), "%s %s: must contain only lowercase letters, digits and -, at most %d characters", what, yamlfile.Quote(n.Value), most)
+		d.Errorf(n, yamlfile.LikelyName(n.Value, "-", most),
+			"%s %s: must contain only lowercase letters, digits and -, at most %d characters",
+			what, yamlfile.Quote(n.Value), most)
 	}
 }
 
+// A parser holds the state for parsing one policy file.
 type reader struct {
 	*callers.Reader
 	p                     *Policy
-	now                   time.Time // decides which overrides have ended
+	now                   time.Time // determines which overrides have expired
 	sent                  *response.Reader
 	policyNameAt, rulesAt *yaml.Node
 	domainAt              *yaml.Node    // nil: the file has no domain
 	timeZoneAt            *yaml.Node    // nil: the file has no time zone
-	key                   []callers.Key // for rules without one
+	key                   []callers.Key // for rules without their own
 	keyAt                 []*yaml.Node
 	tables                []File
-	rule                  *rule // the one at hand
+	rule                  *rule // the rule being parsed
 }

@@ -12,28 +12,25 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
-// ready is what a policy needs besides what its file says: names are resolved, header lists
-// combined, keys numbered. Only the combinations change later.
+// compiled holds what compile derives from the parsed file for evaluating requests: resolved names, merged header lists and indexes. Only the blocks and the combination cache change once the policy is in use.
 type ready struct {
 	answers response.Renderer
-	steer   func(*transport.Check) // set by SetOverrides; nil: not set
-	// addresses is set by SetAddresses; nil: no check needs one.
+	steer   func(*transport.Check) // set by SetOverrides, or nil
+	// needsAddress is set by SetAddresses. If it is nil, no check needs an address.
 	addresses  func() bool
 	blocks     atomic.Pointer[Blocks] // set by SetBlocks
-	ofRequests []*rule                // the rules without a descriptor that count
-	// enforced and shadows divide ofRequests.
+	ofRequests []*rule                // the rules that have limits and no descriptor
+	// enforcedRules and shadowRules partition requestRules.
 	enforced, shadows []*rule
-	// byName also has the rule that stands for limits that come with a request, if no rule is for
-	// its descriptor (transport.Inline).
+	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose descriptor matches no rule.
 	byName       map[string]*rule
-	free         []callers.Exemption // from the whole policy
+	free         []callers.Exemption // exempt from the whole policy
 	hasOtherwise bool
-	freeRest     []callers.Exemption // from rules with `match: otherwise`
+	freeRest     []callers.Exemption // exempt from rules with `match: otherwise`
 	combinations combinations
 }
 
-// allow returns the limits of a rule or an override for a door that does not see the API's answers,
-// and for one that does.
+// newLimitSets returns the limits of a rule or an override, indexed by Plan.seesResponse. Integrations that do not see responses get no concurrency limits.
 func (r *rule) allow(limits []transport.Limit) [2]*combination {
 	without, fewer := cost.WithoutConcurrencyLimits(limits)
 	blind := r.alone(without)
@@ -116,7 +113,7 @@ func (p *Policy) prepare(d *response.Denied) {
 	p.answers.Cors = p.answers.Cors || len(d.Cors) > 0
 	ofEvery := func(h response.HeaderTemplate) bool { return h.Value.NeedsAllLimits }
 	p.answers.NeedsAllLimits = p.answers.NeedsAllLimits || d.Body.NeedsAllLimits || slices.ContainsFunc(slices.Concat(p.answers.Headers, d.Sent), ofEvery)
-	// the author has named or removed it
+	// If the author sets or removes Content-Type, no default is added.
 	named := func(h response.HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Content-Type" }
 	if !slices.ContainsFunc(d.Sent, named) && !slices.ContainsFunc(d.Headers, named) {
 		d.SentType = d.ContentType
@@ -124,7 +121,7 @@ func (p *Policy) prepare(d *response.Denied) {
 	d.DeriveVariants()
 }
 
-// settlingOf returns how a rule settles. nil: its requests cost what is known beforehand.
+// settlingOf returns how a rule's reservations are settled, or nil if it needs none. Rules that settle alike share one value, so that pointers can be compared.
 func (p *Policy) settlingOf(r *rule) *cost.SettlementRule {
 	if len(r.outcomes.Statuses) == 0 && !r.cost.Response.Known() && !cost.HasConcurrencyLimit(r.everyLimit()) {
 		return nil

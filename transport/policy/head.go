@@ -12,7 +12,7 @@ import (
 // SmallBody is the size, on the wire and decompressed, up to which [Policy.PlanHead] reads a body.
 const SmallBody = request.SmallBody
 
-// A Head says how far [Policy.PlanHead] has got. Under several policies, the greatest one counts.
+// A Head says how complete the plan from [Policy.PlanHead] is. With several policies, use the greatest.
 type Head uint8
 
 const (
@@ -54,7 +54,7 @@ func (p *Policy) PlanHead(r *Request, now bucket.Instant, plan *Plan) (Head, err
 	return head, err
 }
 
-// keepCertain removes the checks, and the contributions that depend on the body.
+// keepCertain clears the checks, and keeps only the contributions that do not depend on the body.
 func (plan *Plan) keepCertain() Head {
 	p, l := plan.policy, &plan.lookup
 	head := HeadPartial
@@ -100,7 +100,7 @@ func (plan *Plan) keepCertain() Head {
 	return head
 }
 
-// dependsOnBody reports whether the body could change if a rule applies, its key or its limits.
+// dependsOnBody reports whether the body could change whether a rule applies, its key or its limits.
 func (plan *Plan) dependsOnBody(c *contribution) bool {
 	l, r := &plan.lookup, c.rule
 	if l.BodyDecides(r.patterns, r.when) || l.BodyMayExempt(r.exempt) {
@@ -118,19 +118,18 @@ func (plan *Plan) dependsOnBody(c *contribution) bool {
 			return true
 		}
 		if a == c.by && !c.unclear {
-			break // later keys do not count
+			break // later keys are not used
 		}
 	}
 	return false
 }
 
-// recordsDenials reports whether a denied request can leave a trace under one of the limits.
+// recordsDenials reports whether a denied request can change the state of one of the limits.
 func recordsDenials(limits []transport.Limit) bool {
 	return slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.CountDenied || l.LocksOut() })
 }
 
-// ClientAddress returns the address of a request's client, by the first policy that trusts the
-// peer as a proxy. If none does, it is the peer's.
+// ClientAddress returns the client's address according to the first policy that trusts the peer as a proxy. If none does, it returns the peer's address.
 func ClientAddress(policies []*Policy, r *Request) netip.Addr {
 	for _, p := range policies {
 		if ip, header := p.who.ClientIP.Find(r); header != "" {

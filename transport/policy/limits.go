@@ -32,8 +32,7 @@ var (
 	blockedCost  = cost.Cost{Hits: 2}
 )
 
-// allOrNothing returns the hint for a limit that would let nothing pass, or everything, or that
-// counts too far, and "" for others.
+// limitHint returns a hint for an invalid limit that was meant to deny everything, allow everything or count bytes. Otherwise it returns "".
 func allOrNothing(limit string) string {
 	count, _, _ := strings.Cut(limit, "/")
 	switch word := strings.ToLower(limit); {
@@ -68,7 +67,8 @@ func (d *reader) limits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node
 		text, distinct := cutDistinct(s)
 		b, err := bucket.Parse(text)
 		if bad := new(bucket.ParseError); errors.As(err, &bad) {
-			d.Fault(item, "limit "+yamlfile.Quote(s)+": ", yamlfile.Fault{At: bad.At, N: bad.Len, Msg: bad.Msg, Hint: cmp.Or(allOrNothing(s), bad.Hint)})
+			fault := yamlfile.Fault{At: bad.At, N: bad.Len, Msg: bad.Msg, Hint: cmp.Or(allOrNothing(s), bad.Hint)}
+			d.Fault(item, "limit "+yamlfile.Quote(s)+": ", fault)
 			continue
 		}
 		if b.Unit == bucket.Values && !d.readDistinct(item, distinct) {
@@ -88,6 +88,7 @@ func (d *reader) limits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node
 	return limits, at
 }
 
+// applyOptions copies the rule's shadow, shared and lockout settings, and countDenied, to limits.
 func (r *rule) mark(limits []transport.Limit, countDenied bool) {
 	for i := range limits {
 		l := &limits[i]
@@ -102,15 +103,16 @@ func (r *rule) mark(limits []transport.Limit, countDenied bool) {
 	}
 }
 
-// sharedApart refuses two shared rules that count a caller on the same line: a request that both
-// match would be charged twice.
+// checkSharedRules rejects two shared rules that use the same counter, because a request that matches both would be charged twice.
 func (d *reader) sharedApart() {
 	shared := slices.DeleteFunc(slices.Clone(d.p.rules), func(r *rule) bool { return !r.shared })
 	for i, r := range shared {
 		for _, o := range shared[:i] {
 			sameKey := anyEqual(r.keys, o.keys, slices.Equal[callers.Key])
 			if sameKey && anyEqual(r.everyLimit(), o.everyLimit(), func(a, b transport.Limit) bool { return a.Scope == b.Scope }) {
-				d.Errorf(r.at.name, "", "shared rules %s and %s have the same key, window and algorithm, so they would share one counter: merge them, or change one window", yamlfile.Quote(o.name), yamlfile.Quote(r.name))
+				d.Errorf(r.at.name, "", "shared rules %s and %s have the same key, window and algorithm, "+
+					"so they would share one counter: merge them, or change one window",
+					yamlfile.Quote(o.name), yamlfile.Quote(r.name))
 			}
 		}
 	}
@@ -128,9 +130,7 @@ func (r *rule) everyLimit() []transport.Limit {
 	return all
 }
 
-// Of several overrides that are for one caller, the most exact one counts: corp-7 before corp-*,
-// and 203.0.113.7 before 203.0.113.0/24. If none is within another one, the first in the file
-// counts, and one without a star before one with a star.
+// sortBySpecificity orders overrides so that the most specific comes first: corp-7 before corp-*, and 203.0.113.7 before 203.0.113.0/24. Among overrides that do not contain each other, those without a wildcard come first, and then file order decides.
 func mostExactFirst(list []override) []*override {
 	var out []*override
 	for _, withStar := range []bool{false, true} {
@@ -197,13 +197,13 @@ func readOverrideKey(d *reader, o *override, key, val *yaml.Node) {
 	o.match = d.Conditions(val, callers.OverridesKey)
 	for _, c := range o.match {
 		if c.Absent && !c.Not {
-			d.Errorf(val, "", "this override never applies: a key that includes %s is only used when that attribute is present", d.p.who.Attributes[c.Attribute].Name)
+			d.Errorf(val, "", "this override never applies: a key that includes %s is only used when that attribute is present",
+				d.p.who.Attributes[c.Attribute].Name)
 		}
 	}
 }
 
-// overrideKey warns of an override that no caller can have, and of one that every caller can have.
-// It does not warn if the file has errors, because a misspelt key would be missing.
+// lintOverrideKey warns about an override that no caller can get, or that any caller can claim. It is skipped if the file has errors, because a misspelled key would look missing.
 func (d *reader) overrideKey(at *yaml.Node, o *override) {
 	if d.Problems.Err() {
 		return
@@ -215,13 +215,14 @@ func (d *reader) overrideKey(at *yaml.Node, o *override) {
 	held := func(k callers.Key) bool {
 		return yamlfile.Every(o.match, func(c *callers.Condition) bool { return slices.Contains(k, c.Attribute) })
 	}
+	byIP := func(c callers.Condition) bool { return c.Attribute == callers.IPAttribute }
 	if len(keys) > 0 && !slices.ContainsFunc(keys, held) {
 		d.At(Warning, at, "", "this override never applies: no key of rule %s includes all of its attributes", yamlfile.Quote(d.rule.name))
-	} else if len(keys) > 0 && len(o.limits) == 0 && !held(keys[0]) && slices.ContainsFunc(o.match, func(c callers.Condition) bool { return c.Attribute == callers.IPAttribute }) {
-		d.At(Note, at, "to exempt every request from an address, use exempt: [{ ip: … }]", "this override only applies to callers without %s; all others are counted by that key", d.Callers.KeyText(keys[0]))
+	} else if len(keys) > 0 && len(o.limits) == 0 && !held(keys[0]) && slices.ContainsFunc(o.match, byIP) {
+		d.At(Note, at, "to exempt every request from an address, use exempt: [{ ip: … }]",
+			"this override only applies to callers without %s; all others are counted by that key", d.Callers.KeyText(keys[0]))
 	}
-	// Only a caller with the secret has its hash. And a value from the path says what is requested,
-	// not who requests it.
+	// A secret cannot be spoofed without knowing it. A value from the path identifies the resource, not the caller.
 	claimed := func(c *callers.Condition) bool {
 		a := &d.p.who.Attributes[c.Attribute]
 		return a.Spoofable && !a.Secret && !a.DependsOnPath
@@ -239,11 +240,13 @@ func (d *reader) overrideKey(at *yaml.Node, o *override) {
 func readOverrideLimits(d *reader, o *override, key, val *yaml.Node) {
 	var at []*yaml.Node
 	o.limits, at, _ = d.limitsOrNone(val)
-	// The rule's limits are known already, because `limits` stands before `overrides` in the table.
+	// The rule's limits are already parsed, because `limits` precedes `overrides` in ruleFields.
 	for i := range o.limits {
 		l := &o.limits[i]
 		if kept := Override(d.rule.limits, l.Limit); kept != l.Limit {
-			l.Limit, l.Text, l.Scope = kept, kept.String(), kept.Scope(d.p.Name, d.rule.name)
+			l.Limit = kept
+			l.Text = kept.String()
+			l.Scope = kept.Scope(d.p.Name, d.rule.name)
 		}
 		known, other := len(d.rule.limits) == 0, "window"
 		windows := yamlfile.Join(d.rule.limits, ", ", func(of *transport.Limit) string {
@@ -261,7 +264,7 @@ func readOverrideLimits(d *reader, o *override, key, val *yaml.Node) {
 }
 
 func readUntil(d *reader, o *override, val *yaml.Node, s string) {
-	// The day counts to its end: "until 30 June" includes the 30th.
+	// A date is inclusive: "until 30 June" lasts to the end of the 30th.
 	t, err := time.ParseInLocation(time.DateOnly, s, d.p.timeZone.Location())
 	if err == nil {
 		t = t.AddDate(0, 0, 1)

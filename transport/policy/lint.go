@@ -17,9 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file finds what is allowed but probably a mistake (warnings), and what is worth knowing
-// (notes). It only looks at files without errors, because most warnings about half a policy would
-// be wrong. lint_callers.go finds out how callers can evade a limit.
+// This file finds constructs that are valid but probably mistakes (warnings), or worth knowing (notes). It runs only on files without errors, because most warnings about a partial policy would be wrong. lint_callers.go finds ways to evade a limit.
 
 func (d *reader) lint() {
 	d.attributes()
@@ -35,17 +33,22 @@ func (d *reader) lint() {
 	d.combinations()
 	d.timeZone()
 	isCurrent := func(use response.ValueUse) bool { return use.Value == response.ValueCurrent }
-	// it is always the same as ${limit}
+	// Without count_denied, ${current} in a denial always equals ${limit}.
 	if i := slices.IndexFunc(d.sent.Uses, isCurrent); i >= 0 && !d.p.countDenied {
 		use := d.sent.Uses[i]
-		d.Fault(use.In, "", yamlfile.Fault{Severity: Note, At: use.At, N: use.N, Msg: "${current} never exceeds ${limit}, because denied requests are not counted", Hint: "count_denied: true"})
+		d.Fault(use.In, "", yamlfile.Fault{
+			Severity: Note,
+			At:       use.At,
+			N:        use.N,
+			Msg:      "${current} never exceeds ${limit}, because denied requests are not counted",
+			Hint:     "count_denied: true",
+		})
 	}
 	d.otherValues()
 	d.uncovered()
 }
 
-// attributes warns of those that nothing uses, and of headers that have secrets but are not marked
-// secret. Their values would be in keys, explanations and logs.
+// lintAttributes warns about unused attributes, and about credential headers that are not marked secret. Their values would appear in keys, explanations and logs.
 func (d *reader) attributes() {
 	for i, n := range d.Reader.NameAt {
 		if !d.Used[i] {
@@ -53,16 +56,19 @@ func (d *reader) attributes() {
 		}
 		for _, s := range d.p.who.Attributes[i].LeafSources {
 			if s.Kind == request.FromHeader && !s.Secret && slices.Contains(callers.SecretHeaders, s.Name) {
-				hint := map[bool]string{true: "{ bearer: Authorization }", false: "{ header: " + s.Name + ", secret: true }"}[s.Name == "Authorization"]
+				hint := "{ header: " + s.Name + ", secret: true }"
+				if s.Name == "Authorization" {
+					hint = "{ bearer: Authorization }"
+				}
 				d.At(Warning, n, hint, "%s is a secret, but would appear in plain text wherever its key is shown", s.Name)
 			}
 		}
 	}
 }
 
-// uncovered notes that some requests may have no limit.
+// lintUncoveredRequests notes that some requests may have no limit.
 func (d *reader) uncovered() {
-	// Envoy's users know that a descriptor without a rule has no limit
+	// Descriptor rules are ignored: Envoy users expect that an unmatched descriptor has no limit.
 	ofRequests := func(r *rule) bool { return len(r.descriptor) == 0 }
 	limitsAll := func(r *rule) bool { return len(r.when) == 0 && !r.shadow && (r.otherwise || coversAll(r)) }
 	if slices.ContainsFunc(d.p.rules, ofRequests) && !slices.ContainsFunc(d.p.rules, limitsAll) {
@@ -70,15 +76,13 @@ func (d *reader) uncovered() {
 	}
 }
 
-// otherValues notes an attribute that rules compare with several values, such as the plans of
-// customers, while no rule is for another value. A new plan, or one that is spelt differently,
-// would have no limit.
+// lintUncoveredValues notes an attribute, such as the customer's plan, for which rules list several values but none covers the rest. A new or misspelled plan would have no limit.
 func (d *reader) otherValues() {
 	for a := range d.p.who.Attributes {
 		if d.p.isNetwork(a) || d.p.who.Attributes[a].Secret {
 			continue
 		}
-		var open *rule // the first rule whose limits other values do not have
+		var open *rule // the first rule whose limits other values escape
 		var all []string
 		none, others := false, false
 		for _, r := range d.p.rules {
@@ -92,7 +96,7 @@ func (d *reader) otherValues() {
 				open = r
 			}
 		}
-		const most = 10 // nobody reads a longer list
+		const most = 10 // a longer list would make the note unreadable
 		if open == nil || others || len(all) < 2 || len(all) > most {
 			continue
 		}
@@ -109,15 +113,20 @@ func (d *reader) otherValues() {
 	}
 }
 
-// limitedAnyway reports whether a rule without a condition on attribute a limits the same requests
-// at the same cost, or what no other rule matches.
+// hasFallback reports whether a rule with a rate limit and no condition on attribute a covers r's requests at the same cost, or is an unconditional `otherwise`.
 func (d *reader) limitedAnyway(r *rule, a int) bool {
 	return slices.ContainsFunc(d.p.rules, func(o *rule) bool {
-		return !o.shadow && o.condition(a) == nil && ((covers(o, r) && o.cost.Text() == r.cost.Text()) || (o.otherwise && len(o.when) == 0)) && slices.ContainsFunc(o.limits, func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) })
+		if o.shadow || o.condition(a) != nil {
+			return false
+		}
+		sameRequests := covers(o, r) && o.cost.Text() == r.cost.Text()
+		catchAll := o.otherwise && len(o.when) == 0
+		isRateLimit := func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) }
+		return (sameRequests || catchAll) && slices.ContainsFunc(o.limits, isRateLimit)
 	})
 }
 
-// condition returns the one on an attribute, or nil.
+// condition returns the rule's condition on an attribute, or nil.
 func (r *rule) condition(a int) *callers.Condition {
 	for i := range r.when {
 		if r.when[i].Attribute == a {
@@ -134,8 +143,7 @@ func coversAll(r *rule) bool {
 
 var everyPath, _ = pattern.Parse("/")
 
-// covers reports whether rule a applies to every request to which rule b applies. If it is not
-// sure, it returns false.
+// covers reports whether rule a applies to every request that rule b applies to. It returns false when in doubt.
 func covers(a, b *rule) bool {
 	if a == b {
 		return true
@@ -158,8 +166,7 @@ func covers(a, b *rule) bool {
 
 func sameKeys(a, b *rule) bool { return slices.EqualFunc(a.keys, b.keys, slices.Equal[callers.Key]) }
 
-// idle notes limits that can never be the first to deny. Another limit counts at least the same
-// hits, and always denies earlier.
+// lintRedundantLimits notes limits that can never deny first, because another limit counts at least the same hits and always denies earlier.
 func (d *reader) idle() {
 	costs := yamlfile.TextsOf(d.p.rules, func(r **rule) string { return (*r).cost.Text() + (*r).outcomes.Explained() })
 	for i, r := range d.p.rules {
@@ -168,18 +175,18 @@ func (d *reader) idle() {
 		}
 		told := make([]bool, len(r.limits))
 		d.idleBeside(r, r, false, told)
-		// a thousand rules make a million pairs, so the cheap comparisons come first
+		// 1,000 rules make a million pairs, so the cheap comparisons come first.
 		for o, other := range d.p.rules {
-			if o != i && !other.shadow && !other.blocked && other.quota == nil && len(other.overrides) == 0 && len(other.exempt) == 0 && costs[o] == costs[i] && sameKeys(other, r) && covers(other, r) {
+			alwaysCounts := !other.shadow && !other.blocked && other.quota == nil &&
+				len(other.overrides) == 0 && len(other.exempt) == 0
+			if o != i && alwaysCounts && costs[o] == costs[i] && sameKeys(other, r) && covers(other, r) {
 				d.idleBeside(r, other, o > i && covers(r, other), told)
 			}
 		}
 	}
 }
 
-// idleBeside notes the limits of r that are idle because of another rule, which counts all hits of
-// r under the same key, or because of r itself. Of two limits that are alike, only the second one
-// is noted.
+// noteRedundant notes the limits of r that are made redundant by other, which counts all hits of r under the same key. other may be r itself. Of two equivalent limits, only the second is noted.
 func (d *reader) idleBeside(r, other *rule, alikeAndFirst bool, told []bool) {
 	for j, l := range r.limits {
 		for k, by := range other.limits {
@@ -193,13 +200,13 @@ func (d *reader) idleBeside(r, other *rule, alikeAndFirst bool, told []bool) {
 				d.At(Note, r.at.limits[j], "", "%s never denies before %s%s", l.Text, by.Text, also)
 				continue
 			}
-			d.At(Note, r.at.limits[j], "", "%s %s never denies: %s %s has the same key and counts all the same hits%s", r.name, l.Text, other.name, by.Text, also)
+			d.At(Note, r.at.limits[j], "", "%s %s never denies: %s %s has the same key and counts all the same hits%s",
+				r.name, l.Text, other.name, by.Text, also)
 		}
 	}
 }
 
-// neverBefore reports whether limit l can never deny before limit `by`, which counts all hits of l.
-// also is a text to add to the note, which is mostly empty.
+// neverDeniesBefore reports whether limit l can never deny before limit `by`, which counts all hits of l. also is a suffix for the note, usually empty.
 func neverBefore(l, by bucket.Limit) (never bool, also string) {
 	same := l.Algorithm == by.Algorithm && l.Window == by.Window
 	switch {
@@ -225,7 +232,7 @@ func neverBefore(l, by bucket.Limit) (never bool, also string) {
 	return true, fmt.Sprintf(", which allows at most %d in %s", times(l.Window)*uint64(by.Count), l.Window)
 }
 
-// picksExist checks that there is a limit for each one that a template names.
+// checkTemplateLimits checks that every window or rule that a template refers to exists.
 func (d *reader) picksExist() {
 	var windows []bucket.Window
 	var rules, texts []string
@@ -243,20 +250,22 @@ func (d *reader) picksExist() {
 	for _, use := range d.sent.Uses {
 		of, text := use.Of, use.In.Value[use.At:use.At+use.N]
 		switch {
-		// the limits are wrong, and reported already; or none is named
+		// Either the limits are invalid and already reported, or the template selects none.
 		case len(windows) == 0 || of == response.Deciding:
 		case of.Rule != "" && !slices.ContainsFunc(rules, of.MatchesRule):
 			hint := cmp.Or(yamlfile.DidYouMean(of.Rule, rules), "rules with limits: "+strings.Join(rules[:min(len(rules), 20)], ", "))
-			d.Fault(use.In, "", yamlfile.Fault{At: use.At, N: use.N, Msg: text + ": " + yamlfile.Quote(of.Rule) + " is neither a window nor a rule that can deny", Hint: hint})
+			msg := text + ": " + yamlfile.Quote(of.Rule) + " is neither a window nor a rule that can deny"
+			d.Fault(use.In, "", yamlfile.Fault{At: use.At, N: use.N, Msg: msg, Hint: hint})
 		case of.Rule == "" && !slices.Contains(windows, of.Window):
-			d.Fault(use.In, "", yamlfile.Fault{At: use.At, N: use.N, Msg: text + ": no limit has this window", Hint: "windows in this policy: " + strings.Join(texts, ", ")})
+			hint := "windows in this policy: " + strings.Join(texts, ", ")
+			d.Fault(use.In, "", yamlfile.Fault{At: use.At, N: use.N, Msg: text + ": no limit has this window", Hint: hint})
 		}
 	}
 }
 
 const followsTimeZone = "it only applies to fixed_window limits with a day, week or month window"
 
-// timeZone says which limits do not follow the policy's time zone, though one could think so.
+// lintTimeZone reports limits that an author might expect to follow the policy's time zone, but that do not.
 func (d *reader) timeZone() {
 	follows := func(l transport.Limit) bool { return l.TimeZone != 0 }
 	if d.p.timeZone != 0 && !slices.ContainsFunc(d.p.rules, func(r *rule) bool { return slices.ContainsFunc(r.everyLimit(), follows) }) {

@@ -11,11 +11,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file finds limits that callers could evade or share: those by addresses, and by keys that no
-// gateway has verified.
+// This file finds limits that callers could evade or would share by accident: those keyed by address, or by values that no gateway has verified.
 
-// withoutProxies warns if callers are counted by address and the file names no trusted proxy. With
-// `[]` its author has decided that.
+// lintMissingProxies warns if callers are counted by address and trusted_proxies is not set. An explicit `[]` silences it.
 func (d *reader) withoutProxies() {
 	for _, r := range d.p.rules {
 		i := slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.ContainsFunc(k, d.p.isNetwork) })
@@ -27,14 +25,15 @@ func (d *reader) withoutProxies() {
 			at = r.at.keys
 		}
 		part := r.keys[i][slices.IndexFunc(r.keys[i], d.p.isNetwork)]
-		d.AtPart(Warning, at[i], d.p.who.Attributes[part].Name, "use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, or [private] behind your own proxies",
+		d.AtPart(Warning, at[i], d.p.who.Attributes[part].Name,
+			"use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, "+
+				"or [private] behind your own proxies",
 			"client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address")
 		return
 	}
 }
 
-// chosenPlans tells of headers that say which limits a caller has. Without a gateway that sets
-// them, callers choose their own. It warns if the file says that there is none.
+// lintPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them, callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
 func (d *reader) chosenPlans() {
 	var told []string
 	ip := &d.p.who.ClientIP
@@ -48,7 +47,8 @@ func (d *reader) chosenPlans() {
 		counts := func(r *rule) bool { return r.keyWith(a) >= 0 }
 		switch chosen := d.p.who.Attributes[a].Compared; {
 		case !chosen && ip.Configured && !ip.TrustsAny() && slices.ContainsFunc(d.p.rules, counts):
-			d.At(Note, at, hint, "there are no trusted proxies, so callers can spoof %s: stint proxy also counts them by the rule's next key, if there is one", header)
+			d.At(Note, at, hint, "there are no trusted proxies, so callers can spoof %s: "+
+				"stint proxy also counts them by the rule's next key, if there is one", header)
 			continue
 		case !chosen:
 			continue
@@ -56,7 +56,8 @@ func (d *reader) chosenPlans() {
 		case ip.TrustsAny():
 			d.At(Note, at, "", "%s selects limits: a caller that can set this header can choose its own limits", header)
 		case ip.Configured:
-			d.At(Warning, at, table, "there are no trusted proxies, so callers can spoof %s: stint proxy does not let it raise limits, but other integrations do", header)
+			d.At(Warning, at, table, "there are no trusted proxies, so callers can spoof %s: "+
+				"stint proxy does not let it raise limits, but other integrations do", header)
 		default:
 			d.At(Note, at, table, "%s selects limits: stint proxy accepts it only from trusted proxies, and none are configured", header)
 		}
@@ -69,9 +70,7 @@ func (r *rule) keyWith(a int) int {
 	return slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.Contains(k, a) })
 }
 
-// evasions warns of keys that a caller can change with each request, and so get a new bucket each
-// time. It does not warn if another rule counts the same requests by something that the caller
-// cannot change. It warns once for each attribute.
+// lintSpoofableKeys warns, once per attribute, about keys that a caller can change on every request to get a new counter. It does not warn if another rule counts the same requests by a key that cannot be spoofed.
 func (d *reader) evasions() {
 	var told []int
 	for _, r := range d.p.rules {
@@ -96,28 +95,24 @@ func (d *reader) evasions() {
 	}
 }
 
-// lists reports whether the rule applies only to the values of an attribute that one of its
-// conditions lists.
+// enumerates reports whether the rule applies only to a fixed list of values of an attribute.
 func (r *rule) lists(a int) bool {
 	c := r.condition(a)
 	return c != nil && !c.Not && !slices.ContainsFunc(c.Values, func(v string) bool { return strings.Contains(v, "*") })
 }
 
-// sure returns the parts of a key that callers cannot invent.
+// unspoofableParts returns the parts of a key that callers cannot spoof.
 func (d *reader) sure(k callers.Key) callers.Key {
 	return slices.DeleteFunc(slices.Clone(k), d.p.madeUp)
 }
 
-// heldBy reports whether another rule counts all requests of r that have key k, under a key that no
-// caller can invent.
+// hasBackstop reports whether another rule counts all requests of r that have key k, under a key that cannot be spoofed.
 func (d *reader) heldBy(r *rule, k callers.Key) bool {
 	return slices.ContainsFunc(d.p.rules, func(other *rule) bool {
 		if other == r || other.shadow || !covers(other, r) {
 			return false
 		}
-		// The other rule uses the first of its keys whose parts are all present. The parts of k are
-		// present, and so is the address. The caller chooses which other parts are present. So
-		// every key up to that one must be sure.
+		// The other rule uses the first of its keys whose parts are all present. The parts of k and the address are always present, and the caller chooses which others to send. So no key up to that one may be spoofable.
 		i := slices.IndexFunc(other.keys, func(o callers.Key) bool {
 			return len(d.sure(o)) < len(o) || callers.Subset(slices.DeleteFunc(slices.Clone(o), d.p.isNetwork), k)
 		})
@@ -128,12 +123,13 @@ func (d *reader) heldBy(r *rule, k callers.Key) bool {
 // onlyInBody reports whether an attribute can only come from the request's body.
 func (d *reader) onlyInBody(a int) bool {
 	places := d.p.who.Attributes[a].LeafSources
-	return len(places) > 0 && !slices.ContainsFunc(places, func(s request.Source) bool { return s.Kind != request.FromJSON && s.Kind != request.FromForm })
+	elsewhere := func(s request.Source) bool { return s.Kind != request.FromJSON && s.Kind != request.FromForm }
+	return len(places) > 0 && !slices.ContainsFunc(places, elsewhere)
 }
 
-// atOtherDoors notes what doors cannot do that see less than stint proxy. Most forward-auth proxies
-// do not send the request's body, and none sends the API's answer.
+// lintIntegrations notes features that do not work in integrations that see less than stint proxy. Most forward-auth proxies do not send the request body, and none sends the API's response.
 func (d *reader) atOtherDoors() {
+	const notForwarded = " comes from the request body, which nginx and Caddy do not forward; behind them "
 	for _, r := range d.p.rules {
 		rule := yamlfile.Quote(r.name)
 		for a := range d.p.who.Attributes {
@@ -146,33 +142,33 @@ func (d *reader) atOtherDoors() {
 				there = "counts by " + d.Callers.KeyText(r.keys[i+next])
 			}
 			name := d.p.who.Attributes[a].Name
-			d.AtPart(Note, r.keyAt(i), name, "", name+" comes from the request body, which nginx and Caddy do not forward; behind them rule "+rule+" "+there)
+			d.AtPart(Note, r.keyAt(i), name, "", name+notForwarded+"rule "+rule+" "+there)
 		}
 		if i := slices.IndexFunc(r.when, func(c callers.Condition) bool { return d.onlyInBody(c.Attribute) }); i >= 0 {
 			there := "never applies"
 			if r.when[i].Absent != r.when[i].Not {
 				there = "applies regardless of its value"
 			}
-			d.At(Note, r.at.name, "", "when: %s comes from the request body, which nginx and Caddy do not forward; behind them rule %s %s", d.p.who.Attributes[r.when[i].Attribute].Name, rule, there)
+			d.At(Note, r.at.name, "", "when: %s"+notForwarded+"rule %s %s",
+				d.p.who.Attributes[r.when[i].Attribute].Name, rule, there)
 		}
 		c := &r.cost
 		fromBody := c.From.Kind == request.FromJSON || c.From.Kind == request.FromForm
 		if fromBody {
-			d.At(Note, r.at.name, "", "%s comes from the request body, which nginx and Caddy do not forward; behind them a request costs %[3]d under rule %[2]s", c.From.Name, rule, c.HitsOrOne())
+			d.At(Note, r.at.name, "", "%s"+notForwarded+"a request costs %d under rule %s", c.From.Name, c.HitsOrOne(), rule)
 		}
-		if fromBody && c.Max == 0 { // long bodies make it too high
+		if fromBody && c.Max == 0 { // an unreadable body is charged the maximum
 			d.At(Note, r.at.name, fmt.Sprintf("cost: { %s: %s, max: 4096 }", request.SourceKinds[c.From.Kind], c.From.Name),
 				"a request with an unreadable body uses up the whole limit of rule %s, because its %s is unknown", rule, c.From.Name)
 		}
 		if s := r.withoutAnswers(); s != "" {
-			d.At(Note, r.at.name, "", "rule %s needs an integration that sees the response, such as stint proxy or the Go middleware. At /v1/auth and /v1/check %s", rule, s)
+			d.At(Note, r.at.name, "", "rule %s needs an integration that sees the response, "+
+				"such as stint proxy or the Go middleware. At /v1/auth and /v1/check %s", rule, s)
 		}
 	}
 }
 
-// keysTogether warns if a rule's requests have too many keys when all attributes are present, so
-// that each rule uses its first key. It warns about one such rule, because the warnings for the
-// others would mostly say the same.
+// lintKeyCount warns if a request with all attributes present, for which every rule uses its first key, has too many keys. It warns about one rule only, because further warnings would repeat it.
 func (d *reader) keysTogether() {
 	for _, r := range d.p.rules {
 		var met, dropped []string
@@ -191,14 +187,15 @@ func (d *reader) keysTogether() {
 					dropped = append(dropped, met[k])
 				}
 			}
-			d.At(Warning, r.at.name, "", "requests that match rule %s may be counted under %d keys across all matching rules; the maximum is %d, so these keys are dropped: %s",
+			d.At(Warning, r.at.name, "", "requests that match rule %s may be counted under %d keys across all matching rules; "+
+				"the maximum is %d, so these keys are dropped: %s",
 				yamlfile.Quote(r.name), len(met), MaxKeys, strings.Join(dropped, ", "))
 			return
 		}
 	}
 }
 
-// besideUnlimited are the fields that mean something beside `limits: unlimited`.
+// unlimitedFields are the fields that have an effect in a rule with `limits: unlimited`.
 var besideUnlimited = []string{"match", "descriptor", "replaces", "when", "limits"}
 
 func (d *reader) unlimited(r *rule, seen map[string]*yaml.Node) {
@@ -212,8 +209,7 @@ func (d *reader) unlimited(r *rule, seen map[string]*yaml.Node) {
 	}
 }
 
-// freedByClaim warns of exemptions that every caller can have. A caller can invent a value, and
-// leave one out.
+// lintSpoofableExemptions warns about exemptions that any caller can get by spoofing or omitting a value.
 func (d *reader) freedByClaim() {
 	for at, when := range d.Exempt {
 		claimed := func(c *callers.Condition) bool {
@@ -221,7 +217,8 @@ func (d *reader) freedByClaim() {
 			return a.Spoofable && !a.DependsOnPath && (c.Not || c.Absent || !a.Secret || slices.Contains(c.Values, "*"))
 		}
 		if len(when) > 0 && yamlfile.Every(when, claimed) {
-			d.At(Warning, at, "also require ip, or an attribute that your gateway sets", "any caller can bypass limits by sending a request where %s", d.p.who.ConditionText(&when[0]))
+			d.At(Warning, at, "also require ip, or an attribute that your gateway sets",
+				"any caller can bypass limits by sending a request where %s", d.p.who.ConditionText(&when[0]))
 		}
 	}
 }
@@ -235,7 +232,8 @@ func (d *reader) freesAll() {
 	}
 	for _, r := range d.p.rules {
 		if r.unlimited && len(r.when) == 0 && len(r.descriptor) == 0 && coversAll(r) {
-			d.At(Warning, r.at.name, "use match: otherwise to exempt only requests that no other rule matches", "rule %s exempts every request: this policy limits nothing", yamlfile.Quote(r.name))
+			d.At(Warning, r.at.name, "use match: otherwise to exempt only requests that no other rule matches",
+				"rule %s exempts every request: this policy limits nothing", yamlfile.Quote(r.name))
 			return
 		}
 	}

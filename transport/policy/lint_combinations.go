@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file warns of features that make no sense together. Earlier releases accepted all of these
-// combinations, so they are not errors.
+// This file warns about features that conflict. These are not errors, because released versions accept them.
 
 func (d *reader) combinations() {
 	for _, r := range d.p.rules {
@@ -21,7 +20,7 @@ func (d *reader) combinations() {
 	}
 }
 
-// shadowWithEffect warns of the settings with which a shadow rule changes responses.
+// lintShadowEffects warns about settings with which a shadow rule changes responses.
 func (d *reader) shadowWithEffect(r *rule) {
 	if !r.shadow {
 		return
@@ -42,7 +41,7 @@ func (d *reader) shadowWithEffect(r *rule) {
 	}
 }
 
-// displaces reports whether rule r keeps another descriptor rule from requests that it would match.
+// displaces reports whether rule r takes requests that another descriptor rule would match.
 func displaces(r, other *rule) bool {
 	if slices.Contains(r.replaces, other.name) {
 		return true

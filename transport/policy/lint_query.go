@@ -13,7 +13,7 @@ import (
 // rightly select a limit, because it also selects the work. A plan does not.
 var entitlement = regexp.MustCompile(`(?i)(^|[^a-z])(plan|tier|role|quota|subscription|premium|paid|pro|enterprise|vip|admin)([^a-z]|$)`)
 
-// plansFromQuery warns of limits and costs that a caller selects with a query parameter.
+// lintPlanQueries warns about limits and costs that a caller selects with a query parameter.
 func (d *reader) plansFromQuery() {
 	var told []string
 	warn := func(a *callers.Attribute, at *yaml.Node) {

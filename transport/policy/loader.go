@@ -26,7 +26,7 @@ func (l *Loader) ParseAll(now time.Time, files []File) ([]*Policy, Problems) {
 	return l.parse(now, files, nil)
 }
 
-// parse adds to uses, unless that is nil, how the policies read their tables.
+// parse implements ParseAll. If uses is not nil, it records there how the policies use their tables.
 func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.ColumnUse) ([]*Policy, Problems) {
 	budget := &table.Budget{Max: l.MaxBytes}
 	defer func() {
@@ -34,7 +34,7 @@ func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.Co
 			l.Refused()
 		}
 	}()
-	// Sorting the files parses some of them, one at a time.
+	// SplitFiles parses some files, one at a time, so each of them must fit the budget.
 	for _, f := range files {
 		if mayNameTables(f) {
 			if problems := takeForPolicy(budget, f); problems != nil {
@@ -75,7 +75,7 @@ func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.Co
 }
 
 func takeForPolicy(budget *table.Budget, f File) Problems {
-	if len(f.Src) > MaxFile { // it is refused unread
+	if len(f.Src) > MaxFile { // rejected without being parsed
 		return nil
 	}
 	if err := budget.Take(table.YAMLBytes(string(f.Src))); err != nil {
@@ -91,7 +91,8 @@ func (d *reader) reportDuplicate(earlier []*Policy) {
 		d.Errorf(d.policyNameAt, "", "policy %s is already defined at %s:%d", yamlfile.Quote(p.Name), earlier[i].File, earlier[i].Line)
 	}
 	if i := slices.IndexFunc(earlier, func(o *Policy) bool { return o.Name != p.Name && o.Domain() == p.Domain() }); i >= 0 {
-		d.Errorf(cmp.Or(d.domainAt, d.policyNameAt), "", "domain %s is already used by the policy at %s:%d", yamlfile.Quote(p.Domain()), earlier[i].File, earlier[i].Line)
+		d.Errorf(cmp.Or(d.domainAt, d.policyNameAt), "", "domain %s is already used by the policy at %s:%d",
+			yamlfile.Quote(p.Domain()), earlier[i].File, earlier[i].Line)
 	}
 }
 

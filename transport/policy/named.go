@@ -42,7 +42,7 @@ type Named struct {
 	BlockedBy string
 }
 
-// withoutRules reads addresses where no policy is loaded.
+// emptyPolicy resolves addresses when no policy is loaded.
 var withoutRules = func() *Policy {
 	p := newPolicy("")
 	p.finish()
@@ -70,7 +70,7 @@ func Callers(policies []*Policy, text string, now bucket.Instant) (list []Named)
 	return list
 }
 
-// merge adds what another policy says of the same caller.
+// merge adds another policy's result for the same caller.
 func (n *Named) merge(other *Named) {
 	n.Secret = n.Secret || other.Secret
 	n.Listed = n.Listed || other.Listed
@@ -136,8 +136,7 @@ func (p *Policy) HashedKey(key []byte) []byte {
 	return nil
 }
 
-// HashSecret returns the form in which keys have a secret, such as sha256:1ec1c26b50d5d3c5. See
-// [Policy.SetHashKey].
+// HashSecret returns a secret as it appears in keys, such as sha256:1ec1c26b50d5d3c5. See [Policy.SetHashKey].
 func HashSecret(hashKey, secret []byte) string {
 	hash := callers.NewSecretHash(hashKey)
 	return hash.Of(secret)
@@ -158,14 +157,14 @@ func Misspelt(policies []*Policy, text string) string {
 	for _, p := range policies {
 		names = append(names, p.who.AttributeNames()...)
 	}
-	if meant := yamlfile.Nearest(strings.ToLower(strings.TrimSpace(name)), names); HasAttribute(text) && meant != "" && !slices.Contains(names, name) {
+	meant := yamlfile.Nearest(strings.ToLower(strings.TrimSpace(name)), names)
+	if HasAttribute(text) && meant != "" && !slices.Contains(names, name) {
 		return meant + "=" + value
 	}
 	return ""
 }
 
-// single returns the attributes that a bare value may belong to: those other than ip by which alone
-// a rule counts, and the secret ones. Taking a secret for another attribute would store it in clear.
+// bareValueAttributes returns the attributes that a bare value may belong to: those other than ip that form a key on their own, and all secret ones. Mistaking a secret for another attribute would store it in plain text.
 func (p *Policy) single() (names []string) {
 	for _, rule := range p.rules {
 		for j := range rule.alternatives {
@@ -202,7 +201,7 @@ func (p *Policy) inTables(text string) (secret, listed, unlisted bool) {
 	return secret, secret && plan.lookup.HasRow(attribute), plan.lookup.IsInNoRow(attribute)
 }
 
-// assume returns a plan for requests of which only a name is known. See callers.Lookup.Assume.
+// assume returns a plan for a hypothetical request that has only the named attributes. See callers.Lookup.Assume.
 func (p *Policy) assume(name []callers.NamePart, anySource bool, now bucket.Instant) (*Plan, *callers.Assumed) {
 	plan := new(Plan)
 	plan.begin(p, &Request{}, 1)
@@ -210,7 +209,7 @@ func (p *Policy) assume(name []callers.NamePart, anySource bool, now bucket.Inst
 	return plan, plan.lookup.Assume(name, anySource)
 }
 
-// namedBy resolves a text that names its attributes. Unless whole is set, only the keys are needed.
+// resolveExplicit resolves a text that names its attributes. Unless complete is set, only the keys are needed.
 func (p *Policy) namedBy(text string, now bucket.Instant, whole bool) (n Named, ok bool) {
 	name, ok := p.who.ParseName(text)
 	if ok {

@@ -56,7 +56,7 @@ var notifyFields = []yamlfile.Field[*reader, *Notification]{
 		}
 	}),
 	yamlfile.MapKey("at", func(d *reader, to *Notification, key, val *yaml.Node) {
-		to.Percent, to.Denied = nil, false // the defaults
+		to.Percent, to.Denied = nil, false // `at` replaces the defaults
 		for n, s := range d.Texts(val, "at") {
 			digits, isPercent := strings.CutSuffix(s, "%")
 			percent, err := strconv.Atoi(digits)
@@ -67,7 +67,8 @@ var notifyFields = []yamlfile.Field[*reader, *Notification]{
 			case isPercent && err == nil && 1 <= percent && percent <= 100:
 				to.Percent = append(to.Percent, percent)
 			default:
-				d.Errorf(n, "at: [80%, denied]", "at: %s is not 1%% to 100%%, denied, would-deny, blocked, recovered or node-fault", yamlfile.Quote(s))
+				d.Errorf(n, "at: [80%, denied]",
+					"at: %s is not 1%% to 100%%, denied, would-deny, blocked, recovered or node-fault", yamlfile.Quote(s))
 			}
 		}
 		slices.Sort(to.Percent)
@@ -81,10 +82,16 @@ type mark struct {
 }
 
 func (to *Notification) marks() []mark {
-	return []mark{{MarkDenied, &to.Denied}, {MarkWouldDeny, &to.WouldDeny}, {MarkBlocked, &to.Blocked}, {MarkRecovered, &to.Recovered}, {MarkNodeFault, &to.NodeFault}}
+	return []mark{
+		{MarkDenied, &to.Denied},
+		{MarkWouldDeny, &to.WouldDeny},
+		{MarkBlocked, &to.Blocked},
+		{MarkRecovered, &to.Recovered},
+		{MarkNodeFault, &to.NodeFault},
+	}
 }
 
-// words returns what `at` has.
+// subscriptions returns the entries of `at` in canonical order.
 func (to *Notification) words() []string {
 	words := yamlfile.TextsOf(to.Percent, func(p *int) string { return strconv.Itoa(*p) + "%" })
 	for _, m := range to.marks() {

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 )
 
-// This file says what an override makes of a rule's limits, in a file and from an operator alike.
+// This file applies overrides to a rule's limits, whether they come from the policy file or from an operator.
 
 // Override returns the limit that applies when l overrides a rule's limits. The result inherits the
 // lockout, the renewal day and the unit (`requests` or `distinct`) of the limit that it stands for,
@@ -36,7 +36,7 @@ func Override(rule []transport.Limit, l bucket.Limit) bucket.Limit {
 	return inherited
 }
 
-// counterpart returns the limit that is most like l.
+// counterpart returns the limit that is most similar to l.
 func counterpart(rates []transport.Limit, l bucket.Limit) transport.Limit {
 	likeness := func(r transport.Limit) int {
 		if r.Window != l.Window {
@@ -82,7 +82,7 @@ func Overridden(rule []transport.Limit, override []bucket.Limit, keepOthers bool
 	return limits, lifted
 }
 
-// overrideLimit returns l as a limit of a rule, with the settings that the rule has given to like.
+// overrideLimit returns l as a limit of a rule, with the rule-level settings copied from like.
 func overrideLimit(rule []transport.Limit, like *transport.Limit, l bucket.Limit) transport.Limit {
 	l = Override(rule, l)
 	countsValues := func(r transport.Limit) bool { return r.Unit == bucket.Values }

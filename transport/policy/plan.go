@@ -50,29 +50,29 @@ type Plan struct {
 
 	policy *Policy
 	lookup callers.Lookup
-	sees   int // 1: the door sees the API's answers; it is the index of allowances
-	// one for each matching rule: first that of the descriptor, then the others in the order of the
-	// file, shadow rules last
+	sees   int // 1 if the integration sees responses, else 0; an index into limitSets
+	// applied has an entry for each matching rule: the descriptor's first, then the others in file order, shadow rules last.
 	applied []contribution
-	// described is the rule for the request's descriptor, or nil. With replaced, it does not count.
+	// descriptorRule is the rule for the request's descriptor, or nil. It is not applied if replaced is set.
 	described *rule
 	replaced  bool
-	// settlings say how the checks are settled, by index. It is empty without a Job.
+	// settlings is parallel to Checks. It is empty without a Job.
 	settlings []*cost.SettlementRule
-	places    error // a rule limits what runs at once, and the door cannot apply it
+	places    error // set if the integration cannot enforce a rule's concurrency limit
 	keys      []planned
 	keyText   []byte
 	scratch   []byte
 	finder    blockFinder
-	origin    string // of the web page that asks, if a denial may name it
+	origin    string // the request's CORS origin, if denials may name it
 }
 
+// A plannedKey is one distinct key of a request.
 type planned struct {
-	text     []byte // a part of keyText
-	rules    int    // the number of rules that count by it; 0: none, or the key was dropped
+	text     []byte // a slice of Plan.keyText
+	rules    int    // the number of rules that count by it; 0 if it was dropped
 	madeUp   bool
 	enforced bool // a rule that can deny counts by it
-	claimed  bool // a caller may have invented it (package callers)
+	claimed  bool // it has a header that no trusted proxy sent
 	last     int  // index of the last of these rules in applied
 }
 
@@ -85,8 +85,7 @@ type planned struct {
 // of its keys whose parts are all present. If there is none, the rule is skipped, unless a part was
 // sent but is unreadable; all such requests share a key such as email=?.
 //
-// Shadow rules are planned last and get the room that is left. They never displace `otherwise`, a
-// key or a limit of another rule, and never cause an error.
+// Shadow rules are planned last and get the remaining capacity. They never displace `otherwise`, a key or a limit of another rule, and never cause an error.
 //
 // A request that is exempt from the policy has no checks. A request that is exempt from a rule
 // still counts as matched by that rule.
@@ -103,7 +102,7 @@ func (p *Policy) Plan(r *Request, now bucket.Instant, plan *Plan) error {
 	return err
 }
 
-// match makes the checks of the rules that apply to a request.
+// match builds the checks for the rules that apply to a request.
 func (plan *Plan) match(r *Request, now bucket.Instant) error {
 	p, l := plan.policy, &plan.lookup
 	if l.ExemptBy(p.free) != nil {
@@ -112,7 +111,7 @@ func (plan *Plan) match(r *Request, now bucket.Instant) error {
 	if r.Limit.Window != 0 {
 		return plan.ownLimit(r, now)
 	}
-	var matched uint // bit i: a rule matches reading i of the path
+	var matched uint // bit i is set if a rule matches interpretation i of the path
 	if rule := plan.describe(); rule != nil {
 		if rule.unlimited {
 			return nil
@@ -132,8 +131,7 @@ func (plan *Plan) match(r *Request, now bucket.Instant) error {
 	return worse(plan.combine(), plan.places)
 }
 
-// applyRules applies those of the rules that match the request. Bit i of matched is set if an
-// enforced rule matches reading i of the path. It returns matched with the bits of these rules.
+// applyRules applies the rules that match the request. Bit i of matched is set if an enforced rule matches interpretation i of the path. It returns matched with these rules' bits added.
 func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) uint {
 	l := &plan.lookup
 	otherwise := plan.policy.hasOtherwise
@@ -146,13 +144,12 @@ func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) ui
 			continue
 		}
 		plan.apply(rule, m, now)
-		// A condition that holds only by a spoofed or unclear value must not lift `otherwise`.
+		// A condition that holds only through a spoofed or unreadable value must not disable `otherwise`.
 		if otherwise && !rule.shadow && l.AllHold(rule.when, m, callers.Certainly) {
 			matched |= by
 		}
 	}
-	// If no rule matches one of the readings, `otherwise` applies, because the router may use that
-	// reading.
+	// `otherwise` applies if any interpretation is unmatched, because the router may use that one.
 	l.Matched = &l.Targets[0]
 	if otherwise && matched != 1<<len(l.Targets)-1 && l.ExemptBy(plan.policy.freeRest) == nil {
 		for _, rule := range rules {
@@ -164,8 +161,7 @@ func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) ui
 	return matched
 }
 
-// RespondAs makes a plan that gathers the checks of several plans render its response for their
-// caller. The first plan that knows the caller's origin supplies it.
+// RespondAs copies the caller's CORS origin to a plan that combines the checks of several plans. It uses the first plan that has an origin.
 func (plan *Plan) RespondAs(plans []*Plan) {
 	plan.origin = ""
 	for _, other := range plans {
@@ -190,9 +186,7 @@ func (plan *Plan) begin(p *Policy, r *Request, sees int) {
 	plan.keyText = plan.keyText[:0]
 }
 
-// matchesAny reports for which readings of the path a rule other than `otherwise` applies. Bit i of
-// `by` is reading i. l.Matched is the reading that pattern m matched. A loose reading is preferred,
-// because its values are shorter: /items/7;1 and /items/7;2 may both be 7.
+// matchesAny reports for which interpretations of the path a rule other than `otherwise` applies: bit i of `by` is interpretation i. It sets lookup.Matched to the one that m matched. A normalized interpretation is preferred, because its values are shorter: /items/7;1 and /items/7;2 may both mean 7.
 func (plan *Plan) matchesAny(rule *rule) (m *pattern.Pattern, by uint) {
 	l := &plan.lookup
 	matched := &l.Targets[0]
@@ -209,6 +203,8 @@ func (plan *Plan) matchesAny(rule *rule) (m *pattern.Pattern, by uint) {
 	return m, by
 }
 
+// apply adds a matching rule to the plan. If its key is untrusted, the request also counts under
+// the rule's first trusted key.
 func (plan *Plan) apply(rule *rule, m *pattern.Pattern, now bucket.Instant) {
 	if plan.lookup.ExemptBy(rule.exempt) != nil {
 		return
@@ -243,9 +239,7 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 	plan.applied = append(plan.applied, c)
 }
 
-// contribution returns the key under which a rule counts the caller, and the limits, if no override
-// removes them. ok: a key is complete. Keys of which a part cannot be read come last. Without
-// claims, only keys count that can be read, and that the caller has not invented.
+// contribution returns the key under which a rule counts the caller, and the limits after overrides. ok is false if no key is complete. Keys with an unreadable part are tried last. Unless allowUntrusted is set, only readable and trusted keys are used.
 func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instant, claims bool) (c contribution, ok bool) {
 	for i := range 2 * len(rule.alternatives) {
 		a, unclear := &rule.alternatives[i%len(rule.alternatives)], i >= len(rule.alternatives)
@@ -256,7 +250,15 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 		if k < 0 {
 			continue
 		}
-		c = contribution{rule: rule, by: a, override: -1, key: k, combination: rule.allowances[plan.sees], value: plan.valueOf(rule, m), unclear: unclear}
+		c = contribution{
+			rule:        rule,
+			by:          a,
+			override:    -1,
+			key:         k,
+			combination: rule.allowances[plan.sees],
+			value:       plan.valueOf(rule, m),
+			unclear:     unclear,
+		}
 		if plan.sees > 0 {
 			c.settling = rule.settling
 		}
@@ -277,8 +279,7 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 	return c, false
 }
 
-// overrides reports whether an override is for this caller: the key that counts has all parts that
-// it names, with the named values.
+// overrideApplies reports whether the key in use has all attributes of an override, with matching values.
 func (plan *Plan) overrides(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
 	return len(o.match) > 0 && yamlfile.Every(o.match, func(c *callers.Condition) bool {
 		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.KeyHasClaim(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)

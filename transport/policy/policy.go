@@ -31,16 +31,16 @@ type Policy struct {
 	Line int    // the line of `name`
 
 	who         callers.Config
-	domain      string  // what Envoy calls the policy; "": its name
-	rules       []*rule // in the order of the file
+	domain      string  // the Envoy domain; "" means Name
+	rules       []*rule // in file order
 	denied      response.Denied
 	countDenied bool
-	timeZone    bucket.TimeZone // where the days, weeks and months of limits begin
-	// mode and onSplit are for rules that name none. The rules have them already.
+	timeZone    bucket.TimeZone // where calendar days, weeks and months start
+	// mode and onSplit are the defaults, already copied to rules that set none.
 	mode    transport.Mode
 	onSplit transport.OnSplit
 	notify  []Notification
-	// quotaPage is a path that a door answers itself; "": none.
+	// quotaPage is the path at which integrations serve the caller's usage, or "".
 	quotaPage    string
 	customerPage customerPage
 	exempt       []callers.Exemption
@@ -59,49 +59,49 @@ type rule struct {
 	index     int
 	patterns  []pattern.Pattern
 	otherwise bool // `match: otherwise`: for requests that no other rule matches
-	// descriptor has the entries of the descriptors that the rule is for; nil: it is for requests.
+	// descriptor has the entries that an Envoy descriptor must match. It is nil for a rule that matches requests.
 	descriptor []callers.DescriptorPart
-	replaces   []string // the rules that do not count beside this one
-	envoyName  string   // what Envoy calls the limit; "": it has no name there
+	replaces   []string // rules that do not apply when this one matches
+	envoyName  string   // the limit name reported to Envoy, or ""
 	when       []callers.Condition
 	exempt     []callers.Exemption
-	keys       []callers.Key       // none: the rule counts by the whole descriptor
+	keys       []callers.Key       // empty if the rule counts by the whole descriptor
 	limits     []transport.Limit   // with scope, shadow and count_denied
-	quota      *quota              // nil: no limit comes with the request
-	renewal    *renewal            // nil: months start on the same day for all callers
-	unlimited  bool                // `limits: unlimited`: what it matches is exempt from the whole policy
-	blocked    bool                // `limits: blocked`: nothing that it matches passes
-	lockout    bucket.Lockout      // how long a caller is out that exceeds the limits
-	distinct   callers.Alternative // the attribute whose different values a limit counts; without parts: none does
+	quota      *quota              // nil unless the limit comes with the request
+	renewal    *renewal            // nil if months start on the same day for all callers
+	unlimited  bool                // `limits: unlimited`: matching requests are exempt from the whole policy
+	blocked    bool                // `limits: blocked`: matching requests are denied
+	lockout    bucket.Lockout      // how long a caller that exceeds a limit is locked out
+	distinct   callers.Alternative // the attribute whose distinct values are counted; no parts if unused
 	cost       cost.Cost
-	outcomes   cost.Outcomes // the answers that count
+	outcomes   cost.Outcomes // the response statuses that count
 	overrides  []override
 	shadow     bool
-	shared     bool // the limits count together with those of requests
+	shared     bool // uses the same counters as checks that specify their own limits
 	mode       transport.Mode
 	onSplit    transport.OnSplit
-	denied     *response.Denied // combined with the policy's; nil: the policy's alone
-	delay      time.Duration    // how long a request may wait for its place; 0: it is denied at once
+	denied     *response.Denied // merged with the policy's; nil to use the policy's
+	delay      time.Duration    // how long a request may be queued; 0 denies it immediately
 	tally      tally
 
-	// These are for running (finish).
+	// These are set by compile.
 	alternatives []callers.Alternative
-	exact        []*override          // the most exact ones first
-	settling     *cost.SettlementRule // nil: the cost is known beforehand
+	exact        []*override          // most specific first
+	settling     *cost.SettlementRule // nil if the cost is known in advance
 	allowances   [2]*combination
 }
 
-// places has the nodes of a rule's parts in the file. They are forgotten when the file is read.
+// rulePositions holds the YAML nodes of a rule's fields, for messages. It is released after parsing.
 type places struct {
 	name, descriptor              *yaml.Node
-	match, replaces, keys, limits []*yaml.Node // in the order of the rule's; nil: the rule has none
+	match, replaces, keys, limits []*yaml.Node // parallel to the rule's lists; nil if the field is absent
 }
 
 // An override replaces a rule's limits for one caller.
 type override struct {
 	match      []callers.Condition
-	limits     []transport.Limit // none: the caller is free
-	until      time.Time         // zero: it never ends
+	limits     []transport.Limit // empty if the caller is unlimited
+	until      time.Time         // zero if it never expires
 	allowances [2]*combination
 }
 
@@ -124,8 +124,7 @@ func Load(now time.Time, paths ...string) ([]*Policy, Problems) {
 	return policies, ps
 }
 
-// policiesAndTables sorts files. A table is a file that another one names. All others must be
-// policies, because a node that skips one lacks its limits.
+// splitFiles separates policies from tables. A table is a file that another file refers to. Every other file must be a policy, because a node that skipped one would lack its limits.
 func policiesAndTables(files []File) (policies, tables []File) {
 	var named []string
 	for _, f := range files {
@@ -146,7 +145,7 @@ func mayNameTables(f File) bool {
 	return len(f.Src) <= MaxFile && bytes.Contains(UTF8(f.Src), []byte("tables"))
 }
 
-// tablesOf returns the paths of the tables that a file names.
+// tablePaths returns the paths of the tables that a file refers to.
 func tablesOf(f File) (paths []string) {
 	if !mayNameTables(f) {
 		return nil
@@ -180,7 +179,11 @@ func ReadFiles(paths ...string) (files []File, unread Problems) {
 	for _, path := range paths {
 		src, err := readFile(path, MaxFile)
 		if err != nil {
-			unread = append(unread, Problem{File: path, Message: fmt.Sprintf("cannot read the policy: %v", errors.Unwrap(err)), Hint: "check the path"})
+			unread = append(unread, Problem{
+				File:    path,
+				Message: fmt.Sprintf("cannot read the policy: %v", errors.Unwrap(err)),
+				Hint:    "check the path",
+			})
 			continue
 		}
 		files = append(files, File{Name: path, Src: UTF8(src)})
@@ -188,8 +191,7 @@ func ReadFiles(paths ...string) (files []File, unread Problems) {
 	return WithTables(files), unread
 }
 
-// readFile reads at most one byte more than most. So a larger file is refused, whatever size the
-// system reports.
+// readFile reads at most maxBytes+1 bytes, so that an oversized file is detected whatever size the system reports.
 func readFile(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -237,7 +239,7 @@ type (
 	Protocol = response.Protocol
 )
 
-// ProtocolOf tells a request's protocol by its Content-Type header, or by its attribute content-type.
+// ProtocolOf detects a request's protocol from its Content-Type header or its content-type attribute.
 func ProtocolOf(r *Request) Protocol { return response.ProtocolOf(r) }
 
 // Severities of a [Problem].

@@ -17,9 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file writes the page that a provider publishes about its rate limits. It tells what callers
-// need to know, and nothing of the inside: no shadow rule, no override, no exempt caller, and not
-// which headers a gateway sets.
+// This file writes the rate limit documentation that an API provider publishes. It must not reveal internals: shadow rules, overrides, exempt callers, or the headers that a gateway sets.
 
 // WriteMarkdown writes the policy's public rate limit documentation as Markdown. It omits shadow
 // rules, overrides, exempt callers and gateway headers.
@@ -49,7 +47,8 @@ func (p *Policy) publicPage() *document.Document {
 		if r.delay > 0 {
 			limits += "; excess requests are queued for up to " + windowWords(bucket.Window(r.delay.Milliseconds()))
 		}
-		table.Rows = append(table.Rows, []string{inWords(r.name), p.requestsOf(r), limits + r.cost.Public() + r.outcomes.Public() + lockoutsInWords(r), p.callerWords(r)})
+		limits += r.cost.Public() + r.outcomes.Public() + lockoutsInWords(r)
+		table.Rows = append(table.Rows, []string{inWords(r.name), p.requestsOf(r), limits, p.callerWords(r)})
 	}
 	d.Add(table)
 	if blocked := p.blockedWords(); blocked != "" {
@@ -76,7 +75,7 @@ func (p *Policy) publicPage() *document.Document {
 		d.Add(document.Block{Columns: []string{"Header", "Meaning"}, Rows: p.headerMeanings()})
 	}
 	heading("Exceeding a limit")
-	common := false // the policy's own answer is shown already
+	common := false // the policy's default denial has been shown
 	for _, r := range rules {
 		if r.denied != nil {
 			say("The response for " + p.requestsOf(r) + " is:")
@@ -106,13 +105,13 @@ func (p *Policy) statuses(rules []*rule) string {
 	return strings.Join(all, " or ")
 }
 
-// inWords turns a name of the policy into words: `magic-link` becomes "magic link".
+// humanize turns a name such as `magic-link` into "magic link".
 func inWords(name string) string { return strings.NewReplacer("-", " ", "_", " ").Replace(name) }
 
 // LimitWords describes a limit in English, such as `100 per minute`.
 func LimitWords(l bucket.Limit) string { return limitWords(l, "values") }
 
-// limitWords is LimitWords with the words for what a `distinct` limit counts.
+// limitWords is LimitWords with a noun phrase for what a `distinct` limit counts.
 func limitWords(l bucket.Limit, values string) string {
 	if l.Unit == bucket.Places {
 		return fmt.Sprintf("%d concurrent", l.Count)
@@ -152,7 +151,7 @@ func windowWords(w bucket.Window) string {
 	return strings.TrimPrefix(yamlfile.Plural(int(w/lengths[i]), units[i]), "1 ")
 }
 
-// callerWords says for whom a rule counts: `token, else IP address`.
+// describeKeys describes what a rule counts by, such as `token, else IP address`.
 func (p *Policy) callerWords(r *rule) string {
 	if len(r.keys) == 0 {
 		several := slices.DeleteFunc(slices.Clone(r.descriptor), func(e callers.DescriptorPart) bool {
@@ -215,7 +214,7 @@ func explainWindows(rules []*rule) (s []string) {
 	return s
 }
 
-// requestsOf says which requests a rule counts. Only exempt paths are named.
+// describeRequests describes the requests that a rule counts. Of its exemptions it names only paths.
 func (p *Policy) requestsOf(r *rule) string {
 	where := strings.Join(publicPatterns(r.patterns), ", ")
 	switch {
@@ -239,7 +238,7 @@ func (p *Policy) requestsOf(r *rule) string {
 	return where
 }
 
-// publicExemptions names only paths.
+// publicExemptions returns the exempt paths. Exemptions with conditions stay private.
 func publicExemptions(list []callers.Exemption) (free []string) {
 	for _, e := range list {
 		if len(e.When) == 0 {
@@ -270,8 +269,11 @@ func (p *Policy) publicCondition(c *callers.Condition) string {
 		}
 		if i == 0 {
 			text += first[verb]
-		} else if text += or; verb != last {
-			text += verb
+		} else {
+			text += or
+			if verb != last {
+				text += verb
+			}
 		}
 		text, last = text+v, verb
 	}

@@ -11,14 +11,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
-// This file shows the answers of a policy on its public page: real ones, for a made-up caller.
+// This file renders the example responses of the public page, with the code that renders real ones.
 
 // exampleTime is the time of all examples. It is fixed, so that the same policy always gives the
 // same page.
 var exampleTime = bucket.Instant(time.Date(2026, 1, 15, 12, 0, 0, 0, time.UTC).UnixMicro())
 
-// exampleAnswer returns an answer for an invented caller. If allowed, it has spent a quarter of
-// each limit, and else all of the first one.
+// exampleResponse returns the response for a sample caller. An allowed caller has used a quarter of each limit, and a denied one all of the first limit.
 func (p *Policy) exampleAnswer(r *rule, allowed bool) *Answer {
 	plan := new(Plan)
 	var decisions []transport.Decision
@@ -51,8 +50,7 @@ func exampleDecision(r *rule, allowed bool) transport.Decision {
 	return d
 }
 
-// exampleRules returns a rule, and others that may count the same request, if headers are about
-// their limits.
+// exampleRules returns r, and the other rules for the same request whose limits the headers refer to.
 func (p *Policy) exampleRules(r *rule) []*rule {
 	rules := []*rule{r}
 	has := func(r *rule, of response.LimitSelector) bool {
@@ -74,8 +72,7 @@ func (p *Policy) exampleRules(r *rule) []*rule {
 	return rules
 }
 
-// headerMeanings says what the headers mean whose value is a number of the decision: those of each
-// answer, then those of denials.
+// headerMeanings describes the headers that carry rate limit values: those of every response, then those of denials.
 func (p *Policy) headerMeanings() (rows [][]string) {
 	for i, h := range slices.Concat(p.answers.Headers, p.denied.Headers) {
 		when := ""
@@ -90,7 +87,7 @@ func (p *Policy) headerMeanings() (rows [][]string) {
 	return rows
 }
 
-// meaningOf says what a header tells the caller: that of each value in it. "": it has no value.
+// describeHeader describes each value in a header. It returns "" if the header is constant.
 func (p *Policy) meaningOf(h *response.HeaderTemplate) string {
 	text, last := "", response.Deciding
 	for _, part := range h.Value.Parts {
@@ -112,18 +109,22 @@ func (p *Policy) meaningOf(h *response.HeaderTemplate) string {
 	return text + pickWords(last)
 }
 
-// countsAmounts reports whether a limit that a value may be about counts what requests cost, such
-// as tokens, and not requests.
+// countsAmounts reports whether a selected limit counts costs, such as tokens, instead of requests.
 func (p *Policy) countsAmounts(of response.LimitSelector) bool {
 	return slices.ContainsFunc(p.publicRules(), func(r *rule) bool {
-		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, func(l transport.Limit) bool {
+		countsHits := func(l transport.Limit) bool {
 			return l.Unit == bucket.Hits && (of == response.Deciding || of.Matches(&l))
-		})
+		}
+		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, countsHits)
 	})
 }
 
-// ofAmounts makes of them what they mean for limits on what requests cost.
-var ofAmounts = strings.NewReplacer("number of requests allowed", "amount allowed", "number of requests remaining", "amount remaining", "number of requests counted", "amount counted")
+// amountWording adapts a header's description to limits that count costs.
+var ofAmounts = strings.NewReplacer(
+	"number of requests allowed", "amount allowed",
+	"number of requests remaining", "amount remaining",
+	"number of requests counted", "amount counted",
+)
 
 func (p *Policy) advice() []string {
 	named := func(headers []response.HeaderTemplate, v response.Value) string {

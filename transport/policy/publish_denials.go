@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file describes on the public page what denies a caller: limits, lockouts and blocked rules.
-// It reads the same limits that checks carry.
+// This file describes limits, lockouts and blocked rules on the public page. It reads the same limits that checks carry.
 
 func (p *Policy) limitsInWords(r *rule) string {
 	values := "values"
@@ -30,7 +29,7 @@ func (p *Policy) limitsInWords(r *rule) string {
 	return text
 }
 
-// lockoutsInWords returns the lockouts of a rule as an addition to its limits, or "".
+// describeLockouts returns a suffix for a rule's limits that describes its lockouts, or "".
 func lockoutsInWords(r *rule) (text string) {
 	first := r.limits[0].Lockout
 	same := yamlfile.Every(r.limits, func(l *transport.Limit) bool { return l.Lockout == first })
@@ -71,13 +70,14 @@ func explainLockouts(rules []*rule) (sentences []string) {
 		sentences = append(sentences, "During a lockout, every request that the limit applies to is denied. Such requests do not extend the lockout.")
 	}
 	if longest > 1 {
-		sentences = append(sentences, "Where several durations are listed, each further violation has the next one, and the last one repeats. Violations are forgotten once the longest duration has passed since your last lockout ended.")
+		sentences = append(sentences,
+			"Where several durations are listed, each further violation has the next one, and the last one repeats. "+
+				"Violations are forgotten once the longest duration has passed since your last lockout ended.")
 	}
 	return sentences
 }
 
-// blockedWords says which requests are always denied, or returns "". It does not say which callers
-// are, because that would tell them what to change.
+// describeBlocked says which requests are always denied, or returns "". It omits the conditions, because they would tell a blocked caller what to change.
 func (p *Policy) blockedWords() string {
 	var requests []string
 	for _, r := range p.rules {

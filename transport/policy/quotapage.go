@@ -15,8 +15,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file is about `quota_page`: a path that the door answers itself, with how the caller stands.
-// It costs nothing.
+// This file implements `quota_page`: a path at which the integration itself returns the caller's usage. Requests for it are not counted.
 
 func readQuotaPage(d *reader, p *Policy, val *yaml.Node, s string) {
 	if !strings.HasPrefix(s, "/") || strings.ContainsAny(s, "?#{} %*") {
@@ -31,7 +30,7 @@ func (p *Policy) ShowsQuota(r *Request) bool {
 	return p.quotaPage != "" && path == p.quotaPage && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
-// maxQuota bounds the rules on the page, because a caller may ask for it as often as it likes.
+// maxQuotaRules bounds the work per request, because requests for the page are not rate limited.
 const maxQuota = 64
 
 // Quota returns one peek for each rule that counts the caller of r, regardless of path. It omits
@@ -77,17 +76,17 @@ func (p *Policy) quota(r *Request, now bucket.Instant) (checks []transport.Check
 	return checks, terms, plan.blockedKey() != nil
 }
 
-// quotaLine is how one limit stands, in the words of /v1/check.
+// A quotaEntry is the state of one limit, with the field names of /v1/check.
 type quotaLine struct {
 	Rule        string   `json:"rule"`
-	Match       []string `json:"match,omitempty"` // none: every request
+	Match       []string `json:"match,omitempty"` // omitted if the rule matches every request
 	Conditional bool     `json:"conditional,omitempty"`
 	By          string   `json:"by"`
 	Limit       uint32   `json:"limit"`
 	Remaining   uint32   `json:"remaining"`
 	Current     uint64   `json:"current"`
 	ResetMs     int64    `json:"reset_ms"`
-	Cost        int64    `json:"cost,omitempty"` // none: 1
+	Cost        int64    `json:"cost,omitempty"` // omitted if it is 1
 }
 
 func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Decision, terms RuleTerms, blocked bool) []byte {

@@ -26,12 +26,16 @@ var ruleFields = []yamlfile.Field[*reader, *rule]{
 	yamlfile.FlagKey[*reader]("shadow", func(r *rule) *bool { return &r.shadow }),
 	yamlfile.FlagKey[*reader]("shared", func(r *rule) *bool { return &r.shared }),
 	yamlfile.WordKey[*reader]("failure_mode", func(r *rule) *transport.Mode { return &r.mode }, transport.Allow, transport.Deny),
-	yamlfile.WordKey[*reader]("on_split", func(r *rule) *transport.OnSplit { return &r.onSplit }, transport.SplitFull, transport.SplitShare, transport.SplitDeny),
+	yamlfile.WordKey[*reader]("on_split", func(r *rule) *transport.OnSplit { return &r.onSplit },
+		transport.SplitFull, transport.SplitShare, transport.SplitDeny),
 	yamlfile.MapKey("limits", func(d *reader, r *rule, key, val *yaml.Node) {
 		if list := d.Items(val, "limits"); len(list) == 1 && list[0].Value == Blocked {
 			limit := transport.NewLimit(d.p.Name, r.name, blockedLimit)
 			limit.Text = Blocked
-			r.limits, r.at.limits, r.blocked, r.cost = []transport.Limit{limit}, list, true, blockedCost
+			r.limits = []transport.Limit{limit}
+			r.at.limits = list
+			r.blocked = true
+			r.cost = blockedCost
 			return
 		} else if yamlfile.ValueOf(val, "from") != nil {
 			readQuota(d, r, val)
@@ -46,7 +50,7 @@ var ruleFields = []yamlfile.Field[*reader, *rule]{
 	yamlfile.MapKey("delay", readDelay),
 	yamlfile.MapKey("overrides", readOverrides),
 	yamlfile.MapKey("denied", func(d *reader, r *rule, key, val *yaml.Node) {
-		own := d.p.denied // what the rule does not say stays as in the policy
+		own := d.p.denied // omitted fields are inherited from the policy
 		d.sent.ReadDenied(&own, val)
 		r.denied = &own
 	}),
@@ -107,7 +111,8 @@ func readMatch(d *reader, r *rule, key, val *yaml.Node) {
 	for n, s := range d.Texts(val, "match", "omit match to apply the rule to every request") {
 		if s == "otherwise" {
 			if len(val.Content) > 1 {
-				d.Errorf(n, "move it to a separate rule", "otherwise cannot be combined with patterns: it matches the requests that no other rule matches")
+				d.Errorf(n, "move it to a separate rule",
+					"otherwise cannot be combined with patterns: it matches the requests that no other rule matches")
 			}
 			r.otherwise = true
 			continue
@@ -125,9 +130,7 @@ func (r *rule) keyAt(i int) *yaml.Node {
 	return r.at.keys[i]
 }
 
-// wildcards checks that the patterns have the wildcards that a rule uses. If the policy has a key
-// for all rules, its wildcard may be missing in some, as long as another key follows. If the rule
-// itself names the key, it must be there.
+// checkWildcards checks that a rule's patterns define the path wildcards that it uses. A wildcard in the policy's default key may be missing if another key follows. One in the rule's own key is required.
 func (d *reader) wildcards(r *rule) {
 	check := func(what string, a int, at *yaml.Node) {
 		sources := d.p.who.Attributes[a].Sources
@@ -141,7 +144,8 @@ func (d *reader) wildcards(r *rule) {
 		for i := range r.patterns {
 			p := &r.patterns[i]
 			if !slices.ContainsFunc(names, p.HasWildcard) {
-				d.Errorf(r.at.match[i], "", "rule %s: %s uses {%s}, but match %s has no {%s}", yamlfile.Quote(r.name), what, names[0], yamlfile.Quote(p.Text), names[0])
+				d.Errorf(r.at.match[i], "", "rule %s: %s uses {%s}, but match %s has no {%s}",
+					yamlfile.Quote(r.name), what, names[0], yamlfile.Quote(p.Text), names[0])
 			}
 		}
 	}
@@ -158,8 +162,7 @@ func (d *reader) wildcards(r *rule) {
 	}
 }
 
-// together checks all rules together: whether there is too much for one request, or, among rules
-// without match, for every request.
+// checkTotals checks the maximums across rules: patterns in the policy, and the limits and keys of the rules that match every request.
 func (d *reader) together(key *yaml.Node) {
 	d.sharedApart()
 	patterns, limits := len(d.p.exempt), 0
@@ -181,7 +184,8 @@ func (d *reader) together(key *yaml.Node) {
 		d.Errorf(key, "", "the rules that match every request have %d limits in total; the maximum is %d", limits, bucket.MaxWants)
 	}
 	if len(lists) > MaxKeys {
-		d.Errorf(key, "", "the rules that match every request count by %d keys: %s; the maximum is %d", len(lists), strings.Join(lists, ", "), MaxKeys)
+		d.Errorf(key, "", "the rules that match every request count by %d keys: %s; the maximum is %d",
+			len(lists), strings.Join(lists, ", "), MaxKeys)
 	}
 }
 
@@ -189,10 +193,9 @@ func (d *reader) together(key *yaml.Node) {
 //
 //	limits: { from: quota, at_most: 10000/1m, else: 100/1m }
 //
-// `else` is the rule's own limit. It has the same window and algorithm, so hits go on counting when
-// a caller gets another COUNT.
+// `else` is the rule's own limit. It has the same window and algorithm, so the counter carries over when a caller's COUNT changes.
 type quota struct {
-	from int             // the attribute that has it
+	from int             // the attribute with the COUNT
 	most transport.Limit // `at_most`
 }
 
@@ -210,7 +213,8 @@ var quotaFields = []yamlfile.Field[*reader, *rule]{
 		d.p.who.Attributes[a].Compared = true
 		r.quota.from = a
 		if found && d.p.madeUp(a) {
-			d.At(Warning, val, "take it from a header that your gateway sets", "any caller can spoof %s and get up to %s", val.Value, r.quota.most.Text)
+			d.At(Warning, val, "take it from a header that your gateway sets",
+				"any caller can spoof %s and get up to %s", val.Value, r.quota.most.Text)
 		}
 	}),
 }
@@ -250,8 +254,7 @@ func (d *reader) inheritOptions(other, most *transport.Limit) {
 	other.Text = other.Limit.String()
 }
 
-// bring gives a contribution the limit that comes with the request. A header that no gateway has
-// sent can only lower it.
+// applyQuota gives a contribution the limit that comes with the request. An untrusted header can only lower it.
 func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	l, q := &plan.lookup, c.rule.quota
 	text, _, _ := l.Value(q.from, m)
@@ -259,7 +262,7 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 		return
 	}
 	count, ok := cost.ParseHits(text)
-	// an integration that cannot limit concurrency can still deny everything
+	// An integration that cannot limit concurrency can still enforce a quota of 0.
 	if !ok || (len(c.limits) == 0 && count > 0) {
 		return
 	}
@@ -275,8 +278,7 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	c.combination = plan.policy.combinations.get(plan.scratch, func() *combination { return c.rule.alone(c.rule.brought(count)) })
 }
 
-// isLetThrough reports whether an operator's override replaces the rate limit of a caller whose
-// quota is 0.
+// overridesZeroQuota reports whether an operator's override replaces the rate limit of a caller whose quota is 0.
 func (plan *Plan) isLetThrough(c *contribution) bool {
 	if plan.policy.steer == nil || cost.IsConcurrencyLimit(c.rule.limits[0]) {
 		return false
@@ -286,7 +288,7 @@ func (plan *Plan) isLetThrough(c *contribution) bool {
 	return !hasBlocked(probe.Limits)
 }
 
-// brought returns the rule's limit with a COUNT that came with a request. 0 lets nothing pass.
+// quotaLimits returns the rule's limit with a COUNT from a request. A COUNT of 0 denies everything.
 func (r *rule) brought(count uint32) []transport.Limit {
 	l, most := r.limits[0], r.quota.most.Limit
 	l.Limit.Count = max(count, 1)
@@ -302,11 +304,10 @@ func (r *rule) brought(count uint32) []transport.Limit {
 	return []transport.Limit{l}
 }
 
-// distinctWord stands in a limit before the attribute whose different values it counts.
+// distinctWord precedes the attribute whose distinct values a limit counts.
 const distinctWord = "distinct"
 
-// cutDistinct takes the attribute out of a limit such as `5/1h distinct email`. attribute is "" if
-// there is none.
+// cutDistinct removes the attribute from a limit such as `5/1h distinct email`. attribute is "" if there is none.
 func cutDistinct(limit string) (rest, attribute string) {
 	words := strings.Fields(limit)
 	at := slices.Index(words, distinctWord) + 1
@@ -316,8 +317,7 @@ func cutDistinct(limit string) (rest, attribute string) {
 	return strings.Join(slices.Delete(slices.Clone(words), at, at+1), " "), words[at]
 }
 
-// readDistinct finds the attribute whose different values a limit counts. A rule has one, because
-// its limits are decided together.
+// readDistinct resolves the attribute whose distinct values a limit counts. A rule can have only one, because its limits are decided in one check.
 func (d *reader) readDistinct(item *yaml.Node, name string) bool {
 	if name == "" {
 		return d.Errorf(item, "5/1h distinct email", "distinct requires the attribute whose distinct values are counted")
@@ -331,7 +331,7 @@ func (d *reader) readDistinct(item *yaml.Node, name string) bool {
 	return found
 }
 
-// valueOf returns what stands for the value that a rule counts. All requests without one have the same.
+// distinctValue returns a hash of the value that a `distinct` limit counts. Requests without a value share one hash.
 func (plan *Plan) valueOf(r *rule, m *pattern.Pattern) bucket.JobID {
 	if len(r.distinct.Parts) == 0 {
 		return 0

@@ -49,7 +49,8 @@ func (d *reader) checkRenewal(r *rule, at *yaml.Node) {
 		return
 	}
 	if !slices.ContainsFunc(r.everyLimit(), followsBillingDay) {
-		d.Errorf(at, "limits: 10000/month fixed_window", "renews_on has no effect: it applies to fixed_window limits of a month that have no renews_on= of their own")
+		d.Errorf(at, "limits: 10000/month fixed_window",
+			"renews_on has no effect: it applies to fixed_window limits of a month that have no renews_on= of their own")
 		return
 	}
 	attribute := &d.p.who.Attributes[r.renewal.from]

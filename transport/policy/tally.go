@@ -8,8 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
-// This file counts for each rule how its requests were answered, for metrics. They show what a
-// shadow rule would have denied.
+// This file counts decisions per rule for metrics, including what shadow rules would have denied.
 
 // RuleStats holds the statistics of one rule. They restart from zero when the policy is reloaded.
 type RuleStats struct {
@@ -54,12 +53,11 @@ func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *Answer) {
 	})
 }
 
-// eachRule calls f for each rule that has counted the request. shadowed: it would have denied, if
-// it were not a shadow rule.
+// eachRule calls f for each rule that counted the request. shadowed is set for a shadow rule that would have denied it.
 func (plan *Plan) eachRule(decisions []transport.Decision, f func(rule string, shadowed bool)) {
 	for i := range decisions[:min(len(decisions), len(plan.Checks))] {
 		limits := plan.Checks[i].Limits
-		for from := 0; from < len(limits); { // the limits of one rule follow each other
+		for from := 0; from < len(limits); { // a rule's limits are contiguous
 			rule, shadowed := limits[from].Rule, false
 			for ; from < len(limits) && limits[from].Rule == rule; from++ {
 				shadowed = shadowed || decisions[i].Shadowed&(1<<from) != 0
@@ -79,13 +77,23 @@ func (plan *Plan) WouldDeny(decisions []transport.Decision) (rules []string) {
 	return rules
 }
 
-// RuleStats returns the counters of all rules, in the order of the file.
+// RuleStats returns the statistics of all rules, in file order.
 func (p *Policy) RuleStats() []RuleStats {
 	out := make([]RuleStats, 0, len(p.rules))
 	for _, r := range p.rules {
 		t := &r.tally
-		out = append(out, RuleStats{Policy: p.Name, Rule: r.name, Allowed: t.allowed.Load(), Denied: t.denied.Load(), WouldDeny: t.wouldDeny.Load(), Unclear: t.unclear.Load(),
-			Running: t.running.Load(), Reserved: t.reserved.Load(), Settled: t.settled.Load(), Estimated: t.estimated.Load()})
+		out = append(out, RuleStats{
+			Policy:    p.Name,
+			Rule:      r.name,
+			Allowed:   t.allowed.Load(),
+			Denied:    t.denied.Load(),
+			WouldDeny: t.wouldDeny.Load(),
+			Unclear:   t.unclear.Load(),
+			Running:   t.running.Load(),
+			Reserved:  t.reserved.Load(),
+			Settled:   t.settled.Load(),
+			Estimated: t.estimated.Load(),
+		})
 	}
 	return out
 }
@@ -126,6 +134,8 @@ func (plan *Plan) Standing(decisions []transport.Decision, undone bool) Standing
 	return Standing{Allowed: d.Allowed, Never: d.Never && !d.Allowed, By: by, State: state, Name: plan.policy.byName[by.Rule].envoyName}
 }
 
+// shadowStanding returns the result of a plan that has only shadow limits: allowed, by the limit
+// with the fewest remaining hits.
 func (plan *Plan) inShadow(decisions []transport.Decision, undone bool) Standing {
 	is := Standing{Allowed: true}
 	for i := range decisions {
@@ -169,5 +179,12 @@ func (plan *Plan) Unlimited() bool { return plan.described != nil && plan.descri
 // closed gives 503 with the policy's body, those of its headers that contain no limit values, and
 // Retry-After: 1.
 func (p *Policy) Render(plan *Plan, decisions []transport.Decision, now bucket.Instant, a *Answer) {
-	p.answers.Render(&response.Decided{Checks: plan.Checks, Decisions: decisions, IsPeek: plan.Looks, Origin: plan.origin, Protocol: plan.Protocol, Now: now}, a)
+	p.answers.Render(&response.Decided{
+		Checks:    plan.Checks,
+		Decisions: decisions,
+		IsPeek:    plan.Looks,
+		Origin:    plan.origin,
+		Protocol:  plan.Protocol,
+		Now:       now,
+	}, a)
 }

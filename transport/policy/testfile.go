@@ -255,7 +255,7 @@ func (d *testReader) headers(n *yaml.Node) http.Header {
 	return headers
 }
 
-// body reads a text, or a map or list that stands for its JSON.
+// body reads a string, or a map or list that is encoded as JSON.
 func (d *testReader) body(n *yaml.Node) []byte {
 	if n.Kind == yaml.ScalarNode {
 		return []byte(n.Value)
@@ -282,7 +282,7 @@ func (d *testReader) integer(n *yaml.Node, what string, least, most int) int {
 	return number
 }
 
-// duration reads a duration as Go writes it, or a number of days.
+// duration reads a Go duration or a number of days.
 func (d *testReader) duration(n *yaml.Node) time.Duration {
 	duration, err := time.ParseDuration(n.Value)
 	if text, found := strings.CutSuffix(n.Value, "d"); found {
@@ -303,6 +303,7 @@ func (d *testReader) time(n *yaml.Node) time.Time {
 			return t
 		}
 	}
-	d.Errorf(n, "such as 2027-01-31T22:30 in UTC, or 2027-01-31T22:30:00+01:00", "%s is not a time between the years 2000 and 2100", yamlfile.Quote(n.Value))
+	d.Errorf(n, "such as 2027-01-31T22:30 in UTC, or 2027-01-31T22:30:00+01:00",
+		"%s is not a time between the years 2000 and 2100", yamlfile.Quote(n.Value))
 	return time.Time{}
 }

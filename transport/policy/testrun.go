@@ -70,7 +70,8 @@ func (t *Tests) run(c testCase) string {
 			}
 		}
 		if differences.Len() > 0 {
-			return fmt.Sprintf("%s\n%sthe last request (rules: %s) got:\n%s", heading, &differences, ruleList(result.rules), indented(string(httpText(result.answer)), "  "))
+			return fmt.Sprintf("%s\n%sthe last request (rules: %s) got:\n%s",
+				heading, &differences, ruleList(result.rules), indented(string(httpText(result.answer)), "  "))
 		}
 	}
 	return ""
@@ -119,7 +120,7 @@ func (t *Tests) send(trial *Trial, s *testStep, isFirst bool) (*stepResult, erro
 	return result, nil
 }
 
-// headersOf lays the headers of a step over those of the file, and adds a Content-Type for a body.
+// headersOf merges a step's headers over the file's, and adds a default Content-Type for a body.
 func (t *Tests) headersOf(s *testStep) http.Header {
 	headers := http.Header{}
 	if body := bytes.TrimSpace(s.Body); len(body) > 0 && (body[0] == '{' || body[0] == '[') {

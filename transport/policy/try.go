@@ -19,8 +19,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 )
 
-// This file tries a policy: invented requests go through the same code as in a door, over buckets
-// in memory.
+// This file implements dry runs: sample requests go through the same code as in an integration, with local counters.
 
 // TryOptions describes the sample requests for [Try], [Explain] and [Keys].
 type TryOptions struct {
@@ -53,7 +52,7 @@ type TryAnswer struct {
 // 100,000 and takes less than a second.
 const MaxTry = 200_000
 
-// trial returns the request, and a trial for its caller alone.
+// trial returns the sample request, and a trial sized for a single caller.
 func (o *TryOptions) trial(p *Policy) (*Trial, *Request, error) {
 	now := bucket.Instant(cmp.Or(o.Now, time.Now()).UnixMicro())
 	t := &Trial{policy: p, node: local.New(now, 1, 1<<16)}
@@ -71,7 +70,13 @@ func (o *TryOptions) request() (*Request, error) {
 		return nil, fmt.Errorf("invalid URL %q: expected /path?query or http://host/path?query: %w", o.URL, err)
 	}
 	peer := cmp.Or(o.From, netip.AddrFrom4([4]byte{192, 0, 2, 1}))
-	r := &Request{Method: cmp.Or(o.Method, http.MethodGet), URI: o.URL, Peer: peer, Host: cmp.Or(o.Header.Get("Host"), u.Host), Header: o.Header.Values}
+	r := &Request{
+		Method: cmp.Or(o.Method, http.MethodGet),
+		URI:    o.URL,
+		Peer:   peer,
+		Host:   cmp.Or(o.Header.Get("Host"), u.Host),
+		Header: o.Header.Values,
+	}
 	if len(o.Body) > 0 {
 		r.Stream = WholeBody(o.Body)
 	}
@@ -88,7 +93,7 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	if o.N < 0 || o.N > MaxTry || o.Every < 0 || o.Every > 366*24*time.Hour {
 		return fmt.Errorf("cannot send %d requests at intervals of %v: the maximum is %d requests, at most 366 days apart", o.N, o.Every, MaxTry)
 	}
-	var first, delayed, last, denied tried // delayed is the first that waits, and last the last allowed one
+	var first, delayed, last, denied tried // delayed is the first queued request, and last the last allowed one
 	start := t.node.Now
 	a := &t.Answer
 	sent := 0
@@ -147,9 +152,9 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	return err
 }
 
-// admit decides a request that arrives at a time. If its rules queue it, the clock moves on.
+// admit decides a request that arrives at the given time. If it is queued, the clock advances.
 func (t *Trial) admit(r *Request, came bucket.Instant) error {
-	t.node.Now = max(t.node.Now, came) // later, if requests have waited
+	t.node.Now = max(t.node.Now, came) // queued requests may have advanced the clock
 	if err := t.ask(r, true); err != nil {
 		return fmt.Errorf("evaluate the policy: %w", err)
 	}
@@ -166,7 +171,7 @@ func (t *Trial) admit(r *Request, came bucket.Instant) error {
 }
 
 type tried struct {
-	n    int // the number of the request; the first one is 1
+	n    int // the request's number, starting at 1
 	at   time.Duration
 	by   string // what denied it
 	text []byte
@@ -180,7 +185,7 @@ func (t *tried) write(w io.Writer, what string) {
 	fmt.Fprintf(w, "# request %d%s: %s\n%s\n", t.n, at, what, t.text)
 }
 
-// httpText returns an answer in the form of HTTP, but with the line ends of a terminal.
+// httpText formats a response as HTTP/1.1, but with LF line endings.
 func httpText(a *Answer) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "HTTP/1.1 %d %s\n", a.Status, http.StatusText(a.Status))
@@ -211,13 +216,12 @@ type Trial struct {
 	policy  *Policy
 	node    *local.Node
 	asked   int
-	request transport.Request // the last one, whose memory the next one uses
+	request transport.Request // reused to avoid allocation
 }
 
 const (
 	trialPartitions = 1 << 10
-	// A trial drops the expired lines of one partition after so many requests. So a round through
-	// all partitions takes 131,072 requests, and most lines of a busy trial still count.
+	// A trial expires the counters of one partition after this many requests. A full sweep then takes 131,072 requests, so most counters of a busy trial are live.
 	trialExpiresEvery = 1 << 7
 )
 
@@ -247,8 +251,7 @@ func (t *Trial) Ask(r *Request, now time.Time) error {
 	return err
 }
 
-// ask plans a request and decides it. sees: the door sees the API's answer. It never does for a
-// descriptor, because Envoy's rate limit filter does not say it.
+// evaluate plans a request and decides it. seesResponse is ignored for a descriptor, because Envoy's rate limit filter never reports the response.
 func (t *Trial) ask(r *Request, sees bool) error {
 	t.asked++
 	t.Plan.Job = 0
@@ -257,7 +260,7 @@ func (t *Trial) ask(r *Request, sees bool) error {
 	}
 	err := t.policy.Plan(r, t.node.Now, &t.Plan)
 	t.Plan.Protocol = ProtocolOf(r)
-	for range t.Plan.Lines { // whether it may wait depends on all limits that deny it
+	for range t.Plan.Lines { // queueing depends on every limit that denies the request
 		for i := range t.Plan.Checks {
 			t.Plan.Checks[i].Each = true
 		}
@@ -274,7 +277,7 @@ func (t *Trial) decide() {
 	t.policy.Render(&t.Plan, t.Decisions, t.node.Now, &t.Answer)
 }
 
-// end settles an allowed request with the API's answer.
+// settle settles an allowed request with the API's response.
 func (t *Trial) end(with *TryAnswer) {
 	work := t.Plan.Work(t.Decisions)
 	if work == nil {

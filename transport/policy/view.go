@@ -9,9 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 )
 
-// The operator's commands, the quota page and the customer page all ask how a caller's next request
-// would be counted. This file answers with the code that plans real requests. The plan's lookup
-// knows which parts of that request are unknown (callers/scope.go).
+// Operator commands, the quota page and the customer page all show how a caller's next request would be counted. This file derives that from the code that plans real requests. The plan's lookup tracks which parts of the request are unknown.
 
 // Terms says how one rule counts the next request of a caller.
 type Terms struct {

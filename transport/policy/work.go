@@ -13,14 +13,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 )
 
-// A request whose cost is known when its answer is there, or that has a place, is a job for
-// buckets: its checks reserve before the API sees the request, and settle at the end. Both need a
-// door that sees the answer. Such a door gives each plan a Job.
+// A request whose cost depends on the response, or that takes a concurrency slot, is a job: its checks reserve before the API sees the request, and settle when it ends. This needs an integration that sees the response. Such an integration:
 //
-//	plan.Job = a random number → Policy.Plan → transport.Together → Plan.Work → the answer begins → Work.Answered → it ends → Work.Settle
+//  1. sets Plan.Job to a random number, and calls Policy.Plan and transport.Together;
+//  2. calls Plan.Work if the request is allowed;
+//  3. calls Work.Answered when the response starts, and Work.Settle when it ends.
 //
-// A Work keeps the checks as they were planned. So it settles exactly what was reserved, even if
-// the policy was changed meanwhile.
+// A Work keeps the checks as planned, so it settles exactly what was reserved even if the policy has been reloaded.
 
 // A Work holds the reservations that one allowed request must settle: estimated costs and
 // concurrency slots. It is not safe for concurrent use.
@@ -31,15 +30,15 @@ type Work struct {
 type task struct {
 	check    transport.Check
 	settling *cost.SettlementRule
-	answer   *cost.Reader // nil: the answer does not say what the request has cost
+	answer   *cost.Reader // nil if the cost does not depend on the response
 	known    bool         // a node has decided the reservation
 	places   bool
 	shadowed uint64 // the shadow limits that would have denied the request, and so have spent nothing
-	answered bool   // only its places are left to be settled
+	answered bool   // only its concurrency slots remain to be settled
 	tallies  []*tally
 }
 
-// renewals is how often a place is renewed before it would end.
+// renewalsPerTimeout is how often a concurrency slot is renewed within its timeout.
 const renewals = 3
 
 // Work returns what the request must settle when it ends, or nil if there is nothing. decisions are
@@ -55,7 +54,12 @@ func (plan *Plan) Work(decisions []transport.Decision) *Work {
 		if w == nil {
 			w = new(Work)
 		}
-		t := task{check: *c, settling: plan.settlings[i], known: decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull, places: cost.HasConcurrencyLimit(c.Limits)}
+		t := task{
+			check:    *c,
+			settling: plan.settlings[i],
+			known:    decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull,
+			places:   cost.HasConcurrencyLimit(c.Limits),
+		}
 		t.check.Key, t.check.Each = bytes.Clone(c.Key), false
 		t.shadowed = decisions[i].Shadowed
 		if t.settling.Cost.Known() {
@@ -191,7 +195,7 @@ func (w *Work) Settle(status int, header func(name string) []string) []transport
 	return checks
 }
 
-// settle appends what settles a task under some of its limits.
+// settle appends the checks that settle a reservation under the given limits.
 func (t *task) settle(checks []transport.Check, limits []transport.Limit, status int, header func(name string) []string) []transport.Check {
 	c, counts := t.check, t.settling.Outcomes.Count(status)
 	c.Op = bucket.Settle
@@ -211,10 +215,10 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 		}
 	}
 	if counts {
-		c.Refundable = bucket.RefundableHits // the request counts, even if it has cost nothing
+		c.Refundable = bucket.RefundableHits // the request counts even if it cost nothing
 	}
 	checks = append(checks, c)
-	if !counts && t.known { // through a client, and at an older release, settling only changes hits
+	if !counts && t.known { // via a client, or on an older release, settling does not refund `requests` limits
 		back := t.check
 		back.Limits = nil
 		for i, l := range t.check.Limits {
@@ -222,7 +226,9 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 				back.Limits = append(back.Limits, l)
 			}
 		}
-		back.Op, back.Job, back.Hits = bucket.Once, jobAfter(back.Job, MaxKeys*bucket.MaxWants), -1
+		back.Op = bucket.Once
+		back.Job = jobAfter(back.Job, MaxKeys*bucket.MaxWants)
+		back.Hits = -1
 		if len(back.Limits) > 0 {
 			checks = append(checks, back)
 		}
@@ -247,21 +253,21 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 	return checks
 }
 
-// jobAfter returns the n-th job after one. Two checks of a request may have the same key, and the
-// ids of a key must differ.
+// deriveJob returns the n-th job ID derived from job. Two checks of a request may have the same key, and job IDs must be unique per key.
 func jobAfter(job bucket.JobID, n int) bucket.JobID {
-	const step = 0x9e3779b97f4a7c15 // odd, so the product runs through all numbers before it comes back
+	const step = 0x9e3779b97f4a7c15 // odd, so its multiples cycle through all 64-bit values
 	return max(job+bucket.JobID(n)*step, 1)
 }
 
 // ErrPlaces means that a rule has a concurrency limit that the integration cannot enforce, because
 // it cannot tell when the request ends.
-var ErrPlaces = errors.New("policy: a rule has a concurrency limit, but this integration cannot tell when a request ends; use stint proxy or the Go middleware")
+var ErrPlaces = errors.New("policy: a rule has a concurrency limit, but this integration cannot tell when a request ends; " +
+	"use stint proxy or the Go middleware")
 
-// errPlacesDeny is ErrPlaces of a rule with `failure_mode: deny`.
+// errConcurrencyDeny is ErrPlaces for a rule with `failure_mode: deny`.
 var errPlacesDeny = fmt.Errorf("%w", ErrPlaces)
 
-// worse returns the error that decides, if there are several.
+// moreSevere returns the error that takes precedence: one that fails closed, or else the first.
 func worse(a, b error) error {
 	if a == nil || errors.Is(b, errPlacesDeny) {
 		return b

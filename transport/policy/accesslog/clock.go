@@ -2,18 +2,18 @@ package accesslog
 
 import "time"
 
-// A clock turns the times of one log into times that never go back.
+// A clock makes the timestamps of one log monotonic.
 //
-//   - Servers write a line when a request has ended, so lines are not quite in order. A line that
-//     is earlier than the one before counts at the time of that one.
-//   - If stepLines lines in a row are earlier by more than maxLate, the server's clock was set
-//     back, or an older log follows in the same stream. Then time goes on from the last line, at
-//     the pace of the log.
-//   - As soon as the log has caught up with the time, it counts as written again.
+//   - Servers write a line when a request ends, so lines are slightly out of order. A line that is
+//     earlier than its predecessor gets the predecessor's time.
+//   - If stepLines consecutive lines are more than maxLate early, the server's clock was set back,
+//     or an older log follows in the same stream. Time then continues from the last line, at the
+//     pace of the log.
+//   - Once the log has caught up, its timestamps are used unchanged again.
 type clock struct {
 	last    time.Time
-	shift   time.Duration // is added to the log's times since the last step
-	behind  int           // how many lines in a row were earlier by more than maxLate
+	shift   time.Duration // added to timestamps since the last step
+	behind  int           // consecutive lines that were more than maxLate early
 	steps   int
 	stepped time.Duration // the sum of all steps
 }

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// readCommon reads the common and the combined log format, as nginx, Apache, Traefik and many
-// others write them. A virtual host may stand in front, and any fields may follow.
+// readCommon parses the common and combined log formats of nginx, Apache, Traefik and others. A virtual host may precede the line, and any fields may follow it.
 //
 //	[HOST] CLIENT IDENT USER [TIME] "REQUEST" STATUS SIZE ["REFERER" "USER AGENT" …]
 func (p *parser) readCommon(line string, e *Entry) (err error) {
@@ -48,8 +47,7 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 	return nil
 }
 
-// readHead reads what stands in front of the time. If the second field is an address, the first one
-// is a virtual host, which may be an address too. A user's name may have spaces.
+// readHead parses the fields before the timestamp. If the second field is an address, the first is a virtual host, which may also be an address. A user name may contain spaces.
 func (e *Entry) readHead(head string) error {
 	first, rest, _ := strings.Cut(head, " ")
 	if second, behind, ok := strings.Cut(rest, " "); ok && strings.Contains(behind, " ") {

@@ -11,11 +11,9 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// This file turns a file as people have it into plain text: it unpacks gzip, and reads UTF-16,
-// which Windows writes.
+// This file turns a log file into UTF-8 text. It decompresses gzip and decodes UTF-16, which Windows writes.
 
-// packed has the first bytes of files that are packed in a way that is not read here, and the
-// program that unpacks them.
+// unsupportedCompression lists the magic bytes of formats that are not decompressed here, each with a command that can do it.
 var packed = []struct{ magic, name, with string }{
 	{"\x28\xb5\x2f\xfd", "zstd", "zstdcat"},
 	{"\xfd7zXZ\x00", "xz", "xzcat"},
@@ -23,14 +21,13 @@ var packed = []struct{ magic, name, with string }{
 	{"PK\x03\x04", "ZIP archive", "unzip -p"},
 }
 
-// maxPacked is how often a log may be packed, one time inside the other. There are files that
-// unpack to themselves without end.
+// maxGzipLayers bounds nested compression, because some files decompress to themselves.
 const maxPacked = 3
 
-// decode returns the text of a stream. The file's name does not matter, only its first bytes do.
+// decode returns the text of a stream. It detects the encoding from the first bytes, not from the file name.
 func decode(r io.Reader) (*bufio.Reader, error) { return unpack(r, maxPacked) }
 
-// unpack is decode for a stream that may still be packed so many times.
+// decompress is decode with a limit on the remaining layers of gzip.
 func unpack(r io.Reader, times int) (*bufio.Reader, error) {
 	b := bufio.NewReaderSize(r, 64<<10)
 	start, err := b.Peek(8)

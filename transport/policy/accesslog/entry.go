@@ -21,7 +21,7 @@ type Entry struct {
 	Status int   // 0 if not logged
 	Size   int64 // response size in bytes; 0 if empty or not logged
 
-	headers []header        // those that the line has in a place of their own
+	headers []header        // headers that have a dedicated field in the format
 	fields  []string        // all fields of a line of text, for Field
 	names   []string        // the names of the fields, if the user gave the format
 	object  *fastjson.Value // a line of JSON
@@ -71,7 +71,7 @@ func (e *Entry) Field(name string) (string, bool) {
 	return "", false
 }
 
-// isNothing reports whether a logged value stands for an absent or a hidden one.
+// isAbsent reports whether a logged value is a placeholder for an absent or redacted one.
 func isNothing(s string) bool { return s == "" || s == "-" || s == "REDACTED" }
 
 // setRequest reads `GET /items?id=7 HTTP/1.1`.
@@ -96,18 +96,17 @@ func isMethod(s string) bool {
 	return s != "" && len(s) <= 32
 }
 
-// setStatus reads a status, and leaves it out if it is none.
+// setStatus parses a status code, and ignores an invalid one.
 func (e *Entry) setStatus(s string) {
 	if n, err := strconv.Atoi(s); err == nil && n >= 100 && n < 1000 {
 		e.Status = n
 	}
 }
 
-// setSize reads how many bytes were sent, and leaves them out if it is no number.
+// setSize parses the response size. An invalid one is 0.
 func (e *Entry) setSize(s string) { e.Size, _ = strconv.ParseInt(s, 10, 64) }
 
-// address reads an address as servers write it, with or without port and brackets. ok is false if
-// the text is something else. Nothing, and a Unix socket, is an invalid address.
+// parseAddress parses an address with or without port and brackets. An absent value or a Unix socket gives the zero Addr and true.
 func address(s string) (ip netip.Addr, ok bool) {
 	if isNothing(s) || s == "unix:" || s == "@" {
 		return netip.Addr{}, true
@@ -123,7 +122,7 @@ func address(s string) (ip netip.Addr, ok bool) {
 	return ip.Unmap().WithZone(""), err == nil
 }
 
-// setForwarded reads X-Forwarded-For of a proxy that has appended its client, and logs it nowhere else.
+// setForwarded parses X-Forwarded-For from a proxy that appends its client there and logs it nowhere else.
 func (e *Entry) setForwarded(list string) {
 	i := strings.LastIndexByte(list, ',')
 	e.Client, _ = address(strings.TrimSpace(list[i+1:]))

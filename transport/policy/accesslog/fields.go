@@ -2,8 +2,7 @@ package accesslog
 
 import "strings"
 
-// cutField removes the first field from a line of text. Quotes and brackets keep a field together,
-// and are removed.
+// cutField cuts the first field from a line. Quotes or brackets delimit a field and are removed.
 func cutField(s string) (field, rest string, ok bool) {
 	s = strings.TrimLeft(s, " \t")
 	if s == "" {
@@ -23,7 +22,7 @@ func cutField(s string) (field, rest string, ok bool) {
 	return s, "", end == ' '
 }
 
-// cutQuoted removes a text up to its closing quote.
+// cutQuoted cuts the text before the closing quote, and unescapes it.
 func cutQuoted(s string) (text, rest string, ok bool) {
 	escaped := false
 	for i := 0; i < len(s); i++ {
@@ -67,7 +66,7 @@ func unescape(s string) string {
 	return b.String()
 }
 
-// digit returns the value of a hexadecimal digit, or 16.
+// hexDigit returns the value of a hexadecimal digit, or 16.
 func digit(c byte) byte {
 	switch {
 	case c-'0' < 10:
@@ -89,7 +88,7 @@ func appendFields(to []string, line string) []string {
 	}
 }
 
-// withoutPrefix removes what syslog, journald, Kubernetes and Docker Compose write in front of a line.
+// withoutPrefix removes the prefix that syslog, journald, Kubernetes or Docker Compose adds to a line.
 //
 //	<134>Dec 21 06:10:59 web1 nginx: …
 //	2026-12-21T06:10:59.123Z stdout F …
@@ -110,7 +109,7 @@ func withoutPrefix(line string) string {
 	if name, rest, ok := strings.Cut(line[:end], " | "); ok && strings.IndexByte(strings.TrimSpace(name), ' ') < 0 {
 		return strings.TrimLeft(rest+line[end:], " ")
 	}
-	// A tag ends with a colon. At least a time and a host are in front of it.
+	// A syslog tag ends with a colon, and follows at least a time and a host.
 	if i := strings.Index(line[:end], ": "); i >= 0 && strings.Count(line[:i], " ") >= 2 {
 		return strings.TrimLeft(line[i+2:], " ")
 	}

@@ -8,14 +8,13 @@ import (
 	"github.com/valyala/fastjson"
 )
 
-// A format reads one line into an empty entry. Its errors have no text of the line in them, because
-// that may be a secret.
+// A format parses one line into an empty entry. Its errors never quote the line, which may contain secrets.
 type format struct {
 	name string
 	read func(p *parser, line string, e *Entry) error
 }
 
-// formats are told apart by their form: no line fits two of them.
+// formats are distinguished by structure: no line matches two of them.
 var formats = []format{
 	{"common", (*parser).readCommon},
 	{"json", (*parser).readJSON},
@@ -41,8 +40,7 @@ type Form struct {
 
 var (
 	errUnknown = errors.New("the line matches no known log format")
-	// Servers log what is not HTTP, and connections on which nothing was asked. No rate limiter
-	// sees them.
+	// Servers also log idle connections and traffic that is not HTTP. A rate limiter never sees those.
 	errNoRequest = errors.New("no request: the connection sent nothing, or did not speak HTTP")
 	errShort     = errors.New("the line is truncated")
 	errTime      = errors.New("the timestamp cannot be parsed")
@@ -51,16 +49,16 @@ var (
 
 // A parser reads the lines of one log.
 type parser struct {
-	formats []format // those that are allowed
-	exact   bool     // nothing may stand in front of a line
+	formats []format // the candidates
+	exact   bool     // lines have no prefix to strip
 	fixed   bool     // the user named the format
-	last    int      // the one that read the last line, which is tried first
+	last    int      // the format of the previous line, which is tried first
 	json    fastjson.Parser
 	parts   parts
 	times   timeCache
 }
 
-// newParser returns a parser for lines of this form. A format with variables is the user's own.
+// newParser returns a parser for form. A format that contains variables is a custom template.
 func newParser(form Form) (*parser, error) {
 	p, name := &parser{formats: formats, parts: known.with(form.Fields), fixed: form.Format != ""}, form.Format
 	if name == "" {
@@ -84,11 +82,11 @@ func newParser(form Form) (*parser, error) {
 			return p, nil
 		}
 	}
-	return nil, fmt.Errorf("unknown format %q; use one of %s, or a custom format such as '$remote_addr [$time_local] \"$request\"'", name, strings.Join(Formats(), ", "))
+	return nil, fmt.Errorf("unknown format %q; use one of %s, or a custom format such as '$remote_addr [$time_local] \"$request\"'",
+		name, strings.Join(Formats(), ", "))
 }
 
-// read reads a line in whatever format it has. If it has none, the error is that of the format that
-// it looks like.
+// read parses a line in any candidate format. If none matches, it returns the error of the format that the line resembles.
 func (p *parser) read(line string, e *Entry) error {
 	if !p.exact {
 		line = withoutPrefix(line)

@@ -9,8 +9,7 @@ import (
 
 var errJSON = errors.New("the line is not a single JSON object")
 
-// readJSON reads an object with a request: from Caddy, Traefik, Envoy, nginx with a format of JSON,
-// or an application.
+// readJSON parses a JSON line from Caddy, Traefik, Envoy, nginx or an application.
 func (p *parser) readJSON(line string, e *Entry) error {
 	if line[0] != '{' {
 		return errUnknown
@@ -20,13 +19,13 @@ func (p *parser) readJSON(line string, e *Entry) error {
 		return errJSON
 	}
 	if s := text(o.Get("log")); s != "" && o.Exists("stream") {
-		return p.read(strings.TrimSpace(s), e) // Docker's log has the line of a container in it
+		return p.read(strings.TrimSpace(s), e) // Docker wraps the container's line
 	}
 	e.object = o
 	return p.readNamed(e, func(of *part) string { return text(pick(o, of)) })
 }
 
-// pick returns the first of a part's names that the object has with a text or a number.
+// findPart returns the value of the first of a part's names that is a string or number in o.
 func pick(o *fastjson.Value, of *part) *fastjson.Value {
 	if of.last != "" {
 		if v := scalar(find(o, of.last)); v != nil {
@@ -49,8 +48,7 @@ func scalar(v *fastjson.Value) *fastjson.Value {
 	return v
 }
 
-// find returns a value by its name, or by names with dots between them. A name may have dots of its
-// own.
+// find returns the value at a name or dotted path. A name may itself contain dots.
 func find(o *fastjson.Value, name string) *fastjson.Value {
 	if v := o.Get(name); v != nil {
 		return v
@@ -65,7 +63,7 @@ func find(o *fastjson.Value, name string) *fastjson.Value {
 	return nil
 }
 
-// text returns a value as text. Of a list it is the first value.
+// jsonText returns a value as a string. For an array it returns the first element.
 func text(v *fastjson.Value) string {
 	if v == nil {
 		return ""
@@ -83,8 +81,7 @@ func text(v *fastjson.Value) string {
 	return ""
 }
 
-// jsonHeader finds a request header. Caddy and others have an object with all of them. Traefik
-// writes request_X-User, and nginx http_x_user, because its variables are called so.
+// jsonHeader finds a request header. Caddy and others log an object with all headers. Traefik logs request_X-User, and nginx http_x_user, after its variable names.
 func jsonHeader(o *fastjson.Value, name string) []string {
 	for _, place := range [...]string{"request.headers", "headers", "request_headers", "req.headers"} {
 		headers := find(o, place)

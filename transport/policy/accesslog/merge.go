@@ -22,17 +22,17 @@ type Merged struct {
 	form    Form
 	waiting []*source // by the time of their first request
 	open    []*source
-	last    *source // the one of the last entry
+	last    *source // the source of the last entry returned
 	steps   int
 	stepped time.Duration
 }
 
 type source struct {
 	Log
-	first  time.Time // of its first request; zero: it has none
+	first  time.Time // the time of its first request, or zero
 	file   io.Closer
 	reader *Reader
-	next   *Entry // nil: to be read
+	next   *Entry // nil if not read yet
 }
 
 // Merge orders logs by their first request and returns a reader over all of them.
@@ -44,7 +44,7 @@ func Merge(form Form, logs []Log) (*Merged, error) {
 			return nil, errors.Join(err, m.Close())
 		}
 		if !l.Once {
-			for range 1000 { // a log without a request in so many lines is read first
+			for range 1000 { // a log without a request in this many lines sorts first
 				e, err := s.reader.Next()
 				if err == nil {
 					s.first = e.Time
@@ -136,7 +136,7 @@ func (m *Merged) Next() (*Entry, error) {
 	}
 }
 
-// end closes the log that was read to its end.
+// finish closes an open log that has reached its end.
 func (m *Merged) end(i int) error {
 	s := m.open[i]
 	n, by := s.reader.SetBack()

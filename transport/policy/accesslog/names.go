@@ -5,37 +5,61 @@ import (
 	"strings"
 )
 
-// A part is a part of a request, with the names that servers and people give it, the surest first.
-// A dot leads into an object.
+// A part is one property of a request, with the field names that logs use for it, the most reliable first. A dot selects a field of a nested object.
 type part struct {
 	names []string
-	last  string // the name that the last line had. It is tried first
+	last  string // the name found in the previous line, which is tried first
 }
 
-// parts are all that a log may say of a request.
+// parts lists everything that is extracted from a line.
 type parts struct{ time, method, uri, query, request, host, client, status, size part }
 
 var known = parts{
-	time: part{names: []string{"StartUTC", "msec", "time", "ts", "@timestamp", "timestamp", "start_time", "started_at", "requestTime", "time_iso8601", "time_local", "datetime", "date", "EdgeStartTimestamp"}},
-	method: part{names: []string{"method", "request.method", "request_method", "RequestMethod", "http_method", "httpMethod", "verb", "req.method", "http.request.method", "cs-method",
-		"httpRequest.requestMethod", "httpRequest.httpMethod", "properties.httpMethod", "ClientRequestMethod"}},
-	uri: part{names: []string{"request.uri", "request_uri", "uri", "path", "url", "RequestPath", "request.url", "request_path", "request.path", "req.url", "url.original", "url.path", "http.url", "cs-uri-stem", "cs-uri",
-		"httpRequest.requestUrl", "httpRequest.uri", "properties.originalRequestUriWithArgs", "properties.requestUri", "rawPath", "resourcePath", "ClientRequestURI"}},
-	query:   part{names: []string{"query", "query_string", "args", "url.query", "cs-uri-query", "httpRequest.args", "properties.requestQuery"}},
+	time: part{names: []string{
+		"StartUTC", "msec", "time", "ts", "@timestamp", "timestamp", "start_time", "started_at", "requestTime",
+		"time_iso8601", "time_local", "datetime", "date", "EdgeStartTimestamp",
+	}},
+	method: part{names: []string{
+		"method", "request.method", "request_method", "RequestMethod", "http_method", "httpMethod", "verb", "req.method",
+		"http.request.method", "cs-method", "httpRequest.requestMethod", "httpRequest.httpMethod", "properties.httpMethod",
+		"ClientRequestMethod",
+	}},
+	uri: part{names: []string{
+		"request.uri", "request_uri", "uri", "path", "url", "RequestPath", "request.url", "request_path", "request.path",
+		"req.url", "url.original", "url.path", "http.url", "cs-uri-stem", "cs-uri", "httpRequest.requestUrl",
+		"httpRequest.uri", "properties.originalRequestUriWithArgs", "properties.requestUri", "rawPath", "resourcePath",
+		"ClientRequestURI",
+	}},
+	query: part{names: []string{
+		"query", "query_string", "args", "url.query", "cs-uri-query", "httpRequest.args", "properties.requestQuery",
+	}},
 	request: part{names: []string{"request", "request_line"}}, // `GET /items HTTP/1.1`
-	host: part{names: []string{"request.host", "host", "http_host", "authority", "RequestHost", "req.headers.host", "req.host", "req.hostname", "server_name", "vhost", "url.domain", "x-host-header", "cs-host", "cs(Host)",
-		"properties.originalHost", "properties.host", "properties.hostName", "domainName", "ClientRequestHost"}},
-	client: part{names: []string{"remote_addr", "request.remote_ip", "remote_ip", "ip", "client_ip", "clientip", "ClientHost", "ClientAddr", "downstream_remote_address", "client", "client.ip", "source.ip", "c-ip", "remote_address",
-		"remoteAddr", "remoteIp", "clientIp", "remote_host", "req.remoteAddress", "req.ip", "httpRequest.remoteIp", "httpRequest.clientIp", "properties.clientIP", "properties.clientIp", "sourceIp", "ClientIP"}},
-	status: part{names: []string{"status", "response_code", "status_code", "DownstreamStatus", "code", "statusCode", "response.status", "res.statusCode", "http.response.status_code", "sc-status", "httpRequest.status",
-		"properties.httpStatus", "properties.httpStatusCode", "EdgeResponseStatus"}},
-	size: part{names: []string{"body_bytes_sent", "bytes_sent", "size", "sc-bytes", "responseLength", "DownstreamContentSize", "httpRequest.responseSize", "properties.sentBytes", "EdgeResponseBytes"}},
+	host: part{names: []string{
+		"request.host", "host", "http_host", "authority", "RequestHost", "req.headers.host", "req.host", "req.hostname",
+		"server_name", "vhost", "url.domain", "x-host-header", "cs-host", "cs(Host)", "properties.originalHost",
+		"properties.host", "properties.hostName", "domainName", "ClientRequestHost",
+	}},
+	client: part{names: []string{
+		"remote_addr", "request.remote_ip", "remote_ip", "ip", "client_ip", "clientip", "ClientHost", "ClientAddr",
+		"downstream_remote_address", "client", "client.ip", "source.ip", "c-ip", "remote_address", "remoteAddr", "remoteIp",
+		"clientIp", "remote_host", "req.remoteAddress", "req.ip", "httpRequest.remoteIp", "httpRequest.clientIp",
+		"properties.clientIP", "properties.clientIp", "sourceIp", "ClientIP",
+	}},
+	status: part{names: []string{
+		"status", "response_code", "status_code", "DownstreamStatus", "code", "statusCode", "response.status",
+		"res.statusCode", "http.response.status_code", "sc-status", "httpRequest.status", "properties.httpStatus",
+		"properties.httpStatusCode", "EdgeResponseStatus",
+	}},
+	size: part{names: []string{
+		"body_bytes_sent", "bytes_sent", "size", "sc-bytes", "responseLength", "DownstreamContentSize",
+		"httpRequest.responseSize", "properties.sentBytes", "EdgeResponseBytes",
+	}},
 }
 
 // Parts lists the parts of a request that [Form.Fields] can map to log fields.
 var Parts = []string{"time", "method", "path", "status"}
 
-// with returns the parts with the fields of a user, by the names of Parts, in front of the others.
+// with returns the parts with the user's field names, keyed by the names in Parts, tried first.
 func (all parts) with(fields map[string]string) parts {
 	for i, p := range []*part{&all.time, &all.method, &all.uri, &all.status} {
 		if field := fields[Parts[i]]; field != "" {
@@ -46,9 +70,12 @@ func (all parts) with(fields map[string]string) parts {
 }
 
 var (
-	errNamedTime   = errors.New("no field contains a valid timestamp; known names: " + strings.Join(known.time.names[2:6], ", ") + ". Use --map time=FIELD for another field")
-	errNamedMethod = errors.New("no field contains the method; known names: " + strings.Join(known.method.names[:3], ", ") + ". Use --map method=FIELD for another field")
-	errNamedPath   = errors.New("no field contains the path; known names: " + strings.Join(known.uri.names[:5], ", ") + ". Use --map path=FIELD for another field")
+	errNamedTime = errors.New("no field contains a valid timestamp; known names: " +
+		strings.Join(known.time.names[2:6], ", ") + ". Use --map time=FIELD for another field")
+	errNamedMethod = errors.New("no field contains the method; known names: " +
+		strings.Join(known.method.names[:3], ", ") + ". Use --map method=FIELD for another field")
+	errNamedPath = errors.New("no field contains the path; known names: " +
+		strings.Join(known.uri.names[:5], ", ") + ". Use --map path=FIELD for another field")
 )
 
 // readNamed fills in the entry from fields with names. get returns the first value of a part's names.
@@ -64,10 +91,14 @@ func (p *parser) readNamed(e *Entry, get func(*part) string) (err error) {
 		} else if err := e.setRequest(s); err != nil {
 			return err
 		}
-	} else if e.URI = get(&p.parts.uri); e.URI == "" {
-		return errNamedPath
-	} else if !isMethod(e.Method) {
-		return errNoRequest
+	} else {
+		e.URI = get(&p.parts.uri)
+		if e.URI == "" {
+			return errNamedPath
+		}
+		if !isMethod(e.Method) {
+			return errNoRequest
+		}
 	}
 	if strings.IndexByte(e.URI, '?') < 0 {
 		if q := strings.TrimPrefix(get(&p.parts.query), "?"); !isNothing(q) {

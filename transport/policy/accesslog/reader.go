@@ -30,7 +30,7 @@ func (u *Unread) Error() string { return fmt.Sprintf("%s:%d: %v", u.Log, u.Line,
 type Reader struct {
 	name   string
 	text   *bufio.Reader
-	end    byte // of a line
+	end    byte // the line terminator
 	line   int
 	parser *parser
 	entry  Entry
@@ -112,7 +112,7 @@ func (l *Reader) SetBack() (times int, by time.Duration) { return l.clock.steps,
 
 const shapeLen = 60
 
-// shapeOf returns the beginning of a line without its words.
+// shapeOf returns the start of a line with its letters and digits masked.
 func shapeOf(line string) string {
 	n := 0
 	return strings.Map(func(r rune) rune {

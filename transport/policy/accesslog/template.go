@@ -8,12 +8,11 @@ import (
 	"strings"
 )
 
-// A template is a format that the user gives in the words of the server's own configuration:
-// nginx's log_format, or Apache's LogFormat.
+// A template is a custom format in the syntax of nginx's log_format or Apache's LogFormat.
 type template struct {
-	names  []string // of the variables, as nginx calls them
-	before []string // the text before each variable, and at the end that behind the last one
-	blanks []int    // how many blanks each variable has in it: a time has some
+	names  []string // variable names, as in nginx
+	before []string // the literal before each variable, followed by the trailing literal
+	blanks []int    // the number of spaces inside each variable, as in a timestamp
 }
 
 var (
@@ -21,8 +20,11 @@ var (
 	errForm  = errors.New("the line does not match --format")
 )
 
-// apacheNames are nginx's names for what Apache's letters mean.
-var apacheNames = map[string]string{"a": "remote_addr", "h": "remote_addr", "u": "remote_user", "t": "time_local", "r": "request", "s": "status", "v": "host", "V": "host", "m": "request_method", "U": "uri", "q": "args"}
+// apacheNames maps Apache's format letters to nginx variable names.
+var apacheNames = map[string]string{
+	"a": "remote_addr", "h": "remote_addr", "u": "remote_user", "t": "time_local", "r": "request", "s": "status",
+	"v": "host", "V": "host", "m": "request_method", "U": "uri", "q": "args",
+}
 
 var (
 	logFormat  = regexp.MustCompile(`(?s)^\s*log_format\s+\S+\s+(?:escape=\w+\s+)?(.*?);?\s*$`)
@@ -30,8 +32,7 @@ var (
 	apacheLine = regexp.MustCompile(`(?s)^\s*(?:LogFormat|CustomLog\s+\S+)\s+"((?:[^"\\]|\\.)*)".*$`)
 )
 
-// withoutDirective returns the format of a whole line from the server's configuration, as people
-// copy it, and of a part of one.
+// withoutDirective extracts the format string, whether the user pasted a whole directive or only its argument.
 func withoutDirective(s string) string {
 	if m := logFormat.FindStringSubmatch(s); m != nil {
 		whole := ""
@@ -139,7 +140,7 @@ func (p *parser) readFields(names []string, e *Entry) error {
 	})
 }
 
-// indexUnescaped is strings.Index, but a text that begins behind a backslash does not count.
+// indexUnescaped is like strings.Index, but skips matches that follow a backslash.
 func indexUnescaped(s, text string) int {
 	for from := 0; ; {
 		i := strings.Index(s[from:], text)

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// A timeCache remembers the last time that was read, because most lines have the second of the line
-// before.
+// A timeCache caches the last parsed timestamp, because most lines repeat the previous one.
 type timeCache struct {
 	text string
 	time time.Time
@@ -32,18 +31,24 @@ func (c *timeCache) common(s string) (time.Time, error) {
 	return c.read(s, "02/Jan/2006:15:04:05 -0700", "02/Jan/2006:15:04:05.999999999 -0700")
 }
 
-// any reads a time of a JSON log: RFC 3339, with a space or without a zone too, the common log's,
-// or a number. Without a zone it counts as UTC.
+// parseAny parses a timestamp in RFC 3339 (also with a space or without a zone), in the common log format, or as a number. The default zone is UTC.
 func (c *timeCache) any(s string) (time.Time, error) {
 	if n, err := strconv.ParseFloat(s, 64); err == nil {
 		return fromNumber(s, n)
 	}
-	return c.read(s, time.RFC3339Nano, "2006-01-02T15:04:05.999999999Z0700", "2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999 -0700", "2006-01-02 15:04:05.999999999 -0700 MST",
-		"2006-01-02T15:04:05.999999999", "2006-01-02 15:04:05.999999999", "02/Jan/2006:15:04:05 -0700")
+	return c.read(s,
+		time.RFC3339Nano,
+		"2006-01-02T15:04:05.999999999Z0700",
+		"2006-01-02 15:04:05.999999999Z07:00",
+		"2006-01-02 15:04:05.999999999 -0700",
+		"2006-01-02 15:04:05.999999999 -0700 MST",
+		"2006-01-02T15:04:05.999999999",
+		"2006-01-02 15:04:05.999999999",
+		"02/Jan/2006:15:04:05 -0700",
+	)
 }
 
-// fromNumber reads seconds, milliseconds, microseconds or nanoseconds since 1970. Which of them is
-// clear from the size, because a log is from 2001 to 2100.
+// parseUnix parses a Unix time in seconds, milliseconds, microseconds or nanoseconds. The magnitude gives the unit, assuming a date from 2001 to 2100.
 func fromNumber(s string, n float64) (time.Time, error) {
 	if whole, err := strconv.ParseInt(s, 10, 64); err == nil {
 		switch {
@@ -64,7 +69,7 @@ func fromNumber(s string, n float64) (time.Time, error) {
 	return time.Time{}, errTime
 }
 
-// isTime reports whether a log can be from that time. Buckets end in 2110.
+// isPlausible reports whether t is a plausible log time. Counters cannot represent times from 2110 on.
 func isTime(t time.Time) bool { return t.Year() >= 1990 && t.Year() < 2110 }
 
 // hasCommonTime reports whether a text looks like the beginning of 21/Dec/2026:06:10:59.

@@ -8,19 +8,18 @@ import (
 	"strings"
 )
 
-// A w3c reads the extended log format of the W3C, as IIS, CloudFront and others write it. A line
-// that begins with #Fields: names the fields of the lines behind it.
+// A w3c parses the W3C extended log format of IIS, CloudFront and others. A #Fields: directive names the fields of the lines that follow it.
 //
 //	#Fields: date time c-ip cs-method cs-uri-stem cs-uri-query sc-status cs(User-Agent)
 //	2026-12-20 10:00:05 203.0.113.9 GET /items q=1 200 curl/8
 type w3c struct {
 	names     []string
-	day, time int // indexes; -1: there is none
+	day, time int // field indexes, or -1
 }
 
 var errFields = errors.New("the number of fields does not match the #Fields: line")
 
-// newW3C returns the format that a line names. ok is false if the line is another one.
+// newW3C returns the format that a #Fields: directive declares. ok is false for any other line.
 func newW3C(line string) (f format, ok bool) {
 	fields, ok := strings.CutPrefix(line, "#Fields:")
 	names := strings.Fields(fields)
@@ -29,8 +28,7 @@ func newW3C(line string) (f format, ok bool) {
 }
 
 func (w *w3c) read(p *parser, line string, e *Entry) error {
-	// CloudFront has tabs between the fields. It escapes again what browsers have escaped. IIS has
-	// blanks, and writes those within a field as +.
+	// CloudFront separates fields with tabs, and percent-encodes values a second time. IIS separates them with spaces, and writes a space inside a field as +.
 	tabs := strings.IndexByte(line, '\t') >= 0
 	if tabs {
 		e.fields = append(e.fields, strings.Split(line, "\t")...)
@@ -64,7 +62,7 @@ func unescapeURL(s string) string {
 	return s
 }
 
-// comment reads a line of comments: it may name the fields of the lines behind it.
+// comment handles a comment line, which may be a #Fields: directive.
 func (p *parser) comment(line string) {
 	if f, ok := newW3C(line); ok && !p.fixed {
 		p.formats = []format{f}

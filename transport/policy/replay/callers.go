@@ -9,11 +9,11 @@ import (
 
 // A caller is one key of one rule.
 type caller struct {
-	name     string // the key, if a request of it was denied
+	name     string // the key; set only once a request is denied
 	requests uint64
 	denied   uint64
 	deniedBy limitSet
-	other    bool // an override gave it other limits, so it says nothing about the rule's own
+	other    bool // it had an override, so it is left out of proposals
 	sampled  bool
 	spent    hits // only of sampled callers
 }
@@ -22,31 +22,26 @@ type caller struct {
 type limitSet uint64
 
 const (
-	// maxMemory bounds what a replay remembers of callers. The garbage collector needs up to as
-	// much again.
+	// maxMemory bounds the memory for caller records. The garbage collector may need as much again.
 	maxMemory = 384 << 20
-	// callerSize is what a caller takes without its hits: the struct, its place in the map, and a
-	// key of ordinary length.
+	// callerSize is the size of a caller without its hits: the struct, its map entry and a typical key.
 	callerSize = 240
-	// keptDenied is how many callers a rule keeps outside of the sample, because they were denied most.
+	// keptDenied is how many of the most denied callers a rule keeps outside the sample.
 	keptDenied = 10_000
 )
 
-// A sampling says of which callers a replay remembers the hits: at first of all, and of half as
-// many each time the memory is used up. The hash of the key decides, so a caller is in the sample
-// with all its requests or with none.
+// A sampling selects the callers whose hits are recorded. It starts with all callers, and is halved whenever the memory budget is exhausted. Selection is by key hash, so a caller has either all or none of its requests in the sample.
 type sampling struct {
 	room, used int
 	halvings   uint // the sample is one caller in 2^halvings
 }
 
-// part returns which part of the callers is in the sample: one in so many.
+// ratio returns n, where one in n callers is in the sample.
 func (s *sampling) part() uint64 { return 1 << s.halvings }
 
 func (s *sampling) has(key table.KeyHash) bool { return key.Key>>32&(s.part()-1) == 0 }
 
-// find returns the rule's record of a caller, and makes it if there is none. A caller outside of
-// the sample has one only if it was denied. find returns nil if there is none.
+// find returns the rule's record for a caller. It creates one if the caller is sampled or denied, and otherwise may return nil.
 func (s *sampling) find(of *rule, key table.KeyHash, denied bool) *caller {
 	c := of.callers[key]
 	if c == nil && (denied || s.has(key)) {
@@ -57,7 +52,7 @@ func (s *sampling) find(of *rule, key table.KeyHash, denied bool) *caller {
 	return c
 }
 
-// halve drops half of the sample, and all others but those that were denied most.
+// halve drops half of the sample. Outside the sample it keeps only the most denied callers.
 func (s *sampling) halve(rules []*rule) {
 	s.halvings++
 	s.used = 0

@@ -6,20 +6,17 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A hits has the times at which one caller has spent hits, and how many each time.
+// A hitLog records when one caller spent hits, and how many.
 //
-// Each time takes a number: the time since the last one, and two bits. Most logs have whole
-// seconds, so bit 0 says that the time is in seconds and not in microseconds. Bit 1 says that
-// another number follows, with the hits. Without it, one hit was spent.
+// Each record starts with a varint: the time since the previous record, and two flag bits. Bit 0 means that the time is in seconds, as in most logs, instead of microseconds. Bit 1 means that a second varint follows with the number of hits, which otherwise is 1.
 //
-// 0 hits are an attempt that did not count after all, because of the API's answer: it needed room
-// for a hit, and gave it back.
+// A record with 0 hits is an attempt that the API's response refunded. It still needed capacity for one hit.
 type hits struct {
-	total  uint64 // the most that a limit may need, with room for an attempt
+	total  uint64 // the largest COUNT the caller may need, including one refunded attempt
 	last   bucket.Instant
 	log    []byte
-	missed bool     // there was an attempt that did not count
-	values []uint32 // one for each time, if the rule counts different values (table.Want.Value)
+	missed bool     // there was a refunded attempt
+	values []uint32 // one per record, if the rule counts distinct values
 }
 
 const (
@@ -30,8 +27,7 @@ const (
 
 const second = 1_000_000
 
-// add notes hits at a time that is not before the last one. It returns by how much the memory has
-// grown.
+// add records hits at a time no earlier than the previous record. It returns the bytes newly allocated.
 func (h *hits) add(at bucket.Instant, n uint64) int {
 	since, before := uint64(at-h.last), cap(h.log)
 	v := since << flagBits
@@ -54,7 +50,7 @@ func (h *hits) add(at bucket.Instant, n uint64) int {
 	return cap(h.log) - before
 }
 
-// addValue notes the value that came with the last hits. It returns by how much the memory has grown.
+// addValue records the distinct value of the last record. It returns the bytes newly allocated.
 func (h *hits) addValue(value uint32) int {
 	before := h.size()
 	h.values = append(h.values, value)
@@ -63,7 +59,7 @@ func (h *hits) addValue(value uint32) int {
 
 func (h *hits) size() int { return cap(h.log) + 4*cap(h.values) }
 
-// all yields the times in their order.
+// all yields the records in order.
 func (h *hits) all(yield func(at bucket.Instant, n uint64) bool) {
 	at := bucket.Instant(0)
 	for log := h.log; len(log) > 0; {

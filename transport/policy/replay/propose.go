@@ -11,13 +11,11 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// This file finds the smallest limits that enough callers would have kept to. It knows nothing of
-// how an algorithm counts: it tries limits on real buckets, with the hits of each caller, and every
-// limit that it returns was tried on all of them.
+// This file finds the smallest limits that enough callers would have stayed within. It does not model the algorithms: it replays each caller's hits on real counters, and verifies every limit that it returns.
 
 // A proposer tries limits on the callers of one rule.
 type proposer struct {
-	callers   []*caller // those with the most hits first
+	callers   []*caller // sorted by total hits, descending
 	limits    []transport.Limit
 	all       []int // the indexes of all limits
 	partition *table.Partition
@@ -40,8 +38,7 @@ func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Li
 	if len(limits) == 1 || p.enough(found, spare) {
 		return found
 	}
-	// The limits deny different callers, which together are too many. If each of them denies only
-	// its share, they are not.
+	// The limits deny different callers, and too many in total. Allowing each limit an equal share of spare is always safe, so bisect between that and spare.
 	few, many := spare/len(limits), spare
 	found = p.each(few)
 	for range maxRounds {
@@ -61,7 +58,7 @@ func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Li
 // maxRounds bounds how often all limits are searched again.
 const maxRounds = 5
 
-// each returns the smallest limits of which each alone denies at most `spare` callers.
+// smallestEach returns the smallest limits that each, on its own, deny at most `spare` callers.
 func (p *proposer) each(spare int) []bucket.Limit {
 	found := make([]bucket.Limit, len(p.limits))
 	for i := range found {
@@ -70,10 +67,7 @@ func (p *proposer) each(spare int) []bucket.Limit {
 	return found
 }
 
-// smallest finds the least COUNT between two: `low` denies too many callers, and `high` does not.
-// What callers have used under a limit says which one to try next. For windows that is nearly
-// always the right one. A token bucket of a smaller COUNT refills more slowly, so there it is only
-// a lower bound.
+// smallest searches for the smallest COUNT between low, which denies too many callers, and high, which does not. The peak usage under one candidate gives the next. For windows that is nearly always the result. For a token bucket it is only a lower bound, because a smaller COUNT refills more slowly.
 func (p *proposer) smallest(i, spare int) bucket.Limit {
 	of := p.limits[i].Limit
 	// No limit denies a caller that has fewer hits in the whole log.
@@ -102,13 +96,12 @@ func (p *proposer) smallest(i, spare int) bucket.Limit {
 	}
 }
 
-// used returns the most hits that counted at a time under the limit, of all callers but the `spare`
-// ones with the highest numbers. ok is false if the limit denies more callers than those.
+// peakUsage returns the highest usage under the limit, ignoring the `spare` heaviest callers. ok is false if the limit denies more than `spare` callers.
 func (p *proposer) used(i int, l bucket.Limit, spare int) (most uint64, ok bool) {
 	highest := make(numbers, 0, spare+1) // the lowest one of them is the result
 	for _, c := range p.callers {
 		if len(highest) > spare && c.spent.total <= highest[0] {
-			break // so has every caller behind it
+			break // the remaining callers have even fewer hits
 		}
 		used, kept := p.keeps(c, []int{i}, []bucket.Limit{l})
 		if !kept {
@@ -128,14 +121,14 @@ func (p *proposer) used(i int, l bucket.Limit, spare int) (most uint64, ok bool)
 	return highest[0], true
 }
 
-// numbers are a heap: the lowest one is the first.
+// A minHeap implements heap.Interface, without Pop.
 type numbers []uint64
 
 func (n numbers) Len() int           { return len(n) }
 func (n numbers) Less(i, j int) bool { return n[i] < n[j] }
 func (n numbers) Swap(i, j int)      { n[i], n[j] = n[j], n[i] }
 func (n *numbers) Push(x any)        { *n = append(*n, x.(uint64)) }
-func (n *numbers) Pop() any          { panic("replay: nothing is taken from these numbers") }
+func (n *numbers) Pop() any          { panic("replay: Pop is not supported") }
 
 // withCount returns the limit with another count. The burst of a token bucket changes with it.
 func withCount(l bucket.Limit, count uint64) bucket.Limit {
@@ -147,8 +140,7 @@ func withCount(l bucket.Limit, count uint64) bucket.Limit {
 	return l
 }
 
-// enough reports whether at most `spare` callers would have been denied by one of the limits, which
-// stand for those of the rule.
+// deniesAtMost reports whether limits, in place of the rule's, deny at most `spare` callers.
 func (p *proposer) enough(limits []bucket.Limit, spare int) bool {
 	least := uint64(math.MaxUint64)
 	for _, l := range limits {
@@ -156,7 +148,7 @@ func (p *proposer) enough(limits []bucket.Limit, spare int) bool {
 	}
 	for _, c := range p.callers {
 		if c.spent.total <= least {
-			return true // so has every caller behind it
+			return true // the remaining callers have even fewer hits
 		}
 		if _, ok := p.keeps(c, p.all, limits); !ok {
 			spare--
@@ -168,8 +160,7 @@ func (p *proposer) enough(limits []bucket.Limit, spare int) bool {
 	return true
 }
 
-// keeps tries limits on one caller. They stand for those of the rule with the given indexes. It
-// returns the most hits that counted at a time under the first one, and whether no hit was denied.
+// simulate replays one caller's hits under limits, which replace the rule's limits at the given indexes. It returns the peak usage, and whether every hit was allowed.
 func (p *proposer) keeps(c *caller, indexes []int, limits []bucket.Limit) (most uint64, ok bool) {
 	if p.partition.Len() > 64 { // a small table is fast
 		p.partition.Clear()

@@ -32,7 +32,7 @@ type Replay struct {
 
 	trial   *policy.Trial
 	hasher  table.Hasher
-	rules   []*rule // in the order of the file
+	rules   []*rule // in file order
 	byName  map[string]*rule
 	callers sampling
 
@@ -40,11 +40,11 @@ type Replay struct {
 	requests, denied, uncounted, tooMuch uint64
 }
 
-// A rule has what one rule has counted.
+// A rule holds the statistics of one policy rule.
 type rule struct {
-	// without limits on what runs at once: a log does not say how long a request ran
+	// Rule excludes concurrency limits, because a log does not say how long a request ran.
 	policy.Rule
-	places           []transport.Limit // those limits
+	places           []transport.Limit // the excluded limits
 	requests, denied uint64
 	deniedBy         []uint64 // by limit
 	callers          map[table.KeyHash]*caller
@@ -63,7 +63,7 @@ func New(p *policy.Policy) *Replay {
 	return r
 }
 
-// withoutPlaces parts limits on what runs at once from the others.
+// splitConcurrency separates rate limits from concurrency limits.
 func withoutPlaces(limits []transport.Limit) (others, places []transport.Limit) {
 	if !slices.ContainsFunc(limits, isPlaces) {
 		return limits, nil
@@ -108,7 +108,7 @@ func (r *Replay) Add(now time.Time, request *policy.Request, status int) error {
 	at := bucket.Instant(now.UnixMicro())
 	for i := range checks {
 		key := r.hasher.Key(checks[i].Key)
-		// The limits of one rule follow each other.
+		// A rule's limits are contiguous.
 		for from := 0; from < len(checks[i].Limits); {
 			to := from + 1
 			for to < len(checks[i].Limits) && checks[i].Limits[to].Rule == checks[i].Limits[from].Rule {
@@ -121,8 +121,7 @@ func (r *Replay) Add(now time.Time, request *policy.Request, status int) error {
 	return nil
 }
 
-// count notes what a rule did with the request: the limits from `from` to `to` of one check are the
-// rule's.
+// record records the decision of one rule, whose limits are [from:to] of the check.
 func (r *Replay) count(at bucket.Instant, key table.KeyHash, check, from, to int) {
 	c, d := &r.trial.Plan.Checks[check], &r.trial.Decisions[check]
 	of := r.byName[c.Limits[from].Rule]

@@ -1,6 +1,4 @@
-// Package document writes a short document of headings, paragraphs, tables, lists and examples as
-// Markdown or as an HTML page. Text stays text in both: no character of it has a meaning in the
-// output.
+// Package document writes a short document of headings, paragraphs, tables, lists and examples as Markdown or HTML. All text is escaped, so it can never become markup.
 package document
 
 import (
@@ -13,13 +11,13 @@ import (
 	"unicode"
 )
 
-// A Document is a page with a title. In its texts, Code marks what is code.
+// A Document is a page with a title. Its texts may contain spans made by Code.
 type Document struct {
 	Title  string
 	Blocks []Block
 }
 
-// A Block is a heading, a paragraph, a list, a table, or an example, which is shown as it is.
+// A Block is a heading, a paragraph, a list, a table, or a preformatted example.
 type Block struct {
 	Heading, Paragraph, Example string
 	List, Columns               []string
@@ -34,7 +32,7 @@ func (d *Document) Add(b Block) {
 
 const codeMark = "\x00"
 
-// Code returns a part of a text that is shown in a fixed font.
+// Code marks s as inline code.
 func Code(s string) string { return codeMark + strings.ReplaceAll(s, codeMark, "") + codeMark }
 
 func inline(text string, plain, code func(s string) string) string {
@@ -73,14 +71,13 @@ var (
 	}).Parse(pageMarkdown))
 )
 
-// WriteHTML writes the document as a whole HTML page. It needs no other file.
+// WriteHTML writes the document as a standalone HTML page.
 func (d *Document) WriteHTML(w io.Writer) error { return htmlPage.Execute(w, d) }
 
-// WriteMarkdown writes the document in the Markdown that GitHub, GitLab and most generators of
-// sites read.
+// WriteMarkdown writes the document as GitHub Flavored Markdown, which GitLab and most site generators also read.
 func (d *Document) WriteMarkdown(w io.Writer) error { return markdownPage.Execute(w, d) }
 
-// fenced returns code in a line of Markdown.
+// codeSpan formats s as inline Markdown code.
 func fenced(s string) string {
 	s = oneLine(s)
 	f := fence(s, 1)
@@ -92,10 +89,10 @@ func fenced(s string) string {
 
 var (
 	marks    = regexp.MustCompile("[\\\\`*_\\[\\]<>|&~$]|^[#+=-]")
-	numbered = regexp.MustCompile(`^(\d+)([.)])`) // at the beginning of a line it makes a list
+	numbered = regexp.MustCompile(`^(\d+)([.)])`) // would start an ordered list
 )
 
-// escaped escapes each character that Markdown may read as more than itself.
+// escapeMarkdown escapes every character that Markdown could treat as markup.
 func escaped(s string) string {
 	return numbered.ReplaceAllString(marks.ReplaceAllString(oneLine(s), `\$0`), `$1\$2`)
 }
@@ -109,7 +106,7 @@ func oneLine(s string) string {
 	}, s)
 }
 
-// fence returns as many backquotes as s does not have, and at least some.
+// fence returns a run of at least minLen backquotes that does not occur in s.
 func fence(s string, least int) string {
 	f := strings.Repeat("`", least)
 	for strings.Contains(s, f) {

@@ -17,11 +17,11 @@ import (
 
 // This file reads Envoy's rate_limits, whose actions build the descriptor of a request.
 
-// A description is one of Envoy's rate_limits, on one route.
+// A rateLimitAction is one item of Envoy's rate_limits on one route: it builds one descriptor.
 type description struct {
 	entries      []entry
 	where        scope
-	cost, limits string // "": 1, and those of the rate limit service
+	cost, limits string // "" means a cost of 1, and the limits of the rate limit service
 	line         int
 	file         string
 }
@@ -47,7 +47,7 @@ func (im *envoyImport) attribute(name, source string) string {
 
 func expression(text string) string { return "{ expr: '" + strings.ReplaceAll(text, "'", "''") + "' }" }
 
-// describe reads one item of rate_limits.
+// readRateLimit reads one item of rate_limits.
 func (im *envoyImport) describe(limit field, where scope) {
 	if limit.node.Kind != yaml.MappingNode {
 		limit.doc.Errorf(limit.key, "", "rate_limits must be a list of maps")
@@ -78,7 +78,7 @@ func (im *envoyImport) describe(limit field, where scope) {
 		d.limits = im.limit(&envoyLimit{at: static.key, unit: static.text("unit"), unitAt: static.get("unit").key, count: count, counted: err == nil})
 	}
 	d.cost = costOf(limit)
-	if d.cost != "0" { // it only checks what is left, as the rule that spends also does
+	if d.cost != "0" { // a cost of 0 only peeks, which the rule that spends also does
 		im.described = append(im.described, d)
 	}
 }

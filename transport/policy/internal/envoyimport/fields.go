@@ -12,9 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file accounts for every field of Envoy's own configuration. The import reads the file only
-// through the type field, which records what was read. Whatever is left at the end is reported, so
-// a field that Envoy gains later cannot be lost in silence.
+// This file accounts for every field of Envoy's own configuration. The import reads it only through the type field, which records what was read. Unread fields are reported at the end, so a field that Envoy adds later is never dropped silently.
 
 // A document is one file of Envoy's own configuration.
 type document struct {
@@ -92,7 +90,7 @@ func (f field) get(path string) field {
 	return f
 }
 
-// child returns an entry of a map, and leaves no trace.
+// child returns an entry of a map without recording the access.
 func (f field) child(name string) field {
 	for _, entry := range f.entries() {
 		if entry.name() == name {

@@ -106,10 +106,11 @@ func (im *envoyImport) filterSettings(config field) {
 	}
 }
 
-// checkDomain warns if Envoy asks for another domain than the one whose limits are imported.
+// checkDomain warns if Envoy uses a different domain from the one being imported.
 func (im *envoyImport) checkDomain(config field) {
 	if domain := config.text("domain"); domain != "" && im.domain != "" && domain != im.domain {
-		config.get("domain").warn("import the configuration of that domain instead", "Envoy uses the domain %s here, but the imported limits are those of %s",
+		config.get("domain").warn("import the configuration of that domain instead",
+			"Envoy uses the domain %s here, but the imported limits are those of %s",
 			yamlfile.Quote(domain), yamlfile.Quote(im.domain))
 	}
 }

@@ -24,15 +24,11 @@ import (
 //	      - key: to_number
 //	        rate_limit: { unit: day, requests_per_unit: 5 }
 //
-// Its descriptors are a tree, and each limit in it becomes a rule that has the whole way from the
-// root. So does a leaf without a limit: it frees what fits it. Rules with a descriptor are searched
-// as that tree is (descriptor.go), so the same rule is found for each descriptor.
+// Its descriptors form a tree. Each limit becomes a rule with the whole path from the root. So does a leaf without a limit, which exempts what it matches. Descriptor rules are searched in the same order as that tree, so every descriptor gets the same limit.
 //
-// If Envoy's own configuration is there too, the rules are for requests: filters.go, routes.go and
-// actions.go read it, fields.go reports what they leave, and requests.go makes the rules.
+// If Envoy's own configuration is also given, the rules match requests instead. filters.go, routes.go and actions.go read it, fields.go reports what they skip, and requests.go builds the rules.
 
-// Envoy turns the configuration of one domain into a policy file, or nil if there is an error. The
-// problems say what is not carried over.
+// Envoy converts the configuration of one domain to a policy file, or returns nil if there is an error. The problems list what was not imported. check validates the result.
 func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) ([]byte, yamlfile.Problems) {
 	im := &envoyImport{named: map[string][]string{}, first: map[string]string{}, taken: map[string]bool{}}
 	var all yamlfile.Problems
@@ -55,8 +51,11 @@ func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) (
 	case len(im.rules)+len(im.described) == 0:
 		return nil, append(all, yamlfile.Problem{File: files[0].Name, Message: "the configuration has no descriptors, so there is nothing to import"})
 	case len(im.rules) > yamlfile.MaxRules:
-		return nil, append(all, yamlfile.Problem{File: files[0].Name, Message: fmt.Sprintf("the descriptors produce %d rules; the maximum is %d", len(im.rules), yamlfile.MaxRules),
-			Hint: "split the domain in two; Envoy sets the domain per listener or route"})
+		return nil, append(all, yamlfile.Problem{
+			File:    files[0].Name,
+			Message: fmt.Sprintf("the descriptors produce %d rules; the maximum is %d", len(im.rules), yamlfile.MaxRules),
+			Hint:    "split the domain in two; Envoy sets the domain per listener or route",
+		})
 	}
 	all = append(all, im.resolve()...)
 	write := im.write
@@ -66,7 +65,7 @@ func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) (
 		write = func(b *strings.Builder, files []yamlfile.File) { im.writeRequests(b, files, rules) }
 	}
 	text := im.page(files, write)
-	if ps := check(text); ps.Err() { // a file may be larger than a policy, for one
+	if ps := check(text); ps.Err() { // for example, the result may exceed a size limit
 		return nil, append(all, ps.Of(yamlfile.Error)...)
 	}
 	return text, all
@@ -74,8 +73,7 @@ func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) (
 
 const unlimited = "unlimited"
 
-// maxDepth leaves room for the deepest descriptors, and for the matchers in a dump of Envoy's
-// configuration.
+// maxDepth allows for the deepest descriptors, and for the matchers in an Envoy config dump.
 const maxDepth = max(2*callers.MaxDescriptor+8, 48)
 
 type envoyImport struct {
@@ -84,12 +82,12 @@ type envoyImport struct {
 	at      string // where the domain was first named
 	rules   []importedRule
 	named   map[string][]string // the rules of each `name`
-	first   map[string]string   // where each descriptor was first
+	first   map[string]string   // where each descriptor was first defined
 	taken   map[string]bool     // names of rules
 	metrics []*yaml.Node        // the fields of this file that are only about metrics
 
-	// These are of Envoy's own configuration, if it is there (routes.go).
-	ways       [][]callers.DescriptorPart // to each descriptor
+	// These come from Envoy's own configuration, if it is given.
+	ways       [][]callers.DescriptorPart // the path from the root to each descriptor
 	attributes [][2]string                // names and sources
 	described  []description
 	documents  []*document
@@ -115,7 +113,8 @@ func (im *envoyImport) read(src []byte) {
 		if n > 1 {
 			more = fmt.Sprintf(" (and %d similar)", n-1)
 		}
-		im.At(yamlfile.Note, im.metrics[0], "GET /v1/usage lists the busiest keys of each rule", "%s is ignored: it only affects metrics%s", im.metrics[0].Value, more)
+		im.At(yamlfile.Note, im.metrics[0], "GET /v1/usage lists the busiest keys of each rule",
+			"%s is ignored: it only affects metrics%s", im.metrics[0].Value, more)
 	}
 }
 
@@ -127,7 +126,8 @@ var envoyFields = []yamlfile.Field[*envoyImport, *envoyImport]{
 		case s == "" || len(s) > callers.MaxDomain:
 			d.Errorf(val, "", "domain is %d bytes long; it must be 1 to %d", len(s), callers.MaxDomain)
 		case im.domain != "" && im.domain != s:
-			d.Errorf(val, "import each domain separately", "domain %s: %s defines domain %s, and a policy can have only one domain", yamlfile.Quote(s), im.at, yamlfile.Quote(im.domain))
+			d.Errorf(val, "import each domain separately", "domain %s: %s defines domain %s, and a policy can have only one domain",
+				yamlfile.Quote(s), im.at, yamlfile.Quote(im.domain))
 		case im.domain == "":
 			im.domain, im.at = s, im.where(val)
 		}
@@ -165,7 +165,8 @@ var envoyDescriptorFields = []yamlfile.Field[*envoyImport, *envoyDescriptor]{
 	yamlfile.MapKey("quota_mode", func(im *envoyImport, e *envoyDescriptor, key, val *yaml.Node) {
 		im.Flag(val, "quota_mode", &e.quota)
 		if e.quota {
-			im.At(yamlfile.Warning, key, "add shadow: true to a rule that must not deny", "quota_mode is not imported: a request is denied when any limit is exceeded, not only when all are")
+			im.At(yamlfile.Warning, key, "add shadow: true to a rule that must not deny",
+				"quota_mode is not imported: a request is denied when any limit is exceeded, not only when all are")
 		}
 	}),
 	yamlfile.MapKey("detailed_metric", readMetric),
@@ -210,7 +211,7 @@ var envoyLimitFields = []yamlfile.Field[*envoyImport, *envoyLimit]{
 	}),
 }
 
-// descriptors reads a list. way has the entries that lead to it.
+// descriptors reads a list of descriptors. path has the entries of its ancestors.
 func (im *envoyImport) descriptors(list *yaml.Node, way []callers.DescriptorPart, id string) {
 	if list.Kind != yaml.SequenceNode {
 		im.Errorf(list, "- key: remote_address", "descriptors must be a list")
@@ -231,7 +232,8 @@ func (im *envoyImport) descriptors(list *yaml.Node, way []callers.DescriptorPart
 			im.Errorf(yamlfile.FirstOf(n), "key: remote_address", "the descriptor is missing key")
 			continue
 		case strings.ContainsAny(e.key, "=*"):
-			im.Errorf(yamlfile.FirstOf(n), "rename it here and in Envoy", "key %s: an entry name in a policy cannot contain = or *", yamlfile.Quote(e.key))
+			im.Errorf(yamlfile.FirstOf(n), "rename it here and in Envoy",
+				"key %s: an entry name in a policy cannot contain = or *", yamlfile.Quote(e.key))
 			continue
 		case len(e.key)+len(e.value) >= callers.MaxEntry:
 			im.Errorf(yamlfile.FirstOf(n), "", "key and value are %d bytes in total; the maximum is %d", len(e.key)+len(e.value), callers.MaxEntry-1)
@@ -253,7 +255,7 @@ func (im *envoyImport) descriptors(list *yaml.Node, way []callers.DescriptorPart
 	}
 }
 
-// add adds the rule of a descriptor. One that only leads to others has none.
+// add adds the rule for a descriptor, unless it is an inner node without a limit.
 func (im *envoyImport) add(e *envoyDescriptor, n *yaml.Node, parts []callers.DescriptorPart) {
 	leaf := e.next == nil || len(e.next.Content) == 0
 	if e.limit == nil && !leaf {
@@ -274,7 +276,7 @@ func (im *envoyImport) add(e *envoyDescriptor, n *yaml.Node, parts []callers.Des
 	im.rules = append(im.rules, r)
 }
 
-// envoyWindows has the windows of the units. A month has 30 days there, and a year 365.
+// envoyWindows maps units to windows. In envoyproxy/ratelimit a month has 30 days and a year 365.
 var envoyWindows = map[string]string{"second": "1s", "minute": "1m", "hour": "1h", "day": "1d", "week": "1w", "month": "30d", "year": "365d"}
 
 func (im *envoyImport) limit(l *envoyLimit) string {

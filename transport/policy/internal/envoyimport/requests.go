@@ -10,8 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file makes rules for requests. It knows how Envoy describes each request, and which limit
-// the rate limit service has for that description.
+// This file builds rules that match requests. It combines the descriptor that Envoy sends for a request with the limit that the rate limit service has for that descriptor.
 //
 //	rate_limits:                                            rules:
 //	  - actions:                                              path-login-remote-address:
@@ -19,7 +18,7 @@ import (
 //	      - remote_address: {}                                  key: [ip]
 //	                                                            limits: 5/1h fixed_window
 //
-// So the policy also works where there is no Envoy, and the limits can be read.
+// The resulting policy works without Envoy, and is easier to read.
 
 // A requestRule is a rule without a descriptor.
 type requestRule struct {
@@ -34,7 +33,7 @@ func (r *requestRule) uses(attribute string) bool {
 	return slices.Contains(r.key, attribute) || slices.ContainsFunc(r.when, func(c string) bool { return strings.HasPrefix(c, attribute+": ") })
 }
 
-// requests makes the rules for all that Envoy describes.
+// requestRules builds the rules for all descriptors that Envoy sends.
 func (im *envoyImport) requests() (rules []*requestRule, ps yamlfile.Problems) {
 	for i := range im.described {
 		d := &im.described[i]
@@ -59,7 +58,11 @@ func (im *envoyImport) requests() (rules []*requestRule, ps yamlfile.Problems) {
 		}
 		if !met {
 			names := yamlfile.Join(d.entries, ", ", func(e *entry) string { return e.name })
-			ps = append(ps, yamlfile.Problem{File: d.file, Line: d.line, Col: 1, Len: 1, Severity: yamlfile.Note, Message: "no limit matches descriptor " + names})
+			ps = append(ps, yamlfile.Problem{
+				File: d.file, Line: d.line, Col: 1, Len: 1,
+				Severity: yamlfile.Note,
+				Message:  "no limit matches descriptor " + names,
+			})
 		}
 	}
 	rules, overlaps := unite(rules)
@@ -75,27 +78,30 @@ func unite(rules []*requestRule) (reachable []*requestRule, ps yamlfile.Problems
 			reachable = append(reachable, r)
 		}
 		if len(lost) > 0 {
-			ps = append(ps, r.of.warning("narrow the rule's match", "the imported rule also counts requests for "+strings.Join(lost, ", ")+", which Envoy sends to a route without this limit"))
+			ps = append(ps, r.of.warning("narrow the rule's match", "the imported rule also counts requests for "+
+				strings.Join(lost, ", ")+", which Envoy sends to a route without this limit"))
 		}
 	}
 	return reachable, ps
 }
 
-// unimported warns of what the rate limit service has and the rules for requests lack.
+// unimported warns about limits and settings of the rate limit service that the request rules lack.
 func (im *envoyImport) unimported(rules []*requestRule) (ps yamlfile.Problems) {
 	for i := range im.rules {
 		r := &im.rules[i]
 		if r.limits != unlimited && !slices.ContainsFunc(rules, func(rule *requestRule) bool { return rule.of == r }) {
-			ps = append(ps, r.warning("add the routes that use it, or import without Envoy's configuration", "the limit for "+partTexts(r.parts)+" is not imported: no imported route sends this descriptor"))
+			ps = append(ps, r.warning("add the routes that use it, or import without Envoy's configuration",
+				"the limit for "+partTexts(r.parts)+" is not imported: no imported route sends this descriptor"))
 		}
 		if len(r.replaces) > 0 {
-			ps = append(ps, r.warning("exclude these requests from the other rule with `when` or `exempt`", "replaces is not imported into rules for requests: both limits apply"))
+			ps = append(ps, r.warning("exclude these requests from the other rule with `when` or `exempt`",
+				"replaces is not imported into rules for requests: both limits apply"))
 		}
 	}
 	return ps
 }
 
-// merge adds a rule, or its routes to one that says the same of other requests: they share a counter.
+// merge adds a rule. If an existing rule differs only in its routes, it adds the routes there, because they share a counter.
 func merge(rules []*requestRule, r *requestRule) []*requestRule {
 	for _, o := range rules {
 		sameLimit := o.of.file == r.of.file && o.of.line == r.of.line && slices.Equal(o.of.parts, r.of.parts)
@@ -112,7 +118,7 @@ func matchesAllPaths(pattern *string) bool {
 	return strings.IndexByte(*pattern, '/') == len(*pattern)-1
 }
 
-// request returns the rule by which the limit r counts requests with this description, or nil.
+// requestRule returns the rule by which limit r counts the requests of d, or nil if r does not match d.
 func (im *envoyImport) request(r *importedRule, d *description) *requestRule {
 	rule := &requestRule{of: r, routes: []scope{d.where}, limits: cmp.Or(d.limits, r.limits), cost: d.cost}
 	for i := range r.parts {
@@ -140,17 +146,19 @@ func (im *envoyImport) request(r *importedRule, d *description) *requestRule {
 		}
 		switch {
 		case exact && isPath && yamlfile.Every(d.where.match, matchesAllPaths):
-			rule.routes[0].match = yamlfile.TextsOf(d.where.match, func(p *string) string { return strings.TrimSuffix(*p, "/") + exactPath(part.Value) })
+			withPath := func(p *string) string { return strings.TrimSuffix(*p, "/") + exactPath(part.Value) }
+			rule.routes[0].match = yamlfile.TextsOf(d.where.match, withPath)
 		case part.Value != "":
 			rule.when = append(rule.when, e.attribute+": "+yamlfile.PlainOrQuoted(part.Value))
 		case len(special) > 0:
-			rule.when = append(rule.when, e.attribute+": { not: ["+yamlfile.Join(special, ", ", func(v *string) string { return yamlfile.PlainOrQuoted(*v) })+"] }")
+			values := yamlfile.Join(special, ", ", func(v *string) string { return yamlfile.PlainOrQuoted(*v) })
+			rule.when = append(rule.when, e.attribute+": { not: ["+values+"] }")
 		}
 	}
 	return rule
 }
 
-// before returns the values that the search tries before the last part of the way.
+// precedingValues returns the sibling values that take precedence over the last entry of path.
 func (im *envoyImport) before(way []callers.DescriptorPart) (values []string) {
 	last := len(way) - 1
 	for _, other := range im.ways {
@@ -159,7 +167,7 @@ func (im *envoyImport) before(way []callers.DescriptorPart) (values []string) {
 		}
 		switch v := other[last].Value; {
 		case v == way[last].Value && strings.Contains(v, "*"):
-			return values // the patterns behind it come later
+			return values // later patterns have lower precedence
 		case v != "" && v != way[last].Value && (way[last].Value == "" || (strings.Contains(way[last].Value, "*") && fits(way[last].Value, v))):
 			values = append(values, v)
 		}
@@ -167,7 +175,7 @@ func (im *envoyImport) before(way []callers.DescriptorPart) (values []string) {
 	return values
 }
 
-// fits reports whether the value of a descriptor in the configuration is for an entry's value.
+// valueMatches reports whether a configured descriptor value matches an entry's value.
 func fits(want, value string) bool {
 	return want == "" || caller.NewPattern(want).Fits([]byte(value))
 }

@@ -49,7 +49,7 @@ func (im *envoyImport) routeConfig(config field, filters []filter) {
 	}
 }
 
-// answersItself reports whether a route has no upstream. Envoy does not limit such requests.
+// respondsDirectly reports whether a route has no upstream. Envoy does not limit such requests.
 func answersItself(route field) bool {
 	redirect, response := route.get("redirect"), route.get("direct_response")
 	redirect.consume()
@@ -63,7 +63,8 @@ func domainsOf(host field) (list []string) {
 		domain.consume()
 		name, _, _ := strings.Cut(strings.ToLower(domain.peek()), ":")
 		if name != "*" && (name == "" || !pattern.IsHostPattern(name)) {
-			domain.warn("add the host names to match", "domain %s cannot be written as a pattern, so its imported rules match all hosts", yamlfile.Quote(domain.peek()))
+			domain.warn("add the host names to match",
+				"domain %s cannot be written as a pattern, so its imported rules match all hosts", yamlfile.Quote(domain.peek()))
 			name = "*"
 		}
 		if name == "*" {
@@ -117,7 +118,8 @@ func patternsOf(match field, domains []string) (list []string, exact bool) {
 // pathsOf returns the patterns for the path of a route.
 func pathsOf(match field) (paths []string, exact bool) {
 	if regex := match.get("safe_regex"); regex.exists() {
-		regex.skip("set match to an equivalent pattern", "route %s is a regular expression, so its imported rules match all paths", yamlfile.Quote(regex.get("regex").peek()))
+		regex.skip("set match to an equivalent pattern",
+			"route %s is a regular expression, so its imported rules match all paths", yamlfile.Quote(regex.get("regex").peek()))
 		return []string{"/"}, false
 	}
 	if template := match.text("path_match_policy.typed_config.path_template"); template != "" {

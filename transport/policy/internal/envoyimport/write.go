@@ -22,7 +22,7 @@ const importHead = `# Stint policy imported from %s.
 #   stint serve --policy FILE   enforces it
 `
 
-// page writes the head of the policy, and then its rules.
+// render returns the policy file: its top-level fields, followed by the rules.
 func (im *envoyImport) page(files []yamlfile.File, rules func(b *strings.Builder, files []yamlfile.File)) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, importHead, yamlfile.Join(files, ", ", func(f *yamlfile.File) string { return yamlfile.Printable(filepath.Base(f.Name)) }))
@@ -42,7 +42,12 @@ func (im *envoyImport) write(b *strings.Builder, files []yamlfile.File) {
 	b.WriteString("headers: {}   # Envoy can send X-RateLimit headers itself: enable_x_ratelimit_headers\nrules:\n")
 	for i := range im.rules {
 		r := &im.rules[i]
-		r.write(b, files, r.name, [][2]string{{"descriptor", inBrackets(partTexts(r.parts))}, {"limits", r.limits}, {"replaces", inBrackets(strings.Join(r.replaces, ", "))}, {"envoy_name", yamlfile.PlainOrQuoted(r.called)}})
+		r.write(b, files, r.name, [][2]string{
+			{"descriptor", inBrackets(partTexts(r.parts))},
+			{"limits", r.limits},
+			{"replaces", inBrackets(strings.Join(r.replaces, ", "))},
+			{"envoy_name", yamlfile.PlainOrQuoted(r.called)},
+		})
 	}
 }
 
@@ -85,7 +90,14 @@ func (im *envoyImport) writeRequests(b *strings.Builder, files []yamlfile.File, 
 			when = "{ " + strings.Join(r.when, ", ") + " }"
 		}
 		key := cmp.Or(inBrackets(strings.Join(r.key, "+")), "everyone")
-		r.of.write(b, files, im.ruleName(r.of.called, r.of.parts), [][2]string{{"match", match}, {"exempt", yamlfile.PlainList(r.exempt)}, {"when", when}, {"key", key}, {"limits", r.limits}, {"cost", r.cost}})
+		r.of.write(b, files, im.ruleName(r.of.called, r.of.parts), [][2]string{
+			{"match", match},
+			{"exempt", yamlfile.PlainList(r.exempt)},
+			{"when", when},
+			{"key", key},
+			{"limits", r.limits},
+			{"cost", r.cost},
+		})
 	}
 }
 
@@ -114,7 +126,7 @@ var notInName = regexp.MustCompile(`[^0-9a-z]+`)
 
 func short(name string, most int) string { return strings.Trim(name[:min(len(name), most)], "-") }
 
-// ruleName returns a name for a rule: that of the limit, or what its descriptor is about.
+// ruleName returns a unique rule name, derived from the limit's name or else from the descriptor.
 func (im *envoyImport) ruleName(called string, parts []callers.DescriptorPart) string {
 	all, values := "", ""
 	for _, p := range parts {
@@ -130,7 +142,7 @@ func (im *envoyImport) ruleName(called string, parts []callers.DescriptorPart) s
 	return name
 }
 
-// unused adds a number to a name that is taken.
+// uniqueName appends a number to a name that is taken.
 func unused(name, between string, taken func(name string) bool) string {
 	free := name
 	for n := 2; taken(free); n++ {
@@ -161,7 +173,7 @@ type importedRule struct {
 	parts    []callers.DescriptorPart
 	limits   string
 	shadow   bool
-	replaces []string // as the configuration has them, and then as the policy does
+	replaces []string // limit names at first; rule names after resolveReplaces
 	called   string   // the limit's name in the configuration
 	file     string
 	line     int

@@ -21,8 +21,11 @@ func split(text string, separator byte, limit int) ([]Row, error) {
 			line := text[:indexOrEnd(text, "\r\n")]
 			row.Cells, _, _ = cutRecord(line, separator)
 			text = skipLineEnd(text[len(line):])
-		} else if row.Cells, text, err = cutRecord(text, separator); err != nil {
-			return rows, fmt.Errorf("row %d, column %d: %w", number, len(row.Cells)+1, err)
+		} else {
+			row.Cells, text, err = cutRecord(text, separator)
+			if err != nil {
+				return rows, fmt.Errorf("row %d, column %d: %w", number, len(row.Cells)+1, err)
+			}
 		}
 		if row.Width() > 0 {
 			rows = append(rows, row)

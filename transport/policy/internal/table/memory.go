@@ -20,7 +20,8 @@ func (b *Budget) Take(bytes int) error {
 	need := b.Used + int64(bytes)
 	if need > b.Max {
 		b.Exceeded = true
-		return fmt.Errorf("not enough memory: reading it needs at least %d MiB, and this node has %d MiB free for that; make it smaller, or give the node more memory",
+		return fmt.Errorf("not enough memory: reading it needs at least %d MiB, and this node has %d MiB free for that; "+
+			"make it smaller, or give the node more memory",
 			need>>20+1, b.Max>>20)
 	}
 	b.Used = need
@@ -34,7 +35,7 @@ const (
 	nodeBytes = 400 // of YAML
 )
 
-// YAMLBytes estimates the memory for parsing YAML. Nearly every node follows one of few characters.
+// YAMLBytes estimates the memory for parsing YAML, by counting the characters that introduce a node.
 func YAMLBytes(text string) int {
 	nodes := 0
 	for _, mark := range []string{",", "[", "{", ":", "- ", "\n"} {

@@ -7,15 +7,15 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// In { } and [ ] a comma ends a value. So `{ limits: 100/1m, 1000/1h }` has a field that is called
-// 1000/1h and has no value, and `{ limits: 5,000/1h }` has one that is called 000/1h. This file
-// finds such fields, and says how to write the value that was meant.
+// In flow style, { } and [ ], a comma ends a value. So `{ limits: 100/1m, 1000/1h }` has a field named 1000/1h without a value, and `{ limits: 5,000/1h }` has one named 000/1h. This file detects such fields and suggests the intended value.
 
 // listFields are fields whose values can be lists.
-var listFields = []string{"match", "limits", "lockout", "key", "exempt", "outcomes", "trusted_proxies", "headers", "cors", "at", "json", "descriptor", "replaces"}
+var listFields = []string{
+	"match", "limits", "lockout", "key", "exempt", "outcomes", "trusted_proxies", "headers", "cors", "at", "json",
+	"descriptor", "replaces",
+}
 
-// uncut reports values that a comma has ended, and returns the map with one value for each field.
-// names are the fields of the map.
+// rejoinValues reports values that a comma has split, and returns the map with them rejoined. names are the map's known fields.
 func (d *Decoder) uncut(n *yaml.Node, names []string) *yaml.Node {
 	if n.Style&yaml.FlowStyle == 0 {
 		return n
@@ -43,7 +43,7 @@ func (d *Decoder) uncut(n *yaml.Node, names []string) *yaml.Node {
 	return &whole
 }
 
-// wasCut reports a value that a comma has ended, and returns one to read in its place.
+// reportSplitValue reports a value that a comma has split, and returns a node to parse instead.
 func (d *Decoder) wasCut(field string, parts []*yaml.Node) *yaml.Node {
 	whole := Join(parts, ", ", func(n **yaml.Node) string { return (*n).Value })
 	list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, Line: parts[0].Line, Column: parts[0].Column, Content: parts}
@@ -58,8 +58,7 @@ func (d *Decoder) wasCut(field string, parts []*yaml.Node) *yaml.Node {
 	return list
 }
 
-// Joined returns a list in which each number is whole again. So the message about a limit names all
-// of it.
+// JoinNumbers rejoins list items that are one number split at a comma, so that a message can quote the whole limit.
 func (d *Decoder) Joined(parts []*yaml.Node) (whole []*yaml.Node) {
 	for i, rest := range parts {
 		last := len(whole) - 1
@@ -74,8 +73,7 @@ func (d *Decoder) Joined(parts []*yaml.Node) (whole []*yaml.Node) {
 	return whole
 }
 
-// cutAtComma reports whether two values are one number with a comma in front of its thousands or
-// its decimals.
+// isSplitNumber reports whether two values are one number with a thousands separator or a decimal comma.
 func (d *Decoder) cutAtComma(a, b *yaml.Node) bool {
 	if a.Kind != yaml.ScalarNode || b.Kind != yaml.ScalarNode || a.Style != 0 || b.Style != 0 || a.Value == "" || len(b.Value) < 3 {
 		return false

@@ -1,9 +1,6 @@
-// Package yamlfile reads a YAML file that people have written. It finds all mistakes in one run.
-// Each has its place, and the repair.
+// Package yamlfile decodes YAML files that people edit. It reports all problems in one pass, each with its position and a suggested fix.
 //
-// The library's own decoding stops at the first unknown field, and knows no columns. So a Decoder
-// reads the library's nodes by tables of fields. It knows where each byte of a value was written
-// (problem.go), and which line causes a syntax error (tree.go).
+// The YAML library's own decoding does not give the positions and hints that this needs. So a Decoder walks the library's nodes, guided by tables of fields. It maps each byte of a value to its source position (source.go), and translates syntax errors (syntax.go).
 package yamlfile
 
 import (
@@ -17,20 +14,21 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+// A Decoder decodes one file and collects its problems. Call Open first and Finish last.
 type Decoder struct {
 	*page
 	File     string
 	Problems Problems
-	// secrets are the parts of the source that no message may show.
+	// secrets are the byte ranges of the source that messages must mask.
 	secrets  [][2]int
-	Depth    int  // how deep the YAML may nest; 0: MaxDepth
-	SkipNull bool // a field without a value is as good as none
-	lost     int  // the number of problems beyond maxProblems
+	Depth    int  // the maximum nesting depth; 0 means MaxDepth
+	SkipNull bool // treat a field without a value as absent
+	lost     int  // the number of problems beyond MaxProblems
 }
 
 func (d *Decoder) base() *Decoder { return d }
 
-// Open returns the tree of a file, or nil if it has none. what is what the file should be.
+// Open parses src and returns its root node, or nil after reporting why it cannot. what names the kind of file, for messages.
 func (d *Decoder) Open(src []byte, what string) *yaml.Node {
 	d.page = NewPage("")
 	if len(src) > MaxFile {
@@ -49,6 +47,7 @@ func (d *Decoder) Open(src []byte, what string) *yaml.Node {
 	return Deref(root)
 }
 
+// Report reports a problem about the n bytes at offset at.
 func (d *Decoder) Report(s Severity, at, n int, msg, hint string) {
 	if len(d.Problems) >= MaxProblems {
 		d.lost++
@@ -63,8 +62,7 @@ func (d *Decoder) Report(s Severity, at, n int, msg, hint string) {
 	d.Problems = append(d.Problems, Problem{File: d.File, Line: line, Col: col, Len: max(length, 1), Severity: s, Message: msg, Hint: hint})
 }
 
-// At reports a problem about a node. For a scalar it marks all of it, for anything else the place
-// where it begins.
+// At reports a problem about a node. It marks all of a scalar, or the start of any other node.
 func (d *Decoder) At(s Severity, n *yaml.Node, hint, format string, args ...any) {
 	at, size := d.Offset(n.Line, n.Column), 1
 	if n.Kind == yaml.ScalarNode {
@@ -74,13 +72,13 @@ func (d *Decoder) At(s Severity, n *yaml.Node, hint, format string, args ...any)
 	d.Report(s, at, size, fmt.Sprintf(format, args...), hint)
 }
 
-// Errorf reports a mistake, and returns false.
+// Errorf reports an error about a node, and returns false.
 func (d *Decoder) Errorf(n *yaml.Node, hint, format string, args ...any) bool {
 	d.At(Error, n, hint, format, args...)
 	return false
 }
 
-// Fault reports a mistake in the bytes f.At to f.At+f.N of a scalar's value, and returns false.
+// Fault reports a problem in bytes f.At to f.At+f.N of a scalar's value, and returns false.
 func (d *Decoder) Fault(n *yaml.Node, prefix string, f Fault) bool {
 	to := d.Spread(n)
 	from := min(max(f.At, 0), len(n.Value))
@@ -89,7 +87,7 @@ func (d *Decoder) Fault(n *yaml.Node, prefix string, f Fault) bool {
 	return false
 }
 
-// Finish adds the source lines, with stars for secrets, and sorts the problems.
+// Finish attaches the source lines, with secrets masked, and returns the problems in file order.
 func (d *Decoder) Finish() Problems {
 	slices.SortFunc(d.secrets, func(a, b [2]int) int { return cmp.Or(b[0]-a[0], b[1]-a[1]) })
 	src := d.src
@@ -121,7 +119,7 @@ func clip(line string, col int) (part string, shift int) {
 	return string(r[shift:min(shift+most, len(r))]), shift
 }
 
-// bounded reports whether the tree keeps to MaxDepth and MaxAliases. If not, it is not read at all.
+// withinLimits reports whether the tree stays within MaxDepth and MaxAliases. If not, it must not be read.
 func (d *Decoder) bounded(root *yaml.Node) bool {
 	const maxNodes = 4 * MaxFile // more than any file can have without aliases
 	aliases, nodes := 0, 0
@@ -148,6 +146,7 @@ func (d *Decoder) bounded(root *yaml.Node) bool {
 	return walk(root, 1)
 }
 
+// Deref resolves aliases.
 func Deref(n *yaml.Node) *yaml.Node {
 	for n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -155,7 +154,7 @@ func Deref(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// Hide replaces all values of a node by stars wherever its source is shown.
+// Hide masks all values under a node wherever the source is shown.
 func (d *Decoder) Hide(n *yaml.Node) {
 	n = Deref(n)
 	if n.Kind == yaml.ScalarNode {

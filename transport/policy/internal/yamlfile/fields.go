@@ -9,17 +9,18 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A Field is one key of a map in the format, with what reads its value. The tables of fields define
-// the format, and the JSON Schema agrees with them.
+// A Field is one key of a map, with the function that reads its value. Tables of fields define the file format, and the JSON Schema is tested against them.
 type Field[D, T any] struct {
 	Name string
 	read func(d D, into T, key, val *yaml.Node)
 }
 
+// MapKey returns a field whose value may be any node.
 func MapKey[D, T any](name string, read func(d D, into T, key, val *yaml.Node)) Field[D, T] {
 	return Field[D, T]{name, read}
 }
 
+// TextKey returns a field whose value must be a scalar.
 func TextKey[D reader, T any](name string, read func(d D, into T, val *yaml.Node, text string)) Field[D, T] {
 	return MapKey(name, func(d D, into T, _, val *yaml.Node) {
 		if text, ok := d.base().Text(val, name); ok {
@@ -28,11 +29,12 @@ func TextKey[D reader, T any](name string, read func(d D, into T, val *yaml.Node
 	})
 }
 
+// FlagKey returns a boolean field.
 func FlagKey[D reader, T any](name string, of func(T) *bool) Field[D, T] {
 	return MapKey(name, func(d D, into T, _, val *yaml.Node) { d.base().Flag(val, name, of(into)) })
 }
 
-// WordKey is for a value that has one of some words.
+// WordKey returns a field whose value must be the String of one of values.
 func WordKey[D reader, T any, V fmt.Stringer](name string, of func(T) *V, values ...V) Field[D, T] {
 	return MapKey(name, func(d D, into T, _, val *yaml.Node) {
 		if i := d.base().OneOf(val, name, TextsOf(values, func(v *V) string { return (*v).String() })...); i >= 0 {
@@ -43,8 +45,7 @@ func WordKey[D reader, T any, V fmt.Stringer](name string, of func(T) *V, values
 
 type reader interface{ base() *Decoder }
 
-// Fields reads a map by a table, in its order, and reports keys that are unknown or appear twice.
-// It returns the nodes of the keys.
+// Fields reads a map in the order of table, and reports unknown and duplicate keys. It returns the key nodes of the fields present.
 func Fields[D reader, T any](of D, n *yaml.Node, what string, table []Field[D, T], into T) map[string]*yaml.Node {
 	d := of.base()
 	seen := make(map[string]*yaml.Node)
@@ -80,8 +81,7 @@ func Fields[D reader, T any](of D, n *yaml.Node, what string, table []Field[D, T
 	return seen
 }
 
-// Entries calls f for each entry of a map, without names that appear twice. kind is the word for an
-// entry in messages, with a space, or "".
+// Entries calls f for each entry of a map, and reports duplicates. kind names an entry in messages; it ends with a space or is empty.
 func (d *Decoder) Entries(n *yaml.Node, what, kind string, f func(key, val *yaml.Node)) {
 	if len(n.Content)/2 > MaxItems {
 		d.Errorf(n, "", "%s has %d entries; the maximum is %d", what, len(n.Content)/2, MaxItems)
@@ -103,8 +103,7 @@ func (d *Decoder) Entries(n *yaml.Node, what, kind string, f func(key, val *yaml
 	}
 }
 
-// Items returns the items of a list. A single scalar counts as a list of one. An empty list is a
-// mistake if there is a hint for it.
+// Items returns the items of a list. Any other node is a list of one. If a hint is given, an empty list is an error.
 func (d *Decoder) Items(n *yaml.Node, what string, hint ...string) []*yaml.Node {
 	switch {
 	case n.Kind != yaml.SequenceNode:
@@ -164,12 +163,12 @@ func (d *Decoder) Flag(n *yaml.Node, what string, into *bool) {
 	*into = i >= 0 && i < 3
 	if i < 0 {
 		other := map[string]string{"yes": "true", "y": "true", "on": "true", "1": "true", "no": "false", "n": "false", "off": "false", "0": "false"}
-		// YAML 1.1 has more words
+		// YAML 1.1 also accepts these words, so suggest the equivalent.
 		d.Errorf(n, other[strings.ToLower(s)], "%s: %s is not true or false", what, Quote(s))
 	}
 }
 
-// OneOf reads one of some words and returns its index, or -1 if it is another word.
+// OneOf reads one of words and returns its index, or -1 after reporting any other value.
 func (d *Decoder) OneOf(n *yaml.Node, what string, words ...string) int {
 	s, ok := d.Text(n, what)
 	if !ok {
@@ -183,6 +182,7 @@ func (d *Decoder) OneOf(n *yaml.Node, what string, words ...string) int {
 	return -1
 }
 
+// ValueOf returns the value of a key in a map, or nil.
 func ValueOf(n *yaml.Node, key string) *yaml.Node {
 	for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == key {
@@ -192,6 +192,7 @@ func ValueOf(n *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
+// FirstOf returns the node at which to report a problem with a whole map: its first key, if any.
 func FirstOf(n *yaml.Node) *yaml.Node {
 	if len(n.Content) > 0 && n.Content[0].Kind == yaml.ScalarNode {
 		return n.Content[0]

@@ -10,12 +10,9 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// Files have been saved by Windows, or copied from web pages, chats and word processors. This file
-// reads UTF-16, and finds characters that look like those of YAML but are others. They are refused:
-// in quotes they may be meant.
+// Files get saved on Windows, or pasted from web pages, chats and word processors. This file decodes UTF-16, and finds characters that only look like YAML syntax. They are rejected outside quotes; inside quotes they may be intended.
 
-// UTF8 returns a text in UTF-8 without a byte order mark. Some editors and shells of Windows save
-// UTF-16. A text in another encoding stays as it is.
+// UTF8 converts text to UTF-8 without a byte order mark. Some Windows editors and shells write UTF-16. Any other encoding is returned unchanged.
 func UTF8(text []byte) []byte {
 	if s, found := strings.CutPrefix(string(text[:min(3, len(text))]), "\ufeff"); found && s == "" {
 		return text[3:]
@@ -23,7 +20,7 @@ func UTF8(text []byte) []byte {
 	if len(text) < 2 || len(text)%2 != 0 {
 		return text
 	}
-	// Without a mark, the zero of the first letter tells the order of the bytes (YAML 1.2, 5.2).
+	// Without a byte order mark, the zero byte of the first character gives the order (YAML 1.2, 5.2).
 	order := unicode.BigEndian
 	if a, b := text[0], text[1]; (a == 0xff && b == 0xfe) || (a != 0 && b == 0) {
 		order = unicode.LittleEndian
@@ -34,13 +31,13 @@ func UTF8(text []byte) []byte {
 	return out
 }
 
-// oddBlanks look like a blank or like nothing, and are neither a space nor a tab.
+// invisibleChars look like a space or like nothing, but are neither a space nor a tab.
 const oddBlanks = "\u00a0\u00ad\u1680\u180e\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u200b\u200e\u200f" +
 	"\u202a\u202b\u202c\u202d\u202e\u202f\u205f\u2060\u2061\u2062\u2063\u2064\u3000\ufeff"
 
 func IsOddBlank(r rune) bool { return r >= utf8.RuneSelf && strings.ContainsRune(oddBlanks, r) }
 
-// Odd returns what is wrong with a character, and the repair.
+// DescribeLookalike returns the message and hint for an invisible character or a typographic quote.
 func Odd(r rune) (msg, hint string) {
 	switch {
 	case r == 0xa0:
@@ -53,19 +50,23 @@ func Odd(r rune) (msg, hint string) {
 
 const TypographicQuotes = "“”„‟‘’‚‛"
 
-// Typed writes what people have typed where word processors have written another character.
-var Typed = strings.NewReplacer("\u2010", "-", "\u2011", "-", "\u2012", "-", "–", "-", "—", "-", "−", "-", "‘", "'", "’", "'", "“", `"`, "”", `"`, "…", "...")
+// ASCIIPunctuation undoes the substitutions of word processors.
+var Typed = strings.NewReplacer(
+	"\u2010", "-", "\u2011", "-", "\u2012", "-", "–", "-", "—", "-", "−", "-",
+	"‘", "'", "’", "'", "“", `"`, "”", `"`, "…", "...",
+)
 
-// oddPlace matches a place in a line at which an odd character changes how YAML reads it.
-var oddPlace = regexp.MustCompile(`^[ \t]*(?:- +)*([` + oddBlanks + `])|^[ \t]*(?:- +)*[\w-]+:([` + oddBlanks + `])|[:\[{,-] +([` + TypographicQuotes + `])`)
+// lookalikeInSyntax matches a lookalike character at a position where it changes how YAML parses the line.
+var oddPlace = regexp.MustCompile(`^[ \t]*(?:- +)*([` + oddBlanks + `])` +
+	`|^[ \t]*(?:- +)*[\w-]+:([` + oddBlanks + `])` +
+	`|[:\[{,-] +([` + TypographicQuotes + `])`)
 
-// isFence reports whether a line begins or ends code in Markdown. In a text of a policy the line
-// would be indented.
+// isFence reports whether a line is a Markdown code fence. Inside a YAML value it would be indented.
 func isFence(line string) bool {
 	return strings.HasPrefix(line, "```") || strings.HasPrefix(line, "~~~")
 }
 
-// unfence says what to delete, if line n is the first fence.
+// fenceHint says what to delete, given that line n is the first fence.
 func (p *page) unfence(n int) string {
 	for last := len(p.Lines); last > n; last-- {
 		if !isFence(p.Line(last)) {
@@ -79,13 +80,17 @@ func (p *page) unfence(n int) string {
 	return "delete it"
 }
 
-// copied finds the first character up to a line that explains why a file is not YAML, or not one
-// document.
+// findPasteError returns the first code fence or lookalike character up to line last that may explain a syntax error, or nil.
 func (p *page) copied(last int) *Fault {
 	for n := 1; n <= last; n++ {
 		line := p.Line(n)
 		if isFence(line) {
-			return &Fault{At: p.Lines[n-1], N: len(strings.TrimRight(line, " \t")), Msg: "invalid YAML: this line is a Markdown code fence", Hint: p.unfence(n)}
+			return &Fault{
+				At:   p.Lines[n-1],
+				N:    len(strings.TrimRight(line, " \t")),
+				Msg:  "invalid YAML: this line is a Markdown code fence",
+				Hint: p.unfence(n),
+			}
 		}
 		for _, at := range oddPlace.FindAllStringSubmatchIndex(line, -1) {
 			i := max(at[2], at[4], at[6])
@@ -100,8 +105,7 @@ func (p *page) copied(last int) *Fault {
 	return nil
 }
 
-// Plain reports odd characters in texts without quotes, and returns false if there are any. In the
-// texts that are sent, they may be meant.
+// CheckLookalikes reports lookalike characters in unquoted scalars, and returns false if there are any. It skips response bodies and header values, where they may be intended.
 func (d *Decoder) Plain(n *yaml.Node) bool {
 	ok := true
 	for i, c := range n.Content {
@@ -124,5 +128,5 @@ func (d *Decoder) Plain(n *yaml.Node) bool {
 	return ok
 }
 
-// oddText matches what is odd in a text without quotes: a blank, or a quote at its beginning.
+// lookalikeInScalar matches an invisible character, or a leading typographic quote.
 var oddText = regexp.MustCompile(`^[` + TypographicQuotes + `]|[` + oddBlanks + `]`)

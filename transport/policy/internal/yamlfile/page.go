@@ -10,8 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A page has the text of a policy file. It knows where each byte of a scalar's value was written.
-// So the carets mark exactly the wrong words, even inside quotes, escapes and blocks.
+// A source is the text of a file. It maps each byte of a scalar's value to where it was written, so that carets mark the exact text even inside quotes, escapes and block scalars.
 type page struct {
 	src   string // without the byte order mark
 	Lines []int  // the offset at which each line begins
@@ -70,8 +69,7 @@ func (p *page) place(at int) (line, col int) {
 	return line, utf8.RuneCountInString(p.src[p.Lines[line-1]:at]) + 1
 }
 
-// Spread returns the offset at which each byte of a scalar's value was written, and that of its
-// end. YAML changes only white space, and what is escaped. So all other bytes are found in order.
+// ValueOffsets returns the source offset of each byte of a scalar's value, and of its end. YAML changes only white space and escapes, so all other bytes appear in order.
 func (p *page) Spread(n *yaml.Node) []int {
 	start := p.Offset(n.Line, n.Column)
 	start += len(properties.FindString(p.src[start:]))
@@ -101,7 +99,7 @@ func (p *page) Spread(n *yaml.Node) []int {
 		case rest != "" && rest[0] == c:
 		case blank:
 			size = lineBreak(rest) // 0: several blanks have become one
-		default: // this form is not supported, so all bytes get the place of the whole value
+		default: // unsupported form: map every byte to the start of the value
 			return slices.Repeat([]int{start}, len(n.Value)+1)
 		}
 		for range min(length, len(n.Value)-len(at)) {

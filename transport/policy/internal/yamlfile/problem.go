@@ -94,8 +94,7 @@ func (p *Problem) Text(b *bufio.Writer) {
 		}
 		return
 	}
-	// The line loses its indentation. Tabs stay tabs in front of the carets, which so are at the
-	// right place with any tab width.
+	// Strip the indentation. Keep other tabs before the carets, so that they align at any tab width.
 	line := []rune(p.Source)
 	from := min(max(p.Col-1-p.shift, 0), len(line))
 	indent := from - len([]rune(strings.TrimLeft(string(line[:from]), " \t")))

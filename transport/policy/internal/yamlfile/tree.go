@@ -11,24 +11,20 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file turns bytes into a tree of YAML nodes, and explains why a file is not YAML. The
-// library's errors have at best a line, and often the wrong one. So this file finds the first line
-// that causes the error, and the wrong words in it.
+// This file parses bytes into a tree of YAML nodes. It translates the library's syntax errors, which describe the parser's state, into the likely mistake and its position.
 
-// These are limits on a policy file. People write policies by hand, and stay far below all of them.
+// Size limits of a policy file. Ordinary policies stay far below them.
 const (
 	// MaxFile limits the bytes of a file. 1,000 rules with comments need a third of it.
 	MaxFile = 1 << 20
 	// MaxRules limits the rules of a policy, because each request is compared with each rule.
 	MaxRules = 1000
-	// MaxPatterns limits the patterns of all rules together, for the same reason, and because the
-	// check of a file compares each with each.
+	// MaxPatterns limits the patterns of all rules, for the same reason, and because the linter compares every pair.
 	MaxPatterns = 4000
 	// MaxRuleLimits limits the limits of a rule or an override, because a check takes all of them
 	// under one lock.
 	MaxRuleLimits = 16
-	// MaxAliases limits how many YAML aliases are followed, also inside others. Without it, some
-	// hundred bytes could stand for gigabytes.
+	// MaxAliases limits how many YAML aliases are followed, including nested ones. Without it, a few hundred bytes could expand to gigabytes.
 	MaxAliases = 64
 	// MaxDepth limits how deep the YAML nests. The format needs 7 levels.
 	MaxDepth = 16
@@ -60,8 +56,7 @@ func (p *page) tree() (*yaml.Node, *Fault) {
 	return root, nil
 }
 
-// decode returns what one document has. It turns a panic of the library into an error, because a
-// file must never stop a node that reloads it.
+// decode returns the root of the next document. It turns a panic in the library into an error, because a file must never crash a node that reloads it.
 func decode(dec *yaml.Decoder) (root *yaml.Node, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -100,7 +95,7 @@ func (p *page) secondDocument(root *yaml.Node) *Fault {
 	return &Fault{Msg: "a file can contain only one policy"}
 }
 
-// translate explains a YAML error in the words of a policy's author, at the place of the mistake.
+// translate rewrites a syntax error for the policy's author, at the position of the mistake.
 func (p *page) translate(err error) *Fault {
 	e := new(yaml.LoadError)
 	if !errors.As(err, &e) {
@@ -143,12 +138,12 @@ var tabs = regexp.MustCompile(`^ *(\t+)`) // in front of a line
 
 var anything, closedQuote, colon = regexp.MustCompile(``), regexp.MustCompile(`["']$`), regexp.MustCompile(`: `)
 
-// yamlErrors explains how the messages of the library begin. The first one counts that fits.
+// yamlErrors maps the library's messages to ours. The first matching entry is used.
 var yamlErrors = []struct {
 	theirs string
-	behind *regexp.Regexp // what stands in front of the mistake in its line
-	begins bool           // the mistake is where the list, map or text begins that the library was reading
-	size   int            // 0: the rest of the line is wrong
+	behind *regexp.Regexp // must match the line's text before the error
+	begins bool           // report the start of the enclosing list, map or string
+	size   int            // bytes to mark; 0 marks the rest of the line
 	ours   string
 	hint   string
 }{
@@ -163,15 +158,18 @@ var yamlErrors = []struct {
 	{"did not find expected node content", anything, false, 1, "a value is expected here", ""},
 	{"found unknown escape character", anything, false, 2, `unknown escape sequence in double quotes`, "use single quotes for literal backslashes"},
 	{"block sequence entries", anything, false, 0, "a list cannot start here", "start it on the next line, or write [a, b]"},
-	{"did not find expected alphabetic or numeric character", anything, true, 1, "a value cannot be a bare * or &", "quote it; to match every request, omit match"},
+	{"did not find expected alphabetic or numeric character", anything, true, 1, "a value cannot be a bare * or &",
+		"quote it; to match every request, omit match"},
 	{"mapping values are not allowed", colon, false, 1, "a mapping value is not allowed here", `a value with ": " in it needs quotes`},
 	{"mapping values are not allowed", anything, false, 1, "a mapping value is not allowed here",
 		"check this line's indentation, and that the previous line has a space after its colon"},
 }
 
-// braces matches a pattern or a template without quotes. Inside { } and [ ], YAML reads their
-// braces as its own.
-var braces = regexp.MustCompile(`([{\[,:] *)((?:(?:[A-Z]+, *)*[A-Za-z]+ +)?[^\s"',{}\[\]]*(?:/[^\s"',{}\[\]]*|\$)\{[^\s"',{}]*\}(?:[^\s"',\]{}]|\{[^\s"',{}]*\})*)`)
+// braces matches an unquoted pattern or template. Inside { } and [ ], YAML parses its braces as
+// syntax.
+var braces = regexp.MustCompile(`([{\[,:] *)` +
+	`((?:(?:[A-Z]+, *)*[A-Za-z]+ +)?[^\s"',{}\[\]]*(?:/[^\s"',{}\[\]]*|\$)` + // methods, and the text before the first {
+	`\{[^\s"',{}]*\}(?:[^\s"',\]{}]|\{[^\s"',{}]*\})*)`)
 
 func (p *page) bracesInFlow(n int) *Fault {
 	line := p.Line(n)

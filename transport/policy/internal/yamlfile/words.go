@@ -11,14 +11,9 @@ import (
 	"unicode/utf8"
 )
 
-// This file suggests a known word for an unknown one. It first looks into a list of words that
-// other limiters use. Then it looks for a known word with the same beginning, and then for the one
-// with the fewest typing mistakes. The beginning counts more than the mistakes: `fixed` is seven
-// changes away from fixed_window, but certainly means it.
+// This file suggests a known word for an unknown one. It tries the vocabulary of other limiters, then a known word with the same prefix, and then the smallest edit distance. A prefix outranks the distance: `fixed` is seven edits from fixed_window, but certainly means it.
 
-// foreign has our words, each with those of other limiters, proxies and frameworks. If one of
-// theirs may mean several of ours, it stands beside each of them, because only one can stand at a
-// given place in the file.
+// synonyms lists our words with their equivalents in other limiters, proxies and frameworks. A foreign word may be listed under several of ours, because only one of those is valid at any position in the file.
 var foreign = []struct{ ours, theirs string }{
 	{"reset_unix", "epoch unix timestamp"},
 	{"reset_time", "timestamp"},
@@ -53,8 +48,7 @@ var foreign = []struct{ ours, theirs string }{
 
 // Nearest returns the candidate that word probably stands for, or "".
 func Nearest(word string, candidates []string) string {
-	// a longer word is no misspelling, and the time for the comparison grows with the square of the
-	// length
+	// A longer word is not a misspelling, and the comparison takes quadratic time.
 	const maxWord = 64
 	if word == "" || len(word) > maxWord {
 		return ""
@@ -64,7 +58,7 @@ func Nearest(word string, candidates []string) string {
 	if i := slices.IndexFunc(candidates, func(c string) bool { return plain(c) == w }); i >= 0 {
 		return candidates[i]
 	}
-	// such as reset_epoch, which has a foreign part
+	// A word such as reset_epoch may contain a synonym.
 	for _, part := range append([]string{w}, strings.Split(w, "_")...) {
 		for _, f := range foreign {
 			if slices.Contains(strings.Fields(f.theirs), part) && slices.Contains(candidates, f.ours) {
@@ -72,7 +66,7 @@ func Nearest(word string, candidates []string) string {
 			}
 		}
 	}
-	// least returns the candidate with the smallest distance below most.
+	// closest returns the candidate with the smallest distance below bound.
 	least := func(most int, distance func(c string) int) (best string) {
 		for _, c := range candidates {
 			if d := distance(c); d < most {
@@ -81,7 +75,7 @@ func Nearest(word string, candidates []string) string {
 		}
 		return best
 	}
-	begins := func(long, short string) int { // as many bytes as the shorter one has
+	begins := func(long, short string) int { // the length of the prefix, or 0
 		if len(short) >= 3 && strings.HasPrefix(long, short) {
 			return len(short)
 		}
@@ -101,8 +95,7 @@ func DidYouMean(word string, candidates []string) string {
 	return ""
 }
 
-// edits returns the number of insertions, deletions, changes and swaps of neighbours that turn a
-// into b (optimal string alignment).
+// editDistance returns the number of insertions, deletions, substitutions and adjacent transpositions that turn a into b (optimal string alignment).
 func edits(a, b string) int {
 	d := make([][]int, len(a)+1)
 	for i := range d {
@@ -132,7 +125,7 @@ func Quote(s string) string {
 	return strconv.Quote(strings.ToValidUTF8(s[:most], "")) + "..."
 }
 
-// Printable removes what could control the terminal on which the text is shown.
+// Printable replaces characters that could control the terminal.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\t' || unicode.IsPrint(r) {
@@ -142,6 +135,7 @@ func Printable(s string) string {
 	}, s)
 }
 
+// TextsOf maps a list to strings.
 func TextsOf[T any](list []T, text func(*T) string) []string {
 	all := make([]string, len(list))
 	for i := range list {
@@ -163,8 +157,7 @@ func Plural(n int, word string) string {
 
 func IsRuleName(s string) bool { return s == strings.ToLower(s) && IsOf(s, "-") }
 
-// LikelyName turns a text into a name: `Code_Search` becomes code-search. "": it does not become
-// one. Names with _ begin with a letter.
+// LikelyName suggests a valid name, such as code-search for `Code_Search`, or returns "". If the separator is _, the name must start with a letter.
 func LikelyName(s, between string, most int) string {
 	name := strings.NewReplacer("_", between, " ", between, ".", between, "/", between).Replace(strings.ToLower(strings.TrimSpace(s)))
 	if len(name) > most || !IsRuleName(strings.ReplaceAll(name, "_", "-")) || (between == "_" && name[0] < 'a') {
@@ -173,7 +166,7 @@ func LikelyName(s, between string, most int) string {
 	return name
 }
 
-// A Fault is a mistake inside one scalar: its place (bytes at to at+n), what is wrong, and the repair.
+// A Fault is a problem inside one scalar: the bytes At to At+N, what is wrong, and a suggested fix.
 type Fault struct {
 	At, N     int
 	Msg, Hint string
@@ -192,7 +185,7 @@ func IsASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })
 }
 
-// PlainOrQuoted returns a text as YAML reads it, also within brackets.
+// PlainOrQuoted formats s as a YAML scalar that is also valid in flow style.
 func PlainOrQuoted(s string) string {
 	if IsOf(s, "_-./=") && IsAlnum(s[0]) && IsAlnum(s[len(s)-1]) && len(s) < 100 && !slices.Contains([]string{"null", "Null", "NULL"}, s) {
 		return s
@@ -200,7 +193,7 @@ func PlainOrQuoted(s string) string {
 	return strconv.QuoteToASCII(s)
 }
 
-// PlainList returns texts as YAML reads them: one alone, and several as a list.
+// PlainList formats one string as a YAML scalar, and several as a flow list.
 func PlainList(texts []string) string {
 	list := Join(texts, ", ", func(s *string) string { return PlainOrQuoted(*s) })
 	if len(texts) > 1 {
@@ -209,9 +202,10 @@ func PlainList(texts []string) string {
 	return list
 }
 
-// IsOf reports whether a text has only letters and digits of ASCII, and these marks.
+// IsAlnumOr reports whether s is not empty and has only ASCII letters, digits and the characters in marks.
 func IsOf(s, marks string) bool {
-	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf || (!IsAlnum(byte(r)) && !strings.ContainsRune(marks, r)) })
+	isOther := func(r rune) bool { return r >= utf8.RuneSelf || (!IsAlnum(byte(r)) && !strings.ContainsRune(marks, r)) }
+	return s != "" && !strings.ContainsFunc(s, isOther)
 }
 
 func Every[T any](list []T, is func(*T) bool) bool {
@@ -223,7 +217,7 @@ func Every[T any](list []T, is func(*T) bool) bool {
 	return true
 }
 
-// With adds what the list does not have yet.
+// AppendUnique appends the elements that list does not contain yet.
 func With[T comparable](list []T, more ...T) []T {
 	for _, one := range more {
 		if !slices.Contains(list, one) {
