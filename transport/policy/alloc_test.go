@@ -21,11 +21,11 @@ func TestPlanAllocatesNothing(t *testing.T) {
 		var plan Plan
 		n := testing.AllocsPerRun(200, func() {
 			if err := p.Plan(r, t0, &plan); err != nil || len(plan.Checks) == 0 {
-				t.Fatal(err, len(plan.Checks))
+				t.Fatalf("Plan() = %v with %d checks, want checks and no error", err, len(plan.Checks))
 			}
 		})
 		if n > 0 {
-			t.Errorf("%s: %v allocations", name, n)
+			t.Errorf("%s: %v allocations, want 0", name, n)
 		}
 	}
 }

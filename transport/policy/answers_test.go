@@ -42,12 +42,12 @@ headers:
 	}
 	s.send(2, ask(t, "GET /"))
 	if a := s.send(1, ask(t, "GET /")); a.Allowed || headerOf(a, "X-RateLimit-Remaining-Minute") != "0" || headerOf(a, "X-RateLimit-Remaining-Hour") != "95" {
-		t.Errorf("a denial: %s", httpText(a))
+		t.Errorf("got %s\nwant a denial with 0 remaining per minute and 95 per hour", httpText(a))
 	}
 	// If the holder has not sent the state of every limit, only that of the deciding one is known.
 	got := render1(t, p, ask(t, "GET /"), t0, deniedBy(1, 100, 90*time.Second))
 	if !strings.Contains(got, "\nX-RateLimit-Remaining-Hour: 0\n") || strings.Contains(got, "Minute") {
-		t.Errorf("%s", got)
+		t.Errorf("got %s\nwant only the hourly headers, with 0 remaining", got)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestCORS(t *testing.T) {
 			t.Errorf("%s from %q:\n%swant\n%s", c.denied, c.origin, got, c.want)
 		}
 		if got := render1(t, policy(c.denied), r, t0, allowedBy(0, 5, 4, 0)); got != "HTTP/1.1 200 OK\nX-Left: 4\n" {
-			t.Errorf("allowed, so the backend says it: %s", got)
+			t.Errorf("an allowed request has CORS headers, want them left to the backend: %s", got)
 		}
 	}
 	// The native API names the origin as an attribute.
@@ -173,12 +173,12 @@ func TestMessagesSense(t *testing.T) {
 	})
 }
 
-// The examples of the manual are policies without a warning, once they have a name and a rule.
+// The manual's examples parse without warnings, once they have a name and a rule.
 func TestManualOfAnswers(t *testing.T) {
 	page := string(read(t, "../../docs/responses.md"))
 	examples := append(strings.Split(page, "```yaml\n")[1:], strings.Split(string(read(t, "../../docs/callers.md")), "```yaml\n")[1:]...)
 	if len(examples) < 5 {
-		t.Fatalf("%d examples", len(examples))
+		t.Fatalf("found %d examples, want at least 5", len(examples))
 	}
 	for _, example := range examples {
 		example, _, _ = strings.Cut(example, "```")
@@ -190,7 +190,7 @@ func TestManualOfAnswers(t *testing.T) {
 			src += "rules: { all: { limits: 5/1m } }\n"
 		}
 		if _, ps := ParseAt(testDay, "a.yaml", []byte(src)); ps.Err() || ps.Count(Warning) > 0 {
-			t.Errorf("%s\n%s", src, text(ps))
+			t.Errorf("%s\nwant no errors or warnings, got:\n%s", src, text(ps))
 		}
 	}
 	// The table has every value.

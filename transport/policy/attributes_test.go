@@ -19,7 +19,7 @@ func keyOf(t testing.TB, p *Policy, r *Request) string {
 	t.Helper()
 	var plan Plan
 	if err := p.Plan(r, t0, &plan); err != nil || len(plan.Checks) != 1 {
-		t.Fatalf("%d checks, %v", len(plan.Checks), err)
+		t.Fatalf("Plan() = %d checks, %v; want 1 check", len(plan.Checks), err)
 	}
 	return string(plan.Checks[0].Key)
 }
@@ -113,10 +113,10 @@ func TestSources(t *testing.T) {
 	}
 }
 
-// A program that names the client's address has named its network.
+// A client address given as an attribute also determines its network.
 func TestNetworkOfGivenAddress(t *testing.T) {
 	if key := keyOf(t, sources(t, "{ ip: 24/48 }"), &Request{Attributes: map[string]string{"ip": "198.51.100.7", "a": "another"}}); key != "a=198.51.100.0/24" {
-		t.Error(key)
+		t.Errorf("key = %s, want a=198.51.100.0/24", key)
 	}
 }
 
@@ -217,12 +217,11 @@ func TestKeyText(t *testing.T) {
 	r := &Request{Method: "GET", URI: "/", Header: func(n string) []string { return h[n] }}
 	long := "user=\"" + strings.Repeat(`\x01`, 128) + "\",seller=\"" + strings.Repeat(`\x02`, 128) + "\""
 	if got := keyOf(t, p, r); got != hashOf("", long) {
-		t.Errorf("a long key is %q", got)
+		t.Errorf("a long key is %q, want its hash", got)
 	}
 }
 
-// Two callers never have the same key, whatever their attributes are. And each key is valid for a
-// check.
+// Different callers never share a key, and every key is valid in a check.
 func FuzzKey(f *testing.F) {
 	f.Add("42", "7", "42,seller=7", "")
 	f.Add(`a"`, `b\`, "\x00", "\xff")
@@ -235,10 +234,10 @@ func FuzzKey(f *testing.F) {
 		one, two := of(u1, s1), of(u2, s2)
 		trim := func(s string) string { return strings.Trim(s, " \t") }
 		if same := trim(u1) == trim(u2) && trim(s1) == trim(s2); same != (one == two) {
-			t.Fatalf("(%q, %q) is %q, (%q, %q) is %q", u1, s1, one, u2, s2, two)
+			t.Fatalf("(%q, %q) has key %q, (%q, %q) has key %q; want equal keys only for equal callers", u1, s1, one, u2, s2, two)
 		}
 		if len(one) > 512 || len(one) == 0 || !utf8.ValidString(one) || strings.ContainsAny(one, "\x00\n\r\x1b") {
-			t.Fatalf("key %q", one)
+			t.Fatalf("key = %q, want 1 to 512 bytes of UTF-8 without control characters", one)
 		}
 	})
 }

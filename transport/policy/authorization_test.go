@@ -67,7 +67,7 @@ func TestOverridesOfOneSpelling(t *testing.T) {
 	}
 }
 
-// Credentials that cannot be read are no way around a limit that has no other key.
+// Unreadable credentials do not bypass a limit that has no other key.
 func TestUnclearAuthorization(t *testing.T) {
 	p := parse1(t, `name: p
 attributes: { user: { basic: Authorization }, token: { header: Authorization, scheme: Token } }
@@ -82,7 +82,7 @@ rules:
 	wantPlan(t, p, ask(t, "GET /t", "Authorization: Basic YW5uOng="), "")
 }
 
-// An accent is a letter of its own or a part of its letter, as the keyboard has it.
+// Precomposed and combining accents give the same key.
 func TestAccentsAreOneCaller(t *testing.T) {
 	p := parse1(t, "name: p\nattributes: { a: { json: a, lower: true } }\nrules: { r: { key: [a], limits: 1/1m, overrides: [{ key: { a: \"Rene\u0301\" }, limits: 7/1m }] } }\n")
 	for _, name := range []string{"rené", "RENÉ", "rene\u0301", " RENE\u0301 "} {

@@ -28,8 +28,7 @@ func gzipped(text string) string {
 	return packed(func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }, text)
 }
 
-// multi writes a form as most clients do. The parts are `header|value`, and the header `email`
-// stands for a field with that name.
+// multipartForm builds a form as most clients do. Each part is `header|value`, and the header `email` stands for a field with that name.
 func multi(parts ...string) string {
 	var b strings.Builder
 	for _, p := range parts {
@@ -42,8 +41,7 @@ func multi(parts ...string) string {
 	return b.String() + "--b0undary--\r\n"
 }
 
-// A body is read as applications read it. What an application may read in another way counts under
-// email=?, and never not at all.
+// Bodies are parsed as applications parse them. An ambiguous body counts under email=?, and is never left uncounted.
 func TestBodies(t *testing.T) {
 	const (
 		form = "Content-Type: application/x-www-form-urlencoded"
@@ -155,11 +153,11 @@ func TestBodiesThatNobodyReadsCostNothing(t *testing.T) {
 	r := &Request{Method: http.MethodPost, URI: "/", Header: func(n string) []string { return lines[n] }, Body: []byte(gzipped(multi("email|a@b.c")))}
 	var plan Plan
 	if n := testing.AllocsPerRun(100, func() { p.Plan(r, t0, &plan) }); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
-// A path leads to a field in an object of the body. A field that is itself called so is found, too.
+// A dotted path selects a nested field, or a field whose name contains the dot.
 func TestJSONPath(t *testing.T) {
 	p := parse1(t, "name: p\nattributes: { k: { json: meta.key } }\nrules: { r: { key: [k], limits: 1/1m } }\n")
 	for body, want := range map[string]string{

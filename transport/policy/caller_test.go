@@ -82,11 +82,10 @@ func TestPeeksOfACaller(t *testing.T) {
 			t.Errorf("%s:\n     %s\nwant %s", typed, got, want)
 		}
 	}
-	// A text that is no caller is taken as a key, such as a hash of a key that was too long. Every
-	// rule may have counted it.
+	// Text that is not a caller, such as the hash of a long key, is a raw key that any rule may have counted.
 	for _, typed := range []string{"account:42", "sha256:1ec1c26b50d5d3c5", "colour=red", "user"} {
 		if got := p.PeeksOf(typed, t0); len(got) != 7 || string(got[0].Key) != typed {
-			t.Errorf("%s: %s", typed, peeked(p, typed))
+			t.Errorf("PeeksOf(%s) = %s, want 7 peeks with that key", typed, peeked(p, typed))
 		}
 	}
 }
@@ -112,7 +111,7 @@ func TestKeysAreCallers(t *testing.T) {
 			}
 			peeks := p.PeeksOf(key, t0)
 			if len(peeks) == 0 || string(peeks[0].Key) != key {
-				t.Errorf("%q is counted as %s", key, peeked(p, key))
+				t.Errorf("PeeksOf(%q) = %s, want the same key", key, peeked(p, key))
 			}
 		}
 	}

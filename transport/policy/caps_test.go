@@ -104,7 +104,7 @@ func TestYAMLBombs(t *testing.T) {
 		"a quote without end": "a: \"" + strings.Repeat("x", MaxFile/8),
 	} {
 		if p, ps := Parse("a.yaml", []byte(src)); p != nil || !ps.Err() {
-			t.Errorf("%s became a policy", name)
+			t.Errorf("Parse(%s) succeeded, want an error", name)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestTooManyProblems(t *testing.T) {
 	}
 	_, ps := Parse("a.yaml", []byte(b.String()+src))
 	if last := ps[len(ps)-1]; len(ps) != yamlfile.MaxProblems+1 || last.Severity != Note || !strings.HasPrefix(last.Message, "and ") {
-		t.Errorf("%d problems, the last: %+v", len(ps), last)
+		t.Errorf("got %d problems ending with %+v, want MaxProblems and a note with the remainder", len(ps), last)
 	}
 }
 
@@ -154,24 +154,24 @@ func TestLoad(t *testing.T) {
 
 	policies, ps := Load(testDay, a, b)
 	if len(policies) != 2 || policies[0].Name != "ipto" || policies[1].Name != "xola" || ps.Err() {
-		t.Fatalf("%v\n%s", policies, text(ps))
+		t.Fatalf("Load() = %v\n%s\nwant ipto and xola", policies, text(ps))
 	}
 	policies, ps = Load(testDay, a, b, again)
 	errs := ps.Of(Error)
 	if policies != nil || len(errs) != 1 {
-		t.Fatalf("%v\n%s", policies, text(ps))
+		t.Fatalf("Load() = %v\n%s\nwant one error", policies, text(ps))
 	}
 	diff(t, text(errs), again+":2:8: policy \"ipto\" is already defined at "+a+":3\n    name: \"ipto\"\n           ^^^^\n1 error\n")
 
 	_, ps = Load(testDay, filepath.Join(dir, "none.yaml"), a)
 	if errs := ps.Of(Error); len(errs) != 1 || errs[0].Line != 0 || !strings.HasPrefix(text(errs), filepath.Join(dir, "none.yaml")+": cannot read the policy: ") {
-		t.Error(text(ps))
+		t.Errorf("Load(missing file) = %s, want one read error", text(ps))
 	}
 	_, ps = Load(testDay, dir)
 	if !ps.Err() {
-		t.Error("a directory is a policy")
+		t.Error("Load(directory) succeeded, want an error")
 	}
 	if policies, ps := Load(testDay, file("large.yaml", "#"+strings.Repeat("x", 3*MaxFile))); policies != nil || !strings.Contains(text(ps), "larger than 1 MiB") {
-		t.Error(text(ps))
+		t.Errorf("Load(large file) = %s, want a size error", text(ps))
 	}
 }

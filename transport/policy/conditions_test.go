@@ -17,7 +17,7 @@ rules:
   r: { when: { %s }, limits: 1/1m }
 `
 
-// A condition says what an attribute is, what it is not, or that there is none.
+// A condition tests for a value, its negation, or absence.
 func TestConditions(t *testing.T) {
 	var many string
 	for i := range callers.MaxSent + 1 {
@@ -46,14 +46,13 @@ func TestConditions(t *testing.T) {
 		{"ip: { not: 192.0.2.0/24 }", map[string]bool{"": false, "from 203.0.113.9": true}},
 		{"token: ~", map[string]bool{"": true, "Authorization: Bearer x": false}},
 		{"plan: free, team: { not: red }", map[string]bool{"": false, "plan=free": true, "X-Team: red": false}},
-		// Of several values, the application may use any. So one is enough, and a second one is no
-		// way around the limit.
+		// The application may use any of several values. So one match is enough, and adding a second value does not bypass the limit.
 		{"plan: free", map[string]bool{"plan=pro&plan=free": true, "plan=free&plan=pro": true, "plan=free;plan=pro": true, "plan=pro&plan=team": false}},
 		{"plan: { not: pro }", map[string]bool{"plan=pro&plan=free": true, "plan=pro&plan=pro": false}},
 		{"plan: ~", map[string]bool{"plan=pro&plan=free": false}},
 		{"tag: slow", map[string]bool{"body tag=a&tag=slow": true, "body tag=a&tag=b": false, "body Tag=a;tag=slow": true, "body tag=%zz&tag=b": true}},
 		{"plan: free", map[string]bool{many: true, strings.TrimPrefix(many, "plan=p0&"): false}},
-		// What cannot be read may be any value.
+		// An unreadable value may be anything.
 		{"kind: batch", map[string]bool{`body {"kind":"batch"}`: true, `body {"kind":"one"}`: false, large: true, `body {"kind":"one","kind":"batch"}`: true}},
 	} {
 		p := parse1(t, strings.Replace(conditioned, "%s", c.when, 1))
@@ -69,8 +68,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// Of the overrides that fit a caller, the most exact one counts. One that names a caller without a
-// star comes before those with one.
+// The most specific matching override applies. One without a wildcard precedes those with one.
 func TestOverridesByStarAndNetwork(t *testing.T) {
 	p := parse1(t, `
 name: p
@@ -93,7 +91,7 @@ rules:
 	for _, c := range []struct{ user, from, want string }{
 		{"zed", "203.0.113.1", "20/1m"}, {"corp-8", "203.0.113.1", "50/1m"}, {"corp-7", "203.0.113.1", "70/1m"}, {"ann@example.com", "203.0.113.1", "60/1m"},
 		{"", "192.0.2.1", "30/1m"}, {"", "192.0.2.7", "31/1m"}, {"", "2001:db8:6::1", "32/1m"}, {"", "2001:db8:5:7::1", "33/1m"}, {"", "203.0.113.1", "5/1m"},
-		{"zed", "192.0.2.7", "31/1m"}, // it names one caller; a star names many
+		{"zed", "192.0.2.7", "31/1m"}, // an exact name precedes a wildcard
 	} {
 		r := ask(t, "GET /", "from "+c.from)
 		if c.user != "" {
@@ -105,8 +103,7 @@ rules:
 	}
 }
 
-// What another language takes for a pattern is warned of, with what to write instead. That is read
-// as it is meant.
+// Pattern syntax from other languages causes a warning, whose hint has the intended meaning.
 func TestValuesOfOtherLanguages(t *testing.T) {
 	for value, want := range map[string]string{
 		"pro|team": "[pro, team]", "/^pro/": `"pro*"`, "^free": `"free*"`, "free$": `"*free"`, "^free$": "free", ".*bot.*": `"*bot*"`, "~* bot": `"*bot*"`,

@@ -17,7 +17,7 @@ func inUTF16(order binary.AppendByteOrder, s string) []byte {
 	return b
 }
 
-// A policy means the same, however an editor saves it.
+// The encoding and line endings do not change a policy's meaning.
 func TestSavedByWindows(t *testing.T) {
 	for _, name := range append(ExampleNames(), "init") {
 		saved := string(mustExample(name)) + "# 😀 ü\n"
@@ -33,13 +33,13 @@ func TestSavedByWindows(t *testing.T) {
 			}
 			ps, problems := Load(testDay, path)
 			if len(ps) != 1 || ps[0].Digest() != want.Digest() {
-				t.Errorf("%s in %s: %s", name, how, text(problems))
+				t.Errorf("%s in %s: want the digest of the original; problems: %s", name, how, text(problems))
 			}
 			if p, _ := ParseAt(testDay, "a.yaml", src); p == nil || p.Digest() != want.Digest() {
 				t.Errorf("%s in %s has another meaning", name, how)
 			}
 			if files, _ := ReadFiles(path); strings.ReplaceAll(string(files[0].Src), "\r", "") != saved {
-				t.Errorf("%s in %s: a push would send another saved", name, how)
+				t.Errorf("%s in %s: a push would send different text than for the original", name, how)
 			}
 		}
 	}

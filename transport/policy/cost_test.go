@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// hitsOf returns what a plan spends: `rule limit × hits`, by check.
+// hitsOf returns what a plan spends per check, as `rule limit × hits`.
 func hitsOf(t *testing.T, p *Policy, r *Request) string {
 	t.Helper()
 	var plan Plan
@@ -49,7 +49,7 @@ func TestCostIsReadStrictly(t *testing.T) {
 		{header, "X-Cost: NaN", 5000}, {header, "X-Cost: seven", 5000}, {header, "X-Cost: -0.5", 5000}, {header, "X-Cost: ٧", 5000},
 
 		{json, `body {"max_tokens":812}`, 812}, {json, `body {"max_tokens":"812"}`, 812}, {json, `body {"max_tokens":812.0}`, 812}, {json, `body {"max_tokens":811.2}`, 812},
-		{json, `body {"max_tokens":6000}`, 6000}, // more than the limit has: it never passes
+		{json, `body {"max_tokens":6000}`, 6000}, // over the limit, so never allowed
 		{json, `body {}`, 1000}, {json, `body {"max_tokens":null}`, 1000}, {json, `body {"max_tokens":0}`, 1000}, {json, `body {"max_tokens":""}`, 1000}, {json, "X-A: b", 1000},
 		{json, `body {"max_tokens":-1}`, 5000}, {json, `body {"max_tokens":[9]}`, 5000}, {json, `body {"max_tokens":1,"max_tokens":9}`, 5000},
 		{json, `body {"max_tokens":1`, 5000}, {json, `body {"max_tokens":1,"x":"` + strings.Repeat("x", MaxBody) + `"}`, 5000},
@@ -65,7 +65,7 @@ func TestCostIsReadStrictly(t *testing.T) {
 		}
 	}
 	if got := hitsOf(t, header, ask(t, "GET /", "X-Cost: 1", "X-Cost: 9")); !strings.HasSuffix(got, "× 5000") {
-		t.Errorf("two different costs: %s", got)
+		t.Errorf("two different costs give %s, want 5000 hits", got)
 	}
 }
 
@@ -80,7 +80,7 @@ rules:
   hourly: { match: /search, cost: 5, limits: 300/1h }
 `
 
-// Rules of one key may cost different amounts. Each limit is charged its own, all of them or none.
+// Rules with one key may have different costs. Each limit is charged its own, all or nothing.
 func TestEachLimitHasItsOwnCost(t *testing.T) {
 	p := parse1(t, tokens)
 	for _, c := range []struct{ request, body, want string }{
@@ -97,13 +97,13 @@ func TestEachLimitHasItsOwnCost(t *testing.T) {
 	s := newSession(t, p)
 	big := ask(t, "GET /", `body {"max_tokens":30000}`)
 	if a := s.admits(3, big); a.Rule != "tokens" || headerOf(a, "Retry-After") != "60" {
-		t.Errorf("denied by %s for %s s", a.Rule, headerOf(a, "Retry-After"))
+		t.Errorf("denied by %s for %s s, want tokens for 60 s", a.Rule, headerOf(a, "Retry-After"))
 	}
 	for range 30 {
 		s.send(1, big) // denied: it must not use up the 60 requests
 	}
 	if a := s.admits(57, ask(t, "GET /", `body {"max_tokens":10}`)); a.Rule != "requests" {
-		t.Errorf("denied by %s", a.Rule)
+		t.Errorf("denied by %s, want requests", a.Rule)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestCostUnderAnotherName(t *testing.T) {
 	}
 }
 
-// One count may have requests of different costs.
+// Requests with different costs may share one counter.
 func TestCostsByPattern(t *testing.T) {
 	p := parse1(t, `
 name: p
@@ -151,11 +151,11 @@ rules: { points: { cost: { GET /search: 5, "POST,DELETE /": 2, POST /exports/: 2
 	s.send(30, ask(t, "GET /"))
 	s.admits(2, ask(t, "GET /search"))
 	if got := p.Summary(); !strings.Contains(got, "100/1m; costs 5 for GET /search, 2 for POST,DELETE /, 20 for POST /exports/, else 1\n") {
-		t.Error(got)
+		t.Errorf("Summary() = %s\nwant the cost of each pattern", got)
 	}
 }
 
-// A door may change how many requests a plan is for.
+// An integration may multiply a plan's cost.
 func TestTimes(t *testing.T) {
 	p := parse1(t, tokens)
 	for _, c := range []struct{ times, one, thousand int64 }{{1, 1, 1000}, {0, 0, 0}, {3, 3, 3000}, {-2, -2, -2000}, {transport.MaxHits, transport.MaxHits, transport.MaxHits}, {-transport.MaxHits, -transport.MaxHits, -transport.MaxHits}} {
@@ -165,7 +165,7 @@ func TestTimes(t *testing.T) {
 		}
 		plan.Times(c.times)
 		if plan.Checks[0].Hits != c.one || plan.Checks[1].Hits != c.thousand {
-			t.Errorf("%d times: %d and %d hits", c.times, plan.Checks[0].Hits, plan.Checks[1].Hits)
+			t.Errorf("Times(%d) gives %d and %d hits, want %d and %d", c.times, plan.Checks[0].Hits, plan.Checks[1].Hits, c.one, c.thousand)
 		}
 	}
 }
@@ -180,7 +180,7 @@ func TestCostsAreBounded(t *testing.T) {
 	}
 	var plan Plan
 	if err := parse1(t, b.String()).Plan(ask(t, "GET /x"), t0, &plan); err != ErrLimits || len(plan.Checks) != bucket.MaxWants {
-		t.Errorf("%v, %d checks", err, len(plan.Checks))
+		t.Errorf("Plan() = %v with %d checks, want ErrLimits and the maximum number", err, len(plan.Checks))
 	}
 }
 
@@ -191,11 +191,11 @@ func TestPlanWithCostsAllocatesNothing(t *testing.T) {
 	var plan Plan
 	n := testing.AllocsPerRun(200, func() {
 		if err := p.Plan(r, t0, &plan); err != nil || len(plan.Checks) != 3 {
-			t.Fatal(err, len(plan.Checks))
+			t.Fatalf("Plan() = %v with %d checks, want 3 checks", err, len(plan.Checks))
 		}
 	})
 	if n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 

@@ -14,7 +14,7 @@ rules:
   login: { match: POST /login, limits: 5/15m }
 `
 
-// Each command says what waits, and shows the page.
+// Every command shows the delay and the quota page.
 func TestDelayAndQuotaPageAreExplained(t *testing.T) {
 	p := parse1(t, delayed)
 	var b strings.Builder
@@ -51,7 +51,7 @@ func TestDelayAndQuotaPageAreExplained(t *testing.T) {
 		t.Log(got)
 	}
 	if without := parse1(t, strings.NewReplacer(", delay: 300ms", "", "quota_page: /rate_limit\n", "").Replace(delayed)); without.Digest() == p.Digest() {
-		t.Error("the digest does not know them")
+		t.Error("Digest() did not change, want it to cover delay and quota_page")
 	}
 }
 
@@ -67,7 +67,7 @@ func TestBadDelays(t *testing.T) {
 			src = "limits: 1/1m, " + src
 		}
 		if _, ps := Parse("p.yaml", []byte("name: a\nkey: [ip]\nrules:\n  all: { "+src+" }\n")); !strings.Contains(text(ps), want) {
-			t.Errorf("%s: %s", src, text(ps))
+			t.Errorf("%s: problems = %s, want %q", src, text(ps), want)
 		}
 	}
 }

@@ -177,7 +177,7 @@ rules:
 		var plan Plan
 		r := OfDescriptor(entries)
 		if err := p.Plan(&r, t0, &plan); err != nil || len(plan.Checks) != 1 {
-			t.Fatalf("%s: %v, %s", descriptor, err, planText(&plan))
+			t.Fatalf("%s: Plan() = %v, %s; want 1 check", descriptor, err, planText(&plan))
 		}
 		peeks := p.PeeksOf(string(plan.Checks[0].Key), t0)
 		if len(peeks) != 1 || string(peeks[0].Key) != string(plan.Checks[0].Key) || peeks[0].Limits[0].Scope != plan.Checks[0].Limits[0].Scope {
@@ -204,11 +204,11 @@ func TestMessagesDescriptor(t *testing.T) {
 	})
 }
 
-// Two policies with one domain would answer for each other.
+// Two policies cannot share a domain.
 func TestDomainTwice(t *testing.T) {
 	one := "name: %s\n%srules: { r: { descriptor: a, limits: 1/1s } }\n"
 	_, ps := ParseAll(testDay, []File{{Name: "a.yaml", Src: fmt.Appendf(nil, one, "a", "domain: x_y\n")}, {Name: "b.yaml", Src: fmt.Appendf(nil, one, "b", "domain: x_y\n")}})
 	if !ps.Err() || !strings.Contains(text(ps), `2:9: domain "x_y" is already used by the policy at a.yaml:1`) {
-		t.Errorf("got %s", text(ps))
+		t.Errorf("problems = %s, want a duplicate domain error", text(ps))
 	}
 }

@@ -64,7 +64,7 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 		{"until: 2099-06-30", "until: 2099-07-01T02:00:00+02:00"},
 	} {
 		if src := replaced(t, c[0], c[1]); parse1(t, src).Digest() != want {
-			t.Errorf("%s for %s makes a difference:\n%s", c[1], c[0], parse1(t, src).meaning())
+			t.Errorf("%s instead of %s changed the digest, want no change:\n%s", c[1], c[0], parse1(t, src).meaning())
 		}
 	}
 	// The order of rules and attributes makes no difference, and so neither do the internal numbers
@@ -136,7 +136,7 @@ func TestDigestHasEveryField(t *testing.T) {
 	for _, table := range [][]string{names(policyFields), names(callers.ClientIPFields), request.SourceKinds, callers.SourceFlags, names(ruleFields), names(overrideFields), names(response.DeniedFields), names(callers.NotFields), names(cost.CostFields)} {
 		for _, field := range table {
 			if changes[field] == nil {
-				t.Errorf("no case for %s: has meaning() a line for it?", field)
+				t.Errorf("no case for %s: does canonicalText() have a line for it?", field)
 			}
 		}
 	}

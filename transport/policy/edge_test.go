@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// At the edge, whoever invents headers passes at most as often as without them, whatever the policy
-// says. A trusted proxy is believed.
+// At the edge, spoofed headers never let more requests through, under any policy. Headers from a trusted proxy are honored.
 func TestNobodyGetsMoreByInventedHeaders(t *testing.T) {
 	pick := func(of ...string) string { return of[rand.IntN(len(of))] }
 	invented := func() []string {
@@ -32,7 +31,7 @@ func TestNobodyGetsMoreByInventedHeaders(t *testing.T) {
 		}
 		p, problems := ParseAt(time.UnixMicro(int64(t0)), "p.yaml", []byte(src.String()))
 		if problems.Err() {
-			continue // such as an override for what no key has
+			continue // for example, an override on an attribute that no key has
 		}
 		passes := func(from string, headers func() []string) (passed int) {
 			trial := newTrial(p, t0)
@@ -50,7 +49,7 @@ func TestNobodyGetsMoreByInventedHeaders(t *testing.T) {
 		}
 		without := passes("192.0.2.1", func() []string { return nil })
 		if with := passes("192.0.2.1", invented); with > without {
-			t.Fatalf("%d of 12 pass with invented headers, %d without them:\n%s", with, without, &src)
+			t.Fatalf("%d of 12 allowed with spoofed headers, %d without; want no gain:\n%s", with, without, &src)
 		}
 		if passes("10.0.0.7", invented) > without {
 			believed++

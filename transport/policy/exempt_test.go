@@ -47,7 +47,7 @@ func TestExempt(t *testing.T) {
 		{"POST /login", nil, "ip=192.0.2.1: login 5/1m, all 10/1m"},
 		{"POST /login", []string{"from 198.51.100.7"}, "ip=198.51.100.7: all 10/1m"},
 		{"GET /files/7", nil, ""}, // `all` matches it, so `rest` does not
-		// A path that another application reads in another way is not exempt.
+		// An ambiguous path is not exempt.
 		{"GET /status/..;/admin", nil, all},
 		{"GET /status/%2e%2e/admin", nil, all},
 		{"GET /status%2f..%2fadmin", nil, all},
@@ -81,7 +81,7 @@ func TestExemptRequestsAreNeverDenied(t *testing.T) {
 	s := newSession(t, p)
 	for _, r := range []*Request{ask(t, "GET /", "from 203.0.113.9"), ask(t, "GET /", "from 203.0.113.9", "X-API-Key: k"), ask(t, "OPTIONS /login")} {
 		if a := s.send(50, r); !a.Allowed || len(a.Headers) > 0 {
-			t.Errorf("%s from %v: allowed %v, headers %v", r.URI, r.Peer, a.Allowed, a.Headers)
+			t.Errorf("%s from %v: allowed %v, headers %v; want allowed without headers", r.URI, r.Peer, a.Allowed, a.Headers)
 		}
 	}
 	s.admits(5, ask(t, "POST /login"))
@@ -105,7 +105,7 @@ key ip=192.0.2.1
 `)
 	diff(t, explain("GET", "/status/", nil), "no rule counts this request: it is exempt by rule status"+sent)
 	if got := explain("GET", "/files/7", nil); !strings.Contains(got, "\nall       yes: every request; but exempt by /files/\n") {
-		t.Error(got)
+		t.Errorf("Explain() = %s\nwant rule all to be exempt by /files/", got)
 	}
 	if got := peeked(p, "203.0.113.9"); got != "ip=203.0.113.9: login unlimited; ip=203.0.113.9: all unlimited" {
 		t.Errorf("an exempt caller stands at %s", got)

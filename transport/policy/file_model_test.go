@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
-// The compiled policy has what the file says: each field once, and what a rule takes from the policy.
+// The compiled policy reflects every field of the file, and rules inherit the policy's defaults.
 func TestCompiledPolicy(t *testing.T) {
 	p, ps := ParseAt(testDay, "all.yaml", []byte(`# a comment
 name: all
@@ -49,7 +49,7 @@ headers: { X-A: "${limit}" }
 denied: { headers: { X-Why: because }, body: sorry }
 `))
 	if ps.Err() {
-		t.Fatal(text(ps))
+		t.Fatalf("want no errors, got:\n%s", text(ps))
 	}
 	is := func(what string, got, want any) {
 		t.Helper()
@@ -126,21 +126,20 @@ func TestContentType(t *testing.T) {
 	} {
 		p, ps := Parse("a.yaml", []byte(top+"rules:\n"+rest+"denied: { body: "+body+" }\n"))
 		if p == nil {
-			t.Error(text(ps))
+			t.Errorf("want no errors, got:\n%s", text(ps))
 		} else if p.denied.ContentType != want {
 			t.Errorf("body %s: Content-Type %q, want %q", body, p.denied.ContentType, want)
 		}
 	}
 }
 
-// Slots make a sliding window a little longer. So a limit whose count is only just large enough is
-// not idle: 600/1h may deny what 10/1m allows.
+// Slots lengthen a sliding window slightly. So a limit that is only just large enough is not redundant: 600/1h may deny what 10/1m allows.
 func TestNeverBeforeLeavesRoomForSlots(t *testing.T) {
 	for limits, noted := range map[string]bool{"10/1m, 600/1h": false, "10/1m, 669/1h": false, "10/1m, 670/1h": true,
 		"10/1m, 600/1h fixed_window": true, "10/1m, 599/1h fixed_window": false, "10/1m fixed_window, 700/1h": false} {
 		_, ps := Parse("a.yaml", []byte(top+"rules:\n"+rest+"  x: { limits: ["+limits+"] }\n"))
 		if got := len(told(ps)) > 0; got != noted {
-			t.Errorf("%s: %q", limits, told(ps))
+			t.Errorf("%s: problems = %q, want a note: %v", limits, told(ps), noted)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func TestExamplesParse(t *testing.T) {
 	for _, name := range []string{"ipto", "license-api", "web3market", "xola"} {
 		p, ps := Parse(name+".yaml", read(t, "examples/"+name+".yaml"))
 		if p == nil {
-			t.Errorf("%s:\n%s", name, text(ps))
+			t.Errorf("%s: want no errors, got:\n%s", name, text(ps))
 		}
 	}
 }

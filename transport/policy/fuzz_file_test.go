@@ -34,8 +34,7 @@ func seeds(f *testing.F) {
 	}
 }
 
-// For any bytes, Parse returns, and keeps to its limits. Every problem is at a place in the file. A
-// file that is a policy gives the same policy when it is read again.
+// For any input, Parse terminates within its memory limit, every problem has a valid position, and parsing twice gives the same policy.
 func FuzzParse(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, src []byte) {
@@ -46,15 +45,15 @@ func FuzzParse(f *testing.F) {
 		// A line without a mistake needs a few kilobytes. To find a YAML error, the file is read up
 		// to twenty times.
 		if spent := after.TotalAlloc - before.TotalAlloc; spent > 64<<20+uint64(len(src))*4096 {
-			t.Errorf("%d bytes allocated for %d", spent, len(src))
+			t.Errorf("Parse allocated %d bytes for %d bytes of input, want at most 64 MiB plus 4 KiB per byte", spent, len(src))
 		}
 		if (p == nil) != ps.Err() {
-			t.Fatalf("policy: %v, errors: %v", p != nil, ps.Err())
+			t.Fatalf("policy: %v, errors: %v; want exactly one of them", p != nil, ps.Err())
 		}
 		page := yamlfile.NewPage(strings.TrimPrefix(string(src), "\ufeff"))
 		for i, pr := range ps {
 			if pr.Line < 0 || pr.Line > len(page.Lines) || (pr.Line > 0 && (pr.Col < 1 || pr.Len < 1)) || pr.Message == "" || !utf8.ValidString(pr.Source) {
-				t.Errorf("problem %d: %+v", i, pr)
+				t.Errorf("problem %d = %+v, want a valid position, message and source", i, pr)
 			}
 			if n := utf8.RuneCountInString(page.Line(pr.Line)); pr.Line > 0 && (pr.Col > n+1 || pr.Len > max(1, n-pr.Col+1)) {
 				t.Errorf("the carets leave the line: %+v", pr)
@@ -69,7 +68,7 @@ func FuzzParse(f *testing.F) {
 		var b strings.Builder
 		ps.WriteJSON(&b)
 		if !json.Valid([]byte(b.String())) {
-			t.Errorf("not JSON: %s", b.String())
+			t.Errorf("WriteJSON() = %s, want valid JSON", b.String())
 		}
 		if p == nil {
 			return

@@ -38,7 +38,7 @@ func generated(r *rand.Rand) string {
 	return b.String()
 }
 
-// Whatever a file says, its check, its plans, its explanations and its answers agree with each other.
+// For any policy, validation, plans, explanations and responses agree.
 func TestGeneratedPolicies(t *testing.T) {
 	used := 0
 	for seed := range uint64(600) {
@@ -46,7 +46,7 @@ func TestGeneratedPolicies(t *testing.T) {
 		src := generated(r)
 		p, ps := ParseAt(testDay, "a.yaml", []byte(src))
 		if (p == nil) != ps.Err() {
-			t.Fatalf("%s\nproblems: %v, policy: %v", src, ps, p != nil)
+			t.Fatalf("%s\nproblems: %v, policy: %v; want either errors or a policy", src, ps, p != nil)
 		}
 		if p == nil {
 			continue
@@ -65,7 +65,7 @@ func TestGeneratedPolicies(t *testing.T) {
 		}
 		refused := p.Plan(q, t0, &plan)
 		if err := again.Plan(q, t0, &twice); fmt.Sprint(err) != fmt.Sprint(refused) || planText(&plan) != planText(&twice) {
-			t.Fatalf("%s\n%s: %s, %v and then %s, %v", src, o.URL, planText(&plan), refused, planText(&twice), err)
+			t.Fatalf("%s\n%s: Plan() = %s, %v and then %s, %v; want the same twice", src, o.URL, planText(&plan), refused, planText(&twice), err)
 		}
 		var why bytes.Buffer
 		if err := Explain(p, o, &why); err != nil {
@@ -73,7 +73,7 @@ func TestGeneratedPolicies(t *testing.T) {
 		}
 		for _, c := range plan.Checks {
 			if err := c.Valid(); err != nil {
-				t.Fatalf("%s\n%s: %v", src, o.URL, err)
+				t.Fatalf("%s\n%s: invalid check: %v", src, o.URL, err)
 			}
 			for _, l := range c.Limits {
 				if !strings.Contains(why.String(), "\n"+l.Rule+"  yes: ") && !strings.HasPrefix(why.String(), l.Rule+"  yes: ") {

@@ -22,7 +22,7 @@ func parse1(t testing.TB, src string) *Policy {
 	t.Helper()
 	p, ps := ParseAt(time.UnixMicro(int64(t0)), "p.yaml", []byte(src))
 	if ps.Err() {
-		t.Fatalf("%v", ps)
+		t.Fatalf("want no errors, got %v", ps)
 	}
 	return p
 }
@@ -36,8 +36,7 @@ func example(t testing.TB, name string) *Policy {
 	return parse1(t, string(src))
 }
 
-// ask returns a request: `METHOD URI`, and then headers as `Name: value`. `from ADDRESS` is the
-// peer, and `body TEXT` the body.
+// newRequest builds a request from `METHOD URI` and headers such as `Name: value`. `from ADDRESS` sets the peer, and `body TEXT` the body.
 func ask(t testing.TB, line string, more ...string) *Request {
 	t.Helper()
 	method, uri, ok := strings.Cut(line, " ")
@@ -63,7 +62,7 @@ func ask(t testing.TB, line string, more ...string) *Request {
 	return r
 }
 
-// planned1 returns a plan as text: `key: rule limit, rule limit; key: …`.
+// mustPlan returns a request's plan as text: `key: rule limit, rule limit; key: …`.
 func plan1(t testing.TB, p *Policy, r *Request) string {
 	t.Helper()
 	var plan Plan
@@ -92,7 +91,7 @@ func wantPlan(t *testing.T, p *Policy, r *Request, want string) {
 	}
 }
 
-// render1 renders decisions and returns the answer as HTTP.
+// mustRender renders decisions and returns the response as HTTP text.
 func render1(t testing.TB, p *Policy, r *Request, now bucket.Instant, decisions ...transport.Decision) string {
 	t.Helper()
 	var plan Plan
@@ -101,7 +100,7 @@ func render1(t testing.TB, p *Policy, r *Request, now bucket.Instant, decisions 
 		t.Fatal(err)
 	}
 	if len(plan.Checks) != len(decisions) {
-		t.Fatalf("planned %s for %d decisions", planText(&plan), len(decisions))
+		t.Fatalf("planned %s, want %d checks", planText(&plan), len(decisions))
 	}
 	p.Render(&plan, decisions, now, &a)
 	return string(httpText(&a))
@@ -144,7 +143,7 @@ func newSession(t *testing.T, p *Policy) *session {
 	return &session{t: t, p: p, m: newTrial(p, t0).node}
 }
 
-// send sends n requests and returns the last answer. All others must be allowed.
+// send sends n requests and returns the last response. All others must be allowed.
 func (s *session) send(n int, r *Request) *Answer {
 	s.t.Helper()
 	trial := &Trial{policy: s.p, node: s.m}
@@ -160,7 +159,7 @@ func (s *session) send(n int, r *Request) *Answer {
 	return a
 }
 
-// admits checks that exactly n requests like r pass, and returns the denial of the next one.
+// admits checks that exactly n requests like r are allowed, and returns the denial of the next.
 func (s *session) admits(n int, r *Request) *Answer {
 	s.t.Helper()
 	if a := s.send(n, r); !a.Allowed {
@@ -168,7 +167,7 @@ func (s *session) admits(n int, r *Request) *Answer {
 	}
 	a := s.send(1, r)
 	if a.Allowed {
-		s.t.Fatalf("%s %s: request %d was allowed", r.Method, r.URI, n+1)
+		s.t.Fatalf("%s %s: request %d was allowed, want a denial", r.Method, r.URI, n+1)
 	}
 	return a
 }

@@ -60,8 +60,7 @@ const envoyConfig = `route_config:
                 limit: { rate_limit: { unit: DAY, requests_per_unit: 9 } }
 `
 
-// With Envoy's own configuration, the import makes a policy for requests. It has the same limits
-// for each request as the policy for descriptors has for what Envoy would send.
+// With Envoy's own configuration, the imported rules match requests. Each request gets the same limits as the descriptors that Envoy would send for it.
 func TestImportRoutes(t *testing.T) {
 	service := File{Name: "ratelimit.yaml", Src: []byte(serviceConfig)}
 	read := func(files ...File) *Policy {
@@ -69,11 +68,11 @@ func TestImportRoutes(t *testing.T) {
 		// No route reaches the limit for to*, because the one for total comes first.
 		ps = slices.DeleteFunc(ps, func(p Problem) bool { return strings.Contains(p.Message, "generic_key=to*") })
 		if ps.Count(Error)+ps.Count(Warning) > 0 {
-			t.Fatalf("%s", text(ps))
+			t.Fatalf("want no errors or warnings, got:\n%s", text(ps))
 		}
 		p, ps := ParseAt(testDay, "p.yaml", out)
 		if p == nil {
-			t.Fatalf("%s\n%s", text(ps), out)
+			t.Fatalf("the imported policy is invalid: %s\n%s", text(ps), out)
 		}
 		return p
 	}
@@ -122,7 +121,7 @@ func TestImportRoutes(t *testing.T) {
 	job, _ := s.begin(chat)
 	s.m.Check(&transport.Request{Checks: job.Settle(200, http.Header{"X-Tokens": {"50"}}.Values)})
 	if s.send(1, chat).Allowed {
-		t.Error("what the answer has cost is not spent")
+		t.Error("the cost from the response was not charged")
 	}
 }
 
@@ -178,8 +177,7 @@ func TestImportedRoutesFreeNothingThatEnvoyLimits(t *testing.T) {
 	}
 }
 
-// What Envoy does with a header that is missing, or with a kind of comparison that the import does
-// not know, must not be lost in silence.
+// Unsupported matchers, and Envoy's handling of a missing header, are never dropped silently.
 func TestImportNamesWhatItLeavesOutOfActions(t *testing.T) {
 	for field, action := range map[string]string{
 		"skip_if_absent": "request_headers: { header_name: x-a, descriptor_key: a, skip_if_absent: true }",
@@ -190,7 +188,7 @@ func TestImportNamesWhatItLeavesOutOfActions(t *testing.T) {
 			{Name: "ratelimit.yaml", Src: []byte("domain: edge\ndescriptors: [{ key: a, rate_limit: { unit: minute, requests_per_unit: 5 } }]\n")},
 		})
 		if warnings := ps.Of(Warning); len(warnings) != 1 || !strings.Contains(warnings[0].Message, field) {
-			t.Errorf("%s: %s", field, text(ps))
+			t.Errorf("want one warning about %s, got: %s", field, text(ps))
 		}
 	}
 }

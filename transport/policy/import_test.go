@@ -56,7 +56,7 @@ rules:
 		t.Errorf("got\n%s\nwant\n%s", rules, want)
 	}
 	if got := text(ps); !strings.Contains(got, "config.yaml:20:5: note: value_to_metric is ignored: it only affects metrics (and 1 similar)") || len(ps) != 1 {
-		t.Errorf("got %s", got)
+		t.Errorf("problems = %s, want one note about value_to_metric", got)
 	}
 	if _, ps := ParseAt(testDay, "p.yaml", out); ps.Count(Warning) > 0 {
 		t.Errorf("the policy has warnings: %s", text(ps))
@@ -91,11 +91,11 @@ func TestImportEnvoyProblems(t *testing.T) {
 	one := "domain: %s\ndescriptors: [{key: %s}]"
 	_, ps := ImportEnvoy([]File{{Name: "a.yaml", Src: fmt.Appendf(nil, one, "a", "x")}, {Name: "b.yaml", Src: fmt.Appendf(nil, one, "b", "y")}})
 	if !strings.Contains(text(ps), "b.yaml:1:9: domain \"b\": a.yaml:1 defines domain \"a\"") {
-		t.Errorf("two domains: %s", text(ps))
+		t.Errorf("two domains: problems = %s, want a domain conflict", text(ps))
 	}
 	out, ps := ImportEnvoy([]File{{Name: "a.yaml", Src: fmt.Appendf(nil, one, "a", "x")}, {Name: "b.yaml", Src: fmt.Appendf(nil, one, "a", "y")}})
 	if ps.Err() || !strings.Contains(string(out), "y: { descriptor: [y], limits: unlimited }   # line 2 of b.yaml") {
-		t.Errorf("two files: %s\n%s", text(ps), out)
+		t.Errorf("two files: want rule y attributed to b.yaml, got: %s\n%s", text(ps), out)
 	}
 	var many strings.Builder
 	for i := range 1100 {
@@ -134,9 +134,7 @@ func (b *branch) yaml(w *strings.Builder, indent string) {
 	}
 }
 
-// find is the search of envoyproxy/ratelimit in its simplest form: a level for each entry, of the
-// branches there the very value, else the first pattern, else the name alone. It returns the branch
-// and what is counted together.
+// find models the lookup of envoyproxy/ratelimit. At each level it takes the exact value, else the first matching pattern, else the bare name. It returns the branch and the counter's identity.
 func find(level []*branch, entries []Entry) (found *branch, counted string) {
 	for i, e := range entries {
 		var next *branch
@@ -212,11 +210,11 @@ func TestImportKeepsTheMeaning(t *testing.T) {
 		}
 		out, ps := ImportEnvoy([]File{{Name: "config.yaml", Src: []byte(src.String())}})
 		if ps.Err() {
-			t.Fatalf("%s\n%s", text(ps), src.String())
+			t.Fatalf("the import failed: %s\n%s", text(ps), src.String())
 		}
 		p, ps := ParseAt(testDay, "p.yaml", out)
 		if ps.Count(Error)+ps.Count(Warning) > 0 {
-			t.Fatalf("%s\n%s", text(ps), out)
+			t.Fatalf("want no errors or warnings, got: %s\n%s", text(ps), out)
 		}
 		keys := map[string]string{}
 		for range 30 {
@@ -262,7 +260,7 @@ func FuzzImportEnvoy(f *testing.F) {
 	f.Fuzz(func(t *testing.T, src string) {
 		out, ps := ImportEnvoy([]File{{Name: "config.yaml", Src: []byte(src)}})
 		if (out == nil) != ps.Err() {
-			t.Fatalf("%s: %v", src, text(ps))
+			t.Fatalf("%s: want either errors or a policy; problems: %v", src, text(ps))
 		}
 		for _, p := range ps {
 			if p.File == "the policy" {

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// A secret in clear is a mistake, but the command that prints its hash can read the file. The hash
-// is that of a request.
+// A plain-text secret is an error, but the command that prints its hash can parse the file. The hash equals that of a request.
 func TestParseInClear(t *testing.T) {
 	const src = `
 name: keys
@@ -17,19 +16,19 @@ rules:
   some: { when: { k: abc123 }, key: [ip], limits: 9/1m }
 `
 	if p, ps := Parse("a.yaml", []byte(src)); p != nil || ps.Count(Error) != 2 || strings.Contains(text(ps), "123") {
-		t.Fatalf("%s", text(ps))
+		t.Fatalf("want 2 errors that do not show the secret, got:\n%s", text(ps))
 	}
 	for _, hashKey := range []string{"", "a key of the cluster"} {
 		p, ps := ParseInClear("a.yaml", []byte(src), []byte(hashKey))
 		if p == nil {
-			t.Fatal(text(ps))
+			t.Fatalf("want no errors, got:\n%s", text(ps))
 		}
 		var plan Plan
 		if err := p.Plan(ask(t, "GET /", "X-Api-Key: abc123"), t0, &plan); err != nil || len(plan.Checks) != 2 || plan.Checks[0].Limits[0].Text != "5/1m" {
 			t.Errorf("with the hash key %q: %s", hashKey, planText(&plan))
 		}
 		if got := string(plan.Checks[0].Key); hashKey == "" && got != "k=sha256:6ca13d52ca70c883" {
-			t.Errorf("the key is %s", got)
+			t.Errorf("key = %s, want k=sha256:6ca13d52ca70c883", got)
 		}
 	}
 	if p, ps := ParseInClear("a.yaml", []byte(src+"x: y\n"), nil); p != nil || !ps.Err() {

@@ -63,7 +63,7 @@ func TestHashSecretsWritesTwoHashesInACellOfAFullTable(t *testing.T) {
 	files := filesWithTable("t.csv", "api_key,plan\n"+digest+",pro\n"+strings.Repeat("#\n", table.MaxRows))
 	hashed, problems := new(Loader).HashSecrets(time.Now(), files, nil)
 	if problems.Err() {
-		t.Fatal(problems)
+		t.Fatalf("want no errors, got %v", problems)
 	}
 	want := "api_key,plan\n" + HashSecret(nil, []byte(digest)) + "+sha256:" + digest[:16] + ",pro\n"
 	if got := string(hashed.Files[1].Src); got != want {

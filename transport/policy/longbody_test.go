@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// An upload is a body that arrives. It counts what was read of it.
+// An upload is a streamed body that counts the bytes read from it.
 type upload struct {
 	text string
 	read int
@@ -20,7 +20,7 @@ type counter struct{ *upload }
 
 func (c counter) Write(b []byte) (int, error) { c.read += len(b); return len(b), nil }
 
-// Of a long body so much is read as the rules need.
+// A long body is read only as far as the rules need.
 func TestLongBodies(t *testing.T) {
 	p := parse1(t, `name: p
 attributes: { user: { json: user }, email: { form: email }, both: [{ json: name }, { form: name }] }
@@ -64,6 +64,6 @@ rules:
 	r := ask(t, "POST /user", "Content-Type: application/json")
 	r.Stream = u
 	if !strings.HasPrefix(plan1(t, p, r), "user=?: ") {
-		t.Errorf("beyond the limit: %s", plan1(t, p, r))
+		t.Errorf("plan beyond the body limit = %s, want the key user=?", plan1(t, p, r))
 	}
 }

@@ -207,7 +207,7 @@ func TestNothingMatchesEverything(t *testing.T) {
 	}
 }
 
-// People who come from other tools read what to write instead.
+// Syntax from other tools gets a hint with the equivalent.
 func TestMessagesNameTheRepair(t *testing.T) {
 	runMessages(t, []messageCase{
 		{"a word of YAML 1.1", top + "rules:\n" + rest + "  x: { match: /a, limits: 5/1m, shadow: off }\n", []string{`7:41+3 shadow: "off" is not true or false | false`}},

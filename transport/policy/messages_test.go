@@ -22,7 +22,7 @@ const rest = `  used: { key: [user], limits: 5/1m, when: { token: "*" } }
 `
 
 type messageCase struct {
-	row    string // the row of the list in POLICY.md, or the subject
+	row    string // the subject of the case
 	policy string
 	want   []string
 }
@@ -59,7 +59,7 @@ func runMessages(t *testing.T, cases []messageCase) {
 				t.Errorf("policy:\n%s\n got:\n%s\nwant:\n%s", c.policy, got, want)
 			}
 			if (p == nil) != ps.Err() {
-				t.Errorf("policy %v with errors %v", p, ps.Err())
+				t.Errorf("policy %v with errors %v, want exactly one of them", p, ps.Err())
 			}
 		})
 	}

@@ -24,7 +24,7 @@ rules:
   total: { key: everyone, limits: 9/1m }
 `
 
-// However a person writes a caller, it is the key under which rules count.
+// Every spelling of a caller resolves to the key that rules use.
 func TestCallersAsPeopleWriteThem(t *testing.T) {
 	p := parse1(t, namedCallers)
 	const token = "token=sha256:1ec1c26b50d5d3c5"

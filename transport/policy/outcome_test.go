@@ -29,7 +29,7 @@ func TestMessagesOutcomes(t *testing.T) {
 	})
 }
 
-// People see what a rule makes of answers, in the table, in an explanation and on the public page.
+// Outcomes appear in the summary, in explanations and on the public page.
 func TestOutcomesForPeople(t *testing.T) {
 	p := parse1(t, byIP+`
 rules:
@@ -76,7 +76,7 @@ rule tokens: every request counts, regardless of its response status; the estima
 rule exports: its requests are denied with 503, because its concurrency limit cannot be enforced and failure_mode is deny`)
 }
 
-// Try lets each request end with the given answer.
+// Try completes each request with the given response.
 func TestTryWithAnAnswer(t *testing.T) {
 	p := parse1(t, jobs)
 	for _, x := range []struct {

@@ -107,14 +107,14 @@ rules:
 	} {
 		wantPlan(t, p, x.Request, x.want)
 	}
-	// When the second override has ended, the next one that fits counts.
+	// Once the second override has expired, the next matching one applies.
 	var plan Plan
 	later := bucket.Instant(time.Date(2021, 2, 4, 0, 0, 0, 0, time.UTC).UnixMicro())
 	if err := p.Plan(ask(t, "GET /", "X-User-Id: bob"), later, &plan); err != nil {
 		t.Fatal(err)
 	}
 	if got := planText(&plan); got != "user=bob: r 50/1m" {
-		t.Errorf("after until: %s", got)
+		t.Errorf("plan after until = %s, want user=bob: r 50/1m", got)
 	}
 }
 
@@ -172,22 +172,21 @@ func TestTooMuchAtOnce(t *testing.T) {
 	}
 	var plan Plan
 	if err := p.Plan(ask(t, "GET /x/", all[1:]...), t0, &plan); err != nil || len(plan.Checks) != 8 {
-		t.Errorf("eight keys: %v, %s", err, planText(&plan))
+		t.Errorf("eight keys: Plan() = %v, %s; want 8 checks", err, planText(&plan))
 	}
 	if err := p.Plan(ask(t, "GET /x/", all...), t0, &plan); !errors.Is(err, ErrKeys) {
-		t.Errorf("nine keys: %v", err)
+		t.Errorf("nine keys: Plan() = %v, want ErrKeys", err)
 	}
 	if got := planText(&plan); len(plan.Checks) != 8 || strings.Contains(got, "a8") {
-		t.Errorf("nine keys: %s", got)
+		t.Errorf("nine keys: plan = %s, want 8 checks without a8", got)
 	}
 	p = parse1(t, many(65, func(int) string { return "ip" }))
 	if err := p.Plan(ask(t, "GET /x/"), t0, &plan); !errors.Is(err, ErrLimits) || len(plan.Checks[0].Limits) != bucket.MaxWants {
-		t.Errorf("65 limits: %v", err)
+		t.Errorf("65 limits: Plan() = %v, want ErrLimits and the maximum number of limits", err)
 	}
 }
 
-// Callers can only cause a limited number of combinations of overlapping rules. Beyond that, the
-// plans are still right.
+// The cache of rule combinations is bounded, and plans stay correct when it is full.
 func TestCombinationsAreBounded(t *testing.T) {
 	const rules = 20
 	p := parse1(t, many(rules, func(i int) string { return fmt.Sprintf("a%d, ip", i) }))
@@ -210,7 +209,7 @@ func TestCombinationsAreBounded(t *testing.T) {
 		}
 	}
 	if n := len(*p.combinations.made.Load()); n != maxCombinations {
-		t.Errorf("%d combinations", n)
+		t.Errorf("%d cached combinations, want %d", n, maxCombinations)
 	}
 }
 
@@ -237,7 +236,7 @@ func TestPlanIsUsedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		if planText(&fresh) != planText(&again) {
-			t.Errorf("%s: %s, and used again %s", r.URI, planText(&fresh), planText(&again))
+			t.Errorf("%s: a new plan is %s, a reused one %s; want them equal", r.URI, planText(&fresh), planText(&again))
 		}
 	}
 	if planText(&one) == planText(&two) {
@@ -262,7 +261,7 @@ func TestPlanFromManyGoroutines(t *testing.T) {
 					want = 3
 				}
 				if len(plan.Checks) != 1 || len(plan.Checks[0].Limits) != want {
-					t.Errorf("%s: %s", uri, planText(&plan))
+					t.Errorf("%s: plan = %s, want 1 check with %v limits", uri, planText(&plan), want)
 				}
 			}
 		})
@@ -305,11 +304,11 @@ rules:
 			t.Fatal("the body was changed")
 		}
 		if len(plan.Checks) == 0 || len(plan.Checks) > MaxKeys {
-			t.Fatalf("%d checks", len(plan.Checks))
+			t.Fatalf("%d checks, want 1 to MaxKeys", len(plan.Checks))
 		}
 		for i, c := range plan.Checks {
 			if len(c.Key) == 0 || len(c.Key) > transport.MaxKey || len(c.Limits) == 0 || c.Hits != 1 {
-				t.Fatalf("check %d: %+v", i, c)
+				t.Fatalf("check %d = %+v, want a valid key, limits and 1 hit", i, c)
 			}
 			for _, other := range plan.Checks[:i] {
 				if string(other.Key) == string(c.Key) {
@@ -320,7 +319,7 @@ rules:
 		trial := newTrial(p, t0)
 		text := func() string { return string(httpText(&trial.Answer)) }
 		if err := trial.ask(r, true); err != nil || !trial.Answer.Allowed {
-			t.Fatalf("%v: %s", err, text())
+			t.Fatalf("want the first request allowed, got %v: %s", err, text())
 		}
 		for _, secret := range []string{auth, cookie, xff} {
 			if len(secret) > 12 && strings.Contains(text(), secret) {
@@ -344,8 +343,7 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
-// An operator lets a caller through one blocked rule. Another one that the request meets still
-// blocks it.
+// An override of one blocked rule does not unblock another rule that matches.
 func TestAnOverrideOpensOnlyItsBlockedRule(t *testing.T) {
 	for opened, want := range map[string]bool{"a": false, "b": false, "a b": true} {
 		p := parse1(t, "name: p\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules: { a: { limits: blocked }, b: { limits: blocked } }\n")

@@ -8,11 +8,11 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// Of a line with a megabyte, only the part around the column is printed.
+// Only the part of a very long line around the column is printed.
 func TestLongLine(t *testing.T) {
 	_, ps := Parse("a.yaml", []byte("name: a\nrules: { x: { limits: 5/1m, key: ["+strings.Repeat("zebra, ", 300)+"] } }\n"))
 	if len(ps) == 0 || len(ps) > yamlfile.MaxProblems+1 {
-		t.Fatalf("%d problems", len(ps))
+		t.Fatalf("%d problems, want 1 to MaxProblems+1", len(ps))
 	}
 	out := text(ps[len(ps)/2 : len(ps)/2+1])
 	lines := strings.Split(out, "\n")
@@ -33,7 +33,7 @@ func TestJSONAndGitHub(t *testing.T) {
 	}
 	var list []map[string]any
 	if err := json.Unmarshal([]byte(b.String()), &list); err != nil || len(list) != 2 {
-		t.Fatalf("%v: %s", err, b.String())
+		t.Fatalf("want a JSON list of 2 problems, got %v: %s", err, b.String())
 	}
 	for k, want := range map[string]any{"file": "dir/b,ad.yaml", "line": 3.0, "col": 15.0, "len": 5.0, "severity": "error",
 		"message": `unknown field "limit"`, "hint": `did you mean "limits"?`, "source": "rules: { x: { limit: 5/1m } }"} {
@@ -53,8 +53,7 @@ func TestJSONAndGitHub(t *testing.T) {
 	}
 }
 
-// Safety rule 6: if an author has written a secret in clear, no output repeats it, not even another
-// problem of the same line.
+// No output repeats a plain-text secret, not even another problem on the same line.
 func TestSecretsAreNotRepeated(t *testing.T) {
 	const secret = "s3cr3t-token"
 	for _, value := range []string{secret, `"` + secret + `"`, `'` + secret + `'`, "&anchor " + secret, `"s3cr3t\x2dtoken"`} {
@@ -62,7 +61,7 @@ func TestSecretsAreNotRepeated(t *testing.T) {
 			for _, head := range []string{top, strings.Replace(top, "bearer", "bearr", 1)} {
 				_, ps := Parse("a.yaml", []byte(head+"rules:\n"+rest+"  x: { limits: 5/1m, overrides: [ { key: { "+key+" }, limits: 5/1x } ] }\n"))
 				if !ps.Err() || len(ps) < 2 {
-					t.Fatalf("%s: %d problems", key, len(ps))
+					t.Fatalf("%s: %d problems, want at least 2, including an error", key, len(ps))
 				}
 				var out strings.Builder
 				ps.WriteText(&out)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The public page says which requests are free and what others cost, and names no exempt caller.
+// The public page lists exempt requests and costs, but no exempt callers.
 func TestPublicPageOfExemptionsAndCosts(t *testing.T) {
 	page := markdownPage(t, parse1(t, `
 name: p
@@ -29,19 +29,18 @@ rules:
 	}
 	for _, secret := range []string{"203.0.113", "198.51.100", "office"} {
 		if strings.Contains(page, secret) {
-			t.Errorf("the page has %q", secret)
+			t.Errorf("the page reveals %q", secret)
 		}
 	}
 	if t.Failed() {
 		t.Log(page)
 	}
 	if page := markdownPage(t, parse1(t, "name: p\nkey: [ip]\nrules: { all: { limits: unlimited } }\n")); !strings.Contains(page, "Requests are not limited.") {
-		t.Error(page)
+		t.Errorf("page = %s\nwant it to say that requests are not limited", page)
 	}
 }
 
-// A limit on tokens does not say how many requests are left. And an example has spent at least the
-// request that it answers.
+// A limit on tokens is not described as counting requests. An example has spent at least its own request.
 func TestPublicPageOfHeadersAboutCosts(t *testing.T) {
 	p := parse1(t, `name: chat
 key: [ip]

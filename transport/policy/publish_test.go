@@ -14,8 +14,7 @@ func markdownPage(t *testing.T, p *Policy) string {
 	return b.String()
 }
 
-// The page of each provider has the numbers, headers and answers of the page that they publish
-// themselves.
+// Each example's page has the numbers, headers and responses that the provider publishes.
 func TestPublicPageOfProviders(t *testing.T) {
 	for name, want := range map[string][]string{
 		"ipto": {
@@ -57,7 +56,7 @@ func TestPublicPageOfProviders(t *testing.T) {
 	}
 }
 
-// The page says each kind of limit in words, and tells nothing of the inside.
+// The page describes every kind of limit, and reveals no internals.
 func TestPublicPage(t *testing.T) {
 	p := parse1(t, `
 name: shop
@@ -86,11 +85,11 @@ rules:
 	}
 	for _, secret := range []string{"Gateway", "4444", "777", "rich", "planned"} {
 		if strings.Contains(page, secret) {
-			t.Errorf("the page tells %q", secret)
+			t.Errorf("the page reveals %q", secret)
 		}
 	}
 	if page != markdownPage(t, p) {
-		t.Error("a second page of one policy is another")
+		t.Error("the page differs when rendered again, want it deterministic")
 	}
 }
 
@@ -98,6 +97,6 @@ rules:
 func TestPublicPageWithoutLimits(t *testing.T) {
 	page := markdownPage(t, parse1(t, "name: shop\nkey: [ip]\nrules: { planned: { limits: 5/1m, shadow: true } }\n"))
 	if !strings.Contains(page, "Requests are not limited.") {
-		t.Error(page)
+		t.Errorf("page = %s\nwant it to say that requests are not limited", page)
 	}
 }

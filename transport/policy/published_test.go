@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// People write policies with a published page about rate limits beside them. These are what they
-// copy from it.
+// These cases are what authors copy from a provider's rate limit documentation.
 func TestMessagesPublished(t *testing.T) {
 	const count = "the count must be an integer from 1 to 4294967295"
 	const begin = top + "rules:\n" + rest

@@ -2,7 +2,7 @@ package policy
 
 import "testing"
 
-// A limit that comes with the request is made once for each COUNT.
+// A limit that comes with the request is cached per COUNT.
 func TestQuotaAllocatesNothing(t *testing.T) {
 	p := parse1(t, "name: p\nattributes: { quota: { header: X-Quota } }\nrules: { a: { key: [ip], limits: { from: quota, at_most: 500/1s token_bucket burst=1000, else: 5/1s token_bucket } } }\n")
 	r, plan := ask(t, "GET /", "X-Quota: 50"), new(Plan)
@@ -11,10 +11,10 @@ func TestQuotaAllocatesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 	if l := plan.Checks[0].Limits[0]; l.Text != "50/1s token_bucket burst=100" {
-		t.Error(l.Text)
+		t.Errorf("limit = %s, want 50/1s token_bucket burst=100", l.Text)
 	}
 }
 

@@ -29,7 +29,7 @@ func TestRememberingForPeople(t *testing.T) {
 `)
 }
 
-// Who exceeds the limit is out for a minute, and the next time for an hour.
+// A caller that exceeds the limit is locked out for a minute, and the next time for an hour.
 func TestLockoutOfARule(t *testing.T) {
 	s := newSession(t, parse1(t, remembering))
 	for _, want := range []string{"60", "3600", "3600"} {
@@ -40,8 +40,7 @@ func TestLockoutOfARule(t *testing.T) {
 	}
 }
 
-// A phone with an old password tries one account. Who tries a third one is denied, and may go on
-// with the first two.
+// Retrying one account is allowed. A third account is denied, but the first two still work.
 func TestDifferentValues(t *testing.T) {
 	s := newSession(t, parse1(t, remembering))
 	try := func(email string) *Answer {
@@ -49,7 +48,7 @@ func TestDifferentValues(t *testing.T) {
 	}
 	for _, email := range []string{"ann@example.com", "ann@example.com", "Ann@example.com", "bob@example.com", "ann@example.com"} {
 		if a := try(email); !a.Allowed {
-			t.Errorf("%s is denied", email)
+			t.Errorf("%s is denied, want it allowed", email)
 		}
 	}
 	for _, email := range []string{"eve@example.com", ""} {
@@ -62,7 +61,7 @@ func TestDifferentValues(t *testing.T) {
 	}
 }
 
-// A right password forgives the wrong ones before it.
+// A successful login clears earlier failures.
 func TestOutcomesThatClear(t *testing.T) {
 	s := newSession(t, parse1(t, remembering))
 	login := ask(t, "POST /login")
@@ -99,8 +98,7 @@ func TestMessagesRemembering(t *testing.T) {
 	})
 }
 
-// Who gets a higher limit is still locked out when exceeding it, and still counted by different
-// accounts.
+// An override keeps the rule's lockout and its distinct unit.
 func TestOverridesKeepWhatALimitRemembers(t *testing.T) {
 	parse := func(text string) bucket.Limit {
 		l, err := bucket.Parse(text)
@@ -136,7 +134,7 @@ func TestOverridesKeepWhatALimitRemembers(t *testing.T) {
 	}
 }
 
-// A right login forgives all wrong ones, also where the limit counts requests and not hits.
+// A successful login also clears a limit that counts requests instead of hits.
 func TestOutcomesClearALimitOnRequests(t *testing.T) {
 	s := newSession(t, parse1(t, "name: a\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules:\n  login: { limits: 5/1d requests, outcomes: { count: 401, clear: 200 } }\n"))
 	for _, status := range []int{401, 401, 401, 200} {

@@ -38,11 +38,11 @@ func TestRenderAllowed(t *testing.T) {
 	} {
 		want := "HTTP/1.1 200 OK\nX-Limit: " + x.want + "\n"
 		if got := render1(t, p, r, t0, x.d...); got != want {
-			t.Errorf("%s:\n%s", x.name, got)
+			t.Errorf("%s: got\n%s\nwant\n%s", x.name, got, want)
 		}
 	}
 	if got := render1(t, p, r, t0, nobody(true), nobody(true)); got != "HTTP/1.1 200 OK\n" {
-		t.Errorf("nobody could decide:\n%s", got)
+		t.Errorf("failing open: got\n%s\nwant 200 without headers", got)
 	}
 }
 
@@ -76,7 +76,7 @@ Content-Type: application/problem+json
 	}
 }
 
-// A request that costs more than its limit ever allows is told so, and not when to come back.
+// A request that costs more than its limit gets an explanation, and no retry time.
 func TestRenderCostsTooMuch(t *testing.T) {
 	for name, c := range map[string]struct{ denied, headers, body string }{
 		"the default answer": {"", "Content-Type: application/problem+json", ""},
@@ -99,7 +99,7 @@ func TestRenderCostsTooMuch(t *testing.T) {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, want)
 		}
 		if a := s.send(1, ask(t, "GET /old")); a.Allowed || strings.Contains(string(httpText(a)), "Retry-After") {
-			t.Errorf("%s, blocked:\n%s", name, httpText(a))
+			t.Errorf("%s, blocked: got\n%s\nwant a denial without Retry-After", name, httpText(a))
 		}
 	}
 }
@@ -120,15 +120,15 @@ Content-Type: application/json
 `
 	r := ask(t, "GET /verify")
 	if got := render1(t, p, r, t0, nobody(false)); got != want {
-		t.Errorf("denied:\n%s", got)
+		t.Errorf("failing closed: got\n%s\nwant\n%s", got, want)
 	}
 	if got := render1(t, p, r, t0, nobody(true)); got != "HTTP/1.1 200 OK\n" {
-		t.Errorf("allowed:\n%s", got)
+		t.Errorf("failing open: got\n%s\nwant 200 without headers", got)
 	}
 	full := nobody(false)
 	full.Via = transport.ViaFull
 	if got := render1(t, p, r, t0, full); got != want {
-		t.Errorf("full:\n%s", got)
+		t.Errorf("memory full: got\n%s\nwant\n%s", got, want)
 	}
 	p = parse1(t, head+`
 rules: { r: { key: [ip], limits: 5/1m } }
@@ -138,32 +138,32 @@ denied: { headers: { Retry-After: ~ } }
 	want = "HTTP/1.1 503 Service Unavailable\nX-Static: yes\nRetry-After: 1\nContent-Type: application/problem+json\n\n" +
 		`{"type":"about:blank","title":"Service Unavailable","status":503,"detail":"the rate limiter cannot decide on this request right now; try again shortly"}` + "\n"
 	if got := render1(t, p, r, t0, nobody(false)); got != want {
-		t.Errorf("the default body:\n%s", got)
+		t.Errorf("the default body: got\n%s\nwant\n%s", got, want)
 	}
 }
 
 func TestRenderNoRule(t *testing.T) {
 	if got := render1(t, example(t, "web3market"), ask(t, "GET /other"), t0); got != "HTTP/1.1 200 OK\n" {
-		t.Errorf("%s", got)
+		t.Errorf("got\n%s\nwant 200 without headers", got)
 	}
 }
 
 func TestRenderDefaults(t *testing.T) {
 	p := parse1(t, head+"rules: { r: { key: [ip], limits: 5/1m } }\n")
 	if got := render1(t, p, ask(t, "GET /"), t0, allowedBy(0, 5, 4, 60*time.Second)); got != "HTTP/1.1 200 OK\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 4\nX-RateLimit-Reset: 1612196961\n" {
-		t.Errorf("allowed:\n%s", got)
+		t.Errorf("got\n%s\nwant 200 with the default headers", got)
 	}
 	got := render1(t, p, ask(t, "GET /"), t0, deniedBy(0, 5, 30*time.Second))
 	top, body, _ := strings.Cut(got, "\n\n")
 	if top != "HTTP/1.1 429 Too Many Requests\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 0\nX-RateLimit-Reset: 1612196931\nRetry-After: 30\nContent-Type: application/problem+json" {
-		t.Errorf("denied:\n%s", top)
+		t.Errorf("got\n%s\nwant 429 with the default headers", top)
 	}
 	var b struct {
 		Status   int
 		Violated []string `json:"violated-policies"`
 	}
 	if err := json.Unmarshal([]byte(body), &b); err != nil || b.Status != 429 || len(b.Violated) != 1 || b.Violated[0] != "r" {
-		t.Errorf("body %s: %v", body, err)
+		t.Errorf("body = %s (%v), want status 429 and the violated rule r", body, err)
 	}
 }
 
@@ -183,11 +183,11 @@ denied: { headers: { X-Three: three } }
 	} {
 		got := render1(t, p, ask(t, "GET "+uri), t0, deniedBy(0, 5, 9*time.Second))
 		if !strings.HasPrefix(got, "HTTP/1.1 429 Too Many Requests\n"+want) {
-			t.Errorf("%s:\n%s", uri, got)
+			t.Errorf("%s: got\n%s\nwant 429 with\n%s", uri, got, want)
 		}
 	}
 	if got := render1(t, p, ask(t, "GET /b"), t0, allowedBy(0, 5, 1, 0)); got != "HTTP/1.1 200 OK\nX-One: one\nX-Two: two\n" {
-		t.Errorf("allowed:\n%s", got)
+		t.Errorf("got\n%s\nwant 200 with only X-One and X-Two", got)
 	}
 }
 
@@ -202,20 +202,20 @@ headers: { X: "${rule} ${remaining}", RateLimit-Policy: "${ratelimit_policy}" }
 	s := newSession(t, p)
 	for i, want := range []string{"real 4", "real 3", "real 2", "real 1", "real 0"} {
 		if a := s.send(1, ask(t, "GET /")); headerOf(a, "X") != want || headerOf(a, "RateLimit-Policy") != `"real";q=5;w=60` {
-			t.Errorf("request %d: %s", i+1, httpText(a))
+			t.Errorf("request %d: got %s\nwant X: %s, and only the enforced rule's policy", i+1, httpText(a), want)
 		}
 	}
 	if a := s.send(1, ask(t, "GET /")); a.Allowed || a.Rule != "real" {
-		t.Errorf("the sixth: %s", httpText(a))
+		t.Errorf("the sixth request: got %s\nwant a denial by rule real", httpText(a))
 	}
-	// If a holder names a shadow limit as the one that decided, the answer still does not show it.
+	// Even if the holder reports a shadow limit as the deciding one, the response does not show it.
 	if got := render1(t, p, ask(t, "GET /"), t0, allowedBy(1, 1, 0, time.Minute)); got != "HTTP/1.1 200 OK\n" {
-		t.Errorf("decided by a shadow: %s", got)
+		t.Errorf("decided by a shadow limit: got %s\nwant 200 without headers", got)
 	}
 	// A key with only a shadow rule is never shown, however often it is used.
 	s = newSession(t, parse1(t, head+"\nrules: { quiet: { match: /q, key: [user], limits: 1/1m, shadow: true } }\n"))
 	if a := s.send(3, ask(t, "GET /q", "X-User-Id: 1")); !a.Allowed || len(a.Headers) > 0 || a.By != nil {
-		t.Errorf("shadow alone: %s", httpText(a))
+		t.Errorf("only a shadow rule: got %s\nwant 200 without headers", httpText(a))
 	}
 }
 
@@ -236,10 +236,10 @@ headers: { RateLimit: "${ratelimit}", RateLimit-Policy: "${ratelimit_policy}" }
 	if got, want := headerOf(a, "RateLimit"), `"global-1m";a=9;w=60;r=9;t=60, "global-1h";a=99;w=3600;r=99;t=3600, "items";a=2;w=1;r=2;t=1, "mine";a=8;w=15;r=8;t=15`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
-	// Only the state of the deciding limit is known, so the answer has only that.
+	// Only the state of the deciding limit is known, so the response has only that.
 	got := render1(t, p, ask(t, "GET /"), t0, deniedBy(1, 100, 90*time.Second))
 	if !strings.Contains(got, "\nRateLimit: \"global-1h\";a=0;w=90;r=0;t=90\n") {
-		t.Errorf("%s", got)
+		t.Errorf("got %s\nwant only global-1h in RateLimit", got)
 	}
 	var plan Plan
 	q := example(t, "web3market")
@@ -280,10 +280,10 @@ headers: { X: "${reset} ${reset_unix} ${retry_after} ${reset_time}" }
 			t.Fatalf("now %d, %v: reset %d is off by %d µs", now, wait, reset, d)
 		}
 		if f[2] != f[0] {
-			t.Fatalf("retry_after %s, reset %s", f[2], f[0])
+			t.Fatalf("retry_after = %s, reset = %s; want them equal", f[2], f[0])
 		}
 		if f[3] != time.Unix(unix, 0).UTC().Format("2006-01-02T15:04:05.000Z") {
-			t.Fatalf("%s is not %d", f[3], unix)
+			t.Fatalf("reset_time = %s, want Unix time %d", f[3], unix)
 		}
 	}
 	for _, x := range []struct {
@@ -296,7 +296,7 @@ headers: { X: "${reset} ${reset_unix} ${retry_after} ${reset_time}" }
 		{deniedBy(0, 5, time.Microsecond), "1 1612196902 1 2021-02-01T16:28:22.000Z"},
 	} {
 		if got := render1(t, p, ask(t, "GET /"), t0, x.d); !strings.Contains(got, "\nX: "+x.want+"\n") {
-			t.Errorf("%+v:\n%s", x.d.State, got)
+			t.Errorf("%+v: got\n%s\nwant X: %s", x.d.State, got, x.want)
 		}
 	}
 }
@@ -322,11 +322,11 @@ func TestRenderAllocatesNothingTheSecondTime(t *testing.T) {
 	want := string(httpText(&a))
 	p.Render(&plan, denied, t0, &a)
 	if got := string(httpText(&a)); got != want {
-		t.Errorf("the same again:\n%s", got)
+		t.Errorf("rendered again: got\n%s\nwant\n%s", got, want)
 	}
 	for name, d := range map[string][]transport.Decision{"denied": denied, "allowed": allowed} {
 		if n := testing.AllocsPerRun(100, func() { p.Render(&plan, d, t0, &a) }); n > 2 {
-			t.Errorf("%s: %v allocations", name, n)
+			t.Errorf("%s: %v allocations, want at most 2", name, n)
 		}
 	}
 }
@@ -348,12 +348,12 @@ func FuzzRender(f *testing.F) {
 		}
 		p.Render(&plan, []transport.Decision{d, d}, t0, &a)
 		if a.Allowed != ok {
-			t.Fatalf("%+v: %s", d, httpText(&a))
+			t.Fatalf("%+v: got %s\nwant the response to follow the decision", d, httpText(&a))
 		}
 		if !ok {
 			after := headerOf(&a, "Retry-After")
 			if n, err := strconv.Atoi(after); (err != nil || n < 1) && !(never && after == "") {
-				t.Fatalf("%+v: %s", d, httpText(&a))
+				t.Fatalf("%+v: got %s\nwant a positive Retry-After", d, httpText(&a))
 			}
 		}
 	})

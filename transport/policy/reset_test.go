@@ -10,9 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// An answer is rendered a moment after the decision, and maybe the clock of the deciding node
-// differs a little. Still, the end of a fixed window is exact to the second in every form, and the
-// same as in `stint policy try`, where no time passes.
+// A response is rendered shortly after the decision, and the deciding node's clock may be skewed. The end of a fixed window is still exact to the second in every form, and the same as in `stint policy try`.
 func TestTheEndOfAFixedWindowIsToldExactly(t *testing.T) {
 	const form = "${reset_unix} ${reset_time}"
 	for _, x := range []struct{ limit, end string }{
@@ -55,7 +53,7 @@ func TestOtherResetsAreNeverEarly(t *testing.T) {
 		for reset, want := range map[time.Duration]int64{0: 0, time.Microsecond: 1, 100 * time.Millisecond: 1, time.Second: 1, 1100 * time.Millisecond: 2} {
 			got := render1(t, p, ask(t, "GET /"), t0, allowedBy(0, 5, 4, reset))
 			if !strings.HasSuffix(got, fmt.Sprintf("\nX: %d\n", int64(t0)/1e6+want)) {
-				t.Errorf("%s, %v: %s", limit, reset, got)
+				t.Errorf("%s, %v: got %s\nwant the reset rounded up to %v s from now", limit, reset, got, want)
 			}
 		}
 	}

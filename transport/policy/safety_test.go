@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// These are the rules that make a policy safe (POLICY.md, section 2), with one test each.
+// These are the safety properties of a policy, with one test each.
 
 // 1. A limiter is never looser than the router behind it.
 func TestSafety01NeverLooserThanTheRouter(t *testing.T) {
@@ -53,8 +53,7 @@ rules:
 	wantPlan(t, p, ask(t, "POST /hooks%2F%2e.%2Fstatus"), "ip=192.0.2.1: hooks 1/1m, status 9/1m")
 }
 
-//  2. A value that is sent twice in different forms is absent, so a caller cannot get a new bucket
-//     for each request.
+// 2. A value that is sent twice in different forms is absent, so a caller cannot get a new counter for each request.
 func TestSafety02TwiceIsAbsent(t *testing.T) {
 	p := example(t, "xola")
 	for i := range 50 {
@@ -71,8 +70,7 @@ func TestSafety02TwiceIsAbsent(t *testing.T) {
 	}
 }
 
-//  3. An empty value is absent. So is a value in a body that the door did not see, that cannot be
-//     parsed, or that is too large.
+// 3. An empty value is absent. So is a value in a body that the integration did not see, that cannot be parsed, or that is too large.
 func TestSafety03EmptyIsAbsent(t *testing.T) {
 	p := example(t, "ipto")
 	large := `body {"email":"a@b.c","x":"` + strings.Repeat("x", MaxBody) + `"}`
@@ -86,12 +84,11 @@ func TestSafety03EmptyIsAbsent(t *testing.T) {
 	body = body[:len(body)-2] + strings.Repeat("x", MaxBody-len(body)+len("body ")) + `"}`
 	r := ask(t, "POST /auth/login", body)
 	if len(r.Body) != MaxBody || !strings.Contains(plan1(t, p, r), "email="+hashOf("", "a@b.c")) {
-		t.Errorf("a body of %d bytes: %s", len(r.Body), plan1(t, p, r))
+		t.Errorf("a body of %d bytes: plan = %s, want the email as key", len(r.Body), plan1(t, p, r))
 	}
 }
 
-//  4. Callers can invent a key that no gateway has verified. `check` warns of it, and a rule with
-//     key [ip] limits it.
+// 4. Callers can spoof a key that no gateway has verified. `check` warns about it, and a rule with key [ip] limits it.
 func TestSafety04MadeUpKeys(t *testing.T) {
 	src, _ := Example("ipto")
 	_, ps := Parse("ipto.yaml", src)
@@ -107,7 +104,7 @@ func TestSafety04MadeUpKeys(t *testing.T) {
 	}
 }
 
-// Invented keys do not displace the others.
+// Spoofed keys do not displace the others.
 func TestSafety04MadeUpKeysDoNotCrowdOut(t *testing.T) {
 	p, ps := ParseAt(time.UnixMicro(int64(t0)), "p.yaml", []byte(`name: p
 client_ip: { trusted_proxies: [private] }
@@ -124,11 +121,11 @@ rules:
   ip: { match: /x, key: [ip], limits: 1/1m }
 `))
 	if !strings.Contains(text(ps), `requests that match rule "a" may be counted under 9 keys across all matching rules; the maximum is 8, so these keys are dropped: h`) {
-		t.Errorf("no warning:\n%s", text(ps))
+		t.Errorf("want a warning that key h is dropped, got:\n%s", text(ps))
 	}
 	var plan Plan
 	if err := p.Plan(ask(t, "GET /x?c=1", "Cookie: a=1; b=2; e=e; f=f; g=g; h=h", "User-Agent: d"), t0, &plan); !errors.Is(err, ErrKeys) {
-		t.Errorf("nine keys: %v", err)
+		t.Errorf("nine keys: Plan() = %v, want ErrKeys", err)
 	}
 	if got, want := planText(&plan), "; ip=192.0.2.1: ip 1/1m"; !strings.HasSuffix(got, want) || strings.Contains(got, ": h ") {
 		t.Errorf("planned %s, want ... %s", got, want)
@@ -184,7 +181,7 @@ func TestSafety05HeadersAsTheyCome(t *testing.T) {
 	wantPlan(t, p, ask(t, "GET /", "Authorization: Bearer "+jwt), "ip=192.0.2.1: r 1/1m")
 	wantPlan(t, p, ask(t, "GET /", "x-user-id: 42"), "user=42: r 1/1m")
 	if _, ps := Parse("p.yaml", []byte("name: p\nattributes: { user: { jwt: sub } }\nrules: { r: { key: [user], limits: 1/1m } }\n")); !ps.Err() {
-		t.Error("a claim is a source")
+		t.Error("the source jwt was accepted, want an error")
 	}
 }
 
@@ -217,7 +214,7 @@ func TestSafety06SecretsNeverTravel(t *testing.T) {
 	}
 	for _, s := range []string{secret, "lice@", "LICE@"} {
 		if strings.Contains(strings.ToUpper(got+out.String()), strings.ToUpper(s)) {
-			t.Errorf("%q travels:\n%s\n%s", s, got, out.String())
+			t.Errorf("secret %q is revealed:\n%s\n%s", s, got, out.String())
 		}
 	}
 	p = parse1(t, "name: p\nattributes: { c: { cookie: sid } }\nrules: { r: { key: [c], limits: 1/1m } }\n")
@@ -230,15 +227,15 @@ func TestSafety07KeysCannotBeForged(t *testing.T) {
 	real := keyOf(t, p, ask(t, "GET /?seller=7", "X-User-Id: 42"))
 	for _, user := range []string{"42,seller=7", `42",seller="7`, `42\",seller=7`, "user=42,seller=7"} {
 		if got := keyOf(t, p, ask(t, "GET /", "X-User-Id: "+user)); got == real || (strings.Count(got, "=") > 1 && !strings.Contains(got, `"`)) {
-			t.Errorf("user %q is %s", user, got)
+			t.Errorf("user %q has key %s, want one that cannot be mistaken for another", user, got)
 		}
 	}
 	if got := keyOf(t, p, ask(t, "GET /?seller=%0a%1b%00", "X-User-Id: 42")); got != `user=42,seller="\x0a\x1b\x00"` {
-		t.Errorf("control characters: %s", got)
+		t.Errorf("key = %s, want control characters escaped", got)
 	}
 	long := strings.Repeat("x", 10000)
 	if got := keyOf(t, p, ask(t, "GET /?seller="+long, "X-User-Id: "+long)); got != "user="+hashOf("", long)+",seller="+hashOf("", long) {
-		t.Errorf("long parts: %s", got)
+		t.Errorf("key = %s, want long parts hashed", got)
 	}
 }
 
@@ -267,14 +264,14 @@ func TestSafety08Bodies(t *testing.T) {
 	}
 }
 
-// 9. A bucket's identity is the policy, rule, window, algorithm and key, but not COUNT.
+// 9. A counter's identity is the policy, rule, window, algorithm and key, but not COUNT.
 func TestSafety09IdentityOfABucket(t *testing.T) {
 	policy := func(name, rule, limit string) *Policy {
 		return parse1(t, fmt.Sprintf("name: %s\nrules: { %s: { key: [ip], limits: %s } }\n", name, rule, limit))
 	}
 	s := newSession(t, policy("p", "r", "5/1m"))
 	if a := s.admits(5, ask(t, "GET /")); a.Allowed {
-		t.Fatal("six of five")
+		t.Fatal("the sixth request was allowed, want a denial")
 	}
 	for _, x := range []struct {
 		p    *Policy
@@ -299,7 +296,7 @@ func TestSafety10OneKeyOneTake(t *testing.T) {
 	r := ask(t, "POST /assets", "Authorization: Bearer t")
 	var plan Plan
 	if err := p.Plan(r, t0, &plan); err != nil || len(plan.Checks) != 1 || len(plan.Checks[0].Limits) != 4 {
-		t.Fatalf("%v: %s", err, planText(&plan))
+		t.Fatalf("Plan() = %v, %s; want 1 check with 4 limits", err, planText(&plan))
 	}
 	s := newSession(t, p)
 	s.admits(10, r)

@@ -94,7 +94,7 @@ func TestSchemaAndCheckAgree(t *testing.T) {
 	root := policySchema(t)
 	for _, name := range append(ExampleNames(), "init") {
 		if faults := validate(root, root, tree(t, mustExample(name)), ""); len(faults) > 0 {
-			t.Errorf("%s: %v", name, faults)
+			t.Errorf("%s: want it to match the schema, got %v", name, faults)
 		}
 	}
 	ok := top + "rules:\n" + rest
@@ -163,7 +163,7 @@ func TestSchemaAndCheckAgree(t *testing.T) {
 		faults := validate(root, root, tree(t, []byte(c.src)), "")
 		p, ps := ParseAt(testDay, "a.yaml", []byte(c.src))
 		if (len(faults) == 0) != c.good || (p != nil) != c.good {
-			t.Errorf("%s\nschema: %v\ncheck: %s", c.src, faults, text(ps))
+			t.Errorf("%s\nschema: %v\ncheck: %s\nwant valid: %v", c.src, faults, text(ps), c.good)
 		}
 	}
 }

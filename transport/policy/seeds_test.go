@@ -27,7 +27,7 @@ func TestSeedWeb3Market(t *testing.T) {
 		r := ask(t, c.request)
 		first := s.send(1, r)
 		if headerOf(first, "X-RateLimit-Limit") != itoa(c.limit) || headerOf(first, "X-RateLimit-Remaining") != itoa(c.limit-1) {
-			t.Errorf("%s: %s", c.sentence, httpText(first))
+			t.Errorf("%s: got %s\nwant a limit of %d with one hit spent", c.sentence, httpText(first), c.limit)
 		}
 		if headerOf(first, "Retry-After") != "-" || headerOf(first, "X-RateLimit-Reset") != "-" || len(first.Headers) != 2 || first.Body != nil {
 			t.Errorf("Retry-After: Included only on 429 responses: %s", httpText(first))
@@ -38,7 +38,7 @@ func TestSeedWeb3Market(t *testing.T) {
 			t.Errorf("HTTP/1.1 429 Too Many Requests, X-RateLimit-Remaining: 0, Content-Type: application/json: %s", httpText(a))
 		}
 		if string(a.Body) != body {
-			t.Errorf("the body is\n%s", a.Body)
+			t.Errorf("body =\n%s\nwant\n%s", a.Body, body)
 		}
 		// "The Retry-After header tells you how many seconds to wait": 34, or one slot more.
 		n := atoi(t, headerOf(a, "Retry-After"))
@@ -101,14 +101,14 @@ func TestSeedXola(t *testing.T) {
 	}
 	// "The header and the response of each API call": X-RateLimit-Limit: 900 … 0 … Reset, Retry-After
 	if a.Status != 429 || headerOf(a, "X-RateLimit-Limit") != "900" || headerOf(a, "X-RateLimit-Remaining") != "0" {
-		t.Errorf("%s", httpText(a))
+		t.Errorf("got %s\nwant 429 with 0 of 900 remaining", httpText(a))
 	}
 	// "current": 905
 	for range 4 {
 		a = s.send(1, r)
 	}
 	if !strings.Contains(string(a.Body), `"current": 905,`) || !strings.Contains(string(a.Body), `"limit": 900,`) || !strings.Contains(string(a.Body), `"remaining": 0,`) {
-		t.Errorf("the fifth denial: %s", a.Body)
+		t.Errorf("the fifth denial = %s, want current 905, limit 900, remaining 0", a.Body)
 	}
 	// "on every API call"
 	ok := newSession(t, p).send(1, r)
@@ -141,7 +141,7 @@ Content-Type: application/json
 }
 `
 	if got := render1(t, p, r, now, d); got != want {
-		t.Errorf("the sample:\n%s", got)
+		t.Errorf("got\n%s\nwant the published sample\n%s", got, want)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestSeedIPTO(t *testing.T) {
 	s := newSession(t, p)
 	a := s.send(1, ask(t, "GET /search", bearer))
 	if headerOf(a, "X-RateLimit-Limit") != "50" || headerOf(a, "X-RateLimit-Remaining") != "49" || headerOf(a, "X-RateLimit-Reset") != "1612196961" || len(a.Headers) != 3 {
-		t.Errorf("%s", httpText(a))
+		t.Errorf("got %s\nwant exactly Limit 50, Remaining 49 and Reset 1612196961", httpText(a))
 	}
 	// "When you exceed a rate limit, you'll receive a 429 Too Many Requests response": detail and
 	// retry_after
@@ -190,7 +190,7 @@ func TestSeedIPTO(t *testing.T) {
 	a = s.admits(5, ask(t, "POST /balance/withdraw", bearer))
 	n := headerOf(a, "Retry-After")
 	if a.Status != 429 || string(a.Body) != "{\n  \"detail\": \"Rate limit exceeded\",\n  \"retry_after\": "+n+"\n}\n" || n != "3600" || headerOf(a, "Content-Type") != "application/json" {
-		t.Errorf("%s", httpText(a))
+		t.Errorf("got %s\nwant 429 with the published JSON body and retry_after 3600", httpText(a))
 	}
 	// Each e-mail address gets three links an hour, whoever asks. A denied request does not count
 	// for the token.
@@ -199,7 +199,7 @@ func TestSeedIPTO(t *testing.T) {
 		s.send(1, ask(t, "POST /auth/login", "from 192.0.2."+itoa(i+1), `body {"email":"a@b.c"}`))
 	}
 	if a := s.send(1, ask(t, "POST /auth/login", "from 192.0.2.9", `body {"email":" A@B.C "}`)); a.Allowed || a.Rule != "magic-link" {
-		t.Errorf("the fourth link: %s", httpText(a))
+		t.Errorf("the fourth link: got %s\nwant a denial by magic-link", httpText(a))
 	}
 	if a := s.send(1, ask(t, "GET /other", "from 192.0.2.9")); headerOf(a, "X-RateLimit-Remaining") != "99" {
 		t.Errorf("the denied login spent a hit of the address: %s", httpText(a))
@@ -228,12 +228,12 @@ func TestSeedLicenseAPI(t *testing.T) {
 	a := s.admits(10, ask(t, "POST /license-keys/activate", bearer))
 	if a.Status != 429 || headerOf(a, "Retry-After") != "60" || headerOf(a, "X-RateLimit-Limit") != "10" || headerOf(a, "X-RateLimit-Remaining") != "0" ||
 		string(a.Body) != `{ "message": "Too many activation attempts. Please try again later.", "code": 3 }`+"\n" {
-		t.Errorf("%s", httpText(a))
+		t.Errorf("got %s\nwant the published denial for activations", httpText(a))
 	}
 	s = newSession(t, p)
 	a = s.admits(300, ask(t, "GET /x"))
 	if string(a.Body) != `{ "message": "Too many requests. Please try again later.", "code": 3 }`+"\n" || headerOf(a, "Content-Type") != "application/json" {
-		t.Errorf("%s", httpText(a))
+		t.Errorf("got %s\nwant the published default denial", httpText(a))
 	}
 	// A token has its own allocation, from any number of addresses.
 	s = newSession(t, p)

@@ -183,7 +183,7 @@ func TestTablesMatchTheLongestPrefix(t *testing.T) {
 		policy := strings.NewReplacer("user: { header: X-User }", "net: { ip: 24/48 }", "user", by).Replace(withQuotas)
 		p, problems := loadTable(policy, by+rows)
 		if p == nil {
-			t.Fatal(problems)
+			t.Fatalf("want no errors, got %v", problems)
 		}
 		for address, want := range map[string]string{
 			"198.51.100.7": "32/1m", "198.51.100.31": "27/1m", "198.51.100.32": "16/1m", "198.51.101.1": "24/1m", "198.52.0.1": "3/1m",

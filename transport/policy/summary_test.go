@@ -55,7 +55,7 @@ rules:
 headers: {}
 `))
 	if ps.Err() {
-		t.Fatal(text(ps))
+		t.Fatalf("want no errors, got:\n%s", text(ps))
 	}
 	diff(t, p.Summary(), `  rule   applies to                      counted by     limits
   free   GET /a/{id}                     user, else ip  5/1m, 100/1d fixed_window; fails closed
@@ -74,7 +74,7 @@ headers: {}
 func TestInitPassesTheCheck(t *testing.T) {
 	_, ps := Parse("init.yaml", Init())
 	if len(ps) > 0 {
-		t.Error(text(ps))
+		t.Errorf("want no problems, got:\n%s", text(ps))
 	}
 }
 
@@ -83,11 +83,11 @@ func TestExamples(t *testing.T) {
 		src, ok := Example(name)
 		p, ps := ParseAt(testDay, name, src)
 		if !ok || p == nil || p.Name != name || ps.Err() {
-			t.Errorf("example %s: %v\n%s", name, ok, text(ps))
+			t.Errorf("Example(%s): found %v, want a valid policy of that name\n%s", name, ok, text(ps))
 		}
 		src[0] = 'X' // this changes only a copy, so the next caller gets the original
 		if again, _ := Example(name); again[0] == 'X' {
-			t.Errorf("example %s was changed", name)
+			t.Errorf("Example(%s) shares its bytes between calls, want a copy", name)
 		}
 	}
 	for _, name := range []string{"", "init", "../policy", "ipto.yaml"} {

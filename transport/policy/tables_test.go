@@ -56,15 +56,15 @@ func TestTablesCountForTheDigest(t *testing.T) {
 	same, wrong := parseTable(strings.Replace(withTable, "customers.csv", "customers.yaml", 1), "customers.yaml", "- [plan, api_key]\n- [free, k2]\n- [pro, k1]\n")
 	other, _ := parseTable(withTable, "customers.csv", "api_key,plan\nk1,pro\nk2,pro\n")
 	if same == nil {
-		t.Fatal(wrong)
+		t.Fatalf("want no errors, got: %s", wrong)
 	}
 	for _, separator := range []string{";", "\t"} {
 		if p, wrong := parseTable(withTable, "customers.csv", strings.ReplaceAll("api_key,plan\nk1,pro\nk2,free\n", ",", separator)); p == nil || p.Digest() != one.Digest() {
-			t.Errorf("%q: %s", separator, wrong)
+			t.Errorf("separator %q: want the same digest; problems: %s", separator, wrong)
 		}
 	}
 	if one.Digest() != same.Digest() || one.Digest() == other.Digest() {
-		t.Errorf("digests %x %x %x", one.Digest(), same.Digest(), other.Digest())
+		t.Errorf("digests = %x, %x, %x; want only the first two equal", one.Digest(), same.Digest(), other.Digest())
 	}
 }
 
@@ -73,7 +73,7 @@ func TestTablesHaveEmptyCells(t *testing.T) {
 	for _, separator := range []string{",", ";", "\t"} {
 		p, wrong := parseTable(withTable, "customers.csv", strings.ReplaceAll("api_key,name,plan\nk1,,pro\n", ",", separator))
 		if p == nil {
-			t.Errorf("%q: %s", separator, wrong)
+			t.Errorf("separator %q: want no errors, got: %s", separator, wrong)
 		}
 	}
 }
@@ -92,8 +92,7 @@ func TestACustomerHasTheLimitsOfItsPlan(t *testing.T) {
 	}
 }
 
-// A row without a name, as a customer has that has no account yet, is for nobody. Nor does a row
-// count for another attribute with the same text.
+// A row with an empty key matches nobody. Nor does a row match another attribute with the same value.
 func TestNobodyHasTheRowOfAnother(t *testing.T) {
 	for caller, policy := range map[string]string{
 		"api_key=k2": strings.Replace(withTable, ", secret: true", "", 1),
@@ -101,7 +100,7 @@ func TestNobodyHasTheRowOfAnother(t *testing.T) {
 	} {
 		p, wrong := parseTable(policy, "customers.csv", "api_key,plan\nk1,pro\n,pro\n")
 		if p == nil {
-			t.Fatal(wrong)
+			t.Fatalf("want no errors, got: %s", wrong)
 		}
 		for _, c := range p.PeeksOf(caller, t0) {
 			if got := c.Limits[0].Rule; got != "free" {
@@ -111,11 +110,11 @@ func TestNobodyHasTheRowOfAnother(t *testing.T) {
 	}
 }
 
-// Doors and replays ask what a policy reads. An expression and a table read what they name.
+// Sources includes what expressions and tables read, because integrations and replays rely on it.
 func TestSourcesOfExpressionsAndTables(t *testing.T) {
 	p, wrong := parseTable(strings.Replace(withTable, "rules: {", "rules: { x: { when: 'request.path == now.getHours(\"UTC\") + request.json.a + request.headers[\"x-b\"]', key: [ip], limits: 1/1m, cost: { expr: 'size(plan)' } },", 1), "customers.csv", "api_key,plan\n")
 	if p == nil {
-		t.Fatal(wrong)
+		t.Fatalf("want no errors, got: %s", wrong)
 	}
 	if got, want := fmt.Sprint(p.Sources()), "[{api_key header: X-Api-Key X-Api-Key false false} {a json: a  true false} {X-B header: X-B X-B false false}]"; got != want {
 		t.Errorf("the sources are\n%s, want\n%s", got, want)
@@ -139,8 +138,7 @@ func TestTablesAreTheFilesThatPoliciesName(t *testing.T) {
 	}
 }
 
-// A file that is given as a policy and is none is a mistake. If it were skipped, a node would start
-// without its limits.
+// A file given as a policy must be one. If it were skipped, a node would start without its limits.
 func TestNoFileIsSkipped(t *testing.T) {
 	for _, f := range []File{
 		{Name: "list.yaml", Src: []byte("- name: a\n  key: [ip]\n  rules: { all: { limits: 5/1m } }\n")},
@@ -153,8 +151,7 @@ func TestNoFileIsSkipped(t *testing.T) {
 	}
 }
 
-// Only the beginning of a large file is read. Its customers behind that must not lose their plans
-// in silence.
+// An oversized table is rejected, because truncating it would silently drop customers.
 func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"a.yaml": withTable, "customers.csv": "api_key,plan,notes\nk1,pro," + strings.Repeat("x", 16<<20) + "\nk2,pro,\n"} {
@@ -164,12 +161,11 @@ func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	}
 	_, problems := Load(testDay, filepath.Join(dir, "a.yaml"))
 	if errs := problems.Of(Error); len(errs) != 1 || !strings.Contains(errs[0].Message, "larger than 16 MiB") {
-		t.Errorf("got %v", errs)
+		t.Errorf("errors = %v, want one about the size", errs)
 	}
 }
 
-// A row is for its caller, however people write an address or a hash. A row that can be for nobody
-// is a mistake, because it may be meant to block.
+// A row matches any spelling of its address or hash. A row that can never match is an error, because it may be meant to block.
 func TestKeysOfTablesAreReadAsPeopleWriteThem(t *testing.T) {
 	byAddress := strings.Replace(withTable, "by: api_key", "by: ip", 1)
 	for _, c := range []struct{ policy, table, request, wrong string }{

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// The counters of each rule show how its requests were answered, for shadow rules, too.
+// Rule statistics count decisions, also for shadow rules.
 func TestTally(t *testing.T) {
 	p, problems := Parse("p.yaml", []byte(`
 name: p
@@ -20,7 +20,7 @@ rules:
   quiet: { limits: 1/1m, shadow: true }
 `))
 	if problems.Err() {
-		t.Fatal(problems)
+		t.Fatalf("want no errors, got %v", problems)
 	}
 	m := newTrial(p, bucket.Instant(1e15)).node
 	var plan Plan

@@ -2,8 +2,7 @@ package policy
 
 import "testing"
 
-// An application that honours X-HTTP-Method-Override takes a POST for a DELETE. Both count, because
-// a header that it ignores must free nobody.
+// An application that honors X-HTTP-Method-Override treats a POST as a DELETE. Both methods count, because the application may also ignore the header.
 func TestMethodOverride(t *testing.T) {
 	const rules = `name: p
 client_ip: { trusted_proxies: [private] }

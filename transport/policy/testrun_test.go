@@ -28,7 +28,7 @@ func TestExamplesPassTheirTests(t *testing.T) {
 				t.Fatal("the example has no test file")
 			}
 			if output, passed := runTests(t, example(t, name), src); !passed {
-				t.Error(output)
+				t.Errorf("want all tests to pass, got:\n%s", output)
 			}
 		})
 	}
@@ -69,7 +69,7 @@ tests:
     - { request: /, expect: { rules: [] } }
 `
 	if output, passed := runTests(t, parse1(t, testedPolicy), []byte(src)); !passed || !strings.HasSuffix(output, "t.yaml: 6 passed, 0 failed\n") {
-		t.Error(output)
+		t.Errorf("want 6 tests to pass, got:\n%s", output)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestPolicyTestsThatFail(t *testing.T) {
 	}
 	for _, src := range []string{"", "# nothing\n", "tests: {}\n", "tests:\n", "- a\n"} {
 		if output, passed := runTests(t, p, []byte(src)); passed {
-			t.Errorf("the file %q passes: %s", src, output)
+			t.Errorf("the file %q passes, want a failure: %s", src, output)
 		}
 	}
 }

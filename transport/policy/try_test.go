@@ -61,10 +61,10 @@ X-RateLimit-Reset: 1612200501
 		t.Errorf("until one is denied:\n%s", got)
 	}
 	if got := tryOut(t, example(t, "web3market"), TryOptions{URL: "/other"}); got != "# no rule counts this request: it is not limited\nHTTP/1.1 200 OK\n" {
-		t.Errorf("no rule:\n%s", got)
+		t.Errorf("Try() =\n%s\nwant a request that no rule counts", got)
 	}
 	if got := tryOut(t, parse1(t, "name: p\nrules: { r: { key: [ip], limits: 2/1s } }\n"), TryOptions{URL: "/", N: 9, Every: 400 * time.Millisecond}); !strings.Contains(got, "the last allowed, after denials\n") {
-		t.Errorf("allowed again:\n%s", got)
+		t.Errorf("Try() =\n%s\nwant a request allowed after denials", got)
 	}
 }
 
@@ -72,13 +72,13 @@ func TestTryOptions(t *testing.T) {
 	p := example(t, "web3market")
 	for _, o := range []TryOptions{{URL: "verify"}, {URL: ""}, {URL: "/verify", N: -1}, {URL: "/verify", N: MaxTry + 1}, {URL: "/verify", Every: -1}} {
 		if err := Try(p, o, &bytes.Buffer{}); err == nil {
-			t.Errorf("%+v: no error", o)
+			t.Errorf("Try(%+v) succeeded, want an error", o)
 		}
 	}
 	o := TryOptions{URL: "http://api.example/verify", From: netip.MustParseAddr("10.0.0.1"), Header: http.Header{"X-Forwarded-For": {"198.51.100.7"}}}
 	_, r, err := o.trial(p)
 	if err != nil || r.Host != "api.example" || r.Method != "GET" {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("request() = %+v, %v; want GET on api.example", r, err)
 	}
 	wantPlan(t, p, r, "ip=198.51.100.7: verify 120/1m")
 }

@@ -33,7 +33,7 @@ func TestUnclearValuesCount(t *testing.T) {
 		{"email=?: login 5/15m", "POST /login", []string{`body {"email":"a@b.c",}`}},
 		{"email=?: login 5/15m", "POST /login", []string{"body email=a@b.c"}},
 		{"email=?: login 5/15m", "POST /login", []string{large}},
-		{`email="?": login 5/15m`, "POST /login", []string{`body {"email":"?"}`}}, // a caller cannot fill the key of the others by its name
+		{`email="?": login 5/15m`, "POST /login", []string{`body {"email":"?"}`}}, // a literal ? must not share the counter of unreadable values
 		{"", "POST /login", []string{`body {"email":null}`}},
 		{"", "POST /login", []string{`body {"email":" "}`}},
 		{"", "POST /login", []string{`body {"mail":"a@b.c"}`}},
@@ -58,8 +58,7 @@ func TestUnclearValuesCount(t *testing.T) {
 	}
 }
 
-// Whoever tries a password with two e-mail addresses is denied after the limit, whatever the first
-// address is. A metric shows it, and the operator can ask for the key.
+// Logins with two email addresses share one limit, whatever the first address is. A metric shows them, and an operator can query their key.
 func TestUnclearLoginsAreLimited(t *testing.T) {
 	p := parse1(t, loginPolicy)
 	s := newSession(t, p)
@@ -82,7 +81,7 @@ func TestUnclearLoginsAreLimited(t *testing.T) {
 	}
 	p.Tally(&plan, make([]transport.Decision, 1), &Answer{Allowed: true})
 	if stats := p.RuleStats(); stats[0].Unclear != 1 || stats[1].Unclear != 0 {
-		t.Errorf("counted: %+v", stats)
+		t.Errorf("RuleStats() = %+v, want Unclear 1 and 0", stats)
 	}
 }
 

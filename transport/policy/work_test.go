@@ -28,7 +28,7 @@ type running struct {
 	s *session
 }
 
-// begin sends a request through a door that sees the answer.
+// begin sends a request through an integration that sees responses.
 func (s *session) begin(r *Request) (running, *Answer) {
 	s.t.Helper()
 	trial := &Trial{policy: s.p, node: s.m, Plan: Plan{Job: s.nextJob()}}
@@ -47,10 +47,10 @@ func (s *session) nextJob() bucket.JobID {
 	return bucket.NewJobID(fmt.Append(nil, "request ", s.jobs))
 }
 
-// end answers the request. The header X-Cost has the cost, if there is one.
+// end completes the request. The header X-Cost has the cost, if there is one.
 func (r running) end(status int, body string) {
 	r.s.t.Helper()
-	for i := range len(body) { // an answer comes in any pieces
+	for i := range len(body) { // a response may arrive in chunks of any size
 		r.Read([]byte(body[i : i+1]))
 	}
 	for _, c := range r.Settle(status, http.Header{}.Values) {
@@ -81,8 +81,7 @@ func (s *session) wantSpent(rule, want string) {
 	}
 }
 
-// Only failed logins count. But one that would exceed the limit is denied before the API sees it,
-// also while others have no answer yet.
+// Only failed logins count. One that could exceed the limit is denied before the API sees it, even while others are in flight.
 func TestOnlyFailuresCount(t *testing.T) {
 	s := newSession(t, parse1(t, jobs))
 	login := ask(t, "POST /login")
@@ -109,8 +108,7 @@ func TestOnlyFailuresCount(t *testing.T) {
 	}
 }
 
-// The request says an estimate, and the answer what it has cost. An error of the API costs nothing,
-// under any limit of the rule.
+// The request gives an estimate, and the response the final cost. An API error costs nothing under any limit of the rule.
 func TestTheAnswerSaysTheCost(t *testing.T) {
 	for _, x := range []struct {
 		request, reserved string
@@ -138,7 +136,7 @@ func TestTheAnswerSaysTheCost(t *testing.T) {
 	s.wantSpent("all", "100/1m 1")
 }
 
-// A request that another key denies gives back what it has reserved, and its place.
+// A request that another key denies is refunded its reservation and its concurrency slot.
 func TestADeniedRequestReservesNothing(t *testing.T) {
 	s := newSession(t, parse1(t, byIP+`
 rules:
@@ -148,12 +146,12 @@ rules:
 	r := ask(t, "POST /exports", "X-User-Id: 7")
 	s.begin(r)
 	if _, a := s.begin(r); a.Allowed || a.Rule != "user" {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want a denial by rule user", a)
 	}
 	s.wantSpent("exports", "2 concurrent max=30s 1, 5/1m requests 1")
 }
 
-// Places end with the request, or after max if the door has died. Renewing keeps them.
+// A concurrency slot is released when the request ends, or after max unless it is renewed.
 func TestWhatRunsAtOnce(t *testing.T) {
 	s := newSession(t, parse1(t, jobs))
 	export := ask(t, "POST /exports")
@@ -161,15 +159,15 @@ func TestWhatRunsAtOnce(t *testing.T) {
 	second, _ := s.begin(export)
 	_, a := s.begin(export)
 	if a.Allowed || a.Rule != "exports" || headerOf(a, "Retry-After") != "1" {
-		t.Fatalf("a third export: %+v", a)
+		t.Fatalf("a third export: got %+v, want a denial by exports with Retry-After 1", a)
 	}
 	first.end(200, "")
 	third, a := s.begin(export)
 	if !a.Allowed {
-		t.Fatal("no place was free after an export had ended")
+		t.Fatal("no concurrency slot was free after an export had ended")
 	}
 	if third.RenewEvery() != 10*time.Second {
-		t.Errorf("renew every %v", third.RenewEvery())
+		t.Errorf("RenewEvery() = %v, want 10s", third.RenewEvery())
 	}
 	for range 5 {
 		s.wait(10 * time.Second)
@@ -179,15 +177,14 @@ func TestWhatRunsAtOnce(t *testing.T) {
 	r := transport.Request{Checks: second.Renewals()}
 	s.m.Check(&r)
 	if r.Decisions[0].Allowed {
-		t.Error("a place was renewed after its end")
+		t.Error("an expired concurrency slot was renewed")
 	}
 	if stats := s.p.RuleStats()[2]; stats.Running != 2 || stats.Reserved != 3 || stats.Settled != 1 {
-		t.Errorf("%+v", stats)
+		t.Errorf("stats = %+v, want 2 running, 3 reserved, 1 settled", stats)
 	}
 }
 
-// What the status decides is settled when the answer begins. A place, and a cost that the answer
-// says later, are settled at the end.
+// What depends only on the status is settled when the response starts. Concurrency slots and costs in the body are settled at the end.
 func TestTheAnswerBegins(t *testing.T) {
 	s := newSession(t, parse1(t, byIP+`
 rules:
@@ -220,19 +217,18 @@ rules:
 	s.wantSpent("chat", "1000/1h 100")
 	for _, stats := range s.p.RuleStats() {
 		if stats.Rule == "exports" && (stats.Running != 0 || stats.Reserved != 2 || stats.Settled != 1) {
-			t.Errorf("%+v", stats)
+			t.Errorf("stats = %+v, want 0 running, 2 reserved, 1 settled", stats)
 		}
 	}
 }
 
-// Only places are renewed. A client sends the limits of each rule by themselves, and nodes refuse
-// to renew others.
+// Only concurrency limits are renewed. A client sends each rule's limits separately, and nodes refuse to renew other limits.
 func TestRenewalsAreOfPlaces(t *testing.T) {
 	s := newSession(t, parse1(t, byIP+"\nrules: { exports: { limits: [50/1d, 2 concurrent max=30s] } }\n"))
 	r, _ := s.begin(ask(t, "GET /"))
 	all := r.Renewals()
 	if len(all) != 1 || all[0].Valid() != nil || len(all[0].Limits) != 1 || all[0].Limits[0].Text != "2 concurrent max=30s" {
-		t.Errorf("%+v", all)
+		t.Errorf("Renewals() = %+v, want one valid check with only the concurrency limit", all)
 	}
 }
 
@@ -270,12 +266,12 @@ rules:
 		t.Fatal(err)
 	}
 	if got := planText(&plan); got != "ip=192.0.2.1: a 10/1m, d 10/4m; ip=192.0.2.1: b 10/2m; ip=192.0.2.1: c 10/3m; ip=192.0.2.1: e 10/5m" {
-		t.Error(got)
+		t.Errorf("plan = %s, want separate checks for a with d, b, c and e", got)
 	}
 	seen := map[bucket.JobID]bool{}
 	for i, c := range plan.Checks {
 		if err := c.Valid(); err != nil || seen[c.Job] || (c.Op == bucket.Reserve) != (i < 3) {
-			t.Errorf("check %d: %v job %x, %v", i, c.Op, c.Job, err)
+			t.Errorf("check %d: op %v, job %x, %v; want a valid check with a unique job, reserving only in the first three", i, c.Op, c.Job, err)
 		}
 		seen[c.Job] = true
 	}
@@ -288,8 +284,7 @@ rules:
 	}
 }
 
-// A door that does not see the answer counts estimates and every outcome. failure_mode answers for
-// what runs at once.
+// An integration that does not see responses counts estimates and every outcome. failure_mode decides concurrency limits.
 func TestDoorsWithoutAnswers(t *testing.T) {
 	for _, x := range []struct {
 		rule   string
@@ -308,17 +303,17 @@ func TestDoorsWithoutAnswers(t *testing.T) {
 		var plan Plan
 		err := p.Plan(ask(t, "GET /"), t0, &plan)
 		if !errors.Is(err, x.err) || planText(&plan) != x.checks || FailureMode(err, transport.Allow).Allows() == x.denies {
-			t.Errorf("%s: %v, planned %q", x.rule, err, planText(&plan))
+			t.Errorf("%s: Plan() = %v, %q; want %v, %q, failing closed: %v", x.rule, err, planText(&plan), x.err, x.checks, x.denies)
 		}
 		for _, c := range plan.Checks {
 			if err := c.Valid(); err != nil || c.Op != bucket.Ask {
-				t.Errorf("%s: %v, %v", x.rule, c.Op, err)
+				t.Errorf("%s: op %v, %v; want a valid check without a reservation", x.rule, c.Op, err)
 			}
 		}
 	}
 }
 
-// Who uses none of this pays nothing, and plans with a Job allocate nothing either.
+// Plans do not allocate, with or without a Job.
 func TestPlansWithAJobAllocateNothing(t *testing.T) {
 	plain := parse1(t, byIP+"\nrules: { all: { limits: 100/1m }, login: { match: POST /login, limits: 5/15m } }\n")
 	r := ask(t, "POST /login")
@@ -330,7 +325,7 @@ func TestPlansWithAJobAllocateNothing(t *testing.T) {
 			}
 		})
 		if n > 0 {
-			t.Errorf("%v allocations", n)
+			t.Errorf("%v allocations, want 0", n)
 		}
 	}
 	plan := Plan{Job: 7}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// read returns the entries of a text, one a line, and the reasons of the lines that could not be read.
+// read returns the entries of a log, one per line, and the errors of unparsable lines.
 func read(t testing.TB, text, format string) string {
 	t.Helper()
 	l, err := Open("log", strings.NewReader(text), Form{Format: format})
@@ -46,7 +46,7 @@ func show(e *Entry) string {
 	return s
 }
 
-// One line as each server writes it, with its default settings or a usual change of them.
+// Each case is one line as a server writes it, with default or common settings.
 func TestFormats(t *testing.T) {
 	for _, c := range []struct{ server, line, want string }{
 		{"Apache common", `203.0.113.9 - - [20/Dec/2026:10:00:05 +0100] "GET /items?id=7 HTTP/1.1" 200 512`, "12-20T09:00:05 203.0.113.9 GET /items?id=7 200"},
@@ -83,7 +83,7 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// A log in the extended format of the W3C names its fields. It may do so again, with others.
+// A W3C log declares its fields, and may redeclare them later.
 func TestW3C(t *testing.T) {
 	log := `#Version: 1.0
 #Fields: date time s-ip cs-method cs-uri-stem cs-uri-query c-ip cs(User-Agent) cs(X-User-Id) cs-host sc-status
@@ -98,7 +98,7 @@ func TestW3C(t *testing.T) {
 	}
 }
 
-// A user can name the fields of an application that calls them as no other does.
+// Users can map nonstandard field names.
 func TestNamedFields(t *testing.T) {
 	l, err := Open("log", strings.NewReader(`{"when":"2026-12-20T10:00:05Z","what":"GET","where":{"to":"/x"},"ip":"203.0.113.9","how":404}`),
 		Form{Fields: map[string]string{"time": "when", "method": "what", "path": "where.to", "status": "how"}})
@@ -114,7 +114,7 @@ func TestNamedFields(t *testing.T) {
 	}
 }
 
-// A line that cannot be read says why, and shows no word of itself.
+// An unparsable line gives a reason, and reveals none of its text.
 func TestUnreadLines(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "-" 408 0`, errNoRequest.Error()},
@@ -162,7 +162,7 @@ func TestFields(t *testing.T) {
 	}
 }
 
-// A user's own format is that of nginx's log_format, or of Apache's LogFormat.
+// Custom formats use the syntax of nginx's log_format or Apache's LogFormat.
 func TestOwnFormat(t *testing.T) {
 	for _, c := range []struct{ format, line, want string }{
 		{`$time_iso8601 ${remote_addr} $request_method "$uri" $args $status "$http_x_user_id" $request_time`, `2026-12-20T10:00:05+00:00 203.0.113.9 GET "/a b" x=1 200 "u \"7" 0.001`, `12-20T10:00:05 203.0.113.9 GET /a b?x=1 200 X-User-Id=[u "7]`},
@@ -189,14 +189,14 @@ func TestOwnFormat(t *testing.T) {
 
 func TestUnknownFormat(t *testing.T) {
 	if _, err := Open("log", strings.NewReader(""), Form{Format: "iis"}); err == nil || !strings.Contains(err.Error(), "use one of common, json, envoy") {
-		t.Error(err)
+		t.Errorf("Open(format iis) = %v, want an error that lists the formats", err)
 	}
 	if got := read(t, `{"time":"2026-12-20T10:00:06Z","method":"GET","path":"/"}`, "common"); got != "log:1: "+errUnknown.Error() {
-		t.Error(got)
+		t.Errorf("a JSON line in format common gives %q, want errUnknown", got)
 	}
 }
 
-// No text breaks the reader, and an entry always has what a replay needs.
+// No input crashes the reader, and every entry has what a replay needs.
 func FuzzRead(f *testing.F) {
 	f.Add(`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "GET /\x2 HTTP/1.1" 200 512 "-" "\`)
 	f.Add(`{"ts":1797760805.25,"method":"GET","path":"/","headers":{"x-user-id":[]},"request":{"headers":[1]}}`)
@@ -225,7 +225,7 @@ func readAll(t *testing.T, text, format string) {
 			return
 		}
 		if e.Method == "" || e.URI == "" || e.Time.Before(last) || !isTime(e.Time) {
-			t.Fatalf("%+v", e)
+			t.Fatalf("Next() = %+v, want a method, a URI and a plausible, monotonic time", e)
 		}
 		last = e.Time
 		e.Header("X-User-Id")
@@ -233,7 +233,7 @@ func readAll(t *testing.T, text, format string) {
 	}
 }
 
-// Logs say how many bytes an answer had.
+// The response size is read from every format.
 func TestSizes(t *testing.T) {
 	for _, line := range []string{
 		`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "GET / HTTP/1.1" 200 512 "-" "curl"`,
@@ -249,7 +249,7 @@ func TestSizes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e, err := r.Next(); err != nil || e.Size != 512 {
-			t.Errorf("%s: %+v, %v", line, e, err)
+			t.Errorf("%s: Next() = %+v, %v; want size 512", line, e, err)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func zipped(t *testing.T, text string) string {
 
 var noon = time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
 
-// The same log is the same, however it was saved.
+// Compression and encoding do not change a log's entries.
 func TestDecode(t *testing.T) {
 	text := common(noon, "/a") + "\n# a comment\n" + common(noon, "/ä")
 	want := read(t, text, "")
@@ -58,7 +58,7 @@ func TestDecode(t *testing.T) {
 	}
 	for name, magic := range map[string]string{"zstdcat": "\x28\xb5\x2f\xfd1234", "xzcat": "\xfd7zXZ\x001234", "unzip": "PK\x03\x041234"} {
 		if _, err := Open("log", strings.NewReader(magic), Form{}); err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Open(%s file) = %v, want an error that names the compression", name, err)
 		}
 	}
 }
@@ -69,14 +69,14 @@ func TestPackedWithoutEnd(t *testing.T) {
 		text = zipped(t, text)
 	}
 	if _, err := Open("access.log", strings.NewReader(text), Form{}); err == nil || !strings.Contains(err.Error(), "more than 3 nested layers") {
-		t.Error(err)
+		t.Errorf("Open() = %v, want an error about nested layers", err)
 	}
 }
 
 func TestLongLine(t *testing.T) {
 	text := common(noon, "/a") + strings.Repeat("x", 3*MaxLine) + "\n" + common(noon, "/b")
 	if got := read(t, text, ""); !strings.Contains(got, "/a 200\nlog:2: the line is longer than 1048576 bytes\n") || !strings.HasSuffix(got, "/b 200") {
-		t.Error(got[:min(len(got), 300)])
+		t.Errorf("read() = %q, want an error for line 2 between two entries", got[:min(len(got), 300)])
 	}
 	cut := zipped(t, strings.Repeat(common(noon, "/a"), 100))
 	l, err := Open("log", strings.NewReader(cut[:len(cut)-9]), Form{})
@@ -111,13 +111,13 @@ func TestClock(t *testing.T) {
 	at(9*time.Second-time.Hour, 10*time.Second)
 	at(30*time.Minute-time.Hour, 30*time.Minute)
 	if c.steps != 1 || c.stepped != time.Hour {
-		t.Errorf("%d steps by %v", c.steps, c.stepped)
+		t.Errorf("the clock stepped %d times by %v, want once by 1h", c.steps, c.stepped)
 	}
 	at(2*time.Hour, 2*time.Hour) // it is right again
 	at(2*time.Hour+time.Second, 2*time.Hour+time.Second)
 }
 
-// Rotated logs are read in the order of time, and those of two servers together.
+// Rotated logs are read in chronological order, and those of two servers are interleaved.
 func TestMerge(t *testing.T) {
 	texts := []string{
 		common(noon.Add(3*time.Hour), "/5") + common(noon.Add(4*time.Hour), "/6"),

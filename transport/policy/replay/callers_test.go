@@ -11,12 +11,11 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// With little memory a sample of the callers stays. It tells how many there are and which limit
-// they keep to, and no caller that is denied much gets lost.
+// With little memory the replay keeps a sample. It still estimates the number of callers and their limit, and keeps the most denied callers.
 func TestSample(t *testing.T) {
 	p, problems := policy.Parse("p.yaml", []byte("name: p\nkey: [ip]\nrules:\n  all: { limits: 20/1h }\n"))
 	if problems.Err() {
-		t.Fatal(problems)
+		t.Fatalf("want no errors, got %v", problems)
 	}
 	r := New(p)
 	r.callers.room = 200 << 10
@@ -45,7 +44,7 @@ func TestSample(t *testing.T) {
 	}
 	for _, c := range report.Top {
 		if c.Denied < 900 {
-			t.Errorf("denied most: %+v", report.Top)
+			t.Errorf("Top = %+v, want at least 900 denials each", report.Top)
 		}
 	}
 	if len(report.Top) != greedy {
@@ -70,7 +69,7 @@ func TestHits(t *testing.T) {
 	for at, n := range h.all {
 		got = append(got, hit{at, n})
 	}
-	if !slices.Equal(got, want) || h.total != 3001 { // with room for an attempt that did not count
+	if !slices.Equal(got, want) || h.total != 3001 { // including one refunded attempt
 		t.Errorf("%v, total %d, want %v", got, h.total, want)
 	}
 }

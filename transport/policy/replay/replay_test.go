@@ -27,7 +27,7 @@ func parse(t testing.TB, text string) *policy.Policy {
 	t.Helper()
 	p, problems := policy.Parse("p.yaml", []byte(text))
 	if problems.Err() {
-		t.Fatalf("%s\n%v", text, problems)
+		t.Fatalf("%s\nwant no errors, got %v", text, problems)
 	}
 	return p
 }
@@ -45,7 +45,7 @@ func run(t testing.TB, text string, log []line, percentile float64) *replay.Repo
 	return r.Report(percentile, 10)
 }
 
-// randomLog has callers of very different kinds: most ask now and then, and some in bursts.
+// randomLog has callers of different kinds: most send occasional requests, and some send bursts.
 func randomLog(random *rand.Rand, callers, lines int) []line {
 	log := make([]line, lines)
 	at, busy := start, 0
@@ -65,8 +65,7 @@ func randomLog(random *rand.Rand, callers, lines int) []line {
 	return log
 }
 
-// The law of the proposals: a second replay with them lets as many callers through as was asked
-// for. With a COUNT that is smaller by one, a rule of one limit does not.
+// A second replay with the proposed limits admits the requested percentile of callers. For a rule with one limit, a COUNT smaller by one does not.
 func TestProposedLimitsAreTheSmallest(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	pool := []string{"3/1s", "10/1m", "100/10m", "1000/1h", "70000/1d", "5/1m fixed_window", "40/month fixed_window", "2/10s token_bucket", "10/1m token_bucket burst=25"}
@@ -128,7 +127,7 @@ rules:
   watch: { match: /login, limits: 1/1d, shadow: true }
 `, log, 99)
 	if r.Requests != 13 || r.Denied != 7 || !r.From.Equal(start) || !r.To.Equal(start.Add(2*time.Minute)) {
-		t.Errorf("%+v", r)
+		t.Errorf("Report() = %+v, want 13 requests and 7 denials in 2 minutes", r)
 	}
 	login := fmt.Sprintf("%+v", r.Rules[1])
 	if want := "{Rule:login Shadow:false Requests:12 Denied:7 Callers:2 DeniedCallers:1 Limits:[{Limit:3/1m Denied:7 DeniedCallers:1 Proposed:10/1m} {Limit:100/1d Denied:0 DeniedCallers:0 Proposed:11/1d}] NotTried:[]}"; login != want {
@@ -138,11 +137,11 @@ rules:
 		t.Errorf("the shadow rule is %+v", watch)
 	}
 	if top := r.Top[0]; top.Key != "ip=203.0.0.1" || top.Requests != 11 {
-		t.Errorf("denied most: %+v", top)
+		t.Errorf("Top[0] = %+v, want ip=203.0.0.1 with 11 requests", top)
 	}
 }
 
-// A caller with limits of its own says nothing about the limits of the others.
+// Callers with an override do not affect proposals.
 func TestOverridesAreNotProposed(t *testing.T) {
 	var log []line
 	for range 50 {
@@ -151,12 +150,11 @@ func TestOverridesAreNotProposed(t *testing.T) {
 	log = append(log, line{start, 2, "/"})
 	r := run(t, "name: p\nkey: [ip]\nrules:\n  all: { limits: 5/1m, overrides: [{ key: { ip: 203.0.0.1 }, limits: 40/1m }] }\n", log, 100).Rules[0]
 	if r.Denied != 10 || r.DeniedCallers != 1 || r.Limits[0].Denied != 0 || r.Limits[0].Proposed != "1/1m" {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want 10 denials of one caller, none by the rule's own limit, and a proposal of 1/1m", r)
 	}
 }
 
-// With the status of the API's answer, a rule counts what it would count on a node. The limit that
-// a caller needs has room for the attempt after the last one that counted.
+// Given response statuses, a rule counts what it would on a node. A proposal leaves capacity for one attempt after the last that counted.
 func TestOutcomes(t *testing.T) {
 	r := replay.New(parse(t, "name: p\nkey: [ip]\nrules:\n  login: { limits: 2/1m, outcomes: 401 }\n"))
 	for i, status := range []int{200, 200, 200, 401, 200, 401, 200, 401} {
@@ -169,8 +167,7 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// A log does not say how long a request ran, so a limit on what runs at once is left out, and the
-// others are tried.
+// A log does not say how long a request ran, so concurrency limits are skipped.
 func TestPlacesAreLeftOut(t *testing.T) {
 	for _, status := range []int{0, 200} {
 		r := replay.New(parse(t, "name: p\nkey: [ip]\nrules:\n  all: { limits: [1 concurrent max=5m, 2/1m] }\n"))
@@ -181,7 +178,7 @@ func TestPlacesAreLeftOut(t *testing.T) {
 		}
 		all := r.Report(99, 1).Rules[0]
 		if len(all.NotTried) != 1 || len(all.Limits) != 1 || all.Denied != 1 || all.Limits[0].Denied != 1 || all.Limits[0].Proposed != "3/1m" {
-			t.Errorf("status %d: %+v", status, all)
+			t.Errorf("status %d: got %+v, want one limit not tried, one denial and a proposal of 3/1m", status, all)
 		}
 	}
 }
@@ -192,7 +189,7 @@ func TestTimeDoesNotGoBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.Add(start.Add(-time.Second), &policy.Request{URI: "/"}, 0); err == nil {
-		t.Error("a request from before the last one is taken")
+		t.Error("Add() accepted a request earlier than the previous one, want an error")
 	}
 }
 
@@ -204,11 +201,11 @@ func TestCostsAndExemptions(t *testing.T) {
 	}
 	r := run(t, "name: p\nexempt: [/health]\nkey: [ip]\nrules:\n  all: { limits: 100/1m }\n  search: { match: /search, cost: 5, limits: 10/1m }\n", log, 100)
 	if r.Uncounted != 4 || r.Denied != 2 || r.Rules[0].Limits[0].Proposed != "4/1m" || r.Rules[1].Limits[0].Proposed != "20/1m" {
-		t.Errorf("%+v", r)
+		t.Errorf("Report() = %+v, want 4 uncounted, 2 denied, and proposals of 4/1m and 20/1m", r)
 	}
 }
 
-// A limit on bytes counts what the log says of the answers.
+// A limit on bytes counts the logged response sizes.
 func TestBytes(t *testing.T) {
 	r := replay.New(parse(t, "name: p\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules: { bytes: { limits: 12/1h, cost: { answer: { size: KB } } } }\n"))
 	for i := range 4 {
@@ -218,12 +215,11 @@ func TestBytes(t *testing.T) {
 		}
 	}
 	if rule := r.Report(100, 1).Rules[0]; rule.Denied != 2 || rule.Limits[0].Proposed != "24/1h" {
-		t.Errorf("%+v", rule)
+		t.Errorf("got %+v, want 2 denials and a proposal of 24/1h", rule)
 	}
 }
 
-// A limit on different values must have room for the values that a caller has, however often it
-// sends each.
+// A proposal for a distinct limit depends on a caller's distinct values, not on how often it sends each.
 func TestProposalForDifferentValues(t *testing.T) {
 	const text = "name: p\nattributes: { email: { query: email } }\nkey: [ip]\nrules:\n  accounts: { limits: 5/1h distinct email }\n"
 	for different, want := range map[int]string{3: "3/1h distinct", 8: "8/1h distinct", 1200: "1000/1h distinct"} {

@@ -69,8 +69,7 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// For every scalar of any YAML file, spread finds where each byte was written: the source has the
-// bytes of the value there.
+// For every scalar of any YAML file, ValueOffsets points at the source of each byte.
 func FuzzSpread(f *testing.F) {
 	for _, s := range []string{"a: &a5?**L", "[\nb " + strings.Repeat("\\", 2000) + " *rb", "name: \"\\u00e9\\\n  x\"", "a: >\n x\n\n  y\n z", "a: |+\n x\n\n", "a: 'x''y'", "name: a\rrules: b\r"} {
 		f.Add([]byte(s))
@@ -89,11 +88,11 @@ func FuzzSpread(f *testing.F) {
 			if n.Kind == yaml.ScalarNode {
 				at := p.Spread(n)
 				if len(at) != len(n.Value)+1 {
-					t.Fatalf("%d places for %d bytes", len(at), len(n.Value))
+					t.Fatalf("%d offsets for %d bytes, want one more than bytes", len(at), len(n.Value))
 				}
 				for i := range at {
 					if at[i] < 0 || at[i] > len(p.src) || (i > 0 && at[i] < at[i-1]) {
-						t.Fatalf("places of %q: %v", n.Value, at)
+						t.Fatalf("offsets of %q = %v, want them ascending and within the source", n.Value, at)
 					}
 				}
 				// in a plain scalar, all bytes but white space are written as they are

@@ -30,7 +30,7 @@ func TestText(t *testing.T) {
 		}
 	}
 	if got := textOf(Problems{{Severity: Error}, {Severity: Error}, {Severity: Warning}, {Severity: Note}}); !strings.HasSuffix(got, "\n2 errors, 1 warning\n") {
-		t.Errorf("count: %q", got)
+		t.Errorf("WriteText() = %q, want it to end with 2 errors, 1 warning", got)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestNearestWord(t *testing.T) {
 		}
 	}
 	if got := DidYouMean("sellr", []string{"ip", "user", "seller"}); got != `did you mean "seller"?` {
-		t.Errorf("didYouMean = %q", got)
+		t.Errorf("DidYouMean(sellr) = %q, want seller", got)
 	}
 }
 
