@@ -24,7 +24,7 @@ const (
 	responseMagic      = 'S' | 'p'<<8 | 'a'<<16 | frameVersion<<24
 	ResponseHeaderSize = 32
 	resultSize         = 16
-	outcomeSize        = 52
+	OutcomeSize        = 52
 	stateSize          = 32
 
 	flagLease = 1
@@ -39,21 +39,21 @@ const (
 	byNone = 255
 )
 
-// A status is what a server says of a batch or a packet as a whole. With any status but statusDone
+// A Status is what a server says of a batch or a packet as a whole. With any status but statusDone
 // nothing was decided now.
-type status uint8
+type Status uint8
 
 const (
-	statusDone       status = 1 + iota
-	statusRestarted         // it was for an earlier start of this member
-	statusSuperseded        // the sender's name has started again since
-	statusStale             // it is older than the latest one, or the answer to the latest one is gone
-	statusDiffers           // the sender has another ClusterID
-	statusBusy              // there is no room to remember another sender
-	statusRefused           // mail only: the node did not take it; a text behind the header says why
+	StatusOK         Status = 1 + iota
+	StatusRestarted         // it was for an earlier start of this member
+	StatusSuperseded        // the sender's name has started again since
+	StatusStale             // it is older than the latest one, or the answer to the latest one is gone
+	StatusDiffers           // the sender has another ClusterID
+	StatusBusy              // there is no room to remember another sender
+	StatusRefused           // mail only: the node did not take it; a text behind the header says why
 	// this member was paused, and asks for the same bytes again. A member of wire version 6 does
 	// not understand it, and connects anew
-	statusAgain
+	StatusAgain
 	statusCount
 )
 
@@ -67,21 +67,21 @@ var (
 )
 
 type ResponseHeader struct {
-	status        status
-	stream        uint8
-	count         int
+	Status        Status
+	Stream        uint8
+	Count         int
 	ReceiverStart uint64
-	senderStart   uint64
-	sequence      uint64
+	SenderStart   uint64
+	Sequence      uint64
 }
 
 func AppendResponseHeader(b []byte, h *ResponseHeader) []byte {
 	b = binary.LittleEndian.AppendUint32(b, responseMagic)
-	b = append(b, byte(h.status), h.stream)
-	b = binary.LittleEndian.AppendUint16(b, uint16(h.count))
+	b = append(b, byte(h.Status), h.Stream)
+	b = binary.LittleEndian.AppendUint16(b, uint16(h.Count))
 	b = binary.LittleEndian.AppendUint64(b, h.ReceiverStart)
-	b = binary.LittleEndian.AppendUint64(b, h.senderStart)
-	return binary.LittleEndian.AppendUint64(b, h.sequence)
+	b = binary.LittleEndian.AppendUint64(b, h.SenderStart)
+	return binary.LittleEndian.AppendUint64(b, h.Sequence)
 }
 
 func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
@@ -91,16 +91,16 @@ func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
 	if binary.LittleEndian.Uint32(b) != responseMagic {
 		return nil, errMagic
 	}
-	h.status, h.stream = status(b[4]), b[5]
-	if h.status == 0 || h.status >= statusCount {
+	h.Status, h.Stream = Status(b[4]), b[5]
+	if h.Status == 0 || h.Status >= statusCount {
 		return nil, errCode
 	}
-	h.count = int(binary.LittleEndian.Uint16(b[6:]))
+	h.Count = int(binary.LittleEndian.Uint16(b[6:]))
 	h.ReceiverStart = binary.LittleEndian.Uint64(b[8:])
-	h.senderStart = binary.LittleEndian.Uint64(b[16:])
-	h.sequence = binary.LittleEndian.Uint64(b[24:])
+	h.SenderStart = binary.LittleEndian.Uint64(b[16:])
+	h.Sequence = binary.LittleEndian.Uint64(b[24:])
 	b = b[ResponseHeaderSize:]
-	if h.count > MaxEntries || h.count*resultSize > len(b) {
+	if h.Count > MaxEntries || h.Count*resultSize > len(b) {
 		return nil, errShort
 	}
 	return b, nil
@@ -151,7 +151,7 @@ func AppendResult(b []byte, e *Entry, r *Result) []byte {
 }
 
 func appendOutcome(b []byte, e *Entry, o *bucket.Outcome) []byte {
-	var x [outcomeSize]byte
+	var x [OutcomeSize]byte
 	x[0] = bit(o.Never, flagNever) | bit(o.Full, flagFull) | bit(o.Repeat, flagRepeat) | bit(o.Settled, flagSettled) | bit(o.LockedOut, flagLockedOut)
 	x[1] = byNone
 	if o.By >= 0 && o.By < len(e.Limits) {
@@ -190,18 +190,18 @@ func readState(b []byte, s *bucket.State) bool {
 	return reset <= maxMicros && retry <= maxMicros
 }
 
-// An expected says what the answer to an entry may have. The sender knows it from the entry.
-type expected struct {
-	limits      int
-	times       uint32
-	allStates   bool
-	leaseWanted uint32
+// An Expected says what the answer to an entry may have. The sender knows it from the entry.
+type Expected struct {
+	Limits      int
+	Times       uint32
+	AllStates   bool
+	LeaseWanted uint32
 }
 
 // ReadResult reads the answer to one entry, and returns what follows it. The states go into Each of
 // the outcomes, which must have capacity for MaxWants. Each comes back as long as what was read.
 // named is the last name that an answer had: it needs no new string if it comes again.
-func ReadResult(b []byte, x expected, r *Result, lastHolder *string) ([]byte, error) {
+func ReadResult(b []byte, x Expected, r *Result, lastHolder *string) ([]byte, error) {
 	if len(b) < resultSize {
 		return nil, errShort
 	}
@@ -231,11 +231,11 @@ func ReadResult(b []byte, x expected, r *Result, lastHolder *string) ([]byte, er
 		r.Holder = *lastHolder
 	}
 	b = b[n:]
-	if r.Granted > x.times || (r.Code != Decided && r.Granted != 0) {
+	if r.Granted > x.Times || (r.Code != Decided && r.Granted != 0) {
 		return nil, errGranted
 	}
 	r.Lease = Lease{}
-	if hasLease && (r.Code != Decided || x.leaseWanted == 0) {
+	if hasLease && (r.Code != Decided || x.LeaseWanted == 0) {
 		return nil, errLease
 	}
 	if r.Code != Decided {
@@ -243,7 +243,7 @@ func ReadResult(b []byte, x expected, r *Result, lastHolder *string) ([]byte, er
 	}
 	var err error
 	if hasLease {
-		b, err = readLease(b, x.leaseWanted, &r.Lease)
+		b, err = readLease(b, x.LeaseWanted, &r.Lease)
 		if err != nil {
 			return nil, err
 		}
@@ -255,7 +255,7 @@ func ReadResult(b []byte, x expected, r *Result, lastHolder *string) ([]byte, er
 		}
 		r.Allowed.Allowed = true
 	}
-	if r.Granted < x.times {
+	if r.Granted < x.Times {
 		b, err = readOutcome(b, x, &r.Denied)
 		if err != nil {
 			return nil, err
@@ -265,8 +265,8 @@ func ReadResult(b []byte, x expected, r *Result, lastHolder *string) ([]byte, er
 	return b, nil
 }
 
-func readOutcome(b []byte, x expected, o *bucket.Outcome) ([]byte, error) {
-	if len(b) < outcomeSize {
+func readOutcome(b []byte, x Expected, o *bucket.Outcome) ([]byte, error) {
+	if len(b) < OutcomeSize {
 		return nil, errShort
 	}
 	if b[0]&^(flagNever|flagFull|flagRepeat|flagSettled|flagLockedOut) != 0 || b[3] != 0 {
@@ -280,22 +280,22 @@ func readOutcome(b []byte, x expected, o *bucket.Outcome) ([]byte, error) {
 	o.By = int(b[1])
 	if b[1] == byNone {
 		o.By = -1
-	} else if o.By >= x.limits {
+	} else if o.By >= x.Limits {
 		return nil, errBy
 	}
 	n := int(b[2])
-	if n != 0 && (!x.allStates || n != x.limits) {
+	if n != 0 && (!x.AllStates || n != x.Limits) {
 		return nil, errStates
 	}
 	o.Receipt = bucket.Receipt(binary.LittleEndian.Uint64(b[36:]))
 	o.Shadowed = binary.LittleEndian.Uint64(b[44:])
-	if o.Shadowed&^limitMask(x.limits) != 0 {
+	if o.Shadowed&^limitMask(x.Limits) != 0 {
 		return nil, errBy
 	}
 	if !readState(b[4:], &o.State) {
 		return nil, errDuration
 	}
-	b = b[outcomeSize:]
+	b = b[OutcomeSize:]
 	if n*stateSize > len(b) {
 		return nil, errShort
 	}

@@ -9,23 +9,23 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// A domain is what a MAC is for. Each domain has a key of its own, so a message cannot be used as
+// A Domain is what a MAC is for. Each domain has a key of its own, so a message cannot be used as
 // one of another kind, or in the other direction.
-type domain uint8
+type Domain uint8
 
 const (
-	batchRequest  domain = iota
-	batchResponse        // each is behind that of its requests
-	queryRequest
-	queryResponse
-	controlRequest
-	controlResponse
+	BatchRequest  Domain = iota
+	BatchResponse        // each is behind that of its requests
+	QueryRequest
+	QueryResponse
+	ControlRequest
+	ControlResponse
 	portalLink
 	domains
 )
 
 // Response returns the domain of the answers to requests of a domain.
-func (d domain) Response() domain { return d + 1 }
+func (d Domain) Response() Domain { return d + 1 }
 
 var domainNames = [domains]string{"ask " + BatchPath, "answer " + BatchPath, "ask " + QueryPath, "answer " + QueryPath,
 	"ask " + ControlPath, "answer " + ControlPath, "customer link"}
@@ -53,7 +53,7 @@ type Auth struct {
 // An derivedKeys has the keys that are derived from one secret.
 type derivedKeys struct {
 	ciphers [domains]cipher.AEAD
-	hint    [hintSize]byte // says which secret a message is sealed with, and nothing about the secret
+	hint    [HintSize]byte // says which secret a message is sealed with, and nothing about the secret
 }
 
 // NewAuth returns the Auth for a secret of any length. It returns nil for an empty one. accept is a

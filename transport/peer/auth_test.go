@@ -14,8 +14,8 @@ func TestTwoSecretsAreAccepted(t *testing.T) {
 	both := NewAuth([]byte("old"), []byte("next"))
 	expect := func(what string, sender, receiver *Auth, want bool) {
 		t.Helper()
-		message := sender.Seal(batchRequest, nil, append(sender.AppendNonce(nil), "a frame"...), nonceSize)
-		if _, _, ok := receiver.Open(batchRequest, nil, message); ok != want {
+		message := sender.Seal(BatchRequest, nil, append(sender.AppendNonce(nil), "a frame"...), nonceSize)
+		if _, _, ok := receiver.Open(BatchRequest, nil, message); ok != want {
 			t.Errorf("%s: accepted = %t, want %t", what, ok, want)
 		}
 	}

@@ -30,7 +30,7 @@ type batchEntry struct {
 	index      int    // of the check in the lane's flight
 	limitsAt   int    // where its limits begin in batch.lateWants, if they are there
 	denialHits uint32 // the hits of the check, if a late denial is to be reported; else 0
-	expected
+	Expected
 }
 
 // shortDeadline is the time left, in milliseconds, below which a check can expire in flight
@@ -51,7 +51,7 @@ func (b *batch) reset(t *template, maxEntries int) {
 // check is not in it.
 func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	at := len(b.buf)
-	b.buf = appendEntry(b.buf, check, left)
+	b.buf = AppendEntry(b.buf, check, left)
 	if len(b.entries) >= b.maxEntries || len(b.buf)-b.template.frameAt > MaxBatch {
 		b.buf = b.buf[:at]
 		return false
@@ -63,7 +63,7 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	if check.LeaseWanted > 0 || denialHits > 0 {
 		b.lateLimits = append(b.lateLimits, check.Limits...)
 	}
-	b.entries = append(b.entries, batchEntry{index, limitsAt, denialHits, expected{len(check.Limits), check.times(), check.AllStates, leaseHits(leaseByte(check.LeaseWanted))}})
+	b.entries = append(b.entries, batchEntry{index, limitsAt, denialHits, Expected{len(check.Limits), check.times(), check.AllStates, leaseHits(leaseByte(check.LeaseWanted))}})
 	b.latest = max(b.latest, deadline)
 	return true
 }

@@ -116,7 +116,7 @@ func entriesOf(t *testing.T, checks ...*Check) []Entry {
 	for range b.entries {
 		var e Entry
 		var err error
-		rest, err = readEntry(rest, &e, new([bucket.MaxWants]table.LimitRequest))
+		rest, err = ReadEntry(rest, &e, new([bucket.MaxWants]table.LimitRequest))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -172,7 +172,7 @@ func TestABatchIsBounded(t *testing.T) {
 		w.ID.Entry += i
 		all = append(all, w)
 	}
-	size := entrySize + bucket.MaxWants*LimitSize
+	size := EntrySize + bucket.MaxWants*LimitSize
 	many := fill(c, 0, 7, 0, all...)
 	if n := fits(MaxEntries, func(i int) *Check { return many }); n != MaxBatch/size {
 		t.Errorf("%d entries of %d bytes, not %d", n, size, MaxBatch/size)

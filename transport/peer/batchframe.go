@@ -27,7 +27,7 @@ import (
 // entry. What may differ between these lies between times and hits.
 const (
 	batchMagic = 'S' | 'p'<<8 | 'q'<<16 | frameVersion<<24
-	entrySize  = 44
+	EntrySize  = 44
 	LimitSize  = 18
 
 	// Places of fields in an entry.
@@ -66,14 +66,14 @@ var (
 	errRelayStream = errors.New("peer: relayed entries must use the relay lane")
 )
 
-// appendBatchHeader appends the header of a batch.
-func appendBatchHeader(b []byte, h *frameHeader) []byte {
-	return h.append(b, batchMagic, [4]byte{0, h.stream, byte(h.count), byte(h.count >> 8)})
+// AppendBatchHeader appends the header of a batch.
+func AppendBatchHeader(b []byte, h *Header) []byte {
+	return h.append(b, batchMagic, [4]byte{0, h.Stream, byte(h.Count), byte(h.Count >> 8)})
 }
 
-// readBatchHeader reads the header of a batch, and returns what follows it. The count is checked
+// ReadBatchHeader reads the header of a batch, and returns what follows it. The count is checked
 // against the bytes that are left.
-func readBatchHeader(b []byte, h *frameHeader) ([]byte, error) {
+func ReadBatchHeader(b []byte, h *Header) ([]byte, error) {
 	b, typeFields, err := h.read(b, batchMagic)
 	if err != nil {
 		return nil, err
@@ -81,23 +81,23 @@ func readBatchHeader(b []byte, h *frameHeader) ([]byte, error) {
 	if typeFields[0] != 0 {
 		return nil, errFlags
 	}
-	h.stream = typeFields[1]
-	if h.stream >= MaxStreams {
+	h.Stream = typeFields[1]
+	if h.Stream >= MaxStreams {
 		return nil, errStream
 	}
-	h.count = int(binary.LittleEndian.Uint16(typeFields[2:]))
-	if h.count < 1 || h.count > MaxEntries {
+	h.Count = int(binary.LittleEndian.Uint16(typeFields[2:]))
+	if h.Count < 1 || h.Count > MaxEntries {
 		return nil, errEntries
 	}
-	if h.count*(entrySize+LimitSize) > len(b) {
+	if h.Count*(EntrySize+LimitSize) > len(b) {
 		return nil, errShort
 	}
 	return b, nil
 }
 
-// appendEntry appends a check as an entry of its own. left is in milliseconds.
-func appendEntry(b []byte, r *Check, left uint16) []byte {
-	var e [entrySize]byte
+// AppendEntry appends a check as an entry of its own. left is in milliseconds.
+func AppendEntry(b []byte, r *Check, left uint16) []byte {
+	var e [EntrySize]byte
 	at := len(b)
 	binary.LittleEndian.PutUint16(e[0:], r.Partition)
 	e[2] = byte(len(r.Limits))
@@ -139,10 +139,10 @@ func bit(set bool, flag byte) byte {
 	return 0
 }
 
-// readEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It
+// ReadEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It
 // checks lengths and flags. Question.valid checks the rest.
-func readEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) ([]byte, error) {
-	if len(b) < entrySize {
+func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) ([]byte, error) {
+	if len(b) < EntrySize {
 		return nil, errShort
 	}
 	n := int(b[2])
@@ -170,7 +170,7 @@ func readEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 		e.Receipt, e.Job.ID = 0, bucket.JobID(e.Receipt)
 	}
 	key := binary.LittleEndian.Uint64(b[entryKey:])
-	b = b[entrySize:]
+	b = b[EntrySize:]
 	if n*LimitSize > len(b) {
 		return nil, errShort
 	}
@@ -225,21 +225,21 @@ func readExtension(x []byte, w *table.LimitRequest) bool {
 func ReadLocations(b []byte, locations []table.Location) {
 	for i := range locations {
 		locations[i] = table.Location{Partition: int(binary.LittleEndian.Uint16(b)), Key: binary.LittleEndian.Uint64(b[entryKey:])}
-		b = b[entrySize+int(b[2])*LimitSize:]
+		b = b[EntrySize+int(b[2])*LimitSize:]
 	}
 }
 
-// validBatch checks all entries of a batch, so that no hit is spent for a bad batch.
-func validBatch(b []byte, h *frameHeader, partitions int, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) (err error) {
-	for range h.count {
-		b, err = readEntry(b, e, limits)
+// ValidateBatch checks all entries of a batch, so that no hit is spent for a bad batch.
+func ValidateBatch(b []byte, h *Header, partitions int, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) (err error) {
+	for range h.Count {
+		b, err = ReadEntry(b, e, limits)
 		if err != nil {
 			return err
 		}
-		if e.Relay != (h.stream == relayStream) {
+		if e.Relay != (h.Stream == RelayStream) {
 			return errRelayStream
 		}
-		if err = e.valid(partitions, e.Times); err != nil {
+		if err = e.Validate(partitions, e.Times); err != nil {
 			return err
 		}
 	}

@@ -116,8 +116,8 @@ func BenchmarkSeal(b *testing.B) {
 			b.ReportAllocs()
 			message := make([]byte, nonceSize+size, size+Overhead)
 			for b.Loop() {
-				sealed := auth.Seal(batchRequest, nil, message, nonceSize)
-				if _, _, ok := auth.Open(batchRequest, nil, sealed); !ok {
+				sealed := auth.Seal(BatchRequest, nil, message, nonceSize)
+				if _, _, ok := auth.Open(BatchRequest, nil, sealed); !ok {
 					b.Fatal("cannot open the sealed message")
 				}
 			}

@@ -16,7 +16,7 @@ import (
 
 func goodBatch(n int) []byte {
 	r := rand.New(rand.NewPCG(4, uint64(n)))
-	b := appendBatchHeader(nil, &frameHeader{stream: 1, count: n, cluster: 3, senderStart: 100, receiverStart: 200, sequence: 5, name: []byte("n0")})
+	b := AppendBatchHeader(nil, &Header{Stream: 1, Count: n, Cluster: 3, SenderStart: 100, ReceiverStart: 200, Sequence: 5, Name: []byte("n0")})
 	c := GetCall(1)
 	defer c.Release()
 	for range n {
@@ -25,25 +25,25 @@ func goodBatch(n int) []byte {
 			a.LeaseWanted = uint32(1) << r.IntN(32)
 		}
 		a.ReturnsLease = a.Receipt != 0 && r.IntN(2) == 0
-		b = appendEntry(b, a, 77)
+		b = AppendEntry(b, a, 77)
 	}
 	return b
 }
 
-func readBatch(b []byte) (frameHeader, []Entry, error) {
-	var h frameHeader
-	rest, err := readBatchHeader(b, &h)
+func readBatch(b []byte) (Header, []Entry, error) {
+	var h Header
+	rest, err := ReadBatchHeader(b, &h)
 	if err != nil {
 		return h, nil, err
 	}
 	var e Entry
 	var limits [bucket.MaxWants]table.LimitRequest
-	if err := validBatch(rest, &h, partitions, &e, &limits); err != nil {
+	if err := ValidateBatch(rest, &h, partitions, &e, &limits); err != nil {
 		return h, nil, err
 	}
 	var all []Entry
-	for range h.count {
-		rest, err = readEntry(rest, &e, &limits)
+	for range h.Count {
+		rest, err = ReadEntry(rest, &e, &limits)
 		if err != nil {
 			return h, nil, err
 		}
@@ -79,12 +79,12 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 			a.LeaseWanted = 0
 			a.Limits[0].Limit.Unit, a.Limits[0].Limit.Lockout = bucket.Unit(r.IntN(3)), bucket.Lockout{}
 		}
-		b := appendBatchHeader(nil, &frameHeader{stream: 1, count: 1, cluster: 3, senderStart: 100, receiverStart: 200, sequence: 5, name: []byte("n0")})
-		h, got, err := readBatch(appendEntry(b, a, 1234))
+		b := AppendBatchHeader(nil, &Header{Stream: 1, Count: 1, Cluster: 3, SenderStart: 100, ReceiverStart: 200, Sequence: 5, Name: []byte("n0")})
+		h, got, err := readBatch(AppendEntry(b, a, 1234))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h.stream != 1 || h.cluster != 3 || h.senderStart != 100 || h.receiverStart != 200 || h.sequence != 5 || string(h.name) != "n0" {
+		if h.Stream != 1 || h.Cluster != 3 || h.SenderStart != 100 || h.ReceiverStart != 200 || h.Sequence != 5 || string(h.Name) != "n0" {
 			t.Fatalf("%+v", h)
 		}
 		want := Entry{Request: a.Request, Times: 1, TimeLeft: 1234 * time.Millisecond}
@@ -138,7 +138,7 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 		var got Result
 		got.Allowed.Each, got.Denied.Each = make([]bucket.State, 0, 64), make([]bucket.State, 0, 64)
 		got.Lease = Lease{5, 5, 5} // of the entry before
-		rest, err := ReadResult(b, expected{limits, e.Times, e.AllStates, e.LeaseWanted}, &got, new(string))
+		rest, err := ReadResult(b, Expected{limits, e.Times, e.AllStates, e.LeaseWanted}, &got, new(string))
 		if err != nil || len(rest) != 0 {
 			t.Fatalf("%v, %d bytes left of %+v", err, len(rest), a)
 		}
@@ -160,7 +160,7 @@ func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
 		{Code: Decided, Denied: bucket.Outcome{By: -7, Each: make([]bucket.State, 3)}},
 	} {
 		var got Result
-		rest, err := ReadResult(AppendResult(nil, &e, &a), expected{1, 1, false, 0}, &got, new(string))
+		rest, err := ReadResult(AppendResult(nil, &e, &a), Expected{1, 1, false, 0}, &got, new(string))
 		if err != nil || len(rest) != 0 {
 			t.Errorf("%+v: %v", a, err)
 		}
@@ -185,13 +185,13 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		t.Fatal(err)
 	}
 	inBerlin := monthly.CalendarAt(1e15)
-	frame := func(change func(a *Check)) []byte {
+	payload := func(change func(a *Check)) []byte {
 		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.Receipt, a.Job = 0, table.Job{}
 		change(a)
-		return appendEntry(appendBatchHeader(nil, &frameHeader{count: 1, senderStart: 1, receiverStart: 2, sequence: 1, name: []byte("n")}), a, 1)
+		return AppendEntry(AppendBatchHeader(nil, &Header{Count: 1, SenderStart: 1, ReceiverStart: 2, Sequence: 1, Name: []byte("n")}), a, 1)
 	}
-	head := frameHeadSize + 1
+	head := HeaderSize + 1
 	bytesAt := func(at int, v ...byte) func([]byte) []byte {
 		return func(b []byte) []byte { copy(b[at:], v); return b }
 	}
@@ -221,15 +221,15 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"more wants than bytes", func(a *Check) {}, bytesAt(head+2, 2), errShort},
 		{"flags of an entry", func(a *Check) {}, bytesAt(head+3, 64), errFlags},
 		{"to be relayed, in another lane", func(a *Check) { a.Relay = true }, as, errRelayStream},
-		{"not to be relayed, in that lane", func(a *Check) {}, bytesAt(5, relayStream), errRelayStream},
-		{"to be relayed", func(a *Check) { a.Relay = true }, bytesAt(5, relayStream), nil},
-		{"flags of a want", func(a *Check) {}, bytesAt(head+entrySize+17, 128), errFlags},
-		{"what a want may refund", func(a *Check) {}, bytesAt(head+entrySize+17, 96), errFlags},
-		{"what else a limit has, without a limit", func(a *Check) {}, bytesAt(head+entrySize+17, flagExtension), errExtension},
+		{"not to be relayed, in that lane", func(a *Check) {}, bytesAt(5, RelayStream), errRelayStream},
+		{"to be relayed", func(a *Check) { a.Relay = true }, bytesAt(5, RelayStream), nil},
+		{"flags of a want", func(a *Check) {}, bytesAt(head+EntrySize+17, 128), errFlags},
+		{"what a want may refund", func(a *Check) {}, bytesAt(head+EntrySize+17, 96), errFlags},
+		{"what else a limit has, without a limit", func(a *Check) {}, bytesAt(head+EntrySize+17, flagExtension), errExtension},
 		{"a lockout", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, as, nil},
-		{"an empty lockout", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+LimitSize, 0, 0, 0, 0, 0, 0), errExtension},
-		{"a lockout of 0 s", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+LimitSize, 0, 0), errUnit},
-		{"more than a lockout", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+entrySize+LimitSize+16, 1), errExtension},
+		{"an empty lockout", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+EntrySize+LimitSize, 0, 0, 0, 0, 0, 0), errExtension},
+		{"a lockout of 0 s", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+EntrySize+LimitSize, 0, 0), errUnit},
+		{"more than a lockout", func(a *Check) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+EntrySize+LimitSize+16, 1), errExtension},
 		{"a calendar", func(a *Check) { a.Limits[0] = month; a.Limits[0].Calendar = inBerlin }, as, nil},
 		{"a calendar of another window", func(a *Check) { a.Limits[0].Calendar = inBerlin }, as, errCalendar},
 		{"different values", func(a *Check) { a.Limits[0].Limit.Unit, a.Limits[0].Value = bucket.Values, 7 }, as, nil},
@@ -248,11 +248,11 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"to borrow more", func(a *Check) {}, bytesAt(head+entryLease, maxLeaseByte+1), errLeaseWanted},
 		{"to borrow for a peek", func(a *Check) { a.LeaseWanted, a.Hits = 1, 0 }, as, errLeaseWanted},
 		{"to borrow for giving back", func(a *Check) { a.LeaseWanted, a.Hits = 1, -1 }, as, errLeaseWanted},
-		{"to borrow through another", func(a *Check) { a.LeaseWanted, a.Relay = 1, true }, bytesAt(5, relayStream), errLeaseWanted},
+		{"to borrow through another", func(a *Check) { a.LeaseWanted, a.Relay = 1, true }, bytesAt(5, RelayStream), errLeaseWanted},
 		{"to return", func(a *Check) { a.Hits, a.Receipt, a.ReturnsLease = -1, 5, true }, as, nil},
 		{"to return by spending", func(a *Check) { a.ReturnsLease = true }, as, errLeaseReturn},
 		{"to return without a receipt", func(a *Check) { a.Hits, a.ReturnsLease = -1, true }, as, errLeaseReturn},
-		{"to return through another", func(a *Check) { a.Hits, a.Receipt, a.ReturnsLease, a.Relay = -1, 5, true, true }, bytesAt(5, relayStream), errLeaseReturn},
+		{"to return through another", func(a *Check) { a.Hits, a.Receipt, a.ReturnsLease, a.Relay = -1, 5, true, true }, bytesAt(5, RelayStream), errLeaseReturn},
 		{"trailing bytes", func(a *Check) {}, func(b []byte) []byte { return append(b, 0) }, ErrTrailing},
 		{"cut off", func(a *Check) {}, func(b []byte) []byte { return b[:len(b)-1] }, errShort},
 		{"partition of another key", func(a *Check) { a.Partition = 8 }, as, errPartition},
@@ -274,7 +274,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"window too long", func(a *Check) { a.Limits[0].ID.Entry = uint64(bucket.MaxWindow+1) << 28 }, as, errWindow},
 		{"sliding month", func(a *Check) { a.Limits[0] = month; a.Limits[0].Limit.Algorithm = bucket.SlidingWindow }, as, errWindow},
 	} {
-		if _, _, err := readBatch(x.wire(frame(x.ask))); err != x.err {
+		if _, _, err := readBatch(x.wire(payload(x.ask))); err != x.err {
 			t.Errorf("%s: %v, not %v", x.what, err, x.err)
 		}
 	}
@@ -282,7 +282,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 
 // longestResult returns the most bytes that the answer to an entry takes.
 func longestResult(limits int, each bool) int {
-	n := resultSize + MaxName + leaseSize + 2*outcomeSize
+	n := resultSize + MaxName + leaseSize + 2*OutcomeSize
 	if each {
 		n += limits * stateSize // such an entry does not fold, and has one outcome
 	}
@@ -291,7 +291,7 @@ func longestResult(limits int, each bool) int {
 
 func TestNoAnswerIsTooLong(t *testing.T) {
 	for limits := 1; limits <= bucket.MaxWants; limits++ {
-		entries := min(MaxEntries, MaxBatch/(entrySize+limits*LimitSize))
+		entries := min(MaxEntries, MaxBatch/(EntrySize+limits*LimitSize))
 		if n := ResponseHeaderSize + entries*longestResult(limits, true); n > MaxResponse {
 			t.Errorf("%d entries of %d wants have an answer of %d bytes", entries, limits, n)
 		}
@@ -303,7 +303,7 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
 	good := func() []byte {
 		a := Result{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
-		b := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, senderStart: 2, sequence: 3})
+		b := AppendResponseHeader(nil, &ResponseHeader{Status: StatusOK, Count: 1, ReceiverStart: 1, SenderStart: 2, Sequence: 3})
 		return AppendResult(b, &e, &a)
 	}
 	far := []byte{0, 0, 0, 0, 0, 0, 0, 1}
@@ -342,8 +342,8 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 		{"shadowed", outcome + 44, []byte{4}, errBy},
 		{"reset", outcome + 20, far, errDuration},
 		{"retry", outcome + 28, far, errDuration},
-		{"reset of a state", outcome + outcomeSize + 16, far, errDuration},
-		{"retry of a state", outcome + outcomeSize + stateSize + 24, far, errDuration},
+		{"reset of a state", outcome + OutcomeSize + 16, far, errDuration},
+		{"retry of a state", outcome + OutcomeSize + stateSize + 24, far, errDuration},
 	} {
 		b := good()
 		copy(b[x.at:], x.b)
@@ -353,7 +353,7 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 			got.Allowed.Each = make([]bucket.State, 0, 64)
 			rest, err := ReadResponseHeader(b[:len(b)-cut], &h)
 			if err == nil {
-				rest, err = ReadResult(rest, expected{2, 1, true, 256}, &got, new(string))
+				rest, err = ReadResult(rest, Expected{2, 1, true, 256}, &got, new(string))
 				if err == nil && len(rest) != 0 {
 					err = ErrTrailing // as the lane says
 				}
@@ -386,15 +386,15 @@ func FuzzBatch(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(bytes.Repeat([]byte{255}, 200))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var h frameHeader
+		var h Header
 		var e Entry
 		var limits [bucket.MaxWants]table.LimitRequest
 		var err error
 		if n := allocatedBytes(func() {
 			var rest []byte
-			rest, err = readBatchHeader(b, &h)
+			rest, err = ReadBatchHeader(b, &h)
 			if err == nil {
-				err = validBatch(rest, &h, partitions, &e, &limits)
+				err = ValidateBatch(rest, &h, partitions, &e, &limits)
 			}
 		}); n > allocationLimit(0) {
 			t.Fatalf("%d bytes allocated", n)
@@ -407,11 +407,11 @@ func FuzzBatch(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again := appendBatchHeader(nil, &h)
+		again := AppendBatchHeader(nil, &h)
 		for i := range entries {
 			x := &entries[i]
 			at := len(again)
-			again = appendEntry(again, &Check{Request: x.Request}, uint16(x.TimeLeft/time.Millisecond))
+			again = AppendEntry(again, &Check{Request: x.Request}, uint16(x.TimeLeft/time.Millisecond))
 			binary.LittleEndian.PutUint32(again[at+entryTimes:], x.Times)
 		}
 		if !bytes.Equal(b, again) {
@@ -423,7 +423,7 @@ func FuzzBatch(f *testing.F) {
 func FuzzAnswer(f *testing.F) {
 	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2)}, Times: 3}
 	a := Result{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
-	body := AppendResponseHeader(nil, &ResponseHeader{status: statusDone, count: 1, ReceiverStart: 1, senderStart: 2, sequence: 3})
+	body := AppendResponseHeader(nil, &ResponseHeader{Status: StatusOK, Count: 1, ReceiverStart: 1, SenderStart: 2, Sequence: 3})
 	body = AppendResult(body, &e, &a)
 	f.Add(body, uint8(2), uint32(3), false, uint8(0))
 	e.LeaseWanted, a.Lease = 64, Lease{50, time.Second, 7}
@@ -435,9 +435,9 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(AppendResult(body[:ResponseHeaderSize:ResponseHeaderSize], &e, &a), uint8(2), uint32(1), true, leaseByte(64))
 	f.Add([]byte("Spa\x02"), uint8(1), uint32(1), true, uint8(0))
 	f.Fuzz(func(t *testing.T, b []byte, limits uint8, times uint32, each bool, borrow uint8) {
-		x := expected{1 + int(limits)%bucket.MaxWants, 1 + times%MaxTimes, each, leaseHits(borrow % (maxLeaseByte + 1))}
+		x := Expected{1 + int(limits)%bucket.MaxWants, 1 + times%MaxTimes, each, leaseHits(borrow % (maxLeaseByte + 1))}
 		if each {
-			x.times = 1
+			x.Times = 1
 		}
 		var room [2][bucket.MaxWants]bucket.State
 		var ans Result
@@ -445,10 +445,10 @@ func FuzzAnswer(f *testing.F) {
 		if n := allocatedBytes(func() {
 			var h ResponseHeader
 			rest, err := ReadResponseHeader(b, &h)
-			for i := 0; err == nil && i < h.count; i++ {
+			for i := 0; err == nil && i < h.Count; i++ {
 				ans.Allowed.Each, ans.Denied.Each = room[0][:0], room[1][:0]
 				rest, err = ReadResult(rest, x, &ans, &lastHolder)
-				if err == nil && (ans.Granted > x.times || ans.Allowed.By >= x.limits || ans.Denied.By >= x.limits || ans.Lease.Hits > x.leaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
+				if err == nil && (ans.Granted > x.Times || ans.Allowed.By >= x.Limits || ans.Denied.By >= x.Limits || ans.Lease.Hits > x.LeaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
 					t.Fatalf("%+v", ans)
 				}
 			}

@@ -15,7 +15,7 @@ import (
 // A response authenticates the nonce of its request as additional data, so it is valid for no other
 // request.
 const (
-	hintSize  = 8
+	HintSize  = 8
 	nonceSize = chacha20poly1305.NonceSizeX
 	// Overhead is the number of bytes that sealing adds to a payload.
 	Overhead = nonceSize + chacha20poly1305.Overhead
@@ -37,19 +37,19 @@ func (a *Auth) AppendNonce(b []byte) []byte {
 
 // Seal encrypts message[payloadAt:] in place, fills in the nonce before it, and appends the tag.
 // requestNonce is the nonce of the request if the message is a response, and otherwise nil.
-func (a *Auth) Seal(d domain, requestNonce, message []byte, payloadAt int) []byte {
+func (a *Auth) Seal(d Domain, requestNonce, message []byte, payloadAt int) []byte {
 	if a == nil {
 		return message
 	}
 	keys := (*a.keys.Load())[0]
 	nonce := message[payloadAt-nonceSize : payloadAt]
 	copy(nonce, keys.hint[:])
-	rand.Read(nonce[hintSize:]) // never fails
+	rand.Read(nonce[HintSize:]) // never fails
 	return keys.ciphers[d].Seal(message[:payloadAt], nonce, message[payloadAt:], requestNonce)
 }
 
 // Open authenticates a message and decrypts it in place.
-func (a *Auth) Open(d domain, requestNonce, message []byte) (payload, nonce []byte, ok bool) {
+func (a *Auth) Open(d Domain, requestNonce, message []byte) (payload, nonce []byte, ok bool) {
 	if a == nil {
 		return message, nil, true
 	}
@@ -58,7 +58,7 @@ func (a *Auth) Open(d domain, requestNonce, message []byte) (payload, nonce []by
 	}
 	nonce, ciphertext := message[:nonceSize], message[nonceSize:]
 	for i, keys := range *a.keys.Load() {
-		if string(keys.hint[:]) != string(nonce[:hintSize]) {
+		if string(keys.hint[:]) != string(nonce[:HintSize]) {
 			continue
 		}
 		payload, err := keys.ciphers[d].Open(ciphertext[:0], nonce, ciphertext, requestNonce)

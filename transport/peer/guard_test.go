@@ -14,32 +14,32 @@ import (
 func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	secret, next := []byte("secret"), []byte("next")
 	auth := NewAuth(secret, nil)
-	frame, nonce := []byte("a frame that nobody else reads"), []byte("the mark of a request...")
+	payload, nonce := []byte("a frame that nobody else reads"), []byte("the mark of a request...")
 	message := func() []byte {
 		b := auth.AppendNonce(nil)
-		return auth.Seal(batchResponse, nonce, append(b, frame...), len(b))
+		return auth.Seal(BatchResponse, nonce, append(b, payload...), len(b))
 	}
 	sealed := message()
-	if len(sealed) != len(frame)+Overhead || bytes.Contains(sealed, frame[:8]) || bytes.Equal(sealed[:nonceSize], message()[:nonceSize]) {
+	if len(sealed) != len(payload)+Overhead || bytes.Contains(sealed, payload[:8]) || bytes.Equal(sealed[:nonceSize], message()[:nonceSize]) {
 		t.Errorf("%d bytes, %q", len(sealed), sealed)
 	}
-	open := func(a *Auth, d domain, answers, body []byte) bool {
+	open := func(a *Auth, d Domain, answers, body []byte) bool {
 		got, _, ok := a.Open(d, answers, bytes.Clone(body))
-		return ok && bytes.Equal(got, frame)
+		return ok && bytes.Equal(got, payload)
 	}
 	both := NewAuth(next, secret)
-	if !open(auth, batchResponse, nonce, sealed) || !open(both, batchResponse, nonce, sealed) || both.Second() != 1 {
+	if !open(auth, BatchResponse, nonce, sealed) || !open(both, BatchResponse, nonce, sealed) || both.Second() != 1 {
 		t.Error("a member cannot read it")
 	}
 	for what, ok := range map[string]bool{
-		"another secret":        open(NewAuth(next, nil), batchResponse, nonce, sealed),
-		"another domain":        open(auth, controlResponse, nonce, sealed),
-		"the answer to another": open(auth, batchResponse, sealed[:nonceSize], sealed),
-		"a request":             open(auth, batchResponse, nil, sealed),
-		"cut off":               open(auth, batchResponse, nonce, sealed[:len(sealed)-1]),
-		"only a nonce":          open(auth, batchResponse, nonce, sealed[:nonceSize]),
-		"less than a nonce":     open(auth, batchResponse, nonce, sealed[:5]),
-		"nothing":               open(auth, batchResponse, nonce, nil),
+		"another secret":        open(NewAuth(next, nil), BatchResponse, nonce, sealed),
+		"another domain":        open(auth, ControlResponse, nonce, sealed),
+		"the answer to another": open(auth, BatchResponse, sealed[:nonceSize], sealed),
+		"a request":             open(auth, BatchResponse, nil, sealed),
+		"cut off":               open(auth, BatchResponse, nonce, sealed[:len(sealed)-1]),
+		"only a nonce":          open(auth, BatchResponse, nonce, sealed[:nonceSize]),
+		"less than a nonce":     open(auth, BatchResponse, nonce, sealed[:5]),
+		"nothing":               open(auth, BatchResponse, nonce, nil),
 	} {
 		if ok {
 			t.Errorf("%s is accepted", what)
@@ -48,7 +48,7 @@ func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	for i := range sealed {
 		changed := bytes.Clone(sealed)
 		changed[i] ^= 1
-		if open(auth, batchResponse, nonce, changed) {
+		if open(auth, BatchResponse, nonce, changed) {
 			t.Errorf("it is accepted with byte %d changed", i)
 		}
 	}

@@ -12,32 +12,32 @@ import (
 // time, but for the digits of the length. Both ends also understand heads that others have written.
 const (
 	// The path of a request starts with sealedPaths if the cluster has a secret.
-	clearPaths, sealedPaths = "/peer/v1", "/peer/v2"
+	ClearPrefix, SealedPrefix = "/peer/v1", "/peer/v2"
 
 	StatusLineOK = "HTTP/1.1 200 OK\r\n"
-	headEnd      = "\r\n\r\n"
+	HeadEnd      = "\r\n\r\n"
 )
 
-// beginRequest returns what a request has before its frame. path is the one without sealing.
-func beginRequest(path string, auth *Auth) []byte {
+// BeginRequest returns what a request has before its frame. path is the one without sealing.
+func BeginRequest(path string, auth *Auth) []byte {
 	if auth != nil {
-		path = sealedPaths + path[len(clearPaths):]
+		path = SealedPrefix + path[len(ClearPrefix):]
 	}
-	return beginMessage(nil, "POST "+path+" HTTP/1.1\r\nHost: stint\r\n", auth)
+	return BeginMessage(nil, "POST "+path+" HTTP/1.1\r\nHost: stint\r\n", auth)
 }
 
-// beginMessage appends the head of a message, and room for the mark. The frame follows.
-func beginMessage(b []byte, lines string, auth *Auth) []byte {
-	return auth.AppendNonce(append(append(b, lines...), "Content-Length: 0000000"+headEnd...))
+// BeginMessage appends the head of a message, and room for the mark. The frame follows.
+func BeginMessage(b []byte, lines string, auth *Auth) []byte {
+	return auth.AppendNonce(append(append(b, lines...), "Content-Length: 0000000"+HeadEnd...))
 }
 
-// endMessage protects a message whose frame begins at `at`, and writes the length of the body into
+// EndMessage protects a message whose frame begins at `at`, and writes the length of the body into
 // the head. answers is the mark of the request that the message answers, or nil for a request. It
 // returns the whole message and its mark.
-func endMessage(message []byte, at int, auth *Auth, d domain, requestNonce []byte) (whole, nonce []byte) {
+func EndMessage(message []byte, at int, auth *Auth, d Domain, requestNonce []byte) (whole, nonce []byte) {
 	message = auth.Seal(d, requestNonce, message, at)
 	body := at - auth.NonceSize()
-	for i, n := body-len(headEnd)-1, len(message)-body; n > 0; i, n = i-1, n/10 {
+	for i, n := body-len(HeadEnd)-1, len(message)-body; n > 0; i, n = i-1, n/10 {
 		message[i] = byte('0' + n%10)
 	}
 	return message, message[body:at]
@@ -53,67 +53,67 @@ func readDigits(b []byte) int {
 	return int(n)
 }
 
-var errHead = errors.New("peer: malformed HTTP header")
+var ErrHead = errors.New("peer: malformed HTTP header")
 
-// A head is what the head of a request or an answer says.
-type head struct {
-	line      []byte // the first one
-	length    int    // of the body; -1: the head does not say it
-	keepAlive bool   // the connection may be used again
+// A Head is what the head of a request or an answer says.
+type Head struct {
+	FirstLine []byte // the first one
+	Length    int    // of the body; -1: the head does not say it
+	KeepAlive bool   // the connection may be used again
 }
 
-// parseHead reads a head. b ends before the empty line.
-func parseHead(b []byte) (h head, err error) {
+// ParseHead reads a head. b ends before the empty line.
+func ParseHead(b []byte) (h Head, err error) {
 	crlf := []byte("\r\n")
 	line, rest, _ := bytes.Cut(b, crlf)
-	h = head{line, -1, !bytes.Contains(line, []byte("HTTP/1.0"))}
+	h = Head{line, -1, !bytes.Contains(line, []byte("HTTP/1.0"))}
 	chunked := false
 	for more := len(rest) > 0; more; {
 		line, rest, more = bytes.Cut(rest, crlf)
 		name, value, ok := bytes.Cut(line, []byte(":"))
 		if !ok || bytes.IndexByte(line, '\n') >= 0 { // other programs would see other lines
-			return h, errHead
+			return h, ErrHead
 		}
 		value = bytes.TrimSpace(value)
 		switch {
 		case bytes.EqualFold(name, []byte("Content-Length")):
 			n := readDigits(value)
-			if n < 0 || (h.length >= 0 && h.length != n) {
-				return h, errHead
+			if n < 0 || (h.Length >= 0 && h.Length != n) {
+				return h, ErrHead
 			}
-			h.length = n
+			h.Length = n
 		case bytes.EqualFold(name, []byte("Transfer-Encoding")):
 			chunked = true
 		case bytes.EqualFold(name, []byte("Connection")):
-			h.keepAlive = h.keepAlive && bytes.EqualFold(value, []byte("keep-alive"))
+			h.KeepAlive = h.KeepAlive && bytes.EqualFold(value, []byte("keep-alive"))
 		}
 	}
 	if chunked {
-		h.length = -1
+		h.Length = -1
 	}
-	if bytes.IndexByte(h.line, '\n') >= 0 {
-		err = errHead
+	if bytes.IndexByte(h.FirstLine, '\n') >= 0 {
+		err = ErrHead
 	}
 	return h, err
 }
 
 // ParseResponseHead reads the head of an answer.
-func ParseResponseHead(b []byte) (code int, h head, err error) {
-	h, err = parseHead(b)
-	if err != nil || len(h.line) < 12 || string(h.line[:7]) != "HTTP/1." || h.line[8] != ' ' || (len(h.line) > 12 && h.line[12] != ' ') {
-		return 0, h, errHead
+func ParseResponseHead(b []byte) (code int, h Head, err error) {
+	h, err = ParseHead(b)
+	if err != nil || len(h.FirstLine) < 12 || string(h.FirstLine[:7]) != "HTTP/1." || h.FirstLine[8] != ' ' || (len(h.FirstLine) > 12 && h.FirstLine[12] != ' ') {
+		return 0, h, ErrHead
 	}
-	code = readDigits(h.line[9:12])
-	if code < 0 || (code == http.StatusOK && h.length < 0) {
-		return 0, h, errHead
+	code = readDigits(h.FirstLine[9:12])
+	if code < 0 || (code == http.StatusOK && h.Length < 0) {
+		return 0, h, ErrHead
 	}
 	return code, h, nil
 }
 
-// An httpError is the status of an answer that is not 200. Nothing was decided.
-type httpError int
+// An StatusError is the status of an answer that is not 200. Nothing was decided.
+type StatusError int
 
-func (e httpError) Error() string {
+func (e StatusError) Error() string {
 	switch int(e) {
 	case http.StatusForbidden:
 		return "status 403: the cluster secrets differ"

@@ -82,8 +82,8 @@ type queuedCheck struct {
 const keepSlots = 2 * MaxEntries
 
 func newStream(c *Client, id uint8) *stream {
-	s := &stream{requester: c.newRequester(BatchPath, batchRequest, id, c.cfg.BatchTimeout, appendBatchHeader)}
-	if id == relayStream {
+	s := &stream{requester: c.newRequester(BatchPath, BatchRequest, id, c.cfg.BatchTimeout, AppendBatchHeader)}
+	if id == RelayStream {
 		// How long the holder takes says nothing of how much the relaying member can do, so this
 		// lane has no pace.
 		s.timeout *= 2

@@ -12,7 +12,7 @@ func (s *stream) completeBatch(body []byte) (err error) {
 	for i := range s.batch.entries {
 		e, got := &s.batch.entries[i], &s.result
 		got.Allowed.Each, got.Denied.Each = s.states[0][:0], s.states[1][:0]
-		body, err = ReadResult(body, e.expected, got, &s.lastHolder)
+		body, err = ReadResult(body, e.Expected, got, &s.lastHolder)
 		if err != nil {
 			return err
 		}
@@ -64,13 +64,13 @@ func (s *stream) reportLate(e *batchEntry, got *Result) {
 	if got.Lease.Hits > 0 {
 		c.stats.LeasesLost.Add(1)
 		if c.cfg.LateLease != nil {
-			c.cfg.LateLease(b.lateLimits[e.limitsAt:][:e.limits], got.Lease, got.HoldEpoch)
+			c.cfg.LateLease(b.lateLimits[e.limitsAt:][:e.Limits], got.Lease, got.HoldEpoch)
 		}
 	}
 	denied := got.Code == Decided && got.Granted == 0
 	if denied && e.denialHits > 0 && c.cfg.LateDenial != nil && c.stalls.Load() == b.stalls {
 		sentAt := c.created.Add(time.Duration(b.builtAt))
-		c.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.limits], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
+		c.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.Limits], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
 	}
 }
 

@@ -143,7 +143,7 @@ func (set *streamSet) close() {
 
 // markAbandoned notes that a check of the batch in flight has expired. l.mu is locked.
 func (s *stream) markAbandoned() {
-	if s.abandoned == nil && s.stream != relayStream {
+	if s.abandoned == nil && s.stream != RelayStream {
 		s.abandoned = make(chan struct{})
 		s.client.streams.abandoned.Add(1)
 	}

@@ -46,7 +46,7 @@ func TestAnImpossibleLeaseIsMadeHarmless(t *testing.T) {
 		e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1), LeaseWanted: x.borrow}, Times: 1}
 		got := Result{Lease: Lease{7, 7, 7}}
 		b := AppendResult(nil, &e, &Result{Code: x.code, Lease: x.hasLease})
-		rest, err := ReadResult(b, expected{1, 1, false, x.borrow}, &got, new(string))
+		rest, err := ReadResult(b, Expected{1, 1, false, x.borrow}, &got, new(string))
 		if err != nil || len(rest) != 0 || got.Lease != x.arrives {
 			t.Errorf("%s: %v, %+v", x.what, err, got.Lease)
 		}
@@ -234,9 +234,9 @@ func TestAnotherVersionIsRefused(t *testing.T) {
 		defer x.close()
 		c := GetCall(1)
 		defer c.Release()
-		frame := batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))
-		frame[3]--
-		if status, _, closed := sendRaw(t, x.net, post(BatchPath, frame)); status != 400 || !closed || d.total(7) != 0 {
+		payload := batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))
+		payload[3]--
+		if status, _, closed := sendRaw(t, x.net, post(BatchPath, payload)); status != 400 || !closed || d.total(7) != 0 {
 			t.Errorf("status %d, hung up: %v, %d spent", status, closed, d.total(7))
 		}
 		sent := &x.client.firstStream.template

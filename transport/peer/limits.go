@@ -19,22 +19,22 @@ const (
 	MaxName = 64
 	// MaxStreams bounds the lanes of a pipe. The server remembers one answer for each of them.
 	MaxStreams = 8
-	// relayStream is the lane of checks with Relay.
-	relayStream = MaxStreams - 1
+	// RelayStream is the lane of checks with Relay.
+	RelayStream = MaxStreams - 1
 	// checkStreams is how many lanes there are for all other checks.
 	checkStreams = MaxStreams - 1
 	// MaxPacket bounds a packet of mail. The lines of a partition with 100,000 lines fit. A packet is
 	// in memory as a whole, so larger ones have no advantage.
 	MaxPacket = 8 << 20
 	// maxControlFrame bounds the body of a request with a packet.
-	maxControlFrame = MaxPacket + frameHeadSize + MaxName + Overhead
+	maxControlFrame = MaxPacket + HeaderSize + MaxName + Overhead
 	// smallBody is the size up to which a member's request takes nothing of ServerConfig.Messages.
 	smallBody = 64 << 10
 	// MaxQuery bounds the body of a query, and the body of its answer. Pushed policies are the
 	// largest. Releases up to cdada140 accept 3 MiB.
 	MaxQuery = 12 << 20
-	// maxHead bounds the head of an HTTP request or answer. Those of members have about 100 bytes.
-	maxHead = 4096
+	// MaxHead bounds the head of an HTTP request or answer. Those of members have about 100 bytes.
+	MaxHead = 4096
 	// MaxDuration bounds the durations in an answer. The longest window is 366 days.
 	MaxDuration = 367 * 24 * time.Hour
 	// MaxLease is the most hits that a check can get as a lease: the largest power of two that fits

@@ -110,15 +110,15 @@ func (conn *clientConn) await(maxSize int, until time.Time) (body []byte, keepAl
 func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepAlive bool, _ error) {
 	at := -1
 	for {
-		at = bytes.Index(conn.buf[:min(conn.filled, maxHead)], []byte(headEnd))
+		at = bytes.Index(conn.buf[:min(conn.filled, MaxHead)], []byte(HeadEnd))
 		if at >= 0 {
 			break
 		}
 		if err != nil {
 			return nil, false, err
 		}
-		if conn.filled >= maxHead {
-			return nil, false, errHead
+		if conn.filled >= MaxHead {
+			return nil, false, ErrHead
 		}
 		var n int
 		n, err = conn.netConn.Read(conn.buf[conn.filled:])
@@ -129,13 +129,13 @@ func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepA
 		return nil, false, err
 	}
 	if code != http.StatusOK {
-		return nil, false, httpError(code)
+		return nil, false, StatusError(code)
 	}
-	if h.length > maxSize {
-		return nil, false, fmt.Errorf("response of %d bytes exceeds the maximum of %d", h.length, maxSize)
+	if h.Length > maxSize {
+		return nil, false, fmt.Errorf("response of %d bytes exceeds the maximum of %d", h.Length, maxSize)
 	}
-	from := at + len(headEnd)
-	to := from + h.length
+	from := at + len(HeadEnd)
+	to := from + h.Length
 	for conn.filled < to {
 		if conn.filled == len(conn.buf) {
 			conn.buf = append(conn.buf, make([]byte, min(len(conn.buf), to-conn.filled))...)
@@ -148,7 +148,7 @@ func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepA
 	}
 	conn.inFlight.Store(false)
 	// Only one answer was asked for. With more bytes behind it, the connection is not kept.
-	return conn.buf[from:to], h.keepAlive && conn.filled == to, nil
+	return conn.buf[from:to], h.KeepAlive && conn.filled == to, nil
 }
 
 // A connSlot is where a goroutine keeps the link that it uses, so that others can close its
@@ -187,7 +187,7 @@ func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxS
 
 // wrapBroken wraps errBroke around the error of a connection, unless it is a timeout or an httpError.
 func wrapBroken(err error) error {
-	if err == nil || socket.IsTimeout(err) || errors.As(err, new(httpError)) {
+	if err == nil || socket.IsTimeout(err) || errors.As(err, new(StatusError)) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errConnBroken, err)

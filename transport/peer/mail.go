@@ -59,18 +59,18 @@ var (
 	errControlZero   = errors.New("peer: unknown control message flags")
 )
 
-func appendControlHeader(b []byte, h *frameHeader) []byte {
-	return h.append(b, controlMagic, [4]byte{h.stream})
+func AppendControlHeader(b []byte, h *Header) []byte {
+	return h.append(b, controlMagic, [4]byte{h.Stream})
 }
 
-// readControlHeader reads the header of a packet of mail, and returns the packet.
-func readControlHeader(b []byte, h *frameHeader) ([]byte, error) {
+// ReadControlHeader reads the header of a packet of mail, and returns the packet.
+func ReadControlHeader(b []byte, h *Header) ([]byte, error) {
 	b, typeFields, err := h.read(b, controlMagic)
 	if err != nil {
 		return nil, err
 	}
-	h.stream = typeFields[0]
-	if h.stream >= uint8(ControlStreams) {
+	h.Stream = typeFields[0]
+	if h.Stream >= uint8(ControlStreams) {
 		return nil, errControlStream
 	}
 	if typeFields[1]|typeFields[2]|typeFields[3] != 0 {
@@ -94,7 +94,7 @@ func newControlStream(c *Client, id ControlStream) *controlStream {
 	if id == ControlBulk {
 		timeout *= bulkAttempts
 	}
-	s := &controlStream{requester: c.newRequester(ControlPath, controlRequest, uint8(id), timeout, appendControlHeader), ready: make(chan struct{}, 1)}
+	s := &controlStream{requester: c.newRequester(ControlPath, ControlRequest, uint8(id), timeout, AppendControlHeader), ready: make(chan struct{}, 1)}
 	s.measuresRTT = id == ControlUrgent
 	return s
 }
@@ -221,7 +221,7 @@ func (s *controlStream) send(until time.Time, stalls uint64) error {
 			return fmt.Errorf("%w: %w", ErrHungUp, err)
 		}
 	}
-	if errors.Is(err, httpError(http.StatusBadGateway)) || errors.Is(err, httpError(http.StatusServiceUnavailable)) {
+	if errors.Is(err, StatusError(http.StatusBadGateway)) || errors.Is(err, StatusError(http.StatusServiceUnavailable)) {
 		return fmt.Errorf("%w: %w", ErrHungUp, err)
 	}
 	return err

@@ -158,8 +158,8 @@ func TestStaleMailIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
-		send := func(stream uint8, sequence uint64) status {
-			b := appendControlHeader(nil, &frameHeader{stream: stream, cluster: cluster.hash(), senderStart: 100, receiverStart: 200, sequence: sequence, name: []byte("n0")})
+		send := func(stream uint8, sequence uint64) Status {
+			b := AppendControlHeader(nil, &Header{Stream: stream, Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: 200, Sequence: sequence, Name: []byte("n0")})
 			c, err := x.mem.Dialer("n0")(t.Context(), "n1:1")
 			if err != nil {
 				t.Fatal(err)
@@ -175,13 +175,13 @@ func TestStaleMailIsRefused(t *testing.T) {
 			if _, err := ReadResponseHeader(body, &h); err != nil {
 				t.Fatal(err)
 			}
-			return h.status
+			return h.Status
 		}
 		for _, s := range []struct {
 			stream   uint8
 			sequence uint64
-			want     status
-		}{{0, 5, statusDone}, {0, 5, statusStale}, {0, 4, statusStale}, {1, 4, statusDone}, {0, 9, statusDone}, {1, 5, statusDone}, {0, 6, statusStale}} {
+			want     Status
+		}{{0, 5, StatusOK}, {0, 5, StatusStale}, {0, 4, StatusStale}, {1, 4, StatusOK}, {0, 9, StatusOK}, {1, 5, StatusOK}, {0, 6, StatusStale}} {
 			if st := send(s.stream, s.sequence); st != s.want {
 				t.Errorf("lane %d, sequence %d: status %d, not %d", s.stream, s.sequence, st, s.want)
 			}

@@ -326,17 +326,17 @@ func TestMailOverSockets(t *testing.T) {
 }
 
 func FuzzControl(f *testing.F) {
-	good := append(appendControlHeader(nil, &frameHeader{stream: 1, cluster: 3, senderStart: 100, receiverStart: 200, sequence: 5, name: []byte("n0")}), "packet"...)
+	good := append(AppendControlHeader(nil, &Header{Stream: 1, Cluster: 3, SenderStart: 100, ReceiverStart: 200, Sequence: 5, Name: []byte("n0")}), "packet"...)
 	f.Add(good)
-	f.Add(good[:frameHeadSize])
+	f.Add(good[:HeaderSize])
 	f.Add(bytes.Repeat([]byte{255}, 60))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var h frameHeader
-		packet, err := readControlHeader(b, &h)
+		var h Header
+		packet, err := ReadControlHeader(b, &h)
 		if err != nil {
 			return
 		}
-		if again := append(appendControlHeader(nil, &h), packet...); !bytes.Equal(b, again) {
+		if again := append(AppendControlHeader(nil, &h), packet...); !bytes.Equal(b, again) {
 			t.Fatalf("read %x, wrote %x", b, again)
 		}
 	})

@@ -119,7 +119,7 @@ var (
 // NewClient returns a pipe. It connects when there is something to send. Call Close to end it.
 func NewClient(cfg ClientConfig) (*Client, error) {
 	for _, m := range []Member{cfg.Self, cfg.Peer} {
-		if !validName(m.Name) || m.StartID == 0 {
+		if !ValidName(m.Name) || m.StartID == 0 {
 			return nil, fmt.Errorf("connect from %q (start ID %d) to %q (%d): names must be 1 to %d bytes and start IDs must not be 0",
 				cfg.Self.Name, cfg.Self.StartID, cfg.Peer.Name, cfg.Peer.StartID, MaxName)
 		}
@@ -144,7 +144,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c.firstStream = c.startStream(0)
 	c.streams.streams = []*stream{c.firstStream}
 	c.LimitStreams(checkStreams)
-	c.relay = sync.OnceValue(func() *stream { return c.startStream(relayStream) })
+	c.relay = sync.OnceValue(func() *stream { return c.startStream(RelayStream) })
 	if cfg.NextPacket != nil {
 		for i := range ControlStreams {
 			c.control = append(c.control, newControlStream(c, i))
@@ -168,7 +168,7 @@ func (c *Client) startStream(id uint8) *stream {
 // is released. After Failed, its hits may count twice.
 func (c *Client) Send(check *Check) {
 	check.Code, check.Lease = Pending, Lease{}
-	if err := check.valid(c.cfg.Cluster.Partitions, check.times()); err != nil {
+	if err := check.Validate(c.cfg.Cluster.Partitions, check.times()); err != nil {
 		// One bad entry would make the server refuse the whole batch.
 		if c.stats.Invalid.Add(1) == 1 {
 			c.log.Error("invalid check not sent to peer", "err", err, "hint", "further occurrences are counted, not logged")

@@ -92,7 +92,7 @@ func (c *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	defer context.AfterFunc(c.ctx, cancel)()
 
 	auth := c.cfg.Auth
-	request := beginRequest(QueryPath, auth)
+	request := BeginRequest(QueryPath, auth)
 	at := len(request)
 	request = msgpack.AppendArray(request, 5)
 	request = msgpack.AppendUint(request, queryVersion)
@@ -104,7 +104,7 @@ func (c *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	if n := len(request) - at + Overhead; n > MaxQuery {
 		return nil, fmt.Errorf("query of %d bytes exceeds the maximum of %d", n, MaxQuery)
 	}
-	request, nonce := endMessage(request, at, auth, queryRequest, nil)
+	request, nonce := EndMessage(request, at, auth, QueryRequest, nil)
 
 	select {
 	case c.querySlot <- struct{}{}:
@@ -121,11 +121,11 @@ func (c *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	if a.err != nil {
 		return nil, c.queryError(ctx, a.err)
 	}
-	frame, _, ok := auth.Open(queryRequest.Response(), nonce, a.body)
+	payload, _, ok := auth.Open(QueryRequest.Response(), nonce, a.body)
 	if !ok {
 		return nil, errors.New("response failed authentication: the cluster secrets differ, or another program is listening on that port")
 	}
-	response, err := c.readQueryResponse(frame)
+	response, err := c.readQueryResponse(payload)
 	if err != nil {
 		return nil, err
 	}
@@ -180,12 +180,12 @@ func (c *Client) readQueryResponse(body []byte) ([]byte, error) {
 }
 
 // serveQuery has the handler of its kind answer a query.
-func (s *Server) serveQuery(x *scratch, frame []byte) (status int) {
-	if len(frame) > smallBody {
+func (s *Server) serveQuery(x *scratch, payload []byte) (status int) {
+	if len(payload) > smallBody {
 		s.largeQueries <- struct{}{}
 		defer func() { <-s.largeQueries }()
 	}
-	response, err := s.dispatchQuery(frame)
+	response, err := s.dispatchQuery(payload)
 	if errors.Is(err, errBadQuery) {
 		return http.StatusBadRequest
 	}
@@ -205,15 +205,15 @@ func (s *Server) serveQuery(x *scratch, frame []byte) (status int) {
 }
 
 // dispatchQuery reads a query and asks its handler.
-func (s *Server) dispatchQuery(frame []byte) ([]byte, error) {
-	r := msgpack.Reader{B: frame}
+func (s *Server) dispatchQuery(payload []byte) ([]byte, error) {
+	r := msgpack.Reader{B: payload}
 	fields := r.Array()
 	version := r.Uint()
 	kind := r.Uint()
 	from := Member{string(r.Text()), r.Uint()}
 	target := r.Uint()
 	switch {
-	case r.Err != nil, fields != 5, version != queryVersion, kind >= uint64(len(s.queries)), !validName(from.Name), from.StartID == 0:
+	case r.Err != nil, fields != 5, version != queryVersion, kind >= uint64(len(s.queries)), !ValidName(from.Name), from.StartID == 0:
 		return nil, errBadQuery
 	case target != s.cfg.Self.StartID:
 		return nil, ErrRestarted

@@ -64,34 +64,34 @@ func NewCache(stats *ServerStats) *Cache {
 	return &Cache{stats: stats, maxBytes: maxCachedBytes, senders: make(map[string]*sender)}
 }
 
-// begin says what to do with a batch. If it returns a lane, the batch is to be decided, and then
+// Begin says what to do with a batch. If it returns a lane, the batch is to be decided, and then
 // finish to be called. Else, with statusDone, it has appended the remembered answer to dst. With
 // any other status, the batch is refused.
-func (c *Cache) begin(h *frameHeader, now time.Time, dst []byte) (stream *LatestBatch, response []byte, st status) {
+func (c *Cache) Begin(h *Header, now time.Time, dst []byte) (stream *LatestBatch, response []byte, st Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, st := c.senderLocked(h, now)
-	if st != statusDone {
+	if st != StatusOK {
 		return nil, dst, st
 	}
-	l := &s.streams[h.stream]
-	if h.sequence > l.sequence {
-		l.sequence = h.sequence
+	l := &s.streams[h.Stream]
+	if h.Sequence > l.sequence {
+		l.sequence = h.Sequence
 		l.deciding = true
 		l.response = l.response[:0]
-		return l, dst, statusDone
+		return l, dst, StatusOK
 	}
-	for l.sequence == h.sequence && l.deciding {
+	for l.sequence == h.Sequence && l.deciding {
 		l.decided.Wait()
 	}
-	if l.sequence != h.sequence || len(l.response) == 0 {
-		return nil, dst, statusStale
+	if l.sequence != h.Sequence || len(l.response) == 0 {
+		return nil, dst, StatusStale
 	}
-	return nil, append(dst, l.response...), statusDone
+	return nil, append(dst, l.response...), StatusOK
 }
 
-// finish remembers a copy of the answer to a batch, and wakes the goroutines that wait for it.
-func (c *Cache) finish(l *LatestBatch, sequence uint64, response []byte) {
+// Finish remembers a copy of the answer to a batch, and wakes the goroutines that wait for it.
+func (c *Cache) Finish(l *LatestBatch, sequence uint64, response []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.sequence != sequence {
@@ -110,44 +110,44 @@ func (c *Cache) finish(l *LatestBatch, sequence uint64, response []byte) {
 	l.response = append(l.response, response...)
 }
 
-// acceptControl notes the sequence of a packet of mail, or returns why the packet is refused.
-func (c *Cache) acceptControl(h *frameHeader, now time.Time) status {
+// AcceptControl notes the sequence of a packet of mail, or returns why the packet is refused.
+func (c *Cache) AcceptControl(h *Header, now time.Time) Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, st := c.senderLocked(h, now)
-	if st != statusDone {
+	if st != StatusOK {
 		return st
 	}
-	if h.sequence <= s.control[h.stream] {
-		return statusStale
+	if h.Sequence <= s.control[h.Stream] {
+		return StatusStale
 	}
-	s.control[h.stream] = h.sequence
-	return statusDone
+	s.control[h.Stream] = h.Sequence
+	return StatusOK
 }
 
 // senderLocked returns the sender of a frame. It makes a new one for a new start.
-func (c *Cache) senderLocked(h *frameHeader, now time.Time) (*sender, status) {
+func (c *Cache) senderLocked(h *Header, now time.Time) (*sender, Status) {
 	if now.Sub(c.swept) > responseTTL/4 {
 		c.sweepLocked(now)
 	}
-	s := c.senders[string(h.name)]
-	if s != nil && h.senderStart < s.start {
-		return nil, statusSuperseded
+	s := c.senders[string(h.Name)]
+	if s != nil && h.SenderStart < s.start {
+		return nil, StatusSuperseded
 	}
-	if s == nil || h.senderStart > s.start {
+	if s == nil || h.SenderStart > s.start {
 		if s != nil {
 			c.dropResponsesLocked(s, true)
 		} else if len(c.senders) >= maxSenders && !c.evictLocked(now) {
-			return nil, statusBusy
+			return nil, StatusBusy
 		}
-		s = &sender{start: h.senderStart}
+		s = &sender{start: h.SenderStart}
 		for i := range s.streams {
 			s.streams[i].decided.L = &c.mu
 		}
-		c.senders[string(h.name)] = s
+		c.senders[string(h.Name)] = s
 	}
 	s.last = now
-	return s, statusDone
+	return s, StatusOK
 }
 
 func (c *Cache) sweepLocked(now time.Time) {

@@ -10,12 +10,12 @@ import (
 
 // remember plays a batch that is decided at once. It returns the status, or the remembered answer.
 func remember(m *Cache, name string, start uint64, stream uint8, sequence uint64, now time.Time, answer string) string {
-	l, again, st := m.begin(&frameHeader{name: []byte(name), senderStart: start, stream: stream, sequence: sequence}, now, nil)
+	l, again, st := m.Begin(&Header{Name: []byte(name), SenderStart: start, Stream: stream, Sequence: sequence}, now, nil)
 	switch {
-	case st != statusDone:
+	case st != StatusOK:
 		return fmt.Sprint("refused ", st)
 	case l != nil:
-		m.finish(l, sequence, []byte(answer))
+		m.Finish(l, sequence, []byte(answer))
 		return "decided"
 	}
 	return string(again)
@@ -25,9 +25,9 @@ func TestWhatIsRememberedOfASender(t *testing.T) {
 	stats := new(ServerStats)
 	m := NewCache(stats)
 	now := time.Now()
-	stale := fmt.Sprint("refused ", statusStale)
-	superseded := fmt.Sprint("refused ", statusSuperseded)
-	busy := fmt.Sprint("refused ", statusBusy)
+	stale := fmt.Sprint("refused ", StatusStale)
+	superseded := fmt.Sprint("refused ", StatusSuperseded)
+	busy := fmt.Sprint("refused ", StatusBusy)
 	step := func(what, name string, start uint64, stream uint8, sequence uint64, answer, expect string) {
 		t.Helper()
 		if got := remember(m, name, start, stream, sequence, now, answer); got != expect {
@@ -82,7 +82,7 @@ func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 	if got := remember(m, "3", 1, 0, 1, now, ""); got != x {
 		t.Errorf("what fitted: %s", got)
 	}
-	if got := remember(m, "15", 1, 0, 1, now, ""); got != fmt.Sprint("refused ", statusStale) {
+	if got := remember(m, "15", 1, 0, 1, now, ""); got != fmt.Sprint("refused ", StatusStale) {
 		t.Errorf("what did not fit: %s", got)
 	}
 	if got := remember(m, "3", 1, 0, 2, now, "z"); got != "decided" || remember(m, "3", 1, 0, 2, now, "") != "z" {
@@ -105,8 +105,8 @@ func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewCache(new(ServerStats))
-		begin := func(sequence uint64) (*LatestBatch, []byte, status) {
-			return m.begin(&frameHeader{name: []byte("a"), senderStart: 1, sequence: sequence}, time.Now(), nil)
+		begin := func(sequence uint64) (*LatestBatch, []byte, Status) {
+			return m.Begin(&Header{Name: []byte("a"), SenderStart: 1, Sequence: sequence}, time.Now(), nil)
 		}
 		l, _, _ := begin(1)
 		if l == nil {
@@ -115,18 +115,18 @@ func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 		refused := make(chan bool)
 		go func() {
 			_, _, st := begin(1) // waits for the first
-			refused <- st == statusStale
+			refused <- st == StatusStale
 		}()
 		synctest.Wait()
 		if l, _, _ := begin(2); l == nil {
 			t.Fatal("not fresh")
 		}
-		m.finish(l, 2, []byte("two"))
-		m.finish(l, 1, []byte("one"))
+		m.Finish(l, 2, []byte("two"))
+		m.Finish(l, 1, []byte("one"))
 		if !<-refused {
 			t.Error("a batch that was overtaken was answered")
 		}
-		if _, again, st := begin(2); st != statusDone || string(again) != "two" {
+		if _, again, st := begin(2); st != StatusOK || string(again) != "two" {
 			t.Errorf("%q", again)
 		}
 	})

@@ -21,7 +21,7 @@ import (
 // A wireExchange is one request and its response.
 type wireExchange struct {
 	name   string
-	domain domain
+	domain Domain
 	packet string // a control packet to send, on the stream with this name
 	server func(*ServerConfig)
 	run    func(t *testing.T, p *Client)
@@ -34,15 +34,15 @@ func refusePackets(sc *ServerConfig) {
 }
 
 var wireExchanges = []wireExchange{
-	{name: "batch", domain: batchRequest, run: sendEveryKindOfCheck},
-	{name: "batch-relayed", domain: batchRequest, run: sendRelayedCheck},
-	{name: "batch-restarted", domain: batchRequest, server: restartServer, run: sendRelayedCheck},
-	{name: "batch-other-cluster", domain: batchRequest, server: otherCluster, run: sendRelayedCheck},
-	{name: "control-urgent", domain: controlRequest, packet: "urgent"},
-	{name: "control-bulk", domain: controlRequest, packet: "bulk"},
-	{name: "control-refused", domain: controlRequest, packet: "urgent", server: refusePackets},
-	{name: "query-policies", domain: queryRequest, run: sendPoliciesQuery},
-	{name: "query-refused", domain: queryRequest, run: func(t *testing.T, p *Client) { p.Query(t.Context(), 200, []byte("body")) }},
+	{name: "batch", domain: BatchRequest, run: sendEveryKindOfCheck},
+	{name: "batch-relayed", domain: BatchRequest, run: sendRelayedCheck},
+	{name: "batch-restarted", domain: BatchRequest, server: restartServer, run: sendRelayedCheck},
+	{name: "batch-other-cluster", domain: BatchRequest, server: otherCluster, run: sendRelayedCheck},
+	{name: "control-urgent", domain: ControlRequest, packet: "urgent"},
+	{name: "control-bulk", domain: ControlRequest, packet: "bulk"},
+	{name: "control-refused", domain: ControlRequest, packet: "urgent", server: refusePackets},
+	{name: "query-policies", domain: QueryRequest, run: sendPoliciesQuery},
+	{name: "query-refused", domain: QueryRequest, run: func(t *testing.T, p *Client) { p.Query(t.Context(), 200, []byte("body")) }},
 }
 
 // In a rolling upgrade, nodes of two releases exchange these messages. testdata/cdada140.txt has
@@ -84,8 +84,8 @@ func TestMessagesMatchThePreviousRelease(t *testing.T) {
 // These numbers are sent on the wire, but not all of them occur in the recorded exchanges.
 func TestWireNumbersAreStable(t *testing.T) {
 	for _, c := range []struct{ name, got, want string }{
-		{"statuses", fmt.Sprint(statusDone, statusRestarted, statusSuperseded, statusStale, statusDiffers, statusBusy,
-			statusRefused, statusAgain), "1 2 3 4 5 6 7 8"},
+		{"statuses", fmt.Sprint(StatusOK, StatusRestarted, StatusSuperseded, StatusStale, StatusDiffers, StatusBusy,
+			StatusRefused, StatusAgain), "1 2 3 4 5 6 7 8"},
 		{"codes", fmt.Sprint(Decided, Moved, TryAgain, Failed, Unsent), "1 2 3 5 7"},
 		{"query verdicts", fmt.Sprint(verdictOK, verdictRefused, verdictRestarted), "0 1 2"},
 		{"query kinds", fmt.Sprint(QueryPolicies, QuerySteering, QueryUsage, QueryTrial, QueryHistory, QueryNotices,
@@ -235,15 +235,15 @@ func (everyResult) Policies() Policies {
 }
 
 // decrypt replaces the body of the request and of the response with its key hint and plaintext.
-func (c *recording) decrypt(t *testing.T, secret string, d domain) {
+func (c *recording) decrypt(t *testing.T, secret string, d Domain) {
 	t.Helper()
-	open := func(message []byte, d domain, requestNonce []byte) (decrypted, nonce []byte) {
-		head, body, _ := bytes.Cut(message, []byte(headEnd))
+	open := func(message []byte, d Domain, requestNonce []byte) (decrypted, nonce []byte) {
+		head, body, _ := bytes.Cut(message, []byte(HeadEnd))
 		plaintext, nonce, ok := NewAuth([]byte(secret), nil).Open(d, requestNonce, body)
 		if !ok {
 			t.Fatalf("cannot decrypt the message %q", head)
 		}
-		return bytes.Join([][]byte{head, nonce[:hintSize], plaintext}, nil), nonce
+		return bytes.Join([][]byte{head, nonce[:HintSize], plaintext}, nil), nonce
 	}
 	var nonce []byte
 	c.sent, nonce = open(c.sent, d, nil)

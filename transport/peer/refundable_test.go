@@ -16,10 +16,10 @@ func TestRefundableOnTheWire(t *testing.T) {
 		w := perMinute(3, 10)
 		w.Refundable = refundable
 		check := fill(c, 0, 3, 1, w)
-		if _, err := readEntry(appendEntry(nil, check, 1), &e, &limits); err != nil || e.Limits[0] != w {
+		if _, err := ReadEntry(AppendEntry(nil, check, 1), &e, &limits); err != nil || e.Limits[0] != w {
 			t.Errorf("readEntry returned %+v and error %v, want %+v", e.Limits, err, w)
 		}
-		older := appendEntry(nil, withoutRefundable(check), 1)
+		older := AppendEntry(nil, withoutRefundable(check), 1)
 		if flags := older[len(older)-1]; flags != 0 {
 			t.Errorf("a member of version 7 gets the flags %#x for Refundable %d, want none", flags, refundable)
 		}

@@ -25,7 +25,7 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 	if full {
 		x.result = Result{Code: TryAgain}
 		for range count {
-			entries, _ = readEntry(entries, &x.entry, &x.limits)
+			entries, _ = ReadEntry(entries, &x.entry, &x.limits)
 			x.out = AppendResult(x.out, &x.entry, &x.result)
 		}
 		return
@@ -33,7 +33,7 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 	items := make([]RelayItem, count)
 	for i := range items {
 		e, r := new(Entry), new(Result)
-		entries, _ = readEntry(entries, e, &x.limits)
+		entries, _ = ReadEntry(entries, e, &x.limits)
 		e.Limits = slices.Clone(e.Limits)
 		if e.AllStates {
 			r.Allowed.Each, r.Denied.Each = make([]bucket.State, len(e.Limits)), make([]bucket.State, len(e.Limits))

@@ -17,7 +17,7 @@ type requester struct {
 	stream      uint8         // the lane's number on the wire
 	timeout     time.Duration // of one request, without the round trip
 	measuresRTT bool          // its requests show the round-trip time: the member answers them at once
-	domain      domain        // of the requests
+	domain      Domain        // of the requests
 	template    template
 	conn        connSlot
 	sequence    uint64 // of the latest request; only rises
@@ -45,9 +45,9 @@ var streamsCreated atomic.Uint64
 
 const sequenceBits = 42
 
-func (c *Client) newRequester(path string, d domain, stream uint8, timeout time.Duration, appendHeader func([]byte, *frameHeader) []byte) requester {
-	begin := beginRequest(path, c.cfg.Auth)
-	h := frameHeader{stream: stream, cluster: c.cfg.Cluster.hash(), senderStart: c.cfg.Self.StartID, receiverStart: c.cfg.Peer.StartID, name: []byte(c.cfg.Self.Name)}
+func (c *Client) newRequester(path string, d Domain, stream uint8, timeout time.Duration, appendHeader func([]byte, *Header) []byte) requester {
+	begin := BeginRequest(path, c.cfg.Auth)
+	h := Header{Stream: stream, Cluster: c.cfg.Cluster.hash(), SenderStart: c.cfg.Self.StartID, ReceiverStart: c.cfg.Peer.StartID, Name: []byte(c.cfg.Self.Name)}
 	return requester{client: c, stream: stream, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: streamsCreated.Add(1) << sequenceBits}
 }
 
@@ -55,8 +55,8 @@ func (c *Client) newRequester(path string, d domain, stream uint8, timeout time.
 // bytes, however often.
 func (r *requester) finish(request []byte) []byte {
 	r.sequence++
-	binary.LittleEndian.PutUint64(request[r.template.frameAt+frameSequence:], r.sequence)
-	request, r.nonce = endMessage(request, r.template.frameAt, r.client.cfg.Auth, r.domain, nil)
+	binary.LittleEndian.PutUint64(request[r.template.frameAt+SequenceOffset:], r.sequence)
+	request, r.nonce = EndMessage(request, r.template.frameAt, r.client.cfg.Auth, r.domain, nil)
 	return request
 }
 
@@ -127,13 +127,13 @@ func (r *requester) resendAfter(size int) time.Duration {
 	if pause == 0 {
 		return 0
 	}
-	if r.domain == controlRequest {
+	if r.domain == ControlRequest {
 		// All members send mail to each other all the time. In one data centre, or in a large
 		// cluster, a busy moment would cost hundreds of new connections.
 		if !c.rtt.distant.Load() || c.streams.limit.Load() == 1 || size > MaxBatch {
 			return 0
 		}
-	} else if r.stream == relayStream {
+	} else if r.stream == RelayStream {
 		pause *= 2 // the member asks the holder in turn
 	}
 	return pause + time.Duration(size)*resendPerByte
@@ -146,35 +146,35 @@ var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRe
 // openResponse checks that an answer belongs to the latest request, and that the member has taken the
 // request. Else the error says why not.
 func (r *requester) openResponse(body []byte, count int) ([]byte, error) {
-	frame, _, ok := r.client.cfg.Auth.Open(r.domain.Response(), r.nonce, body)
+	payload, _, ok := r.client.cfg.Auth.Open(r.domain.Response(), r.nonce, body)
 	if !ok {
 		return nil, errMismatch
 	}
 	var h ResponseHeader
-	rest, err := ReadResponseHeader(frame, &h)
+	rest, err := ReadResponseHeader(payload, &h)
 	if err != nil {
 		return nil, err
 	}
-	if h.senderStart != r.client.cfg.Self.StartID || h.sequence != r.sequence || h.stream != r.stream {
+	if h.SenderStart != r.client.cfg.Self.StartID || h.Sequence != r.sequence || h.Stream != r.stream {
 		return nil, errMismatch
 	}
-	switch h.status {
-	case statusDone:
-		if h.ReceiverStart != r.client.cfg.Peer.StartID || h.count != count {
+	switch h.Status {
+	case StatusOK:
+		if h.ReceiverStart != r.client.cfg.Peer.StartID || h.Count != count {
 			return nil, errMismatch
 		}
 		return rest, nil
-	case statusRestarted:
+	case StatusRestarted:
 		return nil, ErrRestarted
-	case statusSuperseded:
+	case StatusSuperseded:
 		return nil, ErrSuperseded
-	case statusDiffers:
+	case StatusDiffers:
 		return nil, ErrDiffers
-	case statusAgain:
+	case StatusAgain:
 		return nil, errAgain
-	case statusRefused:
+	case StatusRefused:
 		return nil, fmt.Errorf("%w: %s", ErrRefused, rest)
-	case statusStale:
+	case StatusStale:
 		return nil, errStale
 	}
 	return nil, fmt.Errorf("%w: too many senders", ErrRefused)

@@ -32,7 +32,7 @@ const (
 
 // A httpRequest is a request that has arrived whole.
 type httpRequest struct {
-	domain    domain // batchRequest, queryRequest or mailRequest
+	domain    Domain // batchRequest, queryRequest or mailRequest
 	sealed    bool
 	body      []byte // good until release
 	keepAlive bool   // the connection goes on
@@ -58,7 +58,7 @@ type requestReader struct {
 // the other end logs those that matter.
 func (s *Server) serveConn(c *serverConn) {
 	s.stats.Conns.Add(1)
-	q := requestReader{s: s, c: c, buf: make([]byte, maxHead), now: time.Now(), onWritten: c.markIdle}
+	q := requestReader{s: s, c: c, buf: make([]byte, MaxHead), now: time.Now(), onWritten: c.markIdle}
 	for q.serve() {
 	}
 	c.Close()
@@ -103,11 +103,11 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 	}
 	at, begun := -1, false
 	for {
-		at = bytes.Index(q.buf[:min(q.to, maxHead)], []byte(headEnd))
+		at = bytes.Index(q.buf[:min(q.to, MaxHead)], []byte(HeadEnd))
 		if at >= 0 {
 			break
 		}
-		if q.to >= maxHead {
+		if q.to >= MaxHead {
 			return r, http.StatusRequestHeaderFieldsTooLarge, nil
 		}
 		if q.to > 0 && !begun {
@@ -120,29 +120,29 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 			return r, http.StatusBadRequest, nil
 		}
 	}
-	h, err := parseHead(q.buf[:at])
+	h, err := ParseHead(q.buf[:at])
 	if err != nil {
 		return r, http.StatusBadRequest, nil
 	}
 	status = q.s.route(&r, &h)
-	q.used = at + len(headEnd)
-	if !begun && q.to-q.used < h.length {
+	q.used = at + len(HeadEnd)
+	if !begun && q.to-q.used < h.Length {
 		q.startRequest()
 	}
 	if status == http.StatusOK {
-		r.body, status = q.body(h.length)
+		r.body, status = q.body(h.Length)
 	}
 	if status != http.StatusOK {
 		q.release()
 		// The client reads no answer before it has sent everything.
-		_, _ = io.CopyN(io.Discard, q, int64(h.length-len(r.body)))
+		_, _ = io.CopyN(io.Discard, q, int64(h.Length-len(r.body)))
 		return r, status, nil
 	}
 	q.c.busy.Store(true)
 	q.now = time.Now()
 	r.stale = q.c.mayBeStale.Load() && q.c.mayBeStale.Swap(false)
 	q.c.retryRequested = r.stale
-	if q.s.stopping.Load() || (r.stale && r.domain == queryRequest) { // also if the body has taken long
+	if q.s.stopping.Load() || (r.stale && r.domain == QueryRequest) { // also if the body has taken long
 		status = http.StatusServiceUnavailable
 	}
 	return r, status, nil
@@ -164,20 +164,20 @@ func (q *requestReader) body(n int) (body []byte, status int) {
 }
 
 // route fills in what the head of a request says. It returns the status with which to refuse it, or 200.
-func (s *Server) route(r *httpRequest, h *head) (status int) {
-	method, rest, _ := bytes.Cut(h.line, []byte(" "))
+func (s *Server) route(r *httpRequest, h *Head) (status int) {
+	method, rest, _ := bytes.Cut(h.FirstLine, []byte(" "))
 	path, version, _ := bytes.Cut(rest, []byte(" "))
-	r.sealed = s.cfg.Auth != nil && bytes.HasPrefix(path, []byte(sealedPaths))
-	r.keepAlive = h.keepAlive
+	r.sealed = s.cfg.Auth != nil && bytes.HasPrefix(path, []byte(SealedPrefix))
+	r.keepAlive = h.KeepAlive
 	maxSize := 0
-	if r.sealed || bytes.HasPrefix(path, []byte(clearPaths)) {
-		switch string(path[len(clearPaths):]) { // sealedPaths is as long
-		case BatchPath[len(clearPaths):]:
-			r.domain, maxSize = batchRequest, MaxBatch+Overhead
-		case QueryPath[len(clearPaths):]:
-			r.domain, maxSize = queryRequest, MaxQuery
-		case ControlPath[len(clearPaths):]:
-			r.domain, maxSize = controlRequest, maxControlFrame
+	if r.sealed || bytes.HasPrefix(path, []byte(ClearPrefix)) {
+		switch string(path[len(ClearPrefix):]) { // sealedPaths is as long
+		case BatchPath[len(ClearPrefix):]:
+			r.domain, maxSize = BatchRequest, MaxBatch+Overhead
+		case QueryPath[len(ClearPrefix):]:
+			r.domain, maxSize = QueryRequest, MaxQuery
+		case ControlPath[len(ClearPrefix):]:
+			r.domain, maxSize = ControlRequest, maxControlFrame
 		}
 	}
 	switch {
@@ -187,9 +187,9 @@ func (s *Server) route(r *httpRequest, h *head) (status int) {
 		return http.StatusMethodNotAllowed
 	case maxSize == 0:
 		return http.StatusNotFound
-	case h.length < 0:
+	case h.Length < 0:
 		return http.StatusLengthRequired
-	case h.length > maxSize:
+	case h.Length > maxSize:
 		return http.StatusRequestEntityTooLarge
 	}
 	return http.StatusOK

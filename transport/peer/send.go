@@ -68,7 +68,7 @@ func (s *stream) send() ([]byte, Code, error) {
 				code = Unsent
 			}
 			return nil, code, err
-		case errors.As(err, new(httpError)):
+		case errors.As(err, new(StatusError)):
 			c.openCircuit(err)
 			return nil, code, err
 		case c.stalls.Load() != stalls: // a dial that failed says nothing of the member
@@ -100,8 +100,8 @@ func (s *stream) send() ([]byte, Code, error) {
 		//     timeouts and a round.
 		late := socket.IsTimeout(err)
 		heardSince := c.lastHeard.Load() > now+int64(s.timeout/10+c.networkDelay(true))
-		blame := !late || (s.stream != relayStream && !heardSince)
-		stillAnswers := late && s.stream != relayStream && heardSince
+		blame := !late || (s.stream != RelayStream && !heardSince)
+		stillAnswers := late && s.stream != RelayStream && heardSince
 		now = c.now()
 		if stillAnswers && now >= until && now < b.latest && try < maxTries {
 			// The member is alive and may have decided the batch. Through another member, its hits

@@ -6,28 +6,28 @@ import (
 )
 
 // serveControl hands a packet of mail to the node.
-func (s *Server) serveControl(x *scratch, c *serverConn, frame []byte, stale bool, now time.Time) (status int) {
-	var h frameHeader
-	packet, err := readControlHeader(frame, &h)
+func (s *Server) serveControl(x *scratch, c *serverConn, payload []byte, stale bool, now time.Time) (status int) {
+	var h Header
+	packet, err := ReadControlHeader(payload, &h)
 	if err != nil {
 		return http.StatusBadRequest
 	}
 	st, text := s.checkHeader(&h, stale), ""
-	if st == statusDone && s.cfg.HandlePacket == nil {
-		st, text = statusRefused, "this node does not accept control messages"
+	if st == StatusOK && s.cfg.HandlePacket == nil {
+		st, text = StatusRefused, "this node does not accept control messages"
 	}
-	if st == statusDone {
-		st = s.dedupe.acceptControl(&h, now)
+	if st == StatusOK {
+		st = s.dedupe.AcceptControl(&h, now)
 	}
-	if st == statusDone {
-		if err := s.cfg.HandlePacket(Member{string(h.name), h.senderStart}, packet); err != nil {
-			st, text = statusRefused, err.Error()
+	if st == StatusOK {
+		if err := s.cfg.HandlePacket(Member{string(h.Name), h.SenderStart}, packet); err != nil {
+			st, text = StatusRefused, err.Error()
 		}
 	}
-	if st != statusDone {
+	if st != StatusOK {
 		s.stats.ControlRefused.Add(1)
 	} else if c.from.Name == "" {
-		s.addControlConn(c, Member{string(h.name), h.senderStart})
+		s.addControlConn(c, Member{string(h.Name), h.SenderStart})
 	}
 	x.out = append(s.appendHeader(x.out, &h, st, 0), text[:min(len(text), maxText)]...)
 	return http.StatusOK

@@ -40,7 +40,7 @@ func TestPacketsAreBounded(t *testing.T) {
 // Other requests are refused, and take no memory for the length that they name.
 func TestWhatIsNoMailIsRefused(t *testing.T) {
 	head := func(change func(b []byte) []byte) []byte {
-		b := appendControlHeader(nil, &frameHeader{stream: 1, cluster: cluster.hash(), senderStart: 100, receiverStart: 200, sequence: 1, name: []byte("n0")})
+		b := AppendControlHeader(nil, &Header{Stream: 1, Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: 200, Sequence: 1, Name: []byte("n0")})
 		return change(append(b, "text"...))
 	}
 	at := func(i int, v byte) func([]byte) []byte { return func(b []byte) []byte { b[i] = v; return b } }
@@ -57,7 +57,7 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 		{"no name", post(ControlPath, head(at(40, 0))), 400},
 		{"long name", post(ControlPath, head(at(40, MaxName+1))), 400},
 		{"name cut off", post(ControlPath, head(at(40, 20))), 400},
-		{"cut off", post(ControlPath, head(as)[:frameHeadSize-1]), 400},
+		{"cut off", post(ControlPath, head(as)[:HeaderSize-1]), 400},
 		{"nothing", post(ControlPath, nil), 400},
 		{"too long", post(ControlPath, make([]byte, 9_999_999))[:20_000], 413},
 		{"a length that lies", append([]byte("POST "+ControlPath+" HTTP/1.1\r\nHost: x\r\nContent-Length: 9999999999\r\n\r\n"), make([]byte, 9000)...), 413},
@@ -96,7 +96,7 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
 		var slow []net.Conn
-		body := appendControlHeader(nil, &frameHeader{stream: 1, cluster: cluster.hash(), senderStart: 100, receiverStart: 200, sequence: 1, name: []byte("other")})
+		body := AppendControlHeader(nil, &Header{Stream: 1, Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: 200, Sequence: 1, Name: []byte("other")})
 		request := post(ControlPath, append(body, make([]byte, MaxPacket-len(body))...))
 		for range (64<<20)/MaxPacket - 1 {
 			c, err := x.mem.Dialer("other")(t.Context(), "n1:1")

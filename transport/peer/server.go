@@ -72,7 +72,7 @@ type scratch struct {
 
 // NewServer returns a server. Call Serve to make it listen.
 func NewServer(cfg ServerConfig) (*Server, error) {
-	if !validName(cfg.Self.Name) || cfg.Self.StartID == 0 {
+	if !ValidName(cfg.Self.Name) || cfg.Self.StartID == 0 {
 		return nil, fmt.Errorf("create peer server %q (start ID %d): the name must be 1 to %d bytes and the start ID must not be 0",
 			cfg.Self.Name, cfg.Self.StartID, MaxName)
 	}
@@ -104,61 +104,61 @@ func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time
 	if s.cfg.Auth != nil && !r.sealed {
 		return http.StatusForbidden
 	}
-	frame, nonce, ok := s.cfg.Auth.Open(r.domain, nil, r.body)
+	payload, nonce, ok := s.cfg.Auth.Open(r.domain, nil, r.body)
 	if !ok {
 		return http.StatusForbidden
 	}
-	x.out = beginMessage(x.out[:0], StatusLineOK, s.cfg.Auth)
+	x.out = BeginMessage(x.out[:0], StatusLineOK, s.cfg.Auth)
 	at := len(x.out)
 	switch r.domain {
-	case batchRequest:
-		status = s.serveBatch(x, frame, r.stale, now)
-	case controlRequest:
-		status = s.serveControl(x, c, frame, r.stale, now)
-	case queryRequest:
-		status = s.serveQuery(x, frame)
+	case BatchRequest:
+		status = s.serveBatch(x, payload, r.stale, now)
+	case ControlRequest:
+		status = s.serveControl(x, c, payload, r.stale, now)
+	case QueryRequest:
+		status = s.serveQuery(x, payload)
 	}
 	if status == http.StatusOK {
-		x.out, _ = endMessage(x.out, at, s.cfg.Auth, r.domain.Response(), nonce)
+		x.out, _ = EndMessage(x.out, at, s.cfg.Auth, r.domain.Response(), nonce)
 	}
 	return status
 }
 
 // checkHeader says whether a batch or a packet of mail is for this start of this member, and came in time.
-func (s *Server) checkHeader(h *frameHeader, stale bool) status {
+func (s *Server) checkHeader(h *Header, stale bool) Status {
 	switch {
-	case h.cluster != s.clusterHash.Load():
-		return statusDiffers
-	case h.receiverStart != s.cfg.Self.StartID:
-		return statusRestarted
+	case h.Cluster != s.clusterHash.Load():
+		return StatusDiffers
+	case h.ReceiverStart != s.cfg.Self.StartID:
+		return StatusRestarted
 	case stale:
-		return statusAgain
+		return StatusAgain
 	}
-	return statusDone
+	return StatusOK
 }
 
 // appendHeader appends the header of the answer to a batch or a packet of mail.
-func (s *Server) appendHeader(b []byte, h *frameHeader, st status, count int) []byte {
-	return AppendResponseHeader(b, &ResponseHeader{status: st, stream: h.stream, count: count, ReceiverStart: s.cfg.Self.StartID, senderStart: h.senderStart, sequence: h.sequence})
+func (s *Server) appendHeader(b []byte, h *Header, st Status, count int) []byte {
+	return AppendResponseHeader(b, &ResponseHeader{Status: st, Stream: h.Stream, Count: count, ReceiverStart: s.cfg.Self.StartID, SenderStart: h.SenderStart, Sequence: h.Sequence})
 }
 
 // serveBatch has a batch decided, unless it was decided before or must not be.
-func (s *Server) serveBatch(x *scratch, frame []byte, stale bool, now time.Time) (status int) {
-	var h frameHeader
-	entries, err := readBatchHeader(frame, &h)
+func (s *Server) serveBatch(x *scratch, payload []byte, stale bool, now time.Time) (status int) {
+	var h Header
+	entries, err := ReadBatchHeader(payload, &h)
 	if err != nil {
 		return http.StatusBadRequest
 	}
 	var stream *LatestBatch
 	at := len(x.out)
 	st := s.checkHeader(&h, stale)
-	if st == statusDone { // else good entries may look bad: the ClusterID may be another one
-		if validBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.limits) != nil {
+	if st == StatusOK { // else good entries may look bad: the ClusterID may be another one
+		if ValidateBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.limits) != nil {
 			return http.StatusBadRequest
 		}
-		stream, x.out, st = s.dedupe.begin(&h, now, x.out)
+		stream, x.out, st = s.dedupe.Begin(&h, now, x.out)
 	}
-	if st != statusDone {
+	if st != StatusOK {
 		s.stats.Refused.Add(1)
 		x.out = s.appendHeader(x.out, &h, st, 0)
 		return http.StatusOK
@@ -167,13 +167,13 @@ func (s *Server) serveBatch(x *scratch, frame []byte, stale bool, now time.Time)
 		s.stats.Repeats.Add(1)
 		return http.StatusOK
 	}
-	x.out = s.appendHeader(x.out, &h, statusDone, h.count)
-	if h.stream == relayStream {
-		s.relay(x, entries, h.count)
+	x.out = s.appendHeader(x.out, &h, StatusOK, h.Count)
+	if h.Stream == RelayStream {
+		s.relay(x, entries, h.Count)
 	} else {
-		s.decide(x, entries, h.count)
+		s.decide(x, entries, h.Count)
 	}
-	s.dedupe.finish(stream, h.sequence, x.out[at:])
+	s.dedupe.Finish(stream, h.Sequence, x.out[at:])
 	return http.StatusOK
 }
 
@@ -186,7 +186,7 @@ func (s *Server) decide(x *scratch, entries []byte, count int) {
 			ReadLocations(entries, x.locations[:n])
 			s.cfg.Decider.Prefetch(x.locations[:n])
 		}
-		entries, _ = readEntry(entries, &x.entry, &x.limits)
+		entries, _ = ReadEntry(entries, &x.entry, &x.limits)
 		x.result = Result{}
 		if x.entry.AllStates {
 			n := len(x.entry.Limits)

@@ -38,15 +38,15 @@ func sendRaw(t *testing.T, n *network, request []byte) (status int, body []byte,
 }
 
 func post(path string, body []byte) []byte {
-	b := append(beginRequest(path, nil), body...)
-	b, _ = endMessage(b, len(b)-len(body), nil, batchRequest, nil)
+	b := append(BeginRequest(path, nil), body...)
+	b, _ = EndMessage(b, len(b)-len(body), nil, BatchRequest, nil)
 	return b
 }
 
 func batchTo(m Member, sequence uint64, checks ...*Check) []byte {
-	b := appendBatchHeader(nil, &frameHeader{count: len(checks), cluster: cluster.hash(), senderStart: 100, receiverStart: m.StartID, sequence: sequence, name: []byte("n0")})
+	b := AppendBatchHeader(nil, &Header{Count: len(checks), Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: m.StartID, Sequence: sequence, Name: []byte("n0")})
 	for _, a := range checks {
-		b = appendEntry(b, a, 50)
+		b = AppendEntry(b, a, 50)
 	}
 	return b
 }
@@ -74,7 +74,7 @@ func TestWhatTheServerRefuses(t *testing.T) {
 		{"a query too long", post(QueryPath, make([]byte, MaxQuery+1)), 413},
 		{"a query of nothing", post(QueryPath, nil), 400},
 		{"a length that lies", []byte("POST " + BatchPath + " HTTP/1.1\r\nHost: x\r\nContent-Length: 9999999999\r\n\r\nx"), 413},
-		{"a long head", []byte("POST " + BatchPath + " HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", maxHead) + "\r\n\r\n"), 431},
+		{"a long head", []byte("POST " + BatchPath + " HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", MaxHead) + "\r\n\r\n"), 431},
 		{"no HTTP", []byte("\x16\x03\x01 hello hello hello\r\n\r\n"), 400},
 		{"a body that never comes", append([]byte("POST "+BatchPath+" HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n"), 1), 400},
 	} {
@@ -115,7 +115,7 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		_, first, _ := sendRaw(t, x.net, one)
 		for i := range 30 { // somebody else's, whose answers must not be remembered in the place of the first
 			other := batchTo(n1, uint64(1+i), fill(c, 0, 9, 1, perMinute(9, 100)))
-			copy(other[frameHeadSize:], "m0")
+			copy(other[HeaderSize:], "m0")
 			sendRaw(t, x.net, post(BatchPath, other))
 			if d.total(9) != int64(1+i) {
 				t.Errorf("%d spent", d.total(9))
@@ -129,8 +129,8 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		for what, request := range map[string][]byte{"an older one": one, "for an earlier start": old} {
 			_, body, _ := sendRaw(t, x.net, request)
 			var h ResponseHeader
-			if _, err := ReadResponseHeader(body, &h); err != nil || h.status == statusDone || d.total(7) != 2 {
-				t.Errorf("%s: status %d, %v, %d spent", what, h.status, err, d.total(7))
+			if _, err := ReadResponseHeader(body, &h); err != nil || h.Status == StatusOK || d.total(7) != 2 {
+				t.Errorf("%s: status %d, %v, %d spent", what, h.Status, err, d.total(7))
 			}
 		}
 		if n := x.server.Stats().Refused.Load(); n != 2 {

@@ -26,9 +26,9 @@ var (
 	errCalendar  = errors.New("peer: calendar does not match the limit")
 )
 
-// valid checks a question. partitions is the cluster's number of them, and times is how many equal
+// Validate checks a question. partitions is the cluster's number of them, and times is how many equal
 // checks ask it.
-func (q *Request) valid(partitions int, times uint32) error {
+func (q *Request) Validate(partitions int, times uint32) error {
 	limits := q.Limits
 	hits := q.Hits
 	receipt := q.Receipt
@@ -96,5 +96,5 @@ func validLimit(w *table.LimitRequest) error {
 	return nil
 }
 
-// validName checks a member's name: 1 to MaxName bytes.
-func validName[S string | []byte](name S) bool { return len(name) >= 1 && len(name) <= MaxName }
+// ValidName checks a member's name: 1 to MaxName bytes.
+func ValidName[S string | []byte](name S) bool { return len(name) >= 1 && len(name) <= MaxName }

@@ -330,7 +330,7 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	control := appendControlHeader(nil, &frameHeader{cluster: cluster.hash(), senderStart: 100, receiverStart: 200, sequence: 1, name: []byte("n0")})
+	control := AppendControlHeader(nil, &Header{Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: 200, Sequence: 1, Name: []byte("n0")})
 	for _, request := range [][]byte{post(BatchPath, batchTo(n1, 1, fill(c, 0, 7, 1, perMinute(7, 10)))), post(ControlPath, append(control, make([]byte, 100_000)...))} {
 		for _, stalled := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
