@@ -1,38 +1,14 @@
 package peer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 )
-
-// During secret rotation, a node seals with one secret and accepts two.
-func TestTwoSecretsAreAccepted(t *testing.T) {
-	old, next := NewAuth([]byte("old"), nil), NewAuth([]byte("next"), nil)
-	both := NewAuth([]byte("old"), []byte("next"))
-	expect := func(what string, sender, receiver *Auth, want bool) {
-		t.Helper()
-		message := sender.Seal(BatchRequest, nil, append(sender.AppendNonce(nil), "a frame"...), nonceSize)
-		if _, _, ok := receiver.Open(BatchRequest, nil, message); ok != want {
-			t.Errorf("%s: accepted = %t, want %t", what, ok, want)
-		}
-	}
-	expect("the first secret", old, both, true)
-	expect("the second secret", next, both, true)
-	expect("a third secret", NewAuth([]byte("third"), nil), both, false)
-	if n := both.Second(); n != 1 {
-		t.Errorf("%d messages counted for the second secret, want 1", n)
-	}
-	expect("sealing uses the first secret", both, old, true)
-	both.SetSecrets([]byte("next"), nil)
-	expect("the old secret after rotation", old, both, false)
-	expect("the new secret after rotation", next, both, true)
-	if NewAuth(nil, nil) != nil {
-		t.Error("NewAuth() with an empty secret is not nil")
-	}
-}
 
 func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 	secret, other := NewAuth([]byte("secret"), nil), NewAuth([]byte("other"), nil)
@@ -102,6 +78,85 @@ func TestAChangedAnswerIsNotBelieved(t *testing.T) {
 		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Decided || a.Outcome.Remaining != 9 || x.client.Stats().Retries.Load() != 1 || d.total(7) != 1 {
 			t.Errorf("%+v, %d retries, %d spent", a, x.client.Stats().Retries.Load(), d.total(7))
+		}
+	})
+}
+
+// With a secret, nothing readable crosses the wire.
+func TestAPipeSeals(t *testing.T) {
+	for _, secret := range []string{"", "secret"} {
+		testSealing(t, secret)
+	}
+}
+
+func testSealing(t *testing.T, secret string) {
+	sealed := secret != ""
+	synctest.Test(t, func(t *testing.T) {
+		d := newCounters()
+		const packet = "a packet that can be read"
+		var mu sync.Mutex
+		var all []*recording
+		var next string
+		var delivered int
+		x := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
+			pc.Auth, sc.Auth = NewAuth([]byte(secret), nil), NewAuth([]byte(secret), nil)
+			dial := pc.Dial
+			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				c, err := dial(ctx, addr)
+				r := &recording{Conn: c}
+				mu.Lock()
+				defer mu.Unlock()
+				all = append(all, r)
+				return r, err
+			}
+			pc.NextPacket = func(stream ControlStream, dst []byte) []byte {
+				mu.Lock()
+				defer mu.Unlock()
+				if stream == ControlUrgent {
+					dst, next = append(dst, next...), ""
+				}
+				return dst
+			}
+			sc.HandlePacket = func(_ Member, b []byte) error {
+				if string(b) == packet {
+					delivered++
+				}
+				return nil
+			}
+		})
+		defer x.close()
+		key := []byte{0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0}
+		for round := range 2 {
+			mu.Lock()
+			next = packet
+			for _, r := range all {
+				r.sent, r.answered = nil, nil
+			}
+			mu.Unlock()
+			x.client.ControlReady(ControlUrgent)
+			if a := sendCheck(t, x.client, 0x00a7a6a5a4a3a2a1, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-round) {
+				t.Errorf("sealed %v: %+v", sealed, a)
+			}
+			// for its kind
+			if _, err := x.client.Query(t.Context(), testQuery, []byte("a question")); !errors.Is(err, ErrRefused) {
+				t.Errorf("sealed %v: %v", sealed, err)
+			}
+			synctest.Wait()
+			if delivered != round+1 {
+				t.Errorf("sealed %v: %d packets delivered", sealed, delivered)
+			}
+			readable := 0
+			for _, r := range all {
+				for _, text := range []string{packet, string(key), "a question", "Spa", "unknown kind"} {
+					readable += bytes.Count(append(bytes.Clone(r.sent), r.answered...), []byte(text))
+				}
+			}
+			if (readable == 0) != sealed {
+				t.Errorf("sealed %v: %d texts can be read on the wire", sealed, readable)
+			}
+		}
+		if n := x.server.Stats().Bad.Load() + x.server.Stats().Unauthenticated.Load(); n != 0 {
+			t.Errorf("%d requests refused", n)
 		}
 	})
 }

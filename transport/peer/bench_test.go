@@ -107,24 +107,6 @@ func cpu() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// This measures what protecting and opening a message costs: of a single check, of 33, and of a
-// packet of mail.
-func BenchmarkSeal(b *testing.B) {
-	auth := NewAuth([]byte("secret"), nil)
-	for _, size := range []int{104, 2100, 64 << 10} {
-		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {
-			b.ReportAllocs()
-			message := make([]byte, nonceSize+size, size+Overhead)
-			for b.Loop() {
-				sealed := auth.Seal(BatchRequest, nil, message, nonceSize)
-				if _, _, ok := auth.Open(BatchRequest, nil, sealed); !ok {
-					b.Fatal("cannot open the sealed message")
-				}
-			}
-		})
-	}
-}
-
 // This measures what each other member costs a node: memory for a connection to it and one from it,
 // and processor time for a sign of life there and back.
 func BenchmarkMember(b *testing.B) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
+	"github.com/stint-limiter/stint/transport"
 )
 
 // A Call has the checks of one caller's request, and wakes the caller once for all of them:
@@ -196,4 +197,46 @@ func (c *Call) flushLater(s *stream) {
 		}
 	}
 	c.idleStreams = append(c.idleStreams, s)
+}
+
+// A Check is one check on its way to the member that is believed to hold its partition. The node
+// that received the check fills in the question and hands it to a Pipe. The pipe fills in the
+// answer.
+//
+// Checks live in a Call. The caller may change the question before Send and after Call.Wait.
+// Between the two, the pipe has the check.
+type Check struct {
+	Request
+	Deadline time.Time
+	// Relayed is the entry that a relaying member puts to the holder with this check, and the place
+	// for the whole answer. The entry may stand for many equal checks. This one check asks for all
+	// of them, and leaves Outcome as it is. nil: the check is not relayed for a member.
+	Relayed *RelayItem
+	// KeepLateDenial has PipeConfig.LateDenial called if the check expires in flight and the member
+	// denies it.
+	KeepLateDenial bool
+
+	// The following are the answer.
+
+	Code    Code
+	Via     transport.Via
+	Holder  string // Decided: the member that decided. Moved: the member to ask
+	Outcome bucket.Outcome
+	// HoldEpoch is the epoch of the hold that decided, or of the hold that Moved points to.
+	HoldEpoch uint64
+	// Lease is what the holder lent to this check.
+	Lease Lease
+
+	call *Call // that the check belongs to, for good
+	// ticket is odd while a pipe has the check. It only rises. Whoever answers the check must raise
+	// it first (waiting.claim).
+	ticket uint32
+}
+
+// times returns how many equal checks this one asks for.
+func (c *Check) times() uint32 {
+	if c.Relayed != nil {
+		return c.Relayed.Times
+	}
+	return 1
 }

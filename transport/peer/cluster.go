@@ -42,3 +42,10 @@ func (c *ClusterID) hash() uint64 {
 	}
 	return xxh3.Hash(b)
 }
+
+// A Member is one start of a member. Name has 1 to MaxName bytes. StartID is never 0, and rises
+// with every start of that name.
+type Member struct {
+	Name    string
+	StartID uint64
+}

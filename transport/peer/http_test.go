@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket/table"
+	"github.com/stint-limiter/stint/transport/peer/internal/frame"
+	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
+	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
 // both returns a batch in two forms: as a pipe sends it, and as another client might.
@@ -59,8 +62,8 @@ func TestABatchIsAnsweredHoweverItsRequestIsWritten(t *testing.T) {
 						t.Fatalf("%s in pieces of %d, request %d: %+v, %v", forms, piece, i, resp, err)
 					}
 					body, _ := io.ReadAll(resp.Body)
-					var h ResponseHeader
-					if _, err := ReadResponseHeader(body, &h); err != nil || h.Sequence != uint64(i+1) {
+					var h frame.ResponseHeader
+					if _, err := frame.ReadResponseHeader(body, &h); err != nil || h.Sequence != uint64(i+1) {
 						t.Fatalf("%s in pieces of %d, request %d: %+v, %v", forms, piece, i, h, err)
 					}
 				}
@@ -78,26 +81,26 @@ func TestTheLargestBatch(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
 		defer x.close()
-		c := GetCall(MaxEntries)
+		c := GetCall(frame.MaxEntries)
 		defer c.Release()
-		checks := make([]*Check, MaxEntries)
+		checks := make([]*Check, frame.MaxEntries)
 		for i := range checks {
 			limits := []table.LimitRequest{perMinute(uint64(i), 10)}
-			if i < (MaxBatch-MaxEntries*(EntrySize+LimitSize)-100)/LimitSize { // as many more as there is room for
+			if i < (frame.MaxBatch-frame.MaxEntries*(frame.EntrySize+frame.LimitSize)-100)/frame.LimitSize { // as many more as there is room for
 				limits = append(limits, perMinute(uint64(i), 20))
 				limits[1].ID.Entry++
 			}
 			checks[i] = fill(c, i, uint64(i), 1, limits...)
 		}
 		own, other := both(batchTo(n1, 1, checks...))
-		if n := len(own) - len(BeginRequest(BatchPath, nil)); n > MaxBatch || n < MaxBatch-200 {
+		if n := len(own) - len(httpmsg.BeginRequest(BatchPath, nil)); n > frame.MaxBatch || n < frame.MaxBatch-200 {
 			t.Fatalf("a batch of %d bytes", n)
 		}
 		status, first, closed := sendRaw(t, x.net, own)
 		if status != 200 || closed {
 			t.Errorf("status %d, hung up: %v", status, closed)
 		}
-		if _, again, _ := sendRaw(t, x.net, other); !bytes.Equal(first, again) || len(first) < MaxEntries*OutcomeSize {
+		if _, again, _ := sendRaw(t, x.net, other); !bytes.Equal(first, again) || len(first) < frame.MaxEntries*frame.OutcomeSize {
 			t.Errorf("answers of %d and %d bytes", len(first), len(again))
 		}
 		for i := range checks {
@@ -113,7 +116,7 @@ func TestTheLargestBatch(t *testing.T) {
 func TestARequestThatNeverEnds(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
-	for _, some := range []int{30, len(BeginRequest(BatchPath, nil)), len(BeginRequest(BatchPath, nil)) + 20} {
+	for _, some := range []int{30, len(httpmsg.BeginRequest(BatchPath, nil)), len(httpmsg.BeginRequest(BatchPath, nil)) + 20} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newPair(t, newCounters(), nil)
 			defer x.close()
@@ -132,8 +135,8 @@ func TestARequestThatNeverEnds(t *testing.T) {
 }
 
 func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
-	own := BeginMessage(nil, StatusLineOK, nil)
-	own, _ = EndMessage(append(own, "abc"...), len(own), nil, BatchResponse, nil)
+	own := httpmsg.BeginMessage(nil, httpmsg.StatusLineOK, nil)
+	own, _ = httpmsg.EndMessage(append(own, "abc"...), len(own), nil, seal.BatchResponse, nil)
 	for _, x := range []struct {
 		what, answer string
 		body         string
@@ -149,16 +152,16 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 		{"without a reason", "HTTP/1.1 200\r\nContent-Length: 3\r\n\r\nabc", "abc", true, ""},
 		{"refused", "HTTP/1.1 403 Forbidden\r\nContent-Length: 3\r\n\r\nabc", "", false, "secrets differ"},
 		{"refused without a length", "HTTP/1.1 400 Bad Request\r\n\r\n", "", false, "of a compatible version"},
-		{"no length", "HTTP/1.1 200 OK\r\n\r\nabc", "", false, ErrHead.Error()},
-		{"two lengths", "HTTP/1.1 200 OK\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\nabcd", "", false, ErrHead.Error()},
-		{"a length below 0", "HTTP/1.1 200 OK\r\nContent-Length: -3\r\n\r\nabc", "", false, ErrHead.Error()},
+		{"no length", "HTTP/1.1 200 OK\r\n\r\nabc", "", false, httpmsg.ErrHead.Error()},
+		{"two lengths", "HTTP/1.1 200 OK\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\nabcd", "", false, httpmsg.ErrHead.Error()},
+		{"a length below 0", "HTTP/1.1 200 OK\r\nContent-Length: -3\r\n\r\nabc", "", false, httpmsg.ErrHead.Error()},
 		{"a long length", "HTTP/1.1 200 OK\r\nContent-Length: 9999999999\r\n\r\nabc", "", false, "the maximum of 100"},
 		{"more than allowed", "HTTP/1.1 200 OK\r\nContent-Length: 101\r\n\r\nabc", "", false, "the maximum of 100"},
-		{"in chunks", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nContent-Length: 3\r\n\r\nabc", "", false, ErrHead.Error()},
-		{"a line that is none", "HTTP/1.1 200 OK\r\nabc\r\n\r\n", "", false, ErrHead.Error()},
-		{"no HTTP", "SSH-2.0-OpenSSH_9.2\r\n\r\n", "", false, ErrHead.Error()},
-		{"no status", "HTTP/1.1 2xx OK\r\nContent-Length: 3\r\n\r\nabc", "", false, ErrHead.Error()},
-		{"a head without end", "HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", MaxHead), "", false, ErrHead.Error()},
+		{"in chunks", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nContent-Length: 3\r\n\r\nabc", "", false, httpmsg.ErrHead.Error()},
+		{"a line that is none", "HTTP/1.1 200 OK\r\nabc\r\n\r\n", "", false, httpmsg.ErrHead.Error()},
+		{"no HTTP", "SSH-2.0-OpenSSH_9.2\r\n\r\n", "", false, httpmsg.ErrHead.Error()},
+		{"no status", "HTTP/1.1 2xx OK\r\nContent-Length: 3\r\n\r\nabc", "", false, httpmsg.ErrHead.Error()},
+		{"a head without end", "HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", httpmsg.MaxHead), "", false, httpmsg.ErrHead.Error()},
 		{"cut off in the head", string(own[:20]), "", false, "EOF"},
 		{"cut off in the body", string(own[:len(own)-1]), "", false, "EOF"},
 	} {
@@ -184,28 +187,4 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 			client.Close()
 		}
 	}
-}
-
-// A pipe reads the same from an answer as net/http does.
-func FuzzReply(f *testing.F) {
-	f.Add(BeginMessage(nil, StatusLineOK, nil))
-	f.Add([]byte("HTTP/1.1 403 Forbidden\r\nConnection: close\r\ncontent-length: 12\r\n\r\n"))
-	f.Add([]byte("HTTP/1.0 200 OK\r\nContent-Length: 3\r\nContent-Length: 3\r\n\r\n"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		at := bytes.Index(b, []byte(HeadEnd))
-		if at < 0 {
-			return
-		}
-		code, h, err := ParseResponseHead(b[:at])
-		if err != nil {
-			return
-		}
-		resp, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(b[:at+len(HeadEnd)])), nil)
-		if err != nil {
-			return // it minds more than is of interest here
-		}
-		if resp.StatusCode != code || (code == 200 && resp.ContentLength != int64(h.Length)) {
-			t.Fatalf("%q: %+v, net/http: %d, %d bytes", b, h, resp.StatusCode, resp.ContentLength)
-		}
-	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
+	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
 // A policiesDecider knows the policies of its node.
@@ -31,7 +32,7 @@ func TestAMemberTellsItsPolicies(t *testing.T) {
 		{Policies{InForce: 90*time.Second + 5, List: []PolicyDigest{{"shop", 7}, {"web", 0}}}, Policies{InForce: 90 * time.Second, List: []PolicyDigest{{"shop", 7}, {"web", 0}}}},
 		{Policies{List: manyPolicies(MaxPolicies)}, Policies{List: manyPolicies(MaxPolicies)}},
 		{Policies{List: manyPolicies(MaxPolicies + 1)}, Policies{List: manyPolicies(MaxPolicies)}},
-		{Policies{InForce: 1 << 62}, Policies{InForce: MaxDuration}},
+		{Policies{InForce: 1 << 62}, Policies{InForce: frame.MaxDuration}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newPair(t, &policiesDecider{newCounters(), c.has}, nil)

@@ -3,7 +3,6 @@ package peer
 import (
 	"bytes"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -16,12 +15,15 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/peer/internal/frame"
+	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
+	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
 // A wireExchange is one request and its response.
 type wireExchange struct {
 	name   string
-	domain Domain
+	domain seal.Domain
 	packet string // a control packet to send, on the stream with this name
 	server func(*ServerConfig)
 	run    func(t *testing.T, p *Client)
@@ -34,15 +36,15 @@ func refusePackets(sc *ServerConfig) {
 }
 
 var wireExchanges = []wireExchange{
-	{name: "batch", domain: BatchRequest, run: sendEveryKindOfCheck},
-	{name: "batch-relayed", domain: BatchRequest, run: sendRelayedCheck},
-	{name: "batch-restarted", domain: BatchRequest, server: restartServer, run: sendRelayedCheck},
-	{name: "batch-other-cluster", domain: BatchRequest, server: otherCluster, run: sendRelayedCheck},
-	{name: "control-urgent", domain: ControlRequest, packet: "urgent"},
-	{name: "control-bulk", domain: ControlRequest, packet: "bulk"},
-	{name: "control-refused", domain: ControlRequest, packet: "urgent", server: refusePackets},
-	{name: "query-policies", domain: QueryRequest, run: sendPoliciesQuery},
-	{name: "query-refused", domain: QueryRequest, run: func(t *testing.T, p *Client) { p.Query(t.Context(), 200, []byte("body")) }},
+	{name: "batch", domain: seal.BatchRequest, run: sendEveryKindOfCheck},
+	{name: "batch-relayed", domain: seal.BatchRequest, run: sendRelayedCheck},
+	{name: "batch-restarted", domain: seal.BatchRequest, server: restartServer, run: sendRelayedCheck},
+	{name: "batch-other-cluster", domain: seal.BatchRequest, server: otherCluster, run: sendRelayedCheck},
+	{name: "control-urgent", domain: seal.ControlRequest, packet: "urgent"},
+	{name: "control-bulk", domain: seal.ControlRequest, packet: "bulk"},
+	{name: "control-refused", domain: seal.ControlRequest, packet: "urgent", server: refusePackets},
+	{name: "query-policies", domain: seal.QueryRequest, run: sendPoliciesQuery},
+	{name: "query-refused", domain: seal.QueryRequest, run: func(t *testing.T, p *Client) { p.Query(t.Context(), 200, []byte("body")) }},
 }
 
 // In a rolling upgrade, nodes of two releases exchange these messages. testdata/cdada140.txt has
@@ -84,8 +86,8 @@ func TestMessagesMatchThePreviousRelease(t *testing.T) {
 // These numbers are sent on the wire, but not all of them occur in the recorded exchanges.
 func TestWireNumbersAreStable(t *testing.T) {
 	for _, c := range []struct{ name, got, want string }{
-		{"statuses", fmt.Sprint(StatusOK, StatusRestarted, StatusSuperseded, StatusStale, StatusDiffers, StatusBusy,
-			StatusRefused, StatusAgain), "1 2 3 4 5 6 7 8"},
+		{"statuses", fmt.Sprint(frame.StatusOK, frame.StatusRestarted, frame.StatusSuperseded, frame.StatusStale, frame.StatusDiffers, frame.StatusBusy,
+			frame.StatusRefused, frame.StatusAgain), "1 2 3 4 5 6 7 8"},
 		{"codes", fmt.Sprint(Decided, Moved, TryAgain, Failed, Unsent), "1 2 3 5 7"},
 		{"query verdicts", fmt.Sprint(verdictOK, verdictRefused, verdictRestarted), "0 1 2"},
 		{"query kinds", fmt.Sprint(QueryPolicies, QuerySteering, QueryUsage, QueryTrial, QueryHistory, QueryNotices,
@@ -94,17 +96,6 @@ func TestWireNumbersAreStable(t *testing.T) {
 		if c.got != c.want {
 			t.Errorf("%s = %s, want %s", c.name, c.got, c.want)
 		}
-	}
-}
-
-// Customers keep their portal links across upgrades.
-func TestAPortalLinkOfThePreviousReleaseOpens(t *testing.T) {
-	sealed, err := hex.DecodeString("e56a4af022c5219abba9fd0b9b05d70b6434661fbfacb2c57b20a0f9b66c9831804cbe194fa3c0b80615fd3b82b7")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if text, ok := NewAuth([]byte("secret"), nil).OpenLink(sealed); !ok || string(text) != "a link" {
-		t.Errorf("OpenLink() = %q, %t; want \"a link\", true", text, ok)
 	}
 }
 
@@ -235,15 +226,15 @@ func (everyResult) Policies() Policies {
 }
 
 // decrypt replaces the body of the request and of the response with its key hint and plaintext.
-func (c *recording) decrypt(t *testing.T, secret string, d Domain) {
+func (c *recording) decrypt(t *testing.T, secret string, d seal.Domain) {
 	t.Helper()
-	open := func(message []byte, d Domain, requestNonce []byte) (decrypted, nonce []byte) {
-		head, body, _ := bytes.Cut(message, []byte(HeadEnd))
+	open := func(message []byte, d seal.Domain, requestNonce []byte) (decrypted, nonce []byte) {
+		head, body, _ := bytes.Cut(message, []byte(httpmsg.HeadEnd))
 		plaintext, nonce, ok := NewAuth([]byte(secret), nil).Open(d, requestNonce, body)
 		if !ok {
 			t.Fatalf("cannot decrypt the message %q", head)
 		}
-		return bytes.Join([][]byte{head, nonce[:HintSize], plaintext}, nil), nonce
+		return bytes.Join([][]byte{head, nonce[:seal.HintSize], plaintext}, nil), nonce
 	}
 	var nonce []byte
 	c.sent, nonce = open(c.sent, d, nil)

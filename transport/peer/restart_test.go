@@ -205,3 +205,29 @@ func TestShutdownIsBounded(t *testing.T) {
 		x.close()
 	})
 }
+
+// A node believed that a member was dead, and makes a new pipe when the member is back with the
+// same start ID. What the member remembers of the old pipe's batches must neither answer nor refuse
+// those of the new one.
+func TestANewPipeIsNotTakenForTheOldOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newCounters()
+		var cfg ClientConfig
+		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { cfg = *pc })
+		defer x.close()
+		for range 3 {
+			sendCheck(t, x.client, 7, 1, 10)
+		}
+		x.client.Close()
+		again, err := NewClient(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		x.client = again
+		for i := range 5 {
+			if a := sendCheck(t, x.client, 8, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-i) || d.total(8) != int64(i+1) {
+				t.Errorf("check %d: %d spent, %+v", i, d.total(8), a)
+			}
+		}
+	})
+}

@@ -12,6 +12,10 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport/budget"
+	"github.com/stint-limiter/stint/transport/peer/internal/dedupe"
+	"github.com/stint-limiter/stint/transport/peer/internal/frame"
+	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
+	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
 // A ServerConfig is what a server is made from. Self, Decider and Cluster must be set.
@@ -47,7 +51,7 @@ type Server struct {
 	cfg          ServerConfig
 	stats        *ServerStats
 	clusterHash  atomic.Uint64 // of this member's ClusterID
-	dedupe       *Cache
+	dedupe       *dedupe.Cache
 	scratch      sync.Pool     // of *scratch
 	relaying     atomic.Int64  // bytes that relayed batches take (relay.go)
 	largeQueries chan struct{} // has an element for each one that is being answered
@@ -72,7 +76,7 @@ type scratch struct {
 
 // NewServer returns a server. Call Serve to make it listen.
 func NewServer(cfg ServerConfig) (*Server, error) {
-	if !ValidName(cfg.Self.Name) || cfg.Self.StartID == 0 {
+	if !frame.ValidName(cfg.Self.Name) || cfg.Self.StartID == 0 {
 		return nil, fmt.Errorf("create peer server %q (start ID %d): the name must be 1 to %d bytes and the start ID must not be 0",
 			cfg.Self.Name, cfg.Self.StartID, MaxName)
 	}
@@ -85,7 +89,7 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 		controlConns: map[Member]int{}}
 	s.largeQueries = make(chan struct{}, maxLargeQueries)
 	s.SetCluster(cfg.Cluster)
-	s.dedupe = NewCache(s.stats)
+	s.dedupe = dedupe.NewCache(&s.stats.CachedBytes)
 	s.scratch.New = func() any { return new(scratch) }
 	s.HandleQuery(QueryPolicies, s.servePolicies)
 	return s, nil
@@ -108,93 +112,36 @@ func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time
 	if !ok {
 		return http.StatusForbidden
 	}
-	x.out = BeginMessage(x.out[:0], StatusLineOK, s.cfg.Auth)
+	x.out = httpmsg.BeginMessage(x.out[:0], httpmsg.StatusLineOK, s.cfg.Auth)
 	at := len(x.out)
 	switch r.domain {
-	case BatchRequest:
+	case seal.BatchRequest:
 		status = s.serveBatch(x, payload, r.stale, now)
-	case ControlRequest:
+	case seal.ControlRequest:
 		status = s.serveControl(x, c, payload, r.stale, now)
-	case QueryRequest:
+	case seal.QueryRequest:
 		status = s.serveQuery(x, payload)
 	}
 	if status == http.StatusOK {
-		x.out, _ = EndMessage(x.out, at, s.cfg.Auth, r.domain.Response(), nonce)
+		x.out, _ = httpmsg.EndMessage(x.out, at, s.cfg.Auth, r.domain.Response(), nonce)
 	}
 	return status
 }
 
 // checkHeader says whether a batch or a packet of mail is for this start of this member, and came in time.
-func (s *Server) checkHeader(h *Header, stale bool) Status {
+func (s *Server) checkHeader(h *frame.Header, stale bool) frame.Status {
 	switch {
 	case h.Cluster != s.clusterHash.Load():
-		return StatusDiffers
+		return frame.StatusDiffers
 	case h.ReceiverStart != s.cfg.Self.StartID:
-		return StatusRestarted
+		return frame.StatusRestarted
 	case stale:
-		return StatusAgain
+		return frame.StatusAgain
 	}
-	return StatusOK
+	return frame.StatusOK
 }
 
 // appendHeader appends the header of the answer to a batch or a packet of mail.
-func (s *Server) appendHeader(b []byte, h *Header, st Status, count int) []byte {
-	return AppendResponseHeader(b, &ResponseHeader{Status: st, Stream: h.Stream, Count: count, ReceiverStart: s.cfg.Self.StartID, SenderStart: h.SenderStart, Sequence: h.Sequence})
-}
-
-// serveBatch has a batch decided, unless it was decided before or must not be.
-func (s *Server) serveBatch(x *scratch, payload []byte, stale bool, now time.Time) (status int) {
-	var h Header
-	entries, err := ReadBatchHeader(payload, &h)
-	if err != nil {
-		return http.StatusBadRequest
-	}
-	var stream *LatestBatch
-	at := len(x.out)
-	st := s.checkHeader(&h, stale)
-	if st == StatusOK { // else good entries may look bad: the ClusterID may be another one
-		if ValidateBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.limits) != nil {
-			return http.StatusBadRequest
-		}
-		stream, x.out, st = s.dedupe.Begin(&h, now, x.out)
-	}
-	if st != StatusOK {
-		s.stats.Refused.Add(1)
-		x.out = s.appendHeader(x.out, &h, st, 0)
-		return http.StatusOK
-	}
-	if stream == nil {
-		s.stats.Repeats.Add(1)
-		return http.StatusOK
-	}
-	x.out = s.appendHeader(x.out, &h, StatusOK, h.Count)
-	if h.Stream == RelayStream {
-		s.relay(x, entries, h.Count)
-	} else {
-		s.decide(x, entries, h.Count)
-	}
-	s.dedupe.Finish(stream, h.Sequence, x.out[at:])
-	return http.StatusOK
-}
-
-// decide decides all entries, which are known to be good, and appends their answers to x.out.
-func (s *Server) decide(x *scratch, entries []byte, count int) {
-	now := s.cfg.Decider.Now()
-	for i := range count {
-		if left := count - i; i%table.MaxPrefetch == 0 && left > 1 {
-			n := min(left, table.MaxPrefetch)
-			ReadLocations(entries, x.locations[:n])
-			s.cfg.Decider.Prefetch(x.locations[:n])
-		}
-		entries, _ = ReadEntry(entries, &x.entry, &x.limits)
-		x.result = Result{}
-		if x.entry.AllStates {
-			n := len(x.entry.Limits)
-			x.result.Allowed.Each, x.result.Denied.Each = x.states[0][:n], x.states[1][:n]
-			clear(x.result.Allowed.Each)
-			clear(x.result.Denied.Each)
-		}
-		s.cfg.Decider.Decide(now, &x.entry, &x.result)
-		x.out = AppendResult(x.out, &x.entry, &x.result)
-	}
+func (s *Server) appendHeader(b []byte, h *frame.Header, st frame.Status, count int) []byte {
+	return frame.AppendResponseHeader(b, &frame.ResponseHeader{Status: st, Stream: h.Stream, Count: count, ReceiverStart: s.cfg.Self.StartID, SenderStart: h.SenderStart, Sequence: h.Sequence})
 }

@@ -15,6 +15,9 @@ import (
 
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/internal/socket"
+	"github.com/stint-limiter/stint/transport/peer/internal/frame"
+	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
+	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
 // sendRaw sends bytes to a server. It returns the status and the body of the answer, and whether the
@@ -38,15 +41,15 @@ func sendRaw(t *testing.T, n *network, request []byte) (status int, body []byte,
 }
 
 func post(path string, body []byte) []byte {
-	b := append(BeginRequest(path, nil), body...)
-	b, _ = EndMessage(b, len(b)-len(body), nil, BatchRequest, nil)
+	b := append(httpmsg.BeginRequest(path, nil), body...)
+	b, _ = httpmsg.EndMessage(b, len(b)-len(body), nil, seal.BatchRequest, nil)
 	return b
 }
 
 func batchTo(m Member, sequence uint64, checks ...*Check) []byte {
-	b := AppendBatchHeader(nil, &Header{Count: len(checks), Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: m.StartID, Sequence: sequence, Name: []byte("n0")})
+	b := frame.AppendBatchHeader(nil, &frame.Header{Count: len(checks), Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: m.StartID, Sequence: sequence, Name: []byte("n0")})
 	for _, a := range checks {
-		b = AppendEntry(b, a, 50)
+		b = frame.AppendEntry(b, &a.Request, 1, 50)
 	}
 	return b
 }
@@ -70,11 +73,11 @@ func TestWhatTheServerRefuses(t *testing.T) {
 		{"nothing", post(BatchPath, nil), 400},
 		{"a batch whose second entry is bad", post(BatchPath, secondBad), 400},
 		{"a batch cut off", post(BatchPath, good()[:80]), 400},
-		{"a batch too long", post(BatchPath, make([]byte, MaxBatch+Overhead+1)), 413},
+		{"a batch too long", post(BatchPath, make([]byte, frame.MaxBatch+seal.Overhead+1)), 413},
 		{"a query too long", post(QueryPath, make([]byte, MaxQuery+1)), 413},
 		{"a query of nothing", post(QueryPath, nil), 400},
 		{"a length that lies", []byte("POST " + BatchPath + " HTTP/1.1\r\nHost: x\r\nContent-Length: 9999999999\r\n\r\nx"), 413},
-		{"a long head", []byte("POST " + BatchPath + " HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", MaxHead) + "\r\n\r\n"), 431},
+		{"a long head", []byte("POST " + BatchPath + " HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", httpmsg.MaxHead) + "\r\n\r\n"), 431},
 		{"no HTTP", []byte("\x16\x03\x01 hello hello hello\r\n\r\n"), 400},
 		{"a body that never comes", append([]byte("POST "+BatchPath+" HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n"), 1), 400},
 	} {
@@ -115,7 +118,7 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		_, first, _ := sendRaw(t, x.net, one)
 		for i := range 30 { // somebody else's, whose answers must not be remembered in the place of the first
 			other := batchTo(n1, uint64(1+i), fill(c, 0, 9, 1, perMinute(9, 100)))
-			copy(other[HeaderSize:], "m0")
+			copy(other[frame.HeaderSize:], "m0")
 			sendRaw(t, x.net, post(BatchPath, other))
 			if d.total(9) != int64(1+i) {
 				t.Errorf("%d spent", d.total(9))
@@ -128,8 +131,8 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		sendRaw(t, x.net, two)
 		for what, request := range map[string][]byte{"an older one": one, "for an earlier start": old} {
 			_, body, _ := sendRaw(t, x.net, request)
-			var h ResponseHeader
-			if _, err := ReadResponseHeader(body, &h); err != nil || h.Status == StatusOK || d.total(7) != 2 {
+			var h frame.ResponseHeader
+			if _, err := frame.ReadResponseHeader(body, &h); err != nil || h.Status == frame.StatusOK || d.total(7) != 2 {
 				t.Errorf("%s: status %d, %v, %d spent", what, h.Status, err, d.total(7))
 			}
 		}
@@ -300,4 +303,20 @@ func TestConfigsThatCannotBe(t *testing.T) {
 			t.Errorf("%s: the server takes it", what)
 		}
 	}
+}
+
+func goodBatch(n int) []byte {
+	r := rand.New(rand.NewPCG(4, uint64(n)))
+	b := frame.AppendBatchHeader(nil, &frame.Header{Stream: 1, Count: n, Cluster: 3, SenderStart: 100, ReceiverStart: 200, Sequence: 5, Name: []byte("n0")})
+	c := GetCall(1)
+	defer c.Release()
+	for range n {
+		a := randomCheck(c, 0, r)
+		if a.Hits > 0 && r.IntN(3) == 0 {
+			a.LeaseWanted = uint32(1) << r.IntN(32)
+		}
+		a.ReturnsLease = a.Receipt != 0 && r.IntN(2) == 0
+		b = frame.AppendEntry(b, &a.Request, 1, 77)
+	}
+	return b
 }

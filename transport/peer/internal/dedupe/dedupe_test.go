@@ -1,0 +1,136 @@
+package dedupe
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/peer/internal/frame"
+)
+
+// remember plays a batch that is decided at once. It returns the status, or the remembered answer.
+func remember(m *Cache, name string, start uint64, stream uint8, sequence uint64, now time.Time, answer string) string {
+	l, again, st := m.Begin(&frame.Header{Name: []byte(name), SenderStart: start, Stream: stream, Sequence: sequence}, now, nil)
+	switch {
+	case st != frame.StatusOK:
+		return fmt.Sprint("refused ", st)
+	case l != nil:
+		m.Finish(l, sequence, []byte(answer))
+		return "decided"
+	}
+	return string(again)
+}
+
+func TestWhatIsRememberedOfASender(t *testing.T) {
+	cachedBytes := new(atomic.Int64)
+	m := NewCache(cachedBytes)
+	now := time.Now()
+	stale := fmt.Sprint("refused ", frame.StatusStale)
+	superseded := fmt.Sprint("refused ", frame.StatusSuperseded)
+	busy := fmt.Sprint("refused ", frame.StatusBusy)
+	step := func(what, name string, start uint64, stream uint8, sequence uint64, answer, expect string) {
+		t.Helper()
+		if got := remember(m, name, start, stream, sequence, now, answer); got != expect {
+			t.Errorf("%s: %s, not %s", what, got, expect)
+		}
+	}
+	step("the first", "a", 5, 0, 1, "one", "decided")
+	step("again", "a", 5, 0, 1, "two", "one")
+	step("another lane", "a", 5, 1, 1, "three", "decided")
+	step("the next", "a", 5, 0, 2, "four", "decided")
+	step("an older one", "a", 5, 0, 1, "five", stale)
+	step("the other lane again", "a", 5, 1, 1, "six", "three")
+	step("with a gap", "a", 5, 0, 9, "seven", "decided")
+	step("in the gap", "a", 5, 0, 8, "eight", stale)
+	step("an earlier start", "a", 4, 0, 10, "nine", superseded)
+	step("another name", "b", 1, 0, 1, "ten", "decided")
+	step("a later start", "a", 6, 0, 1, "eleven", "decided")
+	step("the start before it", "a", 5, 0, 9, "twelve", superseded)
+
+	now = now.Add(responseTTL + 1)
+	step("somebody, so that it is swept", "c", 1, 0, 1, "", "decided")
+	step("answers of the idle are forgotten", "a", 6, 0, 1, "thirteen", stale)
+	step("their numbers are not", "b", 1, 0, 1, "fourteen", stale)
+	step("and they go on", "b", 1, 0, 2, "fifteen", "decided")
+
+	for i := range maxSenders - len(m.senders) {
+		step("many", fmt.Sprint("s", i), 1, 0, 1, "x", "decided")
+	}
+	step("one too many", "late", 1, 0, 1, "x", busy)
+	now = now.Add(idleSender - time.Minute)
+	step("alive", "b", 1, 0, 3, "y", "decided")
+	now = now.Add(2 * time.Minute)
+	step("one has been idle long enough", "late", 1, 0, 1, "x", "decided")
+	step("not this one", "b", 1, 0, 3, "", stale)
+	if len(m.senders) != maxSenders {
+		t.Errorf("%d senders", len(m.senders))
+	}
+}
+
+func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
+	cachedBytes := new(atomic.Int64)
+	m := NewCache(cachedBytes)
+	m.maxBytes = 1000
+	now := time.Now()
+	x := strings.Repeat("x", 80) // 100 with what is kept for a longer one
+	for i := range 20 {
+		remember(m, fmt.Sprint(i), 1, 0, 1, now, x)
+	}
+	if n := cachedBytes.Load(); n != 1000 {
+		t.Errorf("%d bytes", n)
+	}
+	if got := remember(m, "3", 1, 0, 1, now, ""); got != x {
+		t.Errorf("what fitted: %s", got)
+	}
+	if got := remember(m, "15", 1, 0, 1, now, ""); got != fmt.Sprint("refused ", frame.StatusStale) {
+		t.Errorf("what did not fit: %s", got)
+	}
+	if got := remember(m, "3", 1, 0, 2, now, "z"); got != "decided" || remember(m, "3", 1, 0, 2, now, "") != "z" {
+		t.Errorf("in the place of an older one: %s", got)
+	}
+	for i := range 20 {
+		remember(m, fmt.Sprint(i), 2, 1, 1, now, x)
+	}
+	if n := cachedBytes.Load(); n != 1000 {
+		t.Errorf("%d bytes after all have started again", n)
+	}
+	remember(m, "0", 2, 1, 2, now.Add(2*responseTTL), x)
+	if n := cachedBytes.Load(); n != 100 {
+		t.Errorf("%d bytes after all but one were idle", n)
+	}
+}
+
+// A later batch of a lane does not wait for an earlier one that is still being decided. The answer
+// to the later one is remembered.
+func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := NewCache(new(atomic.Int64))
+		begin := func(sequence uint64) (*LatestBatch, []byte, frame.Status) {
+			return m.Begin(&frame.Header{Name: []byte("a"), SenderStart: 1, Sequence: sequence}, time.Now(), nil)
+		}
+		l, _, _ := begin(1)
+		if l == nil {
+			t.Fatal("not fresh")
+		}
+		refused := make(chan bool)
+		go func() {
+			_, _, st := begin(1) // waits for the first
+			refused <- st == frame.StatusStale
+		}()
+		synctest.Wait()
+		if l, _, _ := begin(2); l == nil {
+			t.Fatal("not fresh")
+		}
+		m.Finish(l, 2, []byte("two"))
+		m.Finish(l, 1, []byte("one"))
+		if !<-refused {
+			t.Error("a batch that was overtaken was answered")
+		}
+		if _, again, st := begin(2); st != frame.StatusOK || string(again) != "two" {
+			t.Errorf("%q", again)
+		}
+	})
+}

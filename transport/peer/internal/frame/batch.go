@@ -1,0 +1,250 @@
+package frame
+
+import (
+	"encoding/binary"
+	"errors"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// A batch on the wire, little-endian, with the bytes of each field:
+//
+//	header  that of frames (frameheader.go) with flags 1 (0), lane 1, count of entries 2
+//	entry   partition 2, count of wants 1, flags 1, times 4, milliseconds left 2, lease wanted 1 (see leaseByte), operation 1, hits 8, epoch 8,
+//	        receipt 8 (with an operation: the job), key 8, then the wants
+//	want    line 8, count 4, burst 4 (of a limit on different values: the value), algorithm 1, flags 1
+//	more    lockout 6, calendar 8, 0 3, flags 1: what else the want before has. It counts as a want here
+//
+// The flags of an entry: 1 all states are wanted, 2 the holder is silent, 4 relay it, 8 and 16 what
+// to do on a split, 32 it returns a lease.
+//
+// The window of a limit is not on the wire, because the ID of its line has it.
+//
+// Times is 1, except in batches of the release before this one: it folds equal checks into one
+// entry. What may differ between these lies between times and hits.
+const (
+	batchMagic = 'S' | 'p'<<8 | 'q'<<16 | frameVersion<<24
+	EntrySize  = 44
+	LimitSize  = 18
+
+	// Places of fields in an entry.
+	entryTimes = 4
+	entryLeft  = 8
+	entryLease = 10
+	entryOp    = 11
+	entryHits  = 12
+	entryKey   = 36
+
+	flagAllStates    = 1
+	flagHolderSilent = 2
+	flagRelay        = 4
+	splitShift       = 3 // two bits for transport.OnSplit
+	splitMask        = 3 << splitShift
+	flagReturnsLease = 32
+
+	flagShadow      = 1
+	flagCountDenied = 2
+	unitShift       = 2 // two bits for bucket.Unit
+	unitMask        = 3 << unitShift
+	flagExtension   = 16
+	refundableShift = 5 // two bits for bucket.Refundable
+	refundableMask  = 3 << refundableShift
+
+	// maxLimitRecords bounds the wants of an entry, and what else their limits have.
+	maxLimitRecords = 2 * bucket.MaxWants
+)
+
+var (
+	errFlags       = errors.New("peer: unknown flags")
+	errEntries     = errors.New("peer: a batch has 1 to 4096 entries")
+	errStream      = errors.New("peer: lane out of range")
+	ErrTrailing    = errors.New("peer: bytes after the last entry")
+	errExtension   = errors.New("peer: a limit's extension must follow the limit and must not be empty")
+	errRelayStream = errors.New("peer: relayed entries must use the relay lane")
+)
+
+// AppendBatchHeader appends the header of a batch.
+func AppendBatchHeader(b []byte, h *Header) []byte {
+	return h.append(b, batchMagic, [4]byte{0, h.Stream, byte(h.Count), byte(h.Count >> 8)})
+}
+
+// ReadBatchHeader reads the header of a batch, and returns what follows it. The count is checked
+// against the bytes that are left.
+func ReadBatchHeader(b []byte, h *Header) ([]byte, error) {
+	b, typeFields, err := h.read(b, batchMagic)
+	if err != nil {
+		return nil, err
+	}
+	if typeFields[0] != 0 {
+		return nil, errFlags
+	}
+	h.Stream = typeFields[1]
+	if h.Stream >= MaxStreams {
+		return nil, errStream
+	}
+	h.Count = int(binary.LittleEndian.Uint16(typeFields[2:]))
+	if h.Count < 1 || h.Count > MaxEntries {
+		return nil, errEntries
+	}
+	if h.Count*(EntrySize+LimitSize) > len(b) {
+		return nil, errShort
+	}
+	return b, nil
+}
+
+// AppendEntry appends a check as an entry of its own. left is in milliseconds.
+func AppendEntry(b []byte, r *Request, times uint32, left uint16) []byte {
+	var e [EntrySize]byte
+	at := len(b)
+	binary.LittleEndian.PutUint16(e[0:], r.Partition)
+	e[2] = byte(len(r.Limits))
+	e[3] = byte(r.OnSplit)<<splitShift&splitMask | bit(r.AllStates, flagAllStates) | bit(r.HolderSilent, flagHolderSilent) |
+		bit(r.Relay, flagRelay) | bit(r.ReturnsLease, flagReturnsLease)
+	binary.LittleEndian.PutUint32(e[entryTimes:], times)
+	binary.LittleEndian.PutUint16(e[entryLeft:], left)
+	e[entryLease] = leaseByte(r.LeaseWanted)
+	binary.LittleEndian.PutUint64(e[entryHits:], uint64(r.Hits))
+	binary.LittleEndian.PutUint64(e[20:], r.Epoch)
+	binary.LittleEndian.PutUint64(e[28:], uint64(r.Receipt)|uint64(r.Job.ID)) // one of them is 0
+	e[entryOp] = byte(r.Job.Op)
+	binary.LittleEndian.PutUint64(e[entryKey:], r.Limits[0].ID.Key)
+	b = append(b, e[:]...)
+	for i := range r.Limits {
+		w := &r.Limits[i]
+		var x [LimitSize]byte
+		binary.LittleEndian.PutUint64(x[0:], w.ID.Entry)
+		binary.LittleEndian.PutUint32(x[8:], w.Limit.Count)
+		binary.LittleEndian.PutUint32(x[12:], w.Limit.Burst|w.Value) // one of them is 0
+		x[16], x[17] = byte(w.Limit.Algorithm), byte(w.Limit.Unit)<<unitShift|bit(w.Shadow, flagShadow)|bit(w.CountDenied, flagCountDenied)
+		x[17] |= byte(w.Refundable) << refundableShift
+		b = append(b, x[:]...)
+		if w.Limit.LocksOut() || w.Calendar != 0 {
+			x = [LimitSize]byte{LimitSize - 1: flagExtension}
+			binary.LittleEndian.PutUint64(x[copy(x[:], w.Limit.Lockout[:]):], uint64(w.Calendar))
+			b = append(b, x[:]...)
+			b[at+2]++
+		}
+	}
+	return b
+}
+
+// bit returns a flag if it is set, else 0.
+func bit(set bool, flag byte) byte {
+	if set {
+		return flag
+	}
+	return 0
+}
+
+// ReadEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It
+// checks lengths and flags. Question.valid checks the rest.
+func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) ([]byte, error) {
+	if len(b) < EntrySize {
+		return nil, errShort
+	}
+	n := int(b[2])
+	if n < 1 || n > maxLimitRecords {
+		return nil, errLimits
+	}
+	if b[3]&^(flagAllStates|flagHolderSilent|flagRelay|splitMask|flagReturnsLease) != 0 {
+		return nil, errFlags
+	}
+	if b[entryLease] > maxLeaseByte {
+		return nil, errLeaseWanted
+	}
+	e.Partition = binary.LittleEndian.Uint16(b)
+	e.AllStates = b[3]&flagAllStates != 0
+	e.HolderSilent = b[3]&flagHolderSilent != 0
+	e.Relay = b[3]&flagRelay != 0
+	e.OnSplit = transport.OnSplit(b[3] & splitMask >> splitShift)
+	e.Times = binary.LittleEndian.Uint32(b[entryTimes:])
+	e.TimeLeft = time.Duration(binary.LittleEndian.Uint16(b[entryLeft:])) * time.Millisecond
+	e.LeaseWanted, e.ReturnsLease = leaseHits(b[entryLease]), b[3]&flagReturnsLease != 0
+	e.Hits = int64(binary.LittleEndian.Uint64(b[entryHits:]))
+	e.Epoch = binary.LittleEndian.Uint64(b[20:])
+	e.Receipt, e.Job = bucket.Receipt(binary.LittleEndian.Uint64(b[28:])), table.Job{Op: bucket.Op(b[entryOp])}
+	if e.Job.Op != bucket.Ask {
+		e.Receipt, e.Job.ID = 0, bucket.JobID(e.Receipt)
+	}
+	key := binary.LittleEndian.Uint64(b[entryKey:])
+	b = b[EntrySize:]
+	if n*LimitSize > len(b) {
+		return nil, errShort
+	}
+	e.Limits = limits[:0]
+	for range n {
+		x, i := b[:LimitSize], len(e.Limits)
+		b = b[LimitSize:]
+		if x[17] == flagExtension {
+			if i == 0 || !readExtension(x, &e.Limits[i-1]) {
+				return nil, errExtension
+			}
+			continue
+		}
+		if i == bucket.MaxWants {
+			return nil, errLimits
+		}
+		refundable := bucket.Refundable(x[17] & refundableMask >> refundableShift)
+		if x[17]&^(flagShadow|flagCountDenied|unitMask|refundableMask) != 0 || refundable > bucket.RefundableAll {
+			return nil, errFlags
+		}
+		e.Limits = limits[:i+1]
+		w := &e.Limits[i]
+		w.ID = table.ID{Key: key, Entry: binary.LittleEndian.Uint64(x)}
+		w.Limit = bucket.Limit{
+			Count:     binary.LittleEndian.Uint32(x[8:]),
+			Burst:     binary.LittleEndian.Uint32(x[12:]),
+			Window:    w.ID.Window(),
+			Algorithm: bucket.Algorithm(x[16]),
+			Unit:      bucket.Unit(x[17] & unitMask >> unitShift),
+		}
+		w.Value = 0
+		if w.Limit.Unit == bucket.Values {
+			w.Value, w.Limit.Burst = w.Limit.Burst, 0
+		}
+		w.Shadow = x[17]&flagShadow != 0
+		w.CountDenied = x[17]&flagCountDenied != 0
+		w.Lowered = false
+		w.Calendar = 0
+		w.Refundable = refundable
+	}
+	return b, nil
+}
+
+// readExtension reads what else a want has. validWant checks it.
+func readExtension(x []byte, w *table.LimitRequest) bool {
+	x = x[copy(w.Limit.Lockout[:], x):]
+	w.Calendar = bucket.Calendar(binary.LittleEndian.Uint64(x))
+	return (w.Limit.LocksOut() || w.Calendar != 0) && x[8]|x[9]|x[10] == 0
+}
+
+// ReadLocations reads the places of the next entries. The entries are known to be good.
+func ReadLocations(b []byte, locations []table.Location) {
+	for i := range locations {
+		locations[i] = table.Location{Partition: int(binary.LittleEndian.Uint16(b)), Key: binary.LittleEndian.Uint64(b[entryKey:])}
+		b = b[EntrySize+int(b[2])*LimitSize:]
+	}
+}
+
+// ValidateBatch checks all entries of a batch, so that no hit is spent for a bad batch.
+func ValidateBatch(b []byte, h *Header, partitions int, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) (err error) {
+	for range h.Count {
+		b, err = ReadEntry(b, e, limits)
+		if err != nil {
+			return err
+		}
+		if e.Relay != (h.Stream == RelayStream) {
+			return errRelayStream
+		}
+		if err = e.Validate(partitions, e.Times); err != nil {
+			return err
+		}
+	}
+	if len(b) != 0 {
+		return ErrTrailing
+	}
+	return nil
+}

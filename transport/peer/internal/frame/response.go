@@ -1,0 +1,321 @@
+package frame
+
+import (
+	"encoding/binary"
+	"errors"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// The answer to a batch on the wire, little-endian, with the bytes of each field. The entries are
+// in the order of the batch:
+//
+//	header   magic 4, status 1, lane 1, count of entries 2, answerer's start ID 8, sender's start ID 8, sequence 8
+//	entry    code 1, via 1, flags 1, length of the holder's name 1, granted 4, epoch of the hold 8, name, and if decided:
+//	         the lease, if there is one (flag 1); the outcome of the allowed checks, if there are any; that of the denied checks, if there are any
+//	outcome  flags 1, by 1 (255: none), count of states 1, zero 1, limit 4, remaining 4, current 8, reset 8, retry 8, receipt 8, shadowed 8,
+//	         then the states of all wants, if they were asked for
+//	state    limit 4, remaining 4, current 8, reset 8, retry 8
+//
+// Durations are microseconds. There are no instants on the wire, because clocks differ.
+const (
+	responseMagic      = 'S' | 'p'<<8 | 'a'<<16 | frameVersion<<24
+	ResponseHeaderSize = 32
+	resultSize         = 16
+	OutcomeSize        = 52
+	stateSize          = 32
+
+	flagLease = 1
+
+	flagNever   = 1
+	flagFull    = 2
+	flagRepeat  = 4 // only for checks of a job, as flagSettled
+	flagSettled = 8
+	// flagLockedOut is only for members that have sent a lockout.
+	flagLockedOut = 16
+
+	byNone = 255
+)
+
+// A Status is what a server says of a batch or a packet as a whole. With any status but statusDone
+// nothing was decided now.
+type Status uint8
+
+const (
+	StatusOK         Status = 1 + iota
+	StatusRestarted         // it was for an earlier start of this member
+	StatusSuperseded        // the sender's name has started again since
+	StatusStale             // it is older than the latest one, or the answer to the latest one is gone
+	StatusDiffers           // the sender has another ClusterID
+	StatusBusy              // there is no room to remember another sender
+	StatusRefused           // mail only: the node did not take it; a text behind the header says why
+	// this member was paused, and asks for the same bytes again. A member of wire version 6 does
+	// not understand it, and connects anew
+	StatusAgain
+	statusCount
+)
+
+var (
+	errCode     = errors.New("peer: unknown code, via or holder in a response")
+	errGranted  = errors.New("peer: more checks granted than the entry has")
+	errBy       = errors.New("peer: outcome refers to a limit that the entry does not have")
+	errDuration = errors.New("peer: duration exceeds the longest window")
+	errStates   = errors.New("peer: outcome's states do not match the entry's limits")
+)
+
+type ResponseHeader struct {
+	Status        Status
+	Stream        uint8
+	Count         int
+	ReceiverStart uint64
+	SenderStart   uint64
+	Sequence      uint64
+}
+
+func AppendResponseHeader(b []byte, h *ResponseHeader) []byte {
+	b = binary.LittleEndian.AppendUint32(b, responseMagic)
+	b = append(b, byte(h.Status), h.Stream)
+	b = binary.LittleEndian.AppendUint16(b, uint16(h.Count))
+	b = binary.LittleEndian.AppendUint64(b, h.ReceiverStart)
+	b = binary.LittleEndian.AppendUint64(b, h.SenderStart)
+	return binary.LittleEndian.AppendUint64(b, h.Sequence)
+}
+
+func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
+	if len(b) < ResponseHeaderSize {
+		return nil, errShort
+	}
+	if binary.LittleEndian.Uint32(b) != responseMagic {
+		return nil, errMagic
+	}
+	h.Status, h.Stream = Status(b[4]), b[5]
+	if h.Status == 0 || h.Status >= statusCount {
+		return nil, errCode
+	}
+	h.Count = int(binary.LittleEndian.Uint16(b[6:]))
+	h.ReceiverStart = binary.LittleEndian.Uint64(b[8:])
+	h.SenderStart = binary.LittleEndian.Uint64(b[16:])
+	h.Sequence = binary.LittleEndian.Uint64(b[24:])
+	b = b[ResponseHeaderSize:]
+	if h.Count > MaxEntries || h.Count*resultSize > len(b) {
+		return nil, errShort
+	}
+	return b, nil
+}
+
+// AppendResult appends the answer to an entry. It makes harmless what a decider must not say: an
+// impossible code becomes Failed, a name that is too long becomes none, and a duration that is too
+// long becomes the longest.
+func AppendResult(b []byte, e *Entry, r *Result) []byte {
+	code := r.Code
+	holder := r.Holder
+	granted := min(r.Granted, e.Times)
+	switch code {
+	case Decided, Moved, TryAgain, Unsent:
+	default:
+		code = Failed
+	}
+	if code != Decided {
+		granted = 0
+	}
+	if len(holder) > MaxName {
+		holder = ""
+	}
+	var lease Lease
+	var flags byte
+	if code == Decided && e.LeaseWanted > 0 {
+		lease = r.Lease.fit(e.LeaseWanted)
+		if lease.Hits > 0 {
+			flags |= flagLease
+		}
+	}
+	b = append(b, byte(code), byte(r.Via), flags, byte(len(holder)))
+	b = binary.LittleEndian.AppendUint32(b, granted)
+	b = binary.LittleEndian.AppendUint64(b, r.HoldEpoch)
+	b = append(b, holder...)
+	if lease.Hits > 0 {
+		b = appendLease(b, &lease)
+	}
+	if code == Decided {
+		if granted > 0 {
+			b = appendOutcome(b, e, &r.Allowed)
+		}
+		if granted < e.Times {
+			b = appendOutcome(b, e, &r.Denied)
+		}
+	}
+	return b
+}
+
+func appendOutcome(b []byte, e *Entry, o *bucket.Outcome) []byte {
+	var x [OutcomeSize]byte
+	x[0] = bit(o.Never, flagNever) | bit(o.Full, flagFull) | bit(o.Repeat, flagRepeat) | bit(o.Settled, flagSettled) | bit(o.LockedOut, flagLockedOut)
+	x[1] = byNone
+	if o.By >= 0 && o.By < len(e.Limits) {
+		x[1] = byte(o.By)
+	}
+	each := o.Each
+	if !e.AllStates || len(each) != len(e.Limits) {
+		each = nil
+	}
+	x[2] = byte(len(each))
+	putState(x[4:], &o.State)
+	binary.LittleEndian.PutUint64(x[36:], uint64(o.Receipt))
+	binary.LittleEndian.PutUint64(x[44:], o.Shadowed&limitMask(len(e.Limits)))
+	b = append(b, x[:]...)
+	for i := range each {
+		putState(x[:], &each[i])
+		b = append(b, x[:stateSize]...)
+	}
+	return b
+}
+
+func putState(b []byte, s *bucket.State) {
+	binary.LittleEndian.PutUint32(b, s.Limit)
+	binary.LittleEndian.PutUint32(b[4:], s.Remaining)
+	binary.LittleEndian.PutUint64(b[8:], s.Current)
+	binary.LittleEndian.PutUint64(b[16:], micros(s.Reset))
+	binary.LittleEndian.PutUint64(b[24:], micros(s.Retry))
+}
+
+// readState reads a state. It returns false if a duration is too long.
+func readState(b []byte, s *bucket.State) bool {
+	const maxMicros = uint64(MaxDuration / time.Microsecond)
+	s.Limit, s.Remaining, s.Current = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:]), binary.LittleEndian.Uint64(b[8:])
+	reset, retry := binary.LittleEndian.Uint64(b[16:]), binary.LittleEndian.Uint64(b[24:])
+	s.Reset, s.Retry = time.Duration(reset)*time.Microsecond, time.Duration(retry)*time.Microsecond
+	return reset <= maxMicros && retry <= maxMicros
+}
+
+// An Expected says what the answer to an entry may have. The sender knows it from the entry.
+type Expected struct {
+	Limits      int
+	Times       uint32
+	AllStates   bool
+	LeaseWanted uint32
+}
+
+// ReadResult reads the answer to one entry, and returns what follows it. The states go into Each of
+// the outcomes, which must have capacity for MaxWants. Each comes back as long as what was read.
+// named is the last name that an answer had: it needs no new string if it comes again.
+func ReadResult(b []byte, x Expected, r *Result, lastHolder *string) ([]byte, error) {
+	if len(b) < resultSize {
+		return nil, errShort
+	}
+	r.Code, r.Via = Code(b[0]), transport.Via(b[1])
+	if (r.Code != Decided && r.Code != Moved && r.Code != TryAgain && r.Code != Failed && r.Code != Unsent) || r.Via > transport.ViaUnavailable {
+		return nil, errCode
+	}
+	hasLease := b[2] == flagLease
+	if b[2]&^flagLease != 0 {
+		return nil, errFlags
+	}
+	n := int(b[3])
+	r.Granted = binary.LittleEndian.Uint32(b[4:])
+	r.HoldEpoch = binary.LittleEndian.Uint64(b[8:])
+	b = b[resultSize:]
+	if n > MaxName {
+		return nil, errCode
+	}
+	if n > len(b) {
+		return nil, errShort
+	}
+	r.Holder = ""
+	if n > 0 {
+		if *lastHolder != string(b[:n]) {
+			*lastHolder = string(b[:n])
+		}
+		r.Holder = *lastHolder
+	}
+	b = b[n:]
+	if r.Granted > x.Times || (r.Code != Decided && r.Granted != 0) {
+		return nil, errGranted
+	}
+	r.Lease = Lease{}
+	if hasLease && (r.Code != Decided || x.LeaseWanted == 0) {
+		return nil, errLease
+	}
+	if r.Code != Decided {
+		return b, nil
+	}
+	var err error
+	if hasLease {
+		b, err = readLease(b, x.LeaseWanted, &r.Lease)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if r.Granted > 0 {
+		b, err = readOutcome(b, x, &r.Allowed)
+		if err != nil {
+			return nil, err
+		}
+		r.Allowed.Allowed = true
+	}
+	if r.Granted < x.Times {
+		b, err = readOutcome(b, x, &r.Denied)
+		if err != nil {
+			return nil, err
+		}
+		r.Denied.Allowed = false
+	}
+	return b, nil
+}
+
+func readOutcome(b []byte, x Expected, o *bucket.Outcome) ([]byte, error) {
+	if len(b) < OutcomeSize {
+		return nil, errShort
+	}
+	if b[0]&^(flagNever|flagFull|flagRepeat|flagSettled|flagLockedOut) != 0 || b[3] != 0 {
+		return nil, errFlags
+	}
+	o.Never = b[0]&flagNever != 0
+	o.Full = b[0]&flagFull != 0
+	o.Repeat = b[0]&flagRepeat != 0
+	o.Settled = b[0]&flagSettled != 0
+	o.LockedOut = b[0]&flagLockedOut != 0
+	o.By = int(b[1])
+	if b[1] == byNone {
+		o.By = -1
+	} else if o.By >= x.Limits {
+		return nil, errBy
+	}
+	n := int(b[2])
+	if n != 0 && (!x.AllStates || n != x.Limits) {
+		return nil, errStates
+	}
+	o.Receipt = bucket.Receipt(binary.LittleEndian.Uint64(b[36:]))
+	o.Shadowed = binary.LittleEndian.Uint64(b[44:])
+	if o.Shadowed&^limitMask(x.Limits) != 0 {
+		return nil, errBy
+	}
+	if !readState(b[4:], &o.State) {
+		return nil, errDuration
+	}
+	b = b[OutcomeSize:]
+	if n*stateSize > len(b) {
+		return nil, errShort
+	}
+	if cap(o.Each) < n {
+		return nil, errStates
+	}
+	o.Each = o.Each[:n]
+	for i := range o.Each {
+		if !readState(b, &o.Each[i]) {
+			return nil, errDuration
+		}
+		b = b[stateSize:]
+	}
+	return b, nil
+}
+
+// micros rounds up: a caller may try again a microsecond late, but never early.
+func micros(d time.Duration) uint64 {
+	d = min(max(d, 0), MaxDuration)
+	return uint64((d + time.Microsecond - 1) / time.Microsecond)
+}
+
+// limitMask returns a bit for each of n wants. For 64 the shift gives 0, and so all bits.
+func limitMask(n int) uint64 { return 1<<n - 1 }

@@ -1,0 +1,100 @@
+package frame
+
+import (
+	"errors"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// Errors of an entry. The same rules hold before a check gets into a batch, because one bad check
+// would make the server refuse all others, and after it is read from the wire. The errors are plain
+// values, so that a bad frame allocates nothing.
+var (
+	errPartition = errors.New("peer: partition out of range, or not that of the key")
+	errLimits    = errors.New("peer: an entry must have 1 to 64 limits, all on one key")
+	errHits      = errors.New("peer: hits out of range")
+	errTimes     = errors.New("peer: an entry of several checks must have 1 to 65536 of them and spend without a receipt")
+	errReceipt   = errors.New("peer: a receipt is valid only in a refund")
+	errJob       = errors.New("peer: unknown operation, or a job, hits or times that are invalid for it")
+	errWindow    = errors.New("peer: window is out of range or does not match the counter")
+	errAlgorithm = errors.New("peer: unknown algorithm")
+	errCount     = errors.New("peer: a limit's count is at least 1")
+	errBurst     = errors.New("peer: a token bucket has a burst, and no other limit has one")
+	errUnit      = errors.New("peer: unknown unit, concurrency limit out of range, or invalid lockout")
+	errCalendar  = errors.New("peer: calendar does not match the limit")
+)
+
+// Validate checks a question. partitions is the cluster's number of them, and times is how many equal
+// checks ask it.
+func (q *Request) Validate(partitions int, times uint32) error {
+	limits := q.Limits
+	hits := q.Hits
+	receipt := q.Receipt
+	job := q.Job
+	if len(limits) < 1 || len(limits) > bucket.MaxWants {
+		return errLimits
+	}
+	if int(q.Partition) >= partitions || limits[0].ID.Partition(partitions) != int(q.Partition) {
+		return errPartition
+	}
+	if hits < -transport.MaxHits || hits > transport.MaxHits {
+		return errHits
+	}
+	if receipt != 0 && hits >= 0 {
+		return errReceipt
+	}
+	if job != (table.Job{}) && (!job.Valid(hits) || receipt != 0 || times != 1) {
+		return errJob
+	}
+	if times < 1 || times > MaxTimes || (times > 1 && (hits <= 0 || q.AllStates)) {
+		return errTimes
+	}
+	if q.LeaseWanted > 0 && (hits <= 0 || receipt != 0 || job.Op != bucket.Ask || q.Relay) {
+		return errLeaseWanted
+	}
+	if q.ReturnsLease && (hits >= 0 || receipt == 0 || q.Relay) {
+		return errLeaseReturn
+	}
+	key := limits[0].ID.Key
+	for i := range limits {
+		if limits[i].ID.Key != key {
+			return errLimits
+		}
+		if err := validLimit(&limits[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func validLimit(w *table.LimitRequest) error {
+	l := &w.Limit
+	if l.Algorithm > bucket.FirstHitWindow {
+		return errAlgorithm
+	}
+	window := w.ID.Window()
+	if l.Window != window {
+		return errWindow
+	}
+	if (window < bucket.MinWindow || window > bucket.MaxWindow) && (window != bucket.Month || l.Algorithm != bucket.FixedWindow) {
+		return errWindow
+	}
+	if l.Count < 1 {
+		return errCount
+	}
+	if (l.Algorithm == bucket.TokenBucket) != (l.Burst > 0) {
+		return errBurst
+	}
+	if (l.Unit != bucket.Hits || l.LocksOut()) && !l.Valid() {
+		return errUnit
+	}
+	if w.Calendar != 0 && !w.Calendar.Fits(l) {
+		return errCalendar
+	}
+	return nil
+}
+
+// ValidName checks a member's name: 1 to MaxName bytes.
+func ValidName[S string | []byte](name S) bool { return len(name) >= 1 && len(name) <= MaxName }

@@ -1,0 +1,32 @@
+package httpmsg
+
+import (
+	"bufio"
+	"bytes"
+	"net/http"
+	"testing"
+)
+
+// A pipe reads the same from an answer as net/http does.
+func FuzzReply(f *testing.F) {
+	f.Add(BeginMessage(nil, StatusLineOK, nil))
+	f.Add([]byte("HTTP/1.1 403 Forbidden\r\nConnection: close\r\ncontent-length: 12\r\n\r\n"))
+	f.Add([]byte("HTTP/1.0 200 OK\r\nContent-Length: 3\r\nContent-Length: 3\r\n\r\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		at := bytes.Index(b, []byte(HeadEnd))
+		if at < 0 {
+			return
+		}
+		code, h, err := ParseResponseHead(b[:at])
+		if err != nil {
+			return
+		}
+		resp, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(b[:at+len(HeadEnd)])), nil)
+		if err != nil {
+			return // it minds more than is of interest here
+		}
+		if resp.StatusCode != code || (code == 200 && resp.ContentLength != int64(h.Length)) {
+			t.Fatalf("%q: %+v, net/http: %d, %d bytes", b, h, resp.StatusCode, resp.ContentLength)
+		}
+	})
+}

@@ -1,0 +1,138 @@
+package peer
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
+	"github.com/stint-limiter/stint/transport/peer/internal/dedupe"
+	"github.com/stint-limiter/stint/transport/peer/internal/frame"
+)
+
+// A Decider answers the checks of other members, and says by which policies. A node is one.
+type Decider interface {
+	// Decide answers one entry of a batch. It must not block and does no I/O. Many goroutines call
+	// it, but only one for each batch, with the entries in their order. The server uses both
+	// structs again, and all that they point to, once Decide has returned. Where e.AllStates is
+	// set, Each of both outcomes is as long as the wants, and Decide may fill it.
+	Decide(now bucket.Instant, e *Entry, r *Result)
+	// Now returns the instant at which the entries of a batch are decided. The server calls it once
+	// for each batch, because reading the clock costs as much as finding a line.
+	Now() bucket.Instant
+	// Prefetch gets the locations of the next entries, at most table.MaxPrefetch, so that it can
+	// load their lines into the processor's cache.
+	Prefetch(locations []table.Location)
+	// Relay puts all entries of a batch to their holders, for a member that cannot reach them. It
+	// may block, for at most TimeLeft of the entries. It sends plain checks, so a check is relayed
+	// once and never goes in a circle. The server uses all that the items point to again once Relay
+	// has returned.
+	Relay(now bucket.Instant, batch []RelayItem)
+	// Policies returns the policies of the node. Many goroutines call it at once.
+	Policies() Policies
+}
+
+// A RelayItem is an entry to relay, and the place for its answer. Its outcomes have room for states
+// as those of Decide have.
+type RelayItem struct {
+	*Entry
+	*Result
+}
+
+// serveBatch has a batch decided, unless it was decided before or must not be.
+func (s *Server) serveBatch(x *scratch, payload []byte, stale bool, now time.Time) (status int) {
+	var h frame.Header
+	entries, err := frame.ReadBatchHeader(payload, &h)
+	if err != nil {
+		return http.StatusBadRequest
+	}
+	var stream *dedupe.LatestBatch
+	at := len(x.out)
+	st := s.checkHeader(&h, stale)
+	if st == frame.StatusOK { // else good entries may look bad: the ClusterID may be another one
+		if frame.ValidateBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.limits) != nil {
+			return http.StatusBadRequest
+		}
+		stream, x.out, st = s.dedupe.Begin(&h, now, x.out)
+	}
+	if st != frame.StatusOK {
+		s.stats.Refused.Add(1)
+		x.out = s.appendHeader(x.out, &h, st, 0)
+		return http.StatusOK
+	}
+	if stream == nil {
+		s.stats.Repeats.Add(1)
+		return http.StatusOK
+	}
+	x.out = s.appendHeader(x.out, &h, frame.StatusOK, h.Count)
+	if h.Stream == frame.RelayStream {
+		s.relay(x, entries, h.Count)
+	} else {
+		s.decide(x, entries, h.Count)
+	}
+	s.dedupe.Finish(stream, h.Sequence, x.out[at:])
+	return http.StatusOK
+}
+
+// decide decides all entries, which are known to be good, and appends their answers to x.out.
+func (s *Server) decide(x *scratch, entries []byte, count int) {
+	now := s.cfg.Decider.Now()
+	for i := range count {
+		if left := count - i; i%table.MaxPrefetch == 0 && left > 1 {
+			n := min(left, table.MaxPrefetch)
+			frame.ReadLocations(entries, x.locations[:n])
+			s.cfg.Decider.Prefetch(x.locations[:n])
+		}
+		entries, _ = frame.ReadEntry(entries, &x.entry, &x.limits)
+		x.result = Result{}
+		if x.entry.AllStates {
+			n := len(x.entry.Limits)
+			x.result.Allowed.Each, x.result.Denied.Each = x.states[0][:n], x.states[1][:n]
+			clear(x.result.Allowed.Each)
+			clear(x.result.Denied.Each)
+		}
+		s.cfg.Decider.Decide(now, &x.entry, &x.result)
+		x.out = frame.AppendResult(x.out, &x.entry, &x.result)
+	}
+}
+
+const (
+	// relayedSize is how many bytes relaying takes at most for each byte of a batch: for the
+	// entries, their checks and their places in a lane.
+	relayedSize = 20
+	// maxRelaying bounds the memory of all batches that are being relayed. Beyond it, members are
+	// told to try again.
+	maxRelaying = 16 << 20
+)
+
+// relay has the Decider relay all entries, and appends their answers to x.out. The Decider gets
+// them together, so that they wait for their holders at the same time. Relaying is rare, so the
+// memory is made each time.
+func (s *Server) relay(x *scratch, entries []byte, count int) {
+	size := int64(len(entries) * relayedSize)
+	full := s.relaying.Add(size) > maxRelaying
+	defer s.relaying.Add(-size)
+	if full {
+		x.result = Result{Code: TryAgain}
+		for range count {
+			entries, _ = frame.ReadEntry(entries, &x.entry, &x.limits)
+			x.out = frame.AppendResult(x.out, &x.entry, &x.result)
+		}
+		return
+	}
+	items := make([]RelayItem, count)
+	for i := range items {
+		e, r := new(Entry), new(Result)
+		entries, _ = frame.ReadEntry(entries, e, &x.limits)
+		e.Limits = slices.Clone(e.Limits)
+		if e.AllStates {
+			r.Allowed.Each, r.Denied.Each = make([]bucket.State, len(e.Limits)), make([]bucket.State, len(e.Limits))
+		}
+		items[i] = RelayItem{e, r}
+	}
+	s.cfg.Decider.Relay(s.cfg.Decider.Now(), items)
+	for _, item := range items {
+		x.out = frame.AppendResult(x.out, item.Entry, item.Result)
+	}
+}
