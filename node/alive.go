@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// noteAsked notes that somebody asks for a decision. Thousands of goroutines call it, so it writes
-// only once for each tick.
+// markActive records that a decision was requested. Thousands of goroutines call it, so it writes
+// the shared flag only once per tick.
 func (n *Node) noteAsked() {
 	if !n.asked.Load() {
 		n.asked.Store(true)
@@ -19,8 +19,8 @@ func (lp *loop) isIdle() bool {
 	return (lp.lastAsked == 0 || lp.lastTick-lp.lastAsked > idleAfter) && lp.Phase() == Serving
 }
 
-// sayAlive tells all members that this node is there. Each of them answers, so this node also
-// learns whether they are.
+// sendHeartbeats sends a heartbeat to every member. Each member responds, so this node also learns
+// which members are alive.
 func (lp *loop) sayAlive(alive *hold.Heartbeat) {
 	if lp.cfg.Said != nil {
 		alive.OverridesChecksum = lp.cfg.Said()
@@ -28,7 +28,7 @@ func (lp *loop) sayAlive(alive *hold.Heartbeat) {
 	ping := &control.Ping{}
 	lp.contacts.eachLink(func(c *contact, l *link) {
 		if c.goneAt != 0 && lp.lastTick-max(c.goneAt, c.triedAt) < lp.cfg.Timers.AnnounceEvery {
-			return // each try to reach a dead member costs a connection
+			return // each attempt to reach a dead member costs a connection
 		}
 		c.triedAt = lp.lastTick
 		if m, _ := lp.view.Get(c.name); m.StartID != l.StartID { // gossip does not list this run yet
@@ -39,14 +39,14 @@ func (lp *loop) sayAlive(alive *hold.Heartbeat) {
 	})
 }
 
-// SaysTheSame reports whether a member has lately said the same sum of what operators have said as
-// Config.Said returns.
+// HasSameOverrides reports whether a member's recent heartbeat had the same checksum of overrides
+// as Config.OverridesChecksum returns.
 func (n *Node) SaysTheSame(member string) bool {
 	said := n.contacts.get(member).said.Load()
 	return said != nil && time.Since(said.at) < idleAfter && said.sum == n.cfg.Said()
 }
 
-// A said is what a member has said of its operators.
+// A reportedChecksum is the checksum of overrides in a member's heartbeat, and its arrival time.
 type said struct {
 	sum uint64
 	at  time.Time

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Once its line exists, a check allocates nothing, whether this node decides it or forwards it.
+// Once its entry exists, a check allocates nothing, whether this node decides it or forwards it.
 // (With the race detector, sync.Pool drops values at random.)
 func TestChecksAllocateNothing(t *testing.T) {
 	nw := clusterOnLoopback()
@@ -42,7 +42,7 @@ func TestChecksAllocateNothing(t *testing.T) {
 	}
 }
 
-// An answer from a loan or a remembered denial allocates nothing.
+// A response from a lease or a remembered denial allocates nothing.
 func TestLeasesAllocateNothing(t *testing.T) {
 	nw := clusterOnLoopback()
 	a := nw.startNode(t, "a")

@@ -7,8 +7,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// apply does what the machine has decided, in order. The machine puts gates before routes. So a
-// check that reads an old route finds a closed gate, and goes to the new holder.
+// apply carries out the state machine's effects, in order. The state machine changes a partition's
+// access state before its route. A check that reads a stale route therefore finds the partition
+// closed, and goes to the new holder.
 func (lp *loop) apply(effects []hold.Effect) {
 	for _, e := range effects {
 		switch e := e.(type) {
@@ -48,21 +49,21 @@ func (lp *loop) apply(effects []hold.Effect) {
 	}
 }
 
-// setGate opens, freezes or closes a partition, and keeps its epoch.
+// setAccess opens, freezes or closes a partition without changing its epoch.
 func (n *Node) setGate(p int, g table.AccessState) {
 	part := n.table.Partition(p)
 	epoch, _ := part.State()
 	part.SetState(g, epoch)
 }
 
-// isOpen reports whether this node holds the partition: its gate is open or frozen.
+// holds reports whether this node holds the partition, which is then open or frozen.
 func (n *Node) isOpen(p int) bool {
 	_, gate := n.table.Partition(p).State()
 	return gate != table.Closed
 }
 
-// openGate returns the gate of a partition that this node may decide in. It is no longer open when
-// the last snapshot is written: hits that come after that would be forgotten.
+// heldAccess returns the access state for a partition that this node holds. Partitions stay frozen
+// once the final snapshot has begun, because later hits would be lost.
 func (lp *loop) openGate() table.AccessState {
 	if lp.savesLast {
 		return table.Frozen
@@ -70,8 +71,8 @@ func (lp *loop) openGate() table.AccessState {
 	return table.Open
 }
 
-// startHolding makes this node the holder. It sets the history before it opens the gate, so that
-// the first check counts in the right one.
+// startHolding makes this node the holder. It sets the generation before it opens the partition, so
+// that the first check counts in the right generation.
 func (lp *loop) startHolding(e hold.StartHolding) {
 	part := lp.table.Partition(e.Partition)
 	if e.Handoff != nil {
@@ -97,7 +98,7 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 	lp.events.claims[claimKey{e.Reason, e.Previous.Holder}]++
 }
 
-// stopHolding closes the partition. Its lines stay, as a copy or to be returned to the new holder.
+// stopHolding closes the partition. Its entries stay, as a replica or to be returned to the new holder.
 func (lp *loop) stopHolding(e hold.StopHolding) {
 	if lp.isOpen(e.Partition) {
 		lp.figures.Held--
@@ -109,12 +110,12 @@ func (lp *loop) stopHolding(e hold.StopHolding) {
 		lp.figures.FreezeTime += lp.endFreeze(e.Partition)
 	}
 	lp.endFreeze(e.Partition)
-	if e.NewHold.Holder != lp.cfg.Name { // else nobody has it: this node says goodbye
+	if e.NewHold.Holder != lp.cfg.Name { // otherwise there is no new holder: this node is leaving
 		lp.events.ended[endKey{e.HandedOver, e.NewHold.Holder}]++
 	}
 }
 
-// endFreeze notes that checks wait no longer, and returns how long they did.
+// endFreeze records the end of a partition's freeze, and returns its duration.
 func (lp *loop) endFreeze(p int) time.Duration {
 	since := lp.frozenSince[p]
 	if since == 0 {
@@ -126,8 +127,8 @@ func (lp *loop) endFreeze(p int) time.Duration {
 	return d
 }
 
-// resumeAfterPause drops everything that waited during the pause: loans and messages. It is old,
-// and neither this node nor another member may act on it.
+// resumeAfterPause drops the leases and queued messages from before a stall. They are stale, and
+// neither this node nor another member may act on them.
 func (lp *loop) resumeAfterPause(e hold.WasPaused) {
 	lp.figures.Pauses++
 	lp.figures.PausedFor += e.For

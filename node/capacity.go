@@ -7,15 +7,15 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// What happens when the table is full:
+// When the table is full:
 //
-//   - Lines that deny get room for themselves and for their copies, wherever they come from.
-//   - A partition that moves here gets room. Other lines are dropped for it, but none that denies.
-//   - Of copies for a crash, lines that deny nothing are left out.
-//   - The log says that lines are dropped or left out, or that they would be if a member left.
+//   - Entries that are denying are always stored, and so are their replicas.
+//   - A partition that moves here evicts other entries, but none that is denying.
+//   - Replicas omit the entries that are not denying.
+//   - The log warns of evicted and omitted entries, and if a member's departure would cause them.
 
-// prepare prepares lines in the memory of pr. If the table is full, it makes room for a partition
-// that this node is home to, and for lines from a leaving member, which must go somewhere.
+// prepare stages received entries in pr. If the table is full, it evicts entries for a partition
+// whose home is this node, and for entries from a leaving member, which must go somewhere.
 func (lp *loop) prepare(pr *table.Prepared, from string, partition int, lines *table.Export) error {
 	part := lp.table.Partition(partition)
 	now := lp.clock.Now()
@@ -29,19 +29,19 @@ func (lp *loop) prepare(pr *table.Prepared, from string, partition int, lines *t
 	return part.PrepareWhatFits(pr, now, lines)
 }
 
-// SetMaxLines changes how many lines the node may keep. If there are too many, it drops lines
-// within seconds, but none that denies.
+// SetMaxEntries changes the capacity of the table. Excess entries are evicted within seconds,
+// except those that are denying.
 func (n *Node) SetMaxLines(lines int) { n.table.SetMaxEntries(lines) }
 
-// LineBytes returns how much memory the lines take.
+// EntryBytes returns the memory that the table's entries use.
 func (n *Node) LineBytes() int64 { return n.table.Stats().Bytes }
 
 // warnFullEvery is the time between two warnings that the table is full, or would be after a leave.
 const warnFullEvery = 10 * time.Minute
 
-// fillAfterLeave returns how full this table will be after one of the serving members has left, and
-// the others have shared its lines. 1 is full. Each line is on one member more than there are
-// copies, if there are so many members. It returns 0 if this node is alone.
+// fillAfterLeave returns the utilization of this table after one serving member has left and the
+// others have taken over its entries. 1 is full. Each entry is stored on replicas+1 members, if
+// there are that many. It returns 0 if this node is alone.
 func fillAfterLeave(lines, most, serving, copies int) float64 {
 	if serving < 2 || most <= 0 {
 		return 0
@@ -50,7 +50,7 @@ func fillAfterLeave(lines, most, serving, copies int) float64 {
 	return float64(lines) / float64(most) * perMember(serving-1) / perMember(serving)
 }
 
-// reportTable warns that lines are dropped early, or would be if a member left now.
+// reportTable warns if entries are evicted early, or would be if a member left now.
 func (lp *loop) reportTable() {
 	s, most := lp.table.Stats(), lp.table.MaxEntries()
 	serving := 0

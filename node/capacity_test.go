@@ -15,7 +15,7 @@ func TestFillAfterLeave(t *testing.T) {
 		{60, 100, 3, 1, .9},
 		{75, 100, 3, 1, 1.125},
 		{75, 100, 10, 1, 75. / 90},
-		{75, 100, 2, 1, .75}, // both members have every line
+		{75, 100, 2, 1, .75}, // both members have every entry
 		{75, 100, 3, 2, .75},
 		{50, 100, 2, 0, 1},
 		{100, 100, 1, 1, 0}, // there is no other member
@@ -26,7 +26,7 @@ func TestFillAfterLeave(t *testing.T) {
 	}
 }
 
-// on_full answers for limits that have no room, but a limit in the shadow denies nothing.
+// on_full answers for limits that have no capacity, but a limit in the shadow denies nothing.
 func TestAShadowDeniesNothingInAFullTable(t *testing.T) {
 	inSim(t, func(s *sim) {
 		holder, other := s.live()[0], s.live()[1]

@@ -11,26 +11,26 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A workspace is memory that calls of Check use again.
+// A workspace is scratch memory that calls of Check reuse.
 type workspace struct {
-	wants      []table.LimitRequest // of the present check
+	wants      []table.LimitRequest // of the current check
 	remote     []forwardedCheck     // checks that this node did not decide at once, in the request's order
-	remoteKeys [8]uint64            // has a bit for each key in remote. Several keys may share one
+	remoteKeys [8]uint64            // one-hash Bloom filter of the keys in remote
 
 	hasher *table.Hasher // hashed the keys of the request
 
-	// Of the next table.MaxPrefetch checks.
+	// The hashes and locations of the next table.MaxPrefetch checks.
 	keys      [table.MaxPrefetch]table.KeyHash
 	locations [table.MaxPrefetch]table.Location
 }
 
-// Check decides the checks of a request. This node decides those of its own partitions at once, and
-// forwards the others. It implements transport.Checker. A zero deadline stands for
+// Check decides the checks of a request. It decides those of this node's partitions locally, and
+// forwards the others. It implements transport.Checker. A zero deadline means
 // transport.DefaultTimeout.
 func (n *Node) Check(r *transport.Request) {
 	n.noteAsked()
 	now := n.pulse.instant()
-	fresh := n.pulse.isFresh(now) // else this node may have been paused: forward waits
+	fresh := n.pulse.isFresh(now) // if not, the node may have stalled, and forward waits
 	w := n.workspaces.Get().(*workspace)
 	w.remote, w.remoteKeys, w.hasher = w.remote[:0], [8]uint64{}, n.hasher.Load()
 	r.Decisions = grow(r.Decisions, len(r.Checks))
@@ -57,12 +57,12 @@ func (n *Node) Check(r *transport.Request) {
 	}
 	if len(w.remote) > 0 {
 		if r.Deadline.IsZero() {
-			r.Deadline = time.Now().Add(transport.DefaultTimeout) // only now is the clock worth reading
+			r.Deadline = time.Now().Add(transport.DefaultTimeout) // local checks never pay for this clock read
 		}
 		n.forward(now, r, w)
 	}
 	for i := range r.Decisions {
-		r.Decisions[i].Blocked = false // the memory may be of an earlier request
+		r.Decisions[i].Blocked = false // the memory may be reused from an earlier request
 		n.stats.count(&r.Decisions[i])
 		if r.Checks[i].Op != bucket.Ask {
 			n.stats.countJob(&r.Checks[i], &r.Decisions[i])
@@ -71,8 +71,8 @@ func (n *Node) Check(r *transport.Request) {
 	n.workspaces.Put(w)
 }
 
-// prefetchNext hashes the keys of the next checks. It prefetches the lines of those that this node
-// holds, and for the others what the lease cache counts.
+// prefetchNext hashes the keys of the next checks. It prefetches the table entries of local keys,
+// and the lease cache's demand counters of the others.
 func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 	locations := w.locations[:0]
 	for i := range checks {
@@ -89,8 +89,7 @@ func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 	}
 }
 
-// lastRemote returns the last check on the key that this node did not decide at once, as an index
-// of remote. -1: there is none.
+// lastRemote returns the index in remote of the last check on the key, or -1.
 func (w *workspace) lastRemote(key table.KeyHash) int {
 	if w.remoteKeys[key.Key>>6%8]&(1<<(key.Key%64)) != 0 {
 		for k := len(w.remote) - 1; k >= 0; k-- {
@@ -102,8 +101,8 @@ func (w *workspace) lastRemote(key table.KeyHash) int {
 	return -1
 }
 
-// decideHere decides a check of a partition whose route leads here. It returns false if the gate is
-// closed or frozen.
+// decideHere decides a check of a partition whose route is local. It returns false if the partition
+// is closed or frozen.
 func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key table.KeyHash, partition int, w *workspace, d *transport.Decision) bool {
 	w.wants = appendWants(w.wants[:0], now, c, key)
 	part := n.table.Partition(partition)
@@ -144,8 +143,8 @@ func decideOne(part *table.Partition, now bucket.Instant, wants []table.LimitReq
 	return part.Take(now, wants, uint32(hits), out)
 }
 
-// via returns ViaClaimed for one window after a claim that may have lost hits. After that, those
-// hits would not count any more.
+// via returns ViaClaimed for one window after a claim that may have lost hits. By then those hits
+// would have expired anyway.
 func (rt *route) via(now bucket.Instant, wants []table.LimitRequest) transport.Via {
 	if rt.claimedAt != 0 {
 		for i := range wants {
@@ -157,8 +156,8 @@ func (rt *route) via(now bucket.Instant, wants []table.LimitRequest) transport.V
 	return transport.ViaHolder
 }
 
-// applyOnFull answers by on_full if the holder had no room for the check's line. Limits in the
-// shadow deny nothing, whatever on_full says.
+// applyOnFull applies on_full if the holder had no capacity for the check's entry. Shadow limits
+// never deny, regardless of on_full.
 func (n *Node) applyOnFull(c *transport.Check, d *transport.Decision) {
 	if d.Full {
 		mayDeny := slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow })
@@ -167,13 +166,13 @@ func (n *Node) applyOnFull(c *transport.Check, d *transport.Decision) {
 	}
 }
 
-// answerUnavailable answers by failure_mode: nobody could decide the check.
+// applyFailureMode decides by failure_mode, because no node could decide the check.
 func (n *Node) answerUnavailable(c *transport.Check, d *transport.Decision) {
 	*d = transport.Decision{Via: transport.ViaUnavailable}
 	d.By, d.Allowed = -1, cmp.Or(c.Unavailable, n.cfg.FailureMode) == transport.Allow
 }
 
-// mayGiveBack reports whether hits or places may be free after the check that were not before.
+// mayRefund reports whether the check may free hits or permits.
 func mayGiveBack(c *transport.Check) bool {
 	return c.Hits < 0 || c.Op == bucket.Settle || c.Op == bucket.Undo
 }
@@ -184,7 +183,7 @@ func appendWants(to []table.LimitRequest, now bucket.Instant, c *transport.Check
 		w := table.LimitRequest{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Calendar: l.CalendarAt(now)}
 		switch {
 		case l.Unit == bucket.Requests && c.Op == bucket.Ask && -1 <= c.Hits && c.Hits <= 1:
-			// One hit and one request are the same. So the lease cache can answer the check.
+			// One hit equals one request, and counting hits lets the lease cache decide the check.
 			w.Limit.Unit = bucket.Hits
 		case l.Unit == bucket.Values:
 			w.Value = key.Value(c.Value)
@@ -194,8 +193,8 @@ func appendWants(to []table.LimitRequest, now bucket.Instant, c *transport.Check
 	return to
 }
 
-// countsHits reports whether all wants count hits. Only such checks use the lease cache: a loan is
-// a number of hits, and a place may be free at any moment.
+// countsHits reports whether all limits count hits. Only such checks use the lease cache: a lease
+// is a number of hits, and a permit may be released at any moment.
 func countsHits(wants []table.LimitRequest) bool {
 	for i := range wants {
 		if wants[i].Limit.Unit != bucket.Hits {
@@ -205,7 +204,7 @@ func countsHits(wants []table.LimitRequest) bool {
 	return true
 }
 
-// statesFor returns memory for the states of all limits, or nil if the check does not ask for them.
+// statesFor returns memory for the states of all limits, or nil if the check does not request them.
 func statesFor(old []bucket.State, c *transport.Check) []bucket.State {
 	if !c.Each {
 		return nil
@@ -213,5 +212,5 @@ func statesFor(old []bucket.State, c *transport.Check) []bucket.State {
 	return grow(old, len(c.Limits))
 }
 
-// grow returns a slice of length n. It uses the memory of s if that is large enough.
+// grow returns a slice of length n. It reuses the memory of s if that is large enough.
 func grow[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }

@@ -80,7 +80,7 @@ type expectingPeers struct{ *members.Members }
 func (expectingPeers) Alone() bool { return false }
 
 // onSimulatedNetwork runs f with an in-memory network, in simulated time. Timeouts expire only when
-// the test makes them, however busy the machine is.
+// the test makes them, however busy the state machine is.
 func onSimulatedNetwork(t *testing.T, f func(t *testing.T, nw *testNetwork)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T) {
@@ -279,7 +279,7 @@ func limit(t testing.TB, text string) transport.Limit {
 	return transport.NewLimit("", transport.Inline, l)
 }
 
-// ask sends one check to a node. It waits long for the decision, because the machine may be busy.
+// ask sends one check to a node. It waits long for the decision, because the state machine may be busy.
 func ask(n *testNode, hits int64, key string, limits ...transport.Limit) transport.Decision {
 	r := transport.Request{
 		Checks:   []transport.Check{{Key: []byte(key), Limits: limits, Hits: hits}},

@@ -17,79 +17,80 @@ import (
 
 // Gossip is the source of membership: *members.Members, or one in memory for a test.
 type Gossip interface {
-	// View returns the present members, with this node. The view never changes.
+	// View returns the current members, including this node. The view is immutable.
 	View() *members.View
-	// Changed gets a value when there is a new view.
+	// Changed receives a value when there is a new view.
 	Changed() <-chan struct{}
-	// SetLocal tells the members what this node is now. It does not block.
+	// SetLocal publishes this node's state to the members. It does not block.
 	SetLocal(members.Local)
-	// Alone reports whether there is no other member to call.
+	// Alone reports whether there is no other member to contact.
 	Alone() bool
-	// Leave says goodbye. It waits for at most this long until the message is sent.
+	// Leave announces a graceful departure, and waits at most timeout for the message to be sent.
 	Leave(timeout time.Duration) error
-	// Close stops without a goodbye.
+	// Close stops without an announcement.
 	Close() error
 }
 
-// A Config is what New needs. Name, StartID, Gossip and Pipe are required.
+// A Config configures a Node. Name, StartID, Gossip and NewClient are required.
 type Config struct {
 	// Name is unique among the members, and has 1 to 64 bytes.
 	Name string
-	// StartID names this run of the node. It must be higher than in all earlier runs: Unix
-	// nanoseconds are.
+	// StartID identifies this run of the node, from process start to exit. It must be higher than
+	// in all earlier runs, as the time in Unix nanoseconds is.
 	StartID uint64
 	Gossip  Gossip
-	// First makes the node begin at once, without waiting for another member.
+	// First makes the node serve immediately, without waiting for another member.
 	First bool
-	// JoinWait is how long the node calls its seeds before it begins alone, as one side of a split.
-	// Default: 15 s.
+	// JoinWait is how long the node tries its seeds before it serves alone, as one side of a
+	// network partition. Default: 15 s.
 	JoinWait time.Duration
 
 	// HashKey is the key that callers' keys are hashed with. Gossip must have the same Agreement.
 	// Default: the public constant.
 	HashKey *hashkey.Agreement
-	// MaxLines bounds the node's memory. Default: 8,388,608 lines.
+	// MaxEntries bounds the table, and thereby the node's memory. Default: 8,388,608.
 	MaxLines int
-	// FailureMode answers checks that nobody can decide, if they have no mode of their own.
-	// Default: Allow.
+	// FailureMode decides checks that no node can decide, unless they have their own mode. Default:
+	// Allow.
 	FailureMode transport.Mode
-	// OnFull answers checks whose line has no room. Default: Allow.
+	// OnFull decides checks whose entry does not fit into the table. Default: Allow.
 	OnFull transport.Mode
-	// OnSplit says what may be granted during a split, for checks that do not say it. Default:
-	// SplitFull.
+	// OnSplit sets what may be admitted during a network partition, for checks that do not set it.
+	// Default: SplitFull.
 	OnSplit transport.OnSplit
 	// Timers must be the same on all nodes. Default: hold.Patience(1).
 	Timers hold.Timers
-	// NoLeases turns loans and remembered denials off. Then every check goes to its holder.
+	// NoLeases disables leases and cached denials, so every check goes to its holder.
 	NoLeases bool
-	// NoBackups turns copies for a crash off. This saves half of the memory, but a crash forgets
-	// all that the node held.
+	// NoReplication disables replicas. This halves the memory, but a crash loses all counters that
+	// the node held.
 	NoBackups bool
-	// Copies is how many other members have a copy of each partition for a crash: 1 or 2. Default: 1.
+	// Replicas is the number of other members that replicate each partition: 1 or 2. Default: 1.
 	Copies int
-	// Data is a directory for snapshots, which outlive a restart of the whole cluster. "": none.
+	// Data is the directory for snapshots, which survive a restart of the whole cluster. ""
+	// disables them.
 	Data string
 
-	// Pipe opens a pipe to a member. The caller adds the cluster's secret. The node closes the pipe
-	// when the member has gone or restarted.
+	// NewClient creates the client of one peer. The caller adds the cluster's secret. The node
+	// closes the client when the member has left or restarted.
 	Pipe func(peer.ClientConfig) (*peer.Client, error)
-	// Server makes the server for other members. The caller adds the cluster's secret and what the
-	// port may use, and serves it. nil: nobody else is served.
+	// Server creates the server for other members. The caller adds the cluster's secret and the
+	// port's resource budget, and serves it. If it is nil, no peer is served.
 	Server func(peer.ServerConfig) (*peer.Server, error)
 
-	// Said returns a sum of what operators have said, as far as this node knows. Idle members
-	// compare it. nil: they do not.
+	// OverridesChecksum returns a checksum of the overrides and blocks that this node knows. Idle
+	// members compare it. If it is nil, they do not.
 	Said func() uint64
 
 	Clock *transport.Clock // default: a new one
 	Log   *slog.Logger     // default: slog.Default()
 
-	readClocks func() moment // nil: those of the machine
-	// charge is called when the loop has handled an event of the machine and its effects. Tests in
-	// fake time, where work takes no time, let some pass here. nil: it is not called.
+	readClocks func() moment // nil: the host's clocks
+	// afterStep, if set, is called when the loop has handled an event and its effects. Work takes
+	// no simulated time, so simulations advance the clock here.
 	charge func(hold.Event, []hold.Effect)
-	// buildRing makes the ring that follows the present one, in tests in which hundreds of nodes
-	// share their rings. nil: each node builds its own.
+	// buildRing builds the ring that follows the current one. Tests set it so that hundreds of
+	// nodes share their rings. If it is nil, each node builds its own.
 	buildRing func(now *ring.Ring, names []string, zones map[string]string) (*ring.Ring, error)
 }
 

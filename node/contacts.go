@@ -11,43 +11,42 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A contact is what this node knows of a member beside gossip and beside what the machine knows
-// (hold.Machine has the relays). It is the same when the member restarts, so that routes can point
-// to it.
+// A contact is what this node knows about a member, apart from gossip and the state machine (which
+// tracks the relays). It outlives restarts of the member, so that routes can point to it.
 type contact struct {
 	name string
 	link atomic.Pointer[link] // nil: the member left, or was never seen
-	said atomic.Pointer[said] // in its last hold.Alive; nil: it has sent none
-	// relayFound is a member that reaches this one, as a check has found. nil: the loop has heard
-	// of it.
+	said atomic.Pointer[said] // from its last heartbeat; nil: it has sent none
+	// relayFound is a member that reaches this one, as discovered by a check. It is nil once the
+	// loop has been told.
 	relayFound atomic.Pointer[contact]
 
 	// Only the loop touches these.
-	forgotten bool // the member is given up, until it is back: see forget.go
-	// goneAt is when this node last heard the member although gossip calls it dead, or when gossip
-	// began to; 0: it is live.
+	forgotten bool // the member was removed, until it returns: see remove.go
+	// goneAt is when gossip declared the member dead, or when this node last heard from it after
+	// that. It is 0 while the member is live.
 	goneAt  time.Duration
-	triedAt time.Duration // when this node last told it that it is there
-	// finished is the last run of the member that has ended its connections. ended is the last one
-	// that did so, and then nobody listened there: see forget.go.
+	triedAt time.Duration // when this node last sent it a heartbeat
+	// closedRun is the StartID of the last run that closed its connections in order. exitedRun is
+	// the last such run at whose address nothing listened afterwards: see remove.go.
 	finished, ended uint64
 	finishedAt      time.Duration
 	heardAt         time.Duration // when its last packet arrived
 }
 
-// A link leads to one run of a member.
+// A peerLink is the client and the outbox for one run of a member.
 type link struct {
 	peer.Member
 	addr            string
 	pipe            *peer.Client
-	outbox          *control.Outbox // messages for the pipe's next packet
-	packetsAccepted uint64          // the pipe's count when the loop last looked; only the loop touches it
-	// what the member had answered in all when reportSlow last looked; only the loop touches it
+	outbox          *control.Outbox // control messages for the client's next packet
+	packetsAccepted uint64          // the client's count at the last poll; loop only
+	// the response totals at the last poll of reportSlow; loop only
 	answered Answers
-	misread  atomic.Bool // this node and the member do not understand each other's messages
+	misread  atomic.Bool // this node and the member cannot decode each other's messages
 }
 
-// pipe returns nil if there is no link. The contact may be nil.
+// client returns nil if there is no link. The contact may be nil.
 func (c *contact) pipe() *peer.Client {
 	if c == nil {
 		return nil
@@ -58,8 +57,8 @@ func (c *contact) pipe() *peer.Client {
 	return nil
 }
 
-// send puts a check into the member's pipe. Without a pipe the check is at once Unsent. The contact
-// may be nil.
+// send queues a check for the member. Without a client, the check fails immediately as Unsent. The
+// contact may be nil.
 func (c *contact) send(pc *peer.Check) {
 	if pipe := c.pipe(); pipe != nil {
 		pipe.Send(pc)
@@ -68,15 +67,15 @@ func (c *contact) send(pc *peer.Check) {
 	}
 }
 
-// contacts has a contact for each name that this node has heard of lately. Any goroutine may read
-// it. Only the loop opens and closes links, and drops contacts.
+// contacts has a contact for each member name that this node has seen recently. Any goroutine may
+// read it. Only the loop opens and closes links, and drops contacts.
 type contacts struct {
 	openLink func(m peer.Member, addr string) (*link, error)
 	byName   sync.Map       // *contact by name
-	closing  sync.WaitGroup // goroutines that close pipes
+	closing  sync.WaitGroup // goroutines that close peer clients
 }
 
-// get returns the member's contact, and makes one for a new name. It returns nil for "".
+// get returns the member's contact, and creates one for a new name. It returns nil for "".
 func (cs *contacts) get(name string) *contact {
 	if name == "" {
 		return nil
@@ -88,8 +87,8 @@ func (cs *contacts) get(name string) *contact {
 	return c.(*contact)
 }
 
-// find returns the link to this run of a member, or nil. Other than get, it makes no contact for a
-// name that anybody may have invented.
+// find returns the link to this run of a member, or nil. Unlike get it creates no contact, so it is
+// safe for names that may be spoofed.
 func (cs *contacts) find(m peer.Member) *link {
 	if c, ok := cs.byName.Load(m.Name); ok {
 		if l := c.(*contact).link.Load(); l != nil && l.Member == m {
@@ -100,7 +99,8 @@ func (cs *contacts) find(m peer.Member) *link {
 }
 
 // connect opens a link to this run of a member, unless there is one to it or to a later run. It
-// closes the link to an earlier run: what is under way there fails, because that process is gone.
+// closes the link to an earlier run. Requests in flight on that link fail, because that process is
+// gone.
 func (cs *contacts) connect(m peer.Member, addr string) error {
 	c := cs.get(m.Name)
 	old := c.link.Load()
@@ -137,8 +137,8 @@ func (cs *contacts) eachLink(f func(c *contact, l *link)) {
 }
 
 // dropContacts drops the contacts of names that are no longer in use. Each pod has a new name, and
-// the loop goes through all contacts many times a second. A contact stays while a route has it: the
-// next link to the member must be found there.
+// the loop iterates over all contacts many times a second. A contact stays while a route points to
+// it, because the route must find the member's next link there.
 func (lp *loop) dropContacts() {
 	unused := map[*contact]bool{}
 	for _, c := range lp.contacts.byName.Range {
@@ -158,7 +158,7 @@ func (lp *loop) dropContacts() {
 	}
 }
 
-// Ask sends a query to another member, and returns its answer (see peer.Pipe.Query).
+// Query sends a query to another member, and returns its response.
 func (n *Node) Ask(ctx context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error) {
 	pipe := n.contacts.get(member).pipe()
 	if pipe == nil {

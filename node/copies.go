@@ -10,37 +10,37 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// The lines of a hold.Copies: exported here, and stored at the replica.
+// This file exports the entries of replication messages on the holder, and stores them on the replica.
 
 const (
-	// copiesSize bounds the messages of one BackupDue together, in bytes: about 30,000 changed
-	// lines. Exporting or storing them takes a few milliseconds, so the loop's next tick is in
-	// time. The partition that goes beyond the bound is still sent. The others go with the next
+	// maxReplicationBytes bounds all messages of one replication round together: about 30,000
+	// changed entries. Exporting or storing them takes a few milliseconds, so the loop's next tick
+	// is on time. The partition that crosses the bound is still sent. The rest wait for the next
 	// messages.
 	copiesSize = 1 << 20
-	// leastCopiesSize is what the message to each member may have, however much the others have.
+	// minReplicationBytes is what each member's message may use, however large the others are.
 	leastCopiesSize = 64 << 10
 )
 
-// copies has the memory in which the loop prepares the lines of a hold.Copies.
+// replicationState is the loop's scratch memory for replication messages.
 type copies struct {
-	lines    table.Export   // of the present partition
+	lines    table.Export   // of the current partition
 	buffer   table.Prepared // for changes that are stored at once
-	exported int            // bytes for all members since the last BackupDue
-	at       bucket.Instant // of the last BackupDue
-	// changes has, by partition, which changes the last BackupDue has exported. If there are two
-	// replicas, the other one gets the same.
+	exported int            // bytes for all members in this replication round
+	at       bucket.Instant // the start of this replication round
+	// changes locates, by partition, the changes that this round has exported. A second replica
+	// gets the same bytes.
 	changes [ring.Partitions]exportedChanges
 }
 
-// exportedChanges are the changes k of a message.
+// exportedChanges refers to item k of a replication message.
 type exportedChanges struct {
 	in *hold.ReplicaBatch
 	k  int
 }
 
-// sendCopies exports the lines of a message, and sends it. If not all of them fit, Sent says how
-// many did.
+// sendReplicas exports the entries for a message, and sends it. If not all items fit, Sent is the
+// number that did.
 func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
 	if m.Entries == nil {
 		m.Entries = new(table.Packed)
@@ -72,8 +72,8 @@ func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
 	lp.post(to, m) // if the outbox is full, the message counts as lost
 }
 
-// addChanges adds the changes k to a message. If the message for another replica has them already,
-// it copies them: an export takes the marks away.
+// addChanges adds the changes of item k to a message. If the message for another replica has them
+// already, it copies them from there, because an export clears the dirty flags.
 func (lp *loop) addChanges(m *hold.ReplicaBatch, k int) (seq uint64) {
 	p := m.List[k].Partition()
 	if x := lp.copies.changes[p]; x.in != nil {
@@ -84,14 +84,14 @@ func (lp *loop) addChanges(m *hold.ReplicaBatch, k int) (seq uint64) {
 	return control.PackedIn(m).AddChanges(lp.table.Partition(p))
 }
 
-// handleCopies stores lines of other holders, and tells the machine. It stores changes of a copy
-// that this node has at once. All others it only prepares, because the machine decides what becomes
-// of them.
+// handleReplicas stores entries from other holders, and passes the message to the state machine.
+// Changes to an existing replica are stored immediately. Everything else is only staged, because
+// the state machine decides whether to keep it.
 func (lp *loop) handleCopies(it *control.Delivery, m *hold.ReplicaBatch) {
 	pauses := lp.figures.Pauses
 	lp.tickIfDue()
 	if lp.figures.Pauses != pauses {
-		return // the message waited during a pause
+		return // the message is from before a stall
 	}
 	packed, now := control.PackedIn(m), lp.clock.Now()
 	for k := range m.List {
@@ -111,7 +111,8 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.ReplicaBatch) {
 	lp.inbox.RecycleBatch(m)
 }
 
-// prepareCopy returns the lines k of a message prepared, or nil if it has stored them.
+// prepareReplica stages the entries of item k of a message. It returns nil if it has stored them
+// instead.
 func (lp *loop) prepareCopy(it *control.Delivery, m *hold.ReplicaBatch, k int) (*table.Prepared, error) {
 	c, lines := &m.List[k], &lp.copies.lines
 	if err := control.PackedIn(m).ReadInto(lines, k); err != nil {
@@ -130,7 +131,7 @@ func (lp *loop) prepareCopy(it *control.Delivery, m *hold.ReplicaBatch, k int) (
 	return nil, err
 }
 
-// storeCopies stores the lines that handleCopies has only prepared.
+// storeReplicas stores the entries that handleReplicas has staged.
 func (lp *loop) storeCopies(m *hold.ReplicaBatch) {
 	for k, pr := range lp.prepared {
 		switch c := &m.List[k]; {
@@ -143,7 +144,7 @@ func (lp *loop) storeCopies(m *hold.ReplicaBatch) {
 	}
 }
 
-// resend marks lines that may be lost as changed. So the next message has them again.
+// resend marks unacknowledged entries as dirty, so that the next message includes them again.
 func (lp *loop) resend(e hold.Unacknowledged) {
 	lines := new(table.Export)
 	if e.Batch == nil {

@@ -10,19 +10,19 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Now returns the instant for a batch of another member.
+// Now returns the instant at which to decide a batch from another member.
 func (n *Node) Now() bucket.Instant {
 	n.noteAsked()
 	return n.pulse.instant()
 }
 
-// Prefetch prefetches the lines of the next entries. It implements peer.Decider.
+// Prefetch prefetches the table entries for the next checks of a batch. It implements peer.Decider.
 func (n *Node) Prefetch(locations []table.Location) { n.table.Prefetch(locations) }
 
-// Decide answers a check that another member has forwarded. It implements peer.Decider, and never
+// Decide decides a check that another member has forwarded. It implements peer.Decider, and never
 // blocks.
 //
-// The answer is TryAgain whenever this node is not sure who decides.
+// The response is TryAgain whenever this node is not sure who the holder is.
 func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 	rt := n.routes[e.Partition].Load()
 	a.HoldEpoch = rt.epoch
@@ -37,11 +37,11 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 	a.Code = peer.TryAgain
 	switch rt.way {
 	case hold.RouteForward:
-		// If this node has just asked the other members, and its route still leads to the holder,
-		// the holder is alive, and this node can relay.
+		// If this node has just queried the other members and its route still leads to the holder,
+		// the holder is alive and this node can relay.
 		newer := rt.epoch > e.Epoch
 		alive := newer || !e.HolderSilent || n.notices.checkFailed(int(e.Partition), e.Epoch)
-		// Else the sender knows a newer hold than this node does, or the route still names an
+		// Otherwise the sender knows a newer hold than this node does, or the route still names an
 		// earlier run of this node. The sender must wait.
 		if alive && rt.epoch >= e.Epoch && rt.holderName != n.cfg.Name {
 			a.Code, a.Holder = peer.Moved, rt.holderName
@@ -57,8 +57,8 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 	}
 }
 
-// decideEntry decides a check of a partition that this node holds. It returns false if this node
-// cannot decide it now: the gate is frozen or closed, or a split forbids it.
+// decideEntry decides a forwarded check of a partition that this node holds. It returns false if
+// the partition is frozen or closed, or if on_split forbids a decision.
 func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer.Result) bool {
 	part := n.table.Partition(int(e.Partition))
 	a.Via = rt.via(now, e.Limits)
@@ -75,8 +75,8 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	var err error
 	switch {
 	case e.ReturnsLease && e.Epoch != rt.epoch:
-		// An earlier hold lent these hits, and this one may not know that they were spent. To
-		// return them could admit too many.
+		// An earlier hold granted this lease, and the current one may not have counted its hits.
+		// Refunding them could exceed the limit.
 		a.Granted, a.Denied = 0, bucket.Outcome{By: -1, Each: a.Denied.Each}
 	case e.ReturnsLease:
 		if err = part.ReturnLease(now, e.Limits, uint32(-e.Hits), e.Receipt, &a.Allowed); err == nil {
@@ -98,9 +98,9 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	return err == nil
 }
 
-// Relay passes entries on to their holders, for a member that cannot reach them: one check for each
-// entry, also if it stands for many. It implements peer.Decider, and blocks until all holders have
-// answered, or until the checks' deadlines. The holders' answers are never relayed again.
+// Relay forwards batch entries to their holders for a member that cannot reach them. It sends one
+// check per batch entry, even if the entry coalesces many. It implements peer.Decider, and blocks
+// until all holders have responded or the deadlines have passed. A check is relayed at most once.
 func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	call := peer.GetCall(len(batch))
 	defer call.Release()
@@ -128,10 +128,10 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	}
 }
 
-// finishRelayed says what became of a relayed entry, if its holder has not decided it.
+// finishRelayed sets the response to a relayed check that its holder has not decided.
 func (n *Node) finishRelayed(c *peer.Check, a *peer.Result) {
 	switch c.Code {
-	case peer.Decided, peer.Moved: // the pipe has written the answer
+	case peer.Decided, peer.Moved: // the client has written the response
 	case peer.TryAgain:
 		a.Code = peer.TryAgain
 	default:

@@ -1,82 +1,82 @@
-// Package node is one member of the cluster. It answers checks, and it shares the partitions of all
-// keys with the other members.
+// Package node is one member of the cluster. It decides checks, and shares the partitions of the
+// key space with the other members.
 //
 // A key belongs to a partition. One member holds the partition, and only this holder decides its
 // checks. node/internal/cluster/hold/README.md explains how the members agree on the holder.
-// Package node/internal/cluster/hold has that protocol as a pure state machine, without sockets,
-// locks or clocks. Package node has these, and does what the machine decides.
+// Package hold implements that protocol as a pure state machine. Package node supplies the sockets,
+// locks and clocks, and carries out the state machine's effects.
 //
-// # The way of a check
+// # The path of a check
 //
-// A door (a package under transport) receives a request, applies the policy, and calls Node.Check.
-// The node hashes the key to a partition, and looks at the partition's route:
+// A door (an integration under transport) receives a request, applies the policy, and calls
+// Node.Check. The node hashes the key to a partition, and reads the partition's route:
 //
-//	door → policy → Node.Check → this node holds the partition? → table.Partition.Take ──────→ decision → door
-//	                              ├ no, but the lease cache has the answer ──────────────────────┤
-//	                              └ no: peer.Pipe → Node.Decide at the holder → Partition.Take ──┘
+//	door → policy → Node.Check → this node holds the partition? → table.Partition.Take ────────→ decision → door
+//	                              ├ no, but the lease cache can decide ────────────────────────────┤
+//	                              └ no: peer.Client → Node.Decide on the holder → Partition.Take ──┘
 //
 // There are three cases:
 //
 //  1. This node holds the partition. It decides under the partition's lock (check.go).
-//  2. Another member holds it, but the lease cache has the answer: hits that the holder has already
-//     spent for this node, or a denial that cannot have changed (leases.go).
-//  3. Otherwise the node forwards the check to the holder (forward.go). The holder answers it in
-//     Decide (decide.go).
+//  2. Another member holds it, but the lease cache has hits that the holder has already spent for
+//     this node, or a denial that cannot have changed (leases.go).
+//  3. Otherwise the node forwards the check (forward.go), and the holder decides it (decide.go).
 //
-// Answers from the lease cache are not ordered with answers of the holder. So `remaining` may go up
-// and down between them, and a refund at another node may show up to a second later. The holder
-// lends nothing of limits below 1000.
+// Decisions from the lease cache are not ordered with the holder's. `remaining` may therefore rise
+// and fall between them, and a refund at another node may show up to a second later. Limits below
+// 1000 are never leased.
 //
-// Checks on one key in one request take effect in order, also while the partition moves. A later
+// Checks on one key in one request take effect in order, even while the partition moves. A later
 // check waits for the earlier one.
 //
 // # The loop
 //
-// One goroutine, the loop (loop.go), owns the state machine. It tells the machine each event, one
-// at a time, and applies the effects before the next event (apply.go):
+// One goroutine, the loop (loop.go), owns the state machine. It feeds it one event at a time, and
+// applies the effects before the next event (apply.go):
 //
-//	messages of members   receive.go     ┐                             ┌ open and close partitions   apply.go
-//	changes of membership membership.go  ├→ Machine.Step → effects ────┼ change routes               routes.go
-//	failed checks, tasks  notices.go     │                             └ send messages and lines     export.go
+//	control messages      receive.go     ┐                             ┌ open and close partitions   apply.go
+//	membership changes    membership.go  ├→ Machine.Step → effects ────┼ change routes               routes.go
+//	failed checks, tasks  loopqueue.go   │                             └ send messages and entries   send.go
 //	time                  loop.go        ┘
 //
 // Checks never wait for the loop. They read the partition's route through an atomic pointer. The
-// route may be old, so the partition's gate decides, under the partition's lock. The loop closes
-// the gate before the route leads to another member, and opens the gate before the route leads
-// here.
+// route may be stale, so the partition's access state, read under its lock, is authoritative. The
+// loop closes a partition before its route leads to another member, and opens it before its route
+// leads here.
 //
-// # When something is wrong
+// # Failures
 //
-//   - The node gets a check for a partition that it does not hold. It answers Moved with the
-//     holder's name, and the sender tries there. If the node is not sure, it answers TryAgain. It
-//     does not forward the check itself: three members whose pipes wait for each other would never
-//     finish.
-//   - The holder does not answer. The sender asks the successor, which claims the partition, or
-//     relays checks if it reaches the holder (forward.go, decide.go).
-//   - Nobody decides before the deadline. The check's failure_mode answers.
-//   - The node was paused: its machine was suspended, or had no processor. Other members may have
-//     claimed its partitions. The node decides nothing until it has asked them (pulse.go).
-//   - The network is split. The node counts how many members it hears, and applies on_split (split.go).
-//   - The other members cannot reach this node. It holds nothing, is not ready, and says why
-//     (reach.go, ready.go).
+//   - The node gets a check for a partition that it does not hold. It responds with Moved and the
+//     holder's name, and the sender retries there. If the node is not sure, it responds with
+//     TryAgain. It does not forward the check itself, because members that waited for each other's
+//     batches would deadlock.
+//   - The holder does not respond. The sender turns to the successor, which claims the partition,
+//     or relays checks if it reaches the holder (forward.go, decide.go).
+//   - No node decides before the deadline. The check's failure_mode applies.
+//   - The node stalled, because its host was suspended or it got no CPU. Other members may have
+//     claimed its partitions, so it decides nothing until it has queried them (package watchdog).
+//   - There is a network partition, called a split in code. The node counts the members that it
+//     reaches, and applies on_split (split.go).
+//   - The other members cannot reach this node. It holds nothing, is not ready, and reports why
+//     (reachability.go, ready.go).
 //
 // # Starting and leaving
 //
-// A node that starts holds nothing until a member has let it in, or until it may begin alone
-// (starting.go). phase.go has the phases of its life. A node that leaves returns what it has
-// borrowed, and hands over its partitions (leave.go).
+// A starting node holds nothing until it has joined the cluster, or until it may serve alone
+// (package startup). phase.go has its lifecycle. A leaving node returns its leases, and hands off
+// its partitions (leave.go).
 //
-// # Loans
+// # Leases
 //
-// The holder spends hits before it lends them. A loan stays valid until its end, even if the
-// partition moves. The borrower returns unused hits once, and only to the hold that has lent them.
-// A node that was paused, or that misses members, drops its loans, and their hits stay spent. If
-// the holder crashes, its replica may lack loans that are newer than the last copy. The borrower
-// may still use these for up to 200 ms.
+// The holder spends hits before it leases them. A lease stays valid until it expires, even if the
+// partition moves. The borrower returns unused hits once, and only to the hold that granted them.
+// A node that stalled or that misses members drops its leases, and their hits stay spent. If the
+// holder crashes, its replica may lack the leases granted since the last replication. The borrower
+// may still use those for up to 200 ms.
 //
-// # What the package does not do
+// # Out of scope
 //
-// It sees no YAML, no headers and no callers' sockets. It compares policies between members
-// (policies.go), but the doors apply them. Gossip carries membership and digests, never counts
-// (node/internal/cluster/members).
+// The package sees no YAML, headers or client sockets. It compares policies between members
+// (policies.go), but the doors apply them. Gossip carries membership and digests, never counters
+// (package members).
 package node

@@ -11,18 +11,18 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// An eventSummary counts what happened to partitions in one second. So the log has a few lines, and
-// not one for each partition.
+// An eventSummary counts what happened to partitions in one second, so that the log gets a few
+// messages instead of one per partition.
 type eventSummary struct {
 	claims  map[claimKey]int // partitions that this node began to hold
 	ended   map[endKey]int   // partitions that it no longer holds
-	merges  int              // messages with returned lines that were merged
-	refused map[string]error // why copies could not be stored, by sender
+	merges  int              // messages with returned entries that were merged
+	refused map[string]error // why replicas could not be stored, by sender
 }
 
 type claimKey struct {
 	why    hold.Reason
-	holder string // the holder before; "": not known
+	holder string // the previous holder; "": unknown
 }
 
 type endKey struct {
@@ -34,7 +34,7 @@ func newEventSummary() eventSummary {
 	return eventSummary{claims: map[claimKey]int{}, ended: map[endKey]int{}, refused: map[string]error{}}
 }
 
-// claimTexts says why this node holds more partitions.
+// claimTexts has the log message for each reason to start holding partitions.
 var claimTexts = [...]struct {
 	level slog.Level
 	text  string
@@ -80,10 +80,10 @@ func (lp *loop) logEvents() {
 	}
 }
 
-// maxWarned is how many texts mayWarn remembers. They have names of members, and these come and go.
+// maxWarned bounds the keys that mayWarn remembers. They contain member names, which come and go.
 const maxWarned = 1000
 
-// mayWarn reports whether the log may say this now, because it has not said it for so long.
+// mayWarn rate-limits the log. It returns true at most once per interval for each key.
 func (lp *loop) mayWarn(what string, pause time.Duration) bool {
 	at, said := lp.warned[what]
 	if said && lp.lastTick-at < pause {

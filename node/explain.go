@@ -24,28 +24,28 @@ type Explanation struct {
 	Way string `json:"way"`
 	// what this node has of the partition: none, held, copy, frozen, returning
 	State string `json:"state"`
-	// this node was paused, and asks the others whether it is still the holder
+	// this node stalled, and asks the others whether it is still the holder
 	Unsure    bool   `json:"unsure,omitempty"`
 	Backup    string `json:"backup"`               // the replica, as far as this node knows; "": there is none yet
-	Pending   bool   `json:"pending,omitempty"`    // this node is the holder, and its replica has no full copy yet
-	ClaimedMS int64  `json:"claimed_ms,omitempty"` // this node claimed the partition so long ago
+	Pending   bool   `json:"pending,omitempty"`    // this node is the holder, and its replica is incomplete
+	ClaimedMS int64  `json:"claimed_ms,omitempty"` // time since this node claimed the partition
 	Ring      string `json:"ring"`
-	// Leases is what this node may answer without asking the holder.
+	// Leases is what this node can decide without the holder.
 	Leases []LeaseEntry `json:"purse,omitempty"`
-	// Limits has, for each limit asked for, the answer that the next request would get now. Nothing
-	// is spent. In a split, a limit follows the on_split of its own rule. A request that several
-	// rules count follows the strictest one.
+	// Limits has, for each requested limit, the decision that the next request would get. Nothing
+	// is spent. In a network partition, a limit follows the on_split of its own rule. A request
+	// that several rules count follows the strictest one.
 	Limits []LimitState `json:"limits,omitempty"`
 }
 
-// A LeaseEntry is what the lease cache has for a key under some limits: a loan, a denial, or both.
+// A LeaseEntry is what the lease cache has for a key under some limits: a lease, a denial, or both.
 type LeaseEntry struct {
 	Limits   []string `json:"limits"`
 	Left     uint32   `json:"left,omitempty"`      // unused hits of the loan
-	Lent     uint32   `json:"lent,omitempty"`      // hits that the loan began with
-	EndsMS   int64    `json:"ends_ms,omitempty"`   // the loan ends in this time
-	Denied   uint32   `json:"denied,omitempty"`    // checks of so many hits are denied
-	DeniedMS int64    `json:"denied_ms,omitempty"` // for this time
+	Lent     uint32   `json:"lent,omitempty"`      // the initial size of the lease
+	EndsMS   int64    `json:"ends_ms,omitempty"`   // time until the lease expires
+	Denied   uint32   `json:"denied,omitempty"`    // the cost of the checks that are denied
+	DeniedMS int64    `json:"denied_ms,omitempty"` // time until the cached denial expires
 }
 
 // A LimitState is the state of one limit for a key.
@@ -53,7 +53,7 @@ type LimitState struct {
 	Policy string `json:"policy,omitempty"`
 	Rule   string `json:"rule"`
 	Limit  string `json:"limit"`
-	// Key is the key that the rule counts, and Holder decides for it. They are left out if they are
+	// Key is the key that the rule counts, and Holder decides for it. They are omitted if they are
 	// the explanation's own.
 	Key       string `json:"key,omitempty"`
 	Holder    string `json:"holder,omitempty"`
@@ -66,25 +66,25 @@ type LimitState struct {
 	ResetMS  int64  `json:"reset_ms"`
 	RetryMS  int64  `json:"retry_ms"`
 	Via      string `json:"via"`
-	// LockedOut: the key has exceeded the limit, and is out until RetryMS is over.
+	// LockedOut reports that the key has exceeded the limit, and is locked out for RetryMS.
 	LockedOut bool `json:"locked_out,omitempty"`
 	// Cost is the number of hits of the next request, if that is more than 1.
 	Cost int64 `json:"cost,omitempty"`
-	// Conditional: the rule's condition depends on something that the key does not say.
+	// Conditional reports that the rule's condition depends on something that is not in the key.
 	Conditional bool `json:"conditional,omitempty"`
-	// DependsOn names the attribute that sets the limit, if the key does not say its value. Limit is
+	// DependsOn names the attribute that sets the limit, if its value is not in the key. Limit is
 	// then the highest possible one.
 	DependsOn string `json:"depends_on,omitempty"`
 	// CountsOnly: the holder runs an older release, which has no lockouts and no time zones, and
 	// counts each request instead of distinct values. Only nodes of cdada140 set it.
 	CountsOnly bool `json:"counts_only,omitempty"`
 
-	line reservedLine // where the key's hits are, see reserved.go
+	line reservedLine // the entry that counts the hits: see reserved.go
 }
 
 // Explain tells which member decides for a key, and peeks at the given limits. Each peek has one
 // limit, and may have a key of its own. Its Hits are the cost of a request. A limit with Count 0 is
-// lifted by an override. Limits of policies that were never spent from are left out; inline limits
+// lifted by an override. Limits of policies that were never spent from are omitted; inline limits
 // are always there.
 func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 	hash := n.hasher.Load().Key(key)
@@ -142,7 +142,7 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 		}
 		d := &decisions[0]
 		decisions = decisions[1:]
-		if l.Text == transport.Blocked { // a look is for one hit, and a request costs more
+		if l.Text == transport.Blocked { // a peek is for one hit, and a request may cost more
 			x.Via = d.Via.String()
 			list = append(list, x)
 			continue
@@ -177,8 +177,8 @@ func (n *Node) explainLeases(key uint64) []LeaseEntry {
 
 func millisUp(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
-// explainPartition asks the loop what the machine knows of a partition. It returns false if the
-// loop does not answer.
+// explainPartition returns the state machine's view of a partition, or false if the loop does not
+// respond.
 func (n *Node) explainPartition(p int) (hold.Explanation, bool) {
 	var x hold.Explanation
 	if !n.inLoop(loopPatience, func(lp *loop) { x = lp.machine.Explain(p) }) {

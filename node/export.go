@@ -2,12 +2,15 @@ package node
 
 import "github.com/stint-limiter/stint/node/internal/cluster/hold"
 
-// Messages leave the loop with their lines. copies.go has those of a hold.Copies.
+// This file attaches entries to the state machine's messages, and sends them. replication.go
+// handles replication messages.
 
-// fullCopiesPerBackup is how often the machine may send further full copies in one Timers.BackupEvery.
+// extraRoundsPerInterval is how many additional replication rounds may run per replication interval
+// while full replicas are outstanding.
 const fullCopiesPerBackup = 20
 
-// sendMessage sends a message. Returns wait: there may be dozens, and all other effects come first.
+// sendMessage sends a message. Returns are deferred, because there may be dozens and all other
+// effects come first.
 func (lp *loop) sendMessage(s *hold.Send) {
 	switch m := s.Message.(type) {
 	case *hold.Return:
@@ -21,8 +24,8 @@ func (lp *loop) sendMessage(s *hold.Send) {
 	}
 }
 
-// sendHandoff sends the last changes of a partition with its handoff. If the machine repeats the
-// handoff, the lines and their Seq must be the same. Otherwise:
+// sendHandoff sends a partition's last changes with its handoff. If the state machine repeats the
+// handoff, the entries and their Seq must be the same. Otherwise:
 //
 //  1. The new holder takes the first message, and counts its changes from that Seq.
 //  2. This node has sent a higher Seq with the second message.
@@ -36,7 +39,7 @@ func (lp *loop) sendHandoff(to string, f *hold.Handoff) {
 	lp.post(to, f)
 }
 
-// sendReturn sends the lines of a partition to its new holder, if it has the same one still.
+// sendReturn sends a partition's entries to its new holder, unless the hold has changed again.
 func (lp *loop) sendReturn(to string, m *hold.Return) {
 	if h, state := lp.machine.Hold(m.Partition()); state == hold.StateReturning && h == m.Hold {
 		lines := lp.table.Partition(m.Partition()).ExportAll(lp.clock.Now(), true)
@@ -46,20 +49,20 @@ func (lp *loop) sendReturn(to string, m *hold.Return) {
 	}
 }
 
-// continueBackUp sends further full copies as soon as some have arrived. The machine sends only a
-// few at a time, and a new member needs all.
+// continueReplication sends more full replicas as soon as earlier ones are acknowledged. The state
+// machine sends only a few at a time, and a new member needs all of them.
 func (lp *loop) continueBackUp() {
 	if lp.fullCopyAcked && lp.pulse.now()-lp.lastBackup >= lp.cfg.Timers.ReplicateEvery/fullCopiesPerBackup {
 		lp.backUp()
 	}
 }
 
-// backUp tells the machine which partitions have changed.
+// replicate starts a replication round, in which the state machine sends the changed partitions.
 func (lp *loop) backUp() {
 	lp.fullCopyAcked, lp.lastBackup, lp.copies.exported, lp.copies.at = false, lp.pulse.now(), 0, lp.clock.Now()
 	clear(lp.copies.changes[:])
 	lp.step(hold.ReplicationDue{Seq: lp.changes})
 }
 
-// changes returns the count of changes of a partition.
+// changes returns a partition's change sequence number.
 func (n *Node) changes(partition int) uint64 { return n.table.Partition(partition).Seq() }

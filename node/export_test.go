@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// A repeated handoff has the same lines and the same Seq as the first one, also if Seq is 0. The
+// A repeated handoff has the same entries and the same Seq as the first one, also if Seq is 0. The
 // new holder may have counted on from the first one.
 func TestHandoffSentAgainIsTheSame(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {

@@ -9,22 +9,22 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// A member that died counts as missing, because it may be on the other side of a split, and decide
-// there. Then on_split applies. It is missing no longer once it is forgotten:
+// A dead member counts as missing, because it may be deciding on the other side of a network
+// partition, so on_split applies. It stops counting as missing once it is removed:
 //
-//   - An operator says that it will not come back.
-//   - Its process has ended for certain, and it is not back after forgetAfter.
+//   - An operator declares that it will not return.
+//   - Its process has certainly exited, and has not restarted within removeAfter.
 //
-// A process has ended for certain if its connections were finished in order, and then its machine
-// answered that nobody listens there. A cut network can do neither. A firewall that refuses what it
-// does not let through breaks connections off, and finishes none.
+// A process has certainly exited if it closed its connections in order, and its host then refused a
+// new one. A network partition can do neither. A firewall that rejects traffic resets connections,
+// and does not close them in order.
 //
 // Behind a proxy, such as the sidecar of a service mesh, no connection is refused: the proxy
-// accepts it and hangs up. A proxy does that in a cut network too, but there it finishes the
-// member's connections only after a timeout. So hanging up counts if they were finished right after
+// accepts it and hangs up. A proxy does that in a network partition too, but there it closes the
+// member's connections only after a timeout. So a hang-up counts if they were closed right after
 // the member's last heartbeat.
 
-// forgetAfter is how long a process that has ended may take to start again.
+// removeAfter is how long a process that has exited may take to restart.
 const forgetAfter = time.Minute
 
 const (
@@ -32,8 +32,8 @@ const (
 	byOther    = "removed by another node"
 )
 
-// forgetEnded gives up the members whose process has ended. Others may have lost their connections
-// in the middle of a message, and cannot tell. So they are told.
+// removeExited removes the members whose process has exited. It notifies the other members, which
+// may have lost their connections in the middle of a message and cannot tell.
 func (lp *loop) forgetEnded() {
 	for _, m := range lp.view.Members {
 		if c := lp.contacts.get(m.Name); m.State == members.Dead && c.ended == m.StartID && !c.forgotten && lp.lastTick-c.goneAt > forgetAfter {
@@ -42,8 +42,8 @@ func (lp *loop) forgetEnded() {
 	}
 }
 
-// Forget gives up a dead member for good. Its partitions can be claimed, and it no longer counts as
-// missing. This node tells all members. Forget fails if the member is live or unknown.
+// Forget removes a dead member from the whole cluster. Its partitions can be claimed, and it no
+// longer counts as missing. Forget fails if the member is live or unknown.
 func (n *Node) Forget(name string) error {
 	m, ok := n.cfg.Gossip.View().Get(name)
 	switch {
@@ -56,14 +56,14 @@ func (n *Node) Forget(name string) error {
 	return nil
 }
 
-// forgetEverywhere gives up a run of a member, and tells all others.
+// removeEverywhere removes a run of a member, and notifies all other members.
 func (lp *loop) forgetEverywhere(name string, start uint64, why string) {
 	lp.forget(name, start, why)
 	msg := &control.Forget{Name: name, StartID: start}
 	lp.contacts.eachLink(func(_ *contact, l *link) { l.post(msg) })
 }
 
-// forget gives up this run of a member, unless the member is live or has restarted.
+// removeMember removes this run of a member, unless the member is live or has restarted.
 func (lp *loop) forget(name string, start uint64, why string) {
 	if m, ok := lp.view.Get(name); name == lp.cfg.Name || (ok && (m.Live() || m.StartID > start)) {
 		return

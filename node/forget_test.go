@@ -17,8 +17,8 @@ import (
 )
 
 // Five of eight members die and never come back. Those whose process was killed are forgotten, and
-// count as missing no longer. Those whose machine is silent may be on the other side of a split, so
-// they count until an operator forgets them. None of them costs a connection.
+// count as missing no longer. Those whose machine is silent may be on the other side of a network
+// partition, so they count until an operator forgets them. None of them costs a connection.
 func TestTheDeadAreForgotten(t *testing.T) {
 	for _, silent := range []bool{false, true} {
 		inBubble(t, func(t *testing.T) {

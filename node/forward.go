@@ -12,50 +12,50 @@ import (
 )
 
 const (
-	// maxMoves is how many Moved answers a check follows. If members disagree for longer, the check
-	// waits before it tries again.
+	// maxMoves is how many Moved responses a check follows. If members disagree for longer, the
+	// check waits before it retries.
 	maxMoves = 3
-	// retryPause is the time between two tries if a member has answered TryAgain: half of the
-	// longest freeze of a handoff.
+	// retryPause is the time between two attempts after a TryAgain: half of the longest freeze of a
+	// handoff.
 	retryPause = 5 * time.Millisecond
-	// minTimeForLoan is how much time a check needs to borrow hits as well. A loan that arrives
-	// after the deadline would stay spent, unused.
+	// minTimeForLease is how much time a check must have left to request a lease. A lease that
+	// arrived after the deadline would stay spent and unused.
 	minTimeForLoan = 50 * time.Millisecond
 )
 
-// A forwardedCheck is a check on its way, with what its tries have shown so far. Each try sends it
-// to one member:
+// A forwardedCheck is a check in flight, with what its attempts have shown so far. Each attempt
+// sends it to one member:
 //
-//	holder ──no answer──► successor ──Moved: I reach the holder──► the route leads through the successor
-//	 ▲  │                  ▲  │  └─────no answer──► this node's own loop claims, or finds the holder
-//	 └──┘ Moved            └──┘ TryAgain
+//	holder ──no response──► successor ──Moved: I reach the holder──► the route leads through the successor
+//	 ▲  │                    ▲  │  └─────no response──► this node's own loop claims, or finds the holder
+//	 └──┘ Moved              └──┘ TryAgain
 type forwardedCheck struct {
 	index     int // in the request
 	partition int
 	key       table.KeyHash
-	// the check before it on the same key, as an index of workspace.remote; -1: there is none
+	// the index in workspace.remote of the previous check on the same key, or -1
 	before     int
-	wantedLoan uint32 // hits to borrow with it; 0: forward decides that
-	// the check as members get it; belongs to the pipe from Send until the call's Wait returns
+	wantedLoan uint32 // hits to lease with it; 0: forward chooses
+	// the wire form of the check; the client owns it from Send until the call's Wait returns
 	peerCheck *peer.Check
 	answered  bool // the decision is set
 
-	// The present try.
+	// The current attempt.
 	sentAs   sendKind       // notSent: it waits
 	sentTo   *contact       // the member that got it last; nil: none did
 	route    *route         // nil: it waits for an earlier check on the same key
-	askStart lease.AskStart // before the check was sent; leases in the answer count from here
-	retryNow bool           // the answer shows where to go next: the next try needs no pause
+	askStart lease.AskStart // taken before sending; leases in the response count from here
+	retryNow bool           // the response names the next target, so the retry needs no pause
 
-	// What earlier tries have shown.
-	movedTo *contact // the holder by the last Moved; nil: the route says it
-	moves   int      // how many Moved answers it has followed
+	// What earlier attempts have shown.
+	movedTo *contact // the holder named by the last Moved; nil: follow the route
+	moves   int      // how many Moved responses it has followed
 
-	// What this node knows since a holder did not answer. A route with a higher epoch clears it.
+	// The state since a holder failed to respond. A route with a higher epoch clears it.
 	silentEpoch      uint64    // the silent holder's epoch; 0: no holder is silent
 	silentSince      time.Time // when it was found silent
-	successorSilent  bool      // the successor does not answer, or cannot claim: this node's loop must act
-	successorAskedAt time.Time // when the successor first answered TryAgain; zero: it has not
+	successorSilent  bool      // the successor does not respond or cannot claim, so this node's loop must act
+	successorAskedAt time.Time // when the successor first responded with TryAgain; zero: never
 }
 
 // A sendKind is the role of the member that gets the check.
@@ -64,12 +64,12 @@ type sendKind uint8
 const (
 	notSent sendKind = iota
 	toHolder
-	toSuccessor // with the word that the holder is silent
+	toSuccessor // reporting that the holder is silent
 	toRelay     // with the request to pass it on to the holder
 )
 
-// forward sends checks to their holders, all at once, and waits for the answers. It tries again
-// with the checks that are not decided, until the deadline. Then failure_mode answers.
+// forward sends checks to their holders in parallel, and waits for the responses. It retries
+// undecided checks until the deadline, and then applies failure_mode.
 func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 	call := peer.GetCall(len(w.remote))
 	for k := range w.remote {
@@ -109,7 +109,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		}
 		call.Wait()
 		left, retryNow := 0, true
-		// With another hash key by now, the check would meet the lines of another key.
+		// If the hash key has changed, a retry would count against another key's entries.
 		late := !time.Now().Before(r.Deadline) || n.hasher.Load() != w.hasher
 		for k := range w.remote {
 			f := &w.remote[k]
@@ -139,9 +139,9 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 	call.Release()
 }
 
-// mustWait reports whether an earlier check on the same key must be decided first. In the first try
-// two checks may go together: by the same route both go through one pipe, which keeps their order.
-// A route that leads here is different, because the partition's gate may open between the two.
+// mustWait reports whether an earlier check on the same key must be decided first. In the first
+// attempt two checks may go together if they have the same route, because one client keeps their
+// order. A local route is different: the partition may open between the two.
 func (w *workspace) mustWait(f *forwardedCheck, rt *route, first bool) bool {
 	for k := f.before; k >= 0; k = w.remote[k].before {
 		if earlier := &w.remote[k]; !earlier.answered {
@@ -187,8 +187,7 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	}
 }
 
-// holderIsBack reports whether the holder that did not answer the check has responded to something
-// since.
+// holderIsBack reports whether the silent holder has responded to anything since.
 func (f *forwardedCheck) holderIsBack(rt *route) bool {
 	if f.silentSince.IsZero() || rt.way != hold.RouteForward {
 		return false
@@ -225,7 +224,7 @@ func (f *forwardedCheck) sendTo(to *contact, how sendKind) {
 	to.send(f.peerCheck)
 }
 
-// handleAnswer sets the decision, or prepares the next try.
+// handleResponse sets the decision, or prepares the next attempt.
 func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 	c, d := &r.Checks[f.index], &r.Decisions[f.index]
 	switch pc := f.peerCheck; pc.Code {
@@ -250,8 +249,8 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 		n.handleMoved(f)
 	case peer.TryAgain:
 		if f.sentAs == toSuccessor {
-			// The successor may be unable to claim. If it still says TryAgain after the time of a
-			// round, this node's loop acts.
+			// The successor may be unable to claim. If it still responds with TryAgain after one
+			// claim round, this node's loop acts.
 			if f.successorAskedAt.IsZero() {
 				f.successorAskedAt = time.Now()
 			} else if time.Since(f.successorAskedAt) > time.Duration(n.roundTimeout.Load()) {
@@ -259,16 +258,15 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 			}
 		}
 	case peer.Failed, peer.Unsent:
-		// The member may have counted the check, and its answer was lost. A check that is sent
-		// again may then count twice, which admits less. A refund that counts twice would admit
-		// more. So a refund is sent again only if it was never sent. A check for a job counts once
-		// in any case.
+		// The member may have counted the check before the response was lost. A retried check may
+		// then count twice, which admits less. A refund that counted twice would admit more, so it
+		// is retried only if it was never sent. A check for a job is idempotent.
 		if pc.Code == peer.Failed && c.Hits < 0 && c.Job == 0 {
 			n.answerUnavailable(c, d)
 			f.answered = true
 			return
 		}
-		// The next try goes to another member.
+		// The next attempt goes to another member.
 		switch f.sentAs {
 		case toHolder:
 			f.silentEpoch = max(pc.Epoch, 1)
@@ -277,25 +275,25 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 			f.silentSince = time.Now()
 		case toSuccessor:
 			f.successorSilent, f.retryNow = true, true
-		case toRelay: // the route says which one, and only the loop can change that
+		case toRelay: // the route names the relay, and only the loop can change it
 			if rt := n.routes[f.partition].Load(); rt.way == hold.RouteRelay {
 				n.notices.checkFailed(f.partition, rt.epoch)
 			}
 		}
-	default: // no time left, or the pipe is full
+	default: // the deadline has passed, or the client's queue is full
 		n.answerUnavailable(c, d)
 		f.answered = true
 	}
 }
 
-// handleMoved follows a Moved answer. It names another holder. Or it comes from the successor and
-// names the silent holder: then the successor reaches the holder, and the loop makes it the relay
-// for all checks that the holder decides.
+// handleMoved follows a Moved response, which normally names another holder. If it comes from the
+// successor and names the silent holder, the successor reaches that holder. The loop then makes it
+// the relay for all of the holder's checks.
 func (n *Node) handleMoved(f *forwardedCheck) {
 	pc := f.peerCheck
 	if f.sentAs == toSuccessor && pc.HoldEpoch == f.silentEpoch && f.silentEpoch != 0 {
 		holder, relay := n.contacts.get(pc.Holder), f.sentTo
-		if holder.relayFound.Swap(relay) != relay { // else the loop will hear of it already
+		if holder.relayFound.Swap(relay) != relay { // otherwise the loop has been notified already
 			n.notices.runInLoop(func(lp *loop) {
 				holder.relayFound.Store(nil)
 				lp.step(hold.RelayFound{Holder: holder.name, Through: relay.name})
@@ -304,8 +302,8 @@ func (n *Node) handleMoved(f *forwardedCheck) {
 		return
 	}
 	f.moves++
-	// The epoch must not fall. Otherwise two members that name each other would send the check to
-	// and fro.
+	// The epoch must not decrease. Otherwise two members that name each other would bounce the
+	// check back and forth.
 	if f.moves <= maxMoves && pc.HoldEpoch >= pc.Epoch && pc.Holder != n.cfg.Name && pc.HoldEpoch != f.silentEpoch {
 		f.movedTo = n.contacts.get(pc.Holder)
 		pc.Epoch = pc.HoldEpoch

@@ -8,11 +8,11 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// A node may learn only from other members which hash key its cluster has (package hashkey). Until
-// then it decides nothing, and members with another key refuse its connections. So the checks that
-// it has hashed wait, and failure_mode answers them when the key changes.
+// A node may have to learn its cluster's hash key from other members (package hashkey). Until then
+// it decides nothing, and members with another key refuse its connections. The checks that it has
+// already hashed wait, and failure_mode decides them when the key changes.
 
-// followHashKey takes over the hash key of the view, before anything else of the view is used.
+// followHashKey adopts the view's hash key. It must run before anything else in the view is used.
 func (lp *loop) followHashKey() {
 	k := lp.view.HashKey
 	if k == (hashkey.Choice{}) { // there is nobody to agree with
@@ -27,8 +27,8 @@ func (lp *loop) followHashKey() {
 	}
 }
 
-// changeHashKey takes over another hash key. No check finds the lines that this node has under the
-// old one, so they are dropped.
+// changeHashKey adopts another hash key. No check can find the entries under the old key, so they
+// are dropped.
 func (lp *loop) changeHashKey(k hashkey.Choice) {
 	lp.hashKey = k
 	lp.hasher.Store(&k.Hasher)

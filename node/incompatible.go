@@ -12,12 +12,11 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Members must have the same partitions, hash of keys, messages and timers. Here the node finds
-// members that have others. How members come to have the same overrides is in package steering
-// (node/internal/operator/overrides).
+// Members must agree on partitions, key hashing, wire protocol, timers and time zones. This file
+// detects members that do not.
 
-// ClusterID returns what both ends of a connection must have in common. Otherwise they would mean
-// different lines by the same name.
+// ClusterID returns what both ends of a connection must have in common. Otherwise the same ID would
+// name different entries.
 func ClusterID(h table.Hasher) peer.ClusterID {
 	id := peer.ClusterID{Partitions: ring.Partitions, HashKey: h.Fingerprint()}
 	for _, word := range strings.Fields(ring.Constants()) {
@@ -29,14 +28,14 @@ func ClusterID(h table.Hasher) peer.ClusterID {
 	return id
 }
 
-// Misread reports whether this node and a member do not understand each other's messages. Gossip
-// refuses members that speak other versions of them, so this is a fault of a release.
+// Incompatible reports whether this node and a member cannot decode each other's messages. Gossip
+// refuses members with other wire versions, so this indicates a bug in a release.
 func (n *Node) Misread(m members.Member) bool {
 	l := n.contacts.get(m.Name).link.Load()
 	return m.Live() && l != nil && l.StartID == m.StartID && l.misread.Load()
 }
 
-// mailFailed notes that a packet from or to a member was lost.
+// controlFailed records that a control packet from or to a member was lost.
 func (n *Node) mailFailed(with peer.Member, err error) {
 	if l := n.contacts.find(with); l != nil && unreadable(err) && !l.misread.Swap(true) {
 		n.log.Error("peer protocol is incompatible",
@@ -45,16 +44,15 @@ func (n *Node) mailFailed(with peer.Member, err error) {
 	}
 }
 
-// unreadable reports whether the receiver could not read the packet. Another member's error comes
-// as text.
+// unreadable reports whether the receiver could not decode the packet. A remote error arrives as text.
 func unreadable(err error) bool {
 	return errors.Is(err, control.ErrUnreadable) || (errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), control.ErrUnreadable.Error()))
 }
 
-// comparePatience warns of each member whose patience differs from this node's: once, and again if
-// it changes. Their timers do not fit together, and two members may decide for one partition
-// (node/internal/cluster/hold/README.md, "Timers"). But such a member may join. Otherwise no
-// operator could change the patience of a running cluster.
+// comparePatience warns about each member whose patience differs from this node's: once, and again
+// if it changes. With mismatched timers, two members may decide for one partition
+// (node/internal/cluster/hold/README.md, "Timers"). Such a member may still join, or no operator
+// could change the patience of a running cluster.
 func (lp *loop) comparePatience() {
 	self, _ := lp.view.Get(lp.view.Self)
 	for _, m := range lp.view.OtherPatience() {

@@ -39,7 +39,7 @@ func TestASettlementCountsOnce(t *testing.T) {
 					t.Errorf("%s: settled for the %d. time: %+v", key, k+1, d)
 				}
 				if k == 0 && i == 0 {
-					time.Sleep(time.Second) // a copy is made every 50 ms
+					time.Sleep(time.Second) // a replica is made every 50 ms
 					s.crash(holder, false)
 				}
 			}

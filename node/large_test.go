@@ -21,11 +21,11 @@ var (
 	simPatient = flag.Float64("sim.patience", 1, "the --patience of the nodes of TestLarge. With more of it they tell each other less often that they are there, and most of the real time goes there")
 )
 
-// maxStandstill is how long a loop may stand still.
+// maxStandstill is how long a loop may stall.
 const maxStandstill = 20 * time.Millisecond
 
 // TestLarge runs large clusters of whole nodes: one joins, one leaves, some or all are restarted,
-// one crashes, and the network is cut in two. No loop may stand still for long, and no check may
+// one crashes, and the network is cut in two. No loop may stall for long, and no check may
 // fail or wait for long.
 //
 //	go test -tags long ./node -run TestLarge -sim.members 100 -sim.restart 0 -timeout 0 -v
@@ -123,7 +123,7 @@ func runLarge(t *testing.T, members int) {
 	})
 }
 
-// standstill returns the longest time that a loop has stood still since the last call, and why.
+// standstill returns the longest time that a loop has stalled since the last call, and why.
 func (l *simLarge) standstill() (time.Duration, string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

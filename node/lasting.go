@@ -2,10 +2,10 @@ package node
 
 import "time"
 
-// A lasting measures for how long something has been so, by the times of its looks.
-type lasting struct{ since time.Duration } // the first look that found it so; 0: it is not so
+// A Timer measures how long a polled condition has been true. The zero value is ready to use.
+type lasting struct{ since time.Duration } // the first poll that found it true; 0: it is false
 
-// look notes whether it is so now. It returns for how long it has been.
+// Observe records the condition's current value, and returns how long it has been true.
 func (l *lasting) look(now time.Duration, so bool) time.Duration {
 	switch {
 	case !so:

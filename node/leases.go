@@ -13,17 +13,17 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Before a node forwards a check, it looks into its lease cache (package lease). The cache has hits
-// that holders have lent to this node, and denials that cannot have changed yet. The node uses it
+// Before a node forwards a check, it consults its lease cache (package lease). The cache has hits
+// that holders have leased to this node, and denials that cannot have changed yet. The node uses it
 // only if
 //
 //   - the last tick is fresh, and no member is missing: otherwise another member may have claimed
 //     the partition;
-//   - no earlier check on the same key in the request is still on its way (workspace.lastRemote):
-//     that may be a refund, which this check must see.
+//   - no earlier check on the same key in the request is in flight (workspace.lastRemote): that may
+//     be a refund, which this check must see.
 
-// mayLease reports whether the lease cache may have an answer to the check, or should get one. If
-// so, w.wants has the check's wants.
+// mayUseCache reports whether the lease cache may be able to decide the check. If so, it leaves the
+// check's limit requests in w.
 func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace) bool {
 	if c.Hits <= 0 || c.Op != bucket.Ask || !n.leases.Has(key.Key) || n.split.Load() != nil {
 		return false
@@ -32,8 +32,8 @@ func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key table.KeyHas
 	return countsHits(w.wants)
 }
 
-// answerFromLease answers a check of a partition that another member holds, if the lease cache can.
-// If not, borrow is how many hits to borrow with the check.
+// decideFromCache decides a check of a remote partition from the lease cache, if possible. If not,
+// borrow is the size of the lease to request with the check.
 func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace, d *transport.Decision) (answered bool, borrow uint32) {
 	if !n.mayLease(now, c, key, w) {
 		return false, 0
@@ -53,8 +53,8 @@ func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key table
 	return true, 0
 }
 
-// answerFromLoan answers a check that the holder has denied although this node still has a loan:
-// the check was sent only to renew it.
+// decideFromLease decides a check that the holder has denied although this node still has a lease:
+// the check was forwarded only to renew it.
 func (n *Node) answerFromLoan(c *transport.Check, f *forwardedCheck, d *transport.Decision) bool {
 	if f.wantedLoan == 0 || f.peerCheck.Outcome.Allowed || n.split.Load() != nil {
 		return false
@@ -71,9 +71,9 @@ func (n *Node) answerFromLoan(c *transport.Check, f *forwardedCheck, d *transpor
 	return true
 }
 
-// Denied reports whether one of the checks is sure to be denied, without a message to another
-// member. Nothing is spent. The decisions of such checks are set, and the others say that they were
-// not made. It implements transport.Denier.
+// Denied reports whether one of the checks is certain to be denied, without contacting another
+// member. Nothing is spent. The decisions of such checks are set, and the others are marked as not
+// evaluated. It implements transport.Denier.
 func (n *Node) Denied(r *transport.Request) (denied bool) {
 	now, hasher := n.pulse.instant(), n.hasher.Load()
 	if !n.pulse.isFresh(now) {
@@ -89,7 +89,7 @@ func (n *Node) Denied(r *transport.Request) (denied bool) {
 		if !n.mayLease(now, c, key, w) || n.routes[key.Partition(ring.Partitions)].Load().here() {
 			continue
 		}
-		// Another check may be an offence. Only its holder can tell, and lock the caller out.
+		// Another check may be a violation. Only its holder can tell, and lock the caller out.
 		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) || !n.leases.AnswerFromDenial(now, w.wants, uint32(c.Hits), &denial, &from) {
 			continue
 		}
@@ -120,7 +120,7 @@ func locksOut(checks []transport.Check) bool {
 	return false
 }
 
-// loanToRequest returns how many hits to borrow with a check.
+// leaseToRequest returns the size of the lease to request with a check.
 func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, wants []table.LimitRequest) uint32 {
 	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !countsHits(wants) {
 		return 0
@@ -128,7 +128,7 @@ func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, wants []tab
 	return n.leases.HitsToBorrow(now, wants, uint32(c.Hits))
 }
 
-// storeAnswer updates the lease cache with a holder's answer.
+// cacheResponse updates the lease cache with a holder's response.
 func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 	pc := f.peerCheck
 	switch {
@@ -145,7 +145,7 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 		n.leases.AddLoanLeft(n.clock.Now(), pc.Limits, o)
 	}
 	if pc.Hits == 0 || f.sentAs != toHolder {
-		return // only answers that come straight from the holder are cached
+		return // only responses that come straight from the holder are cached
 	}
 	if !o.Allowed {
 		if n.split.Load() == nil && isLasting(c.Limits, o) && !mayBeOutlasted(c, o) {
@@ -161,16 +161,16 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 	}
 }
 
-// returnLateLoan has a loan returned that came when its check had expired. No time of it is left,
-// as the zero AskStart says.
+// returnLateLease schedules the return of a lease that arrived after its check had expired. The
+// zero lease.RequestStart makes it expire immediately.
 func (n *Node) returnLateLoan(wants []table.LimitRequest, l peer.Lease, from lease.HoldID) {
 	n.leases.AddLoan(lease.AskStart{}, n.clock.Now(), wants, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
 }
 
-// storeLateDenial caches a denial that came when its check had expired. Without it, a node whose
-// callers wait less than a round trip would never deny anything. The limits of the check are gone
-// by now, so the check had to be of one rule: then the denial lasts if nothing is left (see
-// isLasting).
+// storeLateDenial caches a denial that arrived after its check had expired. Without it, a node
+// whose callers wait less than a round trip would never deny anything. The check's limits are gone
+// by now, so the check must have been of one rule. The denial is then stable if nothing remains
+// (see isStableDenial).
 func (n *Node) storeLateDenial(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
 	if denial.Remaining == 0 && countsHits(wants) && n.split.Load() == nil {
 		n.leases.AddDenial(n.leases.AskStart(n.clock.At(sentAt)), n.clock.Now(), wants, hits, denial, from)
@@ -187,9 +187,9 @@ func isOneRule(limits []transport.Limit) bool {
 	return true
 }
 
-// isLasting reports whether the numbers of a denial stay true whatever others spend. Two kinds of
-// limits do not change: one with nothing left, and the others of its rule, because they are only
-// spent together with it.
+// isStableDenial reports whether the numbers in a denial stay true whatever others spend. Two kinds
+// of limits cannot change: an exhausted one, and the others of its rule, which are only spent
+// together with it.
 func isLasting(limits []transport.Limit, o *bucket.Outcome) bool {
 	if o.By < 0 {
 		return false
@@ -208,7 +208,7 @@ func isLasting(limits []transport.Limit, o *bucket.Outcome) bool {
 }
 
 // mayBeOutlasted reports whether another rule of a denied check may come to deny it for longer.
-// Requests that match only that rule go on spending under it.
+// Requests that match only that rule continue to spend under it.
 func mayBeOutlasted(c *transport.Check, o *bucket.Outcome) bool {
 	by := &c.Limits[o.By]
 	return !o.Never && slices.ContainsFunc(c.Limits, func(l transport.Limit) bool {
@@ -216,8 +216,8 @@ func mayBeOutlasted(c *transport.Check, o *bucket.Outcome) bool {
 	})
 }
 
-// sweepLeases returns the unused hits of ended loans. It runs with each tick. What it cannot return
-// now, it finds again with a later one.
+// sweepLeases returns the unused hits of expired leases. It runs on each tick, and a later tick
+// picks up what cannot be returned now.
 func (n *Node) sweepLeases() {
 	if n.leases.Sweep(n.clock.Now()) {
 		select {
@@ -228,7 +228,7 @@ func (n *Node) sweepLeases() {
 	}
 }
 
-// closeLeases returns all loans and borrows no more, because the node leaves.
+// closeLeases returns all leases and requests no more, because the node is leaving.
 func (n *Node) closeLeases(ctx context.Context) {
 	n.leases.Close()
 	select {
@@ -240,10 +240,10 @@ func (n *Node) closeLeases(ctx context.Context) {
 
 const maxReturnsPerCall = 512
 
-// returnUnused returns unused hits. If a message got no answer, the holder may have counted it or
-// not. To send it again could return the hits twice, and admit too many. So they stay spent. A
-// message is sent again only if the holder has surely not counted it. The caller has put an element
-// into n.returning.
+// returnUnused returns unused hits to their holders. If a message gets no response, the holder may
+// or may not have counted it. A retry could refund the hits twice and exceed the limit, so they
+// stay spent. A message is retried only if the holder has certainly not counted it. The caller must
+// have acquired n.returning.
 func (n *Node) returnUnused(ctx context.Context) {
 	defer func() { <-n.returning }()
 	n.unused = n.leases.TakeUnused(n.unused)
@@ -281,8 +281,8 @@ func (n *Node) returnUnused(ctx context.Context) {
 	}
 }
 
-// lend adds a loan to the answer, if the other member has asked for one. It spends the hits first.
-// If the answer is lost, they stay spent.
+// grantLease adds a lease to the response. It spends the hits first, so they stay spent if the
+// response is lost.
 func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a *peer.Result) {
 	if a.Allowed.By < 0 {
 		return

@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A loan is valid until its end, even if the holder has crashed and another member has claimed the
-// partition. Its unused hits go back to the hold that has lent them, or are lost.
+// A lease is valid until its end, even if the holder has crashed and another member has claimed the
+// partition. Its unused hits go back to the hold that has leased them, or are lost.
 func TestLoanOutlivesItsHolder(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")
@@ -36,7 +36,7 @@ func TestLoanOutlivesItsHolder(t *testing.T) {
 			ask()
 		}
 		s.crash(old, false)
-		// more than the loan has, so the partition is claimed while the loan lasts
+		// more than the lease has, so the partition is claimed while the lease lasts
 		s.request(x, check("k", 100000, l))
 		for range 5000 {
 			ask()
@@ -78,7 +78,7 @@ func TestUnusedHitsReturnAfterAFreeze(t *testing.T) {
 	})
 }
 
-// A loan can come when the check that asked for it has expired. Then it goes back unused.
+// A lease can come when the check that asked for it has expired. Then it goes back unused.
 func TestLateLoanGoesBack(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")
@@ -103,7 +103,7 @@ func TestLateLoanGoesBack(t *testing.T) {
 	})
 }
 
-// After a pause, and while members are missing, a node does not answer from leases.
+// After a stall, and while members are missing, a node does not decide from leases.
 func TestPauseDropsLeases(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")
@@ -115,14 +115,14 @@ func TestPauseDropsLeases(t *testing.T) {
 		if p := x.Explain([]byte("k"), nil).Leases; p != nil {
 			t.Errorf("still there: %+v", p)
 		}
-		few := limit(t, "5/2h") // another line: the holder lends nothing on a line that denies
+		few := limit(t, "5/2h") // another entry: the holder leases nothing on an entry that denies
 		s.request(x, check("k", 5, few))
 		s.request(x, check("k", 1, few))
 		if d := s.request(x, check("k", 1, few))[0]; d.Via != transport.ViaDeniedCache {
 			t.Fatalf("%+v", d)
 		}
 		s.borrow(x, "k", l)
-		x.blockLoop(300 * time.Millisecond) // this is a pause for the node
+		x.blockLoop(300 * time.Millisecond) // this is a stall for the node
 		time.Sleep(200 * time.Millisecond)
 		if d := s.request(x, check("k", 1, l))[0]; d.Via == transport.ViaLease {
 			t.Errorf("a node that was stopped answers from a loan: %+v", d)
@@ -139,7 +139,7 @@ func TestPauseDropsLeases(t *testing.T) {
 	})
 }
 
-// A node drops its leases when a split begins.
+// A node drops its leases when a network partition begins.
 func TestSplitDropsLeases(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")

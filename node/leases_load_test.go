@@ -114,7 +114,7 @@ func TestLeasesAddUp(t *testing.T) {
 	})
 }
 
-// A node that leaves returns its loans. If it crashes, they stay spent.
+// A node that leaves returns its leases. If it crashes, they stay spent.
 func TestBorrowerLeavesOrCrashes(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		inSim(t, func(s *sim) {
@@ -134,7 +134,7 @@ func TestBorrowerLeavesOrCrashes(t *testing.T) {
 			if len(p) != 1 || p[0].Left == 0 || p[0].Limits[0] != l.Text {
 				t.Fatalf("nothing is lent at the moment: %+v", p)
 			}
-			// this loan, and unused hits of the one before, which go back with the next tick
+			// this lease, and unused hits of the one before, which go back with the next tick
 			has := x.Stats().Leases
 			out := int64(has.Granted - has.Spent - has.Returned - has.Lost)
 			if crash {
@@ -159,7 +159,7 @@ func TestBorrowerLeavesOrCrashes(t *testing.T) {
 }
 
 // One node has borrowed hits, and another check needs them. It is denied. Every node must tell the
-// caller to come back when the loan has ended, not when the window has. Then the check is allowed.
+// caller to come back when the lease has ended, not when the window has. Then the check is allowed.
 func TestDenialWhileHitsAreLent(t *testing.T) {
 	for name, limits := range map[string][]string{
 		"sliding": {"1000/1h"}, "fixed": {"1000/1h fixed_window"}, "day": {"1000/day fixed_window"}, "token": {"1000/1h token_bucket"},
@@ -195,7 +195,7 @@ func TestDenialWhileHitsAreLent(t *testing.T) {
 						t.Fatalf("at the %s: nothing is lent: %+v", at, out)
 					}
 					spent := s.request(holder, check(key, 0, ls...))[0].Current
-					hits := int64(1000-spent) + int64(out.Left)/2 // half of the loan would be enough to allow it
+					hits := int64(1000-spent) + int64(out.Left)/2 // half of the lease would be enough to allow it
 					d := s.request(asked, check(key, hits, ls...))[0]
 					if d.Allowed || d.Retry <= 0 || d.Retry > lease.Term || d.Reset > d.Retry {
 						t.Errorf("at the %s: %d hits with %d spent, %d of them on loan: %+v", at, hits, spent, out.Left, d)

@@ -16,7 +16,7 @@ import (
 )
 
 // The partitions of hot keys change hands in order, also several at once. Before a partition moves,
-// its holder gets all loans back. So in the end exactly the limit was admitted.
+// its holder gets all leases back. So in the end exactly the limit was admitted.
 func TestHandoffsLoseNothing(t *testing.T) {
 	seeds := uint64(1)
 	if long {
@@ -74,7 +74,7 @@ func TestHandoffsLoseNothing(t *testing.T) {
 	}
 }
 
-// A hotKey is a key that callers ask for all the time, so that the holder lends it.
+// A hotKey is a key that callers ask for all the time, so that the holder leases it.
 type hotKey struct {
 	name      string
 	limit     transport.Limit
@@ -82,7 +82,7 @@ type hotKey struct {
 
 	mu      sync.Mutex // protects following fields
 	allowed int64
-	leased  int // checks that were allowed from a loan
+	leased  int // checks that were allowed from a lease
 }
 
 func (s *sim) hotKeys(n int) (keys []*hotKey) {
@@ -112,7 +112,7 @@ func (s *sim) hit(x *simNode, k *hotKey, hits int64) transport.Decision {
 	return d
 }
 
-// keepHot has callers ask ready nodes for all keys, often enough to get loans. stop ends them.
+// keepHot has callers ask ready nodes for all keys, often enough to get leases. stop ends them.
 func (s *sim) keepHot(keys []*hotKey) (stop func()) {
 	var all sync.WaitGroup
 	done := make(chan struct{})

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// inSim runs a test on a cluster of whole nodes, in fake time.
+// inSim runs a test on a cluster of whole nodes, in simulated time.
 func inSim(t *testing.T, f func(s *sim)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T) {
@@ -48,7 +48,7 @@ func (s *sim) otherAndHolder(key string) (other, holder *simNode) {
 	return other, holder
 }
 
-// borrow sends checks on a key to a node until the node has a loan.
+// borrow sends checks on a key to a node until the node has a lease.
 func (s *sim) borrow(x *simNode, key string, limits ...transport.Limit) {
 	s.t.Helper()
 	for range 100 {
@@ -158,7 +158,7 @@ func TestRememberedDenialTellsWhatIsLeft(t *testing.T) {
 	})
 }
 
-// A node with a loan still sees refunds of other nodes, and a raised limit.
+// A node with a lease still sees refunds of other nodes, and a raised limit.
 func TestRefundShowsBesideALoan(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "2000/1h")
@@ -195,7 +195,7 @@ func TestRefundShowsBesideALoan(t *testing.T) {
 	})
 }
 
-// Near the limit the holder lends nothing. So every caller can get the last hits, and none is left.
+// Near the limit the holder leases nothing. So every caller can get the last hits, and none is left.
 func TestNearTheLimitIsExact(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "2000/1h")

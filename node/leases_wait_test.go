@@ -27,7 +27,7 @@ func TestFirstDenialOfTwoCallers(t *testing.T) {
 }
 
 // A caller that stays with one node sees `remaining` go down by one with each request. It does not
-// matter whether a loan or the holder answers.
+// matter whether a lease or the holder answers.
 func TestRemainingIsSteadyAtOneNode(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "5000/1h")

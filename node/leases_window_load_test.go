@@ -14,7 +14,7 @@ import (
 
 // With stable members, no window has more hits than the limit allows. This holds for every window
 // that begins with a check. It counts the checks that began and ended in the window. Nor does a
-// window have much less: only what is lent and not used, and one slot.
+// window have much less: only what is leased and not used, and one slot.
 func TestLeasesKeepEveryWindow(t *testing.T) {
 	inSim(t, func(s *sim) {
 		const cycles = 4
@@ -64,8 +64,8 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 	})
 }
 
-// A node uses a loan in its last moment, while the bucket is always full. The holder has charged
-// the loan to a slot of the window. A hit after the end of that slot would be one too many.
+// A node uses a lease in its last moment, while the bucket is always full. The holder has charged
+// the lease to a slot of the window. A hit after the end of that slot would be one too many.
 func TestLoanInItsLastMoment(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "1000/1s")

@@ -12,7 +12,7 @@ import (
 
 // An allowedHit is an allowed check, as its caller sees it.
 type allowedHit struct {
-	from, to time.Duration // when the caller sent it, and had the answer
+	from, to time.Duration // when the caller sent it, and had the response
 	hits     int64
 	via      transport.Via
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// Leave returns all loans, hands over all partitions, and says goodbye to the members. If the
-// context ends first, partitions that are left are lost, except for their copies. Leave says
-// goodbye even then, for which it may take another 200 ms.
+// Leave returns all leases, hands off all partitions, and announces the departure. If the context
+// ends first, the remaining partitions survive only in their replicas. Leave announces the
+// departure even then, which may take another 200 ms.
 //
-// The node still answers checks after Leave. Call Close then.
+// The node still responds to checks after Leave. Call Close next.
 func (n *Node) Leave(ctx context.Context) error {
 	n.closeLeases(ctx)
 	n.notices.runInLoop((*loop).beginLeaving)
@@ -27,8 +27,8 @@ func (n *Node) Leave(ctx context.Context) error {
 	if n.saver != nil {
 		n.saveLast(ctx)
 	}
-	// Others claim the partitions as soon as they hear the goodbye. Two would decide if this node
-	// still held them.
+	// Other members claim the partitions as soon as they hear the announcement. There would be two
+	// holders if this node kept them.
 	n.inLoop(forever, func(lp *loop) { lp.step(hold.Quit{}) })
 	goodbye := time.Second
 	if d, ok := ctx.Deadline(); ok {
@@ -37,8 +37,8 @@ func (n *Node) Leave(ctx context.Context) error {
 	return n.cfg.Gossip.Leave(goodbye)
 }
 
-// handingTime keeps a quarter of the time for the last snapshot. The snapshot matters most if not
-// everything could be handed over.
+// handoffContext reserves a quarter of the time for the final snapshot, which matters most when the
+// handoff is incomplete.
 func (n *Node) handingTime(ctx context.Context) (context.Context, context.CancelFunc) {
 	d, ok := ctx.Deadline()
 	if n.saver == nil || !ok {
@@ -47,7 +47,8 @@ func (n *Node) handingTime(ctx context.Context) (context.Context, context.Cancel
 	return context.WithDeadline(ctx, d.Add(-time.Until(d)/4))
 }
 
-// saveLast saves the last snapshot. No partition opens any more, though a handoff may still be refused.
+// saveFinalSnapshot saves the final snapshot. From then on no partition opens, even if its handoff
+// is refused.
 func (n *Node) saveLast(ctx context.Context) {
 	n.inLoop(forever, func(lp *loop) { lp.savesLast = true })
 	n.saver.SaveFinal(ctx)

@@ -98,7 +98,7 @@ func TestOneLinkDown(t *testing.T) {
 			}
 		}
 		// Each key had two hits left. Some hits may count twice, because the link was cut before
-		// the answer.
+		// the response.
 		if over > 2*keyCount || over < 2*keyCount-2 {
 			t.Errorf("%d hits admitted, %d were left", over, 2*keyCount)
 		}

@@ -12,95 +12,95 @@ import (
 )
 
 const (
-	// timerStep is the time between two steps of the machine while one of its timers is shorter
+	// timerStep is the time between two steps of the state machine while one of its timers is shorter
 	// than a tick.
 	timerStep = 2 * time.Millisecond
-	// Every sweepEvery the node drops expired lines of a few partitions. After sweepRound it has
-	// visited all. So no sweep takes long.
+	// Every sweepEvery the node drops the expired entries of a few partitions, so that no sweep
+	// takes long. It visits all partitions once per sweepRound.
 	sweepEvery = 100 * time.Millisecond
 	sweepRound = 10 * time.Second
-	// keepExpired is how long an expired line stays. Without it a limit could be exceeded:
+	// keepExpired is how long an expired entry stays. Without it a limit could be exceeded:
 	//
-	//  1. A check begins at instant 1, when the line still denies.
-	//  2. At instant 2 the line expires, and the sweep drops it.
-	//  3. The check finds no line, and is allowed at instant 1.
+	//  1. A check begins at instant 1, when the entry still denies.
+	//  2. At instant 2 the entry expires, and the sweep drops it.
+	//  3. The check finds no entry, and is allowed at instant 1.
 	keepExpired = time.Second
-	// trimPartitions is how many partitions lose lines for each one that is swept, after the table
-	// was made smaller. All are visited within a second.
+	// trimPartitions is how many partitions are trimmed for each one that is swept, after the
+	// table's capacity was lowered. All are visited within a second.
 	trimPartitions = 10
-	// logEvery is the time between two log summaries. All else that changes slowly is looked at
-	// with them.
+	// logEvery is the time between two log summaries. All other slowly changing state is polled at
+	// the same time.
 	logEvery = time.Second
-	// ticksPerLook is how many ticks pass between two looks at which members are heard.
+	// ticksPerPoll is the number of ticks between two polls of which members are reachable.
 	ticksPerLook = 3
-	// idleAfter is how long nobody asks before a node counts as idle. Then it says less often that
-	// it is there (node/internal/cluster/hold/alive.go), and looks less often for changes to copy.
+	// idleAfter is how long a node must get no checks to count as idle. An idle node sends
+	// heartbeats and polls for changes to replicate less often.
 	idleAfter = 5 * time.Second
 )
 
 // A loop is the goroutine that owns the state machine. Only this goroutine touches the fields
-// below. Other goroutines use Node, and notices.runInLoop if they need the loop.
+// below. Other goroutines use Node, and loopQueue.runInLoop if they need the loop.
 //
-// Times of type time.Duration are by pulse.now. There 0 means never, or not at the moment.
+// Times of type time.Duration are on the watchdog's clock. 0 means never, or not at the moment.
 type loop struct {
 	*Node
 
 	machine    *hold.Machine
-	lastTick   time.Duration // when the machine last got a hold.Tick
-	lastBackup time.Duration // when the machine last got a hold.BackupDue
-	lastAsked  time.Duration // when somebody last asked for a decision, to a tick
+	lastTick   time.Duration // when the state machine last got a hold.Tick
+	lastBackup time.Duration // the start of the last replication round
+	lastAsked  time.Duration // the last tick before which a decision was requested
 	figures    Stats         // what only the loop counts
 
 	// Membership, see membership.go.
 	view         *members.View // the members, as of the last updateView
-	toldView     toldView      // what the machine knows of them
+	toldView     toldView      // the view that the state machine last received
 	buildingRing bool          // a goroutine builds a ring, and will call useRing
 
-	hashKey hashkey.Choice // this node's hash key, as far as it is known by now; see hashkey.go
+	hashKey hashkey.Choice // this node's hash key, as far as it is known; see hashkey.go
 
-	// The start, see starting.go and phase.go.
+	// Startup: see phase.go.
 	starting       starting
 	lastStartCheck time.Duration
 	servingSince   time.Time
-	beganAlone     bool   // the node began alone, and has met no member since
+	beganAlone     bool   // the node began to serve alone, and has met no member since
 	release        func() // closes allReleased
-	savesLast      bool   // the last snapshot is being written, or was
+	savesLast      bool   // the final snapshot has begun
 
-	// What this node knows of its contact to the other members.
+	// Connectivity to the other members.
 	wholeCluster wholeCluster // split.go
 	healing      healing      // split.go
-	reach        reach        // reach.go
+	reach        reach        // reachability.go
 
 	policyWatch  policyWatch
 	warningWatch warningWatch
 	routeCache   routeCache
 
-	// When the loop last did what it does now and then, see due.
+	// When each periodic task last ran: see due.
 	lookedAt, sweptAt, summedUpAt, timedAt, measuredAt time.Duration
 
 	// The log, see events.go.
 	events     eventSummary
-	warned     map[string]time.Duration // when it last said something that it may repeat
-	lostLogged uint64                   // how many lines had no room, when it last said so
+	warned     map[string]time.Duration // when each rate-limited message was last logged
+	lostLogged uint64                   // evicted and omitted entries at the last warning
 
 	// The message that the loop handles, see receive.go.
 	received hold.Received
-	// its lines, ready to store. A hold.Copies has one for each entry of its list; nil: the lines
-	// are stored already, or cannot be
+	// Its staged entries. A replication message has one element per item, which is nil if the
+	// entries are already stored or cannot be.
 	prepared []*table.Prepared
 	copies   copies
 
-	// a replica has a new full copy, or had no room for all changes: the machine may have more to
-	// send
+	// A replica has acknowledged a full sync, or a message could not carry all changes, so the
+	// state machine may have more to send.
 	fullCopyAcked bool
 	frozenSince   [ring.Partitions]time.Duration // by partition; 0: not frozen
 }
 
-// run is the loop. It tells the machine one event at a time, and applies the effects before the
-// next event.
+// run is the loop. It feeds the state machine one event at a time, and applies the effects before
+// the next event.
 //
-// It never waits for another member or for a check. It exports partitions in small portions.
-// Otherwise a tick would be late, and the node would look paused.
+// It never waits for another member or for a check, and it exports partitions in small portions.
+// Otherwise a tick would be late, and the node would appear stalled.
 func (lp *loop) run() {
 	defer close(lp.stopped)
 	defer lp.publishFigures()
@@ -160,7 +160,7 @@ func (lp *loop) run() {
 	}
 }
 
-// due reports whether about so much time has passed since it last returned true for this.
+// due reports whether about `every` has passed since *last, and if so updates *last.
 func (lp *loop) due(last *time.Duration, every time.Duration) bool {
 	if lp.lastTick-*last+lp.cfg.Timers.Tick/2 < every {
 		return false
@@ -169,7 +169,7 @@ func (lp *loop) due(last *time.Duration, every time.Duration) bool {
 	return true
 }
 
-// sumUp looks at what changes slowly, and tells the operator.
+// housekeep polls slowly changing state, and reports it to the operator.
 func (lp *loop) sumUp() {
 	lp.forgetEnded()
 	lp.updateLinks()
@@ -183,8 +183,8 @@ func (lp *loop) sumUp() {
 	lp.updateWarnings()
 }
 
-// sweep drops expired lines of some partitions. It runs beside the loop: with ten million lines it
-// takes 5 ms.
+// sweep drops the expired entries of some partitions. It runs outside the loop, because it takes 5
+// ms with ten million entries.
 func (n *Node) sweep() {
 	now := n.clock.Now().Add(-keepExpired)
 	for range ring.Partitions*int(sweepEvery)/int(sweepRound) + 1 {
@@ -194,7 +194,7 @@ func (n *Node) sweep() {
 	}
 }
 
-// tick tells the machine the time. It publishes the tick only after all effects are applied. So a
+// tick tells the state machine the time. It publishes the tick only after all effects are applied. So a
 // check that sees the fresh tick also sees its effects.
 func (lp *loop) tick() {
 	began := lp.pulse.read()
@@ -211,9 +211,8 @@ func (lp *loop) tick() {
 	lp.updatePhase()
 }
 
-// step tells the machine one event. If a tick is due, it comes first: otherwise many events in a
-// row would look like a pause. If that tick finds a real pause, a message is dropped, because it is
-// from before.
+// step feeds the state machine one event. A due tick comes first, or a long run of events would
+// look like a stall. If that tick detects a real stall, a received message is stale and is dropped.
 func (lp *loop) step(e hold.Event) {
 	pauses := lp.figures.Pauses
 	lp.tickIfDue()
@@ -223,7 +222,7 @@ func (lp *loop) step(e hold.Event) {
 	lp.handle(lp.pulse.now(), e)
 }
 
-// handle tells the machine an event, and applies the effects.
+// handle tells the state machine an event, and applies the effects.
 func (lp *loop) handle(now time.Duration, e hold.Event) {
 	effects := lp.machine.Step(now, e)
 	lp.apply(effects)
@@ -239,7 +238,7 @@ func (lp *loop) tickIfDue() {
 	}
 }
 
-// handleNotices tells the machine what other goroutines have reported, and runs a task.
+// handleQueue passes failed checks to the state machine, and runs one queued task.
 func (lp *loop) handleNotices() {
 	failed, task := lp.notices.take()
 	for p, epoch := range failed {

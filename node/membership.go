@@ -11,9 +11,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// updateView brings links, ring and machine up to the present view:
+// updateView updates the links, the ring and the state machine from the current view:
 //
-//	view ──► links to members ──► ring ──► hold.ViewChanged ──► gossip what this node is
+//	view ──► links to members ──► ring ──► hold.ViewChanged ──► gossip this node's state
 //
 // Each step may end it early: the ring is built in another goroutine, and useRing calls updateView
 // again.
@@ -32,7 +32,7 @@ func (lp *loop) updateView() {
 	lp.comparePolicies()
 	names, zones := ringMembers(lp.view, lp.cfg.Name, lp.Phase() == Leaving || lp.reach.mustStayOut(lp.contactState()))
 	r := lp.ring.Load()
-	// No names: this node is the only one, and it leaves.
+	// There are no names if this node is the only member and is leaving.
 	if len(names) > 0 && (r == nil || !r.Is(names, zones)) {
 		lp.buildRing(names, zones)
 	}
@@ -40,7 +40,7 @@ func (lp *loop) updateView() {
 		return
 	}
 	if lp.Phase() == Starting && slices.Equal(r.Names(), names) && lp.reach.mayServe(lp.contactState()) {
-		// else the next view has another hash key
+		// Begin fails if the next view has another hash key.
 		if how := lp.starting.decide(lp.pulse.now(), lp.view, uint64(r.ID())); how != beginNot && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
 			lp.beginServing(how)
 		}
@@ -54,25 +54,25 @@ func (lp *loop) updateView() {
 		BeganAlone: lp.beganAlone, Policies: lp.policies.digest()})
 }
 
-// A toldView is what the machine was told last.
+// An appliedView is the view that the state machine last received.
 type toldView struct {
 	hold.ViewChanged
 	ring *ring.Ring
 	at   time.Duration
 }
 
-// repeatView is how often the machine may get a view that says the same again.
+// repeatView is how often the state machine may receive an unchanged view.
 const repeatView = time.Second
 
-// isNews reports whether the machine must be told. It looks at all partitions for each event. And
-// after a change of the ring, each member gossips the new ring's ID, which the machine does not
-// use: in a cluster of 300 that makes hundreds of views.
+// needsUpdate reports whether the state machine must receive the view. It visits all partitions for
+// each view. After a ring change, every member gossips the new ring's ID, which the state machine
+// does not use. In a cluster of 300 that produces hundreds of views.
 func (t *toldView) isNews(r *ring.Ring, e hold.ViewChanged, now time.Duration) bool {
 	return r != t.ring || e.Zone != t.Zone || e.MayHold != t.MayHold || e.Alone != t.Alone || now-t.at >= repeatView ||
 		!slices.Equal(e.Members, t.Members) || !maps.Equal(e.Left, t.Left)
 }
 
-// viewChanged returns the event that tells the machine of the view and the ring.
+// viewChanged returns the event that tells the state machine of the view and the ring.
 func (lp *loop) viewChanged(r *ring.Ring) hold.ViewChanged {
 	self, _ := lp.view.Get(lp.cfg.Name)
 	e := hold.ViewChanged{Zone: self.Zone, Home: r.Home, Successors: r.Successors, Left: map[string]uint64{}, MayHold: lp.Phase() == Serving || lp.Phase() == Leaving, Alone: lp.beganAlone}
@@ -98,8 +98,8 @@ func (lp *loop) viewChanged(r *ring.Ring) hold.ViewChanged {
 const keepLink = 30 * time.Second
 
 // updateLinks opens links to all members that may exist, and closes the others. It keeps links to
-// members that have died lately: they may only be cut off. When they are back, the first messages
-// say which partitions they hold.
+// recently dead members, which may only be behind a network partition. When they return, the first
+// messages report which partitions they hold.
 func (lp *loop) updateLinks() {
 	keep := map[string]bool{}
 	for _, m := range lp.view.Members {
@@ -124,9 +124,9 @@ func (lp *loop) updateLinks() {
 	lp.contacts.closeAllBut(keep)
 }
 
-// ringMembers returns the members of the ring: all live ones that others reach, and that do not
-// leave. Starting nodes are among them. Their partitions wait at the present holders, and move only
-// once. zones has the zones of those that say one. out says that this node is not in the ring.
+// ringMembers returns the members of the ring: all that are live, reachable and not leaving.
+// Starting nodes are included, so their partitions wait at the current holders and move only once.
+// zones has the zones of the members that set one. out excludes this node.
 func ringMembers(v *members.View, self string, out bool) (names []string, zones map[string]string) {
 	zones = map[string]string{}
 	for _, m := range v.Members {
@@ -142,7 +142,7 @@ func ringMembers(v *members.View, self string, out bool) (names []string, zones 
 }
 
 // buildRing builds a ring in another goroutine. With many members this takes longer than a tick,
-// and the node would look paused.
+// and the node would appear stalled.
 func (lp *loop) buildRing(names []string, zones map[string]string) {
 	if lp.buildingRing {
 		return // useRing calls updateView, which calls buildRing again if needed
@@ -157,7 +157,7 @@ func (lp *loop) buildRing(names []string, zones map[string]string) {
 	})
 }
 
-// useRing puts a ring in force. nil: it could not be built.
+// useRing activates a ring. r is nil if it could not be built.
 func (lp *loop) useRing(r *ring.Ring) {
 	lp.buildingRing = false
 	if r == nil {

@@ -6,18 +6,17 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A Move is partitions that came to this node one after the other, from members that handed them
-// over or did not answer.
+// A Move is a series of partitions that this node took over, by handoff or by failover.
 type Move struct {
-	From map[string]int // partitions by the holder before
+	From map[string]int // partitions by previous holder
 	At   time.Time      // when the last of them came
 }
 
-// moveGap is how long after a partition the next one may come and still belong to the same move.
+// moveGap is the longest gap between two partitions of the same move.
 const moveGap = 10 * time.Second
 
-// next returns the last move with the partitions that came since, or a new move. It returns nil if
-// none came.
+// next returns m extended by the newly claimed partitions, or a new move. It returns nil if there
+// are none.
 func (m *Move) next(came map[claimKey]int, now time.Time) *Move {
 	from := map[string]int{}
 	for c, count := range came {

@@ -9,7 +9,7 @@ import (
 )
 
 // Partitions that come within seconds are one move. Those that nobody held, and those that stay
-// after a pause, do not move.
+// after a stall, do not move.
 func TestMovesAreCountedTogether(t *testing.T) {
 	now := time.Now()
 	last := new(Move)

@@ -27,16 +27,16 @@ type Node struct {
 	log    *slog.Logger
 	clock  *transport.Clock
 	hasher atomic.Pointer[table.Hasher] // hashes keys, see hashkey.go
-	table  *table.Table                 // the lines of all partitions, held ones and copies
-	// says whether the loop is alive; without a fresh tick the node decides nothing
+	table  *table.Table                 // the entries of all partitions, both held and replicated
+	// detects stalls of the loop; without a fresh tick the node decides nothing
 	pulse *pulse
 
-	phase atomic.Int32 // a Phase; only rises
-	// the node holds the partitions that it is home to, or has waited long enough for them
+	phase atomic.Int32 // a Phase; only increases
+	// the node holds its home partitions, or has waited long enough for them
 	homeReceived atomic.Bool
-	asked        atomic.Bool // a caller or a member has asked for a decision since the last tick
+	asked        atomic.Bool // a caller or a member has requested a decision since the last tick
 	draining     atomic.Bool // Drain was called: the node is not ready, but still decides
-	// the node still starts, and no member can decide for it: failure_mode answers at once
+	// the node is still starting and no member can decide for it, so failure_mode applies immediately
 	cannotDecide atomic.Bool
 	roundTimeout atomic.Int64              // Timers.RoundTimeout, extended for the round-trip time
 	obstacles    obstacles                 // why the node is not ready
@@ -52,16 +52,16 @@ type Node struct {
 	inbox    *control.Inbox
 	mail     control.Stats
 	notices  *notices
-	// what this node has borrowed, and denials of others. With Config.NoLeases it is closed
+	// this node's leases and cached denials; closed if Config.NoLeases is set
 	leases *lease.Cache
 	saver  *snapshot.Saver // nil without Config.Data
 
-	returning chan struct{}  // has an element while unused hits are returned
-	unused    []lease.Unused // belongs to the goroutine that has put the element into returning
+	returning chan struct{}  // semaphore, held while unused hits are returned
+	unused    []lease.Unused // guarded by returning
 
 	workspaces sync.Pool // of *workspace
 	stats      stats
-	published  atomic.Pointer[Stats] // what the loop has published of its figures
+	published  atomic.Pointer[Stats] // the loop's last published stats
 
 	allReleased chan struct{} // the loop closes it when a leaving node holds nothing any more
 	stop        chan struct{} // Close closes it: all goroutines end
@@ -69,7 +69,8 @@ type Node struct {
 	stopOnce    sync.Once
 
 	background sync.WaitGroup // goroutines that end after stop is closed
-	pipeUsers  sync.WaitGroup // goroutines that may wait for a pipe: they end after all pipes are closed
+	// goroutines that may wait for a peer client: they end after all peer clients are closed
+	pipeUsers sync.WaitGroup
 }
 
 var (
@@ -78,7 +79,7 @@ var (
 	_ peer.Decider      = (*Node)(nil)
 )
 
-// New starts a node. It returns at once. Phase says when the node serves.
+// New starts a node, and returns immediately. Phase reports when the node is serving.
 func New(cfg Config) (*Node, error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
@@ -96,7 +97,7 @@ func New(cfg Config) (*Node, error) {
 	loanTerm := lease.Term
 	if cfg.NoLeases {
 		n.leases.Close()
-		loanTerm = 0 // this node lends nothing either
+		loanTerm = 0 // this node grants no leases either
 	}
 	n.inbox = control.NewInbox(ring.Partitions, &n.mail)
 	lp := &loop{
@@ -113,7 +114,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n.workspaces.New = func() any { return new(workspace) }
 	lp.hashKey = cfg.HashKey.Choice()
-	hasher := lp.hashKey.Hasher // the loop changes the other one
+	hasher := lp.hashKey.Hasher // a copy, because the loop changes lp.hashKey
 	n.hasher.Store(&hasher)
 	n.contacts.openLink = lp.openLink
 	var err error
@@ -132,7 +133,7 @@ func New(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// openLink opens the pipe to a member.
+// openLink creates the client and the outbox for a run of a member.
 func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 	l := &link{Member: m, addr: addr, outbox: control.NewOutbox(&lp.mail)}
 	t := &lp.cfg.Timers
@@ -160,21 +161,20 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 	return l, err
 }
 
-// self returns what other members know this run of the node by.
+// self returns the identity of this run of the node.
 func (n *Node) self() peer.Member { return peer.Member{Name: n.cfg.Name, StartID: n.cfg.StartID} }
 
 // Name returns the node's name.
 func (n *Node) Name() string { return n.cfg.Name }
 
-// Phase returns the phase of the node's life.
+// Phase returns the node's lifecycle phase.
 func (n *Node) Phase() Phase { return Phase(n.phase.Load()) }
 
 // Drain makes the node unready, so that load balancers send callers to other nodes. The node still
 // decides. Call Leave when the doors are closed.
 func (n *Node) Drain() { n.draining.Store(true) }
 
-// Ring returns the ring in force, or nil before the first one. A ring never changes: a new one
-// replaces it.
+// Ring returns the active ring, or nil before the first one. A ring is immutable.
 func (n *Node) Ring() *ring.Ring { return n.ring.Load() }
 
 // Gossip returns the source of the node's membership.

@@ -8,16 +8,16 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// notices is what other goroutines tell the loop: failed checks, at most one for each partition,
-// and tasks.
+// A loopQueue carries work from other goroutines to the loop: failed checks, at most one per
+// partition, and tasks.
 type notices struct {
-	recent time.Duration // how long handled is worth something
-	wake   chan struct{} // has room for one value; wakes the loop
+	recent time.Duration // how long an element of handled stays valid
+	wake   chan struct{} // capacity 1; wakes the loop
 
 	mu           sync.Mutex     // protects following fields
-	failedChecks map[int]uint64 // by partition: the highest epoch of a holder that did not answer
+	failedChecks map[int]uint64 // by partition: the highest epoch of a holder that did not respond
 	tasks        []func(*loop)
-	// handled has, by partition, the last failure that the machine was told of.
+	// handled has, by partition, the last failure that the state machine was told of.
 	handled [ring.Partitions]handledFailure
 }
 
@@ -30,7 +30,7 @@ func newNotices(recent time.Duration) *notices {
 	return &notices{recent: recent, wake: make(chan struct{}, 1), failedChecks: map[int]uint64{}}
 }
 
-// checkFailed reports that the holder with this epoch did not answer. It returns true if the
+// checkFailed reports that the holder with this epoch did not respond. It returns true if the
 // machine was told of the same failure a moment ago. If the route still leads to this holder then,
 // the holder is alive.
 func (t *notices) checkFailed(partition int, epoch uint64) (known bool) {
@@ -43,8 +43,7 @@ func (t *notices) checkFailed(partition int, epoch uint64) (known bool) {
 	return known
 }
 
-// runInLoop has the loop run f, and does not wait. Use it for what happens rarely, and not for each
-// check.
+// runInLoop queues f for the loop, and does not wait. Use it for rare events, never once per check.
 func (t *notices) runInLoop(f func(*loop)) {
 	t.mu.Lock()
 	t.tasks = append(t.tasks, f)
@@ -53,12 +52,12 @@ func (t *notices) runInLoop(f func(*loop)) {
 }
 
 const (
-	loopPatience = time.Second                  // for questions that an old answer, or none, is good enough for
-	forever      = time.Duration(math.MaxInt64) // the loop never stands still that long, but it may end
+	loopPatience = time.Second                  // for queries that can do with a stale result, or none
+	forever      = time.Duration(math.MaxInt64) // the loop never stalls this long, but it may end
 )
 
-// inLoop has the loop run f, and waits for it. It returns false if the loop has ended, or has not
-// run f in this time. Then it may still do so.
+// callInLoop runs f on the loop, and waits for it. It returns false if the loop has ended or the
+// timeout has passed. After a timeout, f may still run.
 func (n *Node) inLoop(patience time.Duration, f func(*loop)) bool {
 	done := make(chan struct{})
 	n.notices.runInLoop(func(lp *loop) {
@@ -74,8 +73,8 @@ func (n *Node) inLoop(patience time.Duration, f func(*loop)) bool {
 	return false
 }
 
-// take returns all failed checks and the oldest task, and removes them. Between two tasks the loop
-// does other work, so that a tick is in time.
+// take removes and returns all failed checks and the oldest task. The loop does other work between
+// two tasks, so that ticks stay on time.
 func (t *notices) take() (failed map[int]uint64, task func(*loop)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,7 +88,8 @@ func (t *notices) take() (failed map[int]uint64, task func(*loop)) {
 	return failed, task
 }
 
-// markHandled notes that the machine was told of these failures, and that its effects are applied.
+// markHandled records that the state machine has received these failures, and that its effects are
+// applied.
 func (t *notices) markHandled(failed map[int]uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

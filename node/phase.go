@@ -6,10 +6,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A Phase is a part of a node's life. A node never goes back to an earlier one:
-//
-//	Starting ──► Serving ──► Leaving ──► Closed
-//	    └───────────────────────┴──────────┘
+// A Phase is a stage of a node's lifecycle. A node never returns to an earlier one:
 type Phase int32
 
 const (
@@ -22,19 +19,18 @@ const (
 // String returns the word for logs and admin pages.
 func (p Phase) String() string { return [...]string{"starting", "serving", "leaving", "closed"}[p] }
 
-// maxHomeWait bounds how long a serving node is unready because other members have not handed its
-// partitions over yet.
+// maxHomeWait bounds how long a serving node stays unready while it waits for the handoff of its
+// home partitions.
 const maxHomeWait = 10 * time.Second
 
 // startCheckEvery is the time between two checks whether a starting node may serve.
 const startCheckEvery = 100 * time.Millisecond
 
-// cannotDecideAfter is how long checks wait for a starting node. A longer start may take minutes,
-// so failure_mode then answers at once.
+// cannotDecideAfter is how long checks wait for a starting node. A slower start may take minutes,
+// so failure_mode then applies immediately.
 const cannotDecideAfter = 500 * time.Millisecond
 
-// updatePhase runs with each tick. It moves a starting, serving or leaving node on when its
-// condition is met.
+// updatePhase runs on each tick, and advances the node's lifecycle when its condition is met.
 func (lp *loop) updatePhase() {
 	switch lp.Phase() {
 	case Starting:
@@ -54,8 +50,8 @@ func (lp *loop) updatePhase() {
 	}
 }
 
-// hasWaitedForHome reports whether a serving node may become ready. It does not wait for ever for
-// partitions that other members decide for. It does wait for those that nobody holds.
+// hasWaitedForHome reports whether a serving node may become ready. The wait is bounded for
+// partitions that other members hold, but not for those that have no holder.
 func (lp *loop) hasWaitedForHome() bool {
 	if lp.machine.Counts().HomeNotHeld == 0 {
 		return true
@@ -63,7 +59,7 @@ func (lp *loop) hasWaitedForHome() bool {
 	return time.Since(lp.servingSince) >= maxHomeWait && lp.machine.Unheld() == 0
 }
 
-// beginServing ends the start. From now on the node may hold partitions.
+// beginServing ends startup. From now on the node may hold partitions.
 func (lp *loop) beginServing(how beginning) {
 	lp.phase.Store(int32(Serving))
 	lp.cannotDecide.Store(false)
@@ -72,15 +68,15 @@ func (lp *loop) beginServing(how beginning) {
 	if lp.beganAlone {
 		lp.log.Warn("no seed reachable, serving alone", "on_split", lp.cfg.OnSplit.String(),
 			"hint", "the node acts as one side of a network partition")
-		lp.mayWarn(stillAlone, 0) // it has just said so
+		lp.mayWarn(stillAlone, 0) // suppresses an immediate repeat
 		lp.updateSplit()
 		return
 	}
 	lp.log.Info("serving", "as", how.String())
 }
 
-// beginLeaving tells the other members that the node leaves, and has the machine hand over its
-// partitions. A node that still starts has nothing to hand over.
+// beginLeaving tells the other members that the node leaves, and has the state machine hand off its
+// partitions. A node that still starts has nothing to hand off.
 func (lp *loop) beginLeaving() {
 	was := lp.Phase()
 	if was == Leaving {

@@ -13,14 +13,14 @@ import (
 )
 
 // All members should have the same policies. The doors apply them; the node only compares them.
-// Gossip carries a digest of each member's policies. The node finds the differences
-// (policydiff.go), and shows them in the log, in metrics and in `stint members`.
+// Gossip carries a digest of each member's policies. Package policydiff finds the differences, and
+// the node shows them in the log, in metrics and in `stint members`.
 
 // policyQuiet is how long the members' policies must stay the same before the log names
 // differences. Nodes are reloaded one after the other.
 const policyQuiet = 10 * time.Second
 
-// warnPoliciesEvery is the time between two log lines about the same difference.
+// warnPoliciesEvery is the time between two warnings about the same difference.
 const warnPoliciesEvery = time.Hour
 
 // policies has this node's policies, and how they compare with other members'. Any goroutine may
@@ -58,7 +58,7 @@ func (n *Node) SetPolicies(list []peer.PolicyDigest) {
 	n.notices.runInLoop((*loop).updateView) // which gossips the digest
 }
 
-// Policies returns this node's policies, for another member that asks.
+// Policies returns this node's policies, in response to another member's query.
 func (n *Node) Policies() peer.Policies {
 	own := n.policies.own.Load()
 	if own == nil {
@@ -71,9 +71,8 @@ func (n *Node) Policies() peer.Policies {
 // first comparison.
 func (n *Node) PolicyReport() *PolicyReport { return n.policies.report.Load() }
 
-// Missing reports whether other members have a policy that this node does not have. Doors call it
-// if they do not find the policy of a request. Then the request may be correct, and failure_mode
-// answers it.
+// Missing reports whether other members have a policy that this node lacks. Doors call it when they
+// do not find a request's policy. The request may then be valid, so failure_mode decides it.
 //
 // "" stands for a node's only policy. It is missing if this node has no policy and others have some.
 func (n *Node) Missing(policy string) bool {
@@ -81,7 +80,7 @@ func (n *Node) Missing(policy string) bool {
 	return r != nil && r.misses(policy)
 }
 
-// comparePolicies compares the policies in the present view, and updates the report, the obstacle
+// comparePolicies compares the policies in the current view, and updates the report, the obstacle
 // and the log. It runs with each view, and every second.
 func (lp *loop) comparePolicies() {
 	p, own := &lp.policyWatch, lp.policies.own.Load()
@@ -110,11 +109,11 @@ func (lp *loop) comparePolicies() {
 	}
 }
 
-// askPolicies asks a member for its policies, and passes the answer to the loop.
+// queryPolicies queries a member for its policies, and passes the response to the loop.
 func (n *Node) askPolicies(m members.Member) {
 	l := n.contacts.get(m.Name).link.Load()
 	if l == nil || l.StartID != m.StartID {
-		return // comparePolicies asks again
+		return // comparePolicies retries
 	}
 	n.pipeUsers.Go(func() {
 		there, err := l.pipe.QueryPolicies(context.Background())

@@ -14,25 +14,22 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Gossip carries one digest of all policies of a member. Only if that differs from this node's, the
-// node asks the member for its list.
-
-// A PolicyReport says how the members' policies compare with this node's. It never changes.
+// A Report describes how the members' policies compare with this node's. It is immutable.
 type PolicyReport struct {
-	// Members has this node, and all live members that tell their policies.
+	// Members has this node, and all live members that publish their policies.
 	Members map[string]MemberPolicies
-	// Others is how many members have other policies than this node.
+	// Others is the number of members whose policies differ from this node's.
 	Others int
 	// Differences has the policies that are not the same, sorted by name.
 	Differences []PolicyDifference
 
-	unknownAt string          // a member that has other policies, and has not said yet which; "": there is none
+	unknownAt string          // a member with different policies whose list is still unknown, or ""
 	missing   map[string]bool // policies that this node does not have, and that others have or had a moment ago
 	noneHere  bool            // this node has no policy
-	settled   bool            // another member has had exactly this node's policies for policyWait
+	settled   bool            // another member has had exactly this node's policies for startWait
 }
 
-// lacks describes the first policy that others have and this node does not. "": there is none.
+// FirstMissing describes the first policy that others have and this node lacks, or returns "".
 func (r *PolicyReport) lacks() string {
 	for _, d := range r.Differences {
 		if len(d.Have) > 0 {
@@ -42,8 +39,8 @@ func (r *PolicyReport) lacks() string {
 	return ""
 }
 
-// misses reports whether others have the policy and this node does not, or whether that is
-// possible. "" stands for a node's only policy.
+// MayLack reports whether others have, or may have, a policy that this node lacks. "" stands for a
+// node's only policy.
 func (r *PolicyReport) misses(policy string) bool {
 	if policy == "" {
 		return r.noneHere && (len(r.missing) > 0 || r.unknownAt != "")
@@ -81,7 +78,7 @@ func (d PolicyDifference) String() string {
 }
 
 const (
-	// askPoliciesEvery is the time between two questions to a member that has not answered.
+	// queryEvery is the time between two queries to a member that has not responded.
 	askPoliciesEvery = time.Second
 	// maxPoliciesWait is how long a member may take to answer. After that, its policies count as none.
 	maxPoliciesWait = 5 * time.Second
@@ -89,10 +86,10 @@ const (
 	keepPoliciesFor = 5 * time.Minute
 )
 
-// ownPolicies are this node's policies. They never change.
+// Local is this node's set of policies. It is immutable.
 type ownPolicies struct {
-	peer.Policies           // without InForce, which follows from since
-	digest        uint64    // digestOf(List)
+	peer.Policies // without their age, which follows from the load time
+	digest        uint64
 	since         time.Time // when the node loaded them
 }
 
@@ -111,22 +108,23 @@ func digestOf(list []peer.PolicyDigest) uint64 {
 	return max(xxh3.Hash(b), 1)
 }
 
-// theirPolicies are the policies of one run of a member.
+// remotePolicies are the policies of one run of a member.
 type theirPolicies struct {
-	start, digest uint64            // as gossip says them
-	known         bool              // the member has answered: list and since are its own words
+	start, digest uint64            // from gossip
+	known         bool              // the member has responded, so list and since come from it
 	list          map[string]uint64 // digests by policy
-	since         time.Time         // when it loaded them; until known, when gossip first told of them
+	since         time.Time         // when it loaded them; until known, when gossip first reported them
 	askedAt       time.Time         // zero: never
 	goneSince     time.Time         // zero: the member is live
 }
 
-// A comparison has the members' policies, by name. It is pure: time, views and answers are arguments.
+// A Comparison tracks the members' policies, by name. It is pure: time, views and responses are
+// arguments.
 type comparison map[string]*theirPolicies
 
-// compare takes in a view. It returns the report, and the members to ask for their list. With all,
-// it also asks members that have the same policies as this node, because that tells for how long
-// they have had them.
+// Compare processes a view. It returns the report, and the members to query for their list. If all
+// is set, it also queries members with the same policies as this node, to learn how long they have
+// had them.
 func (c comparison) compare(now time.Time, v *members.View, own *ownPolicies, all bool) (r *PolicyReport, ask []members.Member) {
 	r = &PolicyReport{Members: map[string]MemberPolicies{v.Self: {Digest: own.digest, Count: len(own.List)}}, missing: map[string]bool{}, noneHere: own.digest == 0}
 	here, found := byName(own.List), map[string]*PolicyDifference{}
@@ -180,7 +178,7 @@ func (c comparison) compare(now time.Time, v *members.View, own *ownPolicies, al
 	return r, ask
 }
 
-// update takes in what gossip says of a member.
+// update records a member's gossiped state.
 func (c comparison) update(now time.Time, m members.Member) {
 	t := c[m.Name]
 	switch {
@@ -202,8 +200,8 @@ func (c comparison) update(now time.Time, m members.Member) {
 	}
 }
 
-// addAnswer takes in a member's list, unless it is of an earlier run or of policies that the member
-// has replaced since.
+// AddResponse records a member's list, unless it is from an earlier run or the member has replaced
+// those policies since.
 func (c comparison) addAnswer(now time.Time, m members.Member, there peer.Policies) {
 	if t := c[m.Name]; t != nil && t.start == m.StartID && t.digest == digestOf(there.List) {
 		t.known, t.list, t.since = true, byName(there.List), now.Add(-there.InForce)
@@ -218,7 +216,7 @@ func byName(list []peer.PolicyDigest) map[string]uint64 {
 	return m
 }
 
-// addDifferences notes where a member's policies differ from those here.
+// addDifferences records where a member's policies differ from this node's.
 func addDifferences(found map[string]*PolicyDifference, member string, here, there map[string]uint64) {
 	all := maps.Clone(here)
 	maps.Copy(all, there)

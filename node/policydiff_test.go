@@ -27,7 +27,7 @@ type otherMember struct {
 	members.Member
 	list   []peer.PolicyDigest
 	since  time.Time
-	silent bool // does not answer questions
+	silent bool // does not respond to queries
 }
 
 func newPolicyWorld(t *testing.T, own string) *policyWorld {
@@ -70,7 +70,7 @@ func (w *policyWorld) update() string {
 		v.Members = append(v.Members, w.others[name].Member)
 	}
 	var obstacle string
-	for range 4 { // a question, its answer, the question that this leads to, and its answer
+	for range 4 { // a question, its response, the question that this leads to, and its response
 		r, ask := w.comparison.compare(w.now, v, w.own, w.start.isWaiting())
 		for _, m := range ask {
 			if o := w.others[m.Name]; !o.silent {
@@ -106,7 +106,7 @@ func (w *policyWorld) isReady() {
 	}
 }
 
-// hasBeenReady notes that the node was ready once.
+// hasBeenReady records that the node was ready once.
 func (w *policyWorld) hasBeenReady() { w.isReady(); w.start.over = true }
 
 func (w *policyWorld) differences(want string) {
@@ -260,7 +260,7 @@ func TestMissingPolicy(t *testing.T) {
 	if missing("shop") {
 		t.Error("a has been gone for long")
 	}
-	// A member that has not answered yet may have any policy.
+	// A member that has not responded yet may have any policy.
 	w.loadAt("b", "shop=1").silent = true
 	if !missing("bar") {
 		t.Error("b may have it")

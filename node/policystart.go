@@ -18,20 +18,20 @@ import (
 //   - The wait ends at once if another member has had exactly this node's policies for that long.
 //     So if a policy is removed, only the first node that starts without it waits.
 
-// policyWait is how long a missing policy keeps a starting node unready. Tools and people need time
-// to see that a rollout has stopped.
+// startWait is how long a missing policy keeps a starting node unready. Tools and people need time
+// to notice that a rollout has stopped.
 const policyWait = 5 * time.Minute
 
-// policyStart decides whether a missing policy keeps this node unready, by the rules above. It is pure.
+// A Readiness decides whether a missing policy keeps this node unready, by the rules above. It is pure.
 type policyStart struct {
-	over  bool      // the node was ready, or goes on without the policy; never false again
+	over  bool      // the node has been ready, or serves without the policy; never reset
 	since time.Time // when it found that a policy is missing; zero: none is
 }
 
-// isWaiting reports whether a missing policy keeps the node unready.
+// IsWaiting reports whether a missing policy keeps the node unready.
 func (s *policyStart) isWaiting() bool { return !s.over && !s.since.IsZero() }
 
-// update takes in a report. It returns the obstacle for the operator, and a text for the log. Both
+// Update processes a report. It returns why the node is not ready, and a message for the log. Both
 // may be "".
 func (s *policyStart) update(now time.Time, r *PolicyReport) (obstacle, news string) {
 	lacks := r.lacks()

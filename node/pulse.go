@@ -8,18 +8,18 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A pulse shows whether the loop is alive. The loop publishes each tick here, after it has applied
+// A Watchdog detects stalls of the loop. The loop publishes each tick here, after it has applied
 // all effects.
 //
-// A node may be paused: by SIGSTOP, a suspended machine, or a starved processor. Meanwhile others
-// may claim its partitions. So a check first looks at the last tick. If the tick is too old, the
-// node decides nothing. The loop finds the same, and asks the other members
-// (node/internal/cluster/hold/README.md, "A paused node").
+// A node may stall because of SIGSTOP, a suspended host, or CPU starvation. Meanwhile others may
+// claim its partitions. So a check first reads the last tick, and the node decides nothing if that
+// is too old. The loop detects the same stall, and queries the other members (see
+// node/internal/cluster/hold/README.md).
 //
-// The monotonic clock stands still while the machine is suspended, and the wall clock is put
-// forward afterwards. So a wall clock that leaps forward by more than maxAge counts as a pause. If
-// an operator has set it, the node asks the others in vain, which costs one round. If the wall
-// clock stands still too, only the other members can tell.
+// The monotonic clock stops while the host is suspended, and the wall clock is set forward
+// afterwards. So a wall clock that jumps forward by more than maxAge counts as a stall. If an
+// operator set the clock, the node queries the others needlessly, which costs one round. If the
+// wall clock stops too, only the other members can tell.
 type pulse struct {
 	clock  *transport.Clock
 	maxAge time.Duration // a tick that is older is not fresh
@@ -27,19 +27,19 @@ type pulse struct {
 	read   func() moment // reads both clocks
 
 	// Only the loop touches these.
-	wallAhead time.Duration // wall clock minus monotonic clock, when now was last called
-	suspended time.Duration // how far the wall clock has leapt forward since start
+	wallAhead time.Duration // wall clock minus monotonic clock at the last call of Now
+	suspended time.Duration // the sum of the wall clock's forward jumps
 
 	// The last tick. Checks read tick first; the loop stores it last.
-	tick     atomic.Int64 // its instant; 0: there is none that counts
-	tickWall atomic.Int64 // moment.wall then
-	tickMono atomic.Int64 // moment.mono then
+	tick     atomic.Int64 // its instant; 0: there is no valid tick
+	tickWall atomic.Int64 // its Reading.Wall
+	tickMono atomic.Int64 // its Reading.Mono
 }
 
-// A moment is what the two clocks say at one time, both since the start of the node.
+// A Reading has the values of the monotonic clock and the wall clock, both since the node started.
 type moment struct{ mono, wall time.Duration }
 
-// newPulse returns a pulse without a tick. If read is nil, it reads the clocks of this machine.
+// New returns a Watchdog without a tick. If read is nil, it reads the host's clocks.
 func newPulse(clock *transport.Clock, gap time.Duration, read func() moment) *pulse {
 	start := time.Now()
 	if read == nil {
@@ -51,7 +51,7 @@ func newPulse(clock *transport.Clock, gap time.Duration, read func() moment) *pu
 	return &pulse{clock: clock, maxAge: gap, start: start, read: read}
 }
 
-// now returns the loop's time since the start. Only the loop calls it.
+// Now returns the loop's time since the start, including suspensions. Only the loop calls it.
 func (p *pulse) now() time.Duration {
 	m := p.read()
 	ahead := m.wall - m.mono
@@ -62,8 +62,8 @@ func (p *pulse) now() time.Duration {
 	return m.mono + p.suspended
 }
 
-// instantOf converts the loop's time to an instant. After a suspension the result is too late by
-// its length, which is the safe side.
+// InstantOf converts the loop's time to an instant. After a suspension the result is too late by
+// the length of the suspension, which is the safe direction.
 func (p *pulse) instantOf(at time.Duration) bucket.Instant {
 	return p.clock.Now().Add(at - p.now())
 }
@@ -75,13 +75,13 @@ func (p *pulse) publishTick(m moment) {
 	p.tick.Store(int64(p.instantAt(m)))
 }
 
-// end takes the last tick back. From here on the node decides nothing.
+// Stop invalidates the last tick. From here on the node decides nothing.
 func (p *pulse) end() { p.tick.Store(0) }
 
 func (p *pulse) instantAt(m moment) bucket.Instant { return p.clock.At(p.start.Add(m.mono)) }
 
-// instant returns the present instant, for a request or a batch. If the machine was suspended since
-// the last tick, it takes that tick back. Then no check decides until the next one.
+// Instant returns the current instant, for a request or a batch. If the host was suspended since
+// the last tick, it invalidates that tick, so no check is decided until the next one.
 func (p *pulse) instant() bucket.Instant {
 	m := p.read()
 	if last := p.tick.Load(); last != 0 && int64(m.wall)-p.tickWall.Load() > int64(p.maxAge) {
@@ -99,7 +99,7 @@ func (p *pulse) sinceTick() time.Duration {
 	return 0
 }
 
-// isFresh reports whether the node may decide at this instant, which the method instant has returned.
+// IsFresh reports whether the node may decide at now, which must come from Instant.
 func (p *pulse) isFresh(now bucket.Instant) bool {
 	return int64(now)-p.tick.Load() <= int64(p.maxAge/time.Microsecond)
 }

@@ -16,7 +16,7 @@ func pulseAt(gap time.Duration) (p *pulse, pass func(mono, wall time.Duration)) 
 	return p, func(mono, wall time.Duration) { now.mono, now.wall = now.mono+mono, now.wall+wall }
 }
 
-// A wall clock that leaps forward is a pause: the machine may have been suspended.
+// A wall clock that leaps forward is a stall: the host may have been suspended.
 func TestPulseNoticesSuspension(t *testing.T) {
 	const gap = 80 * time.Millisecond
 	for _, c := range []struct {

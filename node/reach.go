@@ -10,9 +10,9 @@ import (
 )
 
 // A node that the other members cannot reach must not hold partitions.
-// node/internal/cluster/hold/README.md ("Silence is not absence") and
-// node/internal/cluster/hold/reach.go explain why. Such a node stays out of all rings, is not
-// ready, and tells the operator which address nobody reaches.
+// node/internal/cluster/hold/README.md explains why. Such a node stays out of all rings, is not
+// ready, and tells the operator which address is unreachable. A node is deaf if members accept its
+// packets but none of theirs arrives.
 //
 //	starting ──messages pass both ways──► in the rings ──deaf for outAfter──► out of the rings
 //	                                           ▲────────hears for outAfter────────┘
@@ -21,16 +21,16 @@ const (
 	// outAfter is how long a node must be deaf before it leaves the rings, and how long it must
 	// hear again before it is back. Each change moves all partitions that it is home to.
 	outAfter = 5 * time.Second
-	// troubleAfter is how long something must be wrong before the node tells the operator.
+	// reportFaultAfter is how long a fault must last before the node reports it.
 	troubleAfter = time.Second
 )
 
-// reach knows whether this node and the other members reach each other. Only the loop uses it. It
-// is pure: time and state are arguments.
+// reachability tracks whether this node and the other members reach each other. Only the loop uses
+// it. It is pure: time and state are arguments.
 type reach struct {
 	packetArrived bool    // a member's packet has arrived since this node started; never false again
 	outOfRings    bool    // this node was deaf for too long, and is in no ring
-	differs       lasting // outOfRings is not what the node is now
+	differs       lasting // how long deafness has disagreed with outOfRings
 	trouble       lasting
 }
 
@@ -43,9 +43,8 @@ type contactState struct {
 	noGossip      bool // no gossip of the others arrives
 }
 
-// A trouble is what is wrong with the contact to other members, and what to look at. text fills in
-// the names of the members [1], with the addresses of their peers' ports [2], and this node's
-// addresses for members [3] and for gossip [4].
+// A connectivityFault is the format string of a diagnosis. text fills in the members' names [1],
+// their peer addresses [2], and this node's peer address [3] and gossip address [4].
 type trouble string
 
 const (
@@ -55,7 +54,7 @@ const (
 	troubleGossip trouble = "no gossip from %[1]s: this node's gossip port %[4]s is unreachable over both UDP and TCP. Check --advertise, and the firewall and NAT rules for that port"
 )
 
-// update takes in the present state. It returns what is wrong, once it has been wrong for troubleAfter.
+// update records the current state. It returns the fault, once that has lasted for reportFaultAfter.
 func (r *reach) update(now time.Duration, s contactState) trouble {
 	if r.differs.look(now, s.deaf != r.outOfRings) >= outAfter {
 		r.outOfRings = s.deaf
@@ -64,7 +63,7 @@ func (r *reach) update(now time.Duration, s contactState) trouble {
 	switch {
 	case !s.hasOthers:
 	case s.starting && s.noGossip && r.packetArrived:
-		t = troubleGossip // whom gossip does not reach is soon taken for dead: then nothing else arrives either
+		t = troubleGossip // without gossip a node is soon declared dead, and then nothing else arrives either
 	case s.deaf || r.outOfRings, s.starting && !r.packetArrived && s.reachesOthers:
 		t = troubleIn
 	case s.starting && s.noGossip:
@@ -78,7 +77,7 @@ func (r *reach) update(now time.Duration, s contactState) trouble {
 	return t
 }
 
-// mayServe reports whether the contact to other members is good enough for a starting node to serve.
+// mayServe reports whether connectivity is good enough for a starting node to serve.
 func (r *reach) mayServe(s contactState) bool {
 	return !s.hasOthers || (r.packetArrived && s.reachesOthers && !s.noGossip)
 }
@@ -135,7 +134,7 @@ func (t trouble) text(v *members.View) string {
 	return fmt.Sprintf(string(t), someOf(names, maxNamed, ", "), someOf(ports, maxNamed, ", "), self.PeerAddr, self.Addr)
 }
 
-// Ended notes that a member has closed its connections to this node. It is
+// PeerDisconnected records that a member has closed its connections to this node. It is
 // peer.ServerConfig.Disconnected.
 func (n *Node) Ended(m peer.Member, finished bool) {
 	n.notices.runInLoop(func(lp *loop) {

@@ -8,29 +8,26 @@ import (
 	"time"
 )
 
-// A Cause is a reason why a node is not ready. There are few fixed ones, so they can be labels of a
-// metric.
+// A Cause is a reason why a node is not ready. The set is small and fixed, so it can be a metric label.
 type Cause string
 
 // The causes. The file in brackets has the text for the operator.
 const (
-	// CauseStarting: the node does not serve yet, or waits for the partitions that it is home to
-	// (ready.go).
+	// CauseStarting: the node is not serving yet, or is waiting for its home partitions (ready.go).
 	CauseStarting Cause = "starting"
-	// CauseSeeds: no member has let this node in (seeds.go).
+	// CauseSeeds: the node has not joined the cluster (seeds.go).
 	CauseSeeds Cause = "seeds"
-	// CauseUnreachable: this node and the other members do not reach each other (reach.go).
+	// CauseUnreachable: this node and the other members do not reach each other (reachability.go).
 	CauseUnreachable Cause = "unreachable"
-	// CausePolicies: other members have a policy that this node does not have (policystart.go).
+	// CausePolicies: other members have a policy that this node lacks (package policydiff).
 	CausePolicies Cause = "policies"
-	// CauseSteering: the node does not know yet what operators have said to the other members
-	// (server/server.go).
+	// CauseSteering: the node has not yet received the cluster's overrides and blocks (package server).
 	CauseSteering Cause = "steering"
 	// CauseLeaving: the node is about to stop (ready.go).
 	CauseLeaving Cause = "leaving"
 )
 
-// Causes has all of them.
+// Causes lists all causes.
 var Causes = []Cause{CauseStarting, CauseSeeds, CauseUnreachable, CausePolicies, CauseSteering, CauseLeaving}
 
 // An Obstacle is a cause that applies now. Text tells the operator what is wrong and what to do.
@@ -77,7 +74,7 @@ func (n *Node) Obstacles() []Obstacle {
 	return list
 }
 
-// SetOpening keeps the node from being ready while a port is closed that waits for MayOpen.
+// SetOpening keeps the node unready while a port that waits for MayOpen is still closed.
 func (n *Node) SetOpening(opening bool) { n.obstacles.opening.Store(opening) }
 
 // MayOpen reports whether the node is ready, except for SetOpening.
@@ -101,22 +98,10 @@ func (n *Node) obstaclesToOpen() []Obstacle {
 	return list
 }
 
-// Stall returns how long the loop has stood still. A healthy one does so for some milliseconds at
-// most. While the loop stands still the node decides nothing, and other members take over its
-// partitions.
+// Stall returns how long the loop has been stalled: a few milliseconds at most if it is healthy.
+// During a stall the node decides nothing, and other members take over its partitions.
 func (n *Node) Stall() time.Duration { return n.pulse.sinceTick() }
 
 // SetObstacle sets a cause that only code outside of this package knows. "" means that it no longer
 // applies.
 func (n *Node) SetObstacle(c Cause, text string) { n.obstacles.set(c, text) }
-
-// maxNamed is how many members a text names.
-const maxNamed = 5
-
-// someOf lists the first words, and says how many more there are.
-func someOf(words []string, most int, separator string) string {
-	if more := len(words) - most; more > 0 {
-		words = append(words[:most:most], fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(words, separator)
-}

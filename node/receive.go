@@ -12,10 +12,10 @@ import (
 
 var errStandsStill = errors.New("this node's event loop is stalled")
 
-// Mail takes a packet from another member, and does not block. It is peer.ServerConfig.Mail.
+// ReceiveControl accepts a packet of control messages from another member, and does not block.
 //
-// If the loop stands still, Mail refuses the packet. An accepted packet tells the sender that this
-// node is alive and will answer.
+// If the loop is stalled, it refuses the packet, because an accepted packet tells the sender that
+// this node is alive and will respond.
 func (n *Node) Mail(from peer.Member, packet []byte) error {
 	if !n.pulse.isFresh(n.pulse.instant()) {
 		return errStandsStill
@@ -27,7 +27,7 @@ func (n *Node) Mail(from peer.Member, packet []byte) error {
 	return err
 }
 
-// handleMail tells the machine all messages that have arrived, one at a time.
+// handleControl passes all received control messages to the state machine, one at a time.
 func (lp *loop) handleMail() {
 	pauses := lp.figures.Pauses
 	items := lp.inbox.Take()
@@ -40,19 +40,19 @@ func (lp *loop) handleMail() {
 		}
 		lp.handleDelivery(it)
 		if lp.figures.Pauses != pauses {
-			// The machine has found that this node was paused. The other messages are old, and the
-			// holders send their copies again.
+			// The state machine has detected a stall. The remaining messages are stale, and the
+			// holders will replicate again.
 			return
 		}
 	}
 	lp.continueBackUp()
 }
 
-// noteHeard notes that a member is there, whatever gossip says.
+// recordHeard records that a member is alive, regardless of gossip.
 func (lp *loop) noteHeard(m peer.Member) {
 	c := lp.contacts.get(m.Name)
 	c.heardAt = lp.lastTick
-	if lp.lastTick > c.finishedAt { // else the packet may have come before the end
+	if lp.lastTick > c.finishedAt { // otherwise the packet may predate the close
 		c.finished, c.ended = 0, 0
 	}
 	if c.goneAt != 0 {
@@ -61,8 +61,7 @@ func (lp *loop) noteHeard(m peer.Member) {
 			lp.updateLinks()
 		}
 	}
-	// Gossip may not have told yet that the member was started again. It is most likely at the same
-	// address.
+	// Gossip may not have reported the member's restart yet. It is most likely at the same address.
 	if l := c.link.Load(); l != nil && l.StartID < m.StartID {
 		if err := lp.contacts.connect(m, l.addr); err != nil {
 			lp.log.Error("cannot create connection to restarted peer", "member", m.Name, "error", err)
@@ -70,7 +69,7 @@ func (lp *loop) noteHeard(m peer.Member) {
 	}
 }
 
-// noteUnreachable notes that no process listens at the address of this run of a member.
+// recordUnreachable records that no process listens at the address of this run of a member.
 func (lp *loop) noteUnreachable(m peer.Member) {
 	if c := lp.contacts.get(m.Name); c.finished == m.StartID {
 		c.ended = m.StartID
@@ -78,8 +77,8 @@ func (lp *loop) noteUnreachable(m peer.Member) {
 	lp.step(hold.Unreachable{Name: m.Name, StartID: m.StartID})
 }
 
-// noteHungUp notes that something accepts connections at the address of this run of a member, and
-// closes them unanswered: see forget.go.
+// recordHungUp records that something accepts connections at the address of this run of a member,
+// and closes them without a response: see remove.go.
 func (lp *loop) noteHungUp(m peer.Member) {
 	c := lp.contacts.get(m.Name)
 	if c.finished == m.StartID && c.finishedAt-c.heardAt <= lp.cfg.Timers.AnnounceEvery {
@@ -98,8 +97,8 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	case *hold.ReplicaBatch:
 		lp.handleCopies(it, m)
 	default:
-		// The lines are prepared first, because that may fail. Once the machine has decided to
-		// store them, nothing may fail.
+		// The entries are staged first, because that may fail. Nothing may fail once the state
+		// machine has decided to store them.
 		fit := false
 		if lines := control.EntriesIn(m); lines != nil {
 			pr := new(table.Prepared)
@@ -114,7 +113,8 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	}
 }
 
-// deliver tells the machine a message. Its effects store the lines in lp.prepared, or do not.
+// deliver passes a message to the state machine. Its effects may store the entries in lp.prepared.
+// The rest are discarded.
 func (lp *loop) deliver(it *control.Delivery, linesFit bool) {
 	lp.received = hold.Received{From: it.From, StartID: it.StartID, Message: it.Message, EntriesFit: linesFit}
 	lp.step(&lp.received)

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// A node has taken a Handoff from its inbox, and stands still before it handles it. Meanwhile the
+// A node has taken a Handoff from its inbox, and stalls before it handles it. Meanwhile the
 // sender has claimed the partition back. So the node must not take it when it wakes.
 func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

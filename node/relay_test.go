@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// relayed puts a folded entry to the holder through another member, and returns the answer and the
+// relayed puts a folded entry to the holder through another member, and returns the response and the
 // entry.
 func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.Limit, countDenied bool) (peer.Result, *peer.Entry) {
 	t.Helper()

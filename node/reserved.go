@@ -14,20 +14,20 @@ import (
 )
 
 // This file finds out how many hits are reserved. Only the holder of a key knows that, so other
-// nodes ask the holder when they explain a key.
+// nodes query it when they explain a key.
 
-// A reservedLine is a line that a question is about.
+// An entryRef names one entry in a query for reserved hits.
 type reservedLine struct {
 	ID    table.ID `json:"id"`
 	Limit string   `json:"limit"`
 }
 
-// maxReservedLines bounds the lines of one question. An explanation has no reserved hits for limits
-// beyond.
+// maxReservedEntries bounds the entries of one query. Further limits of an explanation show no
+// reserved hits.
 const maxReservedLines = 1000
 
-// addReserved fills in LimitState.Reserved. A holder that does not answer, or that is too old to
-// know the question, leaves it 0.
+// addReserved fills in LimitState.Reserved. It stays 0 if the holder does not respond, or if its
+// release does not know the query.
 func (n *Node) addReserved(e *Explanation) {
 	byHolder := map[string][]*LimitState{}
 	for i := range e.Limits {
@@ -47,7 +47,7 @@ func (n *Node) addReserved(e *Explanation) {
 	}
 }
 
-// askReserved returns the reserved hits of each line, or nil.
+// askReserved returns the reserved hits of each entry, or nil.
 func (n *Node) askReserved(holder string, lines []reservedLine) []uint64 {
 	if holder == n.cfg.Name {
 		return n.reservedHits(lines)
@@ -61,7 +61,7 @@ func (n *Node) askReserved(holder string, lines []reservedLine) []uint64 {
 	return hits
 }
 
-// answerReserved answers peer.QueryReserved.
+// handleReservedQuery responds to peer.QueryReserved.
 func (n *Node) answerReserved(_ peer.Member, lines *[]reservedLine) ([]uint64, error) {
 	if len(*lines) > maxReservedLines {
 		return nil, fmt.Errorf("%d counters; the maximum is %d", len(*lines), maxReservedLines)

@@ -8,15 +8,15 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// The holder and the replica of a partition crash at once, so that no member has a copy. The last
-// node claims the partition, and its hits are forgotten. The metric, the log and the answers say
-// so. Partitions that the last node has a copy of keep their hits.
+// The holder and the replica of a partition crash at once, so that no member has a replica. The last
+// node claims the partition, and its hits are forgotten. The metric, the log and the responses say
+// so. Partitions that the last node has a replica of keep their hits.
 func TestCrashWithoutACopy(t *testing.T) {
 	inSim(t, func(s *sim) {
 		nodes := s.live()
 		x := nodes[0]
 		l := limit(t, "5/1h")
-		var bare, kept []string // keys that x has no copy of, and keys that it has one of
+		var bare, kept []string // keys that x has no replica of, and keys that it has one of
 		for k := 0; len(bare) < 5 || len(kept) < 5; k++ {
 			key := fmt.Sprint("key", k)
 			switch x.Explain([]byte(key), nil).State {

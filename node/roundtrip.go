@@ -12,8 +12,8 @@ import (
 // whether it is merely too far away for the timeouts.
 const measureEvery = 2 * time.Second
 
-// extraConnections is how many connections a node opens to all members together, beyond one lane for
-// each. Every member's budget for the peer port has room for them.
+// extraConnections is how many connections a node opens to all members together, beyond one stream
+// for each. Every member's budget for the peer port covers them.
 const extraConnections = 64
 
 // RoundTrip returns the network round-trip time to a member, or 0 if it is not known.
@@ -24,7 +24,8 @@ func (n *Node) RoundTrip(m members.Member) time.Duration {
 	return 0
 }
 
-// followRoundTrips fits the timers to the farthest member, and the lanes to the size of the cluster.
+// followRoundTrips adapts the timers to the farthest member, and the number of streams to the size
+// of the cluster.
 func (lp *loop) followRoundTrips() {
 	lanes := 1 + extraConnections/max(lp.view.CountLive()-1, 1)
 	var longest time.Duration
@@ -38,7 +39,8 @@ func (lp *loop) followRoundTrips() {
 	lp.roundTimeout.Store(int64(lp.machine.Timers().RoundTimeout))
 }
 
-// measureSilentMembers measures the round trip to members that gossip hears and the pipe does not.
+// measureSilentMembers measures the round trip to members that are live in gossip but silent on the
+// peer port.
 func (lp *loop) measureSilentMembers() {
 	if !lp.due(&lp.measuredAt, measureEvery) {
 		return
@@ -48,7 +50,7 @@ func (lp *loop) measureSilentMembers() {
 			return
 		}
 		lp.pipeUsers.Go(func() {
-			// reach.go and split.go report a member that is silent
+			// reachability.go and split.go report a silent member.
 			_ = l.pipe.MeasureRoundTrip(context.Background())
 		})
 	})

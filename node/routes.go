@@ -5,9 +5,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A route says what this node does with the checks of a partition. It is hold.Route, with contacts
-// in place of names. A route never changes: the loop replaces it. A check that has read an old
-// route meets a closed gate, here or at the former holder.
+// A route says what this node does with the checks of a partition. It is hold.Route with contacts
+// instead of names. A route is immutable: the loop replaces it. A check that has read a stale route
+// finds the partition closed, here or at the former holder.
 type route struct {
 	way        hold.RouteKind
 	holder     *contact // nil: this node, or not known
@@ -16,15 +16,15 @@ type route struct {
 	askInstead *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
 	successor  *contact // for WayForward: the member that claims if the holder is silent; nil: this node
 	mayLend    bool     // for WayHere
-	// claimedAt is when this node claimed the partition without knowing for sure all that was
-	// spent. 0: it knows.
+	// claimedAt is when this node claimed the partition with possibly incomplete counters. It is 0
+	// if they are complete.
 	claimedAt bucket.Instant
 }
 
 // here reports whether this node decides.
 func (rt *route) here() bool { return rt.way == hold.RouteLocal }
 
-// updateRoute replaces a partition's route if the machine has a new one.
+// updateRoute replaces a partition's route if the state machine has a new one.
 func (lp *loop) updateRoute(p int) {
 	r := lp.machine.Route(p)
 	next := route{way: r.Kind, holderName: r.Hold.Holder, epoch: r.Hold.Epoch, mayLend: r.MayLease}
@@ -48,12 +48,10 @@ func (lp *loop) updateRoute(p int) {
 	}
 }
 
-// routeCache makes partitions with equal routes share one value. So the routes of all partitions
-// fit into the processor's cache.
+// A routeCache interns routes, so that the routes of all partitions fit into the CPU cache.
 type routeCache map[route]*route
 
-// maxCachedRoutes is when the cache starts again, without old routes: twice as many as can be in
-// use at once.
+// maxCachedRoutes is the size at which the cache is cleared: twice as many as can be in use at once.
 const maxCachedRoutes = 8192
 
 func (s routeCache) get(r route) *route {

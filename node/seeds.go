@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// firstReminder is how long a start may take before the log says what the node waits for.
-	// Normally members answer sooner.
+	// firstReminder is how long startup may take before the log says what the node is waiting for.
+	// Members normally respond sooner.
 	firstReminder = 500 * time.Millisecond
-	// repeatSeeds is the time between two log lines with the same text.
+	// repeatSeeds is the time between two identical log messages.
 	repeatSeeds = time.Minute
 	// maxReasons is how many reasons a text has. The most useful ones come first.
 	maxReasons = 3
@@ -21,8 +21,8 @@ const (
 // log repeat itself sooner.
 const stillAlone = "still serving alone"
 
-// reportSeeds says why no seed has let this node in: at /readyz, in `stint members`, in a metric
-// and in the log. The loop calls it with each view, and at least once a second.
+// reportSeeds reports why the node has not joined the cluster: at /readyz, in `stint members`, in a
+// metric and in the log. The loop calls it for each view, and at least once a second.
 func (lp *loop) reportSeeds() {
 	text, phase := "", lp.Phase()
 	if (phase == Starting || (phase == Serving && lp.starting.mayBeAlone)) && !lp.draining.Load() && !lp.starting.nobodyToJoin() {
@@ -43,7 +43,7 @@ func (lp *loop) reportSeeds() {
 	}
 }
 
-// seedTrouble says why this node knows no other member. It returns "" if it knows one.
+// joinFailure describes why this node knows no other member. It returns "" if it knows one.
 func seedTrouble(v *members.View) string {
 	for _, m := range v.Members {
 		if m.Name != v.Self && m.Live() {
@@ -62,7 +62,7 @@ func seedTrouble(v *members.View) string {
 	slices.SortStableFunc(seeds, func(a, b members.Seed) int { return int(b.State) - int(a.State) })
 	var reasons []string
 	for _, s := range seeds {
-		if !slices.Contains(reasons, s.Why) { // of one name with several ports, say
+		if !slices.Contains(reasons, s.Why) { // for example, one name with several ports
 			reasons = append(reasons, s.Why)
 		}
 	}

@@ -6,18 +6,18 @@ import (
 	"slices"
 )
 
-// May the next node die? A crash costs no more than the last moments while each count is on two
-// nodes. After a crash, or after two nodes have lost contact, some counts are on one node only,
-// until it has sent copies to another one. A node can say that only for itself, so all of them are
-// asked.
+// This file reports whether the cluster can lose another node. A crash loses only the last moments
+// of hits as long as each counter is on two nodes. After a crash or a loss of contact, some
+// counters are on one node only until they are replicated again. A node knows that only for itself,
+// so all nodes are queried.
 
-// A CopyReport is what a node says of the copies for a crash.
+// A ReplicationReport is a node's replication status.
 type CopyReport struct {
-	// Pending is how many partitions have counts that fewer other nodes have than should.
+	// Pending is the number of under-replicated partitions.
 	Pending int `json:"pending"`
 	// Unheld is how many partitions have no holder that this node knows of. Older releases omit it.
 	Unheld int `json:"unheld,omitempty"`
-	// Ring names the members that this node sees.
+	// Ring identifies the members that this node sees.
 	Ring string `json:"ring"`
 }
 
@@ -35,9 +35,9 @@ func (n *Node) CopyReport() *CopyReport {
 	return r
 }
 
-// Unsettled returns why a crash of the next node might cost more than the last moments. Nothing:
-// each count is on two nodes. reports has the reports of this node and of those that have answered,
-// by name. One is nil if the node's release does not report.
+// Unsettled returns the reasons why another crash might lose more than the last moments of hits. It
+// is empty if each counter is on two nodes. reports has the reports of this node and of those that
+// responded, by name. A report is nil if the node's release does not send one.
 func (n *Node) Unsettled(reports map[string]*CopyReport) []string {
 	why := []string{}
 	for _, o := range n.Obstacles() { // this node may not know the others yet

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Nodes die one after the other while callers go on, each as soon as the figures of the others say
+// Nodes die one after the other while callers go on, each as soon as the stats of the others say
 // that it may. Each crash costs no more than the first one: what was admitted in the last moments.
 func TestNextNodeMayDie(t *testing.T) {
 	for seed := range uint64(3) {
@@ -34,7 +34,7 @@ func TestNextNodeMayDie(t *testing.T) {
 	}
 }
 
-// waitForCopies waits until the answers of all nodes say that the next one may die.
+// waitForCopies waits until the responses of all nodes say that the next one may die.
 func (s *sim) waitForCopies() {
 	began := s.now()
 	for {

@@ -23,9 +23,9 @@ import (
 )
 
 // A sim is a cluster of whole nodes in one synctest bubble. It has real gossip over members.MemNet,
-// and real pipes and servers over peernet, in fake time. A seed decides what happens to it, and
-// when. But synctest does not control the order of goroutines. So a seed repeats the schedule, and
-// often the result, but not each detail.
+// and real peer clients and servers over peernet, in simulated time. A seed decides what happens to
+// it, and when. But synctest does not control the order of goroutines. So a seed repeats the
+// schedule, and often the result, but not each detail.
 type sim struct {
 	t     *testing.T
 	class string
@@ -81,7 +81,7 @@ type simNode struct {
 	leaving atomic.Bool
 	paused  atomic.Bool
 	pauses  atomic.Int64
-	// stoodStill is how long its clocks have stood still, in ns.
+	// stoodStill is how long its clocks have been stopped, in ns.
 	stoodStill *atomic.Int64
 }
 
@@ -273,7 +273,7 @@ func (s *sim) crashCosting(x *simNode, silent, costsAll bool) {
 	}
 }
 
-// pause stops a node for a while, like SIGSTOP. The loop stands still, its packets wait, and
+// pause stops a node for a while, like SIGSTOP. The loop stalls, its packets wait, and
 // callers do not use it. Two things differ from a real SIGSTOP. A check under way may still be
 // decided, as long as the last tick is fresh. And gossip loses packets that a stopped process would
 // read later.

@@ -18,7 +18,7 @@ import (
 const maxSettleTime = 30 * time.Second
 
 // unsettled returns what is not settled yet, or "". All nodes must see exactly the live members,
-// and every partition must have a copy.
+// and every partition must have a replica.
 func (s *sim) unsettled() string {
 	nodes := s.live()
 	starts := map[string]uint64{}
@@ -132,7 +132,7 @@ func (s *sim) partitionOf(why string) int {
 
 // checkLedger counts every key, spends what is left of it, and compares both with the ledger.
 func (s *sim) checkLedger() {
-	time.Sleep(lease.DenialTerm + lease.Term) // then all loans are back, and no denial is remembered
+	time.Sleep(lease.DenialTerm + lease.Term) // then all leases are back, and no denial is remembered
 	lost := s.unreturned()
 	nodes := s.live()
 	for i, k := range s.ledger.keys {
@@ -191,7 +191,7 @@ func (s *sim) checkLedger() {
 	}
 }
 
-// unreturned returns how many lent hits were neither used nor returned.
+// unreturned returns how many leased hits were neither used nor returned.
 func (s *sim) unreturned() int64 {
 	var hits int64
 	s.mu.Lock()
@@ -215,7 +215,7 @@ func (s *sim) report(k *simKey, b balance, wrong []string) {
 	}
 }
 
-// traceKey logs what every node has of a key's partition, and the answers around each change of its
+// traceKey logs what every node has of a key's partition, and the responses around each change of its
 // holder.
 func (s *sim) traceKey(k *simKey) {
 	s.logf("%s under %s, in partition %d:", k.name, k.limit.Text, k.partition)

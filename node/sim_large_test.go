@@ -12,18 +12,18 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// Work takes no time in fake time. So these costs are charged to the loop of each node: it stands
-// still for so long. They are the figures of benchmarks, rounded up: BenchmarkCluster in
+// Work takes no time in simulated time. So these costs are charged to the loop of each node: it stands
+// still for so long. They are the stats of benchmarks, rounded up: BenchmarkCluster in
 // node/internal/cluster/hold for 300 members, BenchmarkNext in ring, and BenchmarkCopy in bucket.
 const (
 	costOfEvent  = 2 * time.Microsecond
 	costOfEffect = time.Microsecond       // a message is posted, or a route changes
 	costOfTick   = 200 * time.Microsecond // of a look at all partitions
 	costOfView   = 2 * time.Millisecond   // of new homes for all partitions
-	costOfLine   = 300 * time.Nanosecond  // of a copy or a handoff
+	costOfLine   = 300 * time.Nanosecond  // of a replica or a handoff
 	costOfMember = 5 * time.Millisecond   // that came to the ring or left it, beside the loop
 
-	// A node is charged for as many lines in each partition as with a million keys. What it sends
+	// A node is charged for as many entries in each partition as with a million keys. What it sends
 	// at once is bounded (copiesSize).
 	chargedLines = 250
 	lineSize     = 35
@@ -38,10 +38,10 @@ type simLarge struct {
 
 	mu    sync.Mutex   // protects the following fields
 	rings []*ring.Ring // the last ones
-	// the last one of each side of a split: a ring is quickly made from one with nearly the same
-	// members
+	// the last one of each side of a network partition: a ring is quickly made from one with nearly
+	// the same members
 	nearest []*ring.Ring
-	filled  bool          // partitions have lines
+	filled  bool          // partitions have entries
 	longest time.Duration // that a loop came too late to its tick
 	node    string
 	what    string // the most expensive event before
@@ -71,7 +71,8 @@ func (l *simLarge) buildRing(now *ring.Ring, names []string, zones map[string]st
 			return r, nil
 		}
 	}
-	// the sides of a split differ by more, and those who see a restart of some nodes by less
+	// the sides of a network partition differ by more, and those who see a restart of some nodes by
+	// less
 	side, apart := -1, len(names)/4
 	for i, r := range l.nearest {
 		if n := apartBy(r.Names(), names); n < apart {
@@ -149,7 +150,7 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 	}
 }
 
-// costOfLines returns what the lines of a message cost, if no more than room bytes of them are sent.
+// costOfLines returns what the entries of a message cost, if no more than room bytes of them are sent.
 func (l *simLarge) costOfLines(m hold.Message, room int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,7 +181,7 @@ func (l *simLarge) note(late time.Duration, node, what string) {
 	}
 }
 
-// describeEvent says what made a loop stand still.
+// describeEvent says what made a loop stall.
 func describeEvent(e hold.Event, effects []hold.Effect, cost time.Duration) string {
 	what := fmt.Sprintf("%T", e)
 	if r, ok := e.(*hold.Received); ok {

@@ -50,7 +50,7 @@ type simEntry struct {
 	answer      simAnswer
 	via         transport.Via
 	spentSince  time.Duration // for a refund: the earliest time when its hits were spent
-	interrupted bool          // the node crashed or was paused meanwhile, so the time of the answer says nothing
+	interrupted bool          // the node crashed or stalled meanwhile, so the time of the response says nothing
 }
 
 // A simAnswer is what a caller knows of its check.
@@ -59,7 +59,7 @@ type simAnswer uint8
 const (
 	simAllowed simAnswer = iota
 	simDenied
-	simUnknown // no answer, or none by a holder: the hits may be spent
+	simUnknown // no response, or none by a holder: the hits may be spent
 )
 
 func (a simAnswer) String() string { return [...]string{"allowed", "denied", "unknown"}[a] }
@@ -72,7 +72,7 @@ type simFault struct {
 	// costsAll: the cluster had not settled after the fault before. So it may forget all that a key
 	// has spent.
 	costsAll bool
-	// comesBack: the member returns with all its lines. Limits may be exceeded meanwhile, but
+	// comesBack: the member returns with all its entries. Limits may be exceeded meanwhile, but
 	// nothing is lost.
 	comesBack bool
 }
@@ -85,11 +85,11 @@ const lossWindow = 150 * time.Millisecond
 const faultEffect = 1500 * time.Millisecond
 
 // maxParts is when a partition has so many histories that two of them become one. Later changes to
-// these do not count. There are four, and one from before the split.
+// these do not count. There are four, and one from before the network partition.
 const maxParts = 4
 
 // simLimits are the limits of the keys. simHotLimits are those of a sim with hot keys, most of
-// which are lent.
+// which are leased.
 var (
 	simLimits = []string{"5/1h", "10/1h", "40/1h", "200/1h fixed_window", "30/1h fixed_window", "25/1h token_bucket", "20/1h token_bucket burst=60",
 		"300/1h", "3000/1h", "20000/1h fixed_window"}
@@ -183,7 +183,7 @@ type balance struct {
 	refilled int64
 }
 
-// balance sums up a key at the time late. unreturned is how many lent hits were neither used nor
+// balance sums up a key at the time late. unreturned is how many leased hits were neither used nor
 // returned.
 func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balance {
 	l.mu.Lock()
@@ -193,7 +193,7 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 		s.extra = unreturned
 		for _, f := range l.faults {
 			if f.name != "" {
-				// its copy may not know that a loan was returned, and this is the largest loan
+				// its replica may not know that a lease was returned, and this is the largest lease
 				s.extra += s.most / 4
 			}
 		}
@@ -240,7 +240,7 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 		}
 	}
 	if k.limit.Algorithm == bucket.TokenBucket {
-		s.extra += 2 + int64(kept) // 2: loans are rounded
+		s.extra += 2 + int64(kept) // 2: leases are rounded
 	}
 	for _, f := range l.faults {
 		if f.costsAll {

@@ -68,7 +68,7 @@ var counterModel = porcupine.Model{
 // must have an order in which a single counter would give the same ones.
 //
 // Remembered denials are not part of this order. Each must repeat a holder's answer to the same
-// node, at most a second old. Limits from 1000 on are not tested here: holders lend their hits, and
+// node, at most a second old. Limits from 1000 on are not tested here: holders lease their hits, and
 // `remaining` has no such order.
 func TestLinearizable(t *testing.T) {
 	nw := clusterOnLoopback()

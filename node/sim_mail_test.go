@@ -12,11 +12,11 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Large clusters send a million packets of mail a second, because all members tell each other that
-// they are there. So their mail has no connections: sim.carryMail hands a packet to the other node.
-// Checks go over connections, as in all other sims.
+// Large clusters send a million packets of control messages a second, because all members tell each
+// other that they are there. So their control messages has no connections: sim.carryMail hands a
+// packet to the other node. Checks go over connections, as in all other sims.
 
-// simMailTrip is how long a packet and its answer take at most. All packets arrive at multiples of
+// simMailTrip is how long a packet and its response take at most. All packets arrive at multiples of
 // it: each instant at which something happens is dear.
 const simMailTrip = time.Millisecond
 

@@ -90,7 +90,7 @@ var simClasses = []simClass{
 			s.at(s.firstFaultAt()+s.span(0, 3*time.Second), func() { s.pauseOne(d) })
 		}
 	}},
-	{"starve", false, 0, func(s *sim) { // only its loop stands still
+	{"starve", false, 0, func(s *sim) { // only its loop stalls
 		at := s.firstFaultAt()
 		for range 4 {
 			d := s.span(60*time.Millisecond, 900*time.Millisecond)
@@ -202,7 +202,7 @@ var simClasses = []simClass{
 	}},
 }
 
-// The classes with "hot" in front do the same with hot keys, which holders lend.
+// The classes with "hot" in front do the same with hot keys, which holders lease.
 func init() {
 	for _, c := range simClasses {
 		if slices.Contains([]string{"calm", "delay", "join", "leave", "roll", "crash", "restart", "pause", "link", "split", "mix"}, c.name) {
@@ -217,7 +217,7 @@ func (s *sim) firstFaultAt() time.Duration {
 	return s.span(700*time.Millisecond, 1500*time.Millisecond)
 }
 
-// get returns the present run of a node, or nil if it is down.
+// get returns the current run of a node, or nil if it is down.
 func (s *sim) get(name string) *simNode {
 	s.mu.Lock()
 	defer s.mu.Unlock()

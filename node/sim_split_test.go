@@ -16,12 +16,12 @@ import (
 // These tests cut a cluster into two sides, with callers on both. They check how much the sides
 // admit together.
 
-// splitLimits are short, so that many windows begin and end during the split. Callers always ask
-// for more than they allow.
+// splitLimits are short, so that many windows begin and end during the network partition. Callers
+// always ask for more than they allow.
 var splitLimits = []string{"40/1s", "9/2s fixed_window", "1500/2s", "50/7s", "60/6s fixed_window", "1500/5s"}
 
 // shortestMerged is the shortest window whose hits are copied and returned. Hits in shorter windows
-// are not merged after a split.
+// are not merged after a network partition.
 const shortestMerged = 5 * time.Second
 
 // A splitHit is an allowed check, with its node.
@@ -115,7 +115,7 @@ func (s *sim) most(l transport.Limit, allowed []splitHit) (int64, time.Duration)
 
 // With on_split share, both sides together keep the limit in every window. The windows begin a
 // second after the cut or later, also during and after the repair. Windows that are too short to be
-// merged count only during the split.
+// merged count only during the network partition.
 func TestSplitShareKeepsTheLimit(t *testing.T) {
 	inSplits(t, func(s *sim) {
 		allowed, larger := splitRun(s, transport.SplitShare)

@@ -41,7 +41,7 @@ type simClass struct {
 	plan func(s *sim)
 }
 
-// hot reports whether callers ask for a few keys all the time, so that holders lend them.
+// hot reports whether callers ask for a few keys all the time, so that holders lease them.
 func (c simClass) hot() bool { return strings.HasPrefix(c.name, "hot") }
 
 // TestSim runs the classes of -sim.class, each with some seeds. To run thousands:
@@ -108,7 +108,7 @@ func (s *simSum) String() string {
 		(s.real / time.Duration(max(s.runs, 1))).Round(time.Millisecond))
 }
 
-// inBubble runs f in fake time. With the race detector it uses one processor only.
+// inBubble runs f in simulated time. With the race detector it uses one processor only.
 //
 // With two, the detector itself crashes in go1.26.8. Our reading of the runtime, not proven by a
 // smaller program: all timers of a bubble share one race context (runtime.(*timer).unlockAndRun).
@@ -139,7 +139,7 @@ func runSim(t *testing.T, d simDistance, c simClass, seed uint64, sum *simSum) {
 	stop := s.clients()
 	s.play()
 	// In half of the runs the callers go on until all is well. In the others they stop, and then a
-	// node crashes. If its copy lacks hits, this shows only if callers do not spend more.
+	// node crashes. If its replica lacks hits, this shows only if callers do not spend more.
 	coda := s.rng.IntN(2) == 0
 	if coda {
 		time.Sleep(s.span(0, 100*time.Millisecond))
@@ -175,7 +175,7 @@ func runSim(t *testing.T, d simDistance, c simClass, seed uint64, sum *simSum) {
 	s.checkLedger()
 }
 
-// checkLeased checks that loans answered for hot keys. Otherwise a hot run shows nothing.
+// checkLeased checks that leases answered for hot keys. Otherwise a hot run shows nothing.
 func (s *sim) checkLeased() {
 	s.ledger.mu.Lock()
 	lent, allowed := 0, 0
@@ -191,13 +191,13 @@ func (s *sim) checkLeased() {
 	}
 	s.ledger.mu.Unlock()
 	s.logf("%d of %d from loans; %d hits of loans are not returned", lent, allowed, s.unreturned())
-	if lent < allowed/20 { // in a split nothing is lent
+	if lent < allowed/20 { // in a network partition nothing is leased
 		s.errorf("COLD: %d of %d from loans", lent, allowed)
 	}
 }
 
-// checkReturned checks that all loans are back after the callers have stopped. None may be lost if
-// no node crashed, was paused or was cut off.
+// checkReturned checks that all leases are back after the callers have stopped. None may be lost if
+// no node crashed, stalled or was cut off.
 func (s *sim) checkReturned() {
 	time.Sleep(2 * lease.Term)
 	if lost := s.unreturned(); lost != 0 {
@@ -244,7 +244,7 @@ func (s *sim) end() {
 		s.inBackground(x.shutdown)
 	}
 	s.background.Wait()
-	time.Sleep(time.Minute) // for memberlist's last probes; time stands still once the bubble's function is done
+	time.Sleep(time.Minute) // for memberlist's last probes; time stops once the bubble's function is done
 	if s.hasErrors() {
 		test, _, _ := strings.Cut(s.t.Name(), "/")
 		if s.distance.name != "" {

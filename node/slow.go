@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// A member that stands still for moments, again and again, makes the checks wait that it decides.
-// It looks healthy to all others, and it may not notice anything itself. So the nodes that ask it
-// compare how often it answers late with how often the others do.
+// A member that stalls briefly but repeatedly delays the checks that it decides. It looks healthy
+// to all others, and may not notice anything itself. So the nodes that forward to it compare its
+// rate of late responses with that of the other members.
 
 const (
-	lateShare = 0.05 // of a slow member's answers, at least so many come late
-	// so many times as often as those of the best member. Else this node is slow itself, or the
-	// network is
+	lateShare = 0.05 // a slow member has at least this fraction of late responses
+	// A slow member is also late this many times as often as the best member. Otherwise this node
+	// or the network is slow.
 	lateTimes    = 3
-	leastAnswers = 50 // from fewer answers nothing follows
+	leastAnswers = 50 // fewer responses are no evidence
 )
 
-// lateAfter is when an answer counts as late, beyond two round trips: 25 ms at patience 1.
+// lateAfter is when a response counts as late, beyond two round trips: 25 ms at patience 1.
 func (c *Config) lateAfter() time.Duration { return c.Timers.CheckTimeout / 4 }
 
-// Answers are what a member has answered to this node.
+// ResponseCounts counts a member's responses to this node.
 type Answers struct {
 	Member    string
 	Late, All uint64
@@ -50,11 +50,11 @@ func slowMembers(all []Answers) (slow []Answers) {
 }
 
 const (
-	slowTime      = 10 * time.Second // answers are looked at together that came in this time
+	slowTime      = 10 * time.Second // the period over which responses are evaluated
 	warnSlowEvery = 10 * time.Minute // the time between two warnings of the same member
 )
 
-// reportSlow finds the members that were slow lately, and warns of them.
+// reportSlow finds the members that were recently slow, and warns about them.
 func (lp *loop) reportSlow() {
 	if !lp.due(&lp.timedAt, slowTime) {
 		return

@@ -6,9 +6,10 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// A node with Config.Data saves its lines to a snapshot, and restores them when it starts. Restored
-// lines are only copies. They matter if the whole cluster was stopped: then the member with the
-// newest copy claims the partition. If the partition has a holder, the copy is dropped.
+// A node with Config.Data saves its entries to a snapshot, and restores them when it starts.
+// Restored entries count only as replicas. They matter if the whole cluster was stopped: the member
+// with the newest replica then claims the partition. If the partition has a holder, the replica is
+// dropped.
 
 // newSaver returns nil if the node keeps no snapshots.
 func (lp *loop) newSaver() *snapshot.Saver {
@@ -21,8 +22,8 @@ func (lp *loop) newSaver() *snapshot.Saver {
 	})
 }
 
-// Unsaved returns, after Leave, why the last snapshot was not saved. nil: it was saved, or there
-// was nothing to save.
+// FinalSnapshotError returns, after Leave, why the final snapshot was not saved. It is nil if it
+// was saved, or if there was nothing to save.
 func (n *Node) Unsaved() error {
 	if n.saver == nil {
 		return nil
@@ -35,8 +36,8 @@ func (lp *loop) snapshotCluster() snapshot.Cluster {
 	return snapshot.Cluster{HashKey: lp.hashKey.Hasher.Fingerprint(), Key: lp.hashKey.Key, Partitions: ring.Partitions, Constants: ring.Constants()}
 }
 
-// restore loads the snapshot, before the loop begins. It tells the machine only after it has read
-// everything: reading takes long, and would look like a pause.
+// restore loads the snapshot before the loop starts. It notifies the state machine only after it
+// has read everything, because reading is slow and would look like a stall.
 func (lp *loop) restore() {
 	var got []hold.Restored
 	lp.saver.Restore(func(p int, v hold.Version) { got = append(got, hold.Restored{Partition: p, Version: v}) })
@@ -47,7 +48,7 @@ func (lp *loop) restore() {
 	}
 }
 
-// versions asks the loop for the version of each partition's lines. It returns nil if the loop has
+// versions asks the loop for the version of each partition's entries. It returns nil if the loop has
 // ended.
 func (n *Node) versions() (list []hold.Version) {
 	n.inLoop(forever, func(lp *loop) {

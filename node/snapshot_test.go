@@ -63,7 +63,7 @@ func askNode(n *Node, key string, hits int64, l transport.Limit) transport.Decis
 }
 
 // Counts survive a stop of all nodes, here of the only one. This works several times in a row, so
-// restored lines are saved again.
+// restored entries are saved again.
 func TestSnapshotOutlivesAStop(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -98,7 +98,7 @@ func TestSnapshotOutlivesAStop(t *testing.T) {
 			}
 			leaveNow(t, n)
 		}
-		// Epochs never start again. Otherwise an old receipt could name a new loan.
+		// Epochs never start again. Otherwise an old receipt could name a new lease.
 		if e, _ := n.table.Partition(0).State(); e < 4 {
 			t.Errorf("epoch %d after four starts", e)
 		}

@@ -10,18 +10,20 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A split says that members are missing. The whole cluster has the members from the time when none
-// was missing. Members that join during the split do not count.
+// A split is a suspected network partition: members are missing. The whole cluster is the
+// membership from the last time that none was missing. Members that join in the meantime do not
+// count.
 //
-// Gossip needs seconds to find a missing member. The pipes find it sooner: a member that has
-// answered nothing for half a second is missing. All members get messages from this node all the
-// time (alive.go), so that idle pipes have answers too.
+// Gossip needs seconds to detect a missing member. The peer clients detect it sooner: a member that
+// has not responded for half a second is missing. Heartbeats (heartbeat.go) make sure that idle
+// clients get responses too.
 type split struct {
-	visible int // members of the whole cluster that this node hears, with itself; below whole, unless whole is 0
-	whole   int // 0: not known. The node began alone, and has the address of no other member
+	visible int // reachable members of the whole cluster, including this node; below whole, unless that is 0
+	whole   int // 0: unknown, because the node began alone and has no other member's address
 }
 
-// decidesNothing reports whether this side of the split decides no checks with this on_split.
+// decidesNothing reports whether this side of the network partition decides no checks with this
+// on_split.
 func (s *split) decidesNothing(o transport.OnSplit) bool {
 	switch o {
 	case transport.SplitDeny:
@@ -38,7 +40,7 @@ const (
 	maxSilentAttempts = 5
 )
 
-// A splitEffect is what a split means for a check.
+// A splitEffect is what a network partition means for a check.
 type splitEffect uint8
 
 const (
@@ -87,23 +89,23 @@ func (s *split) share(count uint32) uint32 {
 }
 
 // denyNoShare denies a check because this side's share of a limit is 0. The caller may try again in
-// a second: the split may be over then.
+// a second: the network partition may be over then.
 func (s *split) denyNoShare(wants []table.LimitRequest, o *bucket.Outcome) {
 	clear(o.Each)
 	*o = bucket.Outcome{By: slices.IndexFunc(wants, func(w table.LimitRequest) bool { return w.Limit.Count == 0 }), Each: o.Each}
 	o.Retry, o.Reset = time.Second, time.Second
 }
 
-// wholeCluster remembers the members from before a split. Only the loop uses it.
+// wholeCluster remembers the membership from before a network partition. Only the loop uses it.
 type wholeCluster struct {
 	self       string
 	maxSilence time.Duration   // a member that is silent for longer is missing
 	members    map[string]bool // all members when none was missing, without those that have left since
-	missing    []string        // those that findSplit missed last, sorted
+	missing    []string        // the missing members at the last findSplit, sorted
 }
 
-// findSplit returns nil if no member is missing. heard returns when a member last answered
-// anything, and whether it is given up: then it is not missing.
+// findSplit returns nil if no member is missing. heard returns when a member last responded, and
+// whether it was removed. A removed member is not missing.
 func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name string) (at time.Time, forgotten bool)) *split {
 	present, next := map[string]bool{c.self: true}, map[string]bool{c.self: true}
 	for _, m := range v.Members {
@@ -112,8 +114,8 @@ func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name
 		}
 		if at, _ := heard(m.Name); m.Name != c.self && m.Live() && now.Sub(at) <= c.maxSilence {
 			present[m.Name] = true
-			// A newcomer does not count yet. If the others do not reach it for long, they give it
-			// up, and would take it for a missing member that may decide.
+			// A new member does not count yet. If the others could not reach it, they would take it
+			// for a missing member that may be deciding.
 			if c.members[m.Name] || (m.Serving && !m.Unreached) {
 				next[m.Name] = true
 			}
@@ -137,8 +139,8 @@ func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name
 	return nil
 }
 
-// splitAlone returns the split of a node that began alone. Its seeds stand for this many addresses
-// of other members. If there are none, the size of the cluster is not known.
+// splitAlone returns the split of a node that began to serve alone. addresses is the number of
+// other members that its seeds resolve to. If there are none, the size of the cluster is unknown.
 func splitAlone(addresses int) *split {
 	if addresses == 0 {
 		return &split{visible: 1}
@@ -146,9 +148,8 @@ func splitAlone(addresses int) *split {
 	return &split{visible: 1, whole: 1 + addresses}
 }
 
-// mergeTime is how long a side keeps to its share after it hears more members again, in
-// Timers.AnnounceEvery. A returned message that is merged starts the time again. After a split this
-// happens:
+// mergeTime is how long a side keeps to its share after more members become reachable, in
+// Timers.AnnounceEvery. Each merged return restarts the time. A network partition heals like this:
 //
 //  1. Both sides hear each other at once. Each still has a holder for the same partition, which
 //     knows only the hits of its own side.
@@ -158,14 +159,15 @@ func splitAlone(addresses int) *split {
 // If both sides granted the whole limit at step 1, they would admit it twice.
 const mergeTime = 3
 
-// healing delays the end of a split until all returned lines are merged. Only the loop uses it.
+// healing delays the end of a network partition until all returned entries are merged. Only the
+// loop uses it.
 type healing struct {
 	moreHeard lasting       // more members are heard than Node.split says
-	lastMerge time.Duration // when returned lines were last merged; 0: never
+	lastMerge time.Duration // when returned entries were last merged; 0: never
 }
 
-// mayReplace reports whether split s may replace split was; nil means that no member is missing.
-// Fewer members count at once. More members count only after the time t.
+// mayReplace reports whether split s may replace split was; nil means that no member is missing. A
+// loss of members takes effect immediately, a gain only after the time t.
 func (h *healing) mayReplace(now, t time.Duration, s, was *split) bool {
 	more := was != nil && (s == nil || s.visible > was.visible)
 	heard := h.moreHeard.look(now, more)
@@ -194,8 +196,8 @@ func (lp *loop) updateSplit() {
 		return
 	case s == nil:
 		lp.log.Info("all members are reachable, counters merged", "members", len(lp.wholeCluster.members))
-	case lp.beganAlone: // the log says so already
-	case lp.Phase() == Leaving: // most likely all nodes are told to stop
+	case lp.beganAlone: // already logged
+	case lp.Phase() == Leaving: // most likely the whole cluster is stopping
 	default:
 		lp.log.Warn("members are unreachable", "missing", lp.wholeCluster.missing, "heard", s.visible, "of", s.whole, "without_one", lp.cfg.OnSplit.String(),
 			"hint", "this may be a network partition; each rule's on_split applies")

@@ -100,7 +100,7 @@ func TestANewcomerIsNotMissing(t *testing.T) {
 }
 
 // A side's share falls at once. It rises only after the other members are heard for a while, and no
-// returned lines come in any more.
+// returned entries come in any more.
 func TestSplitEndsAfterMerge(t *testing.T) {
 	var h healing
 	two, three, whole := &split{2, 5}, &split{3, 5}, (*split)(nil)
@@ -114,7 +114,7 @@ func TestSplitEndsAfterMerge(t *testing.T) {
 		{2, two, two, false, true},
 		{3, three, two, false, false},
 		{5, whole, two, false, false},
-		{6, whole, two, true, false}, // heard for 3, but returned lines came in
+		{6, whole, two, true, false}, // heard for 3, but returned entries came in
 		{8, whole, two, false, false},
 		{9, two, two, false, true}, // cut again: the time starts again
 		{10, whole, two, false, false},

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// agreeForCold is how long all rings must agree before a cluster begins in which no member
-	// holds anything. In this time, nodes that were started together hear of each other.
+	// agreeForCold is how long all rings must agree before a cold start, in which no member holds
+	// anything. This gives nodes that were started together time to discover each other.
 	agreeForCold = time.Second
 	// maxAgreeWait is how long a node waits for the rings to agree. After that it joins a cluster
 	// that serves. If no member serves, the one with the lowest name begins.
@@ -18,14 +18,14 @@ const (
 )
 
 const (
-	// joinWait is the default of Config.JoinWait.
+	// DefaultJoinWait is the default of Decider.JoinWait.
 	joinWait = 15 * time.Second
-	// noDNSWait is the same while DNS fails. The cluster may well run, so the node stays unready
-	// long enough to stop a rollout.
+	// noDNSWait replaces it while DNS fails. The cluster may well be running, so the node stays
+	// unready long enough to stop a rollout.
 	noDNSWait = 5 * time.Minute
 )
 
-// A beginning says how a starting node may begin to serve.
+// A Mode is the way in which a starting node begins to serve.
 type beginning uint8
 
 const (
@@ -33,7 +33,7 @@ const (
 	beginFirst                   // it has no other member to join
 	beginJoined                  // it has joined a cluster that serves
 	beginCold                    // there are other members, but none has held anything yet
-	beginAlone                   // none of its seeds answers: it begins as one side of a split
+	beginAlone                   // no seed responds, so it serves as one side of a network partition
 )
 
 // String returns the word for the log.
@@ -41,30 +41,32 @@ func (b beginning) String() string {
 	return [...]string{"waiting", "first", "joined", "cold", "alone"}[b]
 }
 
-// starting decides when a starting node may serve. The node holds nothing before a member has let
-// it in, or before it is sure that there is none. Otherwise a node that restarts within a second
-// would take its partitions with empty counts, while other members still have them.
+// A Decider decides when a starting node may serve. The node holds nothing until it has joined the
+// cluster, or is sure that there is none. Otherwise a node that restarted within a second would
+// take its partitions with empty counters, while other members still have the real ones.
 //
-// If the whole cluster was stopped, each node waits for seeds that wait as well. Then the nodes
-// begin once their rings agree, or after three seconds the one with the lowest name does. If no
-// seed answers, the node begins alone after a while. A node that has restored a snapshot waits as
-// long for the seeds that are still away: they may have the newest counts of some partitions.
+// If the whole cluster was stopped, each node waits for seeds that are waiting too. The nodes then
+// start once their rings agree, or after three seconds the one with the lowest name does. If no
+// seed responds, the node eventually serves alone. A node that has restored a snapshot waits just
+// as long for the absent seeds, which may have the newest counters of some partitions.
 //
-// Time and view are arguments. Call decide now and then, even if the view stays the same.
+// Time and view are arguments. Call Decide periodically, even if the view stays the same.
 type starting struct {
 	self         string
-	nobodyToJoin func() bool   // the node is the first, or has no seeds but itself
-	wait         time.Duration // how long seeds may be silent before the node begins without them; 0: joinWait
-	restored     bool          // the node has a snapshot of before
+	nobodyToJoin func() bool // the node is the first, or has no seeds but itself
+	// how long seeds may be silent before the node serves without them; 0: DefaultJoinWait
+	wait     time.Duration
+	restored bool // the node has restored a snapshot
 
 	hasOthers  lasting // other members are in view
 	agreed     lasting // and all rings agree
 	silent     lasting // there are none, and no seed answers
 	silentDNS  lasting // the same, and DNS works
-	mayBeAlone bool    // the last decision was beginAlone
+	mayBeAlone bool    // the last decision was Alone
 }
 
-// decide returns how to begin now. ringID is the ID of the ring that this node has made of the view.
+// Decide returns whether and how the node may serve now. ringID identifies the ring that this node
+// has built from the view.
 func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beginning {
 	if s.nobodyToJoin() {
 		return beginFirst
@@ -101,8 +103,8 @@ func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beg
 }
 
 // seedsSilent reports whether this node has been alone, and its seeds silent, for long enough. A
-// seed that answers, but does not let this node in, belongs to a cluster: the operator must correct
-// that. If the node began beside it, both would admit the same limits.
+// seed that responds but rejects this node belongs to a cluster, and the operator must fix the
+// cause. If the node served beside that cluster, both would admit the full limits.
 func (s *starting) seedsSilent(now time.Duration, alone bool, seeds []members.Seed, wait time.Duration) bool {
 	answered := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State.Responded() })
 	noDNS := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State == members.SeedNoDNS })

@@ -15,8 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// stats has the counters behind Stats that many goroutines raise. The loop counts all else, in
-// loop.figures.
+// sharedStats has the counters behind Stats that many goroutines increment. The loop counts the
+// rest in loop.loopStats.
 type stats struct {
 	decisions                                 [transport.Vias][2]atomic.Uint64
 	jobs                                      [bucket.Ops][jobResults]atomic.Uint64
@@ -44,7 +44,7 @@ const (
 
 var jobResultNames = [jobResults]string{"allowed", "denied", "repeated", "unavailable"}
 
-// countJob counts the answer to a check of a job.
+// countJob counts the response to a check of a job.
 func (s *stats) countJob(c *transport.Check, d *transport.Decision) {
 	result := jobDenied
 	switch {
@@ -59,8 +59,7 @@ func (s *stats) countJob(c *transport.Check, d *transport.Decision) {
 	s.jobs[c.Op][result].Add(1)
 }
 
-// Stats are a node's counters for metrics. Those that describe the present say so. All others only
-// rise.
+// Stats are a node's metrics. Gauges say "now"; all other fields only increase.
 type Stats struct {
 	// Decisions counts the checks that callers have sent to this node, by transport.Via: denied [0]
 	// and allowed [1].
@@ -71,74 +70,76 @@ type Stats struct {
 	Jobs             map[string]map[string]uint64
 	JobHits          map[string]uint64
 	Retried          uint64 // forwarded checks that were sent again
-	Moved            uint64 // `moved` answers from other members
+	Moved            uint64 // `moved` responses from other members
 	Relayed          uint64 // checks that a relay passed on, because this node did not reach the holder
 	RelayedForOthers uint64 // checks that this node passed on as a relay
 	// FillAfterLeave is how full this node's table would be if a member left now: 1 is full. 0:
 	// there is no other member.
 	FillAfterLeave float64
 
-	// Loans counts the loans that this node has given, Lent their hits, and Returned the hits that
-	// came back unused.
+	// LeasesGranted counts the leases that this node has granted, HitsLeased their hits, and
+	// HitsReturned the hits that came back unused.
 	Loans, Lent, Returned uint64
-	// Leases is what this node has borrowed, and which denials it remembers. Zero if Config.NoLeases.
+	// Leases describes this node's lease cache. It is zero if Config.NoLeases is set.
 	Leases lease.Stats
 
 	Held   int64  // partitions that this node holds now
 	Opened uint64 // partitions that this node began to hold
 	// HeldBecause counts them by reason: began, handed, copied, reset. And those that it kept after
-	// a pause: resumed.
+	// a stall: resumed.
 	HeldBecause map[string]uint64
-	// Restarted is how many of those copied had no known holder, because all members had stopped.
+	// Restarted counts the partitions with reason copied that had no known holder, because all
+	// members had stopped.
 	Restarted uint64
-	// Resets counts partitions whose hits are forgotten. crash: no member had a copy. hash-key:
-	// this node took over the hash key of other members. unknown: always 0, for those who watch it.
+	// Resets counts partitions whose hits were lost, by cause. crash: no member had a replica.
+	// hash-key: this node adopted the hash key of other members. unknown: always 0, kept for
+	// compatibility.
 	Resets     map[string]uint64
 	Released   uint64 // partitions that this node no longer holds
-	HandedOver uint64 // those of them that it handed over, and no other member claimed
+	HandedOver uint64 // those of them that it handed off, and no other member claimed
 	// FreezeTime is how long partitions were frozen in all handoffs together. LongestFreeze is the
-	// longest freeze, for a handoff or after a pause.
+	// longest freeze, for a handoff or after a stall.
 	FreezeTime, LongestFreeze time.Duration
-	Merges                    uint64        // messages with returned lines that were merged
-	LinesSent                 uint64        // lines in copies, handoffs and returns
-	Pauses                    uint64        // times that this node was paused
-	PausedFor                 time.Duration // how long, together
+	Merges                    uint64        // messages with returned entries that were merged
+	LinesSent                 uint64        // entries in replication messages, handoffs and returns
+	Pauses                    uint64        // stalls of this node
+	PausedFor                 time.Duration // their total duration
 
 	// Counts has the partitions by state.
 	Counts hold.Counts
 	// Unheld is how many partitions have no holder now, as far as this node knows. It is 0 while
 	// the node starts.
 	Unheld int
-	// Coming has the partitions of Counts.HomeNotHeld by their holder. "": this node knows none.
+	// Incoming has the partitions of Counts.HomeNotHeld by their holder. "": this node knows none.
 	Coming map[string]int
 	// LastMove has the partitions that came to this node last. Zero: none has come yet.
 	LastMove Move
 	// BackupLag is about the age of the oldest change that no other member has acknowledged, now.
 	BackupLag time.Duration
-	// Visible is how many of the Whole cluster's members this node hears now.
+	// Visible is how many of the Whole cluster's members this node reaches now.
 	Visible, Whole int
 
 	Table table.Stats
 	Mail  *control.Stats
 	// Snapshot is nil if the node keeps none.
 	Snapshot *snapshot.Stats
-	// Pipes has the pipe to each other member, by name.
+	// Peers has the stats of the client of each other member, by name.
 	Pipes map[string]Pipe
-	// Slow are the members that have answered late again and again in the last seconds. An answer
-	// is late after LateAfter.
+	// Slow lists the members that often responded late in the last seconds. A response is late
+	// after LateAfter.
 	Slow      []Answers
 	LateAfter time.Duration
 }
 
-// Pipe has the counters of the pipe to another member.
+// PeerStats describes the client of one peer.
 type Pipe struct {
 	*peer.ClientStats
 	Healthy   bool
 	RoundTrip time.Duration // 0: not known yet
 }
 
-// newFigures returns what the loop counts, at the start. Metrics have all reasons and causes, also
-// those that were never counted.
+// newLoopStats returns the loop's initial stats. They include every reason and cause, so that
+// metrics show zeros too.
 func newFigures() Stats {
 	s := Stats{HeldBecause: map[string]uint64{}, Resets: map[string]uint64{"crash": 0, "unknown": 0, "hash-key": 0}}
 	for why := hold.ReasonInitial; why <= hold.ReasonResumed; why++ {
@@ -147,7 +148,7 @@ func newFigures() Stats {
 	return s
 }
 
-// publishFigures shows what the loop has counted, and what it knows now.
+// publishStats publishes the loop's counters and current state.
 func (lp *loop) publishFigures() {
 	s := lp.figures
 	s.HeldBecause, s.Resets = maps.Clone(s.HeldBecause), maps.Clone(s.Resets)
@@ -164,8 +165,8 @@ func (lp *loop) publishFigures() {
 	lp.published.Store(&s)
 }
 
-// Stats returns the present figures. If the loop stands still or has ended, its part is what it
-// published last. It must not be called by the loop.
+// Stats returns the current stats. If the loop is stalled or has ended, its part is what it last
+// published. The loop must not call it.
 func (n *Node) Stats() Stats {
 	n.inLoop(loopPatience, (*loop).publishFigures)
 	s := *n.published.Load()

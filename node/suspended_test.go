@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// All clocks of a virtual machine may stand still while it is suspended. Then its node cannot know
+// All clocks of a virtual machine may stop while it is suspended. Then its node cannot know
 // that others have claimed its partitions. They tell it as soon as they hear of it again.
 func TestSuspendedWithAllClocks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

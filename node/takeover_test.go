@@ -23,7 +23,7 @@ func spendThree(t *testing.T, keys int, nodes ...*testNode) transport.Limit {
 	return l
 }
 
-// checkRemembered peeks at all keys at every node. Each must have two hits left, and an answer from
+// checkRemembered peeks at all keys at every node. Each must have two hits left, and a response from
 // a holder.
 func checkRemembered(t *testing.T, keys int, l transport.Limit, nodes ...*testNode) {
 	t.Helper()
@@ -57,7 +57,7 @@ func waitCopied(t *testing.T, nodes ...*testNode) {
 }
 
 // countClaims returns a function that says how many partitions these nodes have claimed since, with
-// a copy and without one. Earlier claims do not count: on a busy machine, nodes that start may
+// a replica and without one. Earlier claims do not count: on a busy machine, nodes that start may
 // claim partitions from each other.
 func countClaims(nodes ...*testNode) func() (copied, reset uint64) {
 	all := func() (copied, reset uint64) {
@@ -145,7 +145,7 @@ func TestLeaveKeepsCounts(t *testing.T) {
 	})
 }
 
-// The last two members leave at the same time. They have no one to hand over to, and do not wait
+// The last two members leave at the same time. They have no one to hand off to, and do not wait
 // for each other.
 func TestAllLeaveAtOnce(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
@@ -213,7 +213,7 @@ func TestQuickRestartKeepsCounts(t *testing.T) {
 	})
 }
 
-// A node whose loop stood still decides nothing before it has asked the others. Nobody has claimed
+// A node whose loop stalled decides nothing before it has asked the others. Nobody has claimed
 // its partitions, so it keeps them.
 func TestPausedNodeAsksFirst(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {

@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// A Warning is a fault of the network or the cluster that does not make the node unready. Mostly all
-// nodes have it at once, and a load balancer that removed them would make things worse.
+// A Warning is a fault of the network or the cluster that does not make the node unready. Usually
+// all nodes have it at once, and a load balancer that removed them would make things worse.
 type Warning struct {
 	Cause WarningCause `json:"cause"`
 	// Text says what is wrong, what it means for limits, and what to do.
@@ -29,7 +29,7 @@ const (
 	WarnNoHolder WarningCause = "no-holder"
 )
 
-// WarningCauses has all of them.
+// WarningCauses lists all causes.
 var WarningCauses = []WarningCause{WarnRoundTrip, WarnUDP, WarnNoHolder}
 
 const (
@@ -42,7 +42,7 @@ const (
 	repeatWarningEvery = 10 * time.Minute
 )
 
-// warningWatch is what the loop remembers between two looks for warnings.
+// warningTimers measures how long the conditions of warnings have lasted.
 type warningWatch struct {
 	tooFar, noHolder lasting
 }
@@ -90,7 +90,7 @@ func (lp *loop) roundTripWarning() string {
 		}
 	})
 	covered := lp.cfg.Timers.MaxRoundTrip()
-	// A network that is right at the limit must not make the warning come and go.
+	// The margin keeps the warning from flapping when the network is right at the limit.
 	tooFar := rtt > covered+covered/8
 	if lp.warningWatch.tooFar.look(lp.lastTick, tooFar) < tooFarAfter {
 		return ""

@@ -158,7 +158,7 @@ func TestTokenFileMistakes(t *testing.T) {
 	}
 }
 
-// After a reload new tokens are in force, and old ones are not. A bad file changes nothing.
+// After a reload new tokens are active, and old ones are not. A bad file changes nothing.
 func TestReload(t *testing.T) {
 	tokens, made := open(t, "check")
 	has := func(token string) bool { _, known := tokens.find(token); return known }

@@ -8,25 +8,25 @@ import (
 	"strings"
 )
 
-// A page of any site can make the browser of its reader send requests to a node that only the
-// reader reaches. There are two ways:
+// Any website can make a visitor's browser send requests to a node that only the visitor reaches.
+// There are two attacks:
 //
-//  1. The page sends a request to http://127.0.0.1:7070. The browser adds headers that say so:
-//     Sec-Fetch-Site, or Origin.
-//  2. The page is http://evil.example:7070, and its owner then lets this name lead to 127.0.0.1.
-//     The browser takes the page and the node for one site. But Host still has the name. So a
-//     browser must ask a node by its address, as localhost, or by a name that the node knows.
+//  1. Cross-site request forgery: the page sends a request to http://127.0.0.1:7070. The browser
+//     reveals that in Sec-Fetch-Site or Origin.
+//  2. DNS rebinding: the page is http://evil.example:7070, and its owner then points this name to
+//     127.0.0.1. The browser treats the page and the node as one site, but Host still has the name.
+//     So a browser must address a node by IP address, as localhost, or by an allowed name.
 //
-// Programs may ask by any name, such as that of a load balancer. They show by what they leave out:
-// a browser sends Origin with each request that may change something, and Accept-Language with all
-// others. Node.js sends Accept-Language too, but together with a Sec-Fetch-Mode, which no page can
-// set.
+// Programs may use any name, such as that of a load balancer. They are recognized by the headers
+// that they omit: a browser sends Origin with each request that may change something, and
+// Accept-Language with all others. Node.js sends Accept-Language too, but together with a
+// Sec-Fetch-Mode, which no page can set.
 
-// Hosts are the names by which browsers may ask a node, in lower case. Addresses and localhost need
-// no name here.
+// Hosts is the allowlist of names by which browsers may address a node, in lower case. IP addresses
+// and localhost are always allowed.
 type Hosts map[string]bool
 
-// NewHosts returns a set of names. Empty names are left out.
+// NewHosts returns a set of names. Empty names are omitted.
 func NewHosts(names ...string) Hosts {
 	h := make(Hosts)
 	for _, n := range names {
@@ -47,7 +47,7 @@ func (h Hosts) has(host string) bool {
 	return err == nil || host == "" || host == "localhost" || strings.HasSuffix(host, ".localhost") || h[host]
 }
 
-// A sender is what the headers say of the program that has sent a request.
+// A sender is the kind of client that sent a request, according to its headers.
 type sender uint8
 
 const (
@@ -65,7 +65,7 @@ func senderOf(method, host string, header func(name string) string) sender {
 		return ownPage
 	default:
 		if reads && header("Sec-Fetch-Mode") == "navigate" {
-			return ownPage // a link on another page, which does not see the answer
+			return ownPage // a link on another site, which cannot read the response
 		}
 		return otherPage
 	}

@@ -1,12 +1,12 @@
-// Package access decides who may use the ports of a node for callers and operators. The ports
-// between nodes have the cluster's secret instead.
+// Package access authorizes requests on a node's ports for callers and operators. The ports between
+// nodes use the cluster's secret instead.
 //
 //	role.go     what the owner of a token may do
-//	routes.go   the role that each route needs: the one table of this kind
-//	file.go     reads the file of --token-file; it has the hashes of the tokens and no secret
-//	tokens.go   the tokens in force, and a new token
-//	browser.go  refuses what a page of another site makes a browser send
-//	guard.go    puts these together before the routes of a port
+//	routes.go   the role that each route requires: the only table of its kind
+//	file.go     reads --token-file, which has the hashes of the tokens and no secret
+//	tokens.go   the active tokens, and the creation of new ones
+//	browser.go  detects cross-site requests and DNS rebinding
+//	guard.go    combines these in front of the routes of a port
 //
-// A node without such a file asks nobody for a token. What browser.go refuses is refused on every node.
+// A node without a token file requires no tokens. The checks of browser.go apply on every node.
 package access

@@ -15,10 +15,10 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// A token file has a line for each token: NAME ROLE sha256:HEX. HEX is the SHA-256 of the token. So
-// a reader of the file cannot use the tokens: `stint token` makes them at random, and nobody can
-// guess them from their hashes. A name may have several lines, so that a new token can take the
-// place of an old one without a pause.
+// A token file has a line for each token: NAME ROLE sha256:HEX. HEX is the SHA-256 of the token, so
+// a reader of the file cannot use the tokens: `stint token` generates them randomly, and they
+// cannot be guessed from their hashes. A name may have several lines, so that a token can be
+// rotated without downtime.
 
 const (
 	// maxFile is the largest file, in bytes: about 10,000 tokens.
@@ -32,7 +32,7 @@ const (
 // A hash is the SHA-256 of a token.
 type hash [sha256.Size]byte
 
-// An owner is whom a token belongs to.
+// An owner is the identity behind a token.
 type owner struct {
 	name string
 	role Role

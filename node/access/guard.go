@@ -16,8 +16,8 @@ import (
 // TokenHeader is the header for a token. All routes accept it.
 const TokenHeader = "Stint-Token"
 
-// A Guard stands before the routes of one port, and refuses requests by their headers. So a refused
-// request counts under no limit, and its body is not read.
+// A Guard authorizes the requests of one port by their headers alone. A rejected request therefore
+// counts under no limit, and its body is not read.
 type Guard struct {
 	tokens  *Tokens
 	hosts   Hosts
@@ -40,9 +40,9 @@ func NewGuard(tokens *Tokens, hosts Hosts) *Guard { return &Guard{tokens: tokens
 // Refused returns how many requests were refused for one of the Causes.
 func (g *Guard) Refused(cause int) uint64 { return g.refused[cause].Load() }
 
-// Allow decides whether a request may use a route: one of Routes, or a path that a caller has asked
-// for. It returns the name of the token's owner, or "" if no token was needed. If the request may
-// not pass, it returns the answer. header returns a header of the request.
+// Allow decides whether a request may use a route: one of Routes, or a requested path. It returns
+// the name of the token's owner, or "" if no token was needed. If the request is rejected, it
+// returns the response. header returns a header of the request.
 func (g *Guard) Allow(route, method, host string, header func(name string) string) (name string, refusal *transport.Problem) {
 	r, known := Routes[route]
 	switch {
@@ -52,7 +52,7 @@ func (g *Guard) Allow(route, method, host string, header func(name string) strin
 		return "", nil
 	}
 	from := program
-	if !r.Forwarded { // else the headers are those of the proxy's client, who may well have a browser
+	if !r.Forwarded { // otherwise the headers are those of the proxy's client, which may well be a browser
 		from = senderOf(method, host, header)
 	}
 	if from == otherPage {
@@ -61,7 +61,8 @@ func (g *Guard) Allow(route, method, host string, header func(name string) strin
 	if g.tokens != nil {
 		return g.allowOwner(&r, header)
 	}
-	// browser.go says why. A page of another site has no token, so with tokens any name will do
+	// This stops DNS rebinding (browser.go). Another site has no token, so with tokens any name is
+	// safe.
 	if from == ownPage && !g.hosts.has(host) {
 		return "", g.refuse(byBrowser, http.StatusForbidden,
 			fmt.Sprintf("host %.100q is not allowed for browser requests: use the node's IP address, or start it with --allowed-hosts or --token-file", host))
@@ -82,8 +83,8 @@ func (g *Guard) allowOwner(r *Route, header func(name string) string) (name stri
 	return g.ownerOf(token, r.Needs)
 }
 
-// AllowToken decides by a token alone, for a door that does not speak HTTP. The token "" is a
-// caller that sent none. It returns nil if the owner may do what needs the role.
+// AllowToken decides by a token alone, for a door that does not speak HTTP. The token "" means that
+// the caller sent none. It returns nil if the owner has the required role.
 func (g *Guard) AllowToken(token string, needs Role) *transport.Problem {
 	if g.tokens == nil {
 		return nil
@@ -107,7 +108,7 @@ func (g *Guard) ownerOf(token string, needs Role) (name string, refusal *transpo
 	return o.name, nil
 }
 
-// May reports whether the token of a request that was allowed may also do what needs another role.
+// May reports whether the token of an allowed request also has another role.
 func (g *Guard) May(h http.Header, needs Role) bool {
 	if g.tokens == nil {
 		return true
@@ -131,7 +132,7 @@ func tokenOf(header func(name string) string, forwarded bool) string {
 	switch strings.ToLower(scheme) {
 	case "bearer":
 		return rest
-	case "basic": // a browser asks its user for a name and a password, and the password is the token
+	case "basic": // a browser prompts for a name and a password, and the password is the token
 		if pair, err := base64.StdEncoding.DecodeString(rest); err == nil {
 			_, token, _ := strings.Cut(string(pair), ":")
 			return token
@@ -140,8 +141,8 @@ func tokenOf(header func(name string) string, forwarded bool) string {
 	return ""
 }
 
-// Check is Allow for the port that answers rate limit checks. It returns nil if the request may
-// pass. For programs, where no token is needed, it allocates nothing and takes no lock.
+// Check is Allow for the port that serves rate limit checks. It returns nil if the request is
+// allowed. For a program on a node without tokens, it allocates nothing and takes no lock.
 func (g *Guard) Check(path []byte, h *fasthttp.RequestHeader) *transport.Problem {
 	if g.tokens == nil && len(h.Peek("Sec-Fetch-Site")) == 0 && len(h.Peek("Origin")) == 0 {
 		return nil // a program: browsers send Origin with each POST, and no other method is a check
@@ -150,8 +151,8 @@ func (g *Guard) Check(path []byte, h *fasthttp.RequestHeader) *transport.Problem
 	return refusal
 }
 
-// Wrap puts the guard before a handler that is registered with the pattern route. refuse writes the
-// answer to a request that may not pass.
+// Wrap puts the guard in front of a handler that is registered with the pattern route. refuse
+// writes the response to a rejected request.
 func (g *Guard) Wrap(route string, next http.Handler, refuse func(http.ResponseWriter, *transport.Problem)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, refusal := g.Allow(route, r.Method, r.Host, r.Header.Get)

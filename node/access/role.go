@@ -6,16 +6,17 @@ import (
 	"strings"
 )
 
-// A Role says what the owner of a token may do. The roles are no ladder: a program that spends hits
-// need not read what others spend, and Prometheus need not spend. A token may have several roles.
+// A Role says what the owner of a token may do. Roles are not hierarchical: a program that spends
+// hits need not read what others spend, and Prometheus need not spend. A token may have several
+// roles.
 type Role uint8
 
 const (
-	// Check spends hits and gives them back.
+	// Check spends and refunds hits.
 	Check Role = 1 << iota
-	// Read reads counts, the busiest keys, members and metrics.
+	// Read reads counters, the busiest keys, members and metrics.
 	Read
-	// Steer changes overrides, blocks, counts and pushed policies. It may also do what Read may.
+	// Steer changes overrides, blocks, counters and pushed policies. It includes Read.
 	Steer
 	// Admin may do everything.
 	Admin
@@ -29,7 +30,7 @@ var roleNames = []struct {
 
 var errRole = errors.New("want check, read, steer or admin, or a comma-separated list of them")
 
-// ParseRole reads one role or several with commas between them, such as check,read.
+// ParseRole parses a comma-separated list of roles, such as check,read.
 func ParseRole(text string) (r Role, err error) {
 	for one := range strings.SplitSeq(text, ",") {
 		found := false
@@ -56,7 +57,7 @@ func (r Role) String() string {
 	return strings.Join(names, ",")
 }
 
-// may reports whether a token with this role may do what needs another one.
+// may reports whether r includes the required role.
 func (r Role) may(need Role) bool {
 	if r&Steer != 0 {
 		r |= Read

@@ -2,25 +2,25 @@ package access
 
 import "github.com/stint-limiter/stint/transport/openapi"
 
-// A Route says who may use a route. The zero Route lets nobody pass.
+// A Route says who may use a route. The zero Route allows nobody.
 type Route struct {
 	// Needs is the role that a token must have.
 	Needs Role
-	// Open lets everybody pass: the route says nothing about callers, and changes nothing.
+	// Open allows everybody: the route reveals nothing about callers, and changes nothing.
 	Open bool
-	// Forwarded says that a proxy passes on the headers of its own client. Then Authorization
-	// belongs to that client, and so do the headers by which a browser shows.
+	// Forwarded means that a proxy passes on its own client's headers. Authorization then belongs
+	// to that client, as do the headers that identify a browser.
 	Forwarded bool
 }
 
-// Routes has each route of the ports for callers and operators, by the pattern that it is
-// registered with. A node refuses every request to a route that is not here.
+// Routes has every route of the ports for callers and operators, by its registered pattern. A node
+// rejects every request to a route that is not listed.
 var Routes = map[string]Route{
 	// Port P, for checks.
 	"/v1/check":  {Needs: Check},
 	"/v1/auth":   {Needs: Check, Forwarded: true},
 	openapi.Path: {Open: true},
-	// A customer has no token, but a link, which the page itself checks.
+	// A customer has a portal link instead of a token, and the page itself verifies it.
 	"/v1/customer": {Open: true},
 
 	// Port P too, for gubernator's clients.

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// Tokens are the tokens of a file. Any goroutine may call the methods. A nil *Tokens stands for a
-// node that asks nobody for a token.
+// Tokens are the tokens of a file. They are safe for concurrent use. A nil *Tokens means that the
+// node requires no token.
 type Tokens struct {
 	path   string
 	all    atomic.Pointer[map[hash]owner]
@@ -22,7 +22,7 @@ func Open(path string) (*Tokens, error) {
 	return t, t.Reload()
 }
 
-// Reload reads the file again. After an error the old tokens stay in force.
+// Reload reads the file again. After an error the previous tokens stay active.
 func (t *Tokens) Reload() error {
 	all, err := readFile(t.path)
 	t.failed.Store(err != nil)
@@ -39,19 +39,19 @@ func (t *Tokens) Failed() bool { return t != nil && t.failed.Load() }
 // Count returns the number of tokens.
 func (t *Tokens) Count() int { return len(*t.all.Load()) }
 
-// find returns the owner of a token. It looks for the token's hash. So the time that it takes tells
-// nothing about the tokens that there are.
+// find returns the owner of a token. It looks up the token's hash, so its timing reveals nothing
+// about the valid tokens.
 func (t *Tokens) find(token string) (o owner, known bool) {
 	o, known = (*t.all.Load())[sha256.Sum256([]byte(token))]
 	return o, known
 }
 
-// New makes a token. line is its line for the token file.
+// New generates a token, and its line for the token file.
 func New(name string, role Role) (token, line string, err error) {
 	if !validName(name) {
 		return "", "", fmt.Errorf("name %.40q: want at most %d bytes of printable text without spaces", name, maxName)
 	}
-	token = "stint_" + rand.Text() // the prefix lets scanners for secrets find it
+	token = "stint_" + rand.Text() // the prefix lets secret scanners find it
 	sum := sha256.Sum256([]byte(token))
 	return token, fmt.Sprintf("%s %s %s%s", name, role, hashPrefix, hex.EncodeToString(sum[:])), nil
 }

@@ -8,16 +8,16 @@ import (
 
 // Access says who may use the ports of a node.
 type Access struct {
-	// Open has a sentence for each port that other machines reach and that wants no token.
+	// Open has a sentence for each port that other hosts can reach without a token.
 	Open []string
-	// Tokens are the tokens in force; nil: none is needed.
+	// Tokens are the active tokens; nil: none is required.
 	Tokens *access.Tokens
 	// Guards are the guards of the ports, by the port's name.
 	Guards map[string]*access.Guard
 }
 
-// WantCertificate refuses requests without a client certificate that the server's TLS settings have
-// verified. Health pages are for everybody, because the probes of Kubernetes have no certificate.
+// RequireClientCertificate rejects requests without a verified client certificate. The health
+// routes are exempt, because Kubernetes probes have no certificate.
 func WantCertificate(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		health := r.URL.Path == "/livez" || r.URL.Path == "/readyz"

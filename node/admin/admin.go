@@ -20,20 +20,20 @@ import (
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-// A Config is what the admin pages need: all of it, unless a field says otherwise.
+// A Config configures the admin API. Every field is required unless it says otherwise.
 type Config struct {
 	Node *node.Node
-	// Callers returns whom a text names: policy.Callers for the policies in force.
+	// Callers returns the callers that a text may name: policy.Callers for the active policies.
 	Callers func(text string) []policy.Named
-	// Misspelt returns what a text may mean whose attribute no policy has: policy.Misspelt.
+	// Misspelt suggests a correction for a text whose attribute is in no policy.
 	Misspelt func(text string) string
-	// Override gives a check the limits that operators have set for its key.
+	// Override applies the overrides of a check's key to its limits.
 	Override func(*transport.Check)
 	// Hash returns the key under which a record is stored for a text that may be a secret.
 	Hash func(text string) string
 	// Doors returns the doors' counters, for metrics.
 	Doors func() []DoorStats
-	// MissingSince returns when a member stopped answering, or zero.
+	// MissingSince returns when a member stopped responding, or zero.
 	MissingSince func(member string) time.Time
 	// Proxy returns the counters of the proxy in front of an API, or nil if there is none.
 	Proxy func() *proxy.Stats
@@ -41,44 +41,43 @@ type Config struct {
 	Rules func() []policy.RuleStats
 	// ReloadFailed reports whether the last reload of the policies was refused.
 	ReloadFailed func() bool
-	// Certificate returns when the TLS certificate ends, or zero if there is none, whether that is
-	// soon, and whether newer files for TLS were refused.
+	// Certificate returns when the TLS certificate expires (zero if there is none), whether it is
+	// due for renewal, and whether newer TLS files were rejected.
 	Certificate func() (end time.Time, soon, refused bool)
-	// Peers returns the counters of the port for other nodes.
+	// Peers returns the counters of the peer port.
 	Peers func() PeerStats
 	// LogDropped returns how many log lines were dropped. nil: nobody counts them.
 	LogDropped func() uint64
-	// Guard refuses requests to these pages.
+	// Guard authorizes requests to the admin API.
 	Guard *access.Guard
 	// Access says who may use the node's ports, for /v1/members and metrics.
 	Access *Access
-	// Steering has what operators say.
+	// Store holds the overrides, blocks and pushed policies.
 	Steering Steering
-	// Link returns a link to the page that shows a customer's key until some time. The error says
-	// why there is none.
+	// PortalLink returns a link to the customer page of a key, valid until the given time.
 	Link func(key string, until time.Time) (string, error)
 	// Persistent reports that the node stores overrides, blocks and revocations on disk.
 	Persistent bool
-	// Notices has the notices of policies.
+	// Webhooks reports on and tests the policies' webhooks.
 	Notices Notices
-	// Usage returns what callers have asked all nodes in the last minute. With records, only keys
-	// are reported to which one of them applies.
+	// Usage returns the cluster's usage in the last minute. If records are given, it reports only
+	// the keys to which one of them applies.
 	Usage func(context.Context, []Record) Usage
-	// History returns what they have asked before.
+	// History returns earlier usage.
 	History func(context.Context, *usagehistory.Query) History
 	// HistoryStats returns the counters of the history on disk, or nil without one.
 	HistoryStats func() *usagehistory.Stats
-	// Requests bounds the requests that run, and Messages the memory for their bodies. /livez and
-	// /readyz need nothing of it. nil: there is no bound.
+	// Requests bounds the requests in flight, and Messages the memory for their bodies. /livez and
+	// /readyz are exempt. nil: there is no bound.
 	Requests, Messages *budget.Share
-	// Shares returns how the ports use what each of them may use, for metrics.
+	// Shares returns the usage of the ports' resource budgets, for metrics.
 	Shares  func() []budget.Stats
 	Version string
 	Log     *slog.Logger
 }
 
-// NewServer returns an HTTP server of the admin pages, with timeouts and a limit on headers. The
-// caller gives it a listener.
+// NewServer returns an HTTP server for the admin API, with timeouts and a limit on headers. The
+// caller supplies the listener.
 func NewServer(c Config) *http.Server {
 	return &http.Server{
 		Handler:           withinBudget(&c, Handler(c)),
@@ -92,8 +91,8 @@ func NewServer(c Config) *http.Server {
 	}
 }
 
-// withinBudget limits requests and their bodies. The budget of a small node has no room for the
-// largest push, and a retry would not help.
+// withinBudget limits requests and their bodies. The largest push does not fit into the budget of a
+// small node, and a retry would not help.
 func withinBudget(c *Config, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		longest := int64(maxPushBody)
@@ -105,13 +104,13 @@ func withinBudget(c *Config, next http.Handler) http.Handler {
 	})
 }
 
-// isProbe reports whether a request asks if the node is well. An orchestrator that asks may restart
-// the node if there is no answer.
+// isProbe reports whether a request is a health probe. An orchestrator may restart the node if a
+// probe gets no response.
 func isProbe(r *http.Request) bool {
 	return r.Method == http.MethodGet && (r.URL.Path == "/livez" || r.URL.Path == "/readyz")
 }
 
-// Handler returns the admin pages.
+// Handler returns the handler of the admin API.
 func Handler(c Config) http.Handler {
 	a := &pages{Config: c, historyTurn: make(chan struct{}, 1), redacted: new(redactedPush)}
 	mux := http.NewServeMux()
@@ -125,7 +124,7 @@ func Handler(c Config) http.Handler {
 	return mux
 }
 
-// routes returns all pages by their patterns. access.Routes says who may use each of them.
+// routes returns all handlers by their patterns. access.Routes says who may use each.
 func (a *pages) routes() map[string]http.Handler {
 	return map[string]http.Handler{
 		"GET /{$}":             http.HandlerFunc(a.dashboard),
@@ -153,7 +152,7 @@ func (a *pages) routes() map[string]http.Handler {
 	}
 }
 
-// logged logs whose token changes something.
+// logged logs the owner of the token of each request that may change something.
 func (a *pages) logged(pattern string, page http.Handler) http.Handler {
 	if strings.HasPrefix(pattern, http.MethodGet) {
 		return page
@@ -166,8 +165,8 @@ func (a *pages) logged(pattern string, page http.Handler) http.Handler {
 	})
 }
 
-// refuse answers a request that may not use a page. The browser of a person then asks for a
-// password, which is the token.
+// refuse responds to an unauthorized request. A browser then prompts for a password, which is the
+// token.
 func refuse(w http.ResponseWriter, no *transport.Problem) {
 	if no.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Stint: enter a token as the password", charset="UTF-8"`)
@@ -177,18 +176,18 @@ func refuse(w http.ResponseWriter, no *transport.Problem) {
 
 type pages struct {
 	Config
-	historyTurn chan struct{} // has an entry while a question about the history is answered: one at a time
+	historyTurn chan struct{} // semaphore: one history query at a time
 	redacted    *redactedPush
 }
 
-// describeAPI answers with the OpenAPI document of these pages.
+// describeAPI responds with the OpenAPI document of the admin API.
 func describeAPI(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(openapi.Admin)
 }
 
-// A jsonPage answers in JSON. An error of it is the caller's fault, unless it is a problem with
-// another status.
+// A jsonHandler responds in JSON. Its error becomes status 400, unless it is a problem with another
+// status.
 type jsonPage func(*http.Request) (any, error)
 
 func (page jsonPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {

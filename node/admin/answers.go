@@ -7,10 +7,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
-// This file has all that the pages answer. The port writes these types, and the commands of stint
-// read them. An older release leaves fields out.
+// This file has the responses of the admin API. The port writes these types, and the stint commands
+// read them. An older release omits some fields.
 
-// Members is /v1/members.
+// Members is the response of /v1/members.
 type Members struct {
 	Ring  string `json:"ring"`  // this node's ring
 	Phase string `json:"phase"` // starting, serving or leaving
@@ -21,15 +21,15 @@ type Members struct {
 	Members  []Member       `json:"members"`
 	// PolicyDifferences has the policies that are not the same on all members.
 	PolicyDifferences []node.PolicyDifference `json:"policy_differences,omitempty"`
-	// Open says which ports of this node every machine that reaches them may use.
+	// Open lists the ports of this node that any host that reaches them may use.
 	Open []string `json:"open,omitempty"`
-	// You is the name of the token that asks.
+	// You is the owner of the request's token.
 	You string `json:"you,omitempty"`
 	// Refused has the peers that this node did not accept as members.
 	Refused []RefusedPeer `json:"refused,omitempty"`
 }
 
-// A Member is one of them.
+// A Member is one member of the cluster.
 type Member struct {
 	Name       string `json:"name"`
 	State      string `json:"state"` // alive, suspect, left, dead or forgotten
@@ -37,7 +37,7 @@ type Member struct {
 	Serving    bool   `json:"serving"`
 	Leaving    bool   `json:"leaving,omitempty"`
 	StartID    uint64 `json:"start_id"`
-	Partitions int    `json:"partitions"`       // that it is home to
+	Partitions int    `json:"partitions"`       // whose home it is
 	Ring       string `json:"ring"`             // the ring that it has, by its last gossip
 	Checks     string `json:"checks,omitempty"` // the address for checks
 	Peers      string `json:"peers,omitempty"`  // the address for other members
@@ -45,21 +45,21 @@ type Member struct {
 	Zone       string `json:"zone,omitempty"`
 	// TZData is the release of the member's time zone database. Older releases of Stint omit it.
 	TZData string `json:"tzdata,omitempty"`
-	// Patience should be the same for all members. Left out if the member does not tell it.
+	// Patience should be the same for all members. It is omitted if the member does not publish it.
 	Patience float64 `json:"patience,omitempty"`
-	// Policies is left out if the member's build does not tell them.
+	// Policies is omitted if the member's release does not publish them.
 	Policies *MemberPolicies `json:"policies,omitempty"`
-	// Misread: this node and the member do not understand each other's messages.
+	// Incompatible means that this node and the member cannot decode each other's messages.
 	Misread bool `json:"misread,omitempty"`
 	// CountsOnly: the member runs an older release. Where it is the holder, limits have no lockouts
 	// and no time zones, and count each request instead of distinct values. Only nodes of
 	// cdada140 set it.
 	CountsOnly bool `json:"counts_only,omitempty"`
-	// RoundTrip is the network round-trip time from this node, in microseconds. Left out if it is
+	// RoundTrip is the network round-trip time from this node, in microseconds. Omitted if it is
 	// not known.
 	RoundTrip int64 `json:"round_trip_us,omitempty"`
-	// SilentSince is when a member stopped answering, in Unix milliseconds, and Why says what is
-	// known of the cause.
+	// SilentSince is when a member stopped responding, in Unix milliseconds, and Why is what is
+	// known about the cause.
 	SilentSince int64  `json:"silent_since_ms,omitempty"`
 	Why         string `json:"why,omitempty"`
 }
@@ -69,7 +69,7 @@ type MemberPolicies struct {
 	Digest string `json:"digest"`          // of all its policies; "": it has none
 	Count  *int   `json:"count,omitempty"` // left out: not known yet
 	Other  bool   `json:"other,omitempty"` // they differ from this node's
-	// Running says whether they were pushed. It is left out if the member has not said so.
+	// Running says whether they were pushed. It is omitted if the member has not reported it.
 	*overrides.Running
 }
 
@@ -80,23 +80,23 @@ type RefusedPeer struct {
 	Why  string `json:"why"`
 }
 
-// Forgotten names the member that is given up.
+// Forgotten names the member that was removed.
 type Forgotten struct {
 	Name string `json:"forgotten"`
 }
 
-// Usage is what callers have asked the whole cluster in the last minute.
+// Usage is the whole cluster's usage in the last minute.
 type Usage struct {
 	usage.Report
 	Nodes   int      `json:"nodes"`             // nodes that have answered
 	Missing []string `json:"missing,omitempty"` // members that have not
-	// Conditions has the condition of each node, by name. It lacks nodes that have not answered,
+	// Conditions has the condition of each node, by name. It lacks nodes that have not responded,
 	// and those of older releases.
 	Conditions map[string]*Condition `json:"conditions"`
-	// Unsettled has the reasons why no node should be taken away by force now. Empty: each count is
-	// on two nodes.
+	// Unsettled has the reasons why no node should be killed now. It is empty if each counter is on
+	// two nodes.
 	Unsettled []string `json:"unsettled"`
-	// Networks are those from which several addresses have asked, the busiest first.
+	// Networks are those from which several addresses have sent requests, busiest first.
 	Networks []Network `json:"networks"`
 	// Programs are the rules that programs apply themselves, as the nodes know them.
 	Programs []Program `json:"programs,omitempty"`
@@ -113,8 +113,8 @@ type Program struct {
 	Limits []string `json:"limits"`
 }
 
-// A Network is one from which several addresses have asked. Somebody who floods an API often has
-// more than one.
+// A Network is one from which several addresses have sent requests. Floods often come from more
+// than one address.
 type Network struct {
 	Network   string `json:"network"`
 	Addresses int    `json:"addresses"`
@@ -124,74 +124,73 @@ type Network struct {
 	Blocked bool `json:"blocked,omitempty"`
 }
 
-// A Condition is what a node says of itself to people: which partitions move to it, and what is
-// wrong there, or has gone wrong since it started.
+// A Condition is a node's status for people: which partitions are moving to it, and its current and
+// past faults.
 type Condition struct {
-	// Coming is how many partitions this node is to take over and does not hold yet. 0: no move is
-	// under way.
+	// Incoming is how many partitions this node has yet to take over. 0: no move is in progress.
 	Coming int `json:"coming"`
 	// Move is a sentence about the move under way, or else about the last one. "": there was none.
 	Move   string  `json:"move,omitempty"`
 	Faults []Fault `json:"faults"`
-	// Copies is left out by older releases.
+	// Replication is omitted by older releases.
 	Copies *node.CopyReport `json:"copies,omitempty"`
 }
 
 // A Fault is something that has gone wrong once or more since the node started, or that is wrong now.
 type Fault struct {
-	Cause string `json:"cause"` // one of few words
+	Cause string `json:"cause"` // from a small fixed set
 	Count uint64 `json:"count"`
 	// Text says what happened, what it means for limits, and what to do.
 	Text string `json:"text"`
-	// Now says that the fault lasts. Such a fault leaves the list when it is over.
+	// Now means that the fault is ongoing. Such a fault leaves the list when it ends.
 	Now bool `json:"now,omitempty"`
 }
 
-// A History is what callers have asked before the last minute.
+// A History is the usage before the last minute.
 type History = usagehistory.Result
 
 // A HistoryGap is usage that a History may lack.
 type HistoryGap = usagehistory.Gap
 
-// An Explanation says how the next request of a caller would be answered, and why.
+// An Explanation says how a caller's next request would be decided, and why.
 type Explanation struct {
 	node.Explanation
-	// what they have said of the keys by which this caller is counted
+	// the overrides and blocks of the keys by which this caller is counted
 	Operators []Record `json:"operators,omitempty"`
 }
 
-// A Record is what an operator has said: an override, a block, or pushed policies.
+// A Record is an override, a block, or a push of policies.
 type Record = overrides.Record
 
-// Records are the overrides and blocks in force.
+// Records are the active overrides and blocks.
 type Records struct {
 	Records []Record `json:"records"`
 	// Total is the number of records on all pages.
 	Total int `json:"total"`
-	// Next is the parameter after of the next page. It is left out on the last page.
+	// Next is the parameter after of the next page. It is omitted on the last page.
 	Next string `json:"next,omitempty"`
 }
 
-// Told says what holds after an order.
+// A ChangeResult is the response to a ChangeRequest that sets or removes a record.
 type Told struct {
 	Record  Record   `json:"record"`
 	Records []Record `json:"records,omitempty"` // all that were set: policies may write one caller differently
-	// Reached is how many callers of the last minute the key names. Nil: nobody knows, because no
-	// rule counts by it.
+	// Reached is how many callers of the last minute the key matches. It is nil if that is unknown,
+	// because no rule counts by the key.
 	Reached *int     `json:"reached,omitempty"`
 	Missed  []string `json:"missed"`          // nodes that did not answer
 	Older   []string `json:"older,omitempty"` // nodes of a release that is too old
 	Note    string   `json:"note,omitempty"`  // what the operator may not expect
 }
 
-// Reset says whose hits are forgotten.
+// Reset is the response to a reset of counters.
 type Reset struct {
 	Key     string `json:"key"`
 	Limits  int    `json:"limits"`            // how many were reset
 	Reached *int   `json:"reached,omitempty"` // how many callers of the last minute the key names
 }
 
-// Revoked says whose links have ended.
+// Revoked is the response to a revocation of portal links.
 type Revoked struct {
 	Key    string   `json:"key"`
 	Missed []string `json:"missed"`          // nodes that did not answer
@@ -199,7 +198,7 @@ type Revoked struct {
 	Note   string   `json:"note,omitempty"`  // what the operator may not expect
 }
 
-// A Link leads to the page of a customer.
+// A PortalLink leads to a customer's page.
 type Link struct {
 	Key   string `json:"key"`
 	URL   string `json:"url"`
@@ -213,12 +212,12 @@ type PolicyFile struct {
 	Text string `json:"text"`
 }
 
-// Pushed says what holds after a push or its removal.
+// Pushed is the response to a push or its removal.
 type Pushed struct {
 	Push   int64    `json:"push"`            // its number
 	Missed []string `json:"missed"`          // nodes that did not answer
-	Older  []string `json:"older,omitempty"` // only nodes of an older release say it
-	Newer  string   `json:"newer,omitempty"` // what another operator has pushed at the same time, and is in force
+	Older  []string `json:"older,omitempty"` // sent only by older releases
+	Newer  string   `json:"newer,omitempty"` // a concurrent push by another operator, which is now active
 	Note   string   `json:"note,omitempty"`  // what the operator may not expect
 }
 
@@ -231,16 +230,16 @@ type LastPush struct {
 	Files  []PolicyFile `json:"files"`
 }
 
-// A NoticeTest is how one webhook has taken a test.
+// A WebhookTest is the result of a test event to one webhook.
 type NoticeTest struct {
 	Policy  string `json:"policy"`
 	Webhook string `json:"webhook"`         // its host: the rest of the URL may be a secret
 	Signed  bool   `json:"signed"`          // false: the policy has no secret_file for it
-	Error   string `json:"error,omitempty"` // "": it has taken the test
+	Error   string `json:"error,omitempty"` // "": the webhook accepted the event
 	MS      int64  `json:"ms"`
 }
 
-// NoticeTests has one for each webhook.
+// WebhookTests has one result for each webhook.
 type NoticeTests struct {
 	Tests []NoticeTest `json:"tests"`
 }

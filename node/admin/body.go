@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// wantJSON refuses requests without JSON: a page of another site can make a browser send a request
+// requireJSON rejects requests that are not JSON. Another site can make a browser send a request
 // here, but not with this content type.
 func wantJSON(r *http.Request) error {
 	if t, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || t != "application/json" {
@@ -28,7 +28,7 @@ func readJSON(r *http.Request, into any) error {
 	if err := wantJSON(r); err != nil {
 		return err
 	}
-	// programs of Windows send a byte-order mark
+	// Windows programs send a byte order mark.
 	d := json.NewDecoder(transform.NewReader(r.Body, unicode.BOMOverride(transform.Nop)))
 	d.DisallowUnknownFields()
 	err := d.Decode(into)
@@ -56,7 +56,7 @@ func pushTooLarge(limit int64) error {
 	return fmt.Errorf("the request body exceeds %d bytes; the policy files may total %d bytes", limit, MaxPolicies)
 }
 
-// wrongBody says what is wrong with a body. The tag `want` of a field says what it takes.
+// describeBodyError explains a decoding error. A field's `want` tag describes its valid values.
 func wrongBody(err error, into any) string {
 	fields := reflect.TypeOf(into).Elem()
 	var names []string

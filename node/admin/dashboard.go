@@ -11,7 +11,8 @@ import (
 //go:embed dashboard/index.html
 var dashboardPage []byte
 
-// dashboardPolicy lets the page run its own script, ask this node, and nothing else.
+// dashboardPolicy is the content security policy: the page may run its own script and call this
+// node, and nothing else.
 var dashboardPolicy = func() string {
 	_, rest, _ := bytes.Cut(dashboardPage, []byte("<script>"))
 	script, _, _ := bytes.Cut(rest, []byte("</script>"))

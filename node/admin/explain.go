@@ -19,8 +19,8 @@ import (
 // as many.
 const maxExplained = 16_000
 
-// explainTime is how long an explanation waits for what the other members know of the caller. One
-// that is down must not hold it up.
+// explainTimeout is how long an explanation waits for the other members' usage of the caller, so
+// that a member that is down does not delay it.
 const explainTime = 250 * time.Millisecond
 
 func (a *pages) explain(r *http.Request) (any, error) {
@@ -44,7 +44,7 @@ func (a *pages) explain(r *http.Request) (any, error) {
 	if q.Get("usage") == "false" {
 		whom.Usage = func(context.Context, []overrides.Record) (none Usage) { return none }
 	}
-	s, _ := whom.whom(asking, key) // whom nobody can be, has spent nothing
+	s, _ := whom.whom(asking, key) // a text that matches nobody has spent nothing
 	if len(peeks) == 0 {
 		key = s.shownKey()
 	}
@@ -96,11 +96,11 @@ func withoutRule(key []byte) string {
 	return string(key[at:])
 }
 
-// shownOfGroup is how many callers of a group are explained: the busiest of the last minute.
+// maxGroupExplained is how many callers of a group are explained: the busiest of the last minute.
 const shownOfGroup = 20
 
-// denyBlocked says of limits that a blocked key is denied. key is that of the limits that name none.
-// A block of blockedBy, which may be "", denies under all limits.
+// denyBlocked marks the limits of blocked keys as denied. key applies to the limits that have none
+// of their own. A block of blockedBy, which may be "", denies under all limits.
 func (a *pages) denyBlocked(limits []node.LimitState, key, blockedBy string) {
 	now, blocks := time.Now(), map[string]*overrides.Record{}
 	for i := range limits {
@@ -122,7 +122,7 @@ func (a *pages) denyBlocked(limits []node.LimitState, key, blockedBy string) {
 	}
 }
 
-// keysFor returns some keys, and those that the peeks have instead.
+// keysFor returns the non-empty keys, plus those of the peeks.
 func keysFor(keys []string, peeks []transport.Check) []string {
 	keys = slices.DeleteFunc(keys, func(key string) bool { return key == "" })
 	for i := range peeks {

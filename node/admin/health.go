@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// maxStall is how long the node's loop may stand still before /livez fails, which restarts the
-// process. Even a badly starved machine stands still for less.
+// maxStall is how long the node's loop may stall before /livez fails, which restarts the process.
+// Even a badly starved host stalls for less.
 const maxStall = 20 * time.Second
 
 func (a *pages) livez(w http.ResponseWriter, _ *http.Request) {
@@ -23,10 +23,10 @@ func (a *pages) livez(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintln(w, "ok")
 }
 
-// readyz lists the causes, one a line. The first line is the node's phase.
+// readyz lists why the node is not ready, one cause per line. The first line is the node's phase.
 //
-// With ?verbose, a node that is ready lists below its "ok" what is wrong all the same. Without it
-// there is no list, because a load balancer may compare the whole text.
+// With ?verbose, a ready node lists its warnings below "ok". Without it there is no list, because a
+// load balancer may compare the whole body.
 func (a *pages) readyz(w http.ResponseWriter, r *http.Request) {
 	obstacles := a.Node.Obstacles()
 	if len(obstacles) == 0 {
@@ -60,8 +60,8 @@ func (a *pages) writeWarnings(w io.Writer) {
 	}
 }
 
-// beganAlone returns a sentence if this node serves although it has met none of the members that it
-// is to join. Else it returns "".
+// beganAlone returns a warning if this node serves although it has reached none of its seeds, and
+// "" otherwise.
 func (a *pages) beganAlone() string {
 	v := a.Node.Gossip().View()
 	if len(v.Members) > 1 || a.Node.Gossip().Alone() || !a.Node.Ready() {

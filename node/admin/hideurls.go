@@ -11,9 +11,9 @@ import (
 // anyURL finds URLs in texts and comments.
 var anyURL = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://\S+`)
 
-// hideURLs returns a policy file in which URLs have no more than their host. Those of webhooks are
-// often secrets, and so are passwords and queries. The file is written anew from what it means: an
-// escape or a line break within a URL hides nothing from a program.
+// redactURLs returns a policy file in which URLs are cut after the host. Webhook URLs are often
+// secrets, as are passwords and query strings. The file is parsed and encoded again, so that an
+// escape or a line break within a URL cannot defeat the redaction.
 func hideURLs(text []byte) string {
 	var file yaml.Node
 	if err := yaml.Unmarshal(text, &file); err != nil {
@@ -29,7 +29,7 @@ func hideURLs(text []byte) string {
 
 func hideIn(n *yaml.Node) {
 	if at := anyURL.FindStringIndex(n.Value); at != nil && at[0] == 0 {
-		n.Value = webhook.Host(n.Value) // also behind a space
+		n.Value = webhook.Host(n.Value) // including any part after a space
 	}
 	for _, s := range []*string{&n.Value, &n.HeadComment, &n.LineComment, &n.FootComment} {
 		if cut := anyURL.ReplaceAllStringFunc(*s, webhook.Host); cut != *s {

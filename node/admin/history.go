@@ -14,7 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// defaultTime is what a request without `since` gets: the day before `until`.
+// defaultPeriod applies to a request without `since`: the day before `until`.
 const defaultTime = 24 * time.Hour
 
 func (a *pages) history(r *http.Request) (any, error) {
@@ -99,11 +99,11 @@ func ParseDuration(text string) (time.Duration, error) {
 	return time.ParseDuration(text)
 }
 
-// maxAgo is longer than anything is kept.
+// maxAgo exceeds the retention of all usage.
 const maxAgo = 3650 * 24 * time.Hour
 
-// parseMoment reads how long ago something was (90m, 24h, 7d), a day (2027-03-01, which begins by
-// UTC), or a moment (2027-03-01T12:00:00Z).
+// parseTime parses a duration ago (90m, 24h, 7d), a date (2027-03-01, at midnight UTC), or a
+// timestamp (2027-03-01T12:00:00Z).
 func parseMoment(text string, now time.Time) (time.Time, error) {
 	ago, err := ParseDuration(text)
 	t := now.Add(-ago)

@@ -11,12 +11,11 @@ import (
 )
 
 const (
-	// usualLink is how long a link to a customer's page lasts unless the operator says it, and
-	// maxLink is the most.
+	// defaultLinkTTL is the default lifetime of a portal link, and maxLinkTTL the longest.
 	usualLink, maxLink = 30 * 24 * time.Hour, 400 * 24 * time.Hour
 )
 
-// link makes a link that shows a customer their limits and use, and nothing else.
+// createPortalLink creates a link that shows a customer their limits and usage, and nothing else.
 func (a *pages) link(o *Order, s *subject, err error) (any, error) {
 	lasts := time.Duration(cmp.Or(o.ForMS, usualLink.Milliseconds())) * time.Millisecond
 	switch {
@@ -44,8 +43,8 @@ func (a *pages) link(o *Order, s *subject, err error) (any, error) {
 	return made, nil
 }
 
-// revoke ends all links of a customer, on all nodes. The record lasts as long as the oldest of them
-// might.
+// revoke revokes all portal links of a customer, on all nodes. The record lasts as long as any of
+// the links could.
 func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
 	if unclear := ambiguous(""); errors.As(err, &unclear) {
 		return nil, err
@@ -53,8 +52,8 @@ func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
 	if s.Group {
 		return nil, fmt.Errorf("%s matches several callers, but a link is for only one: revoke the links of each caller, or rotate the cluster secret to end all links", o.Key)
 	}
-	// The policies may have changed since the link was made, so its key may be exactly the text,
-	// whatever they make of that today. The text may be a secret, so only its hash is stored.
+	// The policies may have changed since the link was created, so its key may be the literal text,
+	// however they read it today. The text may be a secret, so only its hash is stored.
 	var keys []string
 	for _, r := range a.recordsToStore(s, overrides.Revocation) {
 		if s.ofPolicy || len(s.reached) > 0 {

@@ -17,7 +17,7 @@ const MaxPage = 1000
 // streamedPage is how many records are in memory at a time while the whole list is sent.
 const streamedPage = 250
 
-// steeringList responds with one page of overrides and blocks, or with all if there is no limit.
+// listRecords responds with one page of overrides and blocks, or with all if there is no limit.
 func (a *pages) steeringList(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	limit, paged := streamedPage, query.Has("limit")

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A lockoutResult says what became of the lockouts that an order ends.
+// A lockoutResult is the outcome of ending a subject's lockouts.
 type lockoutResult struct {
 	ended     []transport.Check
 	exhausted []transport.Check // their lockout has ended, but nothing remains of the limit
@@ -54,8 +54,8 @@ func (a *pages) endLockouts(peeks []transport.Check, terms policy.RuleTerms) (re
 	return result
 }
 
-// withLowestQuotas lowers each limit that comes with the request. A lockout does not show under a
-// limit that is higher than the one that was exceeded.
+// withLowestQuotas lowers each limit that depends on the request. A lockout is not visible under a
+// higher limit than the one that was exceeded.
 func withLowestQuotas(peeks []transport.Check, terms policy.RuleTerms) []transport.Check {
 	peeks = slices.Clone(peeks)
 	for i := range peeks {

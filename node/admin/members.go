@@ -46,7 +46,7 @@ func (a *pages) members(request *http.Request) (any, error) {
 	return page, nil
 }
 
-// policiesOf returns nil if the member does not tell its policies.
+// policiesOf returns nil if the member does not publish its policies.
 func policiesOf(r *node.PolicyReport, member string) *MemberPolicies {
 	if r == nil {
 		return nil
@@ -76,7 +76,7 @@ func refused(v *members.View) []RefusedPeer {
 	return rows
 }
 
-// forget gives up a dead member. It answers 409 if that is not possible.
+// forget removes a dead member. It responds with 409 if that is not possible.
 func (a *pages) forget(r *http.Request) (any, error) {
 	name := r.URL.Query().Get("name")
 	if name == "" {
@@ -89,16 +89,16 @@ func (a *pages) forget(r *http.Request) (any, error) {
 }
 
 const (
-	// callTime is how long a silent member may take to accept a connection. A person waits for it.
+	// probeTimeout is how long a silent member may take to accept a connection. A person is waiting.
 	callTime = 300 * time.Millisecond
-	// maxCalls bounds the members that are called. Of more, one knows enough.
+	// maxProbes bounds the members that are probed. More would add no information.
 	maxCalls = 20
 	// maxResponseHead bounds what is read of a response.
 	maxResponseHead = 4 << 10
 )
 
-// explainSilence says of members that do not answer since when, and what a connection to them tells
-// of the cause.
+// explainSilence adds to each silent member since when it has been silent, and what a probe reveals
+// about the cause.
 func (a *pages) explainSilence(rows []Member) {
 	var calls sync.WaitGroup
 	n := 0
@@ -118,8 +118,8 @@ func (a *pages) explainSilence(rows []Member) {
 	calls.Wait()
 }
 
-// whySilent calls the port for other nodes. Only its process can answer for a node, but the machine
-// accepts or refuses the connection for it.
+// probePeerPort diagnoses a silent member by connecting to its peer port. Only the node's process
+// can respond, but its host accepts or refuses the connection.
 func whySilent(address string) string {
 	c, err := net.DialTimeout("tcp", address, callTime)
 	switch {
@@ -132,8 +132,8 @@ func whySilent(address string) string {
 	return "Cannot connect to " + address + ": the host is down, or there is a network partition."
 }
 
-// whoAccepted tells a node from a proxy in front of it, such as the sidecar of a service mesh. The
-// proxy accepts connections when the node is gone too, but then it hangs up or reports an error.
+// diagnoseListener tells a node from a proxy in front of it, such as the sidecar of a service mesh.
+// The proxy accepts connections even when the node is gone, but then hangs up or reports an error.
 func whoAccepted(c net.Conn) string {
 	_ = c.SetDeadline(time.Now().Add(callTime)) // if it fails, so does the read
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: stint\r\n\r\n")

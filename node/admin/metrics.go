@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// metrics returns the /metrics page. Each page has its own registry, so that many nodes fit into
-// one process.
+// metrics returns the handler of /metrics. Each handler has its own registry, so that many nodes
+// fit into one process.
 func (a *pages) metrics() http.Handler {
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector{a})
@@ -35,13 +35,13 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.collectPolicies(to)
 }
 
-// A scrape takes the values of all metrics.
+// A scrape receives the values of all metrics.
 type scrape struct {
 	to chan<- prometheus.Metric
 	of []string // the values of the first labels
 }
 
-// about returns a scrape for metrics whose first labels have these values.
+// withLabels returns a scrape for metrics whose first labels have these values.
 func (s scrape) about(values ...string) scrape { return scrape{s.to, values} }
 
 // metric writes a number, a time, a bool or a histogram, or a map that has one of these for each
@@ -80,8 +80,7 @@ func (s scrape) write(d *prometheus.Desc, kind prometheus.ValueType, value refle
 	s.to <- prometheus.MustNewConstMetric(d, kind, number, labels...)
 }
 
-// A histogram says how often something took up to some seconds, how often in all, and how long all
-// together.
+// A histogram has cumulative bucket counts by upper bound in seconds, the total count, and the sum.
 type histogram struct {
 	upTo    map[float64]uint64
 	all     uint64

@@ -6,8 +6,8 @@ import (
 	"github.com/stint-limiter/stint/node"
 )
 
-// collectMembers says what this node knows of the other members. Names are no labels here: with
-// dead members they would become more and more.
+// collectMembers reports what this node knows about the other members. Names are not labels here,
+// because dead members would make the cardinality grow without bound.
 func (a *pages) collectMembers(to scrape) {
 	v, ring := a.Node.Gossip().View(), a.Node.Ring()
 	states := map[string]int{"alive": 0, "suspect": 0, "left": 0, "dead": 0, "forgotten": 0}
@@ -43,7 +43,7 @@ func (a *pages) collectMembers(to scrape) {
 	to.metric("members_refused", "Peers that this node has rejected since it started and that are not members now. Only the last 16 are tracked.", len(refused(v)))
 }
 
-// clockOff returns the greatest difference between this node's two clocks, or between them and the
+// clockSkew returns the largest difference between this node's two clocks, or between them and the
 // other members' clocks.
 func (a *pages) clockOff() time.Duration {
 	off := a.Node.Clock().Off()

@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// These metrics say how the node is, and what it does: its checks, lines, partitions, messages,
-// loans and files.
+// These metrics describe the node's health and activity: checks, counters, partitions, messages,
+// leases and files.
 
 func (a *pages) collectHealth(to scrape) {
 	to.about(a.Version, runtime.Version(), a.Node.Name()).metric("info", "Always 1. The labels give the Stint version, the Go version and the node name.", true, "version", "go", "node")
@@ -110,7 +110,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("split_members", "Members of the whole cluster (whole), and members that this node can reach (visible). The two are equal unless a member is missing.", map[string]int{"whole": s.Whole, "visible": s.Visible}, "which")
 }
 
-// collectMail has the messages between members, and the batches of checks.
+// collectPeerTraffic reports the control messages between members, and the batches of checks.
 func collectMail(s *node.Stats, to scrape) {
 	kinds := map[string]map[string]uint64{}
 	lost := map[string]uint64{"full": 0, "inbox": s.Mail.InboxFull.Load(), "bad": s.Mail.Bad.Load(), "undelivered": 0}
@@ -123,7 +123,6 @@ func collectMail(s *node.Stats, to scrape) {
 		to := to.about(name)
 		to.metric("peer_batches_total", "Batches of checks sent to a peer.", p.Batches.Load(), "peer")
 		to.metric("peer_asks_total", "Checks forwarded to a peer.", p.Checks.Load(), "peer")
-		// only nodes of earlier releases do it
 		to.metric("peer_asks_folded_total", "Always 0, and kept for compatibility. Earlier releases counted forwarded checks that were coalesced with identical ones.", 0, "peer")
 		to.metric("peer_asks_failed_total", "Forwarded checks that got no response. cause is expired (the deadline passed), shed (the queue was too long) or failed (the peer or the connection failed).", map[string]uint64{"expired": p.Expired.Load(), "shed": p.Shed.Load(), "failed": p.Failed.Load()}, "peer", "cause")
 		to.metric("peer_batch_retries_total", "Batches retried because their connection failed.", p.Retries.Load(), "peer")

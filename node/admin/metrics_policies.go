@@ -1,6 +1,7 @@
 package admin
 
-// collectPolicies says which policies the node applies, and what their rules and webhooks do.
+// collectPolicies reports which policies the node applies, and the activity of their rules and
+// webhooks.
 func (a *pages) collectPolicies(to scrape) {
 	push := a.Steering.Running()
 	to.metric("policy_reload_failed", "1 if the policy files on disk failed to load and the previous policies remain active.", a.ReloadFailed())

@@ -2,19 +2,19 @@ package admin
 
 import "github.com/stint-limiter/stint/node/access"
 
-// These metrics say what goes through the node's ports, and what the policies do with it.
+// These metrics describe the traffic on the node's ports.
 
 // DoorStats are the counters of one door.
 type DoorStats struct {
 	Door string // check, auth
-	// Answers counts requests by answer: ok, denied, bad, too-large, unavailable.
+	// Responses counts requests by result: ok, denied, bad, too-large, unavailable.
 	Answers map[string]uint64
 	// Unplanned counts requests that had too many keys or limits for their policy to be applied in
 	// full.
 	Unplanned uint64
 }
 
-// PeerStats are the counters of the port for other nodes.
+// PeerStats are the counters of the peer port.
 type PeerStats struct {
 	Refused         map[string]uint64 // requests by cause: secret, unreadable, no-room
 	SecretsAccepted int               // 0: the cluster has no secret

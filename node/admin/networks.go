@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// fewestAddresses make a network worth a line, and mostNetworks are shown.
+	// A network is listed if it has at least minAddresses, and at most maxNetworks are listed.
 	fewestAddresses, mostNetworks = 5, 5
-	// A company or a hosted machine often has so many bits of IPv4 or IPv6.
+	// These prefix lengths are typical for a company or a hosted server.
 	bitsIPv4, bitsIPv6 = 24, 48
 )
 
@@ -23,7 +23,7 @@ func networksOf(entries []usage.Entry) []Network {
 	networks, seen := map[netip.Prefix]*Network{}, map[string]bool{}
 	for i := range entries {
 		e := &entries[i]
-		address := e.Key[strings.LastIndex(e.Key, ",")+1:] // behind other attributes
+		address := e.Key[strings.LastIndex(e.Key, ",")+1:] // after any other attributes
 		at, ok := caller.Address([]byte(address))
 		if !ok || seen[address] {
 			continue

@@ -31,7 +31,7 @@ func TestNetworks(t *testing.T) {
 	}
 }
 
-// A silent node is named with what a connection to it tells: its process stands still, or it has ended.
+// A silent node is named with what a connection to it tells: its process stalls, or it has ended.
 func TestWhySilent(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0") // it accepts, and nobody answers
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// This file words what the response to an order tells the operator.
+// This file writes the notes in the response to a ChangeRequest.
 
-// note says what an operator may not expect: where a record has no effect, or what holds after a
-// removal.
+// note describes what an operator may not expect: where a record has no effect, or what still
+// applies after a removal.
 func (a *pages) note(r *overrides.Record, s *subject) string {
 	if r.Removed {
 		if rest := a.overridesOf(r.Key); r.Kind == overrides.Override && rest != "" {
@@ -91,8 +91,8 @@ func (s *subject) lifted(r *overrides.Record) string {
 	return "this override lifts " + strings.Join(texts, ", ") + ". To keep other limits, set it again with --keep-others"
 }
 
-// unlimited names the rules whose policy lifts the limits of the subject. Nobody asks the node
-// about such a key.
+// unlimited names the rules whose policy makes the subject unlimited. No check for such a key
+// reaches the node.
 func (s *subject) unlimited(policy, rule string) string {
 	return strings.Join(few(s.Own, func(c transport.Check) string {
 		l := &c.Limits[0]
@@ -103,7 +103,7 @@ func (s *subject) unlimited(policy, rule string) string {
 	}), " and ")
 }
 
-// noRule says that no limit is for the subject, and why.
+// noRule explains that no limit applies to the subject.
 func (s *subject) noRule(policy, rule string) string {
 	if lifted := s.unlimited(policy, rule); lifted != "" {
 		return fmt.Sprintf("the policy of rule %s makes the key %q unlimited: change it in the policy", lifted, s.Keys[0])
@@ -157,7 +157,7 @@ func describe(r *overrides.Record) string {
 	return what
 }
 
-// overridesOf says which overrides of a key are in force.
+// overridesOf describes the active overrides of a key.
 func (a *pages) overridesOf(key string) string {
 	list := a.Steering.OfKey(key)
 	slices.Reverse(list) // those for one rule first
@@ -173,8 +173,8 @@ func (a *pages) overridesOf(key string) string {
 	}), " and ")
 }
 
-// few returns the different texts about a list, without "". In place of those beyond the fifth it
-// says "others": more are no help in a sentence.
+// firstDistinct returns the distinct non-empty texts of a list. It replaces all after the fifth
+// with "others", because more do not help in a sentence.
 func few[T any](list []T, text func(T) string) (texts []string) {
 	for _, x := range list {
 		if t := text(x); t == "" || slices.Contains(texts, t) {

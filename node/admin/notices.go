@@ -5,15 +5,16 @@ import (
 	"net/http"
 )
 
-// Notices has what happens to the notices of policies.
+// Webhooks delivers the webhook events of policies.
 type Notices interface {
 	// Test sends a message to each webhook of the node's policies, once.
 	Test(context.Context) []NoticeTest
-	// Counts returns how many notices of each policy with webhooks had which result, and how many wait.
+	// Counts returns the number of events by policy and result, and how many are queued for each
+	// policy.
 	Counts() (results map[string]map[string]uint64, waiting map[string]int)
 }
 
-// testNotices sends tests.
+// testWebhooks sends a test event to each webhook.
 func (a *pages) testNotices(r *http.Request) (any, error) {
 	if err := wantJSON(r); err != nil {
 		return nil, err

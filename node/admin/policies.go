@@ -12,21 +12,21 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
-// MaxPolicies is the most bytes that pushed policy files may have together, with their names.
+// MaxPolicies is the maximum total size of pushed policy files, including their names.
 const MaxPolicies = overrides.MaxPolicies
 
 // maxPushBody is enough for MaxPolicies even if JSON escapes every character with a backslash.
 const maxPushBody = 2*MaxPolicies + 64<<10
 
-// A Push is the body of a request that pushes policies or takes them back.
+// A Push is the body of a request that pushes policies or removes them.
 type Push struct {
 	Files  []PolicyFile `json:"files,omitempty" want:"a list of files, such as [{\"name\":\"shop.yaml\",\"text\":\"name: shop\"}]"`
 	Reason string       `json:"reason,omitempty" want:"a string, such as \"launch day\""`
 	Author string       `json:"author,omitempty" want:"a name, such as \"ann\""`
 }
 
-// push returns the page that makes policy files those of all members, or takes them back: then each
-// member applies its own files again. The page answers 409 if a member cannot use the files.
+// push returns the handler that pushes policy files to all members, or removes the push so that
+// each member applies its own files again. It responds with 409 if a member cannot use the files.
 func (a *pages) push(remove bool) jsonPage {
 	return func(request *http.Request) (any, error) {
 		var p Push
@@ -68,12 +68,12 @@ func (a *pages) push(remove bool) jsonPage {
 	}
 }
 
-// running says which policies each member of a page applies. Members with the same digest as this
-// node apply the same, unless this node could not use the last push: they may have used it or not.
-// Only the others are asked.
+// addRunningPolicies adds which policies each member applies. Members with this node's digest apply
+// the same ones, unless this node rejected the last push, which they may or may not have accepted.
+// Only the other members are queried.
 //
-// For some seconds after a push, gossip still tells of the policies before. So members that apply
-// the same push as this node are made equal here.
+// For some seconds after a push, gossip still reports the previous policies. So members that apply
+// the same push as this node are shown as equal.
 func (a *pages) running(r *http.Request, page *Members) {
 	own, last := a.Steering.Running(), a.Steering.Policies()
 	pushed := (last != nil && !last.Removed) || own.Push > 0

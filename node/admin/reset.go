@@ -11,10 +11,10 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// mostReset bounds the callers of a group whose hits are forgotten at once.
+// maxReset bounds the callers of a group that are reset at once.
 const mostReset = 1000
 
-// reset returns what callers have spent: under the limits that count them, or under those in the order.
+// reset resets the subject's counters: under the limits that count it, and under those in the request.
 func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
 	inline, bad := s.inlinePeeks(o)
 	if bad != nil {
@@ -48,12 +48,12 @@ func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
 	return answer, nil
 }
 
-// limitsOf returns the limits that count a subject and that an order is for, as peeks.
+// limitsOf returns peeks at the limits that count a subject and that the request applies to.
 func (a *pages) limitsOf(s *subject, o *Order) []transport.Check {
 	return slices.DeleteFunc(a.peeks(s, mostReset), func(c transport.Check) bool { return !o.isFor(&c.Limits[0]) })
 }
 
-// inlinePeeks returns peeks at the limits that an order names because checks carry them.
+// inlinePeeks returns peeks at the inline limits that the request names.
 func (s *subject) inlinePeeks(o *Order) (peeks []transport.Check, err error) {
 	keys := map[string]bool{strings.TrimSpace(o.Key): true}
 	for i := range s.reached {

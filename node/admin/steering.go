@@ -17,9 +17,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Steering has the overrides and blocks that operators have set, on all members.
+// A RecordStore holds the overrides, blocks and pushed policies of the whole cluster.
 type Steering interface {
-	// Put stores a record and tells all members.
+	// Put stores a record and sends it to all members.
 	Put(r overrides.Record) (overrides.PutResult, error)
 	// Page returns at most limit active overrides and blocks that follow a cursor.
 	Page(after string, limit int) (overrides.Page, error)
@@ -28,49 +28,49 @@ type Steering interface {
 	// Find returns those that apply to a key, the most exact first, and the block that denies it.
 	// nil: it is not blocked.
 	Find(key string) (list []overrides.Record, blocked *overrides.Record)
-	// Reset returns what was spent. Each peek has a key and one limit. It returns those whose
-	// holder does not answer.
+	// Reset resets counters. Each peek has a key and one limit. It returns the peeks whose holder
+	// did not respond.
 	Reset(peeks []transport.Check) (missed []transport.Check)
 	// EndLockouts is like Reset, but leaves what was spent.
 	EndLockouts(peeks []transport.Check) (missed []transport.Check)
 
-	// PushPolicies makes the files of a record the policies of all members, or changes nothing. A
+	// PushPolicies makes the files of a record the policies of all members, or changes nothing. An
 	// overrides.RefusedError names the members that cannot use them.
 	PushPolicies(ctx context.Context, r overrides.Record) (overrides.PutResult, error)
 	// Policies returns the last push or its removal, or nil.
 	Policies() *overrides.Record
 	// Running says which policies this node applies.
 	Running() overrides.Running
-	// RunningAt asks other members for theirs. Those that do not answer at once are left out.
+	// RunningAt queries other members for theirs. It omits those that do not respond promptly.
 	RunningAt(ctx context.Context, members []string) map[string]overrides.Running
 }
 
-// An Order is the body of a request that sets, removes or resets something.
+// A ChangeRequest is the body of a request that sets, removes or resets something.
 type Order struct {
 	Key    string   `json:"key" want:"a caller, such as \"user=42\""`
 	Policy string   `json:"policy,omitempty" want:"a policy name, such as \"shop\""`
 	Rule   string   `json:"rule,omitempty" want:"a rule name, such as \"search\""`
 	Limits []string `json:"limits,omitempty" want:"a list of limits, such as [\"1000/1m\"]"`
-	// 0: without an end
+	// 0: no expiry
 	ForMS int64 `json:"for_ms,omitempty" want:"a number of milliseconds, such as 3600000 for an hour"`
 	// KeepOthers makes an override replace only the limits with the same window and unit.
 	KeepOthers bool `json:"keep_others,omitempty" want:"true or false"`
-	// Groups says that the sender means a network or a star. It changes nothing: a node of a
-	// release without them refuses the order, and does not misread it.
+	// Groups means that the key is a network or has a wildcard. It has no effect, except that a
+	// release without groups rejects the request instead of misreading it.
 	Groups bool   `json:"groups,omitempty" want:"true or false"`
 	Reason string `json:"reason,omitempty" want:"a string, such as \"launch day\""`
 	Author string `json:"author,omitempty" want:"a name, such as \"ann\""`
 }
 
-// names reports whether an order is for a rule. One without a policy or a rule is for all of them.
+// matchesRule reports whether the request applies to a rule. An empty policy or rule matches all.
 func (o *Order) names(policy, rule string) bool {
 	return (o.Policy == "" || o.Policy == policy) && (o.Rule == "" || o.Rule == rule)
 }
 
-// isFor reports whether an order is for a limit. Unlimited callers have none.
+// matchesLimit reports whether the request applies to a limit. Unlimited callers have none.
 func (o *Order) isFor(l *transport.Limit) bool { return l.Count > 0 && o.names(l.Policy, l.Rule) }
 
-// MaxFor is the longest time that an order may last, unless it has no end.
+// MaxFor is the longest lifetime of a record that expires.
 const MaxFor = 10 * 365 * 24 * time.Hour
 
 func readOrder(r *http.Request) (o Order, err error) {
@@ -90,8 +90,8 @@ func readOrder(r *http.Request) (o Order, err error) {
 	return o, nil
 }
 
-// order returns a page that reads an order, finds whom it names, and does it. The err that do gets
-// says why the order's key names nobody, or several.
+// withSubject returns a handler that reads a ChangeRequest, resolves its subject, and calls do. The
+// err that do gets says why the key matches nobody, or is ambiguous.
 func (a *pages) order(do func(o *Order, s *subject, err error) (any, error)) jsonPage {
 	return func(r *http.Request) (any, error) {
 		o, err := readOrder(r)
@@ -103,7 +103,7 @@ func (a *pages) order(do func(o *Order, s *subject, err error) (any, error)) jso
 	}
 }
 
-// say returns the page that sets a record of this kind, or removes it.
+// recordHandler returns the handler that sets or removes a record of this kind.
 func (a *pages) say(kind string, remove bool) jsonPage {
 	return a.order(func(o *Order, s *subject, err error) (any, error) {
 		if remove {
@@ -194,7 +194,7 @@ func (a *pages) asSecrets(text string) []overrides.Record {
 	return records
 }
 
-// put stores the records of an order on all nodes.
+// put stores the records of a request on all nodes.
 func (a *pages) put(records []overrides.Record, o *Order, s *subject) (*Told, error) {
 	answer := &Told{Records: records}
 	for i := range records {
@@ -233,7 +233,7 @@ func (s *subject) needsRevision(r *overrides.Record) bool {
 	return r.KeepOthers || byOtherAttribute || len(s.PlainKeys) > 0 || s.unconfirmed != ""
 }
 
-// inForce returns the records in force that an operator wants to remove. They may have other keys
+// findActive returns the active records that an operator wants to remove. They may have other keys
 // today, if the policies have changed since.
 func (a *pages) inForce(kind string, o *Order, wanted []overrides.Record) (list []overrides.Record, err error) {
 	keys := []string{o.Key}
@@ -263,7 +263,7 @@ func (a *pages) inForce(kind string, o *Order, wanted []overrides.Record) (list 
 	return nil, err
 }
 
-// cannotReach returns an error if an order has no effect on anybody.
+// checkHasEffect returns an error if the request would affect nobody.
 func (s *subject) cannotReach(kind string, o *Order) error {
 	switch {
 	case slices.ContainsFunc(s.Own, func(c transport.Check) bool { return o.isFor(&c.Limits[0]) }):
@@ -277,7 +277,7 @@ func (s *subject) cannotReach(kind string, o *Order) error {
 }
 
 // isUncounted reports whether the subject is an attribute by which no rule counts. A block of it
-// denies requests that are counted by something else, so nobody knows whom it reaches.
+// denies requests that are counted by something else, so the affected callers are unknown.
 func (s *subject) isUncounted() bool {
 	hasValue := !strings.HasSuffix(s.Keys[0], "=")
 	return hasValue && (s.ofPolicy || strings.HasPrefix(s.Keys[0], "ip=")) && len(s.Own) == 0 && len(s.reached) == 0

@@ -16,14 +16,14 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A subject is whom an operator names: a caller, or a group of callers. All pages read it by
-// pages.whom.
+// A subject is the caller, or the group of callers, that an operator names. All handlers get it
+// from resolveSubject.
 type subject struct {
 	text string // as the operator has written it
 	policy.Named
-	reached  []usage.Entry // what these callers have asked in the last minute, the busiest first
+	reached  []usage.Entry // these callers' usage in the last minute, busiest first
 	programs []Program
-	// ofPolicy reports that Keys are attributes of a policy, and not keys that checks bring.
+	// ofPolicy reports that Keys are attributes of a policy, and not inline keys of checks.
 	ofPolicy bool
 	// unconfirmed is the one of Keys that is only the operator's text, and may be a secret.
 	unconfirmed string
@@ -75,8 +75,8 @@ func (s *subject) callers() (keys []string) {
 	return keys
 }
 
-// whom finds out whom a text names. An error says why nobody can be meant, or that several can; the
-// subject has then all of them.
+// resolveSubject finds the callers that a text names. An error says why it matches nobody, or that
+// it is ambiguous. The subject then includes all candidates.
 func (a *pages) whom(ctx context.Context, text string) (s subject, err error) {
 	text = withoutRule([]byte(strings.TrimSpace(text)))
 	list := a.Callers(text)
@@ -88,7 +88,7 @@ func (a *pages) whom(ctx context.Context, text string) (s subject, err error) {
 		found[0].ofPolicy = true
 		return found[0], a.cannotBe(ctx, &found[0], &u, true)
 	}
-	// It may be the value of an attribute, or a key that comes with checks.
+	// It may be the value of an attribute, or an inline key.
 	list = append(list, policy.Named{Keys: []string{text}, Group: strings.Contains(text, "*") && !isQuoted(text)})
 	found, u := a.reach(ctx, text, list)
 	seen := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return len(f.reached) == 0 })
@@ -149,7 +149,7 @@ func isQuoted(text string) bool {
 	return quoted
 }
 
-// reach returns whom a text may name, with what they have asked in the last minute.
+// candidates returns the subjects that a text may name, with their usage in the last minute.
 func (a *pages) reach(ctx context.Context, text string, list []policy.Named) (found []subject, u Usage) {
 	var all []overrides.Record
 	for _, n := range list {
@@ -158,7 +158,7 @@ func (a *pages) reach(ctx context.Context, text string, list []policy.Named) (fo
 	}
 	var asWritten []overrides.Record
 	if len(list) == 1 && text != list[0].Keys[0] {
-		asWritten = []overrides.Record{{Key: text}} // a program may name a secret in clear
+		asWritten = []overrides.Record{{Key: text}} // a program may send a secret in plain text
 	}
 	u = a.Usage(ctx, append(all, asWritten...))
 	for i := range found {
@@ -183,8 +183,8 @@ func (s *subject) spellings() []overrides.Record {
 	return records
 }
 
-// cannotBe returns an error if nobody can be the subject. known says that a policy has read its
-// attributes.
+// validateSubject returns an error if no caller can match the subject. known means that a policy
+// has parsed its attributes.
 func (a *pages) cannotBe(ctx context.Context, s *subject, u *Usage, known bool) error {
 	if len(s.reached) > 0 {
 		return nil
@@ -220,7 +220,7 @@ type uncounted string
 
 func (u uncounted) Error() string { return string(u) }
 
-// notComma matches what people write in the place of the comma between two attributes.
+// notComma matches what people write instead of the comma between two attributes.
 var notComma = regexp.MustCompile(`(?i)(?:\s+and\s+|[\s;&+|]+)([\w.-]+=)`)
 
 // withCommas returns a text such as `user=42 ip=203.0.113.9` with commas between its attributes. In
@@ -232,13 +232,13 @@ func (a *pages) withCommas(text string) string {
 	return notComma.ReplaceAllStringFunc(text, func(part string) string {
 		name := notComma.FindStringSubmatch(part)[1]
 		if len(a.Callers(name+"1")) == 0 {
-			return part // no attribute is called so
+			return part // no attribute has this name
 		}
 		return "," + name
 	})
 }
 
-// noAddress says what to write in the place of an address that is none.
+// invalidAddress returns the error for an invalid IP address, with a correction if there is one.
 func noAddress(text, value string) error {
 	if plain, _, quoted := caller.Unquote(value); quoted {
 		value = plain
@@ -255,7 +255,7 @@ func noAddress(text, value string) error {
 	return fmt.Errorf("%s is not a valid IP address or network%s", text, repair)
 }
 
-// together returns subjects as one.
+// mergeSubjects combines subjects into one.
 func together(list []subject) (s subject) {
 	s = list[0]
 	for _, other := range list[1:] {
@@ -269,19 +269,19 @@ func together(list []subject) (s subject) {
 	return s
 }
 
-// sendsKeys reports whether checks have come with keys and limits of their own.
+// hasInlineKeys reports whether checks have come with their own keys and limits.
 func sendsKeys(u *Usage) bool {
 	return slices.ContainsFunc(u.Rules, func(r usage.RuleTotal) bool { return r.Policy == "" })
 }
 
-// sendsLike reports whether checks of the last minute came with keys of the same attribute.
+// hasKeysLike reports whether checks of the last minute had keys with the same attribute.
 func (a *pages) sendsLike(ctx context.Context, text string) bool {
 	name, _, _ := strings.Cut(text, "=")
 	return len(a.Usage(ctx, []overrides.Record{{Key: strings.TrimSpace(name) + "=*", Group: true}}).Entries) > 0
 }
 
-// misread says what to write in the place of a pattern of another language. "": the text is none,
-// or somebody is called so.
+// patternHint returns a correction if the text looks like a pattern in another syntax. It returns
+// "" if it does not, or if a caller has exactly this name.
 func (s *subject) misread() string {
 	text := s.text
 	m := caller.FindMisread(text[strings.IndexByte(text, '=')+1:])
@@ -301,8 +301,8 @@ func (s *subject) misread() string {
 	return fmt.Sprintf("this matches a single caller whose name contains %s; %s", m.Mark, repair)
 }
 
-// peeks returns peeks at the limits that count the subject, also at those of programs. For a group
-// these are its callers of the last minute, at most so many.
+// peeks returns peeks at the limits that count the subject, including those of programs. For a
+// group it covers at most maxCallers of the callers of the last minute.
 func (a *pages) peeks(s *subject, most int) (list []transport.Check) {
 	keys := s.Keys
 	if s.Group {

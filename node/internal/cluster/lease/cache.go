@@ -10,23 +10,23 @@ import (
 )
 
 const (
-	// MinCount is the smallest COUNT that is lent from. Below it, `remaining` is exact on every node.
+	// MinCount is the smallest COUNT that is leased. Below it, `remaining` is exact on every node.
 	MinCount = table.LeaseMinCount
-	// MaxWants is how many limits a check may have to be answered from a Cache. It bounds memory:
-	// nobody has so many limits on one key.
+	// MaxLimits is how many limits a check may have to be decided from a Cache. It bounds memory,
+	// and no realistic key has more.
 	MaxWants = 8
-	// Entries is how many shapes a Cache has room for by default. They take 4 MB if all are in use.
+	// Entries is the default capacity of a Cache, in shapes. They take 4 MB if all are in use.
 	Entries = 8192
 
 	setEntries = 8 // entries of a set; Cache.tags has one byte for each
 )
 
-// A Cache holds the hits that other nodes have lent to this one, and the denials that it has heard
-// from them. Its methods may be called from many goroutines. Each locks one set for some tens of
+// A Cache holds the hits that other nodes have leased to this one, and their recent denials. It is
+// set-associative and safe for concurrent use. Each method locks one set for some tens of
 // nanoseconds. Once the entries exist, nothing is allocated.
 type Cache struct {
-	// hot says which shapes are asked for often. It is the first field, so that the counters of a
-	// key lie in one cache line.
+	// hot detects frequently checked shapes. It is the first field, so that the counters of a key
+	// lie in one cache line.
 	hot hotCounters
 
 	sets []atomic.Pointer[set] // by setOf(key); a set is nil until it is needed
@@ -34,14 +34,14 @@ type Cache struct {
 	// reads them without a lock.
 	tags []atomic.Uint64
 
-	closed atomic.Bool // Close was called: no loans are accepted any more
-	// dropCount is how often Drop was called. An answer to a request that was sent before the last
-	// Drop is not stored.
+	closed atomic.Bool // Close was called: no leases are accepted any more
+	// dropCount is the number of calls of Drop. The response to a request that was sent before the
+	// last Drop is not stored.
 	dropCount atomic.Uint32
 	stats     counters
 
 	unusedMu sync.Mutex // protects following field; locked while a set is locked, never the other way round
-	unused   []Unused   // what is left of ended loans, until it is sent back
+	unused   []Unused   // what is left of ended leases, until it is sent back
 }
 
 // A set holds the entries of the keys that fall into it. All shapes of a key are in one set.
@@ -50,23 +50,23 @@ type set struct {
 	entries [setEntries]entry
 }
 
-// An entry is what is known of one shape of check: the same limits on the same lines, in the same
-// order.
+// An entry is the cached state of one shape of check. A shape is a list of limit requests: the same
+// limits on the same counters, in the same order.
 type entry struct {
 	wants  []table.LimitRequest // the shape; empty: the entry is free
-	usedAt bucket.Instant       // the last check; a full set gives up the entry that was used longest ago
+	usedAt bucket.Instant       // the last check; a full set evicts the least recently used entry
 	loan   loan                 // granted 0: none
 	denial denial               // hits 0: none
-	demand demand               // how much of this shape is asked for
+	demand demand               // the recent rate of hits
 }
 
-// A HoldID names the hold that an answer came from: the holder, and the epoch under which it decides.
+// A HoldID names the hold that a response came from: the holder, and the epoch under which it decides.
 type HoldID struct {
 	Holder string
 	Epoch  uint64
 }
 
-// New returns a cache for about so many shapes; 0 means Entries.
+// New returns a cache for about the given number of shapes; 0 means Entries.
 func New(entries int) *Cache {
 	if entries <= 0 {
 		entries = Entries
@@ -92,20 +92,20 @@ func (c *Cache) Has(key uint64) bool {
 	return (x-eachByte)&^x&(eachByte<<7) != 0
 }
 
-// An Answer says whether the cache answered a check.
+// A Source says from what the cache decided a check.
 type Answer uint8
 
 const (
-	NoAnswer   Answer = iota // the holder must be asked
-	FromLoan                 // allowed, from a loan
+	NoAnswer   Answer = iota // the check must go to the holder
+	FromLoan                 // allowed, from a lease
 	FromDenial               // denied, as the holder did before
 )
 
-// Answer answers a check of hits > 0 from a loan or, if there is none, from a denial. It fills in
-// out as table.Partition.Take does, and the hold that the answer came from.
+// Decide decides a check of hits > 0 from a lease or, if there is none, from a cached denial. It
+// fills in out as table.Partition.Take does, and from with the hold that made the decision.
 //
-// If it returns NoAnswer, the check goes to the holder, and should ask to borrow so many hits. That
-// is above 0 if the loan is about to end and this check is to fetch the next one.
+// If it returns Miss, the check goes to the holder, and should request a lease of borrow hits. That
+// is above 0 if the lease is about to run out and this check is to renew it.
 func (c *Cache) Answer(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
@@ -117,7 +117,7 @@ func (c *Cache) Answer(now bucket.Instant, wants []table.LimitRequest, hits uint
 	d := &e.denial
 	refused := d.covers(now, hits)
 	if l := &e.loan; l.left >= hits && now < l.ends {
-		// The caller wants the states of all limits, and the loan came without them.
+		// The caller wants the states of all limits, and the lease came without them.
 		noStates := each && len(l.outcome.Each) != len(wants)
 		// If the holder is known to deny, there is nothing to borrow.
 		if noStates || (!refused && (now >= l.renewFrom || l.left-hits < l.granted/renewShare)) {
@@ -140,7 +140,7 @@ func (c *Cache) Answer(now bucket.Instant, wants []table.LimitRequest, hits uint
 	return NoAnswer, 0
 }
 
-// spendLoan answers a check from an entry's loan, which must cover it.
+// spendLease decides a check from an entry's lease, which must cover it.
 func (c *Cache) spendLoan(now bucket.Instant, e *entry, hits uint32, out *bucket.Outcome, from *HoldID) {
 	e.demand.add(now, hits)
 	l := &e.loan
@@ -150,15 +150,15 @@ func (c *Cache) spendLoan(now bucket.Instant, e *entry, hits uint32, out *bucket
 	c.stats.spent.Add(uint64(hits))
 }
 
-// denyAgain answers a check from an entry's denial, which must cover it.
+// denyAgain decides a check from an entry's denial, which must cover it.
 func (c *Cache) denyAgain(now bucket.Instant, e *entry, out *bucket.Outcome, from *HoldID) {
 	tellAgain(&e.denial.outcome, 0, now.Sub(e.denial.heardAt), out)
 	*from = e.denial.from
 	c.stats.denied.Add(1)
 }
 
-// AnswerFromLoan answers a check from a loan if that covers it. It is for a check that was to fetch
-// the next loan, and that the holder denied.
+// DecideFromLease decides a check from a lease if that covers it. It is for a check that was sent
+// to renew the lease, and that the holder denied.
 func (c *Cache) AnswerFromLoan(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
 	s, e := c.lockKnown(wants)
 	if e == nil {
@@ -172,7 +172,7 @@ func (c *Cache) AnswerFromLoan(now bucket.Instant, wants []table.LimitRequest, h
 	return true
 }
 
-// AnswerFromDenial answers a check of hits > 0 if it is sure to be denied. Otherwise it returns
+// DecideFromDenial decides a check of hits > 0 if it is certain to be denied. Otherwise it returns
 // false, and spends nothing.
 func (c *Cache) AnswerFromDenial(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
 	s, e := c.lockKnown(wants)
@@ -187,7 +187,8 @@ func (c *Cache) AnswerFromDenial(now bucket.Instant, wants []table.LimitRequest,
 	return true
 }
 
-// find returns the entry of a shape, or nil. Outcome.By is an index, so the order of the wants matters.
+// find returns the entry of a shape, or nil. Outcome.By is an index, so the order of the limits
+// matters.
 func (s *set) find(wants []table.LimitRequest) *entry {
 	for i := range s.entries {
 		if e := &s.entries[i]; slices.Equal(e.wants, wants) {
@@ -263,9 +264,9 @@ func (c *Cache) lockEntry(now bucket.Instant, wants []table.LimitRequest) (*set,
 	return s, e
 }
 
-// leastUseful returns the index of a free entry, or else of the one to give up: first one whose
-// loan and denial are over, then one with a denial, then one with a loan. Among equals it is the
-// one that was used longest ago.
+// victim returns the index of a free entry, or else of the one to evict: first one whose lease and
+// denial have expired, then one with a denial, then one with a lease. Ties go to the least recently
+// used.
 func (s *set) leastUseful(now bucket.Instant) int {
 	best, worth := 0, 4
 	for i := range s.entries {
@@ -286,7 +287,7 @@ func (s *set) leastUseful(now bucket.Instant) int {
 	return best
 }
 
-// clearEntry frees entry i of set k. What is left of its loan will be returned.
+// clearEntry frees entry i of set k. What is left of its lease will be returned.
 func (c *Cache) clearEntry(now bucket.Instant, k, i int, e *entry) {
 	if len(e.wants) == 0 {
 		return
@@ -308,13 +309,13 @@ func (c *Cache) setTag(k, i int, tag uint64) {
 	c.tags[k].Store(c.tags[k].Load()&^(0xff<<shift) | tag<<shift)
 }
 
-// canRememberDenial reports whether a denial of such a check may be remembered. Every attempt must
-// reach the holder if attempts are counted, or if a limit is a shadow.
+// canCacheDenial reports whether a denial of such a check may be cached. Every attempt must reach
+// the holder if denied attempts count, or if a limit is a shadow limit.
 func canRememberDenial(wants []table.LimitRequest) bool {
 	return len(wants) <= MaxWants && !slices.ContainsFunc(wants, func(w table.LimitRequest) bool { return w.Shadow || w.CountDenied })
 }
 
-// canBorrow reports whether hits can be lent for such a check.
+// canBorrow reports whether such a check may use a lease.
 func canBorrow(wants []table.LimitRequest) bool {
 	for i := range wants {
 		if w := &wants[i]; w.Limit.Count < MinCount || w.Limit.LocksOut() || w.Shadow || w.CountDenied {

@@ -57,7 +57,7 @@ func newFixture(t testing.TB, limits ...string) *fixture {
 	return &fixture{t, New(64), 1000 * sec, wantsOf(t, "k", limits...)}
 }
 
-// lend stores a loan, as if it had been asked for 1 ms ago.
+// lend stores a lease, as if it had been asked for 1 ms ago.
 func (b *fixture) lend(hits uint32, term time.Duration) {
 	b.Helper()
 	b.AddLoan(b.AskStart(b.now-ms), b.now, b.wants, Grant{hits, term, 7, holder}, allowed(5000))
@@ -78,7 +78,7 @@ func (b *fixture) check(hits uint32, want Answer) bucket.Outcome {
 	return o
 }
 
-// wantUnused takes the unused hits, and compares how many each ended loan has left.
+// wantUnused takes the unused hits, and compares how many each ended lease has left.
 func (b *fixture) wantUnused(want ...uint32) []Unused {
 	b.Helper()
 	ended := b.TakeUnused(nil)
@@ -143,7 +143,7 @@ func TestUnusedHitsAreSentAgain(t *testing.T) {
 	}
 }
 
-// If the answer takes longer than the term, nothing is handed out, and everything is returned.
+// If the response takes longer than the term, nothing is handed out, and everything is returned.
 func TestLateLoanIsReturned(t *testing.T) {
 	b := newFixture(t)
 	b.AddLoan(b.AskStart(b.now-100*ms), b.now, b.wants, Grant{50, 100 * time.Millisecond, 7, holder}, allowed(5000))
@@ -151,7 +151,7 @@ func TestLateLoanIsReturned(t *testing.T) {
 	b.wantUnused(50)
 }
 
-// A loan ends after Term, even if the holder grants it for longer.
+// A lease ends after Term, even if the holder grants it for longer.
 func TestLoanEndsAfterTerm(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, time.Hour)
@@ -173,7 +173,7 @@ func TestNewLoanReturnsTheOldOne(t *testing.T) {
 	b.wantUnused(20)
 }
 
-// A check that differs in anything is another shape, and gets no answer.
+// A check that differs in anything is another shape, and is a miss.
 func TestEachShapeIsItsOwn(t *testing.T) {
 	b := newFixture(t, "10000/1h", "20000/1d")
 	b.lend(100, Term)
@@ -302,7 +302,7 @@ func TestDenialsReplaceEachOther(t *testing.T) {
 	b.check(3, FromLoan)
 }
 
-// A loan is used up even if the holder has nothing left. Then no check asks for another loan.
+// A lease is used up even if the holder has nothing left. Then no check asks for another lease.
 func TestLoanBeforeDenial(t *testing.T) {
 	b := newFixture(t)
 	for range 40 {
@@ -329,7 +329,7 @@ func TestLoanBeforeDenial(t *testing.T) {
 	b.wantUnused()
 }
 
-// A refund forgets the denials of its key, not the loans.
+// A refund forgets the denials of its key, not the leases.
 func TestRefundKeepsLoans(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
@@ -402,7 +402,7 @@ func TestDrop(t *testing.T) {
 	b.check(1, FromLoan)
 }
 
-// A full cache gives up denials before loans, and among loans the one that was used longest ago.
+// A full cache gives up denials before leases, and among leases the one that was used longest ago.
 // What is left of that is returned.
 func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 	b := newFixture(t)
@@ -429,7 +429,7 @@ func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 	b.wants = shapes[0]
 	b.check(1, FromLoan) // used just now
 	b.wants = shapes[setEntries+1]
-	b.lend(200, Term) // in place of the loan that was used longest ago
+	b.lend(200, Term) // in place of the lease that was used longest ago
 	b.wants = shapes[1]
 	b.check(1, NoAnswer)
 	b.wantUnused(11)

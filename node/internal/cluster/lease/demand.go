@@ -8,31 +8,31 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// Which shapes are asked for so often that a loan pays, and how many hits the node asks for and the
-// holder lends.
+// This file finds the shapes that are checked often enough for a lease to pay, and sizes the
+// requests and the grants.
 
-// Checks are counted in intervals of 2^17 µs (131 ms), which is about as long as a loan.
+// Checks are counted in intervals of 2^17 µs (131 ms), which is about as long as a lease.
 const intervalBits = 17
 
 func interval(now bucket.Instant) uint32 { return uint32(now >> intervalBits) }
 
 const (
 	// hotChecks is how many checks of a shape must go to the holder within an interval before one
-	// asks for a loan. With fewer, returning the rest costs about as much as the loan saves.
+	// requests a lease. With fewer, returning the unused hits costs about as much as the lease
+	// saves.
 	hotChecks = 4
-	// maxWish is the most hits that are asked for: a few times what a node can be asked for during
-	// a loan.
+	// maxRequestedHits bounds a lease request: a few times what a node can serve during one lease.
 	maxWish = 1 << 24
 )
 
-// hotCounters finds the shapes that are asked for often, without an entry for each. A shape has one
-// of a fixed number of counters, and may share it with others. A counter has 16 bits that tell
-// shapes apart, 8 bits of the interval, and a count of 8 bits.
+// hotCounters finds frequently checked shapes without an entry for each. A shape maps to one of a
+// fixed number of counters, and may share it with others. A counter has a 16-bit fingerprint of the
+// shape, 8 bits of the interval, and an 8-bit count.
 //
-// The shape with most checks wins the counter, as in a majority vote: a check of another shape
-// lowers the count, and takes the counter over when the count is used up. So a flood of keys that
-// are asked for once each makes no counter high. Two goroutines may write at once and lose a count,
-// which does no harm.
+// The most frequent shape wins the counter, as in a majority vote: a check of another shape
+// decrements the count, and takes the counter over when the count runs out. A flood of keys that
+// are checked once each therefore raises no counter. Two goroutines may race and lose a count,
+// which is harmless.
 type hotCounters struct {
 	slots [counterSlots]atomic.Uint32
 }
@@ -69,13 +69,14 @@ func (h *hotCounters) add(now bucket.Instant, wants []table.LimitRequest) uint32
 	return n
 }
 
-// A demand is how many hits of a shape this node is asked for, whether loans or the holder answer.
+// A demand counts the hits of a shape that this node receives, whether a lease or the holder
+// decides them.
 type demand struct {
 	interval          uint32 // the interval that current counts
 	current, previous uint32 // hits in this interval, and in the one before
-	// until then a check that asks for a loan is on its way, and no other one asks
+	// until then a lease request is in flight, and no other check sends one
 	askingUntil bucket.Instant
-	quietUntil  bucket.Instant // until then no check asks, because the holder refused
+	quietUntil  bucket.Instant // until then no check requests a lease, because the holder refused one
 }
 
 func (d *demand) add(now bucket.Instant, hits uint32) {
@@ -95,8 +96,8 @@ func (d *demand) add(now bucket.Instant, hits uint32) {
 // Prefetch loads what HitsToBorrow reads for a key into the processor's cache.
 func (c *Cache) Prefetch(key uint64) { table.PrefetchAt(unsafe.Pointer(&c.hot.slots[slotsOf(key)])) }
 
-// HitsToBorrow returns how many hits a check should ask to borrow; 0: none. The check is of hits >
-// 0, and is about to be sent to the holder at now.
+// HitsToBorrow returns the size of the lease that a check should request, or 0. The check has hits
+// > 0, and is about to be sent to the holder at now.
 func (c *Cache) HitsToBorrow(now bucket.Instant, wants []table.LimitRequest, hits uint32) uint32 {
 	if !canBorrow(wants) || c.closed.Load() {
 		return 0
@@ -124,9 +125,9 @@ func (c *Cache) HitsToBorrow(now bucket.Instant, wants []table.LimitRequest, hit
 	return wish
 }
 
-// loanWish returns how many hits to borrow: a little more than was asked for in an interval. If the
-// last loan is used up before its time, it is a multiple of that loan. It is 0 if the shape is not
-// asked for often any more, if another check is asking, or if the holder has just refused.
+// requestSize returns how many hits to request: a little more than the demand of one interval. If
+// the last lease ran out early, it is a multiple of that lease. It is 0 if the shape is no longer
+// hot, if another request is in flight, or if the holder has just refused.
 func (e *entry) loanWish(now bucket.Instant, hits uint32) uint32 {
 	d := &e.demand
 	if now < d.askingUntil || now < d.quietUntil || uint64(d.previous)+uint64(d.current) < hotChecks*uint64(hits) {
@@ -146,22 +147,22 @@ func (e *entry) loanWish(now bucket.Instant, hits uint32) uint32 {
 }
 
 const (
-	// A holder lends one member at most one part in lendShare of what is left, divided by the number of
-	// members. So all members together leave three quarters to those who ask the holder.
+	// A holder grants one member at most 1/grantDivisor of what remains, divided by the number of
+	// members. So all members together leave three quarters for checks that go to the holder.
 	lendShare = 4
-	// If less than one part in nearLimit of the limit is left, nothing is lent. Every hit goes to
-	// the holder then, so none is denied while another member has some left on loan.
+	// If less than 1/nearLimit of the limit remains, nothing is leased. Every hit then goes to the
+	// holder, so none is denied while another member has unused leased hits.
 	nearLimit = 20
-	// A smaller loan than minLoan is not worth returning. A loan must also last for minLoanChecks
-	// checks like the one that asked for it: with fewer, others would miss the hits sooner than
-	// they are of use.
+	// A lease below minLease is not worth returning. A lease must also cover minLeaseChecks checks
+	// like the one that requested it. With fewer, other nodes would miss the hits before they are
+	// of use here.
 	minLoan       = 8
 	minLoanChecks = 4
 )
 
-// LoanSize returns how many hits a holder should lend to a member that asks for `wish`, with a
-// check of `hits` hits; 0: none. limit and remaining are those of the limit that decided the check.
-// members is how many there are, the holder included.
+// GrantSize returns how many hits a holder should lease to a member that requests `requested` with
+// a check of `hits` hits, or 0. limit and remaining are those of the limit that decided the check.
+// members includes the holder.
 func LoanSize(limit, remaining, wish, hits uint32, members int) uint32 {
 	if remaining < limit/nearLimit {
 		return 0

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// A check asks for a loan from the fourth one in an interval on, and only one check at a time.
+// A check asks for a lease from the fourth one in an interval on, and only one check at a time.
 func TestFrequentChecksBorrow(t *testing.T) {
 	b := newFixture(t)
 	for i := range hotChecks - 1 {
@@ -88,7 +88,7 @@ func TestFloodOfKeysMakesNoEntries(t *testing.T) {
 	}
 }
 
-// Loans grow until each lasts for a term, and shrink when fewer hits are asked for.
+// Leases grow until each lasts for a term, and shrink when fewer hits are asked for.
 func TestLoansAdapt(t *testing.T) {
 	b := newFixture(t, "100000000/1h")
 	var forwarded, loans, last int
@@ -127,7 +127,7 @@ func TestLoansAdapt(t *testing.T) {
 	}
 }
 
-// Shortly before a loan ends, one check fetches the next, while others still use the old one.
+// Shortly before a lease ends, one check fetches the next, while others still use the old one.
 func TestRenewal(t *testing.T) {
 	b := newFixture(t)
 	for range 40 {
@@ -173,7 +173,7 @@ func TestLoanSize(t *testing.T) {
 			t.Errorf("%+v: %d", c, got)
 		}
 	}
-	// What all members together can be lent at once, each asking again and again, leaves most of
+	// What all members together can be leased at once, each asking again and again, leaves most of
 	// what is left.
 	for members := 1; members < 50; members++ {
 		left := uint32(1_000_000)

@@ -7,27 +7,27 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// DenialTerm is the longest time that a denial is remembered.
+// DenialTerm is the longest time that a denial is cached.
 const DenialTerm = time.Second
 
-// A denial is the holder's "no" to a check of so many hits.
+// A denial is the holder's rejection of a check with a given number of hits.
 type denial struct {
 	hits           uint32         // 0: there is no denial
-	heardAt, until bucket.Instant // when it was heard, and until when it is good
+	heardAt, until bucket.Instant // when it arrived, and when it expires
 	from           HoldID         // the hold that denied
 	outcome        bucket.Outcome
 }
 
-// covers reports whether a check of so many hits gets the same answer now.
+// covers reports whether a check with this many hits gets the same decision now.
 func (d *denial) covers(now bucket.Instant, hits uint32) bool { return d.hits == hits && now < d.until }
 
-// AddDenial remembers that the holder denied a check of hits > 0. The request was sent at `asked`
-// or later, and the answer came at now. Of several denials the one of the fewest hits stays: the
-// wait for more hits is longer, and only the holder knows it.
+// AddDenial caches the holder's denial of a check of hits > 0. The request was sent at start or
+// later, and the response arrived at now. Of several denials, the one with the fewest hits stays:
+// the wait for more hits is longer, and only the holder knows it.
 //
-// The denial is good until something changes at the holder by itself: the same check would pass, or the
-// remaining of a limit grows. That time counts from asked, because the holder decided after it.
-// Hits that others spend change nothing. Hits that others give back show within DenialTerm.
+// The denial is valid until time alone changes something at the holder: the same check would pass,
+// or the remaining of a limit grows. That time counts from start, because the holder decided after
+// it. Hits that others spend change nothing. Their refunds show within DenialTerm.
 func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from HoldID) {
 	if out.Allowed || out.Full || out.By < 0 || hits == 0 || c.closed.Load() || !canRememberDenial(wants) {
 		return
@@ -65,7 +65,7 @@ func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, wants []table.Limi
 	d.outcome.Each = each
 }
 
-// shortest returns good, or less if the state changes by itself before.
+// untilReset returns ttl, or the time until the state resets if that is shorter.
 func shortest(good time.Duration, s *bucket.State) time.Duration {
 	if s.Reset > 0 {
 		return min(good, s.Reset)
@@ -73,8 +73,8 @@ func shortest(good time.Duration, s *bucket.State) time.Duration {
 	return good
 }
 
-// ClearDenial notes that the holder allowed so many hits. A denial of as many or fewer is no longer
-// true.
+// ClearDenial records that the holder allowed this many hits, which invalidates a denial of as many
+// or fewer.
 func (c *Cache) ClearDenial(wants []table.LimitRequest, hits uint32) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
@@ -86,7 +86,7 @@ func (c *Cache) ClearDenial(wants []table.LimitRequest, hits uint32) {
 	}
 }
 
-// ClearDenials forgets the denials of a key, because hits were given back. Loans of the key stay.
+// ClearDenials removes the denials of a key after a refund. Its leases stay.
 func (c *Cache) ClearDenials(key uint64) {
 	if c.Has(key) {
 		c.eachShape(key, func(e *entry) { e.denial.hits = 0 })

@@ -1,80 +1,80 @@
-// Package lease answers checks for a partition that another node holds, without asking that node.
-// It does so in two cases:
+// Package lease decides checks for a partition that another node holds, without contacting that
+// node. It can do so in two cases:
 //
-//   - The holder has lent hits to this node: it has spent them in advance, and this node hands them
-//     out (a loan).
-//   - The holder has just denied the same check, and nothing can have changed since (a denial).
+//   - The holder has granted this node a lease: hits that the holder has spent in advance, and that
+//     this node hands out.
+//   - The holder has just denied the same check, and nothing can have changed since: a cached
+//     denial.
 //
-// A node has one [Cache] of loans and denials. [LoanSize] is for the holder: how much it lends. The
+// A node has one [Cache] of leases and denials. The holder sizes leases with [GrantSize]. The
 // package does no I/O and has no clock: time is an argument. Package node sends the requests, and
 // knows who holds a partition.
 //
-// # How a loan goes
+// # Life of a lease
 //
-// If a key is asked for often, the next check that goes to the holder also asks for a loan:
+// If a key is hot, the next check that goes to the holder also requests a lease:
 //
-//	this node                                               holder
-//	HitsToBorrow: this check is frequent ── check ────────▶ Take decides the check
-//	                                                        LoanSize, then Partition.Lend spends the hits
-//	AddLoan ◀────────────────────────────── answer, loan ── and grants them
-//	Answer, Answer, Answer …
-//	Sweep: the loan is over
-//	TakeUnused ──────────────────────────── unused hits ──▶ Partition.ReturnLoan
+//	this node                                            holder
+//	HitsToBorrow: the key is hot ── check ─────────────▶ decides the check
+//	                                                     GrantSize, then spends the hits
+//	AddLease ◀───────────────────── decision, lease ──── and grants them
+//	Decide, Decide, Decide …
+//	Sweep: the lease has expired
+//	TakeUnused ──────────────────── unused hits ───────▶ refunds them
 //
-// # Why never too many hits pass
+// # Why the limit is never exceeded
 //
 //   - The holder spends the hits before it grants them, under every limit of the check.
-//   - This node counts the term from before it sent the request, so the loan ends here before the
-//     window or slot that the holder charged ends there. So each hit counts for at least its
-//     window.
-//   - A loan is for one exact shape of check: the same lines, limits and flags, in the same order.
-//   - Unused hits are returned once. They are sent again only if the holder has certainly not taken
-//     them. If that is not known, they stay spent.
+//   - This node counts the term from before it sent the request. The lease therefore expires here
+//     before the window or slot that the holder charged ends there, and each hit counts for at
+//     least its window.
+//   - A lease is for one exact shape of check: the same counters, limits and flags, in the same
+//     order.
+//   - Unused hits are returned once. They are sent again only if the holder has certainly not
+//     refunded them. If that is unknown, they stay spent.
 //
-// # Why hardly fewer pass
+// # Why almost the whole limit is usable
 //
-// All members together borrow at most a quarter of what is left. When less than a twentieth of the
-// limit is left, the holder lends nothing, and every hit goes to it.
+// All members together lease at most a quarter of what remains. When less than a twentieth of the
+// limit remains, the holder grants no leases, and every hit goes to it.
 //
 // # When the holder changes
 //
-// What was lent is spent in the bucket, and the bucket moves with the partition. So a loan is good
-// until it ends, whoever holds the partition then. Unused hits only go back to the holder and epoch
-// that granted them: another one may not have them as spent. That is why a holder that hands a
-// partition over first stops lending from it, and waits until all loans are back
-// (node/internal/cluster/hold).
+// Leased hits are spent in the counter, and the counter moves with the partition. So a lease is
+// valid until it expires, whoever holds the partition by then. Unused hits go back only to the
+// holder and epoch that granted them, because another hold may not have counted them. That is why a
+// holder stops granting leases before a handoff, and waits until all are returned (package hold).
 //
-//   - If the holder crashes, the loans that it made since its last copy are part of what the crash
-//     may cost.
-//   - If the borrower crashes, the hits that it has not handed out stay spent.
-//   - If a node was suspended or misses members, it drops its Cache, because it does not know what
+//   - If the holder crashes, the leases granted since its last replication are part of what the
+//     crash may cost.
+//   - If the borrower crashes, its unused hits stay spent.
+//   - A node that stalled or that misses members drops its Cache, because it does not know what
 //     happened meanwhile.
 //
-// # How long a denial is good
+// # How long a denial is valid
 //
-// If the holder denies h hits, it denies h hits until some of what is spent leaves the window,
-// whatever others ask for. That time counts from before the request was sent. The wait that the
-// caller is told counts from when the answer came, so it is never too short.
+// If the holder denies h hits, it denies h hits until some spent hits leave the window, whatever
+// others request. That time counts from before the request was sent. The retry delay that the
+// caller sees counts from the arrival of the response, so it is never too short.
 //
-// Its numbers are true for as long only if nobody can spend what it says is left. So package node
-// has it remembered only if nothing is left.
+// The denial's numbers stay true only if nobody can spend what it reports as remaining. So package
+// node caches it only if nothing remains.
 //
-// After a second the holder is asked again. So a refund by another node shows within that time. A
-// changed limit is another shape, so it shows at once, and so does a refund that passes through
-// this node.
+// After a second the check goes to the holder again, so a refund at another node shows within that
+// time. A changed limit is another shape and shows immediately, as does a refund through this node.
 //
-// If a check is only denied because hits are on loan, the holder tells a wait until these are back.
-// So such a denial is not remembered for longer.
+// If a check is denied only because hits are leased, the holder's retry delay is the time until
+// they are returned. Such a denial is not cached for longer.
 //
-// # Odd things, and why
+// # Details
 //
-//   - A denial of h hits does not answer a check of more. That would be denied too, but must wait
-//     longer, and a wait that is too short sends callers back in vain.
-//   - `remaining` of an answer from a loan is what the holder had left before it lent, less what
-//     was handed out here. It counts down evenly for a caller that stays with one node, and differs
-//     a little between nodes. Below COUNT 1000 nothing is lent, so there it is exact.
-//   - When a loan is about to end, one check goes to the holder and fetches the next, while others
-//     still use the old one. If the holder denies this check, the old loan answers it.
-//   - All unused hits of a token bucket are returned, though the bucket has refilled some of them
-//     by itself. The receipt tells the holder how many.
+//   - A denial of h hits does not decide a larger check. That would be denied too, but must wait
+//     longer, and a delay that is too short makes callers retry in vain.
+//   - `remaining` in a decision from a lease is what the holder had left before the grant, minus
+//     what was spent here. It counts down evenly for a caller that stays with one node, and differs
+//     slightly between nodes. Below COUNT 1000 nothing is leased, so there it is exact.
+//   - When a lease is about to run out, one check goes to the holder to renew it, while others
+//     still use the old one. If the holder denies this check, the old lease decides it.
+//   - All unused hits of a token bucket are returned, although the bucket has already refilled some
+//     of them. The receipt tells the holder how many.
 package lease

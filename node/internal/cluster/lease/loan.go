@@ -9,31 +9,31 @@ import (
 )
 
 const (
-	// Term is how long a loan (a lease) lives at most, including the return of what is left. It is
-	// a hundred round trips long. No denied caller waits longer for hits that are on loan.
+	// Term is the longest lifetime of a lease, including the return of its unused hits. It is a
+	// hundred round trips long. No denied caller waits longer for leased hits.
 	Term = 200 * time.Millisecond
-	// A loan is renewed when less than one part in renewShare of its hits or of its time is left.
+	// A lease is renewed when less than 1/renewDivisor of its hits or of its time is left.
 	renewShare = 4
-	// askTimeout is how long a check that asks for a loan may be on its way before another one
-	// asks. It is longer than a round trip, and shorter than a loan, as the answer may be lost.
+	// requestTimeout is how long a lease request may be in flight before another check sends one,
+	// as the response may be lost. It is longer than a round trip, and shorter than a lease.
 	askTimeout = 50 * time.Millisecond
-	// refusedTime is how long no check asks for a loan after the holder refused one. The holder is
-	// near the limit then, or does not lend from this one.
+	// refusalBackoff is how long no check requests a lease after the holder refused one. The
+	// counter is then near its limit, or cannot be leased.
 	refusedTime = 50 * time.Millisecond
 )
 
-// A loan is a number of hits that the holder has spent for this node.
+// A lease is a number of hits that the holder has spent for this node.
 type loan struct {
-	left, granted   uint32         // left <= granted; both are 0 if there is no loan
-	heardAt         bucket.Instant // when the answer with the loan came
-	renewFrom, ends bucket.Instant // from renewFrom on, a check fetches the next loan; at ends it is over
+	left, granted   uint32         // left <= granted; both are 0 if there is no lease
+	heardAt         bucket.Instant // when the response with the lease came
+	renewFrom, ends bucket.Instant // from renewFrom on, a check renews the lease; at ends it expires
 	from            HoldID
 	receipt         bucket.Receipt // for returning what is left
-	outcome         bucket.Outcome // the answer to the check that brought the loan
+	outcome         bucket.Outcome // the response to the check that brought the lease
 }
 
-// tellAgain gives an answer that the holder has given a while ago: `used` more hits were spent
-// since, and `passed` is the time.
+// replay writes an earlier decision of the holder to out, adjusted for `used` more hits and the
+// time that has passed.
 func tellAgain(heard *bucket.Outcome, used uint32, passed time.Duration, out *bucket.Outcome) {
 	each := out.Each
 	*out = *heard
@@ -47,8 +47,8 @@ func tellAgain(heard *bucket.Outcome, used uint32, passed time.Duration, out *bu
 	}
 }
 
-// age brings a state up to date: `used` more hits were spent, and `passed` is the time since it was
-// heard. The holder made it a little earlier, so no wait comes out too short.
+// age adjusts a state for `used` more hits and the time since it arrived. The holder computed it
+// slightly earlier, so no delay comes out too short.
 func age(s *bucket.State, used uint32, passed time.Duration) {
 	s.Remaining -= min(s.Remaining, used)
 	s.Current += uint64(used)
@@ -60,9 +60,9 @@ func age(s *bucket.State, used uint32, passed time.Duration) {
 	}
 }
 
-// AddLoanLeft adds the hits that this node still has on loan to the Remaining that the holder has
-// just told. The holder counts them as spent. So `remaining` counts down evenly for a caller that
-// stays with one node, whether a loan or the holder answers.
+// AddLeasedHits adds this node's unused leased hits to the Remaining that the holder has just
+// reported, because the holder counts them as spent. `remaining` then counts down evenly for a
+// caller that stays with one node, whether a lease or the holder decides.
 func (c *Cache) AddLoanLeft(now bucket.Instant, wants []table.LimitRequest, out *bucket.Outcome) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
@@ -85,7 +85,7 @@ func addBack(s *bucket.State, hits uint32) {
 	s.Current -= uint64(hits)
 }
 
-// A Grant is a loan as the holder made it.
+// A Grant is a lease as the holder made it.
 type Grant struct {
 	Hits    uint32
 	Term    time.Duration
@@ -93,19 +93,19 @@ type Grant struct {
 	From    HoldID
 }
 
-// An AskStart is taken before a request is sent to the holder. Its answer counts from then on, and
-// is ignored if the cache was dropped since. That matters after the process was suspended: its
-// clock may have stood still too, so a loan from before would look young.
+// A RequestStart is taken before a request is sent to the holder. The response's lifetime counts
+// from then, and the response is ignored if the cache was dropped since. That matters after a
+// suspension: the clock may have stopped too, so an old lease would look new.
 type AskStart struct {
 	at        bucket.Instant // not after the request was sent
 	dropCount uint32
 }
 
-// AskStart must be called before the request is sent.
+// StartRequest must be called before the request is sent.
 func (c *Cache) AskStart(now bucket.Instant) AskStart { return AskStart{now, c.dropCount.Load()} }
 
-// AddLoan stores a loan. It came at now, with the answer `out` to a check of this shape. Its term
-// counts from asked. What is left of the entry's earlier loan will be returned.
+// AddLease stores a lease that arrived at now, with the decision `out` for a check of this shape.
+// Its term counts from start. The unused hits of the entry's previous lease will be returned.
 func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.LimitRequest, g Grant, out *bucket.Outcome) {
 	c.stats.loans.Add(1)
 	c.stats.granted.Add(uint64(g.Hits))
@@ -117,8 +117,8 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.LimitR
 	s, e := c.lockEntry(now, wants)
 	defer s.mu.Unlock()
 	c.endLoan(e)
-	// Drop and Close first set their mark and then lock one set after the other. So either the mark
-	// is seen here, or they find the loan.
+	// Drop and Close first set their flag, and then lock one set after the other. So either the
+	// flag is seen here, or they find the lease.
 	if c.dropCount.Load() != asked.dropCount {
 		c.stats.lost.Add(uint64(g.Hits))
 		return
@@ -134,14 +134,14 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.LimitR
 	e.loan.outcome.Retry = 0
 	e.demand.askingUntil, e.demand.quietUntil = 0, 0
 	if e.denial.hits <= g.Hits {
-		// The holder lent so many hits, so it would no longer deny them.
+		// The holder leased this many hits, so it would no longer deny them.
 		e.denial.hits = 0
 	}
 	c.stats.live.Add(1)
 }
 
-// NoLoanCame notes that the holder answered a request for a loan without one. It does nothing if
-// another answer has brought a loan meanwhile.
+// LeaseRefused records that the holder responded to a lease request without a lease. It does
+// nothing if another response has brought one meanwhile.
 func (c *Cache) NoLoanCame(now bucket.Instant, wants []table.LimitRequest) {
 	s, e := c.lockKnown(wants)
 	if e == nil {
@@ -156,7 +156,7 @@ func (c *Cache) NoLoanCame(now bucket.Instant, wants []table.LimitRequest) {
 	}
 }
 
-// endLoan ends an entry's loan, if there is one. What is left of it will be returned. The set must
+// endLoan ends an entry's lease, if there is one. What is left of it will be returned. The set must
 // be locked.
 func (c *Cache) endLoan(e *entry) {
 	l := &e.loan
@@ -170,7 +170,7 @@ func (c *Cache) endLoan(e *entry) {
 	c.stats.live.Add(-1)
 }
 
-// Sweep ends the loans whose time is over. It reports whether there is anything to return.
+// Sweep ends the expired leases. It reports whether there are hits to return.
 func (c *Cache) Sweep(now bucket.Instant) bool {
 	if c.stats.live.Load() > 0 {
 		c.eachEntry(func(e *entry) {
@@ -184,15 +184,15 @@ func (c *Cache) Sweep(now bucket.Instant) bool {
 	return len(c.unused) > 0
 }
 
-// Close ends all loans, and accepts no more. What is left of them, and of those that still come,
+// Close ends all leases, and accepts no more. What is left of them, and of those that still come,
 // will be returned.
 func (c *Cache) Close() {
 	c.closed.Store(true)
 	c.eachEntry(c.endLoan)
 }
 
-// Drop forgets everything, and returns nothing: hits on loan stay spent. It is for a node that was
-// suspended or that misses members, because it does not know what has happened meanwhile.
+// Drop discards everything and returns no hits, so leased hits stay spent. It is for a node that
+// stalled or that misses members, because it does not know what has happened meanwhile.
 func (c *Cache) Drop() {
 	c.dropCount.Add(1)
 	c.eachEntry(func(e *entry) {

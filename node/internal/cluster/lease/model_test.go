@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// A modelLoan is what the model knows of a loan. Each loan has its own receipt.
+// A modelLoan is what the model knows of a lease. Each lease has its own receipt.
 type modelLoan struct {
 	shape              int
 	granted, spent     uint32
@@ -26,10 +26,10 @@ type modelDenial struct {
 	sent, heard bucket.Instant
 	retry       time.Duration
 	until       bucket.Instant
-	doubted     bool // allowed or given back since
+	doubted     bool // allowed or refunded since
 }
 
-// Random events are compared with a simple model that remembers everything. Each loan is only
+// Random events are compared with a simple model that remembers everything. Each lease is only
 // handed out to checks of its shape, before it ends, and never more than it has. What is left is
 // returned exactly once, and not handed out afterwards. Each denial was heard, is still good, and
 // tells no wait that is too short.

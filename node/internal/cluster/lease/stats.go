@@ -15,17 +15,17 @@ type counters struct {
 	entries, live                  atomic.Int64
 }
 
-// Stats are the counters of a Cache. Entries and Live are of this moment, the others only rise.
-// Granted is the sum of Spent, Returned, Lost, and what is still on loan or on its way back.
+// Stats are the metrics of a Cache. Entries and Live are gauges; the others only increase. Granted
+// is the sum of Spent, Returned, Lost, and the hits that are still leased or being returned.
 type Stats struct {
-	Asked uint64 // checks that asked for a loan
-	Loans uint64 // loans that came
-	// hits of all loans, and of them: handed out here, given back, and lost (they stay spent)
+	Asked uint64 // checks that requested a lease
+	Loans uint64 // leases received
+	// hits of all leases, and of those: spent here, returned, and lost (they stay spent)
 	Granted, Spent, Returned, Lost uint64
-	Denials                        uint64 // denials that were remembered
-	Denied                         uint64 // checks answered from them
-	Evicted                        uint64 // loans and denials that were given up to make room
-	Entries, Live                  int    // entries and loans that exist now
+	Denials                        uint64 // denials that were cached
+	Denied                         uint64 // checks decided from them
+	Evicted                        uint64 // leases and denials that were evicted early
+	Entries, Live                  int    // entries and leases that exist now
 }
 
 // Stats returns the counters.
@@ -43,7 +43,7 @@ func (c *Cache) Stats() Stats {
 type Explanation struct {
 	Limits []bucket.Limit
 	// Left hits of Granted can still be handed out, for the time Ends. Granted is 0 if there is no
-	// loan.
+	// lease.
 	Left, Granted uint32
 	Ends          time.Duration
 	Lender        HoldID

@@ -6,16 +6,15 @@ import (
 )
 
 const (
-	// maxUnused is how many ended loans may wait to be returned. The hits of any more stay spent.
+	// maxUnused is how many ended leases may wait to be returned. The hits of any more stay spent.
 	maxUnused = 4096
 	// maxTries is how often an Unused is sent, one tick apart, to a holder that cannot take it.
 	// That is as long as a partition may be frozen for a handoff.
 	maxTries = 6
 )
 
-// An Unused is what is left of a loan that has ended. It must be returned once, and only to the
-// hold that granted it. Whoever takes it reports what became of it: CountReturned, CountLost or
-// PutBack.
+// An Unused is the remainder of an expired lease. It must be returned once, and only to the hold
+// that granted it. Whoever takes it reports the result with CountReturned, CountLost or PutBack.
 type Unused struct {
 	Hits    uint32
 	Receipt bucket.Receipt
@@ -25,10 +24,10 @@ type Unused struct {
 	tries int // how often it was put back
 }
 
-// Wants returns the limits that the loan was for.
+// Limits returns the limit requests that the lease was for.
 func (r *Unused) Wants() []table.LimitRequest { return r.wants }
 
-// keepUnused has hits wait to be returned.
+// queueUnused queues hits to be returned.
 func (c *Cache) keepUnused(r Unused) {
 	c.unusedMu.Lock()
 	defer c.unusedMu.Unlock()
@@ -39,8 +38,8 @@ func (c *Cache) keepUnused(r Unused) {
 	c.unused = append(c.unused, r)
 }
 
-// TakeUnused takes everything that waits to be returned. buf is what the last call returned: its
-// memory is used again.
+// TakeUnused dequeues everything that waits to be returned. It reuses buf, the result of the
+// previous call.
 func (c *Cache) TakeUnused(buf []Unused) []Unused {
 	c.unusedMu.Lock()
 	defer c.unusedMu.Unlock()
@@ -49,10 +48,9 @@ func (c *Cache) TakeUnused(buf []Unused) []Unused {
 	return taken
 }
 
-// PutBack puts back something that the holder has certainly not taken: it was not sent, or the
-// partition was frozen. It is sent again with the next call of TakeUnused, but only maxTries times.
-// If the holder may have taken it, do not put it back: returning hits twice would let too many
-// pass.
+// PutBack requeues hits that the holder has certainly not refunded, because they were not sent or
+// the partition was frozen. They are retried at most maxTries times. Do not put back hits that the
+// holder may have refunded: a double refund would exceed the limit.
 func (c *Cache) PutBack(r *Unused) {
 	r.tries++
 	c.keepUnused(*r)

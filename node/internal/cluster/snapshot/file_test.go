@@ -235,7 +235,7 @@ func TestAnyDamagedByte(t *testing.T) {
 	}
 }
 
-// If `use` refuses the lines of a partition, they count as lost and the file as damaged.
+// If `use` refuses the entries of a partition, they count as lost and the file as damaged.
 func TestLinesRefusedByTheReader(t *testing.T) {
 	path := written(t, three...)
 	info, err := Read(path, ours, noon, func(p *Partition, _ time.Duration) error {

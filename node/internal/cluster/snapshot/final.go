@@ -8,8 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// finalReserve is how much of the time that a node has to end is left over by SaveFinal, but at
-// most a quarter of it.
+// finalReserve is how much of the shutdown time SaveFinal leaves unused, up to a quarter of it.
 const finalReserve = 300 * time.Millisecond
 
 // SaveFinal freezes all partitions that this node holds, and saves the table. So the snapshot has
@@ -56,8 +55,8 @@ func (s *Saver) SaveFinal(ctx context.Context) {
 	s.finalError.Store(&err)
 }
 
-// FinalSaveError returns why SaveFinal has not saved the table, and what is lost by that. It is nil
-// if the table was saved or there was nothing to save.
+// FinalSaveError returns why SaveFinal failed, and what was lost. It is nil if the table was saved
+// or there was nothing to save.
 func (s *Saver) FinalSaveError() error {
 	if err := s.finalError.Load(); err != nil {
 		return *err
@@ -65,7 +64,8 @@ func (s *Saver) FinalSaveError() error {
 	return nil
 }
 
-// whatIsLost says which hits are not on disk, for a node that still held so many partitions.
+// describeLoss describes the hits that are not on disk. held is the number of partitions that the
+// node still held.
 func (s *Saver) whatIsLost(held int) string {
 	what := "all hits"
 	if c := s.Stats(); !c.Saved.IsZero() {

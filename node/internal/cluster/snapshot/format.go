@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A Cluster is what a snapshot and its reader must agree on. Otherwise its partitions and lines
+// A Cluster is what a snapshot and its reader must agree on. Otherwise its partitions and entries
 // mean something else.
 type Cluster struct {
 	HashKey    uint64      // fingerprint of the hash key
@@ -28,11 +28,11 @@ type Header struct {
 }
 
 var (
-	// ErrDamaged: a checksum or a length is wrong, or something is missing.
+	// ErrDamaged means that a checksum or a length is wrong, or that data is missing.
 	ErrDamaged = errors.New("snapshot: corrupt")
-	// ErrForeign: the snapshot is whole, but of another cluster or format.
+	// ErrForeign means that the snapshot is intact, but from another cluster or in another format.
 	ErrForeign = errors.New("snapshot: from another cluster or release")
-	// ErrOld: the snapshot is older than any window, so nothing in it counts any more.
+	// ErrOld means that the snapshot is older than any window, so all its hits have expired.
 	ErrOld = errors.New("snapshot: expired")
 )
 
@@ -43,8 +43,8 @@ const (
 	headerFixed = 38 // size of magic and headerFields
 )
 
-// headerFields follow the magic. Behind them come the node's name, the constants, in version 2 the
-// hash key, and the checksum of the header.
+// headerFields follow the magic. They are followed by the node's name, the constants, the hash key
+// (in version 2), and the header's checksum. Their order and sizes are the file format.
 type headerFields struct {
 	Version, Size              uint16 // Size is that of the whole header
 	Count                      uint32 // of the partitions in the file
@@ -58,7 +58,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// encode returns the header of a snapshot with so many partitions.
+// encode returns the header of a snapshot with count partitions.
 func (h *Header) encode(count int) ([]byte, error) {
 	if len(h.Node) > 255 || len(h.Constants) > 255 || h.Partitions < 1 || h.Partitions > 1<<16 {
 		return nil, fmt.Errorf("snapshot: header too large: name of %d bytes, constants of %d bytes, %d partitions; the maximums are 255, 255 and 65536",
@@ -78,7 +78,7 @@ func (h *Header) encode(count int) ([]byte, error) {
 	return binary.LittleEndian.AppendUint32(b, checksum(b)), err
 }
 
-// foreign returns an error if the snapshot is of another cluster.
+// checkCluster returns an error if the snapshot is from another cluster.
 func (h *Header) foreign(want Cluster) error {
 	switch {
 	case h.HashKey != want.HashKey:
@@ -94,32 +94,33 @@ func (h *Header) foreign(want Cluster) error {
 // A Partition is one partition in a snapshot.
 type Partition struct {
 	Index   int
-	Version hold.Version  // the version of the lines
-	After   time.Duration // how long after Header.Written the lines were exported, to the microsecond
-	Lines   []byte        // as table.AppendLines wrote them
+	Version hold.Version  // the version of the entries
+	After   time.Duration // how long after Header.Written the entries were exported, to the microsecond
+	Lines   []byte        // in package table's encoding
 }
 
 const (
 	partMagic    = "PART"
 	tailMagic    = "TAIL"
 	partHeadSize = 44 // size of partMagic and partitionFields
-	// MaxLines bounds the bytes of a partition's lines. It can have 65,536 lines of 64 bytes, and
-	// there are some bytes before them and before each history.
+	// MaxEntryBytes bounds the encoded entries of a partition: 65,536 entries of 64 bytes, plus a
+	// few bytes before them and before each generation.
 	MaxLines = 4<<20 + 4096
 )
 
-// partitionFields follow partMagic. Behind them come the lines, and the checksum of the block.
+// partitionFields follow partMagic. They are followed by the entries, and the block's checksum.
+// Their order and sizes are the file format.
 //
-// The last block has tailMagic, the count of partitions again (u32), and the checksum of all
-// between the header and here.
+// The trailer has tailMagic, the number of partitions again (u32), and the checksum of everything
+// after the header.
 type partitionFields struct {
 	Index               uint32
 	Epoch, StartID, Seq uint64 // Partition.Version
 	After               uint64 // µs
-	Size                uint32 // of the lines
+	Size                uint32 // of the entries
 }
 
-// appendHead appends what comes before the lines.
+// appendHead appends what comes before the entries.
 func (p *Partition) appendHead(b []byte) ([]byte, error) {
 	after := p.After.Microseconds()
 	if p.Index < 0 || p.Index >= 1<<16 || len(p.Lines) > MaxLines || after < 0 {

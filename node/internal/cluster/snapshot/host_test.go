@@ -101,7 +101,7 @@ func (h *host) says(want string) {
 	}
 }
 
-// slow makes every partition take some fake time to be read.
+// slow makes every partition take some simulated time to be read.
 func (h *host) slow(d time.Duration) {
 	h.saver.cfg.Wall = time.Now
 	now := h.saver.cfg.Now

@@ -19,7 +19,7 @@ import (
 // It is for one goroutine at a time.
 type lockedFile struct {
 	path string // where the snapshot is
-	// lock is on the file that was at path when it was last looked at; nil: none is locked.
+	// lock is on the file that was at path when it was last checked; nil: none is locked.
 	lock *flock.Flock
 	// read: this process has read all of that file, or has written it. Only then may it be replaced.
 	read bool

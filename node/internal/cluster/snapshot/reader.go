@@ -23,7 +23,7 @@ type Info struct {
 	Header
 	// Age is how old the snapshot is by the wall clock, at least 0.
 	Age time.Duration
-	// ClockBack: the snapshot seems to come from the future, so the wall clock was put back.
+	// ClockBack reports that the snapshot is dated in the future, so the wall clock was set back.
 	ClockBack bool
 	Used      int // partitions that were used
 	Lost      int // partitions that could not be used, as far as that is known
@@ -32,8 +32,9 @@ type Info struct {
 	SetAside string
 }
 
-// Read calls use for every partition whose checksum is right, in order, with the age of its lines. The
-// Partition is only valid until use returns. If use returns an error, the partition counts as lost.
+// Read calls use for every partition whose checksum is right, in order, with the age of its
+// entries. The Partition is only valid until use returns. If use returns an error, the partition
+// counts as lost.
 //
 // Errors are
 //   - fs.ErrNotExist;
@@ -73,7 +74,8 @@ func Read(path string, want Cluster, now time.Time, use func(p *Partition, age t
 	return info, err
 }
 
-// ReadHeader returns the header of a snapshot that Read would use: it is whole, and not too old.
+// ReadHeader returns the header of a snapshot that Read would use: the header is intact, and not
+// too old.
 func ReadHeader(path string, now time.Time) (Header, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -87,15 +89,15 @@ func ReadHeader(path string, now time.Time) (Header, error) {
 	return h, err
 }
 
-// A reader reads a file piece by piece, each into the same memory.
+// A reader reads a file piece by piece into one reused buffer.
 type reader struct {
 	in  *bufio.Reader
 	buf bytes.Buffer
-	sum uint32 // checksum of what was read behind the header
+	sum uint32 // checksum of what was read after the header
 }
 
-// next returns the next n bytes. They are valid until the next call. The memory grows with the
-// bytes that are there, whatever n says.
+// next returns the next n bytes, which are valid until the next call. The buffer grows only with
+// the bytes actually read, so a corrupt n allocates nothing.
 func (r *reader) next(n int) ([]byte, error) {
 	r.buf.Reset()
 	_, err := io.CopyN(&r.buf, r.in, int64(n))
@@ -219,7 +221,7 @@ func (r *reader) partition(p *Partition) (end bool, err error) {
 	return false, nil
 }
 
-// tail reads the end of the file. It finds out if whole blocks are missing or too many.
+// tail reads the trailer, which reveals missing or extra blocks.
 func (r *reader) tail(count, used int) error {
 	b, err := r.next(len(tailMagic) + 4)
 	if err != nil {

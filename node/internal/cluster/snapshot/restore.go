@@ -11,9 +11,9 @@ import (
 
 var errLines = errors.New("trailing data after a partition's counters")
 
-// Restore puts the snapshot into the table, whose partitions must be shut and empty. It calls got
-// for each partition that it restored. If something is wrong with the snapshot, the log says so,
-// and the node starts without it.
+// Restore loads the snapshot into the table, whose partitions must be closed and empty. It calls
+// got for each restored partition. If the snapshot is unusable, it logs why, and the node starts
+// without it.
 func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 	path := s.file.path
 	log := s.cfg.Log.With("file", path)
@@ -73,9 +73,8 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 	}
 }
 
-// restore puts one partition's lines into the table. The lines are as they were `age` ago, so they
-// are prepared as of then. Lines that have expired since are left out, because they would need
-// room.
+// restore loads one partition's entries into the table. They were exported `age` ago, so they are
+// staged as of then. Entries that have expired since are skipped, to save capacity.
 func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) error {
 	ls, rest, err := table.ReadExport(p.Lines)
 	if err != nil {

@@ -65,7 +65,7 @@ func TestRestartsMoveNoWindow(t *testing.T) {
 	h.remaining("k", "5/1h", 5)
 }
 
-// Expired lines need no room in the table. If not all lines fit, the log says so.
+// Expired entries need no capacity in the table. If not all entries fit, the log says so.
 func TestRestoreIntoASmallTable(t *testing.T) {
 	h := newHost(t)
 	h.hold(1)
@@ -94,7 +94,8 @@ func TestRestoreIntoASmallTable(t *testing.T) {
 	}
 }
 
-// If the lines of one partition are wrong although the checksum is right, only that partition is lost.
+// If the entries of one partition are wrong although the checksum is right, only that partition is
+// lost.
 func TestBadLinesWithGoodChecksum(t *testing.T) {
 	h := newHost(t)
 	h.hold(1)
@@ -149,7 +150,7 @@ func TestOldForeignAndFromTheFuture(t *testing.T) {
 	h.says("foreign-2026")
 }
 
-// After a restart a token bucket has a line in two histories. They refill one after the other, so
+// After a restart a token bucket has an entry in two histories. They refill one after the other, so
 // each counts for longer than it would alone.
 func TestTokensOfTwoHistoriesAreRestored(t *testing.T) {
 	const limit = "60/1h token_bucket"

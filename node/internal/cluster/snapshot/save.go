@@ -16,8 +16,8 @@ import (
 
 var errNotInTime = errors.New("timed out writing to disk")
 
-// save writes the table if it has changed, and returns how long that took. It gives up with
-// errNotInTime as soon as timeUp returns true. After the last save, no other one does anything.
+// save writes the table if it has changed, and returns how long that took. It aborts with
+// errNotInTime as soon as timeUp returns true. After the last save, further calls do nothing.
 func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 	s.saveTurn <- struct{}{}
 	defer func() { <-s.saveTurn }()
@@ -27,7 +27,7 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 	s.ended = last
 	begun := s.cfg.Wall()
 	versions := slices.Clone(s.cfg.Versions())
-	var all []Partition // without lines: write gets them
+	var all []Partition // without entries: write gets them
 	for i, v := range versions {
 		if v != (hold.Version{}) {
 			all = append(all, Partition{Index: i, Version: v})

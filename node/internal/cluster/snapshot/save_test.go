@@ -51,7 +51,7 @@ func TestOnlyChangesAreSaved(t *testing.T) {
 	}
 }
 
-// A copy is saved with the version that it has. Of a partition that the node holds, the version
+// A replica is saved with the version that it has. Of a partition that the node holds, the version
 // includes the last hit.
 func TestSavedVersions(t *testing.T) {
 	h := newHost(t)

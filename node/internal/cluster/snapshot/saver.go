@@ -18,36 +18,36 @@ import (
 type Saver struct {
 	cfg     SaverConfig
 	cluster atomic.Pointer[Cluster] // what the next snapshot is of; never nil
-	// SaveFinal was called; a save that is running gives up, to make room for it
+	// SaveFinal was called, so a running save aborts
 	finalCalled atomic.Bool
 
 	replace func(path string, write func(io.Writer) error) error // datafile.Replace, except in tests
 
-	finalTurn  chan struct{}         // has an element while SaveFinal runs, so end waits for it
+	finalTurn  chan struct{}         // semaphore, held during SaveFinal so that end waits for it
 	finalError atomic.Pointer[error] // why SaveFinal failed; nil: it did not
 
-	saveTurn chan struct{} // has an element while a save runs; protects following fields
+	saveTurn chan struct{} // semaphore, held during a save; protects the following fields
 	file     *lockedFile   // the snapshot on disk, and the right to replace it
 	// what the file has of each partition, so that an unchanged table need not be written again;
 	// nil: this Saver did not write it
 	saved   []hold.Version
 	failing bool   // the last save failed, and the log said so
 	ended   bool   // the final save was done or the Saver has ended: nothing is saved any more
-	buf     []byte // memory for the lines of one partition
+	buf     []byte // memory for the entries of one partition
 
 	mu    sync.Mutex // protects stats
 	stats Stats
 }
 
-// A SaverConfig is what a Saver is made from. Only Wall is optional.
+// A SaverConfig configures a Saver. Only Wall is optional.
 type SaverConfig struct {
 	Dir, Node string // see Path
 	Cluster   Cluster
 	Table     *table.Table
 	Now       func() bucket.Instant // the clock of the table's instants
-	// Versions returns for each partition the version of what the node has of it, as the holder or
-	// as a copy. It is zero if the node has nothing. For a partition that it holds, Seq is ignored.
-	// A nil slice says that nothing is known.
+	// Versions returns the version of each partition on this node, whether held or replicated. It
+	// is zero if the node has nothing. Seq is ignored for a held partition. A nil slice means that
+	// nothing is known.
 	Versions func() []hold.Version
 	Log      *slog.Logger
 	Wall     func() time.Time // default: time.Now
@@ -63,8 +63,7 @@ func NewSaver(cfg SaverConfig) *Saver {
 	return s
 }
 
-// SetCluster says that the table has the lines of another cluster from now on. A save that is under
-// way gives up.
+// SetCluster records that the table now belongs to another cluster. A running save aborts.
 func (s *Saver) SetCluster(c Cluster) { s.cluster.Store(&c) }
 
 // Stats are counters, for metrics.
@@ -96,17 +95,16 @@ const (
 	// Every is how often the table is saved if it has changed. If all nodes of a cluster are killed
 	// at once, the cluster loses what was spent since.
 	Every = 10 * time.Second
-	// Saving takes at most one part in saveShare of the time, however large the table is.
+	// Saving takes at most 1/saveTimeDivisor of the time, however large the table is.
 	saveShare = 10
-	// slowAfter is how long a save may take before the log says that the disk may stand still.
+	// slowAfter is how long a save may take before the log warns of a stalled disk.
 	slowAfter = 30 * time.Second
-	// endTimeout is how long a node that ends waits for a save that is about to give up.
+	// endTimeout is how long a stopping node waits for a save to abort.
 	endTimeout = time.Second
 )
 
-// Run saves the table every ten seconds until stop is closed. Then it gives up a save that is
-// running, waits for SaveFinal if that is running, and unlocks the snapshot for another process. It
-// does not wait for a disk that does not answer.
+// Run saves the table every ten seconds until stop is closed. It then aborts a running save, waits
+// for SaveFinal if that is running, and unlocks the snapshot. It does not wait for a stalled disk.
 func (s *Saver) Run(stop <-chan struct{}) {
 	timer := time.NewTimer(Every)
 	defer timer.Stop()
@@ -145,8 +143,8 @@ func (s *Saver) Run(stop <-chan struct{}) {
 	}
 }
 
-// end unlocks the snapshot. If a save hangs because the disk does not answer, it leaves that to the
-// system, which unlocks the file when the process ends.
+// end unlocks the snapshot. If a save hangs on a stalled disk, it leaves that to the operating
+// system, which unlocks the file when the process exits.
 func (s *Saver) end() {
 	s.finalTurn <- struct{}{}
 	defer func() { <-s.finalTurn }()

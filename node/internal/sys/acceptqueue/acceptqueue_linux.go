@@ -17,7 +17,7 @@ import (
 type queueListener struct {
 	*net.TCPListener
 
-	mu     sync.Mutex // protects following fields; Close has it until queued is filled
+	mu     sync.Mutex // protects the following fields; Close holds it until queued is filled
 	closed bool
 	queued []net.Conn
 }
@@ -64,13 +64,13 @@ func (l *queueListener) Close() error {
 		if c, err := net.FileConn(f); err == nil {
 			l.queued = append(l.queued, c)
 		}
-		f.Close() // FileConn has made a copy
+		f.Close() // FileConn has duplicated the descriptor
 	}
 	return errors.Join(err, l.TCPListener.Close())
 }
 
-// emptyQueue takes all connections from a listening socket's queue, and has the kernel refuse new
-// ones. It does both in a row: a connection that comes in between is reset after all.
+// drainQueue accepts all connections in a listening socket's queue, and then makes the kernel
+// refuse new ones. A connection that arrives between the two steps is still reset.
 func emptyQueue(listening int) (fds []int) {
 	for {
 		fd, _, err := syscall.Accept4(listening, syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK)

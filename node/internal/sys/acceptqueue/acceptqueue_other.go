@@ -5,5 +5,5 @@ package acceptqueue
 
 import "net"
 
-// Listen returns the listener as it is: only Linux can have its queue emptied as it closes.
+// Listen returns the listener unchanged: only Linux can drain the accept queue on close.
 func Listen(l net.Listener) net.Listener { return l }

@@ -1,5 +1,5 @@
-// Package certificate has the TLS settings of a node's ports, and follows the files that they come
-// from.
+// Package certificate provides the TLS settings of a node's ports, and reloads them when their
+// files change.
 package certificate
 
 import (
@@ -21,22 +21,22 @@ import (
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
-// lookEvery is how often the node looks at the files of its certificate. Programs that renew
-// certificates do so days before the old one ends.
+// pollEvery is how often the node polls its certificate files. Renewal tools replace a certificate
+// days before it expires.
 const lookEvery = 5 * time.Second
 
 const (
-	// A certificate is to be renewed when it ends in renewBefore, or when a sixth of its time is
-	// left. Programs that renew certificates by themselves do it earlier.
+	// A certificate is due for renewal when it expires within renewBefore, or within a sixth of its
+	// lifetime if that is shorter. Automatic renewal happens earlier.
 	renewBefore = 14 * 24 * time.Hour
 	renewShare  = 6
-	// endingPause is how long the log does not say so again.
+	// expiryLogInterval is the time between two log messages about the expiry.
 	endingPause = 24 * time.Hour
 )
 
-// A Certificate is what the ports for checks, gRPC and admin speak TLS with: the node's certificate
-// and its key, and the authorities that sign callers' certificates. The node reads the files again
-// when they change, and on Reload. If they cannot be used, the old certificate stays in force.
+// A Certificate holds the TLS material of the ports for checks, gRPC and admin: the node's
+// certificate and key, and the CAs that sign client certificates. The node reloads the files when
+// they change, and on Reload. If they cannot be used, the previous certificate stays active.
 type Certificate struct {
 	cert, key, clientCA string // files
 	log                 *slog.Logger
@@ -45,19 +45,19 @@ type Certificate struct {
 	failed atomic.Bool // the files cannot be used
 
 	mu    sync.Mutex // protects the following fields
-	tried string     // the bytes of all files when they were last tried
-	doubt string     // bytes that the last look could not use, and that may have been half of a change; "": none
-	said  time.Time  // when the log last said that the certificate ends
+	tried string     // the contents of all files at the last attempt
+	doubt string     // contents that the last poll could not use, possibly a half-written change; "": none
+	said  time.Time  // when the expiry was last logged
 }
 
-// A readCertificate has the TLS settings of the ports.
+// A loadedCertificate has the TLS settings of the ports.
 type readCertificate struct {
-	begin, end time.Time              // of the certificate
+	begin, end time.Time              // the certificate's validity period
 	ports      map[string]*tls.Config // by the port's name
 }
 
-// Open reads the files that a node is started with. Without a file for the key, the key is in that
-// of the certificate. It returns nil if there is none.
+// Open loads the files that a node is started with. If key is "", the key is in the certificate
+// file. It returns nil if cert is "".
 func Open(cert, key, clientCA string, log *slog.Logger) (*Certificate, error) {
 	if cert == "" {
 		for _, f := range []struct{ name, path string }{{"tls-key", key}, {"tls-client-ca", clientCA}} {
@@ -78,7 +78,7 @@ func Open(cert, key, clientCA string, log *slog.Logger) (*Certificate, error) {
 	return x, nil
 }
 
-// End returns when the certificate ends, and whether it has ended or soon will. Without a
+// Expiry returns when the certificate expires, and whether it is due for renewal. Without a
 // certificate the time is zero.
 func (x *Certificate) End(now time.Time) (end time.Time, soon bool) {
 	if x == nil {
@@ -91,8 +91,8 @@ func (x *Certificate) End(now time.Time) (end time.Time, soon bool) {
 // Failed reports whether the files cannot be used now. x may be nil.
 func (x *Certificate) Failed() bool { return x != nil && x.failed.Load() }
 
-// sayEnding logs once a day that the certificate soon ends, and then that it has ended: at once,
-// and once a day.
+// logExpiry logs once a day that the certificate is about to expire. Once it has expired, it logs
+// that immediately, and then once a day.
 func (x *Certificate) sayEnding(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -115,8 +115,7 @@ func (x *Certificate) sayEnding(now time.Time) {
 	}
 }
 
-// read reads the files. found is the same if they have not changed: it has their bytes, or why
-// there are none.
+// read reads the files. contents identifies their state: it has their bytes, or the read error.
 func (x *Certificate) read() (c *readCertificate, found string, err error) {
 	var texts [3][]byte
 	for i, f := range []struct{ name, path string }{{"tls-cert", x.cert}, {"tls-key", x.key}, {"tls-client-ca", x.clientCA}} {
@@ -147,7 +146,7 @@ func (x *Certificate) parse(cert, key, clientCA []byte) (*readCertificate, error
 		settings := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protocols, Certificates: []tls.Certificate{pair}}
 		switch {
 		case x.clientCA == "" || port == resources.API: // an API's clients need no certificate
-		// nor do health probes. admin.WantCertificate refuses all other pages without one
+			// Health probes need none either. admin.RequireClientCertificate guards all other routes.
 		case port == resources.Admin:
 			settings.ClientCAs, settings.ClientAuth = clients, tls.VerifyClientCertIfGiven
 		default:
@@ -158,7 +157,7 @@ func (x *Certificate) parse(cert, key, clientCA []byte) (*readCertificate, error
 	return c, nil
 }
 
-// Follow reads the files when they have changed, until the node is stopped.
+// Watch reloads the files when they change, until the context ends.
 func (x *Certificate) Follow(running context.Context) {
 	wait.Until(running, lookEvery, func() bool {
 		x.look(false)
@@ -167,13 +166,12 @@ func (x *Certificate) Follow(running context.Context) {
 	})
 }
 
-// Reload reads the files because an operator asks for it.
+// Reload reloads the files at an operator's request.
 func (x *Certificate) Reload() { x.look(true) }
 
-// look reads the files, and uses them if they have changed. Certificate and key are two files, so a
-// look may find a new certificate with an old key. Therefore a file that cannot be used is only
-// reported if the next look finds the same. now says that an operator has asked for this look: then
-// it is reported at once.
+// poll reads the files, and activates them if they have changed. Certificate and key are two files,
+// so a poll may find a new certificate with an old key. Unusable files are therefore reported only
+// if the next poll finds the same contents, or if an operator has forced this poll.
 func (x *Certificate) look(now bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -200,8 +198,7 @@ func (x *Certificate) look(now bool) {
 	}
 }
 
-// Listen returns a listener that speaks TLS, with the settings of a port. Without a certificate it
-// returns l.
+// Listen returns a TLS listener with the settings of a port. Without a certificate it returns l.
 func (x *Certificate) Listen(l net.Listener, port string) net.Listener {
 	if x == nil {
 		return l
@@ -209,8 +206,8 @@ func (x *Certificate) Listen(l net.Listener, port string) net.Listener {
 	return httpserver.TLS(l, x.Settings(port))
 }
 
-// Settings returns the settings of a port. Each new connection gets those that are in force.
-// Without a certificate it returns nil.
+// Settings returns the TLS settings of a port. Each new connection gets the active ones. Without a
+// certificate it returns nil.
 func (x *Certificate) Settings(port string) *tls.Config {
 	if x == nil {
 		return nil

@@ -1,9 +1,8 @@
-// Package datafile replaces files of --data in one step: after a power cut there is the old file or
-// the new one, and it is whole. It also sets aside those that cannot be used.
+// Package datafile replaces files under --data atomically: after a power failure there is either
+// the complete old file or the complete new one. It also sets aside files that cannot be used.
 //
-// It is no general library's work, because those do not sync the folder, and each kill during a
-// write leaves a file of another name behind. Here the next write takes the place of the unfinished
-// one.
+// General-purpose libraries do not fit: they do not sync the directory, and each kill during a
+// write leaves another temporary file behind. Here the next write replaces the unfinished one.
 package datafile
 
 import (
@@ -16,16 +15,16 @@ import (
 	"time"
 )
 
-// New is what the name of a file ends with until it is complete.
+// TempSuffix ends the name of a file until it is complete.
 const New = ".new"
 
-// Replace writes a file, and then puts it at path. After an error the file before is still there,
-// unless only the folder could not be synced.
+// Replace writes a temporary file, and renames it to path. After an error the previous file is
+// still there, unless only the sync of the directory failed.
 func Replace(path string, write func(io.Writer) error) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	os.Remove(path + New) // it may be another user's, or a link
+	os.Remove(path + New) // it may belong to another user, or be a symlink
 	f, err := os.OpenFile(path+New, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -47,8 +46,8 @@ func Replace(path string, write func(io.Writer) error) error {
 	return nil
 }
 
-// SetAside renames a file, so that it is neither in the way nor lost, and returns its new name. how
-// says what is wrong with it.
+// SetAside renames a file, so that it is neither in the way nor lost, and returns its new name.
+// reason becomes part of that name.
 func SetAside(path, how string, now time.Time) (string, error) {
 	base := path + "." + how + "-" + now.UTC().Format("20060102T150405Z")
 	aside := base

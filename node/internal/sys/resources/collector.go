@@ -7,26 +7,26 @@ import (
 	"runtime/metrics"
 )
 
-// The garbage collector runs when the heap has doubled, unless told otherwise. That suits neither
-// end of what a node is. Its lines lie beside the heap (bucket/table/internal/offheap), so the heap is
-// mostly small: the collector would run many times a second, for the few megabytes that requests
-// leave behind. Where the heap is large, the process would grow to twice what it needs. So how much
-// may gather between two runs is set by room, and not as a part of the heap.
+// By default the garbage collector runs when the heap has doubled, which suits neither a small nor
+// a large node. The table is off the heap, so the heap is usually small, and the collector would
+// run many times a second for the few megabytes that requests leave behind. With a large heap, the
+// process would grow to twice what it needs. So this file sets the headroom, the garbage that may
+// accumulate between two collections, in bytes.
 
 const (
-	// leastRoom is what may gather where the heap is small: some 10,000 requests' worth.
+	// minHeadroom applies to a small heap: the garbage of about 10,000 requests.
 	leastRoom = 32 << 20
-	// mostRoom is what may gather where it is large; between the two it is a part of it, roomPart.
+	// maxHeadroom applies to a large heap. In between, the headroom is 1/headroomDivisor of the heap.
 	mostRoom = 512 << 20
 	roomPart = 16
-	// smallestHeap is the heap below which Go lets as much gather as if there were so much.
+	// smallestHeap is Go's minimum heap target: it treats a smaller heap as one of this size.
 	smallestHeap = 4 << 20
-	// leastPercent keeps the collector from running all the time on a machine with a terabyte.
+	// minGCPercent keeps the collector from running constantly on a host with a terabyte.
 	leastPercent = 2
 )
 
-// tuneCollector has the collector run when that much has gathered, from now on. It does nothing
-// where the operator has set GOGC.
+// tuneCollector keeps the collector at this headroom from now on. It does nothing if the operator
+// has set GOGC.
 func tuneCollector() {
 	if os.Getenv("GOGC") != "" {
 		return
@@ -36,17 +36,17 @@ func tuneCollector() {
 	t.next()
 }
 
-// A collectorTuner sets GOGC anew after each run of the collector.
+// A collectorTuner adjusts GOGC after each collection.
 type collectorTuner struct {
 	sample  [1]metrics.Sample
 	percent int
 }
 
-// A sentinel is garbage as soon as it is made, so that its finalizer is called after the next run.
+// A sentinel is garbage as soon as it is created, so its finalizer runs after the next collection.
 type sentinel struct{ _ *byte }
 
-// next sets GOGC for what lives now, and has itself called after the next run. The runtime calls
-// finalizers one after the other.
+// next sets GOGC for the current live heap, and schedules itself for after the next collection. The
+// runtime runs finalizers sequentially.
 func (t *collectorTuner) next() {
 	metrics.Read(t.sample[:])
 	// Setting it stops the world for some microseconds.
@@ -57,8 +57,8 @@ func (t *collectorTuner) next() {
 	runtime.SetFinalizer(&sentinel{}, func(*sentinel) { t.next() })
 }
 
-// roomPercent returns GOGC for a heap with so many live bytes.
+// gcPercent returns GOGC for a live heap of the given size.
 func roomPercent(live uint64) int {
-	live = max(live, smallestHeap) // else the first run would come late
+	live = max(live, smallestHeap) // otherwise the first collection would come late
 	return max(int(min(max(live/roomPart, leastRoom), mostRoom)*100/live), leastPercent)
 }

@@ -1,7 +1,6 @@
-// Package resources shares out what the process may use: memory and open files.
+// Package resources divides the process's memory and file descriptors into budgets.
 //
-// It does so in this order: the program itself, the ports, and the table of lines, which gets the
-// rest. So no port can take what another one needs, however many strangers hold it. A [Watch]
-// follows the limit of the process while it runs. The garbage collector is told how much may gather
-// (collector.go).
+// It allocates them in this order: the program itself, the ports, and the counter table, which gets
+// the rest. No port can therefore starve another, however many untrusted clients it has. A [Watch]
+// follows the process's memory limit while it runs, and collector.go tunes the garbage collector.
 package resources

@@ -4,8 +4,8 @@ package resources
 
 import "syscall"
 
-// openFiles returns how many files this process may open. Go has raised the soft limit to the hard
-// one as the process began.
+// openFiles returns how many files this process may open. Go raises the soft limit to the hard
+// limit at startup.
 func openFiles() int64 {
 	var l syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l) != nil {

@@ -11,31 +11,31 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// The table of lines may fill, and then it evicts or refuses. A process that outgrows its container
-// is killed, and forgets everything. So the default of --max-lines follows the memory that the
-// process may use (shares.go).
+// A full table evicts entries or refuses new ones, but a process that outgrows its container is
+// killed and loses everything. So the default of --max-counters follows the process's memory limit
+// (budgets.go).
 
 const (
-	// lineBytes is what a line takes in all: 64 bytes, and the free places of a table that grows.
+	// entryBytes is the total cost of an entry: 64 bytes, plus the free slots of a growing table.
 	lineBytes = 96
-	// linesPart is how much of what the ports leave the lines may have, in percent. A copy that
-	// arrives is built aside before it takes the place of the old one.
+	// tablePercent is how much of what the ports leave the table may use. The rest is for incoming
+	// replicas, which are staged before they replace the old ones.
 	linesPart = 75
 	// usageKeyBytes is what a customer takes while its usage is recorded, summed and reported.
 	usageKeyBytes = 5 << 10
-	// leastLines is the smallest default.
+	// minEntries is the smallest default capacity.
 	leastLines = 1 << 16
-	// softPart is where the garbage collector begins to run more often, in percent of the memory
-	// that the process may use.
+	// softLimitPercent is the part of the memory limit at which the garbage collector begins to run
+	// more often.
 	softPart = 80
 )
 
-// A Config says what the node is that the process runs.
+// A Config describes the node that the process runs.
 type Config struct {
 	Open     func(port string) bool // reports whether the node has a port
 	MaxBody  int64                  // the longest body of a request that policies read
 	MaxLines int                    // 0: as many as fit
-	// nothing else runs in the process, so the garbage collector is told of its limit
+	// OwnsProcess means that nothing else runs in the process, so the garbage collector may be tuned.
 	OwnsProcess    bool
 	ExtraUsageKeys int // by how much --usage-keys exceeds its default
 	Log            *slog.Logger
@@ -52,15 +52,15 @@ type Watch struct {
 
 	cfg     *Config
 	files   int64 // how many the process may open; 0: not known
-	limit   int64 // the last one; 0: nothing is known
-	softSet bool  // GOMEMLIMIT is set, and is the operator's
+	limit   int64 // the last known memory limit; 0: unknown
+	softSet bool  // the operator has set GOMEMLIMIT
 	plan    plan
 }
 
 // memoryEvery is how often the limit is read.
 const memoryEvery = 2 * time.Second
 
-// NewWatch looks at the limits of the process, and tunes its garbage collector if the node owns it.
+// NewWatch reads the limits of the process, and tunes its garbage collector if the node owns it.
 func NewWatch(c *Config) *Watch {
 	if c.OwnsProcess {
 		tuneCollector()
@@ -75,14 +75,14 @@ func NewWatch(c *Config) *Watch {
 	return w
 }
 
-// share plans anew who may use how much.
+// replan recomputes all budgets.
 func (w *Watch) share() { w.plan = planFor(w.limit, w.files, w.cfg) }
 
-// ownLimit is what a node in this process has told the garbage collector, and no operator.
+// ownLimit is the soft memory limit that a node in this process has set, as opposed to an operator.
 var ownLimit atomic.Int64
 
-// look takes in how much the process may use now, and returns whether that has changed. It warns if
-// that is less than a node needs, or less than --max-lines asks for.
+// observeLimit records the current memory limit, and reports whether it has changed. It warns if
+// the limit is below what a node needs, or too low for --max-counters.
 func (w *Watch) look(limit int64) bool {
 	if w.softSet {
 		limit = least(limit, debug.SetMemoryLimit(-1))
@@ -104,7 +104,7 @@ func (w *Watch) look(limit int64) bool {
 	return true
 }
 
-// grow takes in how many members the cluster has, and returns whether the shares have changed with it.
+// observeMembers records the size of the cluster, and reports whether the budgets have changed.
 func (w *Watch) grow(members int) bool {
 	if members <= max(w.cfg.members, memberStep) {
 		return false
@@ -114,8 +114,8 @@ func (w *Watch) grow(members int) bool {
 	return true
 }
 
-// followState takes the memory of policies, overrides and blocks from the lines, and returns
-// whether it has changed.
+// followState deducts the memory of policies, overrides and blocks from the table's budget, and
+// reports whether it has changed.
 func (w *Watch) followState() bool {
 	used := w.State.used() / stateStep * stateStep
 	if used == w.cfg.state {
@@ -130,8 +130,8 @@ func (w *Watch) followState() bool {
 	return true
 }
 
-// limitHeap tells the garbage collector how much the heap may have beside so many bytes of lines,
-// which the collector does not see.
+// limitHeap sets the soft limit of the heap. It deducts the table's bytes, which the garbage
+// collector does not see.
 func (w *Watch) limitHeap(lines int64) {
 	if !w.cfg.OwnsProcess || w.softSet || w.limit == 0 {
 		return
@@ -143,12 +143,11 @@ func (w *Watch) limitHeap(lines int64) {
 	}
 }
 
-// MaxLines returns how many lines the node may keep: what was asked for, or what fits.
+// MaxEntries returns the capacity of the table: the configured one, or what fits.
 func (w *Watch) MaxLines() int { return cmp.Or(w.cfg.MaxLines, w.plan.lines) }
 
-// Follow tells a node what it may use whenever the limit changes or the cluster has grown, until
-// the node has ended. taken returns how much memory its lines take, and members how many members
-// the cluster has.
+// Follow updates the budgets whenever the memory limit changes or the cluster grows, until ended is
+// closed. tableBytes returns the table's memory, and members the size of the cluster.
 func (w *Watch) Follow(setMaxLines func(int), taken func() int64, members func() int, ended <-chan struct{}) {
 	w.limitHeap(taken())
 	tick := time.NewTicker(memoryEvery)
@@ -172,8 +171,8 @@ func (w *Watch) Follow(setMaxLines func(int), taken func() int64, members func()
 	}
 }
 
-// processMemory returns the least of what the process's control group and the machine have; 0:
-// nothing is known.
+// processMemory returns the lower of the cgroup's memory limit and the host's memory, or 0 if both
+// are unknown.
 func processMemory() (limit int64) {
 	for _, of := range []memlimit.Provider{memlimit.FromCgroup, memlimit.FromSystem} {
 		if n, err := of(); err == nil {
@@ -183,7 +182,7 @@ func processMemory() (limit int64) {
 	return limit
 }
 
-// least returns the smaller of two limits, of which 0 is none.
+// lowerLimit returns the lower of two limits, where 0 means unlimited.
 func least(a, b int64) int64 {
 	if a == 0 || b == 0 {
 		return max(a, b)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The collector does not see the lines. So the heap may have what they leave of the process's memory.
+// The collector does not see the entries. So the heap may have what they leave of the process's memory.
 func TestHeapHasWhatLinesLeave(t *testing.T) {
 	before := debug.SetMemoryLimit(-1)
 	defer func() { debug.SetMemoryLimit(before); ownLimit.Store(0) }()
@@ -30,7 +30,7 @@ func TestHeapHasWhatLinesLeave(t *testing.T) {
 	}
 }
 
-// A node that starts again in its process has as many lines as before: the limit that it told the
+// A node that starts again in its process has as many entries as before: the limit that it told the
 // collector is not an operator's.
 func TestSecondStartHasTheSameLines(t *testing.T) {
 	before := debug.SetMemoryLimit(-1)

@@ -9,25 +9,24 @@ import (
 	"github.com/stint-limiter/stint/transport/grpcserver"
 )
 
-// What the ports and their shares are called in metrics, in the log and in docs/operating.md.
+// The names of the ports and their budgets in metrics, in the log and in the manual.
 const (
 	Checks, Peers, Gossip, Admin, GRPC, RESP, API = "checks", "peers", "gossip", "admin", "grpc", "resp", "api"
 
 	Connections, Requests, Messages = "connections", "requests", "messages"
 )
 
-// A portion is one row of the budget: what one port may use of one thing.
+// A budgetSpec bounds what one port may use of one resource.
 type portion struct {
 	port, name  string
-	least, most int64 // the port gets the least of it anyway, and more where there is memory and files
-	// what one connection or request takes if its client wants to harm; 1: the portion itself is in
-	// bytes
+	least, most int64 // the port gets min, and up to max if memory and files allow
+	// worst-case memory of one connection or request; 1 if the budget itself is in bytes
 	bytes int64
-	files int64 // what it takes of ulimit -n
+	files int64 // file descriptors of one connection or request
 }
 
-// portions are the rows of the table in docs/operating.md. Messages are the bodies that are still
-// arriving, and answers that are not read yet.
+// budgetSpecs are the rows of the manual's table of resource budgets. Messages are request bodies
+// that are still arriving, and responses that have not been read yet.
 var portions = []portion{
 	{Checks, Connections, 1000, 8192, 32 << 10, 1},
 	{Checks, Messages, 20 << 20, 64 << 20, 1, 0},
@@ -48,39 +47,39 @@ var portions = []portion{
 }
 
 const (
-	// programBytes is what a node needs beside its ports and lines: the program, and what gathers
-	// between two runs of the garbage collector.
+	// programBytes is what a node needs apart from its ports and its table: the program, and the
+	// garbage between two collections.
 	programBytes = 56 << 20
-	// Of the rest the ports get their least, but no more than mostForPorts of it, or usualForPorts
-	// if that is more. Both are in percent.
+	// Of the rest, the ports get their minimum, capped at maxPortsPercent, or usualPortsPercent if
+	// that is more.
 	mostForPorts, usualForPorts = 80, 33
-	// leastBytes is what a node needs to work at all. With less it runs at the operator's own risk.
+	// minMemoryBytes is what a node needs to work at all. With less it runs at the operator's own risk.
 	leastBytes = 78 << 20
-	// memberConnections is how many connections a member has to this node at most: for checks, for
-	// relays, and for two lanes of mail. The port for other nodes gets at least so many for each
+	// memberConnections is the maximum number of connections from one member: for checks, for
+	// relays, and for two streams of control messages. The peer port gets at least this many per
 	// member.
 	memberConnections = 4
-	// memberStep is by how many members the shares follow a cluster that grows. They do not shrink
-	// with it.
+	// memberStep is the number of members by which the budgets follow a growing cluster. They do
+	// not shrink with it.
 	memberStep = 64
-	// statePart is how much of what the ports leave may go to policies, overrides and blocks, in
-	// percent. The lines lose only what these really take.
+	// statePercent is how much of what the ports leave may go to policies, overrides and blocks.
+	// The table loses only what these actually use.
 	statePart = 60
-	// mostState is enough for the stated limits of all of them together.
+	// maxStateBytes is enough for the documented limits of all of them together.
 	mostState = 1 << 30
-	// keptFiles is how many files the node keeps for itself: snapshots, policies, and connections
-	// to other nodes.
+	// reservedFiles is how many file descriptors the node keeps for itself: snapshots, policies,
+	// and connections to other nodes.
 	keptFiles = 128
 )
 
-// A plan says how much each portion has, and how many lines there may be.
+// A plan has the size of each budget, and the capacity of the table.
 type plan struct {
 	portions map[[2]string]int64 // by port and name
 	lines    int
-	state    int64 // the most bytes for policies, overrides and blocks
+	state    int64 // the budget for policies, overrides and blocks, in bytes
 }
 
-// planFor shares out so many bytes and files between the open ports of a node. 0 is no known limit.
+// planFor divides memory and file descriptors among the open ports of a node. 0 means no known limit.
 func planFor(memory, files int64, c *Config) plan {
 	var rows []portion
 	var least int64
@@ -89,11 +88,11 @@ func planFor(memory, files int64, c *Config) plan {
 			p.least = max(p.least, int64(memberConnections*c.members))
 			p.most = max(p.most, p.least)
 		}
-		if p.name == Messages { // the longest body that policies read has room
+		if p.name == Messages { // must fit the longest body that policies read
 			switch p.port {
 			case Checks, API:
 				p.least = max(p.least, c.MaxBody+1)
-			case GRPC: // it is there twice while it is read, so a small node takes shorter ones only
+			case GRPC: // it is in memory twice while it is read, so a small node accepts only shorter ones
 				longest := grpcserver.MessageMemory(c.MaxBody + transport.MaxRequest)
 				p.least, p.most = max(p.least, min(longest, memory/32)), max(p.most, longest)
 			}
@@ -122,9 +121,9 @@ func planFor(memory, files int64, c *Config) plan {
 	return out
 }
 
-// divide shares out what there is of memory or files. cost says what one of a portion takes. Each
-// portion gets its least, and all get the same part of what they want beyond. If there is not even
-// enough for the least, all get the same part of that.
+// divide distributes memory or file descriptors. cost returns what one unit of a budget takes. Each
+// budget gets its minimum, and all get the same fraction of the way to their maximum. If there is
+// not even enough for the minimums, all get the same fraction of those.
 func divide(limit, have int64, rows []portion, cost func(portion) int64) []int64 {
 	var least, most float64
 	for _, p := range rows {
@@ -145,7 +144,7 @@ func divide(limit, have int64, rows []portion, cost func(portion) int64) []int64
 	return out
 }
 
-// Shares are the portions of a node while it runs.
+// Shares are the budgets of a running node, by port and name.
 type Shares map[[2]string]*budget.Share
 
 func newShares(p plan, log *slog.Logger) Shares {
@@ -156,17 +155,17 @@ func newShares(p plan, log *slog.Logger) Shares {
 	return out
 }
 
-// Of returns a port's share, or nil if the port is closed.
+// Of returns a port's budget, or nil if the port is closed.
 func (s Shares) Of(port, name string) *budget.Share { return s[[2]string{port, name}] }
 
-// follow gives the shares what another plan says.
+// resize applies a new plan.
 func (s Shares) follow(p plan) {
 	for of, most := range p.portions {
 		s[of].Resize(most)
 	}
 }
 
-// Stats returns how the shares are used, in the order of the table.
+// Stats returns the usage of the budgets, in the order of budgetSpecs.
 func (s Shares) Stats() (all []budget.Stats) {
 	for _, p := range portions {
 		if share := s.Of(p.port, p.name); share != nil {

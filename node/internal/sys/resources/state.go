@@ -11,10 +11,10 @@ import (
 const (
 	// StateShare names the State in metrics and in the manual. It is listed with the admin port.
 	StateShare = "state"
-	// stateStep is the granularity with which the lines give way to the state.
+	// stateStep is the granularity with which the table gives way to the state.
 	stateStep = 1 << 20
-	// loadRoom is what loading a policy may use beyond the budget. It is part of the room for
-	// garbage in programBytes: the collector runs more often while it is in use.
+	// loadHeadroom is what loading a policy may use beyond the budget. It comes out of the
+	// allowance for garbage in programBytes, so the collector runs more often while it is in use.
 	loadRoom = 24 << 20
 )
 
@@ -37,7 +37,7 @@ func (s *State) used() (bytes int64) {
 	return bytes
 }
 
-// Admit returns an error for the operator if so many more bytes do not fit.
+// Admit returns an error for the operator if this many more bytes do not fit.
 func (s *State) Admit(bytes int64) error {
 	used, most := s.used(), s.most.Load()
 	if bytes <= 0 || used+bytes <= most {
@@ -48,12 +48,12 @@ func (s *State) Admit(bytes int64) error {
 		float64(used)/(1<<20), float64(most)/(1<<20), (bytes+1023)>>10)
 }
 
-// LoadRoom returns how many bytes loading a policy may take for a moment.
+// LoadCapacity returns how many bytes loading a policy may use temporarily.
 func (s *State) LoadRoom() int64 { return max(s.most.Load()-s.used(), 0) + loadRoom }
 
 // CountRefusal records that something did not fit.
 func (s *State) CountRefusal() {
-	if refused := s.refused.Add(1); refused&(refused-1) == 0 { // ever more rarely
+	if refused := s.refused.Add(1); refused&(refused-1) == 0 { // at powers of two
 		s.log.Warn("resource budget exhausted", "port", Admin, "share", StateShare, "most", s.most.Load(), "refused", refused,
 			"hint", "remove overrides, blocks or table rows, or give the node more memory")
 	}

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// LastWait is how long a node that stops waits for its disk.
+// StopTimeout is how long a stopping node waits for its disk.
 const LastWait = time.Second
 
-// A Saver writes a file of --data again and again, at most a twentieth of the time. It has a
-// goroutine of its own, because a disk may hang.
+// A Saver writes a file under --data periodically, using at most a twentieth of the time. It has
+// its own goroutine, because a disk may hang.
 type Saver struct {
 	what  string // what is in the file, for the log
 	every time.Duration
-	// save writes what is new, if there is something. last says that it is the last time.
+	// save writes any changes. last marks the final call.
 	save func(now time.Time, last bool) error
 	log  *slog.Logger
 
@@ -22,7 +22,7 @@ type Saver struct {
 	saved    chan struct{} // closed when the file was written for the last time
 }
 
-// Start saves at once, and then after each pause, until Stop.
+// Start saves immediately, and then periodically until Stop.
 func Start(what string, every time.Duration, save func(now time.Time, last bool) error, log *slog.Logger) *Saver {
 	s := &Saver{what: what, every: every, save: save, log: log, stopping: make(chan struct{}), saved: make(chan struct{})}
 	go s.run()
@@ -55,7 +55,7 @@ func (s *Saver) run() {
 	}
 }
 
-// Stop has the last changes written, and waits for that, but not for long. s may be nil.
+// Stop triggers the final save, and waits for it up to timeout. s may be nil.
 func (s *Saver) Stop(most time.Duration) {
 	if s == nil {
 		return

@@ -1,4 +1,4 @@
-// Package wait waits for what has no signal, and for many calls at once.
+// Package wait polls conditions, and waits for concurrent calls.
 package wait
 
 import (
@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Until calls done again and again until it returns true. It returns false if the context ends
-// before. It is for what the node has no signal for.
+// Until polls done until it returns true. It returns false if the context ends first. Use it only
+// for conditions that have no signal.
 func Until(ctx context.Context, pause time.Duration, done func() bool) bool {
 	look := time.NewTicker(pause)
 	defer look.Stop()
@@ -22,7 +22,7 @@ func Until(ctx context.Context, pause time.Duration, done func() bool) bool {
 	return true
 }
 
-// All calls f with 0 to n-1, for at most so many at the same time, and waits for all calls.
+// All calls f with 0 to n-1, with at most `concurrency` calls at a time, and waits for all of them.
 func All(n, most int, f func(i int)) {
 	var all sync.WaitGroup
 	free := make(chan struct{}, most)
