@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -66,13 +67,13 @@ type PolicyDifference struct {
 func (d PolicyDifference) String() string {
 	var parts []string
 	if len(d.Have) > 0 {
-		parts = append(parts, "missing here but loaded on "+someOf(d.Have, maxNamed, ", "))
+		parts = append(parts, "missing here but loaded on "+textlist.Names(d.Have))
 	}
 	if len(d.Lack) > 0 {
-		parts = append(parts, "missing on "+someOf(d.Lack, maxNamed, ", "))
+		parts = append(parts, "missing on "+textlist.Names(d.Lack))
 	}
 	if len(d.Differ) > 0 {
-		parts = append(parts, "different here than on "+someOf(d.Differ, maxNamed, ", "))
+		parts = append(parts, "different here than on "+textlist.Names(d.Differ))
 	}
 	return fmt.Sprintf("policy %q is %s", d.Policy, strings.Join(parts, ", and "))
 }

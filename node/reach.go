@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -131,7 +132,7 @@ func (t trouble) text(v *members.View) string {
 			names, ports = append(names, m.Name), append(ports, m.Name+" at "+m.PeerAddr)
 		}
 	}
-	return fmt.Sprintf(string(t), someOf(names, maxNamed, ", "), someOf(ports, maxNamed, ", "), self.PeerAddr, self.Addr)
+	return fmt.Sprintf(string(t), textlist.Names(names), textlist.Names(ports), self.PeerAddr, self.Addr)
 }
 
 // PeerDisconnected records that a member has closed its connections to this node. It is

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 )
 
 const (
@@ -66,5 +67,5 @@ func seedTrouble(v *members.View) string {
 			reasons = append(reasons, s.Why)
 		}
 	}
-	return someOf(reasons, maxReasons, "; ")
+	return textlist.Join(reasons, maxReasons, "; ")
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/ring"
 )
 
@@ -117,7 +118,7 @@ func (lp *loop) udpWarning() string {
 	}
 	self, _ := lp.view.Get(lp.cfg.Name)
 	return fmt.Sprintf("Gossip reaches %s over TCP, but not over UDP. Limits are not affected, but changes of membership take longer to spread. "+
-		"Open the gossip port for UDP in both directions, there and on this node (%s).", someOf(blocked, maxNamed, ", "), self.Addr)
+		"Open the gossip port for UDP in both directions, there and on this node (%s).", textlist.Names(blocked), self.Addr)
 }
 
 func (lp *loop) noHolderWarning(tooFar bool) string {
