@@ -234,7 +234,7 @@ func TestWrongSettings(t *testing.T) {
 		"unix:///a: listed twice":            {Backends: []string{"unix:/a", "unix:///a"}},
 		"no backend uses https://":           {Backends: []string{"a"}, BackendCA: "ca.pem"},
 		"backend-ca: open none.pem":          {Backends: []string{"https://a"}, BackendCA: "none.pem"},
-		"no certificate found":               {Backends: []string{"https://a"}, BackendCA: "backends_test.go"},
+		"no certificate found":               {Backends: []string{"https://a"}, BackendCA: "balancer_test.go"},
 	} {
 		if err := c.Fill(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v; want %q", c, err, want)
