@@ -40,39 +40,34 @@ type Conns[C Conn] struct {
 	share *Share
 
 	mu           sync.Mutex     // protects the following fields
-	open         map[C]bool     // false: it was told to end, and has no part of the share
-	idle         []idleConn[C]  // those that have waited for longest come first
-	idleAtScan   int            // how many they were at the last look
-	scannedAt    time.Time      // when that was
-	listeners    []net.Listener // that may still return connections
+	open         map[C]bool     // false once evicted: still open, but no longer counted in the budget
+	idle         []idleConn[C]  // eviction candidates, longest idle first
+	idleAtScan   int            // the number of candidates at the last scan
+	scannedAt    time.Time      // the time of the last scan
+	listeners    []net.Listener // those that may still return connections
 	closed       bool           // CloseListeners was called
 	shuttingDown bool           // Shutdown was called
-	drained      chan struct{}  // closed when shut is true, and neither listeners nor connections are left
+	drained      chan struct{}  // closed once Shutdown was called and no listeners or connections remain
 }
 
-// idleConn is a connection, and since when it waited when somebody looked.
+// An idleConn is a connection and the result of its Waits at the last scan.
 type idleConn[C Conn] struct {
 	conn  C
 	since int64
 }
 
 const (
-	// closingDivisor says how many connections may be open that were told to end: one in so many of the
-	// share.
+	// closingDivisor bounds the evicted connections that are still open to this fraction of the budget.
 	closingDivisor = 16
-	// scanInterval is the pause before the next look at all connections, if the last one has found few
-	// that wait.
+	// scanInterval is the minimum time between scans if the last one found few idle connections.
 	scanInterval = 100 * time.Millisecond
-	// minIdleTime is how long a connection may wait for its client before it ends for another one: a
-	// request may just be arriving. So a crowd that connects at the same moment as a good client
-	// does not push it out.
+	// minIdleTime is how long a connection must be idle before it can be evicted, because its request may be in transit. A connection flood therefore cannot evict a client that has just connected.
 	minIdleTime = 250 * time.Millisecond
-	// unreadGrace is the same for a connection whose request has arrived, but the node had no time
-	// to read it yet.
+	// unreadGrace replaces minIdleTime for a connection whose request has arrived but has not been read yet.
 	unreadGrace = time.Second
-	// busyWait is how long a new connection waits if the node is at work for all others.
+	// busyWait is how long a new connection waits for capacity if all others are busy.
 	busyWait = time.Second
-	// acceptBackoff is the pause before the next accept if the process may open no more files.
+	// acceptBackoff is the pause before the next accept when the process is out of file descriptors.
 	acceptBackoff = 100 * time.Millisecond
 )
 
@@ -119,7 +114,7 @@ func (s *Conns[C]) Accept(l net.Listener, open func(net.Conn) C, refuse func(net
 // another connection can be evicted.
 func (s *Conns[C]) Add(c C) bool { return s.addWithin(0, c) }
 
-// addWithin is Add, but while no connection waits for its client, it waits for so long.
+// addWithin is like Add, but waits up to patience even if no connection is idle.
 func (s *Conns[C]) addWithin(patience time.Duration, c C) bool {
 	for began := time.Now(); ; time.Sleep(minIdleTime / 50) {
 		taken, soon := s.add(c)
@@ -133,7 +128,7 @@ func (s *Conns[C]) addWithin(patience time.Duration, c C) bool {
 	}
 }
 
-// add adds a new connection if there is room. soon says that there will be some in a moment.
+// add adds a connection if there is capacity. soon reports that an idle connection will shortly become evictable.
 func (s *Conns[C]) add(c C) (taken, soon bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,15 +144,13 @@ func (s *Conns[C]) add(c C) (taken, soon bool) {
 	return false, s.canEvict() && len(s.idle) > 0
 }
 
-// canEvict reports whether another connection may be told to end. Each stays open for a moment.
-// The caller holds s.mu.
+// canEvict reports whether another connection may be evicted. Each one stays open briefly, so their number is bounded. The caller holds s.mu.
 func (s *Conns[C]) canEvict() bool {
 	most := s.share.limit.Load()
 	return int64(len(s.open)) <= most+most/closingDivisor
 }
 
-// evictLongestIdle tells the connection to end that has waited for its client for longest. The caller
-// holds s.mu, and gets its part of the share.
+// evictLongestIdle evicts the connection that has been idle longest. The caller holds s.mu, and inherits the connection's unit of the budget.
 func (s *Conns[C]) evictLongestIdle() bool {
 	for {
 		for len(s.idle) > 0 {
@@ -166,7 +159,7 @@ func (s *Conns[C]) evictLongestIdle() bool {
 			if waited < minIdleTime {
 				return false
 			}
-			// before Waits, which tells if the bytes are read meanwhile
+			// Call Unread first, so that Waits reveals a read that happens in between.
 			unread := waited < unreadGrace && s.open[w.conn] && w.conn.Unread()
 			stillWaits := s.open[w.conn] && w.conn.Waits() == w.since
 			if stillWaits && unread {
@@ -192,7 +185,7 @@ func (s *Conns[C]) evictLongestIdle() bool {
 	}
 }
 
-// evictIfIdleFor ends the connection that has waited for its client for longest, if that was for so long.
+// evictIfIdleFor evicts the connection that has been idle longest, if that is longer than least.
 func (s *Conns[C]) evictIfIdleFor(least time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,8 +195,7 @@ func (s *Conns[C]) evictIfIdleFor(least time.Duration) {
 	}
 }
 
-// scanIdle finds the connections that have waited for longest. Whatever waits later waits for less
-// long, so their order stays right. The caller holds s.mu.
+// scanIdle rebuilds the list of idle connections. Any connection that becomes idle later has been idle for less time, so the order stays valid. The caller holds s.mu.
 func (s *Conns[C]) scanIdle() {
 	all := make([]idleConn[C], 0, len(s.open))
 	for c, stays := range s.open {
@@ -212,7 +204,9 @@ func (s *Conns[C]) scanIdle() {
 		}
 	}
 	slices.SortFunc(all, func(a, b idleConn[C]) int { return cmp.Compare(a.since, b.since) })
-	s.idle, s.idleAtScan, s.scannedAt = all, len(all), time.Now()
+	s.idle = all
+	s.idleAtScan = len(all)
+	s.scannedAt = time.Now()
 }
 
 // Remove releases the budget of a connection that has closed.
@@ -228,7 +222,7 @@ func (s *Conns[C]) Remove(c C) {
 		s.share.Give(1)
 	}
 	if s.idle != nil && int64(len(s.open)) < s.share.limit.Load()*3/4 {
-		s.idle = nil // there is room, and the list would keep the memory of connections that have closed
+		s.idle = nil // no eviction is near, and the list would retain closed connections
 	}
 	s.signalIfDrained()
 }
@@ -304,7 +298,7 @@ func (s *Conns[C]) Shutdown(ctx context.Context) error {
 	}
 }
 
-// signalIfDrained closes gone if nothing is left after Shutdown. The caller holds s.mu.
+// signalIfDrained closes s.drained if nothing remains after Shutdown. The caller holds s.mu.
 func (s *Conns[C]) signalIfDrained() {
 	if s.shuttingDown && len(s.open) == 0 && len(s.listeners) == 0 {
 		close(s.drained)

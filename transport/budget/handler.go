@@ -22,7 +22,7 @@ type Handler struct {
 	Next http.Handler
 }
 
-// maxUnbudgetedBody is the longest body that needs no part of Messages.
+// maxUnbudgetedBody is the largest body that is not charged to Messages.
 const maxUnbudgetedBody = 4 << 10
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -57,8 +57,7 @@ func (h *Handler) body(r *http.Request) int64 {
 	}
 }
 
-// Refuse answers 503. A client of HTTP/1 has to connect again, so that one that sends requests
-// without pause does not keep the server busy, and its place from others.
+// Refuse responds with 503. It closes an HTTP/1 connection, so that a client that retries in a tight loop cannot keep the server busy or hold on to its connection slot.
 func Refuse(w http.ResponseWriter, r *http.Request, why string) {
 	if r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close")
@@ -69,8 +68,7 @@ func Refuse(w http.ResponseWriter, r *http.Request, why string) {
 	}
 }
 
-// discardBody reads the rest of a refused request. If the server closed the connection while the client is
-// still sending, the client would not see the answer.
+// discardBody reads the rest of a rejected request. If the server closed the connection while the client is still sending, the client would not see the response.
 func discardBody(w http.ResponseWriter, r *http.Request) {
 	c := http.NewResponseController(w)
 	if c.Flush() == nil && c.SetReadDeadline(time.Now().Add(socket.LingerLast)) == nil {

@@ -33,9 +33,9 @@ func (l *Listener) EndLongest() { l.conns.evictIfIdleFor(time.Second) }
 func (l *Listener) Accept() (net.Conn, error) {
 	c, err := l.conns.Accept(l.Listener, l.open, nil)
 	if err != nil {
-		return nil, err // not c, which would be no nil interface
+		return nil, err // returning c would yield a non-nil interface
 	}
-	c.touch() // it may have waited for its place
+	c.touch() // time spent waiting for capacity does not count as idle
 	return c, nil
 }
 
@@ -48,10 +48,10 @@ func (l *Listener) open(nc net.Conn) *plainConn {
 type plainConn struct {
 	net.Conn
 	from       *Conns[*plainConn]
-	last       atomic.Int64 // Unix nanoseconds when a byte last came or went
-	busy       atomic.Bool  // a request runs, see ConnState
-	processing atomic.Bool  // the server has read bytes, and is at work on them
-	writing    atomic.Bool  // the client has not taken all that is written
+	last       atomic.Int64 // the time of the last read or write, in Unix nanoseconds
+	busy       atomic.Bool  // a request is in flight; see ConnState
+	processing atomic.Bool  // the server has read bytes and has not yet called Read again
+	writing    atomic.Bool  // a Write is in progress
 }
 
 func (c *plainConn) touch() { c.last.Store(time.Now().UnixNano()) }

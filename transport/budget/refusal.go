@@ -16,11 +16,9 @@ import (
 type Refusals chan struct{}
 
 const (
-	// maxRefusals limits the connections that are getting a 503 at the same time. Further ones are
-	// closed without an answer.
+	// maxRefusals limits the 503 responses in flight. Further connections are closed without a response.
 	maxRefusals = 256
-	// refusalTime is how long the port waits for the request of a refused client, and then for each
-	// next byte.
+	// refusalTime is how long the port waits for a rejected client's request, and then for each further byte.
 	refusalTime = 250 * time.Millisecond
 )
 
@@ -38,7 +36,7 @@ func (r Refusals) Refuse(nc net.Conn) {
 	go func() {
 		defer func() { <-r }()
 		defer func() { _ = nc.Close() }()
-		// Wait for the request first, because clients treat an earlier answer as an error.
+		// Wait for the request first, because clients treat an unsolicited response as an error.
 		if nc.SetDeadline(time.Now().Add(refusalTime)) != nil {
 			return
 		}
@@ -47,7 +45,8 @@ func (r Refusals) Refuse(nc net.Conn) {
 		}
 		p := transport.Problem{Status: http.StatusServiceUnavailable, Check: -1, Detail: "connection limit reached; retry shortly, or use another node"}
 		body := p.AppendJSON(nil)
-		response := fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nDate: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s",
+		response := fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nDate: %s\r\nContent-Type: %s\r\n"+
+			"Content-Length: %d\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s",
 			time.Now().UTC().Format(http.TimeFormat), transport.ProblemType, len(body), body)
 		if nc.SetDeadline(time.Now().Add(refusalTime)) != nil {
 			return

@@ -16,7 +16,7 @@ type Share struct {
 	used    atomic.Int64
 	refused atomic.Uint64
 	evicted atomic.Uint64
-	warned  atomic.Int64 // Unix time of the last line in the log
+	warned  atomic.Int64 // Unix time of the last warning
 
 	transfers *transfers // a pointer, so that Share stays comparable
 }
@@ -46,7 +46,7 @@ func (s *Share) TakeSoon(n int64, most time.Duration) bool {
 	return s.take(n) || s.retry(most, func() bool { return s.take(n) })
 }
 
-// retry calls take until it succeeds, for at most so long. It counts a refusal if none does.
+// retry polls take until it succeeds or the time is up, and then counts a refusal.
 func (s *Share) retry(most time.Duration, take func() bool) bool {
 	if take() {
 		return true
@@ -83,7 +83,7 @@ func (s *Share) Give(n int64) {
 	}
 }
 
-// warnEvery is how often the log says that a share is full.
+// warnEvery is the minimum interval between warnings about one budget.
 const warnEvery = time.Minute
 
 // A warning is the log message for a kind of refusal.
@@ -94,7 +94,7 @@ var (
 	outOfFiles = warning{"out of file descriptors", "raise the limit (ulimit -n)"}
 )
 
-// refuse counts a refusal, and logs one now and then.
+// refuse counts a refusal, and logs it at most once per warnEvery.
 func (s *Share) refuse(why warning) {
 	if s == nil {
 		return

@@ -16,21 +16,16 @@ const (
 	minRate = 64 << 10
 	// maxLead is how far a transfer can be ahead of minRate. A fast start does not excuse a stall.
 	maxLead = 500 * time.Millisecond
-	// callerDivisor says how much of a full budget one caller may keep: one part in so many.
+	// callerDivisor sets the fraction of a full budget that one caller may keep.
 	callerDivisor = 4
 )
 
-// Evicted is the response to a request whose transfer was evicted. The status is no 5xx, because
-// rules may refund those.
+// Evicted is the response to a request whose transfer was evicted. The status is not 5xx, because rules may refund those.
 var Evicted = transport.Problem{Status: http.StatusRequestTimeout, Detail: "the server is busy and stopped waiting for the request body; retry shortly", Check: -1}
 
-// A Transfer holds units of a [Share] for a request whose body is still arriving. While the budget
-// has room, any caller may use all of it. When it is full, a new request evicts transfers, the
-// slowest first. A transfer can be evicted while it waits for its client, if it has fallen behind
-// or its caller holds more than a fair part of the budget.
+// A Transfer holds units of a [Share] for a request whose body is still arriving. While the budget has capacity, any caller may use all of it. When it is full, a new request evicts transfers, the slowest first. A transfer can be evicted while it waits for its client, if it has fallen behind or its caller holds more than a fair share of the budget.
 //
-// Call [Transfer.Begin] first and [Transfer.End] last; the Transfer may then be reused. The other
-// methods are safe for concurrent use.
+// Call [Transfer.Begin] first and [Transfer.End] last; the Transfer may then be reused. The other methods are safe for concurrent use.
 type Transfer struct {
 	share     *Share
 	caller    netip.Addr
@@ -38,12 +33,12 @@ type Transfer struct {
 	held      int64 // protected by the share's transfers.mu
 
 	mu       sync.Mutex    // protects the following fields; it is locked after transfers.mu
-	idleConn time.Time     // since when it waits for its client; zero: it does not
+	idleConn time.Time     // when it began to wait for its client; zero if it is not waiting
 	lead     time.Duration // ahead of minRate when it began to wait; negative: behind
 	evicted  bool
 }
 
-// transfers are those that hold units of a share.
+// transfers tracks the transfers that hold units of a Share.
 type transfers struct {
 	mu       sync.Mutex
 	all      map[*Transfer]struct{}
@@ -57,7 +52,9 @@ type transfers struct {
 func (t *Transfer) Begin(share *Share, caller netip.Addr, interrupt func() bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.share, t.caller, t.interrupt = share, callerOf(caller), interrupt
+	t.share = share
+	t.caller = callerOf(caller)
+	t.interrupt = interrupt
 	t.idleConn = time.Time{}
 	t.lead = maxLead
 	t.evicted = false
@@ -73,11 +70,10 @@ func callerOf(a netip.Addr) netip.Addr {
 	return network.Addr()
 }
 
-// Take acquires n more units, and evicts other transfers if it must. It returns false if there is
-// no room, or if the transfer has been evicted.
+// Take acquires n more units, and evicts other transfers if necessary. It returns false if there is no capacity, or if the transfer has been evicted.
 func (t *Transfer) Take(n int64) bool { return t.TakeSoon(n, 0) }
 
-// TakeSoon is like [Transfer.Take], but waits up to most for room.
+// TakeSoon is like [Transfer.Take], but waits up to most for capacity.
 func (t *Transfer) TakeSoon(n int64, most time.Duration) bool {
 	if t.share == nil || n == 0 {
 		return true
@@ -114,7 +110,7 @@ func (t *Transfer) End() {
 	t.Give(all)
 }
 
-// Await notes that the transfer waits for its client. It can be evicted until [Transfer.Pause].
+// Await marks the transfer as waiting for its client. It can be evicted until [Transfer.Pause].
 func (t *Transfer) Await() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,7 +119,7 @@ func (t *Transfer) Await() {
 	}
 }
 
-// Received notes that bytes have arrived.
+// Received records that bytes have arrived.
 func (t *Transfer) Received(bytes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,7 +131,7 @@ func (t *Transfer) Received(bytes int) {
 	t.lead = min(t.lead+time.Duration(bytes)*time.Second/minRate, maxLead)
 }
 
-// Pause notes that the transfer no longer waits for its client.
+// Pause marks the transfer as no longer waiting for its client.
 func (t *Transfer) Pause() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -212,8 +208,7 @@ func (s *Share) takeOrEvict(n int64, c claimant) bool {
 	return false
 }
 
-// victims returns the transfers that c may evict, the slowest first, or none if evicting them all
-// would not make room for n units.
+// victims returns the transfers that c may evict, the slowest first, or none if evicting them all would not free n units.
 func (s *Share) victims(n int64, c claimant) []*Transfer {
 	most, now := s.limit.Load(), time.Now()
 	part := most / callerDivisor

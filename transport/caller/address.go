@@ -52,7 +52,7 @@ func isPort(s string) bool {
 	return true
 }
 
-// nat64 has the IPv4 addresses as a translator shows them to an IPv6 network (RFC 6052).
+// nat64 is the well-known prefix under which NAT64 represents IPv4 addresses (RFC 6052).
 var nat64 = netip.MustParsePrefix("64:ff9b::/96")
 
 // PlainAddr returns the canonical form of an address. It removes the zone, and converts IPv4-mapped
@@ -70,13 +70,14 @@ func PlainAddr(ip netip.Addr) netip.Addr {
 // addresses to IPv4. The whole NAT64 prefix stays IPv6 and so contains no caller: as IPv4 it would
 // contain every address.
 func ParseNetwork(s string) (netip.Prefix, bool) {
-	if strings.IndexByte(s, '/') >= 0 { // to ask ParseAddr would allocate an error
-	} else if a, err := netip.ParseAddr(s); err == nil {
-		if a.Zone() != "" {
-			return netip.Prefix{}, false
+	if strings.IndexByte(s, '/') < 0 { // for a CIDR, ParseAddr would allocate an error
+		if a, err := netip.ParseAddr(s); err == nil {
+			if a.Zone() != "" {
+				return netip.Prefix{}, false
+			}
+			a = PlainAddr(a)
+			return netip.PrefixFrom(a, a.BitLen()), true
 		}
-		a = PlainAddr(a)
-		return netip.PrefixFrom(a, a.BitLen()), true
 	}
 	p, err := netip.ParsePrefix(s)
 	if err != nil {

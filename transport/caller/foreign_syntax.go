@@ -66,11 +66,14 @@ func split(s, separator string) (list []string) {
 func isRegexp(s string) bool {
 	inner := strings.Trim(s, "/")
 	between := len(s) > 2 && s[0] == '/' && s[len(s)-1] == '/'
-	return s[0] == '^' || (len(s) > 1 && s[len(s)-1] == '$') || strings.HasPrefix(s, ".*") || strings.HasPrefix(s, ".+") ||
-		(between && strings.ContainsAny(inner, `^$*+?|\[(`)) || strings.Contains(s, `\d`) || strings.Contains(s, `\w`) || strings.Contains(s, "[a-z]") || strings.Contains(s, "[0-9]")
+	anchored := s[0] == '^' || (len(s) > 1 && s[len(s)-1] == '$')
+	anyPrefix := strings.HasPrefix(s, ".*") || strings.HasPrefix(s, ".+")
+	hasShorthand := strings.Contains(s, `\d`) || strings.Contains(s, `\w`)
+	hasRange := strings.Contains(s, "[a-z]") || strings.Contains(s, "[0-9]")
+	return anchored || anyPrefix || hasShorthand || hasRange || (between && strings.ContainsAny(inner, `^$*+?|\[(`))
 }
 
-// ofRegexp returns what a simple regular expression says with stars.
+// ofRegexp translates a simple regular expression into wildcard values.
 func ofRegexp(s string) *Misread {
 	m := &Misread{}
 	for _, m.Mark = range []string{"^", "$", `\`, "[", "|", "(", ".", "+", "/"} {

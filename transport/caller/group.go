@@ -11,9 +11,9 @@ import (
 type Group []groupPart
 
 type groupPart struct {
-	name  []byte       // with its =. Empty: the value is a whole key without one
-	value Pattern      // for a value without a star one text
-	net   netip.Prefix // valid: an address in it
+	name  []byte       // includes the =; empty if the value is a whole key without a name
+	value Pattern      // with or without wildcards
+	net   netip.Prefix // if valid, it is matched instead of value
 }
 
 // AppendMember appends one name=value part of a group. Unlike in a key, wildcards and the
@@ -88,7 +88,7 @@ func cutValue(key []byte, whole bool) (value, rest []byte) {
 		if end := 1 + bytes.IndexAny(key[1:], `"\`); end > 0 && key[end] == '"' {
 			return key[1:end], key[end+1:]
 		}
-		if value, rest, ok := Unquote(string(key)); ok { // with characters that have a backslash
+		if value, rest, ok := Unquote(string(key)); ok { // the value has escapes
 			if rest != "" {
 				rest = "," + rest
 			}
@@ -106,7 +106,7 @@ func (g Group) Exactness() (n int) {
 	for i := range g {
 		n += g[i].value.Exactness()
 		if len(g[i].value) == 1 {
-			n += len(g) * 1000 // the value is given whole
+			n += len(g) * 1000 // an exact value outranks wildcards
 		}
 	}
 	return n

@@ -57,10 +57,7 @@ func isBare(value []byte) bool {
 	return len(value) > 0
 }
 
-// isInvisible reports whether the character would change how a log looks: C1 controls, marks that
-// change the direction of writing, separators and the byte order mark. The list is fixed here,
-// because Unicode's list of printable characters grows with each release, and a key must be the
-// same on every node.
+// isInvisible reports whether a character could distort a log: C1 controls, bidirectional marks, separators and the byte order mark. The list is hard-coded, because Unicode's printable set grows with each release, and a key must be the same on every node.
 func isInvisible(r rune) bool {
 	return r < 0xa0 || (r >= 0x200b && r <= 0x200f) || (r >= 0x2028 && r <= 0x202e) || (r >= 0x2060 && r <= 0x206f) || r == 0xfeff || r == 0x061c
 }

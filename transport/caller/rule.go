@@ -8,13 +8,11 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A program that applies a policy itself, as the Go middleware does over a client, asks nodes for
-// one key under the limits of one rule. So that rules count for themselves, it puts their names in
-// front of the key:
+// A program that applies a policy itself, such as the Go middleware over a client, sends one check per rule and key. To give each rule its own counters, it prefixes the key:
 //
 //	\x01 policy \x1f rule \x1f key
 //
-// Nodes count under the whole text, and show the key and the rule.
+// Nodes count under the whole text, but display the key and the rule separately.
 
 const (
 	rulePrefix    = '\x01' // no other key begins with it

@@ -6,10 +6,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// HTTP says the same around each request of a client that keeps its connection: method, path,
-// headers. A door that can answer by the body alone (Direct) says so to the connection (Keeper)
-// while it handles a request; further requests with the same head then come to it without HTTP
-// having been read again. httpserver's connections are Keepers; over others nothing changes.
+// On a keep-alive connection, the request line and headers often repeat. While handling a request, a door that can respond from the body alone (Direct) registers with the connection (Keeper). Later requests with the same header bytes then reach it without HTTP parsing. Other connections are unaffected.
 
 // A Direct is a handler that can respond from the request body alone. It lets a keep-alive
 // connection skip HTTP parsing for requests whose headers repeat.

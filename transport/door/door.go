@@ -62,7 +62,7 @@ func (c Config) Filled() Config {
 	if c.Clock == nil {
 		c.Clock = transport.NewClock()
 	}
-	c.Clock = c.Clock.Wall() // also of a program that gives its node's clock
+	c.Clock = c.Clock.Wall() // even if the program passes its node's clock
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
@@ -112,7 +112,8 @@ func Quote[S string | []byte](s S) string {
 // Timeout converts timeout_ms to a duration. It returns an error unless ms is from 1 to 10000.
 func Timeout(ms int64) (time.Duration, error) {
 	if ms < transport.MinTimeout.Milliseconds() || ms > transport.MaxTimeout.Milliseconds() {
-		return 0, fmt.Errorf("timeout_ms is %d; it must be from %d to %d", ms, transport.MinTimeout.Milliseconds(), transport.MaxTimeout.Milliseconds())
+		return 0, fmt.Errorf("timeout_ms is %d; it must be from %d to %d",
+			ms, transport.MinTimeout.Milliseconds(), transport.MaxTimeout.Milliseconds())
 	}
 	return time.Duration(ms) * time.Millisecond, nil
 }

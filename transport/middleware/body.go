@@ -12,9 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Policies may need fields of a request's body before the handler gets the request. What they read
-// is kept for the handler, in memory from door.Config.Bodies. It is given back as the handler
-// reads. If a policy needs only the beginning of a long body, it watches the rest, which streams.
+// Policies may need fields of a request body before the handler runs. What they read is buffered for the handler, charged to door.Config.Bodies, and released as the handler reads it. If a policy needs only the start of a long body, the remainder is streamed, and the policy watches it for contradictions.
 
 // A body is the body of a request. It implements policy.WatchedStream for the policies, and then
 // io.ReadCloser for the handler.
@@ -29,17 +27,17 @@ type body struct {
 	transfer budget.Transfer // holds the memory of a body that is not small
 	budgeted bool            // transfer has begun
 
-	parts    [][]byte    // what policies have read, and the handler has not. Each part but the last one is full
-	size     int64       // of all that policies have read
-	err      error       // follows what is held; nil: there is more to read
-	full     bool        // the share is used up
+	parts    [][]byte    // read by policies but not yet by the handler; all but the last are full
+	size     int64       // the total bytes that policies have read
+	err      error       // returned after parts; nil if there is more to read
+	full     bool        // the budget is exhausted
 	buffered int64       // the capacity of all parts
-	last     *bodyReader // the one that was opened last
+	last     *bodyReader // the most recently opened reader
 	watchers []watcher
-	begun    bool // the handler reads
+	begun    bool // the handler has started to read
 }
 
-// A watcher must get what follows a place of the body.
+// A watcher receives the body from the position at which its policy stopped reading.
 type watcher struct {
 	rest io.Writer
 	from *bodyReader
@@ -50,10 +48,10 @@ const (
 	longestPart = 1 << 20
 )
 
-// isRead reports whether a policy has read of the body. b may be nil.
+// isRead reports whether a policy has opened the body. b may be nil.
 func (b *body) isRead() bool { return b != nil && b.last != nil }
 
-// fill reads more of the body, and keeps it.
+// fill reads more of the body into the buffer.
 func (b *body) fill() {
 	if b.size == b.length {
 		b.err = io.EOF
@@ -106,7 +104,7 @@ func (b *body) interrupt() bool {
 	return http.NewResponseController(b.client).SetReadDeadline(time.Unix(1, 0)) == nil
 }
 
-// Length lets policies tell a large body without reading it.
+// Length lets policies recognize a large body without reading it.
 func (b *body) Length() int64 { return b.length }
 
 var (
@@ -114,7 +112,7 @@ var (
 	errLong = errors.New("the body exceeds the size that policies inspect") // the handler gets all of it
 )
 
-// Unread is called when policies have read what they need. It returns why they could not, or nil.
+// Unread is called when the policies have finished reading. It returns the error response if reading failed, or nil.
 func (b *body) Unread() *transport.Problem {
 	b.transfer.Pause()
 	switch {
@@ -143,7 +141,7 @@ func (b *body) Watch(rest io.Writer) { b.watchers = append(b.watchers, watcher{r
 // A bodyReader reads the body for one policy.
 type bodyReader struct {
 	*body
-	part, at int // of held
+	part, at int // the position in body.parts
 }
 
 func (r *bodyReader) Read(p []byte) (int, error) {
@@ -202,7 +200,7 @@ func (b *body) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// catchUp shows the watchers what another policy has read.
+// catchUp passes each watcher the buffered bytes that only other policies have read.
 func (b *body) catchUp() {
 	for _, w := range b.watchers {
 		for i := w.from.part; i < len(b.parts); i++ {
@@ -215,9 +213,8 @@ func (b *body) catchUp() {
 	}
 }
 
-// Close closes what the server has sent.
+// Close closes the original body.
 func (b *body) Close() error { return b.from.Close() }
 
-// release gives back the memory of what the handler has not read. The handler may have left the
-// body to a goroutine that still reads.
+// release returns the body's memory to the budget. The handler may have passed the body to a goroutine that is still reading.
 func (b *body) release() { b.transfer.End() }

@@ -76,7 +76,7 @@ func With(c Config) func(http.Handler) http.Handler {
 	}
 }
 
-// serve lets the handler answer an allowed request. work may be nil.
+// serve calls the handler for an allowed request. work may be nil.
 func (l *limiter) serve(next http.Handler, w http.ResponseWriter, r *http.Request, work *policy.Work) {
 	if work == nil {
 		next.ServeHTTP(w, r)
@@ -89,14 +89,13 @@ func (l *limiter) serve(next http.Handler, w http.ResponseWriter, r *http.Reques
 // denied the request. Any value sent by the client is removed.
 const WouldDeny = "Stint-Would-Deny"
 
-// A limiter is what a middleware needs for all requests.
+// A limiter holds the state that all requests of a middleware share.
 type limiter struct {
 	admission.Gate
 	settler settler
 }
 
-// decide lets the Checker decide a request. If the request is allowed, its answer has the policies'
-// headers, and c.Work is what must be settled at its end. Otherwise the request is answered.
+// decide applies the policies to a request. If it is allowed, decide sets the policies' response headers, and c.Work is what must be settled at its end. Otherwise decide writes the whole response.
 func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
 	c.Request = requestOf(r)
 	if body != nil {
@@ -137,16 +136,12 @@ func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *
 	}
 }
 
-// policyHeaders is a writer that sets the policy's headers itself: a proxy must keep them apart
-// from those of the API's answer.
+// policyHeaders is implemented by a writer that sets the policy's headers itself. The proxy must keep them separate from the backend's.
 type policyHeaders interface {
-	// SetPolicyHeaders is called once for each request. Each header may replace an earlier one;
-	// they are valid only during the call. unplanned says that a policy could not be applied in
-	// full.
+	// SetPolicyHeaders is called once per request. A header replaces an earlier one of the same name, and is valid only during the call. unplanned reports that a policy could not be applied in full.
 	SetPolicyHeaders(headers []policy.Header, unplanned bool)
-	// SetWaited says how a request got on that had to wait for its place: 0 for one that had not,
-	// or an index of WaitedWords.
+	// SetWaited reports the outcome of a queued request as an index of WaitedWords. It is 0 if the request was not queued.
 	SetWaited(how int)
-	// SetQuotaPage says that the answer is the policy's quota_page.
+	// SetQuotaPage reports that the response is the policy's quota_page.
 	SetQuotaPage()
 }

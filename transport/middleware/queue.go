@@ -14,23 +14,20 @@ import (
 var WaitedWords = [...]string{"", "passed", "denied", "left"}
 
 const (
-	// maxPrefetchedBody is the longest body that is read because a request waits.
+	// maxPrefetchedBody is the largest body that is read in advance for a queued request.
 	maxPrefetchedBody = 8 << 10
-	// maxQueuedBuffer is how much of a body a policy may have read. What waits must not use up the memory
-	// for those who need not.
+	// maxQueuedBuffer is the most buffered body that a queued request may hold, so that queued requests cannot exhaust the memory budget.
 	maxQueuedBuffer = 64 << 10
 )
 
-// prepareToQueue returns a channel that is closed when the client has gone, or nil if the request holds too
-// much to wait. The server only notices that a client has gone once the body is read, so a short
-// one is read now. While a longer one is on its way, the request keeps its place in the line.
+// prepareToQueue returns a channel that is closed when the client disconnects, or nil if the request has buffered too much to be queued. net/http detects a disconnect only after the body is read, so a short body is read now. A request with a longer body stays queued even if its client has left.
 func prepareToQueue(r *http.Request, body *body) <-chan struct{} {
 	if body != nil && body.buffered > maxQueuedBuffer {
 		return nil
 	}
 	if body != nil && !body.isRead() && body.length > 0 && body.length <= maxPrefetchedBody && r.Header["Expect"] == nil {
 		held := make([]byte, body.length)
-		n, _ := io.ReadFull(r.Body, held) // the handler meets the same error
+		n, _ := io.ReadFull(r.Body, held) // the handler will get the same error
 		r.Body = struct {
 			io.Reader
 			io.Closer
@@ -42,8 +39,7 @@ func prepareToQueue(r *http.Request, body *body) <-chan struct{} {
 	return make(chan struct{}) // the context cannot be canceled
 }
 
-// serveQuotaPage answers a request for the page with the caller's quota. It asks nodes how the limits
-// stand, and spends nothing.
+// serveQuotaPage serves the request if it is for a policy's quota_page, and reports whether it was. It spends nothing.
 func (l *limiter) serveQuotaPage(w http.ResponseWriter, r *http.Request) bool {
 	for _, p := range l.Policies() {
 		request := requestOf(r)

@@ -9,10 +9,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// requestOf describes a request for policies.
+// requestOf converts an HTTP request for the policies.
 func requestOf(r *http.Request) policy.Request {
 	out := policy.Request{Method: r.Method, Host: r.Host, URI: r.RequestURI, Header: r.Header.Values, Peer: peerOf(r)}
-	if out.URI == "" { // the request was made by hand, as in a test
+	if out.URI == "" { // the request did not come from a server, as in a test
 		out.URI = r.URL.RequestURI()
 	}
 	return out
@@ -30,8 +30,7 @@ func (l *limiter) bodyOf(w http.ResponseWriter, r *http.Request) *body {
 	return b
 }
 
-// peerOf returns the address that has sent a request. It is never invalid, because rules that count
-// by address would then be skipped.
+// peerOf returns the remote address of a request. It is always valid, because rules that count by address would otherwise be skipped.
 func peerOf(r *http.Request) netip.Addr {
 	if peer, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		return peer.Addr()
@@ -40,13 +39,12 @@ func peerOf(r *http.Request) netip.Addr {
 		return peer // a middleware such as chi's RealIP has found it in a header
 	}
 	if server, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && server.Network() == "unix" {
-		return netip.AddrFrom4([4]byte{127, 0, 0, 1}) // a Unix socket is for this machine
+		return netip.AddrFrom4([4]byte{127, 0, 0, 1}) // a Unix socket's peer is local
 	}
-	return netip.IPv4Unspecified() // all such requests count together
+	return netip.IPv4Unspecified() // all such requests share one counter
 }
 
-// withoutCompression returns the request for a handler whose answer must be readable. A reverse
-// proxy would pass Accept-Encoding on, and a client could hide what its request has cost.
+// withoutCompression removes Accept-Encoding for a handler whose response must be readable. A reverse proxy would forward the header, and a client could use compression to hide its cost.
 func withoutCompression(r *http.Request) *http.Request {
 	own := r.WithContext(r.Context()) // a copy, because an outer middleware may compress
 	own.Header = r.Header.Clone()

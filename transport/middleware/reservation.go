@@ -18,7 +18,7 @@ var ErrPlaceLost = errors.New("the request's concurrency slot expired: no node r
 // retryAfter is how long the middleware waits if no node could decide.
 const retryAfter = time.Second
 
-// run lets the handler answer a request that has reserved something, and settles it.
+// run calls the handler for a request that holds a reservation, and settles it afterward.
 func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request, work *policy.Work) {
 	a := &responseWriter{ResponseWriter: w, limiter: l, work: work, readsBody: work.ReadsBody(), drains: work.CountsTokens()}
 	sizes := work.CountsSize()
@@ -54,27 +54,25 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 		l.settle(work, work.Settle(a.status, a.values))
 	}()
 	next.ServeHTTP(a, own)
-	// for the server, which removes the form's files, and for outer middlewares
+	// The server needs MultipartForm to remove temporary files, and outer middleware reads Pattern.
 	r.MultipartForm, r.Pattern = own.MultipartForm, own.Pattern
 	returned = true
 }
 
-// keepPermits renews the places of a request until end is called. The handler gets the request
-// `own`, whose context ends if a place is lost.
+// keepPermits renews a request's concurrency permits until end is called. The handler gets the request own, whose context is canceled if a permit is lost.
 func (l *limiter) keepPermits(r *http.Request, work *policy.Work) (own *http.Request, end func()) {
 	every := work.RenewEvery()
 	if every == 0 {
 		return r, func() {}
 	}
 	ctx, lose := context.WithCancelCause(r.Context())
-	// a handler may go on after its client has gone
+	// Renewal must outlast a client disconnect, because the handler may keep running.
 	running, ended := context.WithCancel(context.WithoutCancel(ctx))
 	go l.renew(running, lose, work, every)
 	return r.WithContext(ctx), func() { ended(); lose(nil) }
 }
 
-// renew renews the places of a request until running ends. If one is lost, it ends the request's
-// context. It goes on with the others, because the handler may go on, too.
+// renew renews a request's permits until running is done. If one is lost, it cancels the request's context but keeps renewing the others, because the handler may keep running.
 func (l *limiter) renew(running context.Context, lose context.CancelCauseFunc, work *policy.Work, every time.Duration) {
 	for pause := every; sleep.For(running, pause) == nil; {
 		r := transport.Request{Checks: work.Renewals(), Deadline: time.Now().Add(transport.DefaultTimeout)}
@@ -91,8 +89,7 @@ func (l *limiter) renew(running context.Context, lose context.CancelCauseFunc, w
 	}
 }
 
-// settle sends settlements before the server sends the answer, or ends it. So a client that sends
-// one request after the other never meets what its own last one has reserved.
+// settle sends settlements synchronously, before the response starts or ends. A client that sends requests sequentially therefore never runs into its own previous reservation.
 func (l *limiter) settle(work *policy.Work, checks []transport.Check) {
 	if len(checks) == 0 {
 		return

@@ -11,15 +11,14 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// An responseWriter passes on what a handler writes, and settles what its status decides. It keeps nothing
-// back. Through Unwrap, http.ResponseController finds all that the server's own writer can do.
+// A responseWriter observes a handler's response without buffering it, and settles whatever depends on the status. Unwrap gives http.ResponseController access to the underlying writer.
 type responseWriter struct {
 	http.ResponseWriter
 	limiter   *limiter
 	work      *policy.Work
 	readsBody bool  // a cost may be in the body
 	status    int   // 0: nothing was written yet
-	sent      int64 // bytes of the body
+	sent      int64 // body bytes written
 
 	awaitsCode   bool          // it is a gRPC response, whose status comes in its trailers
 	drains       bool          // the handler is not told that the client has disconnected (drain.go)
@@ -30,14 +29,13 @@ type responseWriter struct {
 func (a *responseWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 func (a *responseWriter) WriteHeader(status int) {
-	a.ResponseWriter.WriteHeader(status)                          // panics if there is no such status
-	if status >= 200 || status == http.StatusSwitchingProtocols { // others are followed by another status
+	a.ResponseWriter.WriteHeader(status)                          // panics if the status is invalid
+	if status >= 200 || status == http.StatusSwitchingProtocols { // other 1xx statuses are interim
 		a.begin(status)
 	}
 }
 
-// begin notes the status, if it is the first. The client gets the answer after that, so its next
-// request does not meet what this one has reserved.
+// begin records the first final status and settles what depends on it. That happens before the client sees the response, so its next request does not run into this one's reservation.
 func (a *responseWriter) begin(status int) {
 	if a.status == 0 {
 		a.status = status
@@ -53,8 +51,7 @@ func (a *responseWriter) begin(status int) {
 	}
 }
 
-// finalStatus returns the status by which the request counts, once its handler has ended. returned
-// is false if it panics.
+// finalStatus returns the status by which the request counts, once its handler has ended. returned is false if the handler panicked.
 func (a *responseWriter) finalStatus(r *http.Request, returned bool) int {
 	codes := a.values(grpcstatus.Header)
 	switch {
@@ -96,13 +93,13 @@ func (a *responseWriter) endBody(interrupted bool) {
 	}
 }
 
-// ReadFrom lets the server send a file without copying it, if no cost can be in it.
+// ReadFrom lets the server use sendfile, unless the cost may be in the body.
 func (a *responseWriter) ReadFrom(src io.Reader) (n int64, err error) {
 	if a.readsBody {
 		return io.Copy(struct{ io.Writer }{a}, src)
 	}
 	if a.status == 0 {
-		// The first part begins the answer. If src is empty, the handler may still choose the status.
+		// The first bytes commit the status. If src is empty, the handler may still choose one.
 		n, err = io.CopyN(struct{ io.Writer }{a}, src, sniffLen)
 		if err == io.EOF {
 			return n, nil
@@ -115,10 +112,10 @@ func (a *responseWriter) ReadFrom(src io.Reader) (n int64, err error) {
 	return n + rest, err
 }
 
-// sniffLen is how much package http must see at once to find out the type of the answer.
+// sniffLen is how many bytes net/http needs in one write to detect the content type.
 const sniffLen = 512
 
-// Flush and Hijack are for handlers that look for http.Flusher and http.Hijacker.
+// Flush implements http.Flusher.
 func (a *responseWriter) Flush() { a.FlushError() }
 
 func (a *responseWriter) FlushError() error {
@@ -140,8 +137,7 @@ func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, rw, err
 }
 
-// values returns all values of a header. If the answer has a trailer of that name, its values
-// count, whether the handler has announced the trailer or not.
+// values returns all values of a header. A trailer of that name takes precedence, whether or not the handler announced it.
 func (a *responseWriter) values(name string) []string {
 	if late := a.Header()[http.TrailerPrefix+name]; len(late) > 0 {
 		return late
@@ -149,15 +145,13 @@ func (a *responseWriter) values(name string) []string {
 	return a.Header().Values(name)
 }
 
-// A unsentReporter is a writer that knows what the client has not taken yet. The system may have megabytes
-// of that.
+// An unsentReporter is a writer that knows how many written bytes the client has not acknowledged. The kernel may buffer megabytes.
 type unsentReporter interface {
 	LimitUnsent()
 	Unsent() int64
 }
 
-// deliveredBytes returns how many bytes of the body the client got. What a client that has gone did not
-// take, it did not get.
+// deliveredBytes returns how many body bytes the client received. If it has disconnected, unacknowledged bytes do not count.
 func (a *responseWriter) deliveredBytes(r *http.Request) int64 {
 	if r.Method == http.MethodHead {
 		return 0

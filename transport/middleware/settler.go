@@ -8,21 +8,19 @@ import (
 )
 
 const (
-	// settleFor is how long a settlement is tried again. Nodes remember for a minute which
-	// settlements they have counted.
+	// settleFor is how long a settlement is retried. Nodes deduplicate settlements for a minute.
 	settleFor = time.Minute
-	// maxPendingSettlements bounds the settlements that wait while no node answers: a few MB.
+	// maxPendingSettlements bounds the retry queue to a few MB while no node is reachable.
 	maxPendingSettlements = 10_000
 )
 
-// A settler sends settlements again that no node has answered. Each counts once, however often it
-// is sent.
+// A settler retries the settlements that no node has acknowledged. Settlements are idempotent.
 type settler struct {
 	checker transport.Checker
 
 	mu      sync.Mutex // protects the following fields
 	pending []pendingSettlement
-	running bool // a goroutine sends what waits
+	running bool // retryLoop is running
 }
 
 type pendingSettlement struct {
@@ -30,7 +28,7 @@ type pendingSettlement struct {
 	until time.Time
 }
 
-// send sends settlements once, and returns those that no node has answered.
+// send sends settlements once, and returns those that no node has acknowledged.
 func (s *settler) send(checks []transport.Check) (left []transport.Check) {
 	r := transport.Request{Checks: checks, Deadline: time.Now().Add(transport.DefaultTimeout)}
 	s.checker.Check(&r)
@@ -42,7 +40,7 @@ func (s *settler) send(checks []transport.Check) (left []transport.Check) {
 	return left
 }
 
-// add lets settlements wait, and returns for how many there is no room.
+// add queues settlements for retry, and returns how many it dropped because the queue is full.
 func (s *settler) add(checks []transport.Check) (dropped int) {
 	if len(checks) == 0 {
 		return 0
@@ -51,7 +49,7 @@ func (s *settler) add(checks []transport.Check) (dropped int) {
 	defer s.mu.Unlock()
 	until := time.Now().Add(settleFor)
 	for i := range checks {
-		if len(s.pending) >= maxPendingSettlements { // a batch that comes back may exceed it
+		if len(s.pending) >= maxPendingSettlements { // a requeued batch may exceed it
 			return len(checks) - i
 		}
 		s.pending = append(s.pending, pendingSettlement{checks[i], until})
@@ -63,7 +61,7 @@ func (s *settler) add(checks []transport.Check) (dropped int) {
 	return 0
 }
 
-// retryLoop sends what waits, until nothing does.
+// retryLoop sends the queued settlements until none are left.
 func (s *settler) retryLoop() {
 	for {
 		time.Sleep(retryAfter)
@@ -79,7 +77,7 @@ func (s *settler) retryLoop() {
 	}
 }
 
-// retryBatch sends a batch. What no node answers waits for the next time, unless it is too old.
+// retryBatch sends a batch, and requeues the unacknowledged settlements that have not expired.
 func (s *settler) retryBatch(batch []pendingSettlement) {
 	r := transport.Request{Deadline: time.Now().Add(transport.DefaultTimeout)}
 	for i := range batch {

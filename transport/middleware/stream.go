@@ -16,8 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 )
 
-// A block also ends what its caller has open. Only streams are watched, so other requests pay nothing
-// for it. Most are known by their request. The proxy also reports those that only their response shows.
+// A block also terminates its caller's open streams. Only streams are watched, so other requests pay nothing for it. Most streams are recognized by their request headers. The proxy also reports those that only the response reveals.
 
 // ErrBlocked is the cause (see [context.Cause]) with which the context of a WebSocket, an event
 // stream or a gRPC call is canceled when an operator blocks its caller.
@@ -39,7 +38,7 @@ func opensStream(h http.Header) bool {
 
 // A streamReporter is a writer that knows when a streaming response begins.
 type streamReporter interface {
-	// OnStream sets what to call then, on the handler's goroutine.
+	// OnStream registers a callback, which is called on the handler's goroutine.
 	OnStream(interface{ Watch() })
 }
 
@@ -53,7 +52,7 @@ type stream struct {
 
 	mu      sync.Mutex // protects the following fields once the request is watched
 	cancel  context.CancelCauseFunc
-	conn    net.Conn // the handler has taken it over
+	conn    net.Conn // set once the handler has hijacked it
 	ended   bool     // the handler has returned
 	blocked bool
 }
@@ -138,7 +137,7 @@ func (s *stream) end() {
 	s.ended = true // a late call of block may still come, so the stream is not used again
 }
 
-// An upgrader tells its stream of the connection that the handler takes over.
+// An upgrader passes a hijacked connection to its stream.
 type upgrader struct {
 	http.ResponseWriter
 	stream *stream
@@ -146,7 +145,7 @@ type upgrader struct {
 
 func (u upgrader) Unwrap() http.ResponseWriter { return u.ResponseWriter }
 
-// Flush is for handlers that look for http.Flusher.
+// Flush implements http.Flusher.
 func (u upgrader) Flush() { _ = u.FlushError() }
 
 func (u upgrader) FlushError() error { return http.NewResponseController(u.ResponseWriter).Flush() }
@@ -163,8 +162,7 @@ func (u upgrader) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, rw, err
 }
 
-// WatchBlocks implements transport.BlockWatcher. Nodes do not tell a client of blocks, so it asks
-// while there are any.
+// WatchBlocks implements transport.BlockWatcher. Nodes do not notify clients of blocks, so it polls while any exist.
 func (b *remoteBlocks) WatchBlocks(changed func()) (stop func()) {
 	done := make(chan struct{})
 	start := time.AfterFunc(staleAfter, func() {

@@ -17,17 +17,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A backendConn is a connection to a backend over HTTP/1.1 that carries one short request at a time, on
-// the goroutine of that request. http.Transport has two more goroutines for each connection, and
-// takes more processor time: compare `reverseproxy` with `stint-proxy` in `go run ./bench doors`,
-// which also limits.
+// A backendConn is an HTTP/1.1 connection to a backend. It carries one short request at a time, on that request's goroutine. http.Transport needs two more goroutines per connection and more CPU: compare `reverseproxy` with `stint-proxy`, which also applies limits, in `go run ./bench doors`.
 //
-// Links are what the proxy keeps over HTTP/1.1, because it can see whether they are clean. A
-// backend may send a body where HTTP has none, or more than its answer, or leave a request's body
-// unread. Then the next request gets a wrong answer, perhaps that for another client. So after each
-// exchange in which this may happen, a link is only for the client connection that has had it
-// before. And it rests a moment before others get it, or after an answer without a body, so that
-// all that a backend sends has come.
+// These are the only HTTP/1.1 connections that the proxy reuses, because it can check them for leftover data. A backend may send a body where HTTP allows none, send extra bytes, or leave a request body unread. The next request would then get a wrong response, possibly another client's. So after an exchange in which this can happen, the connection is pinned to its client connection. It is also quarantined before another client gets it, and after a response without a body, so that any stray bytes arrive first.
 type backendConn struct {
 	net.Conn
 	raw  net.Conn // below TLS
@@ -35,41 +27,42 @@ type backendConn struct {
 	in   *bufio.Reader
 	out  *bufio.Writer
 
-	headerBudget int       // how many bytes of an answer's head may still come
-	began        bool      // the answer to the present request has begun
-	client       *conn     // which has had it last
-	pinned       bool      // it is only for that client
-	empty        bool      // its last answer had no body
-	since        time.Time // when it became idle; zero: it has had no request before
+	headerBudget int       // the header bytes still allowed; -1 while the body is read
+	began        bool      // the response to the current request has started
+	client       *conn     // the client that used it last
+	pinned       bool      // only that client may use it
+	empty        bool      // its last response had no body
+	since        time.Time // when it became idle; zero for a new connection
 }
 
-// connPool are the idle links to one backend.
+// A connPool holds the idle connections to one backend.
 type connPool struct {
 	dial  func(context.Context) (net.Conn, error)
-	alive func() bool // the backend has answered just now, over any link
+	alive func() bool // reports whether the backend was seen just now
 
 	mu     sync.Mutex     // protects the following fields
-	idle   []*backendConn // the one that was used last is at the end
+	idle   []*backendConn // the most recently used is last
 	closed bool
 }
 
 const (
-	// shortBody is the largest body that a link sends.
+	// shortBody is the largest body that is sent over a backendConn.
 	shortBody = 8 << 10
-	// quarantineTime is how long a link rests between two clients.
+	// quarantineTime is how long a connection stays idle before another client may use it.
 	quarantineTime = 250 * time.Millisecond
-	// maxIdleForUnsafe is how long a link may be idle that a request gets which must not be sent twice.
+	// maxIdleForUnsafe is the longest idle time of a connection that is reused for a non-idempotent request.
 	maxIdleForUnsafe = time.Second
 )
 
 var errHeaderTooLarge = errors.New("the response headers are too large")
 
-// isShort reports whether a link can send a request. It is sent whole before an answer can come.
+// isShort reports whether a request can use a backendConn, which writes the whole request before it reads the response.
 func isShort(r *http.Request) bool {
-	return r.ContentLength >= 0 && r.ContentLength <= shortBody && (r.ContentLength > 0) == (r.Body != nil) && len(r.Trailer) == 0 && r.Header["Upgrade"] == nil && r.Header["Expect"] == nil
+	smallBody := r.ContentLength >= 0 && r.ContentLength <= shortBody && (r.ContentLength > 0) == (r.Body != nil)
+	return smallBody && len(r.Trailer) == 0 && r.Header["Upgrade"] == nil && r.Header["Expect"] == nil
 }
 
-// roundTrip sends a short request. wait is how long the answer may take to begin.
+// roundTrip sends a short request. wait is the timeout for the response headers.
 func (s *connPool) roundTrip(r *http.Request, wait time.Duration) (*http.Response, error) {
 	l, err := s.get(r)
 	if err != nil {
@@ -98,7 +91,7 @@ func (l *backendConn) roundTrip(r *http.Request, wait time.Duration) (*http.Resp
 	if sent == nil {
 		sent = l.out.Flush()
 	}
-	resp, err := l.read(r) // also if the backend has closed the connection before it had the whole request
+	resp, err := l.read(r) // even after a write error: the backend may have responded early
 	if err != nil {
 		stop()
 		return nil, errors.Join(err, sent)
@@ -112,13 +105,13 @@ func (l *backendConn) roundTrip(r *http.Request, wait time.Duration) (*http.Resp
 	}
 	l.empty = r.Method == http.MethodHead || resp.StatusCode == http.StatusNoContent || resp.StatusCode == http.StatusNotModified
 	l.pinned = l.pinned || l.empty || r.Body != nil
-	// a backend that refuses a request may not have read it
+	// A backend that rejects a request may not have read its body.
 	last := sent != nil || resp.Close || resp.StatusCode < 200 || (r.Body != nil && resp.StatusCode >= 400)
 	resp.Body = &pooledBody{ReadCloser: resp.Body, backendConn: l, stop: stop, last: last, ended: resp.Body == http.NoBody}
 	return resp, nil
 }
 
-// read reads the head of the answer, and passes on those of status 1xx before it.
+// read reads the final response's headers, and forwards any 1xx responses before it.
 func (l *backendConn) read(r *http.Request) (*http.Response, error) {
 	for {
 		resp, err := http.ReadResponse(l.in, r)
@@ -161,16 +154,16 @@ func (l *backendConn) isQuiet() bool {
 		return true
 	}
 	_ = secure.SetReadDeadline(longAgo)
-	_, err := secure.Read(make([]byte, 1)) // it may have read more than it has given out
+	_, err := secure.Read(make([]byte, 1)) // the TLS layer may have buffered data
 	return socket.IsTimeout(err)
 }
 
-// A pooledBody is the body of an answer. At its end the link may be kept.
+// A pooledBody is a response body that returns its connection to the pool when it is closed, if that is safe.
 type pooledBody struct {
 	io.ReadCloser
 	backendConn *backendConn
-	stop        func() bool // of the context; false: the link was interrupted
-	last        bool        // the link is not kept
+	stop        func() bool // stops watching the context; false if the request was canceled
+	last        bool        // the connection must not be reused
 	ended       bool
 	done        bool
 }
@@ -193,14 +186,14 @@ func (b *pooledBody) Close() error {
 	return b.backendConn.Close()
 }
 
-// get returns a link for a request: an idle one that is clean, or a new one.
+// get returns an idle connection without leftover data, or dials a new one.
 func (s *connPool) get(r *http.Request) (*backendConn, error) {
 	client, _ := r.Context().Value(connKey{}).(*conn)
 	maxIdle := maxIdleTime
 	if !isIdempotent(r.Method) {
 		maxIdle = maxIdleForUnsafe
 		if !s.alive() {
-			maxIdle = 0 // a new link shows that the backend is there
+			maxIdle = 0 // a successful dial proves that the backend is alive
 		}
 	}
 	for l := s.take(client, maxIdle); l != nil; l = s.take(client, maxIdle) {
@@ -221,7 +214,7 @@ func (s *connPool) get(r *http.Request) (*backendConn, error) {
 	return l, nil
 }
 
-// take returns the link that was used last, of those that a client may have. The others can then end.
+// take removes the most recently used connection that the client may use. LIFO order lets surplus connections expire.
 func (s *connPool) take(client *conn, maxIdle time.Duration) *backendConn {
 	now := time.Now()
 	s.mu.Lock()
@@ -241,7 +234,7 @@ func (s *connPool) take(client *conn, maxIdle time.Duration) *backendConn {
 	return nil
 }
 
-// put keeps a link for another request.
+// put returns a connection to the pool.
 func (s *connPool) put(l *backendConn) {
 	if tcp, ok := l.raw.(*net.TCPConn); ok && l.since.IsZero() {
 		giveUpAfter(tcp, deadConnTimeout)
@@ -261,7 +254,7 @@ func (s *connPool) put(l *backendConn) {
 	s.idle = append(s.idle, l)
 }
 
-// closeIdle closes the links that were idle for so long. A backend may close them soon.
+// closeIdle closes the connections that have been idle for at least long, before the backend does.
 func (s *connPool) closeIdle(long time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

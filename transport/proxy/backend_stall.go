@@ -11,20 +11,16 @@ import (
 	"sync/atomic"
 )
 
-// A backend may stop reading in the middle of an upload. The client is not to blame, so its own
-// limit does not count. So an upload fails if its backend takes nothing more for
-// Config.AnswerTimeout, and has not begun to answer.
+// A backend may stop reading in the middle of an upload. That is not the client's fault, so Config.ClientTimeout does not apply. The upload fails instead if the backend neither reads nor responds for Config.AnswerTimeout.
 //
-// http.Transport's ResponseHeaderTimeout would not do. It begins when all is written, so it never
-// ends such an upload. And a slow backend may still have megabytes to read then, which are in
-// buffers.
+// http.Transport's ResponseHeaderTimeout cannot do this. It starts only after the whole request is written, so it never fires for such an upload. And at that point, a slow backend may still have megabytes of buffered data to read.
 
-// errUploadStalled is a timeout, as a late answer is.
+// errUploadStalled counts as a response timeout.
 var errUploadStalled = fmt.Errorf("the backend stopped reading the request body and did not respond: %w", os.ErrDeadlineExceeded)
 
 // upload sends a request with a long body.
 func (b *balancer) upload(t *http.Transport, r *http.Request, body *trackedBody) (*http.Response, error) {
-	// it ends with the request's own, because the answer's body needs it
+	// ctx is not canceled on return, because the response body needs it. It ends with the request's.
 	ctx, giveUp := context.WithCancel(r.Context())
 	var over atomic.Pointer[net.TCPConn]
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { over.Store(ownTCP(i.Conn)) }})
@@ -39,14 +35,13 @@ func (b *balancer) upload(t *http.Transport, r *http.Request, body *trackedBody)
 	if !late {
 		return resp, err
 	}
-	if err == nil { // it came in the last moment, but its body cannot be read any more
+	if err == nil { // the response raced with the timeout, and its body is no longer readable
 		_ = resp.Body.Close()
 	}
 	return nil, errUploadStalled
 }
 
-// ownTCP returns the TCP connection if no other request uses it. Over HTTP/2 a backend holds back
-// single uploads, and the bytes of others say nothing about this one.
+// ownTCP returns the TCP connection if no other request shares it. Over HTTP/2, flow control is per stream, so the connection's progress says nothing about one upload.
 func ownTCP(c net.Conn) *net.TCPConn {
 	if t, ok := c.(*tls.Conn); ok && t.ConnectionState().NegotiatedProtocol != "h2" {
 		c = t.NetConn()

@@ -23,11 +23,11 @@ import (
 
 // A backend is one address of the API.
 type backend struct {
-	name     string       // what logs and metrics call it: its host and port, or unix: and a path
-	url      *url.URL     // of a Unix socket, a host stands for the path
+	name     string       // for logs and metrics: host and port, or unix: and a path
+	url      *url.URL     // has a placeholder host for a Unix socket
 	address  string       // the host and port of the URL
-	socket   string       // the path of the Unix socket; "": it is none
-	running  atomic.Int64 // requests whose answer has not ended
+	socket   string       // the path of its Unix socket, or ""
+	running  atomic.Int64 // requests in flight
 	connPool connPool
 	http1    atomic.Bool // it has TLS, but not HTTP/2
 	health
@@ -40,36 +40,31 @@ type balancer struct {
 	log             *slog.Logger
 	dialer          dialer
 	backends        []*backend
-	next            atomic.Uint64 // where the search for a backend begins, so that idle ones take turns
+	next            atomic.Uint64 // rotates the start of the search, so that ties are round-robin
 	http2           *http.Transport
-	grpc            *http.Transport // the same for gRPC
-	http1           *http.Transport // speaks HTTP/1.1, with a connection for each request
+	grpc            *http.Transport // like http2, but without pings
+	http1           *http.Transport // HTTP/1.1 with a new connection for each request
 	checks          sync.WaitGroup
-	ctx             context.Context // of the checks
+	ctx             context.Context // ends the health checks
 	cancel          context.CancelFunc
-	hasHealthPath   bool          // only Config.HealthPath says that a backend is back
+	hasHealthPath   bool          // if set, only a health check marks a backend as up
 	responseTimeout time.Duration // Config.AnswerTimeout
 	requests        *budget.Share // Shares.Requests
 }
 
 const (
-	// maxIdleTime is how long a connection to a backend is kept for another request. Node.js and
-	// others close theirs after 5 s.
+	// maxIdleTime is how long an idle backend connection is kept. Node.js and other servers close theirs after 5 s.
 	maxIdleTime = 4 * time.Second
 	// maxIdleConns is how many idle connections are kept for each backend.
 	maxIdleConns = 1024
-	// deadConnTimeout is how long a connection over HTTP/1.1 may be dead before the proxy notices, once
-	// something is sent.
+	// deadConnTimeout is how long sent data may stay unacknowledged before an HTTP/1.1 connection fails.
 	deadConnTimeout = 2 * time.Second
-	// pingInterval is how long a connection over HTTP/2 may be silent until a ping is sent, and
-	// pingTime how long its answer may take. A backend may be busy with something else for a while.
+	// pingInterval is how long an HTTP/2 connection may be silent before a ping is sent. pingTimeout is how long the reply may take, which allows for a busy backend.
 	pingInterval = time.Second
 	pingTimeout  = 3 * time.Second
-	// livenessWindow is how long a backend counts as alive after an answer or a new connection. If it was
-	// silent for longer, the proxy connects anew before it sends a request that must not be sent
-	// twice.
+	// livenessWindow is how long a backend counts as alive after a response or a new connection. After that, the proxy opens a new connection before it sends a non-idempotent request.
 	livenessWindow = 50 * time.Millisecond
-	// maxResponseHeader bounds the headers of an answer.
+	// maxResponseHeader is the maximum size of a response's headers.
 	maxResponseHeader = 1 << 20
 )
 
@@ -84,12 +79,11 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	b.http1 = &http.Transport{
 		DialContext:    b.dialer.connect,
 		DialTLSContext: b.dialer.connectHTTP1,
-		// see link. DisableKeepAlives would tell the backend, which may then cut an upload off
-		// together with its answer.
+		// Connections are not reused; see backendConn. DisableKeepAlives would send Connection: close, and the backend might then abort an upload together with its response.
 		MaxIdleConnsPerHost:    -1,
 		ExpectContinueTimeout:  time.Second,
 		MaxResponseHeaderBytes: maxResponseHeader,
-		DisableCompression:     true, // the client has said what it understands
+		DisableCompression:     true, // forward the client's Accept-Encoding unchanged
 	}
 	b.http2 = b.http1.Clone()
 	b.http2.DialTLSContext = b.dialer.connectHTTP2
@@ -99,8 +93,7 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	b.http2.Protocols.SetHTTP2(true)
 	b.http2.Protocols.SetUnencryptedHTTP2(true) // for gRPC
 	b.http2.DialContext = b.dialer.connectCleartextHTTP2
-	// Servers of gRPC end a connection after three pings while a stream is silent. So there the
-	// system itself has to notice that the other machine is gone.
+	// gRPC servers close a connection after three pings on a silent stream, so only TCP keep-alive detects a dead peer there.
 	b.grpc = b.http2.Clone()
 	b.grpc.HTTP2 = nil
 	for i, address := range c.Backends {
@@ -126,8 +119,7 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	return b
 }
 
-// pick returns the healthy backend with the fewest running requests, or a backend that is down if
-// no other is left. Those in tried are left out.
+// pick returns the healthy backend with the fewest requests in flight, or an unhealthy one if no other is left. It skips those in tried.
 func (b *balancer) pick(tried []*backend) *backend {
 	var best *backend
 	from := int(b.next.Add(1) % uint64(len(b.backends)))
@@ -143,8 +135,7 @@ func (b *balancer) pick(tried []*backend) *backend {
 	return best
 }
 
-// RoundTrip sends a request to a backend. If that fails, another healthy backend may get it. If
-// there is none, and the connection was dead, the same one gets it once more.
+// RoundTrip sends a request to a backend, and retries on another healthy one if that is safe. If there is none and the connection was dead, it retries the same backend once.
 func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := trackBody(r)
 	if err != nil {
@@ -173,7 +164,7 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// cloneForRetry returns a copy of a request for another try. What has failed may still look at the old one.
+// cloneForRetry copies a request, because the failed attempt may still be using the original.
 func cloneForRetry(r *http.Request, body *trackedBody) *http.Request {
 	again, u := *r, *r.URL
 	again.URL = &u
@@ -197,12 +188,12 @@ func (b *balancer) try(to *backend, r *http.Request) (*http.Response, error) {
 	to.running.Add(1)
 	begun := time.Now()
 	resp, err := b.send(to, r)
-	// package http panics when it writes such a status
+	// net/http panics when it writes such a status.
 	if err == nil && (resp.StatusCode < 100 || resp.StatusCode > 999) {
 		_ = resp.Body.Close()
 		err = fmt.Errorf("the backend responded with the invalid status %q", resp.Status)
 	}
-	// httputil.ReverseProxy would not close it
+	// httputil.ReverseProxy would reject this response, but leak its body.
 	if err == nil && resp.StatusCode == http.StatusSwitchingProtocols && !upgradeMatches(r.Header, resp.Header) {
 		_ = resp.Body.Close()
 		err = errors.New("the backend switched to a protocol that the client did not request")
@@ -221,14 +212,16 @@ func (b *balancer) try(to *backend, r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// upgradeMatches reports whether a backend switches to the protocol that a request has asked for.
-func upgradeMatches(asked, answered http.Header) bool {
-	return asked["Upgrade"] != nil && strings.EqualFold(asked.Get("Upgrade"), answered.Get("Upgrade")) && httpguts.HeaderValuesContainsToken(answered["Connection"], "Upgrade")
+// upgradeMatches reports whether a backend switches to the protocol that the request asked for.
+func upgradeMatches(request, response http.Header) bool {
+	return request["Upgrade"] != nil &&
+		strings.EqualFold(request.Get("Upgrade"), response.Get("Upgrade")) &&
+		httpguts.HeaderValuesContainsToken(response["Connection"], "Upgrade")
 }
 
-// send sends a request over HTTP/2 if the backend speaks that with TLS, or if the request is gRPC.
+// send uses HTTP/2 for gRPC and for TLS backends that support it, and HTTP/1.1 otherwise.
 func (b *balancer) send(to *backend, r *http.Request) (*http.Response, error) {
-	// websockets begin with a header of HTTP/1.1
+	// A WebSocket upgrade requires HTTP/1.1.
 	if r.Header["Upgrade"] == nil && (isGRPC(r) || (to.url.Scheme == "https" && !to.http1.Load())) {
 		if !isIdempotent(r.Method) && !to.isAlive() {
 			if err := b.probe(r.Context(), to); err != nil {
@@ -237,7 +230,7 @@ func (b *balancer) send(to *backend, r *http.Request) (*http.Response, error) {
 		}
 		resp, err := b.sendVia(b.http2, r)
 		if err != nil && !notConnected(err) && !isResponseTimeout(err) {
-			err = lostError{err} // as far as one can tell
+			err = lostError{err} // the likely cause; net/http does not say
 		}
 		if !errors.Is(err, errOnlyHTTP1) {
 			return resp, err
@@ -250,22 +243,22 @@ func (b *balancer) send(to *backend, r *http.Request) (*http.Response, error) {
 	return b.sendVia(b.http1, r)
 }
 
-// sendVia sends a request through package http. The answer must begin in time.
+// sendVia sends a request through an http.Transport, and enforces the response timeout.
 func (b *balancer) sendVia(t *http.Transport, r *http.Request) (*http.Response, error) {
-	if isGRPC(r) { // either side may pause for as long as it likes
+	if isGRPC(r) { // gRPC streams have no timeout
 		return b.grpc.RoundTrip(r)
 	}
 	if body, long := r.Body.(*trackedBody); long {
 		return b.upload(t, r, body)
 	}
-	// it ends with the request's own, because the answer's body needs it
+	// ctx is not canceled on return, because the response body needs it. It ends with the request's.
 	ctx, giveUp := context.WithCancel(r.Context())
 	late := time.AfterFunc(b.responseTimeout, giveUp)
 	resp, err := t.RoundTrip(r.WithContext(ctx))
 	if late.Stop() {
 		return resp, err
 	}
-	if err == nil { // it came in the last moment, but its body cannot be read any more
+	if err == nil { // the response raced with the timeout, and its body is no longer readable
 		_ = resp.Body.Close()
 	}
 	return nil, os.ErrDeadlineExceeded
@@ -274,15 +267,16 @@ func (b *balancer) sendVia(t *http.Transport, r *http.Request) (*http.Response, 
 // isGRPC reports whether a request needs HTTP/2 to the backend, too.
 func isGRPC(r *http.Request) bool {
 	kind := r.Header["Content-Type"]
-	return r.ProtoMajor == 2 && len(kind) == 1 && strings.HasPrefix(kind[0], "application/grpc") && !strings.HasPrefix(kind[0], "application/grpc-web")
+	return r.ProtoMajor == 2 && len(kind) == 1 &&
+		strings.HasPrefix(kind[0], "application/grpc") && !strings.HasPrefix(kind[0], "application/grpc-web")
 }
 
-// failed notes what an error says about a backend, and returns the error for the client's answer.
+// failed updates a backend's health and counters after an error, and returns the error to report.
 func (b *balancer) failed(to *backend, r *http.Request, err error) error {
 	var read *readError
 	switch {
 	case r.Context().Err() != nil || errors.As(err, &read):
-		return err // the client has gone
+		return err // the client's failure, not the backend's
 	case notConnected(err):
 		to.stats.failed.Add(1)
 		b.markDown(to, err)
@@ -297,9 +291,7 @@ func (b *balancer) failed(to *backend, r *http.Request, err error) error {
 	return err
 }
 
-// mayRetry reports whether another backend may get a request that has failed. The backend may have
-// acted on the request if it was connected, so only a request that changes nothing, or the same
-// when it comes twice, is sent again. A slow request would be slow elsewhere, too.
+// mayRetry reports whether a failed request may be sent again. Once connected, the backend may have acted on it, so only idempotent requests are then retried. Timeouts are not retried, because a slow request would be slow elsewhere too.
 func mayRetry(r *http.Request, body *trackedBody, err error) bool {
 	if body != nil && !body.canRepeat() {
 		return false
@@ -310,7 +302,7 @@ func mayRetry(r *http.Request, body *trackedBody, err error) bool {
 	return isIdempotent(r.Method) && !errors.Is(err, errResponseTimeout)
 }
 
-// isIdempotent reports whether a request does the same when it comes twice (RFC 9110, 9.2.2).
+// isIdempotent reports whether a method is idempotent (RFC 9110, 9.2.2).
 func isIdempotent(method string) bool {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPut, http.MethodDelete, http.MethodTrace:

@@ -7,14 +7,12 @@ import (
 	"sync/atomic"
 )
 
-// A trackedBody is the body of a request. It stays open for another try; httputil.ReverseProxy
-// closes it in the end. A short body is kept in memory. Of a longer one there can be another try
-// only if no backend has got its beginning.
+// A trackedBody is a request body that stays open for retries; httputil.ReverseProxy closes the original. A short body is buffered. A longer one can be retried only if nothing has been read from it.
 type trackedBody struct {
 	io.ReadCloser
 	short []byte
 	begun atomic.Bool
-	// stall waits until the backend takes more of a long body.
+	// stall times how long the backend takes to accept more of a long body.
 	stall *stallTimer
 }
 
@@ -39,7 +37,7 @@ func trackBody(r *http.Request) (*trackedBody, error) {
 // canRepeat reports whether another backend can get the whole body.
 func (b *trackedBody) canRepeat() bool { return b.short != nil || !b.begun.Load() }
 
-// forRetry returns the body for another try.
+// forRetry returns the body for another attempt.
 func (b *trackedBody) forRetry() io.ReadCloser {
 	if b.short != nil {
 		return io.NopCloser(bytes.NewReader(b.short))
@@ -60,15 +58,15 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 
 func (b *trackedBody) Close() error { return nil }
 
-// A readError says that the client has not sent all of its request.
+// A readError means that the client did not send its whole request.
 type readError struct{ error }
 
 func (e *readError) Unwrap() error { return e.error }
 
-// trackResponseBody returns the body of an answer. The request has ended at the backend when the body has.
+// trackResponseBody wraps a response body, so that the request counts as in flight until the body is closed.
 func trackResponseBody(body io.ReadCloser, at *backend) io.ReadCloser {
 	b := &responseBody{ReadCloser: body, at: at}
-	if w, ok := body.(halfWriter); ok { // a connection in another protocol
+	if w, ok := body.(halfWriter); ok { // an upgraded connection
 		return struct {
 			*responseBody
 			halfWriter
@@ -77,7 +75,7 @@ func trackResponseBody(body io.ReadCloser, at *backend) io.ReadCloser {
 	return b
 }
 
-// A halfWriter can end one direction of a connection, while the other one goes on.
+// A halfWriter is a connection that supports half-close.
 type halfWriter interface {
 	io.Writer
 	CloseWrite() error

@@ -21,8 +21,7 @@ type Shares struct {
 	Messages *budget.Share
 }
 
-// http2Window is how much a client may send over HTTP/2 before the backend takes it. Over HTTP/1 it
-// waits in the system's buffers.
+// http2Window is the HTTP/2 flow control window: how much a client may send before the backend reads it. Over HTTP/1, such data waits in the kernel's buffers.
 const http2Window = 256 << 10
 
 // uploadShares is what a request with a body holds of the budgets. nil: the request has no body.
@@ -32,7 +31,7 @@ type uploadShares struct {
 	upload *upload         // set before the body is read
 }
 
-// admit takes a request's part of the budgets, until leave. If there is no room, it responds.
+// admit charges a request to the budgets, until leave. If one is exhausted, it responds with 503.
 func (p *Proxy) admit(w http.ResponseWriter, r *http.Request) (held *uploadShares, ok bool) {
 	const tooMany = "too many concurrent requests; retry shortly"
 	if r.ContentLength == 0 {
@@ -96,7 +95,7 @@ func (s *uploadShares) evict() bool {
 	return true
 }
 
-// await notes that the request waits for its client.
+// await marks the request as waiting for its client.
 func (s *uploadShares) await() {
 	if s != nil {
 		s.slot.Await()
@@ -104,7 +103,7 @@ func (s *uploadShares) await() {
 	}
 }
 
-// received notes that the request no longer waits for its client, which has sent so many bytes.
+// received records bytes from the client, and marks the request as no longer waiting.
 func (s *uploadShares) received(bytes int) {
 	if s == nil {
 		return

@@ -12,20 +12,18 @@ import (
 	"time"
 )
 
-// caPollInterval is how often the proxy looks at the file of Config.BackendCA.
+// caPollInterval is how often Config.BackendCA is checked for changes.
 const caPollInterval = 5 * time.Second
 
-// caBundle are what the proxy trusts to sign the certificates of backends: those of the system,
-// and those in a file. The proxy reads the file again when it changes. If the file cannot be used,
-// the old ones stay in force.
+// A caBundle holds the CAs that are trusted for backends: the system roots plus those in a file. The file is reloaded when it changes. If it is invalid, the previous CAs stay active.
 type caBundle struct {
 	path     string // "": there is no file
 	settings atomic.Pointer[tls.Config]
-	failed   atomic.Bool // the file cannot be used
+	failed   atomic.Bool // the last reload failed
 
 	mu      sync.Mutex // protects the following fields
-	tried   []byte     // the file when it was last tried
-	suspect []byte     // what the last look could not use, and may have been half of a change; nil: nothing
+	tried   []byte     // the content that was last loaded or reported as invalid
+	suspect []byte     // invalid content from the last poll, possibly a partial write
 }
 
 // readCABundle reads the file for the first time.
@@ -37,8 +35,7 @@ func readCABundle(path string) (*caBundle, error) {
 	return a, err
 }
 
-// read reads the file, and returns the settings for new connections. found is the same if the file
-// has not changed: it is the text, or says why there is none.
+// read loads the file, and returns the TLS settings for new connections. found identifies the file's state for change detection: its content, or the read error.
 func (a *caBundle) read() (settings *tls.Config, found []byte, err error) {
 	settings = &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.path == "" {
@@ -59,9 +56,7 @@ func (a *caBundle) read() (settings *tls.Config, found []byte, err error) {
 	return settings, text, nil
 }
 
-// poll reads the file, and uses it if it has changed. A look may find half of a new file, so one
-// that cannot be used is only reported if the next look finds the same. now says that an operator
-// has asked for this look: then it is reported at once.
+// poll reloads the file if it has changed. It may see a partially written file, so it reports invalid content only if the next poll sees the same. A reload that an operator has forced reports it immediately.
 func (a *caBundle) poll(log *slog.Logger, forced bool) (changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -85,8 +80,7 @@ func (a *caBundle) poll(log *slog.Logger, forced bool) (changed bool) {
 	return false
 }
 
-// pollCABundle reads the file of Config.BackendCA, if there is one. After a change it closes
-// idle connections, because the old authorities have let them through.
+// pollCABundle polls Config.BackendCA, if set. After a change it closes idle connections, because they were verified against the old CAs.
 func (b *balancer) pollCABundle(forced bool) {
 	if a := b.dialer.cas; a.path != "" && a.poll(b.log, forced) {
 		b.http2.CloseIdleConnections()

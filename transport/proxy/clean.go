@@ -14,17 +14,17 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// clean makes a request what the API will get, before a policy, a log or anything else reads it.
-// Then nobody can show the policy one request and the API another. It returns the answer to a
-// request that cannot be passed on.
+// clean sanitizes a request before a policy, a log or anything else reads it, so that the policy
+// and the API see the same request. It returns an error response if the request cannot be
+// forwarded.
 //
-// Whatever it removes, a client could use to get round a limit:
-//   - What Connection names is for this proxy only. The API would not get it.
-//   - CGI, WSGI, PHP and Rack read X_Api_Key and X.Api.Key as X-Api-Key.
-//   - Only a trusted proxy may say where a request comes from, and for which path it was. Which
-//     headers an API believes, depends on its framework.
+// It removes the headers with which a client could bypass a limit:
+//   - Those that Connection names. They are hop-by-hop, so the API would not receive them.
+//   - Ambiguous names: CGI, WSGI, PHP and Rack read X_Api_Key and X.Api.Key as X-Api-Key.
+//   - Forwarding headers, unless the peer is a trusted proxy. Frameworks differ in which ones they
+//     trust for the client's address and the original path.
 func (p *Proxy) clean(r *http.Request) *transport.Problem {
-	if r.RequestURI == "" { // the request was made by hand, as in a test
+	if r.RequestURI == "" { // the request did not come from a server, as in a test
 		r.RequestURI = r.URL.RequestURI()
 	}
 	if why := p.refusal(r); why != nil {
@@ -37,15 +37,12 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	keepEndToEnd(h)
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	if to := h["Upgrade"]; to != nil && (!r.ProtoAtLeast(1, 1) || hasBody || !strings.EqualFold(to[0], "websocket")) {
-		// HTTP/1.0 has no upgrades. A websocket begins with a request without a body: else one
-		// goroutine would still read the body while another reads what follows. And a client that
-		// spoke HTTP/2 with the API through a connection of its own (h2c) could send any number of
-		// requests that no policy sees.
+		// HTTP/1.0 has no upgrades. An upgrade with a body would have two goroutines reading the connection. And protocols other than WebSocket, such as h2c, could tunnel requests that no policy sees.
 		delete(h, "Upgrade")
 		delete(h, "Connection")
 	}
 	if agents := h["User-Agent"]; len(agents) > 1 {
-		h["User-Agent"] = agents[:1] // package http sends no more
+		h["User-Agent"] = agents[:1] // net/http forwards only the first
 	}
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
 	trusted := slices.ContainsFunc(policies, func(p *policy.Policy) bool { return p.TrustsPeer(peer.Addr()) })
@@ -58,8 +55,7 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	return nil
 }
 
-// withoutHost returns the path and query of http://shop/items. Its host has replaced the header
-// Host already (RFC 9112, 3.2.2).
+// withoutHost returns the path and query of an absolute URI, such as http://shop/items. Its host has already replaced the Host header (RFC 9112, 3.2.2).
 func withoutHost(url string) string {
 	_, rest, _ := strings.Cut(url, "://")
 	if at := strings.IndexAny(rest, "/?"); at >= 0 {
@@ -68,8 +64,7 @@ func withoutHost(url string) string {
 	return "/"
 }
 
-// refusal returns the answer to a request that a policy could read otherwise than the API, and nil
-// for others.
+// refusal returns an error response for a request that a policy and the API might parse differently, and nil for any other.
 func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 	problem := func(status int, why string) *transport.Problem {
 		return &transport.Problem{Status: status, Detail: why, Check: -1}
@@ -78,14 +73,14 @@ func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 	switch {
 	case r.Method == http.MethodConnect:
 		return problem(http.StatusMethodNotAllowed, "CONNECT is not allowed: this is not a forward proxy")
-	case !httpguts.ValidHeaderFieldName(r.Method): // a token, as a header's name
+	case !httpguts.ValidHeaderFieldName(r.Method): // a method is a token, like a header name
 		return problem(http.StatusBadRequest, "the method is not a valid HTTP token")
 	case r.URL.Opaque != "" || (r.URL.Path != "" && r.URL.Path[0] != '/') || (r.URL.Scheme != "" && r.URL.Host == ""):
 		return problem(http.StatusBadRequest, "the path does not begin with /")
-	// HTTP/2 can carry it. In the request line of HTTP/1.1 the URL would end there.
+		// HTTP/2 can carry a space, which would end the URL in an HTTP/1.1 request line.
 	case strings.Contains(r.RequestURI, " "):
 		return problem(http.StatusBadRequest, "the URL contains a space; encode it as %20")
-	case strings.Contains(path, "%00"): // for programs in C the path ends there
+	case strings.Contains(path, "%00"): // C programs would truncate the path there
 		return problem(http.StatusBadRequest, "the path contains a NUL byte (%00)")
 	case !httpguts.ValidHostHeader(r.Host):
 		return problem(http.StatusBadRequest, "the host contains an invalid character")
@@ -95,11 +90,13 @@ func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 	return nil
 }
 
-// hopByHopHeaders are headers that are about one connection even if Connection does not name them.
-var hopByHopHeaders = []string{"Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Http2-Settings"}
+// hopByHopHeaders are hop-by-hop even if Connection does not name them.
+var hopByHopHeaders = []string{
+	"Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Te", "Trailer",
+	"Transfer-Encoding", "Upgrade", "Http2-Settings",
+}
 
-// keepEndToEnd removes the headers of a request or an answer that are about one connection. An
-// upgrade and `TE: trailers` stay, because the proxy can do both.
+// keepEndToEnd removes the hop-by-hop headers of a request or response. It keeps an upgrade and `TE: trailers`, because the proxy supports both.
 func keepEndToEnd(h http.Header) {
 	named, upgrade := h["Connection"], h["Upgrade"]
 	upgrades := len(upgrade) == 1 && httpguts.HeaderValuesContainsToken(named, "Upgrade")
@@ -120,41 +117,43 @@ func keepEndToEnd(h http.Header) {
 	}
 }
 
-// cleanNames removes the headers that the API could take for something that the policies have not
-// seen, or must not believe.
+// cleanNames removes ambiguous header names and, for an untrusted peer, forwarding headers.
 func cleanNames(h http.Header, policies []*policy.Policy, trusted bool) {
 	for name := range h {
-		if !isUnambiguous(name) || (!trusted && (isForwardingHeader(name) || slices.ContainsFunc(policies, func(p *policy.Policy) bool { return slices.Contains(p.ClientHeaders(), name) }))) {
+		namesClient := func(p *policy.Policy) bool { return slices.Contains(p.ClientHeaders(), name) }
+		untrusted := !trusted && (isForwardingHeader(name) || slices.ContainsFunc(policies, namesClient))
+		if untrusted || !isUnambiguous(name) {
 			delete(h, name)
 		}
 	}
 }
 
-// isUnambiguous reports whether no server takes a header for another one.
+// isUnambiguous reports whether no server confuses a header name with another.
 func isUnambiguous(name string) bool {
 	for i := range len(name) {
 		if c := name[i]; c != '-' && c-'0' > 9 && c|0x20-'a' > 25 {
 			return false
 		}
 	}
-	// CGI passes the header Proxy to programs as HTTP_PROXY, which is a setting of theirs
+	// CGI passes the Proxy header as HTTP_PROXY, which programs read as a setting (httpoxy).
 	return name != "Host" && !strings.HasPrefix(name, "Proxy")
 }
 
-// isForwardingHeader reports whether a header says where a request comes from, or what it was before a proxy
-// has changed it.
+// isForwardingHeader reports whether a header describes the original client or request.
 func isForwardingHeader(name string) bool {
 	switch name {
-	case "Forwarded", "Forwarded-For", "Client-Ip", "True-Client-Ip", "Fastly-Client-Ip", "Wl-Proxy-Client-Ip", "Cf-Connecting-Ip", "Cf-Connecting-Ipv6", "Cf-Pseudo-Ipv4",
-		"X-Real-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "X-Remote-Ip", "X-Remote-Addr", "X-Originating-Ip", "X-Appengine-User-Ip", "X-Azure-Clientip", "X-Azure-Socketip",
-		"X-Envoy-External-Address", "X-Envoy-Original-Path", "X-Rewrite-Url", "X-Host", "X-Scheme", "X-Url-Scheme", "Front-End-Https":
+	case "Forwarded", "Forwarded-For", "Client-Ip", "True-Client-Ip", "Fastly-Client-Ip", "Wl-Proxy-Client-Ip",
+		"Cf-Connecting-Ip", "Cf-Connecting-Ipv6", "Cf-Pseudo-Ipv4",
+		"X-Real-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "X-Remote-Ip", "X-Remote-Addr", "X-Originating-Ip",
+		"X-Appengine-User-Ip", "X-Azure-Clientip", "X-Azure-Socketip",
+		"X-Envoy-External-Address", "X-Envoy-Original-Path",
+		"X-Rewrite-Url", "X-Host", "X-Scheme", "X-Url-Scheme", "Front-End-Https":
 		return true
 	}
 	return strings.HasPrefix(name, "X-Forwarded") || strings.HasPrefix(name, "X-Original-")
 }
 
-// cleanTrailer does the same for headers that come after the body. Some servers add them to the
-// others, so none may have a name that a policy reads.
+// cleanTrailer sanitizes trailers like headers. Some servers merge them into the headers, so it also removes any that a policy reads.
 func cleanTrailer(h http.Header, policies []*policy.Policy, trusted bool) {
 	cleanNames(h, policies, trusted)
 	delete(h, middleware.WouldDeny)
@@ -165,7 +164,7 @@ func cleanTrailer(h http.Header, policies []*policy.Policy, trusted bool) {
 	}
 }
 
-// A trailedBody calls ended at its end, when the trailer has come.
+// A trailedBody calls ended at EOF, when the trailers have arrived.
 type trailedBody struct {
 	io.ReadCloser
 	ended func()

@@ -13,15 +13,14 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// conns are the connections of clients. For a new one beyond their share, the one ends that was
-// idle for longest.
+// conns tracks the client connections. When their budget is full, a new one evicts the one that has been idle longest.
 type conns struct {
 	*budget.Conns[*conn]
 	refusals budget.Refusals
 	onClose  func(*conn)
 }
 
-// A conn is a connection of a client.
+// A conn is a client connection.
 type conn struct {
 	net.Conn
 	from  *conns
@@ -29,32 +28,32 @@ type conn struct {
 	since atomic.Int64 // Unix nanoseconds of the last change of phase
 	wrote atomic.Bool
 
-	accepted       net.Conn     // from the listener; Conn may be a faster way to use it
-	tcp            *net.TCPConn // nil: the connection is another one
-	uploadTimedOut atomic.Bool  // an upload has paused for too long, so nothing more is read
+	accepted       net.Conn     // the original, which Conn may wrap for speed
+	tcp            *net.TCPConn // nil if it is not TCP
+	uploadTimedOut atomic.Bool  // nothing more may be read
 	upload         atomic.Pointer[upload]
-	writing        atomic.Bool  // the client has not taken all that is written
+	writing        atomic.Bool  // a Write is in progress
 	blockedUploads atomic.Int32 // uploads that wait for their backend
 
-	hasPinnedConns atomic.Bool // a link is, or was, kept for this client alone
+	hasPinnedConns atomic.Bool // a backendConn is or was pinned to this client
 	closed         atomic.Bool
 }
 
 // The phases of a connection.
 const (
-	fresh     int32 = iota // no request has come
-	active                 // a request runs
-	idle                   // it waits for the next request
-	hijacked               // it speaks another protocol, such as websockets
-	lingering              // the client has its last answer, and is still sending its request
-	discards               // the request is refused, and the server reads the rest of its body
+	fresh     int32 = iota // no request has arrived yet
+	active                 // a request is in flight
+	idle                   // waiting for the next request
+	hijacked               // upgraded to another protocol, such as WebSocket
+	lingering              // the last response is sent, but the client is still sending
+	discards               // the request was rejected, and the server is discarding its body
 )
 
 // freshTime is how long a connection without a request counts as busy, because its first request
 // may be on its way.
 const freshTime = 200 * time.Millisecond
 
-// busy reports whether a request runs, or may be on its way.
+// busy reports whether a request is in flight or may be arriving.
 func (c *conn) busy() bool {
 	switch c.phase.Load() {
 	case active, lingering, discards:
@@ -79,7 +78,7 @@ func (c *conn) discarding() {
 	c.phase.CompareAndSwap(active, discards)
 }
 
-// Unread implements budget.Conn. Nobody answers what comes after the last answer.
+// Unread implements budget.Conn. Input after the last response does not count, because it will not be served.
 func (c *conn) Unread() bool {
 	p := c.phase.Load()
 	return p != lingering && p != discards && budget.Unread(c.Conn)
@@ -88,8 +87,7 @@ func (c *conn) Unread() bool {
 // End implements budget.Conn.
 func (c *conn) End() bool { return c.Conn.Close() == nil }
 
-// Read reads nothing more after a late upload. Otherwise the server could take the rest of the
-// upload for a request.
+// Read fails after an upload has timed out. Otherwise the server could parse the rest of the upload as a request.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.uploadTimedOut.Load() {
 		return 0, os.ErrDeadlineExceeded
@@ -104,8 +102,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close closes the connection. The client of an early answer may still be sending its request, and
-// would lose the answer if the connection closed at once.
+// Close closes the connection. After an early response it lingers, because a client that is still sending would lose the response to a TCP reset.
 func (c *conn) Close() error {
 	if c.from.onClose != nil {
 		c.from.onClose(c)
@@ -148,11 +145,11 @@ func connOf(nc net.Conn) *conn {
 	return c
 }
 
-// A listener accepts connections as long as there is room for them.
+// A listener accepts the connections that fit in the budget.
 type listener struct {
 	net.Listener
 	conns  *conns
-	refuse func(net.Conn) // nil: the port speaks TLS, and an answer without it would be noise
+	refuse func(net.Conn) // nil for TLS, where a plaintext 503 would be unreadable
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -170,7 +167,7 @@ func (s *conns) open(nc net.Conn) *conn {
 	return c
 }
 
-// count returns how many connections are like that.
+// count returns the number of connections that match.
 func (s *conns) count(match func(*conn) bool) (n int) {
 	for _, c := range s.All() {
 		if match(c) {
@@ -180,7 +177,7 @@ func (s *conns) count(match func(*conn) bool) (n int) {
 	return n
 }
 
-// wait returns when no connection is like that, or the error of ctx.
+// wait blocks until no connection matches, or returns ctx's error.
 func (s *conns) wait(ctx context.Context, match func(*conn) bool) error {
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()

@@ -8,19 +8,14 @@ import (
 	"time"
 )
 
-// The proxy waits for its clients: for the next part of an upload, and until a client takes more of
-// its answer. Such a request holds a connection to a backend, too. So it ends if its client pauses
-// for longer than Config.ClientTimeout.
+// A request that waits for its client, to upload or to read the response, also holds a backend connection. So it is aborted if the client stalls for longer than Config.ClientTimeout.
 //
-// A deadline ends what waits. It is set when the pause has been too long, and not before each read
-// or write, because over HTTP/2 that would also end a request that waits for its backend. The
-// system itself ends a connection whose client takes nothing (giveUpAfter).
+// The blocked call is interrupted with a deadline. That is set only once the stall has timed out, and not before each read or write, because over HTTP/2 a deadline would also abort a request that waits for its backend. The kernel closes a connection whose client acknowledges nothing (giveUpAfter).
 
-// longAgo is a deadline that ends what waits.
+// longAgo is a past deadline, which interrupts blocked I/O.
 var longAgo = time.Unix(1, 0)
 
-// A stallTimer is the time that the proxy waits for a client, or for a backend to take more of an
-// upload. nil: it may take any time.
+// A stallTimer times one blocking read or write on behalf of a client or a backend. A nil *stallTimer never fires.
 type stallTimer struct {
 	timeout time.Duration
 	timer   *time.Timer
@@ -30,8 +25,7 @@ type stallTimer struct {
 	stop func()
 }
 
-// newStallTimer returns a pause that has not begun. If it takes too long, and nothing excuses it, stop
-// ends what waits.
+// newStallTimer returns a stopped timer. When it expires, it calls stop to interrupt the I/O, unless excused returns true, which restarts it.
 func newStallTimer(timeout time.Duration, stop func(), excused func() bool) *stallTimer {
 	p := &stallTimer{timeout: timeout, stop: stop}
 	p.timer = time.AfterFunc(timeout, func() {
@@ -63,8 +57,7 @@ func (p *stallTimer) end() {
 	}
 }
 
-// disarm ends a pause for ever: package http allows no deadline for a request whose handler has
-// returned.
+// disarm stops the timer permanently. net/http forbids setting a deadline after the handler has returned.
 func (p *stallTimer) disarm() {
 	if p != nil {
 		p.end()
@@ -74,7 +67,7 @@ func (p *stallTimer) disarm() {
 	}
 }
 
-// An upload is the body of a request.
+// An upload is a request body that is watched for stalls.
 type upload struct {
 	io.ReadCloser
 	*stallTimer
@@ -82,18 +75,18 @@ type upload struct {
 	hasLength bool
 	left      int64       // how much is still to be read, if the length is known
 	finished  atomic.Bool // nothing more is read for the backend
-	complete  atomic.Bool // all of it was read
-	mayStall  atomic.Bool // the client may pause for as long as it likes
-	timedOut  atomic.Bool // the client has paused for too long
+	complete  atomic.Bool // the whole body was read
+	mayStall  atomic.Bool // the client has no timeout
+	timedOut  atomic.Bool // the client stalled for too long, or was evicted
 
 	shares  *uploadShares
-	abort   func()      // makes the upload late
-	evicted atomic.Bool // it is late because another request needed its budget
+	abort   func()      // times the upload out
+	evicted atomic.Bool // it was aborted because another request needed its budget
 }
 
 func newUpload(r *http.Request, from *conn, timeout time.Duration, client *http.ResponseController) *upload {
 	u := &upload{ReadCloser: r.Body, from: from, hasLength: r.ContentLength >= 0, left: r.ContentLength}
-	u.mayStall.Store(isGRPC(r)) // its streams may be silent on both sides
+	u.mayStall.Store(isGRPC(r)) // gRPC streams may be silent in both directions
 	from.blockedUploads.Add(1)
 	u.abort = func() {
 		u.timedOut.Store(true)
@@ -105,8 +98,7 @@ func newUpload(r *http.Request, from *conn, timeout time.Duration, client *http.
 		_ = from.SetReadDeadline(longAgo) // also after the handler has returned
 	}
 	u.stallTimer = newStallTimer(timeout, u.abort, func() bool {
-		// HTTP/2 lets a client send only so much that was not read, for all streams together. One
-		// that its backend holds back stops the others.
+		// HTTP/2 flow control is shared by all streams of a connection, so an upload that is blocked by its backend stalls the others too.
 		return from.blockedUploads.Load() > 0
 	})
 	return u
@@ -130,7 +122,7 @@ func (u *upload) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// finish notes that the backend gets no more of the upload.
+// finish records that no more of the upload is forwarded.
 func (u *upload) finish() (first bool) {
 	if u.finished.Swap(true) {
 		return false
@@ -139,8 +131,7 @@ func (u *upload) finish() (first bool) {
 	return true
 }
 
-// responseStarted notes that a backend has begun to answer. A body without a length may then be one half
-// of a conversation, in which either side may be silent for long.
+// responseStarted records that the backend has started to respond. A body without a length may then be half of a bidirectional stream, so its timeout is lifted.
 func (u *upload) responseStarted() {
 	if !u.hasLength {
 		u.mayStall.Store(true)
@@ -149,32 +140,30 @@ func (u *upload) responseStarted() {
 	}
 }
 
-// awaitRemainder gives the client time for the rest of an upload that has its answer. The server reads that.
+// awaitRemainder starts the timer for the rest of an upload that already has its response. The server reads and discards it.
 func (u *upload) awaitRemainder() {
 	if u.finish() {
 		u.begin()
 	}
 }
 
-// maxDiscardedUpload is how much of an upload the proxy still reads when a policy has denied it. The server
-// of HTTP/1 reads as much.
+// maxDiscardedUpload is how much of a denied upload the proxy still reads. It matches net/http's HTTP/1 server.
 const maxDiscardedUpload = 256 << 10
 
 // connKey is the key of a request's *conn in its context.
 type connKey struct{}
 
-// watchStalls ends a request whose client pauses for too long, until unfollow. It returns the request
-// for the handlers.
+// watchStalls aborts the request if its client stalls, until stopWatchingStalls. It returns the request to pass to the handlers.
 func (a *responseWriter) watchStalls(r *http.Request, held *uploadShares) *http.Request {
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	from, _ := r.Context().Value(connKey{}).(*conn)
 	a.client = from
-	// there is no server, as in a test, or nothing to wait for but the connection
+	// Nothing to watch: there is no server, as in a test, or the kernel's timeout suffices.
 	if from == nil || (r.ProtoMajor == 1 && !hasBody) {
 		return r
 	}
 	client := http.NewResponseController(a.ResponseWriter)
-	if r.ProtoMajor > 1 { // on a slow link the streams wait for each other's bytes to leave
+	if r.ProtoMajor > 1 { // on a slow network, streams wait for each other's writes
 		a.writeStall = newStallTimer(a.proxy.clientTimeout, func() { _ = client.SetWriteDeadline(longAgo) }, from.writing.Load)
 	}
 	if hasBody {
@@ -183,8 +172,7 @@ func (a *responseWriter) watchStalls(r *http.Request, held *uploadShares) *http.
 			a.upload.shares, held.upload = held, a.upload
 		}
 		from.upload.Store(a.upload)
-		// the server looks at the body in its own request, to see whether the connection can have
-		// another one
+		// Copy the request, because the server inspects the original body to decide whether to reuse the connection.
 		own := *r
 		own.Body = a.upload
 		r = &own
@@ -192,16 +180,14 @@ func (a *responseWriter) watchStalls(r *http.Request, held *uploadShares) *http.
 	return r
 }
 
-// endUploadTimer is called when a connection is idle or closed: the server has read the rest of an upload.
+// endUploadTimer is called when a connection is idle or closed, so the server has finished reading the upload.
 func (c *conn) endUploadTimer() {
 	if u := c.upload.Swap(nil); u != nil {
 		u.end()
 	}
 }
 
-// stopWatchingStalls is called when the handlers have returned. The server still has to send the last part of
-// the answer. That holds no connection to a backend, only the client's own, which may also be idle
-// for idleTime.
+// stopWatchingStalls is called when the handlers have returned. The server may still have to flush the response. That holds only the client's connection, so clientIdleTimeout applies.
 func (a *responseWriter) stopWatchingStalls(r *http.Request) {
 	if u := a.upload; u != nil && a.writeStall == nil {
 		u.awaitRemainder()
@@ -209,9 +195,7 @@ func (a *responseWriter) stopWatchingStalls(r *http.Request) {
 			u.from.discarding()
 		}
 	} else if u != nil {
-		// Over HTTP/2 the server would reset the stream after the answer, and clients such as curl
-		// 7 may then lose the answer.
-		// a client that expects a status has not begun
+		// Over HTTP/2 the server would reset the stream after the response, and clients such as curl 7 may then lose the response. A client that sent Expect has not started its upload.
 		if !a.forwarded && u.hasLength && u.left <= maxDiscardedUpload && r.Header["Expect"] == nil {
 			_, _ = io.Copy(io.Discard, u)
 		}

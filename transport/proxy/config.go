@@ -26,7 +26,7 @@ const (
 // longestSocket is the longest path of a Unix socket on Linux.
 const longestSocket = 107
 
-// maxBackends bounds the backends, because each is a label of metrics.
+// maxBackends bounds the number of backends, because each is a metric label value.
 const maxBackends = 100
 
 // A Config configures a [Proxy]. Its fields correspond to the flags of `stint proxy`. Only Backends
@@ -64,8 +64,8 @@ type Config struct {
 	// written the response, and the request is neither counted nor forwarded.
 	Intercept func(http.ResponseWriter, *http.Request) bool
 
-	checkEvery time.Duration // how often a backend is checked; 0: usualCheck
-	cas        *caBundle     // Fill has read them
+	checkEvery time.Duration // the health check interval; 0 means defaultCheckInterval
+	cas        *caBundle     // set by Fill
 }
 
 // Fill sets defaults and validates c. An error starts with the name of the flag, without the
@@ -123,7 +123,7 @@ func (c *Config) Fill() error {
 // isSocket reports whether a backend is a Unix socket.
 func isSocket(backend *url.URL) bool { return backend.Scheme == "unix" }
 
-// nameOf returns what logs and metrics call a backend.
+// nameOf returns a backend's name for logs and metrics.
 func nameOf(backend *url.URL) string {
 	if isSocket(backend) {
 		return "unix:" + backend.Path
@@ -131,8 +131,7 @@ func nameOf(backend *url.URL) string {
 	return backend.Host
 }
 
-// isOwn reports whether a backend is the proxy's own port for clients. Each request would go round
-// until no connection is left.
+// isOwn reports whether a backend is the proxy's own listener. Each request would loop until no connection is left.
 func (c *Config) isOwn(backend *url.URL) bool {
 	host, port, _ := net.SplitHostPort(c.Listen)
 	if isSocket(backend) || port != backend.Port() || port == "0" {
@@ -157,7 +156,7 @@ func isPort(port string) bool {
 	return port == "" || (err == nil && n > 0)
 }
 
-// parseBackend reads the address of a backend. Its errors say how to write one.
+// parseBackend parses the address of a backend. Its errors show the expected form.
 func parseBackend(address string) (*url.URL, error) {
 	wrong := func(why string) error {
 		shown, _, _ := strings.Cut(address, "?")                // it may have a token
@@ -188,7 +187,7 @@ func parseBackend(address string) (*url.URL, error) {
 		return nil, wrong("the scheme must be http://, https:// or unix:")
 	case u.Hostname() == "":
 		return nil, wrong("the host is missing")
-	case strings.Trim(u.Hostname(), "0123456789") == "": // systems read a number as an address: 3000 is 0.0.11.184
+	case strings.Trim(u.Hostname(), "0123456789") == "": // resolvers parse 3000 as the address 0.0.11.184
 		return nil, wrong("this is a port without a host")
 	case !isPort(u.Port()):
 		return nil, wrong("a port is a number from 1 to 65535")
@@ -201,7 +200,7 @@ func parseBackend(address string) (*url.URL, error) {
 	}
 	u.Path = ""
 	u.Host, err = httpguts.PunycodeHostPort(u.Host)
-	if err != nil { // resolvers know bücher.example by this form only
+	if err != nil { // resolvers know bücher.example only in Punycode
 		return nil, wrong("the host name is invalid")
 	}
 	return u, nil

@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// A dialer connects to backends over TCP, TLS and Unix sockets. http.Transport knows a backend by a
-// host and a port only.
+// A dialer connects to backends over TCP, TLS and Unix sockets. It looks them up by address, because http.Transport passes only a host and a port.
 type dialer struct {
 	timeout  time.Duration       // Config.ConnectTimeout, for the connection and for the TLS handshake
 	backends map[string]*backend // by backend.address
@@ -22,7 +21,7 @@ type dialer struct {
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// connect connects to a backend without TLS, which shows that its machine is there.
+// connect opens a connection without TLS, and records that the backend is alive.
 func (d *dialer) connect(ctx context.Context, network, address string) (net.Conn, error) {
 	x := d.backends[address]
 	if x.socket != "" {
@@ -66,7 +65,7 @@ func (d *dialer) connectCleartextHTTP2(ctx context.Context, network, address str
 	return c, err
 }
 
-// detectDeadPeer has a connection fail soon after the other machine is gone, also if nothing is sent.
+// detectDeadPeer makes a connection fail soon after the remote host disappears, even while it is idle.
 func detectDeadPeer(c net.Conn) {
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: pingInterval, Interval: pingInterval, Count: int(pingTimeout / pingInterval)})
@@ -87,7 +86,7 @@ func (d *dialer) handshake(ctx context.Context, network, address string, protoco
 	return d.secure(ctx, raw, address, protocols...)
 }
 
-// secure begins TLS on a connection, and checks the backend's certificate.
+// secure performs the TLS handshake, and verifies the backend's certificate.
 func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, protocols ...string) (net.Conn, error) {
 	settings := d.cas.settings.Load().Clone()
 	settings.ServerName, _, _ = net.SplitHostPort(address)
@@ -102,8 +101,7 @@ func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, proto
 	return conn, nil
 }
 
-// A handshakeError says why there is no TLS with a backend, and what to do. The backend has not
-// seen the request.
+// A handshakeError explains a failed TLS handshake and how to fix it. The backend has not seen the request.
 type handshakeError struct {
 	address, host string
 	timeout       time.Duration

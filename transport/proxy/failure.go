@@ -16,15 +16,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// statusClientGone is for requests whose client has gone before the answer. No client sees this
-// status, but outcomes of rules do: an error of the API may cost nothing, and a client must not get
-// that by hanging up.
+// statusClientGone is the status of a request whose client disconnected before the response. Only the `outcomes` of rules see it. It is not 5xx, because rules may refund those, and a client must not get a refund by disconnecting.
 const statusClientGone = 499
 
-// errResponseTimeout wraps the error of a backend that has not begun to answer in time.
+// errResponseTimeout wraps the error of a backend that did not start to respond in time.
 var errResponseTimeout = errors.New("timed out waiting for the response")
 
-// fail answers a request that no backend has answered.
+// fail writes the error response for a request that no backend served.
 func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if a := unwrapWriter(w); a.upload != nil && a.upload.timedOut.Load() {
 		if a.writeStall == nil {
@@ -70,8 +68,7 @@ func endBlockedCall(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// problemOf returns what a client hears about an error. The client learns no addresses. The
-// operator finds them in the log, by the words that the answer names.
+// problemOf returns the client's response for an error. It reveals no backend addresses, but names the log message under which an operator finds them.
 func problemOf(r *http.Request, err error) *transport.Problem {
 	problem := func(status int, format string, args ...any) *transport.Problem {
 		return &transport.Problem{Status: status, Detail: fmt.Sprintf(format, args...), Check: -1}
@@ -98,16 +95,14 @@ func problemOf(r *http.Request, err error) *transport.Problem {
 	return problem(http.StatusBadGateway, "the API closed the connection without a complete response. Operators: search the proxy's log for %q", logFailed)
 }
 
-// notConnected reports whether an error is about the way to a backend, so that the backend has not
-// seen the request.
+// notConnected reports whether an error occurred while connecting, so that the backend has not seen the request.
 func notConnected(err error) bool {
 	var op *net.OpError
 	var handshake *handshakeError
 	return errors.As(err, &handshake) || (errors.As(err, &op) && op.Op == "dial")
 }
 
-// isResponseTimeout reports whether a backend has not answered in time. ETIMEDOUT is something else: the
-// system says that the other machine is gone.
+// isResponseTimeout reports whether a backend did not respond in time. ETIMEDOUT is excluded: it means that the remote host is unreachable.
 func isResponseTimeout(err error) bool {
 	return socket.IsTimeout(err) && !errors.Is(err, syscall.ETIMEDOUT)
 }

@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// rewrite makes the request for a backend. It has what clean has left, and what this proxy knows
-// about the client.
+// rewrite builds the backend request from the sanitized one, and adds the forwarding headers.
 func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	in, out := pr.In, pr.Out
 	sendAsIs(in.RequestURI, out.URL)
@@ -21,8 +20,7 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	if in.TLS != nil {
 		scheme = "https"
 	}
-	// The proxy before this one may write X-Forwarded-For or Forwarded. Applications prefer the one
-	// or the other, so a list that begins here would hide the client.
+	// An upstream proxy may use either X-Forwarded-For or Forwarded. Applications prefer one or the other, so starting the second list here would hide the client.
 	list, elements := in.Header["X-Forwarded-For"], in.Header["Forwarded"]
 	if len(elements) > 0 || len(list) == 0 {
 		out.Header["Forwarded"] = appended(elements, forwarded(peer, scheme, in.Host))
@@ -42,10 +40,9 @@ func keepOrSet(out, in http.Header, name, value string) {
 	}
 }
 
-// sendAsIs has package http write a URL as the client has sent it. It would escape the path anew,
-// and some APIs tell `|` from `%7C`.
+// sendAsIs makes net/http send the URI exactly as the client did. It would otherwise re-escape the path, and some APIs distinguish `|` from `%7C`.
 func sendAsIs(uri string, u *url.URL) {
-	// package http would take the first part for a host
+	// In Opaque, net/http would parse a leading // as a host.
 	if _, query, has := strings.Cut(uri, "?"); strings.HasPrefix(uri, "//") {
 		u.RawQuery, u.ForceQuery = query, has
 	} else {

@@ -13,10 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A backend is down if it refuses a connection or there is no TLS with it, or if it fails two
-// health checks in a row. Then the others get its requests, and the proxy looks every second
-// whether it is back. If all are down, each request tries one of them, because a wrong health check
-// must not stop the API.
+// A backend is marked down if a connection or TLS handshake fails, or after two consecutive failed health checks. The other backends then get its requests, and it is checked every second. If all are down, each request still tries one, because a misconfigured health check must not take the API offline.
 
 const (
 	defaultCheckInterval = time.Second
@@ -25,20 +22,19 @@ const (
 	// failuresToDown is how many checks in a row must fail. One may fail because a backend is just
 	// busy.
 	failuresToDown = 2
-	// failureLogInterval is the shortest time between two lines about failed requests of one backend.
+	// failureLogInterval is the minimum time between log messages about one backend's failed requests.
 	failureLogInterval = time.Second
-	// downLogInterval is the time after which the log says again that a backend is down.
+	// downLogInterval is how often the log repeats that a backend is down.
 	downLogInterval = time.Minute
 )
 
-// What the log says. Answers to clients name these words.
+// Error responses quote these log messages.
 const (
 	logDown   = "backend is down"
 	logFailed = "backend failed"
 )
 
-// longestLogged bounds what the log repeats of a client or a backend: a path, or an error with the
-// backend's own words.
+// longestLogged bounds untrusted text in the log, such as a path or a backend's error.
 const longestLogged = 2000
 
 func forLog(text string) string {
@@ -51,33 +47,32 @@ func forLog(text string) string {
 type health struct {
 	down            atomic.Bool
 	why             atomic.Pointer[string] // the last error of a backend that is down
-	downLoggedAt    atomic.Int64           // Unix milliseconds of the last line that says so
-	failureLoggedAt atomic.Int64           // Unix milliseconds of the last line about a failed request
-	suppressed      atomic.Int64           // failures since then
-	lastSeen        atomic.Int64           // Unix nanoseconds of the last answer or new connection
+	downLoggedAt    atomic.Int64           // in Unix milliseconds
+	failureLoggedAt atomic.Int64           // in Unix milliseconds
+	suppressed      atomic.Int64           // failures not logged since then
+	lastSeen        atomic.Int64           // the last response or new connection, in Unix nanoseconds
 }
 
 func (h *health) isDown() bool { return h.down.Load() }
 
-// isAlive reports whether the backend has shown just now that its machine is there.
+// isAlive reports whether the backend was seen within livenessWindow.
 func (h *health) isAlive() bool {
 	return time.Now().UnixNano()-h.lastSeen.Load() < int64(livenessWindow)
 }
 
-// markUp notes that a backend has answered a request or a check.
+// markUp records that a backend has served a request or passed a check.
 func (h *health) markUp(log *slog.Logger, host string) {
 	if h.down.Load() && h.down.Swap(false) {
 		log.Info("backend recovered", "backend", host)
 	}
 }
 
-// markDown notes that a backend cannot be reached. The log repeats it from time to time, because
-// the cause may have changed.
+// markDown records that a backend is unreachable. The warning is repeated periodically, because the cause may have changed.
 func (b *balancer) markDown(x *backend, err error) {
 	why := forLog(err.Error())
 	x.why.Store(&why)
 	if !socket.IsTimeout(err) {
-		x.http1.Store(false) // another program may come back
+		x.http1.Store(false) // the server may come back with HTTP/2 support
 	}
 	now, downLoggedAt := time.Now().UnixMilli(), x.downLoggedAt.Load()
 	if first := !x.down.Swap(true); (first || now-downLoggedAt >= downLogInterval.Milliseconds()) && x.downLoggedAt.CompareAndSwap(downLoggedAt, now) {
@@ -94,7 +89,7 @@ func (b *balancer) healthy() (n int) {
 	return n
 }
 
-// logFailure logs a failed request. A backend that fails all the time gets one line a second.
+// logFailure logs a failed request, at most once per failureLogInterval for each backend.
 func (b *balancer) logFailure(x *backend, r *http.Request, err error) {
 	now := time.Now().UnixMilli()
 	last := x.failureLoggedAt.Load()
@@ -102,10 +97,11 @@ func (b *balancer) logFailure(x *backend, r *http.Request, err error) {
 		x.suppressed.Add(1)
 		return
 	}
-	b.log.Warn(logFailed, "backend", x.name, "error", forLog(err.Error()), "method", forLog(r.Method), "path", forLog(r.URL.Path), "more_before", x.suppressed.Swap(0))
+	b.log.Warn(logFailed, "backend", x.name, "error", forLog(err.Error()),
+		"method", forLog(r.Method), "path", forLog(r.URL.Path), "more_before", x.suppressed.Swap(0))
 }
 
-// repeat does something at every tick until close.
+// repeat calls do periodically until the balancer is closed.
 func (b *balancer) repeat(every time.Duration, do func()) {
 	b.checks.Go(func() {
 		tick := time.NewTicker(every)
@@ -142,7 +138,7 @@ func (b *balancer) monitor(x *backend, c *Config) {
 	})
 }
 
-// check asks a backend for its health path, or only connects if there is none.
+// check requests a backend's health path, or only connects if there is none.
 func (b *balancer) check(ctx context.Context, x *backend, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -175,8 +171,7 @@ func (b *balancer) check(ctx context.Context, x *backend, path string) error {
 	return nil
 }
 
-// probe returns an error if the machine of a backend is gone. Servers log connections that end
-// without a handshake, so that follows in the background.
+// probe connects to a backend to verify that its host is alive. It completes a TLS handshake in the background, because servers log connections that close without one.
 func (b *balancer) probe(ctx context.Context, x *backend) error {
 	c, err := b.dialer.connect(ctx, "tcp", x.address)
 	if err != nil {

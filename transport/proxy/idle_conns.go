@@ -5,11 +5,9 @@ import (
 	"time"
 )
 
-// Each request has a file descriptor for its backend in Shares.Requests. Idle links use those that
-// no request needs.
+// Shares.Requests reserves one backend file descriptor for each request. Idle backend connections use those that no request needs.
 
-// makeRoom closes idle links, the oldest first, until they and the running requests fit in the
-// budget. It is called before each new connection.
+// makeRoom closes idle connections, the oldest first, until they and the requests in flight fit in the budget. It is called before each dial.
 func (b *balancer) makeRoom() {
 	if b.requests == nil {
 		return
@@ -32,7 +30,7 @@ func (b *balancer) makeRoom() {
 	}
 }
 
-// count returns how many links are idle, and since when the oldest is.
+// count returns the number of idle connections, and when the oldest became idle.
 func (s *connPool) count() (n int, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,9 +49,9 @@ func (s *connPool) closeOldest() {
 	}
 }
 
-// clientClosed closes the idle links that only this client could have used.
+// clientClosed closes the idle backend connections that are pinned to a client.
 func (b *balancer) clientClosed(client *conn) {
-	client.closed.Store(true) // first, so that links.put keeps no more
+	client.closed.Store(true) // first, so that connPool.put keeps no more
 	if !client.hasPinnedConns.Load() {
 		return
 	}

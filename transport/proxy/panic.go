@@ -8,9 +8,7 @@ import (
 	"runtime/debug"
 )
 
-// logPanics returns a handler that logs a panic of h, and ends the client's connection. http.Server
-// would end it too, but writes the panic to its ErrorLog, among the mistakes of clients, which the
-// proxy's log has only with --log-level debug.
+// logPanics returns a handler that logs a panic in h as an error, and aborts the client's connection. http.Server would write the panic to its ErrorLog, which mostly holds client errors and is visible only with --log-level debug.
 func logPanics(h http.Handler, log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
@@ -19,7 +17,8 @@ func logPanics(h http.Handler, log *slog.Logger) http.Handler {
 				return
 			}
 			if err, ok := p.(error); !ok || !errors.Is(err, http.ErrAbortHandler) {
-				log.Error("panic while serving a request; please report this bug", "method", forLog(r.Method), "path", forLog(r.URL.Path), "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+				log.Error("panic while serving a request; please report this bug",
+					"method", forLog(r.Method), "path", forLog(r.URL.Path), "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 			}
 			panic(http.ErrAbortHandler)
 		}()

@@ -24,16 +24,16 @@ type Proxy struct {
 	intercept func(http.ResponseWriter, *http.Request) bool // may be nil
 	reverse   *httputil.ReverseProxy
 	backends  *balancer
-	via       string // what this proxy calls itself in the header Via
+	via       string // this proxy's name in the Via header
 
 	server        *http.Server
 	shares        Shares
 	conns         conns
 	clientTimeout time.Duration   // Config.ClientTimeout
-	life          context.Context // of all requests
+	life          context.Context // the parent of all request contexts
 	end           context.CancelCauseFunc
-	stopQueues    func()      // answers the requests that wait under `delay`
-	draining      atomic.Bool // each answer ends its connection
+	stopQueues    func()      // rejects the requests that are queued by `delay`
+	draining      atomic.Bool // each response closes its connection
 
 	passed, denied, refused, unplanned atomic.Uint64 // requests
 	quotas                             atomic.Uint64
@@ -110,14 +110,13 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.finishTrailer()
 }
 
-// forward passes an allowed request on.
+// forward sends an allowed request to a backend.
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	p.passed.Add(1)
 	a := unwrapWriter(w)
 	a.forwarded = true
 	if r.ProtoMajor == 1 && r.Body != nil && r.Body != http.NoBody {
-		// The backend may answer before the upload has ended. Otherwise the server would first read
-		// the rest of the upload.
+		// The backend may respond before the upload has ended. Without full duplex, the server would first consume the rest of the upload.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 	}
 	if r.Header["Upgrade"] != nil {
@@ -129,7 +128,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	p.reverse.ServeHTTP(w, r)
 }
 
-// buffers has the memory through which answers pass.
+// buffers is the httputil.BufferPool for copying response bodies.
 type buffers struct{}
 
 const bufferSize = 32 << 10

@@ -11,29 +11,24 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// An responseWriter puts the policy's headers on what the client gets. They replace a backend's headers of
-// the same name, because the client needs to know the limits in front of the API, not those behind.
-// They join the others only when the final status comes: httputil.ReverseProxy clears all headers
-// after a status 1xx.
+// A responseWriter adds the policy's headers to the response. They replace backend headers of the same name, because the client needs the limits in front of the API, not those behind it. They are added only with the final status, because httputil.ReverseProxy clears all headers after a 1xx response.
 type responseWriter struct {
 	http.ResponseWriter
 	proxy         *Proxy
-	interim       bool                     // the client may get a backend's status 1xx
-	forwarded     bool                     // a backend answers
-	quota         bool                     // the client has asked for the policy's quota_page
-	policyHeaders map[string]policy.Header // the policy's headers, by the names that package http gives them
-	left          int64                    // how much of the body is still to be written, if its length is known
+	interim       bool                     // the client may receive a backend's 1xx responses
+	forwarded     bool                     // the request was passed to a backend
+	quota         bool                     // the request is for the policy's quota_page
+	policyHeaders map[string]policy.Header // by canonical name
+	left          int64                    // the body bytes still to be written, if the length is known
 
-	stream interface{ Watch() } // told when a streaming response begins; may be nil
+	stream interface{ Watch() } // notified when a streaming response begins; may be nil
 
 	client     *conn       // nil: there is no server, as in a test
 	upload     *upload     // nil: the request has no body
-	writeStall *stallTimer // until the client takes more of the answer; nil: it speaks HTTP/1, and giveUpAfter is enough
+	writeStall *stallTimer // times blocked writes over HTTP/2; nil over HTTP/1, where giveUpAfter suffices
 }
 
-// acceptsInterim reports whether a client may get a backend's status 1xx. HTTP/1.0 does not know it
-// (RFC 9110, 15.2). And a client that expects a 100 gets it from http.Server, when a backend reads
-// the body. That happens on another goroutine, and only one may write.
+// acceptsInterim reports whether a client may receive a backend's 1xx responses. HTTP/1.0 does not support them (RFC 9110, 15.2). A client that sent Expect gets its 100 from http.Server when the body is read. That happens on another goroutine, and writes must not be concurrent.
 func acceptsInterim(r *http.Request) bool {
 	return r.ProtoMajor > 1 || (r.ProtoAtLeast(1, 1) && r.Header["Expect"] == nil)
 }
@@ -62,19 +57,18 @@ func (a *responseWriter) OnStream(stream interface{ Watch() }) { a.stream = stre
 // SetQuotaPage is called by the middleware.
 func (a *responseWriter) SetQuotaPage() { a.quota = true }
 
-// finish puts the policy's headers into the header of the answer. They have the names that the
-// policy gives them: people read X-RateLimit-Limit in the API's documentation, and search for that.
+// finish copies the policy's headers into the response. They keep the policy's spelling, because users search for X-RateLimit-Limit as the API's documentation writes it.
 func (a *responseWriter) finish() {
 	for canonical, own := range a.policyHeaders {
 		delete(a.Header(), canonical)
-		if canonical == "Content-Type" { // package http looks for it
+		if canonical == "Content-Type" { // net/http looks it up by its canonical name
 			own.Name = canonical
 		}
 		a.Header()[own.Name] = []string{own.Value}
 	}
 }
 
-// finishTrailer removes the backend's headers of the same name that came after the body.
+// finishTrailer removes backend trailers that have the name of a policy header.
 func (a *responseWriter) finishTrailer() {
 	for name := range a.policyHeaders {
 		delete(a.Header(), name)
@@ -93,12 +87,12 @@ func (a *responseWriter) WriteHeader(status int) {
 			early = a.writeStall == nil && !a.upload.complete.Load()
 			a.upload.responseStarted()
 		} else if a.upload != nil {
-			a.upload.awaitRemainder() // the server reads it before it sends the answer
+			a.upload.awaitRemainder() // the server reads it before it sends the response
 		}
 		if _, has := a.Header()["Content-Type"]; !has && a.forwarded {
-			a.Header()["Content-Type"] = nil // else package http guesses one from the body
+			a.Header()["Content-Type"] = nil // otherwise net/http sniffs one from the body
 		}
-		// package http does this only over HTTP/1.1, and its clients over HTTP/2 wait for the body
+		// net/http removes it only over HTTP/1.1, and its HTTP/2 client would wait for the body.
 		if status == http.StatusNoContent || status == http.StatusNotModified {
 			delete(a.Header(), "Content-Length")
 		}
@@ -107,23 +101,25 @@ func (a *responseWriter) WriteHeader(status int) {
 		} else if a.stream != nil && isStream(a.Header()) {
 			a.stream.Watch()
 		}
-		if early || a.proxy.draining.Load() { // http.Server could take the rest of an upload for a request
+		if early || a.proxy.draining.Load() { // http.Server could parse the rest of an upload as a request
 			a.Header()["Connection"] = []string{"close"} // the server of HTTP/2 turns this into GOAWAY
 		}
 	}
 	a.ResponseWriter.WriteHeader(status)
 }
 
-// streamTypes are the content types of responses that go on for as long as there is news.
-var streamTypes = []string{"text/event-stream", "application/x-ndjson", "application/ndjson", "application/jsonl", "application/stream+json", "multipart/x-mixed-replace"}
+// streamTypes are the content types of open-ended responses.
+var streamTypes = []string{
+	"text/event-stream", "application/x-ndjson", "application/ndjson", "application/jsonl",
+	"application/stream+json", "multipart/x-mixed-replace",
+}
 
 func isStream(h http.Header) bool {
 	kind := h["Content-Type"]
 	return len(kind) > 0 && slices.ContainsFunc(streamTypes, func(stream string) bool { return strings.HasPrefix(kind[0], stream) })
 }
 
-// Write flushes a part of a body that came alone, because the next part may take long.
-// httputil.ReverseProxy does so only if the body's length is not known.
+// Write flushes after a partial buffer, because the backend may be slow to send the next part. httputil.ReverseProxy does so only if the body's length is unknown.
 func (a *responseWriter) Write(b []byte) (int, error) {
 	a.writeStall.begin()
 	defer a.writeStall.end()
@@ -142,8 +138,7 @@ func (a *responseWriter) FlushError() error {
 	return http.NewResponseController(a.ResponseWriter).Flush()
 }
 
-// Hijack is called when a backend has agreed to speak another protocol, such as websockets.
-// httputil.ReverseProxy then adds the backend's headers to those that are there.
+// Hijack is called when a backend has accepted a protocol upgrade, such as WebSocket. httputil.ReverseProxy then adds the backend's headers to the existing ones.
 func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	nc, rw, err := http.NewResponseController(a.ResponseWriter).Hijack()
 	if err == nil {
@@ -155,22 +150,19 @@ func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return nc, rw, err
 }
 
-// halfCloseConn is a client's connection that can end in one direction while the other one goes on.
-// http.Server would use that for HTTP, too, where conn.Close does more.
+// A halfCloseConn adds CloseWrite to an upgraded client connection. conn does not have it, because http.Server would also use it for HTTP, where conn.Close does more.
 type halfCloseConn struct{ *conn }
 
 func (h halfCloseConn) CloseWrite() error { return h.Conn.(halfWriter).CloseWrite() }
 
-// LimitUnsent lets the system take little more than what is on its way. So a client that leaves
-// early leaves while the answer is still written. Large answers then take more processor time.
+// LimitUnsent shrinks the kernel's send queue, so that an early disconnect is noticed while the response is still being written. It costs CPU for large responses.
 func (a *responseWriter) LimitUnsent() {
 	if a.client != nil && a.client.tcp != nil {
 		limitUnsent(a.client.tcp)
 	}
 }
 
-// Unsent returns how many written bytes the client has not confirmed. Over HTTP/2 other answers may
-// have a part in them, so there it is 0.
+// Unsent returns how many written bytes the client has not acknowledged. It returns 0 over HTTP/2, where other responses share the connection.
 func (a *responseWriter) Unsent() int64 {
 	if a.client == nil || a.writeStall != nil {
 		return 0
@@ -178,11 +170,10 @@ func (a *responseWriter) Unsent() int64 {
 	return int64(unsentBytes(a.client.tcp))
 }
 
-// Unwrap lets http.ResponseController find what the server's writer can do.
+// Unwrap gives http.ResponseController access to the underlying writer.
 func (a *responseWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-// unwrapWriter returns the answer to which w writes. The middleware may have put a writer of its
-// own in front of it.
+// unwrapWriter returns the proxy's responseWriter, which the middleware may have wrapped.
 func unwrapWriter(w http.ResponseWriter) *responseWriter {
 	for {
 		if a, ok := w.(*responseWriter); ok {
@@ -192,11 +183,10 @@ func unwrapWriter(w http.ResponseWriter) *responseWriter {
 	}
 }
 
-// switchKey is the key of the answer in the context of a request that wants another protocol.
+// switchKey is the context key of an upgrade request's responseWriter.
 type switchKey struct{}
 
-// cleanUpgradeResponse removes headers from the answer to such a request that are for this proxy, or that the
-// policy has, too. httputil.ReverseProxy keeps them.
+// cleanUpgradeResponse removes hop-by-hop headers and duplicates of the policy's headers from a 101 response. httputil.ReverseProxy would keep them.
 func cleanUpgradeResponse(r *http.Response) error {
 	if r.StatusCode != http.StatusSwitchingProtocols {
 		return nil

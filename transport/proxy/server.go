@@ -12,16 +12,15 @@ import (
 )
 
 const (
-	// readHeaderTimeout is how long a client may take for the head of a request. Then its connection ends.
+	// readHeaderTimeout is how long a client may take to send its request headers.
 	readHeaderTimeout = 10 * time.Second
-	// clientIdleTimeout is how long a client's connection is kept for its next request. Proxies and load
-	// balancers keep theirs for up to an hour, and must close first: a POST could be on its way.
+	// clientIdleTimeout is how long an idle client connection is kept. Proxies and load balancers keep theirs for up to an hour and must close first, because a POST could be in transit.
 	clientIdleTimeout = 75 * time.Minute
-	// maxHeaderBytes bounds the head of a request. A larger one gets a 431.
+	// maxHeaderBytes is the maximum size of the request headers. Larger ones get a 431.
 	maxHeaderBytes = 64 << 10
 )
 
-// errStopping is the cause with which requests end that have not finished when the proxy has to stop.
+// errStopping is the cancellation cause of requests that shutdown aborts.
 var errStopping = errors.New("the proxy is shutting down")
 
 // newServer returns the HTTP server of a proxy.
@@ -102,5 +101,5 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// abortGrace is how long requests may take to end that were told to.
+// abortGrace is how long aborted requests get to finish.
 const abortGrace = 500 * time.Millisecond

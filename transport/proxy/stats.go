@@ -8,11 +8,11 @@ import (
 	"github.com/stint-limiter/stint/transport/middleware"
 )
 
-// counters count what a backend has answered.
+// counters counts the responses and failures of a backend.
 type counters struct {
 	classes      [6]atomic.Uint64 // by the first digit of the status
 	failed, late atomic.Uint64
-	times        histogram.Histogram // until it began to answer
+	times        histogram.Histogram // time to the first response byte
 }
 
 func (c *counters) recordResponse(status int, took time.Duration) {
@@ -54,8 +54,15 @@ type BackendStats struct {
 
 // Stats returns the proxy's counters.
 func (p *Proxy) Stats() Stats {
-	s := Stats{Passed: p.passed.Load(), Denied: p.denied.Load(), Refused: p.refused.Load(), Unplanned: p.unplanned.Load(), Quotas: p.quotas.Load(), ConnectionsRefused: p.shares.Connections.Stats().Refused,
-		Connections: p.conns.Len()}
+	s := Stats{
+		Passed:             p.passed.Load(),
+		Denied:             p.denied.Load(),
+		Refused:            p.refused.Load(),
+		Unplanned:          p.unplanned.Load(),
+		Quotas:             p.quotas.Load(),
+		ConnectionsRefused: p.shares.Connections.Stats().Refused,
+		Connections:        p.conns.Len(),
+	}
 	s.Waited = map[string]uint64{}
 	for how, word := range middleware.WaitedWords[1:] {
 		s.Waited[word] = p.waited[how+1].Load()

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unsentBytes returns how many written bytes the other end of a TCP connection has not confirmed.
+// unsentBytes returns how many written bytes the peer has not acknowledged.
 func unsentBytes(c *net.TCPConn) (n int) {
 	if c == nil {
 		return 0
@@ -20,7 +20,7 @@ func unsentBytes(c *net.TCPConn) (n int) {
 	return n
 }
 
-// limitUnsent has writes to a TCP connection wait while more than this is not sent yet.
+// limitUnsent makes writes block while the kernel holds more than 128 KiB of unsent data.
 func limitUnsent(c *net.TCPConn) {
 	const most = 128 << 10
 	if raw, err := c.SyscallConn(); err == nil {
@@ -28,8 +28,7 @@ func limitUnsent(c *net.TCPConn) {
 	}
 }
 
-// giveUpAfter has a TCP connection fail when the other end has not confirmed anything for so long
-// that was sent. Otherwise the system tries for a quarter of an hour.
+// giveUpAfter makes a connection fail if sent data stays unacknowledged for this long. By default, the kernel retransmits for about 15 minutes.
 func giveUpAfter(c *net.TCPConn, long time.Duration) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {

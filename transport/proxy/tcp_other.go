@@ -7,13 +7,11 @@ import (
 	"time"
 )
 
-// unsentBytes returns 0: only Linux says how many bytes are on their way. A single write may then
-// take no longer than Config.ClientTimeout.
+// unsentBytes returns 0, because only Linux reports unacknowledged bytes. A single write must then finish within Config.ClientTimeout.
 func unsentBytes(*net.TCPConn) int { return 0 }
 
-// limitUnsent does nothing: what a client leaves behind then counts as sent, as far as the system
-// has taken it.
+// limitUnsent does nothing. Bytes that the kernel has accepted then count as sent, even if the client disconnects.
 func limitUnsent(*net.TCPConn) {}
 
-// giveUpAfter does nothing: other systems give up when they like.
+// giveUpAfter does nothing, so the system's default retransmission timeout applies.
 func giveUpAfter(*net.TCPConn, time.Duration) {}

@@ -1,6 +1,6 @@
-// Package callers finds out who sends a request: the attributes that a policy names, the keys under
-// which rules count, and the conditions on them. A person names a caller in the same words
-// (name.go).
+// Package callers identifies who sends a request. It parses and evaluates a policy's attributes, the keys by which rules count, and the conditions on attributes. It also parses caller names that operators type (caller_name.go).
+//
+// A source is a part of a request, such as a header. An attribute is present, absent, or unclear: something was sent for it, but its value cannot be determined.
 package callers
 
 import (
@@ -17,57 +17,56 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// This file reads attributes, which describe the caller of a request. The value of an attribute is
-// that of its first source that is present. It is read once for each request, and only if a
-// matching rule needs it. An empty value counts as absent. So does a value that was sent twice in
-// different forms (package request), and a value in a body that the door did not see or that cannot
-// be read (body.go). If an attribute is absent, the next key in the rule's list counts. Its author
-// lists the keys so that a later one is never looser. If there is none, conditions.go decides.
+// This file evaluates attributes. An attribute takes the value of its first source that is present. It is evaluated at most once per request, and only if a matching rule needs it.
+//
+// An empty value counts as absent. So do conflicting values (package request), and a value in a body that the door did not see or cannot parse (body.go). If an attribute is absent, the rule falls back to its next key. Authors order keys so that a later one is never more permissive. conditions.go covers the case in which no key is left.
 
-// Config says how requests name who sends them.
+// Config is the part of a policy that identifies callers.
 type Config struct {
 	ClientIP   request.ClientIP
-	Attributes []Attribute // `ip`, and then those of the file in its order
+	Attributes []Attribute // `ip` first, then those of the file in order
 	IgnoreCase bool
 	// MethodOverride says that the application honours headers such as X-HTTP-Method-Override.
 	MethodOverride  bool
 	Hash            secretHash
 	Names           request.BodyFields
-	descriptors     descriptorNode // those of the rules, as a tree
-	descriptorNames []string       // all names in it
+	descriptors     descriptorNode // the rules' descriptors, as a tree
+	descriptorNames []string       // all entry names in that tree
 	secrets         *secretIndexes // nil: no table is looked up by a secret
-	hasEveryoneKey  bool           // there is a key for everyone
+	hasEveryoneKey  bool           // a rule has the key `everyone`
 }
 
+// An AttributeValue is the evaluation of one attribute for one request.
 type AttributeValue struct {
 	State    request.ValueState
-	raw      int                // text[raw:from] is the secret of which the value is the hash
-	sent     request.ValueState // of an absent value: whether something was sent for it (conditions.go)
-	asIs     bool               // an address or a hash, which has no quotes in a key
+	raw      int                // Lookup.Text[raw:From] is the plaintext of a hashed secret
+	sent     request.ValueState // for an absent value: whether anything was sent (see Lookup.IsUnclear)
+	asIs     bool               // an address or a hash, which is not quoted in a key
 	From, to int                // the value is Lookup.Text[From:to]
-	assumed  bool               // an operator has named the value, so it is not read
-	source   int                // index of the source that has it
+	assumed  bool               // supplied by an operator rather than read from the request
+	source   int                // index of the source that supplied it
 }
 
 // IsUnclear reports whether an expression depends on something that cannot be read.
 func (v *AttributeValue) IsUnclear() bool { return v.sent == request.Present }
 
-// A Lookup reads the attributes of one request. It is part of a Plan, which keeps its memory.
+// A Lookup evaluates the attributes of one request. It is part of a Plan, and is reused with it.
 type Lookup struct {
 	*Config
 	request.Reader
 	Values    []AttributeValue
-	Hashed    bool             // the descriptor comes from a key, in which secrets are hashes
-	Parts     []DescriptorPart // the rule's for the request's descriptor; nil: none
-	Entries   []readEntry      // of the descriptor
+	Hashed    bool             // the descriptor comes from a key, so its secrets are already hashed
+	Parts     []DescriptorPart // the descriptor of the matching rule, or nil
+	Entries   []readEntry      // the request's descriptor
 	scope     scope            // how much is known of the request (scope.go)
 	knownBits int              // how many bits of the address an operator has named
-	Text      []byte           // the values of all readings
+	Text      []byte           // the buffer that Values point into
 	Now       bucket.Instant   // for expressions
 	cell      []byte           // the last value from a table
 	address   netip.Addr       // the client's; invalid until it is read
 }
 
+// Begin resets the Lookup for a request. Call End when the request is planned.
 func (l *Lookup) Begin(p *Config, r *request.Request) {
 	l.Config = p
 	l.Request = r
@@ -82,6 +81,7 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 	l.scope = wholeRequest
 }
 
+// End drops the references to the request.
 func (l *Lookup) End() {
 	l.Parts, l.Hashed = nil, false
 	l.Reader.End()
@@ -113,6 +113,8 @@ func (l *Lookup) appendNetwork(s request.PrefixLengths) bool {
 	return l.address.IsValid()
 }
 
+// ReadAttribute evaluates a into v, without caching. A value that the check supplies by name takes
+// precedence over the sources.
 func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Pattern) {
 	if given, ok := l.Request.Given(a.Name); ok && !a.Computed && !a.IsNetwork() {
 		v.From = len(l.Text)
@@ -147,15 +149,14 @@ func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Patte
 		}
 		l.Text = l.Text[:v.From]
 	}
-	// any text is accepted, because the application decides what it counts
+	// A check may supply any text as ip, because the application decides what it counts.
 	if given, ok := l.Request.Given("ip"); ok && a.Name == "ip" {
 		l.Text = append(l.Text, strings.TrimSpace(given)...)
 		l.finish(v, false, false)
 	}
 }
 
-// finish turns text[v.from:] into the attribute's value: it trims it, changes it to lower case or
-// hashes it, or marks it absent.
+// finish turns l.Text[v.From:] into the attribute's value, by normalizing and hashing it as requested. An empty value stays absent.
 func (l *Lookup) finish(v *AttributeValue, lower, secret bool) {
 	if lower {
 		l.Text = append(l.Text[:v.From], normalizeLower(l.Text[v.From:])...)
@@ -171,8 +172,7 @@ func (l *Lookup) finish(v *AttributeValue, lower, secret bool) {
 	}
 }
 
-// normalizeLower trims a value and changes it to lower case. It writes é in one way, because that is one
-// letter or a letter and an accent.
+// normalizeLower trims and lowercases a value. It also applies Unicode NFC, because é can be one code point or two.
 func normalizeLower(b []byte) []byte {
 	b = bytes.TrimSpace(b)
 	for i, c := range b {
@@ -186,40 +186,35 @@ func normalizeLower(b []byte) []byte {
 	return b
 }
 
+// An Attribute is a named property of a caller, with the sources that it is read from.
 type Attribute struct {
 	Name        string
 	Sources     []request.Source
-	LeafSources []request.Source // where the sources read in the end: an expression may name several
-	// Computed: it is an expression that is true or false, and that has no name.
+	LeafSources []request.Source // Sources, with expressions and tables resolved to their inputs
+	// Computed marks the anonymous boolean attribute behind a `when` expression.
 	Computed      bool
 	UsedAsInput   bool // an expression or a table reads it
-	Compared      bool // it chooses limits: a condition compares it, or it has a COUNT
+	Compared      bool // it selects limits: a condition compares it, or it supplies a limit's count
 	DependsOnPath bool // a source depends on the pattern that matched
-	// Spoofable says that callers can invent the value: it comes from a part of the request that no
-	// gateway sets or checks. A plain header counts as set by a gateway, as Envoy's descriptors do,
-	// and a secret one as sent by the caller.
+	// Spoofable means that callers can choose the value, because it comes from a part of the request that no gateway sets or verifies. Plain headers and Envoy's descriptors count as set by a gateway; secret ones count as sent by the caller.
 	Spoofable bool
-	// SetByGateway says that the value is in a header that a gateway sets, and nowhere else
-	// (conditions.go). An API verifies its keys itself.
+	// SetByGateway means that the value comes only from a header that a gateway sets (see IsClaim). API keys are excluded, because the API verifies them itself.
 	SetByGateway bool
-	// one of its sources is secret; then values given by name, and values to compare with, are
-	// hashed, too
+	// Secret means that at least one source is secret. Values supplied by name and values in conditions are then hashed too.
 	Secret bool
 	Lower  bool
 	Sizes  request.PrefixLengths // of `ip`, and of attributes that are the client's network
 }
 
-// IsNetwork reports whether the value is the client's address or network. It is always there, and
-// no caller can invent it.
+// IsNetwork reports whether the value is the client's address or network, which is always present and cannot be spoofed.
 func (a *Attribute) IsNetwork() bool { return a.Sizes != request.PrefixLengths{} }
 
-// SetIPv6Prefix makes the attribute ip, in which so many bits of an IPv6 address name a caller. It
-// comes before those of the file.
+// SetIPv6Prefix resets the attributes to the built-in `ip`, which groups IPv6 addresses by a prefix of this length. Call it before the file's attributes are added.
 func (p *Config) SetIPv6Prefix(bits int) {
 	p.Attributes = []Attribute{p.NewAttribute("ip", []request.Source{{Kind: request.FromIP, PrefixLengths: request.PrefixLengths{IPv4: 32, IPv6: bits}}})}
 }
 
-// NewAttribute returns an attribute whose sources know each other.
+// NewAttribute returns an attribute with the properties that follow from its sources. It also links JSON and form sources as each other's AlternateFormats.
 func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 	a := Attribute{Name: name, Sources: sources, LeafSources: p.leafSources(sources)}
 	if len(sources) == 1 && !sources[0].Secret {
@@ -228,7 +223,7 @@ func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 	hasExpr := false
 	for i := range sources {
 		s, leafSources := &sources[i], p.leafSources(sources[i:i+1])
-		if s.Kind == request.FromTable { // a caller that sends the key of a row is that customer
+		if s.Kind == request.FromTable { // whoever sends a row's key is that customer
 			by := &p.Attributes[s.Attribute]
 			a.DependsOnPath = a.DependsOnPath || by.DependsOnPath
 			a.Spoofable = a.Spoofable || (by.Spoofable && !by.Secret)
@@ -240,7 +235,8 @@ func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 		}
 		for _, s := range leafSources {
 			a.DependsOnPath = a.DependsOnPath || s.Kind == request.FromPath || (s.Kind == request.FromRequest && isSpoofable(&s))
-			a.Spoofable, a.SetByGateway = a.Spoofable || isSpoofable(&s), a.SetByGateway || isSetByGateway(&s)
+			a.Spoofable = a.Spoofable || isSpoofable(&s)
+			a.SetByGateway = a.SetByGateway || isSetByGateway(&s)
 		}
 		a.Secret = a.Secret || s.Secret
 		a.Lower = a.Lower || s.Lower
@@ -269,21 +265,26 @@ func isSetByGateway(s *request.Source) bool {
 	return s.Kind == request.FromHeader && !isSpoofable(s) && !slices.Contains(SecretHeaders, s.Name)
 }
 
-// GatewayHeader returns the header that a gateway sets, and by which callers could choose their own
-// value.
+// GatewayHeader returns the first header of the attribute that a gateway must set. Without a gateway, callers could spoof it.
 func (a *Attribute) GatewayHeader() string {
 	return a.LeafSources[slices.IndexFunc(a.LeafSources, func(s request.Source) bool { return isSetByGateway(&s) })].Name
 }
 
-// clientControlledHeaders are headers that no gateway sets to name the caller. The caller writes them, or a
-// part of them. Most say what the API is to do.
-var clientControlledHeaders = []string{"Accept", "Accept-Encoding", "Accept-Language", "Authorization", "Content-Encoding", "Content-Length", "Content-Type", "Cookie", "Forwarded", "Host",
-	"Origin", "Range", "Referer", "Upgrade", "User-Agent", "X-Forwarded-For"}
+// clientControlledHeaders are written wholly or partly by the client, so no gateway uses them to
+// identify the caller.
+var clientControlledHeaders = []string{
+	"Accept", "Accept-Encoding", "Accept-Language", "Authorization", "Content-Encoding", "Content-Length",
+	"Content-Type", "Cookie", "Forwarded", "Host", "Origin", "Range", "Referer", "Upgrade", "User-Agent",
+	"X-Forwarded-For",
+}
 
-var SecretHeaders = []string{"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Access-Token", "X-Api-Key", "X-Api-Token", "X-Auth-Token", "X-Session-Token"}
+// SecretHeaders usually carry credentials.
+var SecretHeaders = []string{
+	"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Access-Token", "X-Api-Key", "X-Api-Token",
+	"X-Auth-Token", "X-Session-Token",
+}
 
-// Origin returns where the value of an attribute was found, such as `form email`. It returns "" if
-// there is only one place for it.
+// Origin returns the source that supplied an attribute's value, such as `form email`. It returns "" if the attribute has only one source.
 func (l *Lookup) Origin(attribute int) string {
 	if l.Attributes[attribute].IsNetwork() {
 		_, header := l.ClientIP.Find(l.Request)
@@ -300,8 +301,7 @@ func (l *Lookup) Origin(attribute int) string {
 	return request.SourceKinds[s.Kind] + " " + s.Name
 }
 
-// Describe returns the value of an attribute for people: plan=free, `plan is absent` or `plan cannot
-// be read`.
+// Describe formats an attribute for display: `plan=free`, `plan is absent` or `plan cannot be read`.
 func (l *Lookup) Describe(attribute int, m *pattern.Pattern) string {
 	a := &l.Attributes[attribute]
 	if a.Computed {

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// This file tells what is certain about a request whose body has not been read.
+// This file determines what is certain about a request whose body has not been read yet.
 
 // DependsOnBody reports whether the body could change the value of an attribute.
 func (l *Lookup) DependsOnBody(attribute int) bool {
@@ -40,7 +40,7 @@ func (l *Lookup) ReadsBody(sources []request.Source) bool {
 	return false
 }
 
-// BodyDecides reports whether it is up to the body if patterns and conditions apply.
+// BodyDecides reports whether a match of the patterns and conditions depends on the body.
 func (l *Lookup) BodyDecides(patterns []pattern.Pattern, when []Condition) bool {
 	onBody := func(c Condition) bool { return l.DependsOnBody(c.Attribute) }
 	if !slices.ContainsFunc(when, onBody) {
@@ -58,12 +58,12 @@ func (l *Lookup) BodyDecides(patterns []pattern.Pattern, when []Condition) bool 
 	return false
 }
 
-// BodyMayExempt reports whether it is up to the body if one of the exemptions applies.
+// BodyMayExempt reports whether one of the exemptions depends on the body.
 func (l *Lookup) BodyMayExempt(list []Exemption) bool {
 	return slices.ContainsFunc(list, func(e Exemption) bool { return l.BodyDecides(e.Patterns, e.When) })
 }
 
-// ResetBodyValues makes the attributes that depend on the body unread again.
+// ResetBodyValues discards the cached values that depend on the body.
 func (l *Lookup) ResetBodyValues() {
 	for i := range l.Values {
 		if l.DependsOnBody(i) {

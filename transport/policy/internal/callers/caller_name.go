@@ -10,9 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// This file parses the name of a caller as a person writes it. That is the key that `stint policy
-// key` prints, or the values of a request: a whole IPv6 address, a secret, a value without quotes.
-// scope.go evaluates a policy for such a name.
+// This file parses a caller's name as an operator types it. That is either the key that `stint policy key` prints, or raw request values: a full IPv6 address, a secret, an unquoted value. scope.go evaluates a policy for such a name.
 //
 //	ip=2001:db8:9::1        counted by ip=2001:db8:9::/64
 //	user=42,seller=7        by whichever of its parts a rule counts
@@ -43,7 +41,7 @@ func (p *Config) ParseName(text string) (name []NamePart, ok bool) {
 	return name, true
 }
 
-// cutName removes `name=` from the beginning, if it is the name of an attribute.
+// cutName removes a leading `name=` if it names an attribute.
 func (p *Config) cutName(s string) (attribute int, rest string, ok bool) {
 	name, rest, ok := strings.Cut(s, "=")
 	for i := range p.Attributes {
@@ -54,8 +52,7 @@ func (p *Config) cutName(s string) (attribute int, rest string, ok bool) {
 	return 0, "", false
 }
 
-// cutValue removes a value from the beginning. It is quoted as in a key, or ends before a comma
-// that another attribute follows.
+// cutValue removes a leading value. The value is either quoted as in a key, or ends at a comma that is followed by another attribute.
 func (p *Config) cutValue(s string) (value, rest string, quoted bool) {
 	if value, rest, ok := caller.Unquote(s); ok {
 		return value, rest, true
@@ -68,7 +65,7 @@ func (p *Config) cutValue(s string) (value, rest string, quoted bool) {
 	return s, "", false
 }
 
-// withoutHeader removes what people copy along with a credential: `Authorization: Bearer sk_live_1`.
+// withoutHeader strips a header name and scheme that were pasted with a credential, as in `Authorization: Bearer sk_live_1`.
 func (a *Attribute) withoutHeader(value string) string {
 	for i := range a.Sources {
 		s := &a.Sources[i]
@@ -88,8 +85,7 @@ func isHashed(value string) bool { return value != "" && shortHash(value) == val
 
 var hashes = regexp.MustCompile(`^` + HashPrefix + `[0-9a-f]{16}(?:[0-9a-f]{48})?$`)
 
-// shortHash returns the hash as a key has it, or "" for other texts. People also write all 64
-// digits, as sha256sum prints them, and capital letters.
+// shortHash returns a hash in the form that keys use, or "" if value is not a hash. It also accepts uppercase, and all 64 digits as sha256sum prints them.
 func shortHash(value string) string {
 	value = strings.ToLower(strings.TrimSpace(value))
 	if hashes.MatchString(value) {
@@ -98,8 +94,7 @@ func shortHash(value string) string {
 	return ""
 }
 
-// parseWildcardNetwork reads a part of an IPv6 address with a star: 2001:db8:5:*. Without ip= in front, it
-// may also be a part of a device's number.
+// parseWildcardNetwork parses an IPv6 prefix with a wildcard, such as 2001:db8:5:*. Without `ip=`, the same text could also be a prefix of a device ID.
 func parseWildcardNetwork(s string) (netip.Prefix, bool) {
 	if !strings.HasSuffix(s, ":*") {
 		return netip.Prefix{}, false
@@ -108,8 +103,7 @@ func parseWildcardNetwork(s string) (netip.Prefix, bool) {
 	return caller.ParseNetwork(network)
 }
 
-// parseLooseNetwork reads an address or a network as people write them: 203.0.113.7, [2001:db8::1]:443,
-// 203.0.113.0/24, 203.0.113.*.
+// parseLooseNetwork parses an address or network in the forms that people type: 203.0.113.7, [2001:db8::1]:443, 203.0.113.0/24 or 203.0.113.*.
 func parseLooseNetwork(s string) (netip.Prefix, bool) {
 	s = strings.TrimSpace(s)
 	if ip := caller.ParseAddr(s); ip.IsValid() {

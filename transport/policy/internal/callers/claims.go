@@ -7,8 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// An expression can yield anything when a header is absent. To learn what a request would get
-// without its claims (conditions.go), the expression has to be evaluated without them.
+// An expression can yield anything when a header is absent. To learn what a request would get without its claims (see IsClaim), the expression must be evaluated again without them.
 
 // WithoutClaims calls f while the gateway headers that a depends on are hidden from the request.
 func (l *Lookup) WithoutClaims(a *Attribute, f func()) {
@@ -40,7 +39,7 @@ func (a *Attribute) IsExpression() bool {
 // holdsBothWays is Holds for an expression that depends on a claim.
 func (l *Lookup) holdsBothWays(c *Condition, m *pattern.Pattern, sure certainty) bool {
 	holds := l.HoldsAsSent(c, m, sure)
-	if holds != bool(sure) { // it limits as sent, or does not exempt as sent
+	if holds != bool(sure) { // the result as sent is already the stricter one
 		return holds
 	}
 	l.WithoutClaims(&l.Attributes[c.Attribute], func() { holds = l.HoldsAsSent(c, m, sure) })

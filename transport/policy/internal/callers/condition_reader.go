@@ -11,12 +11,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file reads the conditions in `when`, and the values that attributes are compared with:
-//
-//	plan: free             it is free
-//	plan: [free, trial*]   it is free, or begins with trial; a star stands for any text, wherever it is
-//	plan: ~                there is none
-//	plan: { not: free }    it is anything else, or there is none
+// This file parses the conditions in `when`, and the values that attributes are compared with:
+//	plan: [free, trial*]   it is free, or starts with trial; * is a wildcard in any position
+//	plan: ~                it is absent
+//	plan: { not: free }    it is anything else, or absent
 
 var NotFields = []yamlfile.Field[*Reader, *conditionNodes]{
 	yamlfile.MapKey("not", func(d *Reader, c *conditionNodes, key, val *yaml.Node) { c.Not = true; d.conditionValues(c, val) }),
@@ -24,12 +22,11 @@ var NotFields = []yamlfile.Field[*Reader, *conditionNodes]{
 
 type conditionNodes struct {
 	Condition
-	what string     // the field that it is in
+	what string     // the enclosing field, for error messages
 	name *yaml.Node // the node with the attribute's name
 }
 
-// SuggestCondition returns the map that is meant by `plan == pro`, by [{ plan: pro }] or by an
-// address. It returns the sample for other values.
+// SuggestCondition rewrites `plan == pro`, `[{ plan: pro }]` or a bare address as a valid condition, for a hint. It returns sample for anything else.
 func SuggestCondition(n *yaml.Node, sample string) string {
 	if p, ok := caller.ParseNetwork(n.Value); ok && p.Addr().Is4() {
 		return "{ ip: " + n.Value + " }"
@@ -91,11 +88,10 @@ func (d *Reader) Conditions(n *yaml.Node, what string) (list []Condition) {
 	return list
 }
 
-// equalityOperators are what other languages have in front of the values that an attribute may have.
+// equalityOperators are the words that other configuration languages put before a list of values.
 var equalityOperators = []string{"is", "eq", "equals", "equal", "==", "=", "in", "one_of", "any_of", "any", "exact", "value", "values"}
 
-// suggestPlainValues returns the values of a condition as they are written without a word in front. It
-// hides secrets.
+// suggestPlainValues formats the values of a condition without their operator, for a hint. It hides secrets.
 func (d *Reader) suggestPlainValues(attribute int, n *yaml.Node) string {
 	if a := &d.Callers.Attributes[attribute]; a.Secret || len(a.Sources) == 0 {
 		d.Hide(n)
@@ -125,12 +121,10 @@ func (d *Reader) conditionValues(c *conditionNodes, n *yaml.Node) {
 	}
 }
 
-// isAbsent reports whether a value is ~ or null. A value that was forgotten is a mistake, and does
-// not mean that the attribute is absent.
+// isAbsent reports whether a value is an explicit ~ or null. An omitted value is an error instead.
 func isAbsent(n *yaml.Node) bool { return yamlfile.IsNull(n) && n.Value != "" }
 
-// attributeValue reads a value that is compared with a request's attribute. It returns the value in
-// the form that the attribute has.
+// attributeValue parses a value that is compared with an attribute, and normalizes it like the attribute.
 func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 	of := &d.Callers.Attributes[a]
 	name, isText := of.Name, n.Kind == yaml.ScalarNode
@@ -146,7 +140,7 @@ func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 		return "", d.Errorf(n, "", "%s is secret: use its hash (stint policy key FILE -H …)", name)
 	}
 	s, ok := d.Text(n, name)
-	if ok && len(of.Sources) == 0 { // the name of its source is misspelt, so it may be a secret
+	if ok && len(of.Sources) == 0 { // its source is invalid, so the value may be a secret
 		d.Hide(n)
 	}
 	switch {
@@ -177,7 +171,7 @@ func (d *Reader) hashed(a int, secret string) string {
 	return string(d.PlaintextHasher.append(b, 0)[len(b):])
 }
 
-// suggestValues returns how a condition says what another language says by a pattern.
+// suggestValues translates a foreign pattern into the values of a condition, for a hint.
 func suggestValues(m *caller.Misread) string {
 	switch {
 	case len(m.Values) == 0:
@@ -188,8 +182,7 @@ func suggestValues(m *caller.Misread) string {
 	return yamlfile.PlainList(m.Values)
 }
 
-// networkValue reads a value for the caller's address or network: an address, a CIDR, or a part of
-// an address with a star.
+// networkValue parses a value for a network attribute: an address, a CIDR, or an address prefix with a wildcard.
 func (d *Reader) networkValue(n *yaml.Node, name string) (string, bool) {
 	p, ok := parseWildcardNetwork(n.Value)
 	if !ok && strings.Contains(n.Value, "*") {
@@ -226,8 +219,10 @@ func (d *Reader) Entry(n *yaml.Node, into *DescriptorPart) {
 	case has && value == "":
 		d.Errorf(n, name, "descriptor %s: missing value after =; omit the = to match any value", yamlfile.Quote(s))
 	}
-	into.Name, into.Value, into.InKey = name, value, EntryName(name)
-	for i := 1; i < len(d.Callers.Attributes); i++ { // the attribute is used, and its secrets are not shown
+	into.Name = name
+	into.Value = value
+	into.InKey = EntryName(name)
+	for i := 1; i < len(d.Callers.Attributes); i++ { // mark attributes as used, and hide their secrets
 		a := &d.Callers.Attributes[i]
 		if !a.describedBy(name) {
 			continue

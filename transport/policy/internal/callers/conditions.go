@@ -11,14 +11,14 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
+// A Matcher matches one value of a condition.
 type Matcher struct {
 	text    string
-	Pattern caller.Pattern // of the text, which may have no star
-	net     netip.Prefix   // of a network: every address in it matches, too
+	Pattern caller.Pattern // compiled from text, with or without wildcards
+	net     netip.Prefix   // for a network: also matches every address in it
 }
 
-// matcher returns the matcher for a value. The value is in lower case or hashed already, as its
-// attribute needs.
+// matcher returns the matcher for a value, which must already be lowercased or hashed like its attribute.
 func (p *Config) matcher(attribute int, v string) Matcher {
 	if pattern := caller.ReadPattern(v); pattern != nil {
 		return Matcher{text: v, Pattern: pattern}
@@ -31,15 +31,15 @@ func (p *Config) matcher(attribute int, v string) Matcher {
 	return m
 }
 
-// A certainty says what holds if an attribute has several values, or one that cannot be read. The
-// application may use any of them.
+// A certainty selects how a condition treats an attribute with several values or an unreadable one. The application may use any of the values, so the limiter assumes the stricter outcome.
 type certainty bool
 
 const (
-	Possibly  certainty = false // for what limits: one value is enough, and one that cannot be read may be any
-	Certainly certainty = true  // for what frees from a limit: every value must do, and all must be readable
+	Possibly  certainty = false // for limits: one match is enough, and an unreadable value matches
+	Certainly certainty = true  // for exemptions: every value must be readable and match
 )
 
+// Holds reports whether a condition is true for the request. See IsClaim for untrusted headers.
 func (l *Lookup) Holds(c *Condition, m *pattern.Pattern, sure certainty) bool {
 	if a := &l.Attributes[c.Attribute]; l.IsClaim(a) && a.IsExpression() {
 		return l.holdsBothWays(c, m, sure)
@@ -50,7 +50,7 @@ func (l *Lookup) Holds(c *Condition, m *pattern.Pattern, sure certainty) bool {
 	return l.HoldsAsSent(c, m, sure)
 }
 
-// HoldsAsSent is Holds for a caller whose headers are believed.
+// HoldsAsSent is like Holds, but trusts all headers.
 func (l *Lookup) HoldsAsSent(c *Condition, m *pattern.Pattern, sure certainty) bool {
 	text, _, ok := l.Value(c.Attribute, m)
 	switch {
@@ -78,8 +78,7 @@ func (l *Lookup) AllHold(when []Condition, m *pattern.Pattern, sure certainty) b
 	return yamlfile.Every(when, func(c *Condition) bool { return l.Holds(c, m, sure) })
 }
 
-// Applies reports whether patterns and conditions hold for the present reading of the path, and
-// which of the patterns does. Without any, conditions decide.
+// Applies returns the first pattern that matches the current interpretation of the path and for which the conditions hold. If there are no patterns, the conditions alone decide.
 func (l *Lookup) Applies(patterns []pattern.Pattern, when []Condition, sure certainty) (*pattern.Pattern, bool) {
 	if len(patterns) == 0 {
 		return nil, l.AllHold(when, nil, sure)
@@ -92,13 +91,10 @@ func (l *Lookup) Applies(patterns []pattern.Pattern, when []Condition, sure cert
 	return nil, false
 }
 
-// MaxSent is how many values of one attribute are compared. If a request has more, they count as
-// unreadable. Otherwise a body full of them would take as long as thousands of requests.
+// MaxSent is the maximum number of values compared for one attribute. With more, the attribute counts as unreadable. Otherwise one body full of values could cost as much CPU as thousands of requests.
 const MaxSent = 16
 
-// eachSentValue calls f with each value that was sent for an attribute, in the form in which conditions
-// have it. It returns false if a value cannot be read. It is for attributes that are unclear:
-// mostly a parameter or a header is there twice.
+// eachSentValue calls f with each normalized value that was sent for an unclear attribute, typically a repeated parameter or header. It returns false if a value cannot be read.
 func (l *Lookup) eachSentValue(a *Attribute, f func(text []byte)) bool {
 	readable := true
 	some := false
@@ -124,29 +120,31 @@ func (l *Lookup) eachSentValue(a *Attribute, f func(text []byte)) bool {
 			l.Text = l.Text[:end]
 			return true
 		})
-		// if there is no other source, this one was sent
+		// An unclear attribute with a single source implies that this source was sent.
 		readable = readable && (apart || (len(a.Sources) > 1 && !l.IsSent(s)))
 	}
 	return readable && some
 }
 
-// A Condition holds if the attribute has one of the values, and with not if it has none of them.
+// A Condition holds if the attribute has one of the values or, with Not, none of them.
 type Condition struct {
 	Attribute int
-	Values    []string // a star stands for any text
+	Values    []string // * is a wildcard
 	Matchers  []Matcher
 	Absent    bool // ~ is one of the values: the attribute is absent
 	Not       bool
 }
 
-// hasAsSent reports whether a condition has a whole Authorization header in the spelling of this
-// client. A file may have the hash of `token abc`, because a client sends that.
+// hasAsSent reports whether a condition matches the Authorization header before its scheme is canonicalized. A policy may contain the hash of `token abc`, because that is what a client sends.
 func (l *Lookup) hasAsSent(c *Condition) bool {
 	if l.Request.Header == nil {
 		return false
 	}
 	s := &l.Attributes[c.Attribute].Sources[l.Values[c.Attribute].source]
-	return s.Kind == request.FromHeader && s.Scheme == "" && request.IsAuthorization(s.Header) && slices.ContainsFunc(l.Request.Header(s.Header), func(line string) bool {
+	if s.Kind != request.FromHeader || s.Scheme != "" || !request.IsAuthorization(s.Header) {
+		return false
+	}
+	return slices.ContainsFunc(l.Request.Header(s.Header), func(line string) bool {
 		v := AttributeValue{From: len(l.Text)}
 		defer func(end int) { l.Text = l.Text[:end] }(len(l.Text))
 		l.Text = append(l.Text, strings.Trim(line, " \t")...)
@@ -155,7 +153,7 @@ func (l *Lookup) hasAsSent(c *Condition) bool {
 	})
 }
 
-// Within reports whether c holds only where other does. If it is not sure, it returns false.
+// Within reports whether c implies other. It returns false if in doubt.
 func (c *Condition) Within(other *Condition) bool {
 	if c.Attribute != other.Attribute || c.Not || other.Not || (c.Absent && !other.Absent) {
 		return false
@@ -191,7 +189,7 @@ func (p *Config) ConditionText(c *Condition) string {
 	}
 }
 
-// AllValues returns the values in words.
+// AllValues returns the values for display, including "absent".
 func (c *Condition) AllValues() []string {
 	if c.Absent {
 		return append(slices.Clone(c.Values), "absent")
@@ -199,42 +197,37 @@ func (c *Condition) AllValues() []string {
 	return c.Values
 }
 
-// At the edge, callers can invent a header that only a gateway may set, such as X-Plan. It is a
-// claim if no trusted proxy has sent it. The law: a request with a claim never gets more than it
-// would get without that header. So the request counts in both ways:
+// IsClaim reports whether an attribute is a claim: it comes from a header that only a gateway may
+// set, such as X-Plan, but the request arrived at the edge from an untrusted peer.
 //
-//   - A condition that limits holds if it holds with the claim or without it. One that frees must
+// A request with a claim must never get more than it would without that header, so it is evaluated
+// both ways:
+//
+//   - A condition that limits holds if it holds with or without the claim. One that exempts must
 //     hold both ways (Holds).
-//   - `match: otherwise` also applies if the other rules match only because of a claim, or of a
-//     value that cannot be read (Policy.Plan).
-//   - The cost is the larger one of both (cost.HitsOf).
+//   - `match: otherwise` also applies if the other rules match only because of a claim or an
+//     unreadable value (Policy.Plan).
+//   - The cost is the larger of the two (Cost.HitsOf).
 //   - A rule that counts by a claim also counts by its next key without one (Plan.apply).
-//
-// A file without trusted_proxies does not say who stands in front, so its keys and overrides still
-// believe the header. Otherwise all customers behind a gateway would share one limit.
-
 func (l *Lookup) IsClaim(a *Attribute) bool {
 	return l.Request.Edge && a.SetByGateway && !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
 }
 
+// KeyHasClaim reports whether a part of a key is a claim. A policy without trusted_proxies does not
+// say what is in front of it, so its keys and overrides still trust the header. Otherwise all
+// customers behind a gateway would share one limit.
 func (l *Lookup) KeyHasClaim(parts ...int) bool {
 	return l.Request.Edge && l.ClientIP.Configured && !yamlfile.Every(parts, func(a *int) bool { return !l.IsClaim(&l.Attributes[*a]) })
 }
 
-// A caller can send a value that the limiter cannot read, but that the application may read: an
-// e-mail address twice in one body, or in a body over MaxBody. The attribute then counts as absent.
-// If a rule has no other key, it would be skipped, and its limit would be no limit: a login could
-// be tried without end. So all such requests count together under a key with a question mark, such
-// as email=?.
+// A caller can send a value that the application can read but the limiter cannot, such as an email address that appears twice in a body, or in a body over MaxBody. The attribute then counts as absent. A rule without another key would be skipped, which would allow unlimited login attempts. So all such requests share one key with a question mark, such as email=?.
 //
-// What was not sent at all is absent and not unclear, and the rule is skipped.
+// A value that was not sent at all is absent rather than unclear, and the rule is skipped.
 
-// unclearValue is the value of an attribute that cannot be read. A question mark that a caller
-// sends has quotes in a key.
+// unclearValue stands for an unreadable attribute in a key. It cannot collide with a question mark sent by a caller, which is quoted.
 var unclearValue = []byte("?")
 
-// IsUnclear reports whether a request has something for an attribute that has no value. It looks
-// once: many rules may ask.
+// IsUnclear reports whether the request sent something for an attribute that has no value. The result is cached, because many rules may need it.
 func (l *Lookup) IsUnclear(attribute int) bool {
 	v, a := &l.Values[attribute], &l.Attributes[attribute]
 	if v.sent == request.Unread {

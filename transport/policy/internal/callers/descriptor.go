@@ -14,19 +14,16 @@ import (
 //
 //	[(message_type, marketing), (to_number, 2061234567)]    has the key  message_type=marketing,to_number=2061234567
 //
-// Of the rules with `descriptor`, at most one applies. It has as many entries as the descriptor,
-// with the same names in the same order. The rules are a tree, and the search goes down one entry
-// after the other. At each it takes the most special branch: the very value, else the first pattern
-// with a * that fits, else a name without a value. It never comes back to try another branch. That
-// is how envoyproxy/ratelimit searches, so its files keep their meaning.
+// At most one rule with `descriptor` applies. It must have the same entry names as the descriptor, in the same order. The rules form a tree, and the search descends one entry at a time along the most specific branch: an exact value, else the first matching wildcard pattern, else a name without a value. It never backtracks. envoyproxy/ratelimit searches the same way, so its files keep their meaning.
 
 const MaxDescriptor = 16
 
+// A DescriptorPart is one entry of a rule's `descriptor`.
 type DescriptorPart struct {
 	Name     string
-	Value    string // "": any value. A * stands for any text
-	Together bool   // all values that fit are counted together
-	InKey    string // the name and = as a key has them
+	Value    string // "" matches any value; * is a wildcard
+	Together bool   // all matching values share one counter
+	InKey    string // the `name=` prefix, as written in a key
 }
 
 func (p *DescriptorPart) Text() string {
@@ -41,13 +38,13 @@ func (p *DescriptorPart) Text() string {
 }
 
 type descriptorNode struct {
-	request.Entry                // that leads here
-	pattern       caller.Pattern // of its value, which may have no star
-	rule          int            // 1 + the index of the one whose descriptor ends here; 0: none
-	names         []string       // of the entries that may follow, in the order of the file
-	// all that may follow; behind an entry without a value is what follows any other value
+	request.Entry                // the entry that leads to this node
+	pattern       caller.Pattern // compiled from the entry's value
+	rule          int            // 1 + the index of the rule that ends here, or 0
+	names         []string       // the names of the children, in file order
+	// next holds all children. A child without a value is the fallback for its name.
 	next  map[request.Entry]*descriptorNode
-	globs []*descriptorNode // those with a star, in the order of the file
+	globs []*descriptorNode // the children with a wildcard, in file order
 }
 
 func (n *descriptorNode) branch(e request.Entry) *descriptorNode {
@@ -65,7 +62,7 @@ func (n *descriptorNode) branch(e request.Entry) *descriptorNode {
 	return node
 }
 
-// follow returns the node behind an entry of a request, or nil.
+// follow returns the child that matches an entry of a request, or nil.
 func (n *descriptorNode) follow(name string, value []byte) *descriptorNode {
 	if node := n.next[request.Entry{Name: name, Value: string(value)}]; node != nil && len(value) > 0 && len(node.pattern) == 1 {
 		return node
@@ -78,8 +75,7 @@ func (n *descriptorNode) follow(name string, value []byte) *descriptorNode {
 	return n.next[request.Entry{Name: name}]
 }
 
-// A readEntry is one entry of the request's descriptor. Its value is Lookup.Text[from:to], in the
-// form that a key has.
+// A readEntry is one entry of the request's descriptor. Its normalized value is Lookup.Text[from:to].
 type readEntry struct {
 	name     string
 	from, to int
@@ -108,7 +104,7 @@ func (l *Lookup) ByDescriptor() int {
 	return node.rule
 }
 
-// ReadEntry reads a value, and changes it if an attribute says so.
+// ReadEntry reads a descriptor entry, and normalizes or hashes its value like the attribute that it feeds.
 func (l *Lookup) ReadEntry(name, value string) readEntry {
 	for i := len(l.Attributes) - 1; i >= 0; i-- {
 		if a := &l.Attributes[i]; (i != IPAttribute && !a.Secret && !a.Lower) || !a.describedBy(name) || (l.Hashed && isHashed(value)) {
@@ -122,14 +118,13 @@ func (l *Lookup) ReadEntry(name, value string) readEntry {
 	return readEntry{name, from, len(l.Text), l.Hashed && isHashed(value)}
 }
 
-// byAttributes is ByDescriptor for attributes, which have no order. A descriptor must have all of
-// them that any descriptor of the policy names.
+// byAttributes is ByDescriptor for a check with attributes, which are unordered. The matching descriptor must include every supplied attribute that any descriptor of the policy names.
 func (l *Lookup) byAttributes() int {
 	var given []readEntry
 	for _, name := range l.descriptorNames {
 		value, ok := l.Request.Given(name)
 		if !ok {
-			switch name { // the door has taken these out of the attributes
+			switch name { // the door moved these from the attributes to fields
 			case "method":
 				value = l.Request.Method
 			case "path":
@@ -176,7 +171,7 @@ func (l *Lookup) anyOrder(node *descriptorNode, given []readEntry) int {
 
 func (l *Lookup) appendDescriptor(dst []byte, parts []DescriptorPart) []byte {
 	from := len(dst)
-	if parts == nil { // no rule is for it
+	if parts == nil { // no rule matched
 		for i := range l.Entries {
 			parts = append(parts, DescriptorPart{InKey: EntryName(l.Entries[i].name)})
 		}
@@ -196,18 +191,17 @@ func (l *Lookup) appendDescriptor(dst []byte, parts []DescriptorPart) []byte {
 	return l.Hash.shorten(dst, from)
 }
 
-// EntryName returns the name of an entry and = as a key has them. Envoy's names can be any text, so
-// one that could be misread is quoted.
+// EntryName returns the `name=` prefix of an entry in a key. Envoy allows any text as a name, so it is quoted if necessary.
 func EntryName(name string) string {
 	return string(append(caller.AppendValue(nil, []byte(name), false), '='))
 }
 
 func (a *Attribute) describedBy(entry string) bool {
-	return a.Name == entry || slices.ContainsFunc(a.Sources, func(s request.Source) bool { return s.Kind == request.FromDescriptor && s.Name == entry })
+	isEntry := func(s request.Source) bool { return s.Kind == request.FromDescriptor && s.Name == entry }
+	return a.Name == entry || slices.ContainsFunc(a.Sources, isEntry)
 }
 
-// AddDescriptor adds the descriptor of a rule. It returns 1 + the index of the rule that has it
-// already, or 0.
+// AddDescriptor adds the descriptor of a rule. It returns 1 + the index of an earlier rule with the same descriptor, or 0.
 func (p *Config) AddDescriptor(parts []DescriptorPart, rule int) (before int) {
 	node := &p.descriptors
 	for _, part := range parts {
@@ -218,7 +212,7 @@ func (p *Config) AddDescriptor(parts []DescriptorPart, rule int) (before int) {
 	return before
 }
 
-// WholeDescriptor returns the key of a rule that names none.
+// WholeDescriptor returns the default key of a descriptor rule: the whole descriptor.
 func (p *Config) WholeDescriptor(parts []DescriptorPart) Alternative {
 	whole := Alternative{Whole: true}
 	for i := 1; i < len(p.Attributes); i++ {
@@ -229,7 +223,7 @@ func (p *Config) WholeDescriptor(parts []DescriptorPart) Alternative {
 	return whole
 }
 
-// These limit the bytes of a domain, and of an entry in a file.
+// The maximum sizes, in bytes, of a domain and of a descriptor entry in a policy file.
 const (
 	MaxDomain = 256
 	MaxEntry  = 4096

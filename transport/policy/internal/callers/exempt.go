@@ -11,9 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file finds requests that `exempt` or `limits: unlimited` frees from limits. An exemption
-// must never be a way around a limit. So every reading of the path must be exempt (package
-// pattern), and conditions must certainly hold.
+// This file finds the requests that `exempt` or `limits: unlimited` exempts. An exemption must never be a way to bypass a limit, so every interpretation of the path must be exempt (package pattern), and conditions must hold Certainly.
 
 // Text says why a request is exempt: `exempt by GET /healthz`, `exempt when plan is internal` or
 // `exempt by rule status`.
@@ -27,6 +25,7 @@ func (e *Exemption) Text(p *Config) string {
 	return "exempt " + p.ExemptionText(e)
 }
 
+// ExemptBy returns the exemption that applies to the request, or nil.
 func (l *Lookup) ExemptBy(list []Exemption) (by *Exemption) {
 	if len(list) == 0 {
 		return nil
@@ -47,7 +46,7 @@ func (l *Lookup) ExemptBy(list []Exemption) (by *Exemption) {
 	return by
 }
 
-// ExemptsCaller reports whether an exemption frees a caller whatever it requests.
+// ExemptsCaller reports whether the caller is exempt for every path.
 func (l *Lookup) ExemptsCaller(list []Exemption) bool {
 	return slices.ContainsFunc(list, func(e Exemption) bool { return len(e.Patterns) == 0 && l.AllHold(e.When, nil, Certainly) })
 }
@@ -93,5 +92,5 @@ func (d *Reader) Exemptions(n *yaml.Node) (list []Exemption) {
 type Exemption struct {
 	Patterns []pattern.Pattern
 	When     []Condition
-	Rule     string // its name
+	Rule     string // the name of that rule
 }

@@ -11,14 +11,18 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file reads expressions; inputs.go gives them their values. A condition that is an expression
-// is an attribute without a name, which is true or false. So whatever holds for attributes that
-// cannot be read, and for headers that anybody may send, holds for expressions.
+// This file parses expressions; inputs.go supplies their values. A condition that is an expression becomes an anonymous boolean attribute, so the rules for unclear values and spoofable headers also apply to expressions.
 
-// sourceOf says which source reads each map of package expr.
-var sourceOf = map[string]request.SourceKind{"request.headers": request.FromHeader, "request.query": request.FromQuery, "request.cookies": request.FromCookie,
-	"request.form": request.FromForm, "request.json": request.FromJSON,
-	"response.headers": request.FromHeader, "response.json": request.FromJSON}
+// sourceOf maps each map variable of package expr to the kind of source that reads it.
+var sourceOf = map[string]request.SourceKind{
+	"request.headers":  request.FromHeader,
+	"request.query":    request.FromQuery,
+	"request.cookies":  request.FromCookie,
+	"request.form":     request.FromForm,
+	"request.json":     request.FromJSON,
+	"response.headers": request.FromHeader,
+	"response.json":    request.FromJSON,
+}
 
 func (d *Reader) Expression(n *yaml.Node, what string, kind expr.Kind) (s request.Source, ok bool) {
 	text, ok := d.Text(n, what)
@@ -56,7 +60,9 @@ func (d *Reader) condition(n *yaml.Node) []Condition {
 		return nil
 	}
 	a := d.Callers.NewAttribute(strings.Join(strings.Fields(s.Name), " "), []request.Source{s})
-	a.Computed, a.Compared, a.Spoofable = true, true, yamlfile.Every(a.LeafSources, isSpoofable)
+	a.Computed = true
+	a.Compared = true
+	a.Spoofable = yamlfile.Every(a.LeafSources, isSpoofable)
 	d.Callers.Attributes = append(d.Callers.Attributes, a)
 	d.NameAt = append(d.NameAt, n)
 	d.Used = append(d.Used, true)
@@ -64,8 +70,7 @@ func (d *Reader) condition(n *yaml.Node) []Condition {
 	return []Condition{{Attribute: last, Values: []string{"true"}, Matchers: []Matcher{d.Callers.matcher(last, "true")}}}
 }
 
-// leafSources returns the sources from which a value is read in the end: those that an expression names,
-// and those of the attributes in it.
+// leafSources resolves expressions, attributes and tables to the parts of the request that they read.
 func (p *Config) leafSources(sources []request.Source) (list []request.Source) {
 	for _, s := range sources {
 		switch s.Kind {
@@ -80,8 +85,7 @@ func (p *Config) leafSources(sources []request.Source) (list []request.Source) {
 	return list
 }
 
-// compute returns the value of an expression, or of a table. unclear: it depends on something that
-// cannot be read.
+// compute returns the value of an expression or table source. unclear means that it depends on something that cannot be read.
 func (l *Lookup) compute(a *Attribute, s *request.Source, m *pattern.Pattern) (out []byte, unclear bool) {
 	if s.Kind == request.FromTable {
 		return l.tableValue(s, m)

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// inputs gives an expression the values of a request. It implements expr.Values.
+// inputs supplies a request's values to an expression. It implements expr.Values.
 type inputs struct {
 	*Lookup
 	source *request.Source
@@ -149,7 +149,7 @@ func (in *inputs) given(s *request.Source) (string, bool) {
 	return "", false
 }
 
-// DescribeInputs returns the values that an expression reads, for people. Secrets are left out.
+// DescribeInputs formats the inputs of an expression for display, without secrets.
 func (l *Lookup) DescribeInputs(s *request.Source, m *pattern.Pattern) string {
 	in := &inputs{l, s, m}
 	var shown []string

@@ -19,21 +19,17 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file writes the key of a caller, in the form that package caller has. Hashes have no quotes.
-// They stand for secrets, and for values over MaxPart bytes. The client's address is only in `ip`,
-// a name that no attribute can have.
+// This file parses key lists and builds keys in the syntax of package caller. Secrets and values over MaxPart bytes become hashes, which are not quoted. The client's address appears only as `ip`, a name that a policy cannot redefine.
 
-// bytes of a value in clear; a longer one is probably a token that is not marked secret, or an
-// attack
+// MaxPart is the longest value, in bytes, that a key contains unhashed. A longer one is probably a token that is not marked secret, or an attack.
 const MaxPart = 128
 
-// appendPart appends one pair. value must not be a part of dst. A hashed value needs no quotes.
+// appendPart appends one name=value pair. value must not overlap dst. asIs disables quoting.
 func appendPart(dst []byte, name string, value []byte, asIs bool) []byte {
 	return caller.AppendValue(append(append(dst, name...), '='), value, asIs)
 }
 
-// shorten replaces dst[from:], a key that is too long, by its hash. That happens with eight
-// attributes full of control characters. A hash without a name in front of it equals no other key.
+// shorten replaces the key dst[from:] with its hash if it is too long, as with eight attributes full of control characters. A hash without a name cannot collide with an ordinary key.
 func (h *secretHash) shorten(dst []byte, from int) []byte {
 	if len(dst)-from <= transport.MaxKey {
 		return dst
@@ -44,8 +40,7 @@ func (h *secretHash) shorten(dst []byte, from int) []byte {
 	return dst[:from+hashedLen]
 }
 
-// Keys reads a list such as `[user+seller, user, ip]`. The first key counts whose parts are all
-// present.
+// Keys parses a list such as `[user+seller, user, ip]`. A request counts under the first key whose parts are all present.
 func (d *Reader) Keys(n *yaml.Node) (keys []Key, at []*yaml.Node) {
 	at = []*yaml.Node{}
 	for item, s := range d.Texts(n, "key", "key: [ip], or key: everyone for one counter shared by all callers") {
@@ -101,7 +96,7 @@ func (d *Reader) attribute(name string) (int, bool) {
 	return 0, false
 }
 
-// unknownAttributeHint returns a hint for a name that no attribute has. what is the field that has it.
+// unknownAttributeHint returns a hint for an unknown attribute name in the field what.
 func (d *Reader) unknownAttributeHint(what, name string) string {
 	names := d.Callers.AttributeNames()
 	if what == "key" {
@@ -126,8 +121,7 @@ func (d *Reader) unknownAttributeHint(what, name string) string {
 	}
 }
 
-// likelySource returns the source that a word means, if it is the name of a header. Else it returns
-// one to begin with.
+// likelySource guesses the source that a word refers to, for a hint. It falls back to an example.
 func likelySource(word string) string {
 	switch {
 	case strings.HasPrefix(word, "ip/"):
@@ -140,7 +134,7 @@ func likelySource(word string) string {
 	return "{ header: X-User-Id }"
 }
 
-// Names returns those of the attributes that a person may name.
+// AttributeNames returns the names of all attributes except anonymous ones.
 func (p *Config) AttributeNames() (names []string) {
 	for _, a := range p.Attributes {
 		if !a.Computed {
@@ -154,38 +148,36 @@ func (p *Config) KeyText(k Key) string {
 	return cmp.Or(yamlfile.Join(k, "+", func(a *int) string { return p.Attributes[*a].Name }), Everyone)
 }
 
+// Subset reports whether every attribute of a is also in b.
 func Subset(a, b Key) bool {
 	return yamlfile.Every(a, func(part *int) bool { return slices.Contains(b, *part) })
 }
 
-// A Key has the indexes of its attributes. Without any it is the same for all callers, and its text
-// is Everyone.
+// A Key lists the indexes of its attributes. The empty Key is shared by all callers, and its text is Everyone.
 type Key []int
 
 const Everyone = "everyone"
 
+// IPAttribute is the index of the built-in attribute `ip`.
 const IPAttribute = 0
 
 // An Alternative is one entry of a rule's key list.
 type Alternative struct {
 	Parts     Key
-	Whole     bool // the whole descriptor; parts are the attributes in it
-	Spoofable bool // callers can invent one of its parts
+	Whole     bool // the key is the whole descriptor, and Parts are the attributes in it
+	Spoofable bool // callers can spoof one of its parts
 }
 
-// Secrets are hashed at the door, before logs, other members and reports see them. They become
-// `sha256:` and 16 hex digits. So does a value that is too long for a key. An e-mail address can be
-// guessed. So if the cluster has a hash key, the hash is HMAC-SHA256 (RFC 2104) with this key, and
-// without one plain SHA-256, as from `sha256sum`. 64 bits are enough to tell callers apart, but too
-// few to check guesses against many of them.
+// Secrets, and values too long for a key, are hashed at the door, before logs, other members or reports see them. A hash is `sha256:` and 16 hex digits.
+//
+// Values such as email addresses can be guessed, so the hash is HMAC-SHA256 (RFC 2104) if the cluster has a hash key. Otherwise it is plain SHA-256, as from `sha256sum`. 64 bits are enough to tell callers apart, but too few to check guesses against many of them.
 
 const (
 	HashPrefix = "sha256:"
 	hashedLen  = len(HashPrefix) + 16
 )
 
-// A secretHash hashes with one key, or with none. The pool has hashes to use again, so that they
-// allocate nothing.
+// A secretHash hashes with an optional key. It pools the HMAC states to avoid allocations.
 type secretHash struct{ keyed *sync.Pool }
 
 func NewSecretHash(hashKey []byte) secretHash {
@@ -201,7 +193,7 @@ func (h *secretHash) Of(secret []byte) string {
 	return string(h.append(bytes.Clone(secret), 0)[len(secret):])
 }
 
-// append appends the hash of dst[from:], which stays where it is.
+// append appends the hash of dst[from:], and leaves that input in place.
 func (h *secretHash) append(dst []byte, from int) []byte {
 	var sum [sha256.Size]byte
 	if h.keyed == nil {
@@ -211,7 +203,7 @@ func (h *secretHash) append(dst []byte, from int) []byte {
 		mac := h.keyed.Get().(hash.Hash)
 		mac.Reset()
 		mac.Write(dst[from:])
-		copy(sum[:], mac.Sum(dst)[len(dst):]) // the space behind dst is free
+		copy(sum[:], mac.Sum(dst)[len(dst):]) // uses dst's spare capacity as scratch space
 		h.keyed.Put(mac)
 	}
 	return hex.AppendEncode(append(dst, HashPrefix...), sum[:8])
@@ -245,7 +237,7 @@ func (l *Lookup) AppendKey(dst []byte, a *Alternative, m *pattern.Pattern, uncle
 	return l.Hash.shorten(dst, from), true
 }
 
-// appendValue appends a value as a key has it. A long one is hashed.
+// appendValue appends a value in key syntax, and hashes a long one.
 func (l *Lookup) appendValue(dst, value []byte, asIs bool) []byte {
 	if !asIs && len(value) > MaxPart {
 		end := len(l.Text)

@@ -42,7 +42,7 @@ func (d *Reader) ReadClientIP(val *yaml.Node) {
 	}
 }
 
-// maxHops is the largest number of proxies in a row. It is far more than anybody has.
+// maxHops is the maximum number of chained proxies. It is far above any real deployment.
 const maxHops = 32
 
 func readTrusted(d *Reader, c *request.ClientIP, key, val *yaml.Node) {
@@ -77,7 +77,7 @@ func (d *Reader) ReadAttributes(val *yaml.Node) {
 		return
 	}
 	d.Entries(val, "attributes", "attribute ", func(name, from *yaml.Node) {
-		// the others are known below, so that no message calls them missing
+		// Other invalid names are still defined, so that they are not also reported as unknown.
 		if !d.attributeName(name) && name.Value == "ip" {
 			return
 		}
@@ -146,7 +146,7 @@ func (d *Reader) source(n *yaml.Node, of string) (s request.Source, ok bool) {
 			s.Name, ok = d.Text(val, word)
 			ok = ok && d.SourceName(&s, val)
 		}
-		from = key // also if it is wrong, so that no message calls the source missing
+		from = key // even if invalid, so that the source is not also reported as missing
 	})
 	for name, into := range map[string]*bool{"secret": &s.Secret, "lower": &s.Lower} {
 		if flags[name] != nil {
@@ -210,8 +210,7 @@ func (d *Reader) SourceName(s *request.Source, n *yaml.Node) bool {
 	return true
 }
 
-// PlainPath checks that the path of a field has only names. A field of a request may be called as
-// it will, so there a path of another language is a warning.
+// PlainPath checks that a JSON path consists only of field names. A request's fields can have any name, so callers pass a warning as the severity for those.
 func PlainPath(d *yamlfile.Decoder, s yamlfile.Severity, n *yaml.Node, path string) bool {
 	if names := strings.Count(path, ".") + 1; names > maxFieldDepth {
 		return d.Errorf(n, "", "json %s is %d levels deep; the maximum is %d", yamlfile.Quote(path), names, maxFieldDepth)
@@ -232,15 +231,16 @@ const (
 	MaxFieldName  = 64 // bytes of a name
 )
 
+// A Reader parses the sections of a policy file that identify callers into Callers.
 type Reader struct {
 	*yamlfile.Decoder
 	language        expr.Language
 	tables          map[string]*tableFile
 	Budget          *table.Budget // for reading tables; nil: no limit
-	TableBytes      int           // estimates what the policy keeps of its tables
+	TableBytes      int           // the estimated memory that the policy keeps for its tables
 	Callers         *Config
-	PlaintextHasher *secretHash                // turns secrets in clear into their hashes; nil: they are mistakes
+	PlaintextHasher *secretHash                // hashes plaintext secrets in the file; if nil, they are errors
 	NameAt          []*yaml.Node               // by attribute: its name
 	Used            []bool                     // by attribute: a key, a condition or an override names it
-	Exempt          map[*yaml.Node][]Condition // what frees from limits, by its place
+	Exempt          map[*yaml.Node][]Condition // the conditions of exemptions, by their YAML node
 }

@@ -10,16 +10,14 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// A view evaluates a policy for a request that has not been sent yet, so a part of it is unknown.
-// The attributes are read as always. What is unknown is treated like a value that cannot be read:
-// a condition on it possibly holds, but not certainly. In a key it is absent.
+// Views such as the quota page evaluate a policy for a request that has not been sent yet, so a part of it is unknown. Attributes are evaluated as usual, and unknown values are treated as unclear: a condition on one holds Possibly but not Certainly. In a key, it is absent.
 
 // A scope says which parts of a request are known.
 type scope uint8
 
 const (
 	wholeRequest scope = iota
-	sameCaller         // the headers and the address, but not what is requested
+	sameCaller         // the headers and the address, but not the method, URI or body
 	namedCaller        // only the attributes that an operator has named
 )
 
@@ -58,8 +56,7 @@ func (l *Lookup) IsUnknown(attribute int) bool {
 	return slices.ContainsFunc(l.Attributes[attribute].LeafSources, func(s request.Source) bool { return l.isOutOfScope(&s) })
 }
 
-// KeepCallerOnly makes the request stand for any request of its caller. If the policy does not
-// trust the sender, the headers that only a gateway may set are removed: they may name anybody.
+// KeepCallerOnly makes the request stand for any request of its caller. If the policy does not trust the peer, gateway headers are removed, because they could impersonate anybody.
 func (l *Lookup) KeepCallerOnly() {
 	l.scope = sameCaller
 	var claimed []request.Source
@@ -75,18 +72,17 @@ func (l *Lookup) KeepCallerOnly() {
 
 // An Assumed describes the caller that [Lookup.Assume] has set.
 type Assumed struct {
-	// Attributes are those that have a value, in the order of most keys: ip comes last. Written has
-	// them in the order of the name.
+	// Attributes are those that have a value, in the usual key order, with ip last. Written lists them in the order of the name.
 	Attributes, Written Key
 	// HasOtherSpelling reports that only some sources of an attribute are secret or lowercase.
 	HasOtherSpelling bool
 	// InClear reports that a value is not hashed, although it may be a secret.
 	InClear bool
 
-	groups map[int]string // the values that stand for many, by attribute
+	groups map[int]string // wildcard or network values, by attribute
 }
 
-// IsGroup reports whether the name stands for many callers, of which the lookup has one.
+// IsGroup reports whether the name matches many callers. The Lookup then represents one of them.
 func (a *Assumed) IsGroup() bool { return len(a.groups) > 0 }
 
 // Assume sets the attributes of a name. All others follow from them or are unknown. With anySource,

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file reads the rows of a table by their keys, and warns of rows that can match nobody.
+// This file indexes the rows of a table by key, and warns of rows that cannot match any caller.
 
 // readRows fills the rows of a source and their index.
 func (c *tableColumn) readRows(s *request.Source) {
@@ -151,7 +151,7 @@ var damagedKeys = []struct {
 	{regexp.MustCompile(`\*`), "contains *, which is not a wildcard in a table", "list each caller, or use the pattern in `when`"},
 }
 
-// keyProblem says why requests are unlikely to have a key. It returns "" for an ordinary key.
+// keyProblem explains why a key is unlikely to match any request. It returns "" for an ordinary key.
 func (c *tableColumn) keyProblem(key string, secret bool) (problem, hint string) {
 	isInvisible := func(r rune) bool { return unicode.IsControl(r) || yamlfile.IsOddBlank(r) || r == utf8.RuneError }
 	if _, err := netip.ParseAddr(key); err == nil {

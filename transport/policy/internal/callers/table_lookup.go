@@ -47,7 +47,7 @@ func (l *Lookup) rowOf(s *request.Source, key []byte) string {
 	}
 	var value string
 	ok := false
-	// Whoever has seen the hash in a row must not get that row by sending the hash.
+	// Someone who has seen a row's hash must not be able to select the row by sending that hash.
 	if len(secret) != hashedLen || string(secret[:len(HashPrefix)]) != HashPrefix {
 		value, ok = s.Rows[string(secret)]
 	}

@@ -7,10 +7,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// A request has the key of its row. An operator may have only the hash of that key, or a value in
-// the row, such as the customer's name. This file finds the rows from there.
+// A request supplies the key of its row. An operator may have only the hash of that key, or a value in the row, such as the customer's name. This file implements these reverse lookups.
 
-// ConsultTables adds what the tables say of a named caller. Call it before any attribute is read.
+// ConsultTables fills in the attributes that the tables imply for a named caller. Call it before any attribute is evaluated.
 func (l *Lookup) ConsultTables(named *Assumed) {
 	if named.IsGroup() {
 		return

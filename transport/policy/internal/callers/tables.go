@@ -147,7 +147,7 @@ func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string
 	return true
 }
 
-// What a row takes beside its texts: in a map that the policy keeps, and while it is read.
+// The memory overhead of a row, in bytes: permanent in the policy's map, and temporary during parsing.
 const keptRowBytes, readingRowBytes = 64, 100
 
 // keptBytes estimates the memory of the column's rows.
@@ -179,7 +179,7 @@ func (c *tableColumn) find(name *yaml.Node) (int, bool) {
 }
 
 const (
-	// maxRowProblems is how many rows are named for one kind of problem. A wrong format affects all.
+	// maxRowProblems limits the rows reported for one kind of problem, because a wrong format affects every row.
 	maxRowProblems = 5
 	wholeRow       = -1
 )

@@ -1,5 +1,4 @@
-// Package cost says what a request costs, which answers of the API count, and what the answer says
-// about the cost.
+// Package cost determines what a request costs, which response statuses count, and the final cost that a response reports.
 package cost
 
 import (
@@ -18,19 +17,18 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file finds out what a request costs under a rule. A caller must not lower its cost by a
-// value that only the application understands. So such a value costs the most that is possible.
+// This file computes a request's cost under a rule. A caller must not be able to lower its cost with a value that only the application can parse, so an unclear value costs the maximum.
 
-// A Cost is `cost` of a rule. The zero cost is one hit.
+// A Cost is the `cost` field of a rule. The zero Cost is one hit.
 type Cost struct {
-	Hits uint32         // if the request does not say it; 0: 1
-	From request.Source // From.Name is "" if the request does not say it
-	// Value reads it. Its name is that of its source, by which the native API gives it.
+	Hits uint32         // the fixed or default cost; 0 means 1
+	From request.Source // From.Name is "" if the cost is not read from the request
+	// Value is the attribute that reads From. It is named after its source, which is how the native API supplies it.
 	Value     callers.Attribute
 	Max       uint32        // 0: no bound
-	ByPattern []patternCost // the highest that matches counts
+	ByPattern []patternCost // the highest matching cost applies
 
-	Response responseCost // where the answer has the true cost
+	Response responseCost // where the response reports the final cost
 }
 
 type patternCost struct {
@@ -40,6 +38,7 @@ type patternCost struct {
 
 func (c *Cost) HitsOrOne() uint32 { return max(c.Hits, 1) }
 
+// HitsOf returns the cost of the current request. m is the pattern that matched, or nil.
 func (c *Cost) HitsOf(l *callers.Lookup, limits []transport.Limit, m *pattern.Pattern) uint32 {
 	if c.From.Name == "" {
 		return c.ofPath(l)
@@ -97,7 +96,7 @@ func (c *Cost) read(l *callers.Lookup, m *pattern.Pattern) (hits uint32, ok, par
 	return 0, !v.IsUnclear() && !l.IsSent(&c.Value.Sources[0]), false
 }
 
-// ofPath returns the highest cost of a reading of the path.
+// ofPath returns the highest cost over all interpretations of the path.
 func (c *Cost) ofPath(l *callers.Lookup) (highest uint32) {
 	for r := range l.Targets {
 		of := uint32(0)
@@ -111,8 +110,7 @@ func (c *Cost) ofPath(l *callers.Lookup) (highest uint32) {
 	return highest
 }
 
-// worstCase returns the cost of a request whose cost cannot be read: `max`, or all that the smallest
-// limit has.
+// worstCase returns the cost of a request whose cost cannot be read: `max`, or else the whole capacity of the smallest limit.
 func (c *Cost) worstCase(limits []transport.Limit) uint32 {
 	if c.Max > 0 {
 		return c.Max
@@ -126,22 +124,20 @@ func (c *Cost) worstCase(limits []transport.Limit) uint32 {
 	return max(least, c.HitsOrOne())
 }
 
-// The functions below read what a request costs:
-//
-//	cost: 5
-//	cost: { GET /search: 5, POST /: 2 }
-//	cost: { json: max_tokens, default: 1000, max: 8000 }
-//	cost: { expr: "size(request.json)", max: 100 }
-//	cost: { json: max_tokens, default: 1000, answer: { json: usage.total_tokens } }
+// The functions below parse the `cost` field:
 
 type costNodes struct {
 	*Cost
-	from, hits *yaml.Node // the fields that say where the cost is, and what it is otherwise
+	from, hits *yaml.Node // the nodes of the source and of the default, for error positions
 }
 
-// CostFields is the map form of `cost`. It has no bearer and no cookie, which have secrets.
+// CostFields is the map form of `cost`. It omits bearer and cookie, which are secret.
 var CostFields = []yamlfile.Field[*callers.Reader, *costNodes]{
-	costSource(request.FromHeader), costSource(request.FromQuery), costSource(request.FromJSON), costSource(request.FromForm), costSource(request.FromExpr),
+	costSource(request.FromHeader),
+	costSource(request.FromQuery),
+	costSource(request.FromJSON),
+	costSource(request.FromForm),
+	costSource(request.FromExpr),
 	yamlfile.MapKey("default", func(d *callers.Reader, c *costNodes, key, val *yaml.Node) {
 		c.Cost.Hits, c.hits = readHits(d, val, "default"), val
 	}),
@@ -213,8 +209,9 @@ func (c *costNodes) readSource(d *callers.Reader, kind request.SourceKind, key, 
 	s, ok := request.Source{Kind: kind}, false
 	if kind == request.FromExpr {
 		s, ok = d.Expression(val, key.Value, expr.Hits)
-	} else if s.Name, ok = d.Text(val, key.Value); ok {
-		ok = d.SourceName(&s, val)
+	} else {
+		s.Name, ok = d.Text(val, key.Value)
+		ok = ok && d.SourceName(&s, val)
 	}
 	if ok {
 		c.Cost.From, c.Value = s, d.Callers.NewAttribute(s.Name, []request.Source{s})
@@ -240,13 +237,13 @@ func readHits(d *callers.Reader, n *yaml.Node, what string) uint32 {
 	return uint32(v)
 }
 
-// Public returns what a request costs, as an addition to the limit. "": one hit.
+// Public describes the cost for published documentation, as a suffix to the limit. It returns "" for one hit.
 func (c *Cost) Public() string {
 	if a := &c.Response; a.Known() {
 		what := "the amount reported in its response"
 		if a.Size != "" {
 			what = "1 per " + a.Size + " of its response"
-		} else if len(a.Fields) == 1 { // a header may stay inside
+		} else if len(a.Fields) == 1 { // headers are not named, because they may be internal
 			what = "the value of " + a.Fields[0] + " in its response"
 		} else if len(a.Fields) > 1 {
 			what = "the sum of " + strings.Join(a.Fields, " and ") + " in its response"
@@ -268,7 +265,7 @@ func (c *Cost) publicEstimate() string {
 		return fmt.Sprintf("; a request costs %s, otherwise %d", of, c.HitsOrOne())
 	case c.From.Name == "":
 		return fmt.Sprintf("; a request costs %d", c.Hits)
-	// the provider's gateway sets it, or it may name what a gateway sets
+		// Gateway headers are internal, and an expression may name one.
 	case c.From.Kind == request.FromHeader || c.From.Kind == request.FromExpr:
 		return "; some requests cost more than 1"
 	}
@@ -283,7 +280,7 @@ func (c *Cost) Text() string {
 	return c.Estimate()
 }
 
-// Estimate returns what a request costs as far as it says so itself, or "" for one hit.
+// Estimate describes the cost that is known before the response, or returns "" for one hit.
 func (c *Cost) Estimate() string {
 	switch {
 	case len(c.ByPattern) > 0:

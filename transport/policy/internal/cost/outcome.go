@@ -20,45 +20,44 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Outcomes are the answers that count. The zero outcomes are all answers.
+// Outcomes selects the response statuses that count. The zero Outcomes counts all of them.
 type Outcomes struct {
 	Statuses []string // 401, or 4xx for 400 to 499
-	Not      bool     // all other answers count
-	Clear    []string // these answers clear what was counted before
+	Not      bool     // count every status except Statuses
+	Clear    []string // these statuses reset the counter
 }
 
 func (o *Outcomes) Count(status int) bool {
 	return len(o.Statuses) == 0 || matchesStatus(o.Statuses, status) != o.Not
 }
 
-// Clears reports whether an answer makes the limits forget what they have counted.
+// Clears reports whether a response with this status resets the counter.
 func (o *Outcomes) Clears(status int) bool { return matchesStatus(o.Clear, status) }
 
 func matchesStatus(statuses []string, status int) bool {
 	return slices.Contains(statuses, strconv.Itoa(status)) || slices.Contains(statuses, strconv.Itoa(status/100)+"xx")
 }
 
-// An responseCost says where an answer has the true cost of its request. The zero answerCost is for
-// requests that cost their estimate.
+// A responseCost describes where a response reports the final cost. With the zero value, the estimate is final.
 type responseCost struct {
 	Header string
-	Fields []string // paths in a JSON body, such as usage.total_tokens. Their numbers are added
-	Size   string   // the unit in which the body's bytes count
+	Fields []string // JSON paths, such as usage.total_tokens, whose values are summed
+	Size   string   // the unit in which the body's size is counted
 	Expr   request.Source
 
-	minHits       uint32             // the cost's default: a response without a figure costs no less
+	minHits       uint32             // the default cost, charged if the response reports none
 	requestInputs *callers.Attribute // what Expr reads from the request; nil: nothing
-	captured      [][]any            // those values, as sent and without claims (Settling.ForRequest)
+	captured      [][]any            // those values, as sent and without claims (see ForRequest)
 }
 
 func (c *responseCost) Known() bool {
 	return c.Header != "" || len(c.Fields) > 0 || c.Size != "" || c.Expr.Expr != nil
 }
 
-// A hit is a whole unit, so a limit of 4,294,967,295 MB counts petabytes on the same line as any other.
+// sizes maps units to bytes. A hit is one unit, so an ordinary 32-bit counter can count petabytes in MB.
 var sizes = map[string]int64{"B": 1, "KB": 1e3, "KiB": 1 << 10, "MB": 1e6, "MiB": 1 << 20}
 
-// HitsOf returns what a body costs of which so many bytes were sent. A unit that has begun counts.
+// HitsOf returns the cost of a body of this size, rounded up to whole units.
 func (c *responseCost) HitsOf(bytes int64) int64 {
 	return min((bytes+sizes[c.Size]-1)/sizes[c.Size], transport.MaxHits)
 }
@@ -75,8 +74,7 @@ func (c *responseCost) text() string {
 	return "json " + yamlfile.Printable(strings.Join(c.Fields, " + "))
 }
 
-// A SettlementRule says how a rule settles a request when its answer is known. Rules share equal ones, so
-// that one check can have their limits.
+// A SettlementRule describes how a request is settled once its response is known. Rules with equal settlement share one value, so that their limits can go in one check.
 type SettlementRule struct {
 	Outcomes Outcomes
 	Cost     responseCost
@@ -93,7 +91,7 @@ func (s *SettlementRule) Refundable() bucket.Refundable {
 	return bucket.RefundableNothing
 }
 
-// Text is the same for all that settle alike.
+// Text returns a canonical form that is equal for equivalent settlement rules.
 func (s *SettlementRule) Text() string {
 	return fmt.Sprint(s.Cost.text(), s.Outcomes.Explained(), "; at least ", s.Cost.minHits)
 }
@@ -104,8 +102,7 @@ func HasConcurrencyLimit(limits []transport.Limit) bool {
 	return slices.ContainsFunc(limits, IsConcurrencyLimit)
 }
 
-// WithoutConcurrencyLimits returns the limits that a door can apply that does not hear when a request ends.
-// fewer: some are left out.
+// WithoutConcurrencyLimits returns the limits that a door can enforce without seeing the end of a request. fewer reports whether any were removed.
 func WithoutConcurrencyLimits(limits []transport.Limit) (left []transport.Limit, fewer bool) {
 	if !HasConcurrencyLimit(limits) {
 		return limits, false
@@ -113,12 +110,11 @@ func WithoutConcurrencyLimits(limits []transport.Limit) (left []transport.Limit,
 	return slices.DeleteFunc(slices.Clone(limits), IsConcurrencyLimit), true
 }
 
-// The functions below read what a rule makes of the API's answer:
-//
-//	outcomes: [401, 403]                       only these answers count
+// The functions below parse the fields that depend on the response:
+//	outcomes: [401, 403]                       only these statuses count
 //	outcomes: { not: 5xx }                     all but these
-//	outcomes: { count: 401, clear: 200 }       a 200 forgives the 401s before it
-//	cost: { …, answer: { header: X-Tokens } }  the answer says the true cost
+//	outcomes: { count: 401, clear: 200 }       a 200 resets the count of 401s
+//	cost: { …, answer: { header: X-Tokens } }  the response reports the final cost
 //	cost: { …, answer: { json: usage.total_tokens } }
 //	cost: { …, answer: { size: KB } }          as many KB as were sent
 //	cost: { …, answer: { expr: "response.json.usage.total_tokens * 2" } }
@@ -161,7 +157,8 @@ func (o *Outcomes) readStatuses(d *callers.Reader, n *yaml.Node, to *[]string) {
 			continue
 		}
 		hint := "outcomes: [401, 403], outcomes: 4xx, or outcomes: { not: 5xx }"
-		if list := strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(" ,;|/", r) }); len(list) > 1 && yamlfile.Every(list, isStatus) {
+		list := strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(" ,;|/", r) })
+		if len(list) > 1 && yamlfile.Every(list, isStatus) {
 			hint = "[" + strings.Join(list, ", ") + "]"
 		}
 		d.Errorf(n, hint, "outcomes: %s is not a status from 200 to 599 or a class from 2xx to 5xx", yamlfile.Quote(s))
@@ -214,7 +211,7 @@ func readResponseCost(d *callers.Reader, c *costNodes, key, val *yaml.Node) {
 	}
 }
 
-// Public returns which answers count, as an addition to the limit. "": all.
+// Public describes the counted statuses for published documentation, as a suffix to the limit. It returns "" if all count.
 func (o *Outcomes) Public() string {
 	return o.text(" or ", "only responses with status %s count", "responses with status %s do not count", "a response with status %s resets the count")
 }
@@ -223,7 +220,7 @@ func (o *Outcomes) Explained() string {
 	return o.text(", ", "counts only status %s", "counts every status except %s", "reset by status %s")
 }
 
-// text puts the statuses into the sentences for each of the fields.
+// text formats the statuses with the given separator and format strings.
 func (o *Outcomes) text(between, count, not, clear string) string {
 	if len(o.Statuses) == 0 {
 		return ""
@@ -243,7 +240,7 @@ func ParseHits(text []byte) (hits uint32, ok bool) {
 	text = bytes.TrimSpace(text)
 	if digits := len(bytes.Trim(text, "0123456789")) == 0; digits && len(text) > most {
 		return transport.MaxHits, true
-	} else if len(text) > most || len(bytes.Trim(text, "0123456789.eE+-")) > 0 { // only Go calls 0x10, 1_000 or Inf a number
+	} else if len(text) > most || len(bytes.Trim(text, "0123456789.eE+-")) > 0 { // only Go parses 0x10, 1_000 or Inf
 		return 0, false
 	}
 	f, err := strconv.ParseFloat(string(text), 64)

@@ -12,8 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// A Reader finds the cost in a response, while its body streams by. A body may hold many JSON
-// objects, as server-sent events or as a list. The last value of a field then applies.
+// A Reader extracts the cost from a response while its body is streamed. A body may hold many JSON objects, as server-sent events or as a list. The last value of a field then applies.
 type Reader struct {
 	Sent         int64 // bytes of the response body; -1: not known
 	RequestBytes int64 // of the request body
@@ -22,7 +21,7 @@ type Reader struct {
 	cost   *responseCost
 	json   request.JSONReader
 	slots  []int        // by index in json.Fields: the index in values
-	values [][]byte     // by index in of.Fields, or by input of the expression
+	values [][]byte     // by index in cost.Fields, or by input of the expression
 	usage  *usageReader // nil: the cost is not about AI tokens
 }
 
@@ -115,7 +114,7 @@ func (a *Reader) Hits(status int, header func(name string) []string) (hits int64
 	return max(hits, int64(a.cost.minHits)), false
 }
 
-// isTruncated reports whether a figure in the body may have grown, had the body continued.
+// isTruncated reports whether a count in the body might have grown if the body had continued.
 func (a *Reader) isTruncated() bool {
 	if a.usage != nil && a.usage.preliminary && !a.usage.final {
 		return true
@@ -123,7 +122,7 @@ func (a *Reader) isTruncated() bool {
 	return a.Interrupted && a.ReadsBody()
 }
 
-// evaluate returns the highest cost for the readings of the request.
+// evaluate returns the highest cost for the request's inputs, with and without claims.
 func (a *Reader) evaluate(status int, header func(name string) []string) (hits int64, reported bool) {
 	reported = true
 	readings := a.cost.captured

@@ -10,7 +10,7 @@ import (
 // This file reads the token counts of OpenAI's Chat Completions and Responses, Anthropic's Messages
 // and Gemini, streamed or not. The field names do not conflict, so no format has to be configured.
 
-// A tokenKind is one of the numbers that providers report.
+// A tokenKind is one of the token counts that providers report.
 type tokenKind int
 
 const (
@@ -24,8 +24,7 @@ const (
 	numTokenKinds
 )
 
-// usageFields are all places of figures. final marks a field that a stream sends only once the
-// output is known, or that grows with it.
+// usageFields lists the JSON paths of all token counts. final marks a field that a stream sends only once the output is known, or that grows with it.
 var usageFields = []struct {
 	path      string
 	tokenKind tokenKind
@@ -67,8 +66,8 @@ type usageReader struct {
 	json        request.JSONReader
 	text        textMeter
 	reported    [numTokenKinds]int64
-	preliminary bool // message_start has reported figures, before there was any output
-	final       bool // a figure covers the output
+	preliminary bool // message_start reported counts before there was any output
+	final       bool // a count covers the output
 }
 
 func newUsageReader() *usageReader {

@@ -27,13 +27,31 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// These are the names that an expression may use besides the attributes of the policy.
+// request and response hold the variables that an expression may use besides the policy's attributes.
 var (
 	stringMap = cel.MapType(cel.StringType, cel.StringType)
-	request   = map[string]*cel.Type{"request.method": cel.StringType, "request.path": cel.StringType, "request.host": cel.StringType, "request.headers": stringMap,
-		"request.query": stringMap, "request.cookies": stringMap, "request.form": stringMap, "request.json": cel.DynType, "source.address": cel.StringType, "attr": stringMap}
-	response = map[string]*cel.Type{"response.code": cel.IntType, "response.headers": stringMap, "response.json": cel.DynType,
-		Tokens + "input": cel.IntType, Tokens + "output": cel.IntType, Tokens + "total": cel.IntType, Tokens + "cached": cel.IntType}
+
+	request = map[string]*cel.Type{
+		"request.method":  cel.StringType,
+		"request.path":    cel.StringType,
+		"request.host":    cel.StringType,
+		"request.headers": stringMap,
+		"request.query":   stringMap,
+		"request.cookies": stringMap,
+		"request.form":    stringMap,
+		"request.json":    cel.DynType,
+		"source.address":  cel.StringType,
+		"attr":            stringMap,
+	}
+	response = map[string]*cel.Type{
+		"response.code":    cel.IntType,
+		"response.headers": stringMap,
+		"response.json":    cel.DynType,
+		Tokens + "input":   cel.IntType,
+		Tokens + "output":  cel.IntType,
+		Tokens + "total":   cel.IntType,
+		Tokens + "cached":  cel.IntType,
+	}
 )
 
 const (
@@ -44,16 +62,13 @@ const (
 )
 
 const (
-	// Most texts are far shorter, and most lists, too. An expression that costs more than maxCost
-	// with such values is refused. If it meets longer ones, it ends at maxRun, after about a
-	// millisecond.
+	// The static cost estimate assumes strings of longText bytes and lists of longList elements, which is far above typical sizes. An expression whose estimate exceeds maxEstimatedCost is rejected. With larger values, evaluation aborts at maxRuntimeCost, after about a millisecond.
 	longText, longList               = 1 << 10, 1 << 7
 	maxEstimatedCost, maxRuntimeCost = 10_000, 50_000
 	maxLength                        = 4 << 10
 )
 
-// A Language has the names that the expressions of one policy may use. Nothing is made before the
-// first expression.
+// A Language holds the CEL environment of one policy. The zero value is ready to use, and builds the environment on the first Compile.
 type Language struct {
 	// IsSecret reports whether an attribute's value is a hash. It may be nil.
 	IsSecret func(attribute string) bool
@@ -62,7 +77,7 @@ type Language struct {
 	names []string // the attributes that env knows
 }
 
-// standard is what all policies have in common.
+// standard returns the base environment that all policies share.
 var standard = sync.OnceValues(func() (*cel.Env, error) {
 	options := []cel.EnvOption{
 		cel.Variable("now", cel.TimestampType),
@@ -76,17 +91,18 @@ var standard = sync.OnceValues(func() (*cel.Env, error) {
 	return cel.NewEnv(append(options, functions()...)...)
 })
 
+// A Kind is the purpose of an expression, which determines its result type.
 type Kind uint8
 
 const (
 	Condition    Kind = iota // true or false
 	Text                     // for an attribute
 	Hits                     // what a request costs
-	ResponseHits             // the same, from the answer
+	ResponseHits             // the final cost, from the response
 	anyValue                 // for the conformance tests
 )
 
-// An Expression is compiled, and ready to run. Any goroutine may use it.
+// An Expression is a compiled expression. It is safe for concurrent use.
 type Expression struct {
 	Inputs []Input
 	// Advice has warnings and notes about the expression.
@@ -98,8 +114,7 @@ type Expression struct {
 
 func (k Kind) isCost() bool { return k == Hits || k == ResponseHits }
 
-// Compile reads an expression. names are the attributes that it may use. The fault has its place in
-// the text.
+// Compile compiles an expression. names are the attributes that it may use. A fault's position is an offset in text.
 func (l *Language) Compile(text string, kind Kind, names []string) (*Expression, *yamlfile.Fault) {
 	if len(text) > maxLength {
 		return nil, &yamlfile.Fault{N: len(text), Msg: "the expression is longer than 4 KiB"}
@@ -163,8 +178,7 @@ func check(env *cel.Env, text string, kind Kind, names []string) (*cel.Ast, *yam
 	return nil, fault
 }
 
-// envFor returns an environment that knows the attributes. One that was made for fewer of them is
-// extended.
+// envFor returns an environment that declares the attributes. It is cached until they change.
 func (l *Language) envFor(kind Kind, names []string) (*cel.Env, error) {
 	base, err := standard()
 	if err != nil {
@@ -193,7 +207,7 @@ func (l *Language) envFor(kind Kind, names []string) (*cel.Env, error) {
 	return env, err
 }
 
-// reserved are names that CEL uses itself. An attribute that is called so is attr["type"].
+// reserved lists CEL's own identifiers. An attribute with such a name is written attr["type"].
 var reserved = []string{"bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint", "true", "false", "null", "in"}
 
 // withoutOptionalSyntax turns a.?b into a.b. Everything else keeps its position.
@@ -254,9 +268,14 @@ func unknownField(object string, kind Kind, known []string) (msg, hint string) {
 	return "unknown field of " + object, "known: " + strings.Join(fields, ", ")
 }
 
-var celEquivalents = map[string]string{"len": "size(…)", "length": "size(…)", "count": "size(…)", "=": "==", "===": "==", "!==": "!=", "&": "&&", "|": "||", "and": "&&", "or": "||", "not": "!"}
+// celEquivalents maps the syntax of other languages to CEL, for hints.
+var celEquivalents = map[string]string{
+	"len": "size(…)", "length": "size(…)", "count": "size(…)",
+	"=": "==", "===": "==", "!==": "!=",
+	"&": "&&", "|": "||", "and": "&&", "or": "||", "not": "!",
+}
 
-// offset returns the byte at a line and a column, which counts characters from 0.
+// offset converts a line and a zero-based column, in characters, to a byte offset.
 func offset(text string, line, column int) int {
 	return min(yamlfile.NewPage(text).Offset(line, column+1), max(len(text)-1, 0))
 }
@@ -266,7 +285,7 @@ func describeType(t *cel.Type) string {
 	return cmp.Or(name, t.String())
 }
 
-// costEstimator bounds the values that an expression may meet.
+// costEstimator gives cel-go the assumed sizes of values, and the costs of our functions.
 type costEstimator struct{}
 
 func (costEstimator) EstimateCallCost(string, string, *cost.AstNode, []cost.AstNode) *cost.CallEstimate {
@@ -296,8 +315,7 @@ func (costEstimator) CallCost(function, _ string, _ []ref.Val, result ref.Val) *
 	return nil
 }
 
-// ErrUnclear says that the value depends on something that cannot be read, or that the expression
-// has made a mistake.
+// ErrUnclear means that the value depends on something that cannot be read, or that evaluation failed.
 var ErrUnclear = errors.New("it cannot be read")
 
 // A Result is the value of an expression.

@@ -65,7 +65,7 @@ type walker struct {
 	advice []yamlfile.Fault
 }
 
-// use notes that the value of a part is needed in this shape.
+// use records that the value of e is needed in the given shape.
 func (w *walker) use(e ast.Expr, need *Shape) {
 	if in, ok := w.input(e); ok {
 		w.read(e, in, need)
@@ -139,7 +139,7 @@ func fieldOf(e ast.Expr) (of ast.Expr, name string) {
 	return nil, ""
 }
 
-// useCall notes what the operands of a call are needed for.
+// useCall records what is needed of the operands of a call.
 func (w *walker) useCall(e ast.Expr, need *Shape) {
 	if w.replaceMembership(e) || w.replaceEmptyTest(e) {
 		w.use(e, need)
@@ -307,7 +307,7 @@ func (w *walker) input(e ast.Expr) (in Input, ok bool) {
 	return in, true
 }
 
-// isVariable tells variables from the names of types, such as int.
+// isVariable distinguishes variables from type names, such as int.
 func (w *walker) isVariable(name string) bool {
 	if slices.Contains(reserved, name) {
 		return false

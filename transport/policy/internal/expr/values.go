@@ -115,7 +115,7 @@ func AppendNumber(dst []byte, f float64) []byte {
 	return strconv.AppendFloat(dst, f, 'g', -1, 64)
 }
 
-// Describe returns the value of an input for people: request.json.n=7, or `request.json.n is absent`.
+// Describe formats the value of an input for display: `request.json.n=7` or `request.json.n is absent`.
 func Describe(in *Input, v any) string {
 	name := in.Text()
 	switch v := v.(type) {

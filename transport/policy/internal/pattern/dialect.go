@@ -9,26 +9,23 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file reads the notations of other routers, to say how the same pattern is written here. Such
-// a pattern is refused. Taken literally it would match nothing, and so limit nothing.
+// This file detects the route syntax of other routers, and suggests the equivalent pattern. Such a pattern is rejected: taken literally, it would match nothing and so limit nothing.
 //
 //	/users/:id?            Express, Rails        /users/<int:pk>/     Django, Flask
 //	/users/{id:[0-9]+}     Spring, chi, gorilla  /users/[id]          Next.js
 //	~ ^/users/\d+$         nginx                 PathPrefix(`/users`) Traefik
 //	/users/$id             Remix, TanStack       /users/${id}         template strings
 
-// foreignSyntax finds the first part of a path that another notation has, and that no literal path has.
+// foreignSyntax finds the first part of a path that belongs to another router's syntax and is not plausible as a literal.
 var foreignSyntax = regexp.MustCompile(`\{\{?[^{}/]*[:?*+<{].*?\}+|\*+|\(\?[^/]*|\([./]?:\w+\)|<[^/]*>|\[[^\]]*\][*+]?|\\.[*+]?|` +
 	`(?:^|/)(:[A-Za-z_][^/]*)|\.\+|[\]\[<>^|\\"` + "`" + `]|\$$`)
 
-// nginxLocation has what stands before the path in a location of nginx, and Kong's mark of a
-// regular expression.
+// nginxLocation matches the modifiers of an nginx location, and Kong's prefix for a regular expression.
 var nginxLocation = regexp.MustCompile(`^(?:location\s+)?(~\*?|=|\^~)\s*([/^(\\.].*?)\s*\{?$|^location\s+()(/.*?)\s*\{?$`)
 
 var traefikRule = regexp.MustCompile("^(Path|PathPrefix|PathRegexp)\\([`'\"]([^`'\"]*)[`'\"]\\)$")
 
-// foreignNotation returns what is wrong with a pattern in the notation of another router, or nil if
-// it is not one.
+// foreignNotation returns a fault if text uses another router's syntax, and nil otherwise.
 func foreignNotation(text string) *yamlfile.Fault {
 	_, from := cutMethods(text)
 	rest := text[from:]
@@ -72,8 +69,10 @@ var dollarMark = regexp.MustCompile(`/(\$\{\w+\}|\(\$\w+\)|\$[A-Za-z_][\w-]*)`)
 
 // literalDollarSegments are literal segments: the resources of OData, and the operations of FHIR, which may
 // also have a hyphen.
-var literalDollarSegments = strings.Fields(`$metadata $batch $count $value $ref $links $entity $root $all $crossjoin $each $filter $query $discovery $search
-	$everything $export $import $validate $expand $lookup $translate $match $meta $graphql $document $apply $convert $subsumes $summary $evaluate $submit $lastn $stats`)
+var literalDollarSegments = strings.Fields(`
+	$metadata $batch $count $value $ref $links $entity $root $all $crossjoin $each $filter $query $discovery $search
+	$everything $export $import $validate $expand $lookup $translate $match $meta $graphql $document $apply $convert
+	$subsumes $summary $evaluate $submit $lastn $stats`)
 
 // dollarParameter returns the position of a parameter such as $id in a path, or nil.
 func dollarParameter(path string) []int {
@@ -99,12 +98,11 @@ func withoutDollars(path string) string {
 
 const foreignHelp = `{id} matches one segment, {rest...} the rest of the path; percent-encode literal characters, such as %5B`
 
-// repairForeign returns the pattern, or the patterns, with the same meaning, as they stand in a
-// policy file.
+// repairForeign returns the equivalent pattern or list of patterns, formatted as YAML.
 func repairForeign(text string) string {
 	const (
 		longest = 200 // bytes; real routes are shorter, and a file may have a thousand of the longest patterns
-		most    = 8   // patterns for one; more are no help
+		most    = 8   // suggested patterns; more would not help
 	)
 	if len(text) > longest {
 		return foreignHelp
@@ -157,8 +155,7 @@ var (
 	wildcard    = regexp.MustCompile(`\{([^{}]*?)(\.\.\.|\?)?\}`)
 )
 
-// translateRoute returns the patterns that match what a route of another router matches, as nearly
-// as a pattern can.
+// translateRoute returns the patterns that best approximate another router's route.
 func translateRoute(text string) (patterns []string, ok bool) {
 	methods, at := cutMethods(text)
 	path, prefix := text[at:], false
@@ -192,7 +189,7 @@ func translateRoute(text string) (patterns []string, ok bool) {
 	for _, r := range rewrites {
 		path = r.from.ReplaceAllString(path, r.to)
 	}
-	if end || django { // there the final slash says nothing about what follows
+	if end || django { // in these, a trailing slash does not mean a subtree
 		path = strings.TrimSuffix(strings.TrimSuffix(path, "?"), "/")
 	}
 	if prefix && !strings.HasSuffix(path, "/") && !strings.HasSuffix(path, "...}") {
@@ -204,8 +201,7 @@ func translateRoute(text string) (patterns []string, ok bool) {
 	return patterns, true
 }
 
-// oneWildcard leaves one wildcard in each segment, with a name that a pattern may have and no other
-// segment has.
+// oneWildcard reduces each segment to at most one wildcard, with a valid and unique name.
 func oneWildcard(segments []string) []string {
 	var names []string
 	for i, s := range segments {
@@ -234,7 +230,7 @@ func oneWildcard(segments []string) []string {
 	return segments
 }
 
-// WildcardName returns the most similar name that a wildcard may have.
+// WildcardName returns the valid wildcard name that is closest to s.
 func WildcardName(s string) string {
 	s = notInName.ReplaceAllString(strings.Trim(s, "-. "), "_")
 	if strings.Trim(s, "_") == "" {
@@ -247,7 +243,7 @@ func WildcardName(s string) string {
 
 var notInName = regexp.MustCompile(`(?s)[^0-9A-Za-z]`)
 
-// withoutOptional returns the segments with all optional ones, and then with fewer and fewer of them.
+// withoutOptional expands optional segments into variants, from the shortest to the longest.
 func withoutOptional(segments []string) [][]string {
 	full := yamlfile.TextsOf(segments, func(s *string) string { return strings.Replace(*s, "?}", "}", 1) })
 	list := [][]string{full}

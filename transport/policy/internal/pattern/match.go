@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+// Match reports whether the pattern matches a request's method, host and path.
 func (p *Pattern) Match(t *Target, ignoreCase bool) bool {
 	return t.hasPath && p.matchMethod(t.Method) && (p.Host == "" || sameHost(t.Host, p.Host)) && p.matchPath(t, ignoreCase)
 }
@@ -24,7 +25,9 @@ func (p *Pattern) matchMethod(method string) bool {
 
 func (p *Pattern) matchPath(t *Target, ignoreCase bool) bool {
 	deeper := t.depth - len(p.Segments)
-	if deeper < 0 || (deeper > 0 && (p.End == endExact || p.End == endSlash)) || (deeper == 0 && !t.trailingSlash && (p.End == endSlash || p.End == endSubtree)) {
+	tooDeep := deeper > 0 && (p.End == endExact || p.End == endSlash)
+	lacksSlash := deeper == 0 && !t.trailingSlash && (p.End == endSlash || p.End == endSubtree)
+	if deeper < 0 || tooDeep || lacksSlash {
 		return false
 	}
 	for i := range p.Segments {
@@ -49,7 +52,7 @@ func (p *Pattern) AppendWildcard(dst []byte, name string, t *Target) ([]byte, bo
 	return append(dst, strings.Join(t.segs[len(p.Segments):], "/")...), true
 }
 
-// surrounds reports whether a text has what must be around the wildcard, and something between.
+// surrounds reports whether text has the wildcard's prefix and suffix, with at least one byte between them.
 func (s *segment) surrounds(text string, ignoreCase bool) bool {
 	if len(text) <= len(s.Before)+len(s.After) {
 		return false
@@ -58,7 +61,7 @@ func (s *segment) surrounds(text string, ignoreCase bool) bool {
 	return (before == s.Before && after == s.After) || (ignoreCase && strings.EqualFold(before, s.Before) && strings.EqualFold(after, s.After))
 }
 
-// covers reports whether s stands for every text that o stands for.
+// covers reports whether s matches everything that o matches.
 func (s *segment) covers(o *segment) bool {
 	if !s.Wild || !o.Wild {
 		return !o.Wild && ((s.Wild && s.surrounds(o.Text, false)) || (!s.Wild && s.Text == o.Text))
@@ -66,8 +69,7 @@ func (s *segment) covers(o *segment) bool {
 	return strings.HasPrefix(o.Before, s.Before) && strings.HasSuffix(o.After, s.After)
 }
 
-// sameHost compares a Host header with the host of a pattern. It ignores the port, a final dot and
-// the case. `*.example.com` stands for all subdomains, however deep, but not for example.com.
+// sameHost compares a Host header with the host of a pattern. It ignores the port, a trailing dot and case. `*.example.com` matches subdomains at any depth, but not example.com.
 func sameHost(host, want string) bool {
 	host = PlainHost(host)
 	if want[0] == '*' && len(host) >= len(want) {
@@ -76,6 +78,7 @@ func sameHost(host, want string) bool {
 	return strings.EqualFold(host, want)
 }
 
+// PlainHost returns a Host header without its port and trailing dot.
 func PlainHost(host string) string {
 	if i := strings.LastIndexByte(host, ':'); i >= 0 && strings.IndexByte(host[i:], ']') < 0 {
 		host = host[:i]
@@ -85,18 +88,17 @@ func PlainHost(host string) string {
 
 func CanonicalHeader(name string) string { return textproto.CanonicalMIMEHeaderKey(name) }
 
-// knownMethods are the methods that are in use. A pattern with another one gets a warning.
+// knownMethods are the HTTP methods in common use. A pattern with another one gets a warning.
 var knownMethods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "TRACE", "QUERY",
 	"PROPFIND", "PROPPATCH", "MKCOL", "COPY", "MOVE", "LOCK", "UNLOCK", "REPORT", "SEARCH", "PURGE"}
 
 func knownMethod(method string) bool { return slices.Contains(knownMethods, method) }
 
-// cutMethods reads the methods at the beginning of a pattern, with commas or bars between them, and
-// returns where the rest begins.
+// cutMethods parses the leading methods of a pattern, separated by commas or pipes, and returns the offset of the rest.
 func cutMethods(text string) (methods []string, rest int) {
 	m := beforePath.FindStringSubmatchIndex(text)
 	if m == nil {
-		return nil, 0 // no blank follows, so this is a host or a path
+		return nil, 0 // no whitespace follows, so this is a host or a path
 	}
 	return betweenMethods.Split(text[:m[3]], -1), m[1]
 }
@@ -160,7 +162,7 @@ func Read(d *yamlfile.Decoder, n *yaml.Node, what string) (Pattern, bool) {
 	return p, true
 }
 
-// Public returns the pattern as a reader of API pages knows it: `/assets/*` for everything below.
+// Public formats the pattern for published documentation, with `/assets/*` for a subtree.
 func (m *Pattern) Public() string {
 	s := m.Host
 	if len(m.Methods) > 0 {

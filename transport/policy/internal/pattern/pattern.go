@@ -1,6 +1,4 @@
-// Package pattern matches requests with patterns such as `GET /items/{id}`. It reads a path in
-// every way in which the router behind may read it (target.go), and says how the notations of other
-// routers are written here (dialect.go).
+// Package pattern matches requests against patterns such as `GET /items/{id}`. It interprets a path in every way that the backend's router might (target.go), and translates the syntax of other routers for hints (dialect.go).
 package pattern
 
 import (
@@ -14,10 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// A Pattern is one entry of a rule's `match`: `[METHOD ][HOST]/[PATH]`, as in Go's http.ServeMux.
-// All matching rules apply, so no pattern has precedence. A final slash of the request only matters
-// for patterns that end in `/` or `{$}`. Besides, there may be several methods (`GET,POST /x`),
-// `ANY`, and all subdomains of a host (`*.example.com/`). match.go does the matching.
+// A Pattern is one entry of a rule's `match`: `[METHOD ][HOST]/[PATH]`, as in Go's http.ServeMux. All matching rules apply, so no pattern has precedence. A request's trailing slash matters only for patterns that end in `/` or `{$}`. Unlike ServeMux, it also supports several methods (`GET,POST /x`), `ANY`, and subdomain wildcards (`*.example.com/`).
 type Pattern struct {
 	Text     string
 	Methods  []string // none: any; GET includes HEAD
@@ -30,7 +25,7 @@ type Pattern struct {
 type segment struct {
 	Text          string // unescaped; for a wildcard, its name
 	Wild          bool
-	Before, After string // what must be around a wildcard: .php in {name}.php
+	Before, After string // the literal prefix and suffix of a wildcard, such as .php in {name}.php
 }
 
 type patternEnd uint8
@@ -47,8 +42,7 @@ const (
 	maxSegments = 64   // segments of a pattern; a target keeps a few more
 )
 
-// Parse reads `[METHOD ][HOST]/[PATH]` and returns all of its mistakes. A pattern with mistakes
-// must not be matched.
+// Parse parses `[METHOD ][HOST]/[PATH]` and returns all faults. A pattern with faults must not be used for matching.
 func Parse(text string) (Pattern, []yamlfile.Fault) {
 	if len(text) <= maxPattern {
 		if f := foreignNotation(text); f != nil {
@@ -58,7 +52,7 @@ func Parse(text string) (Pattern, []yamlfile.Fault) {
 	return parse(text)
 }
 
-// parse is Parse for a text that has no notation of another router.
+// parse is Parse without the check for foreign syntax.
 func parse(text string) (Pattern, []yamlfile.Fault) {
 	p := Pattern{Text: text}
 	var faults []yamlfile.Fault
@@ -165,7 +159,7 @@ func (p *Pattern) readLiteral(at int, seg string, bad func(at, n int, hint, form
 	return text
 }
 
-// readWildcard returns false for {$} and {rest...}, which are no segments.
+// readWildcard returns false for {$} and {rest...}, which do not add a segment.
 func (p *Pattern) readWildcard(at int, seg string, last bool, bad func(at, n int, hint, format string, args ...any)) bool {
 	name := seg[1 : len(seg)-1]
 	if name == "$" {
@@ -203,7 +197,7 @@ func (p *Pattern) HasWildcard(name string) bool {
 // methodElsewhere matches patterns such as `POST:/login` and `/login POST`.
 var methodElsewhere = regexp.MustCompile(`^([A-Za-z]+)[:,|] *(/\S*)$|^(/\S*) +([A-Za-z]+)$`)
 
-// methodFirst returns such a pattern as it is written here, or "" if the text is none.
+// methodFirst rewrites such a pattern with the method first, or returns "" if text is not one.
 func methodFirst(text string) string {
 	m := methodElsewhere.FindStringSubmatch(text)
 	if m == nil || !knownMethod(strings.ToUpper(m[1]+m[4])) {
@@ -212,8 +206,7 @@ func methodFirst(text string) string {
 	return strings.ToUpper(m[1]+m[4]) + " " + m[2] + m[3]
 }
 
-// repairPattern returns the most similar correct pattern: with the method in capitals, a slash
-// before the path, and closed wildcards.
+// repairPattern returns the closest valid pattern, with an uppercase method, a leading slash and closed wildcards.
 func repairPattern(text string) string {
 	if s := methodFirst(text); s != "" {
 		return s
@@ -246,8 +239,7 @@ func IsHost(s string) bool {
 	return yamlfile.IsOf(s, ".-_")
 }
 
-// IsHostPattern reports whether s can be the host of a pattern. A word without a dot is rather a
-// path without its slash.
+// IsHostPattern reports whether s can be the host of a pattern. A word without a dot is more likely a path that lacks its slash.
 func IsHostPattern(s string) bool {
 	s = strings.TrimPrefix(s, "*.")
 	return IsHost(s) && s[0] != '.' && (strings.Contains(s, ".") || s == "localhost")

@@ -8,30 +8,30 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// A Target is a request's URI, split for matching without an allocation. The limiter must never be
-// looser than the router behind it. So it reads the path as the most tolerant router would.
+// A Target is a request's URI, split for matching without allocation. A caller must not be able to
+// bypass a limit with a path that the backend's router accepts, so paths are parsed as leniently as
+// any router does:
 //
-//   - The path is cut at the slashes first, and then each segment is unescaped: %2F stays inside
-//     its segment. `//`, `.` and `..` are resolved, also if they are written as %2e.
-//   - Some routers read %2F differently, some know other separators, and some resolve nothing. A
-//     path with one of these is read a second time (Loosely, Unfolded). A rule applies if it
-//     matches any of the readings.
-//   - The rules are those of url.ParseRequestURI, never those of url.Parse: `//verify/` is a path,
-//     not a host. `http://host/path` is the form of a proxy, and its host replaces the Host header.
-//   - A bad escape (`%zz`) stays as it is. Strict routers answer 400, so nothing is lost. Tolerant
-//     ones read it in this way, and their wildcards match it.
-//   - A request has no fragment (`#`), but a client can send one. Node's url.parse drops it, so the
-//     query ends there.
+//   - The path is split at slashes before it is unescaped, so %2F stays inside its segment. `//`,
+//     `.` and `..` are resolved, even if written as %2e.
+//   - Some routers decode %2F first, accept other separators, or resolve nothing. Such a path gets
+//     further interpretations (Lenient, Unresolved). A rule applies if it matches any of them.
+//   - Parsing follows url.ParseRequestURI, never url.Parse: `//verify/` is a path, not a host. In
+//     the absolute form `http://host/path`, the host replaces the Host header.
+//   - An invalid escape (`%zz`) is kept. Strict routers respond with 400, so nothing is lost.
+//     Lenient ones keep it too, and their wildcards match it.
+//   - A client can send a fragment (`#`), although HTTP forbids it. Node's url.parse drops it, so
+//     the query ends there.
 //   - If there is no path (`*`, `host:443`, or nothing), no pattern matches. Rules without patterns
 //     and `otherwise` still apply.
 type Target struct {
 	Method        string
 	segs          []string // unescaped; at most keptSegments
 	depth         int      // the number of all segments
-	trailingSlash bool     // the path ends with a slash
-	hasPath       bool     // there is a path
-	HasDotDot     bool     // a `..` was resolved
-	Host          string   // from an absolute URI, or else from the Host header
+	trailingSlash bool
+	hasPath       bool
+	HasDotDot     bool   // a `..` was resolved
+	Host          string // from an absolute URI, or else from the Host header
 	Query         string
 }
 
@@ -39,14 +39,13 @@ type Target struct {
 // one more. Further ones are only counted, and then {rest...} has no value.
 const keptSegments = maxSegments + 1
 
-// A Interpretation is a way in which routers read a path.
+// An Interpretation is one way in which routers parse a path.
 type Interpretation uint8
 
 const (
 	// Standard is what net/http does.
 	Standard Interpretation = iota
-	// Lenient is for a URI for which HasSecondReading is true, as routers read it that differ from
-	// net/http's:
+	// Lenient is how other routers parse a URI for which IsAmbiguous is true:
 	//
 	//   - /a%2Fb is /a/b if the router unescapes the path before it cuts it (WSGI and ASGI: Django,
 	//     Flask, FastAPI; nginx's locations). On IIS, /a\b and /a%5Cb are /a/b, too.
@@ -54,9 +53,7 @@ const (
 	//     (servlets: Tomcat, Jetty, Spring).
 	//   - /a#x is /a if the router drops a fragment (Node: Express).
 	Lenient
-	// Unresolved is for a URI with `..`, as routers read it that do not resolve it (Express, Fastify,
-	// Flask, FastAPI): for them /hooks/../status is below /hooks/. It reads characters loosely on
-	// which routers disagree.
+	// Unresolved is how routers that do not resolve `..` parse a URI (Express, Fastify, Flask, FastAPI): for them, /hooks/../status is below /hooks/. Otherwise it is like Lenient.
 	Unresolved
 )
 
@@ -158,14 +155,13 @@ func (t *Target) Path() (path string, whole bool) {
 	return path, t.depth == len(t.segs)
 }
 
-// Reset drops the references to the request, and keeps the memory.
+// Reset drops the references to the request, and keeps the buffer.
 func (t *Target) Reset() {
 	clear(t.segs[:cap(t.segs)])
 	t.Host, t.Query = "", ""
 }
 
-// AppendUnescaped appends an escaped text. With plus, a + is a blank. A bad escape stays as it is,
-// and ok is false.
+// AppendUnescaped appends s, percent-decoded. With plus, + decodes to a space. An invalid escape is kept, and ok is false.
 func AppendUnescaped(dst []byte, s string, plus bool) (out []byte, ok bool) {
 	ok = true
 	for ; s != ""; s = s[1:] {
@@ -185,7 +181,7 @@ func AppendUnescaped(dst []byte, s string, plus bool) (out []byte, ok bool) {
 	return dst, ok
 }
 
-// Unescaped returns an escaped text as AppendUnescaped does.
+// Unescaped is like AppendUnescaped, but returns a string.
 func Unescaped(s string, plus bool) string {
 	if strings.IndexByte(s, '%') < 0 && (!plus || strings.IndexByte(s, '+') < 0) {
 		return s

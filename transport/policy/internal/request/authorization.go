@@ -10,18 +10,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 )
 
-// This file reads the header Authorization: a scheme, blanks, and credentials (RFC 9110, 11.4).
-//
-//	Authorization: Token abc
-//	Authorization: Basic YW5uOnNlY3JldA==
-//
-// Applications take a scheme in any case, and cut any number of blanks off. So neither may make a
-// new caller.
+// This file parses the Authorization header: a scheme, whitespace and credentials (RFC 9110, 11.4).
+// Applications ignore the case of the scheme and any amount of whitespace, so varying either must not yield a new key.
 
-// whitespace separate a scheme from its credentials for some application.
+// whitespace lists the bytes that some application accepts between a scheme and its credentials.
 const whitespace = " \t\n\v\f\r\x1c\x1d\x1e\x1f"
 
-// trimWhitespace cuts off what Python's str.strip does, which has two more blanks.
+// trimWhitespace trims like Python's str.strip, which knows two more whitespace characters.
 func trimWhitespace(s string) string {
 	const all = whitespace + "\x85\xa0"
 	for s != "" && strings.IndexByte(all, s[0]) >= 0 {
@@ -33,8 +28,7 @@ func trimWhitespace(s string) string {
 	return s
 }
 
-// CutScheme splits a value such as `Token abc`. A value without a blank has no scheme: it is a key
-// that stands alone.
+// CutScheme splits a value such as `Token abc`. A value without whitespace is a bare key with no scheme.
 func CutScheme(line string) (scheme, credentials string) {
 	line = trimWhitespace(line)
 	if i := strings.IndexAny(line, whitespace); i >= 0 {
@@ -43,7 +37,7 @@ func CutScheme(line string) (scheme, credentials string) {
 	return "", line
 }
 
-// WantedScheme returns the scheme whose credentials a source reads. "": it reads whole headers.
+// WantedScheme returns the scheme whose credentials a source reads, or "" if it reads the whole header.
 func (s *Source) WantedScheme() string {
 	switch s.Kind {
 	case FromBearer:
@@ -54,8 +48,7 @@ func (s *Source) WantedScheme() string {
 	return s.Scheme
 }
 
-// credentials returns the scheme of a header, and what follows it. A plain header has no scheme. ok
-// is false if there is no line, or if two differ.
+// credentials splits the values of a header into a scheme and a token. With plain, the whole value is the token. ok is false if there are no values, or if they differ.
 func credentials(lines []string, plain bool) (scheme, token string, ok bool) {
 	for i, line := range lines {
 		s, t := "", strings.Trim(line, " \t")
@@ -74,8 +67,7 @@ func credentials(lines []string, plain bool) (scheme, token string, ok bool) {
 // appendUser appends the user name of the scheme Basic (RFC 7617).
 func appendUser(dst []byte, token string) ([]byte, bool) {
 	from := len(dst)
-	// Node reads - and _ as letters of the other alphabet, and Python skips them. So a token with
-	// one of them has no clear name.
+	// Node decodes - and _ as base64url, and Python skips them, so a token with either is ambiguous.
 	dst, err := base64.RawStdEncoding.AppendDecode(dst, []byte(strings.TrimRight(token, "=")))
 	if err != nil {
 		return dst[:from], false
@@ -93,12 +85,14 @@ func appendUser(dst []byte, token string) ([]byte, bool) {
 	return dst, true
 }
 
-// irregularSchemes are schemes that are not written like Bearer or Api-Key.
-var irregularSchemes = []string{"ApiKey", "AWS", "AWS4-HMAC-SHA256", "DeepL-Auth-Key", "DPoP", "GenieKey", "GNAP", "HMAC", "HOBA", "JWT", "Klaviyo-API-Key", "MAC", "NTLM", "OAuth",
-	"SCRAM-SHA-1", "SCRAM-SHA-256", "SharedAccessSignature", "SharedKey", "SharedKeyLite", "SSWS", "sso-key", "vapid", "WSSE", "Zoho-oauthtoken"}
+// irregularSchemes are the schemes that are not capitalized like Bearer or Api-Key.
+var irregularSchemes = []string{
+	"ApiKey", "AWS", "AWS4-HMAC-SHA256", "DeepL-Auth-Key", "DPoP", "GenieKey", "GNAP", "HMAC", "HOBA", "JWT",
+	"Klaviyo-API-Key", "MAC", "NTLM", "OAuth", "SCRAM-SHA-1", "SCRAM-SHA-256", "SharedAccessSignature",
+	"SharedKey", "SharedKeyLite", "SSWS", "sso-key", "vapid", "WSSE", "Zoho-oauthtoken",
+}
 
-// canonicalScheme returns a scheme as most clients write it. So the hash in such a client's key is
-// mostly that of what it sends.
+// canonicalScheme returns a scheme as most clients spell it, so that the hash in a key is usually the hash of the header as sent.
 func canonicalScheme(scheme string) string {
 	if i := slices.IndexFunc(irregularSchemes, func(usual string) bool { return strings.EqualFold(scheme, usual) }); i >= 0 {
 		return irregularSchemes[i]

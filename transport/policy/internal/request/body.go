@@ -14,56 +14,67 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file finds out how an application reads a request's body. It may inflate the body, skip a
-// byte-order mark, and take it as JSON, as a urlencoded form or as multipart/form-data. The body
-// passes by in pieces, and only the fields that the policy names are kept.
+// This file reads a request body the way an application would: it decompresses it, skips a byte order mark, and parses it as JSON, a urlencoded form or multipart/form-data. The body is streamed, and only the fields that the policy names are kept.
 //
-// Applications differ. Some believe Content-Type, and some look at the body. So a caller could send
-// a body that is one thing for the limiter and another for the application. Where two readings are
-// possible and both have a value, and where none is possible, the attribute is unclear (package
-// callers).
+// Some applications trust Content-Type and others sniff the body, so a caller could send a body that the limiter and the application parse differently. If two formats both yield a value, or no format applies, the attribute is unclear (package callers).
 
+// A body is the parsing state of one request body. It is pooled.
 type body struct {
-	state        ValueState // absent: there is none, or it is closed
+	state        ValueState // Absent if there is no body or it is unreadable
 	unreadable   bool       // an application may read it, but the limiter cannot
-	declaresJSON bool       // Content-Type says so, and no application takes it for a form
-	latin        bool       // only ASCII is the same as in UTF-8
-	isCompressed bool       // it is compressed
-	untyped      bool       // Content-Type is missing
+	declaresJSON bool       // by Content-Type, so no application parses it as a form
+	latin        bool       // a Latin charset, which agrees with UTF-8 only in ASCII
+	isCompressed bool
+	untyped      bool // Content-Type is missing
 
 	in    *bufio.Reader // the text, without compression and byte-order mark
 	ended bool          // all of it was read
-	size  int64         // how much was read
-	limit int64         // how much may be read
-	watch WatchedStream // nil: nobody looks at the rest
+	size  int64         // bytes read so far
+	limit int64         // the maximum of size
+	watch WatchedStream // nil if the door cannot watch the remainder
 
 	smallOnly bool        // a body over SmallBody is not read
-	deferred  bool        // it is such a body
+	deferred  bool        // the body turned out to be over SmallBody
 	first     smallReader // the first reader, which saves an allocation
 
-	fields []fieldValue // of JSON, by index in Names.json
+	fields []fieldValue // JSON fields, by index in BodyFields.json
 	values []byte       // their values
 	json   JSONReader
 	plain  plainReader
 	forms
-	outer forms // what an application finds in a compressed body that does not inflate it
+	outer forms // what an application that does not decompress finds in a compressed body
 }
 
 var bodies = sync.Pool{New: func() any { return &body{in: bufio.NewReaderSize(nil, 16<<10)} }}
 
 func openBody(r *Request, names *BodyFields, smallOnly bool) *body {
 	b := bodies.Get().(*body)
-	*b = body{state: Absent, in: b.in, limit: cmp.Or(r.BodyLimit, DefaultMaxBody), fields: slices.Grow(b.fields[:0], len(names.json))[:len(names.json)], values: b.values[:0],
-		json:  JSONReader{Fields: names.json, Sink: b, open: b.json.open[:0], cursors: b.json.cursors[:0], members: b.json.members[:0], text: b.json.text[:0], name: b.json.name[:0]},
-		forms: forms{pairs: pairReader{names: names.form, kept: b.pairs.kept[:0], pair: b.pairs.pair[:0]}}}
+	*b = body{
+		state:  Absent,
+		in:     b.in,
+		limit:  cmp.Or(r.BodyLimit, DefaultMaxBody),
+		fields: slices.Grow(b.fields[:0], len(names.json))[:len(names.json)],
+		values: b.values[:0],
+		json: JSONReader{
+			Fields:  names.json,
+			Sink:    b,
+			open:    b.json.open[:0],
+			cursors: b.json.cursors[:0],
+			members: b.json.members[:0],
+			text:    b.json.text[:0],
+			name:    b.json.name[:0],
+		},
+		forms: forms{pairs: pairReader{names: names.form, kept: b.pairs.kept[:0], pair: b.pairs.pair[:0]}},
+	}
 	clear(b.fields)
 	if smallOnly && b.limit > SmallBody {
 		b.smallOnly, b.limit = true, SmallBody
 	}
 	b.outer.pairs.names = names.form
 	b.watch, _ = r.Stream.(WatchedStream)
-	if r.Header != nil && slices.ContainsFunc(r.Header("Content-Type"), func(kind string) bool { return strings.HasPrefix(strings.ToLower(kind), "application/grpc") }) {
-		b.unreadable = true // a client of gRPC may wait for an answer to the beginning
+	isGRPC := func(kind string) bool { return strings.HasPrefix(strings.ToLower(kind), "application/grpc") }
+	if r.Header != nil && slices.ContainsFunc(r.Header("Content-Type"), isGRPC) {
+		b.unreadable = true // a gRPC client may wait for a response before it sends the rest
 		return b
 	}
 	text := b.openRaw(r)
@@ -81,8 +92,7 @@ func openBody(r *Request, names *BodyFields, smallOnly bool) *body {
 	return b
 }
 
-// release ends the use of a body. If a plan relies on the beginning alone, the door goes on with
-// the rest.
+// release returns the body to the pool. If the plan relied on only the start of the body, the door takes it over instead, to verify the remainder.
 func (b *body) release() {
 	if slices.ContainsFunc(b.fields, func(f fieldValue) bool { return f.relied }) && b.state == Present && !b.ended {
 		b.in = nil
@@ -98,8 +108,7 @@ func (b *body) release() {
 
 type remainderWatcher struct{ *body }
 
-// ErrContradiction says that the rest of a body has another value for a field than its beginning,
-// or is no JSON.
+// ErrContradiction means that the remainder of a body has a different value for a field than its start, or is not valid JSON.
 var ErrContradiction = errors.New("the rest of the request body contradicts the field that selected its rate limit")
 
 func (b remainderWatcher) Write(piece []byte) (int, error) {
@@ -110,7 +119,7 @@ func (b remainderWatcher) Write(piece []byte) (int, error) {
 	return len(piece), nil
 }
 
-// open returns false if an application may read something else than the limiter.
+// open detects the body's format and encoding. It returns false if an application might parse the body differently from the limiter.
 func (b *body) open(r *Request) bool {
 	kind := ""
 	encoding := ""
@@ -155,8 +164,7 @@ func (b *body) open(r *Request) bool {
 	return true
 }
 
-// minBodyRead is how much of a body is always read, if there is so much. Beyond it, reading stops where
-// the fields are known that a rule needs.
+// minBodyRead is how much of a body is always read. Beyond it, reading stops as soon as the needed field is known.
 const minBodyRead = 64 << 10
 
 func (b *body) read(s *Source) bool {
@@ -189,14 +197,13 @@ func (b *body) read(s *Source) bool {
 	return b.state == Present
 }
 
-// knows reports whether the rest of the body can change nothing for a source, or the door watches
-// the rest.
+// knows reports whether reading can stop for a source: the remainder cannot change its value, or the door will verify the remainder.
 func (b *body) knows(s *Source) bool {
 	switch {
 	case s.Kind != FromJSON:
 		return false
 	case b.isMultipart || (b.json.first != 0 && !b.json.isObject() && !b.isList(s)):
-		return len(s.AlternateFormats) == 0 // an upload that is no JSON
+		return len(s.AlternateFormats) == 0 // an upload that is not JSON
 	case !b.declaresJSON || b.isCompressed || b.watch == nil:
 		return false
 	}
@@ -216,12 +223,11 @@ func (b *body) field(s *Source) *fieldValue {
 	return &b.fields[slices.Index(b.json.Fields, WantedField{s.Name, s.Shape})]
 }
 
-// append appends what a source of the kind json or form finds. ok is false if there is nothing, and
-// if it is not clear.
+// append appends the value of a JSON or form source. ok is false if it is absent or ambiguous.
 func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
 	for i := range s.AlternateFormats {
 		if b.finds(&s.AlternateFormats[i]) {
-			return dst, false // the application may take the body for the other kind
+			return dst, false // the application may parse the body in the other format
 		}
 	}
 	from := len(dst)
@@ -235,7 +241,7 @@ func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
 	case b.isObject() && b.declaresJSON:
 		return dst, false
 	case b.pairs.invalid || hasPair(string(b.outer.pairs.kept), s.Name, sameEscapedName):
-		return dst, false // an application that does not inflate it finds another value
+		return dst, false // an application that does not decompress would find another value
 	default:
 		dst, ok = appendPair(dst, string(b.form()), s.Name)
 	}
@@ -245,8 +251,7 @@ func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
 	return dst, ok
 }
 
-// finds reports whether the body has something that is not empty, if it is read as a source of the
-// kind json or form reads it.
+// finds reports whether the body has a non-empty value for a source, when parsed in that source's format.
 func (b *body) finds(s *Source) bool {
 	switch {
 	case s.Kind == FromJSON && b.isObject():
@@ -259,8 +264,7 @@ func (b *body) finds(s *Source) bool {
 	return b.pairs.invalid || hasPair(string(b.form()), s.Name, sameEscapedName) || hasPair(string(b.outer.pairs.kept), s.Name, sameEscapedName)
 }
 
-// has reports whether an application may find something for a source of the kind json or form, if
-// no source has a value.
+// has reports whether an application might find a value for a JSON or form source for which the limiter found none.
 func (b *body) has(s *Source) bool {
 	switch {
 	case b.unreadable:
@@ -270,7 +274,6 @@ func (b *body) has(s *Source) bool {
 	case b.finds(s):
 		return true
 	}
-	// Without a source for forms, the application expects JSON, and this is none that the limiter
-	// can read.
+	// Without a form source, the application expects JSON, and the limiter cannot parse this body as JSON.
 	return s.Kind == FromJSON && !b.isObject() && (b.isMultipart || b.json.first != 0) && (len(s.AlternateFormats) == 0 || (b.declaresJSON && !b.json.isComplete()))
 }

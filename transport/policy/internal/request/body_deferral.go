@@ -5,11 +5,10 @@ import (
 	"io"
 )
 
-// SmallBody is the size, on the wire and decompressed, up to which a body costs so little that it
-// is read before anything is decided.
+// SmallBody is the size, compressed and decompressed, up to which a body is cheap enough to read before anything is decided.
 const SmallBody = 16 << 10
 
-// A sizedStream is a Stream that knows its length on the wire. -1: it does not.
+// A sizedStream is a Stream that reports its length on the wire, or -1 if that is unknown.
 type sizedStream interface{ Length() int64 }
 
 // Length returns the size of the body.
@@ -18,7 +17,7 @@ func (b WholeBody) Length() int64 { return int64(len(b)) }
 // DeferLargeBody makes a body over SmallBody unreadable until [Reader.End].
 func (q *Reader) DeferLargeBody() { q.smallOnly = true }
 
-// Deferred reports whether a source has needed a body that DeferLargeBody kept from it.
+// Deferred reports whether a source needed a body that DeferLargeBody withheld.
 func (q *Reader) Deferred() bool { return q.body != nil && q.body.deferred }
 
 var errDeferred = errors.New("policy: the request body is not small")

@@ -10,26 +10,26 @@ import (
 )
 
 // This file finds the client's address in a list such as X-Forwarded-For. Each proxy appends the
-// address that it was called from. So an entry is as reliable as the proxy that wrote it, which is
-// the entry to its right. The last entry was written by the door's peer. From the right, the first
-// entry that is not a trusted proxy is the client. The client may have invented everything to the
-// left of it. Caddy's strict rule is the same.
+// address of its peer, so an entry is only as reliable as the proxy that wrote it: the entry to its
+// right, or the door's peer for the last entry. Scanning from the right, the first entry that is not
+// a trusted proxy is the client. Everything left of it may be spoofed. Caddy's strict mode does the
+// same.
 //
 //   - If the peer is not a trusted proxy, it is the client, whatever headers it sends.
-//   - Of the configured headers, the first one that is present counts. If it is there several
-//     times, its values form one list.
-//   - If an entry cannot be read, the last good address is the client. The same holds at the end of
-//     the list: in a call from inside, where all addresses are trusted, the leftmost one counts.
+//   - The first configured header that is present is used. Repeated headers form one list.
+//   - At an invalid entry or the end of the list, the last valid address is the client. So for an
+//     internal request, in which all addresses are trusted, it is the leftmost one.
 //   - `trusted_proxies: 2` trusts the door's peer and one entry, whatever they are. The next entry
 //     is the client.
-//   - An entry may have a port, brackets and a zone. An IPv4 address in IPv6 form is that IPv4
-//     address. Empty entries are skipped (RFC 9110, 5.6.1).
-//   - The header Forwarded has the same list in another form.
+//   - An entry may have a port, brackets and a zone. IPv4-mapped addresses count as IPv4. Empty
+//     entries are skipped (RFC 9110, 5.6.1).
+//   - The Forwarded header holds the same list in another syntax.
 
+// ClientIP is the `client_ip` section of a policy.
 type ClientIP struct {
 	Trusted    []netip.Prefix
 	Configured bool     // the file has trusted_proxies, which may be an empty list
-	Hops       int      // the number of trusted proxies, whatever their addresses; 0: trusted has them
+	Hops       int      // the number of trusted proxies, whatever their addresses; if 0, Trusted applies
 	Headers    []string // canonical names, in the order of the file
 }
 
@@ -53,7 +53,7 @@ func (c *ClientIP) Address(r *Request) netip.Addr {
 	return ip
 }
 
-// Find is address, and returns the header in which it was, or "" for the connection's own.
+// Find is like Address, but also returns the header that supplied the address, or "" for the peer's.
 func (c *ClientIP) Find(r *Request) (ip netip.Addr, header string) {
 	ip = caller.PlainAddr(r.Peer)
 	first := 1 + r.PeerHop
@@ -67,7 +67,7 @@ func (c *ClientIP) Find(r *Request) (ip netip.Addr, header string) {
 			for rest, entry := lines[i], ""; rest != ""; {
 				if forwarded {
 					rest, entry = cutLast(rest, ',')
-				} else { // without quotes, which most requests have, this is faster
+				} else { // only Forwarded has quotes, so skip the slower cutLast
 					i := strings.LastIndexByte(rest, ',')
 					rest, entry = rest[:max(i, 0)], rest[i+1:]
 				}
@@ -106,8 +106,7 @@ func (c *ClientIP) Trusts(ip netip.Addr, hop int) bool {
 
 func (c *ClientIP) TrustsAny() bool { return len(c.Trusted) > 0 || c.Hops > 0 }
 
-// PrefixLengths say how many bits of an address name one caller. The zero Sizes are for attributes that are
-// no networks.
+// PrefixLengths holds the prefix lengths by which addresses are grouped into callers. It is zero for attributes that are not networks.
 type PrefixLengths struct{ IPv4, IPv6 int }
 
 func (s PrefixLengths) Of(ip netip.Addr) int {
@@ -131,8 +130,7 @@ func AppendNetwork(dst []byte, p netip.Prefix) []byte {
 	return p.AppendTo(dst)
 }
 
-// IsAddressList reports whether s is a list of addresses, as in X-Forwarded-For. Proxies have
-// written such a list as the client.
+// IsAddressList reports whether s is a list of addresses, as in X-Forwarded-For. Some proxies log such a list as the client.
 func IsAddressList(s string) bool {
 	if strings.IndexByte(s, ',') < 0 {
 		return false

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 )
 
-// forms are the two kinds of forms that a body may have.
+// forms parses a body in one of the two form encodings.
 type forms struct {
 	isMultipart bool       // it is multipart/form-data
 	pairs       pairReader // of a urlencoded form
@@ -31,21 +31,19 @@ func (f *forms) form() []byte {
 	return f.pairs.kept
 }
 
-// pairs goes through the pairs of a text. mixed: a semicolon is next to the present pair. For some
-// applications it separates two pairs, for others not.
+// pairs iterates over the name=value pairs of a query or form. Only some applications treat a semicolon as a separator, so bySemicolon marks a pair next to one as ambiguous.
 type pairs struct {
 	rest, name, value  string
-	bySemicolon, after bool // after: a semicolon is behind it
+	bySemicolon, after bool // after: a semicolon follows the pair
 }
 
-// next returns the text with its next pair. It changes nothing, so that a text of a few bytes needs
-// no memory of its own.
+// next returns the iterator at the next pair. It has a value receiver, so that a short text does not escape to the heap.
 func (p pairs) next() (next pairs, ok bool) {
 	if p.rest == "" {
 		return p, false
 	}
 	end, before := 0, p.after
-	// for short pairs faster than strings.IndexAny
+	// For short pairs, this is faster than strings.IndexAny.
 	for end < len(p.rest) && p.rest[end] != '&' && p.rest[end] != ';' {
 		end++
 	}
@@ -56,8 +54,7 @@ func (p pairs) next() (next pairs, ok bool) {
 	return p, true
 }
 
-// appendPair appends the value of a name. A value that may be read in two ways counts as absent. So
-// does one with a bad escape.
+// appendPair appends the value for a name. A value that is ambiguous or has an invalid escape counts as absent.
 func appendPair(dst []byte, s, name string) (out []byte, found bool) {
 	from := len(dst)
 	for p, ok := (pairs{rest: s}).next(); ok; p, ok = p.next() {
@@ -91,10 +88,7 @@ func sameEscapedName(escaped, name string) bool {
 	return sameFieldName(pattern.Unescaped(escaped, true), name)
 }
 
-// sameFieldName compares names in queries and forms as the most tolerant application does. For
-// ASP.NET their case does not matter. PHP skips blanks in front of a name, ends it at a NUL, and
-// turns dots, blanks and unclosed brackets into underscores. For PHP and Express `a[]` and `a[0]`
-// are a list, which an application may use like its only element.
+// sameFieldName compares query and form field names as leniently as any application does. ASP.NET ignores case. PHP skips leading spaces, ends a name at a NUL, and turns dots, spaces and unclosed brackets into underscores. PHP and Express parse `a[]` and `a[0]` as a list, which an application may use like its only element.
 func sameFieldName(sent, name string) bool {
 	sent, _, _ = strings.Cut(strings.TrimLeft(sent, " "), "\x00")
 	if list, index, ok := strings.Cut(sent, "["); ok && strings.TrimLeft(index, "0123456789") == "]" && !strings.HasSuffix(name, "]") {
@@ -113,8 +107,7 @@ func phpName(name string) string {
 
 var underscores = strings.NewReplacer(".", "_", " ", "_")
 
-// sameCookieName reports whether an application may take a cookie for the one with this name.
-// sameCase says that it need not ignore case for that.
+// sameCookieName reports whether an application may treat the sent cookie as the named one. sameCase reports whether that holds even if it is case-sensitive.
 func sameCookieName(sent, name string) (same, sameCase bool) {
 	if len(sent) != len(name) {
 		return false, false
@@ -123,16 +116,15 @@ func sameCookieName(sent, name string) (same, sameCase bool) {
 	return strings.EqualFold(sent, name), sent == name
 }
 
-// A pairReader keeps the pairs of a urlencoded body that have one of some names. The body passes by
-// in parts of any size.
+// A pairReader streams a urlencoded body, in chunks of any size, and keeps the pairs with the given names.
 type pairReader struct {
 	names   []string
 	kept    []byte // pairs, each with its separator
 	invalid bool   // there is a pair that cannot be read
 
-	pair        []byte // the present one
+	pair        []byte // the current pair
 	long        bool   // it was longer than maxFieldText
-	bySemicolon bool   // a semicolon is in front of it
+	bySemicolon bool   // a semicolon precedes it
 }
 
 func (r *pairReader) write(part []byte) {
@@ -155,8 +147,7 @@ func (r *pairReader) add(text []byte) {
 	r.pair = append(r.pair, text...)
 }
 
-// end ends a pair. For some applications a semicolon separates two pairs, and for others it does
-// not. So a pair keeps the semicolons next to it.
+// end completes a pair. Adjacent semicolons are kept, so that the pair is still recognized as ambiguous.
 func (r *pairReader) end(separator byte) {
 	name, _, hasValue := bytes.Cut(r.pair, []byte("="))
 	matters := func(s string) bool { return sameEscapedName(string(bytes.TrimLeft(name, " \t")), s) }
@@ -177,5 +168,5 @@ func (r *pairReader) end(separator byte) {
 	r.bySemicolon = separator == ';'
 }
 
-// longestName is for names without a value. Longer ones are other text, such as JSON.
+// longestName is the longest name without a value. Longer text is something else, such as JSON.
 const longestName = 1 << 10

@@ -4,17 +4,13 @@ import (
 	"strings"
 )
 
-// This file reads the header Forwarded (RFC 7239), which says the same as X-Forwarded-For in
-// another form:
+// This file parses the Forwarded header (RFC 7239), the standard equivalent of X-Forwarded-For:
 //
 //	Forwarded: for=192.0.2.43;proto=https, For="[2001:db8:cafe::17]:4711";by=203.0.113.43
 //
-// It is read from the right, because only the elements of trusted proxies are well formed for
-// certain. A client can send one with a quote that never ends. Read from the left, this quote would
-// swallow the element in which a proxy names that client.
+// It is parsed from the right, because only the elements of trusted proxies are certain to be well formed. From the left, a client's unterminated quote would swallow the element in which a proxy identifies that client.
 
-// cutLast cuts the last part off a list. A separator within quotes does not end a part, and there a
-// quote with a backslash in front is text.
+// cutLast splits the last element off a list. It ignores separators and escaped quotes within a quoted string.
 func cutLast(list string, separator byte) (rest, part string) {
 	quoted := false
 	for i := len(list) - 1; i >= 0; i-- {
@@ -47,7 +43,7 @@ func forwardedFor(element string) string {
 		node = strings.ReplaceAll(node[1:len(node)-1], `\`, "") // an address has no backslash of its own
 	}
 	if i := strings.LastIndex(node, ":_"); i > 0 {
-		node = node[:i] // a port that hides its number
+		node = node[:i] // an obfuscated port
 	}
 	return node
 }

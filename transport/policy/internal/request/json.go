@@ -8,52 +8,46 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/expr"
 )
 
-// This file finds fields in JSON while it passes by in parts of any size. It keeps only names and
-// the values of the fields that it looks for, so the JSON may have any length. It accepts what
-// encoding/json accepts.
+// This file is a streaming JSON parser that extracts fields from chunks of any size. It buffers only field names and the wanted values, so the input may have any length. It accepts the same input as encoding/json.
 //
-// A path such as meta.key leads to a field of an object. It also finds a field that is itself
-// called "meta.key". The case of a name does not matter, as in Go's decoder. Example: a body has
-// {"email":"new","EMAIL":"real"}. The application may use either of the two.
+// A path such as meta.key selects a nested field, and also a field literally named "meta.key". Names are case-insensitive, as in Go's decoder, because an application may use either value of {"email":"new","EMAIL":"real"}.
 
 const (
-	maxFieldText = 64 << 10 // bytes of a name, a number or a value that is looked for
-	maxDepth     = 10000    // objects and lists within each other, as in encoding/json
+	maxFieldText = 64 << 10 // the maximum bytes of a name, a number or a wanted value
+	maxDepth     = 10000    // the maximum nesting, as in encoding/json
 )
 
-// A fieldSink gets the fields that a JSONReader finds.
+// A fieldSink receives the fields that a JSONReader finds.
 type fieldSink interface {
-	// Field is called for each value of a path, in the order of the text. value is the JSON of a
-	// text, a number, true, false or null. It is `[` for an object, for a list also where the path
-	// leads on, and for a value that is too long. It is null if the path leads on, and there is no
-	// such field. exact: the names are written as in the path.
+	// Field is called for each value of a path, in input order. value is the JSON of a scalar. It is `[` for an object, for an array (also one in the middle of the path), and for a value that is too long. It is null if a nested field of the path is missing. exact reports whether the names match the path's case.
 	Field(path int, value []byte, exact bool)
 }
 
-// A WantedField is a field that is looked for.
+// A WantedField is a field to extract.
 type WantedField struct {
 	Path  string
-	Shape *expr.Shape // what an expression needs of it; nil: texts, numbers and words only
+	Shape *expr.Shape // what an expression needs of it; nil for scalars only
 }
 
+// A JSONReader extracts Fields from the JSON that is written to it, and passes them to Sink.
 type JSONReader struct {
 	Fields []WantedField
 	Sink   fieldSink
-	Many   bool // there may be many texts, each an object, with anything between them
+	Many   bool // the input may hold many objects, with anything between them
 
 	state    jsonState
-	first    byte         // of the text; 0: there are only blanks yet
-	open     []byte       // `{` or `[` for each that is open
-	cursors  []pathCursor // from open objects, the innermost ones at the end
-	captures []capture    // of the values that have begun, and that an expression needs
-	members  []pathCursor // from the present field of the innermost object; depth is not set
-	text     []byte       // the present name, text, number or word, if it is needed
-	name     []byte       // the present name without escapes
+	first    byte         // the first byte after leading whitespace, or 0
+	open     []byte       // the stack of open `{` and `[`
+	cursors  []pathCursor // the paths that continue in open objects, innermost last
+	captures []capture    // the open values that an expression needs
+	members  []pathCursor // the paths that match the current field; depth is not set
+	text     []byte       // the current name or scalar, if it is needed
+	name     []byte       // the current name, unescaped
 	keeps    bool         // text is needed
 	long     bool         // it was longer than maxFieldText
 	isName   bool
-	length   stringLength // of the present text, if it is needed
-	escape   int          // 0: none; behindBackslash; or how many hexadecimal digits must follow
+	length   stringLength // of the current string, if it is needed
+	escape   int          // 0, afterBackslash, or the number of hex digits left in a \u escape
 }
 
 type jsonState uint8
@@ -64,22 +58,21 @@ const (
 	afterBracket // before the first value or name, or the end
 	afterName
 	afterValue
-	inString    // a name, or a value
-	inLiteral   // a number, true, false or null
-	invalidJSON // this is no JSON
+	inString  // a name, or a value
+	inLiteral // a number, true, false or null
+	invalidJSON
 )
 
 const afterBackslash = 5 // more than the digits of any escape
 
 func (r *JSONReader) isObject() bool { return r.first == '{' && r.state != invalidJSON }
 
-// isComplete reports whether what has come is one JSON text. A number may still go on.
+// isComplete reports whether the input so far is exactly one JSON value. A number might still continue.
 func (r *JSONReader) isComplete() bool {
 	return len(r.open) == 0 && (r.state == afterValue || (r.state == inLiteral && json.Valid(r.text)))
 }
 
-// Unclosed returns what a JSON text has begun and not ended: an object, a list or a string. "":
-// nothing, or it is no JSON before its end.
+// Unclosed returns the innermost unterminated construct of a JSON text: "object", "list" or "string". It returns "" if there is none, or if the text has an earlier syntax error.
 func Unclosed(text string) string {
 	var r JSONReader
 	r.Write([]byte(text))
@@ -105,7 +98,7 @@ func (r *JSONReader) Write(part []byte) {
 			if !r.long && (isDigits(r.text) || json.Valid(r.text)) {
 				r.emitScalar()
 			}
-			continue // c follows the word
+			continue // c follows the literal
 		case c != ' ' && c != '\t' && c != '\n' && c != '\r':
 			r.readStructural(c)
 		}
@@ -122,7 +115,7 @@ func (r *JSONReader) Write(part []byte) {
 	}
 }
 
-// readStructural takes a character outside of texts and words.
+// readStructural consumes a byte outside strings and literals.
 func (r *JSONReader) readStructural(c byte) {
 	if r.first == 0 {
 		r.first = c
@@ -139,7 +132,7 @@ func (r *JSONReader) readStructural(c byte) {
 	at := r.state
 	r.state = invalidJSON
 	switch {
-	case at == invalidJSON: // by the word in front
+	case at == invalidJSON: // the preceding literal was invalid
 	case at == afterName:
 		if c == ':' {
 			r.state = beforeValue
@@ -154,7 +147,7 @@ func (r *JSONReader) readStructural(c byte) {
 		}
 	case at == beforeName || (at == afterBracket && in == '{'):
 		if c == '"' {
-			// the innermost object may have a field that is looked for
+			// The name is needed only if a wanted path continues in this object, or a capture is open.
 			leadsOn := len(r.cursors) > 0 && r.cursors[len(r.cursors)-1].depth == len(r.open)
 			r.begin(inString, leadsOn || len(r.captures) > 0)
 			r.isName = true
@@ -231,10 +224,10 @@ func (r *JSONReader) close() {
 	r.state = afterValue
 }
 
-// null and opens are values for fieldSink.
+// null and nonScalar are the placeholder values of fieldSink.Field.
 var null, nonScalar = []byte("null"), []byte("[")
 
-// readString reads a part of a text, and returns how many bytes that were.
+// readString consumes a part of a string, and returns the number of bytes consumed.
 func (r *JSONReader) readString(part []byte) int {
 	i := 0
 	if r.escape == 0 {

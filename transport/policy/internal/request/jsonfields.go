@@ -10,12 +10,12 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// A pathCursor leads from an object to a field.
+// A pathCursor tracks how much of a wanted path has matched.
 type pathCursor struct {
-	depth int // of the object; 1 is the text itself
-	path  int
-	from  int  // the rest of the path begins here; its length: the field is reached
-	exact bool // all names so far are written as in the path
+	depth int  // the nesting depth of the object; 1 is the top level
+	path  int  // index in JSONReader.Fields
+	from  int  // offset of the unmatched rest; the path's length once it has fully matched
+	exact bool // all names so far match the path's case
 	found bool // the object has the field
 }
 
@@ -47,7 +47,7 @@ func (r *JSONReader) emit(w pathCursor, value []byte) {
 	r.Sink.Field(w.path, value, w.exact && w.from == len(r.Fields[w.path].Path))
 }
 
-// follow adds the present name to a way, if it is on the path.
+// follow advances a cursor past the current field name, if that is next on its path.
 func (r *JSONReader) follow(w pathCursor, name []byte) {
 	w.found = false
 	path := r.Fields[w.path].Path
@@ -63,8 +63,7 @@ func (r *JSONReader) follow(w pathCursor, name []byte) {
 	}
 }
 
-// isDigits reports whether a text is a number without sign and fraction. Most are, and json.Valid
-// takes twice as long.
+// isDigits reports whether text is an unsigned integer. It is a fast path for the most common numbers; json.Valid takes twice as long.
 func isDigits(text []byte) bool {
 	for _, c := range text {
 		if c-'0' > 9 {
@@ -74,8 +73,7 @@ func isDigits(text []byte) bool {
 	return text[0] != '0'
 }
 
-// appendScalar appends the value of a text, a number, true or false, as people write it. ok is
-// false for null, objects and lists.
+// appendScalar appends a string, number or boolean as plain text. ok is false for null, objects and arrays.
 func appendScalar(dst, value []byte) (out []byte, ok bool) {
 	switch value[0] {
 	case '"':
@@ -92,8 +90,7 @@ func appendScalar(dst, value []byte) (out []byte, ok bool) {
 	case 'n', '{', '[':
 		return dst, false
 	}
-	// A number has one form: 42 for 42, 42.0 and 4.2e1. For an application these are the same, so
-	// they must be the same caller.
+	// Numbers are canonicalized: 42, 42.0 and 4.2e1 are equal for an application, so they must yield the same key.
 	if string(value) == "-0" {
 		return append(dst, '0'), true
 	} else if !bytes.ContainsAny(value, ".eE") {
@@ -106,15 +103,13 @@ func appendScalar(dst, value []byte) (out []byte, ok bool) {
 	return expr.AppendNumber(dst, f), true
 }
 
-// A capture keeps the parts of a JSON value that an expression needs, while the JSON passes by.
-//
-//	request.json.exists(call, call.method == "eth_call")    keeps [{"method":"eth_call"}] of [{"id":1,"method":"eth_call","params":[…]}]
+// A capture keeps the parts of a streamed JSON value that an expression needs.
 type capture struct {
 	field   pathCursor
 	text    []byte
-	open    []captured  // the objects and lists that have begun
-	next    *expr.Shape // of the value that comes; nil: nothing of it is needed
-	invalid bool        // a name is there twice, or there is more than fits
+	open    []captured  // the stack of open objects and arrays
+	next    *expr.Shape // the shape of the next value; nil if it is not needed
+	invalid bool        // a name is duplicated, or the value is too large
 }
 
 type captured struct {
@@ -123,8 +118,7 @@ type captured struct {
 	names map[string]bool
 }
 
-// value takes a text, a number or a word, or the beginning of an object or a list. An item of which
-// nothing is needed counts as null.
+// value consumes a scalar, or the start of an object or array. An array element that is not needed is kept as null, so that it is still counted.
 func (k *capture) value(json []byte) {
 	at := len(k.open) - 1
 	counts := at >= 0 && k.open[at].list && k.open[at].Shape != nil
@@ -191,7 +185,7 @@ func (k *capture) end(c byte) bool {
 	return false
 }
 
-// BodyFields are what all sources of a policy look for in bodies.
+// BodyFields lists the body fields that the sources of a policy read.
 type BodyFields struct {
 	json []WantedField
 	form []string
@@ -208,7 +202,7 @@ func (n *BodyFields) Add(sources []Source) {
 	}
 }
 
-// Field notes a field that was found. It implements fieldSink.
+// Field records a field that was found. It implements fieldSink.
 func (b *body) Field(path int, value []byte, exact bool) {
 	v := &b.fields[path]
 	v.exact = v.exact || exact
@@ -234,9 +228,9 @@ func (b *body) Field(path int, value []byte, exact bool) {
 }
 
 type fieldValue struct {
-	state    ValueState // present: from and to have the value; absent: there is none, or several that differ
+	state    ValueState // Present: body.values[from:to] is the value; Absent: none, or conflicting ones
 	from, to int
 	sent     bool // it is neither null nor empty
-	exact    bool // its name is written as in the policy
-	relied   bool // a plan uses it, though more of the body may come
+	exact    bool // its name matches the policy's case
+	relied   bool // a plan used it before the body was fully read
 }

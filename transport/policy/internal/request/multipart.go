@@ -11,24 +11,20 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file reads multipart/form-data (RFC 7578). Parsers differ on everything that is odd: lone
-// line feeds, text in front of the first part, a name twice. A caller could use that to show the
-// limiter another value than the application. So a body is only read if it is written as browsers
-// and HTTP libraries write it.
+// This file parses multipart/form-data (RFC 7578). Parsers disagree on irregular input, such as bare line feeds, a preamble or duplicate names. A caller could use that to show the limiter a different value from the application. So a body is accepted only in the form that browsers and HTTP libraries produce.
 
-// A partReader keeps the fields that have one of some names, but no files. The body passes by in
-// pieces of any size.
+// A partReader streams a multipart body, in chunks of any size, and keeps the non-file fields with the given names.
 type partReader struct {
 	names   []string
-	kept    []byte // as a urlencoded form has them
-	invalid bool   // it is not written as usual, or there is more to keep than fits
+	kept    []byte // the fields, urlencoded
+	invalid bool   // the body is irregular, or the fields are too large
 
 	delimiter []byte // two hyphens and the boundary
-	rest      []byte // what may be the beginning of a delimiter, and the line end in front of it
-	part      []byte // what has come behind the last delimiter, up to maxFieldText
-	size      int    // of all that has come behind it
-	parts     int    // how many delimiters there were
-	capacity  int    // for fields to keep
+	rest      []byte // input that may be the start of a delimiter, with the preceding CRLF
+	part      []byte // the current part, up to maxFieldText bytes
+	size      int    // the full size of the current part
+	parts     int    // the number of delimiters so far
+	capacity  int    // the bytes left for kept fields
 }
 
 func newPartReader(names []string, boundary string) partReader {
@@ -48,7 +44,7 @@ func (r *partReader) write(piece []byte) {
 		r.end(line)
 		r.part = r.part[:0]
 		r.size = 0
-		r.parts = r.parts + 1
+		r.parts++
 	}
 }
 
@@ -60,9 +56,9 @@ func (r *partReader) move(n int) {
 	r.rest = append(r.rest[:0], r.rest[n:]...)
 }
 
-// end looks at what is in front of a delimiter. line: a line ends there.
+// end processes the part before a delimiter. line reports whether the delimiter starts a line.
 func (r *partReader) end(line bool) {
-	if r.parts == 0 { // nothing may be in front of the first one
+	if r.parts == 0 { // no preamble is allowed
 		r.invalid = r.size > 0 && string(r.part) != "\r\n"
 		return
 	}
@@ -82,7 +78,7 @@ func (r *partReader) isComplete() bool {
 	return !r.invalid && r.parts > 0 && r.size <= maxFieldText && last && len(bytes.Trim(end, "\r\n")) == 0
 }
 
-// readPartHead reads the header of a part. ok is false if it is odd.
+// readPartHead parses the headers of a part. ok is false if they are irregular.
 func readPartHead(head string) (name string, isFile, ok bool) {
 	for line := range strings.SplitSeq(head, "\r\n") {
 		field, value, found := strings.Cut(line, ":")
@@ -91,7 +87,7 @@ func readPartHead(head string) (name string, isFile, ok bool) {
 		}
 		switch strings.ToLower(field) {
 		case "content-disposition":
-			// `name*` has the name in another way, and applications differ on which of the two counts.
+			// Applications disagree on whether the extended parameter `name*` overrides `name`.
 			extended := strings.Contains(strings.ReplaceAll(strings.ToLower(value), "filename*", ""), "name*")
 			disposition, params, err := mime.ParseMediaType(value)
 			if ok || err != nil || extended || disposition != "form-data" {

@@ -1,6 +1,4 @@
-// Package request reads what a request says: the value of a header, a cookie, a parameter, a part
-// of the path or a field of the body, and the client's address. A value that an application may
-// read in another way has none.
+// Package request extracts values from a request: headers, cookies, query parameters, path wildcards, body fields and the client's address. If an application might parse a value differently, the request has no value for it.
 package request
 
 import (
@@ -57,6 +55,7 @@ type Request struct {
 	Limit bucket.Limit
 }
 
+// OfDescriptor returns the Request for an Envoy descriptor.
 func OfDescriptor(entries []Entry) Request {
 	r := Request{Descriptor: entries}
 	for i := range entries {
@@ -72,6 +71,7 @@ func OfDescriptor(entries []Entry) Request {
 	return r
 }
 
+// Given returns a value that the request supplies by name, in Attributes or Descriptor.
 func (r *Request) Given(name string) (value string, ok bool) {
 	value, ok = r.Attributes[name]
 	if ok {
@@ -85,7 +85,7 @@ func (r *Request) Given(name string) (value string, ok bool) {
 	return "", false
 }
 
-// GivenHeader is Given for the name of a header, which may be in any case.
+// GivenHeader is like Given, but ignores the case of the name.
 func (r *Request) GivenHeader(name string) (value string, ok bool) {
 	value, ok = r.Given(name)
 	if ok {
@@ -94,7 +94,7 @@ func (r *Request) GivenHeader(name string) (value string, ok bool) {
 	found := ""
 	for given := range r.Attributes {
 		if strings.EqualFold(given, name) {
-			found = max(found, given) // the same one each time, if there are several spellings
+			found = max(found, given) // deterministic if there are several spellings
 		}
 	}
 	if found != "" {
@@ -116,8 +116,7 @@ type WholeBody []byte
 
 func (b WholeBody) Open() io.Reader { return bytes.NewReader(b) }
 
-// CutBody is a Stream of which the door has only the beginning. Policies read nothing of it,
-// because the rest may say something else.
+// CutBody is the Stream of a body of which the door has only the start. Policies read nothing from it, because the remainder might contradict the start.
 var CutBody Stream = cutBody{}
 
 type cutBody struct{}
@@ -136,7 +135,7 @@ type WatchedStream interface {
 }
 
 const (
-	// DefaultMaxBody is enough for a prompt with pictures.
+	// DefaultMaxBody is large enough for an AI prompt with images.
 	DefaultMaxBody = 20 << 20
 	// MaxBody is the longest Request.Body that is read.
 	MaxBody = 64 << 10
@@ -160,11 +159,10 @@ func (r *Request) openBody() io.Reader {
 
 type Entry struct{ Name, Value string }
 
-// methodOverrideHeaders are the headers by which a POST request may ask for another method, as in
-// X-HTTP-Method-Override: DELETE. Rails, Laravel, Symfony, Express and ASP.NET can honour them.
+// methodOverrideHeaders let a POST request stand for another method, as in X-HTTP-Method-Override: DELETE. Rails, Laravel, Symfony, Express and ASP.NET can honor them.
 var methodOverrideHeaders = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
 
-// readPaths adds the readings of the path, with this method.
+// readPaths adds a target with this method for each interpretation of the path.
 func (l *Reader) readPaths(r *Request, method string) {
 	up := false // a `..` was resolved
 	for _, as := range [...]pattern.Interpretation{pattern.Standard, pattern.Lenient, pattern.Unresolved} {
@@ -179,11 +177,11 @@ func (l *Reader) readPaths(r *Request, method string) {
 	}
 }
 
+// ReadTargets sets Targets to every combination of method and path that the application might see.
 func (l *Reader) ReadTargets(r *Request, methodOverride bool) {
 	l.Targets = l.Targets[:0]
 	l.readPaths(r, r.Method)
-	// Only the application knows which of the headers it honours. So the request counts for the
-	// method that was sent, too: a header that the application ignores must not free a login.
+	// Only the application knows which of these headers it honors, so the request also counts as a POST. Otherwise an ignored header could bypass a limit on logins.
 	if methodOverride && r.Method == http.MethodPost && r.Header != nil {
 		known := []string{r.Method}
 		for _, name := range methodOverrideHeaders {

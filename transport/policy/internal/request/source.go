@@ -31,10 +31,23 @@ const (
 	FromRequest // such as request.method
 )
 
-// SourceKinds has the word for each SourceKind.
-var SourceKinds = []string{FromHeader: "header", FromBearer: "bearer", FromQuery: "query", FromCookie: "cookie", FromPath: "path", FromJSON: "json", FromForm: "form", FromBasic: "basic", FromDescriptor: "descriptor", FromIP: "ip", FromExpr: "expr", FromTable: "table"}
+// SourceKinds holds the policy keyword of each SourceKind.
+var SourceKinds = []string{
+	FromHeader:     "header",
+	FromBearer:     "bearer",
+	FromQuery:      "query",
+	FromCookie:     "cookie",
+	FromPath:       "path",
+	FromJSON:       "json",
+	FromForm:       "form",
+	FromBasic:      "basic",
+	FromDescriptor: "descriptor",
+	FromIP:         "ip",
+	FromExpr:       "expr",
+	FromTable:      "table",
+}
 
-// A Source is a place in a request from which a value is read.
+// A Source is the part of a request from which a value is read.
 type Source struct {
 	Kind          SourceKind
 	Name          string
@@ -46,17 +59,15 @@ type Source struct {
 	PrefixLengths PrefixLengths    // for FromIP
 	Expr          *expr.Expression // for FromExpr
 	Of            []Source         // what the expression reads, in the order of its inputs
-	// Attribute is the index of the one that FromAttribute reads, and by which FromTable finds the
-	// caller's row.
+	// Attribute is the index of the attribute that FromAttribute reads, or by which FromTable finds the caller's row.
 	Attribute int
 	Rows      map[string]string // of the table: the value for each caller
 	Index     *RowIndex         // of the table
-	// AlternateFormats are the sources of the attribute that read the body as another kind: forms for
-	// FromJSON, and JSON for FromForm.
+	// AlternateFormats are the attribute's sources that parse the body in the other format: forms for FromJSON, and JSON for FromForm.
 	AlternateFormats []Source
 }
 
-// FindHeader sets the header in which the source is. It reports whether that is the source's name.
+// FindHeader sets s.Header to the header that carries the source. It reports whether s.Name is a header name.
 func (s *Source) FindHeader() bool {
 	switch s.Kind {
 	case FromHeader, FromBearer, FromBasic:
@@ -69,16 +80,14 @@ func (s *Source) FindHeader() bool {
 	return false
 }
 
-// A Reader reads the sources of one request, and keeps its memory for the next one. If a source has
-// several values that differ, it has none. Otherwise a caller could invent a new value for each
-// request, at the place that the application ignores.
+// A Reader reads the sources of one request, and reuses its buffers for the next. A source with conflicting values has no value. Otherwise a caller could get a new key for each request by varying the value that the application ignores.
 type Reader struct {
 	Request    *Request
 	BodyFields *BodyFields
-	Targets    []pattern.Target // the readings of the method and the path; the first one is the usual one
-	Matched    *pattern.Target  // the reading of the path that the present pattern matched
+	Targets    []pattern.Target // the interpretations of the method and path; the standard one is first
+	Matched    *pattern.Target  // the target that the current pattern matched
 	body       *body            // nil: no source has needed it yet
-	host       [1]string        // the Host header, for header
+	host       [1]string        // storage for the Host header, which saves an allocation
 
 	smallOnly bool // see DeferLargeBody
 }
@@ -125,8 +134,7 @@ func (q *Reader) readBody(s *Source) bool {
 	return q.body.read(s)
 }
 
-// header returns the lines of a header. Servers keep Host apart from the others. How it is written
-// makes no new caller.
+// header returns the values of a header. Servers store Host separately; it is normalized, so that varying its spelling does not yield a new key.
 func (q *Reader) header(name string) []string {
 	switch {
 	case name == "Host" && q.Targets[0].Host != "":
@@ -138,6 +146,7 @@ func (q *Reader) header(name string) []string {
 	return q.Request.Header(name)
 }
 
+// IsSent reports whether the request has anything for a source, even if Read finds no usable value.
 func (q *Reader) IsSent(s *Source) bool {
 	switch s.Kind {
 	case FromQuery:
@@ -149,8 +158,7 @@ func (q *Reader) IsSent(s *Source) bool {
 	return slices.ContainsFunc(q.header(s.Header), s.isIn)
 }
 
-// IsNamedExactly reports whether a value that was found has exactly the name of its source, and not
-// another one that some applications take for it, such as Max_Tokens for max_tokens.
+// IsNamedExactly reports whether a value was found under the source's exact name, rather than a variant that only some applications accept, such as Max_Tokens for max_tokens.
 func (q *Reader) IsNamedExactly(s *Source) bool {
 	switch s.Kind {
 	case FromQuery:
@@ -163,8 +171,7 @@ func (q *Reader) IsNamedExactly(s *Source) bool {
 	return true
 }
 
-// Each calls f with each value that was sent for a source, until f returns false. It returns false
-// if they cannot be told apart.
+// Each calls f for each value that was sent for a source, until f returns false. It returns false if the values cannot be enumerated.
 func (q *Reader) Each(s *Source, f func(read func(dst []byte) ([]byte, bool)) bool) bool {
 	text := q.Targets[0].Query
 	switch s.Kind {
@@ -202,7 +209,7 @@ func (s *Source) appendHeader(dst []byte, lines []string) ([]byte, bool) {
 		return dst, false
 	case s.Kind == FromBasic:
 		return appendUser(dst, token)
-	case wanted == "" && scheme != "": // in one spelling: `Token abc` for `tOKEN   abc`
+	case wanted == "" && scheme != "": // canonicalize `tOKEN   abc` to `Token abc`
 		dst = append(append(dst, canonicalScheme(scheme)...), ' ')
 	}
 	return append(dst, token...), true
@@ -224,10 +231,7 @@ func (s *Source) isIn(line string) bool {
 	return token != "" && strings.EqualFold(scheme, s.WantedScheme())
 }
 
-// appendCookie appends the value of a cookie (RFC 6265, 4.2.1), unescaped. Express and PHP unescape
-// cookies, so the same session can be written in many ways (sid=abc, sid=%61bc). Python also reads
-// octal escapes within quotes, so a value with them counts as absent. So does one if the name is
-// there in another case, with another value: for ASP.NET that is the same cookie.
+// appendCookie appends the unescaped value of a cookie (RFC 6265, 4.2.1). Express and PHP unescape cookies, so one session has many spellings (sid=abc, sid=%61bc). Python also decodes octal escapes within quotes, so such a value counts as absent. So does a cookie that is repeated in another case with another value, because ASP.NET treats both as the same cookie.
 func appendCookie(dst []byte, lines []string, name string) ([]byte, bool) {
 	value := ""
 	found := false
@@ -258,6 +262,7 @@ func appendCookie(dst []byte, lines []string, name string) ([]byte, bool) {
 	return dst, exact
 }
 
+// A ValueState says whether a value has been read yet, and whether it exists.
 type ValueState uint8
 
 const (
@@ -266,6 +271,7 @@ const (
 	Present
 )
 
+// CheckHeaderName reports an error and returns false unless n is a valid header name.
 func CheckHeaderName(d *yamlfile.Decoder, n *yaml.Node) bool {
 	what := "header name " + yamlfile.Quote(n.Value) + ": "
 	if n.Value == "" {
@@ -283,6 +289,5 @@ func CheckHeaderName(d *yamlfile.Decoder, n *yaml.Node) bool {
 	return d.Fault(n, what, yamlfile.Fault{At: i, N: size, Msg: mark + " is not allowed in a header name"})
 }
 
-// MaxKeptText limits the memory that a lookup keeps for the next request. A field of a body may
-// have needed more.
+// MaxKeptText is the largest buffer that a lookup keeps for the next request. A large body field may have grown it beyond that.
 const MaxKeptText = 64 << 10

@@ -7,14 +7,11 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// This file writes values that need the state of every limit, not only that of the deciding one.
+// This file renders the values that need the state of every limit, not only of the deciding one.
 
-// appendField writes RateLimit or RateLimit-Policy in the form of
-// draft-ietf-httpapi-ratelimit-headers: a list of all limits but those in the shadow. After a lease
-// or a remembered denial only the deciding limit's state is known, and RateLimit has only that.
+// appendField appends RateLimit or RateLimit-Policy as defined by draft-ietf-httpapi-ratelimit-headers: a list of all limits except shadow limits. After a lease or a cached denial, only the deciding limit's state is known, so RateLimit lists only that limit.
 //
-// Draft 12 renamed the parameter `r` to `a`, and `t` to `w`. Both are sent, because readers ignore
-// what they do not know.
+// Draft 12 renamed the parameter `r` to `a`, and `t` to `w`. Both forms are sent, because clients ignore unknown parameters.
 func (d *Decided) appendField(b []byte, v Value) []byte {
 	from := len(b)
 	with := func(name string, n int64) { b = strconv.AppendInt(append(b, name...), n, 10) }
@@ -26,7 +23,7 @@ func (d *Decided) appendField(b []byte, v Value) []byte {
 			b = append(b, ", "...)
 		}
 		b = d.renderer.appendQuotaName(b, l)
-		isConcurrency := l.Unit == bucket.Places // they have no window
+		isConcurrency := l.Unit == bucket.Places // a concurrency limit has no window
 		if v == ValueRateLimitPolicy {
 			with(";q=", int64(l.Count))
 			if isConcurrency {
@@ -48,7 +45,7 @@ func (d *Decided) appendField(b []byte, v Value) []byte {
 	return b
 }
 
-// eachLimit calls f for each limit that may deny. The state may not be known.
+// eachLimit calls f for each enforced (non-shadow) limit. state is valid only if known is true.
 func (d *Decided) eachLimit(f func(l *transport.Limit, state bucket.State, known bool)) {
 	refunded := !d.IsPeek && !transport.AllAllowed(d.Decisions)
 	for i := range d.Decisions[:min(len(d.Decisions), len(d.Checks))] {
@@ -61,9 +58,7 @@ func (d *Decided) eachLimit(f func(l *transport.Limit, state bucket.State, known
 	}
 }
 
-// valuesOf returns the numbers of the limit that a value is about, if it counted the request and
-// its state is known. If several limits fit, the one with the fewest remaining hits counts, because
-// it is the next that may deny.
+// valuesOf returns the values of the selected limit, if it counted the request and its state is known. If several limits match, it uses the one with the fewest remaining hits, which will deny first.
 func (d *Decided) valuesOf(picked LimitSelector) (n templateValues, ok bool) {
 	var tightest transport.Decision
 	var of *transport.Limit
@@ -79,9 +74,7 @@ func (d *Decided) valuesOf(picked LimitSelector) (n templateValues, ok bool) {
 	return n, of != nil
 }
 
-// StateOf returns the state of limit j of a check, if it is known. Without the states of all limits
-// it is only known of the deciding one. undone says that another check of the request was denied,
-// so this one has got back what it took (transport.Together).
+// StateOf returns the state of limit j of a check, if it is known. Unless the decision has the states of all limits, only the deciding limit's is known. refunded means that another check of the request was denied, so this check's hits were refunded (transport.Together).
 func StateOf(c *transport.Check, d *transport.Decision, j int, refunded bool) (state bucket.State, known bool) {
 	switch {
 	case d.Via == transport.ViaUnavailable || d.By < 0:

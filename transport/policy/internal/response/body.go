@@ -17,8 +17,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file reads the body of a denial. A body that is meant to be JSON is checked with its values
-// put in.
+// This file parses and validates the body and headers of a denial. A JSON body is validated with its values substituted.
 
 func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	if val.Kind != yaml.ScalarNode {
@@ -49,8 +48,7 @@ func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	if i := slices.IndexFunc(r.Headers, func(h HeaderTemplate) bool { return !h.Removed && strings.EqualFold(h.Name, "Content-Type") }); i >= 0 {
 		given = r.Headers[i].Value.Text
 	}
-	// A body that begins like an object or a list is meant to be JSON. It is checked, because
-	// clients may not report broken JSON.
+	// A body that starts like an object or an array is assumed to be JSON. It is validated here because clients may ignore malformed JSON silently.
 	trimmed, kind := strings.TrimSpace(text), strings.ToLower(given)
 	meant := strings.Contains(kind, "json") || (given == "" && trimmed != "" && (trimmed[0] == '{' || trimmed[0] == '['))
 	err := json.Unmarshal([]byte(r.Body.withPlaceholders()), new(any))
@@ -81,7 +79,7 @@ func jsonFault(err error, t *Template) yamlfile.Fault {
 	if e := new(json.SyntaxError); errors.As(err, &e) {
 		f.At = max(int(e.Offset)-1, 0)
 	}
-	// The library names the first byte of a character, which is no character.
+	// encoding/json reports only the first byte of a multi-byte character.
 	if r, size := utf8.DecodeRuneInString(text[min(f.At, len(text)):]); r >= utf8.RuneSelf {
 		f.N, f.Msg = size, yamlfile.Quote(string(r))+" is not valid JSON here"
 		if yamlfile.IsOddBlank(r) || strings.ContainsRune(yamlfile.TypographicQuotes, r) {
@@ -107,11 +105,10 @@ func jsonFault(err error, t *Template) yamlfile.Fault {
 	return f
 }
 
-// statusGRPC is the status of a denial for gRPC callers. They read the reason in the header
-// grpc-status, and only with this status.
+// statusGRPC is the HTTP status of a gRPC denial. gRPC clients read grpc-status only with this status.
 const statusGRPC = http.StatusOK
 
-// checkKnownHeader checks the value of a header that has a fixed meaning. It returns false after an error.
+// checkKnownHeader validates the value of a header with standard semantics. It returns false after an error.
 func (d *Reader) checkKnownHeader(n *yaml.Node, h *HeaderTemplate) bool {
 	switch pattern.CanonicalHeader(h.Name) {
 	case "Retry-After":
@@ -160,7 +157,7 @@ func hasHeader(headers []HeaderTemplate, name string) bool {
 	return slices.ContainsFunc(headers, func(h HeaderTemplate) bool { return !h.Removed && pattern.CanonicalHeader(h.Name) == name })
 }
 
-// ReadDenied reads a `denied` section. Its fields replace those that r has.
+// ReadDenied parses a `denied` section. Its fields override the inherited ones in r.
 func (d *Reader) ReadDenied(r *Denied, val *yaml.Node) {
 	inherited := *r
 	own := yamlfile.Fields(d, val, "denied", DeniedFields, r)

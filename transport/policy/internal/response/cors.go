@@ -11,15 +11,11 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file has `denied.cors`: the web pages whose scripts may read a denial. The backend, which
-// normally says so, never sees a denied request. Without these headers a script learns of a denial
-// only that the request has failed.
+// This file implements `denied.cors`: the origins whose scripts may read a denial. The backend normally sets the CORS headers, but it never sees a denied request. Without them a script sees only a network error.
 //
-// An answer names the origin that asked, if it is in the list, and lets scripts read it that send
-// cookies. `*` is every origin. Browsers then refuse scripts that send cookies.
+// A response echoes the request's origin if it is listed, and allows credentials. `*` allows every origin, but browsers then reject requests with credentials.
 
-// An origin is a scheme and a host, as browsers send it: https://app.example.com.
-// `https://*.example.com` stands for all subdomains.
+// An origin is a scheme and a host, as browsers send it: https://app.example.com. `https://*.example.com` matches all subdomains.
 type origin string
 
 const anyOrigin origin = "*"
@@ -49,8 +45,7 @@ func readCORS(d *Reader, r *Denied, key, val *yaml.Node) {
 	}
 }
 
-// checkOrigin returns why a browser never sends this origin, and the one that is meant, if that is
-// clear. why is "" for a good one.
+// checkOrigin returns why browsers never send this origin, with a suggested correction. why is "" if the origin is valid.
 func checkOrigin(s string) (repaired, why string) {
 	const example = "https://app.example.com"
 	switch {
@@ -87,7 +82,7 @@ func (d *Denied) CorsText() string {
 	return yamlfile.Printable(yamlfile.Join(d.Cors, ", ", func(o *origin) string { return string(*o) }))
 }
 
-// WithCORS adds the headers that are the same for every origin. sent is what a denial has without them.
+// WithCORS returns the headers of a denial, sent, plus the CORS headers that do not depend on the request's origin.
 func (d *Denied) WithCORS(sent []HeaderTemplate) []HeaderTemplate {
 	if len(d.Cors) == 0 {
 		return sent
@@ -114,6 +109,7 @@ func (d *Denied) WithCORS(sent []HeaderTemplate) []HeaderTemplate {
 	return MergeHeaders(sent, add)
 }
 
+// OriginOf returns the request's Origin header, or "" if it has none or several.
 func OriginOf(r *request.Request) string {
 	if r.Header != nil {
 		if all := r.Header("Origin"); len(all) == 1 {

@@ -13,17 +13,15 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// A policy writes its denial for HTTP or for gRPC. This file derives the one for the other protocol.
+// A policy defines its denial for either HTTP or gRPC. This file derives the variant for the other protocol.
 
-// A Protocol is what a caller speaks. The zero Protocol is unknown: the caller gets the denial as
-// the policy writes it.
+// A Protocol is the caller's protocol. The zero Protocol means unknown: the caller gets the denial exactly as the policy defines it.
 type Protocol struct {
 	known    bool
-	grpcType string // the content type of a gRPC response; "": the caller speaks plain HTTP
+	grpcType string // the content type of a gRPC response; "" for plain HTTP
 }
 
-// ProtocolOf tells a request's protocol by its content type. A request without headers names it in
-// the attribute content-type.
+// ProtocolOf detects a request's protocol from its content type. A request without headers supplies that in the attribute content-type.
 func ProtocolOf(r *request.Request) Protocol {
 	if len(r.Descriptor) > 0 {
 		return Protocol{} // Envoy's rate limit filter adapts the denial itself
@@ -37,7 +35,7 @@ func ProtocolOf(r *request.Request) Protocol {
 	return Protocol{known: true, grpcType: grpcstatus.MediaType(contentType)}
 }
 
-// protocolVariants are a denial for each protocol.
+// protocolVariants holds one denial for each protocol.
 type protocolVariants struct{ http, grpc *Denied }
 
 func (d *Denied) forProtocol(p Protocol) *Denied {
@@ -94,7 +92,7 @@ func (d *Denied) DeriveVariants() {
 // grpcType is the content type of a denial that the policy writes for gRPC.
 const grpcType = "application/grpc"
 
-// headerValue returns the value of a header that has been added, or "".
+// headerValue returns the value of a header that was already added, or "".
 func (a *Answer) headerValue(name string) string {
 	from := 0
 	for i, to := range a.ends {
@@ -106,7 +104,7 @@ func (a *Answer) headerValue(name string) string {
 	return ""
 }
 
-// addGRPC adds a message and the retry information for a gRPC caller, unless the policy has its own.
+// addGRPC adds a message and retry information for a gRPC caller, unless the policy sets them.
 func (a *Answer) addGRPC(d *Denied, n *templateValues, message string) {
 	if own := a.headerValue(grpcstatus.MessageHeader); own == "" {
 		a.addHeader("grpc-message", message)
@@ -119,7 +117,7 @@ func (a *Answer) addGRPC(d *Denied, n *templateValues, message string) {
 	if n.never {
 		pushback = -1 // gRPC's way to say "do not retry"
 	} else if !tellsWait {
-		return // the policy keeps the wait to itself
+		return // the policy does not disclose the retry delay
 	}
 	if a.headerValue("Grpc-Retry-Pushback-Ms") == "" {
 		a.addHeader("grpc-retry-pushback-ms", strconv.FormatInt(pushback, 10))

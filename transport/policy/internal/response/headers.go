@@ -12,23 +12,20 @@ import (
 )
 
 const (
-	// MaxTemplate limits the bytes of a denial's body before its values are filled in, because a
-	// denial must be cheap.
+	// MaxTemplate is the maximum size in bytes of a denial's body template. A denial must be cheap to send.
 	MaxTemplate = 8 << 10
-	// maxHeaderValue limits the bytes of a header's value. Proxies refuse answers with more than 4
-	// or 8 KiB of headers.
+	// maxHeaderValue is the maximum size in bytes of a header value. Proxies reject responses with more than 4 or 8 KiB of headers.
 	maxHeaderValue = 1 << 10
 	MaxHeaders     = 32
 )
 
-// plainText is the type of a body that is not JSON. It is sent with its charset, because clients in
-// the West take it for Latin-1 otherwise.
+// plainText is the type of a body that is not JSON. It is sent with a charset, because many clients default to Latin-1.
 const plainText = "text/plain"
 
-// serverManagedHeaders are headers that the HTTP server sets: they frame a message, or belong to one connection.
+// serverManagedHeaders are the framing and hop-by-hop headers, which only the HTTP server may set.
 var serverManagedHeaders = []string{"connection", "content-length", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"}
 
-// ReadHeaders reads a map of header names and templates. A ~ removes a header.
+// ReadHeaders parses a map of header names to templates. A ~ removes a header.
 func (d *Reader) ReadHeaders(n *yaml.Node) []HeaderTemplate {
 	if n.Kind != yaml.MappingNode {
 		d.Errorf(n, "X-RateLimit-Limit: ${limit}", "headers must be a map of header names to templates")
@@ -110,12 +107,10 @@ func (d *Reader) template(n *yaml.Node, text string) Template {
 	return t
 }
 
-// foreignValue matches a value as other template languages write it: $limit, {{ limit }}, {limit},
-// %limit% and <limit>.
+// foreignValue matches a placeholder of another template language: $limit, {{ limit }}, {limit}, %limit% or <limit>.
 var foreignValue = regexp.MustCompile(`\$[a-z_]+|\{\{ *[.$]?[a-z_]+ *\}\}|\{[a-z_]+\}|%[a-z_]+%|<[a-z_]+>`)
 
-// warnOfForeignSyntax warns of values that a template has as literal text, because callers would see
-// their names.
+// warnOfForeignSyntax warns of such placeholders, because callers would receive them literally.
 func (d *Reader) warnOfForeignSyntax(n *yaml.Node, t *Template) {
 	for _, p := range t.Parts {
 		if p.Literal == "" || p.N != len(p.Literal) {
@@ -132,12 +127,12 @@ func (d *Reader) warnOfForeignSyntax(n *yaml.Node, t *Template) {
 
 var DeniedFields = []yamlfile.Field[*Reader, *Denied]{
 	yamlfile.MapKey("headers", func(d *Reader, r *Denied, key, val *yaml.Node) { r.Headers = overlay(r.Headers, d.ReadHeaders(val)) }),
-	yamlfile.TextKey("status", readStatus), // after headers, because one of them allows 200
+	yamlfile.TextKey("status", readStatus), // after headers, because grpc-status permits status 200
 	yamlfile.MapKey("cors", readCORS),
-	yamlfile.MapKey("body", readBody), // after headers, because they say which type the body must have
+	yamlfile.MapKey("body", readBody), // after headers, because Content-Type determines how it is validated
 }
 
-// overlay adds headers to others. A header with the same name replaces the other one.
+// overlay merges two header lists. A header in over replaces one with the same name in under.
 func overlay(under, over []HeaderTemplate) []HeaderTemplate {
 	list := slices.Clone(under)
 	for _, h := range over {
@@ -166,8 +161,7 @@ func readStatus(d *Reader, r *Denied, val *yaml.Node, s string) {
 	r.Status = n
 }
 
-// MergeHeaders combines headers with others. A header with the same name replaces the other one, and a
-// removed one removes it.
+// MergeHeaders is like overlay, but drops the headers that are marked as removed.
 func MergeHeaders(under, over []HeaderTemplate) []HeaderTemplate {
 	return slices.DeleteFunc(overlay(under, over), func(h HeaderTemplate) bool { return h.Removed })
 }

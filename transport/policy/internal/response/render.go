@@ -16,29 +16,32 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
+// A Renderer turns the decisions for a request into the response that its policy defines.
 type Renderer struct {
-	Headers        []HeaderTemplate // of each answer to a request that a rule matched
+	Headers        []HeaderTemplate // sent with every response to a request that a rule matched
 	NeedsAllLimits bool             // a template uses a value that needs the state of every limit
-	Cors           bool             // a denial may name the origin that asked
+	Cors           bool             // a denial may echo the request's origin
 	Rules          map[string]RuleResponse
 }
 
-// A RuleResponse is what answers say of a rule.
+// A RuleResponse holds what a Renderer needs to know about one rule.
 type RuleResponse struct {
 	Denied           *Denied
-	HasSeveralLimits bool // it has several limits
+	HasSeveralLimits bool
 }
 
+// Decided is the input of Render: the checks of a request and their decisions.
 type Decided struct {
 	Checks    []transport.Check
 	Decisions []transport.Decision
 	IsPeek    bool   // nothing was spent
-	Origin    string // of the web page that asks, if a denial may name it
+	Origin    string // the request's Origin header, if a denial may echo it
 	Protocol  Protocol
 	Now       bucket.Instant
 	renderer  *Renderer
 }
 
+// Render writes the response for d to a, and reuses a's buffers.
 func (p *Renderer) Render(d *Decided, a *Answer) {
 	d.renderer = p
 	*a = Answer{Allowed: true, Status: http.StatusOK, Headers: a.Headers[:0], text: a.text[:0], ends: a.ends[:0], body: a.body[:0]}
@@ -75,7 +78,9 @@ func (p *Renderer) Render(d *Decided, a *Answer) {
 		by := &limits[max(slices.IndexFunc(limits, func(l transport.Limit) bool { return !l.Shadow }), 0)]
 		denied := p.Rules[by.Rule].Denied.forProtocol(d.Protocol)
 		a.Rule = by.Rule
-		n := newTemplateValues(&transport.Decision{Outcome: bucket.Outcome{State: bucket.State{Limit: by.Most(), Reset: time.Second, Retry: time.Second}}}, by, d.Now)
+		unavailable := transport.Decision{}
+		unavailable.State = bucket.State{Limit: by.Most(), Reset: time.Second, Retry: time.Second}
+		n := newTemplateValues(&unavailable, by, d.Now)
 		a.allowOrigin(denied, d.Origin)
 		a.renderUnavailable(denied, &n, d.Protocol)
 	case s.Allowed >= 0:
@@ -87,7 +92,7 @@ func (p *Renderer) Render(d *Decided, a *Answer) {
 	}
 }
 
-// setDeciding notes the decision that decides, and returns its numbers.
+// setDeciding records decision i as the deciding one, and returns its template values.
 func (p *Renderer) setDeciding(a *Answer, d *Decided, i int) templateValues {
 	a.Decision = &d.Decisions[i]
 	a.By = &d.Checks[i].Limits[a.Decision.By]
@@ -99,13 +104,15 @@ func (p *Renderer) setDeciding(a *Answer, d *Decided, i int) templateValues {
 	return n
 }
 
-// A selection has the indexes of the decisions that matter; −1: there is none.
+// A selection holds the indexes of the decisions that determine the response, or -1 for none.
 type selection struct {
-	Denied    int // the denial to show
+	Denied    int // the denial to report
 	Undecided int // a denial by failure_mode, because no node could decide
-	Allowed   int // the admission to show
+	Allowed   int // the admission to report
 }
 
+// SelectDecisions picks the most relevant decision of each kind. It may change which limit decides
+// an allowed check; see preferRateLimit.
 func SelectDecisions(checks []transport.Check, decisions []transport.Decision) selection {
 	s := selection{-1, -1, -1}
 	for i := range decisions[:min(len(decisions), len(checks))] {
@@ -119,8 +126,13 @@ func SelectDecisions(checks []transport.Check, decisions []transport.Decision) s
 			}
 		case !d.Allowed && (s.Denied < 0 || outranksDenial(d, &decisions[s.Denied])):
 			s.Denied = i
-		case d.Allowed && (s.Allowed < 0 || outranksAdmission(&checks[i].Limits[d.By], d, &checks[s.Allowed].Limits[decisions[s.Allowed].By], &decisions[s.Allowed])):
+		case d.Allowed && s.Allowed < 0:
 			s.Allowed = i
+		case d.Allowed:
+			best := &decisions[s.Allowed]
+			if outranksAdmission(&checks[i].Limits[d.By], d, &checks[s.Allowed].Limits[best.By], best) {
+				s.Allowed = i
+			}
 		}
 	}
 	return s
@@ -155,8 +167,7 @@ func (a *Answer) Outranks(b *Answer) bool {
 	return outranksDenial(a.Decision, b.Decision)
 }
 
-// outranksAdmission reports whether admission d under limit l says more to the caller than another. What
-// runs at once says least: it may have changed already.
+// outranksAdmission reports whether admission d under limit l is more useful to the caller than other. Concurrency limits rank last, because their state may already be stale.
 func outranksAdmission(l *transport.Limit, d *transport.Decision, otherLimit *transport.Limit, other *transport.Decision) bool {
 	if (l.Unit == bucket.Places) != (otherLimit.Unit == bucket.Places) {
 		return otherLimit.Unit == bucket.Places
@@ -164,8 +175,7 @@ func outranksAdmission(l *transport.Limit, d *transport.Decision, otherLimit *tr
 	return tighter(&d.State, &other.State)
 }
 
-// outranksDenial reports whether denial d is shown rather than another. A block comes first, because other
-// limits are not always checked beside it.
+// outranksDenial reports whether denial d is reported in preference to another. A block ranks first, because the other limits of a blocked request are not always checked.
 func outranksDenial(d, than *transport.Decision) bool {
 	switch {
 	case d.Blocked != than.Blocked:
@@ -205,12 +215,9 @@ func newTemplateValues(d *transport.Decision, by *transport.Limit, now bucket.In
 
 func seconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }
 
-// resetSecond returns the Unix second at which a limit resets: the first second at or after now
-// plus the reset.
+// resetSecond returns the Unix second at which a limit resets: now plus reset, rounded up.
 //
-// A fixed window ends on a whole second. But the reset was computed a little before now, when the
-// limit was decided, and maybe by the clock of another node. So the sum may be a little beside a
-// whole second, and the nearest second is the window's end.
+// A fixed window ends on a whole second. But reset was computed slightly before now, possibly with another node's clock, so the sum can be off by a little in either direction. It is then rounded to the nearest second.
 func resetSecond(now bucket.Instant, reset time.Duration, by *transport.Limit, d *transport.Decision) int64 {
 	at := int64(now.Add(reset))
 	endsWithWindow := by.Algorithm == bucket.FixedWindow && !d.LockedOut && !d.Blocked
@@ -231,10 +238,10 @@ func costTooHighDetail(c *transport.Check, a *Answer) string {
 	return fmt.Sprintf("the request costs %s, and the limit allows %d at once: it will not pass later either", cost, a.Decision.Limit)
 }
 
-// retryValues are the values that tell the caller to come back.
+// retryValues are the values that tell the caller when to retry.
 var retryValues = []Value{ValueRetryAfter, ValueRetryAfterMs, ValueRetryAfterDate}
 
-// addTemplateHeader adds a header, unless a value in it is not known.
+// addTemplateHeader renders a header. It omits one that has an unavailable value, or a retry delay for a request that can never pass.
 func (a *Answer) addTemplateHeader(h *HeaderTemplate, n *templateValues) {
 	if (n.never && (h.Value.Uses(retryValues...) || pattern.CanonicalHeader(h.Name) == "Retry-After")) || !h.Value.canRender(n) {
 		return
@@ -254,6 +261,7 @@ func (a *Answer) finish(contentType string) {
 	a.Body = a.body
 }
 
+// renderUnavailable renders the response for a request that failed closed because no node could decide.
 func (a *Answer) renderUnavailable(denied *Denied, n *templateValues, p Protocol) {
 	retry := false
 	if denied.Status == statusGRPC {
@@ -285,11 +293,10 @@ func (a *Answer) renderUnavailable(denied *Denied, n *templateValues, p Protocol
 	a.finish(cmp.Or(p.grpcType, denied.SentType))
 }
 
-// grpcUnavailable tells gRPC callers what 503 tells others.
+// grpcUnavailable is the gRPC equivalent of status 503.
 var grpcUnavailable = HeaderTemplate{Name: "grpc-status", Value: builtinTemplate(grpcstatus.Unavailable)}
 
-// appendQuotaName appends the name that the IETF fields and the default body have for a limit: its
-// rule's, and the window if there are several.
+// appendQuotaName appends a limit's name for the IETF headers and the default body: the rule's name, plus the window if the rule has several limits.
 func (p *Renderer) appendQuotaName(b []byte, l *transport.Limit) []byte {
 	b = append(append(b, '"'), l.Rule...)
 	if p.Rules[l.Rule].HasSeveralLimits {
@@ -306,8 +313,7 @@ func (p *Renderer) appendQuotaName(b []byte, l *transport.Limit) []byte {
 	return append(b, '"')
 }
 
-// appendProblem appends the default body of a denial, as draft-ietf-httpapi-ratelimit-headers has
-// it, with the limits that denied, one for each key.
+// appendProblem appends the default body of a denial, as defined by draft-ietf-httpapi-ratelimit-headers. It lists the denying limit of each key.
 func (p *Renderer) appendProblem(b []byte, of *Decided, status int, detail string) []byte {
 	b = append(b, `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded","title":"Request cannot be satisfied as assigned quota has been exceeded","status":`...)
 	b = strconv.AppendInt(b, int64(status), 10)

@@ -1,4 +1,4 @@
-// Package response reads what a policy sends, and writes it: headers, bodies, and the numbers in them.
+// Package response parses the headers and body templates of a policy, and renders them for a decided request.
 package response
 
 import (
@@ -40,8 +40,7 @@ func DefaultHeaders() []HeaderTemplate {
 	}
 }
 
-// DefaultDenied is the answer to a denied request if the policy has no `denied`. appendProblem
-// writes its body.
+// DefaultDenied returns the response to a denied request if the policy has no `denied` section. appendProblem writes its body.
 func DefaultDenied() Denied {
 	return Denied{
 		Status:      http.StatusTooManyRequests,
@@ -56,7 +55,7 @@ func builtinTemplate(text string) (t Template) {
 	return t
 }
 
-// endHeader ends a header whose value is the rest of a.text.
+// endHeader completes a header whose value has just been appended to a.text.
 func (a *Answer) endHeader(name string) {
 	a.Headers, a.ends = append(a.Headers, Header{Name: name}), append(a.ends, len(a.text))
 }
@@ -66,7 +65,7 @@ func (a *Answer) addHeader(name, value string) {
 	a.endHeader(name)
 }
 
-// resolveHeaderValues converts all values to strings with a single allocation.
+// resolveHeaderValues converts all header values to strings with a single allocation.
 func (a *Answer) resolveHeaderValues() {
 	text, from := string(a.text), 0
 	for i, to := range a.ends {
@@ -75,21 +74,21 @@ func (a *Answer) resolveHeaderValues() {
 	}
 }
 
-// A Reader reads what a policy sends.
+// A Reader parses the `headers` and `denied` sections of a policy.
 type Reader struct {
 	*yamlfile.Decoder
 	IsAttribute func(name string) bool
-	Uses        []ValueUse // all values in templates
+	Uses        []ValueUse // every ${value} in the templates, for the linter
 }
 
-// A HeaderTemplate is one header of an answer. A removed one (`~`) removes the header of an outer
-// level.
+// A HeaderTemplate is one header of a response. If Removed is set (`~`), it removes the header inherited from an outer level.
 type HeaderTemplate struct {
 	Name    string
 	Value   Template
 	Removed bool
 }
 
+// Names returns the names of the headers that are sent, and of those that are removed.
 func Names(headers []HeaderTemplate) (sent, removed []string) {
 	for _, h := range headers {
 		if h.Removed {
@@ -101,6 +100,7 @@ func Names(headers []HeaderTemplate) (sent, removed []string) {
 	return sent, removed
 }
 
+// Denied describes the response to a denied request.
 type Denied struct {
 	Status      int
 	Headers     []HeaderTemplate
@@ -109,15 +109,15 @@ type Denied struct {
 	Problem     bool   // the body is the default one: application/problem+json
 	Cors        []origin
 
-	// Sent has all headers of a denial, in order: those of the rule, of the policy, and of every
-	// answer.
+	// Sent lists all headers of a denial, in order: the rule's, the policy's, and those of every response.
 	Sent     []HeaderTemplate
 	SentType string // the Content-Type; "" if Sent has one, or if there is no body
 
-	replaced         *Denied          // the denial for HTTP that one for gRPC has replaced; nil: none
-	protocolVariants protocolVariants // set by DeriveForms
+	replaced         *Denied          // the inherited HTTP denial, if a gRPC denial overrides it
+	protocolVariants protocolVariants // set by DeriveVariants
 }
 
+// BodyText describes the body for a policy summary.
 func (d *Denied) BodyText() string {
 	if d.Problem {
 		return "an application/problem+json body"
@@ -133,28 +133,26 @@ func (d *Denied) BodyText() string {
 	return size
 }
 
-// A Template is a text with `${value}` in it. `$${` stands for `${`. No value has anything that the
-// caller sent. So a template can neither show a key nor be changed by a caller.
+// A Template is a text with `${value}` placeholders; `$${` escapes a literal `${`. No value contains request data, so a template cannot leak a key and a caller cannot inject text.
 type Template struct {
 	Text           string
 	Parts          []Part
-	NeedsAllLimits bool // a part is not only about the deciding limit
+	NeedsAllLimits bool // a value refers to a limit other than the deciding one
 }
 
-// A Part of a template is a literal text, or a value if literal is "".
+// A Part is a piece of a template: literal text, or a value if Literal is "".
 type Part struct {
 	Literal string
 	Value   Value
-	Of      LimitSelector // the limit that the value is about
-	At, N   int           // the place in the text of the template
+	Of      LimitSelector // the limit that the value refers to
+	At, N   int           // offset and length in Template.Text
 }
 
-// parseTemplate reads a text with ${value} in it. With mistakes, the template has only what could
-// be read, without unknown values.
+// parseTemplate parses a text with ${value} placeholders. If there are faults, the template contains only the valid parts.
 func parseTemplate(text string) (Template, []yamlfile.Fault) {
 	t := Template{Text: text}
 	var faults []yamlfile.Fault
-	from := 0 // where the literal text begins that is not in a part yet
+	from := 0 // start of the literal text that is not yet in a part
 	literal := func(to int, s string) {
 		if s != "" {
 			t.Parts = append(t.Parts, Part{Literal: s, At: from, N: to - from})
@@ -190,8 +188,7 @@ func parseTemplate(text string) (Template, []yamlfile.Fault) {
 	return t, faults
 }
 
-// templateToken matches `$${` and `${name}`. The name ends at the first character that no name has. So
-// a brace of the JSON around it is not taken for the missing one.
+// templateToken matches `$${` and `${name}`. The name ends at the first character that is invalid in a name, so a brace of the surrounding JSON is not mistaken for a missing closing brace.
 var templateToken = regexp.MustCompile(`\$\$\{|\$\{(\w*)([^{}"'$<>\n\r,;]*)(\}?)`)
 
 // Uses reports whether the template has one of these values.
@@ -199,13 +196,12 @@ func (t *Template) Uses(these ...Value) bool {
 	return slices.ContainsFunc(t.Parts, func(p Part) bool { return p.Literal == "" && slices.Contains(these, p.Value) })
 }
 
-// example returns the template with an example for each `${…}`.
+// example returns the template with a sample value for each `${…}`.
 func (t *Template) example() string {
 	return yamlfile.Join(t.Parts, "", func(p *Part) string { return cmp.Or(p.Literal, values[p.Value].example) })
 }
 
-// withPlaceholders returns the template with something of the same length for each `${…}`. So a mistake in
-// its JSON has the same place in both.
+// withPlaceholders replaces each `${…}` with filler of the same length, so that the offset of a JSON syntax error is also valid in the template.
 func (t *Template) withPlaceholders() string {
 	like := [...]string{kindInteger: "1", kindText: "x", kindField: `"`}
 	return yamlfile.Join(t.Parts, "", func(p *Part) string {
@@ -216,8 +212,7 @@ func (t *Template) withPlaceholders() string {
 	})
 }
 
-// canRender reports whether the numbers have all values of the template. Only those of a certain limit
-// may be missing.
+// canRender reports whether all values of the template are available. Only values that select a specific limit can be missing.
 func (t *Template) canRender(n *templateValues) bool {
 	return !t.NeedsAllLimits || (n.others != nil && yamlfile.Every(t.Parts, func(p *Part) bool {
 		if p.Of == Deciding {
@@ -228,7 +223,7 @@ func (t *Template) canRender(n *templateValues) bool {
 	}))
 }
 
-// append appends the template with the numbers of a decision. They must be known.
+// append renders the template to dst. canRender must be true.
 func (t *Template) append(dst []byte, n *templateValues) []byte {
 	for i := range t.Parts {
 		switch p := &t.Parts[i]; {

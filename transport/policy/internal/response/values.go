@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+// A Value identifies a `${name}` placeholder.
 type Value uint8
 
 const (
@@ -33,21 +34,21 @@ const (
 	ValueCount
 )
 
-// A valueKind says where a value may stand.
+// A valueKind determines where a value is allowed.
 type valueKind uint8
 
 const (
 	kindInteger valueKind = iota // a number; in JSON with or without quotes
-	kindText                     // a text; in JSON only between quotes
-	kindField                    // a structured field; it has quotes of its own, so it would break a JSON body
+	kindText                     // a string; in JSON only within quotes
+	kindField                    // an HTTP structured field; its quotes would break a JSON body
 )
 
 var values = [ValueCount]struct {
 	name    string
 	kind    valueKind
-	example string // replaces the value while a template is checked
+	example string // substituted while a template is validated
 	ofLimit bool   // each limit has one, so `${name/1h}` and `${name/login}` are possible
-	meaning string // what it tells the caller
+	meaning string // the description in published documentation
 }{
 	ValueLimit:           {"limit", kindInteger, "100", true, "the number of requests allowed per window"},
 	ValueRemaining:       {"remaining", kindInteger, "0", true, "the number of requests remaining"},
@@ -64,7 +65,7 @@ var values = [ValueCount]struct {
 	ValueRateLimitPolicy: {"ratelimit_policy", kindField, `"rule";q=100;w=60`, false, "the limits, in the format of the IETF draft “RateLimit header fields for HTTP”"},
 }
 
-// Meaning says what a value tells the caller.
+// Meaning describes the value for the API's callers.
 func (v Value) Meaning() string { return values[v].meaning }
 
 // ValueNames returns the names that `${…}` may have, in the order of the table in docs/responses.md.
@@ -76,8 +77,7 @@ func ValueNames() []string {
 	return names
 }
 
-// valueNamed returns the value that a text between `${` and `}` stands for, and the limit that it
-// is about.
+// valueNamed parses the text between `${` and `}` into a value and a limit selector.
 func valueNamed(text string) (v Value, of LimitSelector, wrong *yamlfile.Fault) {
 	name, which, picked := strings.Cut(text, "/")
 	i := slices.Index(ValueNames(), name)
@@ -93,15 +93,15 @@ func valueNamed(text string) (v Value, of LimitSelector, wrong *yamlfile.Fault) 
 	return Value(i), of, wrong
 }
 
-// calendarUnits has the windows that other limiters name in words.
+// calendarUnits maps the window names of other rate limiters to ours.
 var calendarUnits = map[string]string{"second": "1s", "minute": "1m", "hour": "1h", "day": "1d", "week": "1w", "month": "month", "year": "365d"}
 
-// requestDataNames are values that other products fill with what the caller sent.
+// requestDataNames are placeholders that other products fill with request data.
 var requestDataNames = []string{"path", "uri", "url", "method", "host", "query", "ip", "client_ip", "remote_addr", "user", "key", "token", "request_id", "id", "trace_id", "header", "email"}
 
 const requestDataHint = "templates cannot include request data"
 
-// unknownValueHint returns what to write instead of an unknown value.
+// unknownValueHint suggests a replacement for an unknown value.
 func unknownValueHint(text string) string {
 	name := strings.ToLower(strings.TrimSpace(text))
 	if i := strings.LastIndexByte(name, '_'); i > 0 {
@@ -120,12 +120,12 @@ func unknownValueHint(text string) string {
 	return cmp.Or(yamlfile.DidYouMean(name, ValueNames()), strings.TrimPrefix(all, "; "))
 }
 
-// templateValues has the values for the templates of one answer.
+// templateValues holds the values for the templates of one response.
 type templateValues struct {
-	of     [ValueCount]int64 // moments are Unix seconds, and lengths seconds from now
+	of     [ValueCount]int64 // timestamps in Unix seconds, durations relative to now
 	rule   string
-	never  bool     // the request will not pass later either
-	others *Decided // has the state of every limit; nil: no template needs it
+	never  bool     // retrying cannot succeed
+	others *Decided // the state of every limit; nil if no template needs it
 }
 
 func (n *templateValues) append(dst []byte, v Value) []byte {
@@ -144,15 +144,13 @@ func (n *templateValues) append(dst []byte, v Value) []byte {
 	return dst
 }
 
-// A LimitSelector says which limit a value is about, if that is not the deciding one. `${remaining/1h}` is
-// about the limit with this window, `${remaining/tokens}` about that of the rule tokens, and
-// `${remaining/tokens-*}` about all rules whose names begin so.
+// A LimitSelector selects the limit that a value refers to. `${remaining/1h}` selects by window, `${remaining/tokens}` by rule name, and `${remaining/tokens-*}` by a prefix of rule names.
 type LimitSelector struct {
 	Window bucket.Window
-	Rule   string // "": the window counts
+	Rule   string // if empty, Window selects
 }
 
-// Deciding is the pick of values that do not name a limit.
+// Deciding is the selector of values that name no limit. It stands for the deciding limit.
 var Deciding LimitSelector
 
 func (p LimitSelector) Matches(l *transport.Limit) bool {
@@ -167,8 +165,7 @@ func (p LimitSelector) MatchesRule(rule string) bool {
 	return rule == p.Rule || (isWildcard && strings.HasPrefix(rule, beginning))
 }
 
-// parseSelector reads what follows the slash in `${remaining/1h}`. value is what stands before it. What
-// looks like a window is one.
+// parseSelector parses which, the text after the slash in `${remaining/1h}`; value is the text before it. Anything that parses as a window is a window rather than a rule name.
 func parseSelector(value, which string) (LimitSelector, *yamlfile.Fault) {
 	if limit, err := bucket.Parse("1/" + which + " fixed_window"); err == nil {
 		return LimitSelector{Window: limit.Window}, nil
@@ -188,7 +185,7 @@ func parseSelector(value, which string) (LimitSelector, *yamlfile.Fault) {
 	return Deciding, &yamlfile.Fault{Msg: "${" + value + "/" + which + "}: " + msg, Hint: hint}
 }
 
-// A ValueUse is a place in the file where a template has a value.
+// A ValueUse is one occurrence of a value in the policy file.
 type ValueUse struct {
 	In *yaml.Node
 	Part
